@@ -78,12 +78,16 @@ func TestFailures(t *testing.T) {
 		image   string
 		want    string
 	}{
-		{"no image", fake.Program{}, "other:1", "t1 rejected preparing (No such image: web:1 (pull access denied for web:1: not found))"},
-		{"the engine's disk is full", fake.Program{CreateError: "mkdir /var/lib/docker/overlay2/l: no space left on device"}, "web:1",
+		{"no image", fake.Program{}, "other:1",
+			"t1 rejected preparing (No such image: web:1 (pull access denied for web:1: not found))"},
+		{"the engine's disk is full",
+			fake.Program{CreateError: "mkdir /var/lib/docker/overlay2/l: no space left on device"}, "web:1",
 			"t1 rejected preparing (mkdir /var/lib/docker/overlay2/l: no space left on device)"},
-		{"cannot start", fake.Program{StartError: "no such file"}, "web:1", "t1 failed starting (starting container failed: no such file)"},
+		{"cannot start", fake.Program{StartError: "no such file"}, "web:1",
+			"t1 failed starting (starting container failed: no such file)"},
 		{"ends at once", fake.Program{Exits: time.Millisecond}, "web:1", "t1 complete finished"},
-		{"fails at once", fake.Program{Exits: time.Millisecond, ExitCode: 3}, "web:1", "t1 failed started (task: non-zero exit (3))"},
+		{"fails at once", fake.Program{Exits: time.Millisecond, ExitCode: 3}, "web:1",
+			"t1 failed started (task: non-zero exit (3))"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withWorld(t, func(w *world) {
@@ -589,7 +593,8 @@ func TestLogDetails(t *testing.T) {
 			m.send(protocol.ToAgent{LogRequest: &protocol.LogRequest{ID: id, TaskID: id, Stdout: true, Details: true}})
 			w.settle()
 		}
-		if d := cmp.Diff(m.heard().logLines, []string{"stdout: of two words\n", "stdout: app=a%2Cb of two words\n"}); d != "" {
+		if d := cmp.Diff(m.heard().logLines,
+			[]string{"stdout: of two words\n", "stdout: app=a%2Cb of two words\n"}); d != "" {
 			t.Error(d)
 		}
 	})

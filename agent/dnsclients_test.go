@@ -29,7 +29,8 @@ func TestDNSClients(t *testing.T) {
 	addr := netip.MustParseAddr
 	got := map[netip.Addr]names.Client{}
 	for _, k := range []*cluster.Task{
-		task("192.0.2.53", attached("i", "10.0.0.11/24", false, true), attached("f", "10.0.1.11/24", false, false), attached("b", "10.0.2.11/24", true, false)),
+		task("192.0.2.53", attached("i", "10.0.0.11/24", false, true), attached("f", "10.0.1.11/24", false, false),
+			attached("b", "10.0.2.11/24", true, false)),
 		task("", attached("b", "10.0.2.12/24", true, false)),
 		task("", attached("i", "10.0.0.13/24", false, true), attached("b", "10.0.2.13/24", true, false)),
 		task("", attached("i", "10.0.0.14/24", false, true)),

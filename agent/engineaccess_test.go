@@ -43,7 +43,8 @@ func newAccessTest(t *testing.T) *accessTest {
 	g.engine.SetImage("web:1", fake.Program{})
 	for _, id := range []*string{&g.mine, &g.foreign} {
 		var err error
-		if *id, err = g.engine.Create(t.Context(), &docker.Container{Name: fmt.Sprintf("c%p", id), Config: container.Config{Image: "web:1"}}); err != nil {
+		if *id, err = g.engine.Create(t.Context(), &docker.Container{Name: fmt.Sprintf("c%p", id),
+			Config: container.Config{Image: "web:1"}}); err != nil {
 			t.Fatal(err)
 		}
 		if err := g.engine.Start(t.Context(), *id); err != nil {
@@ -81,7 +82,8 @@ func newAccessTest(t *testing.T) *accessTest {
 		return new(net.Dialer).DialContext(ctx, "tcp", ln.Addr().String())
 	}
 	g.transport = &http.Transport{DialContext: dial, DisableKeepAlives: true}
-	if g.cli, err = client.NewClientWithOpts(client.WithHost("tcp://leader/tasks/t1"), client.WithDialContext(dial), client.WithAPIVersionNegotiation()); err != nil {
+	if g.cli, err = client.NewClientWithOpts(client.WithHost("tcp://leader/tasks/t1"), client.WithDialContext(dial),
+		client.WithAPIVersionNegotiation()); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -134,7 +136,8 @@ func TestCommandsAndCopies(t *testing.T) {
 	if out, _, err := g.run(t.Context(), in, "cat"); err != nil || !bytes.Equal(out, in) {
 		t.Errorf("%d bytes went in, %d came out, %v", len(in), len(out), err)
 	}
-	if err := g.cli.CopyToContainer(t.Context(), "x", "/tmp", bytes.NewReader(in), container.CopyToContainerOptions{}); err != nil {
+	if err := g.cli.CopyToContainer(t.Context(), "x", "/tmp", bytes.NewReader(in),
+		container.CopyToContainerOptions{}); err != nil {
 		t.Errorf("copy in: %v", err)
 	}
 	g.engine.Kill(g.mine)
@@ -197,9 +200,12 @@ func TestOnlyTheTasksContainerIsAccessible(t *testing.T) {
 		{"POST", "/tasks/t1/exec/" + foreign.ID + "/start", "{}", 404, "No such exec instance"},
 		{"GET", "/tasks/t1/exec/" + foreign.ID + "/json", "", 404, "No such exec instance"},
 		{"GET", "/tasks/t1/exec/nothing/json", "", 404, "No such exec instance"},
-		{"POST", "/tasks/t1/containers/x/exec", `{"Cmd":["echo"],"Privileged":true}`, 403, "does not allow privileged commands"},
-		{"POST", "/tasks/t1/containers/x/exec", `{"Cmd":["echo"],"Privileged":true} {}`, 403, "does not allow privileged commands"},
-		{"POST", "/tasks/t1/containers/x/exec", `{"Cmd":["echo"],"ConsoleSize":"new","Privileged":true}`, 403, "does not allow privileged commands"},
+		{"POST", "/tasks/t1/containers/x/exec", `{"Cmd":["echo"],"Privileged":true}`, 403,
+			"does not allow privileged commands"},
+		{"POST", "/tasks/t1/containers/x/exec", `{"Cmd":["echo"],"Privileged":true} {}`, 403,
+			"does not allow privileged commands"},
+		{"POST", "/tasks/t1/containers/x/exec", `{"Cmd":["echo"],"ConsoleSize":"new","Privileged":true}`, 403,
+			"does not allow privileged commands"},
 		{"POST", "/tasks/t1/containers/x/exec", `{`, 400, ""},
 	} {
 		status, text := call(tt.method, tt.path, tt.body)

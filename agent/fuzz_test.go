@@ -18,11 +18,15 @@ import (
 // its containers would run without an agent.
 func FuzzWhatLeadersSay(f *testing.F) {
 	for _, s := range []string{
-		`{"Assignments":{"Seq":1,"Complete":true,"Tasks":[{"ID":"t1","ServiceID":"s","Slot":1,"NodeID":"node1","DesiredState":"running","Status":{"State":"assigned"},"Spec":{"ContainerSpec":{"Image":"web:1"}}}],"Networks":[{"ID":"n1"}],"Node":{"ID":"node1"}}}`,
+		`{"Assignments":{"Seq":1,"Complete":true,"Tasks":[{"ID":"t1","ServiceID":"s","Slot":1,"NodeID":"node1",` +
+			`"DesiredState":"running","Status":{"State":"assigned"},"Spec":{"ContainerSpec":{"Image":"web:1"}}}],` +
+			`"Networks":[{"ID":"n1"}],"Node":{"ID":"node1"}}}`,
 		`{"Assignments":{"Seq":1,"Complete":true,"Tasks":[null],"Networks":[null],"Secrets":[null],"Configs":[null]}}`,
 		`{"Assignments":{"Seq":1,"Complete":true,"Tasks":[{"ID":"t1"},{}],"RemoveTasks":["t1"]}}`,
-		`{"Mesh":{"Seq":1,"Complete":true,"Services":[{"ServiceID":"s","Networks":[{}],"Backends":[{"TaskID":"t","Addrs":[{"Addr":"x"}]}]}],"Peers":[{"NodeID":"n","Addr":"nonsense"}]}}`,
-		`{"Welcome":{"HeartbeatPeriod":-1,"Managers":[{}]}}`, `{"LogRequest":{"ID":"l","TaskID":"t1"}}`, `{"LogCancel":{}}`, `{"Managers":[{"Addr":"x"}]}`, `{"StatusAck":{"Seq":9}}`, `{}`,
+		`{"Mesh":{"Seq":1,"Complete":true,"Services":[{"ServiceID":"s","Networks":[{}],"Backends":[{"TaskID":"t",` +
+			`"Addrs":[{"Addr":"x"}]}]}],"Peers":[{"NodeID":"n","Addr":"nonsense"}]}}`,
+		`{"Welcome":{"HeartbeatPeriod":-1,"Managers":[{}]}}`, `{"LogRequest":{"ID":"l","TaskID":"t1"}}`,
+		`{"LogCancel":{}}`, `{"Managers":[{"Addr":"x"}]}`, `{"StatusAck":{"Seq":9}}`, `{}`,
 	} {
 		f.Add(s)
 	}
@@ -71,10 +75,16 @@ func FuzzWhatLeadersSay(f *testing.F) {
 // have left them. If the agent crashed, it could not be started again.
 func FuzzStoredState(f *testing.F) {
 	for _, s := range []string{
-		`{"Tasks":[{"Task":{"ID":"t1","ServiceID":"s","Slot":1,"NodeID":"node1","DesiredState":"running","Status":{"State":"running"},"Spec":{"ContainerSpec":{"Image":"web:1"}}},"Status":{"State":"running","ContainerStatus":{"ContainerID":"c"}}}],"Networks":[{"ID":"n1"}],"Node":{"ID":"node1"},"Managers":[{"Addr":"x"}],"Mesh":{"Seq":1}}`,
-		`{"Tasks":[{"Task":{}},{"Task":{"ID":"t1","NetworksAttachments":[{}]},"Status":{"State":"nonsense"}}],"Networks":[{}],"Managers":[{}]}`,
-		`{"Tasks":[{"Task":{"ID":"t1","Spec":{"NetworkAttachmentSpec":{}}},"Status":{"State":"complete"}}],"Node":{"Attachments":{"n1":"x"}}}`,
-		`{"Mesh":{"Seq":1,"Complete":true,"Services":[{"ServiceID":"s","Networks":[{}],"Backends":[{"TaskID":"t","Addrs":[{"Addr":"x"}]}]}],"Peers":[{"NodeID":"n","Addr":"nonsense"}]}}`,
+		`{"Tasks":[{"Task":{"ID":"t1","ServiceID":"s","Slot":1,"NodeID":"node1","DesiredState":"running",` +
+			`"Status":{"State":"running"},"Spec":{"ContainerSpec":{"Image":"web:1"}}},"Status":{"State":"running",` +
+			`"ContainerStatus":{"ContainerID":"c"}}}],"Networks":[{"ID":"n1"}],"Node":{"ID":"node1"},` +
+			`"Managers":[{"Addr":"x"}],"Mesh":{"Seq":1}}`,
+		`{"Tasks":[{"Task":{}},{"Task":{"ID":"t1","NetworksAttachments":[{}]},"Status":{"State":"nonsense"}}],` +
+			`"Networks":[{}],"Managers":[{}]}`,
+		`{"Tasks":[{"Task":{"ID":"t1","Spec":{"NetworkAttachmentSpec":{}}},"Status":{"State":"complete"}}],` +
+			`"Node":{"Attachments":{"n1":"x"}}}`,
+		`{"Mesh":{"Seq":1,"Complete":true,"Services":[{"ServiceID":"s","Networks":[{}],"Backends":[{"TaskID":"t",` +
+			`"Addrs":[{"Addr":"x"}]}]}],"Peers":[{"NodeID":"n","Addr":"nonsense"}]}}`,
 	} {
 		f.Add(s)
 	}

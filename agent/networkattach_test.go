@@ -319,7 +319,8 @@ func (r *refusing) Disconnect(ctx context.Context, network, containerID string) 
 func TestAttachmentEndsAfterItsContainerIsDisconnected(t *testing.T) {
 	engine := &refusing{fake.New(), 1}
 	engine.SetImage("app", fake.Program{})
-	if _, err := engine.CreateNetwork(t.Context(), "front", network.CreateOptions{Labels: map[string]string{docker.LabelNetworkID: "n1"}}); err != nil {
+	if _, err := engine.CreateNetwork(t.Context(), "front",
+		network.CreateOptions{Labels: map[string]string{docker.LabelNetworkID: "n1"}}); err != nil {
 		t.Fatal(err)
 	}
 	create := func(name string) {
@@ -405,7 +406,8 @@ func TestAttachmentsShareOneAnswerOfTheEngine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		engine := &counting{Engine: fake.New()}
 		engine.SetImage("app", fake.Program{})
-		if _, err := engine.CreateNetwork(t.Context(), "front", network.CreateOptions{Labels: map[string]string{docker.LabelNetworkID: "n1"}}); err != nil {
+		if _, err := engine.CreateNetwork(t.Context(), "front",
+			network.CreateOptions{Labels: map[string]string{docker.LabelNetworkID: "n1"}}); err != nil {
 			t.Fatal(err)
 		}
 		front := &cluster.Network{}

@@ -233,7 +233,8 @@ func TestOnAnEngine(t *testing.T) {
 		n.assignMore(task)
 		n.reaches("spec", running)
 		r := n.report("spec")
-		if r.UID != 1000 || r.Dir != "/bind" || r.Hostname != "web-1" || !slices.Contains(r.Env, "NODE=vm1") || !slices.Contains(r.Env, "A=b") ||
+		if r.UID != 1000 || r.Dir != "/bind" || r.Hostname != "web-1" || !slices.Contains(r.Env, "NODE=vm1") ||
+			!slices.Contains(r.Env, "A=b") ||
 			!slices.Contains(r.Groups, 77) ||
 			r.NoFile != 66 ||
 			r.Somaxcon != "99" ||
@@ -370,7 +371,8 @@ func TestOnAnEngine(t *testing.T) {
 		if err := os.Remove(filepath.Join(dir, "ok")); err != nil {
 			t.Fatal(err)
 		}
-		if st := n.reaches("h1", swarm.TaskStateFailed); st.Err != "task: non-zero exit (0): dockerexec: unhealthy container" {
+		if st := n.reaches("h1",
+			swarm.TaskStateFailed); st.Err != "task: non-zero exit (0): dockerexec: unhealthy container" {
 			t.Errorf("unhealthy: %q", st.Err)
 		}
 		n.end("h1")

@@ -40,7 +40,8 @@ func TestNextStep(t *testing.T) {
 
 func TestTaskThatNeverStartedIsRejected(t *testing.T) {
 	for state, want := range map[swarm.TaskState]swarm.TaskState{
-		swarm.TaskStateAssigned: swarm.TaskStateRejected, swarm.TaskStatePreparing: swarm.TaskStateRejected, swarm.TaskStateReady: swarm.TaskStateRejected,
+		swarm.TaskStateAssigned: swarm.TaskStateRejected, swarm.TaskStatePreparing: swarm.TaskStateRejected,
+		swarm.TaskStateReady:    swarm.TaskStateRejected,
 		swarm.TaskStateStarting: swarm.TaskStateFailed, swarm.TaskStateRunning: swarm.TaskStateFailed,
 	} {
 		if got := stateAfterFailure(state); got != want {

@@ -29,7 +29,8 @@ type usage struct {
 }
 
 func (h usage) String() string {
-	return fmt.Sprintf("heap %s, on disk %s, %d entries in memory, %d objects, %d goroutines; %.0f s", mib(h.Heap), mib(h.Disk), h.Entries, h.Objects, h.Routines, h.Took.Seconds())
+	return fmt.Sprintf("heap %s, on disk %s, %d entries in memory, %d objects, %d goroutines; %.0f s", mib(h.Heap),
+		mib(h.Disk), h.Entries, h.Objects, h.Routines, h.Took.Seconds())
 }
 
 func churnFlags(f *flag.FlagSet) func(context.Context, *table) error {
@@ -139,7 +140,8 @@ func (c *controlPlane) measureUsage(cycles int, took time.Duration) usage {
 	var mem runtime.MemStats
 	runtime.ReadMemStats(&mem)
 	st := c.store.Status()
-	h := usage{Cycles: cycles, Heap: int64(mem.HeapAlloc), Disk: st.DiskBytes, Entries: st.LogEntries, Routines: runtime.NumGoroutine(), Took: took}
+	h := usage{Cycles: cycles, Heap: int64(mem.HeapAlloc), Disk: st.DiskBytes, Entries: st.LogEntries,
+		Routines: runtime.NumGoroutine(), Took: took}
 	snap := c.store.Snapshot()
 	for _, k := range cluster.Kinds() {
 		h.Objects += snap.Len(k)

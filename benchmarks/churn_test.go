@@ -10,7 +10,8 @@ import (
 // Services that come and go leave nothing (I11): what a manager holds after many is what it held after some.
 // `bin/benchmarks churn` does the same ten thousand times, on a disk.
 func TestServicesThatComeAndGoLeaveNothing(t *testing.T) {
-	dir, err := os.MkdirTemp("/dev/shm", "churn") // the disk is not what is tested, and its syncs would take most of the time
+	// the disk is not what is tested, and its syncs would take most of the time
+	dir, err := os.MkdirTemp("/dev/shm", "churn")
 	if err != nil {
 		dir = t.TempDir()
 	}

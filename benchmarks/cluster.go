@@ -91,7 +91,8 @@ type method struct {
 
 // measureScaling compares scaling from 4 to 12 with starting eight containers without a cluster.
 func (t *clusterBenchmark) measureScaling(ctx context.Context) error {
-	ways := []method{t.engines("8 parallel `docker run` on the engines", t.dockerRun), t.engines("8 parallel create and start by the engines' API", t.createStart)}
+	ways := []method{t.engines("8 parallel `docker run` on the engines", t.dockerRun),
+		t.engines("8 parallel create and start by the engines' API", t.createStart)}
 	service := func(s *system, name, suffix string, port uint32) error {
 		if err := s.create(ctx, name, 4, port); err != nil {
 			return err
@@ -140,7 +141,8 @@ func (t *clusterBenchmark) measureScaling(ctx context.Context) error {
 		}
 	}
 	for i, w := range ways {
-		t.out.add(w.name, summary(times[i]), fmt.Sprintf("%.2fx docker run", median(times[i]).Seconds()/median(times[0]).Seconds()))
+		t.out.add(w.name, summary(times[i]),
+			fmt.Sprintf("%.2fx docker run", median(times[i]).Seconds()/median(times[0]).Seconds()))
 	}
 	for _, name := range []string{"plain", "published"} {
 		if err := t.ours.remove(ctx, name); err != nil {
@@ -176,7 +178,8 @@ func (t *clusterBenchmark) engines(name string, run func(ctx context.Context, h 
 	remove := func(ctx context.Context, h lab.Host, name string) error {
 		return t.ours.callAt(ctx, h.EngineSocket, http.MethodDelete, "/containers/"+name+"?force=1", nil, nil)
 	}
-	return method{name, func(ctx context.Context) error { return all(ctx, run) }, func(ctx context.Context) error { return all(ctx, remove) }}
+	return method{name, func(ctx context.Context) error { return all(ctx, run) },
+		func(ctx context.Context) error { return all(ctx, remove) }}
 }
 
 func (t *clusterBenchmark) dockerRun(ctx context.Context, h lab.Host, name string) error {
@@ -189,7 +192,8 @@ func (t *clusterBenchmark) dockerRun(ctx context.Context, h lab.Host, name strin
 }
 
 func (t *clusterBenchmark) createStart(ctx context.Context, h lab.Host, name string) error {
-	if err := t.ours.callAt(ctx, h.EngineSocket, http.MethodPost, "/containers/create?name="+name, container.Config{Image: t.ours.image}, nil); err != nil {
+	if err := t.ours.callAt(ctx, h.EngineSocket, http.MethodPost, "/containers/create?name="+name,
+		container.Config{Image: t.ours.image}, nil); err != nil {
 		return err
 	}
 	return t.ours.callAt(ctx, h.EngineSocket, http.MethodPost, "/containers/"+name+"/start", nil, nil)

@@ -31,12 +31,15 @@ type controlPlane struct {
 }
 
 // newControl opens a store in a new directory below dir and waits until it leads. The caller calls end.
-func newControl(ctx context.Context, dir string, tune ...func(*raftstore.Config)) (c *controlPlane, end func() error, err error) {
+func newControl(
+	ctx context.Context, dir string, tune ...func(*raftstore.Config),
+) (c *controlPlane, end func() error, err error) {
 	dir, err = os.MkdirTemp(dir, "miniswarm-bench-")
 	if err != nil {
 		return nil, nil, err
 	}
-	cfg := raftstore.Config{Dir: dir, NodeID: "bench", Addr: "127.0.0.1:2377", Bootstrap: true, Transport: raftstore.Alone(), Key: make([]byte, raftstore.KeySize)}
+	cfg := raftstore.Config{Dir: dir, NodeID: "bench", Addr: "127.0.0.1:2377", Bootstrap: true,
+		Transport: raftstore.Alone(), Key: make([]byte, raftstore.KeySize)}
 	for _, f := range tune {
 		f(&cfg)
 	}
@@ -61,7 +64,8 @@ func newControl(ctx context.Context, dir string, tune ...func(*raftstore.Config)
 
 // newControlOn returns the leader's loop over a store that leads.
 func newControlOn(store *raftstore.Store) *controlPlane {
-	c := &controlPlane{store: store, planner: orchestrator.New(orchestrator.Options{}), ids: cluster.RandomIDs(rand.Reader), watch: store.Watch(4096)}
+	c := &controlPlane{store: store, planner: orchestrator.New(orchestrator.Options{}),
+		ids: cluster.RandomIDs(rand.Reader), watch: store.Watch(4096)}
 	c.planner.Reset(c.watch.Start)
 	c.seen = c.watch.Start.Index()
 	return c
@@ -160,7 +164,8 @@ func (c *controlPlane) readyNodes(n int) []cluster.Change {
 func (c *controlPlane) newService(i int, replicas uint64) *cluster.Service {
 	s := &cluster.Service{}
 	s.ID, s.Spec.Name = c.ids.Next(), fmt.Sprintf("service%d", i)
-	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "registry.example.com/app:1.2.3", Env: []string{"A=1", "B=2"}}
+	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "registry.example.com/app:1.2.3",
+		Env: []string{"A=1", "B=2"}}
 	s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &replicas}
 	return s
 }
@@ -179,8 +184,9 @@ func (c *controlPlane) report(ctx context.Context) (int, error) {
 		case t.Status.State == swarm.TaskStateRunning || t.DesiredState != swarm.TaskStateRunning:
 			continue
 		}
-		changes = append(changes, cluster.PatchTask(t.ID, cluster.TaskPatch{Status: &swarm.TaskStatus{State: state, Timestamp: time.Now(), Message: "started",
-			ContainerStatus: &swarm.ContainerStatus{ContainerID: t.ID + t.ID, PID: 4711}}}))
+		changes = append(changes, cluster.PatchTask(t.ID,
+			cluster.TaskPatch{Status: &swarm.TaskStatus{State: state, Timestamp: time.Now(), Message: "started",
+				ContainerStatus: &swarm.ContainerStatus{ContainerID: t.ID + t.ID, PID: 4711}}}))
 	}
 	return len(changes), c.put(ctx, changes)
 }

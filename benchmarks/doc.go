@@ -5,7 +5,7 @@
 //	go run ./benchmarks million              decide and store 1,000,000 tasks
 //	go run ./benchmarks scale                4 -> 12 among 10,000 nodes and 100,000 tasks
 //	go run ./benchmarks writes               committed updates a second, beside etcd
-//	go run ./benchmarks cluster              hosts with engines: scaling, failures, lost requests, beside Docker Swarm (root)
+//	go run ./benchmarks cluster              real hosts: scaling, failures, lost requests, beside Docker Swarm (root)
 //	go run ./benchmarks idle                 what daemons take that have nothing to do (root)
 //
 // The other benchmarks are next to what they measure: `go test -bench` in scheduler, orchestrator, raftstore and

@@ -93,7 +93,8 @@ func (s *system) failHost(ctx context.Context, host, via lab.Host) (time.Duratio
 		tasks, err := s.tasks(ctx, via, "site")
 		n := 0
 		for _, task := range tasks {
-			if task.NodeID != node && task.Status.State == swarm.TaskStateRunning && task.DesiredState == swarm.TaskStateRunning {
+			if task.NodeID != node && task.Status.State == swarm.TaskStateRunning &&
+				task.DesiredState == swarm.TaskStateRunning {
 				n++
 			}
 		}
@@ -157,7 +158,8 @@ func (s *system) killLeader(ctx context.Context) (time.Duration, error) {
 	defer tick.Stop()
 	for i := 0; ; i++ {
 		attempts.Go(func() {
-			spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: fmt.Sprintf("write-%d-%d", killed.UnixNano(), i)}, Data: []byte("x")}
+			spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: fmt.Sprintf("write-%d-%d", killed.UnixNano(),
+				i)}, Data: []byte("x")}
 			if s.call(writing, other, http.MethodPost, "/configs/create", spec, nil) == nil {
 				select {
 				case accepted <- time.Now():

@@ -116,7 +116,8 @@ func (c *httpClients) lossesSince(failed time.Time) (l losses) {
 }
 
 func (l losses) String() string {
-	return fmt.Sprintf("%d requests; lost or stalled: %d on new connections, the last begun %.2f s after the failure; %d on kept ones, the last begun %.2f s after; %d refused by replicas that did not listen yet; %d before it",
+	return fmt.Sprintf("%d requests; lost or stalled: %d on new connections, the last begun %.2f s after the "+
+		"failure; %d on kept ones, the last begun %.2f s after; %d refused by replicas that did not listen yet; %d before it",
 		l.Requests, l.New, l.LastNew.Seconds(), l.Kept, l.LastKept.Seconds(), l.Refused, l.Before)
 }
 

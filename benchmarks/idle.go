@@ -70,7 +70,8 @@ func (s *system) idle(ctx context.Context, out *table, managers int, length time
 		if i >= managers {
 			role = "worker"
 		}
-		for _, p := range []struct{ what, socket string }{{"miniswarm, " + role, h.DaemonSocket}, {s.name + "'s dockerd, " + role, h.EngineSocket}} {
+		for _, p := range []struct{ what, socket string }{{"miniswarm, " + role, h.DaemonSocket},
+			{s.name + "'s dockerd, " + role, h.EngineSocket}} {
 			if s.socket(h) == h.EngineSocket && p.socket == h.DaemonSocket {
 				continue // Docker Swarm is in dockerd
 			}
@@ -102,7 +103,8 @@ func (s *system) idle(ctx context.Context, out *table, managers int, length time
 		if err != nil {
 			return err
 		}
-		out.add(d.what, "resident "+mib(resident), "of it own "+mib(own), fmt.Sprintf("%.2f %% of a core", 100*(used-d.used).Seconds()/time.Since(begun).Seconds()))
+		out.add(d.what, "resident "+mib(resident), "of it own "+mib(own),
+			fmt.Sprintf("%.2f %% of a core", 100*(used-d.used).Seconds()/time.Since(begun).Seconds()))
 	}
 	return nil
 }

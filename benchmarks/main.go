@@ -103,7 +103,8 @@ func (t *table) add(what string, figures ...string) {
 func (t *table) finish() error {
 	t.LoadAfter = loadAverage()
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
-	fmt.Fprintf(w, "\n%s (load average before %s, after %s, %.0f s)\n", t.Measurement, t.LoadBefore, t.LoadAfter, time.Since(t.Began).Seconds())
+	fmt.Fprintf(w, "\n%s (load average before %s, after %s, %.0f s)\n", t.Measurement, t.LoadBefore, t.LoadAfter,
+		time.Since(t.Began).Seconds())
 	for _, r := range t.Rows {
 		fmt.Fprintf(w, "%s\t%s\n", r.What, strings.Join(r.Figures, "\t"))
 	}

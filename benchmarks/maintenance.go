@@ -23,10 +23,12 @@ func (t *clusterBenchmark) measureMaintenance(ctx context.Context) error {
 	replicas := uint64(upkeepReplicas)
 	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "upkeep"}}
 	spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: s.image, StopGracePeriod: &grace,
-		Healthcheck: &container.HealthConfig{Test: []string{"CMD", "/prime", "-healthcheck"}, Interval: interval, Timeout: grace, Retries: 10}}
+		Healthcheck: &container.HealthConfig{Test: []string{"CMD", "/prime", "-healthcheck"}, Interval: interval,
+			Timeout: grace, Retries: 10}}
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &replicas}
 	spec.UpdateConfig = &swarm.UpdateConfig{Parallelism: 2, Monitor: time.Second}
-	spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{Protocol: swarm.PortConfigProtocolTCP, TargetPort: 8000, PublishedPort: upkeepPort}}}
+	spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{Protocol: swarm.PortConfigProtocolTCP,
+		TargetPort: 8000, PublishedPort: upkeepPort}}}
 	if err := s.waitReady(ctx); err != nil {
 		return err
 	}
@@ -50,7 +52,8 @@ func (t *clusterBenchmark) measureMaintenance(ctx context.Context) error {
 			for _, n := range nodes {
 				if n.Description.Hostname == worker.Name {
 					n.Spec.Availability = a
-					if err := s.call(ctx, via, http.MethodPost, fmt.Sprintf("/nodes/%s/update?version=%d", n.ID, n.Version.Index), n.Spec, nil); err != nil {
+					if err := s.call(ctx, via, http.MethodPost, fmt.Sprintf("/nodes/%s/update?version=%d", n.ID,
+						n.Version.Index), n.Spec, nil); err != nil {
 						return err
 					}
 					return s.waitRunning(ctx, via, "upkeep", upkeepReplicas, "")
@@ -115,7 +118,8 @@ func (s *system) rollingUpdate(ctx context.Context) error {
 		return err
 	}
 	service.Spec.TaskTemplate.ForceUpdate++
-	if err := s.call(ctx, via, http.MethodPost, fmt.Sprintf("/services/%s/update?version=%d", service.ID, service.Version.Index), service.Spec, nil); err != nil {
+	if err := s.call(ctx, via, http.MethodPost, fmt.Sprintf("/services/%s/update?version=%d", service.ID,
+		service.Version.Index), service.Spec, nil); err != nil {
 		return err
 	}
 	return waitUntil(ctx, "the update completes", func(ctx context.Context) (bool, error) {

@@ -112,7 +112,8 @@ func summary(v []time.Duration) string {
 	if len(v) == 1 {
 		return fmt.Sprintf("%.2f s", v[0].Seconds())
 	}
-	return fmt.Sprintf("%.2f s (%.2f-%.2f, %d rounds)", median(v).Seconds(), slices.Min(v).Seconds(), slices.Max(v).Seconds(), len(v))
+	return fmt.Sprintf("%.2f s (%.2f-%.2f, %d rounds)", median(v).Seconds(), slices.Min(v).Seconds(),
+		slices.Max(v).Seconds(), len(v))
 }
 
 func mib(n int64) string { return fmt.Sprintf("%.0f MiB", float64(n)/(1<<20)) }

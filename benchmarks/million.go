@@ -29,7 +29,8 @@ func millionFlags(f *flag.FlagSet) func(context.Context, *table) error {
 	dir := f.String("dir", "", "`directory` on the disk to measure; the system's temporary one by default")
 	profile := f.String("cpuprofile", "", "write processor profiles to `file`.NODES.SERVICES")
 	return func(ctx context.Context, out *table) error {
-		for _, m := range []million{{Nodes: 1000, Services: 1}, {Nodes: 1000, Services: 1000}, {Nodes: 10_000, Services: 1}, {Nodes: 10_000, Services: 1000}} {
+		for _, m := range []million{{Nodes: 1000, Services: 1}, {Nodes: 1000, Services: 1000},
+			{Nodes: 10_000, Services: 1}, {Nodes: 10_000, Services: 1000}} {
 			m.Tasks, m.Dir = *tasks, *dir
 			if *profile != "" {
 				m.Profile = fmt.Sprintf("%s.%d.%d", *profile, m.Nodes, m.Services)
@@ -38,10 +39,13 @@ func millionFlags(f *flag.FlagSet) func(context.Context, *table) error {
 			if err := runChild(ctx, "million", m, &r); err != nil {
 				return err
 			}
-			out.add(fmt.Sprintf("%d tasks, %d services, %d nodes", m.Tasks, m.Services, m.Nodes), fmt.Sprintf("%.1f s", r.Wall.Seconds()),
-				fmt.Sprintf("decided in %.2f s (%.2f µs a task)", r.Plan.Seconds(), float64(r.Plan.Microseconds())/float64(m.Tasks)),
+			out.add(fmt.Sprintf("%d tasks, %d services, %d nodes", m.Tasks, m.Services, m.Nodes),
+				fmt.Sprintf("%.1f s", r.Wall.Seconds()),
+				fmt.Sprintf("decided in %.2f s (%.2f µs a task)", r.Plan.Seconds(),
+					float64(r.Plan.Microseconds())/float64(m.Tasks)),
 				fmt.Sprintf("stored in %.1f s", r.Commit.Seconds()), fmt.Sprintf("cpu %.1f s", r.CPU.Seconds()),
-				"peak resident "+mib(r.Peak), "live heap after "+mib(r.Live), "on disk "+mib(r.Disk), fmt.Sprintf("%d passes", r.Passes))
+				"peak resident "+mib(r.Peak), "live heap after "+mib(r.Live), "on disk "+mib(r.Disk),
+				fmt.Sprintf("%d passes", r.Passes))
 		}
 		return nil
 	}

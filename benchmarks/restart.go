@@ -39,7 +39,8 @@ type concurrentWrites struct {
 }
 
 func (w concurrentWrites) String() string {
-	return fmt.Sprintf("%.2f s, %.0f writes/s beside it, p99 %.1f ms, the longest %.1f ms", w.Took.Seconds(), float64(w.Writes)/w.Took.Seconds(), w.P99.Seconds()*1e3, w.Longest.Seconds()*1e3)
+	return fmt.Sprintf("%.2f s, %.0f writes/s beside it, p99 %.1f ms, the longest %.1f ms", w.Took.Seconds(),
+		float64(w.Writes)/w.Took.Seconds(), w.P99.Seconds()*1e3, w.Longest.Seconds()*1e3)
 }
 
 func restartFlags(f *flag.FlagSet) func(context.Context, *table) error {
@@ -57,7 +58,8 @@ func restartFlags(f *flag.FlagSet) func(context.Context, *table) error {
 		out.add(what+fmt.Sprintf("%d clients alone", r.Clients), got.Alone.String())
 		out.add(what+"a snapshot of "+mib(got.SnapshotBytes)+" is written", got.Snapshot.String())
 		out.add(what+"a new manager catches up and votes", got.Join.String())
-		out.add(what+"a manager starts again", fmt.Sprintf("disk read after %.2f s, next write after %.2f s, everything looked at after %.2f s", got.Opened.Seconds(), got.Wrote.Seconds(), got.Decided.Seconds()))
+		out.add(what+"a manager starts again", fmt.Sprintf("disk read after %.2f s, next write after %.2f s, "+
+			"everything looked at after %.2f s", got.Opened.Seconds(), got.Wrote.Seconds(), got.Decided.Seconds()))
 		return nil
 	}
 }
@@ -127,7 +129,9 @@ func (r restart) fill(ctx context.Context, store *raftstore.Store) error {
 
 // snapshot has clients write until the store begins a snapshot by itself, and measures those that write while it is
 // written.
-func (r restart) snapshot(ctx context.Context, store *raftstore.Store, dir string) (w concurrentWrites, size int64, err error) {
+func (r restart) snapshot(
+	ctx context.Context, store *raftstore.Store, dir string,
+) (w concurrentWrites, size int64, err error) {
 	before := store.Status().SnapshotIndex
 	var from time.Time
 	var all []completedWrite
@@ -166,7 +170,8 @@ func (r restart) snapshot(ctx context.Context, store *raftstore.Store, dir strin
 // reopen opens the files of a stopped manager, writes, and runs the loop of a new leader.
 func (r restart) reopen(ctx context.Context, dir string, got *restartResult) (err error) {
 	begun := time.Now()
-	store, err := raftstore.Open(raftstore.Config{Dir: dir, NodeID: "node0", Addr: "127.0.0.1:1", Transport: raftstore.Alone(), Key: make([]byte, raftstore.KeySize)})
+	store, err := raftstore.Open(raftstore.Config{Dir: dir, NodeID: "node0", Addr: "127.0.0.1:1",
+		Transport: raftstore.Alone(), Key: make([]byte, raftstore.KeySize)})
 	if err != nil {
 		return err
 	}
@@ -204,7 +209,9 @@ type completedWrite struct {
 }
 
 // writeDuring lets clients write until something else is done.
-func writeDuring(ctx context.Context, store *raftstore.Store, clients int, beside func(context.Context) error) (concurrentWrites, error) {
+func writeDuring(
+	ctx context.Context, store *raftstore.Store, clients int, beside func(context.Context) error,
+) (concurrentWrites, error) {
 	var all []completedWrite
 	took, err := recordWrites(ctx, store, clients, &all, beside)
 	return summarize(all, took), err
@@ -222,7 +229,9 @@ func summarize(all []completedWrite, took time.Duration) concurrentWrites {
 	return concurrentWrites{took, len(all), times[len(times)*99/100], times[len(times)-1]}
 }
 
-func recordWrites(ctx context.Context, store *raftstore.Store, clients int, all *[]completedWrite, beside func(context.Context) error) (time.Duration, error) {
+func recordWrites(
+	ctx context.Context, store *raftstore.Store, clients int, all *[]completedWrite, beside func(context.Context) error,
+) (time.Duration, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var mu sync.Mutex

@@ -146,7 +146,8 @@ func (c *controlPlane) removeStopped(ctx context.Context, service string) error 
 	var changes []cluster.Change
 	for t := range c.store.Snapshot().TasksOfService(service) {
 		if t.DesiredState != swarm.TaskStateRunning {
-			changes = append(changes, cluster.PatchTask(t.ID, cluster.TaskPatch{Status: &swarm.TaskStatus{State: swarm.TaskStateShutdown, Timestamp: time.Now()}}))
+			changes = append(changes, cluster.PatchTask(t.ID,
+				cluster.TaskPatch{Status: &swarm.TaskStatus{State: swarm.TaskStateShutdown, Timestamp: time.Now()}}))
 		}
 	}
 	if err := c.put(ctx, changes); err != nil {

@@ -45,7 +45,8 @@ func build(ctx context.Context) (b built, err error) {
 	}
 	b.miniswarm, b.image = filepath.Join(b.dir, "miniswarm"), filepath.Join(b.dir, "image")
 	err = os.Mkdir(b.image, 0o755)
-	for out, pkg := range map[string]string{b.miniswarm: "./cmd/miniswarm", filepath.Join(b.image, "prime"): "./examples/prime"} {
+	for out, pkg := range map[string]string{b.miniswarm: "./cmd/miniswarm",
+		filepath.Join(b.image, "prime"): "./examples/prime"} {
 		cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", out, pkg)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if said, e := cmd.CombinedOutput(); e != nil {
@@ -65,7 +66,8 @@ func (b built) remove() error { return os.RemoveAll(b.dir) }
 // newMiniswarm brings up hosts and a miniswarm cluster on them, managers first.
 func newMiniswarm(ctx context.Context, b built, hosts, managers int) (*system, error) {
 	s := &system{name: "miniswarm", socket: func(h lab.Host) string { return h.DaemonSocket }}
-	err := s.up(ctx, b, lab.Options{Name: fmt.Sprint("bench", os.Getpid()), Nodes: hosts, Managers: managers, MiniswarmBinary: b.miniswarm, Cluster: true})
+	err := s.up(ctx, b, lab.Options{Name: fmt.Sprint("bench", os.Getpid()), Nodes: hosts, Managers: managers,
+		MiniswarmBinary: b.miniswarm, Cluster: true})
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +78,8 @@ func newMiniswarm(ctx context.Context, b built, hosts, managers int) (*system, e
 // newSwarm brings up hosts with engines only and makes them a Docker Swarm.
 func newSwarm(ctx context.Context, b built, hosts, managers int) (*system, error) {
 	s := &system{name: "Docker Swarm", socket: func(h lab.Host) string { return h.EngineSocket }}
-	if err := s.up(ctx, b, lab.Options{Name: fmt.Sprint("benchswarm", os.Getpid()), Nodes: hosts, NoDaemon: true}); err != nil {
+	if err := s.up(ctx, b, lab.Options{Name: fmt.Sprint("benchswarm", os.Getpid()), Nodes: hosts,
+		NoDaemon: true}); err != nil {
 		return nil, err
 	}
 	s.kill, s.revive = s.KillEngine, s.StartEngine
@@ -117,7 +120,8 @@ func (s *system) up(ctx context.Context, b built, opts lab.Options) (err error) 
 
 func (s *system) formSwarm(ctx context.Context, managers int) error {
 	first := s.hosts[0]
-	if err := s.call(ctx, first, http.MethodPost, "/swarm/init", swarm.InitRequest{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: first.Addr.String()}, nil); err != nil {
+	if err := s.call(ctx, first, http.MethodPost, "/swarm/init", swarm.InitRequest{ListenAddr: "0.0.0.0:2377",
+		AdvertiseAddr: first.Addr.String()}, nil); err != nil {
 		return err
 	}
 	var cluster swarm.Swarm
@@ -129,7 +133,8 @@ func (s *system) formSwarm(ctx context.Context, managers int) error {
 		if i+1 < managers {
 			token = cluster.JoinTokens.Manager
 		}
-		req := swarm.JoinRequest{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: h.Addr.String(), RemoteAddrs: []string{first.Addr.String() + ":2377"}, JoinToken: token}
+		req := swarm.JoinRequest{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: h.Addr.String(),
+			RemoteAddrs: []string{first.Addr.String() + ":2377"}, JoinToken: token}
 		if err := s.call(ctx, h, http.MethodPost, "/swarm/join", req, nil); err != nil {
 			return err
 		}
@@ -188,7 +193,8 @@ func (s *system) create(ctx context.Context, name string, replicas uint64, publi
 	spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: s.image, StopGracePeriod: &grace}
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &replicas}
 	if published != 0 {
-		spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{Protocol: swarm.PortConfigProtocolTCP, TargetPort: 8000, PublishedPort: published}}}
+		spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{Protocol: swarm.PortConfigProtocolTCP,
+			TargetPort: 8000, PublishedPort: published}}}
 	}
 	return s.call(ctx, s.hosts[0], http.MethodPost, "/services/create", spec, nil)
 }
@@ -200,7 +206,8 @@ func (s *system) scale(ctx context.Context, via lab.Host, name string, replicas 
 		return err
 	}
 	service.Spec.Mode.Replicated.Replicas = &replicas
-	return s.call(ctx, via, http.MethodPost, fmt.Sprintf("/services/%s/update?version=%d", service.ID, service.Version.Index), service.Spec, nil)
+	return s.call(ctx, via, http.MethodPost, fmt.Sprintf("/services/%s/update?version=%d", service.ID,
+		service.Version.Index), service.Spec, nil)
 }
 
 func (s *system) remove(ctx context.Context, name string) error {
@@ -269,7 +276,8 @@ func (s *system) waitReady(ctx context.Context) error {
 	return waitUntil(ctx, s.name+": all nodes are ready", func(ctx context.Context) (bool, error) {
 		n, err := s.nodes(ctx, s.hosts[0])
 		for _, node := range n {
-			if node.Status.State != swarm.NodeStateReady || node.ManagerStatus != nil && node.ManagerStatus.Reachability != swarm.ReachabilityReachable {
+			if node.Status.State != swarm.NodeStateReady || node.ManagerStatus != nil &&
+				node.ManagerStatus.Reachability != swarm.ReachabilityReachable {
 				return false, err
 			}
 		}

@@ -65,7 +65,8 @@ func writesFlags(f *flag.FlagSet) func(context.Context, *table) error {
 				if err := runChild(ctx, "writes", writes{n, counts, *seconds, *dir}, &ours); err != nil {
 					return err
 				}
-				cmd := exec.CommandContext(ctx, etcd, "-members", strconv.Itoa(n), "-clients", *clients, "-seconds", fmt.Sprint(*seconds), "-dir", *dir, fmt.Sprintf("-tls=%v", *etcdTLS))
+				cmd := exec.CommandContext(ctx, etcd, "-members", strconv.Itoa(n), "-clients", *clients, "-seconds",
+					fmt.Sprint(*seconds), "-dir", *dir, fmt.Sprintf("-tls=%v", *etcdTLS))
 				if err := decodeOutput(cmd, &theirs); err != nil {
 					return err
 				}
@@ -78,7 +79,8 @@ func writesFlags(f *flag.FlagSet) func(context.Context, *table) error {
 		for _, n := range groups {
 			for _, c := range counts {
 				ours, theirs := medianRound(all[key("ours", n, c)]), medianRound(all[key("etcd", n, c)])
-				out.add(fmt.Sprintf("%d members, %d clients", n, c), "miniswarm "+ours.String(), "etcd "+theirs.String(), fmt.Sprintf("%.2fx etcd", ours.PerSecond/theirs.PerSecond))
+				out.add(fmt.Sprintf("%d members, %d clients", n, c), "miniswarm "+ours.String(),
+					"etcd "+theirs.String(), fmt.Sprintf("%.2fx etcd", ours.PerSecond/theirs.PerSecond))
 			}
 		}
 		return nil
@@ -86,7 +88,8 @@ func writesFlags(f *flag.FlagSet) func(context.Context, *table) error {
 }
 
 func (p point) String() string {
-	return fmt.Sprintf("%.0f/s (p50 %.2f ms, p99 %.1f ms, cpu %.0f µs)", p.PerSecond, p.P50.Seconds()*1e3, p.P99.Seconds()*1e3, p.CPUMicros)
+	return fmt.Sprintf("%.0f/s (p50 %.2f ms, p99 %.1f ms, cpu %.0f µs)", p.PerSecond, p.P50.Seconds()*1e3,
+		p.P99.Seconds()*1e3, p.CPUMicros)
 }
 
 // medianRound is the round with the median rate.
@@ -187,7 +190,8 @@ func measureWrites(ctx context.Context, leader *raftstore.Store, n int, length t
 		return point{}, err
 	}
 	all := slices.Sorted(slices.Values(slices.Concat(latencies...)))
-	return point{n, float64(len(all)) / took.Seconds(), all[len(all)/2], all[len(all)*99/100], float64(used.Microseconds()) / float64(len(all))}, nil
+	return point{n, float64(len(all)) / took.Seconds(), all[len(all)/2], all[len(all)*99/100],
+		float64(used.Microseconds()) / float64(len(all))}, nil
 }
 
 // group is several members in this process that talk over TLS on the loopback. The first one leads.
@@ -220,7 +224,8 @@ func newGroup(ctx context.Context, n int, dir string) (_ *group, err error) {
 // join adds a member, the first of all or one more, and waits until it votes.
 func (g *group) join(ctx context.Context) (err error) {
 	i := len(g.members)
-	cfg := raftstore.Config{Dir: filepath.Join(g.dir, fmt.Sprint(i)), NodeID: fmt.Sprint("node", i), Bootstrap: i == 0, Key: make([]byte, raftstore.KeySize)}
+	cfg := raftstore.Config{Dir: filepath.Join(g.dir, fmt.Sprint(i)), NodeID: fmt.Sprint("node", i), Bootstrap: i == 0,
+		Key: make([]byte, raftstore.KeySize)}
 	if cfg.Addr, err = freeAddr(); err != nil {
 		return err
 	}

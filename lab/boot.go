@@ -53,7 +53,8 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	}
 	word := make([]byte, len("ready"))
 	if _, err := io.ReadFull(ready, word); err != nil {
-		return h, fmt.Errorf("boot host %s: the first process failed; the end of %s:\n%s", h.Name, l.path(h.Name, bootLog), tail(l.path(h.Name, bootLog), 5))
+		return h, fmt.Errorf("boot host %s: the first process failed; the end of %s:\n%s", h.Name,
+			l.path(h.Name, bootLog), tail(l.path(h.Name, bootLog), 5))
 	}
 	if err := l.fabric().plug(ctx, h, h.Init); err != nil {
 		return h, fmt.Errorf("boot host %s: %w", h.Name, err)
@@ -99,7 +100,8 @@ func (l *Lab) startInit(h *hostRecord) (*os.File, error) {
 // writeHostFiles writes the files of the host's disk that are missing: all of them before the first boot.
 func (l *Lab) writeHostFiles(h hostRecord) error {
 	upper := l.path(h.Name, "etc", "upper")
-	for _, dir := range []string{filepath.Join(upper, "docker"), l.path(h.Name, "etc", "work"), l.path(h.Name, "docker"), l.path(h.Name, stateDir)} {
+	for _, dir := range []string{filepath.Join(upper, "docker"), l.path(h.Name, "etc", "work"),
+		l.path(h.Name, "docker"), l.path(h.Name, stateDir)} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
@@ -182,7 +184,8 @@ func (l *Lab) daemonUp(ctx context.Context, h hostRecord) error {
 			return fmt.Errorf("start miniswarm daemon on %s: %w", h.Name, err)
 		}
 		if !h.Home.IsValid() { // a host that was moved has an address that the daemon must find by itself
-			args = append(args, "--listen-addr", netip.AddrPortFrom(h.Addr, clusterPort).String(), "--advertise-addr", h.Addr.String())
+			args = append(args, "--listen-addr", netip.AddrPortFrom(h.Addr, clusterPort).String(), "--advertise-addr",
+				h.Addr.String())
 		}
 		p, err := l.spawnWithClock(ctx, h, daemonLog, append(args, l.opts.DaemonArgs...))
 		if err != nil {
@@ -208,7 +211,8 @@ func (l *Lab) awaitStateLock(ctx context.Context, h hostRecord) error {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil // there was none yet
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, endTimeout, fmt.Errorf("another daemon still uses the state directory after %s", endTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, endTimeout,
+		fmt.Errorf("another daemon still uses the state directory after %s", endTimeout))
 	defer cancel()
 	unlock, err := lock(ctx, path)
 	if err != nil {
@@ -221,7 +225,8 @@ func (l *Lab) awaitStateLock(ctx context.Context, h hostRecord) error {
 // spawn starts a program inside a host as a child of the host's first process, its output appended to a log.
 func (l *Lab) spawn(ctx context.Context, h hostRecord, log string, argv []string) (process, error) {
 	args := append([]string{"-t", strconv.Itoa(h.Init.PID), "-m", "-u", "-i", "-n", "-p", "--",
-		"/bin/sh", "-c", `cd /; log=$1; shift; setsid "$@" </dev/null >>"$log" 2>&1 & echo $!`, "sh", l.path(h.Name, log)}, argv...)
+		"/bin/sh", "-c", `cd /; log=$1; shift; setsid "$@" </dev/null >>"$log" 2>&1 & echo $!`, "sh",
+		l.path(h.Name, log)}, argv...)
 	path, err := lookTool("nsenter")
 	if err != nil {
 		return process{}, err
@@ -258,11 +263,13 @@ func (l *Lab) waitForAPI(ctx context.Context, p process, what, host, socket, log
 	}}
 	return until(ctx, 25*time.Millisecond, func() (bool, error) {
 		if !p.alive() {
-			return false, fmt.Errorf("%s on %s has ended; the end of %s:\n%s", what, host, l.path(host, log), tail(l.path(host, log), 10))
+			return false, fmt.Errorf("%s on %s has ended; the end of %s:\n%s", what, host, l.path(host, log),
+				tail(l.path(host, log), 10))
 		}
 		return ping(ctx, client, "http://lab/_ping") == nil, nil
 	}, func() error {
-		return fmt.Errorf("%s on %s does not answer; the end of %s:\n%s", what, host, l.path(host, log), tail(l.path(host, log), 10))
+		return fmt.Errorf("%s on %s does not answer; the end of %s:\n%s", what, host, l.path(host, log),
+			tail(l.path(host, log), 10))
 	})
 }
 

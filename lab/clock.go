@@ -27,7 +27,8 @@ func (l *Lab) setClock(ctx context.Context, host string, to time.Duration) error
 		return err
 	}
 	if h.Daemon.alive() {
-		ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout, fmt.Errorf("not done within %s; if the host is paused, resume it first", clockTimeout))
+		ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout,
+			fmt.Errorf("not done within %s; if the host is paused, resume it first", clockTimeout))
 		defer cancel()
 		if err := shiftClock(ctx, h.Daemon, to, true); err != nil {
 			return fmt.Errorf("set the clock of the daemon on %s: %w", host, err)
@@ -52,7 +53,8 @@ func (l *Lab) spawnWithClock(ctx context.Context, h hostRecord, log string, argv
 	ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout, fmt.Errorf("not done within %s", clockTimeout))
 	defer cancel()
 	if err := atExec(ctx, p, func() error { return shiftClock(ctx, p, h.Ahead, false) }); err != nil {
-		return p, errors.Join(fmt.Errorf("set the clock of the new process: %w", err), signalProcess(p, sigKill)) // it would stay stopped for ever
+		// it would stay stopped for ever
+		return p, errors.Join(fmt.Errorf("set the clock of the new process: %w", err), signalProcess(p, sigKill))
 	}
 	return p, nil
 }

@@ -60,7 +60,8 @@ func (l *Lab) form(ctx context.Context, hosts []Host, say progressFunc) error {
 
 // miniswarm runs the miniswarm command line inside a host against that host's daemon.
 func (l *Lab) miniswarm(ctx context.Context, host string, args ...string) (string, error) {
-	out, err := l.Output(ctx, host, append([]string{l.opts.MiniswarmBinary, "--host", "unix://" + l.path(host, daemonSocket)}, args...)...)
+	out, err := l.Output(ctx, host,
+		append([]string{l.opts.MiniswarmBinary, "--host", "unix://" + l.path(host, daemonSocket)}, args...)...)
 	if err != nil {
 		return out, fmt.Errorf("run miniswarm %s: %w", args[0], err)
 	}

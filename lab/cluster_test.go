@@ -97,10 +97,12 @@ func TestCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		vm2, _ := l.Host("vm2")
-		if want := []string{"DOCKER_HOST=unix://" + vm2.EngineSocket, "MINISWARM_HOST=unix://" + vm2.DaemonSocket}; !slices.Equal(env, want) {
+		if want := []string{"DOCKER_HOST=unix://" + vm2.EngineSocket,
+			"MINISWARM_HOST=unix://" + vm2.DaemonSocket}; !slices.Equal(env, want) {
 			t.Errorf("env: got %q, want %q", env, want)
 		}
-		if got := output(t, again, "vm2", "sh", "-c", `echo $DOCKER_HOST; readlink /run/miniswarm.sock`); got != "unix://"+vm2.EngineSocket+"\n"+vm2.DaemonSocket {
+		got := output(t, again, "vm2", "sh", "-c", `echo $DOCKER_HOST; readlink /run/miniswarm.sock`)
+		if got != "unix://"+vm2.EngineSocket+"\n"+vm2.DaemonSocket {
 			t.Errorf("inside vm2: %s", got)
 		}
 		if _, err := again.Env("vm9"); err == nil || !strings.Contains(err.Error(), "vm1, vm2, vm3, vm4") {
@@ -131,9 +133,10 @@ func members(t *testing.T, l *lab.Lab) []string {
 }
 
 func answer(ctx context.Context, socket string) error {
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", socket)
-	}}}
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", socket)
+		}}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://daemon/_ping", nil)
 	if err != nil {
 		return err

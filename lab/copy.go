@@ -88,7 +88,8 @@ func (l *Lab) copyDisk(ctx context.Context, from, to string) error {
 			continue
 		}
 		// Extended attributes are what overlay file systems mark deleted files with.
-		if _, err := run(ctx, "", "cp", "-a", "--reflink=auto", "--sparse=always", l.path(from, part), l.path(to, part)); err != nil {
+		if _, err := run(ctx, "", "cp", "-a", "--reflink=auto", "--sparse=always", l.path(from, part),
+			l.path(to, part)); err != nil {
 			return err
 		}
 	}
@@ -102,7 +103,8 @@ func (l *Lab) copyDisk(ctx context.Context, from, to string) error {
 		if err != nil {
 			return err
 		}
-		if err := os.WriteFile(path, bytes.ReplaceAll(text, []byte(l.path(from, "docker")), []byte(l.path(to, "docker"))), 0o600); err != nil {
+		if err := os.WriteFile(path, bytes.ReplaceAll(text, []byte(l.path(from, "docker")),
+			[]byte(l.path(to, "docker"))), 0o600); err != nil {
 			return err
 		}
 	}

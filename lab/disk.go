@@ -73,5 +73,6 @@ func (l *Lab) injectDiskFault(ctx context.Context, host, fault string, do func(a
 	if l.opts.DiskMiB == 0 {
 		return fmt.Errorf("host %s has no disk of its own: create the lab with 'miniswarm lab up --disk 1024'", host)
 	}
-	return l.injectFault(ctx, host, fault, func(_ context.Context, h hostRecord) error { return do(innerPath(h, l.path(host, stateDir))) })
+	return l.injectFault(ctx, host, fault,
+		func(_ context.Context, h hostRecord) error { return do(innerPath(h, l.path(host, stateDir))) })
 }

@@ -14,17 +14,18 @@
 //
 // # Faults
 //
-//   - Power failure: [Lab.Fail] removes the network port first, so that no peer receives a FIN or RST from dying sockets. Then it
-//     kills the first process of the host, and with it the whole pid namespace: engine, containers and daemon. [Lab.Start] boots
-//     the same disk with the same address.
-//   - Network: [Lab.Cut] switches the port off. [Lab.Lose] drops some or all frames in one direction between two hosts.
-//     [Lab.Heal] ends both.
-//   - Processes: [Lab.KillDaemon] and [Lab.KillEngine] kill one process and leave the containers running. [Lab.PauseDaemon] and
-//     [Lab.PauseEngine] stop it with SIGSTOP. [Lab.Pause] freezes the whole host, [Lab.Starve] limits its processor time.
-//     [Lab.Resume] ends them.
-//   - Disk, where the daemon's state has its own file system (Options.DiskMiB): [Lab.FillDisk] until [Lab.FreeDisk], and
-//     [Lab.HangDisk] until [Lab.Resume].
-//   - [Lab.Move] changes a host's address, [Lab.Copy] clones a host, [Lab.SetClock] changes the date that a daemon sees.
+//   - Power failure: [Lab.Fail] removes the network port first, so that no peer receives a FIN or RST from dying
+//     sockets. Then it kills the first process of the host, and with it the whole pid namespace: engine, containers
+//     and daemon. [Lab.Start] boots the same disk with the same address.
+//   - Network: [Lab.Cut] switches the port off. [Lab.Lose] drops some or all frames in one direction between two
+//     hosts. [Lab.Heal] ends both.
+//   - Processes: [Lab.KillDaemon] and [Lab.KillEngine] kill one process and leave the containers running.
+//     [Lab.PauseDaemon] and [Lab.PauseEngine] stop it with SIGSTOP. [Lab.Pause] freezes the whole host, [Lab.Starve]
+//     limits its processor time. [Lab.Resume] ends them.
+//   - Disk, where the daemon's state has its own file system (Options.DiskMiB): [Lab.FillDisk] until [Lab.FreeDisk],
+//     and [Lab.HangDisk] until [Lab.Resume].
+//   - [Lab.Move] changes a host's address, [Lab.Copy] clones a host, [Lab.SetClock] changes the date that a daemon
+//     sees.
 //
 // Frames can be lost but not delayed: that would need netem, which not every kernel has.
 //

@@ -14,7 +14,8 @@ func TestWhatNoLabHasMadeIsLeftAlone(t *testing.T) {
 	var kept []string
 	for _, name := range []string{".git", ".new", ".gone-lab", "project"} {
 		kept = append(kept, name)
-		if err := errors.Join(os.Mkdir(filepath.Join(root, name), 0o755), os.WriteFile(filepath.Join(root, name, "file"), nil, 0o644)); err != nil {
+		if err := errors.Join(os.Mkdir(filepath.Join(root, name), 0o755),
+			os.WriteFile(filepath.Join(root, name, "file"), nil, 0o644)); err != nil {
 			t.Fatal(err)
 		}
 	}

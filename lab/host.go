@@ -207,7 +207,9 @@ func (l *Lab) StartDaemon(ctx context.Context, host string) error {
 	})
 }
 
-func (l *Lab) endOne(ctx context.Context, host string, which func(*hostRecord) *process, end func(process, context.Context) error) error {
+func (l *Lab) endOne(
+	ctx context.Context, host string, which func(*hostRecord) *process, end func(process, context.Context) error,
+) error {
 	return l.locked(ctx, host, func() error {
 		h, err := l.running(host)
 		if err != nil {

@@ -172,7 +172,8 @@ func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) 
 	defer unlock()
 
 	if r, err := readRecord(dir); err == nil && r.up() && (r.Owner.PID == 0 || r.Owner.alive()) {
-		return nil, fmt.Errorf("%w: %s, %d hosts; `miniswarm lab down --name %s` removes it", ErrExists, opts.Name, len(r.Hosts), opts.Name)
+		return nil, fmt.Errorf("%w: %s, %d hosts; `miniswarm lab down --name %s` removes it", ErrExists, opts.Name,
+			len(r.Hosts), opts.Name)
 	}
 	if isLab(dir) {
 		say("removing what is left of an earlier lab %s", opts.Name)

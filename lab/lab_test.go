@@ -80,7 +80,8 @@ func TestHosts(t *testing.T) {
 			t.Errorf("engine of %s says it is on %q", h.Name, got)
 		}
 	}
-	if a, b := output(t, l, "vm1", "docker", "info", "--format", "{{.ID}}"), output(t, l, "vm2", "docker", "info", "--format", "{{.ID}}"); a == b {
+	if a, b := output(t, l, "vm1", "docker", "info", "--format", "{{.ID}}"),
+		output(t, l, "vm2", "docker", "info", "--format", "{{.ID}}"); a == b {
 		t.Errorf("both engines have the id %s", a)
 	}
 	if got := output(t, l, "vm1", "ls", "/sys/class/net"); !strings.Contains(got, "docker0") {
@@ -180,7 +181,8 @@ func TestHosts(t *testing.T) {
 		if !again.On || !again.Engine || again.Addr != vm2.Addr {
 			t.Errorf("vm2 after boot: %+v", again)
 		}
-		if got := output(t, l, "vm2", "docker", "ps", "-a", "--no-trunc", "--format", "{{.ID}} {{.State}}"); got != id["vm2"]+" exited" {
+		if got := output(t, l, "vm2", "docker", "ps", "-a", "--no-trunc", "--format",
+			"{{.ID}} {{.State}}"); got != id["vm2"]+" exited" {
 			t.Errorf("containers on vm2's disk: %q", got)
 		}
 		output(t, l, "vm2", "docker", "start", "echo") // which returns before the program in it listens

@@ -31,7 +31,8 @@ func (f loss) touches(host string) bool { return f.From == host || f.To == host 
 // registry. A later call for the same direction replaces the percentage. 0, or Heal of either host, ends the loss.
 func (l *Lab) Lose(ctx context.Context, from, to string, percent int) error {
 	if percent < 0 || percent > 100 || from == to {
-		return fmt.Errorf("lose %d %% of the frames from %q to %q: use 0 to 100 %% and two different hosts", percent, from, to)
+		return fmt.Errorf("lose %d %% of the frames from %q to %q: use 0 to 100 %% and two different hosts", percent,
+			from, to)
 	}
 	return l.changeLosses(ctx, func(r *record) error {
 		for _, name := range []string{from, to} {
@@ -101,7 +102,9 @@ func lossRules(losses []loss) string {
 		}
 	}
 	chain := func(name string, rules strings.Builder) string {
-		return fmt.Sprintf("\tchain %s {\n\t\ttype filter hook %s priority 0; policy accept;\n%s\t}\n", name, name, rules.String())
+		return fmt.Sprintf("\tchain %s {\n\t\ttype filter hook %s priority 0; policy accept;\n%s\t}\n", name, name,
+			rules.String())
 	}
-	return "table bridge lab\ndelete table bridge lab\ntable bridge lab {\n" + chain("forward", forward) + chain("input", input) + chain("output", output) + "}\n"
+	return "table bridge lab\ndelete table bridge lab\ntable bridge lab {\n" + chain("forward", forward) +
+		chain("input", input) + chain("output", output) + "}\n"
 }

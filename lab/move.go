@@ -55,7 +55,8 @@ func (r *record) freeAddr(want netip.Addr) (netip.Addr, error) {
 	}
 	if want.IsValid() {
 		f := newFabric("", r.Subnet)
-		if !r.Subnet.Contains(want) || want == nth(r.Subnet, 0) || want == nth(r.Subnet, 255) || want == f.machine() || want == f.switchIP() || taken(want) {
+		if !r.Subnet.Contains(want) || want == nth(r.Subnet, 0) || want == nth(r.Subnet, 255) || want == f.machine() ||
+			want == f.switchIP() || taken(want) {
 			return want, fmt.Errorf("%s is not a free address of the lab's network %s", want, r.Subnet)
 		}
 		return want, nil
@@ -115,7 +116,8 @@ func (l *Lab) names() (string, error) {
 		return "", err
 	}
 	var hosts strings.Builder
-	fmt.Fprintf(&hosts, "127.0.0.1 localhost\n::1 localhost ip6-localhost\n%s machine\n%s registry\n", l.fabric().machine(), l.fabric().switchIP())
+	fmt.Fprintf(&hosts, "127.0.0.1 localhost\n::1 localhost ip6-localhost\n%s machine\n%s registry\n",
+		l.fabric().machine(), l.fabric().switchIP())
 	for _, peer := range r.Hosts {
 		fmt.Fprintf(&hosts, "%s %s\n", peer.Addr, peer.Name)
 	}

@@ -84,9 +84,10 @@ func TestMoveCopyClock(t *testing.T) {
 	t.Run("clock", func(t *testing.T) {
 		ahead := func(name string) time.Duration {
 			t.Helper()
-			client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				return new(net.Dialer).DialContext(ctx, "unix", host(name).DaemonSocket)
-			}}}
+			client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
+				DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+					return new(net.Dialer).DialContext(ctx, "unix", host(name).DaemonSocket)
+				}}}
 			res, err := client.Get("http://lab/_ping")
 			must(err)
 			defer res.Body.Close()
@@ -154,7 +155,8 @@ func TestMoveCopyClock(t *testing.T) {
 		if hardware(name) == hardware("vm2") {
 			t.Error("two network ports have one hardware address")
 		}
-		if at := output(t, l, name, "docker", "volume", "inspect", "kept", "--format", "{{.Mountpoint}}"); !strings.Contains(at, fmt.Sprintf("/%s/", name)) {
+		if at := output(t, l, name, "docker", "volume", "inspect", "kept", "--format",
+			"{{.Mountpoint}}"); !strings.Contains(at, fmt.Sprintf("/%s/", name)) {
 			t.Errorf("the copy's volume is in %s", at)
 		}
 		if _, err := l.Copy(ctx, "vm9"); err == nil || !strings.Contains(err.Error(), "vm9") {

@@ -102,7 +102,8 @@ func (f fabric) tune(ctx context.Context) error {
 // check reports whether the switch is there. It goes when the machine is switched off, and only then.
 func (f fabric) check() error {
 	if _, err := os.Stat(filepath.Join("/run/netns", f.space)); err != nil {
-		return errors.New("this machine was restarted and the lab's network is gone; run `miniswarm lab down`, then `miniswarm lab up`")
+		return errors.New("this machine was restarted and the lab's network is gone; run `miniswarm lab down`, then " +
+			"`miniswarm lab up`")
 	}
 	return nil
 }
@@ -194,7 +195,8 @@ func freeSubnet(ctx context.Context, taken []netip.Prefix) (netip.Prefix, error)
 			return p, nil
 		}
 	}
-	return netip.Prefix{}, errors.New("no free network left in 10.213.0.0/16; `miniswarm lab ls` shows the labs, `ip route` the rest")
+	return netip.Prefix{}, errors.New("no free network left in 10.213.0.0/16; `miniswarm lab ls` shows the labs, " +
+		"`ip route` the rest")
 }
 
 func overlapsAny(p netip.Prefix, others []netip.Prefix) bool {

@@ -98,7 +98,8 @@ func (o Options) complete() (Options, error) {
 	}
 	longest := filepath.Join(o.StateDir, o.Name, hostName(o.Nodes), daemonSocket)
 	if len(longest) > maxSocketPath {
-		return o, fmt.Errorf("lab %s: %s is longer than the %d bytes a unix socket's path may have; use a shorter state directory", o.Name, longest, maxSocketPath)
+		return o, fmt.Errorf("lab %s: %s is longer than the %d bytes a unix socket's path may have; use a shorter "+
+			"state directory", o.Name, longest, maxSocketPath)
 	}
 	return o, nil
 }

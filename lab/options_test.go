@@ -21,7 +21,8 @@ func TestOptions(t *testing.T) {
 		{"too many hosts", Options{Nodes: 201, NoDaemon: true}, "1 to 200"},
 		{"fewer than no hosts", Options{Nodes: -1, NoDaemon: true}, "1 to 200"},
 		{"more managers than hosts", Options{Nodes: 2, Managers: 3, NoDaemon: true}, "1 to 2"},
-		{"socket path too long", Options{StateDir: "/" + strings.Repeat("long", 25), NoDaemon: true}, "shorter state directory"},
+		{"socket path too long", Options{StateDir: "/" + strings.Repeat("long", 25), NoDaemon: true},
+			"shorter state directory"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			got, err := tc.in.complete()
@@ -62,7 +63,8 @@ func TestRecordOfAnEarlierBoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	r := &record{Name: "x", BootID: bootID(), Registry: self, Owner: self, Hosts: []hostRecord{{Name: "vm1", Init: self, Engine: self, Cut: true}}}
+	r := &record{Name: "x", BootID: bootID(), Registry: self, Owner: self,
+		Hosts: []hostRecord{{Name: "vm1", Init: self, Engine: self, Cut: true}}}
 	for _, earlier := range []bool{false, true} {
 		if earlier {
 			r.BootID = "another"
@@ -74,7 +76,8 @@ func TestRecordOfAnEarlierBoot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got.up() == earlier || got.Owner.alive() == earlier || got.Hosts[0].Init.alive() == earlier || got.Hosts[0].Cut == earlier {
+		if got.up() == earlier || got.Owner.alive() == earlier || got.Hosts[0].Init.alive() == earlier ||
+			got.Hosts[0].Cut == earlier {
 			t.Errorf("earlier boot %v: %+v", earlier, got)
 		}
 		if got.Owner.PID == 0 {

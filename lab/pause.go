@@ -47,12 +47,14 @@ func (h *hostRecord) dropFaultsOfDead() {
 
 // PauseDaemon stops the host's miniswarm daemon with SIGSTOP until Resume. Its sockets still accept connections.
 func (l *Lab) PauseDaemon(ctx context.Context, host string) error {
-	return l.injectFault(ctx, host, daemonPaused, func(_ context.Context, h hostRecord) error { return signalProcess(h.Daemon, sigStop) })
+	return l.injectFault(ctx, host, daemonPaused,
+		func(_ context.Context, h hostRecord) error { return signalProcess(h.Daemon, sigStop) })
 }
 
 // PauseEngine stops the host's dockerd with SIGSTOP until Resume.
 func (l *Lab) PauseEngine(ctx context.Context, host string) error {
-	return l.injectFault(ctx, host, enginePaused, func(_ context.Context, h hostRecord) error { return signalProcess(h.Engine, sigStop) })
+	return l.injectFault(ctx, host, enginePaused,
+		func(_ context.Context, h hostRecord) error { return signalProcess(h.Engine, sigStop) })
 }
 
 // cpuPeriod is the period of the processor quota. A host that has used its quota waits for the next period.
@@ -80,7 +82,8 @@ func (l *Lab) Resume(ctx context.Context, host string) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(endFaults(ctx, l.dir, h), signalProcess(h.Daemon, sigCont), signalProcess(h.Engine, sigCont)); err != nil {
+		if err := errors.Join(endFaults(ctx, l.dir, h), signalProcess(h.Daemon, sigCont),
+			signalProcess(h.Engine, sigCont)); err != nil {
 			return fmt.Errorf("resume host %s: %w", host, err)
 		}
 		if h.Ahead != 0 {
@@ -109,7 +112,8 @@ func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(conte
 		}); err != nil {
 			return err
 		}
-		trying, cancel := context.WithTimeoutCause(ctx, cgroupMoveTimeout, fmt.Errorf("not done within %s", cgroupMoveTimeout))
+		trying, cancel := context.WithTimeoutCause(ctx, cgroupMoveTimeout,
+			fmt.Errorf("not done within %s", cgroupMoveTimeout))
 		defer cancel()
 		if err := do(trying, h); err != nil {
 			err = fmt.Errorf("set fault %q on host %s: %w", fault, host, err)
@@ -182,7 +186,8 @@ func (l *Lab) moveToCgroup(ctx context.Context, h hostRecord, controller string)
 	return at, unified, until(ctx, 0, func() (bool, error) {
 		settled := true
 		for _, pid := range pids() {
-			if link, err := os.Readlink(filepath.Join("/proc", strconv.Itoa(pid), "ns/pid")); err != nil || link != space || in[pid] {
+			if link, err := os.Readlink(filepath.Join("/proc", strconv.Itoa(pid), "ns/pid")); err != nil ||
+				link != space || in[pid] {
 				continue
 			}
 			settled = false

@@ -19,7 +19,8 @@ const upVariable = "LAB_TEST_UP"
 
 func TestMain(m *testing.M) {
 	if name := os.Getenv(upVariable); name != "" {
-		if _, err := lab.Up(context.Background(), lab.Options{Name: name, NoDaemon: true, Ephemeral: true}, os.Stderr); err != nil {
+		if _, err := lab.Up(context.Background(), lab.Options{Name: name, NoDaemon: true, Ephemeral: true},
+			os.Stderr); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -41,7 +42,8 @@ func TestRunsThatWereKilled(t *testing.T) {
 	needLab(t)
 	var swept, removed []string
 	for i, after := range []time.Duration{
-		30 * time.Millisecond, 60 * time.Millisecond, 120 * time.Millisecond, 200 * time.Millisecond, 350 * time.Millisecond, 3 * time.Second,
+		30 * time.Millisecond, 60 * time.Millisecond, 120 * time.Millisecond, 200 * time.Millisecond,
+		350 * time.Millisecond, 3 * time.Second,
 	} {
 		name := fmt.Sprintf("k%d-%d", os.Getpid(), i)
 		cmd := exec.Command(os.Args[0])
@@ -99,7 +101,8 @@ func TestUpThatFails(t *testing.T) {
 		t.Errorf("a daemon that ends at once: %v", err)
 	}
 	nothingLeft(t, filepath.Join(lab.DefaultRoot, name))
-	_, err = lab.Up(t.Context(), lab.Options{Name: name, Nodes: 1, NoDaemon: true, EngineArgs: []string{"--no-such-flag"}, Ephemeral: true}, nil)
+	_, err = lab.Up(t.Context(), lab.Options{Name: name, Nodes: 1, NoDaemon: true,
+		EngineArgs: []string{"--no-such-flag"}, Ephemeral: true}, nil)
 	if err == nil || !strings.Contains(err.Error(), "no-such-flag") {
 		t.Errorf("an engine that ends at once, without its own words: %v", err)
 	}

@@ -16,9 +16,17 @@ import (
 // orchestrator on them. A node must not be able to crash the managers.
 func FuzzNodeReports(f *testing.F) {
 	for _, s := range []string{
-		`{"Hello":{"Description":{"Hostname":"a","Platform":{"Architecture":"x86_64","OS":"linux"},"Resources":{"NanoCPUs":4000000000,"MemoryBytes":1073741824,"GenericResources":[{"DiscreteResourceSpec":{"Kind":"ssd","Value":2}},{"NamedResourceSpec":{"Kind":"gpu","Value":"a"}}]},"Engine":{"EngineVersion":"28","Labels":{"a":"b"},"Plugins":[{"Type":"Network","Name":"overlay"}]}},"DataAddr":"10.0.0.1","DataPlane":true}}`,
-		`{"Hello":{"Description":{"Resources":{"NanoCPUs":-1,"MemoryBytes":-9223372036854775808,"GenericResources":[{},{"DiscreteResourceSpec":{"Kind":"","Value":-5}},{"NamedResourceSpec":null}]}}}}`,
-		`{"Status":{"Seq":1,"Tasks":[{"ID":"task1","Status":{"State":"running","ContainerStatus":{"ContainerID":"x"},"PortStatus":{"Ports":[{"PublishMode":"host"}]}}},{"ID":"task2","Status":{"State":"failed","Err":"e","Timestamp":"9999-12-31T23:59:59Z"}},{"ID":"task3","Status":{"State":"nonsense"}}]}}`,
+		`{"Hello":{"Description":{"Hostname":"a","Platform":{"Architecture":"x86_64","OS":"linux"},` +
+			`"Resources":{"NanoCPUs":4000000000,"MemoryBytes":1073741824,` +
+			`"GenericResources":[{"DiscreteResourceSpec":{"Kind":"ssd","Value":2}},` +
+			`{"NamedResourceSpec":{"Kind":"gpu","Value":"a"}}]},"Engine":{"EngineVersion":"28","Labels":{"a":"b"},` +
+			`"Plugins":[{"Type":"Network","Name":"overlay"}]}},"DataAddr":"10.0.0.1","DataPlane":true}}`,
+		`{"Hello":{"Description":{"Resources":{"NanoCPUs":-1,"MemoryBytes":-9223372036854775808,` +
+			`"GenericResources":[{},{"DiscreteResourceSpec":{"Kind":"","Value":-5}},{"NamedResourceSpec":null}]}}}}`,
+		`{"Status":{"Seq":1,"Tasks":[{"ID":"task1","Status":{"State":"running",` +
+			`"ContainerStatus":{"ContainerID":"x"},"PortStatus":{"Ports":[{"PublishMode":"host"}]}}},{"ID":"task2",` +
+			`"Status":{"State":"failed","Err":"e","Timestamp":"9999-12-31T23:59:59Z"}},{"ID":"task3",` +
+			`"Status":{"State":"nonsense"}}]}}`,
 	} {
 		f.Add(s)
 	}

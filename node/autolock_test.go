@@ -273,7 +273,8 @@ func TestWorkerIsNeverLocked(t *testing.T) {
 	n := newNode(t)
 	ca, err := identity.NewCA(identity.CAConfig{})
 	must(t, err)
-	_, err = identity.Bootstrap(ca, n.credentials, identity.Identity{NodeID: "n1", ClusterID: "c1", Role: identity.Worker}, 0)
+	_, err = identity.Bootstrap(ca, n.credentials, identity.Identity{NodeID: "n1", ClusterID: "c1",
+		Role: identity.Worker}, 0)
 	must(t, err)
 	must(t, (&statedir.State{ListenAddr: freePort(t), AdvertiseAddr: freePort(t)}).Save(n.cfg.StateDir))
 	keys := datakeys.New(n.cfg.StateDir)

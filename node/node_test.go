@@ -75,7 +75,8 @@ func TestDeleteStateDeletesEverythingAndStateFirst(t *testing.T) {
 	dir := n.cfg.StateDir
 	ca, err := identity.NewCA(identity.CAConfig{})
 	must(t, err)
-	_, err = identity.Bootstrap(ca, n.credentials, identity.Identity{NodeID: "n1", ClusterID: "c1", Role: identity.Manager}, 0)
+	_, err = identity.Bootstrap(ca, n.credentials, identity.Identity{NodeID: "n1", ClusterID: "c1",
+		Role: identity.Manager}, 0)
 	must(t, err)
 	must(t, new(statedir.State).Save(dir))
 	for _, name := range []string{statedir.RaftDir, statedir.AgentDir} {

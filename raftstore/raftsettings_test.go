@@ -15,7 +15,8 @@ func (m *member) setRaft(every, keep, snapshots uint64) {
 	m.g.t.Helper()
 	c := &cluster.Cluster{}
 	c.ID, c.Spec.Name = "c1", cluster.ClusterName
-	c.Spec.Raft.SnapshotInterval, c.Spec.Raft.LogEntriesForSlowFollowers, c.Spec.Raft.KeepOldSnapshots = every, keep, &snapshots
+	c.Spec.Raft.SnapshotInterval, c.Spec.Raft.LogEntriesForSlowFollowers, c.Spec.Raft.KeepOldSnapshots = every, keep,
+		&snapshots
 	ch := cluster.CreateOf(c)
 	if old := m.Snapshot().Cluster(); old != nil {
 		c.Meta = old.Meta

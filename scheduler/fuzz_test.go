@@ -9,7 +9,8 @@ import (
 // FuzzConstraints reads placement constraints as users write them, and asks a node whether it meets them.
 func FuzzConstraints(f *testing.F) {
 	for _, s := range []string{"node.id==x", "node.hostname != vm*", "node.role==manager", "node.labels.a.b==c",
-		"engine.labels.os==linux", "node.platform.os==linux", "node.ip==10.0.0.0/8", "node.ip!=::1", "==", "a==b==c", "node.labels.==", "!=!="} {
+		"engine.labels.os==linux", "node.platform.os==linux", "node.ip==10.0.0.0/8", "node.ip!=::1", "==", "a==b==c",
+		"node.labels.==", "!=!="} {
 		f.Add(s)
 	}
 	n := &cluster.Node{}

@@ -87,7 +87,8 @@ func (c *clients) record(id int, begin int64, in request, out response, answered
 
 // request sends a request. An update that was refused because its version is outdated counts as answered.
 func (c *clients) request(ctx context.Context, h *host, in request) (out response, answered, sent bool) {
-	spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: in.name, Labels: map[string]string{"v": in.label}}, Data: []byte("x")}
+	spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: in.name, Labels: map[string]string{"v": in.label}},
+		Data: []byte("x")}
 	var status int
 	var answer []byte
 	switch in.verb {
@@ -96,7 +97,8 @@ func (c *clients) request(ctx context.Context, h *host, in request) (out respons
 	case read:
 		status, answer = c.w.api(ctx, h, http.MethodGet, "/configs/"+in.name, nil)
 	case update:
-		status, answer = c.w.api(ctx, h, http.MethodPost, fmt.Sprintf("/configs/%s/update?version=%d", in.id, in.version), spec)
+		status, answer = c.w.api(ctx, h, http.MethodPost, fmt.Sprintf("/configs/%s/update?version=%d", in.id,
+			in.version), spec)
 	case remove:
 		status, answer = c.w.api(ctx, h, http.MethodDelete, "/configs/"+in.id, nil)
 	}

@@ -44,7 +44,8 @@ func (w *world) play(ctx context.Context, o options) (r result) {
 		w.violation("assemble: %v", err)
 		return r
 	}
-	w.trace("%d managers and %d workers are ready; stores without TCP: %v; roles change: %v", w.managers, len(w.hosts)-w.managers, w.raftNetwork != nil, w.rolesChange)
+	w.trace("%d managers and %d workers are ready; stores without TCP: %v; roles change: %v", w.managers,
+		len(w.hosts)-w.managers, w.raftNetwork != nil, w.rolesChange)
 	running.Go(func() { w.invariants.run(life) })
 
 	cl := &clients{w: w}
@@ -151,13 +152,15 @@ func (w *world) difference() string {
 			}
 			continue
 		}
-		if s.Spec.TaskTemplate.ContainerSpec.Image == failingImage || s.UpdateStatus != nil && s.UpdateStatus.State == swarm.UpdateStatePaused {
+		if s.Spec.TaskTemplate.ContainerSpec.Image == failingImage || s.UpdateStatus != nil &&
+			s.UpdateStatus.State == swarm.UpdateStatePaused {
 			continue // the final state depends on timing
 		}
 		if len(running) != n || len(wanted) != n {
 			return fmt.Sprintf("service %s: %d tasks run, %d should run, want %d", s.Spec.Name, len(running), len(wanted), n)
 		}
-		if u := s.UpdateStatus; u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
+		if u := s.UpdateStatus; u != nil &&
+			(u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
 			return fmt.Sprintf("%s is %s", s.Spec.Name, u.State)
 		}
 		for _, t := range running {
@@ -188,7 +191,8 @@ func (w *world) difference() string {
 func completed(snap *cluster.Snapshot, s *cluster.Service) int {
 	slots := map[int]bool{}
 	for t := range snap.TasksOfService(s.ID) {
-		if t.Status.State == swarm.TaskStateComplete && t.JobIteration != nil && s.JobStatus != nil && t.JobIteration.Index == s.JobStatus.JobIteration.Index {
+		if t.Status.State == swarm.TaskStateComplete && t.JobIteration != nil && s.JobStatus != nil &&
+			t.JobIteration.Index == s.JobStatus.JobIteration.Index {
 			slots[t.Slot] = true
 		}
 	}
@@ -255,7 +259,8 @@ func (w *world) checkAcknowledged(op *operator) {
 			ok = ok || got.exists
 		}
 		if !ok {
-			w.violation("I1: %s is %+v; acknowledged was %+v, possible are also %+v", serviceName(i), got, b.acknowledged, b.possible)
+			w.violation("I1: %s is %+v; acknowledged was %+v, possible are also %+v", serviceName(i), got,
+				b.acknowledged, b.possible)
 		}
 	}
 }
@@ -338,12 +343,16 @@ func (w *world) checkScaleUp(ctx context.Context, op *operator) {
 		}
 		snap := l.store.Snapshot()
 		svc := snap.ServiceNamed(serviceName(i))
-		if svc == nil || svc.Spec.Mode.Replicated == nil || svc.Spec.TaskTemplate.ContainerSpec.Image == failingImage || svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused {
+		if svc == nil || svc.Spec.Mode.Replicated == nil || svc.Spec.TaskTemplate.ContainerSpec.Image == failingImage ||
+			svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused {
 			continue
 		}
 		before, _ := wantedTasks(snap, svc.ID)
 		n := uint64(len(before) + 3)
-		op.change(ctx, l.h, i, func(s *swarm.ServiceSpec, want *serviceState) { s.Mode.Replicated.Replicas, want.replicas = &n, n })
+		op.change(ctx, l.h, i, func(s *swarm.ServiceSpec, want *serviceState) {
+			s.Mode.Replicated.Replicas,
+				want.replicas = &n, n
+		})
 		if !w.waitUntil(30*time.Second, func() bool {
 			s := w.leaderSnapshot()
 			if s == nil || s.Service(svc.ID) == nil {

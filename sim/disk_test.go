@@ -60,7 +60,8 @@ func (d *disk) set(change func()) {
 func (d *disk) hook(p raftstore.Point) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if p == raftstore.Append && d.h.w.bugs.falseSync && (d.synced == position{} || time.Since(d.syncedAt) > falseSyncTime) {
+	if p == raftstore.Append && d.h.w.bugs.falseSync &&
+		(d.synced == position{} || time.Since(d.syncedAt) > falseSyncTime) {
 		d.synced, d.syncedAt = logEnd(d.dir), time.Now()
 	}
 	if p == raftstore.Append && d.crashAt == raftstore.Appended && d.countdown == 1 && d.tornWrite {

@@ -43,7 +43,8 @@ const (
 	lost      faultKind = "lost"     // a machine is lost for good; its node is removed and a new machine joins
 )
 
-var allFaults = []faultKind{kill, kill, amnesia, power, die, die, die, freeze, isolate, isolate, oneWay, oneLink, split, flaky, flaky, slowDisk, fullDisk, sickDisk,
+var allFaults = []faultKind{kill, kill, amnesia, power, die, die, die, freeze, isolate, isolate, oneWay, oneLink, split,
+	flaky, flaky, slowDisk, fullDisk, sickDisk,
 	engineOff, engineDie, engineHup, clockJump, exit, exit, transfer, blackout}
 
 // memberFaults are added where roles change.
@@ -86,7 +87,8 @@ func (w *world) planFaults(r *rand.Rand, kinds []faultKind) []fault {
 	}
 	var all []fault
 	for range 4 + r.IntN(14) {
-		f := fault{kind: kinds[r.IntN(len(kinds))], at: time.Duration(r.Int64N(int64(faultPeriod))), lasts: 200*time.Millisecond + time.Duration(r.Int64N(int64(6*time.Second))), size: r.Int64()}
+		f := fault{kind: kinds[r.IntN(len(kinds))], at: time.Duration(r.Int64N(int64(faultPeriod))),
+			lasts: 200*time.Millisecond + time.Duration(r.Int64N(int64(6*time.Second))), size: r.Int64()}
 		f.host, f.other = w.hosts[r.IntN(len(w.hosts))], w.hosts[r.IntN(len(w.hosts))]
 		switch f.kind {
 		case die, slowDisk, fullDisk, sickDisk, clockJump:
@@ -109,7 +111,8 @@ func (w *world) planFaults(r *rand.Rand, kinds []faultKind) []fault {
 
 // point returns the point of the store at which a die fault kills the daemon.
 func (f fault) point() raftstore.Point {
-	points := []raftstore.Point{raftstore.Append, raftstore.Appended, raftstore.Appended, raftstore.Turn, raftstore.Apply, raftstore.SnapshotWritten, raftstore.SnapshotRecorded}
+	points := []raftstore.Point{raftstore.Append, raftstore.Appended, raftstore.Appended, raftstore.Turn,
+		raftstore.Apply, raftstore.SnapshotWritten, raftstore.SnapshotRecorded}
 	return points[uint64(f.size)%uint64(len(points))]
 }
 

@@ -39,7 +39,8 @@ func (f *forgingTransport) Send(msgs []*raftpb.Message) {
 	}
 	passed := make([]*raftpb.Message, 0, len(msgs))
 	for _, m := range msgs {
-		answer := &raftpb.Message{From: proto.Uint64(m.GetTo()), To: proto.Uint64(m.GetFrom()), Term: proto.Uint64(m.GetTerm())}
+		answer := &raftpb.Message{From: proto.Uint64(m.GetTo()), To: proto.Uint64(m.GetFrom()),
+			Term: proto.Uint64(m.GetTerm())}
 		switch {
 		case f.forged == heartbeatReplies && m.GetType() == raftpb.MsgHeartbeat:
 			answer.Type = raftpb.MsgHeartbeatResp.Enum()

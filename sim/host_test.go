@@ -134,8 +134,10 @@ func (h *host) start(ctx context.Context) (*process, error) {
 	if p.renewer, err = p.newRenewer(log); err != nil {
 		return nil, err
 	}
-	p.agent, err = agent.New(agent.Config{NodeID: h.id(), StateDir: h.state, Engine: h.w.engine(h), Mesh: h.mesh, Hostname: h.String(), Version: "sim", Logger: log,
-		Managers: h.knownManagers(), DataAddr: fmt.Sprintf("10.0.0.%d", h.i+1), OnNode: p.learnNode, OnManagers: h.learnManagers,
+	p.agent, err = agent.New(agent.Config{NodeID: h.id(), StateDir: h.state, Engine: h.w.engine(h), Mesh: h.mesh,
+		Hostname: h.String(), Version: "sim", Logger: log,
+		Managers: h.knownManagers(), DataAddr: fmt.Sprintf("10.0.0.%d", h.i+1), OnNode: p.learnNode,
+		OnManagers: h.learnManagers,
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			raw, err := h.w.net.dial(ctx, h.i, addr)
 			if err != nil {

@@ -20,12 +20,14 @@ func expectViolation(t *testing.T, o options, within int, violations ...string) 
 			}
 		}
 	}
-	t.Errorf("%d seeds of a world with %+v did not show any of %q: the simulator does not detect the bug", within, o.bugs, violations)
+	t.Errorf("%d seeds of a world with %+v did not show any of %q: the simulator does not detect the bug", within,
+		o.bugs, violations)
 }
 
 // TestBrokenLogIsCaught: a store that acknowledges writes before they are on disk loses them when it is killed.
 func TestBrokenLogIsCaught(t *testing.T) {
-	expectViolation(t, options{bugs: injectedBugs{falseSync: true}, faults: []faultKind{blackout, blackout, kill, die}}, 12, "I1: ", "I3: ")
+	expectViolation(t, options{bugs: injectedBugs{falseSync: true}, faults: []faultKind{blackout, blackout, kill, die}},
+		12, "I1: ", "I3: ")
 }
 
 // TestBrokenAgentIsCaught: an agent that reports a running container as stopped causes two containers in one slot.
@@ -35,16 +37,19 @@ func TestBrokenAgentIsCaught(t *testing.T) {
 
 // TestBrokenReadsAreCaught: a manager that answers from its own replica without asking the others returns old data.
 func TestBrokenReadsAreCaught(t *testing.T) {
-	expectViolation(t, options{bugs: injectedBugs{staleReads: true}, faults: []faultKind{isolate, split, oneWay, flaky, slowDisk}}, 12, "I1: the history")
+	expectViolation(t, options{bugs: injectedBugs{staleReads: true}, faults: []faultKind{isolate, split, oneWay, flaky,
+		slowDisk}}, 12, "I1: the history")
 }
 
 // TestBrokenJudgementIsCaught: a leader that receives replies in the name of dead members removes members that the
 // quorum needs.
 func TestBrokenJudgementIsCaught(t *testing.T) {
-	expectViolation(t, options{bugs: injectedBugs{forged: heartbeatReplies}, faults: []faultKind{away}}, 16, "left without a majority")
+	expectViolation(t, options{bugs: injectedBugs{forged: heartbeatReplies}, faults: []faultKind{away}}, 16,
+		"left without a majority")
 }
 
 // TestBrokenLearnersAreCaught: a member that votes before it has received the snapshot cannot continue.
 func TestBrokenLearnersAreCaught(t *testing.T) {
-	expectViolation(t, options{bugs: injectedBugs{forged: snapshotReplies}, faults: []faultKind{kill, flaky}}, 4, "log of this manager is inconsistent")
+	expectViolation(t, options{bugs: injectedBugs{forged: snapshotReplies}, faults: []faultKind{kill, flaky}}, 4,
+		"log of this manager is inconsistent")
 }

@@ -44,8 +44,11 @@ type minority struct {
 }
 
 func newInvariants(w *world) *invariants {
-	return &invariants{w: w, leaderOfTerm: map[uint64]string{}, digestAt: map[uint64]string{}, lastDigest: map[*host]uint64{}, tasks: map[string]*cluster.Task{},
-		activeFaults: map[*host]int{}, interventions: map[*host]int{}, lastUnhealthy: map[*host]time.Time{}, duplicates: map[string]time.Time{}, staleEndpoints: map[string]time.Time{}, isolated: map[*host]minority{}, membership: newMemberHistory()}
+	return &invariants{w: w, leaderOfTerm: map[uint64]string{}, digestAt: map[uint64]string{},
+		lastDigest: map[*host]uint64{}, tasks: map[string]*cluster.Task{},
+		activeFaults: map[*host]int{}, interventions: map[*host]int{}, lastUnhealthy: map[*host]time.Time{},
+		duplicates: map[string]time.Time{}, staleEndpoints: map[string]time.Time{}, isolated: map[*host]minority{},
+		membership: newMemberHistory()}
 }
 
 // recoveryTime is how long after its last fault a host, or the cluster, must meet the invariants of a healthy one.
@@ -183,7 +186,8 @@ func (c *invariants) checkEndpoints() {
 					if running[task] {
 						continue
 					}
-					key := fmt.Sprintf("%s sends connections for service %s to %s of task %s, which does not run", h, service, b.Addr, task)
+					key := fmt.Sprintf("%s sends connections for service %s to %s of task %s, which does not run", h,
+						service, b.Addr, task)
 					since, known := c.staleEndpoints[key]
 					if !known {
 						since = time.Now()
@@ -378,7 +382,8 @@ func (c *invariants) checkDeterminism(snap *cluster.Snapshot) {
 	a, aerr := json.Marshal(first)
 	b, berr := json.Marshal(second)
 	if aerr != nil || berr != nil || string(a) != string(b) {
-		c.w.violation("I12: the same state at index %d and the same time lead to two plans (%v, %v)", snap.Index(), aerr, berr)
+		c.w.violation("I12: the same state at index %d and the same time lead to two plans (%v, %v)", snap.Index(),
+			aerr, berr)
 	}
 }
 

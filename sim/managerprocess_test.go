@@ -88,8 +88,10 @@ func (p *process) open(peers []protocol.Member) (*managerProcess, error) {
 	log := h.w.logger.With("host", h.String())
 	g := &managerProcess{p: p, h: h, done: make(chan struct{})}
 	g.ctx, g.end = context.WithCancelCause(p.ctx)
-	g.pool = &http.Transport{DialContext: h.dial, TLSClientConfig: identity.ClientTLS(h.creds, identity.Manager, "", "http/1.1"), TLSHandshakeTimeout: 5 * time.Second}
-	cfg := raftstore.Config{Dir: h.disk.dir, NodeID: h.id(), ClusterID: clusterID, RaftID: h.raftID.Load(), Addr: address(h.i), Bootstrap: h.i == 0 && !h.w.created.Load(), Peers: peers,
+	g.pool = &http.Transport{DialContext: h.dial, TLSClientConfig: identity.ClientTLS(h.creds, identity.Manager, "",
+		"http/1.1"), TLSHandshakeTimeout: 5 * time.Second}
+	cfg := raftstore.Config{Dir: h.disk.dir, NodeID: h.id(), ClusterID: clusterID, RaftID: h.raftID.Load(),
+		Addr: address(h.i), Bootstrap: h.i == 0 && !h.w.created.Load(), Peers: peers,
 		Key: make([]byte, raftstore.KeySize), Logger: log, Now: h.now, SnapshotEvery: snapshotEvery, KeepEntries: keepEntries,
 		Hooks: raftstore.Hooks{At: func(at raftstore.Point) error { return g.at(at) }, Crashed: h.disk.keepAfterCrash}}
 	if h.w.raftNetwork != nil {
@@ -109,10 +111,12 @@ func (p *process) open(peers []protocol.Member) (*managerProcess, error) {
 	}
 	g.raftID = g.store.Status().RaftID
 	h.raftID.Store(g.raftID)
-	if g.api, err = engineapi.New(engineapi.Config{Local: localAPI{p: g}, Engine: "unix:///nowhere", Logger: log, Version: "sim"}); err != nil {
+	if g.api, err = engineapi.New(engineapi.Config{Local: localAPI{p: g}, Engine: "unix:///nowhere", Logger: log,
+		Version: "sim"}); err != nil {
 		return nil, err
 	}
-	mc := manager.Config{NodeID: h.id(), Addr: address(h.i), Store: g.store, Credentials: h.creds, Logger: log, EngineAPI: g.api.Cluster(), Now: h.now}
+	mc := manager.Config{NodeID: h.id(), Addr: address(h.i), Store: g.store, Credentials: h.creds, Logger: log,
+		EngineAPI: g.api.Cluster(), Now: h.now}
 	if cfg.Bootstrap {
 		mc.Bootstrap = h.w.initialObjects
 	}
@@ -159,8 +163,10 @@ func (g *managerProcess) run(ctx context.Context) error {
 	stored := make(chan error, 1)
 	go func() { stored <- g.store.Run(storeCtx) }()
 	listener := h.w.net.listen(h.i)
-	server := &http.Server{Handler: g.manager.Handler(), TLSConfig: identity.ServerTLS(h.creds, "http/1.1"), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug), BaseContext: func(net.Listener) context.Context { return ctx }}
+	server := &http.Server{Handler: g.manager.Handler(), TLSConfig: identity.ServerTLS(h.creds, "http/1.1"),
+		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		ErrorLog:    slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
+		BaseContext: func(net.Listener) context.Context { return ctx }}
 	var parts sync.WaitGroup
 	parts.Go(func() { _ = server.ServeTLS(listener, "", "") })
 	parts.Go(func() { _ = g.manager.Run(ctx) })

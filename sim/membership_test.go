@@ -30,7 +30,9 @@ type observedMembers struct {
 }
 
 func newMemberHistory() memberHistory {
-	return memberHistory{byIndex: map[uint64]string{}, last: map[*managerProcess]observedMembers{}, removed: map[uint64]uint64{}, known: map[uint64]bool{}, away: map[*host]time.Time{}, stranded: map[*host]strandedHost{}}
+	return memberHistory{byIndex: map[uint64]string{}, last: map[*managerProcess]observedMembers{},
+		removed: map[uint64]uint64{}, known: map[uint64]bool{}, away: map[*host]time.Time{},
+		stranded: map[*host]strandedHost{}}
 }
 
 // strandedHost is a host that knows no current manager except itself.
@@ -97,7 +99,8 @@ func (c *invariants) checkMembership() {
 	for _, g := range c.w.runningManagers() {
 		st := g.store.Status()
 		text := fmt.Sprint(st.Members)
-		if other, ok := c.membership.byIndex[st.Applied]; ok && other != text && st.Applied > 0 { // I3; before its first entry a new member has the members from its join response
+		// I3; before its first entry a new member has the members from its join response
+		if other, ok := c.membership.byIndex[st.Applied]; ok && other != text && st.Applied > 0 {
 			c.w.violation("I3: %s has the members %s at index %d, another manager had %s", g.h, text, st.Applied, other)
 		}
 		c.membership.byIndex[st.Applied] = text
@@ -131,7 +134,8 @@ func (c *invariants) checkStrandedLocked(members []protocol.Member) {
 			c.w.trace("%s knows no manager: %v", h, h.knownManagers())
 		}
 		if l.healthy && time.Since(l.since) > 2*time.Second {
-			c.w.violation("members: %s was healthy and knows no current manager: it knows %v, the members are %v", h, h.knownManagers(), members)
+			c.w.violation("members: %s was healthy and knows no current manager: it knows %v, the members are %v", h,
+				h.knownManagers(), members)
 		}
 	}
 }
@@ -197,7 +201,8 @@ func (c *invariants) checkQuorumLocked(g *managerProcess, members []protocol.Mem
 	}
 	c.w.trace("%s leads %v, away are %v", g.h, there, away)
 	if len(there) <= len(ids)/2 {
-		c.w.violation("members: %s leads a group of %d members, of which only %v are reachable: it was left without a majority", g.h, len(ids), there)
+		c.w.violation("members: %s leads a group of %d members, of which only %v are reachable: it was left "+
+			"without a majority", g.h, len(ids), there)
 	}
 }
 
@@ -216,7 +221,10 @@ func (c *invariants) updateAwayLocked() {
 
 // unreachable reports whether a host has no other host that it reaches in both directions.
 func (w *world) unreachable(h *host) bool {
-	return !slices.ContainsFunc(w.hosts, func(o *host) bool { return o != h && !w.net.isCut(h.i, o.i) && !w.net.isCut(o.i, h.i) })
+	return !slices.ContainsFunc(w.hosts, func(o *host) bool {
+		return o != h && !w.net.isCut(h.i, o.i) &&
+			!w.net.isCut(o.i, h.i)
+	})
 }
 
 // membershipDifference returns the first difference between the raft group and the roles of the nodes, or "".

@@ -27,7 +27,8 @@ type network struct {
 }
 
 func newNetwork(seed uint64) *network {
-	return &network{rand: rand.New(rand.NewPCG(seed, 100)), cut: map[[2]int]int{}, ports: map[string]*listener{}, conns: map[*conn]struct{}{}}
+	return &network{rand: rand.New(rand.NewPCG(seed, 100)), cut: map[[2]int]int{}, ports: map[string]*listener{},
+		conns: map[*conn]struct{}{}}
 }
 
 // changeCut adds a cut of the path from one host to another (by 1), or removes it (by -1).

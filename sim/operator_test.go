@@ -42,7 +42,8 @@ const overlay = "net-0"
 func (o *operator) run(ctx context.Context) {
 	for ctx.Err() == nil { // the network of some services
 		req := dockernetwork.CreateRequest{Name: overlay, CreateOptions: dockernetwork.CreateOptions{Driver: "overlay"}}
-		if status, _ := o.w.api(ctx, o.w.pickManager(o.rand), http.MethodPost, "/networks/create", req); status == http.StatusCreated || status == http.StatusConflict {
+		if status, _ := o.w.api(ctx, o.w.pickManager(o.rand), http.MethodPost, "/networks/create",
+			req); status == http.StatusCreated || status == http.StatusConflict {
 			break
 		}
 		_ = pause(ctx, 500*time.Millisecond)
@@ -96,7 +97,8 @@ func (o *operator) create(ctx context.Context, h *host, i int) {
 	s := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: serviceName(i)}}
 	s.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: want.image}
 	s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: &delay}
-	s.UpdateConfig = &swarm.UpdateConfig{Parallelism: uint64(o.rand.IntN(3)), Monitor: 2 * time.Second, Order: swarm.UpdateOrderStopFirst, FailureAction: swarm.UpdateFailureActionPause}
+	s.UpdateConfig = &swarm.UpdateConfig{Parallelism: uint64(o.rand.IntN(3)), Monitor: 2 * time.Second,
+		Order: swarm.UpdateOrderStopFirst, FailureAction: swarm.UpdateFailureActionPause}
 	if o.rand.IntN(3) == 0 {
 		s.UpdateConfig.FailureAction = swarm.UpdateFailureActionRollback
 	}
@@ -118,7 +120,8 @@ func (o *operator) create(ctx context.Context, h *host, i int) {
 		s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: overlay}}
 	}
 	if i < 2 {
-		s.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{Protocol: swarm.PortConfigProtocolTCP, TargetPort: 80, PublishedPort: uint32(8000 + i), PublishMode: swarm.PortConfigPublishModeIngress}}}
+		s.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{Protocol: swarm.PortConfigProtocolTCP,
+			TargetPort: 80, PublishedPort: uint32(8000 + i), PublishMode: swarm.PortConfigPublishModeIngress}}}
 	}
 	o.request(ctx, h, i, want, http.MethodPost, "/services/create", s)
 }
@@ -150,7 +153,8 @@ func (o *operator) change(ctx context.Context, h *host, i int, edit func(*swarm.
 	}
 	want := specOf(svc.Spec)
 	edit(&svc.Spec, &want)
-	o.request(ctx, h, i, want, http.MethodPost, fmt.Sprintf("/services/%s/update?version=%d", svc.ID, svc.Version.Index), svc.Spec)
+	o.request(ctx, h, i, want, http.MethodPost, fmt.Sprintf("/services/%s/update?version=%d", svc.ID,
+		svc.Version.Index), svc.Spec)
 }
 
 func specOf(s swarm.ServiceSpec) serviceState {
@@ -200,7 +204,8 @@ func statusText(status int, answer []byte) string {
 // changeAvailability sets a worker to active, drain or pause.
 func (o *operator) changeAvailability(ctx context.Context, h *host) {
 	n := o.w.hosts[o.w.managers+o.rand.IntN(2)]
-	to := []swarm.NodeAvailability{swarm.NodeAvailabilityActive, swarm.NodeAvailabilityDrain, swarm.NodeAvailabilityPause}[o.rand.IntN(3)]
+	to := []swarm.NodeAvailability{swarm.NodeAvailabilityActive, swarm.NodeAvailabilityDrain,
+		swarm.NodeAvailabilityPause}[o.rand.IntN(3)]
 	o.w.trace("node %s to %s at %s: %s", n, to, h, o.setAvailability(ctx, h, n, to))
 }
 
@@ -219,5 +224,6 @@ func (w *world) changeNode(ctx context.Context, at, n *host, edit func(*swarm.No
 		return noAnswer, nil
 	}
 	edit(&node.Spec)
-	return w.api(ctx, at, http.MethodPost, fmt.Sprintf("/nodes/%s/update?version=%d", node.ID, node.Version.Index), node.Spec)
+	return w.api(ctx, at, http.MethodPost, fmt.Sprintf("/nodes/%s/update?version=%d", node.ID, node.Version.Index),
+		node.Spec)
 }

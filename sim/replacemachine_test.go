@@ -110,7 +110,9 @@ func (w *world) joinNewMachine(ctx context.Context, h *host, role identity.Role)
 			continue
 		}
 		tokens := l.store.Snapshot().Cluster().JoinTokens
-		join := identity.JoinConfig{Token: tokens.Worker, Store: h.creds, Client: identity.NewClient(identity.ClientConfig{Now: h.now, Dial: h.dial, DialTimeout: 2 * time.Second}), Attempts: 2}
+		join := identity.JoinConfig{Token: tokens.Worker, Store: h.creds,
+			Client:   identity.NewClient(identity.ClientConfig{Now: h.now, Dial: h.dial, DialTimeout: 2 * time.Second}),
+			Attempts: 2}
 		if role == identity.Manager {
 			join.Token = tokens.Manager
 		}

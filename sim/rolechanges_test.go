@@ -60,7 +60,8 @@ func (m *roleChanger) failDuringChange(ctx context.Context, n *host) {
 	if l := m.w.leader(); l != nil && m.rand.IntN(2) == 0 {
 		n = l.h
 	}
-	f := fault{kind: []faultKind{kill, kill, isolate, oneWay}[m.rand.IntN(4)], host: n, lasts: time.Duration(200+m.rand.IntN(5000)) * time.Millisecond}
+	f := fault{kind: []faultKind{kill, kill, isolate, oneWay}[m.rand.IntN(4)], host: n,
+		lasts: time.Duration(200+m.rand.IntN(5000)) * time.Millisecond}
 	m.w.trace("begin %s, during a role change", f)
 	m.w.invariants.countFault([]*host{n}, 1)
 	f.inject(ctx, m.w)

@@ -29,8 +29,10 @@ func (p *process) learnNode(n *cluster.Node) { p.roles.Learn(n.Role) }
 // certify has a key certified by this manager, if it leads, or by another manager.
 func (p *process) certify(ctx context.Context, csrPEM []byte) (identity.IssueResponse, error) {
 	h := p.h
-	r := role.Renewal{Client: identity.NewClient(identity.ClientConfig{Now: h.now, Dial: h.dial, DialTimeout: 2 * time.Second}), Store: h.creds,
-		NodeID: h.id(), Addr: address(h.i), Managers: h.otherManagers(), Leader: p.agent.Leader(), Expired: errors.Is(h.creds.Current().CheckTime(h.now()), identity.ErrExpired)}
+	r := role.Renewal{Client: identity.NewClient(identity.ClientConfig{Now: h.now, Dial: h.dial,
+		DialTimeout: 2 * time.Second}), Store: h.creds,
+		NodeID: h.id(), Addr: address(h.i), Managers: h.otherManagers(), Leader: p.agent.Leader(),
+		Expired: errors.Is(h.creds.Current().CheckTime(h.now()), identity.ErrExpired)}
 	if g := h.managerProcess(); g != nil {
 		r.Own = g.manager
 	}
@@ -49,7 +51,8 @@ func (p *process) RenewNow() { p.renewer.RenewNow() }
 // Join asks the leader to add this node to the raft group.
 func (p *process) Join(ctx context.Context) (*protocol.JoinResponse, error) {
 	h := p.h
-	client := &http.Client{Transport: &http.Transport{DialContext: h.dial, TLSClientConfig: identity.ClientTLS(h.creds, identity.Manager, "", "http/1.1"), DisableKeepAlives: true}}
+	client := &http.Client{Transport: &http.Transport{DialContext: h.dial,
+		TLSClientConfig: identity.ClientTLS(h.creds, identity.Manager, "", "http/1.1"), DisableKeepAlives: true}}
 	answer, err := role.Join(ctx, client, h.otherManagers, protocol.JoinRequest{Addr: address(h.i), Fresh: true})
 	if err != nil {
 		if ctx.Err() == nil {

@@ -16,7 +16,8 @@ import (
 var (
 	oneSeed = flag.Uint64("seed", 0, "run only this seed and show its trace")
 	times   = flag.Int("times", 1, "how many times to run the seed")
-	seeds   = flag.Int("seeds", 0, "number of seeds to run, starting with a random one; 0: the seeds of the ordinary tests")
+	seeds   = flag.Int("seeds", 0,
+		"number of seeds to run, starting with a random one; 0: the seeds of the ordinary tests")
 	members = flag.Bool("members", false, "promote and demote nodes in every seed")
 	verbose = flag.Bool("logs", false, "include the daemons' logs in the trace")
 )
@@ -39,7 +40,8 @@ func (r *result) linearizable() {
 			continue
 		}
 		for _, op := range part {
-			r.trace += fmt.Sprintf("\nclient %d, %d to %d: %s", op.ClientId, op.Call, op.Return, configModel.DescribeOperation(op.Input, op.Output))
+			r.trace += fmt.Sprintf("\nclient %d, %d to %d: %s", op.ClientId, op.Call, op.Return,
+				configModel.DescribeOperation(op.Input, op.Output))
 		}
 	}
 }
@@ -57,7 +59,8 @@ func play(t *testing.T, seed uint64) {
 		if *members {
 			again += " MEMBERS=1"
 		}
-		t.Errorf("seed %d, repeat with make sim %s:\n%s", seed, again, strings.Join(r.violations[:min(len(r.violations), 20)], "\n"))
+		t.Errorf("seed %d, repeat with make sim %s:\n%s", seed, again,
+			strings.Join(r.violations[:min(len(r.violations), 20)], "\n"))
 	}
 	t.Logf("%d of %d requests succeeded; converged after %s", r.acked, r.ops, r.converged)
 }

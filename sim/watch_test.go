@@ -75,7 +75,8 @@ func (c *invariants) checkEvent(h *host, have map[string]uint64, last uint64, ev
 	case (ev.Old != nil) != known:
 		c.w.violation("watch: %s tells of %s of %s at %d, known before: %v", h, ev.Action, key, ev.Index, known)
 	case ev.Old != nil && ev.Old.ObjectMeta().Version.Index != before:
-		c.w.violation("watch: %s has missed a change of %s: version %d follows %d", h, key, ev.Old.ObjectMeta().Version.Index, before)
+		c.w.violation("watch: %s has missed a change of %s: version %d follows %d", h, key,
+			ev.Old.ObjectMeta().Version.Index, before)
 	}
 	if ev.New == nil {
 		delete(have, key)

@@ -100,12 +100,13 @@ func run(t *testing.T, o options) (r result) {
 		w := &world{seed: o.seed, dir: dir, bugs: o.bugs, started: time.Now(), net: newNetwork(o.seed)}
 		w.logger = slog.New(slog.DiscardHandler)
 		if *verbose {
-			w.logger = slog.New(slog.NewTextHandler(traceWriter{w}, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-				if a.Key == slog.TimeKey {
-					return slog.Attr{}
-				}
-				return a
-			}}))
+			w.logger = slog.New(slog.NewTextHandler(traceWriter{w},
+				&slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+					if a.Key == slog.TimeKey {
+						return slog.Attr{}
+					}
+					return a
+				}}))
 		}
 		w.invariants = newInvariants(w)
 		r = w.play(t.Context(), o)
@@ -198,7 +199,8 @@ func (w *world) build(size *rand.Rand) error {
 	if size.IntN(4) == 0 {
 		w.managers = 5
 	}
-	if size.IntN(2) == 0 && w.bugs.forged != snapshotReplies { // messages without delay would come faster than the stores handle them
+	// messages without delay would come faster than the stores handle them
+	if size.IntN(2) == 0 && w.bugs.forged != snapshotReplies {
 		w.raftNetwork = raftstore.NewNetwork(w.seed)
 	}
 	w.rolesChange = size.IntN(4) == 0 || w.bugs.forged != "" || *members
@@ -250,12 +252,14 @@ func (w *world) initialObjects() *cluster.Txn {
 		panic(err)
 	}
 	c := &cluster.Cluster{RootCA: w.ca.Root().PEM(), RootCAKey: key, JoinTokens: tokens, MeshKey: make([]byte, 32)}
-	c.ID, c.Spec.Name, c.DefaultAddrPool, c.SubnetSize, c.DataPathPort = clusterID, cluster.ClusterName, []string{"10.64.0.0/12"}, 24, 4789
+	c.ID, c.Spec.Name, c.DefaultAddrPool, c.SubnetSize, c.DataPathPort = clusterID, cluster.ClusterName,
+		[]string{"10.64.0.0/12"}, 24, 4789
 	limit := int64(historyLimit)
 	c.Spec.Orchestration.TaskHistoryRetentionLimit = &limit
 	c.Spec.Dispatcher.HeartbeatPeriod = time.Second
 	ingress := &cluster.Network{}
-	ingress.ID, ingress.Spec.Name, ingress.Spec.Ingress, ingress.Spec.Scope = "ingress000000000000000001", "ingress", true, "swarm"
+	ingress.ID, ingress.Spec.Name, ingress.Spec.Ingress, ingress.Spec.Scope = "ingress000000000000000001", "ingress",
+		true, "swarm"
 	ingress.Spec.DriverConfiguration = &swarm.Driver{Name: "overlay"}
 	txn := &cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(c), cluster.CreateOf(ingress)}}
 	for _, h := range w.hosts {
@@ -263,7 +267,8 @@ func (w *world) initialObjects() *cluster.Txn {
 		if h.manager {
 			n.Role = swarm.NodeRoleManager
 		}
-		n.ID, n.Spec.Role, n.Spec.Availability, n.Spec.Labels = h.id(), n.Role, swarm.NodeAvailabilityActive, map[string]string{}
+		n.ID, n.Spec.Role, n.Spec.Availability, n.Spec.Labels = h.id(), n.Role, swarm.NodeAvailabilityActive,
+			map[string]string{}
 		n.Status = swarm.NodeStatus{State: swarm.NodeStateUnknown}
 		txn.Changes = append(txn.Changes, cluster.CreateOf(n))
 	}
@@ -400,7 +405,8 @@ func (w *world) api(ctx context.Context, h *host, method, path string, body any)
 		w.trace("%s %s at %s: %d %s", method, path, h, rec.Code, strings.TrimSpace(rec.Body.String()))
 		return noAnswer, nil
 	}
-	if p.ctx.Err() != nil && rec.Code != http.StatusOK && rec.Code != http.StatusCreated && rec.Code != http.StatusNoContent {
+	if p.ctx.Err() != nil && rec.Code != http.StatusOK && rec.Code != http.StatusCreated &&
+		rec.Code != http.StatusNoContent {
 		return noAnswer, nil
 	}
 	return rec.Code, rec.Body.Bytes()

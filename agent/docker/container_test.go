@@ -167,12 +167,16 @@ func TestTranslateNetworks(t *testing.T) {
 	}{
 		{name: "none: the engine's default", node: vm1},
 		{name: "ingress alone", node: vm1, attachments: both[:1], mode: "ingress", want: []Connection{
-			{"ingress", network.EndpointSettings{GwPriority: 1, IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.0.7"}}}}},
+			{"ingress", network.EndpointSettings{GwPriority: 1,
+				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.0.7"}}}}},
 		{name: "several", node: vm1, attachments: both, mode: "ingress", sysctls: loose, want: []Connection{
-			{"ingress", network.EndpointSettings{GwPriority: 1, IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.0.7"}}},
-			{"app_default-net2", network.EndpointSettings{Aliases: []string{"api"}, IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.1.7"}}}}},
-		{name: "without the data plane", node: noAddresses, attachments: both[1:], mode: "app_default-net2", want: []Connection{
-			{"app_default-net2", network.EndpointSettings{Aliases: []string{"api"}}}}},
+			{"ingress", network.EndpointSettings{GwPriority: 1,
+				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.0.7"}}},
+			{"app_default-net2", network.EndpointSettings{Aliases: []string{"api"},
+				IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: "10.0.1.7"}}}}},
+		{name: "without the data plane", node: noAddresses, attachments: both[1:], mode: "app_default-net2",
+			want: []Connection{
+				{"app_default-net2", network.EndpointSettings{Aliases: []string{"api"}}}}},
 		{name: "the machine's own", node: vm1, attachments: []swarm.NetworkAttachment{predefinedHost}, mode: "host"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -199,16 +203,24 @@ func TestTranslateNetworks(t *testing.T) {
 func TestTranslateRefuses(t *testing.T) {
 	bind := func(m mount.Mount) swarm.ContainerSpec { return swarm.ContainerSpec{Mounts: []mount.Mount{m}} }
 	for want, spec := range map[string]swarm.ContainerSpec{
-		"invalid bind mount source, must be an absolute path: data":                                         bind(mount.Mount{Type: "bind", Source: "data", Target: "/d"}),
-		"invalid volume mount source, must not be an absolute path: /data":                                  bind(mount.Mount{Type: "volume", Source: "/data", Target: "/d"}),
-		"invalid tmpfs source, source must be empty":                                                        bind(mount.Mount{Type: "tmpfs", Source: "x", Target: "/d"}),
-		"invalid mount target, must be an absolute path: d":                                                 bind(mount.Mount{Type: "bind", Source: "/data", Target: "d"}),
-		"invalid npipe source, source must not be empty":                                                    bind(mount.Mount{Type: "npipe", Target: "/d"}),
-		"invalid mount type: odd":                                                                           bind(mount.Mount{Type: "odd", Target: "/d"}),
-		"invalid bind mount source, must be an absolute path: vm1":                                          bind(mount.Mount{Type: "bind", Source: "{{.Node.Hostname}}", Target: "/d"}),
-		`expanding env failed: expanding env "A={{.Nope}}": template: expansion:1`:                          {Env: []string{"A={{.Nope}}"}},
-		"expanding hostname failed":                                                                         {Hostname: "{{"},
-		`expanding mounts failed: expanding mount source "{{.Service.Labels.nope}}": template: expansion:1`: bind(mount.Mount{Type: "bind", Source: "{{.Service.Labels.nope}}", Target: "/d"}),
+		"invalid bind mount source, must be an absolute path: data": bind(
+			mount.Mount{Type: "bind", Source: "data", Target: "/d"}),
+		"invalid volume mount source, must not be an absolute path: /data": bind(
+			mount.Mount{Type: "volume", Source: "/data", Target: "/d"}),
+		"invalid tmpfs source, source must be empty": bind(
+			mount.Mount{Type: "tmpfs", Source: "x", Target: "/d"}),
+		"invalid mount target, must be an absolute path: d": bind(
+			mount.Mount{Type: "bind", Source: "/data", Target: "d"}),
+		"invalid npipe source, source must not be empty": bind(
+			mount.Mount{Type: "npipe", Target: "/d"}),
+		"invalid mount type: odd": bind(
+			mount.Mount{Type: "odd", Target: "/d"}),
+		"invalid bind mount source, must be an absolute path: vm1": bind(
+			mount.Mount{Type: "bind", Source: "{{.Node.Hostname}}", Target: "/d"}),
+		`expanding env failed: expanding env "A={{.Nope}}": template: expansion:1`: {Env: []string{"A={{.Nope}}"}},
+		"expanding hostname failed": {Hostname: "{{"},
+		`expanding mounts failed: expanding mount source "{{.Service.Labels.nope}}": template: expansion:1`: bind(
+			mount.Mount{Type: "bind", Source: "{{.Service.Labels.nope}}", Target: "/d"}),
 	} {
 		_, err := Translate(webTask(spec), vm1, nil)
 		if err == nil || !strings.HasPrefix(err.Error(), want) {
@@ -272,8 +284,9 @@ func TestPinned(t *testing.T) {
 
 func TestImageNames(t *testing.T) {
 	id := strings.Repeat("0123456789abcdef", 4)
-	for image, want := range map[string]string{"web": "web:latest", "docker.io/library/web:2": "web:2", "r.example:5000/a/web": "r.example:5000/a/web:latest",
-		"web:1@sha256:" + id: "web:1@sha256:" + id, id: id, "sha256:" + id: "sha256:" + id} {
+	for image, want := range map[string]string{"web": "web:latest", "docker.io/library/web:2": "web:2",
+		"r.example:5000/a/web": "r.example:5000/a/web:latest",
+		"web:1@sha256:" + id:   "web:1@sha256:" + id, id: id, "sha256:" + id: "sha256:" + id} {
 		c, err := Translate(webTask(swarm.ContainerSpec{Image: image}), vm1, nil)
 		if err != nil || c.Config.Image != want {
 			t.Errorf("%s became %s, %v; want %s", image, c.Config.Image, err, want)

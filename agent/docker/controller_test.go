@@ -118,9 +118,14 @@ func TestExitCodes(t *testing.T) {
 	}{
 		{name: "zero", do: func(e *fake.Engine, id string) { e.Exit(id, 0) }},
 		{name: "other", do: func(e *fake.Engine, id string) { e.Exit(id, 3) }, want: "task: non-zero exit (3)"},
-		{name: "killed behind its back", do: func(e *fake.Engine, id string) { e.Kill(id) }, want: "task: non-zero exit (137)"},
-		{name: "removed behind its back", do: func(e *fake.Engine, id string) { _ = e.Remove(context.Background(), id) }, want: "No such container: web.1.task1"},
-		{name: "unhealthy", do: func(e *fake.Engine, id string) { e.Sicken(id) }, want: "task: non-zero exit (143): dockerexec: unhealthy container"},
+		{name: "killed behind its back", do: func(e *fake.Engine, id string) { e.Kill(id) },
+			want: "task: non-zero exit (137)"},
+		{name: "removed behind its back", do: func(e *fake.Engine, id string) {
+			_ = e.Remove(context.Background(),
+				id)
+		}, want: "No such container: web.1.task1"},
+		{name: "unhealthy", do: func(e *fake.Engine, id string) { e.Sicken(id) },
+			want: "task: non-zero exit (143): dockerexec: unhealthy container"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withBench(t, func(b *bench) {
@@ -238,14 +243,20 @@ func TestPullRules(t *testing.T) {
 		want      string
 	}{
 		{name: "fetched", ref: "web:1", registry: &fake.Registry{Takes: time.Minute}, takes: time.Minute, pulls: 1},
-		{name: "refreshed, however long it takes", ref: "web:1", local: true, registry: &fake.Registry{Takes: time.Minute}, takes: time.Minute, pulls: 1},
-		{name: "registry away, image there", ref: "web:1", local: true, registry: &fake.Registry{Silent: true}, takes: 2 * time.Second, pulls: 1},
+		{name: "refreshed, however long it takes", ref: "web:1", local: true,
+			registry: &fake.Registry{Takes: time.Minute}, takes: time.Minute, pulls: 1},
+		{name: "registry away, image there", ref: "web:1", local: true, registry: &fake.Registry{Silent: true},
+			takes: 2 * time.Second, pulls: 1},
 		{name: "registry refuses, image there", ref: "web:1", local: true, registry: &fake.Registry{Err: "denied"}, pulls: 1},
-		{name: "registry refuses", ref: "web:1", registry: &fake.Registry{Err: "denied"}, pulls: 1, want: "No such image: web:1 (denied)"},
-		{name: "no room for the image", ref: "web:1", registry: &fake.Registry{Err: "write /var/lib/docker/tmp/GetImageBlob1: no space left on device"}, pulls: 1,
+		{name: "registry refuses", ref: "web:1", registry: &fake.Registry{Err: "denied"}, pulls: 1,
+			want: "No such image: web:1 (denied)"},
+		{name: "no room for the image", ref: "web:1",
+			registry: &fake.Registry{Err: "write /var/lib/docker/tmp/GetImageBlob1: no space left on device"}, pulls: 1,
 			want: "No such image: web:1 (write /var/lib/docker/tmp/GetImageBlob1: no space left on device)"},
-		{name: "credentials have expired, image there", ref: "web:1", local: true, registry: &fake.Registry{Err: "unauthorized: authentication required"}, pulls: 1},
-		{name: "credentials have expired", ref: "web:1", registry: &fake.Registry{Err: "unauthorized: authentication required"}, pulls: 1,
+		{name: "credentials have expired, image there", ref: "web:1", local: true,
+			registry: &fake.Registry{Err: "unauthorized: authentication required"}, pulls: 1},
+		{name: "credentials have expired", ref: "web:1",
+			registry: &fake.Registry{Err: "unauthorized: authentication required"}, pulls: 1,
 			want: "No such image: web:1 (unauthorized: authentication required)"},
 		{name: "pinned and there", ref: pinned, local: true, registry: &fake.Registry{Silent: true}},
 		{name: "pinned, not there", ref: pinned, registry: &fake.Registry{}, pulls: 1},
@@ -331,7 +342,10 @@ func TestNetworksOfATask(t *testing.T) {
 func TestANetworkWaitsForItsPredecessor(t *testing.T) {
 	withBench(t, func(b *bench) {
 		b.e.SetImage("web:1", fake.Program{})
-		b.rt.Attachment = func(context.Context, string) (netip.Prefix, error) { return netip.MustParsePrefix("10.0.1.9/24"), nil }
+		b.rt.Attachment = func(context.Context, string) (netip.Prefix,
+			error) {
+			return netip.MustParsePrefix("10.0.1.9/24"), nil
+		}
 		on := func(id, network string) *docker.Controller {
 			task := b.task("web:1")
 			n := swarm.Network{ID: network}
@@ -413,7 +427,8 @@ func TestNetworksOfAFormerNodeGiveWay(t *testing.T) {
 		if name != "app" {
 			b.Errorf("the network is called %s", name)
 		}
-		if d := cmp.Diff(b.e.Describe(), "network apart 10.0.2.0/24 via 10.0.2.2\nnetwork app 10.0.1.0/24 via 10.0.1.7"); d != "" {
+		if d := cmp.Diff(b.e.Describe(),
+			"network apart 10.0.2.0/24 via 10.0.2.2\nnetwork app 10.0.1.0/24 via 10.0.1.7"); d != "" {
 			b.Error(d)
 		}
 	})

@@ -52,8 +52,10 @@ func TestStartWaitsForListeners(t *testing.T) {
 		{name: "never", endpoint: published, after: -1, min: 3 * time.Second, max: 3 * time.Second},
 		{name: "nothing published", after: -1},
 		{name: "the kernel does not tell", endpoint: published, after: -1, err: errors.New("no such process")},
-		{name: "the health check decides", program: fake.Program{Health: 7 * time.Second}, endpoint: published, after: -1, min: 7 * time.Second, max: 7 * time.Second},
-		{name: "ends before it listens", program: fake.Program{Exits: time.Second, ExitCode: 4}, endpoint: published, after: -1, min: time.Second, max: time.Second,
+		{name: "the health check decides", program: fake.Program{Health: 7 * time.Second}, endpoint: published,
+			after: -1, min: 7 * time.Second, max: 7 * time.Second},
+		{name: "ends before it listens", program: fake.Program{Exits: time.Second, ExitCode: 4}, endpoint: published,
+			after: -1, min: time.Second, max: time.Second,
 			fails: "task: non-zero exit (4)"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -30,7 +30,8 @@ func TestResolver(t *testing.T) {
 		want     string
 	}{
 		{nil, ""}, {[]string{"ingress"}, ""}, {[]string{"elsewhere"}, ""},
-		{[]string{"ingress", "front"}, "front"}, {[]string{"inner", "back", "front"}, "back"}, {[]string{"ingress", "inner"}, "inner"},
+		{[]string{"ingress", "front"}, "front"}, {[]string{"inner", "back", "front"}, "back"},
+		{[]string{"ingress", "inner"}, "inner"},
 	} {
 		if got := resolver(onNetworks(c.networks...), gateways); got != gateways[c.want] {
 			t.Errorf("on %v: %v, want that of %q", c.networks, got, c.want)

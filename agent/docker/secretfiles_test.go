@@ -98,13 +98,19 @@ func TestMountsOfSecretsAndConfigs(t *testing.T) {
 func TestTemplatesInSecretsAndConfigs(t *testing.T) {
 	for _, tt := range []struct{ name, config, want, err string }{
 		{"plain text is no template", "{{.Nope}}", "{{.Nope}}", ""},
-		{"the context", "golang!{{.Service.Name}} {{.Task.Slot}} {{.Node.Hostname}} {{index .Service.Labels \"tier\"}}", "web 3 vm1 front", ""},
-		{"functions", `golang!{{secret "pw"}} {{config "/etc/other"}} {{env "MODE"}} [{{env "NONE"}}] {{join "," "a" "b"}}`, "hunter2 {{.Task.ID}} prod-3 [] a,b", ""},
+		{"the context", "golang!{{.Service.Name}} {{.Task.Slot}} {{.Node.Hostname}} {{index .Service.Labels \"tier\"}}",
+			"web 3 vm1 front", ""},
+		{"functions", `golang!{{secret "pw"}} {{config "/etc/other"}} {{env "MODE"}} [{{env "NONE"}}] {{join ` +
+			`"," "a" "b"}}`, "hunter2 {{.Task.ID}} prod-3 [] a,b", ""},
 		{"another language", "jinja!{{x}}", "", "failed to expand templated config c: unrecognized template type"},
-		{"a mistake", "golang!\n{{.Nope}}", "", `failed to expand templated config c: template: expansion:2:2: executing "expansion" at <.Nope>: can't evaluate field Nope in type *template.Context`},
-		{"a missing label", `golang!{{.Service.Labels.nope}}`, "", `failed to expand templated config c: template: expansion:1:10: executing "expansion" at <.Service.Labels.nope>: map has no entry for key "nope"`},
-		{"no such target", `golang!{{config "none"}}`, "", `failed to expand templated config c: template: expansion:1:2: executing "expansion" at <config "none">: error calling config: config target none not found`},
-		{"errors do not tell secrets", "golang!{{config (secret \"pw\")}}", "", "failed to expand templated config c: the template is invalid: error in line 1"},
+		{"a mistake", "golang!\n{{.Nope}}", "", `failed to expand templated config c: template: expansion:2:2: ` +
+			`executing "expansion" at <.Nope>: can't evaluate field Nope in type *template.Context`},
+		{"a missing label", `golang!{{.Service.Labels.nope}}`, "", `failed to expand templated config c: template: ` +
+			`expansion:1:10: executing "expansion" at <.Service.Labels.nope>: map has no entry for key "nope"`},
+		{"no such target", `golang!{{config "none"}}`, "", `failed to expand templated config c: template: ` +
+			`expansion:1:2: executing "expansion" at <config "none">: error calling config: config target none not found`},
+		{"errors do not tell secrets", "golang!{{config (secret \"pw\")}}", "",
+			"failed to expand templated config c: the template is invalid: error in line 1"},
 	} {
 		task := webTask(swarm.ContainerSpec{
 			Env:     []string{"MODE=prod-{{.Task.Slot}}"},
@@ -140,7 +146,8 @@ func TestFilesOfTasks(t *testing.T) {
 	if ids, err := f.Tasks(); err != nil || len(ids) != 0 {
 		t.Fatalf("before anything was made: %v, %v", ids, err)
 	}
-	if err := f.make("t1", []File{{Name: "secret0", Data: []byte("x"), UID: os.Getuid(), GID: os.Getgid(), Mode: 0o440}}); err != nil {
+	if err := f.make("t1", []File{{Name: "secret0", Data: []byte("x"), UID: os.Getuid(), GID: os.Getgid(),
+		Mode: 0o440}}); err != nil {
 		t.Fatal(err)
 	}
 	info, err := os.Stat(filepath.Join(dir, "t1", "secret0"))

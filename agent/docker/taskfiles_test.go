@@ -19,7 +19,8 @@ func TestMemoryIsMountedForEveryTask(t *testing.T) {
 		mounts++
 		return refuses
 	})
-	if err := f.make("t1", []File{{Name: "secret0", Data: []byte("x"), UID: os.Getuid(), GID: os.Getgid(), Mode: 0o400}}); err != nil {
+	if err := f.make("t1", []File{{Name: "secret0", Data: []byte("x"), UID: os.Getuid(), GID: os.Getgid(),
+		Mode: 0o400}}); err != nil {
 		t.Fatal(err)
 	}
 	refuses = errors.New("it is no tmpfs")

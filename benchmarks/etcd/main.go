@@ -165,7 +165,8 @@ func measure(leader *embed.Etcd, n int, length time.Duration) (point, error) {
 		return point{}, err
 	}
 	all := slices.Sorted(slices.Values(slices.Concat(latencies...)))
-	return point{n, float64(len(all)) / took.Seconds(), all[len(all)/2], all[len(all)*99/100], float64(used.Microseconds()) / float64(len(all))}, nil
+	return point{n, float64(len(all)) / took.Seconds(), all[len(all)/2], all[len(all)*99/100],
+		float64(used.Microseconds()) / float64(len(all))}, nil
 }
 
 // processorTime is what this process has used.

@@ -14,7 +14,9 @@ import (
 func FuzzText(f *testing.F) {
 	for _, s := range []string{"{{.Service.Name}}.{{.Task.Slot}}", `{{join "-" .Node.ID .Task.ID}}`,
 		"{{range .Service.Labels}}{{.}}{{end}}", "{{index .Service.Labels \"a\"}}", "{{range 9999999999}}{{end}}",
-		`{{printf "%999999d%999999d" 1 2}}`, `{{define "a"}}{{template "a"}}{{end}}{{template "a"}}`, "{{range 1000}}{{range 1000}}{{range 1000}}x{{end}}{{end}}{{end}}", "{{with .Task}}{{.ID}}{{else}}{{range 5}}{{end}}{{end}}", "{{", "{{.Nothing}}"} {
+		`{{printf "%999999d%999999d" 1 2}}`, `{{define "a"}}{{template "a"}}{{end}}{{template "a"}}`,
+		"{{range 1000}}{{range 1000}}{{range 1000}}x{{end}}{{end}}{{end}}",
+		"{{with .Task}}{{.ID}}{{else}}{{range 5}}{{end}}{{end}}", "{{", "{{.Nothing}}"} {
 		f.Add(s)
 	}
 	c := ContextOf(&cluster.Task{}, "n", swarm.NodeDescription{})

@@ -70,7 +70,8 @@ func TestMistakesAreNamed(t *testing.T) {
 			`expanding mounts failed: expanding mount target "/{{.B}}": template`},
 		{swarm.ContainerSpec{Mounts: []mount.Mount{{Target: "/b",
 			VolumeOptions: &mount.VolumeOptions{Labels: map[string]string{"z": "{{.Z}}", "a": "{{.A}}"}}}}},
-			`expanding mounts failed: expanding the volume options of mount "/b": template: expansion:1:2: executing "expansion" at <.A>`},
+			`expanding mounts failed: expanding the volume options of mount "/b": template: expansion:1:2: ` +
+				`executing "expansion" at <.A>`},
 	} {
 		s := web()
 		if _, err := s.Expand(&tt.spec); err == nil || !strings.Contains(err.Error(), tt.want) {

@@ -35,7 +35,8 @@ func run(args []string, getenv func(string) string, out io.Writer) error {
 
 func count(from, to string, getenv func(string) string, out io.Writer) error {
 	var numbers [4]int
-	for i, n := range []struct{ name, text string }{{"FROM", from}, {"TO", to}, {"SHARE", getenv("SHARE")}, {"SHARES", getenv("SHARES")}} {
+	for i, n := range []struct{ name, text string }{{"FROM", from}, {"TO", to}, {"SHARE", getenv("SHARE")},
+		{"SHARES", getenv("SHARES")}} {
 		v, err := strconv.Atoi(n.text)
 		if err != nil || v < 0 {
 			return fmt.Errorf("%s must be a number, not %q", n.name, n.text)
@@ -72,6 +73,7 @@ func survey(node string, out io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("kernel of this machine: %w", err)
 	}
-	fmt.Fprintf(out, "%s: Linux %s, %d processors, %s\n", node, strings.TrimSpace(string(kernel)), runtime.NumCPU(), runtime.GOARCH)
+	fmt.Fprintf(out, "%s: Linux %s, %d processors, %s\n", node, strings.TrimSpace(string(kernel)), runtime.NumCPU(),
+		runtime.GOARCH)
 	return nil
 }

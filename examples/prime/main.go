@@ -24,7 +24,8 @@ type settings struct {
 }
 
 func main() {
-	healthcheck := flag.Bool("healthcheck", false, "check /healthz of the service on this host; exit with 0 if it is healthy, otherwise with 1")
+	healthcheck := flag.Bool("healthcheck", false,
+		"check /healthz of the service on this host; exit with 0 if it is healthy, otherwise with 1")
 	flag.Parse()
 	if err := start(*healthcheck); err != nil {
 		fmt.Fprintln(os.Stderr, "prime:", err)

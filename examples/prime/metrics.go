@@ -22,12 +22,16 @@ type metrics struct {
 func newMetrics() *metrics {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "prime_requests_total", Help: "Requests that were answered."}, []string{"path", "status"}),
-		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "prime_request_duration_seconds", Help: "How long requests took to answer.",
+		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "prime_requests_total",
+			Help: "Requests that were answered."}, []string{"path", "status"}),
+		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "prime_request_duration_seconds",
+			Help:    "How long requests took to answer.",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14)}, []string{"path"}), // half a millisecond to four seconds
-		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{Name: "prime_requests_in_flight", Help: "Requests that are being answered."}),
+		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{Name: "prime_requests_in_flight",
+			Help: "Requests that are being answered."}),
 	}
-	m.registry.MustRegister(m.requests, m.took, m.inFlight, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.registry.MustRegister(m.requests, m.took, m.inFlight, collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 

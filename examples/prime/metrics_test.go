@@ -31,10 +31,12 @@ func TestMetrics(t *testing.T) {
 		# TYPE prime_requests_in_flight gauge
 		prime_requests_in_flight 0
 	`
-	if err := testutil.GatherAndCompare(svc.metrics.registry, strings.NewReader(want), "prime_requests_total", "prime_requests_in_flight"); err != nil {
+	if err := testutil.GatherAndCompare(svc.metrics.registry, strings.NewReader(want), "prime_requests_total",
+		"prime_requests_in_flight"); err != nil {
 		t.Error(err)
 	}
-	for _, series := range []string{`prime_request_duration_seconds_count{path="/primes"} 3`, "go_goroutines ", "process_cpu_seconds_total "} {
+	for _, series := range []string{`prime_request_duration_seconds_count{path="/primes"} 3`, "go_goroutines ",
+		"process_cpu_seconds_total "} {
 		if got := get("/metrics"); !strings.Contains(got, series) {
 			t.Errorf("/metrics does not have %q:\n%s", series, got)
 		}

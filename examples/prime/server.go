@@ -34,7 +34,8 @@ func (s *service) drain() { s.draining.Store(true) }
 // handler returns the routes, each named in its answers and in the access log.
 func (s *service) handler() http.Handler {
 	mux := http.NewServeMux()
-	for path, serve := range map[string]http.HandlerFunc{"/primes": s.servePrimes, "/docs": s.serveDocs, "/healthz": s.serveHealth} {
+	for path, serve := range map[string]http.HandlerFunc{"/primes": s.servePrimes, "/docs": s.serveDocs,
+		"/healthz": s.serveHealth} {
 		mux.HandleFunc(path, s.metrics.measured(path, s.getOnly(serve)))
 	}
 	mux.HandleFunc("/metrics", s.getOnly(s.metrics.handler().ServeHTTP))

@@ -28,7 +28,8 @@ func TestAnswers(t *testing.T) {
 	} {
 		t.Run(tc.method+" "+tc.target, func(t *testing.T) {
 			w := httptest.NewRecorder()
-			newService("r1", slog.New(slog.DiscardHandler)).handler().ServeHTTP(w, httptest.NewRequest(tc.method, tc.target, nil))
+			newService("r1", slog.New(slog.DiscardHandler)).handler().ServeHTTP(w,
+				httptest.NewRequest(tc.method, tc.target, nil))
 			if w.Code != tc.status || !strings.Contains(w.Body.String(), tc.body) {
 				t.Errorf("got %d %q; want %d and %q", w.Code, w.Body, tc.status, tc.body)
 			}
@@ -96,7 +97,8 @@ func TestAccessLog(t *testing.T) {
 	if err := json.Unmarshal(out.Bytes(), &line); err != nil {
 		t.Fatalf("%v in %q", err, out.String())
 	}
-	for key, want := range map[string]any{"method": "GET", "uri": "/primes?start=1&end=10", "client": req.RemoteAddr, "status": 200.0, "bytes": 10.0} {
+	for key, want := range map[string]any{"method": "GET", "uri": "/primes?start=1&end=10", "client": req.RemoteAddr,
+		"status": 200.0, "bytes": 10.0} {
 		if line[key] != want {
 			t.Errorf("%s = %v; want %v", key, line[key], want)
 		}

@@ -33,7 +33,8 @@ func TestNotesAreKept(t *testing.T) {
 		defer web.Close()
 		resp, err := http.PostForm(web.URL, url.Values{"note": {"<b>hello</b>  there\nworld"}})
 		code, body := get(t, resp, err)
-		if code != 200 || !strings.Contains(body, "<li>&lt;b&gt;hello&lt;/b&gt; there world</li>") || !strings.Contains(body, "shown by web.1") {
+		if code != 200 || !strings.Contains(body, "<li>&lt;b&gt;hello&lt;/b&gt; there world</li>") ||
+			!strings.Contains(body, "shown by web.1") {
 			t.Errorf("%d\n%s", code, body)
 		}
 	}
@@ -52,7 +53,8 @@ func TestWithoutThePasswordThereIsNothing(t *testing.T) {
 	web := httptest.NewServer(newPage(Settings{Store: store.URL, Replica: "web.1"}, "wrong"))
 	defer web.Close()
 	resp, err = http.Get(web.URL)
-	if code, body := get(t, resp, err); code != 502 || !strings.Contains(body, "web.1: the store says 401 Unauthorized: wrong password") {
+	if code, body := get(t, resp, err); code != 502 ||
+		!strings.Contains(body, "web.1: the store says 401 Unauthorized: wrong password") {
 		t.Errorf("wrong password: %d %s", code, body)
 	}
 	resp, err = http.PostForm(web.URL, url.Values{"note": {strings.Repeat("x", 2*maxNote)}})

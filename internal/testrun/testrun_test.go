@@ -12,10 +12,14 @@ import (
 func TestSummary(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"go.mod":          "module example.com/m\n\ngo 1.26\n",
-		"good/a_test.go":  "package good\n\nimport \"testing\"\n\nfunc TestGood(t *testing.T) {}\nfunc TestSkipped(t *testing.T) { t.Skip() }\n",
-		"bad/a_test.go":   "package bad\n\nimport \"testing\"\n\nfunc TestBad(t *testing.T) {\n\tt.Run(\"two words\", func(t *testing.T) {\n\t\tt.Errorf(\"got %d,\\nwant %d\", 1, 2)\n\t\tt.Log(\"==> daemon of vm1\\nendless\")\n\t})\n}\n",
-		"ends/a_test.go":  "package ends\n\nimport (\n\t\"fmt\"\n\t\"os\"\n\t\"testing\"\n)\n\nfunc TestEnds(t *testing.T) {\n\tfmt.Println(\"last words\")\n\tos.Exit(3)\n}\n",
+		"go.mod": "module example.com/m\n\ngo 1.26\n",
+		"good/a_test.go": "package good\n\nimport \"testing\"\n\nfunc TestGood(t *testing.T) {}\nfunc " +
+			"TestSkipped(t *testing.T) { t.Skip() }\n",
+		"bad/a_test.go": "package bad\n\nimport \"testing\"\n\nfunc TestBad(t *testing.T) {\n\tt.Run(\"two " +
+			"words\", func(t *testing.T) {\n\t\tt.Errorf(\"got %d,\\nwant %d\", 1, 2)\n\t\tt.Log(\"==> daemon of " +
+			"vm1\\nendless\")\n\t})\n}\n",
+		"ends/a_test.go": "package ends\n\nimport (\n\t\"fmt\"\n\t\"os\"\n\t\"testing\"\n)\n\nfunc TestEnds(t " +
+			"*testing.T) {\n\tfmt.Println(\"last words\")\n\tos.Exit(3)\n}\n",
 		"wrong/a_test.go": "package wrong\n\nfunc f() { return 1 }\n",
 	} {
 		path := filepath.Join(dir, name)

@@ -93,7 +93,8 @@ func sameState(was, now map[string]string) error {
 
 // withoutLines returns the lines of a text that do not contain part.
 func withoutLines(text, part string) string {
-	lines := slices.DeleteFunc(strings.SplitAfter(text, "\n"), func(line string) bool { return strings.Contains(line, part) })
+	lines := slices.DeleteFunc(strings.SplitAfter(text, "\n"),
+		func(line string) bool { return strings.Contains(line, part) })
 	return strings.Join(lines, "")
 }
 

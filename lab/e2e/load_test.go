@@ -236,7 +236,8 @@ func TestAReplicaThatStandsStill(t *testing.T) {
 	}
 	signal("STOP")
 	eventually(t, "requests wait for the hanging replica", stepTimeout, func() error {
-		listener, err := c.Output(t.Context(), still.host, "awk", "$4 == \"0A\" && $5 ~ /:0000000[3-9A-F]$|:000000[1-9A-F][0-9A-F]$/",
+		listener, err := c.Output(t.Context(), still.host, "awk",
+			"$4 == \"0A\" && $5 ~ /:0000000[3-9A-F]$|:000000[1-9A-F][0-9A-F]$/",
 			"/proc/"+pid+"/net/tcp6")
 		if err == nil && listener == "" {
 			err = errors.New("not every node has a request waiting")

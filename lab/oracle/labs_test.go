@@ -101,7 +101,8 @@ func loadImages(ctx context.Context, l *lab.Lab, server string) error {
 	for _, tag := range []string{"1", "2"} {
 		at := filepath.Join(filepath.Dir(server), tag+l.Name())
 		if err := errors.Join(os.Mkdir(at, 0o755), os.Link(server, filepath.Join(at, "server")),
-			os.WriteFile(filepath.Join(at, "Dockerfile"), []byte("FROM scratch\nCOPY server /server\nENV VERSION="+tag+"\nENTRYPOINT [\"/server\"]\n"), 0o644)); err != nil {
+			os.WriteFile(filepath.Join(at, "Dockerfile"), []byte("FROM scratch\nCOPY server /server\nENV VERSION="+tag+
+				"\nENTRYPOINT [\"/server\"]\n"), 0o644)); err != nil {
 			return err
 		}
 		g.Go(func() error {
@@ -110,7 +111,8 @@ func loadImages(ctx context.Context, l *lab.Lab, server string) error {
 				return err
 			}
 			for n := 1; n <= hosts; n++ { // under the name that is the same in both labs
-				if _, err := l.Output(ctx, fmt.Sprint("vm", n), "sh", "-c", "docker pull -q registry:5000/server:"+tag); err != nil {
+				if _, err := l.Output(ctx, fmt.Sprint("vm", n), "sh", "-c", "docker pull -q registry:5000/server:"+
+					tag); err != nil {
 					return fmt.Errorf("%s: %w", ref, err)
 				}
 			}

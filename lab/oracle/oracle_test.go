@@ -129,7 +129,8 @@ func (s *swarm) scriptSession(t *testing.T, sc *script, client dockerCommand, na
 }
 
 func (s *swarm) session(t *testing.T, client dockerCommand, host string) *session {
-	return &session{swarm: s, client: client, host: host, dir: t.TempDir(), config: t.TempDir(), variables: maps.Clone(s.variables)}
+	return &session{swarm: s, client: client, host: host, dir: t.TempDir(), config: t.TempDir(),
+		variables: maps.Clone(s.variables)}
 }
 
 // sideBySide runs a script step by step on both sides and puts the differences into found.
@@ -168,9 +169,11 @@ func sideBySide(t *testing.T, sc *script, theirs, ours *session, found map[*step
 		case len(want) == 0:
 			t.Errorf("%s:%d: $ %s\n%s", sc.path, st.first+1, st.command, readable)
 		case len(lines) == 0:
-			t.Errorf("%s:%d: $ %s\nthe difference is gone, take it out:\n%s\nboth say:\n%s", sc.path, st.first+1, st.command, strings.Join(want, "\n"), texts[0])
+			t.Errorf("%s:%d: $ %s\nthe difference is gone, take it out:\n%s\nboth say:\n%s", sc.path, st.first+1,
+				st.command, strings.Join(want, "\n"), texts[0])
 		default:
-			t.Errorf("%s:%d: $ %s\nthe difference is not the one that is written down:\n%s\nbut\n%s", sc.path, st.first+1, st.command, strings.Join(want, "\n"), readable)
+			t.Errorf("%s:%d: $ %s\nthe difference is not the one that is written down:\n%s\nbut\n%s", sc.path,
+				st.first+1, st.command, strings.Join(want, "\n"), readable)
 		}
 	}
 }

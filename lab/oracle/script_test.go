@@ -33,7 +33,8 @@ func TestParse(t *testing.T) {
 		t.Errorf("parsed %+v", s)
 	}
 	ls, ps, id, info := s.steps[0], s.steps[1], s.steps[2], s.steps[3]
-	if d := ls.expected(20); ls.command != "docker service ls" || !ls.ends || d == nil || d.reason != "a reason" || len(d.lines) != 2 {
+	if d := ls.expected(20); ls.command != "docker service ls" || !ls.ends || d == nil || d.reason != "a reason" ||
+		len(d.lines) != 2 {
 		t.Errorf("first step %+v", ls)
 	}
 	if ps.host != "vm2" || ps.until.String() != "(?s)^2/2$" || ps.command != "docker ps" || id.set != "ID" || !info.quiet {
@@ -63,12 +64,15 @@ func TestRewritten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := string(s.rewritten(map[*step]map[int][]string{s.steps[0]: {28: {"-new"}, 20: {"-new"}}, s.steps[3]: {28: {"+a"}, 20: {"+b"}}}))
-	want := strings.NewReplacer("- theirs\n+ ours\n", "-new\n", "quiet $ docker info\n", "quiet $ docker info\ndiffers(20) UNEXPLAINED\n+b\ndiffers(28) UNEXPLAINED\n+a\n").Replace(example)
+	got := string(s.rewritten(map[*step]map[int][]string{s.steps[0]: {28: {"-new"}, 20: {"-new"}},
+		s.steps[3]: {28: {"+a"}, 20: {"+b"}}}))
+	want := strings.NewReplacer("- theirs\n+ ours\n", "-new\n", "quiet $ docker info\n",
+		"quiet $ docker info\ndiffers(20) UNEXPLAINED\n+b\ndiffers(28) UNEXPLAINED\n+a\n").Replace(example)
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}
-	if got := string(s.rewritten(map[*step]map[int][]string{s.steps[0]: {28: nil}})); strings.Contains(got, "differs") || strings.Contains(got, "end\n") {
+	if got := string(s.rewritten(map[*step]map[int][]string{s.steps[0]: {28: nil}})); strings.Contains(got,
+		"differs") || strings.Contains(got, "end\n") {
 		t.Errorf("a difference that is gone stays:\n%s", got)
 	}
 }

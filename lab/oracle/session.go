@@ -48,14 +48,16 @@ type session struct {
 
 // run returns the outcome of one command.
 func (s *session) run(ctx context.Context, host, command string) (outcome, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("the command did not end within %s", commandTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("the command did not end within %s",
+		commandTimeout))
 	defer cancel()
 	if host == "" {
 		host = s.host
 	}
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 	cmd.Dir = s.dir
-	cmd.Env = []string{"PATH=" + s.client.dir + ":" + os.Getenv("PATH"), "DOCKER_HOST=unix://" + s.socket(s.hosts[host]), "DOCKER_CONFIG=" + s.config, "HOME=" + s.config,
+	cmd.Env = []string{"PATH=" + s.client.dir + ":" + os.Getenv("PATH"),
+		"DOCKER_HOST=unix://" + s.socket(s.hosts[host]), "DOCKER_CONFIG=" + s.config, "HOME=" + s.config,
 		"DOCKER_CLI_HINTS=false", "NO_COLOR=1", "TZ=UTC", "LC_ALL=C"}
 	for name, value := range s.variables {
 		cmd.Env = append(cmd.Env, name+"="+value)
@@ -100,7 +102,8 @@ func (s *session) waitUntil(ctx context.Context, host, command string, until *re
 		}
 		select {
 		case <-timeout.Done():
-			return fmt.Errorf("%s: %s: in %s the output did not match %s; last output:\n%s", s.name, command, untilTimeout, until, text)
+			return fmt.Errorf("%s: %s: in %s the output did not match %s; last output:\n%s", s.name, command,
+				untilTimeout, until, text)
 		case <-tick.C:
 		}
 	}
@@ -134,14 +137,16 @@ func (s *session) clean(ctx context.Context, sc *script) error {
 		return nil
 	}
 	// Services go first, since they use the rest; networks when the last task on them has gone.
-	const each = `docker %[1]s ls --format '{{.ID}} {{.Name}}' | while read -r id name; do case $name in $N*) docker %[1]s rm $id >/dev/null;; esac; done`
+	const each = `docker %[1]s ls --format '{{.ID}} {{.Name}}' | while read -r id name; do case $name in $N*) ` +
+		`docker %[1]s rm $id >/dev/null;; esac; done`
 	for _, noun := range []string{"service", "config", "secret"} {
 		if _, err := s.must(ctx, "vm1", fmt.Sprintf(each, noun)); err != nil {
 			return err
 		}
 	}
 	if sc.exclusive {
-		const reset = `for h in vm1 vm2 vm3; do docker node update --availability active $(docker node inspect $h --format '{{range $k, $v := .Spec.Labels}}--label-rm {{$k}} {{end}}') $h; done`
+		const reset = `for h in vm1 vm2 vm3; do docker node update --availability active $(docker node inspect $h ` +
+			`--format '{{range $k, $v := .Spec.Labels}}--label-rm {{$k}} {{end}}') $h; done`
 		if _, err := s.must(ctx, "vm1", reset); err != nil {
 			return err
 		}

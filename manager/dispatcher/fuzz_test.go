@@ -16,7 +16,8 @@ import (
 // nodes.
 func FuzzSessions(f *testing.F) {
 	for _, s := range []string{
-		`{"Hello":{"DataPlane":true}}` + "\n" + `{"Heartbeat":{}}` + "\n" + `{"Status":{"Seq":1,"Tasks":[{"ID":"t1","Status":{"State":"running"}}]}}`,
+		`{"Hello":{"DataPlane":true}}` + "\n" + `{"Heartbeat":{}}` + "\n" +
+			`{"Status":{"Seq":1,"Tasks":[{"ID":"t1","Status":{"State":"running"}}]}}`,
 		`{"Hello":{"DataAddr":"nonsense"}}{"MeshAck":{"Seq":18446744073709551615}}{"LogChunk":{"ID":"x"}}{"LogEnd":{}}`,
 		`{"Hello":{}}{"Hello":{}}{"Status":null}`, `{"Heartbeat":{}}`, `null`, "\x00", `{"Hello":{}}[[[[`,
 	} {

@@ -98,18 +98,26 @@ func TestContainersOnClusterNetworks(t *testing.T) {
 	w.engine.add(networkNamed("mine", nil))
 
 	for _, c := range []struct{ path, body, engine, managers string }{
-		{"/v1.41/containers/create?name=x", `{"Image":"app","Future":1.50,"HostConfig":{"NetworkMode":"front","Memory":9007199254740993},"NetworkingConfig":{"EndpointsConfig":{"front":{"Aliases":["www"]}}}}`,
-			`/v1.41/containers/create?name=x {"Future":1.50,"HostConfig":{"Dns":["10.0.1.2"],"Memory":9007199254740993,"NetworkMode":"front-1"},"Image":"app","NetworkingConfig":{"EndpointsConfig":{"front-1":{"Aliases":["www"],"IPAMConfig":{"IPv4Address":"10.0.1.5"}}}}}`,
+		{"/v1.41/containers/create?name=x", `{"Image":"app","Future":1.50,"HostConfig":{"NetworkMode":"front",` +
+			`"Memory":9007199254740993},"NetworkingConfig":{"EndpointsConfig":{"front":{"Aliases":["www"]}}}}`,
+			`/v1.41/containers/create?name=x {"Future":1.50,"HostConfig":{"Dns":["10.0.1.2"],` +
+				`"Memory":9007199254740993,"NetworkMode":"front-1"},"Image":"app",` +
+				`"NetworkingConfig":{"EndpointsConfig":{"front-1":{"Aliases":["www"],"IPAMConfig":{"IPv4Address":"10.0.1.5"}}}}}`,
 			`front [x www] "" ""` + "\ndone"},
 		{"/containers/create", `{"hostconfig":{"networkmode":"front","DNS":["9.9.9.9"]}}`,
 			// field names in another case
-			`/containers/create {"NetworkingConfig":{"EndpointsConfig":{"front-1":{"IPAMConfig":{"IPv4Address":"10.0.1.6"}}}},"hostconfig":{"DNS":["9.9.9.9"],"networkmode":"front-1"}}`,
+			`/containers/create ` +
+				`{"NetworkingConfig":{"EndpointsConfig":{"front-1":{"IPAMConfig":{"IPv4Address":"10.0.1.6"}}}},` +
+				`"hostconfig":{"DNS":["9.9.9.9"],"networkmode":"front-1"}}`,
 			`front [] "" ""` + "\ndone"},
-		{"/containers/create", `{"HostConfig":{"NetworkMode":"mine"},"NetworkingConfig":{"EndpointsConfig":{"front":{"IPAMConfig":{"IPv4Address":"10.0.1.99"}},"mine":{}}}}`,
-			`/containers/create {"HostConfig":{"Dns":["10.0.1.2"],"NetworkMode":"mine"},"NetworkingConfig":{"EndpointsConfig":{"front-1":{"IPAMConfig":{"IPv4Address":"10.0.1.99"}},"mine":{}}}}`,
+		{"/containers/create", `{"HostConfig":{"NetworkMode":"mine"},` +
+			`"NetworkingConfig":{"EndpointsConfig":{"front":{"IPAMConfig":{"IPv4Address":"10.0.1.99"}},"mine":{}}}}`,
+			`/containers/create {"HostConfig":{"Dns":["10.0.1.2"],"NetworkMode":"mine"},` +
+				`"NetworkingConfig":{"EndpointsConfig":{"front-1":{"IPAMConfig":{"IPv4Address":"10.0.1.99"}},"mine":{}}}}`,
 			`front [] "" "10.0.1.99"` + "\ndone"},
 		{"/networks/front/connect", `{"Container":"c1","EndpointConfig":{"Aliases":["a"]}}`,
-			`/networks/front-1/connect {"Container":"c1","EndpointConfig":{"Aliases":["a"],"IPAMConfig":{"IPv4Address":"10.0.1.8"}}}`,
+			`/networks/front-1/connect {"Container":"c1","EndpointConfig":{"Aliases":["a"],` +
+				`"IPAMConfig":{"IPv4Address":"10.0.1.8"}}}`,
 			`front [one a] "c1c1c1" ""` + "\ndone"},
 		{"/v1.41/networks/front/connect", `{"Container":"c1"}`,
 			`/v1.41/networks/front-1/connect {"Container":"c1","EndpointConfig":{"IPAMConfig":{"IPv4Address":"10.0.1.9"}}}`,
@@ -166,7 +174,8 @@ func TestContainersOnClusterNetworks(t *testing.T) {
 	}
 	w.local.mu.Unlock()
 	log()
-	const denied = "Could not attach to network %s: rpc error: code = PermissionDenied desc = network back not manually attachable"
+	const denied = "Could not attach to network %s: rpc error: code = PermissionDenied desc = network back not " +
+		"manually attachable"
 	for _, ref := range []string{"back", "backnet", "engback-1"} { // also by the engine's id of this node's part
 		w.refused("POST", "/containers/create", map[string]any{"HostConfig": map[string]any{"NetworkMode": ref}},
 			http.StatusForbidden, fmt.Sprintf(denied, ref))

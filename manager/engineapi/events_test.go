@@ -136,7 +136,8 @@ func TestEventsAreMergedAndFiltered(t *testing.T) {
 	w.watched()
 	all, services := w.stream(""), w.stream(filtersOf("type", "service"))
 	named, scoped := w.stream(filtersOf("service", "we")), w.stream(filtersOf("scope", "swarm", "event", "remove"))
-	w.engine.events <- `{"Type":"container","Action":"start","Actor":{"ID":"c1","Attributes":{"name":"x"}},"time":1,"timeNano":1000000000,"scope":"local"}`
+	w.engine.events <- `{"Type":"container","Action":"start","Actor":{"ID":"c1","Attributes":{"name":"x"}},"time":1,` +
+		`"timeNano":1000000000,"scope":"local"}`
 	if got := all(); got != "container start x" {
 		t.Errorf("the engine's: %q", got)
 	}

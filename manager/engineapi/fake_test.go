@@ -34,13 +34,15 @@ import (
 var (
 	errNever = httpapi.Errorf(
 		http.StatusServiceUnavailable,
-		`This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`,
+		`This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to `+
+			`swarm and try again.`,
 	)
 	errAlready = httpapi.Errorf(http.StatusServiceUnavailable,
 		`This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.`)
 	errWorker = httpapi.Errorf(
 		http.StatusServiceUnavailable,
-		"This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.",
+		"This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run "+
+			"this command on a manager node or promote the current node to a manager.",
 	)
 )
 
@@ -147,7 +149,8 @@ func (l *fakeLocal) Leave(_ context.Context, force bool) error {
 	if !force {
 		return httpapi.Errorf(
 			http.StatusServiceUnavailable,
-			"You are attempting to leave the swarm on a node that is participating as a manager. Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ",
+			"You are attempting to leave the swarm on a node that is participating as a manager. Removing the last "+
+				"manager erases all current state of the swarm. Use `--force` to ignore this message. ",
 		)
 	}
 	return nil
@@ -496,13 +499,15 @@ func (e *fakeEngine) mux() http.Handler {
 	mux.HandleFunc("GET /info", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(
 			w,
-			`{"Name":"vm1","NCPU":2,"MemTotal":12345678901234567,"Swarm":{"LocalNodeState":"inactive"},"Warnings":["WARNING: No swap limit support"],"FutureField":{"a":1}}`,
+			`{"Name":"vm1","NCPU":2,"MemTotal":12345678901234567,"Swarm":{"LocalNodeState":"inactive"},`+
+				`"Warnings":["WARNING: No swap limit support"],"FutureField":{"a":1}}`,
 		)
 	})
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(
 			w,
-			`{"Version":"20.10.24","ApiVersion":"1.41","MinAPIVersion":"1.12","Os":"linux","Arch":"amd64","Components":[{"Name":"Engine","Version":"20.10.24","Details":{"ApiVersion":"1.41"}}]}`,
+			`{"Version":"20.10.24","ApiVersion":"1.41","MinAPIVersion":"1.12","Os":"linux","Arch":"amd64",`+
+				`"Components":[{"Name":"Engine","Version":"20.10.24","Details":{"ApiVersion":"1.41"}}]}`,
 		)
 	})
 	mux.HandleFunc("GET /networks", func(w http.ResponseWriter, r *http.Request) {

@@ -30,12 +30,16 @@ func TestEarlyAnswerClosesTheConnection(t *testing.T) {
 		_, _ = io.Copy(io.Discard, resp.Body)
 		return resp
 	}
-	if resp := ask("POST /nothing HTTP/1.1\r\nHost: docker\r\nContent-Length: 0\r\n\r\n"); resp.StatusCode != http.StatusNotFound ||
+	if resp := ask(
+		"POST /nothing HTTP/1.1\r\nHost: docker\r\nContent-Length: 0\r\n\r\n",
+	); resp.StatusCode != http.StatusNotFound ||
 		resp.Close {
 		t.Errorf("without a body: %s, close %v", resp.Status, resp.Close)
 	}
 	// The body is longer than what a server discards to keep the connection.
-	if resp := ask("POST /nothing HTTP/1.1\r\nHost: docker\r\nContent-Length: 1048576\r\n\r\nthe beginning"); resp.StatusCode != http.StatusNotFound ||
+	if resp := ask(
+		"POST /nothing HTTP/1.1\r\nHost: docker\r\nContent-Length: 1048576\r\n\r\nthe beginning",
+	); resp.StatusCode != http.StatusNotFound ||
 		!resp.Close {
 		t.Errorf("with a body on its way: %s, close %v", resp.Status, resp.Close)
 	}

@@ -23,11 +23,22 @@ import (
 func FuzzBodies(f *testing.F) {
 	for _, seed := range []string{
 		`{}`, `null`, `{"Name":"a","TaskTemplate":{"ContainerSpec":{"Image":"a"}}}`,
-		`{"Name":"web","Labels":null,"TaskTemplate":{"ContainerSpec":{"Image":"app","Secrets":[null,{"File":null}],"Configs":[{"Runtime":{}}],"Mounts":[{"Target":"{{.Task.ID}}","VolumeOptions":{"DriverConfig":{}}}],"Privileges":{"CredentialSpec":{"Config":"x"}},"Healthcheck":{"Test":null}},"Placement":{"Constraints":["node.id==x","=="],"Preferences":[{"Spread":{"SpreadDescriptor":"x"}}],"Platforms":[{}]},"Resources":{"Limits":{"NanoCPUs":-1},"Reservations":{"GenericResources":[{"NamedResourceSpec":{"Kind":"g"}},{"DiscreteResourceSpec":{"Kind":"g","Value":-5}}]}},"Networks":[{"Target":"host"},{"Target":"x"}],"RestartPolicy":{"MaxAttempts":1,"Delay":-1}},"Mode":{"Global":{}},"UpdateConfig":{"Parallelism":18446744073709551615},"EndpointSpec":{"Mode":"vip","Ports":[{"TargetPort":1,"PublishedPort":0},{"PublishMode":"host","Protocol":"sctp"}]}}`,
-		`{"Name":"n","Driver":"overlay","IPAM":{"Config":[{"Subnet":"10.9.0.0/24","IPRange":"::/0","Gateway":"10.9.0.1"}]},"ConfigFrom":{"Network":"x"},"Options":{"a":"b"}}`,
+		`{"Name":"web","Labels":null,"TaskTemplate":{"ContainerSpec":{"Image":"app","Secrets":[null,{"File":null}],` +
+			`"Configs":[{"Runtime":{}}],"Mounts":[{"Target":"{{.Task.ID}}","VolumeOptions":{"DriverConfig":{}}}],` +
+			`"Privileges":{"CredentialSpec":{"Config":"x"}},"Healthcheck":{"Test":null}},` +
+			`"Placement":{"Constraints":["node.id==x","=="],"Preferences":[{"Spread":{"SpreadDescriptor":"x"}}],` +
+			`"Platforms":[{}]},"Resources":{"Limits":{"NanoCPUs":-1},` +
+			`"Reservations":{"GenericResources":[{"NamedResourceSpec":{"Kind":"g"}},` +
+			`{"DiscreteResourceSpec":{"Kind":"g","Value":-5}}]}},"Networks":[{"Target":"host"},{"Target":"x"}],` +
+			`"RestartPolicy":{"MaxAttempts":1,"Delay":-1}},"Mode":{"Global":{}},` +
+			`"UpdateConfig":{"Parallelism":18446744073709551615},"EndpointSpec":{"Mode":"vip",` +
+			`"Ports":[{"TargetPort":1,"PublishedPort":0},{"PublishMode":"host","Protocol":"sctp"}]}}`,
+		`{"Name":"n","Driver":"overlay","IPAM":{"Config":[{"Subnet":"10.9.0.0/24","IPRange":"::/0",` +
+			`"Gateway":"10.9.0.1"}]},"ConfigFrom":{"Network":"x"},"Options":{"a":"b"}}`,
 		`{"Name":"s","Data":"eA==","Driver":{"Name":""},"Templating":{}}`,
 		`{"Role":"worker","Availability":"active","Labels":{"a":"b"}}`,
-		`{"Name":"default","CAConfig":{"ExternalCAs":[null]},"TaskDefaults":{"LogDriver":null},"Orchestration":{"TaskHistoryRetentionLimit":-1}}`,
+		`{"Name":"default","CAConfig":{"ExternalCAs":[null]},"TaskDefaults":{"LogDriver":null},` +
+			`"Orchestration":{"TaskHistoryRetentionLimit":-1}}`,
 	} {
 		for path := range 7 {
 			f.Add(path, seed)

@@ -182,7 +182,8 @@ func TestJobStatus(t *testing.T) {
 		service string
 		texts   []string
 	}{
-		{"job", []string{"job iteration 1, started 2026-01-02T03:04:05Z: 2 of 7 completed, 1 failed, 2 in progress (at most 3 at a time)",
+		{"job", []string{"job iteration 1, started 2026-01-02T03:04:05Z: 2 of 7 completed, 1 failed, 2 in progress " +
+			"(at most 3 at a time)",
 			"task t3b (job.3): failed on vm2, desired state shutdown",
 			"task t2 (job.2): running on vm1, desired state complete"}},
 		{"scan", []string{"completed on 1 node, 1 failed, 2 in progress",

@@ -55,7 +55,8 @@ func TestNetworksAreMerged(t *testing.T) {
 	w.engine.add(networkNamed("mine", map[string]string{"k": "v"}))
 
 	for _, c := range []struct{ query, want string }{
-		{"", "back/overlay/swarm bridge/bridge/local host/host/local ingress/overlay/swarm mine/bridge/local none/none/local"},
+		{"", "back/overlay/swarm bridge/bridge/local host/host/local ingress/overlay/swarm mine/bridge/local " +
+			"none/none/local"},
 		{filtersOf("scope", "swarm"), "back/overlay/swarm ingress/overlay/swarm"},
 		{filtersOf("driver", "overlay"), "back/overlay/swarm ingress/overlay/swarm"},
 		{filtersOf("driver", "bridge"), "bridge/bridge/local mine/bridge/local"},
@@ -112,7 +113,8 @@ func TestNetworksAreMerged(t *testing.T) {
 	t.Run("on a worker", func(t *testing.T) {
 		w.local.set(swarm.Info{LocalNodeState: swarm.LocalNodeStateActive}, nil, errWorker)
 		defer w.local.set(swarm.Info{LocalNodeState: swarm.LocalNodeStateActive}, w.control, nil)
-		if got, want := listed(w, ""), "back/overlay/swarm bridge/bridge/local host/host/local mine/bridge/local none/none/local"; got != want {
+		if got, want := listed(w, ""),
+			"back/overlay/swarm bridge/bridge/local host/host/local mine/bridge/local none/none/local"; got != want {
 			t.Errorf("list:\n got %s\nwant %s", got, want)
 		}
 		if n := must[network.Inspect](w, 200, "GET", "/networks/back", nil); n.ID != "backnet" || n.Scope != "swarm" ||
@@ -159,13 +161,16 @@ func TestInvalidNetworksAreRefused(t *testing.T) {
 			"Ingress network can only be global scope network"},
 		{"another driver", network.CreateRequest{Name: "n",
 			CreateOptions: network.CreateOptions{Scope: "swarm", Driver: "macvlan"}}, 501,
-			`rpc error: code = Unimplemented desc = network n: driver "macvlan" is not supported for networks of the swarm; use overlay`},
+			`rpc error: code = Unimplemented desc = network n: driver "macvlan" is not supported for networks of ` +
+				`the swarm; use overlay`},
 		{"encryption", network.CreateRequest{Name: "n",
 			CreateOptions: network.CreateOptions{Options: map[string]string{"encrypted": ""}}}, 501,
-			"rpc error: code = Unimplemented desc = network n: encrypted overlay networks are not supported; leave the option out to create a network without encryption"},
+			"rpc error: code = Unimplemented desc = network n: encrypted overlay networks are not supported; leave " +
+				"the option out to create a network without encryption"},
 		{"reserved label", network.CreateRequest{Name: "n",
 			CreateOptions: network.CreateOptions{Labels: map[string]string{specs.LabelPredefined: "true"}}}, 403,
-			"rpc error: code = PermissionDenied desc = label com.docker.swarm.predefined is for internally created predefined networks and cannot be applied by users"},
+			"rpc error: code = PermissionDenied desc = label com.docker.swarm.predefined is for internally created " +
+				"predefined networks and cannot be applied by users"},
 		{"no subnet", network.CreateRequest{Name: "n", CreateOptions: network.CreateOptions{IPAM: ipam("x", "", "")}},
 			400, invalid + "ipam configuration: invalid subnet x"},
 		{"bad range", network.CreateRequest{Name: "n",
@@ -186,10 +191,12 @@ func TestInvalidNetworksAreRefused(t *testing.T) {
 		{"two subnets", network.CreateRequest{Name: "n",
 			CreateOptions: network.CreateOptions{IPAM: &network.IPAM{Config: []network.IPAMConfig{{Subnet: "10.9.0.0/24"},
 				{Subnet: "10.8.0.0/24"}}}}}, 501,
-			"rpc error: code = Unimplemented desc = ipam configuration: a network of several subnets is not supported; use one that is large enough"},
+			"rpc error: code = Unimplemented desc = ipam configuration: a network of several subnets is not " +
+				"supported; use one that is large enough"},
 		{"IPv6 subnet", network.CreateRequest{Name: "n",
 			CreateOptions: network.CreateOptions{IPAM: ipam("fd00::/64", "", "")}}, 501,
-			"rpc error: code = Unimplemented desc = ipam configuration: subnet fd00::/64: only IPv4 is supported on overlay networks"},
+			"rpc error: code = Unimplemented desc = ipam configuration: subnet fd00::/64: only IPv4 is supported on " +
+				"overlay networks"},
 		{"IPv6", network.CreateRequest{Name: "n", CreateOptions: network.CreateOptions{EnableIPv6: &yes}}, 501,
 			"rpc error: code = Unimplemented desc = network n: IPv6 is not supported on overlay networks; leave --ipv6 out"},
 		{"IPAM driver", network.CreateRequest{Name: "n",

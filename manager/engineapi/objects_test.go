@@ -93,7 +93,8 @@ func TestNodes(t *testing.T) {
 		"/nodes/node1?force=1",
 		nil,
 		400,
-		failed+"node node1 is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal",
+		failed+"node node1 is a cluster manager and is a member of the raft cluster. It must be demoted to worker "+
+			"before removal",
 	)
 	w.refused("DELETE", "/nodes/node2", nil, 400, failed+"node node2 is not down and can't be removed")
 	if a := w.do("DELETE", "/nodes/node3", nil); a.status != 200 {
@@ -197,7 +198,8 @@ func TestUpToDate(t *testing.T) {
 		{"constraints that the node meets", &placed, task(same), true},
 		{"constraints that it does not meet", &elsewhere, task(same), false},
 		{"constraints of a task without a node", &placed, task(func(t *cluster.Task) { t.NodeID = "" }), false},
-		{"no constraints any more", svc, task(func(t *cluster.Task) { t.Spec.Placement = placed.Spec.TaskTemplate.Placement }), true},
+		{"no constraints any more", svc,
+			task(func(t *cluster.Task) { t.Spec.Placement = placed.Spec.TaskTemplate.Placement }), true},
 		{"the default endpoint in words", &vip, task(same), true},
 		{"another endpoint", &ports, task(same), false},
 		{"other credentials", svc, task(func(t *cluster.Task) { t.RegistryAuth = "x" }), true},
@@ -222,7 +224,8 @@ func TestSecretsAndConfigs(t *testing.T) {
 		t.Run(kind.name, func(t *testing.T) {
 			list, create := "/"+kind.name+"s", "/"+kind.name+"s/create"
 			w.refused("POST", create, named("", []byte("x")), 400, invalid+"name must be provided")
-			badName := invalid + "invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]"
+			badName := invalid + "invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end " +
+				"character must be [a-zA-Z0-9]"
 			w.refused("POST", create, named("a-", []byte("x")), 400, badName)
 			w.refused("POST", create, named(strings.Repeat("a", 65), []byte("x")), 400, badName)
 			size := fmt.Sprintf("%s%s data must be larger than 0 and less than %d bytes", invalid, kind.name, kind.size)
@@ -292,7 +295,8 @@ func TestSecretsAndConfigs(t *testing.T) {
 		"/secrets/create",
 		map[string]any{"Name": "d", "Driver": map[string]any{"Name": "vault"}},
 		501,
-		`rpc error: code = Unimplemented desc = secret d: secret drivers are not supported (driver "vault"): give its data instead`,
+		`rpc error: code = Unimplemented desc = secret d: secret drivers are not supported (driver "vault"): give `+
+			`its data instead`,
 	)
 	spec := serviceSpec("windows")
 	spec.TaskTemplate.ContainerSpec.Privileges = &swarm.Privileges{
@@ -303,7 +307,8 @@ func TestSecretsAndConfigs(t *testing.T) {
 		"/services/create",
 		spec,
 		501,
-		"rpc error: code = Unimplemented desc = credential specs from configs are not supported: use a file on the nodes instead (file://...)",
+		"rpc error: code = Unimplemented desc = credential specs from configs are not supported: use a file on the "+
+			"nodes instead (file://...)",
 	)
 	templated := map[string]any{"Name": "t", "Data": []byte("x"), "Templating": map[string]any{"Name": "golang"}}
 	w.refused("POST", "/v1.36/secrets/create", templated, 400,
@@ -406,7 +411,8 @@ func TestSwarmInspectAndUpdate(t *testing.T) {
 	w.local.set(swarm.Info{NodeID: "node1", LocalNodeState: swarm.LocalNodeStateActive}, w.control, nil)
 
 	limit := int64(2)
-	if a := w.do("POST", update(""), change(func(s *swarm.Spec) { s.Orchestration.TaskHistoryRetentionLimit = &limit })); a.status != 200 {
+	if a := w.do("POST", update(""),
+		change(func(s *swarm.Spec) { s.Orchestration.TaskHistoryRetentionLimit = &limit })); a.status != 200 {
 		t.Errorf("%d %s", a.status, a.body)
 	}
 	if got := must[swarm.Swarm](w, 200, "GET", "/swarm", nil); *got.Spec.Orchestration.TaskHistoryRetentionLimit != 2 ||
@@ -435,8 +441,11 @@ func TestRotateCA(t *testing.T) {
 	}
 	with := func(f func(*swarm.CAConfig)) swarm.Spec { spec := get().Spec; f(&spec.CAConfig); return spec }
 	for want, f := range map[string]func(*swarm.CAConfig){
-		invalid + "if a signing CA key is provided, the signing CA cert must also be provided": func(c *swarm.CAConfig) { c.SigningCAKey = string(key) },
-		invalid + "there must be at least one valid, reachable external CA corresponding to the desired CA certificate": func(c *swarm.CAConfig) {
+		invalid + "if a signing CA key is provided, the signing CA cert must also be provided": func(c *swarm.CAConfig) {
+			c.SigningCAKey = string(key)
+		},
+		invalid + "there must be at least one valid, reachable external CA corresponding to the desired " +
+			"CA certificate": func(c *swarm.CAConfig) {
 			c.SigningCACert = string(ca.Root().PEM())
 		},
 		`invalid protocol: "x"`: func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{{Protocol: "x"}} },

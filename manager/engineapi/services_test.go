@@ -280,7 +280,8 @@ func refusedServices(refs refs) []refusal {
 		}, 404, "could not find the corresponding predefined swarm network: network none not found"},
 		{"network of the engine", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "onlyhere"}}
-		}, 403, "The network onlyhere cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver."},
+		}, 403, "The network onlyhere cannot be used with services. Only networks scoped to the swarm can be used, " +
+			"such as those created with the overlay driver."},
 		{"the ingress network", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "ingress"}}
 		}, 400, invalid + `Service cannot be explicitly attached to the ingress network "ingress"`},
@@ -382,9 +383,13 @@ func TestNullsInAServiceSpec(t *testing.T) {
 	a := w.do(
 		"POST",
 		"/services/create",
-		`{"Name":"web","Labels":null,"TaskTemplate":{"ContainerSpec":{"Image":"app","Secrets":[null],"Configs":[null],"Ulimits":[null],"Mounts":[{"Target":"/a","Type":"volume","VolumeOptions":null}],
-		"Healthcheck":null,"Privileges":{"CredentialSpec":null}},"Placement":{"Preferences":[null,{"Spread":null}],"Constraints":null},"Resources":{"Limits":null,"Reservations":{"GenericResources":[null,{}]}},
-		"Networks":null,"RestartPolicy":{}},"Mode":{"Replicated":{}},"UpdateConfig":{},"RollbackConfig":null,"EndpointSpec":{"Ports":null}}`,
+		`{"Name":"web","Labels":null,"TaskTemplate":{"ContainerSpec":{"Image":"app","Secrets":[null],"Configs":[null],
+		"Ulimits":[null],"Mounts":[{"Target":"/a","Type":"volume","VolumeOptions":null}],
+		"Healthcheck":null,"Privileges":{"CredentialSpec":null}},
+		"Placement":{"Preferences":[null,{"Spread":null}],"Constraints":null},
+		"Resources":{"Limits":null,"Reservations":{"GenericResources":[null,{}]}},
+		"Networks":null,"RestartPolicy":{}},"Mode":{"Replicated":{}},"UpdateConfig":{},
+		"RollbackConfig":null,"EndpointSpec":{"Ports":null}}`,
 	)
 	if a.status != http.StatusCreated {
 		t.Fatalf("%d %s", a.status, a.body)

@@ -101,8 +101,10 @@ func TestLogsOfSeveralTasks(t *testing.T) {
 	}
 	body, _ = w.logBody("/services/web/logs?stdout=1&stderr=1&details=1&timestamps=1")
 	stdout, stderr, _ = demux(t, body)
-	if want := "1970-01-01T00:01:40.000000005Z com.docker.swarm.node.id=node1,com.docker.swarm.service.id=svc1,com.docker.swarm.task.id=task1 one\n" +
-		"1970-01-01T00:01:41.000000005Z com.docker.swarm.node.id=node1,com.docker.swarm.service.id=svc1,com.docker.swarm.task.id=task1 two\n"; stdout != want {
+	if want := "1970-01-01T00:01:40.000000005Z com.docker.swarm.node.id=node1,com.docker.swarm.service.id=svc1," +
+		"com.docker.swarm.task.id=task1 one\n" +
+		"1970-01-01T00:01:41.000000005Z com.docker.swarm.node.id=node1,com.docker.swarm.service.id=svc1," +
+		"com.docker.swarm.task.id=task1 two\n"; stdout != want {
 		t.Errorf("stdout:\n%swant\n%s", stdout, want)
 	}
 	if !strings.HasSuffix(stderr, "com.docker.swarm.task.id=task2 oops\n") {
@@ -119,7 +121,8 @@ func TestLogsOfSeveralTasks(t *testing.T) {
 	)
 	body, _ = w.logBody("/tasks/task1/logs?stdout=1&details=1")
 	stdout, _, _ = demux(t, body)
-	if want := "app=a%2Cb,com.docker.swarm.node.id=node1,com.docker.swarm.service.id=svc1,com.docker.swarm.task.id=task1,zone=1 text\n"; stdout != want {
+	if want := "app=a%2Cb,com.docker.swarm.node.id=node1,com.docker.swarm.service.id=svc1," +
+		"com.docker.swarm.task.id=task1,zone=1 text\n"; stdout != want {
 		t.Errorf("with the node's details: %q, want %q", stdout, want)
 	}
 	body, _ = w.logBody("/tasks/task2/logs?stdout=1&stderr=1")

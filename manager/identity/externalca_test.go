@@ -222,7 +222,8 @@ func TestExternalCAForTheManagersRootMustSignATrialCertificate(t *testing.T) {
 		nobody:                   "connection refused",
 		strange.spec(a.c.RootCA): "not signed by this cluster's root",
 	} {
-		const refused = "there must be at least one valid, reachable external CA corresponding to the current CA certificate: external CA "
+		const refused = "there must be at least one valid, reachable external CA corresponding to the current CA " +
+			"certificate: external CA "
 		if err := a.change(named(what)); err == nil || !strings.HasPrefix(err.Error(), refused+what.URL) ||
 			!strings.Contains(err.Error(), words) {
 			t.Errorf("%s: %v, want %q", what.URL, err, words)

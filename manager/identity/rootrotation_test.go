@@ -225,8 +225,10 @@ func TestRotationsAreRefused(t *testing.T) {
 		{"too short", "CA certificate expires too soon: on 20", supply(soon, soonKey)},
 		{"expired", "error while validating Root CA Certificate: x509: certificate has expired", supply(past, pastKey)},
 		{"the current key", "Cannot update to a cert with an identical key", supply(again, a.c.RootCAKey)},
-		{"missing key", "there must be at least one valid, reachable external CA corresponding to the desired CA certificate", supply(cert, nil)},
-		{"unreachable external CA", "there must be at least one valid, reachable external CA corresponding to the desired CA certificate", func(c *swarm.CAConfig) {
+		{"missing key", "there must be at least one valid, reachable external CA corresponding to the desired " +
+			"CA certificate", supply(cert, nil)},
+		{"unreachable external CA", "there must be at least one valid, reachable external CA corresponding to the " +
+			"desired CA certificate", func(c *swarm.CAConfig) {
 			c.SigningCACert, c.ExternalCAs = string(cert), unreachable
 		}},
 	} {

@@ -41,9 +41,11 @@ func TestDocsHaveEveryMetric(t *testing.T) {
 	path := filepath.Join("..", "..", "docs", "metrics.md")
 	var b strings.Builder
 	b.WriteString("# Metrics\n\n" +
-		"Every node serves these metrics for Prometheus at `/metrics`: see [how to scrape them](operations.md#monitoring).\n" +
+		"Every node serves these metrics for Prometheus at `/metrics`: see [how to scrape " +
+		"them](operations.md#monitoring).\n" +
 		"Metrics of the Go runtime (`go_...`) and the process (`process_...`) are there as well.\n\n" +
-		"Managers have the metrics in \"Raft\". Only the leader has those in \"Leader\" and \"Cluster\", except for totals.\n" +
+		"Managers have the metrics in \"Raft\". Only the leader has those in \"Leader\" and \"Cluster\", except " +
+		"for totals.\n" +
 		"Labels never contain names or ids of services, tasks or nodes.\n\n" +
 		"`go test ./node/metrics -run TestDocs -update` writes this page.\n")
 	all := described()

@@ -269,7 +269,8 @@ func (s *scenario) String() string {
 		func(x, y *cluster.Node) int { return cmp.Compare(x.ID, y.ID) }) {
 		running, failed := s.had(n.ID)
 		fmt.Fprintf(&b, "%s %s %s %s labels %v %v runs %d, failed %d, %+v %+v\n", n.ID, n.Role, n.Spec.Availability,
-			n.Status.State, n.Spec.Labels, n.Description.Engine.Labels, running, failed, n.Description.Resources, n.Description.Platform)
+			n.Status.State, n.Spec.Labels, n.Description.Engine.Labels, running, failed, n.Description.Resources,
+			n.Description.Platform)
 	}
 	return b.String()
 }

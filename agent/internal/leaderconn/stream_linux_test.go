@@ -91,7 +91,8 @@ func TestOpenOverTLS(t *testing.T) {
 		{func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "this node was removed", http.StatusForbidden)
 		}, "refuses a session: this node was removed"},
-		{func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }, "refuses a session: 503 Service Unavailable"},
+		{func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
+			"refuses a session: 503 Service Unavailable"},
 	} {
 		answer <- tt.answer
 		if s, err := Open(t.Context(), dial, addr, protocol.PathSession); err == nil ||

@@ -46,7 +46,8 @@ func expect(ok bool, format string, args ...any) error {
 
 // prepare builds the image and starts the hosts. The working directory is dir afterwards.
 func (s *demo) prepare(ctx context.Context, dir string) error {
-	s.out.step("Three hosts on this machine", "Each has its own network, processes, Docker Engine and miniswarm daemon. They are not a cluster yet.")
+	s.out.step("Three hosts on this machine",
+		"Each has its own network, processes, Docker Engine and miniswarm daemon. They are not a cluster yet.")
 	if _, err := os.Stat(s.set.miniswarm); err != nil {
 		return fmt.Errorf("%w; run `make build`, or name the binary with -miniswarm", err)
 	}
@@ -65,7 +66,8 @@ func (s *demo) prepare(ctx context.Context, dir string) error {
 		}
 	}
 	began := time.Now()
-	l, err := lab.Up(ctx, lab.Options{Name: fmt.Sprintf("demo-%d", os.Getpid()), Nodes: 3, StateDir: s.set.stateDir, MiniswarmBinary: s.set.miniswarm, Ephemeral: true}, s.out.file)
+	l, err := lab.Up(ctx, lab.Options{Name: fmt.Sprintf("demo-%d", os.Getpid()), Nodes: 3, StateDir: s.set.stateDir,
+		MiniswarmBinary: s.set.miniswarm, Ephemeral: true}, s.out.file)
 	if err != nil {
 		return err
 	}

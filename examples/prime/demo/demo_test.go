@@ -19,8 +19,10 @@ func TestFilter(t *testing.T) {
 	var out bytes.Buffer
 	f := &filter{to: &out}
 	for _, part := range []string{
-		"Creating service x\noverall progress: 0 out of 4 tasks\n1/4:  \noverall pro", "gress: 0 out of 4 tasks\noverall progress: 0 out of 4 tasks\n",
-		"overall progress: 4 out of 4 tasks\nverify: Waiting 5 seconds to verify\nverify: Waiting 4 seconds to verify\nverify: Service x converged\na\na\nlast",
+		"Creating service x\noverall progress: 0 out of 4 tasks\n1/4:  \noverall pro",
+		"gress: 0 out of 4 tasks\noverall progress: 0 out of 4 tasks\n",
+		"overall progress: 4 out of 4 tasks\nverify: Waiting 5 seconds to verify\nverify: Waiting 4 seconds to " +
+			"verify\nverify: Service x converged\na\na\nlast",
 	} {
 		if _, err := f.Write([]byte(part)); err != nil {
 			t.Fatal(err)
@@ -68,7 +70,8 @@ func TestReport(t *testing.T) {
 	for _, failed := range []error{nil, errors.New("unexpected result: 3/4")} {
 		path := filepath.Join(t.TempDir(), "out", "report.json")
 		r := newReport()
-		r.phase("1 container", loadgen.Phase{Seconds: 8, Answered: 600, AnsweredPerSecond: 75, Failures: 200, Replicas: map[string]int64{"a": 600}})
+		r.phase("1 container", loadgen.Phase{Seconds: 8, Answered: 600, AnsweredPerSecond: 75, Failures: 200,
+			Replicas: map[string]int64{"a": 600}})
 		if err := r.finish(path, failed); err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +83,8 @@ func TestReport(t *testing.T) {
 		if err := json.Unmarshal(text, &back); err != nil {
 			t.Fatal(err)
 		}
-		if back.Passed != (failed == nil) || (back.Failed == "") != (failed == nil) || len(back.Phases) != 1 || back.Phases[0].failureRate() != 0.25 {
+		if back.Passed != (failed == nil) || (back.Failed == "") != (failed == nil) || len(back.Phases) != 1 ||
+			back.Phases[0].failureRate() != 0.25 {
 			t.Errorf("%s", text)
 		}
 	}
@@ -94,7 +98,8 @@ func TestWhatIsPrinted(t *testing.T) {
 	if line == nil || line[1] != "SWMTKN-1-a-b" || line[2] != "10.0.0.1:2377" {
 		t.Errorf("join: %q", line)
 	}
-	if !containerName.MatchString("/fastapi_fastapi-app.12.k6e11y1ir0r474dljpwkfh9je") || containerName.MatchString("/fastapi_fastapi-app.12") {
+	if !containerName.MatchString("/fastapi_fastapi-app.12.k6e11y1ir0r474dljpwkfh9je") ||
+		containerName.MatchString("/fastapi_fastapi-app.12") {
 		t.Error("container name")
 	}
 }

@@ -17,7 +17,8 @@ const (
 // putLoad sends requests from all users to the targets, and returns the results from the time when all users had
 // started. Users wait 1 to 5 s between a response and the next request.
 func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (phase, error) {
-	g, err := loadgen.New(loadgen.Config{Targets: targets, Users: s.set.users, SpawnRate: float64(s.set.users) / spawnTime.Seconds(), Timeout: userTimeout,
+	g, err := loadgen.New(loadgen.Config{Targets: targets, Users: s.set.users,
+		SpawnRate: float64(s.set.users) / spawnTime.Seconds(), Timeout: userTimeout,
 		Seed: 1, FirstPhase: "arriving", Live: func(l loadgen.Live) { s.out.live("   " + l.String()) }})
 	if err != nil {
 		return phase{}, err
@@ -36,13 +37,16 @@ func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (pha
 		return phase{}, fmt.Errorf("load %q ended early", name)
 	}
 	p := s.report.phase(name, result.Phases[1])
-	s.out.note("   %.0f responses/s from %d replicas, %d requests failed, p50 %.0f ms, p95 %.0f ms", p.RequestsPerSecond, p.Replicas, p.Failures, p.P50, p.P95)
+	s.out.note("   %.0f responses/s from %d replicas, %d requests failed, p50 %.0f ms, p95 %.0f ms",
+		p.RequestsPerSecond, p.Replicas, p.Failures, p.P50, p.P95)
 	return p, nil
 }
 
 // measureLoad puts load on the targets and checks the result. It repeats a failed measurement once, because this
 // machine may have been busy.
-func (s *demo) measureLoad(ctx context.Context, name string, check func(phase) error, targets ...string) (phase, error) {
+func (s *demo) measureLoad(
+	ctx context.Context, name string, check func(phase) error, targets ...string,
+) (phase, error) {
 	p, err := s.putLoad(ctx, name, targets...)
 	if err != nil {
 		return p, err

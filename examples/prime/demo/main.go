@@ -49,7 +49,8 @@ func run(ctx context.Context, args []string, out *os.File) (err error) {
 	flags.StringVar(&set.miniswarm, "miniswarm", "bin/miniswarm", "the `binary`, as `make build` leaves it")
 	flags.StringVar(&set.prime, "prime", "examples/prime", "`directory` of the service")
 	flags.StringVar(&set.report, "report", "out/demo-report.json", "`file` for the results")
-	flags.StringVar(&set.stateDir, "state-dir", lab.DefaultRoot, "`directory` for the hosts' disks; not on an overlay file system")
+	flags.StringVar(&set.stateDir, "state-dir", lab.DefaultRoot,
+		"`directory` for the hosts' disks; not on an overlay file system")
 	flags.IntVar(&set.users, "users", 1000, "number of users")
 	flags.DurationVar(&set.steady, "steady", 8*time.Second, "duration of each measurement")
 	if err := flags.Parse(args); err != nil {
@@ -107,7 +108,8 @@ func (s *demo) withLogs(ctx context.Context, failed error) error {
 		return failed
 	}
 	path := filepath.Join(filepath.Dir(s.set.report), "demo-logs.txt")
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(s.lab.Logs(logLines)), 0o644)); err != nil {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(s.lab.Logs(logLines)),
+		0o644)); err != nil {
 		return errors.Join(failed, err)
 	}
 	return fmt.Errorf("%w\n(the hosts' logs are in %s)", failed, path)

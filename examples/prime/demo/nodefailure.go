@@ -31,7 +31,8 @@ const (
 
 // loseNode is step 11: a worker fails under load.
 func (s *demo) loseNode(ctx context.Context) error {
-	s.out.step("11. A node fails", "Half of the users send requests directly to the three nodes, the others through the load balancer 'miniswarm lb'.")
+	s.out.step("11. A node fails", "Half of the users send requests directly to the three nodes, the others through "+
+		"the load balancer 'miniswarm lb'.")
 	balancer := net.JoinHostPort(s.lab.MachineAddr().String(), lbPort)
 	stop, err := s.startBalancer(ctx, balancer)
 	if err != nil {
@@ -70,7 +71,8 @@ func (s *demo) loseNode(ctx context.Context) error {
 
 // newFailureLoad returns the load generator for a part of the users during the failure.
 func (s *demo) newFailureLoad(waits time.Duration, targets ...string) (*loadgen.Generator, error) {
-	cfg := loadgen.Config{Targets: targets, Users: max(3, s.set.users*failureUsers/200), Timeout: waits, Seed: 2, FirstPhase: "before"}
+	cfg := loadgen.Config{Targets: targets, Users: max(3, s.set.users*failureUsers/200), Timeout: waits, Seed: 2,
+		FirstPhase: "before"}
 	cfg.SpawnRate = float64(cfg.Users) / 2
 	if len(targets) > 1 {
 		cfg.Live = func(l loadgen.Live) { s.out.live("   " + l.String()) }
@@ -84,7 +86,8 @@ func (s *demo) startBalancer(ctx context.Context, listen string) (func(), error)
 	for _, h := range s.hosts {
 		nodes = append(nodes, h.Addr.String()+":80")
 	}
-	args := []string{"lb", "--http", "--listen", listen, "--to", strings.Join(nodes, ","), "--first-byte-timeout", "2s", "--grace", "1s"}
+	args := []string{"lb", "--http", "--listen", listen, "--to", strings.Join(nodes, ","), "--first-byte-timeout", "2s",
+		"--grace", "1s"}
 	s.out.command("machine", "miniswarm "+strings.Join(args, " ")+" &")
 	ctx, kill := context.WithCancel(ctx)
 	cmd := exec.CommandContext(ctx, s.set.miniswarm, args...)
@@ -138,11 +141,15 @@ func (s *demo) failUnderLoad(ctx context.Context, crowds ...*loadgen.Generator) 
 		if tasks, err = s.wantedTasks(ctx); err != nil {
 			return nil, nil, err
 		}
-		elsewhere := slices.DeleteFunc(slices.Clone(tasks), func(t task) bool { return t.NodeID == text || t.Status.State != "running" })
+		elsewhere := slices.DeleteFunc(slices.Clone(tasks), func(t task) bool {
+			return t.NodeID == text ||
+				t.Status.State != "running"
+		})
 		if len(elsewhere) == 12 {
 			break
 		}
-		if err := expect(time.Since(died) < maxReplaceTime, "%s after the failure of %s only %d of 12 replicas run elsewhere", maxReplaceTime, failedNode, len(elsewhere)); err != nil {
+		if err := expect(time.Since(died) < maxReplaceTime, "%s after the failure of %s only %d of 12 replicas "+
+			"run elsewhere", maxReplaceTime, failedNode, len(elsewhere)); err != nil {
 			return nil, nil, err
 		}
 		if err := sleep(ctx, 100*time.Millisecond); err != nil {
@@ -184,10 +191,12 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 	s.out.ok("all 12 replicas run on the other nodes, the last %.1f s after the failure", s.report.Seconds.Replace)
 
 	s.report.Seconds.Recover = round(p.recovered().Seconds())
-	if err := expect(p.recovered() < maxRecoverTime, "new connections through %v failed for %s", others, p.recovered()); err != nil {
+	if err := expect(p.recovered() < maxRecoverTime, "new connections through %v failed for %s", others,
+		p.recovered()); err != nil {
 		return err
 	}
-	s.out.ok("new connections through the other nodes: %d of %d failed, the last %.2f s after the failure", p.failed, p.attempts, s.report.Seconds.Recover)
+	s.out.ok("new connections through the other nodes: %d of %d failed, the last %.2f s after the failure", p.failed,
+		p.attempts, s.report.Seconds.Recover)
 	if p.refused > 0 {
 		s.out.note("       (%d more were refused by new replicas that did not listen yet)", p.refused)
 	}
@@ -198,14 +207,17 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 	for i, name := range []string{"nodes: before", "nodes: " + failedNode + " dies", "nodes: after"} {
 		s.report.phase(name, direct.Phases[i])
 	}
-	if err := expect(during.Targets[dead].Failures+after.Targets[dead].Failures > 0, "no request to the failed node failed"); err != nil {
+	if err := expect(during.Targets[dead].Failures+after.Targets[dead].Failures > 0,
+		"no request to the failed node failed"); err != nil {
 		return err
 	}
 	for target, n := range after.Targets {
 		if target == dead {
 			continue
 		}
-		if err := expect(n.Requests > 0 && targetFailureRate(n) <= targetFailureRate(before.Targets[target])+0.01, "after the recovery, %d of %d requests to %s failed: %v", n.Failures, n.Requests, target, after.Examples); err != nil {
+		if err := expect(n.Requests > 0 && targetFailureRate(n) <= targetFailureRate(before.Targets[target])+0.01,
+			"after the recovery, %d of %d requests to %s failed: %v", n.Failures, n.Requests, target,
+			after.Examples); err != nil {
 			return err
 		}
 		failedAfter += n.Failures
@@ -215,16 +227,19 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 			asked, failed = asked+n.Requests, failed+n.Failures
 		}
 	}
-	s.out.ok("clients of the other nodes: %d of %d requests failed during the failure of %s, %d after it", failed, asked, failedNode, failedAfter)
+	s.out.ok("clients of the other nodes: %d of %d requests failed during the failure of %s, %d after it", failed,
+		asked, failedNode, failedAfter)
 	wound := during.Targets[dead].Failures + after.Targets[dead].Failures
-	s.out.ok("clients of %s itself: %d requests failed. A load balancer in front of the nodes avoids this", failedNode, wound)
+	s.out.ok("clients of %s itself: %d requests failed. A load balancer in front of the nodes avoids this", failedNode,
+		wound)
 
 	for i, name := range []string{"lb: before", "lb: " + failedNode + " dies", "lb: after"} {
 		s.report.phase(name, balanced.Phases[i])
 	}
 	t := balanced.Total
 	s.report.Balancer = &balancerResult{Requests: t.Requests, Failures: t.Failures, MaxMS: t.Latency.Max}
-	if err := expect(t.Requests > 0 && t.Failures == 0, "through the load balancer %d of %d requests failed: %v", t.Failures, t.Requests, t.Examples); err != nil {
+	if err := expect(t.Requests > 0 && t.Failures == 0, "through the load balancer %d of %d requests failed: %v",
+		t.Failures, t.Requests, t.Examples); err != nil {
 		return err
 	}
 	s.out.ok("clients of miniswarm lb: 0 of %d requests failed, the slowest took %.0f ms", t.Requests, t.Latency.Max)
@@ -240,11 +255,14 @@ func targetFailureRate(n loadgen.TargetCount) float64 {
 func (s *demo) summary() {
 	s.out.step("Summary", "")
 	for _, p := range []phase{s.one, s.four, s.twelve} {
-		s.out.note("   %-12s %6.0f requests/s answered, %5.1f %% failed, p95 %5.0f ms", p.Name, p.RequestsPerSecond, 100*p.failureRate(), p.P95)
+		s.out.note("   %-12s %6.0f requests/s answered, %5.1f %% failed, p95 %5.0f ms", p.Name, p.RequestsPerSecond,
+			100*p.failureRate(), p.P95)
 	}
-	s.out.note("   %d users with an average pause of %.0f s send at most %.0f requests a second. More replicas could serve more users",
+	s.out.note("   %d users with an average pause of %.0f s send at most %.0f requests a second. More replicas "+
+		"could serve more users",
 		s.set.users, userPause.Seconds(), float64(s.set.users)/userPause.Seconds())
 	sec := s.report.Seconds
-	s.out.note("   Times: 4 replicas %.1f s, 12 replicas %.1f s; replacing a failed node's replicas %.1f s; last failed connection through other nodes %.2f s", sec.Converge4, sec.Converge12, sec.Replace, sec.Recover)
+	s.out.note("   Times: 4 replicas %.1f s, 12 replicas %.1f s; replacing a failed node's replicas %.1f s; last "+
+		"failed connection through other nodes %.2f s", sec.Converge4, sec.Converge12, sec.Replace, sec.Recover)
 	s.out.note("   Total: %.0f s. Report: %s", since(s.report.Began), s.set.report)
 }

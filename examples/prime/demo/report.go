@@ -61,11 +61,13 @@ type balancerResult struct {
 }
 
 func newReport() *report {
-	return &report{Began: time.Now(), CPUs: runtime.NumCPU(), Placements: []placement{}, KeptIDs: []string{}, Phases: []phase{}}
+	return &report{Began: time.Now(), CPUs: runtime.NumCPU(), Placements: []placement{}, KeptIDs: []string{},
+		Phases: []phase{}}
 }
 
 func (r *report) phase(name string, p loadgen.Phase) phase {
-	out := phase{Name: name, Seconds: round(p.Seconds), Answered: p.Answered, RequestsPerSecond: round(p.AnsweredPerSecond), Failures: p.Failures,
+	out := phase{Name: name, Seconds: round(p.Seconds), Answered: p.Answered,
+		RequestsPerSecond: round(p.AnsweredPerSecond), Failures: p.Failures,
 		P50: p.Latency.P50, P95: p.Latency.P95, Replicas: len(p.Replicas), FailureClasses: map[string]int64{}}
 	for class, n := range p.Classes {
 		out.FailureClasses[string(class)] = n

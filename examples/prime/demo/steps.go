@@ -15,7 +15,8 @@ import (
 // oneContainer is steps 1 and 2: one container, and more load than it can handle.
 func (s *demo) oneContainer(ctx context.Context) error {
 	s.out.step("1. One container", "A web service that finds primes, on one machine, with a tenth of a processor.")
-	if err := s.run(ctx, "vm1", "docker", "run", "-d", "--name", "fastapi-app-prime", "-p", "8000:8000", "--cpus", limit, s.image); err != nil {
+	if err := s.run(ctx, "vm1", "docker", "run", "-d", "--name", "fastapi-app-prime", "-p", "8000:8000", "--cpus",
+		limit, s.image); err != nil {
 		return err
 	}
 	base := "http://" + s.address("vm1") + ":8000"
@@ -57,7 +58,8 @@ func (s *demo) formCluster(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := expect(strings.TrimSpace(text) == "This node joined a swarm as a worker.", "join prints %q", text); err != nil {
+		if err := expect(strings.TrimSpace(text) == "This node joined a swarm as a worker.", "join prints %q",
+			text); err != nil {
 			return err
 		}
 	}
@@ -66,11 +68,13 @@ func (s *demo) formCluster(ctx context.Context) error {
 	if _, err := s.runShown(ctx, "vm1", "miniswarm", "node", "ls"); err != nil {
 		return err
 	}
-	text, err = s.runQuietly(ctx, "vm1", "miniswarm", "node", "ls", "--format", "{{.Hostname}} {{.Status}} {{.Availability}} {{.ManagerStatus}} {{.Self}}")
+	text, err = s.runQuietly(ctx, "vm1", "miniswarm", "node", "ls", "--format",
+		"{{.Hostname}} {{.Status}} {{.Availability}} {{.ManagerStatus}} {{.Self}}")
 	if err != nil {
 		return err
 	}
-	if err := expect(text == "vm1 Ready Active Leader true\nvm2 Ready Active  false\nvm3 Ready Active  false", "node ls: %q", text); err != nil {
+	if err := expect(text == "vm1 Ready Active Leader true\nvm2 Ready Active  false\nvm3 Ready Active  false",
+		"node ls: %q", text); err != nil {
 		return err
 	}
 	s.out.ok("three nodes are Ready, vm1 leads")
@@ -104,7 +108,8 @@ func (s *demo) deployFour(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := expect(slices.Equal(slices.Sorted(maps.Values(counts)), []int{1, 1, 2}), "the nodes run %v", counts); err != nil {
+	if err := expect(slices.Equal(slices.Sorted(maps.Values(counts)), []int{1, 1, 2}), "the nodes run %v",
+		counts); err != nil {
 		return err
 	}
 	s.firstContainers = containers
@@ -127,14 +132,17 @@ func (s *demo) loadFour(ctx context.Context) error {
 	p, err := s.measureLoad(ctx, "4 replicas", func(p phase) error {
 		return cmp.Or(
 			expect(p.Replicas == 4, "%d replicas answered, not 4", p.Replicas),
-			expect(p.RequestsPerSecond >= 2*s.one.RequestsPerSecond, "four replicas handle %.0f requests/s, one handled %.0f", p.RequestsPerSecond, s.one.RequestsPerSecond),
-			expect(p.failureRate() < s.one.failureRate(), "%.1f %% of the requests fail, with one container %.1f %%", 100*p.failureRate(), 100*s.one.failureRate()))
+			expect(p.RequestsPerSecond >= 2*s.one.RequestsPerSecond, "four replicas handle %.0f requests/s, "+
+				"one handled %.0f", p.RequestsPerSecond, s.one.RequestsPerSecond),
+			expect(p.failureRate() < s.one.failureRate(), "%.1f %% of the requests fail, with one container %.1f %%",
+				100*p.failureRate(), 100*s.one.failureRate()))
 	}, s.urls()...)
 	if err != nil {
 		return err
 	}
 	s.four = p
-	s.out.ok("%.1f times the responses of one container, %.1f %% of the requests fail", p.RequestsPerSecond/max(1, s.one.RequestsPerSecond), 100*p.failureRate())
+	s.out.ok("%.1f times the responses of one container, %.1f %% of the requests fail",
+		p.RequestsPerSecond/max(1, s.one.RequestsPerSecond), 100*p.failureRate())
 	return nil
 }
 
@@ -168,7 +176,8 @@ func (s *demo) deployTwelve(ctx context.Context) error {
 	}
 	s.out.ok("every node runs 4")
 	for id, started := range s.firstContainers {
-		if err := expect(now[id] == started, "container %.12s, started %s, is now started %q", id, started, now[id]); err != nil {
+		if err := expect(now[id] == started, "container %.12s, started %s, is now started %q", id, started,
+			now[id]); err != nil {
 			return err
 		}
 		s.report.KeptIDs = append(s.report.KeptIDs, id)
@@ -184,14 +193,17 @@ func (s *demo) loadTwelve(ctx context.Context) error {
 	p, err := s.measureLoad(ctx, "12 replicas", func(p phase) error {
 		return cmp.Or(
 			expect(p.Replicas == 12, "%d replicas answered, not 12", p.Replicas),
-			expect(p.RequestsPerSecond >= 0.8*s.four.RequestsPerSecond, "twelve replicas handle %.0f requests/s, four handled %.0f", p.RequestsPerSecond, s.four.RequestsPerSecond),
-			expect(p.failureRate() <= max(s.four.failureRate(), 0.01), "%d requests fail, with four replicas %d", p.Failures, s.four.Failures))
+			expect(p.RequestsPerSecond >= 0.8*s.four.RequestsPerSecond,
+				"twelve replicas handle %.0f requests/s, four handled %.0f", p.RequestsPerSecond, s.four.RequestsPerSecond),
+			expect(p.failureRate() <= max(s.four.failureRate(), 0.01), "%d requests fail, with four replicas %d",
+				p.Failures, s.four.Failures))
 	}, s.urls()...)
 	if err != nil {
 		return err
 	}
 	s.twelve = p
-	s.out.ok("at least about as many responses as with four replicas; %d requests failed, before %d", p.Failures, s.four.Failures)
+	s.out.ok("at least about as many responses as with four replicas; %d requests failed, before %d", p.Failures,
+		s.four.Failures)
 	return nil
 }
 
@@ -200,7 +212,8 @@ func (s *demo) checkServiceList(ctx context.Context, replicas string) error {
 	if _, err := s.runShown(ctx, "vm1", "miniswarm", "service", "ls"); err != nil {
 		return err
 	}
-	text, err := s.runQuietly(ctx, "vm1", "miniswarm", "service", "ls", "--format", "{{.Name}} {{.Mode}} {{.Replicas}} {{.Image}} {{.Ports}}")
+	text, err := s.runQuietly(ctx, "vm1", "miniswarm", "service", "ls", "--format",
+		"{{.Name}} {{.Mode}} {{.Replicas}} {{.Image}} {{.Ports}}")
 	if err != nil {
 		return err
 	}
@@ -223,7 +236,8 @@ func (s *demo) checkPlacement(ctx context.Context, after string) (map[string]int
 		if _, err := s.runShown(ctx, h.Name, "docker", "ps", "-a"); err != nil {
 			return nil, nil, err
 		}
-		ids, err := s.runQuietly(ctx, h.Name, "docker", "ps", "--quiet", "--no-trunc", "--filter", "label=com.docker.swarm.service.name="+serviceName)
+		ids, err := s.runQuietly(ctx, h.Name, "docker", "ps", "--quiet", "--no-trunc", "--filter",
+			"label=com.docker.swarm.service.name="+serviceName)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -231,7 +245,8 @@ func (s *demo) checkPlacement(ctx context.Context, after string) (map[string]int
 		if counts[h.Name] == 0 {
 			continue
 		}
-		text, err := s.runQuietly(ctx, h.Name, append([]string{"docker", "inspect", "--format", "{{.Id}} {{.State.StartedAt}} {{.Name}}"}, strings.Fields(ids)...)...)
+		text, err := s.runQuietly(ctx, h.Name, append([]string{"docker", "inspect", "--format",
+			"{{.Id}} {{.State.StartedAt}} {{.Name}}"}, strings.Fields(ids)...)...)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -260,7 +275,8 @@ type task struct {
 
 // wantedTasks returns the service's tasks that should run.
 func (s *demo) wantedTasks(ctx context.Context) ([]task, error) {
-	ids, err := s.runQuietly(ctx, "vm1", "miniswarm", "task", "ls", "--quiet", "--no-trunc", "--filter", "service="+serviceName, "--filter", "desired-state=running")
+	ids, err := s.runQuietly(ctx, "vm1", "miniswarm", "task", "ls", "--quiet", "--no-trunc", "--filter",
+		"service="+serviceName, "--filter", "desired-state=running")
 	if err != nil || ids == "" {
 		return nil, err
 	}

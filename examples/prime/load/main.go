@@ -59,7 +59,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, terminal 
 	flags.DurationVar(&cfg.ThinkMin, "think-min", time.Second, "least wait of a user between requests")
 	flags.DurationVar(&cfg.ThinkMax, "think-max", 5*time.Second, "greatest wait of a user between requests")
 	flags.DurationVar(&cfg.Timeout, "timeout", 10*time.Second, "a request without a whole answer by then has failed")
-	flags.BoolVar(&cfg.NewConnections, "new-connections", false, "a connection for each request instead of one for each user")
+	flags.BoolVar(&cfg.NewConnections, "new-connections", false,
+		"a connection for each request instead of one for each user")
 	flags.Uint64Var(&cfg.Seed, "seed", 1, "seed of the random requests and waits")
 	balance := flags.String("balance", "sticky", "with several URLs: `sticky` (a user stays with one) or round-robin")
 	duration := flags.Duration("duration", time.Minute, "how long to run, 0 until Ctrl-C")

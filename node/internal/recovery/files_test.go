@@ -64,7 +64,8 @@ func TestCrashDuringRecovery(t *testing.T) {
 	ca, err := identity.NewCA(identity.CAConfig{})
 	must(t, err)
 	m := newMachine(t, t.TempDir())
-	_, err = identity.Bootstrap(ca, m.Credentials, identity.Identity{NodeID: "n1", ClusterID: "c1", Role: identity.Manager}, 0)
+	_, err = identity.Bootstrap(ca, m.Credentials, identity.Identity{NodeID: "n1", ClusterID: "c1",
+		Role: identity.Manager}, 0)
 	must(t, err)
 	key, _, err := m.Keys.Keys()
 	must(t, err)

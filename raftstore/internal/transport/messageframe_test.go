@@ -16,7 +16,9 @@ func FuzzMessages(f *testing.F) {
 		{Type: raftpb.MsgHeartbeat.Enum(), From: proto.Uint64(1), To: proto.Uint64(2), Term: proto.Uint64(3)},
 		{Type: raftpb.MsgApp.Enum(), From: proto.Uint64(1), To: proto.Uint64(2),
 			Entries: []*raftpb.Entry{{Index: proto.Uint64(5), Data: []byte("data")}}},
-		{Type: raftpb.MsgSnap.Enum(), Snapshot: &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: proto.Uint64(7), ConfState: raftpb.EnsureConfState(nil)}}},
+		{Type: raftpb.MsgSnap.Enum(), Snapshot: &raftpb.Snapshot{
+			Metadata: &raftpb.SnapshotMetadata{Index: proto.Uint64(7), ConfState: raftpb.EnsureConfState(nil)},
+		}},
 	} {
 		if err := w.Write(&stream, m); err != nil {
 			f.Fatal(err)

@@ -53,7 +53,8 @@ func correct(req *http.Request, _ int) (*http.Response, error) {
 }
 
 func response(status int, body string) *http.Response {
-	return &http.Response{StatusCode: status, Header: http.Header{"X-Replica": {"r"}}, Body: io.NopCloser(strings.NewReader(body))}
+	return &http.Response{StatusCode: status, Header: http.Header{"X-Replica": {"r"}},
+		Body: io.NopCloser(strings.NewReader(body))}
 }
 
 func runFor(t *testing.T, d time.Duration, cfg Config) Result {
@@ -169,7 +170,8 @@ func TestBalance(t *testing.T) {
 func TestPhases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var broken atomic.Bool
-		service := &fakeService{takes: 100 * time.Millisecond, answer: func(req *http.Request, nth int) (*http.Response, error) {
+		service := &fakeService{takes: 100 * time.Millisecond, answer: func(req *http.Request, nth int) (*http.Response,
+			error) {
 			if broken.Load() {
 				return response(503, "busy"), nil
 			}
@@ -207,7 +209,8 @@ func TestPhases(t *testing.T) {
 		}
 		during := result.Phases[1]
 		if during.Classes["http 503"] != 10 || during.FailingFrom != 0.6 || during.FailingTo != 9.6 {
-			t.Errorf("classes %v from %g s to %g s; want 10 x http 503 from 0.6 to 9.6", during.Classes, during.FailingFrom, during.FailingTo)
+			t.Errorf("classes %v from %g s to %g s; want 10 x http 503 from 0.6 to 9.6", during.Classes,
+				during.FailingFrom, during.FailingTo)
 		}
 		if result.Total.Requests != 31 || result.Total.Failures != 10 {
 			t.Errorf("total: %d, %d failed", result.Total.Requests, result.Total.Failures)
@@ -225,7 +228,8 @@ func TestPhases(t *testing.T) {
 		if err := result.WriteTable(&table); err != nil {
 			t.Fatal(err)
 		}
-		for _, part := range []string{"before", "during", "after", "total", "10  http 503, such as: http status 503", "31  r"} {
+		for _, part := range []string{"before", "during", "after", "total", "10  http 503, such as: http status 503",
+			"31  r"} {
 			if !strings.Contains(table.String(), part) {
 				t.Errorf("the table lacks %q:\n%s", part, table.String())
 			}
@@ -272,7 +276,8 @@ func TestClasses(t *testing.T) {
 		{"http://" + gone.Addr().String(), Refused},
 		{"http://no-such-host.invalid", NoSuchHost},
 		{handler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(502) }), "http 502"},
-		{handler(func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/docs", http.StatusFound) }), "http 302"},
+		{handler(func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/docs", http.StatusFound) }),
+			"http 302"},
 		{handler(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "[1,2]") }), WrongAnswer},
 		{handler(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>1</html>") }), WrongAnswer},
 		{raw(func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn); conn.Close() }), Timeout},
@@ -368,10 +373,12 @@ func TestConfigMistakes(t *testing.T) {
 func TestLiveLine(t *testing.T) {
 	for want, l := range map[string]Live{
 		" 1m1s  load          users 2000     612.4 requests/s  failures 3 (0.5/s)  p50 12.3ms  p95 1.23s": {
-			Elapsed: 61200 * time.Millisecond, Phase: "load", Users: 2000, RequestsPerSecond: 612.44, Failures: 3, FailuresPerSecond: 0.5,
-			P50: 12345 * time.Microsecond, P95: 1234567 * time.Microsecond,
+			Elapsed: 61200 * time.Millisecond, Phase: "load", Users: 2000, RequestsPerSecond: 612.44, Failures: 3,
+			FailuresPerSecond: 0.5,
+			P50:               12345 * time.Microsecond, P95: 1234567 * time.Microsecond,
 		},
-		"   1s  dead          users 1          0.0 requests/s  failures 0 (0.0/s)  p50 -  p95 -": {Elapsed: time.Second, Phase: "dead", Users: 1},
+		"   1s  dead          users 1          0.0 requests/s  failures 0 (0.0/s)  p50 -  p95 -": {Elapsed: time.Second,
+			Phase: "dead", Users: 1},
 	} {
 		if got := l.String(); got != want {
 			t.Errorf("got  %q\nwant %q", got, want)

@@ -48,7 +48,8 @@ func newTally(name string, now time.Time) *tally {
 	return &tally{
 		name: name, began: now,
 		latency: hdrhistogram.New(1, longestLatency.Microseconds(), significantDigits),
-		classes: map[Class]int64{}, examples: map[Class]string{}, replicas: map[string]int64{}, targets: map[string]TargetCount{},
+		classes: map[Class]int64{}, examples: map[Class]string{}, replicas: map[string]int64{},
+		targets: map[string]TargetCount{},
 	}
 }
 
