@@ -22,6 +22,8 @@ const module = "github.com/miniswarm/miniswarm/"
 // packages below it (manager/engineapi/internal/logs belongs to manager/engineapi) unless they have their own entry.
 // Imports go down the layers of docs/architecture.md, never up.
 var mayImport = map[string][]string{
+	"internal/enginedial":  {},
+	"internal/enginemock":  {},
 	"internal/logthrottle": {},
 	"internal/testrun":     {},
 	"cluster":              {},
@@ -32,12 +34,15 @@ var mayImport = map[string][]string{
 	"ingress":              {"cluster", "ingress/plan", "internal/logthrottle"},
 	"ingress/lb":           {},
 	"raftstore":            {"cluster", "cluster/protocol", "internal/logthrottle"},
-	"agent":                {"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle"},
-	"manager/identity":     {"cluster"},
-	"manager/dispatcher":   {"cluster", "cluster/protocol", "internal/logthrottle"},
-	"manager/backup":       {"cluster", "cluster/protocol"},
+	"agent": {
+		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
+	},
+	"manager/identity":   {"cluster"},
+	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle"},
+	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity", "manager/backup",
+		"internal/enginedial",
 	},
 	"manager": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity",

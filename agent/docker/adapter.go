@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"net/http/httputil"
 	"strconv"
 	"strings"
@@ -25,10 +26,12 @@ import (
 	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/jsonmessage"
+
+	"github.com/miniswarm/miniswarm/internal/enginedial"
 )
 
-// aliveTimeout limits the check whether the engine accepts connections. A unix socket answers at once or never.
-const aliveTimeout = time.Second
+// aliveTimeout limits the check whether the engine accepts connections. It includes a question to systemd.
+const aliveTimeout = 3 * time.Second
 
 // eventOverlap is how far back the event stream begins. The engine confirms the stream shortly before it subscribes
 // to events, and events in between must not be lost. Handling an event twice has no effect.
@@ -36,52 +39,49 @@ const eventOverlap = 2 * time.Second
 
 // Adapter is the [Engine] for a real Docker Engine. It is safe for concurrent use.
 type Adapter struct {
-	cli   *client.Client
-	proxy *httputil.ReverseProxy
-	// negotiated is set when the API version was agreed on. negotiating is full while that happens. Left to itself,
-	// the client would use its newest version forever if the first request met an engine that is starting.
-	// negotiating is not a mutex, because callers with a time limit must not wait longer for an engine that hangs.
-	negotiated  atomic.Bool
+	// base is for what needs no API version: connections and pings.
+	base      *client.Client
+	transport *http.Transport
+	proxy     *httputil.ReverseProxy
+	// negotiated is nil until an API version is agreed on, and again when the engine has changed. negotiating is full
+	// during a negotiation. It is not a mutex, because callers with a time limit must not wait longer for an engine
+	// that hangs.
+	negotiated  atomic.Pointer[versionedClient]
 	negotiating chan struct{}
 }
 
 // Open returns an adapter for the engine at host, such as unix:///var/run/docker.sock or tcp://10.0.0.1:2375. It
 // does not connect, so the engine need not run yet.
 func Open(host string) (*Adapter, error) {
-	cli, err := client.NewClientWithOpts(client.WithHost(host), client.WithAPIVersionNegotiation())
+	at, err := client.ParseHostURL(host)
 	if err != nil {
 		return nil, fmt.Errorf("invalid engine address %s: %w", host, err)
 	}
-	return &Adapter{cli: cli, proxy: newProxy(cli), negotiating: make(chan struct{}, 1)}, nil
+	protocol := "tcp"
+	if at.Scheme == "unix" {
+		protocol = "unix"
+	}
+	var dialer enginedial.Dialer
+	transport := &http.Transport{
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return dialer.DialContext(ctx, protocol, at.Host)
+		},
+		DisableCompression:  true,
+		MaxIdleConnsPerHost: 6,
+		IdleConnTimeout:     30 * time.Second,
+	}
+	base, err := client.NewClientWithOpts(client.WithHost(host),
+		client.WithHTTPClient(&http.Client{Transport: transport}))
+	if err != nil {
+		return nil, fmt.Errorf("invalid engine address %s: %w", host, err)
+	}
+	return &Adapter{base: base, transport: transport, proxy: newProxy(base), negotiating: make(chan struct{}, 1)}, nil
 }
 
 // Close releases idle connections.
-func (a *Adapter) Close() error { return a.cli.Close() }
+func (a *Adapter) Close() error { return a.base.Close() }
 
 var _ Engine = (*Adapter)(nil)
-
-// ready negotiates the API version, if that has not happened.
-func (a *Adapter) ready(ctx context.Context) error {
-	if a.negotiated.Load() {
-		return nil
-	}
-	select {
-	case a.negotiating <- struct{}{}:
-		defer func() { <-a.negotiating }()
-	case <-ctx.Done():
-		return fmt.Errorf("wait for the Docker Engine to answer: %w", context.Cause(ctx))
-	}
-	if a.negotiated.Load() {
-		return nil
-	}
-	ping, err := a.cli.Ping(ctx)
-	if err != nil {
-		return a.classify(ctx, err)
-	}
-	a.cli.NegotiateAPIVersionPing(ping)
-	a.negotiated.Store(true)
-	return nil
-}
 
 // engineError is an error of the engine without the client's prefix.
 type engineError struct {
@@ -104,9 +104,11 @@ func (a *Adapter) classify(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() != nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	e := &engineError{text: strings.TrimPrefix(err.Error(), "Error response from daemon: "), err: err}
+	e := &engineError{text: engineText(err), err: err}
 	switch {
-	case client.IsErrConnectionFailed(err), brokenConnection(err):
+	case errors.Is(err, enginedial.ErrStopped):
+		e.kind, e.text = ErrUnavailable, enginedial.ErrStopped.Error()
+	case client.IsErrConnectionFailed(err), brokenConnection(err), refusesVersion(err):
 		e.kind = ErrUnavailable
 	case cerrdefs.IsNotFound(err), cerrdefs.IsConflict(err), cerrdefs.IsInvalidArgument(err),
 		cerrdefs.IsPermissionDenied(err), cerrdefs.IsUnauthorized(err):
@@ -123,6 +125,10 @@ func (a *Adapter) classify(ctx context.Context, err error) error {
 	return e
 }
 
+func engineText(err error) string {
+	return strings.TrimPrefix(err.Error(), "Error response from daemon: ")
+}
+
 func brokenConnection(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) ||
 		errors.Is(err, syscall.EPIPE) || errors.Is(err, net.ErrClosed)
@@ -132,7 +138,7 @@ func brokenConnection(err error) bool {
 func (a *Adapter) Alive(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, aliveTimeout)
 	defer cancel()
-	conn, err := a.cli.Dialer()(ctx)
+	conn, err := a.base.Dialer()(ctx)
 	if err != nil {
 		return false
 	}
@@ -143,36 +149,32 @@ func (a *Adapter) Alive(ctx context.Context) bool {
 // Ping asks the engine for an answer until ctx ends. It fails for an engine that hangs, whose socket still accepts
 // connections.
 func (a *Adapter) Ping(ctx context.Context) error {
-	_, err := a.cli.Ping(ctx)
+	_, err := a.base.Ping(ctx)
 	return err
 }
 
 // Info implements Engine.
 func (a *Adapter) Info(ctx context.Context) (system.Info, error) {
-	if err := a.ready(ctx); err != nil {
-		return system.Info{}, err
-	}
-	info, err := a.cli.Info(ctx)
-	return info, a.classify(ctx, err)
+	return call(ctx, a, func(cli *client.Client) (system.Info, error) {
+		return cli.Info(ctx)
+	})
 }
 
 // Image implements Engine.
 func (a *Adapter) Image(ctx context.Context, ref string) (string, error) {
-	if err := a.ready(ctx); err != nil {
-		return "", err
-	}
-	im, err := a.cli.ImageInspect(ctx, ref)
-	return im.ID, a.classify(ctx, err)
+	im, err := call(ctx, a, func(cli *client.Client) (image.InspectResponse, error) {
+		return cli.ImageInspect(ctx, ref)
+	})
+	return im.ID, err
 }
 
 // Pull implements Engine.
 func (a *Adapter) Pull(ctx context.Context, ref, auth string, answered func()) error {
-	if err := a.ready(ctx); err != nil {
-		return err
-	}
-	body, err := a.cli.ImagePull(ctx, ref, image.PullOptions{RegistryAuth: auth})
+	body, err := call(ctx, a, func(cli *client.Client) (io.ReadCloser, error) {
+		return cli.ImagePull(ctx, ref, image.PullOptions{RegistryAuth: auth})
+	})
 	if err != nil {
-		return a.classify(ctx, err)
+		return err
 	}
 	defer body.Close()
 	dec := json.NewDecoder(body)
@@ -194,14 +196,15 @@ func (a *Adapter) Pull(ctx context.Context, ref, auth string, answered func()) e
 
 // Create implements Engine.
 func (a *Adapter) Create(ctx context.Context, c *Container) (string, error) {
-	if err := a.ready(ctx); err != nil {
-		return "", err
-	}
+	return call(ctx, a, func(cli *client.Client) (string, error) { return a.create(ctx, cli, c) })
+}
+
+func (a *Adapter) create(ctx context.Context, cli *client.Client, c *Container) (string, error) {
 	config, host := c.Config, c.Host
-	if err := checkMounts(host.Mounts, a.cli.ClientVersion()); err != nil {
+	if err := checkMounts(host.Mounts, cli.ClientVersion()); err != nil {
 		return "", err
 	}
-	if versions.LessThan(a.cli.ClientVersion(), "1.44") && config.Healthcheck != nil &&
+	if versions.LessThan(cli.ClientVersion(), "1.44") && config.Healthcheck != nil &&
 		config.Healthcheck.StartInterval != 0 {
 		// Engines before 25 do not support it. Swarm drops it for them as well.
 		h := *config.Healthcheck
@@ -210,20 +213,20 @@ func (a *Adapter) Create(ctx context.Context, c *Container) (string, error) {
 	}
 	// Engines before 25 accept only one network when a container is created.
 	atCreate, afterwards := c.Networks, []Connection(nil)
-	if versions.LessThan(a.cli.ClientVersion(), "1.44") && len(atCreate) > 1 {
+	if versions.LessThan(cli.ClientVersion(), "1.44") && len(atCreate) > 1 {
 		atCreate, afterwards = atCreate[:1], atCreate[1:]
 	}
 	nets := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{}}
 	for _, n := range atCreate {
 		nets.EndpointsConfig[n.Network] = n.Endpoint.Copy()
 	}
-	made, err := a.cli.ContainerCreate(ctx, &config, &host, nets, nil, c.Name)
+	made, err := cli.ContainerCreate(ctx, &config, &host, nets, nil, c.Name)
 	if err != nil {
-		return "", a.classify(ctx, err)
+		return "", err
 	}
 	for _, n := range afterwards {
-		if err := a.cli.NetworkConnect(ctx, n.Network, made.ID, n.Endpoint.Copy()); err != nil {
-			err = a.classify(ctx, err)
+		if err := cli.NetworkConnect(ctx, n.Network, made.ID, n.Endpoint.Copy()); err != nil {
+			err = &engineError{text: engineText(err), err: err}
 			return "", errors.Join(fmt.Errorf("connect to network %s: %w", n.Network, err), a.Remove(ctx, made.ID))
 		}
 	}
@@ -252,43 +255,39 @@ func checkMounts(mounts []mount.Mount, version string) error {
 
 // Start implements Engine.
 func (a *Adapter) Start(ctx context.Context, id string) error {
-	if err := a.ready(ctx); err != nil {
-		return err
-	}
-	return a.classify(ctx, a.cli.ContainerStart(ctx, id, container.StartOptions{}))
+	return a.do(ctx, func(cli *client.Client) error {
+		return cli.ContainerStart(ctx, id, container.StartOptions{})
+	})
 }
 
 // Inspect implements Engine.
 func (a *Adapter) Inspect(ctx context.Context, id string) (container.InspectResponse, error) {
-	if err := a.ready(ctx); err != nil {
-		return container.InspectResponse{}, err
-	}
-	c, err := a.cli.ContainerInspect(ctx, id)
+	c, err := call(ctx, a, func(cli *client.Client) (container.InspectResponse, error) {
+		return cli.ContainerInspect(ctx, id)
+	})
 	if err == nil && (c.ContainerJSONBase == nil || c.State == nil || c.Config == nil) {
 		err = errors.New("the engine's description of the container is incomplete")
 	}
-	return c, a.classify(ctx, err)
+	return c, err
 }
 
 // Stop implements Engine.
 func (a *Adapter) Stop(ctx context.Context, id string, grace *time.Duration) error {
-	if err := a.ready(ctx); err != nil {
-		return err
-	}
 	var o container.StopOptions
 	if grace != nil {
 		seconds := int(grace.Seconds())
 		o.Timeout = &seconds
 	}
-	return a.classify(ctx, a.cli.ContainerStop(ctx, id, o))
+	return a.do(ctx, func(cli *client.Client) error {
+		return cli.ContainerStop(ctx, id, o)
+	})
 }
 
 // Remove implements Engine.
 func (a *Adapter) Remove(ctx context.Context, id string) error {
-	if err := a.ready(ctx); err != nil {
-		return err
-	}
-	err := a.classify(ctx, a.cli.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true}))
+	err := a.do(ctx, func(cli *client.Client) error {
+		return cli.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
+	})
 	if cerrdefs.IsNotFound(err) || cerrdefs.IsConflict(err) && strings.Contains(err.Error(), "already in progress") {
 		return nil
 	}
@@ -297,11 +296,9 @@ func (a *Adapter) Remove(ctx context.Context, id string) error {
 
 // List implements Engine.
 func (a *Adapter) List(ctx context.Context, label, value string) ([]container.Summary, error) {
-	if err := a.ready(ctx); err != nil {
-		return nil, err
-	}
-	list, err := a.cli.ContainerList(ctx, container.ListOptions{All: true, Filters: labelFilter(label, value)})
-	return list, a.classify(ctx, err)
+	return call(ctx, a, func(cli *client.Client) ([]container.Summary, error) {
+		return cli.ContainerList(ctx, container.ListOptions{All: true, Filters: labelFilter(label, value)})
+	})
 }
 
 func labelFilter(label, value string) filters.Args {
@@ -310,11 +307,9 @@ func labelFilter(label, value string) filters.Args {
 
 // Logs implements Engine.
 func (a *Adapter) Logs(ctx context.Context, id string, o container.LogsOptions) (io.ReadCloser, error) {
-	if err := a.ready(ctx); err != nil {
-		return nil, err
-	}
-	r, err := a.cli.ContainerLogs(ctx, id, o)
-	return r, a.classify(ctx, err)
+	return call(ctx, a, func(cli *client.Client) (io.ReadCloser, error) {
+		return cli.ContainerLogs(ctx, id, o)
+	})
 }
 
 // Events implements Engine.
@@ -326,19 +321,25 @@ func (a *Adapter) Events(ctx context.Context, label, value string, opened func()
 
 // follow calls each for every event that passes a filter.
 func (a *Adapter) follow(ctx context.Context, f filters.Args, opened func(), each func(events.Message)) error {
-	if err := a.ready(ctx); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	since := strconv.FormatInt(time.Now().Add(-eventOverlap).Unix(), 10)
-	messages, errs := a.cli.Events(ctx, events.ListOptions{Filters: f, Since: since})
-	select {
-	case err := <-errs:
-		return a.classify(ctx, err)
-	default:
-		opened()
+	var messages <-chan events.Message
+	var errs <-chan error
+	err := a.do(ctx, func(cli *client.Client) error {
+		// The client returns before it reports that the request has failed.
+		accepted := false
+		messages, errs = cli.Events(context.WithValue(ctx, acceptedKey{}, &accepted),
+			events.ListOptions{Filters: f, Since: since})
+		if !accepted {
+			return <-errs
+		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
+	opened()
 	for {
 		select {
 		case m := <-messages:
@@ -354,32 +355,27 @@ func (a *Adapter) follow(ctx context.Context, f filters.Args, opened func(), eac
 
 // Networks implements Engine.
 func (a *Adapter) Networks(ctx context.Context, label, value string) ([]network.Inspect, error) {
-	if err := a.ready(ctx); err != nil {
-		return nil, err
-	}
 	filter := labelFilter(label, value)
 	if value == "" {
 		filter = filters.NewArgs(filters.Arg("label", label))
 	}
-	list, err := a.cli.NetworkList(ctx, network.ListOptions{Filters: filter})
-	return list, a.classify(ctx, err)
+	return call(ctx, a, func(cli *client.Client) ([]network.Inspect, error) {
+		return cli.NetworkList(ctx, network.ListOptions{Filters: filter})
+	})
 }
 
 // CreateNetwork implements Engine.
 func (a *Adapter) CreateNetwork(ctx context.Context, name string, o network.CreateOptions) (string, error) {
-	if err := a.ready(ctx); err != nil {
-		return "", err
-	}
-	made, err := a.cli.NetworkCreate(ctx, name, o)
-	return made.ID, a.classify(ctx, err)
+	made, err := call(ctx, a, func(cli *client.Client) (network.CreateResponse, error) {
+		return cli.NetworkCreate(ctx, name, o)
+	})
+	return made.ID, err
 }
 
 // RemoveNetwork implements Engine.
 func (a *Adapter) RemoveNetwork(ctx context.Context, id string) error {
-	if err := a.ready(ctx); err != nil {
-		return err
-	}
-	if err := a.classify(ctx, a.cli.NetworkRemove(ctx, id)); err != nil && !cerrdefs.IsNotFound(err) {
+	err := a.do(ctx, func(cli *client.Client) error { return cli.NetworkRemove(ctx, id) })
+	if err != nil && !cerrdefs.IsNotFound(err) {
 		return err
 	}
 	return nil

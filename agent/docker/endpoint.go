@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/client"
 )
 
 // Endpoint is the connection of a container to a network.
@@ -22,12 +23,11 @@ type Endpoint struct {
 
 // Endpoints implements Engine.
 func (a *Adapter) Endpoints(ctx context.Context) ([]Endpoint, error) {
-	if err := a.ready(ctx); err != nil {
-		return nil, err
-	}
-	list, err := a.cli.ContainerList(ctx, container.ListOptions{All: true})
+	list, err := call(ctx, a, func(cli *client.Client) ([]container.Summary, error) {
+		return cli.ContainerList(ctx, container.ListOptions{All: true})
+	})
 	if err != nil {
-		return nil, a.classify(ctx, err)
+		return nil, err
 	}
 	var out []Endpoint
 	for _, c := range list {
@@ -58,10 +58,9 @@ func (a *Adapter) Departures(ctx context.Context, opened, each func()) error {
 
 // Disconnect implements Engine.
 func (a *Adapter) Disconnect(ctx context.Context, network, containerID string) error {
-	if err := a.ready(ctx); err != nil {
-		return err
-	}
-	err := a.classify(ctx, a.cli.NetworkDisconnect(ctx, network, containerID, true))
+	err := a.do(ctx, func(cli *client.Client) error {
+		return cli.NetworkDisconnect(ctx, network, containerID, true)
+	})
 	if cerrdefs.IsNotFound(err) || err != nil && strings.Contains(err.Error(), "is not connected to") {
 		return nil
 	}

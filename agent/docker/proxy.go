@@ -10,6 +10,7 @@ import (
 	"net/url"
 
 	"github.com/docker/docker/api/types"
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/client"
 )
 
@@ -46,9 +47,8 @@ func (a *Adapter) Pass(w http.ResponseWriter, r *http.Request) {
 
 // ExecContainer implements Engine.
 func (a *Adapter) ExecContainer(ctx context.Context, execID string) (string, error) {
-	if err := a.ready(ctx); err != nil {
-		return "", err
-	}
-	e, err := a.cli.ContainerExecInspect(ctx, execID)
-	return e.ContainerID, a.classify(ctx, err)
+	e, err := call(ctx, a, func(cli *client.Client) (container.ExecInspect, error) {
+		return cli.ContainerExecInspect(ctx, execID)
+	})
+	return e.ContainerID, err
 }
