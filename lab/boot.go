@@ -138,13 +138,12 @@ func (l *Lab) writeHostFiles(h hostRecord) error {
 // startEngine starts dockerd unless it runs, and waits until it answers.
 func (l *Lab) startEngine(ctx context.Context, h hostRecord) error {
 	if !h.Engine.alive() {
-		args := []string{
-			"dockerd",
-			"--host", "unix://" + l.path(h.Name, engineSocket), "--host", "unix:///run/docker.sock",
+		args := append(engineCommand(h.EngineDir),
+			"--host", "unix://"+l.path(h.Name, engineSocket), "--host", "unix:///run/docker.sock",
 			"--data-root", l.path(h.Name, "docker"), "--exec-root", "/run/docker", "--pidfile", "/run/docker.pid",
 			"--insecure-registry", l.subnet.String(),
 			"--exec-opt", "native.cgroupdriver=cgroupfs", "--cgroup-parent", hostGroup(l.dir, h.Name),
-		}
+		)
 		p, err := l.spawn(ctx, h, engineLog, append(args, l.opts.EngineArgs...))
 		if err != nil {
 			return fmt.Errorf("start engine on %s: %w", h.Name, err)

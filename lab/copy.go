@@ -20,7 +20,7 @@ func (l *Lab) Copy(ctx context.Context, host string) (string, error) {
 		if err != nil {
 			return err
 		}
-		if name, err = l.addHost(ctx); err != nil {
+		if name, err = l.addHost(ctx, h.EngineDir); err != nil {
 			return err
 		}
 		if err := l.whileFrozen(ctx, h, func() error { return l.copyDisk(ctx, host, name) }); err != nil {
@@ -38,7 +38,7 @@ func (l *Lab) Copy(ctx context.Context, host string) (string, error) {
 }
 
 // addHost adds a host to the record.
-func (l *Lab) addHost(ctx context.Context) (name string, err error) {
+func (l *Lab) addHost(ctx context.Context, engineDir string) (name string, err error) {
 	return name, l.update(ctx, func(r *record) error {
 		n := len(r.Hosts) + 1
 		if n > maxNodes {
@@ -49,7 +49,7 @@ func (l *Lab) addHost(ctx context.Context) (name string, err error) {
 			return err
 		}
 		name = hostName(n)
-		r.Hosts = append(r.Hosts, hostRecord{Name: name, Addr: addr})
+		r.Hosts = append(r.Hosts, hostRecord{Name: name, Addr: addr, EngineDir: engineDir})
 		return nil
 	})
 }

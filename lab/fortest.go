@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -42,7 +43,7 @@ func ForTest(t TB, opts Options) *Lab {
 	if opts.Name == "" {
 		opts.Name = fmt.Sprintf("t%d-%d", os.Getpid(), testLabs.Add(1))
 	}
-	opts.Ephemeral = true
+	opts.Ephemeral, opts.Engine = true, cmp.Or(opts.Engine, os.Getenv(EngineVariable))
 	var progress strings.Builder
 	start := time.Now()
 	l, err := Up(t.Context(), opts, &progress)

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -199,7 +200,10 @@ func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) 
 		r.Owner = self
 	}
 	for n := 1; n <= opts.Nodes; n++ {
-		r.Hosts = append(r.Hosts, hostRecord{Name: hostName(n), Addr: hostAddr(subnet, n), Manager: n <= opts.Managers})
+		r.Hosts = append(r.Hosts, hostRecord{
+			Name: hostName(n), Addr: hostAddr(subnet, n), Manager: n <= opts.Managers,
+			EngineDir: cmp.Or(opts.HostEngines[hostName(n)], opts.Engine),
+		})
 	}
 	// The directory appears in one step, with lab.json: without it, no later run would recognise a lab.
 	staging := filepath.Join(opts.StateDir, temporaryPrefix+"new")

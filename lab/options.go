@@ -37,10 +37,15 @@ type Options struct {
 	// Cluster runs init on vm1 and join on the others, through the miniswarm command line.
 	Cluster bool
 
-	// DiskMiB returns the state directory of every daemon a file system of its own of that many MiB, at least 160: one
+	// DiskMiB gives the state directory of every daemon a file system of its own of that many MiB, at least 160: one
 	// that can be filled and made to hang (FillDisk, HangDisk). 0 keeps it on the file system of StateDir.
 	DiskMiB int
 
+	// Engine is a directory with dockerd and, if they are not to be the machine's, containerd and runc; or a version
+	// below EnginesDir, such as 28.5. Empty means the machine's own engine.
+	Engine string
+	// HostEngines has the engines of the hosts that differ from Engine, by host name.
+	HostEngines map[string]string
 	// EngineArgs are appended to every dockerd command line.
 	EngineArgs []string
 	// DaemonArgs are appended to every miniswarm daemon command line.
@@ -87,7 +92,10 @@ func (o Options) complete() (Options, error) {
 	if o.NoDaemon && o.Cluster {
 		return o, fmt.Errorf("lab %s: a cluster needs the miniswarm daemon on its hosts", o.Name)
 	}
-	var err error
+	err := o.findEngines()
+	if err != nil {
+		return o, fmt.Errorf("lab %s: %w", o.Name, err)
+	}
 	if o.StateDir, err = filepath.Abs(o.StateDir); err != nil {
 		return o, fmt.Errorf("lab %s: find the state directory: %w", o.Name, err)
 	}

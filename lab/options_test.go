@@ -21,6 +21,8 @@ func TestOptions(t *testing.T) {
 		{"too many hosts", Options{Nodes: 201, NoDaemon: true}, "1 to 200"},
 		{"fewer than no hosts", Options{Nodes: -1, NoDaemon: true}, "1 to 200"},
 		{"more managers than hosts", Options{Nodes: 2, Managers: 3, NoDaemon: true}, "1 to 2"},
+		{"engine without dockerd", Options{Engine: "/dev", NoDaemon: true}, "there is no dockerd in /dev;"},
+		{"engine of no host", Options{HostEngines: map[string]string{"vm4": ""}, NoDaemon: true}, "vm1 to vm3"},
 		{"socket path too long", Options{StateDir: "/" + strings.Repeat("long", 25), NoDaemon: true},
 			"shorter state directory"},
 	} {

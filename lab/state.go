@@ -72,6 +72,8 @@ type hostRecord struct {
 	Engine process
 	Daemon process
 	Cut    bool
+	// EngineDir has the programs of the host's engine; empty for the machine's own.
+	EngineDir string `json:",omitempty"`
 	// Home is the first address of a host that was moved; invalid for all others.
 	Home netip.Addr `json:",omitzero"`
 	// Ahead is the offset of the daemon's clock.

@@ -1,8 +1,9 @@
 #!/bin/bash
 # Installs what this project needs on a Debian machine and is missing, and nothing else:
-#   scripts/setup.sh [demo|test|test-all|lint|bench]
+#   scripts/setup.sh [demo|test|test-all|engines|lint|bench]
 # demo and test are what the lab runs on. test-all adds the C compiler of Go's race detector, Locust, Prometheus and CFSSL (an
 # external CA); bench adds wrk. lint is shellcheck and the C compiler.
+# engines, and test-all too, unpacks several versions of Docker Engine for the lab.
 # It is silent when nothing is missing, and needs root only when something is.
 set -euo pipefail
 
@@ -21,11 +22,11 @@ need=(
 	iptables:iptables nft:nftables ip:iproute2 nsenter:util-linux mount:mount mkfs.ext4:e2fsprogs modprobe:kmod
 )
 case $what in
-demo | test) ;;
+demo | test | engines) ;;
 test-all) need+=(gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl) ;;
 bench) need+=(wrk:wrk) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck) ;;
-*) die "unknown set \"$what\"; use demo, test, test-all, lint or bench" ;;
+*) die "unknown set \"$what\"; use demo, test, test-all, engines, lint or bench" ;;
 esac
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 
@@ -99,6 +100,7 @@ mount_cgroups() {
 
 if [ ${#missing[@]} -gt 0 ]; then install_packages "${missing[@]}"; fi
 if [ "$what" != lint ]; then mount_cgroups; fi
+if [ "$what" = engines ] || [ "$what" = test-all ]; then "$(dirname "$0")/engines.sh"; fi
 
 if ! command -v go >/dev/null; then
 	die "the go command is missing, and Debian's is too old: install the release that go.mod names ($(sed -n 's/^go //p' "$(dirname "$0")/../go.mod")) from https://go.dev/dl/ and put it on PATH"

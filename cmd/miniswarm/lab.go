@@ -44,9 +44,7 @@ miniswarm lab down`,
 			labExec(e),
 			labEnv(e),
 			labLogs(e),
-			labFail(
-				e,
-			),
+			labFail(e),
 			labStart(e),
 			labCut(e),
 			labHeal(e),
@@ -84,6 +82,11 @@ func labUp(e *env) *cli.Command {
 				Name:  "disk",
 				Usage: "Give the state of each daemon its own disk of this many MiB, for 'lab fill' and 'lab hang'",
 			},
+			&cli.StringSliceFlag{
+				Name: "engine",
+				Usage: "Directory with the dockerd to run, or a version from 'scripts/setup.sh engines'; " +
+					"HOST=DIR for one host",
+			},
 			&cli.IntFlag{
 				Name:    "managers",
 				Aliases: []string{"m"},
@@ -102,6 +105,7 @@ func labUp(e *env) *cli.Command {
 			if n := c.Int("nodes"); n < 1 {
 				return usageError("invalid --nodes %d: a lab needs at least one host", n)
 			}
+			engine, hostEngines := parseEngines(c.StringSlice("engine"))
 			began := time.Now()
 			l, err := lab.Up(c.Context, lab.Options{
 				Name:            c.String("name"),
@@ -111,6 +115,8 @@ func labUp(e *env) *cli.Command {
 				MiniswarmBinary: e.executable,
 				Cluster:         !c.Bool("no-cluster"),
 				DiskMiB:         c.Int("disk"),
+				Engine:          engine,
+				HostEngines:     hostEngines,
 			}, e.stderr)
 			if err != nil {
 				return err
@@ -127,6 +133,19 @@ func labUp(e *env) *cli.Command {
 			return nil
 		},
 	}
+}
+
+// parseEngines splits the values of --engine into the engine of all hosts and those of single hosts.
+func parseEngines(values []string) (all string, byHost map[string]string) {
+	byHost = map[string]string{}
+	for _, v := range values {
+		if host, dir, ok := strings.Cut(v, "="); ok && !strings.Contains(host, "/") {
+			byHost[host] = dir
+		} else {
+			all = v
+		}
+	}
+	return all, byHost
 }
 
 // labFlagsText returns the flags that name the lab, for commands in messages.

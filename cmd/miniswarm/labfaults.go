@@ -45,7 +45,20 @@ func labFail(e *env) *cli.Command {
 }
 
 func labStart(e *env) *cli.Command {
-	return hostCommand(e, "start", "Start a host, or what is not running on it", "%s is running", (*lab.Lab).Start)
+	return &cli.Command{
+		Name: "start", Usage: "Start a host, or what is not running on it", ArgsUsage: "HOST...",
+		UsageText: "miniswarm lab start vm2\nminiswarm lab start vm2 --engine 28.5",
+		Flags: labFlags(&cli.StringFlag{
+			Name:  "engine",
+			Usage: "Replace the host's Docker Engine with this directory or version, as in 'lab up'",
+		}),
+		Action: forEachHost(e, func(c *cli.Context, l *lab.Lab, host string) (string, error) {
+			if c.IsSet("engine") {
+				return host + " is running", l.StartWithEngine(c.Context, host, c.String("engine"))
+			}
+			return host + " is running", l.Start(c.Context, host)
+		}),
+	}
 }
 
 func labHeal(e *env) *cli.Command {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -130,6 +131,7 @@ func up(ctx context.Context, name string, opts lab.Options) (*testCluster, error
 		return nil, err
 	}
 	opts.Name, opts.Ephemeral, opts.MiniswarmBinary = labPrefix(dir)+name, true, filepath.Join(dir, "miniswarm")
+	opts.Engine = cmp.Or(opts.Engine, os.Getenv(lab.EngineVariable))
 	var progress strings.Builder
 	l, err := lab.Up(ctx, opts, &progress)
 	if err != nil {

@@ -1,0 +1,90 @@
+package lab
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// EnginesDir has a directory for each version of Docker Engine that `scripts/setup.sh engines` has unpacked.
+const EnginesDir = "/var/lib/miniswarm-engines"
+
+// EngineVariable names the engine of the labs that tests make, in the form of Options.Engine.
+const EngineVariable = "MINISWARM_LAB_ENGINE"
+
+// findEngine returns the directory of an engine's programs. The name is a directory, or a version below EnginesDir. The
+// empty name stands for the machine's own engine and stays empty.
+func findEngine(name string) (string, error) {
+	if name == "" {
+		return "", nil
+	}
+	dirs := []string{name}
+	if !strings.Contains(name, "/") {
+		dirs = append(dirs, filepath.Join(EnginesDir, name))
+	}
+	for _, dir := range dirs {
+		if info, err := os.Stat(filepath.Join(dir, "dockerd")); err == nil && info.Mode().IsRegular() {
+			return filepath.Abs(dir)
+		}
+	}
+	return "", fmt.Errorf("find engine %s: there is no dockerd in %s; `scripts/setup.sh engines` installs the engines "+
+		"20.10, 26.1 and 28.5", name, strings.Join(dirs, " or "))
+}
+
+// engineCommand returns the beginning of dockerd's command line. dockerd finds containerd and runc by its PATH, so
+// the machine's programs stand in for those that the engine's directory lacks.
+func engineCommand(dir string) []string {
+	if dir == "" {
+		return []string{"dockerd"}
+	}
+	return []string{"env", "PATH=" + dir + ":" + searchPath, "dockerd"}
+}
+
+// StartWithEngine is Start with another engine, named like Options.Engine, which the host keeps from then on. On a
+// running host it does what the upgrade of a package does: the old engine stops, the new one starts on the same data,
+// and the miniswarm daemon goes on running.
+func (l *Lab) StartWithEngine(ctx context.Context, host, engine string) error {
+	dir, err := findEngine(engine)
+	if err != nil {
+		return err
+	}
+	h, err := l.host(host)
+	if err != nil {
+		return err
+	}
+	if h.EngineDir != dir && h.Engine.alive() {
+		if err := l.StopEngine(ctx, host); err != nil {
+			return err
+		}
+	}
+	if err := l.updateHost(ctx, host, func(h *hostRecord) { h.EngineDir = dir }); err != nil {
+		return err
+	}
+	return l.Start(ctx, host)
+}
+
+// findEngines replaces the names of engines in the options by their directories.
+func (o *Options) findEngines() (err error) {
+	if o.Engine, err = findEngine(o.Engine); err != nil {
+		return err
+	}
+	dirs := map[string]string{}
+	for n := 1; n <= o.Nodes; n++ {
+		if name, ok := o.HostEngines[hostName(n)]; ok {
+			if dirs[hostName(n)], err = findEngine(name); err != nil {
+				return err
+			}
+		}
+	}
+	for host := range o.HostEngines {
+		if _, ok := dirs[host]; !ok {
+			return fmt.Errorf("an engine is named for host %q, but the hosts are vm1 to %s", host, hostName(o.Nodes))
+		}
+	}
+	if len(dirs) > 0 {
+		o.HostEngines = dirs
+	}
+	return nil
+}
