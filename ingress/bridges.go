@@ -37,6 +37,14 @@ type BridgeNetwork struct {
 	Gateway  netip.Addr
 	MTU      int
 	Internal bool
+	// Ingress is set for the network of published ports. List need not report it.
+	Ingress bool
+}
+
+// Same reports whether an engine's network that was made for n also serves for other.
+func (n BridgeNetwork) Same(other BridgeNetwork) bool {
+	n.Ingress = other.Ingress
+	return n == other
 }
 
 // HasContainersError means that a network cannot be removed until its last containers have stopped.
@@ -66,6 +74,9 @@ func Waiting(err error) bool {
 // its bridge, and has a gateway mode that prevents this.
 const gatewayModeSince = 28
 
+// OptionGatewayMode is the bridge driver's option for that mode.
+const OptionGatewayMode = "com.docker.network.bridge.gateway_mode_ipv4"
+
 // DriverOptions returns the options of the bridge driver for an engine of the given version, such as "28.5.2".
 func (n BridgeNetwork) DriverOptions(engineVersion string) map[string]string {
 	options := map[string]string{
@@ -73,10 +84,10 @@ func (n BridgeNetwork) DriverOptions(engineVersion string) map[string]string {
 		"com.docker.network.driver.mtu":  strconv.Itoa(n.MTU),
 	}
 	var major int
-	if _, err := fmt.Sscanf(engineVersion, "%d.", &major); err == nil && major >= gatewayModeSince {
+	if _, err := fmt.Sscanf(engineVersion, "%d.", &major); err == nil && major >= gatewayModeSince && n.Ingress {
 		// Other nodes reach replicas at their own addresses, through the bridge. The mesh's own rules allow only
 		// connections of published ports.
-		options["com.docker.network.bridge.gateway_mode_ipv4"] = "nat-unprotected"
+		options[OptionGatewayMode] = "nat-unprotected"
 	}
 	return options
 }
@@ -140,6 +151,7 @@ func (m *Mesh) bridgeOf(n plan.Network) (BridgeNetwork, bool) {
 		Gateway:  gw,
 		MTU:      cmp.Or(n.MTU, plan.DefaultMTU),
 		Internal: n.Internal,
+		Ingress:  n.Ingress,
 	}, ok && n.Subnet.Contains(gw)
 }
 
@@ -159,7 +171,7 @@ func (m *Mesh) withExistingBridges(in plan.Input) (_ plan.Input, ok bool) {
 	for _, n := range in.Networks {
 		b, _ := m.bridgeOf(n)
 		switch {
-		case m.bridges[n.ID] == b:
+		case m.bridges[n.ID].Same(b):
 			present = append(present, n)
 		case n.Ingress:
 			return in, false
@@ -178,9 +190,11 @@ func (m *Mesh) ensureBridges(ctx context.Context, in plan.Input) error {
 	var errs []error
 	for _, n := range in.Networks {
 		b, ok := m.bridgeOf(n)
-		if !ok || m.bridges[n.ID] == b {
+		if !ok || m.bridges[n.ID].Same(b) {
 			continue // plan.Build returns an error for an invalid network
 		}
+		// An engine with the nftables backend refuses to make a network on a machine that does not forward.
+		errs = append(errs, m.kernel.EnableForwarding())
 		if err := m.ask(func() error { return m.engine.Ensure(ctx, b) }); err != nil {
 			errs = append(errs, fmt.Errorf("set up network %s (%s) in the engine: %w", n.Name, n.ID, err))
 			continue

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os/exec"
 	"strings"
 	"sync"
@@ -22,11 +23,14 @@ import (
 // of a connection would be dropped, and sent again after a second. So the rule is also in FORWARD, before all jumps
 // to Docker's chains. Rules of other programs before that still decide first.
 //
+// Rules in other chains are in firewallexceptions.go.
+//
 // The command waits up to five seconds for other programs that are changing rules. So callers must call check before
 // they take a lock that others need.
 type firewall struct {
-	mu      sync.Mutex  // held while rules are changed
-	present atomic.Bool // the rules existed at the last check
+	mu      sync.Mutex   // held while rules are changed
+	present atomic.Bool  // the rules existed at the last check
+	ingress atomic.Value // netip.Prefix: the subnet of the ingress network
 }
 
 const (
@@ -47,8 +51,8 @@ func inChain(command, chain string) []string {
 }
 
 // ensure adds the rules, unless they existed at the last check.
-func (f *firewall) ensure(ctx context.Context) error {
-	if f.present.Load() {
+func (f *firewall) ensure(ctx context.Context, ingress netip.Prefix) error {
+	if f.ingress.Swap(ingress) == ingress && f.present.Load() {
 		return nil
 	}
 	return f.check(ctx)
@@ -68,6 +72,10 @@ func (f *firewall) check(ctx context.Context) error {
 	if err == nil {
 		err = insertBeforeDockerRules(ctx)
 	}
+	if err == nil {
+		ingress, _ := f.ingress.Load().(netip.Prefix)
+		err = setExceptions(ctx, exceptions(ingress))
+	}
 	if errors.Is(err, exec.ErrNotFound) {
 		err = nil // without iptables Docker has no such rules either
 	}
@@ -85,6 +93,10 @@ func insertBeforeDockerRules(ctx context.Context) error {
 		return err
 	}
 	at, found := positionInForward(list)
+	if at == 0 && !found && strings.HasPrefix(list, "-P "+forward+" DROP") {
+		// An engine with the nftables backend has no rules here, but the policy still applies.
+		at = strings.Count(list, "\n-A ") + 1
+	}
 	if at == 0 {
 		return nil
 	}
@@ -151,7 +163,7 @@ func (f *firewall) remove(ctx context.Context) error {
 	}
 	// This fails while Docker uses the chain, or while it has other rules. That is correct.
 	_ = iptables(ctx, "-X", dockerUser)
-	return nil
+	return removeExceptions(ctx)
 }
 
 func chainExists(err error) bool { return strings.Contains(err.Error(), "already exists") }

@@ -256,7 +256,7 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 			return false, false, errors.Join(append(errs, err)...)
 		}
 	}
-	if err := m.firewall.ensure(ctx); err != nil {
+	if err := m.firewall.ensure(ctx, want.Table.Ingress); err != nil {
 		errs = append(errs, err)
 	}
 	m.known = false // until every step has succeeded

@@ -59,6 +59,7 @@ func predefined(n swarm.Network) (name string, ok bool) {
 func Bridge(n swarm.Network, gateway netip.Prefix) ingress.BridgeNetwork {
 	b := ingress.BridgeNetwork{ID: n.ID, Name: n.Spec.Name, MTU: NetworkMTU(n), Internal: n.Spec.Internal}
 	if gateway.IsValid() {
+		b.Ingress = n.Spec.Ingress
 		b.Bridge, b.Subnet, b.Gateway = plan.BridgeName(n.ID), gateway.Masked(), gateway.Addr()
 	}
 	return b
@@ -242,7 +243,10 @@ func (ns *Networks) reuseOrRemove(
 			want.Name)
 	case was.ID != want.ID:
 		return "", nil
-	case want.Bridge != "" && was == want, want.Bridge == "" && have.Options[optionBridgeName] == "":
+	case want.Ingress && ns.blocksOtherNodes(ctx, have):
+		reason = fmt.Sprintf("replace network %s, which an older engine has made and other nodes cannot reach "+
+			"(drain this node once)", have.Name)
+	case want.Bridge != "" && was.Same(want), want.Bridge == "" && have.Options[optionBridgeName] == "":
 		return have.Name, nil
 	default:
 		reason = fmt.Sprintf("replace network %s, which has old addresses of this node", have.Name)
@@ -251,6 +255,18 @@ func (ns *Networks) reuseOrRemove(
 		return "", fmt.Errorf("%s: %w", reason, ns.explainOccupied(ctx, have.Name, err))
 	}
 	return "", nil
+}
+
+// blocksOtherNodes reports whether the engine drops the packets that other nodes send into an ingress network. Engines
+// from 28.2 on do so for a network without a gateway mode, and the mode can only be set on a new network. In iptables
+// the mesh accepts these packets before the engine's rule. In the engine's own nftables table that is not possible.
+func (ns *Networks) blocksOtherNodes(ctx context.Context, n network.Inspect) bool {
+	// Old engines do not report EnableIPv4. That saves them a slow call for each task.
+	if !n.EnableIPv4 || n.Options[ingress.OptionGatewayMode] != "" {
+		return false
+	}
+	info, err := ns.engine.Info(ctx)
+	return err == nil && info.FirewallBackend != nil && strings.HasPrefix(info.FirewallBackend.Driver, "nftables")
 }
 
 // ErrOccupied matches errors that mean that an old network must be removed first, and still has containers. Repeat the

@@ -43,6 +43,7 @@ func addRule(conn *nftables.Conn, c *nftables.Chain, r rule) {
 func (t *Table) change(conn *nftables.Conn, d plan.TableDiff) error {
 	var b batch
 	collect(&b, setGuarded, d.Guarded, one(guardedElement))
+	collect(&b, setBridges, d.Bridges, one(bridgeElement))
 	collect(&b, setInside, d.Inside, prefixElements)
 	collect(&b, setLoops, d.Loops, one(loopElement))
 	collect(&b, setPeers, d.Peers, one(peerElement))

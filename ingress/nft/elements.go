@@ -94,6 +94,12 @@ func guardedElement(device string) nftables.SetElement {
 	return nftables.SetElement{Key: deviceName(device)}
 }
 
+// bridgeElement returns the element for packets that arrive and leave through the same bridge. A rule cannot compare
+// two devices by itself.
+func bridgeElement(bridge string) nftables.SetElement {
+	return nftables.SetElement{Key: append(deviceName(bridge), deviceName(bridge)...)}
+}
+
 func peerElement(p plan.PeerMark) nftables.SetElement {
 	key := append(deviceName(p.Device), p.MAC[:]...)
 	return nftables.SetElement{Key: append(key, 0, 0), Val: host32(p.Mark)}

@@ -175,12 +175,6 @@ func connectionMark(mask, v uint32) []expr.Any {
 	return append([]expr.Any{&expr.Ct{Key: expr.CtKeyMARK, Register: reg}}, masked(host32(mask), host32(v))...)
 }
 
-func notConnectionMark(mask, v uint32) []expr.Any {
-	e := connectionMark(mask, v)
-	e[len(e)-1] = &expr.Cmp{Op: expr.CmpOpNeq, Register: reg, Data: host32(v)}
-	return e
-}
-
 // notFrom matches packets that arrived through another device.
 func notFrom(device string) []expr.Any {
 	return []expr.Any{

@@ -68,11 +68,12 @@ func (t *Table) sameRules(c *nftables.Chain, want []rule) (bool, error) {
 }
 
 func (t *Table) readShared(have *plan.Table) error {
+	device := func(e nftables.SetElement) (string, error) { return parseDevice(e.Key), nil }
 	return errors.Join(
 		readSet(t.conn, setPeers, &have.Peers, parsePeer),
 		readSet(t.conn, setLoops, &have.Loops, parseLoop),
-		readSet(t.conn, setGuarded, &have.Guarded,
-			func(e nftables.SetElement) (string, error) { return parseDevice(e.Key), nil }),
+		readSet(t.conn, setGuarded, &have.Guarded, device),
+		readSet(t.conn, setBridges, &have.Bridges, device),
 		func() error {
 			elements, err := t.conn.GetSetElements(sharedSet(setInside))
 			if err != nil {

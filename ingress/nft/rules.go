@@ -31,6 +31,7 @@ const (
 	setInside    = "inside"    // sources to masquerade
 	setLoops     = "loops"     // source . backend to masquerade
 	setGuarded   = "guarded"   // devices with route_localnet
+	setBridges   = "bridges"   // bridge . the same bridge
 
 	setVirtualDispatch = "virtual-dispatch" // virtual address : its chain
 	setVirtuals        = "virtuals"         // virtual addresses
@@ -40,6 +41,7 @@ const (
 var (
 	typePort      = nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService)
 	typeNeighbour = nftables.MustConcatSetType(nftables.TypeIFName, nftables.TypeEtherAddr)
+	typeDevices   = nftables.MustConcatSetType(nftables.TypeIFName, nftables.TypeIFName)
 	typeLoop      = nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeIPAddr)
 	typeBackend   = nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService)
 )
@@ -71,6 +73,7 @@ func sharedSets() []*nftables.Set {
 			KeyByteOrder: binaryutil.BigEndian,
 			KeyType:      nftables.TypeIPAddr,
 		},
+		{Table: table, Name: setBridges, Concatenation: true, KeyType: typeDevices},
 		{Table: table, Name: setLoops, Concatenation: true, KeyType: typeLoop},
 		{Table: table, Name: setGuarded, KeyByteOrder: binaryutil.NativeEndian, KeyType: nftables.TypeIFName},
 		{
@@ -148,13 +151,10 @@ func baseChains(base plan.Base) []baseChain {
 			"published ports, from this node itself",
 			match(localDestination(), loadPort(), []expr.Any{verdictOf(setDispatch)}),
 		})},
-		{chain("protect", nftables.ChainTypeFilter, nftables.ChainHookForward, -10), []rule{
-			{"containers are reached by published ports only", match(
-				destinationIn(base.Ingress), connection(original), notFrom(base.Bridge),
-				notConnectionMark(plan.MarkMask, plan.MarkOurs), []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}},
-			)},
-		}},
+		{chain("protect", nftables.ChainTypeFilter, nftables.ChainHookForward, -10), protectContainers(base)},
 		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), []rule{
+			protectNames(unix.IPPROTO_UDP),
+			protectNames(unix.IPPROTO_TCP),
 			{"no backend: reset", match(protocol(unix.IPPROTO_TCP), newConnection(), loadPort(),
 				[]expr.Any{inSet(setPublished), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})},
 			{"no backend: unreachable", match(protocol(unix.IPPROTO_UDP), newConnection(), loadPort(),

@@ -67,6 +67,7 @@ func sample() plan.Table {
 			VXLANPort: 4789,
 		},
 		Guarded: []string{"msb-ingress"},
+		Bridges: []string{"msb-back", "msb-ingress"},
 		Inside: []netip.Prefix{
 			netip.MustParsePrefix("10.0.0.0/24"),
 			netip.MustParsePrefix("10.0.1.0/24"),

@@ -12,6 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+const forwarding = "net/ipv4/ip_forward"
+
 // settings changes kernel settings below /proc/sys and stores their original values.
 type settings struct {
 	file   string // stores the original values; may be empty
@@ -85,7 +87,7 @@ func (s *settings) set(want plan.Sysctl) error {
 // restorable reports whether a setting must be restored later. Settings of the mesh's bridges disappear with the
 // bridge. Forwarding stays enabled, because Docker needs it too.
 func restorable(key string) bool {
-	return !strings.Contains(key, "/"+bridgePrefix) && key != "net/ipv4/ip_forward"
+	return !strings.Contains(key, "/"+bridgePrefix) && key != forwarding
 }
 
 func (s *settings) restore(key string) error {
@@ -129,4 +131,9 @@ func (s *settings) save() error {
 		return err
 	}
 	return os.Rename(temp, s.file)
+}
+
+// EnableForwarding makes the machine forward IPv4 packets.
+func (k *Kernel) EnableForwarding() error {
+	return k.settings.set(plan.Sysctl{Key: forwarding, Value: "1"})
 }

@@ -80,6 +80,7 @@ func (b *builder) overlays() {
 			b.ingress = &o
 		}
 		b.out.Overlays = append(b.out.Overlays, o)
+		b.out.Table.Bridges = append(b.out.Table.Bridges, o.Bridge)
 		inside = append(inside, o.Subnet)
 		b.forwards(o)
 	}

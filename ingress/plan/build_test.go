@@ -123,6 +123,7 @@ func TestBuild(t *testing.T) {
 				VXLANPort: 4789,
 			},
 			Guarded: []string{app, in, "msv-in"},
+			Bridges: []string{app, in},
 			Inside: []netip.Prefix{
 				netip.MustParsePrefix("10.0.0.0/24"),
 				netip.MustParsePrefix("10.0.1.0/24"),

@@ -33,6 +33,7 @@ type TableDiff struct {
 	// used.
 	Rebuild  bool
 	Guarded  Change[string]
+	Bridges  Change[string]
 	Inside   Change[netip.Prefix]
 	Loops    Change[Loop]
 	Peers    Change[PeerMark]
@@ -62,8 +63,7 @@ type Slot struct {
 // Empty reports whether there are no changes.
 func (d TableDiff) Empty() bool {
 	return !d.Rebuild && d.Guarded.Empty() && d.Inside.Empty() && d.Loops.Empty() && d.Peers.Empty() &&
-		len(d.Ports) == 0 &&
-		len(d.Virtuals) == 0
+		d.Bridges.Empty() && len(d.Ports) == 0 && len(d.Virtuals) == 0
 }
 
 // Empty reports whether there are no changes.
@@ -94,6 +94,7 @@ func CompareTables(from, to Table) TableDiff {
 	}
 	return TableDiff{
 		Guarded: change(from.Guarded, to.Guarded, cmp.Compare[string]),
+		Bridges: change(from.Bridges, to.Bridges, cmp.Compare[string]),
 		Inside:  change(from.Inside, to.Inside, comparePrefix),
 		Loops:   change(from.Loops, to.Loops, compareLoop),
 		Peers:   change(from.Peers, to.Peers, comparePeer),
@@ -193,6 +194,7 @@ func (o *State) Sort() {
 // Normalize sorts a table from another source, such as the kernel. The slots of ports keep their order.
 func (t *Table) Normalize() {
 	t.Guarded = sorted(t.Guarded, cmp.Compare[string])
+	t.Bridges = sorted(t.Bridges, cmp.Compare[string])
 	t.Inside = sorted(t.Inside, comparePrefix)
 	t.Loops = sorted(t.Loops, compareLoop)
 	t.Peers = sorted(t.Peers, comparePeer)

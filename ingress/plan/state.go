@@ -128,6 +128,8 @@ type Table struct {
 	Base
 	// Guarded are the devices with route_localnet. Packets from them to loopback addresses are dropped.
 	Guarded []string
+	// Bridges are the bridges of all overlay networks. Only their own containers and published ports lead into them.
+	Bridges []string
 	// Inside are the source addresses that are masqueraded, as disjoint prefixes.
 	Inside []netip.Prefix
 	// Loops are pairs of a node's address and a replica on that same node. Connections between them are masqueraded

@@ -1,0 +1,58 @@
+package nft
+
+import (
+	"encoding/binary"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/ingress/plan"
+)
+
+// protectContainers returns the rules that keep other machines and other networks away from containers. The engine's
+// rules are not enough: they depend on its version, on the network's gateway mode and on the policy of FORWARD.
+func protectContainers(base plan.Base) []rule {
+	const destinationTranslated = 1 << 5 // IPS_DST_NAT
+	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
+	return []rule{
+		{"connections of the mesh", match(connectionMark(plan.MarkMask, plan.MarkOurs), accept)},
+		{"replies", match(connection(reply), accept)},
+		{"within one network", match([]expr.Any{
+			&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg},
+			&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: fifth},
+			inSet(setBridges),
+		}, accept)},
+		{"ports that the engine publishes", match([]expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}},
+			masked(host32(destinationTranslated), host32(destinationTranslated)), accept)},
+		{"containers are reached by published ports only", match(bridge(expr.MetaKeyOIFNAME, expr.CmpOpEq), drop)},
+		{"so are replicas on other nodes", match(destinationIn(base.Ingress), notFrom(base.Bridge), drop)},
+	}
+}
+
+// protectNames returns the rule that keeps other machines away from the name server of containers. A container that
+// was disconnected from its overlay network keeps its name server, and asks through another bridge.
+func protectNames(proto byte) rule {
+	const port = 53
+	return rule{"the name server is for containers only", match(
+		protocol(proto),
+		[]expr.Any{
+			&expr.Payload{DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
+			equals(binary.BigEndian.AppendUint16(nil, port)),
+			loadDestination(reg), inSet(setInside),
+			// The machine's own address may be in an overlay subnet, and have another name server.
+			&expr.Fib{Register: reg, ResultADDRTYPE: true, FlagDADDR: true, FlagIIF: true},
+			&expr.Cmp{Op: expr.CmpOpNeq, Register: reg, Data: host32(unix.RTN_LOCAL)},
+		},
+		bridge(expr.MetaKeyIIFNAME, expr.CmpOpNeq), notFrom("lo"), notFrom("docker0"), verdict(expr.VerdictDrop),
+	)}
+}
+
+// bridge compares the name of a packet's device with the prefix that the bridges of overlay networks have.
+func bridge(device expr.MetaKey, op expr.CmpOp) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: device, Register: reg},
+		&expr.Cmp{Op: op, Register: reg, Data: []byte(plan.BridgeName(""))},
+	}
+}
+
+func verdict(kind expr.VerdictKind) []expr.Any { return []expr.Any{&expr.Verdict{Kind: kind}} }
