@@ -77,6 +77,7 @@ func New(view func() *View) *Metrics {
 			"not-found, other.", "operation", "reason"), []string{"operation", "reason"})
 	m.registry.MustRegister(m.engine, m.engineErrors, m.meshErrors, &collector{view}, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.registerMachine()
 	return m
 }
 
