@@ -184,6 +184,9 @@ func New(cfg Config) (*Agent, error) {
 		Record:   a.recorder.PutMesh,
 		Logger:   a.log,
 	})
+	if cfg.Mesh != nil {
+		a.worker.routes = a.dataPlane
+	}
 	a.cleaner = &cleaner{
 		nodeID: cfg.NodeID,
 		engine: cfg.Engine,

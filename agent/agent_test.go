@@ -555,7 +555,7 @@ func TestHelloDescribesTheNode(t *testing.T) {
 					{Type: "Volume", Name: "local"},
 				},
 			}}
-		if d := cmp.Diff(m.heard().hellos, []protocol.Hello{{Description: want, DataPlane: true, Version: "test"}}); d != "" {
+		if d := cmp.Diff(m.heard().hellos, []protocol.Hello{{Description: want, DataPlane: true, BackendChanges: true, Version: "test"}}); d != "" {
 			t.Error(d)
 		}
 		w.engine.SetInfo(func(info *system.Info) { info.NCPU = 4 })

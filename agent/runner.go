@@ -45,6 +45,7 @@ type runner struct {
 	stopFirst bool
 
 	changed wakeup.Signal // the desired state has changed, or the task was removed
+	drained wakeup.Signal // no node opens connections to the unhealthy task any more
 	done    chan struct{} // closed when run has returned
 
 	mu        sync.Mutex              // guards all fields below
@@ -63,6 +64,7 @@ func newRunner(t *cluster.Task, status swarm.TaskStatus, ctl controller, log *sl
 		log:     log,
 		report:  report,
 		changed: wakeup.New(),
+		drained: wakeup.New(),
 		done:    make(chan struct{}),
 		task:    t,
 		status:  status,

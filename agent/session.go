@@ -131,6 +131,7 @@ func (a *Agent) heartbeatPeriod(w *protocol.Welcome) time.Duration {
 }
 
 func (a *Agent) handleWelcome(w *protocol.Welcome) {
+	a.worker.drainLimit.Store(int64(w.DrainLimit))
 	if w.Managers != nil {
 		a.setManagers(w.Managers)
 	}
@@ -186,6 +187,9 @@ func (s *session) sendHello() error {
 		Version:     cfg.Version,
 		Epoch:       s.a.currentEpoch(),
 		Instance:    cfg.Instance,
+
+		BackendChanges: true,
+		MeshDigest:     s.a.dataPlane.Digest(),
 	}})
 }
 
@@ -328,7 +332,10 @@ func (s *session) handleAssignments(as *protocol.Assignments) error {
 // handleMesh applies a routing update. Numbers may be skipped: the leader merges updates that follow each other
 // quickly.
 func (s *session) handleMesh(m *protocol.Mesh) error {
-	if !m.Complete && (m.Seq <= s.meshSeq || s.meshSeq == 0) {
+	if m.Resumed && (m.Digest == 0 || m.Digest != s.a.dataPlane.Digest()) {
+		return fmt.Errorf("routing update number %d continues a table that this node does not have", m.Seq)
+	}
+	if !m.Complete && !m.Resumed && (m.Seq <= s.meshSeq || s.meshSeq == 0) {
 		return fmt.Errorf("routing update number %d is not newer than number %d", m.Seq, s.meshSeq)
 	}
 	s.meshSeq = m.Seq

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -36,6 +37,10 @@ type worker struct {
 	// ctx is the context of Agent.Run. Tasks outlive the session in which they were assigned.
 	ctx     context.Context
 	runners sync.WaitGroup
+	// routes is nil on a node without a data plane.
+	routes *dataplane.Syncer
+	// drainLimit is the DrainLimit of the last leader's welcome.
+	drainLimit atomic.Int64
 
 	mu    sync.Mutex         // guards all fields below
 	tasks map[string]*runner // by task id
@@ -87,6 +92,11 @@ func (w *worker) apply(a *protocol.Assignments) {
 			w.recorder.PutTask(r.current())
 		}
 	}
+	for _, id := range a.Drained {
+		if r := w.tasks[id]; r != nil {
+			r.drained.Send()
+		}
+	}
 	for _, id := range a.RemoveTasks {
 		w.removeLocked(id)
 	}
@@ -122,6 +132,7 @@ func (w *worker) removeLocked(id string) {
 func (w *worker) runLocked(t *cluster.Task, st swarm.TaskStatus) {
 	log := w.log.With("task", t.ID, "service", t.ServiceAnnotations.Name)
 	report := func(t *cluster.Task, st swarm.TaskStatus) {
+		w.withdrawIfFailed(t, st)
 		w.reporter.put(t.ID, st)
 		w.recorder.PutTask(t, st)
 	}
@@ -135,11 +146,13 @@ func (w *worker) runLocked(t *cluster.Task, st swarm.TaskStatus) {
 	} else {
 		var ctl *docker.Controller
 		if ctl, err = docker.NewController(w.runtime, &known); err == nil {
+			ctl.Drain = func(ctx context.Context) error { return w.drainUnhealthy(ctx, r) }
 			r.ctl = ctl
 		}
 		r.stopFirst = cluster.Terminal(st.State)
 	}
 	w.tasks[t.ID] = r
+	w.withdrawIfFailed(t, st)
 	w.reporter.putKnown(t.ID, st)
 	w.runners.Add(1)
 	go func() {
@@ -162,6 +175,9 @@ func (w *worker) removed(id string, r *runner) {
 		return
 	}
 	delete(w.tasks, id)
+	if w.routes != nil {
+		w.routes.Forget(id)
+	}
 	w.reporter.remove(id)
 	w.recorder.RemoveTask(id)
 	w.cleanup.Send()

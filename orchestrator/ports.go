@@ -86,6 +86,10 @@ func (x *pass) allocateService(s *service) {
 		return
 	}
 	delete(x.unallocatedServices, s)
+	if kept := x.keptVIPs(s, want); len(kept) > 0 {
+		want.VirtualIPs = append(want.VirtualIPs, kept...)
+		x.unallocatedServices[s] = struct{}{} // check again when a task has released its addresses
+	}
 	if !reflect.DeepEqual(want, s.obj.Endpoint) {
 		s.allocationDue = true // check again until the change is committed
 		x.editService(s).Endpoint = want
@@ -179,6 +183,28 @@ func (x *pass) allocateVIPs(s *service, ep swarm.Endpoint) (swarm.Endpoint, stri
 		ep.VirtualIPs = append(ep.VirtualIPs, swarm.EndpointVirtualIP{NetworkID: n.obj.ID, Addr: addr})
 	}
 	return ep, ""
+}
+
+// keptVIPs returns the virtual IPs on networks that the spec has left and that tasks of the service are still on.
+// Clients reach these tasks by the same address until the last one has ended, and after a rollback.
+func (x *pass) keptVIPs(s *service, want swarm.Endpoint) (kept []swarm.EndpointVirtualIP) {
+	if want.Spec.Mode == swarm.ResolutionModeDNSRR {
+		return nil
+	}
+	for _, v := range s.obj.Endpoint.VirtualIPs {
+		wanted := func(w swarm.EndpointVirtualIP) bool { return w.NetworkID == v.NetworkID }
+		if v.NetworkID == x.ingress || x.networks[v.NetworkID] == nil || slices.ContainsFunc(want.VirtualIPs, wanted) {
+			continue
+		}
+		onNetwork := func(a swarm.NetworkAttachment) bool { return a.Network.ID == v.NetworkID }
+		for t := range x.snap.TasksOfService(s.id) {
+			if holdsAddresses(t) && slices.ContainsFunc(t.NetworksAttachments, onNetwork) {
+				kept = append(kept, v)
+				break
+			}
+		}
+	}
+	return kept
 }
 
 func (p *Planner) serviceName(id string) string {

@@ -87,12 +87,17 @@ func (rt *Runtime) slot(ctx context.Context) (done func(), err error) {
 
 // Controller controls the container of one task. Its steps are called one at a time, Status at any time.
 type Controller struct {
+	// Drain is called before Wait stops an unhealthy container. It returns when the container gets no new connections.
+	// It may be nil.
+	Drain func(context.Context) error
+
 	rt   *Runtime
 	task *cluster.Task
 	log  *slog.Logger
 	// runningEpoch is the watcher's epoch in which the container was last seen running or was started. Only steps
 	// use it.
 	runningEpoch uint64
+	unhealthy    bool // see wasUnhealthy; only steps use it
 
 	mu     sync.Mutex
 	status swarm.ContainerStatus // guarded by mu
@@ -295,8 +300,8 @@ func (c *Controller) Wait(ctx context.Context) error {
 			return c.exit(ctx, have)
 		}
 		c.runningEpoch = epoch
-		if health(have) == container.Unhealthy {
-			return c.stopUnhealthy(ctx)
+		if health(have) == container.Unhealthy || c.wasUnhealthy() {
+			return c.drainAndStop(ctx)
 		}
 		if err := waitForEvent(ctx, sub); err != nil {
 			return err
@@ -322,6 +327,8 @@ func waitForEvent(ctx context.Context, sub *Subscription) error {
 func (c *Controller) exit(ctx context.Context, have container.InspectResponse) error {
 	code := have.State.ExitCode
 	switch {
+	case c.wasUnhealthy():
+		return &ExitError{Code: code, Cause: errUnhealthy}
 	case code != 0:
 		var cause error
 		if have.State.Error != "" {

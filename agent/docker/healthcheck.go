@@ -5,10 +5,12 @@ import (
 	"errors"
 
 	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
 // errUnhealthy has the engine's text, as in Swarm.
-var errUnhealthy = errors.New("dockerexec: unhealthy container")
+var errUnhealthy = errors.New(protocol.UnhealthyText)
 
 // health returns the status of a container's health check.
 func health(have container.InspectResponse) container.HealthStatus {
@@ -16,6 +18,22 @@ func health(have container.InspectResponse) container.HealthStatus {
 		return container.NoHealthcheck
 	}
 	return have.State.Health.Status
+}
+
+// wasUnhealthy reports whether the running container has failed its health check, also before the agent's restart. The
+// task has then left the routes, and must end even if the container has recovered.
+func (c *Controller) wasUnhealthy() bool { return c.unhealthy || protocol.Unhealthy(c.task.Status) }
+
+// drainAndStop ends a container that became unhealthy while it got connections.
+func (c *Controller) drainAndStop(ctx context.Context) error {
+	c.unhealthy = true
+	if c.Drain != nil {
+		if err := c.Drain(ctx); err != nil {
+			return err
+		}
+	}
+	c.waitForAccepts(ctx)
+	return c.stopUnhealthy(ctx)
 }
 
 // stopUnhealthy stops a container whose health check failed. The error fails the task, which is then replaced.

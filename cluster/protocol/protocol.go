@@ -11,9 +11,9 @@
 //	  GET /session (Upgrade)  ->    certificate says which node this is
 //	  Hello                   ->    node becomes READY once the store has it
 //	                          <-  Welcome (session id, heartbeat period, managers), again when the period changes
-//	                          <-  Mesh, Complete (published ports, peers, networks)
+//	                          <-  Mesh, Complete (published ports, peers, networks) or Resumed
 //	                          <-  Assignments, Complete (everything for this node)
-//	  Heartbeat every period  ->    after 3 missed heartbeats the node is DOWN
+//	  Heartbeat every period  ->    a node that stays silent is suspect, then DOWN
 //	  Status (batched)        ->    stored, then acknowledged:
 //	                          <-  StatusAck
 //	                          <-  Assignments, Mesh: differences, numbered
@@ -32,7 +32,6 @@
 package protocol
 
 import (
-	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -105,6 +104,12 @@ type Hello struct {
 	Epoch uint64 `json:",omitempty"`
 	// Instance identifies this run of the daemon, so that the leader notices a duplicate node.
 	Instance string `json:",omitempty"`
+	// LogStream says that the agent serves the logs of tasks on streams, so that they need not pass the session.
+	LogStream bool `json:",omitempty"`
+	// BackendChanges says that the agent understands Mesh.Backends. Other agents are sent whole services.
+	BackendChanges bool `json:",omitempty"`
+	// MeshDigest is the Mesh.Digest of the table that the agent has from its last session, 0 if there is none.
+	MeshDigest uint64 `json:",omitempty"`
 }
 
 // Heartbeat shows that the agent is running.
@@ -134,6 +139,15 @@ type TaskStatus struct {
 	Status swarm.TaskStatus
 }
 
+// UnhealthyText is the error of a task whose container has failed its health check. The text is Swarm's.
+const UnhealthyText = "dockerexec: unhealthy container"
+
+// Unhealthy reports whether a task still runs but has failed its health check. Such a task gets no new connections.
+// Its agent stops the container when the task is in Assignments.Drained, and then reports the task as failed.
+func Unhealthy(st swarm.TaskStatus) bool {
+	return st.State == swarm.TaskStateRunning && st.Err == UnhealthyText
+}
+
 // StatusAck says that the batch Seq is committed to the store.
 type StatusAck struct{ Seq uint64 }
 
@@ -156,6 +170,10 @@ type Welcome struct {
 	Node            *cluster.Node
 	HeartbeatPeriod time.Duration
 	Managers        []ManagerAddr
+	// ReconnectWindow is the time over which the agents of a large cluster spread their requests for new sessions.
+	ReconnectWindow time.Duration `json:",omitempty"`
+	// DrainLimit is the longest time that the leader takes to drain an unhealthy task, 0 if the leader drains none.
+	DrainLimit time.Duration `json:",omitempty"`
 }
 
 // ManagerAddr is one manager's address on the cluster port.
@@ -179,85 +197,8 @@ type Assignments struct {
 	RemoveConfigs  []string           `json:",omitempty"`
 	Networks       []*cluster.Network `json:",omitempty"`
 	RemoveNetworks []string           `json:",omitempty"`
-}
-
-// Mesh is the table of the data plane: the endpoints behind published ports, and the names and addresses on overlay
-// networks. If Complete is set, it replaces everything that was sent before. Otherwise its services and peers replace
-// their earlier versions, and the others stay.
-type Mesh struct {
-	Seq            uint64
-	Complete       bool
-	Services       []MeshService `json:",omitempty"`
-	RemoveServices []string      `json:",omitempty"`
-	// Peers are nodes with their addresses in the overlay networks that they are attached to.
-	Peers       []Peer   `json:",omitempty"`
-	RemovePeers []string `json:",omitempty"`
-	// DataPathPort is the UDP port of the overlay. Key is the secret of the probes between nodes. Both never change,
-	// and only complete messages have them.
-	DataPathPort uint16 `json:",omitempty"`
-	Key          []byte `json:",omitempty"`
-}
-
-// MeshService has the published ports of a service, its names on overlay networks, and the replicas behind both.
-type MeshService struct {
-	ServiceID string
-	Name      string
-	Ports     []swarm.PortConfig `json:",omitempty"`
-	// Networks are the overlay networks of the service without ingress, in the order of its spec.
-	Networks []MeshNetwork `json:",omitempty"`
-	Backends []Backend
-}
-
-// MeshNetwork is what one overlay network knows about a service.
-type MeshNetwork struct {
-	NetworkID string
-	// VIP is the service's virtual IP without prefix length, empty in endpoint mode dnsrr.
-	VIP string `json:",omitempty"`
-	// Aliases are further names of the service on this network.
-	Aliases []string `json:",omitempty"`
-}
-
-// Backend is one replica that may receive traffic.
-type Backend struct {
-	TaskID string
-	NodeID string
-	// Addr is the task's IP address on the ingress network without prefix length, empty if the task has none.
-	Addr string `json:",omitempty"`
-	// Networks has the task's addresses on other overlay networks.
-	Networks []BackendAddr `json:",omitempty"`
-	// Names belong to this task only, on all its networks: the name of the container and its host name. A reverse
-	// lookup of its addresses returns the first one.
-	Names []string `json:",omitempty"`
-	// Draining is set if the replica gets no new connections. Existing ones continue.
-	Draining bool `json:",omitempty"`
-}
-
-// BackendAddr is a replica's IP address on one network, without prefix length.
-type BackendAddr struct{ NetworkID, Addr string }
-
-// Equal reports whether all fields are equal.
-func (b Backend) Equal(o Backend) bool {
-	return b.TaskID == o.TaskID && b.NodeID == o.NodeID && b.Addr == o.Addr && b.Draining == o.Draining &&
-		slices.Equal(b.Networks, o.Networks) && slices.Equal(b.Names, o.Names)
-}
-
-// Equal reports whether all fields are equal.
-func (n MeshNetwork) Equal(o MeshNetwork) bool {
-	return n.NetworkID == o.NetworkID && n.VIP == o.VIP && slices.Equal(n.Aliases, o.Aliases)
-}
-
-// Peer has what the data plane needs to know about another node.
-type Peer struct {
-	NodeID string
-	// Addr is the node's underlay address.
-	Addr string
-	// Attachments maps a network id to the node's address in the network, in CIDR form.
-	Attachments map[string]string
-	// Down is set if the node must not get traffic.
-	Down bool `json:",omitempty"`
-	// Suspect is set if heartbeats of the node's daemon are missing. The nodes that send it traffic then probe its
-	// kernel to find out whether the machine is still running.
-	Suspect bool `json:",omitempty"`
+	// Drained has the ids of unhealthy tasks to which no node opens connections any more.
+	Drained []string `json:",omitempty"`
 }
 
 // LogRequest asks an agent for the logs of one of its tasks.

@@ -40,6 +40,8 @@ type Task struct {
 	// Names are the names of this task. The first one is the result of reverse lookups.
 	Names []string
 	Addr  netip.Addr
+	// Lacks has the aliases of the service that this task was not started with.
+	Lacks []string
 }
 
 // Client is a container that sends questions.
@@ -89,6 +91,9 @@ func (z *zone) addService(s Service) {
 			z.add(name, s.VIP)
 		}
 		for _, t := range s.Tasks {
+			if name != s.Name && slices.Contains(t.Lacks, name) {
+				continue
+			}
 			z.add("tasks."+name, t.Addr)
 			if !s.VIP.IsValid() {
 				z.add(name, t.Addr)

@@ -278,7 +278,7 @@ func (b *builder) published(prev *State) {
 func slots(self string, serving []Backend, target uint16, before []netip.AddrPort) []netip.AddrPort {
 	now := make([]netip.AddrPort, 0, len(serving))
 	for _, e := range serving {
-		now = append(now, netip.AddrPortFrom(e.Addr, target))
+		now = append(now, netip.AddrPortFrom(e.Addr, cmp.Or(e.Target, target)))
 	}
 	added := missing(now, before)
 	if len(added) == 0 && len(missing(before, now)) == 0 {

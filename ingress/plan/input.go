@@ -106,6 +106,8 @@ type Backend struct {
 	Addr netip.Addr
 	// Draining replicas get no new connections. Existing connections continue.
 	Draining bool
+	// Target replaces the target of the published port for this replica, unless it is 0.
+	Target uint16
 }
 
 // Protocol is a transport protocol. The value is its IP protocol number.

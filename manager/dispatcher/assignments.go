@@ -14,6 +14,7 @@ type sentAssignments struct {
 	seq      uint64
 	node     uint64                     // version index of the node object; 0 before the first message
 	tasks    map[string]swarm.TaskState // desired state by task id
+	drained  map[string]bool            // ids of unhealthy tasks that may stop
 	secrets  map[string]uint64          // version index by id
 	configs  map[string]uint64          // version index by id
 	networks map[string]uint64          // version index by id
@@ -22,6 +23,7 @@ type sentAssignments struct {
 func newSentAssignments() *sentAssignments {
 	return &sentAssignments{
 		tasks:    map[string]swarm.TaskState{},
+		drained:  map[string]bool{},
 		secrets:  map[string]uint64{},
 		configs:  map[string]uint64{},
 		networks: map[string]uint64{},
@@ -56,6 +58,10 @@ func (a *sentAssignments) difference(
 		if !cluster.Terminal(t.Status.State) {
 			addReferences(t, secrets, configs)
 		}
+		if protocol.Unhealthy(t.Status) && !a.drained[t.ID] && drained(t) {
+			a.drained[t.ID] = true
+			msg.Drained = append(msg.Drained, t.ID)
+		}
 		if known && desired == t.DesiredState {
 			continue
 		}
@@ -75,6 +81,7 @@ func (a *sentAssignments) difference(
 	for id := range a.tasks {
 		if !present[id] {
 			delete(a.tasks, id)
+			delete(a.drained, id)
 			msg.RemoveTasks = append(msg.RemoveTasks, id)
 		}
 	}
@@ -83,7 +90,7 @@ func (a *sentAssignments) difference(
 	msg.Secrets, msg.RemoveSecrets = diffObjects(a.secrets, secrets, snap.Secret)
 	msg.Configs, msg.RemoveConfigs = diffObjects(a.configs, configs, snap.Config)
 	if a.seq > 0 && msg.Node == nil && len(msg.Tasks)+len(msg.RemoveTasks)+len(msg.Networks)+len(msg.RemoveNetworks)+
-		len(msg.Secrets)+len(msg.RemoveSecrets)+len(msg.Configs)+len(msg.RemoveConfigs) == 0 {
+		len(msg.Secrets)+len(msg.RemoveSecrets)+len(msg.Configs)+len(msg.RemoveConfigs)+len(msg.Drained) == 0 {
 		return nil
 	}
 	a.seq++

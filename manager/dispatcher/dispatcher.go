@@ -78,9 +78,11 @@ type Dispatcher struct {
 	created time.Time
 	// maxMessage bounds one message of a node. Tests lower it.
 	maxMessage int
-	// drainsChanged wakes watchDrains; periodChanged wakes watchLiveness. Both have capacity 1.
-	drainsChanged, periodChanged chan struct{}
-	storeStatusFailure           logthrottle.Failure // failures to store which nodes are down
+	// These wake watchDrains, watchLiveness and publishMeshes. They have capacity 1.
+	drainsChanged, periodChanged, meshChanged chan struct{}
+
+	meshes             atomic.Pointer[meshHistory] // nil before Run
+	storeStatusFailure logthrottle.Failure         // failures to store which nodes are down
 
 	mu       sync.Mutex
 	sessions map[string]*session       // guarded by mu; by node id
@@ -119,6 +121,7 @@ func New(cfg Config) *Dispatcher {
 		maxMessage:       maxMessage,
 		drainsChanged:    make(chan struct{}, 1),
 		periodChanged:    make(chan struct{}, 1),
+		meshChanged:      make(chan struct{}, 1),
 		sessions:         map[string]*session{},
 		drains:           map[string]*drain{},
 		heard:            map[string]time.Time{},
@@ -136,6 +139,7 @@ func (d *Dispatcher) Run(ctx context.Context, start *cluster.Snapshot, events <-
 	managers := d.cfg.Managers()
 	d.mu.Lock()
 	d.mesh, d.countedFrom = newMeshTable(start), time.Now()
+	d.meshes.Store(newMeshHistory(d.mesh.current))
 	d.period, d.managers = d.periodOf(start.Cluster()), managers
 	d.former = d.cfg.Former.asOf(d.countedFrom, d.period)
 	d.mu.Unlock()
@@ -143,6 +147,7 @@ func (d *Dispatcher) Run(ctx context.Context, start *cluster.Snapshot, events <-
 	g.Go(func() error { return d.followStore(ctx, events) })
 	g.Go(func() error { return d.watchLiveness(ctx) })
 	g.Go(func() error { return d.watchDrains(ctx) })
+	g.Go(func() error { return d.publishMeshes(ctx) })
 	err := g.Wait()
 	d.mu.Lock()
 	d.closing = true

@@ -11,28 +11,27 @@ import (
 
 // drain keeps a replica running that is to stop, until every node sends new connections elsewhere.
 type drain struct {
-	nodeID   string    // the node that runs the replica
-	seq      uint64    // the first mesh that sends no new connections to the replica
-	deadline time.Time // when the replica may stop without all acknowledgements
-	release  time.Time // when the replica may stop; zero until every node has acknowledged
-	notified bool      // the node's session was woken after release
+	nodeID    string // the node that runs the replica
+	serviceID string
+	seq       uint64    // a mesh that sends no new connections to the replica; 0 until there is one
+	deadline  time.Time // when the replica may stop without all acknowledgements
+	release   time.Time // when the replica may stop; zero until every node has acknowledged
+	notified  bool      // the node's session was woken after release
 }
 
 // drained reports whether a running task may be told to stop now. If not, it begins to drain the task, and the session
-// of the task's node is woken when the task may stop. In both cases, the mesh no longer sends the task new connections.
+// of the task's node is woken when the task may stop.
 func (d *Dispatcher) drained(t *cluster.Task) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
 	dr := d.drains[t.ID]
 	if dr == nil {
-		if !d.mesh.has(t.ServiceID, t.ID) && !hasMeshAddress(t) {
+		if !hasMeshAddress(t) {
 			return true
 		}
-		d.mesh.updateTask(t.ServiceID, t.ID, d.cfg.Store.Snapshot())
-		dr = &drain{nodeID: t.NodeID, seq: d.mesh.seq, deadline: now.Add(d.cfg.AckTimeout)}
+		dr = &drain{nodeID: t.NodeID, serviceID: t.ServiceID, deadline: now.Add(d.cfg.AckTimeout)}
 		d.drains[t.ID] = dr
-		d.wakeAllLocked()
 		notify(d.drainsChanged)
 	}
 	return !dr.release.IsZero() && !now.Before(dr.release)
@@ -64,14 +63,17 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 	var acked uint64
 	var slowest string
 	ackedKnown, timedOut := false, 0
-	for _, dr := range d.drains {
+	for id, dr := range d.drains {
+		if dr.seq == 0 && !d.mesh.serves(dr.serviceID, id) {
+			dr.seq = d.mesh.ackSeq
+		}
 		if dr.release.IsZero() {
-			if !ackedKnown { // looks at every node, so do this once for all drains
+			if dr.seq != 0 && !ackedKnown { // looks at every node, so do this once for all drains
 				acked, slowest = d.ackedByAllLocked(now)
 				ackedKnown = true
 			}
 			switch {
-			case acked >= dr.seq:
+			case dr.seq != 0 && acked >= dr.seq:
 				dr.release = now.Add(d.cfg.Linger)
 			case !now.Before(dr.deadline):
 				dr.release = now
@@ -95,7 +97,7 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 	}
 	if timedOut > 0 {
 		d.cfg.Logger.Warn("routes not confirmed; stopping tasks anyway",
-			"tasks", timedOut, "node", slowest, "mesh", d.mesh.seq, "acknowledged", acked)
+			"tasks", timedOut, "node", slowest, "mesh", d.mesh.ackSeq, "acknowledged", acked)
 	}
 	return next
 }
@@ -104,7 +106,7 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 // behind. A node without a session still routes by an older mesh: its session broke, or has not begun under a new
 // leader. Silent nodes and nodes without a data plane do not count.
 func (d *Dispatcher) ackedByAllLocked(now time.Time) (least uint64, slowest string) {
-	least = d.mesh.seq
+	least = d.mesh.ackSeq
 	for n := range d.cfg.Store.Snapshot().Nodes() {
 		if n.Status.State != swarm.NodeStateReady || now.Sub(d.lastHeardLocked(n.ID)) >= d.suspectAfterLocked() {
 			continue
@@ -116,6 +118,12 @@ func (d *Dispatcher) ackedByAllLocked(now time.Time) (least uint64, slowest stri
 			if acked := s.meshAcked.Load(); acked < least {
 				least, slowest = acked, n.ID
 			}
+		}
+	}
+	// Only an acknowledgement of the slowest node can change the result, so those of other nodes wake nobody.
+	if s := d.sessions[slowest]; s != nil {
+		if s.ackAwaited.Store(true); s.meshAcked.Load() != least {
+			notify(d.drainsChanged)
 		}
 	}
 	return least, slowest

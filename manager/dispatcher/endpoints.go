@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"net/netip"
 	"strings"
 
@@ -23,14 +24,18 @@ func ingressPorts(ports []swarm.PortConfig) []swarm.PortConfig {
 	return out
 }
 
-// serviceNetworks returns the overlay networks of a service, with its virtual address and aliases on each.
-func serviceNetworks(snap *cluster.Snapshot, s *cluster.Service) []protocol.MeshNetwork {
-	var out []protocol.MeshNetwork
-	attached := s.Spec.TaskTemplate.Networks
-	if len(attached) == 0 {
-		attached = s.Spec.Networks //lint:ignore SA1019 old clients still send this field, and it has to work
+// specNetworks returns the networks in the spec of a service.
+func specNetworks(s *cluster.Service) []swarm.NetworkAttachmentConfig {
+	if attached := s.Spec.TaskTemplate.Networks; len(attached) > 0 {
+		return attached
 	}
-	for _, a := range attached {
+	return s.Spec.Networks //lint:ignore SA1019 old clients still send this field, and it has to work
+}
+
+// serviceEndpoints returns the ports, overlay networks and aliases that the spec of a service asks for.
+func serviceEndpoints(snap *cluster.Snapshot, s *cluster.Service) protocol.Endpoints {
+	e := protocol.Endpoints{Ports: ingressPorts(s.Endpoint.Ports)}
+	for _, a := range specNetworks(s) {
 		n := snap.Network(a.Target)
 		if n == nil {
 			n = snap.NetworkNamed(a.Target)
@@ -38,15 +43,65 @@ func serviceNetworks(snap *cluster.Snapshot, s *cluster.Service) []protocol.Mesh
 		if n == nil || n.VNI == 0 || n.Spec.Ingress {
 			continue // a network of the node, such as host, or a network that is not allocated yet
 		}
-		network := protocol.MeshNetwork{NetworkID: n.ID, Aliases: a.Aliases}
-		for _, v := range s.Endpoint.VirtualIPs {
-			if v.NetworkID == n.ID {
-				network.VIP = addressOf(v.Addr)
+		e.Networks = append(e.Networks, protocol.MeshNetwork{NetworkID: n.ID, Aliases: a.Aliases})
+	}
+	return e
+}
+
+// taskEndpoints returns the ports, overlay networks and aliases that a task of service s was started with.
+func taskEndpoints(t *cluster.Task, s *cluster.Service) protocol.Endpoints {
+	// A task without an endpoint has no ingress address, so the ports of its service do not lead to it.
+	e := protocol.Endpoints{Ports: ingressPorts(cmp.Or(t.Endpoint, &s.Endpoint).Ports)}
+	configs := t.Spec.Networks
+	if len(configs) == 0 {
+		configs = specNetworks(s)
+	}
+	for _, a := range t.NetworksAttachments {
+		if a.Network.Spec.Ingress || len(a.Addresses) == 0 {
+			continue
+		}
+		n := protocol.MeshNetwork{NetworkID: a.Network.ID}
+		for _, c := range configs {
+			if c.Target == a.Network.ID || c.Target == a.Network.Spec.Name {
+				n.Aliases = c.Aliases
 			}
 		}
-		out = append(out, network)
+		e.Networks = append(e.Networks, n)
 	}
-	return out
+	return e
+}
+
+// virtualIP returns the virtual address of a service on a network, or "" if it has none.
+func virtualIP(s *cluster.Service, networkID string) string {
+	for _, v := range s.Endpoint.VirtualIPs {
+		if v.NetworkID == networkID {
+			return addressOf(v.Addr)
+		}
+	}
+	return ""
+}
+
+// attachedContainer returns the entry of a container that a person attached to networks, or nil if it has none. Its
+// names resolve like those of a service with one replica and no virtual address. No traffic is balanced to the
+// container, because it may end at any time and is not replaced.
+func attachedContainer(t *cluster.Task) *protocol.MeshService {
+	if t == nil || !t.Attachment() || t.Status.State != swarm.TaskStateRunning || !t.Wanted() {
+		return nil
+	}
+	b := protocol.Backend{TaskID: t.ID, NodeID: t.NodeID}
+	_, b.Networks = taskAddresses(t)
+	s := &protocol.MeshService{ServiceID: t.ID, Backends: []protocol.Backend{b}}
+	for _, to := range t.Spec.Networks {
+		if len(to.Aliases) > 0 {
+			s.Name = to.Aliases[0]
+			s.Networks = append(s.Networks, protocol.MeshNetwork{NetworkID: to.Target, Aliases: to.Aliases[1:]})
+			s.Backends[0].Names = to.Aliases[:1] // the name that a reverse lookup returns
+		}
+	}
+	if len(s.Networks) == 0 {
+		return nil
+	}
+	return s
 }
 
 // taskAddresses returns the task's address on the ingress network, and its addresses on other overlay networks.

@@ -126,13 +126,12 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 	var changes []cluster.Change
 	d.mu.Lock()
 	snap := d.cfg.Store.Snapshot()
-	before := d.mesh.seq
 	for n := range snap.Nodes() {
 		silent, s := now.Sub(d.lastHeardLocked(n.ID)), d.sessions[n.ID]
 		if n.Status.State == swarm.NodeStateDown && s == nil {
 			continue
 		}
-		d.mesh.setSuspect(n.ID, silent > d.suspectAfterLocked(), snap)
+		d.mesh.setSuspect(n.ID, silent > d.suspectAfterLocked())
 		switch {
 		case n.Status.State == swarm.NodeStateReady && silent > d.downAfterLocked():
 			status := n.Status
@@ -148,13 +147,12 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 			changes = append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))
 		}
 	}
-	if d.mesh.seq != before {
-		d.wakeAllLocked()
+	if d.mesh.changed() {
+		notify(d.meshChanged)
 	}
 	if len(d.drains) > 0 {
 		notify(d.drainsChanged) // a drain does not wait for silent nodes
 	}
-	d.mesh.forgetRemovals(d.sentByAllLocked())
 	d.mu.Unlock()
 	if len(changes) == 0 {
 		return
@@ -189,13 +187,4 @@ func (d *Dispatcher) lastHeardLocked(nodeID string) time.Time {
 		last = later(last, s.lastHeard())
 	}
 	return last
-}
-
-// sentByAllLocked returns the newest mesh number that every session has sent.
-func (d *Dispatcher) sentByAllLocked() uint64 {
-	least := d.mesh.seq
-	for _, s := range d.sessions {
-		least = min(least, s.meshSent.Load())
-	}
-	return least
 }

@@ -36,6 +36,13 @@ func (s *session) write(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
+		case <-s.meshDue:
+			if s.meshSent != 0 { // otherwise the welcome comes first
+				if err := s.sendMesh(); err != nil {
+					return err
+				}
+				continue
+			}
 		case <-s.wake:
 		}
 		if s.d.cfg.Store.Snapshot().Node(s.nodeID) == nil {
@@ -87,6 +94,7 @@ func (s *session) sendSettings(sent *sessionSettings) error {
 			Node:            snap.Node(s.nodeID),
 			HeartbeatPeriod: now.period / heartbeatsPerPeriod,
 			Managers:        now.managers,
+			DrainLimit:      s.d.cfg.AckTimeout + s.d.cfg.Linger,
 		}
 		if c := snap.Cluster(); c != nil {
 			m.Welcome.ClusterID, m.Welcome.Epoch = c.ID, c.Epoch
@@ -111,25 +119,6 @@ func (s *session) sendRequests() error {
 			return err
 		}
 	}
-	return nil
-}
-
-func (s *session) sendMesh() error {
-	s.d.mu.Lock()
-	m := s.d.mesh.messageSince(s.meshSent.Load())
-	s.d.mu.Unlock()
-	if m == nil {
-		return nil
-	}
-	line, err := m.encode()
-	if err != nil {
-		return fmt.Errorf("send message to node %s: %w", s.nodeID, err)
-	}
-	if err := s.sendLine(line); err != nil {
-		return err
-	}
-	s.meshSent.Store(m.seq)
-	s.d.cfg.Counters.Meshes.Add(1)
 	return nil
 }
 

@@ -45,15 +45,20 @@ type session struct {
 	dataPlane bool
 	cancel    context.CancelCauseFunc // ends the session
 
+	backendChanges bool   // from the hello
+	meshDigest     uint64 // from the hello
+	meshSent       uint64 // number of the table that the node was sent last; only the writer uses it
+
 	heardAt       atomic.Int64 // when the last message arrived, as a duration since the dispatcher's creation
 	storing       atomic.Bool  // the reader waits for the store, not for the node
-	meshSent      atomic.Uint64
+	ackAwaited    atomic.Bool  // drains wait for the next acknowledgement of this node
 	meshAcked     atomic.Uint64
 	reportsStored atomic.Uint64 // sequence number of the last stored report
 	heartbeatDue  atomic.Bool   // the writer has to answer a heartbeat
 	resendRoots   atomic.Bool   // the writer has to send the trusted roots again
 	clock         clockOffset
 	wake          chan struct{} // capacity 1; wakes the writer
+	meshDue       chan struct{} // capacity 1; wakes the writer for the routing table only
 	reports       chan protocol.Status
 
 	mu     sync.Mutex
@@ -75,6 +80,7 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 		began:   time.Now(),
 		cancel:  cancel,
 		wake:    make(chan struct{}, 1),
+		meshDue: make(chan struct{}, 1),
 		reports: make(chan protocol.Status, reportQueue),
 	}
 	if !d.beginServing(s) {
@@ -207,7 +213,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	s.d.mu.Lock()
 	s.d.heard[s.nodeID] = s.lastHeard()
 	s.d.mu.Unlock()
-	s.dataPlane = h.DataPlane
+	s.dataPlane, s.backendChanges, s.meshDigest = h.DataPlane, h.BackendChanges, h.MeshDigest
 	if _, err := netip.ParseAddr(h.DataAddr); err == nil {
 		s.addr = h.DataAddr
 	}
@@ -369,6 +375,7 @@ func (s *session) handleMeshAck(a protocol.MeshAck) {
 		s.d.cfg.Logger.Warn("node failed to apply mesh", "node", s.nodeID, "mesh", a.Seq, "err", a.Err)
 		return
 	}
-	s.meshAcked.Store(a.Seq)
-	notify(s.d.drainsChanged)
+	if first := s.meshAcked.Swap(a.Seq) == 0; s.ackAwaited.Swap(false) || first {
+		notify(s.d.drainsChanged)
+	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// followStore updates the mesh table with every committed change and wakes the sessions that need to send something.
+// followStore tells the mesh table of every committed change and wakes the sessions that need to send something.
 func (d *Dispatcher) followStore(ctx context.Context, events <-chan []cluster.Event) error {
 	for {
 		select {
@@ -46,11 +46,10 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	snap := d.cfg.Store.Snapshot()
-	before := d.mesh.seq
 	wake := map[string]bool{}
 	wakeAll := false
 	for _, ev := range batch {
-		d.mesh.observe(ev, snap)
+		d.mesh.observe(ev)
 		switch ev.Kind {
 		case cluster.KindTask:
 			for _, o := range [2]cluster.Object{ev.Old, ev.New} {
@@ -58,7 +57,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 					wake[t.NodeID] = true
 				}
 			}
-			if t := snap.Task(ev.ID()); t == nil || cluster.Terminal(t.Status.State) {
+			if t := snap.Task(ev.ID()); t == nil || cluster.Terminal(t.Status.State) || !stopping(t) {
 				delete(d.drains, ev.ID())
 			}
 		case cluster.KindNode:
@@ -74,7 +73,10 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 			wakeAll = true
 		}
 	}
-	if d.mesh.seq != before || wakeAll {
+	if d.mesh.changed() {
+		notify(d.meshChanged)
+	}
+	if wakeAll {
 		d.wakeAllLocked()
 		return
 	}

@@ -174,6 +174,9 @@ type fakeAgent struct {
 	acks  bool // acknowledge meshes at once
 	left  string
 
+	table    *protocol.Mesh
+	updates  []*protocol.Mesh
+	drained  []string
 	refused  string
 	period   time.Duration
 	managers []protocol.ManagerAddr
@@ -200,7 +203,8 @@ func (w *world) connect(nodeID string) *fakeAgent { return w.connectAs(nodeID, "
 
 // connectAs opens a session for one instance of the node's daemon.
 func (w *world) connectAs(nodeID, instance string) *fakeAgent {
-	return w.connectWithHello(nodeID, protocol.Hello{DataPlane: true, Instance: instance, Epoch: w.epoch})
+	hello := protocol.Hello{DataPlane: true, BackendChanges: true, Instance: instance, Epoch: w.epoch}
+	return w.connectWithHello(nodeID, hello)
 }
 
 // connectWithHello opens a session with this hello.
@@ -286,6 +290,7 @@ func (a *fakeAgent) read(in *bufio.Reader) {
 		case m.Managers != nil:
 			a.managers = m.Managers
 		case m.Assignments != nil:
+			a.drained = append(a.drained, m.Assignments.Drained...)
 			if m.Assignments.Complete {
 				clear(a.tasks)
 				clear(a.payloads)
@@ -309,23 +314,17 @@ func (a *fakeAgent) read(in *bufio.Reader) {
 				delete(a.tasks, id)
 			}
 		case m.Mesh != nil:
-			if m.Mesh.Complete {
-				clear(a.mesh)
-			}
-			for _, s := range m.Mesh.Services {
+			a.table, a.updates = a.table.Apply(m.Mesh), append(a.updates, m.Mesh)
+			clear(a.mesh)
+			for _, s := range a.table.Services {
 				a.mesh[s.ServiceID] = s
 			}
-			for _, id := range m.Mesh.RemoveServices {
-				delete(a.mesh, id)
-			}
-			for _, p := range m.Mesh.Peers {
+			clear(a.peers)
+			for _, p := range a.table.Peers {
 				a.peers[p.NodeID] = p
 			}
-			for _, id := range m.Mesh.RemovePeers {
-				delete(a.peers, id)
-			}
 			a.seq = m.Mesh.Seq
-			if a.acks {
+			if a.acks && !m.Mesh.NoAck {
 				a.send(protocol.FromAgent{MeshAck: &protocol.MeshAck{Seq: m.Mesh.Seq}})
 			}
 		case m.Leave != nil:

@@ -39,13 +39,23 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 			service.VIP, _ = netip.ParseAddr(n.VIP) // invalid in endpoint mode dnsrr
 			for _, b := range s.Backends {
 				if addr := addrOn(b, n.NetworkID); addr.IsValid() && !b.Draining {
-					service.Tasks = append(service.Tasks, names.Task{Names: b.Names, Addr: addr})
+					service.Tasks = append(service.Tasks, names.Task{Names: b.Names, Addr: addr, Lacks: lacks(&b, n)})
 				}
 			}
 			t.Networks[i].Services = append(t.Networks[i].Services, service)
 		}
 	}
 	return t
+}
+
+// lacks returns the aliases of a service on a network that a replica was not started with.
+func lacks(b *protocol.Backend, n protocol.MeshNetwork) (aliases []string) {
+	for _, alias := range n.Aliases {
+		if !b.HasAlias(n.NetworkID, alias) {
+			aliases = append(aliases, alias)
+		}
+	}
+	return aliases
 }
 
 // addrOn returns the replica's address on a network, or an invalid address if the replica is not on that network.

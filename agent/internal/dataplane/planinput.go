@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -90,7 +91,8 @@ func peer(p protocol.Peer, addr netip.Addr) plan.Node {
 func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err error) {
 	var errs []error
 	var backends []plan.Backend
-	for _, b := range s.Backends {
+	own := map[int]*protocol.Backend{} // replicas with their own ports, by index in backends
+	for i, b := range s.Backends {
 		if b.Addr == "" {
 			continue // the replica is on no published port
 		}
@@ -98,6 +100,9 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 		if err != nil {
 			errs = append(errs, fmt.Errorf("parse the address of task %s of service %s: %w", b.TaskID, s.Name, err))
 			continue
+		}
+		if b.Own != nil {
+			own[len(backends)] = &s.Backends[i]
 		}
 		backends = append(backends, backend(b, addr))
 	}
@@ -116,10 +121,23 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 			Protocol:  proto,
 			Published: uint16(p.PublishedPort),
 			Target:    uint16(p.TargetPort),
-			Backends:  backends,
+			Backends:  withTargets(backends, own, p),
 		})
 	}
 	return ports, errors.Join(errs...)
+}
+
+// withTargets returns the backends of one published port, each with the target port that it was started with.
+func withTargets(backends []plan.Backend, own map[int]*protocol.Backend, p swarm.PortConfig) []plan.Backend {
+	if len(own) == 0 {
+		return backends
+	}
+	backends = slices.Clone(backends)
+	for i, b := range own {
+		backends[i].Target = uint16(b.Target(p))
+		backends[i].Draining = b.Draining || backends[i].Target == 0
+	}
+	return backends
 }
 
 // virtualAddresses returns the virtual addresses of a service, each with the replicas on its network.

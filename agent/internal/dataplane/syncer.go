@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -87,30 +86,29 @@ type Config struct {
 type Syncer struct {
 	cfg Config
 
-	mu       sync.Mutex                      // guards all fields below
-	known    bool                            // there is a table, from a leader or from disk
-	services map[string]protocol.MeshService // by id
-	peers    map[string]protocol.Peer        // by node id
-	port     uint16                          // UDP port of the overlay
-	key      []byte                          // authenticates probes between nodes
+	mu    sync.Mutex     // guards all fields below
+	table *protocol.Mesh // complete, from a leader or from disk; nil if there is none
+	// withdrawn has this node's replicas that get no new connections, whatever the table says: service id by task id.
+	withdrawn map[string]string
 	// leaderless is set while no leader reports the state of the peers. Every peer is suspect then, so that a machine
 	// that is cut off finds out which peers it cannot reach, and serves its own clients with its own replicas.
 	leaderless bool
 	// fromDisk is set while the table is the one from disk. Routes that the kernel still has are newer.
 	fromDisk bool
-	// seq is the number of the newest update. ack answers it, and is nil if no answer is due. failed is set after an
-	// error was sent as answer.
-	seq    uint64
-	ack    func(protocol.MeshAck)
-	failed bool
-	status Status
-	began  time.Time // of the present attempt to apply the table; zero between attempts
+	// ack answers updates of the present session. ackDue is set while the leader waits for an answer. failed is set
+	// after an error was sent as answer.
+	ack      func(protocol.MeshAck)
+	ackDue   bool
+	failed   bool
+	sessions uint64 // that have ended; the number of a table means nothing to the next leader
+	status   Status
+	began    time.Time // of the present attempt to apply the table; zero between attempts
 
 	namesErr string // last logged error of the DNS server; only Run uses it
 }
 
 // New returns a Syncer. It does nothing before Run.
-func New(cfg Config) *Syncer { return &Syncer{cfg: cfg} }
+func New(cfg Config) *Syncer { return &Syncer{cfg: cfg, withdrawn: map[string]string{}} }
 
 // Status is the state of a node's data plane.
 type Status struct {
@@ -129,7 +127,7 @@ func (s *Syncer) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.status
-	st.Known = s.known
+	st.Known = s.table != nil
 	if !s.began.IsZero() {
 		st.Working = time.Since(s.began)
 	}
@@ -144,7 +142,8 @@ func (s *Syncer) Restore(m *protocol.Mesh) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mergeLocked(m, nil)
+	s.table = s.table.Apply(m)
+	s.table.Digest = 0 // another version of miniswarm may have saved the table, without fields that it did not know
 	s.fromDisk, s.leaderless = true, true
 	s.cfg.Triggers.Routes.Send()
 }
@@ -152,57 +151,39 @@ func (s *Syncer) Restore(m *protocol.Mesh) {
 // SessionEnded records that there is no leader at the moment.
 func (s *Syncer) SessionEnded() {
 	s.mu.Lock()
-	s.leaderless = true
+	s.ack = nil
+	s.sessions++
+	s.mu.Unlock()
+	s.SetLeaderless(true)
+}
+
+// SetLeaderless records whether the node lacks a leader that reports the state of the peers.
+func (s *Syncer) SetLeaderless(leaderless bool) {
+	s.mu.Lock()
+	s.leaderless = leaderless
 	s.mu.Unlock()
 	s.cfg.Triggers.Routes.Send()
+}
+
+// Digest returns the digest of the table that a leader has sent to this process, or 0.
+func (s *Syncer) Digest() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.table == nil {
+		return 0
+	}
+	return s.table.Digest
 }
 
 // Update merges an update of the leader. It calls ack when this update, or a later one, is applied.
 func (s *Syncer) Update(m *protocol.Mesh, ack func(protocol.MeshAck)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mergeLocked(m, ack)
+	s.table = s.table.Apply(m)
+	s.ack, s.ackDue, s.failed = ack, s.ackDue || !m.NoAck, false
 	s.fromDisk, s.leaderless = false, false
-	s.cfg.Record(&protocol.Mesh{
-		Seq:          m.Seq,
-		Complete:     true,
-		Services:     sorted(s.services),
-		Peers:        sorted(s.peers),
-		DataPathPort: s.port,
-		Key:          s.key,
-	})
+	s.cfg.Record(s.table)
 	s.cfg.Triggers.Routes.Send()
-}
-
-func (s *Syncer) mergeLocked(m *protocol.Mesh, ack func(protocol.MeshAck)) {
-	if m.Complete || s.services == nil {
-		s.services, s.peers = map[string]protocol.MeshService{}, map[string]protocol.Peer{}
-	}
-	for _, service := range m.Services {
-		s.services[service.ServiceID] = service
-	}
-	for _, id := range m.RemoveServices {
-		delete(s.services, id)
-	}
-	for _, p := range m.Peers {
-		s.peers[p.NodeID] = p
-	}
-	for _, id := range m.RemovePeers {
-		delete(s.peers, id)
-	}
-	if m.Complete {
-		s.port, s.key = m.DataPathPort, m.Key
-	}
-	s.known, s.seq, s.ack, s.failed = true, m.Seq, ack, false
-}
-
-// sorted returns the values of a table in the order of their ids.
-func sorted[T any](table map[string]T) []T {
-	out := make([]T, 0, len(table))
-	for _, id := range slices.Sorted(maps.Keys(table)) {
-		out = append(out, table[id])
-	}
-	return out
 }
 
 // Run applies the table after every trigger, and retries after failures, until ctx ends.
@@ -283,9 +264,14 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 	defer func() { s.finish(applied, err) }()
 
 	s.mu.Lock()
-	known, fromDisk, seq, port, key := s.known, s.fromDisk, s.seq, s.port, s.key
-	peers, services := sorted(s.peers), sorted(s.services)
+	if s.table == nil {
+		s.mu.Unlock()
+		return nil
+	}
+	table, services, peers, fromDisk := s.table, s.servicesLocked(), s.table.Peers, s.fromDisk
+	session, answerable := s.sessions, s.ack != nil
 	if s.leaderless {
+		peers = slices.Clone(peers)
 		for i := range peers {
 			peers[i].Suspect = true
 		}
@@ -299,19 +285,21 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 	}
 	node, networks := s.cfg.Node()
 	// Without the node's own addresses the table would remove routes of a former process that are still in use.
-	if known && s.cfg.Mesh != nil && node != nil {
+	if s.cfg.Mesh != nil && node != nil {
 		in, inErr := planInput(s.cfg.NodeID, s.cfg.DataAddr, node, networks, services, peers)
-		in.VXLANPort, in.ProbeKey = port, key
+		in.VXLANPort, in.ProbeKey = table.DataPathPort, table.Key
 		if in.Self.Underlay.IsValid() {
 			err = s.cfg.Mesh.Apply(ctx, in)
 			applied = true
 		}
 		err = errors.Join(inErr, err)
 	}
-	if ingress.Waiting(err) {
-		s.answer(seq, nil) // no route depends on it, and replicas on other nodes must not wait for it
-	} else {
-		s.answer(seq, err)
+	switch {
+	case !answerable:
+	case ingress.Waiting(err):
+		s.answer(session, table.Seq, nil) // no route depends on it, and replicas on other nodes must not wait for it
+	default:
+		s.answer(session, table.Seq, err)
 	}
 	return err
 }
@@ -332,7 +320,7 @@ func (s *Syncer) finish(applied bool, err error) {
 // nodes may stop all the same.
 func (s *Syncer) updateNames() {
 	s.mu.Lock()
-	known, services := s.known, sorted(s.services)
+	known, services := s.table != nil, s.servicesLocked()
 	s.mu.Unlock()
 	node, networks := s.cfg.Node()
 	if s.cfg.Names == nil || !known || node == nil {
@@ -349,18 +337,18 @@ func (s *Syncer) updateNames() {
 }
 
 // answer reports the result of update seq to the leader: an error once, and success once.
-func (s *Syncer) answer(seq uint64, err error) {
+func (s *Syncer) answer(session, seq uint64, err error) {
 	s.mu.Lock()
 	ack := s.ack
 	a := protocol.MeshAck{Seq: seq}
 	switch {
-	case ack == nil, err != nil && s.failed:
+	case session != s.sessions, err != nil && s.failed, err == nil && !s.ackDue:
 		s.mu.Unlock()
 		return
 	case err != nil:
 		a.Err, s.failed = err.Error(), true
-	case seq == s.seq:
-		s.ack = nil
+	case seq == s.table.Seq:
+		s.ackDue = false
 	}
 	s.mu.Unlock()
 	ack(a)

@@ -160,3 +160,47 @@ func TestOnlyTheLeadersTableIsSaved(t *testing.T) {
 		t.Errorf("saved tables %v, want only table 1", saved)
 	}
 }
+
+func TestReplicasKeepTheirOwnPortsAndAliases(t *testing.T) {
+	node := &cluster.Node{DataAddr: "192.0.2.1", Attachments: map[string]string{"i": "10.0.0.2/24", "f": "10.0.1.3/24"}}
+	networks := []*cluster.Network{
+		overlayNetwork("f", "front", 4097, nil),
+		overlayNetwork("i", "ingress", 4096, func(s *swarm.NetworkSpec) { s.Ingress = true }),
+	}
+	services := []protocol.MeshService{{
+		ServiceID: "s1",
+		Ports:     []swarm.PortConfig{{PublishedPort: 80, TargetPort: 9000}, {PublishedPort: 81, TargetPort: 9001}},
+		Networks:  []protocol.MeshNetwork{{NetworkID: "f", Aliases: []string{"new", "old"}}},
+		Backends: []protocol.Backend{{
+			TaskID: "t1", NodeID: "n1", Addr: "10.0.0.11",
+			Networks: []protocol.BackendAddr{{NetworkID: "f", Addr: "10.0.1.11"}},
+			Own: &protocol.Endpoints{
+				Ports:    []swarm.PortConfig{{PublishedPort: 80, TargetPort: 8000}},
+				Networks: []protocol.MeshNetwork{{NetworkID: "f", Aliases: []string{"old"}}},
+			},
+		}, {TaskID: "t2", NodeID: "n1", Addr: "10.0.0.12"}},
+	}}
+	in, err := planInput("n1", "", node, networks, services, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	state, err := plan.Build(in, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, p := range state.Table.Ports {
+		for _, b := range p.Backends {
+			got = append(got, p.String()+" "+b.String())
+		}
+	}
+	slices.Sort(got)
+	want := []string{"80/tcp 10.0.0.11:8000", "80/tcp 10.0.0.12:9000", "81/tcp 10.0.0.12:9001"}
+	if !slices.Equal(got, want) {
+		t.Errorf("ports lead to %q, want %q", got, want)
+	}
+	task := nameTable(node, networks, services, nil).Networks[0].Services[0].Tasks[0]
+	if !slices.Equal(task.Lacks, []string{"new"}) {
+		t.Errorf("the old replica lacks the aliases %q, want new", task.Lacks)
+	}
+}

@@ -1,0 +1,147 @@
+package protocol
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// Mesh is the table of the data plane: the endpoints behind published ports, and the names and addresses on overlay
+// networks. If Complete is set, it replaces everything that was sent before. Otherwise its services and peers replace
+// their earlier versions, and the others stay. [Mesh.Apply] merges an update into a table.
+type Mesh struct {
+	Seq            uint64
+	Complete       bool
+	Services       []MeshService `json:",omitempty"`
+	RemoveServices []string      `json:",omitempty"`
+	// Backends has the changed replicas of services that are otherwise unchanged.
+	Backends []BackendChanges `json:",omitempty"`
+	// Peers are nodes with their addresses in the overlay networks that they are attached to.
+	Peers       []Peer   `json:",omitempty"`
+	RemovePeers []string `json:",omitempty"`
+	// DataPathPort is the UDP port of the overlay. Key is the secret of the probes between nodes. Both never change,
+	// and only complete messages have them.
+	DataPathPort uint16 `json:",omitempty"`
+	Key          []byte `json:",omitempty"`
+	// Digest identifies the content of the whole table after this update, also for another leader.
+	Digest uint64 `json:",omitempty"`
+	// Resumed begins a session in place of Complete: the table that the agent named in its Hello has the number Seq.
+	Resumed bool `json:",omitempty"`
+	// NoAck is set if nothing waits for this update, so that only a failure needs a MeshAck.
+	NoAck bool `json:",omitempty"`
+}
+
+// BackendChanges has the changed replicas of one service.
+type BackendChanges struct {
+	ServiceID string
+	// Put adds or replaces replicas. Drain and Remove have task ids.
+	Put    []Backend `json:",omitempty"`
+	Drain  []string  `json:",omitempty"`
+	Remove []string  `json:",omitempty"`
+}
+
+// MeshService has the published ports of a service, its names on overlay networks, and the replicas behind both.
+// Ports, networks and aliases are those of the spec, followed by those that only older replicas still have.
+type MeshService struct {
+	ServiceID string
+	Name      string
+	Ports     []swarm.PortConfig `json:",omitempty"`
+	// Networks are the overlay networks of the service without ingress, in the order of its spec.
+	Networks []MeshNetwork `json:",omitempty"`
+	// Backends are sorted by task id.
+	Backends []Backend
+}
+
+// MeshNetwork is what one overlay network knows about a service.
+type MeshNetwork struct {
+	NetworkID string
+	// VIP is the service's virtual IP without prefix length, empty in endpoint mode dnsrr.
+	VIP string `json:",omitempty"`
+	// Aliases are further names of the service on this network.
+	Aliases []string `json:",omitempty"`
+}
+
+// Backend is one replica that may receive traffic.
+type Backend struct {
+	TaskID string
+	NodeID string
+	// Addr is the task's IP address on the ingress network without prefix length, empty if the task has none.
+	Addr string `json:",omitempty"`
+	// Networks has the task's addresses on other overlay networks.
+	Networks []BackendAddr `json:",omitempty"`
+	// Names belong to this task only, on all its networks: the name of the container and its host name. A reverse
+	// lookup of its addresses returns the first one.
+	Names []string `json:",omitempty"`
+	// Draining is set if the replica gets no new connections. Existing ones continue.
+	Draining bool `json:",omitempty"`
+	// Own has what the replica was started with, or is nil if that is what its MeshService has.
+	Own *Endpoints `json:",omitempty"`
+}
+
+// Endpoints are the published ports, networks and aliases by which replicas are reached. The networks have no VIP.
+type Endpoints struct {
+	Ports    []swarm.PortConfig `json:",omitempty"`
+	Networks []MeshNetwork      `json:",omitempty"`
+}
+
+// Equal reports whether all fields are equal. Either side may be nil.
+func (e *Endpoints) Equal(o *Endpoints) bool {
+	if e == nil || o == nil {
+		return e == o
+	}
+	return slices.Equal(e.Ports, o.Ports) && slices.EqualFunc(e.Networks, o.Networks, MeshNetwork.Equal)
+}
+
+// Target returns the port at which the replica serves a published port of its service, or 0 if it does not serve it. A
+// replica that was started without the published port serves it if it has the same target under another number.
+func (b *Backend) Target(p swarm.PortConfig) (target uint32) {
+	if b.Own == nil {
+		return p.TargetPort
+	}
+	for _, own := range b.Own.Ports {
+		switch {
+		case cmp.Or(own.Protocol, swarm.PortConfigProtocolTCP) != cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP):
+		case own.PublishedPort == p.PublishedPort:
+			return own.TargetPort
+		case own.TargetPort == p.TargetPort:
+			target = own.TargetPort
+		}
+	}
+	return target
+}
+
+// HasAlias reports whether the replica was started with one of the aliases that its service has on a network.
+func (b *Backend) HasAlias(networkID, alias string) bool {
+	return b.Own == nil || slices.ContainsFunc(b.Own.Networks, func(n MeshNetwork) bool {
+		return n.NetworkID == networkID && slices.Contains(n.Aliases, alias)
+	})
+}
+
+// BackendAddr is a replica's IP address on one network, without prefix length.
+type BackendAddr struct{ NetworkID, Addr string }
+
+// Equal reports whether all fields are equal.
+func (b Backend) Equal(o Backend) bool {
+	return b.TaskID == o.TaskID && b.NodeID == o.NodeID && b.Addr == o.Addr && b.Draining == o.Draining &&
+		slices.Equal(b.Networks, o.Networks) && slices.Equal(b.Names, o.Names) && b.Own.Equal(o.Own)
+}
+
+// Equal reports whether all fields are equal.
+func (n MeshNetwork) Equal(o MeshNetwork) bool {
+	return n.NetworkID == o.NetworkID && n.VIP == o.VIP && slices.Equal(n.Aliases, o.Aliases)
+}
+
+// Peer has what the data plane needs to know about another node.
+type Peer struct {
+	NodeID string
+	// Addr is the node's underlay address.
+	Addr string
+	// Attachments maps a network id to the node's address in the network, in CIDR form.
+	Attachments map[string]string
+	// Down is set if the node must not get traffic.
+	Down bool `json:",omitempty"`
+	// Suspect is set if heartbeats of the node's daemon are missing. The nodes that send it traffic then probe its
+	// kernel to find out whether the machine is still running.
+	Suspect bool `json:",omitempty"`
+}

@@ -1,0 +1,135 @@
+package dispatcher
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+)
+
+// minHistory is how many entries the history keeps at least. Beyond that it keeps as many as the table has: for a node
+// that is further behind, the complete table is the shorter message.
+const minHistory = 256
+
+// meshHistory is the newest routing table with the updates that led to it. Sessions read it without the dispatcher's
+// mutex.
+type meshHistory struct {
+	table   *meshMessage
+	updates []*meshMessage // numbered without gaps; the last one leads to table
+	entries int            // of all updates
+	// baseDigest is the digest of the table before the first update.
+	baseDigest uint64
+	// wholeServices has the results of wholeServicesSince by its argument.
+	wholeServices sync.Map
+}
+
+// meshMessage is a message for any number of sessions. It is encoded once, when the first session sends it.
+type meshMessage struct {
+	*protocol.Mesh
+	encode func() ([]byte, error)
+}
+
+func newMeshMessage(m *protocol.Mesh) *meshMessage {
+	return &meshMessage{m, sync.OnceValues(func() ([]byte, error) { return encode(protocol.ToAgent{Mesh: m}) })}
+}
+
+func newMeshHistory(table *protocol.Mesh) *meshHistory {
+	return &meshHistory{table: newMeshMessage(table), baseDigest: table.Digest}
+}
+
+// with returns the history after an update that has led to table. It may be called once.
+func (h *meshHistory) with(update, table *protocol.Mesh) *meshHistory {
+	next := &meshHistory{
+		table:      newMeshMessage(table),
+		updates:    append(h.updates, newMeshMessage(update)),
+		entries:    h.entries + entries(update),
+		baseDigest: h.baseDigest,
+	}
+	for limit := max(minHistory, entries(table)); next.entries > limit && len(next.updates) > 1; {
+		next.entries -= entries(next.updates[0].Mesh)
+		next.baseDigest, next.updates = next.updates[0].Digest, next.updates[1:]
+	}
+	return next
+}
+
+// baseSeq returns the number of the table before the first update.
+func (h *meshHistory) baseSeq() uint64 { return h.table.Seq - uint64(len(h.updates)) }
+
+// seqOf returns the number of the newest table with a digest, or 0 if the history has none.
+func (h *meshHistory) seqOf(digest uint64) uint64 {
+	for _, u := range slices.Backward(h.updates) {
+		if u.Digest == digest {
+			return u.Seq
+		}
+	}
+	if h.baseDigest == digest {
+		return h.baseSeq()
+	}
+	return 0
+}
+
+// first returns the messages that begin the session of an agent whose table has a digest.
+func (h *meshHistory) first(digest uint64, backendChanges bool) []*meshMessage {
+	seq := h.seqOf(digest)
+	if seq == 0 {
+		return []*meshMessage{h.table}
+	}
+	resumed := newMeshMessage(&protocol.Mesh{Seq: seq, Digest: digest, Resumed: true})
+	return append([]*meshMessage{resumed}, h.since(seq, backendChanges)...)
+}
+
+// since returns the messages for an agent that has table number seq.
+func (h *meshHistory) since(seq uint64, backendChanges bool) []*meshMessage {
+	switch {
+	case seq == h.table.Seq:
+		return nil
+	case seq < h.baseSeq():
+		return []*meshMessage{h.table}
+	case backendChanges:
+		return h.updates[seq-h.baseSeq():]
+	}
+	m, ok := h.wholeServices.Load(seq)
+	if !ok {
+		m, _ = h.wholeServices.LoadOrStore(seq, newMeshMessage(h.wholeServicesSince(seq)))
+	}
+	return []*meshMessage{m.(*meshMessage)}
+}
+
+// wholeServicesSince returns the changes after table number seq for agents of the first release, which can only
+// replace whole services.
+func (h *meshHistory) wholeServicesSince(seq uint64) *protocol.Mesh {
+	services, peers := map[string]bool{}, map[string]bool{}
+	for _, u := range h.updates[seq-h.baseSeq():] {
+		for _, s := range u.Services {
+			services[s.ServiceID] = true
+		}
+		for _, c := range u.Backends {
+			services[c.ServiceID] = true
+		}
+		for _, id := range u.RemoveServices {
+			services[id] = true
+		}
+		for _, p := range u.Peers {
+			peers[p.NodeID] = true
+		}
+		for _, id := range u.RemovePeers {
+			peers[id] = true
+		}
+	}
+	m := &protocol.Mesh{Seq: h.table.Seq}
+	m.Services, m.RemoveServices = lookUp(services, h.table.Service)
+	m.Peers, m.RemovePeers = lookUp(peers, h.table.Peer)
+	return m
+}
+
+func lookUp[T any](ids map[string]bool, find func(string) *T) (found []T, missing []string) {
+	for _, id := range slices.Sorted(maps.Keys(ids)) {
+		if entry := find(id); entry != nil {
+			found = append(found, *entry)
+		} else {
+			missing = append(missing, id)
+		}
+	}
+	return found, missing
+}
