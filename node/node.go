@@ -39,6 +39,8 @@ type Config struct {
 	RunDir string
 	// Socket is the path of the unix socket on which the Engine API is served.
 	Socket string
+	// SocketGroup is the name or id of the group that may use the socket; "" means the group of the process.
+	SocketGroup string
 	// Engine is the local Docker Engine, as a DOCKER_HOST value.
 	Engine string
 	// ListenAddr, AdvertiseAddr and DataPathAddr are the defaults for init and join.
@@ -151,7 +153,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.mayHaveMembership() {
 		n.setState(swarm.LocalNodeStatePending, nil)
 	}
-	listener, err := listenSocket(n.cfg.Socket)
+	listener, err := listenSocket(n.cfg.Socket, n.cfg.SocketGroup)
 	if err != nil {
 		n.changing.Unlock()
 		return err

@@ -40,7 +40,7 @@ func TestOnlyAStaleSocketIsReplaced(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "m.sock")
 			c.prepare(t, path)
-			l, err := listenSocket(path)
+			l, err := listenSocket(path, "")
 			if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 				t.Fatalf("error %v, want %q", err, c.err)
 			}

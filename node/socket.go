@@ -6,7 +6,9 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"os/user"
 	"path/filepath"
+	"strconv"
 	"time"
 )
 
@@ -15,7 +17,7 @@ const maxLinks = 40
 
 // listenSocket listens on a unix socket with mode 0660. It replaces a socket that no process serves any more, and
 // refuses to replace anything else.
-func listenSocket(path string) (net.Listener, error) {
+func listenSocket(path, group string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("create the directory of socket %s: %w", path, err)
 	}
@@ -51,9 +53,28 @@ func listenSocket(path string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen on socket %s: %w", path, err)
 	}
+	if err := setGroup(path, group); err != nil {
+		l.Close()
+		return nil, fmt.Errorf("give socket %s to group %s (--socket-group): %w", path, group, err)
+	}
 	if err := os.Chmod(path, 0o660); err != nil {
 		l.Close()
 		return nil, fmt.Errorf("set the mode of socket %s: %w", path, err)
 	}
 	return l, nil
+}
+
+// setGroup gives a file to the group with this name or id. An empty group changes nothing.
+func setGroup(path, group string) error {
+	if group == "" {
+		return nil
+	}
+	if g, err := user.LookupGroup(group); err == nil {
+		group = g.Gid
+	}
+	id, err := strconv.ParseUint(group, 10, 31)
+	if err != nil {
+		return errors.New("/etc/group has no such group; create it, or use its numeric id")
+	}
+	return os.Chown(path, -1, int(id))
 }

@@ -31,11 +31,14 @@ type Salvaged struct {
 	// Members are the members of the group in the order of their raft ids, Removed the raft ids of former members.
 	Members []protocol.Member
 	Removed []uint64
+
+	lastTxn time.Time // of the log after the snapshot
 }
 
-// LastChange returns when the newest object was written, by the clock of the leader at that time. It is zero if there
-// are no objects.
+// LastChange returns when the state last changed, by the clock of the leader at that time. It is zero if there are no
+// objects. Only the log shows removals: a snapshot or an export has just the times of its objects.
 func (s *Salvaged) LastChange() (last time.Time) {
+	last = s.lastTxn
 	snap := s.State.Snapshot()
 	for _, k := range cluster.Kinds() {
 		for o := range snap.Objects(k) {
@@ -139,6 +142,9 @@ func (s *Salvaged) apply(e *raftpb.Entry, members map[uint64]protocol.Member, po
 	_, err = s.State.Apply(txn, e.GetIndex())
 	if _, refused := errors.AsType[*cluster.TxnError](err); refused {
 		return nil // every member refuses this transaction
+	}
+	if txn.Time.After(s.lastTxn) {
+		s.lastTxn = txn.Time
 	}
 	return err
 }

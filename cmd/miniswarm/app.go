@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/docker/docker/client"
@@ -38,7 +39,7 @@ func newApp(e *env) *cli.App {
 			Aliases: []string{"H"},
 			EnvVars: []string{"MINISWARM_HOST"},
 			Value:   daemonclient.DefaultHost,
-			Usage:   "Socket of the daemon",
+			Usage:   "Socket of the daemon, or ssh://USER@HOST",
 		},
 		&cli.BoolFlag{
 			Name:  flagStale,
@@ -46,6 +47,9 @@ func newApp(e *env) *cli.App {
 		},
 	}
 	app.Before = func(c *cli.Context) error {
+		if !c.IsSet(flagHost) {
+			return c.Set(flagHost, localHost())
+		}
 		if host := c.String(flagHost); host != daemonclient.URL(host) {
 			return c.Set(flagHost, daemonclient.URL(host))
 		}
@@ -56,11 +60,11 @@ func newApp(e *env) *cli.App {
 	}
 	app.Commands = append(
 		nounCommands(e), // Docker's first: most people look for these
-		initCommand(
-			e,
-		),
+		initCommand(e),
 		joinCommand(e),
 		leaveCommand(e),
+		startCommand(e),
+		stopCommand(e),
 		tokenCommand(e),
 		updateCommand(e),
 		caCommand(e),
@@ -79,6 +83,7 @@ func newApp(e *env) *cli.App {
 		completionCommand(e),
 		versionCommand(e),
 		completeCommand(e),
+		supportFilesCommand(),
 	)
 	app.Action = func(c *cli.Context) error {
 		if c.Args().Present() {
@@ -133,6 +138,9 @@ func finishCommand(parent string, c *cli.Command) {
 	c.OnUsageError = flagErrors(path)
 	if hint, ok := takeNoArguments[strings.TrimPrefix(path, "miniswarm ")]; ok {
 		refuseArguments(path, hint, c)
+	}
+	if slices.Contains(waitingCommands, strings.TrimPrefix(path, "miniswarm ")) {
+		addTimeout(c)
 	}
 	if len(c.Subcommands) > 0 && c.Action == nil {
 		c.Action = func(ctx *cli.Context) error {

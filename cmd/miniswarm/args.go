@@ -20,6 +20,7 @@ func flagsFirst(app *cli.App, args []string) []string {
 	if len(args) > 2 && args[1] == "help" { // "help lab up" means "lab up --help"
 		return slices.Concat(args[:1], args[2:], []string{"--help"})
 	}
+	args = subcommandFirst(app, args)
 	cmd, n := findCommand(app, args[1:])
 	n++
 	if cmd == nil || cmd.SkipFlagParsing {
@@ -29,7 +30,7 @@ func flagsFirst(app *cli.App, args []string) []string {
 	var words []string
 	for len(rest) > 0 {
 		w := rest[0]
-		if w == "--" || len(words) > 0 && cmd.Name == execCommandName {
+		if w == "--" || len(words) > 1 && cmd.Name == execCommandName {
 			break
 		}
 		rest = rest[1:]
@@ -49,6 +50,30 @@ func flagsFirst(app *cli.App, args []string) []string {
 	return slices.Concat(out, words, rest)
 }
 
+// subcommandFirst turns "lab --name x up" into "lab up --name x". Only subcommands have flags.
+func subcommandFirst(app *cli.App, args []string) []string {
+	start := skipFlags(app.Flags, args, 1)
+	if start >= len(args) || app.Command(args[start]) == nil {
+		return args
+	}
+	for _, sub := range app.Command(args[start]).Subcommands {
+		if i := skipFlags(sub.Flags, args, start+1); i < len(args) && sub.HasName(args[i]) {
+			return slices.Concat(args[:start+1], args[i:i+1], args[start+1:i], args[i+1:])
+		}
+	}
+	return args
+}
+
+// skipFlags returns the index of the first word from i on that is neither a flag nor the value of one.
+func skipFlags(flags []cli.Flag, args []string, i int) int {
+	for ; i < len(args) && strings.HasPrefix(args[i], "-"); i++ {
+		if hasSeparateValue(flags, args[i]) {
+			i++
+		}
+	}
+	return i
+}
+
 // takeNoArguments are the commands that take no arguments, with a hint for the error. The library would ignore
 // arguments, but "lab down mine" must not remove another lab.
 var takeNoArguments = map[string]string{
@@ -59,7 +84,9 @@ var takeNoArguments = map[string]string{
 	"events":     "",
 	"doctor":     "",
 	"daemon":     "",
-	"update":     "",
+	"start":      " It starts the daemon. For a service, run 'miniswarm service scale NAME=1'.",
+	"stop":       " It stops the daemon. For a service, run 'miniswarm service scale NAME=0'.",
+	"update":     " It changes the cluster's settings. For a service, run 'miniswarm service update'.",
 	"unlock":     " Type the key when the command asks for it, so that it is not in the shell's history.",
 	"unlock-key": "",
 	"ca":         "",
@@ -83,15 +110,43 @@ func refuseArguments(path, hint string, c *cli.Command) {
 
 // fullCommands are commands that people type without their noun.
 var fullCommands = map[string]string{
-	"ps":       "service ps",
-	"logs":     "service logs",
-	"scale":    "service scale",
-	"exec":     "service exec",
-	"explain":  "service explain",
-	"rollback": "service rollback",
-	"deploy":   "stack deploy",
-	"promote":  "node promote",
-	"demote":   "node demote",
+	"ps":         "service ps",
+	"logs":       "service logs",
+	"scale":      "service scale",
+	"exec":       "service exec",
+	"explain":    "service explain",
+	"rollback":   "service rollback",
+	"deploy":     "stack deploy",
+	"promote":    "node promote",
+	"demote":     "node demote",
+	"drain":      "node update --availability drain",
+	"nodes":      "node ls",
+	"ls":         "service ls",
+	"services":   "service ls",
+	"run":        "service create",
+	"create":     "service create",
+	"inspect":    "service inspect",
+	"restart":    "service restart",
+	"cp":         "service cp",
+	"rm":         "service rm",
+	"compose":    "stack deploy",
+	"up":         "stack deploy",
+	"down":       "stack rm",
+	"status":     "doctor",
+	"restore":    "recover --from",
+	"join-token": "token",
+}
+
+// otherTools answers words for which miniswarm has no command.
+var otherTools = map[string]string{
+	"swarm":   "Leave out the word swarm: 'miniswarm init', 'miniswarm join' and so on.",
+	"login":   "Run 'docker login', then deploy with --with-registry-auth.",
+	"volume":  "Each node has its own volumes: run 'docker volume' there.",
+	"build":   "Run 'docker build', then 'docker push' to a registry that all nodes reach.",
+	"push":    "Run 'docker push'.",
+	"pull":    "Nodes pull images by themselves. For a newer one, run 'miniswarm service update --image'.",
+	"images":  "Each node has its own images: run 'docker images' there.",
+	"upgrade": "Install the newer package on one node after the other. For a service, run 'miniswarm service update'.",
 }
 
 // unknownCommand returns the error for a word that is not one of the commands, with the one that was probably meant.
@@ -108,10 +163,10 @@ func unknownCommand(parent, word string, commands []*cli.Command) error {
 	}
 	hint := ""
 	switch {
+	case otherTools[word] != "" && parent == "miniswarm":
+		hint = otherTools[word] + "\n"
 	case meant != "":
 		hint = fmt.Sprintf("Did you mean '%s %s'?\n", parent, meant)
-	case word == "swarm":
-		hint = "Leave out the word swarm: 'miniswarm init', 'miniswarm join' and so on.\n"
 	}
 	return usageError("%s: unknown command %q\n%sSee '%[1]s --help'.", parent, word, hint)
 }

@@ -104,6 +104,7 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 		return err
 	}
 	defer cl.Close()
+	printProgress(e, "Making the backup...")
 	if name == "-" {
 		if _, err := fetchBackup(ctx, cl, secret, e.stdout); err != nil {
 			return withAdvice(err, c)
@@ -124,6 +125,13 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 		)
 	}
 	return nil
+}
+
+// printProgress announces a slow step on a terminal. A passphrase alone takes seconds on a busy machine.
+func printProgress(e *env, text string) {
+	if f, ok := e.stderr.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		fmt.Fprintln(f, text)
+	}
 }
 
 // checkBackupPath returns why a backup cannot be written to a file, before the daemon makes one.
@@ -229,6 +237,7 @@ func checkBackup(e *env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	printProgress(e, "Decrypting and checking the backup...")
 	m, err := node.CheckBackup(in, secret)
 	if err != nil {
 		return err

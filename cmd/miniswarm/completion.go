@@ -26,7 +26,7 @@ var completionScripts = map[string]string{
     local word
     COMPREPLY=()
     while IFS= read -r word; do
-        [[ $word == *: ]] && compopt -o nospace 2>/dev/null
+        [[ $word == *[:=] ]] && compopt -o nospace 2>/dev/null
         printf -v word %q "$word"
         COMPREPLY+=("$word")
     done < <("${COMP_WORDS[0]}" __complete "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
@@ -39,11 +39,13 @@ _miniswarm() {
     found=("${(@f)$("${words[1]}" __complete "${(@)words[2,CURRENT]}" 2>/dev/null)}")
     if [ -n "${found[*]}" ]; then compadd -a found; else _files; fi
 }
-compdef _miniswarm miniswarm
+# As a file in fpath, this script is itself the first call of the function.
+if [ "${funcstack[1]}" = _miniswarm ]; then _miniswarm; else compdef _miniswarm miniswarm; fi
 `,
 	"fish": `function __miniswarm_complete
     set -l words (commandline -opc)
-    $words[1] __complete $words[2..-1] (commandline -ct) 2>/dev/null
+    set -l current (commandline -ct)
+    $words[1] __complete $words[2..-1] "$current" 2>/dev/null
 end
 complete -c miniswarm -a '(__miniswarm_complete)'
 `,
@@ -106,6 +108,8 @@ func complete(ctx context.Context, e *env, app *cli.App, host string, words []st
 	}
 	var found []string
 	switch {
+	case slices.Contains(words, "lab") && words[len(words)-1] == "--to":
+		found = labHosts(words)
 	case len(words) > 0 && hasSeparateValue(flags, words[len(words)-1]):
 		return nil
 	case strings.HasPrefix(current, "-"):

@@ -2,6 +2,8 @@ package main
 
 import (
 	"log/slog"
+	"os"
+	"os/user"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -19,8 +21,9 @@ const (
 func daemonCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "daemon", Usage: "Run the daemon of this node in the foreground", Category: groupTools,
-		Description: `'miniswarm init' and 'miniswarm join' start the daemon by themselves, as the
-systemd service miniswarm if the machine has systemd.`,
+		Description: `'miniswarm start', 'init' and 'join' run the daemon in the background, as the
+systemd service miniswarm if the machine has systemd. It then gets its variables
+from /etc/default/miniswarm.`,
 		UsageText: "miniswarm daemon\nminiswarm daemon --log-level debug",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{
@@ -62,6 +65,10 @@ systemd service miniswarm if the machine has systemd.`,
 				Usage:   "Socket on which the daemon listens for commands",
 			},
 			&cli.StringFlag{
+				Name: "socket-group", EnvVars: []string{"MINISWARM_SOCKET_GROUP"}, DefaultText: "docker, if it exists",
+				Usage: "Name or id of the group that may use the socket",
+			},
+			&cli.StringFlag{
 				Name: "state-dir", EnvVars: []string{"MINISWARM_STATE_DIR"}, Value: defaultStateDir,
 				Usage: "Directory for everything that the daemon keeps on disk",
 			},
@@ -75,6 +82,7 @@ systemd service miniswarm if the machine has systemd.`,
 				StateDir:      c.String("state-dir"),
 				RunDir:        c.String("run-dir"),
 				Socket:        strings.TrimPrefix(c.String("socket"), "unix://"),
+				SocketGroup:   socketGroup(c),
 				Engine:        c.String("engine"),
 				ListenAddr:    c.String("listen-addr"),
 				AdvertiseAddr: c.String("advertise-addr"),
@@ -90,6 +98,14 @@ systemd service miniswarm if the machine has systemd.`,
 			return n.Run(c.Context)
 		},
 	}
+}
+
+// socketGroup returns the group of the socket. By default, those who may use the engine may use the daemon.
+func socketGroup(c *cli.Context) string {
+	if _, err := user.LookupGroup("docker"); err == nil && os.Geteuid() == 0 && !c.IsSet("socket-group") {
+		return "docker"
+	}
+	return c.String("socket-group")
 }
 
 // logFlags are the flags of commands that write a log.

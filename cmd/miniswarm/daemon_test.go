@@ -15,3 +15,18 @@ func TestSystemdUnitQuotesThePathOfTheBinary(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyGeneratedUnitsAreReplaced(t *testing.T) {
+	generated := string(unitText("/old/miniswarm"))
+	for text, want := range map[string]bool{
+		generated: true,
+		"[Service]\nExecStart=\"/old/miniswarm\" daemon\nRestart=always\n":   true,
+		"[Service]\nExecStart=\"/old/miniswarm\" daemon --log-level debug\n": false,
+		generated + "Alias=m.service\n":                                      false,
+		"":                                                                   false,
+	} {
+		if isGeneratedUnit([]byte(text)) != want {
+			t.Errorf("generated is not %v for:\n%s", want, text)
+		}
+	}
+}

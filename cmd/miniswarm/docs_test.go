@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 )
 
 var updateDocs = flag.Bool("update", false, "write docs/commands.md")
@@ -39,49 +37,13 @@ func TestDocsHaveTheHelpOfEveryCommand(t *testing.T) {
 	}
 }
 
-// commandHelpText is the output of "COMMAND --help".
-type commandHelpText struct{ command, text string }
-
 // allHelp returns the help of every command and subcommand.
 func allHelp(t *testing.T) []commandHelpText {
 	t.Helper()
 	t.Setenv("MINISWARM_HOST", "")
-	var all []commandHelpText
-	add := func(words ...string) {
-		t.Helper()
-		code, out, errs := call(
-			t.Context(),
-			append(append([]string{"--host", "unix:///nowhere"}, words...), "--help")...)
-		if code != 0 {
-			t.Errorf("%v --help: code %d, %s", words, code, errs)
-		}
-		all = append(all, commandHelpText{strings.Join(append([]string{"miniswarm"}, words...), " "), out})
-	}
-	add()
-	nouns := make(map[string]dockercli.Noun)
-	for _, n := range dockercli.Nouns() {
-		nouns[n.Name] = n
-	}
-	e := &env{stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, executable: "miniswarm"}
-	for _, c := range newApp(e).Commands {
-		if c.Hidden || c.Name == "help" {
-			continue
-		}
-		add(c.Name)
-		for _, sub := range c.Subcommands {
-			add(c.Name, sub.Name)
-		}
-		if noun, ok := nouns[c.Name]; ok {
-			root, err := noun.Root(t.Context(), e.docker("unix:///nowhere", false))
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, sub := range root.Commands()[0].Commands() {
-				if !sub.Hidden && sub.Name() != "help" {
-					add(c.Name, sub.Name())
-				}
-			}
-		}
+	all, err := helpTexts(t.Context())
+	if err != nil {
+		t.Fatal(err)
 	}
 	return all
 }

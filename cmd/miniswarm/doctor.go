@@ -99,7 +99,10 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	defer cl.Close()
 	host := c.String(flagHost)
 	result := &diagnosis{}
-	hangs, err := isHanging(ctx, cl, pingTimeout)
+	hangs := false
+	if !strings.HasPrefix(host, "ssh://") { // ssh may take long, for example to ask for a password
+		hangs, err = isHanging(ctx, cl, pingTimeout)
+	}
 	if !hangs {
 		err = getJSON(ctx, cl, "/miniswarm/doctor", &result.Node)
 	}
@@ -125,13 +128,13 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	case unreachable:
 		result.Node = checkWithoutDaemon(ctx, c, doctor.Broken(
 			"daemon",
-			"1. Run 'systemctl start miniswarm' ('miniswarm init' if there is no cluster yet). "+
+			"1. Run 'miniswarm start'. "+
 				"2. If that fails, read the log: 'journalctl -u miniswarm'.",
 			"the daemon at %s is not running; only checks without it were made", host,
 		))
 		return result, nil
 	case err != nil:
-		return nil, err
+		return nil, withAdvice(err, c)
 	}
 	if c.Bool("local") || result.Node.Role == "" {
 		return result, nil

@@ -4,13 +4,21 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 )
 
 // errorText returns an error as a person should read it. The daemon words its errors exactly as Docker does, because
 // Docker's clients read them. Here they lose what is noise on a terminal, name the miniswarm command, and say what to
 // do.
 func errorText(text string) string {
-	return plainWords(withNextSteps(plainNumbers(text)))
+	lines := strings.Split(withNextSteps(text), "\n")
+	for i, line := range lines {
+		if !strings.HasPrefix(line, dockercli.OutputPrefix) { // what a container wrote stays as it is
+			lines[i] = plainWords(plainNumbers(line))
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // rpcCode is Docker's prefix for errors that came over gRPC.
@@ -22,6 +30,7 @@ var longTaskID = regexp.MustCompile(`\b(task [0-9a-z]{12})[0-9a-z]{13}\b`)
 
 // commandNames turns Docker's commands into ours.
 var commandNames = strings.NewReplacer(
+	`Use "docker swarm leave" to leave this swarm and join another one.`, "'miniswarm info' shows that cluster.",
 	"docker swarm join-token", "miniswarm token",
 	"docker swarm unlock", "miniswarm unlock",
 	"docker swarm init", "miniswarm init",

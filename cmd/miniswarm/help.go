@@ -147,6 +147,8 @@ func describeFlag(f cli.Flag) *pflag.Flag {
 		), f.Usage, f.EnvVars, f.DefaultText, durationText(
 			f.Value,
 		)
+	case *cli.GenericFlag:
+		out.Value, out.Usage = flagType(f.Value.(pflag.Value).Type()), f.Usage
 	default:
 		panic(fmt.Sprintf("help: flag --%s has the type %T, which describeFlag lacks", out.Name, f))
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 )
 
 func infoCommand(e *env) *cli.Command {
@@ -43,6 +45,9 @@ func runInfo(e *env, c *cli.Context) error {
 		float64(info.MemTotal)/(1<<30),
 	)
 	for _, w := range info.Warnings {
+		if strings.Contains(w, "two-manager configuration") {
+			w = dockercli.TwoManagersWarning
+		}
 		fmt.Fprintln(e.stderr, w)
 	}
 	return nil

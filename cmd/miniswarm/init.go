@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// The confirmations of init, join, leave, update and token are worded as Docker's, because scripts look for them.
+// The first lines that init and join print are worded as Docker's, because scripts look for them.
 
 func initCommand(e *env) *cli.Command {
 	return &cli.Command{
@@ -65,10 +65,7 @@ func addressFlags() []cli.Flag {
 		&cli.StringFlag{
 			Name: "listen-addr", DefaultText: "0.0.0.0:2377", Usage: "Address on which to listen for other nodes",
 		},
-		&cli.StringFlag{
-			Name: flagLogFile, EnvVars: []string{"MINISWARM_LOG_FILE"}, Value: "/var/log/miniswarm.log",
-			Usage: "Log file of the daemon, on machines without systemd",
-		},
+		logFileFlag(),
 	}
 }
 
@@ -129,7 +126,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	if err := printJoinCommand(ctx, e, cl, swarm.NodeRoleWorker); err != nil {
 		return err
 	}
-	fmt.Fprintln(e.stdout, "To add a manager to this swarm, run 'miniswarm token manager' and follow the instructions.")
+	fmt.Fprintln(e.stdout, "To add a manager to this cluster, run 'miniswarm token manager'.")
 	if req.AutoLockManagers {
 		fmt.Fprintln(e.stdout)
 		return printUnlockKey(ctx, e, cl)
@@ -164,7 +161,7 @@ func printJoinCommand(ctx context.Context, e *env, cl *client.Client, role swarm
 		}
 	}
 	fmt.Fprintf(
-		e.stdout, "To add a %s to this swarm, run the following command:\n\n    miniswarm join --token %s %s\n\n",
+		e.stdout, "To add a %s to this cluster, run the following command:\n\n    miniswarm join --token %s %s\n\n",
 		role, joinToken(sw, role), addr,
 	)
 	return nil

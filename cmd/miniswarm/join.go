@@ -51,7 +51,7 @@ func runJoin(e *env, c *cli.Context) error {
 		}
 		if member {
 			return advice.Add(errors.New("this machine is part of a cluster already, and its daemon is running again"),
-				"To join another cluster, run 'miniswarm leave' first.")
+				"'miniswarm info' shows that cluster.")
 		}
 	}
 	err = cl.SwarmJoin(c.Context, swarm.JoinRequest{

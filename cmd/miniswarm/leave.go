@@ -1,8 +1,11 @@
 package main
 
 import (
+	"context"
 	"fmt"
 
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 )
 
@@ -21,11 +24,34 @@ daemon keeps running.`,
 				return err
 			}
 			defer cl.Close()
+			info := infoBeforeLeaving(c.Context, cl)
 			if err := cl.SwarmLeave(c.Context, c.Bool("force")); err != nil {
 				return withAdvice(err, c)
 			}
-			fmt.Fprintln(e.stdout, "Node left the swarm.")
+			fmt.Fprintln(e.stdout, "Node left the cluster.")
+			fmt.Fprint(e.stderr, leftToRemove(info))
 			return nil
 		},
 	}
+}
+
+// infoBeforeLeaving returns what the node knows of itself, or nothing. A node must be able to leave if its engine hangs.
+func infoBeforeLeaving(ctx context.Context, cl *client.Client) swarm.Info {
+	ctx, cancel := context.WithTimeout(ctx, defaultPingTimeout)
+	defer cancel()
+	info, _ := cl.Info(ctx)
+	return info.Swarm
+}
+
+// leftToRemove returns what remains of a node that has left, and how to remove it.
+func leftToRemove(was swarm.Info) string {
+	text := "\nWhat is left, and how to remove it:\n"
+	if lastManager := was.ControlAvailable && was.Managers == 1; was.NodeID != "" && !lastManager {
+		text += fmt.Sprintf("  its entry in 'node ls'   on a manager: miniswarm node rm %.12s\n", was.NodeID)
+	}
+	return text + `  images and volumes       docker image rm, docker volume rm
+  the running daemon       miniswarm stop; systemctl disable miniswarm
+  miniswarm and its files  apt purge miniswarm, dnf remove miniswarm or
+                           make uninstall; then rm -rf /var/lib/miniswarm
+`
 }

@@ -161,8 +161,8 @@ func printReport(w io.Writer, r *backup.Report) {
 		line("Source", "disk of this manager, up to log index %d", r.Index)
 	}
 	line(
-		"Newest", "change at %s (%s ago), not counting removals", r.LastChange.Local().Format(time.RFC3339),
-		age(r.LastChange),
+		"Newest", "change at %s (%s ago)%s", r.LastChange.Local().Format(time.RFC3339), age(r.LastChange),
+		choose(r.Backup != nil, ", not counting removals", ""),
 	)
 	line("Kept", "%s, certificates, join tokens", countObjects(r.Objects))
 	if n := r.Index - r.Committed; r.Backup == nil && n == 1 {

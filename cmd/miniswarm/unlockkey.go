@@ -79,7 +79,7 @@ func printUnlockKey(ctx context.Context, e *env, cl *client.Client) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(e.stdout, "To unlock a swarm manager after it restarts, run the `miniswarm unlock`\n"+
+	fmt.Fprintf(e.stdout, "To unlock a manager after it restarts, run the `miniswarm unlock`\n"+
 		"command and provide the following key:\n\n    %s\n\n"+
 		"Remember to store this key in a password manager, since without it you\n"+
 		"will not be able to restart the manager.\n", key)

@@ -106,7 +106,7 @@ func runUpdate(e *env, c *cli.Context) error {
 	if err := cl.SwarmUpdate(c.Context, sw.Version, sw.Spec, swarm.UpdateFlags{}); err != nil {
 		return withAdvice(err, c)
 	}
-	fmt.Fprintln(e.stdout, "Swarm updated.")
+	fmt.Fprintln(e.stdout, "Cluster updated.")
 	if c.IsSet("task-history-limit") && c.Int64("task-history-limit") < 0 {
 		fmt.Fprintln(e.stdout, "A negative task history limit means no limit: ended tasks are kept forever.")
 	}

@@ -20,7 +20,7 @@ func TestUpdateExplainsSpecialValues(t *testing.T) {
 		{"--dispatcher-heartbeat", "0s", "A heartbeat interval of 0s means the default, 1s.\n"},
 	} {
 		code, out, errs := callAt(t, host, "update", c.flag+"="+c.value)
-		if code != 0 || out != "Swarm updated.\n"+c.want {
+		if code != 0 || out != "Cluster updated.\n"+c.want {
 			t.Errorf("%s %s: code %d, %q, %s", c.flag, c.value, code, out, errs)
 		}
 	}

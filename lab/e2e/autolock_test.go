@@ -120,7 +120,7 @@ func TestAutolock(t *testing.T) {
 		c.waitAllReady(t)
 		c.waitRunning(t, "g", 4)
 		c.restartLocked(t, "vm4", c.StopDaemon)
-		if said := c.miniswarm(t, "vm4", "leave", "--force"); strings.TrimSpace(said) != "Node left the swarm." {
+		if said := c.miniswarm(t, "vm4", "leave", "--force"); strings.TrimSpace(said) != "Node left the cluster." {
 			t.Errorf("leave printed: %s", said)
 		}
 		if left, err := c.taskContainers(ctx, "vm4", true); err != nil || len(left) > 0 {

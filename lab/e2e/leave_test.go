@@ -30,7 +30,7 @@ func (c *testCluster) joinSpare(t *testing.T) {
 
 func (c *testCluster) leaveSpare(t *testing.T) {
 	t.Helper()
-	if out := c.miniswarm(t, "vm4", "leave"); !strings.Contains(out, "Node left the swarm.") {
+	if out := c.miniswarm(t, "vm4", "leave"); !strings.Contains(out, "Node left the cluster.") {
 		t.Errorf("leave printed: %s", out)
 	}
 	c.removeNode(t, "vm4")

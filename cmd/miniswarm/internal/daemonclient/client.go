@@ -26,6 +26,9 @@ const DefaultHost = "unix:///run/miniswarm.sock"
 // URL returns host as a URL. An absolute path is the path of a unix socket; Docker's client would take it for a TCP
 // address.
 func URL(host string) string {
+	if isSSH(host) {
+		return withDefaultSocket(host)
+	}
 	if strings.HasPrefix(host, "/") {
 		return "unix://" + host
 	}
@@ -34,7 +37,7 @@ func URL(host string) string {
 
 // New returns a client of the daemon at host. It does not connect yet. The daemon logs version as the user agent.
 func New(host, version string) (*client.Client, error) {
-	cl, err := client.NewClientWithOpts(client.WithHost(host), client.WithAPIVersionNegotiation(), userAgent(version))
+	cl, err := client.NewClientWithOpts(withHost(host), client.WithAPIVersionNegotiation(), userAgent(version))
 	if err != nil {
 		return nil, connectError(host, err)
 	}
@@ -117,17 +120,19 @@ func Open(
 // WithAdvice adds what to do to an error that says that the daemon at host cannot be reached. It returns other errors
 // as they are.
 func WithAdvice(err error, host string) error {
+	if err != nil && isSSH(host) {
+		return withSSHAdvice(err, host)
+	}
 	if err == nil || !client.IsErrConnectionFailed(err) && !isNetError(err) {
 		return err
 	}
 	if errors.Is(err, fs.ErrPermission) {
 		return advice.Add(
-			err, "Only root and members of the socket's group may use the daemon. Run the command with sudo.",
+			err, "Only root and the socket's group (usually docker) may use the daemon. Run the command with sudo.",
 		)
 	}
 	return advice.Add(err, "The miniswarm daemon is not running, or it uses another socket (--host).\n"+
-		"To start it, run 'systemctl start miniswarm'.\n"+
-		"If this machine is not part of a cluster yet, run 'miniswarm init' or 'miniswarm join'.")
+		"To start it, run 'miniswarm start'.")
 }
 
 func isNetError(err error) bool {

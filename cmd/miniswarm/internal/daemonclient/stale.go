@@ -4,11 +4,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"sync"
 
 	"github.com/docker/docker/client"
-	"github.com/docker/go-connections/sockets"
 )
 
 // StaleHeader in a request allows a manager to answer from its own, perhaps outdated, copy of the cluster's state.
@@ -60,28 +58,17 @@ func (s *Staleness) Print(w io.Writer) {
 
 // NewStale returns a client that accepts stale answers from the daemon at host, and the transport that knows their age.
 func NewStale(host, version string) (*client.Client, *Staleness, error) {
-	base := &http.Transport{}
-	at, err := client.ParseHostURL(host)
-	if err == nil {
-		addr := at.Host
-		if at.Scheme == "unix" {
-			addr = at.Host + at.Path
-		}
-		err = sockets.ConfigureTransport(base, at.Scheme, addr)
-	}
+	plain, err := New(host, version)
 	if err != nil {
-		return nil, nil, connectError(host, err)
+		return nil, nil, err
 	}
-	staleness := &Staleness{RoundTripper: base}
-	opts := []client.Opt{
+	staleness := &Staleness{RoundTripper: plain.HTTPClient().Transport}
+	cl, err := client.NewClientWithOpts(
+		client.WithHost(plain.DaemonHost()),
 		client.WithHTTPClient(&http.Client{Transport: staleness}),
 		client.WithAPIVersionNegotiation(),
 		userAgent(version),
-	}
-	if !strings.HasPrefix(host, "unix:") {
-		opts = append(opts, client.WithHost(host))
-	}
-	cl, err := client.NewClientWithOpts(opts...)
+	)
 	if err != nil {
 		return nil, nil, connectError(host, err)
 	}

@@ -31,7 +31,7 @@ func Nouns() []Noun {
 		{Name: "node", Usage: "Manage the nodes of the cluster", new: node.NewNodeCommand, adapt: adaptNode},
 		{
 			Name: "service", Usage: "Manage services", new: service.NewServiceCommand, adapt: adaptService,
-			extra: []func(command.Cli) *cobra.Command{explainService, execService, copyService},
+			extra: []func(command.Cli) *cobra.Command{explainService, execService, copyService, restartService},
 		},
 		{Name: "stack", Usage: "Deploy and manage Compose files", new: stack.NewStackCommand, adapt: adaptStack},
 		{Name: "task", Usage: "Show the tasks of services", new: newTaskCommand},
@@ -45,8 +45,11 @@ func Nouns() []Noun {
 func adaptNode(rc *recordingCLI, cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		switch sub.Name() {
+		case "promote":
+			confirmRoleChange(rc, sub)
 		case "demote":
 			demoteOwnLast(rc, sub)
+			confirmRoleChange(rc, sub)
 		case "update":
 			addAllowFlag(sub)
 			addDrainWait(rc, sub)
@@ -61,7 +64,7 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 		case "create", "update":
 			addHostAccessFlags(sub)
 			waitForConvergence(rc, sub)
-		case "scale", "rollback":
+		case "scale", "rollback", "restart":
 			waitForConvergence(rc, sub)
 		case "ls":
 			listPausedUpdates(rc, sub)

@@ -15,7 +15,7 @@ import (
 
 // Complete returns the words that may complete current, the word at the cursor, after the words that follow the noun.
 func (n Noun) Complete(ctx context.Context, e Env, words []string, current string) []string {
-	e.Stderr = io.Discard
+	e.Stderr, e.completing = io.Discard, true
 	root, err := n.Root(ctx, e)
 	if err != nil {
 		return nil

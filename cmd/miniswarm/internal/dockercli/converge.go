@@ -49,6 +49,8 @@ func waitForConvergence(rc *recordingCLI, cmd *cobra.Command) {
 		if err := cmd.Flags().Set("detach", "true"); err != nil {
 			return err
 		}
+		rollback, _ := cmd.Flags().GetBool("rollback") // only "service update" has the flag
+		rc.rollback = rollback || cmd.Name() == "rollback"
 		rec := rc.recorder()
 		if startDryRun(rc, cmd) {
 			if err := run(cmd, args); err != nil {
@@ -69,9 +71,6 @@ func waitForConvergence(rc *recordingCLI, cmd *cobra.Command) {
 		}
 		for _, id := range rec.written {
 			if err := waitForService(cmd.Context(), rc, id, quiet); err != nil {
-				if cmd.Name() == "scale" {
-					err = fmt.Errorf("%s: %w", id, err)
-				}
 				errs = append(errs, err)
 			}
 		}
@@ -83,7 +82,7 @@ func waitForConvergence(rc *recordingCLI, cmd *cobra.Command) {
 }
 
 // waitForService waits until a service has converged, and shows the progress. For tasks without a node it shows why
-// no node can take them.
+// no node can take them. It returns an error with the reasons if the service cannot run, or was rolled back.
 func waitForService(ctx context.Context, rc *recordingCLI, id string, quiet bool) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -106,49 +105,54 @@ func waitForService(ctx context.Context, rc *recordingCLI, id string, quiet bool
 	}
 	var watchers sync.WaitGroup
 	watchers.Go(func() { out.copy(reader) })
-	watchers.Go(func() { watchTasks(ctx, cl, id, out, stop) })
+	monitor := newServiceMonitor(ctx)
+	watchers.Go(func() { stop(watchTasks(ctx, rc.recorder(), id, out, monitor)) })
 	err := explainPausedUpdate(ctx, cl, progress.ServiceProgress(ctx, cl, id, writer))
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
 	if errors.Is(context.Cause(ctx), errAllComplete) {
 		err = nil
 		out.message(message{ID: "verify", Status: "Service " + id + ": all tasks are complete"})
 	}
 	stop(nil)
 	watchers.Wait()
-	return err
+	return monitor.outcome(ctx, rc, id, err)
 }
 
 // errAllComplete ends the wait for tasks that are complete and do not restart. Docker's display would wait forever.
 var errAllComplete = errors.New("all tasks are complete")
 
-// watchTasks shows why tasks fail and why tasks have no node. It calls stop when all tasks are complete.
+// watchTasks shows why tasks fail and why tasks have no node. It returns why the wait is over.
 func watchTasks(
-	ctx context.Context, cl client.APIClient, id string, out *progressPrinter, stop context.CancelCauseFunc,
-) {
+	ctx context.Context, rec *recordingClient, id string, out *progressPrinter, monitor *serviceMonitor,
+) error {
+	cl := rec.APIClient
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	began := time.Now()
-	var shown map[string]bool // the nodes whose reasons are on the screen
 	var failures *taskFailures
+	var shown map[string]bool // the nodes whose reasons are on the screen
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			return ctx.Err()
 		case <-tick.C:
 		}
-		tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", id, "_up-to-date", "true")})
+		svc, tasks, err := readService(ctx, cl, id)
 		if err != nil {
 			continue // Docker's display reports it
 		}
 		if failures == nil {
-			if failures, err = newTaskFailures(ctx, cl, id); err != nil {
-				continue
-			}
+			failures = &taskFailures{service: svc.Spec.Name, since: svc.UpdatedAt}
 		}
 		failures.print(tasks, out)
+		if err := monitor.check(ctx, rec, svc, tasks); err != nil {
+			return err
+		}
 		current := newestBySlot(tasks)
 		if len(current) > 0 && !slices.ContainsFunc(current, mayStillRun) {
-			stop(errAllComplete)
-			return
+			return errAllComplete
 		}
 		if len(current) == 0 && time.Since(began) > pendingGrace {
 			for _, r := range globalServiceReasons(ctx, cl, id) {
@@ -179,14 +183,19 @@ func mayStillRun(t swarm.Task) bool {
 // lacksNode reports whether a task has waited for a node for some time.
 func lacksNode(t swarm.Task) bool { return t.NodeID == "" && time.Since(t.CreatedAt) > pendingGrace }
 
+// slotOf returns the slot of a task, or its node if the service is global.
+func slotOf(t swarm.Task) string {
+	if t.Slot == 0 {
+		return t.NodeID
+	}
+	return fmt.Sprint(t.Slot)
+}
+
 // newestBySlot returns the newest task of each slot, or of each node for global services.
 func newestBySlot(tasks []swarm.Task) []swarm.Task {
 	newest := make(map[string]swarm.Task)
 	for _, t := range tasks {
-		slot := fmt.Sprint(t.Slot)
-		if t.Slot == 0 {
-			slot = t.NodeID
-		}
+		slot := slotOf(t)
 		if old, ok := newest[slot]; !ok || old.CreatedAt.Before(t.CreatedAt) {
 			newest[slot] = t
 		}

@@ -20,6 +20,10 @@ type recordingCLI struct {
 	version string
 	// mute discards what a command prints to standard output.
 	mute bool
+	// out replaces standard output; nil leaves it.
+	out *streams.Out
+	// rollback is set if the command asks for a rollback, which is then no failure.
+	rollback bool
 
 	once   sync.Once
 	client *recordingClient
@@ -30,6 +34,9 @@ func (c *recordingCLI) Client() client.APIClient { return c.recorder() }
 func (c *recordingCLI) Out() *streams.Out {
 	if c.mute {
 		return streams.NewOut(io.Discard)
+	}
+	if c.out != nil {
+		return c.out
 	}
 	return c.Cli.Out()
 }

@@ -77,19 +77,6 @@ func (r *recordingClient) NetworkRemove(ctx context.Context, id string) error {
 	return err
 }
 
-// addDrainWait adds --wait to "node update".
-func addDrainWait(rc *recordingCLI, update *cobra.Command) {
-	const usage = "With --availability drain: wait until the tasks of the node have stopped"
-	waits := update.Flags().Bool(flagWait, false, usage)
-	run := update.RunE
-	update.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := run(cmd, args); err != nil || !*waits {
-			return err
-		}
-		return waitForDrain(cmd.Context(), rc.recorder(), args)
-	}
-}
-
 // poll calls done until it returns true or an error.
 func poll(ctx context.Context, done func() (bool, error)) error {
 	tick := time.NewTicker(pollInterval)
@@ -158,23 +145,6 @@ func waitForStacks(ctx context.Context, cl client.APIClient, names []string) err
 			return len(networks) == 0, nil
 		})
 		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// waitForDrain waits until the tasks of drained nodes have ended. It ignores nodes that are not drained.
-func waitForDrain(ctx context.Context, cl client.APIClient, nodes []string) error {
-	for _, node := range nodes {
-		n, _, err := cl.NodeInspectWithRaw(ctx, node)
-		if err != nil {
-			return fmt.Errorf("wait for the tasks of node %s to stop: %w", node, err)
-		}
-		if n.Spec.Availability != swarm.NodeAvailabilityDrain {
-			continue
-		}
-		if err := poll(ctx, func() (bool, error) { return allEnded(ctx, cl, "node", n.ID) }); err != nil {
 			return err
 		}
 	}

@@ -31,12 +31,17 @@ type Env struct {
 	Version string
 	// Stale accepts outdated answers, which a manager without a leader can still give.
 	Stale bool
+
+	completing bool // the command line is only completed, not executed
 }
 
 const flagStale = "stale"
 
 // Run executes the command line "miniswarm NOUN ARGS..." against the daemon.
 func (n Noun) Run(ctx context.Context, e Env, args []string) error {
+	if len(args) > 0 && args[0] == "help" {
+		args = append(slices.Clone(args[1:]), "--help")
+	}
 	interrupted := ctx
 	waits := slices.Contains(waitingCommands, n.Name+" "+firstWord(args))
 	if waits {
@@ -107,7 +112,12 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	if n.adapt != nil {
 		n.adapt(rc, noun)
 	}
+	addTimeouts(noun)
 	addExamples(noun)
+	adaptHelp(root, noun)
+	if e.completing {
+		completeByName(rc, noun)
+	}
 	root.AddCommand(noun)
 	root.SetOut(e.Stdout)
 	root.SetErr(e.Stderr)
@@ -116,7 +126,8 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 
 // waitingCommands wait until the cluster has done what they asked for.
 var waitingCommands = []string{
-	"service create", "service scale", "service update", "service rollback", "stack deploy", "stack up",
+	"service create", "service scale", "service update", "service rollback", "service restart",
+	"stack deploy", "stack up",
 }
 
 // interruptGrace is how long a waiting command may continue after Ctrl-C. Docker's progress display looks for Ctrl-C

@@ -18,15 +18,6 @@ type taskFailures struct {
 	since   time.Time // by the managers' clock; earlier failures are not about this command
 }
 
-// newTaskFailures returns the failures of a service since its last change.
-func newTaskFailures(ctx context.Context, cl client.APIClient, id string) (*taskFailures, error) {
-	svc, _, err := cl.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
-	if err != nil {
-		return nil, err
-	}
-	return &taskFailures{service: svc.Spec.Name, since: svc.UpdatedAt}, nil
-}
-
 // print shows the error of the task that failed last.
 func (f *taskFailures) print(tasks []swarm.Task, out *progressPrinter) {
 	var last *swarm.Task
@@ -54,14 +45,20 @@ func (f *taskFailures) print(tasks []swarm.Task, out *progressPrinter) {
 
 // taskAdvice says what to do about frequent errors of tasks. Text is a part of the error; %s stands for the service.
 var taskAdvice = []struct{ text, advice string }{
-	{"no basic auth credentials", "to send your registry credentials to the nodes, add --with-registry-auth"},
 	{"bind source path does not exist", "the path must exist on every node; a named volume needs no path"},
 	{"non-zero exit", "to see the output, run 'miniswarm service logs %s'"},
 }
 
+// registryRefusal matches the ways in which engines and registries refuse a pull without valid credentials.
+var registryRefusal = regexp.MustCompile(`(?i)no basic auth credentials|pull access denied|failed to authorize|` +
+	`authentication required|401 Unauthorized|403 Forbidden|[:(] ?(unauthorized|denied)\b`)
+
 // withTaskAdvice adds to the error of a task what to do about it, if that is known.
 func withTaskAdvice(service, text string) string {
 	text = strings.TrimSpace(text)
+	if registryRefusal.MatchString(text) {
+		return text + " (for a private image, run 'docker login' and add --with-registry-auth)"
+	}
 	for _, a := range taskAdvice {
 		if strings.Contains(text, a.text) {
 			return text + " (" + strings.ReplaceAll(a.advice, "%s", service) + ")"

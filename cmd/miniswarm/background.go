@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/joho/godotenv"
+)
+
+// On a machine without systemd, the daemon is a process in the background.
+
+const (
+	settingsPath = "/etc/default/miniswarm"
+	pidPath      = "/run/miniswarm.pid"
+)
+
+// readSettings returns the variables that the systemd unit gives to the daemon.
+func readSettings() (map[string]string, error) {
+	settings, err := godotenv.Read(settingsPath)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+		return nil, fmt.Errorf("read %s: %w", settingsPath, err)
+	}
+	return settings, nil
+}
+
+// startInBackground starts the daemon and returns its process id. It calls exited if the daemon ends before this
+// command does.
+func startInBackground(executable, logPath string, exited func(error)) (int, error) {
+	if pid := backgroundPID(); pid != 0 {
+		return pid, nil // it is still starting
+	}
+	settings, err := readSettings()
+	if err != nil {
+		return 0, err
+	}
+	logFile, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
+	if err != nil {
+		return 0, fmt.Errorf("open the log file: %w", err)
+	}
+	defer logFile.Close()
+	cmd := exec.Command(executable, "daemon") // without a context: it outlives this command
+	cmd.Args[0], cmd.Dir = "miniswarm", "/"
+	for name, value := range settings {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
+	cmd.Env = append(cmd.Env, os.Environ()...)
+	cmd.Stdout, cmd.Stderr = logFile, logFile
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := cmd.Start(); err != nil {
+		return 0, err
+	}
+	pid := cmd.Process.Pid
+	go func() { // ends with the daemon or with this command
+		_ = cmd.Wait() // the log says more than the exit code
+		exited(fmt.Errorf("the daemon ended at once: %s", lastLogLine(logPath)))
+	}()
+	return pid, os.WriteFile(pidPath, fmt.Appendln(nil, pid), 0o644)
+}
+
+// lastLogLine returns the last line of a log of any size, or nothing if it cannot be read.
+func lastLogLine(path string) []byte {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return nil
+	}
+	end := make([]byte, min(info.Size(), 4096))
+	n, _ := f.ReadAt(end, info.Size()-int64(len(end)))
+	return lastLines(end[:n], 1)
+}
+
+// backgroundPID returns the process id of the daemon that startInBackground started, or 0 if it has ended.
+func backgroundPID() int {
+	text, _ := os.ReadFile(pidPath)
+	pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+	// Another program may have the id by now.
+	if args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); string(args) != "miniswarm\x00daemon\x00" {
+		return 0
+	}
+	return pid
+}
+
+// stopInBackground asks the daemon to stop and waits for its end.
+func stopInBackground(ctx context.Context, pid int) error {
+	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
+		return fmt.Errorf("signal process %d: %w", pid, err)
+	}
+	for backgroundPID() == pid {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(startPoll):
+		}
+	}
+	return os.Remove(pidPath)
+}

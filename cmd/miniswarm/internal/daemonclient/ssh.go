@@ -1,0 +1,57 @@
+package daemonclient
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/docker/cli/cli/connhelper"
+	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+)
+
+// Connections to ssh://USER@HOST/SOCKET are made as the docker command makes them: ssh runs "docker system dial-stdio"
+// on that machine.
+
+func isSSH(host string) bool { return strings.HasPrefix(host, "ssh://") }
+
+// withDefaultSocket adds the daemon's socket to an ssh URL without a path, which would lead to the Docker Engine.
+func withDefaultSocket(host string) string {
+	u, err := url.Parse(host)
+	if err != nil || strings.Trim(u.Path, "/") != "" {
+		return host
+	}
+	u.Path = strings.TrimPrefix(DefaultHost, "unix://")
+	return u.String()
+}
+
+// withHost is like client.WithHost, and also accepts ssh URLs.
+func withHost(host string) client.Opt {
+	if !isSSH(host) {
+		return client.WithHost(host)
+	}
+	return func(cl *client.Client) error {
+		helper, err := connhelper.GetConnectionHelper(host)
+		if err != nil {
+			return err
+		}
+		// The scheme unix keeps HTTP_PROXY from applying. The dialer ignores the path.
+		if err := client.WithHost(DefaultHost)(cl); err != nil {
+			return err
+		}
+		return client.WithDialContext(helper.Dialer)(cl)
+	}
+}
+
+// withSSHAdvice shortens Docker's error about a failed ssh command to what that command printed.
+func withSSHAdvice(err error, host string) error {
+	_, printed, ok := strings.Cut(err.Error(), "stderr=")
+	if !ok && !client.IsErrConnectionFailed(err) {
+		return err
+	}
+	if ok {
+		err = fmt.Errorf("cannot connect to the miniswarm daemon at %s: %s", host, strings.TrimSpace(printed))
+	}
+	return advice.Add(err, "Check that ssh logs in to that machine, and that 'miniswarm info' works there without sudo.")
+}

@@ -1,0 +1,233 @@
+package dockercli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+	"github.com/docker/docker/pkg/stdcopy"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+)
+
+const (
+	// reportTimeout limits the requests that explain a failure. They follow the command's own time limit.
+	reportTimeout = 10 * time.Second
+	// A report has the last reportLines of a container's output, each of at most reportColumns.
+	reportLines   = 10
+	reportColumns = 500
+	reportBytes   = 4 << 20
+	// defaultMonitor is how long Docker's display wants to see all tasks running.
+	defaultMonitor = 5 * time.Second
+)
+
+// outcome returns the result of a deployment whose wait has ended with err.
+func (m *serviceMonitor) outcome(ctx context.Context, rc *recordingCLI, id string, err error) error {
+	if errors.Is(err, context.Canceled) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
+	defer cancel()
+	cl := rc.recorder().APIClient
+	svc, tasks, readErr := readService(ctx, cl, id)
+	if readErr != nil {
+		return cmp.Or(err, readErr)
+	}
+	if errors.Is(err, timeout.ErrExpired) && isStable(svc, tasks) {
+		err = nil // the time went by while the command waited for other services
+	}
+	update := cmp.Or(svc.UpdateStatus, &swarm.UpdateStatus{})
+	switch {
+	case err == nil && !rc.rollback &&
+		(update.State == swarm.UpdateStateRollbackStarted || update.State == swarm.UpdateStateRollbackCompleted):
+		err = fmt.Errorf("the update of service %s failed and was rolled back", svc.Spec.Name)
+	case err == nil:
+		return nil
+	case svc.JobStatus != nil && update.State == swarm.UpdateStatePaused:
+		err = errors.New(update.Message) // Docker's display speaks of an update
+	}
+	return m.report(ctx, cl, svc, err)
+}
+
+// explain returns the error of a wait for a service together with the reasons.
+func (m *serviceMonitor) explain(ctx context.Context, cl client.APIClient, id string, err error) error {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return err
+	}
+	err = cmp.Or(context.Cause(ctx), err)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
+	defer cancel()
+	svc, _, inspectErr := cl.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
+	if inspectErr != nil {
+		return err
+	}
+	return m.report(ctx, cl, svc, err)
+}
+
+// readService returns a service and the tasks that have its present spec.
+func readService(ctx context.Context, cl client.APIClient, id string) (swarm.Service, []swarm.Task, error) {
+	svc, _, err := cl.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
+	if err != nil {
+		return svc, nil, err
+	}
+	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", id, "_up-to-date", "true")})
+	return svc, tasks, err
+}
+
+// isStable reports whether all replicas have run for the monitor period, or have done their work.
+func isStable(svc swarm.Service, tasks []swarm.Task) bool {
+	if u := svc.UpdateStatus; u != nil && u.State != swarm.UpdateStateCompleted &&
+		u.State != swarm.UpdateStateRollbackCompleted {
+		return false
+	}
+	monitor := cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, defaultMonitor)
+	current := newestBySlot(slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
+		return isObsolete(svc, t) || t.Status.State == swarm.TaskStateShutdown
+	}))
+	needed, stable := max(len(current), 1), 0
+	switch m := svc.Spec.Mode; {
+	case m.Replicated != nil && m.Replicated.Replicas != nil:
+		needed = int(*m.Replicated.Replicas)
+	case m.ReplicatedJob != nil && m.ReplicatedJob.TotalCompletions != nil:
+		needed = int(*m.ReplicatedJob.TotalCompletions)
+	}
+	for _, t := range current {
+		runs := t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning
+		if runs && time.Since(t.Status.Timestamp) >= monitor ||
+			t.Status.State == swarm.TaskStateComplete && !endedEarly(t) {
+			stable++
+		}
+	}
+	return stable >= needed
+}
+
+// report adds to err which task failed or waits and why, the end of its output, and what to do.
+func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc swarm.Service, err error) error {
+	name := svc.Spec.Name
+	var lines []string
+	if isUpdating(svc) {
+		lines = append(lines, "Update: "+svc.UpdateStatus.Message)
+	}
+	tasks, _ := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", svc.ID)}) // err matters more
+	if t := m.taskToShow(svc, tasks); t != nil {
+		lines = append(lines, describeTask(ctx, cl, name, *t)...)
+	} else if svc.Spec.Mode.Global != nil {
+		lines = append(lines, reasonLines(globalServiceReasons(ctx, cl, svc.ID))...)
+	}
+	continues := errors.Is(err, errKeepsFailing) || errors.Is(err, errBlocked) || errors.Is(err, timeout.ErrExpired)
+	if continues || errors.Is(err, errNoRestart) {
+		err = fmt.Errorf("service %s is not ready: %w", name, err)
+	}
+	if continues {
+		lines = append(lines, "The cluster keeps trying. To wait longer next time, set --timeout.")
+	}
+	lines = append(lines, fmt.Sprintf("To see all tasks, run 'miniswarm service ps --no-trunc %s'.", name))
+	return timeout.Explained{Err: fmt.Errorf("%w\n%s", err, strings.Join(lines, "\n"))}
+}
+
+// taskToShow returns the task that failed last during this deployment, or else one that is not running yet, or nil.
+func (m *serviceMonitor) taskToShow(svc swarm.Service, tasks []swarm.Task) *swarm.Task {
+	since := svc.UpdatedAt
+	if u := svc.UpdateStatus; u != nil && u.StartedAt != nil {
+		since = *u.StartedAt
+	}
+	failed := m.lastFailed
+	var waiting *swarm.Task
+	for _, t := range tasks {
+		switch {
+		case isObsolete(svc, t):
+		case endedEarly(t):
+			recent := svc.JobStatus != nil || !t.UpdatedAt.Before(since)
+			if recent && (failed == nil || t.CreatedAt.After(failed.CreatedAt)) {
+				failed = &t
+			}
+		case !hasEnded(t.Status.State) && (t.Status.State != swarm.TaskStateRunning || inProgress(t)):
+			waiting = cmp.Or(waiting, &t)
+		}
+	}
+	return cmp.Or(failed, waiting)
+}
+
+// describeTask returns lines that say what became of a task.
+func describeTask(ctx context.Context, cl client.APIClient, service string, t swarm.Task) []string {
+	name := service
+	if t.Slot != 0 {
+		name = taskName(service, t)
+	}
+	if t.NodeID != "" {
+		name += " on " + hostnames(ctx, cl)(t.NodeID)
+	}
+	var line string
+	switch {
+	case hasFailed(t):
+		line = name + " failed: " + withTaskAdvice(service, t.Status.Err)
+	case endedEarly(t):
+		line = name + " exited with code 0 (for a program that ends, use a job or the restart condition on-failure)"
+	case t.Status.State == swarm.TaskStatePending:
+		line = name + " is pending: " + cmp.Or(t.Status.Err, t.Status.Message)
+		return append([]string{line}, reasonLines(pendingReasons(ctx, cl, t.ID))...)
+	default:
+		line = strings.TrimSuffix(fmt.Sprintf("%s is still %s: %s", name, t.Status.State, t.Status.Err), ": ")
+	}
+	return append([]string{line}, lastOutput(ctx, cl, t)...)
+}
+
+func reasonLines(reasons []message) (lines []string) {
+	for _, r := range reasons {
+		lines = append(lines, "  "+r.ID+": "+r.Status)
+	}
+	return lines
+}
+
+// OutputPrefix begins the lines of an error that quote a container.
+const OutputPrefix = "  | "
+
+// lastOutput returns the last lines that a task's container wrote, with a heading. It returns nil if there are none.
+func lastOutput(ctx context.Context, cl client.APIClient, t swarm.Task) []string {
+	opts := container.LogsOptions{ShowStdout: true, ShowStderr: true, Tail: strconv.Itoa(reportLines)}
+	logs, err := cl.TaskLogs(ctx, t.ID, opts)
+	if err != nil {
+		return nil
+	}
+	defer logs.Close()
+	// After an error, the lines that arrived are still worth showing.
+	var text bytes.Buffer
+	if in := io.LimitReader(logs, reportBytes); t.Spec.ContainerSpec != nil && t.Spec.ContainerSpec.TTY {
+		_, _ = io.Copy(&text, in)
+	} else {
+		_, _ = stdcopy.StdCopy(&text, &text, in)
+	}
+	if text.Len() == 0 {
+		return nil
+	}
+	lines := []string{"Its last output:"}
+	for line := range strings.Lines(text.String()) {
+		lines = append(lines, fmt.Sprintf("%s%.*s", OutputPrefix, reportColumns, withoutControls(line)))
+	}
+	return lines
+}
+
+// terminalCodes matches the escape sequences for colours and cursor movements.
+var terminalCodes = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
+
+// withoutControls removes what a terminal would execute instead of showing it.
+func withoutControls(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) && r != '\t' {
+			return -1
+		}
+		return r
+	}, terminalCodes.ReplaceAllString(text, ""))
+}

@@ -1,0 +1,200 @@
+package dockercli
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+)
+
+// Without --timeout, these limits end the wait for a service that cannot run. See docs/services.md, Waiting for a
+// deployment.
+const (
+	// maxFailures is how often one replica may fail.
+	maxFailures = 4
+	// minFailingTime gives replicas with a short restart delay more attempts.
+	minFailingTime = 10 * time.Second
+	// maxBlockedTime is how long replicas may wait for a node or a restart while nothing else happens.
+	maxBlockedTime = 30 * time.Second
+)
+
+var (
+	errKeepsFailing = errors.New("a replica keeps failing")
+	errNoRestart    = errors.New("a replica failed, and its restart policy allows no further attempt")
+	errBlocked      = errors.New("its replicas make no progress")
+)
+
+// serviceMonitor follows the tasks of one service, and decides when it makes no sense to wait for them any longer.
+type serviceMonitor struct {
+	// patient ends the wait only for failures that are final.
+	patient bool
+
+	states       map[string]taskState // of the last call, by task id
+	changed      time.Time            // when states last changed
+	failures     map[string]int       // by slot
+	failingSince time.Time            // by this machine's clock
+	firstFailure time.Time            // by the managers' clock
+	// lastFailed is kept here because the task history may be too short to have it later.
+	lastFailed *swarm.Task
+}
+
+type taskState struct {
+	slot  string
+	state swarm.TaskState
+	// attempt is set for a task that is to run, or soon will be.
+	attempt bool
+}
+
+func newServiceMonitor(ctx context.Context) *serviceMonitor {
+	return &serviceMonitor{patient: ctx.Value(ownLimit{}) != nil, failures: make(map[string]int)}
+}
+
+// check is like observe, but does not count failures while other services of the same command are still starting.
+// Many programs exit until their database is there.
+func (m *serviceMonitor) check(ctx context.Context, rec *recordingClient, svc swarm.Service, tasks []swarm.Task) error {
+	err := m.observe(svc, tasks, time.Now())
+	starting := func(id string) bool { return id != svc.ID && startsSince(ctx, rec.APIClient, id, m.firstFailure) }
+	if errors.Is(err, errKeepsFailing) && slices.ContainsFunc(rec.written, starting) {
+		clear(m.failures)
+		return nil
+	}
+	return err
+}
+
+// startsSince reports whether a task of a service has been starting ever since a time.
+func startsSince(ctx context.Context, cl client.APIClient, id string, since time.Time) bool {
+	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", id)})
+	return err == nil && slices.ContainsFunc(tasks, func(t swarm.Task) bool {
+		return inProgress(t) && !t.CreatedAt.After(since)
+	})
+}
+
+// observe takes the tasks that have the service's present spec. It returns why to stop waiting, or nil.
+func (m *serviceMonitor) observe(svc swarm.Service, tasks []swarm.Task, now time.Time) error {
+	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool { return isObsolete(svc, t) })
+	failures := m.record(svc, tasks, now)
+	current := newestBySlot(tasks)
+	quiet := now.Sub(m.changed)
+	policy := svc.Spec.TaskTemplate.RestartPolicy
+	limited := policy != nil &&
+		(policy.Condition == swarm.RestartPolicyConditionNone || policy.MaxAttempts != nil && *policy.MaxAttempts > 0)
+	switch {
+	// An update has its own rules for failures. The managers say when a job has failed for good.
+	case limited && !isUpdating(svc) && svc.JobStatus == nil && quiet >= restartTimeout &&
+		slices.ContainsFunc(current, hasFailed):
+		return errNoRestart
+	case m.patient:
+		return nil
+	case failures >= maxFailures && now.Sub(m.failingSince) >= minFailingTime && (!limited || hasWindow(policy)):
+		return errKeepsFailing
+	case quiet >= maxBlockedTime+stopGracePeriod(svc) && isBlocked(svc, current):
+		return errBlocked
+	}
+	return nil
+}
+
+// hasWindow reports whether a policy forgets attempts, and so may never use them up.
+func hasWindow(p *swarm.RestartPolicy) bool { return p.Window != nil && *p.Window > 0 }
+
+// record notes the tasks' states. Of the slots that have just failed, it returns the highest number of failures.
+func (m *serviceMonitor) record(svc swarm.Service, tasks []swarm.Task, now time.Time) (failures int) {
+	count := func(slot string) {
+		if m.failingSince.IsZero() {
+			m.failingSince = now
+		}
+		m.failures[slot]++
+		failures = max(failures, m.failures[slot])
+	}
+	states := make(map[string]taskState, len(tasks))
+	for _, t := range tasks {
+		attempt := !hasEnded(t.Status.State) && t.DesiredState != swarm.TaskStateShutdown
+		slot := slotOf(t)
+		if svc.Spec.Mode.ReplicatedJob != nil { // its slots begin at 0
+			slot = strconv.Itoa(t.Slot)
+		}
+		states[t.ID] = taskState{slot, t.Status.State, attempt}
+		old := m.states == nil && t.UpdatedAt.Before(svc.UpdatedAt) // it failed before this command
+		if !endedEarly(t) || old || hasEnded(m.states[t.ID].state) {
+			continue
+		}
+		count(slot)
+		if m.firstFailure.IsZero() {
+			m.firstFailure = t.UpdatedAt
+		}
+		if m.lastFailed == nil || !t.UpdatedAt.Before(m.lastFailed.UpdatedAt) {
+			m.lastFailed = &t
+		}
+	}
+	for id, was := range m.states {
+		if _, ok := states[id]; !ok && was.attempt { // without a task history, a failed task just disappears
+			count(was.slot)
+		}
+	}
+	if m.states == nil {
+		failures = 0 // the replica may have recovered since
+	}
+	if m.states == nil || !maps.Equal(states, m.states) {
+		m.changed = now
+	}
+	m.states = states
+	return failures
+}
+
+// isObsolete reports whether a task belongs to a replica that was removed, or to an earlier run of a job.
+func isObsolete(svc swarm.Service, t swarm.Task) bool {
+	return t.DesiredState == swarm.TaskStateRemove ||
+		svc.JobStatus != nil && t.JobIteration != nil && *t.JobIteration != svc.JobStatus.JobIteration
+}
+
+func hasFailed(t swarm.Task) bool {
+	return t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
+}
+
+// endedEarly reports whether a task failed, or exited with 0 although it was to keep running.
+func endedEarly(t swarm.Task) bool {
+	p := t.Spec.RestartPolicy
+	permanent := t.JobIteration == nil &&
+		(p == nil || p.Condition == "" || p.Condition == swarm.RestartPolicyConditionAny)
+	return hasFailed(t) || permanent && t.Status.State == swarm.TaskStateComplete
+}
+
+// inProgress reports whether a node works on a task: it pulls the image, waits for the health check, or runs a job.
+func inProgress(t swarm.Task) bool {
+	switch t.Status.State {
+	case swarm.TaskStateAssigned, swarm.TaskStateAccepted, swarm.TaskStatePreparing, swarm.TaskStateStarting:
+		return t.DesiredState != swarm.TaskStateShutdown
+	case swarm.TaskStateRunning:
+		return t.JobIteration != nil
+	}
+	return false
+}
+
+// isBlocked reports whether replicas are missing and no node works on any of them.
+func isBlocked(svc swarm.Service, current []swarm.Task) bool {
+	if len(current) == 0 {
+		return svc.Spec.Mode.Global != nil || isUpdating(svc)
+	}
+	return !slices.ContainsFunc(current, inProgress) && slices.ContainsFunc(current, func(t swarm.Task) bool {
+		return t.Status.State != swarm.TaskStateRunning && !hasEnded(t.Status.State) &&
+			t.DesiredState != swarm.TaskStateShutdown
+	})
+}
+
+func isUpdating(svc swarm.Service) bool {
+	u := svc.UpdateStatus
+	return u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted)
+}
+
+// stopGracePeriod returns how long a new task may have to wait for the task that it replaces. The default period is
+// well within maxBlockedTime.
+func stopGracePeriod(svc swarm.Service) time.Duration {
+	if c := svc.Spec.TaskTemplate.ContainerSpec; c != nil && c.StopGracePeriod != nil {
+		return *c.StopGracePeriod
+	}
+	return 0
+}

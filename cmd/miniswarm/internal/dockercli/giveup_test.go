@@ -1,0 +1,101 @@
+package dockercli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// attempts returns the tasks of a replica that ends in a state every five seconds. The history has some ended tasks.
+func attempts(end swarm.TaskState, history, upTo int) func(int) []swarm.Task {
+	return func(second int) (tasks []swarm.Task) {
+		n := min(second/5, upTo)
+		for i := max(0, n-history); i < n; i++ {
+			tasks = append(tasks, attempt(i, end))
+		}
+		if n == upTo {
+			return append(tasks, attempt(n, swarm.TaskStateRunning))
+		}
+		return append(tasks, attempt(n, swarm.TaskStateReady))
+	}
+}
+
+func attempt(n int, state swarm.TaskState) swarm.Task {
+	at := time.Unix(int64(n), 0)
+	return swarm.Task{
+		ID: fmt.Sprint(n), Slot: 1, Meta: swarm.Meta{CreatedAt: at, UpdatedAt: at},
+		DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: state},
+	}
+}
+
+func stays(state swarm.TaskState) func(int) []swarm.Task {
+	return func(int) []swarm.Task { return []swarm.Task{attempt(0, state)} }
+}
+
+func TestWhenTheWaitEnds(t *testing.T) {
+	const never = 600
+	failed := swarm.TaskStateFailed
+	for name, tt := range map[string]struct {
+		tasks   func(second int) []swarm.Task
+		policy  swarm.RestartPolicy
+		patient bool
+		want    error
+		second  int
+	}{
+		"crash loop":      {tasks: attempts(failed, 4, never), want: errKeepsFailing, second: 20},
+		"no task history": {tasks: attempts(failed, 0, never), want: errKeepsFailing, second: 20},
+		"rejected":        {tasks: attempts(swarm.TaskStateRejected, 1, never), want: errKeepsFailing, second: 20},
+		"exits with 0":    {tasks: attempts(swarm.TaskStateComplete, 4, never), want: errKeepsFailing, second: 20},
+		"recovers":        {tasks: attempts(failed, 4, 3), second: never},
+		"with --timeout":  {tasks: attempts(failed, 4, never), patient: true, second: never},
+		"no node":         {tasks: stays(swarm.TaskStatePending), want: errBlocked, second: 30},
+		"long delay":      {tasks: stays(swarm.TaskStateReady), want: errBlocked, second: 30},
+		"slow pull":       {tasks: stays(swarm.TaskStatePreparing), second: never},
+		"slow start":      {tasks: stays(swarm.TaskStateStarting), second: never},
+		"attempts allowed": {
+			tasks: attempts(failed, 4, 8), policy: swarm.RestartPolicy{MaxAttempts: new(uint64(9))}, second: never,
+		},
+		"no restart": {
+			tasks: stays(failed), policy: swarm.RestartPolicy{Condition: "none"}, patient: true,
+			want: errNoRestart, second: 5,
+		},
+	} {
+		m := newServiceMonitor(t.Context())
+		m.patient = tt.patient
+		var svc swarm.Service
+		svc.Spec.TaskTemplate.RestartPolicy = &tt.policy
+		var err error
+		second := 0
+		for ; second < never; second++ {
+			if err = m.observe(svc, tt.tasks(second), time.Unix(int64(second), 0)); err != nil {
+				break
+			}
+		}
+		if err != tt.want || second != tt.second {
+			t.Errorf("%s: %v after %d s, want %v after %d s", name, err, second, tt.want, tt.second)
+		}
+	}
+}
+
+func TestRefusedPullsNameTheFlag(t *testing.T) {
+	for text, want := range map[string]bool{
+		`No such image: r/a:1 (Head "http://r/v2/a/manifests/1": no basic auth credentials)`: true,
+		`No such image: a (pull access denied for a, repository does not exist)`:             true,
+		`No such image: r/a:1 (Head "https://r/v2/a/manifests/1": unauthorized)`:             true,
+		`No such image: r/a:1 (denied: access forbidden)`:                                    true,
+		`exec: "/a": permission denied`:                                                      false,
+	} {
+		if got := withTaskAdvice("web", text); strings.Contains(got, "--with-registry-auth") != want {
+			t.Errorf("advice: %s", got)
+		}
+	}
+}
+
+func TestOutputCannotControlTheTerminal(t *testing.T) {
+	if got := withoutControls("\x1b[31mred\x1b[0m\té\x1b]0;x\a\r\n"); got != "red\té]0;x" {
+		t.Errorf("got %q", got)
+	}
+}

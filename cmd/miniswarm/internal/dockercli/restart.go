@@ -1,0 +1,48 @@
+package dockercli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+	"github.com/spf13/cobra"
+)
+
+// restartService returns "service restart", which is "service update --force" for several services.
+func restartService(dc command.Cli) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "restart [OPTIONS] SERVICE [SERVICE...]",
+		Short:   "Replace the replicas of services in a rolling update",
+		Example: "  miniswarm service restart web",
+		Args:    cli.RequiresMinArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var errs []error
+			for _, name := range args {
+				if err := forceUpdate(cmd.Context(), dc.Client(), name); err != nil {
+					errs = append(errs, err)
+					continue
+				}
+				fmt.Fprintln(dc.Out(), name)
+			}
+			return errors.Join(errs...)
+		},
+		ValidArgsFunction: completeWith(dc, serviceNames),
+	}
+	cmd.Flags().BoolP("detach", "d", false, "Do not wait until the new replicas run")
+	cmd.Flags().BoolP("quiet", "q", false, "Suppress progress output")
+	return cmd
+}
+
+func forceUpdate(ctx context.Context, cl client.APIClient, name string) error {
+	svc, _, err := cl.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
+	if err != nil {
+		return err
+	}
+	svc.Spec.TaskTemplate.ForceUpdate++
+	_, err = cl.ServiceUpdate(ctx, svc.ID, svc.Version, svc.Spec, swarm.ServiceUpdateOptions{})
+	return err
+}

@@ -1,0 +1,45 @@
+package dockercli
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+)
+
+// ownLimit is the key of a context value that is set if the command line has --timeout.
+type ownLimit struct{}
+
+// addTimeouts adds --timeout to the subcommands of a noun that wait, always or with --wait.
+func addTimeouts(noun *cobra.Command) {
+	for _, sub := range noun.Commands() {
+		switch {
+		case slices.Contains(waitingCommands, noun.Name()+" "+sub.Name()):
+			addTimeout(sub, "Wait this long, also while tasks fail or have no node (0 for no limit)")
+		case sub.Flags().Lookup(flagWait) != nil:
+			addTimeout(sub, "Like --wait, but fail after this time")
+		}
+	}
+}
+
+func addTimeout(cmd *cobra.Command, usage string) {
+	var limit timeout.Limit
+	cmd.Flags().Var(&limit, timeout.Flag, usage)
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if !cmd.Flags().Changed(timeout.Flag) {
+			return run(cmd, args)
+		}
+		if wait := cmd.Flags().Lookup(flagWait); wait != nil && !wait.Changed {
+			if err := wait.Value.Set("true"); err != nil {
+				return err
+			}
+		}
+		return limit.Run(context.WithValue(cmd.Context(), ownLimit{}, true), func(ctx context.Context) error {
+			cmd.SetContext(ctx)
+			return run(cmd, args)
+		})
+	}
+}

@@ -1,0 +1,77 @@
+package dockercli
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/streams"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// clusterWords turns Docker's word "swarm" into ours, in the phrases of its help and confirmations.
+var clusterWords = strings.NewReplacer(
+	"the swarm", "the cluster",
+	"Manage Swarm ", "Manage ",
+	"to swarm agents", "to the nodes",
+	"to Swarm agents", "to the nodes",
+	"Create swarm ", "Create the ",
+)
+
+// adaptHelp gives the help of a noun our words, and the flags that are parsed before Docker's command runs.
+func adaptHelp(root, noun *cobra.Command) {
+	root.PersistentFlags().Lookup("help").ShorthandDeprecated = ""
+	noun.Short = clusterWords.Replace(noun.Short)
+	noun.Long = fmt.Sprintf("%s\n\nFrom another machine: miniswarm --host ssh://USER@MANAGER %s COMMAND",
+		noun.Short, noun.Name())
+	for _, sub := range noun.Commands() {
+		sub.Short = clusterWords.Replace(sub.Short)
+		sub.Flags().VisitAll(func(f *pflag.Flag) { f.Usage = clusterWords.Replace(f.Usage) })
+		if slices.Contains(readingCommands, sub.Name()) {
+			sub.Flags().Bool(flagStale, false, "Accept an outdated answer, which needs no leader")
+		}
+	}
+}
+
+// rewordingWriter applies clusterWords. Docker's commands write each confirmation at once.
+type rewordingWriter struct{ io.Writer }
+
+func (w rewordingWriter) Write(p []byte) (int, error) {
+	if _, err := clusterWords.WriteString(w.Writer, string(p)); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// TwoManagersWarning is for a cluster that has exactly two managers.
+const TwoManagersWarning = "Warning: with two managers, the cluster cannot be changed if either fails. Use three."
+
+// confirmRoleChange gives "node promote" and "node demote" our words, and warnings about the result.
+func confirmRoleChange(rc *recordingCLI, cmd *cobra.Command) {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		// A manager that demotes itself cannot be asked afterwards. The command reports errors itself.
+		nodes, _ := rc.Client().NodeList(cmd.Context(), swarm.NodeListOptions{})
+		rc.out = streams.NewOut(rewordingWriter{rc.Cli.Out()})
+		if err := run(cmd, args); err != nil || rc.recorder().plan != nil {
+			return err
+		}
+		promotes, managers := cmd.Name() == "promote", 0
+		for _, n := range nodes {
+			_, named := rc.recorder().nodeSpecs[n.ID]
+			if named && promotes || !named && n.Spec.Role == swarm.NodeRoleManager {
+				managers++
+			}
+			if named && promotes && n.Status.State == swarm.NodeStateDown {
+				fmt.Fprintf(rc.Err(), "Node %s is down. It becomes a manager when it returns.\n", n.Description.Hostname)
+			}
+		}
+		if managers == 2 {
+			fmt.Fprintln(rc.Err(), TwoManagersWarning)
+		}
+		return nil
+	}
+}

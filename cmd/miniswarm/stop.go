@@ -1,0 +1,57 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/docker/docker/client"
+	"github.com/urfave/cli/v2"
+)
+
+func stopCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name: "stop", Usage: "Stop the daemon of this machine", Category: groupCluster,
+		Description: `Containers keep running. After a few seconds the node counts as Down, and the
+cluster starts replacements for its tasks.`,
+		UsageText: "miniswarm stop && miniswarm start",
+		Action: func(c *cli.Context) error {
+			if err := requireLocalDaemon(c); err != nil {
+				return err
+			}
+			stopped, err := stopDaemon(c)
+			if err != nil {
+				return fmt.Errorf("stop the daemon: %w", err)
+			}
+			fmt.Fprintln(
+				e.stdout, choose(stopped, "Stopped the daemon. Containers keep running.", "The daemon is not running."),
+			)
+			return nil
+		},
+	}
+}
+
+// stopDaemon stops the daemon in the way in which it was started, and reports whether it was running.
+func stopDaemon(c *cli.Context) (stopped bool, err error) {
+	if os.Geteuid() != 0 {
+		return false, errNeedsRoot
+	}
+	if pid := backgroundPID(); pid != 0 {
+		return true, stopInBackground(c.Context, pid)
+	}
+	if hasSystemd() && systemctl(c.Context, "cat", unitName) == nil {
+		stopped = systemctl(c.Context, "is-active", unitName) == nil
+		if err := systemctl(c.Context, "stop", unitName); err != nil {
+			return false, err
+		}
+	}
+	cl, err := newClient(c)
+	if err != nil {
+		return false, err
+	}
+	defer cl.Close()
+	if _, err := isHanging(c.Context, cl, defaultPingTimeout); !client.IsErrConnectionFailed(err) {
+		return false, errors.New("'miniswarm start' did not start it; send SIGTERM to the process 'miniswarm daemon'")
+	}
+	return stopped, nil
+}

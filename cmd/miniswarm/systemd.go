@@ -1,0 +1,70 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	_ "embed"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const (
+	unitName = "miniswarm.service"
+	// unitPath is where the unit is written if neither a package nor "make install" has installed one.
+	unitPath = "/etc/systemd/system/" + unitName
+)
+
+//go:embed miniswarm.service
+var unit []byte
+
+var execStart = regexp.MustCompile(`(?m)^ExecStart=".*" daemon$`)
+
+// unitText returns the systemd unit for the daemon, with the path of the binary quoted as systemd needs it.
+func unitText(executable string) []byte {
+	quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`, `%`, `%%`).Replace(executable)
+	return execStart.ReplaceAllLiteral(unit, []byte(`ExecStart="`+quoted+`" daemon`))
+}
+
+// isGeneratedUnit reports whether this or an earlier version wrote a unit, and nobody has added to it.
+func isGeneratedUnit(text []byte) bool {
+	known := strings.Split(string(unit), "\n")
+	for line := range strings.SplitSeq(string(text), "\n") {
+		if !slices.Contains(known, line) && !execStart.MatchString(line) {
+			return false
+		}
+	}
+	return execStart.Match(text) // a masked unit is empty
+}
+
+func hasSystemd() bool {
+	_, err := os.Stat("/run/systemd/system")
+	return err == nil
+}
+
+func systemctl(ctx context.Context, args ...string) error {
+	if out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("run systemctl %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(out))
+	}
+	return nil
+}
+
+// startWithSystemd starts the daemon now and at every boot. It keeps the unit of a package or an administrator.
+func startWithSystemd(ctx context.Context, e *env) error {
+	old, err := os.ReadFile(unitPath)
+	if isGeneratedUnit(old) || err != nil && systemctl(ctx, "cat", unitName) != nil {
+		if err := os.WriteFile(unitPath, unitText(e.executable), 0o644); err != nil {
+			return fmt.Errorf("write the systemd unit: %w", err)
+		}
+		if !strings.HasPrefix(e.executable, "/usr/") && !strings.HasPrefix(e.executable, "/opt/") {
+			fmt.Fprintf(e.stderr, "Warning: %s runs %s. Keep that file, or install miniswarm.\n", unitPath, e.executable)
+		}
+	}
+	if err := systemctl(ctx, "daemon-reload"); err != nil {
+		return err
+	}
+	return systemctl(ctx, "enable", "--now", unitName)
+}
