@@ -177,15 +177,18 @@ func labDown(e *env) *cli.Command {
 func labList(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "ls", Usage: "List labs and their hosts", UsageText: "miniswarm lab ls\nminiswarm lab ls --format json",
-		Flags: labFlags(&cli.StringFlag{Name: "format", Usage: `"json", or a Go template, for each host`}),
+		Description: "It lists all labs, unless the command line has --name.",
+		Flags:       labFlags(&cli.StringFlag{Name: "format", Usage: `"json", or a Go template, for each host`}),
 		Action: func(c *cli.Context) error {
 			labs, err := lab.List(c.String("state-dir"))
 			if err != nil {
 				return err
 			}
+			// 'lab env' sets the name's variable. That must not hide the other labs.
+			one := flagValue(e.args, "", "name") != ""
 			var rows []labRow
 			for _, l := range labs {
-				if c.IsSet("name") && l.Name() != c.String("name") {
+				if one && l.Name() != c.String("name") {
 					continue
 				}
 				hosts, err := l.Hosts()

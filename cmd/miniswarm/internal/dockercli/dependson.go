@@ -17,7 +17,8 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 	id, cl := d.services[dep.Service], d.rc.recorder().APIClient
 	name := d.opts.Namespace + "_" + dep.Service
 	out := &progressPrinter{write: d.rc.Out(), printed: make(map[string]string), quiet: d.opts.Quiet}
-	return poll(ctx, func() (bool, error) {
+	monitor := newServiceMonitor(ctx)
+	err := poll(ctx, func() (bool, error) {
 		svc, _, err := cl.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
 		if err != nil {
 			return false, fmt.Errorf("wait for service %s: %w", name, err)
@@ -29,11 +30,9 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 		current := newestBySlot(tasks)
 		met, needed, failure := checkCondition(dep.Condition, svc, current)
 		if failure != "" {
-			err := fmt.Errorf(
+			return false, fmt.Errorf(
 				"%s: service %s cannot meet the condition %s: %s", dep.Position, name, dep.Condition, failure,
 			)
-			return false, advice.Add(err, "The services that depend on it were not deployed.\n"+
-				"To see more, run 'miniswarm service ps --no-trunc %s'.", name)
 		}
 		if needed > 0 && met >= needed {
 			out.line(message{ID: name, Status: fmt.Sprintf("%s, %d out of %d tasks", dep.Condition, met, needed)})
@@ -54,8 +53,9 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 				out.line(message{ID: name, Status: fmt.Sprintf("task %d: %s", t.Slot, t.Status.Err)})
 			}
 		}
-		return false, nil
+		return false, monitor.check(ctx, d.rc.recorder(), svc, tasks)
 	})
+	return advice.Add(monitor.explain(ctx, cl, id, err), "The services that depend on it were not deployed.")
 }
 
 // checkCondition returns how many tasks meet a condition and how many are needed. If the condition cannot be met any
