@@ -367,6 +367,16 @@ func (a *Adapter) Networks(ctx context.Context, label, value string) ([]network.
 // CreateNetwork implements Engine.
 func (a *Adapter) CreateNetwork(ctx context.Context, name string, o network.CreateOptions) (string, error) {
 	made, err := call(ctx, a, func(cli *client.Client) (network.CreateResponse, error) {
+		if err := ctx.Err(); err != nil {
+			return network.CreateResponse{}, err
+		}
+		// The engine finishes a canceled request. The network would appear after a leaving node has removed the others.
+		deadline, ok := ctx.Deadline()
+		if !ok {
+			deadline = time.Now().Add(callLimit)
+		}
+		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
+		defer cancel()
 		return cli.NetworkCreate(ctx, name, o)
 	})
 	return made.ID, err

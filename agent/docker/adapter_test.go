@@ -3,12 +3,17 @@ package docker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"net/http"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/network"
+
+	"github.com/miniswarm/miniswarm/internal/enginemock"
 )
 
 // The engine accepts connections and never answers. A call with a deadline must end at its deadline.
@@ -70,5 +75,23 @@ func TestMountsThatNeedANewerEngine(t *testing.T) {
 		if tt.want == "" && err != nil || tt.want != "" && (err == nil || err.Error() != tt.want) {
 			t.Errorf("%s on %s: %v", tt.m.Target, tt.version, err)
 		}
+	}
+}
+
+// A node that leaves lists its networks after it has canceled all work. None may appear later.
+func TestCanceledCreationOfANetworkIsAwaited(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	engine := enginemock.Start(t, enginemock.Engine29, func(w http.ResponseWriter, _ *http.Request) {
+		cancel()
+		fmt.Fprintf(w, `{"Warning":"%01000000d","Id":"made"}`, 0) // more than arrives at once
+	})
+	a, err := Open(engine.Host)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
+	if id, err := a.CreateNetwork(ctx, "ingress", network.CreateOptions{}); id != "made" {
+		t.Errorf("the call ended before the engine had answered: %v", err)
 	}
 }
