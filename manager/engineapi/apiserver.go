@@ -56,7 +56,7 @@ func New(cfg Config) (*Server, error) {
 
 // Socket returns the handler of the node's unix socket.
 func (s *Server) Socket() http.Handler {
-	return s.withDockerHeaders(s.recoverPanics(stripAPIVersion(s.socket)))
+	return s.withDockerHeaders(s.recoverPanics(stripAPIVersion(s.awaitStartup(s.completeServiceAnswers(s.socket)))))
 }
 
 // Cluster returns the handler for requests that other managers forward to this one, because it leads.

@@ -11,6 +11,9 @@ import (
 // maxAPIVersion is the newest version of the Engine API whose swarm endpoints are supported.
 const maxAPIVersion = "1.51"
 
+// minAPIVersion is the first version with swarm endpoints.
+const minAPIVersion = "1.24"
+
 var versionPrefix = regexp.MustCompile(`^/v([0-9]{1,4}\.[0-9]{1,4})(/|$)`)
 
 // originalKey is the context key of a request's originalPath.

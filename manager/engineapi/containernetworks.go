@@ -85,7 +85,13 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 		s.toEngine(w, withBody(r, body))
 		return nil
 	}
-	var have struct{ ID, Name string }
+	var have struct {
+		ID, Name        string
+		State           struct{ Running bool }
+		NetworkSettings struct {
+			Networks map[string]*network.EndpointSettings
+		}
+	}
 	if err := s.engine.get(r.Context(), "/containers/"+url.PathEscape(container)+"/json", nil, &have); err != nil {
 		if status, _ := httpapi.StatusOf(err); status == http.StatusNotFound {
 			return err // Docker looks for the container before the network
@@ -97,6 +103,20 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 	if endpoint.IPAMConfig != nil {
 		ask.Address = endpoint.IPAMConfig.IPv4Address
 	}
+	// A stopped container gets the new settings, as in Swarm. The engine would keep the old ones.
+	part := s.localPartOf(r.Context(), ref)
+	old := have.NetworkSettings.Networks[part]
+	switch {
+	case old == nil:
+	case have.State.Running:
+		return httpapi.Errorf(http.StatusConflict, "%s is already attached to network %s",
+			strings.TrimPrefix(have.Name, "/"), part)
+	case old.IPAMConfig != nil && old.IPAMConfig.IPv4Address == ask.Address: // the address must be free first
+		if err := s.detach(r, part, have.ID); err != nil {
+			return err
+		}
+		old = nil
+	}
 	at, err := s.attach(r.Context(), ref, ask)
 	if err != nil {
 		return err
@@ -106,6 +126,11 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 		return nil
 	}
 	defer at.Done()
+	if old != nil {
+		if err := s.detach(r, part, have.ID); err != nil {
+			return err
+		}
+	}
 	settings := req.object("EndpointConfig")
 	settings.setAddress(at)
 	req.set("EndpointConfig", settings)
@@ -115,6 +140,21 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 	r, end := ignoreClientCancel(r)
 	defer end()
 	s.toEngineNetwork(w, withBody(r, body), at.Network, "/connect")
+	return nil
+}
+
+// detach disconnects a container from a local part, as a step of the request r, and releases its address.
+func (s *Server) detach(r *http.Request, part, containerID string) error {
+	body, err := json.Marshal(network.DisconnectOptions{Container: containerID})
+	if err != nil {
+		return fmt.Errorf("disconnect container %s from network %s: %w", containerID, part, err)
+	}
+	answer := newBufferedAnswer()
+	s.toEngineNetwork(answer, withBody(r, body), part, "/disconnect")
+	if answer.status >= http.StatusBadRequest {
+		return httpapi.Errorf(answer.status, "%s", answer.message())
+	}
+	s.cfg.Local.SettleAttachments(r.Context())
 	return nil
 }
 
@@ -128,30 +168,13 @@ func (s *Server) afterDetach(next handler) handler {
 			return err
 		}
 		r = withBody(r, body)
-		answer := &bufferedAnswer{header: http.Header{}, status: http.StatusOK}
+		answer := newBufferedAnswer()
 		if err := next(answer, r); err != nil {
 			return err
 		}
 		s.cfg.Local.SettleAttachments(r.Context())
-		maps.Copy(w.Header(), answer.header)
-		w.WriteHeader(answer.status)
-		_, _ = w.Write(answer.body.Bytes())
+		answer.sendTo(w)
 		return nil
-	}
-}
-
-// bufferedAnswer is a ResponseWriter that keeps a short answer.
-type bufferedAnswer struct {
-	header http.Header
-	status int
-	body   bytes.Buffer
-}
-
-func (a *bufferedAnswer) Header() http.Header         { return a.header }
-func (a *bufferedAnswer) Write(p []byte) (int, error) { return a.body.Write(p) }
-func (a *bufferedAnswer) WriteHeader(status int) {
-	if status >= http.StatusOK { // 1xx answers precede the final one
-		a.status = status
 	}
 }
 
@@ -173,7 +196,7 @@ func (s *Server) localPartOf(ctx context.Context, ref string) string {
 		return "" // the engine answers the request itself with the error
 	}
 	for _, n := range list {
-		if n.Labels[labelNetworkID] == ref || n.Labels[labelNetworkName] == ref {
+		if namesID(ref, n.Labels[labelNetworkID]) || n.Labels[labelNetworkName] == ref {
 			return n.Name
 		}
 	}
@@ -271,6 +294,8 @@ func (o jsonObject) set(name string, v any) {
 
 // setAddress makes the settings of an endpoint ask for the allocated address.
 func (o jsonObject) setAddress(at *Attachment) {
+	// Tools that recreate a container send the id that they were shown, which the engine does not know.
+	delete(o, o.key("NetworkID"))
 	ipam := o.object("IPAMConfig")
 	ipam.set("IPv4Address", at.Address.String())
 	o.set("IPAMConfig", ipam)

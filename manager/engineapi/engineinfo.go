@@ -71,6 +71,7 @@ func (i *engineInfo) addHeaders(h http.Header) {
 			h[k] = v
 		}
 	}
+	announceVersion(h)
 }
 
 // needsPing reports whether to ask the engine for its headers now.

@@ -14,8 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/versions"
-
+	"github.com/miniswarm/miniswarm/internal/enginedial"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
@@ -36,15 +35,15 @@ func newEngine(address string, logger *slog.Logger) (*engine, error) {
 		return nil, err
 	}
 	e := &engine{address: address}
-	transport := &http.Transport{
+	var dialer enginedial.Dialer
+	transport := nearestVersion{&http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, network, addr)
+			return dialer.DialContext(ctx, network, addr)
 		},
 		DisableCompression:  true, // answers are passed on unchanged
 		MaxIdleConnsPerHost: 16,
 		IdleConnTimeout:     time.Minute,
-	}
+	}}
 	e.http = &http.Client{
 		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -88,6 +87,10 @@ func parseAddress(address string) (network, addr string, err error) {
 }
 
 func (e *engine) unreachable(err error) error {
+	if errors.Is(err, enginedial.ErrStopped) {
+		return httpapi.Errorf(http.StatusBadGateway, "the Docker Engine at %s does not answer: %v",
+			e.address, enginedial.ErrStopped)
+	}
 	return httpapi.Errorf(http.StatusBadGateway, "the Docker Engine at %s does not answer: %v; is it running?",
 		e.address, err)
 }
@@ -108,8 +111,7 @@ func (e *engine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	e.proxy.ServeHTTP(w, fullDuplex(w, r))
 }
 
-// open sends a request to the engine and returns the answer, whatever its status. If the API version in the path is too
-// new for the engine, open tries again without it. The caller closes the body.
+// open sends a request to the engine and returns the answer, whatever its status. The caller closes the body.
 func (e *engine) open(
 	ctx context.Context, method, path string, query url.Values, header http.Header,
 ) (*http.Response, error) {
@@ -124,12 +126,6 @@ func (e *engine) open(
 	resp, err := e.http.Do(req)
 	if err != nil {
 		return nil, e.unreachable(err)
-	}
-	m := versionPrefix.FindStringSubmatch(path)
-	if m != nil && resp.StatusCode == http.StatusBadRequest &&
-		versions.GreaterThan(m[1], resp.Header.Get("Api-Version")) {
-		resp.Body.Close()
-		return e.open(ctx, method, path[len(m[0])-len(m[2]):], query, header)
 	}
 	return resp, nil
 }

@@ -82,8 +82,15 @@ func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	var fromEngine io.ReadCloser
+	var ids networkIDs
 	if !req.swarmOnly() {
-		resp, err := s.engine.open(ctx, http.MethodGet, versionedPath(r, "/events"), r.URL.Query(), nil)
+		ids = s.networkIDs(ctx)
+		query := r.URL.Query()
+		if args := req.args.Clone(); args.Contains("network") {
+			ids.widenFilter(args)
+			query = withFilters(query, args)
+		}
+		resp, err := s.engine.open(ctx, http.MethodGet, versionedPath(r, "/events"), query, nil)
 		if err != nil {
 			return err
 		}
@@ -101,6 +108,7 @@ func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 	m := &eventMerger{w: w, flush: rc.Flush, req: req}
+	m.translate = func(line []byte) []byte { return s.translateEvent(ctx, ids, line) }
 	for _, ev := range past {
 		if req.matches(ev) {
 			m.past = append(m.past, ev)
@@ -116,6 +124,8 @@ type eventMerger struct {
 	flush func() error
 	req   eventRequest
 	past  []events.Message // past events of the cluster that are not written yet
+	// translate returns an event of the engine as clients see it; nil leaves it.
+	translate func(line []byte) []byte
 }
 
 // run writes until the request ends, its end time is reached, or one of the sources ends. When a source ends early the
@@ -207,7 +217,7 @@ func readLines(ctx context.Context, r io.Reader, lines chan<- []byte) {
 	}
 }
 
-// writeLine writes an event of the engine unchanged, after the earlier past events of the cluster.
+// writeLine writes an event of the engine, after the earlier past events of the cluster.
 func (m *eventMerger) writeLine(line []byte) error {
 	var at struct {
 		TimeNano int64 `json:"timeNano"`
@@ -216,6 +226,9 @@ func (m *eventMerger) writeLine(line []byte) error {
 		if err := m.writePast(time.Unix(0, at.TimeNano)); err != nil {
 			return err
 		}
+	}
+	if m.translate != nil {
+		line = m.translate(line)
 	}
 	if _, err := m.w.Write(append(line, '\n')); err != nil {
 		return err

@@ -52,6 +52,7 @@ type fakeLocal struct {
 	info    swarm.Info
 	control Control
 	err     error
+	locked  bool   // Init was asked for autolock
 	left    []bool // the force argument of each Leave
 	// attach implements Attach; nil if the cluster has no networks.
 	attach  func(req protocol.AttachRequest) (*Attachment, error)
@@ -112,6 +113,7 @@ func (l *fakeLocal) Init(_ context.Context, req swarm.InitRequest) (string, erro
 		LocalNodeState:   swarm.LocalNodeStateActive,
 		ControlAvailable: true,
 	}
+	l.locked = req.AutoLockManagers
 	return "node1", nil
 }
 

@@ -2,6 +2,8 @@ package engineapi
 
 import (
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -14,6 +16,11 @@ func (s *Server) initSwarm(w http.ResponseWriter, r *http.Request) error {
 	if err := httpapi.ReadJSON(r, &req); err != nil {
 		return err
 	}
+	if err := s.checkListenAddr(r, req.ListenAddr); err != nil {
+		return err
+	}
+	// Some clients, such as Docker's library for Python, set only the field of the specification.
+	req.AutoLockManagers = req.AutoLockManagers || req.Spec.EncryptionConfig.AutoLockManagers
 	if req.Spec.Name != "" && req.Spec.Name != cluster.ClusterName && !s.inCluster() {
 		return errClusterName
 	}
@@ -32,10 +39,25 @@ func (s *Server) inCluster() bool {
 	return state != "" && state != swarm.LocalNodeStateInactive
 }
 
+// checkListenAddr refuses a request without a listen address, as Docker does. The miniswarm command leaves the address
+// out to use the daemon's.
+func (s *Server) checkListenAddr(r *http.Request, addr string) error {
+	if addr != "" || s.inCluster() || strings.HasPrefix(r.UserAgent(), "miniswarm/") {
+		return nil
+	}
+	return httpapi.Errorf(http.StatusBadRequest, `invalid ListenAddr "": invalid empty address`)
+}
+
 func (s *Server) joinSwarm(w http.ResponseWriter, r *http.Request) error {
 	var req swarm.JoinRequest
 	if err := httpapi.ReadJSON(r, &req); err != nil {
 		return err
+	}
+	if err := s.checkListenAddr(r, req.ListenAddr); err != nil {
+		return err
+	}
+	if slices.Contains(req.RemoteAddrs, "") && !s.inCluster() {
+		return httpapi.Errorf(http.StatusBadRequest, `invalid remoteAddr "": invalid empty address`)
 	}
 	if len(req.RemoteAddrs) == 0 && !s.inCluster() {
 		return httpapi.Errorf(http.StatusBadRequest, "at least 1 RemoteAddr is required to join")

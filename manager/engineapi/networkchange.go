@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/filters"
@@ -65,7 +66,13 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	if snap := s.snapshot(r.Context()); snap != nil && snap.NetworkNamed(req.Name) != nil {
 		return specs.NetworkExists(req.Name)
 	}
-	s.toEngine(w, withBody(r, body))
+	answer := newBufferedAnswer()
+	s.toEngine(answer, withBody(r, body))
+	// The engine leaves drivers with global scope to its own swarm, which it does not have.
+	if notManager == nil && strings.Contains(answer.message(), "This node is not a swarm manager") {
+		return httpapi.InvalidArgumentf("plugin %s of type NetworkDriver is not supported in swarm mode", req.Driver)
+	}
+	answer.sendTo(w)
 	return nil
 }
 

@@ -23,6 +23,8 @@ import (
 const (
 	labelNetworkID   = "miniswarm.network.id"
 	labelNetworkName = "miniswarm.network.name"
+	// labelNodeLocal marks the local part of a network that is not an overlay network.
+	labelNodeLocal = "miniswarm.local.node.id"
 )
 
 // clientNetwork returns a network of the cluster as clients see it.
@@ -168,7 +170,7 @@ func (s *Server) localParts(ctx context.Context) ([]network.Inspect, error) {
 	for i := range list {
 		n := &list[i]
 		n.Name, n.ID = n.Labels[labelNetworkName], n.Labels[labelNetworkID]
-		n.Scope, n.Driver, n.Labels = specs.ScopeSwarm, specs.DriverOverlay, map[string]string{}
+		n.Scope, n.Driver, n.Labels = specs.ScopeSwarm, driverOf(*n), map[string]string{}
 	}
 	return list, nil
 }
@@ -261,6 +263,10 @@ func (s *Server) inspectNetwork(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// namesID reports whether ref is the id, or at least as much of it as lists show. A shorter text may be the name of
+// one of the engine's networks.
+func namesID(ref, id string) bool { return ref == id || len(ref) >= 12 && strings.HasPrefix(id, ref) }
+
 func networkNotFound(ref string) error {
 	return httpapi.Errorf(http.StatusNotFound, "network %s not found", ref)
 }
@@ -275,7 +281,7 @@ func (s *Server) findClusterNetwork(ctx context.Context, ref, scope string, verb
 			return nil, err
 		}
 		for i := range parts {
-			if parts[i].ID == ref || parts[i].Name == ref {
+			if namesID(ref, parts[i].ID) || parts[i].Name == ref {
 				s.addContainers(ctx, &parts[i])
 				return &parts[i], nil
 			}

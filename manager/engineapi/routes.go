@@ -77,6 +77,8 @@ func (s *Server) addRoutes() {
 		"DELETE /networks/{id}": s.removeAnyNetwork,
 		"POST /networks/prune":  s.pruneNetworks,
 
+		"GET /containers/json":           s.listContainers,
+		"GET /containers/{id}/json":      s.inspectContainer,
 		"POST /containers/create":        s.createContainer,
 		"POST /networks/{id}/connect":    s.connectContainer,
 		"POST /networks/{id}/disconnect": s.afterDetach(s.disconnectContainer),

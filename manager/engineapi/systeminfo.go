@@ -165,7 +165,7 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 		for key, v := range map[string]string{
 			"Version":       s.cfg.Version,
 			"ApiVersion":    fallbackAPIVersion,
-			"MinAPIVersion": "1.24",
+			"MinAPIVersion": minAPIVersion,
 			"Os":            runtime.GOOS,
 			"Arch":          runtime.GOARCH,
 		} {
@@ -193,6 +193,7 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	answer["Components"] = all
+	announceVersions(answer)
 	httpapi.WriteJSON(w, http.StatusOK, answer)
 	return nil
 }

@@ -1,20 +1,54 @@
 package httpapi
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io"
 	"mime"
 	"net/http"
+	"reflect"
 )
 
 // WriteJSON answers a request with v. Errors of the connection are ignored: the client is gone.
 func WriteJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
+	if list := reflect.ValueOf(v); list.Kind() == reflect.Slice && list.Len() > 0 &&
+		list.Type().Name() == "" && list.Type().Elem().Kind() == reflect.Struct {
+		writeList(w, list)
+		return
+	}
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	_ = enc.Encode(v)
+}
+
+// listChunk is how many bytes of a list are collected before they are sent.
+const listChunk = 64 << 10
+
+// writeList writes a list element by element. The encoder would build the whole text in one buffer. Copying hundreds of
+// megabytes cannot be preempted, and all goroutines stand still while the garbage collector waits for it.
+func writeList(w io.Writer, list reflect.Value) {
+	var buf bytes.Buffer
+	enc := json.NewEncoder(&buf)
+	enc.SetEscapeHTML(false)
+	separator := byte('[')
+	for i := range list.Len() {
+		buf.WriteByte(separator)
+		separator = ','
+		if enc.Encode(list.Index(i).Addr().Interface()) != nil {
+			return // the client sees an incomplete list
+		}
+		buf.Truncate(buf.Len() - 1) // the encoder's line break
+		if buf.Len() >= listChunk {
+			if _, err := buf.WriteTo(w); err != nil {
+				return
+			}
+		}
+	}
+	buf.WriteString("]\n")
+	_, _ = buf.WriteTo(w)
 }
 
 // MaxBody is the largest request body that is read. A service with the largest allowed configs is well below it.

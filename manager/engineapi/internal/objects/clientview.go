@@ -6,8 +6,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// ClientTask returns a task as clients see it. A task with a node always has a container status, if only an empty one,
-// because visualizers read the status without a check.
+// ClientTask returns a task as clients see it. As in Swarm, a task has no container status before it has a
+// container, and always one from its start on, if only an empty one.
 func ClientTask(t *cluster.Task) swarm.Task {
 	out := t.Task
 	if out.Labels == nil {
@@ -16,7 +16,10 @@ func ClientTask(t *cluster.Task) swarm.Task {
 	if out.Spec.Runtime == swarm.RuntimeContainer {
 		out.Spec.Runtime = "" // Docker shows the runtime in services only
 	}
-	if out.Status.ContainerStatus == nil && out.NodeID != "" {
+	switch status, early := out.Status.ContainerStatus, cluster.Before(out.Status.State, swarm.TaskStateStarting); {
+	case early && status != nil && status.ContainerID == "":
+		out.Status.ContainerStatus = nil
+	case !early && status == nil && out.NodeID != "":
 		out.Status.ContainerStatus = &swarm.ContainerStatus{}
 	}
 	return out

@@ -1,0 +1,29 @@
+package engineapi
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// statusPaths say how the daemon is, so they answer while it starts.
+var statusPaths = []string{"/_ping", "/version", "/healthz", "/readyz", "/metrics", "/miniswarm/doctor"}
+
+// awaitStartup holds requests while the daemon reads its membership from disk. Until then a manager would say that it
+// is none. Docker opens its socket only afterwards, and has the same time limit.
+func (s *Server) awaitStartup(next http.Handler) http.Handler {
+	starting := func() bool { return s.cfg.Local.Info().LocalNodeState == swarm.LocalNodeStatePending }
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !slices.Contains(statusPaths, r.URL.Path) && starting() {
+			ctx, cancel := context.WithTimeout(r.Context(), managerTimeout)
+			for starting() && ctx.Err() == nil {
+				time.Sleep(leaderPoll)
+			}
+			cancel()
+		}
+		next.ServeHTTP(w, r)
+	})
+}
