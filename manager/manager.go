@@ -153,7 +153,7 @@ func (m *Manager) Dial(ctx context.Context, nodeID string) (net.Conn, error) {
 }
 
 // Reachability returns whether the raft group reaches a manager. Only the leader knows this for all managers. It is
-// unknown for a new member that has not connected yet.
+// unknown for a new member that does not vote yet: until then the cluster cannot count on it.
 func (m *Manager) Reachability(nodeID string) swarm.Reachability {
 	if nodeID == m.cfg.NodeID {
 		return swarm.ReachabilityReachable
@@ -165,10 +165,10 @@ func reachability(members []protocol.Member, reachable func(raftID uint64) bool,
 	for _, m := range members {
 		switch {
 		case m.NodeID != nodeID:
-		case reachable(m.RaftID):
-			return swarm.ReachabilityReachable
 		case m.Learner:
 			return swarm.ReachabilityUnknown
+		case reachable(m.RaftID):
+			return swarm.ReachabilityReachable
 		}
 	}
 	return swarm.ReachabilityUnreachable

@@ -466,7 +466,7 @@ func TestReachability(t *testing.T) {
 	for node, want := range map[string]swarm.Reachability{
 		"voter":   swarm.ReachabilityReachable,
 		"lost":    swarm.ReachabilityUnreachable,
-		"learner": swarm.ReachabilityReachable,
+		"learner": swarm.ReachabilityUnknown,
 		"new":     swarm.ReachabilityUnknown,
 		"none":    swarm.ReachabilityUnreachable,
 	} {
