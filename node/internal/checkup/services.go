@@ -1,6 +1,7 @@
 package checkup
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -42,37 +43,42 @@ func Services(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	return out
 }
 
-// service compares a service's running tasks with the declared number. It returns ok for a job, which may end.
+// service compares a service's working replicas with the declared number. It returns ok for a job, which may end.
 func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f doctor.Finding, ok bool) {
 	if s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil {
 		return doctor.Finding{}, true
 	}
-	running, waiting, reason := 0, 0, ""
-	for t := range snap.TasksOfService(s.ID) {
-		switch {
-		case !t.Wanted():
-		case t.Status.State == swarm.TaskStateRunning:
+	var want, running, well int
+	var problem, gaveUp string
+	for _, r := range replicasOf(snap, s) {
+		if r.current == nil {
+			_, why := r.lastEnd(time.Time{})
+			gaveUp = cmp.Or(gaveUp, why)
+			continue
+		}
+		want++
+		if r.current.Status.State == swarm.TaskStateRunning {
 			running++
-		case now.Sub(t.CreatedAt) > startupTime || t.Status.Err != "":
-			waiting++
-			if t.Status.Err != "" {
-				reason = "; " + t.Status.Err
-			}
-		default:
-			return doctor.Finding{}, true // it is starting
+		}
+		if p := r.problem(now); p == "" {
+			well++
+		} else {
+			problem = cmp.Or(problem, p)
 		}
 	}
-	want := running + waiting
 	if r := s.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
 		want = int(*r.Replicas)
 	}
-	if running >= want {
+	if well >= want {
 		return doctor.Finding{}, true
+	}
+	if problem = cmp.Or(problem, gaveUp); problem != "" {
+		problem = "; " + problem
 	}
 	name := s.Spec.Name
 	return doctor.Bad("services",
-		"Find the reason: 'miniswarm service ps "+name+"' and 'miniswarm service explain "+name+"'.",
-		"%s: %d of %d tasks run%s", name, running, want, reason), false
+		"Find the reason: 'miniswarm service explain "+name+"' and 'miniswarm service logs "+name+"'.",
+		"%s: %d of %d tasks run%s", name, running, want, problem), false
 }
 
 // limit shortens a long list of findings of one kind.

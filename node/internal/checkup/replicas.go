@@ -1,0 +1,76 @@
+package checkup
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// crashWindow is the time within which a replica must end twice to be in a crash loop.
+const crashWindow = 5 * time.Minute
+
+// replica has the tasks of one slot, or of one node in a global service.
+type replica struct {
+	current *cluster.Task   // the wanted task that has come furthest; nil if there is none
+	ended   []*cluster.Task // the tasks that ended by themselves
+}
+
+// replicasOf returns the replicas of a service, in a fixed order.
+func replicasOf(snap *cluster.Snapshot, s *cluster.Service) (all []*replica) {
+	bySlot := map[string]*replica{}
+	for t := range snap.TasksOfService(s.ID) {
+		r := bySlot[t.SlotName()]
+		if r == nil {
+			r = &replica{}
+			bySlot[t.SlotName()], all = r, append(all, r)
+		}
+		switch state := t.Status.State; {
+		case state == swarm.TaskStateFailed, state == swarm.TaskStateRejected, state == swarm.TaskStateComplete:
+			r.ended = append(r.ended, t)
+		case t.Wanted() && (r.current == nil || cluster.Before(r.current.Status.State, state)):
+			r.current = t
+		}
+	}
+	return all
+}
+
+// lastEnd returns how many tasks have ended since a time, and why the last one did. Tasks of an earlier spec do not
+// count: the update may have removed the cause.
+func (r *replica) lastEnd(since time.Time) (count int, why string) {
+	var last time.Time
+	for _, t := range r.ended {
+		at := cmp.Or(t.AppliedAt, t.Status.Timestamp)
+		if at.Before(since) || r.current != nil && t.SpecVersion != r.current.SpecVersion {
+			continue
+		}
+		if count++; !at.Before(last) {
+			last, why = at, cmp.Or(t.Status.Err, "exit code 0")
+		}
+	}
+	return count, why
+}
+
+// problem returns what is wrong with the current task, or "" if it runs or is starting for the first time.
+func (r *replica) problem(now time.Time) string {
+	t := r.current
+	switch ends, why := r.lastEnd(now.Add(-crashWindow)); {
+	case t.Status.State != swarm.TaskStateRunning && t.Status.Err != "":
+		return t.Status.Err
+	case ends > 1:
+		return "its tasks keep ending: " + why
+	case t.Status.State == swarm.TaskStateRunning:
+		return ""
+	case ends > 0:
+		return why
+	case t.StartAfter.After(t.CreatedAt): // the cluster keeps no history
+		return "a task has ended and is being restarted"
+	case now.Sub(t.CreatedAt) <= startupTime:
+		return ""
+	case t.Status.State == swarm.TaskStateStarting:
+		return "a container has not become healthy yet"
+	}
+	return "a task is still " + string(t.Status.State)
+}

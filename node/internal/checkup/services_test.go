@@ -1,0 +1,63 @@
+package checkup
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+func TestServicesThatKeepFailing(t *testing.T) {
+	task := func(state swarm.TaskState, ago time.Duration, err string) cluster.Task {
+		var task cluster.Task
+		task.ServiceID, task.Slot, task.DesiredState = "web", 1, swarm.TaskStateRunning
+		task.Status = swarm.TaskStatus{State: state, Timestamp: now.Add(-ago), Err: err}
+		if cluster.Terminal(state) {
+			task.DesiredState = swarm.TaskStateShutdown
+		}
+		return task
+	}
+	crashed := task(swarm.TaskStateFailed, 10*time.Second, "task: non-zero exit (1)")
+	unhealthy := task(swarm.TaskStateFailed, 20*time.Second, "unhealthy container")
+	ended, longAgo := task(swarm.TaskStateComplete, time.Second, ""), task(swarm.TaskStateFailed, time.Hour, "exit")
+	starting, running := task(swarm.TaskStateStarting, 0, ""), task(swarm.TaskStateRunning, 0, "")
+	ofOldSpec, delayed := crashed, task(swarm.TaskStateReady, 0, "")
+	ofOldSpec.SpecVersion.Index, delayed.StartAfter = 99, now.Add(4*time.Second)
+	for _, c := range []struct {
+		name  string
+		tasks []cluster.Task
+		age   time.Duration
+		says  string // "": nothing is wrong
+	}{
+		{"between two crashes", []cluster.Task{crashed, crashed, delayed}, time.Second,
+			"web: 0 of 1 tasks run; its tasks keep ending: task: non-zero exit (1)"},
+		{"running for a moment", []cluster.Task{crashed, crashed, running}, time.Second, "keep ending"},
+		{"a command that ends", []cluster.Task{ended, ended, running}, time.Second, "keep ending: exit code 0"},
+		{"no history", []cluster.Task{delayed}, time.Second, "0 of 1 tasks run; a task has ended"},
+		{"unhealthy again", []cluster.Task{unhealthy, starting}, time.Second, "0 of 1 tasks run; unhealthy"},
+		{"never healthy", []cluster.Task{starting}, time.Minute, "has not become healthy"},
+		{"no more attempts", []cluster.Task{longAgo}, time.Hour, "0 of 1 tasks run; exit"},
+		{"one crash", []cluster.Task{crashed, running}, time.Second, ""},
+		{"crashes long ago", []cluster.Task{longAgo, longAgo, running}, time.Hour, ""},
+		{"corrected", []cluster.Task{ofOldSpec, ofOldSpec, starting}, time.Second, ""},
+	} {
+		s := &cluster.Service{}
+		s.ID, s.Spec.Name, s.Spec.Mode.Replicated = "web", "web", &swarm.ReplicatedService{Replicas: new(uint64(1))}
+		changes := []cluster.Change{cluster.CreateOf(s)}
+		for i, task := range c.tasks {
+			task.ID = fmt.Sprint("task", i)
+			changes = append(changes, cluster.CreateOf(&task))
+		}
+		level := doctor.Warning
+		if c.says == "" {
+			level = doctor.Ok
+		}
+		if fs := Services(snapshot(t, now.Add(-c.age), changes...), now); !has(fs, "services", level, c.says) {
+			t.Errorf("%s: %+v", c.name, fs)
+		}
+	}
+}
