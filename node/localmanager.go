@@ -35,6 +35,7 @@ type localManager struct {
 	store      *raftstore.Store
 	manager    *manager.Manager
 	transport  raftstore.Transport // of store
+	opened     time.Time
 }
 
 // openManager opens the store and prepares the manager. first returns the first objects of a new cluster, nil if the
@@ -92,7 +93,7 @@ func (m *membership) openManager(raftID uint64, first func() *cluster.Txn, peers
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	return &localManager{membership: m, store: store, manager: mgr, transport: transport}, nil
+	return &localManager{membership: m, store: store, manager: mgr, transport: transport, opened: time.Now()}, nil
 }
 
 func (m *membership) raftDir() string { return filepath.Join(m.node.cfg.StateDir, statedir.RaftDir) }

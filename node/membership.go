@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -41,6 +42,8 @@ type membership struct {
 	names   *names.Server // nil without a data plane
 	renewer *identity.Renewer
 	roles   *role.Supervisor[*localManager]
+	// removed is set from the removal of this manager until its node has a session again.
+	removed atomic.Pointer[recoverySearch]
 
 	// locked says that the data keys cannot be read. The agent and the data plane run, and nothing else.
 	locked bool

@@ -178,6 +178,7 @@ func (n *Node) Run(ctx context.Context) error {
 	})
 	g.Go(func() error { return n.api.Run(gctx) })
 	g.Go(func() error { n.restartAfterFailures(gctx); return nil })
+	g.Go(func() error { n.followRecoveries(gctx); return nil })
 	g.Go(func() error { n.watchAddress(gctx); return nil })
 	g.Go(func() error {
 		n.resumeLocked()

@@ -75,7 +75,7 @@ func (n *Node) Rejoin(ctx context.Context, addr string) error {
 // cluster, the managers get to know each other. If it is a later recovery, this manager ends, and rejoinManager
 // returns the membership that continues as a worker.
 func (n *Node) rejoinManager(ctx context.Context, m *membership, lm *localManager, addr string) (*membership, error) {
-	epoch, err := n.askEpoch(ctx, addr)
+	epoch, err := n.askEpoch(ctx, "", addr)
 	if err != nil {
 		return nil, httperr.Unavailable("ask the manager at %s for its cluster: %v", addr, explainUntrusted(err))
 	}
@@ -156,9 +156,10 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 	return nil
 }
 
-// askEpoch asks a manager for the epoch of its cluster. The manager proves that it belongs to this node's cluster.
-func (n *Node) askEpoch(ctx context.Context, addr string) (uint64, error) {
-	client := &http.Client{Transport: newManagerTransport(n.credentials, "")}
+// askEpoch asks a manager for the epoch of its cluster. The manager proves that it belongs to this node's cluster,
+// and that it has the node id unless that is empty.
+func (n *Node) askEpoch(ctx context.Context, nodeID, addr string) (uint64, error) {
+	client := &http.Client{Transport: newManagerTransport(n.credentials, nodeID)}
 	defer client.CloseIdleConnections()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+addr+protocol.PathEpoch, nil)
 	if err != nil {

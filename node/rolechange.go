@@ -75,7 +75,10 @@ func (m machine) Open(answer *protocol.JoinResponse) (*localManager, error) {
 	return m.openManager(answer.RaftID, nil, answer.Members)
 }
 
-func (m machine) Removed(lm *localManager) { m.saveRemovalEpoch(lm) }
+func (m machine) Removed(lm *localManager) {
+	m.saveRemovalEpoch(lm)
+	m.removed.Store(lm.recoverySearch(true))
+}
 
 // Retire deletes what only a manager needs: the replica and the data keys. A worker's certificate does without them.
 func (m machine) Retire() error {

@@ -1,0 +1,129 @@
+package node
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+)
+
+// A cluster may have been recovered on one of its workers while its managers were away. A recovered cluster contacts
+// nobody, so a manager that returns asks the nodes that it knows. It must not follow a backup that somebody tries out
+// beside a working cluster. A working cluster marks such a node as down, and nodes that were down are not asked.
+
+const (
+	// searchPause is the pause between two rounds of questions. It is longer than an election.
+	searchPause = 3 * time.Second
+	// returnTime is how long a manager counts as just returned.
+	returnTime = 2 * time.Minute
+	// searchWidth is how many nodes are asked at a time.
+	searchWidth = 32
+)
+
+// recoverySearch is what a manager knows when it looks for a recovery of its cluster.
+type recoverySearch struct {
+	snap    *cluster.Snapshot
+	members []protocol.Member
+	epoch   uint64
+	opened  time.Time // when the manager started
+	// lost says that the manager has no leader, or that another manager has told it that it was removed.
+	lost bool
+}
+
+func (lm *localManager) recoverySearch(lost bool) *recoverySearch {
+	epoch, _ := lm.store.Epoch()
+	return &recoverySearch{lm.store.Snapshot(), lm.store.Members(), epoch, lm.opened, lost}
+}
+
+// candidates returns the addresses at which the cluster may have been recovered, by node id. Workers do not report a
+// cluster port, so they are asked at the given one.
+func (s *recoverySearch) candidates(port string, now time.Time) map[string]string {
+	addrs := map[string]string{}
+	for n := range s.snap.Nodes() {
+		down := n.Status.State == swarm.NodeStateDown
+		missedSinceReturn := down && n.UpdatedAt.After(s.opened) && now.Sub(s.opened) < returnTime
+		if n.Status.Addr != "" && (missedSinceReturn || s.lost && !down) {
+			addrs[n.ID] = net.JoinHostPort(n.Status.Addr, port)
+		}
+	}
+	for _, m := range s.members {
+		if s.lost {
+			addrs[m.NodeID] = m.Addr
+		}
+	}
+	return addrs
+}
+
+// follows reports whether the manager gives up its cluster for the one with that epoch.
+func (s *recoverySearch) follows(epoch uint64) bool {
+	return epoch > s.epoch && (s.lost || cluster.EpochTime(epoch).Before(s.opened))
+}
+
+// followRecoveries makes a worker of this manager when it finds that its cluster was recovered without it. It returns
+// when ctx ends.
+func (n *Node) followRecoveries(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(searchPause):
+		}
+		m := n.current()
+		if m == nil || m.locked {
+			continue
+		}
+		if addr := m.findRecovery(ctx); addr != "" && n.current() == m {
+			if err := n.Rejoin(ctx, addr); err != nil && ctx.Err() == nil {
+				n.cfg.Logger.Warn("join recovered cluster failed", "addr", addr, "err", err)
+			}
+		}
+	}
+}
+
+// findRecovery returns the address of the manager that has recovered this manager's cluster, or "".
+func (m *membership) findRecovery(ctx context.Context) string {
+	if m.agent.Status().Leader != "" {
+		m.removed.Store(nil)
+	}
+	search := m.removed.Load()
+	if lm := m.manager(); lm != nil {
+		_, loaded := lm.store.Epoch()
+		_, withoutLeader, hadLeader := lm.store.Stale()
+		if !loaded || time.Since(lm.opened) < searchPause/2 { // the manager has yet to hear from the others
+			return ""
+		}
+		search = lm.recoverySearch(!hadLeader || withoutLeader > searchPause)
+	}
+	if search == nil {
+		return ""
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var found atomic.Value
+	var asking errgroup.Group
+	asking.SetLimit(searchWidth)
+	_, port, _ := net.SplitHostPort(m.state.AdvertiseAddr)
+	for id, addr := range search.candidates(port, time.Now()) {
+		if addr == m.state.AdvertiseAddr {
+			continue
+		}
+		asking.Go(func() error {
+			ctx, done := context.WithTimeout(ctx, searchPause)
+			defer done()
+			if epoch, err := m.node.askEpoch(ctx, id, addr); err == nil && search.follows(epoch) {
+				found.Store(addr)
+				cancel()
+			}
+			return nil
+		})
+	}
+	_ = asking.Wait()
+	addr, _ := found.Load().(string)
+	return addr
+}

@@ -1,0 +1,73 @@
+package node
+
+import (
+	"bytes"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/manager/backup"
+)
+
+// The cluster is recovered on its worker while the managers are away. One manager returns: as the only one it leads
+// again, as one of two it has no quorum.
+func TestReturningManagerFindsTheRecoveredCluster(t *testing.T) {
+	t.Parallel()
+	for name, managers := range map[string]int{"with a quorum": 1, "without a quorum": 2} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newTestCluster(t, managers, 0)
+			first, worker, key := c.nodes[0], c.addDaemon(), backup.NewRecoveryKey()
+			addr := first.current().state.AdvertiseAddr
+			_, port, _ := net.SplitHostPort(addr)
+			must(t, worker.Join(t.Context(), swarm.JoinRequest{
+				ListenAddr:  "127.0.0.7:" + port,
+				RemoteAddrs: []string{addr},
+				JoinToken:   snapshot(t, first).Cluster().JoinTokens.Worker,
+			}))
+			awaitSession(t, c.leader(), worker)
+			write(t, first, "kept")
+			data := backUp(t, first, key)
+			for i := range managers {
+				c.stop(i)
+			}
+			req := backup.RecoverRequest{FromBackup: true, Secret: key.Text()}
+			_, err := worker.Recover(t.Context(), req, bytes.NewReader(data))
+			must(t, err)
+			awaitWorkerAfterRecovery(t, worker, c.restart(0))
+		})
+	}
+}
+
+func TestWorkingClusterIgnoresATrialOfItsBackup(t *testing.T) {
+	opened := time.Unix(1e9, 0)
+	const ready, down = swarm.NodeStateReady, swarm.NodeStateDown
+	for _, tt := range []struct {
+		name                    string
+		state                   swarm.NodeState
+		recovered, changed, now time.Duration // since the manager's start
+		lost, want              bool
+	}{
+		{"return without a quorum", ready, -time.Hour, -2 * time.Hour, time.Second, true, true},
+		{"return with a quorum", down, -time.Hour, 5 * time.Second, time.Minute, false, true},
+		{"manager that was cut off", ready, time.Hour, 0, 2 * time.Hour, true, true},
+		{"trial", down, time.Hour, time.Hour, time.Hour, false, false},
+		{"trial soon after a start", down, time.Second, 5 * time.Second, time.Minute, false, false},
+		{"restart during a trial", down, -time.Hour, -time.Hour, time.Second, true, false},
+		{"lost quorum during a trial", down, time.Hour, time.Hour, 2 * time.Hour, true, false},
+	} {
+		n, state := &cluster.Node{}, cluster.NewState()
+		n.ID, n.Status = "worker", swarm.NodeStatus{State: tt.state, Addr: "192.0.2.3"}
+		txn := &cluster.Txn{Time: opened.Add(tt.changed), Changes: []cluster.Change{cluster.CreateOf(n)}}
+		_, err := state.Apply(txn, 1)
+		must(t, err)
+		s := recoverySearch{snap: state.Snapshot(), opened: opened, lost: tt.lost}
+		asked := s.candidates("2377", opened.Add(tt.now))["worker"] == "192.0.2.3:2377"
+		if got := asked && s.follows(cluster.NextEpoch(0, opened.Add(tt.recovered), 0)); got != tt.want {
+			t.Errorf("%s: follows %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
