@@ -21,6 +21,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
+	"github.com/tidwall/gjson"
 )
 
 //lint:file-ignore SA1019 Docker's own command is what ours is compared with.
@@ -40,7 +41,7 @@ func (rec *recorder) ServeHTTP(w http.ResponseWriter, r *http.Request, to http.H
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead && r.URL.Path != "/miniswarm/check" {
 		var indented bytes.Buffer
 		if json.Indent(&indented, body, "", "  ") != nil {
 			indented.Write(body)
@@ -98,7 +99,7 @@ func (rec *recorder) sorted() []string {
 	return out
 }
 
-// "stack deploy" sends the same requests as Docker's for every file that Docker accepts.
+// "stack deploy" sends the same requests as Docker's for every file that both read alike.
 func TestStackDeployWritesTheSameAsDocker(t *testing.T) {
 	t.Setenv("FROM_ENV", "from the environment")
 	t.Setenv("EMPTY", "")
@@ -127,22 +128,8 @@ func TestStackDeployWritesTheSameAsDocker(t *testing.T) {
 			args = append(append(args, strings.Fields(c.more)...), "shop")
 
 			host, docker := record(t)
-			dc, err := command.NewDockerCli(command.WithCombinedStreams(io.Discard))
-			if err != nil {
-				t.Fatal(err)
-			}
-			opts := flags.NewClientOptions()
-			opts.Hosts = []string{host}
-			if err := dc.Initialize(opts); err != nil {
-				t.Fatal(err)
-			}
 			for range 2 { // the second time updates
-				cmd := stack.NewStackCommand(dc)
-				cmd.SetArgs(args)
-				cmd.SilenceUsage = true
-				if err := cmd.ExecuteContext(t.Context()); err != nil {
-					t.Fatalf("docker stack deploy: %v", err)
-				}
+				dockerStack(t, host, args...)
 			}
 			host, ours := record(t)
 			for range 2 {
@@ -151,6 +138,9 @@ func TestStackDeployWritesTheSameAsDocker(t *testing.T) {
 				}
 			}
 			want, got := docker.sorted(), ours.sorted()
+			if strings.Contains(c.files, " ") { // Docker sorts the mounts of merged files
+				want, got = sortMounts(want), sortMounts(got)
+			}
 			if len(want) == 0 {
 				t.Fatal("nothing was written")
 			}
@@ -158,5 +148,57 @@ func TestStackDeployWritesTheSameAsDocker(t *testing.T) {
 				t.Errorf("Docker's requests (-) and ours (+):\n%s", diff)
 			}
 		})
+	}
+}
+
+func sortMounts(writes []string) []string {
+	for i, w := range writes {
+		if mounts := gjson.Get(w, "TaskTemplate.ContainerSpec.Mounts"); mounts.Exists() {
+			var all []string
+			for _, m := range mounts.Array() {
+				all = append(all, m.Raw)
+			}
+			slices.Sort(all)
+			writes[i] = strings.Replace(w, mounts.Raw, strings.Join(all, ","), 1)
+		}
+	}
+	return writes
+}
+
+// dockerStack runs Docker's own command.
+func dockerStack(t *testing.T, host string, args ...string) {
+	t.Helper()
+	dc, err := command.NewDockerCli(command.WithCombinedStreams(io.Discard))
+	if err != nil {
+		t.Fatal(err)
+	}
+	opts := flags.NewClientOptions()
+	opts.Hosts = []string{host}
+	if err := dc.Initialize(opts); err != nil {
+		t.Fatal(err)
+	}
+	cmd := stack.NewStackCommand(dc)
+	cmd.SetArgs(args)
+	cmd.SilenceUsage = true
+	if err := cmd.ExecuteContext(t.Context()); err != nil {
+		t.Fatalf("docker stack deploy: %v", err)
+	}
+}
+
+// Earlier releases read files with Docker's loader, which spells some values in another way.
+func TestDeployingAfterDockerChangesNothing(t *testing.T) {
+	for _, files := range []string{"spelling", "spelling spelling", "everything override"} {
+		args := []string{"stack", "deploy", "--detach", "shop"}
+		for _, file := range strings.Fields(files) {
+			args = append(args, "-c", "testdata/corpus/"+file+".yml")
+		}
+		host, _ := record(t)
+		dockerStack(t, host, args[1:]...)
+		inspect := []string{"service", "inspect", "--format", "{{json .Spec}}", "shop_web"}
+		_, before, _ := callAt(t, host, inspect...)
+		code, _, errs := callAt(t, host, args...)
+		if _, after, _ := callAt(t, host, inspect...); code != 0 || before == "" || after != before {
+			t.Errorf("%s: code %d, %s\n%s", files, code, errs, cmp.Diff(before, after))
+		}
 	}
 }

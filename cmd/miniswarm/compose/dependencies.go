@@ -1,13 +1,12 @@
 package compose
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/compose/types"
-	"gopkg.in/yaml.v3"
 )
 
 // Condition is a condition of depends_on.
@@ -35,64 +34,6 @@ type Dependency struct {
 	Place string
 }
 
-// dependsOnItem is an item of depends_on.
-type dependsOnItem struct {
-	condition Condition
-	optional  bool
-	file      string
-	line      int
-}
-
-// translateDependsOn moves the items of depends_on to the stack, and leaves the short form for Docker's loader.
-func translateDependsOn(svc *service, key, value *yaml.Node) error {
-	items := svc.file.stack.dependsOn[svc.name]
-	if items == nil {
-		items = make(map[string]dependsOnItem)
-		svc.file.stack.dependsOn[svc.name] = items
-	}
-	switch value.Kind {
-	case yaml.SequenceNode:
-		for _, item := range value.Content {
-			name, err := svc.value(item, "depends_on")
-			if err != nil {
-				return err
-			}
-			items[name] = dependsOnItem{condition: Started, file: svc.file.name, line: item.Line}
-		}
-	case yaml.MappingNode:
-		names := listNode(value.Line)
-		for k, v := range entries(value) {
-			item, err := svc.dependsOnItem(k, v)
-			if err != nil {
-				return err
-			}
-			items[k.Value] = item
-			names.Content = append(names.Content, stringNode(k.Value, k.Line))
-		}
-		set(svc.node, "depends_on", names, key.Line)
-	}
-	return nil
-}
-
-// dependsOnItem returns an item of the long form of depends_on.
-func (svc *service) dependsOnItem(name, value *yaml.Node) (dependsOnItem, error) {
-	item := dependsOnItem{condition: Started, file: svc.file.name, line: name.Line}
-	if n := get(value, "condition"); n != nil {
-		text, err := svc.value(n, "depends_on", name.Value, "condition")
-		if err != nil {
-			return item, err
-		}
-		item.condition = Condition(text)
-		if !slices.Contains([]Condition{Started, Healthy, Completed}, item.condition) {
-			text := fmt.Sprintf("unknown condition %q: use %s, %s or %s", text, Started, Healthy, Completed)
-			return item, svc.errorAt(n.Line, text, "depends_on", name.Value, "condition")
-		}
-	}
-	required, err := svc.boolValue(get(value, "required"), true, "depends_on", name.Value, "required")
-	item.optional = !required
-	return item, err
-}
-
 // resolveDependencies fills in Depends. It returns an error if a service does not exist or can never meet its
 // condition.
 func (s *Stack) resolveDependencies() error {
@@ -100,25 +41,25 @@ func (s *Stack) resolveDependencies() error {
 	for i := range s.Config.Services {
 		services[s.Config.Services[i].Name] = &s.Config.Services[i]
 	}
-	for _, name := range slices.Sorted(maps.Keys(services)) {
-		services[name].DependsOn = nil
-		for _, target := range slices.Sorted(maps.Keys(s.dependsOn[name])) {
-			item := s.dependsOn[name][target]
-			if services[target] == nil && item.optional {
+	for _, name := range sortedKeys(services) {
+		for _, target := range sortedKeys(s.services[name].DependsOn) {
+			item, other := s.services[name].DependsOn[target], services[target]
+			if other == nil && !item.Required {
 				continue
 			}
-			path := "services." + name + ".depends_on." + target
-			if text := s.checkDependency(target, services[target], item.condition); text != "" {
-				return &FileError{File: item.file, Line: item.line, Path: path, Text: text}
+			at := s.findWord(target, "services", name, "depends_on")
+			at.path = "services." + name + ".depends_on." + target
+			if other != nil && other.Deploy.Replicas != nil && *other.Deploy.Replicas == 0 {
+				s.note(at, "ignored: "+target+" has 0 replicas")
+				continue
 			}
-			position := fmt.Sprintf("%s:%d: %s", item.file, item.line, path)
+			condition := cmp.Or(Condition(item.Condition), Started)
+			if text := s.checkDependency(target, other, condition); text != "" {
+				return at.error(text)
+			}
+			position := fmt.Sprintf("%s:%d: %s", at.file, at.line, at.path)
 			services[name].DependsOn = append(services[name].DependsOn, target)
-			s.Depends[name] = append(s.Depends[name], Dependency{
-				Service:   target,
-				Condition: item.condition,
-				Position:  position,
-				Place:     position,
-			})
+			s.Depends[name] = append(s.Depends[name], Dependency{target, condition, position, position})
 		}
 	}
 	_, err := s.Waves()
@@ -128,13 +69,11 @@ func (s *Stack) resolveDependencies() error {
 // checkDependency returns why a service can never meet a condition, or "". svc is nil if the service does not exist.
 func (s *Stack) checkDependency(name string, svc *types.ServiceConfig, condition Condition) string {
 	switch {
-	case svc == nil && len(s.profiles[name]) > 0:
-		profiles := strings.Join(s.profiles[name], " or ")
+	case svc == nil && s.services[name] != nil:
+		profiles := strings.Join(s.services[name].Profiles, " or ")
 		return fmt.Sprintf("service %s is deployed only with --profile %s", name, profiles)
 	case svc == nil:
 		return "there is no such service"
-	case svc.Deploy.Replicas != nil && *svc.Deploy.Replicas == 0:
-		return fmt.Sprintf("%s has 0 replicas, so it never meets the condition %s", name, condition)
 	case condition == Completed && !s.canComplete(svc):
 		return fmt.Sprintf("%s is restarted whenever it ends, so it never meets the condition %s: "+
 			"set its deploy.restart_policy.condition to none or on-failure, or its deploy.mode to replicated-job",
@@ -157,13 +96,8 @@ func (s *Stack) canComplete(svc *types.ServiceConfig) bool {
 		return false
 	case "", "no":
 		svc.Deploy.RestartPolicy = &types.RestartPolicy{Condition: "none"}
-		file, line := s.position("services", svc.Name)
-		s.Notes = append(s.Notes, Note{
-			File: file,
-			Line: line,
-			Path: "services." + svc.Name,
-			Text: "deploy.restart_policy.condition is read as none, because other services wait until it has completed",
-		})
+		s.note(s.find("services", svc.Name),
+			"deploy.restart_policy.condition is read as none, because other services wait until it has completed")
 	}
 	return true
 }
@@ -185,7 +119,7 @@ func (s *Stack) Waves() ([][]string, error) {
 			}
 		}
 		if len(wave) == 0 {
-			names := slices.Sorted(maps.Keys(remaining))
+			names := sortedKeys(remaining)
 			text := "the services depend on each other in a cycle: " + strings.Join(names, ", ")
 			return nil, s.errorAt(text, "services", names[0], "depends_on")
 		}

@@ -5,16 +5,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/docker/cli/cli/compose/schema"
-	"github.com/docker/cli/cli/compose/types"
+	"github.com/compose-spec/compose-go/v2/schema"
+	"github.com/compose-spec/compose-go/v2/tree"
 )
 
-var update = flag.Bool("update", false, "write the table in docs/compose.md")
+var update = flag.Bool("update", false, "write the table in docs/compose.md and the notes of the corpus")
 
 // TestDocsHaveEveryKey compares the table in docs/compose.md with Keys. Keys with the same explanation share a row.
 func TestDocsHaveEveryKey(t *testing.T) {
@@ -68,42 +68,27 @@ func keysTable() string {
 	return b.String()
 }
 
-// TestKeysMatchDocker compares Keys with the keys of a service in Docker's types and in Docker's schema.
-func TestKeysMatchDocker(t *testing.T) {
-	for name := range jsonFields(reflect.TypeFor[types.ServiceConfig]()) {
-		if name != "name" && keysByPath["services.*."+name] == nil {
-			t.Errorf("Keys lacks services.*.%s", name)
+// A key that a new version of compose-go brings must not be dropped without a word.
+func TestCorpusAndKeysCoverTheSchema(t *testing.T) {
+	s := mustLoad(t, readCase(t, "testdata/corpus/every-key.txtar").options)
+	var written []tree.Path
+	for _, places := range s.places {
+		for _, p := range places {
+			written = append(written, tree.Path(regexp.MustCompile(`\.\d+`).ReplaceAllString(p.path, ".[]")))
 		}
 	}
-	for _, k := range Keys {
-		parts := strings.Split(k.Path, ".")
-		if len(parts) != 3 || parts[1] != "*" {
-			continue
+	for _, path := range schema.AttributePaths() {
+		parts := path.Parts()
+		if len(parts) == 3 && parts[0] == "services" && keysByPath[string(path)] == nil {
+			t.Errorf("Keys lacks %s", path)
 		}
-		section, key := parts[0], parts[2]
-		file := map[string]any{"version": schemaVersion, section: map[string]any{"x": map[string]any{key: nil}}}
-		err := schema.Validate(file, schemaVersion)
-		inSchema := err == nil || !strings.Contains(err.Error(), "Additional property "+key)
-		if inSchema != k.inDockerSchema {
-			t.Errorf("%s: in Docker's schema: %v, Keys says %v", k.Path, inSchema, k.inDockerSchema)
+		covered := slices.ContainsFunc(written, func(p tree.Path) bool { return p.Matches(path) })
+		for p := path; p != ""; p = p.Parent() {
+			k := keysByPath[string(p)]
+			covered = covered || k != nil && (k.Support == Ignored || k.Support == Refused) && k.Explanation != ""
 		}
-		if k.Support == Added && translators[key] == nil && key != "extends" && section == "services" {
-			t.Errorf("%s is added, but no function translates it", k.Path)
-		}
-		if k.Support == Ignored && k.Explanation == "" {
-			t.Errorf("%s is ignored without a reason", k.Path)
-		}
-	}
-}
-
-// jsonFields iterates over the names of a struct's fields in JSON.
-func jsonFields(typ reflect.Type) func(func(string) bool) {
-	return func(yield func(string) bool) {
-		for i := range typ.NumField() {
-			name, _, _ := strings.Cut(typ.Field(i).Tag.Get("json"), ",")
-			if name != "-" && name != "" && !yield(name) {
-				return
-			}
+		if !covered {
+			t.Errorf("%s is neither ignored with a reason nor in every-key.txtar", path)
 		}
 	}
 }

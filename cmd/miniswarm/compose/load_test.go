@@ -1,8 +1,16 @@
 package compose
 
 import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
+
+	"golang.org/x/text/encoding/unicode"
 )
 
 // FuzzLoad checks that Load returns a stack, or an error with a position, for any file.
@@ -33,4 +41,190 @@ func FuzzLoad(f *testing.F) {
 			t.Errorf("the error has no position: %v", err)
 		}
 	})
+}
+
+func fileWith(text string) Options { return Options{Files: []File{{Name: "f", Text: []byte(text)}}} }
+
+const web = "services:\n  web:\n    image: a\n"
+
+func TestMistakesNameTheirPlace(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for name, text := range map[string]string{
+		"quote.env": "A=1\nB=\"secret\nC=3\n", "latin.env": "# caf\xe9\nA=caf\xe9\n", "brace.env": "\nA=x${\n",
+		"name.env": "A$=secret", "base.yml": "services:\n  base:\n    mem_limit: lots\n", "loop.yml": "include: [loop.yml]",
+	} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, c := range [][2]string{
+		{"prots: [80]\n  db: {imgae: a}\n  a: {x: 1}", "f:4: services.web.prots: unknown key; did you mean ports?"},
+		{"deploy: {Replica: 1}", "f:4: services.web.deploy.Replica: unknown key; did you mean replicas?"},
+		{"ports:\n    - 80\n    - x:1\n  a: {ports: [y]}", "f:6: services.web.ports.1: invalid hostPort: x"},
+		{"ports:", "f:4: services.web.ports: has no value"},
+		{"ports: [{target: 1, published: x}]", `f:4: services.web.ports.0.published: "x" is neither a port`},
+		{"stop_grace_period: soon", `f:4: services.web.stop_grace_period: invalid duration "soon"`},
+		{"deploy: {replicas: many}", `f:4: services.web.deploy.replicas: invalid number "many"`},
+		{"deploy: {replicas: -1}", "f:4: services.web.deploy.replicas: the number of replicas must not"},
+		{"scale: 1\n    deploy: {replicas: 2}", "f:4: services.web.scale: is 1, but deploy.replicas is 2"},
+		{"deploy: {restart_policy: {condition: always}}", "f:4: services.web.deploy.restart_policy.condition: unknown"},
+		{"mem_limit: 1.5", "f:4: services.web.mem_limit: must be a whole number"},
+		{"oom_score_adj: 2000", "f:4: services.web.oom_score_adj: must be between -1000 and 1000"},
+		{"ulimits: {nofile: {soft: 1}}", "f:4: services.web.ulimits.nofile: must be a number, or"},
+		{"volumes:\n    - /a:/a\n    - data:/b", `f:6: services.web.volumes.1: service web: undefined volume "data"`},
+		{"healthcheck: {test: [curl]}", "f:4: services.web.healthcheck.test: a list must begin with CMD"},
+		{"environment:\n    - A: b", `f:5: services.web.environment.0: must be a string; a text with ": "`},
+		{"user: !root", "f:4: services.web.user: unknown tag"},
+		{"user: ${A", "f:4: services.web.user: invalid variable"},
+		{"image: b", `f:4: mapping key "image" already defined at line 3`},
+		{"user: caf\xe9", "f:4: the text is not UTF-8"},
+		{"user: a\n\ttty: true", "f:5: found a tab character that violates indentation: indent with spaces"},
+		{"user:\u00a0a\n    tty: true", "f:4: could not find expected ':': replace the no-break space"},
+		{"env_file: quote.env", "quote.env:2: B: the closing quote is missing"},
+		{"env_file: latin.env", "latin.env:2: the text is not UTF-8"},
+		{"env_file: brace.env", "brace.env:2: A: invalid variable"},
+		{"env_file: name.env", `name.env:1: unexpected character "$" in the name`},
+		{"env_file: [none.env]", "f:4: services.web.env_file.0: read variables: open none.env"},
+		{"extends: {file: base.yml, service: base}", "base.yml:3: services.base.mem_limit: invalid size"},
+		{"extends: nobody", "f:4: services.web.extends: there is no service nobody in f"},
+		{"\ninclude: [loop.yml]", "loop.yml:1: include.0: the files include each other"},
+		{"\nsecrets: {a: {environment: A}}", "f:5: secrets.a.environment: the variable A is not set"},
+	} {
+		for range 5 { // compose-go visits keys in a random order
+			_, err := Load(fileWith(web + "    " + c[0] + "\n"))
+			if err == nil || !strings.HasPrefix(err.Error(), c[1]) || strings.Contains(err.Error(), "=secret") {
+				t.Errorf("%q:\n got %v\nwant %s", c[0], err, c[1])
+				break
+			}
+		}
+	}
+}
+
+// To parse every beginning of the long file would take a minute.
+func TestSyntaxErrorInLongFile(t *testing.T) {
+	for _, lines := range []int{10, 20_000} {
+		_, err := Load(fileWith("services:\n  a:\n    image: \"x\n" + strings.Repeat("    b: c\n", lines)))
+		if err == nil || err.Error() != "f:3: found unexpected end of stream" {
+			t.Errorf("%d more lines: %v", lines, err)
+		}
+	}
+}
+
+func TestEncodingsAndLineEnds(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for name, save := range map[string]func(string) (string, error){
+		"Notepad":    func(s string) (string, error) { return "\ufeff" + strings.ReplaceAll(s, "\n", "\r\n"), nil },
+		"PowerShell": unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String,
+		"CR":         func(s string) (string, error) { return strings.ReplaceAll(s, "\n", "\r"), nil },
+	} {
+		vars, _ := save("A=café\nB=${DIR:-/srv}/pa$$word")
+		if err := os.WriteFile("vars", []byte(vars), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		text, _ := save(web + "    env_file: vars\n    environment: [C=é$A$B]\n")
+		opts := fileWith(text)
+		opts.EnvFiles = []string{"vars"}
+		got := mustSpecs(t, mustLoad(t, opts)).Services[0].TaskTemplate.ContainerSpec.Env
+		if !slices.Equal(got, []string{"A=café", "B=/srv/pa$word", "C=écafé/srv/pa$word"}) {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+func TestNameOfTheStack(t *testing.T) {
+	for _, c := range []struct{ argument, variable, key, name, value string }{
+		{"", "", "", "", "myshop"}, {"", "", "key", "key", "key"}, {"", "var", "key", "var", "var"},
+		{"Arg", "", "key", "Arg", "Arg"}, {"arg", "var", "", "arg", "var"},
+	} {
+		opts := fileWith(web + "    user: $COMPOSE_PROJECT_NAME\nname: " + c.key)
+		opts.Dir, opts.Name, opts.Environment = "/My Shop", c.argument, map[string]string{projectName: c.variable}
+		if s := mustLoad(t, opts); s.Name != c.name || s.Config.Services[0].User != c.value {
+			t.Errorf("%+v: name %q, variable %q", c, s.Name, s.Config.Services[0].User)
+		}
+	}
+}
+
+func TestAnyTextReadsBack(t *testing.T) {
+	parts := []string{
+		"$", "${A}", "\n", "\n", " ", "\t", "\r", "#", ": ", "- ", "'", `"`, `\`, "é", "😀", "\u2028", "no", "null", "~",
+		"1", "0", ".", "<<", "x-", "2020-01-02", "!", "&", "*", "---", "\x1b", strings.Repeat("word ", 30),
+	}
+	for seed := range uint64(20) {
+		random, texts, labels := rand.New(rand.NewPCG(seed, 0)), make([]string, 30), make(map[string]string)
+		for i := range texts {
+			for range random.IntN(5) {
+				texts[i] += parts[random.IntN(len(parts))]
+			}
+			labels[parts[random.IntN(len(parts))]] = texts[i]
+		}
+		svc, _ := json.Marshal(map[string]any{"image": "a", "command": texts, "labels": labels})
+		s := mustLoad(t, fileWith("services:\n  web: "+strings.ReplaceAll(string(svc), "$", "$$")))
+		if got := s.Config.Services[0].Command; !slices.Equal(got, texts) {
+			t.Fatalf("seed %d: read %q, want %q", seed, got, texts)
+		}
+		checkReadsBack(t, s)
+	}
+}
+
+func TestOnlyAliasesAreTooLarge(t *testing.T) {
+	if os.Getenv("MINISWARM_TEST_ALL") != "" { // takes seconds
+		mustLoad(t, fileWith(web+"x-many: ["+strings.Repeat("1,", 220_000)+"]"))
+	}
+	text := "x-0: &a0 [1]\n"
+	for i := range 40 {
+		text += fmt.Sprintf("x-%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
+	}
+	if _, err := Load(fileWith(web + text)); err == nil || !strings.Contains(err.Error(), "excessive aliasing") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// endings are the last line of a large file.
+var endings = map[string]string{"correct": "", "misspelt": "    prots: []\n", "malformed": "    scale: two\n"}
+
+func manyServices(n int, ending string) Options {
+	var b strings.Builder
+	b.WriteString("volumes: {data: }\nservices:\n")
+	for i := range n {
+		fmt.Fprintf(&b, "  s%d:\n    image: app:${TAG:-1}\n    ports: ['%d:80']\n    volumes: ['data:/data']\n"+
+			"    deploy: {replicas: 2, resources: {limits: {memory: 64M}}}\n    environment:\n", i, 10000+i)
+		for v := range 10 {
+			fmt.Fprintf(&b, "      V%d: value\n", v)
+		}
+	}
+	return fileWith(b.String() + ending)
+}
+
+// Allocated bytes measure the work without a clock.
+func TestWorkGrowsWithTheFile(t *testing.T) {
+	for name, ending := range endings {
+		allocated := func(services int) uint64 {
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			if _, err := Load(manyServices(services, ending)); (err == nil) != (ending == "") {
+				t.Fatalf("%s: %v", name, err)
+			}
+			runtime.ReadMemStats(&after)
+			return after.TotalAlloc - before.TotalAlloc
+		}
+		if small, large := allocated(50), allocated(200); large > 5*small {
+			t.Errorf("%s: %d bytes for 50 services, %d for 200", name, small, large)
+		}
+	}
+}
+
+func BenchmarkLoad(b *testing.B) {
+	for _, name := range sortedKeys(endings) {
+		for _, n := range []int{300, 600, 1200} {
+			b.Run(fmt.Sprint(name, "/", n), func(b *testing.B) {
+				opts := manyServices(n, endings[name])
+				b.ReportAllocs()
+				for b.Loop() {
+					if _, err := Load(opts); (err == nil) != (name == "correct") {
+						b.Fatal(err)
+					}
+				}
+			})
+		}
+	}
 }

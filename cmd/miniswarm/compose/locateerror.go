@@ -1,193 +1,136 @@
 package compose
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
-	"fmt"
-	"maps"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
-	"github.com/distribution/reference"
-	"github.com/docker/cli/cli/compose/convert"
-	"github.com/docker/cli/cli/compose/types"
-	"github.com/docker/docker/api"
-	"gopkg.in/yaml.v3"
+	model "github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v4"
 )
 
-// check returns the first error in the file, with its line. It looks at this file alone.
-func (f *file) check() error {
-	err := f.validate(f.root)
-	var located *FileError
-	if err == nil || errors.As(err, &located) {
+// withPlace gives an error a place, unless it has one.
+func withPlace(err error, at place) error {
+	if _, ok := errors.AsType[*FileError](err); ok {
 		return err
 	}
-	f.ignoreMissingImages = !errors.Is(err, errNoImage)
-	path, line := f.locate(clone(f.root), withoutIndexes(err))
-	text := strings.TrimPrefix(err.Error(), "decoding failed due to the following error(s):\n\n")
-	if first, rest, ok := strings.Cut(text, " "); ok && (path == first || strings.HasPrefix(path, first+".")) {
-		text = rest // Docker's text begins with the path
-	}
-	return &FileError{File: f.name, Line: line, Path: path, Text: text}
+	return at.error(err.Error())
 }
 
-// validate runs every check of a deployment that needs no cluster. It changes neither the document nor the stack.
-func (f *file) validate(root *yaml.Node) error {
-	trial := *f
-	trial.stack = newStack(f.stack.opts)
-	root = clone(root)
-	if err := trial.translate(root); err != nil {
-		return err
-	}
-	dict, err := decode(root)
-	if err != nil {
-		return err
-	}
-	details := types.ConfigDetails{
-		Version:     schemaVersion,
-		WorkingDir:  f.stack.opts.Dir,
-		Environment: f.stack.opts.Environment,
-		ConfigFiles: []types.ConfigFile{{Filename: f.name, Config: dict}},
-	}
-	cfg, err := runDockerLoader(details, f.stack.opts.SkipInterpolation)
-	if err != nil || !f.isOnlyFile || f.stack.opts.SkipInterpolation {
-		return err
-	}
-	slices.SortFunc(cfg.Services, func(a, b types.ServiceConfig) int { return strings.Compare(a.Name, b.Name) })
-	for _, svc := range cfg.Services {
-		if svc.Image == "" && f.ignoreMissingImages {
-			svc.Image = "any"
-		}
-		if err := checkService(cfg, svc); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-var errNoImage = errors.New("no image specified")
-
-// checkService checks that Docker's code can convert a service of the Compose file into a service of the cluster.
-func checkService(cfg *types.Config, svc types.ServiceConfig) (err error) {
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("service %s: %w", svc.Name, err)
-		}
-	}()
-	if svc.Image == "" {
-		if svc.Build.Context != "" {
-			return fmt.Errorf("%w: build the image, push it to a registry, and add the key image", errNoImage)
-		}
-		return errNoImage
-	}
-	if _, err := reference.ParseAnyReference(svc.Image); err != nil {
-		return fmt.Errorf("invalid image reference %q: %w", svc.Image, err)
-	}
-	for _, ref := range svc.Secrets {
-		if _, ok := cfg.Secrets[ref.Source]; !ok {
-			return fmt.Errorf("undefined secret %q", ref.Source)
-		}
-	}
-	for _, ref := range svc.Configs {
-		if _, ok := cfg.Configs[ref.Source]; !ok {
-			return fmt.Errorf("undefined config %q", ref.Source)
-		}
-	}
-	// The conversion adds the stack's label to these maps, so it gets copies.
-	svc.Labels, svc.Deploy.Labels = maps.Clone(svc.Labels), maps.Clone(svc.Deploy.Labels)
-	volumes := maps.Clone(cfg.Volumes)
-	for name, v := range volumes {
-		v.Labels = maps.Clone(v.Labels)
-		volumes[name] = v
-	}
-	namespace := convert.NewNamespace("check")
-	_, err = convert.Service(api.DefaultVersion, namespace, svc, cfg.Networks, volumes, nil, nil)
-	return err
-}
-
-// locate returns the path and line of the smallest part of the document that causes the error. It removes one entry
-// after another: if the error disappears, it continues inside that entry. text is the error without indexes.
-func (f *file) locate(root *yaml.Node, text string) (path string, line int) {
-	node := root
-	for {
-		step := 1
-		if node.Kind == yaml.MappingNode {
-			step = 2 // key and value
-		} else if node.Kind != yaml.SequenceNode {
-			return path, line
-		}
-		cause := -1
-		for i := 0; i < len(node.Content); i += step {
-			remaining := f.errorWithout(root, node, i, step)
-			if remaining == "" {
-				cause = i
-				break
+// locateLoadError returns the first value in the files that compose-go refuses, such as a malformed port. It loads each
+// object alone, and then each key of the object that fails. object is the failing object, if it is known.
+func (s *Stack) locateLoadError(err error, object ...string) error {
+	for _, d := range s.documents {
+		for _, section := range entries(d.root) {
+			if section.value.Kind != yaml.MappingNode {
+				continue
 			}
-			// Another error appears: this entry is the cause, unless without a later one there is no error at all.
-			if remaining != text && cause < 0 {
-				cause = i
+			for _, e := range entries(section.value) {
+				path := []string{section.key, e.key}
+				if object != nil && !slices.Equal(path, object) {
+					continue
+				}
+				wrap := func(v any) map[string]any { return map[string]any{section.key: map[string]any{e.key: v}} }
+				if found := d.loadAlone(e, path, wrap); found != nil {
+					return found
+				}
 			}
 		}
-		if cause < 0 {
-			return path, line
+	}
+	if object != nil { // the value may be in a service that this one extends
+		return s.locateLoadError(s.errorAt(plainText(err), object...))
+	}
+	return withPlace(err, place{file: s.opts.Files[0].Name})
+}
+
+// loadAlone returns the first error in an entry. wrap returns a file with only the entry's value.
+func (d *document) loadAlone(e entry, path []string, wrap func(any) map[string]any) error {
+	var value any
+	if e.key == "extends" || e.value.Tag == "!reset" || e.value.Decode(&value) != nil {
+		return nil
+	}
+	dropReferences(value, e.value)
+	merged, err := d.stack.merge([]model.ConfigFile{{Config: wrap(value)}}, d.env)
+	if err == nil && !d.stack.opts.SkipInterpolation {
+		_, err = decodeObject(path[0], mapping(merged[path[0]])[path[1]])
+	}
+	if err == nil {
+		return nil
+	}
+	for _, child := range entries(e.value) {
+		wrapChild := func(v any) map[string]any { return wrap(map[string]any{child.key: v}) }
+		if e.value.Kind == yaml.SequenceNode {
+			wrapChild = func(v any) map[string]any { return wrap([]any{v}) }
+		} else if len(path) > 2 && strings.Trim(e.key, "0123456789") == "" {
+			break // the keys of an item need each other
 		}
-		name := strconv.Itoa(cause)
-		if step == 2 {
-			name = node.Content[cause].Value
+		if found := d.loadAlone(child, append(slices.Clip(path), child.key), wrapChild); found != nil {
+			return found
 		}
-		if path != "" {
-			name = path + "." + name
+	}
+	at := place{file: d.name, line: e.line, path: strings.Join(path, ".")}
+	if isNull(e.value) {
+		return at.error("has no value: add one, or remove the key")
+	}
+	return at.error(plainText(err))
+}
+
+// dropReferences removes from the value of a node what only has a meaning together with other files.
+func dropReferences(value any, n *yaml.Node) {
+	for _, e := range entries(n) {
+		if dropReferences(mapping(value)[e.key], e.value); e.key == "extends" || e.value.Tag == "!reset" {
+			delete(mapping(value), e.key)
 		}
-		path, line, node = name, node.Content[cause].Line, node.Content[cause+step-1]
 	}
 }
 
-// errorWithout returns the error that the document has without entry i of a node, or "".
-func (f *file) errorWithout(root, node *yaml.Node, i, step int) string {
-	content := node.Content
-	defer func() { node.Content = content }()
-	node.Content = slices.Delete(slices.Clone(content), i, i+step)
-	if err := f.validate(root); err != nil {
-		return withoutIndexes(err)
-	}
-	return ""
+var (
+	loaderPrefix = regexp.MustCompile(`decoding failed .*\s+'\S*' |error while interpolating \S+ |failed to ` +
+		`cast.*?: |time: `)
+	badNumber = regexp.MustCompile(`strconv\.\w+: parsing (".*"): invalid syntax`)
+)
+
+// plainText returns an error of compose-go without the names of its functions and steps.
+func plainText(err error) string {
+	return badNumber.ReplaceAllString(loaderPrefix.ReplaceAllString(err.Error(), ""), "invalid number $1")
 }
 
-var listIndex = regexp.MustCompile(`\.[0-9]+\b`)
+// subjects has words of the cluster's messages, each with the keys that it may be about. The first match counts.
+var subjects = [][]string{
+	{"expanding env", "environment", "env_file"}, {"hostname", "hostname"},
+	{"mount", "volumes"}, {"volume", "volumes"}, {"secret", "secrets"}, {"credential", "credential_spec"},
+	{"health", "healthcheck"}, {"restart", "deploy.restart_policy", "restart"},
+	{"update", "deploy.update_config", "deploy.rollback_config"}, {"config", "configs"},
+	{"port", "ports"}, {"protocol", "ports"}, {"publish", "ports"}, {"network", "networks"},
+	{"cpu", "cpus", "deploy.resources"}, {"memory", "mem_limit", "deploy.resources", "mem_reservation"},
+	{"constraint", "deploy.placement.constraints"}, {"replicas", "deploy.replicas", "scale"},
+	{"resolution mode", "deploy.endpoint_mode"}, {"mode", "deploy.mode"}, {"image", "image"},
+	{"miniswarm.devices", "devices"}, {"miniswarm.gpus", "gpus"}, {"label", "deploy.labels", "labels"},
+	{"ipam", "ipam"}, {"encrypted", "driver_opts"}, {"driver", "driver"},
+}
 
-// withoutIndexes returns the text of an error without the indexes of list items. The indexes change when an item is
-// removed, although the error stays the same.
-func withoutIndexes(err error) string { return listIndex.ReplaceAllString(err.Error(), "") }
+var quoted = regexp.MustCompile(`"(.*?)"|'(.*?)'|^service \S+`)
 
-// maxParsedBytes limits how much text syntaxError parses. Parsing this much takes about a second.
-const maxParsedBytes = 32 << 20
-
-// syntaxError returns a YAML error with its line. The parser often names the line where the enclosing part begins, so
-// syntaxError looks for the longest beginning of the file that is valid YAML. The error is in the line after it.
-func syntaxError(f File, err error) error {
-	text := strings.TrimPrefix(strings.TrimPrefix(err.Error(), "yaml: "), "unmarshal errors:\n  ")
-	parserLine := 0
-	if rest, ok := strings.CutPrefix(text, "line "); ok {
-		if number, message, ok := strings.Cut(rest, ": "); ok {
-			text = message
-			parserLine, _ = strconv.Atoi(number) // 0 stands for an unknown line
+// Locate returns a message about a service, network, secret or config as an error with the position of the key that
+// the message is about, or else with the position of the object.
+func (s *Stack) Locate(message, section, key string) *FileError {
+	words := " " + strings.ToLower(quoted.ReplaceAllString(message, ""))
+	for _, subject := range subjects {
+		for _, name := range subject[1:] {
+			if !strings.Contains(words, " "+subject[0]) || s.findAll(section, key, name) == nil {
+				continue
+			}
+			at := s.find(section, key, name)
+			for _, m := range quoted.FindAllStringSubmatch(message, -1) {
+				word, _, _ := strings.Cut(cmp.Or(m[1], m[2], m[0]), "=")
+				if below := s.findWord(word, section, key, name); below != at {
+					return below.error(message)
+				}
+			}
+			return at.error(message)
 		}
 	}
-	if yaml.Unmarshal(f.Text, new(yaml.Node)) == nil { // for example a duplicate key
-		return &FileError{File: f.Name, Line: parserLine, Text: text}
-	}
-	lines := bytes.SplitAfter(f.Text, []byte("\n"))
-	valid := len(lines) - 1
-	for remaining := maxParsedBytes; valid > 0; valid-- {
-		beginning := bytes.Join(lines[:valid], nil)
-		if remaining -= len(beginning); remaining < 0 {
-			return &FileError{File: f.Name, Line: parserLine, Text: text}
-		}
-		if yaml.Unmarshal(beginning, new(yaml.Node)) == nil {
-			break
-		}
-	}
-	return &FileError{File: f.Name, Line: valid + 1, Text: text}
+	return s.find(section, key).error(message)
 }

@@ -85,7 +85,7 @@ func (s *Stack) serviceSpecs(namespace convert.Namespace) ([]swarm.ServiceSpec, 
 		cfg.Services = types.Services{svc}
 		converted, err := convert.Services(context.Background(), namespace, &cfg, namesAsIDs{})
 		if err != nil {
-			return nil, s.errorAt(err.Error(), "services", svc.Name)
+			return nil, s.Locate(err.Error(), "services", svc.Name)
 		}
 		spec := converted[svc.Name]
 		s.Adjust(svc.Name, &spec)

@@ -1,96 +1,73 @@
 package compose
 
 import (
-	"fmt"
-	"slices"
-	"strings"
-
+	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/docker/docker/api/types/swarm"
-	"gopkg.in/yaml.v3"
 )
 
 // Stack is the result of Load.
 type Stack struct {
-	// Config is the input of Docker's conversion into services.
+	// Config is the input of Docker's deployment.
 	Config *types.Config
-	// Name is the value of the top-level key name, or "".
+	// Name is Options.Name, or else COMPOSE_PROJECT_NAME, or else the value of the top-level key name, or "".
 	Name string
-	// Notes name every key that is ignored or read as another key, in the order of the files.
+	// Notes are sorted by file and line.
 	Notes []Note
 	// Depends has the dependencies of each service. The keys are the names of services in the files.
 	Depends map[string][]Dependency
 
-	opts  Options
-	files []*file
+	opts       Options
+	env        map[string]string
+	fromDotEnv map[string]bool // the variables of env that only the file .env sets
 
-	// These maps have what Docker's types have no fields for, by the name of the service.
-	extraSettings map[string]*extraSettings
-	profiles      map[string][]string
-	dependsOn     map[string]map[string]dependsOnItem
+	documents []*document
+	opened    map[[2]string][]*document // included and extended files, by path and directory
+	places    map[string][]place        // by object, such as services.web; later places override earlier ones
+	noted     map[Note]bool
+	scanned   int // values
 
-	// contents has the secrets and configs whose content does not come from a file.
-	contents map[contentKey]content
-}
-
-// extraSettings are settings of a service that Docker's types have no fields for.
-type extraSettings struct {
-	groups, dnsOptions []string
-	privileges         swarm.Privileges
-	hasPrivileges      bool
-}
-
-// contentKey identifies a secret or config: section is "secrets" or "configs".
-type contentKey struct{ section, name string }
-
-// content is the content of a secret or config.
-type content struct {
-	key   string // "content" or "environment"
-	value string // the value of that key
-	data  string
+	model    map[string]any
+	services map[string]*model.ServiceConfig // also those of inactive profiles
+	contents map[[2]string]string            // of secrets and configs without a file, by section and key
 }
 
 func newStack(opts Options) *Stack {
 	return &Stack{
-		opts:          opts,
-		Depends:       make(map[string][]Dependency),
-		extraSettings: make(map[string]*extraSettings),
-		profiles:      make(map[string][]string),
-		dependsOn:     make(map[string]map[string]dependsOnItem),
-		contents:      make(map[contentKey]content),
+		Depends:    make(map[string][]Dependency),
+		opts:       opts,
+		env:        make(map[string]string),
+		fromDotEnv: make(map[string]bool),
+		opened:     make(map[[2]string][]*document),
+		places:     make(map[string][]place),
+		noted:      make(map[Note]bool),
+		services:   make(map[string]*model.ServiceConfig),
+		contents:   make(map[[2]string]string),
 	}
-}
-
-// extraSettingsOf returns the extra settings of a service, to be changed by the caller.
-func (s *Stack) extraSettingsOf(service string) *extraSettings {
-	if s.extraSettings[service] == nil {
-		s.extraSettings[service] = &extraSettings{}
-	}
-	return s.extraSettings[service]
 }
 
 // Adjust adds the settings that Docker's conversion has no fields for to a service's specification. service is the name
 // in the file.
 func (s *Stack) Adjust(service string, spec *swarm.ServiceSpec) {
-	extra := s.extraSettings[service]
-	c := spec.TaskTemplate.ContainerSpec
-	if extra == nil || c == nil {
+	svc, c := s.services[service], spec.TaskTemplate.ContainerSpec
+	if svc == nil || c == nil {
 		return
 	}
-	c.Groups = append(c.Groups, extra.groups...)
-	if len(extra.dnsOptions) > 0 {
-		if c.DNSConfig == nil {
-			c.DNSConfig = &swarm.DNSConfig{}
-		}
-		c.DNSConfig.Options = append(c.DNSConfig.Options, extra.dnsOptions...)
+	c.Groups = append(c.Groups, svc.GroupAdd...)
+	if len(svc.DNSOpts) > 0 {
+		ensure(&c.DNSConfig).Options = svc.DNSOpts
 	}
-	if extra.hasPrivileges {
-		p := extra.privileges
-		if c.Privileges != nil {
-			p.CredentialSpec = c.Privileges.CredentialSpec
-		}
-		c.Privileges = &p
+	for _, option := range svc.SecurityOpt {
+		setSecurityOption(ensure(&c.Privileges), option)
 	}
+}
+
+// ensure returns *p, after it has set a nil pointer to a new value.
+func ensure[T any](p **T) *T {
+	if *p == nil {
+		*p = new(T)
+	}
+	return *p
 }
 
 // ConfigData returns the content of a config that comes from the Compose file itself or from the environment.
@@ -100,49 +77,6 @@ func (s *Stack) ConfigData(name string) ([]byte, bool) { return s.data("configs"
 func (s *Stack) SecretData(name string) ([]byte, bool) { return s.data("secrets", name) }
 
 func (s *Stack) data(section, name string) ([]byte, bool) {
-	c, ok := s.contents[contentKey{section, name}]
-	return []byte(c.data), ok
+	content, ok := s.contents[[2]string{section, name}]
+	return []byte(content), ok
 }
-
-// Position returns the position of a key as FILE:LINE. If several files have the key, the last one counts.
-func (s *Stack) Position(path ...string) string {
-	file, line := s.position(path...)
-	return fmt.Sprintf("%s:%d", file, line)
-}
-
-func (s *Stack) position(path ...string) (file string, line int) {
-	for _, f := range slices.Backward(s.files) {
-		parent := get(f.root, path[:len(path)-1]...)
-		if i := indexOf(parent, path[len(path)-1]); i >= 0 {
-			return f.name, parent.Content[i].Line
-		}
-	}
-	return s.files[len(s.files)-1].name, 1
-}
-
-// errorAt returns an error with the position of a key.
-func (s *Stack) errorAt(text string, path ...string) error {
-	file, line := s.position(path...)
-	return &FileError{File: file, Line: line, Path: strings.Join(path, "."), Text: text}
-}
-
-// RawValue returns the value of a key as it is written, with its variables. If several files have the key, the last one
-// counts. RawValue returns "" if no file has the key, or if its value is a list or mapping.
-func (s *Stack) RawValue(path ...string) string {
-	for _, f := range slices.Backward(s.files) {
-		if n := get(f.root, path...); n != nil && n.Kind == yaml.ScalarNode {
-			return n.Value
-		}
-	}
-	return ""
-}
-
-// Where is the old name of Position.
-//
-// Deprecated: use Position.
-func (s *Stack) Where(path ...string) string { return s.Position(path...) }
-
-// Written is the old name of RawValue.
-//
-// Deprecated: use RawValue.
-func (s *Stack) Written(path ...string) string { return s.RawValue(path...) }

@@ -2,78 +2,143 @@ package compose
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/json"
 	"fmt"
-	"maps"
+	"os"
+	"reflect"
+	"regexp"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/docker/cli/cli/compose/types"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v4"
 )
 
-// YAML returns the stack as a single Compose file, which can be deployed itself. "stack config" prints this file.
-func (s *Stack) YAML() ([]byte, error) {
-	cfg := *s.Config
-	cfg.Services = slices.Clone(cfg.Services)
-	cfg.Extras = maps.Clone(cfg.Extras)
-	if s.Name != "" {
-		cfg.Extras = withEntry(cfg.Extras, "name", s.Name)
-	}
-	for i := range cfg.Services {
-		s.addExtraKeys(&cfg.Services[i])
-	}
-	cfg.Secrets, cfg.Configs = maps.Clone(cfg.Secrets), maps.Clone(cfg.Configs)
-	for k, c := range s.contents {
-		switch k.section {
-		case "secrets":
-			obj := cfg.Secrets[k.name]
-			obj.File, obj.Extras = "", withEntry(obj.Extras, c.key, c.value)
-			cfg.Secrets[k.name] = obj
-		case "configs":
-			obj := cfg.Configs[k.name]
-			obj.File, obj.Extras = "", withEntry(obj.Extras, c.key, c.value)
-			cfg.Configs[k.name] = obj
-		}
-	}
-	var doc yaml.Node
-	if err := doc.Encode(&cfg); err != nil {
+// YAML returns the stack as a single Compose file that reads back the same. "stack config" prints this file.
+func (s *Stack) YAML() ([]byte, error) { return encode(s.output()) }
+
+// controlCharacter matches what JSON allows in a text and YAML does not.
+var controlCharacter = regexp.MustCompile(`[\x{7f}-\x{9f}\x{fffe}\x{ffff}]`)
+
+// JSON returns the same file as YAML, written in JSON.
+func (s *Stack) JSON() ([]byte, error) {
+	var value any
+	if err := s.output().Decode(&value); err != nil {
 		return nil, fmt.Errorf("write the stack: %w", err)
 	}
-	for name, deps := range s.Depends { // Docker's type has no conditions
-		dependsOn := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
-		for _, d := range deps {
-			condition := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: string(d.Condition)}
-			set(getOrAddMapping(dependsOn, 0, d.Service), "condition", condition, 0)
-		}
-		set(get(&doc, "services", name), "depends_on", dependsOn, 0)
+	var buf bytes.Buffer
+	enc := json.NewEncoder(&buf)
+	enc.SetEscapeHTML(false)
+	enc.SetIndent("", "  ")
+	if err := enc.Encode(value); err != nil {
+		return nil, fmt.Errorf("write the stack: %w", err)
 	}
+	escape := func(c []byte) []byte { return fmt.Appendf(nil, `\u%04x`, bytes.Runes(c)[0]) }
+	return controlCharacter.ReplaceAllFunc(buf.Bytes(), escape), nil
+}
+
+func (s *Stack) output() *yaml.Node {
+	if s.opts.SkipInterpolation {
+		return s.toNode(s.model)
+	}
+	root := s.toNode(s.Config)
+	for _, svc := range entries(get(root, "services")) {
+		conditions := make(map[string]any) // Docker's type has only the names
+		for _, d := range s.Depends[svc.key] {
+			conditions[d.Service] = map[string]any{"condition": d.Condition}
+		}
+		*get(svc.value, "depends_on") = *s.toNode(conditions)
+	}
+	return root
+}
+
+// toNode returns a value as YAML. Unlike the library's encoder, it escapes $, and keeps the spaces that begin a text.
+func (s *Stack) toNode(value any) *yaml.Node {
+	switch v := value.(type) {
+	case time.Time:
+		value = v.Format(time.RFC3339Nano)
+	case *types.UlimitsConfig: // its own method leaves out a limit of 0
+		if value = v.Single; v.Single == 0 {
+			value = map[string]int{"soft": v.Soft, "hard": v.Hard}
+		}
+	case yaml.Marshaler:
+		value, _ = v.MarshalYAML() // Docker's types return no errors
+	}
+	n := &yaml.Node{Kind: yaml.MappingNode}
+	add := func(key string, v reflect.Value) {
+		n.Content = append(n.Content, textNode(key), s.toNode(v.Interface()))
+	}
+	switch v := reflect.Indirect(reflect.ValueOf(value)); v.Kind() {
+	case reflect.Invalid:
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
+	case reflect.String:
+		if s.opts.SkipInterpolation {
+			return textNode(v.String())
+		}
+		return textNode(strings.ReplaceAll(v.String(), "$", "$$"))
+	case reflect.Slice:
+		n.Kind = yaml.SequenceNode
+		for _, item := range v.Seq2() {
+			n.Content = append(n.Content, s.toNode(item.Interface()))
+		}
+	case reflect.Map:
+		byText := func(a, b reflect.Value) int { return cmp.Compare(a.String(), b.String()) }
+		for _, key := range slices.SortedFunc(v.Seq(), byText) {
+			if !strings.HasPrefix(key.String(), "x-#") { // compose-go keeps the value of a secret there
+				add(key.String(), v.MapIndex(key))
+			}
+		}
+	case reflect.Struct:
+		for field, f := range v.Fields() {
+			switch key, _, _ := strings.Cut(field.Tag.Get("yaml"), ","); {
+			case key == "-", f.IsZero(), (f.Kind() == reflect.Map || f.Kind() == reflect.Slice) && f.Len() == 0:
+			case field.Name == "File" && f.String() == os.DevNull && v.FieldByName("Extras").IsValid():
+			case field.Name == "Extras":
+				n.Content = append(n.Content, s.toNode(f.Interface()).Content...)
+			case field.Name == "OomScoreAdj":
+				add("oom_score_adj", f)
+			default:
+				add(cmp.Or(key, strings.ToLower(field.Name)), f)
+			}
+		}
+	default:
+		return &yaml.Node{Kind: yaml.ScalarNode, Value: fmt.Sprint(v)}
+	}
+	return n
+}
+
+func textNode(text string) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
+}
+
+// encode returns the text of YAML documents.
+func encode(roots ...*yaml.Node) ([]byte, error) {
 	var buf bytes.Buffer
 	enc := yaml.NewEncoder(&buf)
 	enc.SetIndent(2)
-	if err := enc.Encode(&doc); err != nil {
-		return nil, fmt.Errorf("write the stack: %w", err)
+	for _, root := range roots {
+		quoteAmbiguous(root)
+		if err := enc.Encode(root); err != nil {
+			return nil, fmt.Errorf("write the stack: %w", err)
+		}
 	}
-	return buf.Bytes(), nil
+	err := enc.Close()
+	return buf.Bytes(), err
 }
 
-// addExtraKeys adds the keys that Docker's types have no fields for to a service.
-func (s *Stack) addExtraKeys(svc *types.ServiceConfig) {
-	extra := s.extraSettings[svc.Name]
-	if extra == nil {
-		return
-	}
-	if len(extra.groups) > 0 {
-		svc.Extras = withEntry(svc.Extras, "group_add", extra.groups)
-	}
-	if len(extra.dnsOptions) > 0 {
-		svc.Extras = withEntry(svc.Extras, "dns_opt", extra.dnsOptions)
-	}
-}
+// ambiguous matches texts that the encoder changes without quotes, or that readers of YAML 1.1 take for another type.
+var ambiguous = regexp.MustCompile(`^\s|[\x{85}\x{2028}\x{2029}]|^(?i:y|n|yes|no|on|off|<<|\d+(:\d+)+)$`)
 
-// withEntry returns a copy of the map that also has the entry.
-func withEntry(m map[string]any, key string, value any) map[string]any {
-	if m = maps.Clone(m); m == nil {
-		m = make(map[string]any)
+func quoteAmbiguous(n *yaml.Node) {
+	if n.Style&yaml.FoldedStyle != 0 || n.Tag == "!!str" && ambiguous.MatchString(n.Value) {
+		n.Style = yaml.DoubleQuotedStyle
 	}
-	m[key] = value
-	return m
+	if n.Tag == "!!null" {
+		n.Value = "null"
+	}
+	for _, child := range n.Content {
+		quoteAmbiguous(child)
+	}
 }

@@ -14,11 +14,14 @@ import (
 type stackAdjuster struct {
 	stack     *compose.Stack
 	namespace convert.Namespace
+	// deployed has the services that the stack has now, by name.
+	deployed map[string]swarm.Service
 }
 
 func (a *stackAdjuster) service(spec *swarm.ServiceSpec) {
 	if a != nil {
 		a.stack.Adjust(a.namespace.Descope(spec.Name), spec)
+		keepSpelling(spec, a.deployed[spec.Name].Spec)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,7 +12,6 @@ import (
 	"github.com/docker/cli/cli/command/stack/options"
 	stackswarm "github.com/docker/cli/cli/command/stack/swarm"
 	"github.com/docker/cli/cli/compose/convert"
-	"github.com/docker/cli/cli/compose/types"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
@@ -80,12 +80,17 @@ type deployment struct {
 	opts  options.Deploy
 	// services has the ids of the services deployed so far, by their names in the Compose file.
 	services map[string]string
+	// deployed has the services that the stack had before, by their names in the cluster.
+	deployed map[string]swarm.Service
 }
 
 func (d *deployment) run(ctx context.Context) error {
 	namespace := convert.NewNamespace(d.opts.Namespace)
 	rec := d.rc.recorder()
-	rec.adjust = &stackAdjuster{stack: d.stack, namespace: namespace}
+	if err := d.listDeployed(ctx); err != nil {
+		return err
+	}
+	rec.adjust = &stackAdjuster{stack: d.stack, namespace: namespace, deployed: d.deployed}
 	dry := startDryRun(d.rc, d.cmd)
 	if err := d.checkExternal(ctx); err != nil {
 		return err
@@ -94,10 +99,8 @@ func (d *deployment) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if d.opts.Prune {
-		if err := d.prune(ctx, namespace); err != nil {
-			return err
-		}
+	if err := d.prune(ctx); err != nil {
+		return err
 	}
 	if d.opts.Detach && len(waves) > 1 && !dry {
 		fmt.Fprintln(
@@ -190,20 +193,35 @@ func (d *deployment) dependencies(wave []string) []compose.Dependency {
 	return all
 }
 
-// prune removes the stack's services that the Compose files no longer have.
-func (d *deployment) prune(ctx context.Context, namespace convert.Namespace) error {
-	rec := d.rc.recorder()
-	filter := filterOf("label", convert.LabelNamespace+"="+namespace.Name())
-	services, err := rec.ServiceList(ctx, swarm.ServiceListOptions{Filters: filter})
+func (d *deployment) listDeployed(ctx context.Context) error {
+	filter := filterOf("label", convert.LabelNamespace+"="+d.opts.Namespace)
+	services, err := d.rc.recorder().ServiceList(ctx, swarm.ServiceListOptions{Filters: filter})
 	if err != nil {
-		return fmt.Errorf("list the services of stack %s: %w", namespace.Name(), err)
+		return fmt.Errorf("list the services of stack %s: %w", d.opts.Namespace, err)
 	}
-	slices.SortFunc(services, func(a, b swarm.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
-	for _, old := range services {
-		inFile := func(s types.ServiceConfig) bool { return namespace.Scope(s.Name) == old.Spec.Name }
-		if slices.ContainsFunc(d.stack.Config.Services, inFile) {
-			continue
-		}
+	d.deployed = make(map[string]swarm.Service)
+	for _, svc := range services {
+		d.deployed[svc.Spec.Name] = svc
+	}
+	return nil
+}
+
+// pruned returns the services that --prune removes: those that the Compose files no longer have.
+func (d *deployment) pruned() []swarm.Service {
+	if !d.opts.Prune {
+		return nil
+	}
+	gone := maps.Clone(d.deployed)
+	for _, svc := range d.stack.Config.Services {
+		delete(gone, d.opts.Namespace+"_"+svc.Name)
+	}
+	byName := func(a, b swarm.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) }
+	return slices.SortedFunc(maps.Values(gone), byName)
+}
+
+func (d *deployment) prune(ctx context.Context) error {
+	rec := d.rc.recorder()
+	for _, old := range d.pruned() {
 		fmt.Fprintln(d.rc.Out(), "Removing service", old.Spec.Name)
 		if err := rec.ServiceRemove(ctx, old.ID); err != nil {
 			return fmt.Errorf("remove service %s: %w", old.Spec.Name, err)

@@ -1,0 +1,197 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	model "github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v4"
+)
+
+// document is a YAML document of a Compose file.
+type document struct {
+	stack    *Stack
+	name     string // of the file, in messages
+	root     *yaml.Node
+	services map[string]entry
+	dir      string // for relative paths
+	env      map[string]string
+	parent   *document // includes or extends this one
+	changed  bool      // root differs from the file
+
+	isScanned, isIncluding bool
+	extending              []*yaml.Node // the services whose key extends is being followed
+}
+
+// parseFile adds the documents of a file to the stack.
+func (s *Stack) parseFile(f File, dir string, env map[string]string, parent *document) (docs []*document, err error) {
+	roots, err := parse(f)
+	hasEmpty := slices.ContainsFunc(roots, isNull) // compose-go refuses an empty document
+	for _, root := range slices.DeleteFunc(roots, isNull) {
+		d := &document{stack: s, name: f.Name, root: root, dir: dir, env: env, parent: parent, changed: hasEmpty}
+		d.services = make(map[string]entry)
+		for _, e := range entries(get(root, "services")) {
+			d.services[e.key] = e
+		}
+		if docs = append(docs, d); len(docs) == 2 {
+			s.note(place{file: f.Name, line: root.Line, path: "---"},
+				"the documents are merged; docker stack deploy reads only the first")
+		}
+	}
+	s.documents = append(s.documents, docs...)
+	return docs, err
+}
+
+// scanFiles scans the files of the options and the files that they name, and returns the input of compose-go.
+func (s *Stack) scanFiles() (files []model.ConfigFile, err error) {
+	docs := make([][]*document, len(s.opts.Files))
+	for i, f := range s.opts.Files {
+		if docs[i], err = s.parseFile(f, s.opts.Dir, s.env, nil); err != nil {
+			return nil, err
+		}
+	}
+	s.chooseName()
+	for i, f := range s.opts.Files {
+		var roots []*yaml.Node
+		for _, d := range docs[i] {
+			if err := d.scanAll(); err != nil {
+				return nil, err
+			}
+			roots = append(roots, d.root)
+		}
+		if slices.ContainsFunc(docs[i], func(d *document) bool { return d.changed }) {
+			if f.Text, err = encode(roots...); err != nil {
+				return nil, &FileError{File: f.Name, Text: err.Error()}
+			}
+		}
+		files = append(files, model.ConfigFile{Filename: f.Name, Content: f.Text})
+	}
+	return files, nil
+}
+
+// scanAll scans the included files and then the document itself, which overrides them.
+func (d *document) scanAll() error {
+	if d.isScanned {
+		return nil
+	}
+	d.isScanned, d.isIncluding = true, true
+	include := get(d.root, "include")
+	own := entry{"include", include.Line, include}
+	if err := d.scan(own, composeSchema().Properties["include"], []string{"include"}, "include"); err != nil {
+		return err
+	}
+	for _, item := range entries(include) {
+		if err := d.scanIncluded(item); err != nil {
+			return err
+		}
+	}
+	d.isIncluding = false
+	return d.scan(entry{line: d.root.Line, value: d.root}, composeSchema(), nil, "")
+}
+
+// scanIncluded scans the files of an item of include, with the directory and the variables that compose-go will use.
+func (d *document) scanIncluded(item entry) error {
+	at, files := place{file: d.name, line: item.line, path: "include." + item.key}, items(item.value)
+	if item.value.Kind == yaml.MappingNode {
+		files = items(get(item.value, "path"))
+	}
+	if len(files) == 0 {
+		return at.error("the key path is missing")
+	}
+	dir := filepath.Dir(d.path(files[0].value))
+	if n := get(item.value, "project_directory"); !isNull(n) {
+		dir = d.path(n)
+	}
+	var envFiles []string
+	for _, e := range items(get(item.value, "env_file")) {
+		envFiles = append(envFiles, d.path(e.value))
+	}
+	env, err := d.stack.projectVariables(dir, envFiles, d.env)
+	if err != nil {
+		return withPlace(err, at)
+	}
+	maps.Copy(env, d.env)
+	for _, file := range files {
+		docs, err := d.open(d.path(file.value), dir, env)
+		if err != nil {
+			return withPlace(err, at)
+		}
+		for _, included := range docs {
+			if included.isIncluding {
+				return at.error("the files include each other in a cycle")
+			}
+			if err := included.scanAll(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// scanExtended scans the service that a service extends, under the path of the extending service.
+func (d *document) scanExtended(service *yaml.Node, r *rule, path []string) (err error) {
+	extends := get(service, "extends")
+	if isNull(extends) {
+		return nil
+	}
+	at := place{file: d.name, line: extends.Line, path: strings.Join(path, ".") + ".extends"}
+	if slices.Contains(d.extending, service) {
+		return at.error("the services extend each other in a cycle")
+	}
+	d.extending = append(d.extending, service)
+	defer func() { d.extending = d.extending[:len(d.extending)-1] }()
+	name := cmp.Or(d.text(extends), d.text(get(extends, "service")))
+	if name == "" {
+		return at.error("the key service is missing")
+	}
+	docs, found := []*document{d}, !isNull(get(d.root, "include")) && d.stack.places["services."+name] != nil
+	if file := get(extends, "file"); !isNull(file) {
+		if docs, err = d.open(d.path(file), filepath.Dir(d.path(file)), d.env); err != nil {
+			return withPlace(err, at)
+		}
+		found = false
+	}
+	for _, doc := range docs {
+		if base, ok := doc.services[name]; ok && err == nil {
+			found, err = true, doc.scan(base, r, path, "services.*")
+		}
+	}
+	if !found {
+		return at.error(fmt.Sprintf("there is no service %s in %s", name, docs[0].name))
+	}
+	return err
+}
+
+// open returns the documents of a file that this one names.
+func (d *document) open(path, dir string, env map[string]string) ([]*document, error) {
+	s, key := d.stack, [2]string{path, dir}
+	if s.opened[key] != nil {
+		return s.opened[key], nil
+	}
+	text, err := os.ReadFile(path)
+	if err == nil {
+		s.opened[key], err = s.parseFile(File{Name: shortPath(path), Text: text}, dir, env, d)
+	}
+	return s.opened[key], err
+}
+
+// path returns the file or directory that a value names.
+func (d *document) path(n *yaml.Node) string {
+	if path := d.text(n); filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(d.dir, d.text(n))
+}
+
+// shortPath returns a path below the working directory as a relative one.
+func shortPath(path string) string {
+	if dir, err := os.Getwd(); err == nil {
+		return strings.TrimPrefix(path, dir+string(filepath.Separator))
+	}
+	return path
+}

@@ -1,0 +1,137 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+)
+
+// maxValues limits the size of a stack after its aliases are expanded: a short file can expand to gigabytes.
+const maxValues = 1_000_000
+
+// scan checks an entry and everything below it, and records their places. pattern is the path as Keys has it.
+func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
+	s, n := d.stack, e.value
+	at := place{file: d.name, line: e.line, path: strings.Join(path, ".")}
+	if s.scanned++; s.scanned > maxValues {
+		return at.error(fmt.Sprintf("the stack is too large: it has more than %d values", maxValues))
+	}
+	switch {
+	case n.Tag == "!reset" || n.Tag == "!override":
+		s.noteOnce(at, "!reset and !override are applied; docker stack deploy ignores them")
+	case strings.HasPrefix(n.Tag, "!") && !strings.HasPrefix(n.Tag, "!!") && n.Tag != "!":
+		return at.error("unknown tag: use !reset or !override; a text that begins with ! needs quotes")
+	}
+	if n.Tag == "!reset" {
+		return nil
+	}
+	if key := keysByPath[pattern]; key != nil && key.Support == Ignored {
+		s.note(at, "ignored: "+key.Explanation)
+	}
+	if n.Kind == yaml.ScalarNode && !isNull(n) {
+		var err error
+		at.raw = n.Value
+		if at.value, err = d.interpolate(at); err != nil {
+			return err
+		}
+		d.expandShortForm(n, at.value, pattern)
+	}
+	if pattern == "services.*" {
+		if err := d.scanExtended(n, r, path); err != nil {
+			return err
+		}
+	}
+	s.places[objectOf(path)] = append(s.places[objectOf(path)], at)
+	d.noteValue(e, at, pattern)
+	if isNull(n) && !strings.HasSuffix(pattern, "[]") { // a key without a value is as none
+		return nil
+	}
+	r, allowed := r.forType(typeOf(n))
+	switch {
+	case r == nil && n.Kind == yaml.MappingNode && slices.Equal(allowed, []string{"a string"}):
+		return at.error(`must be a string; a text with ": " or braces needs quotes`)
+	case r == nil:
+		return at.error("must be " + alternatives(allowed))
+	case typeOf(n) == "number" && slices.Contains(sizeKeys, pattern): // compose-go would read 0
+		return at.error("must be a whole number of bytes, or have a unit, as in 1.5g")
+	case n.Kind != yaml.ScalarNode:
+		return d.scanEntries(n, at, r, path, pattern)
+	}
+	if text := r.checkValue(e.key, at.value); text != "" && !s.opts.SkipInterpolation {
+		return at.error(text)
+	}
+	return nil
+}
+
+var sizeKeys = []string{"services.*.mem_limit", "services.*.mem_reservation", "services.*.shm_size"}
+
+func (d *document) scanEntries(n *yaml.Node, at place, r *rule, path []string, pattern string) error {
+	for _, e := range entries(n) {
+		child, name := cmp.Or(r.Items, anything), "[]"
+		if n.Kind == yaml.MappingNode {
+			child, name = r.forKey(e.key)
+		}
+		path, pattern := append(slices.Clip(path), e.key), strings.TrimPrefix(pattern+"."+name, ".")
+		if key := keysByPath[pattern]; key != nil && (key.Support == Ignored || key.Support == Refused) {
+			child = anything
+		}
+		if child == nil {
+			return &FileError{d.name, e.line, strings.Join(path, "."), r.unknownKey(e.key)}
+		}
+		if err := d.scan(e, child, path, pattern); err != nil {
+			return err
+		}
+	}
+	for _, key := range r.Required {
+		// Another file may complete a mapping, but not an item of a list.
+		if strings.HasSuffix(pattern, "[]") && isNull(get(n, key)) {
+			return at.error("the key " + key + " is missing")
+		}
+	}
+	return nil
+}
+
+// expandShortForm replaces a single value by the list that Compose needs. These short forms are miniswarm's own.
+func (d *document) expandShortForm(n *yaml.Node, value, pattern string) {
+	var item any = value
+	switch ids, hasIDs := strings.CutPrefix(value, "device="); {
+	case d.parent != nil: // compose-go reads this file from the disk
+		return
+	case pattern == "services.*.profiles" || pattern == "services.*.group_add" || pattern == "services.*.dns_opt":
+	case pattern != "services.*.gpus" || n.Value == "all":
+		return
+	case hasIDs || strings.ContainsAny(value, ",-"):
+		item = map[string]any{"device_ids": strings.Split(ids, ",")}
+	default:
+		item = map[string]any{"count": value}
+	}
+	if n.Kind, n.Tag, n.Style, d.changed = yaml.SequenceNode, "", 0, true; value != "" {
+		n.Content = []*yaml.Node{d.stack.toNode(item)}
+		n.Content[0].Line = n.Line
+	}
+}
+
+// noteValue adds the notes about a variable or label of a container.
+func (d *document) noteValue(e entry, at place, pattern string) {
+	name, value, hasValue := e.key, at.value, !isNull(e.value)
+	switch pattern {
+	case "services.*.environment.[]":
+		name, value, hasValue = strings.Cut(at.value, "=")
+	case "services.*.environment.*", "services.*.labels.*", "services.*.deploy.labels.*":
+		var read any
+		if hasValue && at.raw != "" && e.value.Tag != "!!str" && e.value.Decode(&read) == nil &&
+			!strings.EqualFold(fmt.Sprint(read), at.raw) {
+			d.stack.note(at, fmt.Sprintf("read as %v; to keep the value as it is written, put it in quotes", read))
+		}
+	}
+	switch {
+	case !strings.HasPrefix(pattern, "services.*.environment."):
+	case !hasValue:
+		d.stack.noteDotEnv(at, name)
+	case value == "" && d.stack.opts.Environment[name] != "":
+		d.stack.note(at, "stays empty; docker stack deploy takes the value of "+name+" from the environment")
+	}
+}

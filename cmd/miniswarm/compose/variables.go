@@ -1,0 +1,231 @@
+package compose
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/template"
+	model "github.com/compose-spec/compose-go/v2/types"
+	dockertemplate "github.com/docker/cli/cli/compose/template"
+	"go.yaml.in/yaml/v4"
+)
+
+const (
+	projectName     = "COMPOSE_PROJECT_NAME"
+	invalidVariable = "invalid variable: write ${NAME} or ${NAME:-default}, or $$ for a dollar sign"
+)
+
+// readVariables joins the environment with the files of variables.
+func (s *Stack) readVariables() (err error) {
+	if s.env, err = s.projectVariables(s.opts.Dir, s.opts.EnvFiles, s.opts.Environment); err != nil {
+		return err
+	}
+	for name := range s.env {
+		_, isSet := s.opts.Environment[name]
+		s.fromDotEnv[name] = !isSet && len(s.opts.EnvFiles) == 0
+	}
+	maps.Copy(s.env, s.opts.Environment)
+	if s.opts.Profiles == nil {
+		s.opts.Profiles = strings.Fields(strings.ReplaceAll(s.env["COMPOSE_PROFILES"], ",", " "))
+	}
+	return nil
+}
+
+// projectVariables returns the variables of files, or without files those of the file .env in dir.
+func (s *Stack) projectVariables(dir string, files []string, env model.Mapping) (map[string]string, error) {
+	if info, err := os.Stat(filepath.Join(dir, ".env")); len(files) == 0 && err == nil && !info.IsDir() {
+		files = []string{filepath.Join(dir, ".env")}
+	}
+	vars := make(map[string]string)
+	for _, path := range files {
+		if _, err := s.readEnvFile(path, "", vars, env.Resolve); err != nil {
+			return nil, err
+		}
+	}
+	return vars, nil
+}
+
+// chooseName sets the name of the stack and the variable COMPOSE_PROJECT_NAME.
+func (s *Stack) chooseName() {
+	var inFile place
+	for _, d := range s.documents {
+		if n := get(d.root, "name"); !isNull(n) {
+			inFile = place{file: d.name, line: n.Line, path: "name", value: d.text(n)}
+		}
+	}
+	s.Name = cmp.Or(s.opts.Name, s.env[projectName], inFile.value)
+	if s.opts.Name == "" && inFile.value != "" && inFile.value != s.Name {
+		s.note(inFile, "ignored: "+projectName+" names the stack "+s.Name)
+	}
+	// A value that the user has given stays: the names of volumes may depend on it.
+	if s.env[projectName] == "" || s.fromDotEnv[projectName] {
+		s.env[projectName] = cmp.Or(s.Name, loader.NormalizeProjectName(filepath.Base(s.opts.Dir)))
+	}
+}
+
+// substitute replaces the variables of a text.
+func (s *Stack) substitute(text string, lookup template.Mapping) (string, error) {
+	if s.opts.SkipInterpolation || !strings.Contains(text, "$") {
+		return text, nil
+	}
+	return template.Substitute(text, func(name string) (string, bool) {
+		if name == projectName && s.env[name] != "" { // compose-go has it in lower case
+			return s.env[name], true
+		}
+		return lookup(name)
+	})
+}
+
+// text returns a single value with its variables replaced.
+func (d *document) text(n *yaml.Node) string {
+	text, _ := d.stack.substitute(n.Value, model.Mapping(d.env).Resolve) // the scan of the value reports an error
+	return text
+}
+
+// interpolate returns the value of a place with its variables replaced, and adds the notes about them.
+func (d *document) interpolate(at place) (string, error) {
+	s, unset := d.stack, make(map[string]bool)
+	value, err := s.substitute(at.raw, func(name string) (string, bool) {
+		s.noteDotEnv(at, name)
+		value, ok := d.env[name]
+		unset[name] = !ok
+		return value, ok
+	})
+	if _, ok := errors.AsType[*template.InvalidTemplateError](err); ok {
+		return "", at.error(invalidVariable)
+	} else if err != nil {
+		return "", at.error(err.Error())
+	}
+	if value != at.raw {
+		s.noteUnset(at, unset)
+		if other, err := dockertemplate.Substitute(at.raw, model.Mapping(d.env).Resolve); err == nil && other != value {
+			s.noteOnce(at, "variables inside of ${...} are replaced; docker stack deploy reads another value")
+		}
+	}
+	return value, nil
+}
+
+func (s *Stack) noteDotEnv(at place, name string) {
+	if s.fromDotEnv[name] {
+		s.noteUnless(Note{File: ".env"}, at, name+" comes from the file .env, which docker stack deploy does not read")
+	}
+}
+
+// plainVariable matches an escaped dollar sign, or a variable without a default.
+var plainVariable = regexp.MustCompile(`\$(?:\$|(\w+)|\{(\w+)\})`)
+
+// noteUnset names the variables of a place that are unset and have no default.
+func (s *Stack) noteUnset(at place, unset map[string]bool) {
+	for _, m := range plainVariable.FindAllStringSubmatch(at.raw, -1) {
+		if name := m[1] + m[2]; unset[name] && !strings.Contains(at.raw, "${"+name+":+") {
+			s.noteOnce(at, "the variable "+name+" is not set and is read as empty")
+		}
+	}
+}
+
+// readEnvFile adds the variables of a file to vars. It returns the file's lines as docker stack deploy reads them.
+func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup dotenv.LookupFn) ([]place, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("read variables: %w", err)
+	}
+	file := shortPath(path)
+	text, err := cleanText(File{Name: file, Text: data})
+	if err != nil {
+		return nil, err
+	}
+	var lines []place
+	for i, line := range strings.Split(text, "\n") {
+		name, value, ok := strings.Cut(strings.TrimLeft(line, " \t"), "=")
+		if !ok && format == "raw" {
+			value, ok = lookup(name)
+		}
+		if ok && !isComment(line) {
+			lines = append(lines, place{file: file, line: i + 1, path: name, raw: value})
+		}
+	}
+	if format == "raw" {
+		for _, line := range lines {
+			vars[line.path] = line.raw
+		}
+		return lines, nil
+	}
+	unset := make(map[string]bool)
+	err = dotenv.ParseWithFormat(strings.NewReader(text+"\n"), file, vars, func(name string) (string, bool) {
+		value, ok := lookup(name)
+		if _, inFile := vars[name]; !ok && !inFile {
+			unset[name] = true
+		}
+		return value, ok
+	}, format)
+	if cause := errors.Unwrap(err); cause != nil {
+		return nil, envFileError(file, lines, cause)
+	}
+	for _, line := range lines {
+		s.noteUnset(line, unset)
+	}
+	return lines, err
+}
+
+// envFileError returns an error of a file of variables with its line, and without the value, which may be a password.
+func envFileError(file string, lines []place, err error) error {
+	e, part := errorWithLine(file, err), ""
+	if before, _, ok := strings.Cut(e.Text, " in variable name "); ok {
+		e.Text = before + " in the name of a variable: write NAME=value"
+	} else if value, ok := strings.CutPrefix(e.Text, "unterminated quoted value "); ok {
+		e.Text, part = "the closing quote is missing", value
+	} else if invalid, ok := errors.AsType[*template.InvalidTemplateError](err); ok {
+		e.Text, part = invalidVariable, invalid.Template
+	} else if missing, ok := errors.AsType[*template.MissingRequiredError](err); ok {
+		part = "${" + missing.Variable
+	}
+	if i := slices.IndexFunc(lines, func(p place) bool { return part != "" && strings.Contains(p.raw, part) }); i >= 0 {
+		return lines[i].error(e.Text)
+	}
+	return e
+}
+
+// resolveEnvironment adds the variables of env_file and the labels of label_file to a service.
+func (s *Stack) resolveEnvironment(svc *model.ServiceConfig) error {
+	own := svc.Environment.Resolve(model.Mapping(s.env).Resolve)
+	vars, labels, given := model.Mapping{}, model.Mapping{}, own.ToMapping()
+	lookup := func(name string) (string, bool) {
+		if value, ok := s.env[name]; ok {
+			return value, true
+		}
+		return given.Resolve(name)
+	}
+	for _, f := range svc.EnvFiles {
+		lines, err := s.readEnvFile(f.Path, f.Format, vars, lookup)
+		if err != nil && (bool(f.Required) || !errors.Is(err, os.ErrNotExist)) {
+			return withPlace(err, s.findWord(filepath.Base(f.Path), "services", svc.Name, "env_file"))
+		}
+		literal := make(map[string]string)
+		for _, line := range lines {
+			literal[line.path] = line.raw
+		}
+		for _, line := range lines {
+			if value, ok := vars[line.path]; ok && value != literal[line.path] {
+				s.noteOnce(line, "quotes, comments and variables are interpreted in this file; "+
+					"to keep them in the values, as docker stack deploy does, set format: raw in env_file")
+			}
+		}
+	}
+	for _, path := range svc.LabelFiles {
+		if _, err := s.readEnvFile(path, "", labels, labels.Resolve); err != nil {
+			return withPlace(err, s.find("services", svc.Name, "label_file"))
+		}
+	}
+	maps.Copy(labels, svc.Labels)
+	svc.Environment, svc.Labels = vars.ToMappingWithEquals().OverrideBy(own), model.Labels(labels)
+	return nil
+}
