@@ -19,7 +19,8 @@ import (
 // any other.
 type Accounts struct {
 	// index is the log index of the latest observed change, for decisions.
-	index uint64
+	index    uint64
+	strategy Strategy
 
 	byID  map[string]*node
 	slots []*node // by node.slot; nil where free
@@ -95,6 +96,7 @@ func New() *Accounts {
 func FromSnapshot(snap *cluster.Snapshot) *Accounts {
 	a := New()
 	a.SetIndex(snap.Index())
+	a.SetCluster(snap.Cluster())
 	for n := range snap.Nodes() {
 		a.SetNode(n)
 	}

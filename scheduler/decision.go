@@ -45,6 +45,10 @@ type Decision struct {
 	RunnersUp []Choice `json:"runners_up,omitempty"`
 	// Explanation is Swarm's text for tasks that fit nowhere.
 	Explanation string `json:"explanation,omitempty"`
+	// Strategy is Pack if the tasks were packed, and empty if they were spread.
+	Strategy Strategy `json:"strategy,omitempty"`
+	// Failing has the recent failures of the nodes that ranked last because of them, by node id.
+	Failing map[string]int `json:"failing,omitempty"`
 
 	// The fields below belong to the full form.
 
@@ -76,6 +80,8 @@ type Choice struct {
 	// ServiceTasks counts the active tasks of the service on the node, ActiveTasks those of all services.
 	ServiceTasks int `json:"service_tasks"`
 	ActiveTasks  int `json:"active_tasks"`
+	// ReservedPercent is as in [NodeResult].
+	ReservedPercent float64 `json:"reserved_percent,omitempty"`
 }
 
 // NodeResult is one row of the full form.
@@ -90,6 +96,8 @@ type NodeResult struct {
 	RecentFailures int `json:"recent_failures"`
 	ServiceTasks   int `json:"service_tasks"`
 	ActiveTasks    int `json:"active_tasks"`
+	// ReservedPercent is the reserved share of CPUs or memory, whichever is larger. Only the strategy Pack sets it.
+	ReservedPercent float64 `json:"reserved_percent,omitempty"`
 	// Rank is the rank among the nodes that fit, 1 for the best; 0 if the node does not fit.
 	Rank int `json:"rank,omitempty"`
 	// Branch has the node's values for the spread preferences.
@@ -120,6 +128,7 @@ func choiceOf(c *candidate) Choice {
 	ch := Choice{
 		NodeID: c.node.id, Tasks: int(c.placed), RecentFailures: int(c.failures),
 		ServiceTasks: int(c.service - c.placed), ActiveTasks: int(c.total - c.placed),
+		ReservedPercent: percent(c.reserved),
 	}
 	if c.node.obj != nil {
 		ch.Hostname = c.node.obj.Description.Hostname
@@ -131,10 +140,19 @@ func choiceOf(c *candidate) Choice {
 func (p *groupPlacement) summarize(d *Decision, g Group, now time.Time) {
 	d.ServiceID, d.Service, d.TaskID = g.Task.ServiceID, g.Task.ServiceAnnotations.Name, g.Task.ID
 	d.Index, d.Time, d.Wanted, d.Placed, d.Nodes = p.a.index, now, g.N, len(p.placements), len(p.a.sorted())
+	if p.pack {
+		d.Strategy = Pack
+	}
 	if !p.passed {
 		d.Examined = d.Nodes
 		d.Rejected = p.rejected.list()
 		return
+	}
+	if len(p.bad) > 0 {
+		d.Failing = make(map[string]int, len(p.bad))
+		for slot, n := range p.bad {
+			d.Failing[p.a.slots[slot].id] = int(n)
+		}
 	}
 	// With several branches, the runners-up are chosen from the examined nodes: a search in every branch would cost too
 	// much.
@@ -209,6 +227,9 @@ func keepBest(best []*candidate, c *candidate, k int) []*candidate {
 
 // before compares two candidates by their ranks before the group was placed.
 func before(x, y *candidate) int {
+	if x.pack {
+		return x.compareFully(y)
+	}
 	if r := cmp.Or(int(x.failures-y.failures), int(x.service-x.placed-y.service+y.placed),
 		int(x.total-x.placed-y.total+y.placed)); r != 0 {
 		return r

@@ -20,6 +20,9 @@
 //  4. Within a branch, the best node gets tasks until the next one is better, and so on. After the last node, the
 //     remaining tasks go round robin over all nodes that still pass.
 //
+// A cluster may choose the strategy [Pack] instead. Step 2 then ranks the fullest node first, and in step 4 each node
+// gets tasks until it is full.
+//
 // # The cost
 //
 // The cost of placing depends on the number of placed tasks, not on the size of the cluster. Nodes that pass the

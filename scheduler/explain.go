@@ -15,23 +15,84 @@ import (
 // the task would get and why. If the task has a node, its use of resources is left out, so that the table shows what
 // the other tasks leave for it. Explain books nothing.
 func (a *Accounts) Explain(t *cluster.Task, now time.Time) Decision {
-	current := ""
-	if t.NodeID != "" {
-		current = t.NodeID
-	}
 	if placed(t) {
 		a.addTask(t, -1)
 		defer a.addTask(t, 1)
 	}
 	bare := *t
 	bare.NodeID = ""
-	mark := len(a.bookings.groups)
-	res := a.Place(Group{Task: &bare, N: 1}, now)
-	a.rollbackTo(mark)
+	d := a.explainResult(&bare, a.tryPlace(Group{Task: &bare, N: 1}, now), now)
+	d.CurrentNode = t.NodeID
+	return d
+}
 
+// ExplainInGroup returns the full decision for task i of a group that has not been placed yet. The table counts the
+// earlier tasks of the group. ExplainInGroup books nothing.
+func (a *Accounts) ExplainInGroup(g Group, i int, now time.Time) Decision {
+	placements := a.tryPlace(g, now).Placements
+	defer a.addTasks(assigned(g.Task, placements[:min(i, len(placements))]))()
+	res := a.tryPlace(Group{Task: g.Task, N: 1}, now)
+	chosen, alone := nodeOf(placements, i), nodeOf(res.Placements, 0)
+	if chosen == alone || chosen == "" || alone == "" {
+		return a.explainResult(g.Task, res, now)
+	}
+	nd := a.byID[chosen]
+	res.Placements = placements[i : i+1]
+	res.Decision.Winners = []Choice{choiceOf(&candidate{
+		node: nd, placed: 1, service: a.services[g.Task.ServiceID].count(nd.slot) + 1, total: nd.active + 1,
+	})}
+	d := a.explainResult(g.Task, res, now)
+	turns := "nodes take turns"
+	if len(d.Spread) > 0 {
+		turns = "each value of " + d.Spread[0] + " gets its share in turn"
+	}
+	d.Why = fmt.Sprintf("%d tasks were placed together, for which %s, and it was the turn of %s; "+
+		"a single task would have gone to %s", g.N, turns, nd.name(), a.byID[alone].name())
+	return d
+}
+
+// tryPlace is Place without bookings.
+func (a *Accounts) tryPlace(g Group, now time.Time) Result {
+	defer a.rollbackTo(len(a.bookings.groups))
+	return a.Place(g, now)
+}
+
+// nodeOf returns the node of task i of a group, "" if the task got none.
+func nodeOf(placements []Placement, i int) string {
+	if i >= len(placements) {
+		return ""
+	}
+	return placements[i].NodeID
+}
+
+// assigned returns a copy of t for each placement.
+func assigned(t *cluster.Task, placements []Placement) []*cluster.Task {
+	copies := make([]*cluster.Task, len(placements))
+	for i, p := range placements {
+		c := *t
+		c.ID, c.NodeID, c.GenericResources = "", p.NodeID, p.GenericResources
+		c.DesiredState = swarm.TaskStateRunning
+		copies[i] = &c
+	}
+	return copies
+}
+
+// addTasks counts tasks on their nodes until undo is called.
+func (a *Accounts) addTasks(all []*cluster.Task) (undo func()) {
+	for _, t := range all {
+		a.addTask(t, 1)
+	}
+	return func() {
+		for _, t := range all {
+			a.addTask(t, -1)
+		}
+	}
+}
+
+// explainResult returns the full form of the decision about one task.
+func (a *Accounts) explainResult(t *cluster.Task, res Result, now time.Time) Decision {
 	d := res.Decision
-	d.CurrentNode = current
-	dem := a.requirementsOf(&bare)
+	dem := a.requirementsOf(t)
 	d.Spread = dem.eligible.rules.spread
 	d.Examined = len(a.sorted())
 	bad := a.failures[versionOf(t)]
@@ -49,10 +110,14 @@ func (a *Accounts) Explain(t *cluster.Task, now time.Time) Decision {
 			value, _ := label(s, nd.obj)
 			row.Branch = append(row.Branch, value)
 		}
+		c := candidate{node: nd, service: int32(row.ServiceTasks), total: nd.active, pack: dem.pack}
+		if dem.pack {
+			c.reserved = nd.reservedShare()
+			row.ReservedPercent = percent(c.reserved)
+		}
 		f := dem.firstFailed(nd)
 		row.Fits = f == filterNone
 		if row.Fits {
-			c := candidate{node: nd, service: int32(row.ServiceTasks), total: nd.active}
 			if row.RecentFailures >= failureLimit {
 				c.failures = int32(row.RecentFailures)
 			}
@@ -167,36 +232,39 @@ func (d *Decision) why(branchTasks map[string]int) string {
 			theirs := branchTasks[branchKey(row.Branch[:level+1])]
 			if mine < theirs {
 				return fmt.Sprintf("%s %q has %s of this service, %q has %d; in %[2]q, %[6]s", descriptor,
-					winner.Branch[level], tasks(mine), row.Branch[level], theirs, whyInBranch(winner, others, level))
+					winner.Branch[level], tasks(mine), row.Branch[level], theirs, d.whyInBranch(winner, others, level))
 			}
 		}
 	}
-	return whyFirst(winner, others)
+	return d.whyFirst(winner, others)
 }
 
 // whyInBranch returns why the winner is the best node of its branch.
-func whyInBranch(winner *NodeResult, others []*NodeResult, level int) string {
+func (d *Decision) whyInBranch(winner *NodeResult, others []*NodeResult, level int) string {
 	others = slices.DeleteFunc(slices.Clone(others), func(row *NodeResult) bool {
 		return !slices.Equal(row.Branch[:level+1], winner.Branch[:level+1])
 	})
 	if len(others) == 0 {
 		return name(winner) + " is the only node that passes all filters"
 	}
-	return whyFirst(winner, others)
+	return d.whyFirst(winner, others)
 }
 
 // whyFirst returns why the winner ranks before the other nodes, which are ordered by rank.
-func whyFirst(winner *NodeResult, others []*NodeResult) string {
+func (d *Decision) whyFirst(winner *NodeResult, others []*NodeResult) string {
 	next := others[0]
 	w, n := name(winner), name(next)
 	if countedFailures(winner) < countedFailures(next) {
 		return fmt.Sprintf("the service failed %d times on %s in the last 5 minutes, %d times on %s",
 			winner.RecentFailures, w, next.RecentFailures, n)
 	}
-	switch {
-	case winner.ServiceTasks < next.ServiceTasks:
+	switch pack := d.Strategy == Pack; {
+	case pack && winner.ReservedPercent > next.ReservedPercent:
+		return fmt.Sprintf("%s is the fullest node with room: %.4g%% reserved, %s has %.4g%%",
+			w, winner.ReservedPercent, n, next.ReservedPercent)
+	case !pack && winner.ServiceTasks < next.ServiceTasks:
 		return fmt.Sprintf("%s has the fewest tasks of this service: %d, %s", w, winner.ServiceTasks, othersHave(others))
-	case winner.ServiceTasks == next.ServiceTasks && winner.ActiveTasks < next.ActiveTasks:
+	case !pack && winner.ServiceTasks == next.ServiceTasks && winner.ActiveTasks < next.ActiveTasks:
 		return fmt.Sprintf("%s and %s both have %s of this service; %s has fewer tasks in all: %d, %s has %d",
 			w, n, tasks(winner.ServiceTasks), w, winner.ActiveTasks, n, next.ActiveTasks)
 	case winner.NodeID < next.NodeID:

@@ -40,6 +40,9 @@ func (d *Decision) writeShort(b *strings.Builder) {
 // load returns what ranked the node.
 func (c *Choice) load() string {
 	text := fmt.Sprintf("%s of this service, %d in all", tasks(c.ServiceTasks), c.ActiveTasks)
+	if c.ReservedPercent > 0 {
+		text += fmt.Sprintf(", %.4g%% reserved", c.ReservedPercent)
+	}
 	if c.RecentFailures > 0 {
 		text += fmt.Sprintf(", and %d recent failures", c.RecentFailures)
 	}
@@ -83,6 +86,9 @@ func (d *Decision) writeFull(b *strings.Builder) {
 func (d *Decision) writeRanking(b *strings.Builder) {
 	t := tabwriter.NewWriter(b, 0, 8, 3, ' ', 0)
 	head := "RANK\tNODE\tFAILURES\tSERVICE TASKS\tALL TASKS"
+	if d.Strategy == Pack {
+		head += "\tRESERVED"
+	}
 	for _, s := range d.Spread {
 		head += "\t" + strings.ToUpper(s)
 	}
@@ -97,6 +103,9 @@ func (d *Decision) writeRanking(b *strings.Builder) {
 			rank += " *"
 		}
 		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d", rank, name(row), row.RecentFailures, row.ServiceTasks, row.ActiveTasks)
+		if d.Strategy == Pack {
+			fmt.Fprintf(t, "\t%.4g%%", row.ReservedPercent)
+		}
 		for _, s := range row.Branch {
 			fmt.Fprintf(t, "\t%q", s)
 		}

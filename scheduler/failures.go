@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -86,4 +87,42 @@ func (a *Accounts) badNodes(t *cluster.Task, now time.Time) map[int32]int32 {
 		}
 	}
 	return bad
+}
+
+// Failures are the times at which one version of a service has failed on a node. A snapshot does not have them all,
+// because the history of a slot is short.
+type Failures struct {
+	ServiceID   string
+	SpecVersion uint64
+	NodeID      string
+	Times       []time.Time
+}
+
+// Failures returns the failures that the Accounts remember, in a fixed order.
+func (a *Accounts) Failures() []Failures {
+	var all []Failures
+	for key, byNode := range a.failures {
+		for slot, times := range byNode {
+			all = append(all, Failures{key.service, key.version, a.slots[slot].id, slices.Clone(times)})
+		}
+	}
+	slices.SortFunc(all, func(x, y Failures) int {
+		return cmp.Or(cmp.Compare(x.ServiceID, y.ServiceID), cmp.Compare(x.SpecVersion, y.SpecVersion),
+			cmp.Compare(x.NodeID, y.NodeID))
+	})
+	return all
+}
+
+// SetFailures replaces what the Accounts remember about the given services on the given nodes.
+func (a *Accounts) SetFailures(all []Failures) {
+	for _, f := range all {
+		nd, key := a.byID[f.NodeID], versionedService{f.ServiceID, f.SpecVersion}
+		if nd == nil || nd.obj == nil {
+			continue
+		}
+		if a.failures[key] == nil {
+			a.failures[key] = make(map[int32][]time.Time)
+		}
+		a.failures[key][nd.slot] = slices.Clone(f.Times)
+	}
 }

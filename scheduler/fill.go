@@ -222,6 +222,9 @@ type candidate struct {
 	// capacity is how many further tasks the node takes; first is the filter that excludes it after that.
 	capacity int32
 	first    Filter
+	// pack is set if reserved ranks the node instead of its tasks. reserved is its share before the group was placed.
+	pack     bool
+	reserved int32
 	// placed is how many tasks of the group the node got.
 	placed int32
 	// countedFull is set when the full node was counted in groupPlacement.fails.
@@ -232,6 +235,9 @@ type candidate struct {
 func (c *candidate) compare(o *candidate) int {
 	if c.failures != o.failures {
 		return cmp.Compare(c.failures, o.failures)
+	}
+	if c.pack {
+		return cmp.Compare(o.reserved, c.reserved)
 	}
 	if c.service != o.service {
 		return cmp.Compare(c.service, o.service)

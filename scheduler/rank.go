@@ -32,6 +32,10 @@ const rare = 16
 // start prepares the search. own and failing must have been filled before.
 func (s *ranker) start() {
 	s.rounds, s.at = append(s.rounds[:0], 0), 0
+	if s.p.pack {
+		s.startPacking()
+		return
+	}
 	if svc := s.p.service; svc != nil && svc.many != nil {
 		for n, nodes := range svc.having {
 			if nodes > 0 {

@@ -13,6 +13,7 @@ type requirements struct {
 	service   *taskCounts // nil if it has no active task
 	eligible  *eligibleNodes
 
+	pack      bool // nodes are ranked by the strategy Pack
 	resources bool // the task reserves something
 	cpu, mem  int64
 	generic   []genericRequest
@@ -28,7 +29,7 @@ type requirements struct {
 func (a *Accounts) requirementsOf(t *cluster.Task) *requirements {
 	d := &requirements{
 		serviceID: t.ServiceID, service: a.services[t.ServiceID], eligible: a.eligibleFor(t),
-		holder: portHolder{service: t.ServiceAnnotations.Name},
+		holder: portHolder{service: t.ServiceAnnotations.Name}, pack: a.strategy.Packs(t),
 	}
 	d.key = pendingKey{versionOf(t), d.eligible.key}
 	if r := reservations(t); r != nil && (r.NanoCPUs != 0 || r.MemoryBytes != 0 || len(r.GenericResources) > 0) {

@@ -37,6 +37,10 @@ func choice(d *scheduler.Decision, nodeID string, p *swarm.Placement, has string
 		return "no other node was suitable"
 	case d.Placed > 1 && len(labels) > 0:
 		return spreadOver(labels)
+	case d.Strategy == scheduler.Pack && len(labels) > 0:
+		return spreadOver(labels)
+	case d.Strategy == scheduler.Pack:
+		return "to fill the fullest node that " + has + " room"
 	case d.WinnerNodes > 1:
 		return fmt.Sprintf("to spread %s evenly over %s", Count(d.Placed, "new task"), Count(d.WinnerNodes, "node"))
 	}

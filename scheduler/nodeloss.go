@@ -1,0 +1,68 @@
+package scheduler
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// Shortage counts the replicas of a service that would find no node.
+type Shortage struct {
+	Service  string
+	Replicas int
+	// Reason is Swarm's text: "no suitable node (...)".
+	Reason string
+}
+
+// NodeLosses yields each ready node, with the replicas that would find no other node if it failed. The cost for a node
+// depends on its tasks, not on the size of the cluster.
+func NodeLosses(snap *cluster.Snapshot, now time.Time) iter.Seq2[*cluster.Node, []Shortage] {
+	return func(yield func(*cluster.Node, []Shortage) bool) {
+		a := FromSnapshot(snap)
+		for n := range snap.Nodes() {
+			if n.Status.State == swarm.NodeStateReady && !yield(n, a.withoutNode(snap, n, now)) {
+				return
+			}
+		}
+	}
+}
+
+// withoutNode places the replicas of a node elsewhere, the oldest service first as the orchestrator does.
+func (a *Accounts) withoutNode(snap *cluster.Snapshot, n *cluster.Node, now time.Time) (short []Shortage) {
+	down := *n
+	down.Status.State = swarm.NodeStateDown
+	a.SetNode(&down)
+	defer a.SetNode(n)
+	var services []*cluster.Service
+	groups := make(map[*cluster.Service]Group)
+	for t := range snap.TasksOfNode(n.ID) {
+		s := snap.Service(t.ServiceID)
+		if s == nil || s.Spec.Mode.Replicated == nil || !placed(t) || !wanted(t) {
+			continue
+		}
+		a.addTask(t, -1)
+		defer a.addTask(t, 1)
+		g := groups[s]
+		if g.N++; g.N == 1 {
+			services = append(services, s)
+			g.Task = new(*t)
+			g.Task.NodeID, g.Task.Spec, g.Task.SpecVersion = "", s.Spec.TaskTemplate, s.SpecVersion
+		}
+		groups[s] = g
+	}
+	slices.SortFunc(services, func(x, y *cluster.Service) int {
+		return cmp.Or(x.CreatedAt.Compare(y.CreatedAt), cmp.Compare(x.ID, y.ID))
+	})
+	for _, s := range services {
+		if res := a.Place(groups[s], now); res.Explanation != "" {
+			short = append(short, Shortage{s.Spec.Name, groups[s].N - len(res.Placements), res.Explanation})
+		}
+	}
+	a.Rollback()
+	return short
+}

@@ -1,0 +1,87 @@
+package scheduler
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// Strategy says how the nodes that pass all filters are ranked.
+type Strategy string
+
+const (
+	// Spread prefers the node with the fewest tasks of the service, as Swarm does. It is the default.
+	Spread Strategy = "spread"
+	// Pack prefers the node with the largest reserved share, so that other nodes stay free. Tasks that reserve neither
+	// CPUs nor memory are still spread: they never fill a node, so one node would get them all.
+	Pack Strategy = "pack"
+)
+
+// LabelStrategy is the label of the cluster's spec that names the strategy. Docker's API has no field for it.
+const LabelStrategy = "miniswarm.strategy"
+
+// ParseStrategy returns the strategy with that name, Spread for "".
+func ParseStrategy(name string) (Strategy, error) {
+	switch Strategy(strings.ToLower(strings.TrimSpace(name))) {
+	case "", Spread:
+		return Spread, nil
+	case Pack:
+		return Pack, nil
+	}
+	return Spread, fmt.Errorf("unknown strategy %q: use spread or pack", name)
+}
+
+// StrategyOf returns the strategy of a cluster, which may be nil.
+func StrategyOf(c *cluster.Cluster) Strategy {
+	if c == nil {
+		return Spread
+	}
+	s, _ := ParseStrategy(c.Spec.Labels[LabelStrategy]) // the API refuses other names
+	return s
+}
+
+// Packs reports whether the strategy packs tasks like t.
+func (s Strategy) Packs(t *cluster.Task) bool {
+	r := reservations(t)
+	return s == Pack && r != nil && (r.NanoCPUs > 0 || r.MemoryBytes > 0)
+}
+
+// SetCluster observes the cluster's settings. c may be nil.
+func (a *Accounts) SetCluster(c *cluster.Cluster) { a.strategy = StrategyOf(c) }
+
+// wholeShare is the reserved share of a full node. Shares are integers, so that ties are the same on every machine.
+const wholeShare = 1_000_000
+
+// reservedShare returns the reserved share of the node's CPUs or of its memory, whichever is larger.
+func (nd *node) reservedShare() int32 {
+	share := func(used, total int64) int32 {
+		if total <= 0 {
+			return 0
+		}
+		return int32(float64(min(used, total)) * wholeShare / float64(total))
+	}
+	return max(share(nd.usedCPU, nd.cpu), share(nd.usedMem, nd.mem))
+}
+
+func percent(share int32) float64 { return float64(share) / (wholeShare / 100) }
+
+// startPacking ranks all members of the leaf that have room. No index has this order, so the cost grows with the number
+// of nodes.
+func (s *ranker) startPacking() {
+	s.own, s.failing = nil, nil
+	walk := cursor{leaf: s.leaf}
+	for nd := walk.next(); nd != nil; nd = walk.next() {
+		service := s.p.service.count(nd.slot)
+		if room, first := s.p.capacity(nd, service); room == 0 {
+			s.p.examined++
+			s.p.rejected[first]++
+			continue
+		}
+		s.sorted = append(s.sorted, candidate{
+			node: nd, failures: s.p.bad[nd.slot], service: service, total: nd.active,
+			pack: true, reserved: nd.reservedShare(),
+		})
+	}
+	s.sorted.init()
+}
