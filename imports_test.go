@@ -22,18 +22,24 @@ const module = "github.com/miniswarm/miniswarm/"
 // packages below it (manager/engineapi/internal/logs belongs to manager/engineapi) unless they have their own entry.
 // Imports go down the layers of docs/architecture.md, never up.
 var mayImport = map[string][]string{
-	"internal/enginedial":  {},
-	"internal/enginemock":  {},
-	"internal/logthrottle": {},
-	"internal/testrun":     {},
-	"cluster":              {},
-	"cluster/protocol":     {"cluster"},
-	"scheduler":            {"cluster"},
-	"orchestrator":         {"cluster", "scheduler"},
-	"ingress/plan":         {"cluster"},
-	"ingress":              {"cluster", "ingress/plan", "internal/logthrottle"},
-	"ingress/lb":           {},
-	"raftstore":            {"cluster", "cluster/protocol", "internal/logthrottle"},
+	"internal/enginedial":    {},
+	"internal/enginemock":    {},
+	"internal/logthrottle":   {},
+	"internal/testrun":       {},
+	"cluster":                {},
+	"cluster/protocol":       {"cluster"},
+	"scheduler":              {"cluster"},
+	"orchestrator":           {"cluster", "scheduler"},
+	"simulate":               {"cluster", "scheduler", "orchestrator"},
+	"internal/recording":     {"cluster", "scheduler", "orchestrator", "simulate"},
+	"internal/protoconflict": {},
+	"internal/scenario": {
+		"cluster", "scheduler", "simulate", "manager/engineapi", "cmd/miniswarm/compose", "internal/protoconflict",
+	},
+	"ingress/plan": {"cluster"},
+	"ingress":      {"cluster", "ingress/plan", "internal/logthrottle"},
+	"ingress/lb":   {},
+	"raftstore":    {"cluster", "cluster/protocol", "internal/logthrottle"},
 	"agent": {
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
 	},
@@ -41,23 +47,28 @@ var mayImport = map[string][]string{
 	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
+		"simulate", "internal/recording",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity", "manager/backup",
 		"internal/enginedial",
 	},
 	"manager": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity",
-		"manager/dispatcher", "internal/logthrottle",
+		"manager/dispatcher", "internal/logthrottle", "simulate",
 	},
 	"node/role": {"cluster/protocol", "raftstore", "manager/identity", "internal/logthrottle"},
 	"node": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "manager/identity",
 		"manager/dispatcher", "manager/engineapi", "manager/backup", "agent", "ingress", "ingress/plan",
-		"internal/logthrottle", "node/role",
+		"internal/logthrottle", "node/role", "simulate",
 	},
-	"lab":           {},
-	"sim":           {},
-	"cmd/miniswarm": {"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup"},
-	"examples":      {"lab", "ingress/lb"},
+	"lab":                   {},
+	"sim":                   {},
+	"cmd/miniswarm/compose": {"cluster"},
+	"cmd/miniswarm": {
+		"cmd/miniswarm/compose", "simulate", "internal/recording", "internal/scenario", "internal/protoconflict",
+		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup",
+	},
+	"examples": {"lab", "ingress/lb"},
 	"benchmarks": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "lab", "node", "ingress",
 		"ingress/plan", "examples",
@@ -67,7 +78,7 @@ var mayImport = map[string][]string{
 
 // pure packages, and the packages below them, compute values from values: no I/O, no clock, no goroutines. Of other
 // modules and the standard library they may import only pureImports.
-var pure = []string{"cluster", "scheduler", "orchestrator", "ingress/plan"}
+var pure = []string{"cluster", "scheduler", "orchestrator", "simulate", "ingress/plan"}
 
 var pureImports = []string{
 	"bytes", "cmp", "container/heap", "crypto/sha256", "encoding/base32", "encoding/base64", "encoding/binary",

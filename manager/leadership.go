@@ -152,6 +152,7 @@ func (m *Manager) runOrchestrator(ctx context.Context) error {
 			ids:       m.ids,
 			logger:    m.cfg.Logger,
 			decisions: m.decisions,
+			subscribe: m.subscribe,
 			now:       m.cfg.Now,
 			began:     m.beginPass,
 			ended:     m.endPass,

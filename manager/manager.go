@@ -71,6 +71,7 @@ type Manager struct {
 	handler   http.Handler
 
 	decisions *decisionLog
+	subscribe chan *subscriber // read by the orchestrator loop
 	counters  dispatcher.Counters
 	passBegan atomic.Int64 // when the current pass of the orchestrator loop began, in Unix ns; 0 between passes
 
@@ -94,6 +95,7 @@ func New(cfg Config) (*Manager, error) {
 		ids:       cluster.RandomIDs(rand.Reader),
 		client:    identity.NewClient(identity.ClientConfig{Now: cfg.Now}),
 		decisions: newDecisionLog(),
+		subscribe: make(chan *subscriber),
 	}
 	var err error
 	m.authority, err = identity.NewAuthority(identity.AuthorityConfig{

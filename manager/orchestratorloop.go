@@ -42,6 +42,8 @@ type orchestratorLoop struct {
 	ids       cluster.IDs
 	logger    *slog.Logger
 	decisions *decisionLog
+	subscribe <-chan *subscriber
+	recorder  recorder
 	now       func() time.Time
 	// began and ended are called at the start and end of each pass; ended gets the number of planned changes.
 	began         func()
@@ -55,11 +57,14 @@ func (l *orchestratorLoop) run(ctx context.Context, start *cluster.Snapshot) err
 	l.observed, l.batch = start.Index(), maxBatch
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	defer l.recorder.end()
 	for {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-timer.C:
+		case s := <-l.subscribe:
+			l.recorder.subscribers = append(l.recorder.subscribers, s)
 		case batch, ok := <-l.watch.Events():
 			if !ok {
 				return errWatchEnded
@@ -84,7 +89,7 @@ func (l *orchestratorLoop) pass(ctx context.Context) (time.Duration, error) {
 	changes := 0
 	l.began()
 	defer func() { l.ended(changes) }()
-	plan := l.planner.Next(snap, now, l.ids)
+	plan := l.recorder.plan(l.planner, snap, now, l.ids)
 	changes = len(plan.Changes)
 	l.decisions.add(plan.Decisions)
 	if err := l.commit(ctx, now, plan.Changes); err != nil {
@@ -166,6 +171,7 @@ func lastModified(snap *cluster.Snapshot) uint64 {
 }
 
 func (l *orchestratorLoop) observe(batch []cluster.Event) {
+	l.recorder.observe(batch)
 	for _, ev := range batch {
 		l.planner.Observe(ev)
 		l.observed = max(l.observed, ev.Index)

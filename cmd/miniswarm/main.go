@@ -22,7 +22,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/protoconflict"
+	"github.com/miniswarm/miniswarm/internal/protoconflict"
 )
 
 // version is set when the binary is linked. "go install" does not set it; then main takes it from the module.

@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
+	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 var (
@@ -130,6 +131,9 @@ func validateSettings(spec swarm.Spec) error {
 		return httpapi.InvalidArgumentf("heartbeat time period cannot be a negative duration")
 	case heartbeat != 0 && heartbeat < minHeartbeat:
 		return httpapi.InvalidArgumentf("minimum heartbeat time period is: %s", minHeartbeat)
+	}
+	if _, err := scheduler.ParseStrategy(spec.Labels[scheduler.LabelStrategy]); err != nil {
+		return httpapi.InvalidArgumentf("label %s: %v", scheduler.LabelStrategy, err)
 	}
 	return identity.CheckExternalCAs(spec.CAConfig.ExternalCAs)
 }

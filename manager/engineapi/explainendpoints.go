@@ -69,7 +69,7 @@ func (s *Server) explainService(c Control, w http.ResponseWriter, r *http.Reques
 
 const (
 	// maxDryRunSteps limits how far a dry run simulates.
-	maxDryRunSteps = 5000
+	maxDryRunSteps = 10_000
 	// maxDryRunTasks limits the tasks of the cluster and of the change: a dry run reads them all.
 	maxDryRunTasks = 500_000
 )
@@ -98,9 +98,8 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error
 	if err != nil {
 		return err
 	}
-	if n := uint64(snap.Len(cluster.KindTask)) + req.MaxTasks(snap.Len(cluster.KindNode)); n > maxDryRunTasks {
-		return httpapi.Errorf(http.StatusServiceUnavailable, "a dry run is limited to %d tasks; this one would have %d",
-			maxDryRunTasks, n)
+	if err := checkDryRunSize(uint64(snap.Len(cluster.KindTask)) + req.MaxTasks(snap.Len(cluster.KindNode))); err != nil {
+		return err
 	}
 	sim := dryrun.New(snap, time.Now())
 	if err := sim.Apply(&req); err != nil {
@@ -115,6 +114,14 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error
 		return fmt.Errorf("dry run interrupted after %d steps: %w", steps, err)
 	}
 	httpapi.WriteJSON(w, http.StatusOK, answer)
+	return nil
+}
+
+func checkDryRunSize(tasks uint64) error {
+	if tasks > maxDryRunTasks {
+		return httpapi.Errorf(http.StatusServiceUnavailable, "a dry run is limited to %d tasks; this one would have %d",
+			maxDryRunTasks, tasks)
+	}
 	return nil
 }
 

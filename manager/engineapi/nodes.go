@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
 	"github.com/miniswarm/miniswarm/manager/identity"
+	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // clientNode returns a node as clients see it. A manager's status comes from the raft group.
@@ -65,6 +67,16 @@ func (s *Server) listNodes(c Control, w http.ResponseWriter, r *http.Request) er
 		}
 	}
 	httpapi.WriteJSON(w, http.StatusOK, out)
+	return nil
+}
+
+// listResources answers with what is reserved and free on each node.
+func (s *Server) listResources(c Control, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	httpapi.WriteJSON(w, http.StatusOK, scheduler.Usage(snap))
 	return nil
 }
 
@@ -154,12 +166,8 @@ func (s *Server) removeNode(c Control, w http.ResponseWriter, r *http.Request) e
 		if err != nil {
 			return nil, err
 		}
-		if n.Spec.Role == swarm.NodeRoleManager && isMember(c, n.ID) {
-			return nil, httpapi.FailedPreconditionf("node %s is a cluster manager and is a member of "+
-				"the raft cluster. It must be demoted to worker before removal", n.ID)
-		}
-		if !force && n.Status.State == swarm.NodeStateReady {
-			return nil, httpapi.FailedPreconditionf("node %s is not down and can't be removed", n.ID)
+		if err := checkRemoval(c, n, force); err != nil {
+			return nil, err
 		}
 		return removeNodeTxn(snap, n, now), nil
 	})
@@ -170,13 +178,24 @@ func (s *Server) removeNode(c Control, w http.ResponseWriter, r *http.Request) e
 	return nil
 }
 
+// checkRemoval refuses to remove a manager, and without force a node that is ready.
+func checkRemoval(c Control, n *cluster.Node, force bool) error {
+	if n.Spec.Role == swarm.NodeRoleManager && isMember(c, n.ID) {
+		return httpapi.FailedPreconditionf("node %s is a cluster manager and is a member of "+
+			"the raft cluster. It must be demoted to worker before removal", n.ID)
+	}
+	if !force && n.Status.State == swarm.NodeStateReady {
+		return httpapi.FailedPreconditionf("node %s is not down and can't be removed", n.ID)
+	}
+	return nil
+}
+
 // isMember reports whether a node is a member of the raft group.
 func isMember(c Control, nodeID string) bool {
 	return slices.ContainsFunc(c.Members(), func(m protocol.Member) bool { return m.NodeID == nodeID })
 }
 
-// removeNodeTxn returns the transaction that removes a node. The node's certificate is refused from now on. Its tasks
-// become orphaned, because their state can no longer be known.
+// removeNodeTxn returns the transaction that removes a node. The node's certificate is refused from now on.
 func removeNodeTxn(snap *cluster.Snapshot, n *cluster.Node, now time.Time) *cluster.Txn {
 	txn := &cluster.Txn{Time: now}
 	if cl := snap.Cluster(); cl != nil {
@@ -190,15 +209,6 @@ func removeNodeTxn(snap *cluster.Snapshot, n *cluster.Node, now time.Time) *clus
 		next.Removed[n.ID] = now.Add(identity.RemovedFor(cl.Spec.CAConfig.NodeCertExpiry))
 		txn.Changes = append(txn.Changes, cluster.UpdateOf(&next))
 	}
-	for t := range snap.TasksOfNode(n.ID) {
-		if cluster.Before(t.Status.State, swarm.TaskStateComplete) {
-			status := t.Status
-			status.State, status.Timestamp = swarm.TaskStateOrphaned, now
-			status.Message = "Task belonged to a node that has been deleted"
-			txn.Changes = append(txn.Changes,
-				cluster.PatchTask(t.ID, cluster.TaskPatch{Status: &status, AppliedAt: now}))
-		}
-	}
-	txn.Changes = append(txn.Changes, cluster.RemoveOf(n))
+	txn.Changes = append(txn.Changes, simulate.NodeRemoval(snap, n, now)...)
 	return txn
 }

@@ -19,6 +19,9 @@ func (s *Server) addRoutes() {
 		"DELETE /nodes/{id}":      s.removeNode,
 		"POST /nodes/{id}/update": s.updateNode,
 
+		"GET /miniswarm/resources":   s.listResources,
+		"POST /miniswarm/plan/nodes": s.dryRunNodes,
+
 		"GET /services":              s.listServices,
 		"POST /services/create":      s.createService,
 		"GET /services/{id}":         s.inspectService,
@@ -51,6 +54,7 @@ func (s *Server) addRoutes() {
 	s.handleBoth("/miniswarm/tasks/{id}/engine/{rest...}", handler(s.taskEngine))
 	s.swarm.Handle("GET /miniswarm/tasks/{id}/log", s.onLeaderWithoutLimit(s.relayTaskLog))
 	s.addNodePages()
+	s.handleBoth("GET /miniswarm/record", s.onLeaderWithoutLimit(s.streamFrames))
 	// The socket's handlers for networks decide whether a network is the cluster's, and then send the request here.
 	s.swarm.Handle("POST /networks/create", s.onLeader(s.createNetwork))
 	s.swarm.Handle("DELETE /networks/{id}", s.onLeader(s.removeNetwork))

@@ -7,9 +7,14 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/explain"
 )
 
+const (
+	nothingChanged = "Dry run: nothing was changed.\n"
+	notSettled     = "\nThe change takes more steps than a dry run simulates; the rest is not shown.\n"
+)
+
 func (a *Answer) text() string {
 	var b strings.Builder
-	b.WriteString("Dry run: nothing was changed.\n")
+	b.WriteString(nothingChanged)
 	for _, created := range []struct {
 		noun  string
 		names []string
@@ -25,7 +30,7 @@ func (a *Answer) text() string {
 		a.Services[i].writeText(&b)
 	}
 	if !a.Settled {
-		b.WriteString("\nThe change takes more steps than a dry run simulates; the rest is not shown.\n")
+		b.WriteString(notSettled)
 	}
 	return b.String()
 }

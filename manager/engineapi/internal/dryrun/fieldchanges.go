@@ -25,7 +25,7 @@ func (c FieldChange) String() string {
 }
 
 // fieldChanges returns the fields that differ between two specifications, by path.
-func fieldChanges(before, after swarm.ServiceSpec) []FieldChange {
+func fieldChanges[Spec swarm.ServiceSpec | swarm.NodeSpec](before, after Spec) []FieldChange {
 	a, b := flatten(before), flatten(after)
 	all := maps.Clone(a)
 	maps.Copy(all, b)
@@ -40,7 +40,7 @@ func fieldChanges(before, after swarm.ServiceSpec) []FieldChange {
 
 // flatten returns the values of a specification by their paths in Docker's API. Empty values are left out, because the
 // API itself leaves some of them out. A list of single values is one value.
-func flatten(spec swarm.ServiceSpec) map[string]string {
+func flatten(spec any) map[string]string {
 	text, err := json.Marshal(spec)
 	if err != nil { // impossible: the specification was read from JSON
 		return nil

@@ -14,10 +14,12 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/explain"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/jobs"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // Request is the body of POST /miniswarm/plan: the changes to simulate.
@@ -103,30 +105,22 @@ func inOrder(a, b Task) int {
 
 // Simulation is a copy of the cluster in which changes are made.
 type Simulation struct {
+	World *simulate.World
+
 	before *cluster.Snapshot
-	state  *cluster.State
 	ids    cluster.IDs
 	now    time.Time
 	answer Answer
 }
 
-// New copies the cluster. The copy is deep: the trees of a snapshot are shared and must not be written to.
+// New copies the cluster.
 func New(snap *cluster.Snapshot, now time.Time) *Simulation {
-	st := cluster.NewState()
-	modified := make(map[cluster.Kind]uint64)
-	for _, k := range cluster.Kinds() {
-		modified[k] = snap.Modified(k)
-		for o := range snap.Objects(k) {
-			st.Restore(o)
-		}
-	}
-	st.RestoreIndex(snap.Index(), modified)
-	return &Simulation{before: snap, state: st, ids: cluster.SeededIDs(snap.Index()), now: now}
+	return In(simulate.FromFrame(simulate.Frame{Time: now, Snapshot: snap}, simulate.Options{}))
 }
 
-func (s *Simulation) commit(changes ...cluster.Change) error {
-	_, err := s.state.Apply(&cluster.Txn{Time: s.now, Changes: changes}, s.state.Index()+1)
-	return err
+// In returns a simulation that makes its changes in a world.
+func In(w *simulate.World) *Simulation {
+	return &Simulation{World: w, before: w.Snapshot(), ids: w.IDs(), now: w.Now()}
 }
 
 // Apply makes the requested changes, with the checks of the Engine API.
@@ -140,7 +134,7 @@ func (s *Simulation) Apply(req *Request) error {
 		o := &cluster.Secret{}
 		o.ID, o.Spec.Name = x.ID, x.Name
 		s.answer.Secrets = append(s.answer.Secrets, x.Name)
-		if err := s.commit(cluster.CreateOf(o)); err != nil {
+		if err := s.World.Commit(cluster.CreateOf(o)); err != nil {
 			return err
 		}
 	}
@@ -148,12 +142,12 @@ func (s *Simulation) Apply(req *Request) error {
 		o := &cluster.Config{}
 		o.ID, o.Spec.Name = x.ID, x.Name
 		s.answer.Configs = append(s.answer.Configs, x.Name)
-		if err := s.commit(cluster.CreateOf(o)); err != nil {
+		if err := s.World.Commit(cluster.CreateOf(o)); err != nil {
 			return err
 		}
 	}
 	for _, ref := range req.Remove {
-		svc, err := objects.Find[*cluster.Service](s.state.Snapshot(), cluster.KindService, ref)
+		svc, err := objects.Find[*cluster.Service](s.World.Snapshot(), cluster.KindService, ref)
 		if err != nil {
 			return err
 		}
@@ -171,7 +165,7 @@ func (s *Simulation) Apply(req *Request) error {
 }
 
 func (s *Simulation) createNetwork(spec swarm.NetworkSpec) error {
-	snap := s.state.Snapshot()
+	snap := s.World.Snapshot()
 	if snap.NetworkNamed(spec.Name) != nil {
 		return specs.NetworkExists(spec.Name)
 	}
@@ -181,18 +175,18 @@ func (s *Simulation) createNetwork(spec swarm.NetworkSpec) error {
 	n := &cluster.Network{}
 	n.ID, n.Spec = s.ids.Next(), spec
 	s.answer.Networks = append(s.answer.Networks, spec.Name)
-	return s.commit(cluster.CreateOf(n))
+	return s.World.Commit(cluster.CreateOf(n))
 }
 
 // plan makes the changes of one service.
 func (s *Simulation) plan(p ServicePlan, changes ...cluster.Change) error {
 	s.answer.Services = append(s.answer.Services, p)
-	return s.commit(changes...)
+	return s.World.Commit(changes...)
 }
 
 // applyService creates or updates a service.
 func (s *Simulation) applyService(req Service) error {
-	snap := s.state.Snapshot()
+	snap := s.World.Snapshot()
 	var old *cluster.Service
 	if req.ID != "" {
 		var err error
@@ -214,6 +208,7 @@ func (s *Simulation) applyService(req Service) error {
 		}
 		svc := &cluster.Service{}
 		svc.ID, svc.Spec = s.ids.Next(), spec
+		s.startRun(svc)
 		if spec.EndpointSpec != nil {
 			svc.Endpoint.Spec = *spec.EndpointSpec
 		}
@@ -233,6 +228,7 @@ func (s *Simulation) applyService(req Service) error {
 	if err != nil {
 		return err
 	}
+	s.startRun(&next)
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
 	if len(p.Changes) == 0 {
 		p.Action = "none"
@@ -268,10 +264,49 @@ func sameImage(a, b string) bool {
 	return err == nil && reference.TagNameOnly(x).String() == reference.TagNameOnly(y).String()
 }
 
+// startRun starts the next run of a job at the simulated time.
+func (s *Simulation) startRun(svc *cluster.Service) {
+	was := svc.JobStatus
+	if jobs.StartRun(svc); svc.JobStatus != was {
+		svc.JobStatus.LastExecution = s.now
+	}
+}
+
+// history is what has happened in a simulation.
+type history struct {
+	Snapshot  *cluster.Snapshot
+	Decisions []orchestrator.Decision
+	// Started and Ended have the step in which each task started or ended, by task id.
+	Started, Ended map[string]int
+	Settled        bool
+}
+
+// play steps through the world until it has settled or more returns false.
+func (s *Simulation) play(more func() bool) history {
+	h := history{Started: make(map[string]int), Ended: make(map[string]int)}
+	for step := 1; more(); step++ {
+		f, ok := s.World.Step()
+		if h.Settled = !ok; h.Settled {
+			break
+		}
+		h.Decisions = append(h.Decisions, f.Decisions...)
+		for _, ev := range f.Changes {
+			switch t, ok := ev.New.(*cluster.Task); {
+			case ok && cluster.Terminal(t.Status.State):
+				h.Ended[t.ID] = cmp.Or(h.Ended[t.ID], step)
+			case ok && t.Status.State == swarm.TaskStateRunning:
+				h.Started[t.ID] = cmp.Or(h.Started[t.ID], step)
+			}
+		}
+	}
+	h.Snapshot = s.World.Snapshot()
+	return h
+}
+
 // Run simulates the cluster until nothing is left to do or more returns false, and returns what happened to the
 // services. more is called before each step.
 func (s *Simulation) Run(more func() bool) Answer {
-	result := orchestrator.Simulate(s.state, s.now, s.ids, more)
+	result := s.play(more)
 	why := make(map[string]string) // by task id
 	for i := range result.Decisions {
 		d := &result.Decisions[i]
@@ -295,7 +330,7 @@ func (s *Simulation) Run(more func() bool) Answer {
 }
 
 // addTasks adds the tasks that start, stop and stay to the plan of their service.
-func (s *Simulation) addTasks(plan *ServicePlan, result *orchestrator.Simulation, why map[string]string) {
+func (s *Simulation) addTasks(plan *ServicePlan, result *history, why map[string]string) {
 	after := result.Snapshot
 	for t := range s.before.TasksOfService(plan.ID) {
 		if !isLive(t) {

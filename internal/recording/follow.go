@@ -1,0 +1,75 @@
+package recording
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"iter"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// Opener sends a GET request to the daemon and returns the body of a successful answer.
+type Opener func(ctx context.Context, path string, header http.Header) (io.ReadCloser, error)
+
+const reconnectPause = 500 * time.Millisecond
+
+var (
+	errStreamEnded = errors.New("the connection to the leader has ended")
+	errOldDaemon   = errors.New("this manager or the leader cannot stream its decisions: upgrade miniswarm " +
+		"on the managers")
+)
+
+// Follow yields the frames of a live cluster until ctx ends. It yields an error whenever the stream breaks or cannot be
+// opened. If the caller goes on, Follow connects again, and the next frame is full.
+func Follow(ctx context.Context, open Opener) iter.Seq2[simulate.Frame, error] {
+	return follow(ctx, open, Path)
+}
+
+// FollowReplayable is Follow for frames that a [Replay] can check. It costs the leader as much as the start of a term.
+func FollowReplayable(ctx context.Context, open Opener) iter.Seq2[simulate.Frame, error] {
+	return follow(ctx, open, Path+"?replayable=true")
+}
+
+func follow(ctx context.Context, open Opener, path string) iter.Seq2[simulate.Frame, error] {
+	return func(yield func(simulate.Frame, error) bool) {
+		key := rand.Text()
+		for {
+			err := stream(ctx, open, path, key, yield)
+			if err == nil || ctx.Err() != nil || !yield(simulate.Frame{}, err) {
+				return
+			}
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(reconnectPause):
+			}
+		}
+	}
+}
+
+// stream yields the frames of one connection. It returns nil only if the caller wants no more.
+func stream(ctx context.Context, open Opener, path, key string, yield func(simulate.Frame, error) bool) error {
+	body, err := open(ctx, path, http.Header{HeaderKey: {key}})
+	if err != nil && strings.HasSuffix(err.Error(), "page not found") {
+		return errOldDaemon
+	} else if err != nil {
+		return err
+	}
+	defer body.Close()
+	for f, err := range Read(body) {
+		if errors.Is(err, ErrCutOff) {
+			break
+		} else if err != nil {
+			return err
+		}
+		if f.Mask = masker(key).serviceSpec; !yield(f, nil) {
+			return nil
+		}
+	}
+	return errStreamEnded
+}

@@ -1,0 +1,79 @@
+package recording
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// Replay gives this program's orchestrator what a leader saw, and compares the decisions. The zero value is ready.
+type Replay struct {
+	// Passes and Decisions count what was compared and found equal.
+	Passes, Decisions int
+
+	planner *orchestrator.Planner // nil unless the frames are replayable
+}
+
+// Check takes the next frame. It returns an error if the orchestrator decides otherwise than the leader did, and then
+// compares nothing until the next full frame.
+func (r *Replay) Check(f simulate.Frame) (err error) {
+	defer func() {
+		// The orchestrator relies on the checks of the API, which the objects of an edited file have not passed.
+		if p := recover(); p != nil {
+			err = fmt.Errorf("the recording has objects that no cluster can have: %v", p)
+		}
+		if err != nil {
+			r.planner, err = nil, fmt.Errorf("replay the frame of %s: %w", f.Time.Format(time.RFC3339Nano), err)
+		}
+	}()
+	if f.Full {
+		if r.planner = nil; f.Replayable {
+			r.planner = orchestrator.New(orchestrator.Options{})
+			r.planner.Resume(f.Snapshot, f.Failures)
+		}
+	}
+	if r.planner == nil {
+		return nil
+	}
+	if f.Pass != nil {
+		plan := r.planner.Next(f.Before, f.Pass.Time, &recordedIDs{f.Pass.IDs, cluster.SeededIDs(0)})
+		for i := range max(len(plan.Decisions), len(f.Decisions)) {
+			if was, is := decisionText(f.Decisions, i), decisionText(plan.Decisions, i); !bytes.Equal(was, is) {
+				return fmt.Errorf("the decisions differ:\n  recorded: %.600s\n  replayed: %.600s", was, is)
+			}
+			r.Decisions++
+		}
+		r.Passes++
+	}
+	for _, ev := range f.Changes {
+		r.planner.Observe(ev)
+	}
+	return nil
+}
+
+func decisionText(all []orchestrator.Decision, i int) []byte {
+	if i >= len(all) {
+		return []byte("nothing")
+	}
+	text, _ := json.Marshal(all[i]) // a decision has only strings, numbers and times
+	return text
+}
+
+// recordedIDs returns the ids that the leader has drawn, and then others.
+type recordedIDs struct {
+	ids  []string
+	more cluster.IDs
+}
+
+func (r *recordedIDs) Next() (id string) {
+	if len(r.ids) == 0 {
+		return r.more.Next()
+	}
+	id, r.ids = r.ids[0], r.ids[1:]
+	return id
+}

@@ -1,0 +1,183 @@
+package scenario
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// Question asks for one fact about a world.
+type Question struct {
+	// At is when a lesson asks its reader, before the events of that time. AnswerAt is when the fact is looked up, zero
+	// for the end.
+	At       time.Duration `yaml:"at"`
+	AnswerAt time.Duration `yaml:"answer_at"`
+	Ask      string        `yaml:"ask"`
+	Choices  []string      `yaml:"choices"`
+
+	// Exactly one of these is set. Where names a replica, the other strings a service.
+	Where   string `yaml:"where"`
+	Running string `yaml:"running"`
+	Waiting string `yaml:"waiting"`
+	Spread  string `yaml:"spread"`
+	Update  string `yaml:"update"`
+	Leader  bool   `yaml:"leader"`
+
+	// Nodes and Image narrow Running and Spread. By is the label by whose values Spread counts instead of by node.
+	Nodes Names  `yaml:"nodes"`
+	Image string `yaml:"image"`
+	By    string `yaml:"by"`
+
+	// Expect is the right answer, "" if any is right. Explanation is shown after the answer.
+	Expect      string `yaml:"expect"`
+	Explanation string `yaml:"explanation"`
+}
+
+// Answer is the answer to a question.
+type Answer struct {
+	Value string
+	// Why has the reason, and TaskID the task that it is about, if there are any.
+	Why, TaskID string `json:",omitempty"`
+	// Explanation is the full reason for the task.
+	Explanation *simulate.Explanation `json:",omitempty"`
+}
+
+// facts returns a question in words for each fact that q asks for.
+func (q Question) facts() (all []string) {
+	for _, f := range [][2]string{
+		{q.Where, "Where is %s?"}, {q.Running, "How many tasks of %s run?"}, {q.Waiting, "How many tasks of %s wait?"},
+		{q.Spread, "How is %s spread?"}, {q.Update, "What is the state of the update of %s?"},
+	} {
+		if f[0] != "" {
+			all = append(all, fmt.Sprintf(f[1], f[0]))
+		}
+	}
+	if q.Leader {
+		all = append(all, "Who leads?")
+	}
+	return all
+}
+
+// Text returns the question in words.
+func (q Question) Text() string {
+	return cmp.Or(strings.TrimSpace(q.Ask), strings.Join(q.facts(), " "))
+}
+
+func (q Question) check() error {
+	if len(q.facts()) != 1 {
+		return errors.New("use exactly one of the keys where, running, waiting, spread, update and leader")
+	}
+	return nil
+}
+
+// Accepts reports whether a value is the expected one. Case and spaces do not matter.
+func (q Question) Accepts(value string) bool {
+	plain := func(s string) string { return strings.Join(strings.Fields(s), "") }
+	return q.Expect == "" || strings.EqualFold(plain(q.Expect), plain(value))
+}
+
+// Answer looks the fact up in the last frame. The earlier frames give the reasons.
+func (q Question) Answer(frames []simulate.Frame) (Answer, error) {
+	f := frames[len(frames)-1]
+	switch {
+	case q.Leader:
+		return Answer{Value: cmp.Or(f.Leader(), "nobody")}, nil
+	case q.Where != "":
+		t, err := findTask(f.Snapshot, q.Where)
+		if err != nil {
+			return Answer{}, err
+		}
+		if !t.Live() || !t.Wanted() {
+			return explained("nowhere", frames, t)
+		}
+		return explained(simulate.NodeName(f.Snapshot, t.NodeID), frames, t)
+	}
+	s, err := findService(f.Snapshot, cmp.Or(q.Running, q.Waiting, q.Spread, q.Update))
+	switch {
+	case err != nil:
+		return Answer{}, err
+	case q.Update != "" && s.UpdateStatus == nil:
+		return Answer{Value: "none"}, nil
+	case q.Update != "":
+		return Answer{Value: string(s.UpdateStatus.State), Why: s.UpdateStatus.Message}, nil
+	case q.Waiting == "":
+		return q.countRunning(f, s)
+	}
+	waiting := slices.DeleteFunc(slices.Collect(f.Snapshot.TasksOfService(s.ID)),
+		func(t *cluster.Task) bool { return !simulate.Waiting(t) })
+	if len(waiting) == 0 {
+		return Answer{Value: "0"}, nil
+	}
+	return explained(strconv.Itoa(len(waiting)), frames, waiting[0])
+}
+
+func explained(value string, frames []simulate.Frame, t *cluster.Task) (Answer, error) {
+	e, err := simulate.Why(frames, t.ID)
+	return Answer{Value: value, Why: e.Summary, TaskID: t.ID, Explanation: &e}, err
+}
+
+func (q Question) countRunning(f simulate.Frame, s *cluster.Service) (_ Answer, err error) {
+	nodes := slices.Collect(f.Snapshot.Nodes())
+	if len(q.Nodes) > 0 {
+		if nodes, err = simulate.FindNodes(f, q.Nodes...); err != nil {
+			return Answer{}, err
+		}
+	}
+	onNode, counts, sum := make(map[string]int), make(map[string]int), 0
+	for t := range f.Snapshot.TasksOfService(s.ID) {
+		if f.Serves(t) && (q.Image == "" || simulate.HasImage(t, q.Image)) {
+			onNode[t.NodeID]++
+		}
+	}
+	for _, n := range nodes {
+		group := n.Description.Hostname
+		if q.By != "" {
+			group = n.Spec.Labels[strings.TrimPrefix(q.By, "node.labels.")]
+		}
+		counts[group] += onNode[n.ID]
+		sum += onNode[n.ID]
+	}
+	if q.Running != "" {
+		return Answer{Value: strconv.Itoa(sum)}, nil
+	}
+	var numbers []string
+	for _, group := range slices.SortedFunc(maps.Keys(counts), scheduler.CompareNames) {
+		numbers = append(numbers, strconv.Itoa(counts[group]))
+	}
+	return Answer{Value: strings.Join(numbers, ", ")}, nil
+}
+
+// findTask returns the task with that id, or the newest task of a replica such as web.3.
+func findTask(snap *cluster.Snapshot, ref string) (*cluster.Task, error) {
+	service, slot, isName := strings.Cut(ref, ".")
+	if found := snap.Matches(cluster.KindTask, ref); len(found) == 1 && len(ref) >= 12 {
+		return found[0].(*cluster.Task), nil
+	} else if !isName {
+		return nil, fmt.Errorf("there is no task %q: name a replica as SERVICE.NUMBER", ref)
+	}
+	s, err := findService(snap, service)
+	if err != nil {
+		return nil, err
+	}
+	var newest *cluster.Task
+	for t := range snap.TasksOfService(s.ID) {
+		if simulate.TaskName(snap, t) == s.Spec.Name+"."+slot &&
+			(newest == nil || t.Wanted() && !newest.Wanted() || t.Wanted() == newest.Wanted() &&
+				t.CreatedAt.After(newest.CreatedAt)) {
+			newest = t
+		}
+	}
+	if newest == nil {
+		return nil, fmt.Errorf("service %s has no replica %s", s.Spec.Name, slot)
+	}
+	return newest, nil
+}

@@ -1,0 +1,213 @@
+package scenario
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+const (
+	// maxSettle is how long a scenario without "until" goes on after its last event.
+	maxSettle = 10 * time.Minute
+	// maxFrames and maxChanges bound the work and the memory of a run.
+	maxFrames  = 200_000
+	maxChanges = 10 * simulate.MaxTasks
+)
+
+// RunOptions change how a scenario is played.
+type RunOptions struct {
+	// Strategy replaces the scenario's unless it is empty.
+	Strategy scheduler.Strategy
+	// Then is applied when the scenario's own events have been played. The result's moves are counted from there.
+	Then Event
+}
+
+// Entry is a line of the time line. Seconds count from the beginning.
+type Entry struct {
+	Seconds float64
+	simulate.Line
+}
+
+// Result is what has happened in a scenario or a recording.
+type Result struct {
+	Strategy scheduler.Strategy
+	Timeline []Entry
+	// Answers are in the order of the questions.
+	Answers []Answer
+	// Moves is nil unless the scenario begins with a cluster, or has RunOptions.Then.
+	Moves   []simulate.Move
+	Nodes   []scheduler.NodeUsage
+	Figures simulate.Figures
+	// Seconds is when the last thing happened. Settled is false if more was under way at the end.
+	Seconds float64
+	Settled bool
+	// Last is the last frame.
+	Last      simulate.Frame `json:"-"`
+	Questions []Question     `json:"-"`
+
+	began time.Time
+	meter simulate.Meter
+	// decided has the frames that the answers may need for their reasons.
+	decided         []simulate.Frame
+	frames, changes int
+}
+
+// Observe adds a frame to the result. The first one must be full.
+func (r *Result) Observe(f simulate.Frame) {
+	if r.frames == 0 {
+		r.began, r.Answers = f.Time, make([]Answer, len(r.Questions))
+		r.Strategy = scheduler.StrategyOf(f.Snapshot.Cluster())
+	}
+	r.Last, r.Seconds = f, f.Time.Sub(r.began).Seconds()
+	r.frames, r.changes = r.frames+1, r.changes+len(f.Changes)
+	r.meter.Observe(f)
+	for _, l := range f.Lines() {
+		l.Tasks = nil
+		r.Timeline = append(r.Timeline, Entry{r.Seconds, l})
+	}
+	if slices.ContainsFunc(r.Questions, func(q Question) bool { return q.needs(f) }) {
+		r.decided = append(r.decided, f)
+	}
+}
+
+// needs reports whether the frame has a decision about the replica that the question asks for.
+func (q Question) needs(f simulate.Frame) bool {
+	if q.Where == "" {
+		return false
+	}
+	for _, d := range f.Decisions {
+		for _, id := range d.Tasks {
+			t := f.Snapshot.Task(id)
+			if t != nil && (strings.HasPrefix(id, q.Where) || strings.HasSuffix(simulate.TaskName(f.Snapshot, t), q.Where)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// answer answers the questions with that AnswerAt.
+func (r *Result) answer(at time.Duration) (err error) {
+	for i, q := range r.Questions {
+		if q.AnswerAt != at {
+			continue
+		}
+		if r.Answers[i], err = q.Answer(append(slices.Clip(r.decided), r.Last)); err != nil {
+			return fmt.Errorf("answer %q: %w", q.Text(), err)
+		}
+	}
+	return nil
+}
+
+// Finish computes the figures and the remaining answers after the last frame.
+func (r *Result) Finish() error {
+	r.Figures, r.Nodes = r.meter.Figures(), scheduler.Usage(r.Last.Snapshot)
+	err := r.answer(0)
+	r.decided, r.meter = nil, simulate.Meter{}
+	return err
+}
+
+// Err returns an error for each answer that is not the expected one.
+func (r *Result) Err() error {
+	var errs []error
+	for i, q := range r.Questions {
+		if got := r.Answers[i].Value; !q.Accepts(got) {
+			errs = append(errs, fmt.Errorf("the answer to %q is %s, but the scenario expects %s", q.Text(), got, q.Expect))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Run plays the scenario to its end. An event that the world refuses ends it with an error.
+func (s *Scenario) Run(ctx context.Context, opts RunOptions) (*Result, error) {
+	own := *s
+	own.Strategy = cmp.Or(string(opts.Strategy), s.Strategy)
+	w, err := own.World()
+	if err != nil {
+		return nil, err
+	}
+	r := &Result{Questions: s.Questions}
+	r.Observe(w.Frame())
+	var before *cluster.Snapshot
+	if s.From != nil {
+		before = w.Snapshot()
+	}
+	if err := s.play(ctx, w, r); err != nil {
+		return nil, err
+	}
+	if !opts.Then.Empty() {
+		before = cmp.Or(before, w.Snapshot())
+		w.Schedule(w.Now(), opts.Then)
+		if err := r.settle(ctx, w); err != nil {
+			return nil, err
+		}
+	}
+	if r.Settled = w.Settled(); before != nil {
+		r.Moves = append([]simulate.Move{}, simulate.Moves(before, w.Snapshot())...)
+	}
+	return r, r.Finish()
+}
+
+// play plays the scenario's own events, and answers the questions that have a time.
+func (s *Scenario) play(ctx context.Context, w *simulate.World, r *Result) error {
+	stops := []time.Duration{s.Until}
+	for _, q := range s.Questions {
+		if stops = append(stops, q.AnswerAt); s.Until > 0 && q.AnswerAt > s.Until {
+			return fmt.Errorf("%q is answered at %s, after the end at %s: end later", q.Text(), q.AnswerAt, s.Until)
+		}
+	}
+	for _, e := range s.Events {
+		if s.Until == 0 {
+			stops = append(stops, e.At)
+		}
+	}
+	slices.Sort(stops)
+	for _, at := range slices.Compact(stops) {
+		if at == 0 {
+			continue
+		}
+		for f := range w.Until(r.began.Add(at)) {
+			if err := r.take(ctx, f); err != nil {
+				return err
+			}
+		}
+		if err := r.answer(at); err != nil {
+			return err
+		}
+	}
+	if s.Until > 0 {
+		return nil
+	}
+	return r.settle(ctx, w)
+}
+
+func (r *Result) settle(ctx context.Context, w *simulate.World) error {
+	limit := w.Now().Add(maxSettle)
+	for f, ok := w.StepBefore(limit); ok; f, ok = w.StepBefore(limit) {
+		if err := r.take(ctx, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// take observes a simulated frame, and returns an error if the run must end.
+func (r *Result) take(ctx context.Context, f simulate.Frame) error {
+	r.Observe(f)
+	switch at := f.Time.Sub(r.began); {
+	case f.Err != nil:
+		return fmt.Errorf("at %s: %w", at, f.Err)
+	case r.frames > maxFrames || r.changes > maxChanges:
+		return fmt.Errorf("at %s: a simulation has at most %d steps and %d changes: end it earlier with --until",
+			at, maxFrames, maxChanges)
+	}
+	return context.Cause(ctx)
+}

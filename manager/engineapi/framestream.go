@@ -1,0 +1,100 @@
+package engineapi
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/recording"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// FrameSource is a [Control] that can report what its orchestrator sees and decides.
+type FrameSource interface {
+	// Frames returns the frames of the leader, beginning with a full one. The channel is closed when the term ends and
+	// when its reader lags.
+	Frames(ctx context.Context, replayable bool) (<-chan simulate.Frame, error)
+	// LogIndexes returns how far the log of each manager is, by raft id.
+	LogIndexes(ctx context.Context) (map[uint64]uint64, error)
+}
+
+const (
+	// managersPoll is how often an idle stream looks whether the state of a manager has changed.
+	managersPoll = 500 * time.Millisecond
+	// frameWriteTimeout ends a stream whose client does not read, and frees the frames that wait for it.
+	frameWriteTimeout = 2 * time.Minute
+)
+
+// streamFrames answers with a recording that ends with the leader's term.
+func (s *Server) streamFrames(c Control, w http.ResponseWriter, r *http.Request) error {
+	if leader, ok := c.(leaderControl); ok {
+		c = leader.Control
+	}
+	source, ok := c.(FrameSource)
+	if !ok {
+		return notFoundPage(w, r)
+	}
+	replayable, err := httpapi.Bool(r, "replayable")
+	if err != nil || r.Method == http.MethodHead {
+		return err
+	}
+	frames, err := source.Frames(r.Context(), replayable)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	out, answer := recording.NewWriter(w, []byte(r.Header.Get(recording.HeaderKey))), http.NewResponseController(w)
+	poll := time.NewTicker(managersPoll)
+	defer poll.Stop()
+	var last simulate.Frame
+	for {
+		var f simulate.Frame
+		select {
+		case <-r.Context().Done():
+			return nil
+		case f, ok = <-frames:
+			if !ok && last.Snapshot == nil {
+				return errMisdirected
+			} else if !ok {
+				return nil
+			}
+		case now := <-poll.C:
+			if f.Time, f.Snapshot = now, last.Snapshot; f.Snapshot == nil || len(frames) > 0 {
+				continue
+			}
+		}
+		if f.Managers = last.Managers; f.Full || len(frames) == 0 {
+			indexes, _ := source.LogIndexes(r.Context()) // after an error the indexes are unknown, and the stream ends soon
+			f.Managers = managerStates(c, f.Snapshot, indexes)
+		}
+		if !f.Full && f.Pass == nil && slices.Equal(f.Managers, last.Managers) {
+			continue
+		}
+		if f.Time.Before(last.Time) {
+			f.Time = last.Time
+		}
+		_ = answer.SetWriteDeadline(time.Now().Add(frameWriteTimeout)) // not every connection has deadlines
+		if last = f; out.Write(f) != nil || answer.Flush() != nil {
+			return nil // the client has left
+		}
+		_ = answer.SetWriteDeadline(time.Time{})
+	}
+}
+
+func managerStates(c Control, snap *cluster.Snapshot, indexes map[uint64]uint64) (all []simulate.Manager) {
+	_, leader, _ := c.Leader()
+	for _, m := range c.Members() {
+		all = append(all, simulate.Manager{
+			NodeID: m.NodeID, Hostname: simulate.NodeName(snap, m.NodeID), Leader: m.NodeID == leader,
+			Reachable: c.Reachability(m.NodeID) == swarm.ReachabilityReachable, Index: indexes[m.RaftID],
+		})
+	}
+	slices.SortStableFunc(all, func(a, b simulate.Manager) int { return scheduler.CompareNames(a.Hostname, b.Hostname) })
+	return all
+}

@@ -1,0 +1,187 @@
+package simulate
+
+import (
+	"errors"
+	"iter"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+type scheduled struct {
+	at    time.Time
+	event Event
+}
+
+// Schedule applies an event at a time, after the events that were scheduled for that time before. An event that needs a
+// leader waits for an election that is under way. If the event is refused, its frame has the error.
+func (w *World) Schedule(at time.Time, e Event) {
+	i := sort.Search(len(w.agenda), func(i int) bool { return w.agenda[i].at.After(at) })
+	w.agenda = slices.Insert(w.agenda, i, scheduled{at, e})
+}
+
+// Step advances the time to the next thing that happens, and returns it. It returns false if the world has settled. A
+// world with a task that crashes again and again never does.
+func (w *World) Step() (Frame, bool) { return w.StepBefore(time.Time{}) }
+
+// StepBefore is Step that also returns false instead of advancing beyond limit. A zero limit is none.
+func (w *World) StepBefore(limit time.Time) (Frame, bool) {
+	for !w.Settled() {
+		if at, ok := w.nextTime(); !ok || !limit.IsZero() && at.After(limit) {
+			break
+		} else if f, ok := w.advance(at); ok {
+			return f, true
+		}
+	}
+	return Frame{}, false
+}
+
+// Until yields all frames up to the time t, and then sets the world's time to t.
+func (w *World) Until(t time.Time) iter.Seq[Frame] {
+	return func(yield func(Frame) bool) {
+		for at, ok := w.nextTime(); ok && !at.After(t); at, ok = w.nextTime() {
+			if f, ok := w.advance(at); ok && !yield(f) {
+				return
+			}
+		}
+		if t.After(w.now) {
+			w.now = t
+		}
+	}
+}
+
+// Settled reports whether nothing is under way. What only the calendar causes does not count, such as the next run of
+// a scheduled job; [World.Until] plays that too.
+func (w *World) Settled() bool {
+	switch {
+	case len(w.agenda) > 0 || w.nextTimer() != nil:
+		return false
+	case !w.hasLeader():
+		return true
+	case w.passDue:
+		return false
+	case w.wake.IsZero():
+		return true
+	}
+	snap := w.Snapshot()
+	for s := range snap.Services() {
+		if u := s.UpdateStatus; u != nil &&
+			(u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) &&
+			!w.hasWaitingTask(s) {
+			return false
+		}
+	}
+	for t := range snap.Tasks() {
+		if t.DesiredState == swarm.TaskStateReady && !Waiting(t) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasWaitingTask reports whether a task of the service's present spec finds no place, which holds up an update.
+func (w *World) hasWaitingTask(s *cluster.Service) bool {
+	for t := range w.Snapshot().TasksOfService(s.ID) {
+		if Waiting(t) && t.SpecVersion == s.SpecVersion {
+			return true
+		}
+	}
+	return false
+}
+
+// nextTimer returns the timer that expires next, nil if none does. Reports wait while there is no leader.
+func (w *World) nextTimer() *timer {
+	if !w.hasLeader() {
+		return w.timers.byKey[timerKey{kind: election}]
+	}
+	return w.timers.first()
+}
+
+// nextTime returns when something may happen next.
+func (w *World) nextTime() (next time.Time, ok bool) {
+	consider := func(at time.Time) {
+		if at.Before(w.now) {
+			at = w.now
+		}
+		if !ok || at.Before(next) {
+			next, ok = at, true
+		}
+	}
+	if len(w.agenda) > 0 {
+		consider(w.agenda[0].at)
+	}
+	if t := w.nextTimer(); t != nil {
+		consider(t.at)
+	}
+	if w.hasLeader() && w.passDue {
+		consider(w.now)
+	} else if w.hasLeader() && !w.wake.IsZero() {
+		consider(w.wake)
+	}
+	return next, ok
+}
+
+// advance does the first thing that is due at a time: timers, then scheduled events, then a pass of the orchestrator.
+// It returns false if that has changed nothing.
+func (w *World) advance(at time.Time) (Frame, bool) {
+	w.now = at
+	switch t := w.nextTimer(); {
+	case t != nil && !t.at.After(at):
+		w.expireTimers()
+	case len(w.agenda) > 0 && !w.agenda[0].at.After(at):
+		e := w.agenda[0].event
+		w.agenda = w.agenda[1:]
+		switch f, err := w.Do(e); {
+		case err == nil:
+			return f, true
+		case errors.Is(err, ErrNoLeader) && t != nil:
+			w.Schedule(t.at, e)
+		default:
+			w.frame.Err = err
+			w.Notef("refused: %v", err)
+		}
+	default:
+		w.pass()
+	}
+	if len(w.frame.Changes) == 0 && len(w.frame.Notes) == 0 && w.frame.Err == nil {
+		return Frame{}, false
+	}
+	return w.takeFrame(), true
+}
+
+func (w *World) expireTimers() {
+	if !w.hasLeader() {
+		w.elect()
+		return
+	}
+	var changes []cluster.Change
+	snap := w.Snapshot()
+	for t := w.timers.first(); t != nil && !t.at.After(w.now); t = w.timers.first() {
+		w.timers.stop(t.timerKey)
+		switch t.kind {
+		case nodeStatus:
+			changes = w.appendNodeStatus(changes, snap.Node(t.id))
+		case taskReport:
+			changes = w.appendReport(changes, snap.Task(t.id))
+		}
+	}
+	w.store(changes...)
+}
+
+// pass runs the orchestrator once. A pass without changes leaves the seed, so that a clone draws the same ids.
+func (w *World) pass() {
+	plan := w.planner.Next(w.Snapshot(), w.now, cluster.SeededIDs(w.seed))
+	w.passDue, w.wake = false, plan.Wake
+	if !w.wake.After(w.now) {
+		w.wake = time.Time{}
+	}
+	if len(plan.Changes) > 0 {
+		w.seed++
+		w.frame.Before, w.frame.Decisions = w.Snapshot(), plan.Decisions
+		w.store(plan.Changes...)
+	}
+}
