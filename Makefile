@@ -11,10 +11,28 @@ export CGO_ENABLED ?= 0
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath
 
 .DEFAULT_GOAL := build
-.PHONY: build test test-all test-short oracle sim fuzz demo lint vuln bench clean help
+.PHONY: build install uninstall packages test test-all test-short oracle sim fuzz demo lint vuln bench clean help
 
 build: ## the one static binary, bin/miniswarm
 	$(BUILD) -o bin/miniswarm ./cmd/miniswarm
+
+PREFIX ?= /usr/local
+# It builds only if there is no binary: sudo often does not find the go command.
+install: $(if $(wildcard bin/miniswarm),,build) ## what `make build` made, with unit, completions and manual pages, below PREFIX
+	install -D -m 755 bin/miniswarm "$(DESTDIR)$(PREFIX)/bin/miniswarm"
+	umask 022 && bin/miniswarm __files "$(DESTDIR)$(PREFIX)" "$(PREFIX)"
+
+uninstall: ## removes what `make install` installed; the state stays
+	cd "$(DESTDIR)$(PREFIX)" && rm -f bin/miniswarm lib/systemd/system/miniswarm.service share/man/man1/miniswarm*.1 \
+		share/bash-completion/completions/miniswarm share/zsh/site-functions/_miniswarm \
+		share/fish/vendor_completions.d/miniswarm.fish
+
+ARCHS ?= amd64 arm64
+SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
+packages: build ## .deb, .rpm, tarball and checksums for ARCHS, in out/packages
+	for arch in $(ARCHS); do GOOS=linux GOARCH=$$arch $(BUILD) -buildvcs=false -o out/$$arch/miniswarm ./cmd/miniswarm || exit; done
+	rm -rf out/packages
+	go -C packaging run . -version $(VERSION) -time $(SOURCE_DATE_EPOCH) $(foreach a,$(ARCHS),$(a)=../out/$(a)/miniswarm)
 
 test: ## the tests of all packages, samples of the long ones, and the story on three real engines (root; installs what is missing)
 	scripts/setup.sh test
@@ -25,7 +43,7 @@ test-all: ## adds the race detector, every end-to-end test, more seeds, and a co
 	MINISWARM_LAB=1 $(TESTRUN) "go test -timeout 40m -parallel 2 ./lab/e2e" \
 		"CGO_ENABLED=1 go test -race -timeout 40m $(RACE_PACKAGES)" \
 		"MINISWARM_TEST_ALL=1 go test -timeout 40m ./lab/oracle ./sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
-		"go -C scheduler/swarmkit test -parallel 100 -seeds 10000 ."
+		"go -C scheduler/swarmkit test -parallel 100 -seeds 10000 ." "go -C packaging test ."
 
 test-short: ## what needs neither root nor engines
 	$(TESTRUN) "go test -short ./..."
@@ -55,7 +73,7 @@ lint: ## gofmt, vet, staticcheck, shellcheck, known vulnerabilities
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then echo "gofmt -w $$unformatted"; exit 1; fi
 	go vet ./...
 	go tool staticcheck ./...
-	shellcheck scripts/*.sh lab/*.sh .ci/run
+	shellcheck packaging/*.sh node/testdata/*.sh scripts/*.sh lab/*.sh .ci/run
 	@$(MAKE) --no-print-directory vuln
 
 vuln: ## known vulnerabilities in what is linked; says so where the database is out of reach

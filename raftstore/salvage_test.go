@@ -355,3 +355,26 @@ func FuzzSalvagedEntries(f *testing.F) {
 		_ = s.apply(entry, map[uint64]protocol.Member{}, codec.NewInternPool())
 	})
 }
+
+// A removal leaves no object with a date, but it is a change.
+func TestLastChangeCountsRemovals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newHTTPGroup(t, func(*Config) {})
+		g.grow(1)
+		m := g.leader()
+		m.mustPut("a", "b")
+		time.Sleep(time.Second)
+		removed := time.Now()
+		txn := &cluster.Txn{Time: removed, Changes: []cluster.Change{cluster.RemoveOf(m.Snapshot().Config("a"))}}
+		if _, err := m.Propose(t.Context(), txn); err != nil {
+			t.Fatal(err)
+		}
+		s, err := Salvage(m.dir, testKey, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !s.LastChange().Equal(removed) {
+			t.Errorf("the last change was at %s, want %s", s.LastChange(), removed)
+		}
+	})
+}

@@ -23,7 +23,7 @@ need=(
 )
 case $what in
 demo | test | engines) ;;
-test-all) need+=(gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl) ;;
+test-all) need+=(ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl) ;;
 bench) need+=(wrk:wrk) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck) ;;
 *) die "unknown set \"$what\"; use demo, test, test-all, engines, lint or bench" ;;
@@ -77,6 +77,7 @@ install_packages() {
 	rm -f "$log"
 	# Installing also enables services for the next boot. Those that came with it just now stay off.
 	if command -v systemctl >/dev/null && [ -d /run/systemd/system ]; then
+		if [[ " $* " == *" openssh-server "* ]]; then systemctl -q disable ssh.service ssh.socket; fi
 		local unit units=()
 		for unit in docker.service docker.socket containerd.service docker-registry.service prometheus.service; do
 			if [[ " $* " == *" docker.io "* || " $* " == *" ${unit%.*} "* ]] && systemctl -q is-enabled "$unit" 2>/dev/null; then

@@ -1,0 +1,109 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+// firstRelease is the oldest commit whose nodes must work beside today's. See docs/operations.md, Upgrading.
+const firstRelease = "16071de"
+
+// buildRelease builds the command of an earlier commit.
+func buildRelease(t *testing.T, commit string) string {
+	t.Helper()
+	dir := t.TempDir()
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `
+		git -C ../.. archive -o "$2/source.tar" "$1"
+		cd "$2"
+		tar -xf source.tar
+		go build -ldflags "-s -w -X main.version=$1" -o miniswarm ./cmd/miniswarm`, "sh", commit, dir)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build commit %s (a shallow clone needs 'git fetch --unshallow'): %v\n%s", commit, err, out)
+	}
+	return filepath.Join(dir, "miniswarm")
+}
+
+// A cluster of the first release is upgraded node by node. No request fails and no container restarts. After each
+// step, all nodes take part in an update, whichever version leads.
+func TestUpgradeFromFirstRelease(t *testing.T) {
+	c := ownCluster(t, "release", lab.Options{Nodes: 4})
+	old := buildRelease(t, firstRelease)
+	c.managers, c.workers = []string{"vm1", "vm2", "vm3"}, []string{"vm4"}
+	nodes := []string{"vm1", "vm2", "vm3", "vm4"}
+	// Each host has its own mounts, and so can have its own version under the same path.
+	restartAfter := func(host, version string, command ...string) {
+		t.Helper()
+		if _, err := c.Output(t.Context(), host, command...); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.StopDaemon(t.Context(), host); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.StartDaemon(t.Context(), host); err != nil {
+			t.Fatal(err)
+		}
+		v, err := c.swarm(host).ServerVersion(t.Context())
+		if err != nil || strings.Contains(fmt.Sprint(v), firstRelease) != (version == firstRelease) {
+			t.Fatalf("%s does not run %s: %v, %v", host, version, v, err)
+		}
+	}
+	var addrs []string
+	for _, host := range nodes {
+		restartAfter(host, firstRelease, "mount", "--bind", old, c.binary)
+		addrs = append(addrs, c.addr(host, 80))
+	}
+	c.miniswarm(t, "vm1", "init", "--dispatcher-heartbeat", "20s") // see allowSilence
+	for host, role := range map[string]string{"vm2": "manager", "vm3": "manager", "vm4": "worker"} {
+		token := strings.TrimSpace(c.miniswarm(t, "vm1", "token", "-q", role))
+		c.miniswarm(t, host, "join", "--token", token, c.addr("vm1", 2377))
+	}
+	c.waitAllReady(t)
+	c.miniswarm(t, "vm1", "network", "create", "-d", "overlay", "back")
+	c.miniswarm(t, "vm1", "secret", "create", "key", writeFile(t, "key", "text"))
+	for name, port := range map[string]string{"web": "80:8000", "changing": "81:8000"} {
+		c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", name, "--mode", "global", "--publish", port,
+			"--network", "back", "--secret", "key", "--update-parallelism", "0", "--update-monitor", "1ms",
+			c.witness+":1")
+	}
+	allAnswer := func(service string, port int) []replica {
+		t.Helper()
+		all, names := c.waitRunning(t, service, len(nodes)), map[string]string{}
+		for _, r := range all {
+			names[r.id[:12]] = r.host
+		}
+		for _, host := range nodes {
+			eventually(t, "all replicas of "+service+" answer on "+host, stepTimeout, func() error {
+				request := func() (response, error) { return ask(t.Context(), c.addr(host, port)) }
+				return askAllReplicas(names, 10, request, "")
+			})
+		}
+		return all
+	}
+	before := allAnswer("web", 80)
+
+	p := startProbe(t, addrs...)
+	// vm1 leads at first. Once the third manager has restarted, a new leader has an old worker.
+	for _, host := range []string{"vm2", "vm1", "vm3", "vm4"} {
+		restartAfter(host, "today's version", "umount", "--lazy", c.binary)
+		c.waitAllReady(t)
+		for _, m := range c.managers {
+			eventually(t, m+" answers", stepTimeout, func() error {
+				_, err := c.tryMiniswarm(t, m, "node", "ls")
+				return err
+			})
+		}
+		c.miniswarm(t, "vm2", "service", "restart", "--quiet", "changing")
+		allAnswer("changing", 81)
+		c.miniswarm(t, "vm2", "service", "logs", "web")
+		c.miniswarm(t, "vm2", "service", "exec", before[3].task, "/witness", "get", "http://changing:8000/")
+	}
+	p.expectNoFailures(t, "the upgrade")
+	expectSameContainers(t, before, allAnswer("web", 80))
+}

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestPackageVersion(t *testing.T) {
+	for version, want := range map[string]string{
+		"1234567":              "0.0.0+19700101000001.1234567",
+		"v0.1.0-rc.1":          "0.1.0~rc.1",
+		"v0.1.0-rc.1-2-gabc":   "0.1.0~rc.1+2.gabc",
+		"v0.1.0":               "0.1.0",
+		"v0.1.0-dirty":         "0.1.0+0.dirty",
+		"v0.1.0-12-gabc-dirty": "0.1.0+12.gabc.dirty",
+	} {
+		if got := packageVersion(version, time.Unix(1, 0).UTC()); got != want {
+			t.Errorf("%s becomes %s, want %s", version, got, want)
+		}
+	}
+}
+
+// Another time, umask and directory give the same packages.
+func TestPackagesAreReproducible(t *testing.T) {
+	build := func(t *testing.T, umask int) string {
+		defer syscall.Umask(syscall.Umask(umask))
+		dir := t.TempDir()
+		r := release{version: "1.0.0", time: time.Unix(1e9, 0), native: filepath.Join(dir, "miniswarm")}
+		script := "#!/bin/sh\nmkdir -p $2/share/man/man1 && echo $3 >$2/share/man/man1/miniswarm.1\n"
+		if err := os.WriteFile(r.native, []byte(script), 0o777); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Chtimes(r.native, time.Now(), time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		if err := r.build(dir, []string{"deb", "rpm", "tar.gz"}, []string{"arm64=" + r.native}); err != nil {
+			t.Fatal(err)
+		}
+		sums, err := os.ReadFile(filepath.Join(dir, "SHA256SUMS"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(sums)
+	}
+	first := build(t, 0o002)
+	synctest.Test(t, func(t *testing.T) { // its clock shows the year 2000
+		if second := build(t, 0o077); first != second || strings.Count(first, "\n") != 3 {
+			t.Errorf("first:\n%ssecond:\n%s", first, second)
+		}
+	})
+}
