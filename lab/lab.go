@@ -61,8 +61,10 @@ func Up(ctx context.Context, opts Options, w io.Writer) (*Lab, error) {
 	if err := l.build(ctx, say); err != nil {
 		if ctx.Err() != nil { // what was killed for it says so in its own way
 			err = errors.Join(err, ctx.Err())
+			say("interrupted; removing the lab %s", l.name)
+		} else {
+			say("lab %s: %v; removing the lab", l.name, err)
 		}
-		say("lab %s: %v; removing the lab", l.name, err)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 		defer cancel()
 		return nil, errors.Join(fmt.Errorf("create lab %s: %w", l.name, err), l.Down(ctx))

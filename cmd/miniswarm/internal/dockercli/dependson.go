@@ -34,7 +34,7 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 				"%s: service %s cannot meet the condition %s: %s", dep.Position, name, dep.Condition, failure,
 			)
 		}
-		if needed > 0 && met >= needed {
+		if (needed > 0 || svc.Spec.Mode.Replicated != nil) && met >= needed { // a service may have 0 replicas
 			out.line(message{ID: name, Status: fmt.Sprintf("%s, %d out of %d tasks", dep.Condition, met, needed)})
 			return true, nil
 		}

@@ -57,10 +57,13 @@ func newServiceMonitor(ctx context.Context) *serviceMonitor {
 // check is like observe, but does not count failures while other services of the same command are still starting.
 // Many programs exit until their database is there.
 func (m *serviceMonitor) check(ctx context.Context, rec *recordingClient, svc swarm.Service, tasks []swarm.Task) error {
+	before := maps.Clone(m.failures)
 	err := m.observe(svc, tasks, time.Now())
 	starting := func(id string) bool { return id != svc.ID && startsSince(ctx, rec.APIClient, id, m.firstFailure) }
-	if errors.Is(err, errKeepsFailing) && slices.ContainsFunc(rec.written, starting) {
-		clear(m.failures)
+	if !maps.Equal(before, m.failures) && slices.ContainsFunc(rec.written, starting) {
+		for slot := range m.failures {
+			m.failures[slot] = 0
+		}
 		return nil
 	}
 	return err
@@ -83,10 +86,15 @@ func (m *serviceMonitor) observe(svc swarm.Service, tasks []swarm.Task, now time
 	policy := svc.Spec.TaskTemplate.RestartPolicy
 	limited := policy != nil &&
 		(policy.Condition == swarm.RestartPolicyConditionNone || policy.MaxAttempts != nil && *policy.MaxAttempts > 0)
+	// An older failure may be on a node that no longer counts.
+	justFailed := func(t swarm.Task) bool {
+		_, seen := m.failures[slotOf(t)]
+		return seen && hasFailed(t)
+	}
 	switch {
 	// An update has its own rules for failures. The managers say when a job has failed for good.
 	case limited && !isUpdating(svc) && svc.JobStatus == nil && quiet >= restartTimeout &&
-		slices.ContainsFunc(current, hasFailed):
+		slices.ContainsFunc(current, justFailed):
 		return errNoRestart
 	case m.patient:
 		return nil
@@ -180,6 +188,9 @@ func isBlocked(svc swarm.Service, current []swarm.Task) bool {
 		return svc.Spec.Mode.Global != nil || isUpdating(svc)
 	}
 	return !slices.ContainsFunc(current, inProgress) && slices.ContainsFunc(current, func(t swarm.Task) bool {
+		if hasFailed(t) {
+			return !isUpdating(svc) // an update may be in its delay
+		}
 		return t.Status.State != swarm.TaskStateRunning && !hasEnded(t.Status.State) &&
 			t.DesiredState != swarm.TaskStateShutdown
 	})

@@ -1,12 +1,15 @@
 package dockercli
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 )
 
 // attempts returns the tasks of a replica that ends in a state every five seconds. The history has some ended tasks.
@@ -98,4 +101,32 @@ func TestOutputCannotControlTheTerminal(t *testing.T) {
 	if got := withoutControls("\x1b[31mred\x1b[0m\té\x1b]0;x\a\r\n"); got != "red\té]0;x" {
 		t.Errorf("got %q", got)
 	}
+}
+
+// fixedTasks answers every request for tasks with the same ones.
+type fixedTasks struct {
+	client.APIClient
+	tasks []swarm.Task
+}
+
+func (f *fixedTasks) TaskList(context.Context, swarm.TaskListOptions) ([]swarm.Task, error) {
+	return f.tasks, nil
+}
+
+func TestFailuresCountOnceTheRestOfTheStackRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := &fixedTasks{tasks: stays(swarm.TaskStatePreparing)(0)}
+		rec := &recordingClient{APIClient: db, written: []string{"web", "db"}}
+		m, web := newServiceMonitor(t.Context()), attempts(swarm.TaskStateFailed, 4, 1000)
+		second := 0
+		for ; second < 600 && m.check(t.Context(), rec, swarm.Service{ID: "web"}, web(second)) == nil; second++ {
+			if second == 117 {
+				db.tasks = stays(swarm.TaskStateRunning)(0)
+			}
+			time.Sleep(time.Second)
+		}
+		if second != 135 { // the fourth failure after that
+			t.Errorf("the wait ended after %d s", second)
+		}
+	})
 }
