@@ -27,6 +27,7 @@ var mayImport = map[string][]string{
 	"internal/logthrottle":   {},
 	"internal/testrun":       {},
 	"cluster":                {},
+	"internal/jobschedule":   {"cluster"},
 	"cluster/protocol":       {"cluster"},
 	"scheduler":              {"cluster"},
 	"orchestrator":           {"cluster", "scheduler"},
@@ -47,13 +48,13 @@ var mayImport = map[string][]string{
 	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
-		"simulate", "internal/recording",
+		"simulate", "internal/recording", "internal/jobschedule",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity", "manager/backup",
 		"internal/enginedial",
 	},
 	"manager": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity",
-		"manager/dispatcher", "internal/logthrottle", "simulate",
+		"manager/dispatcher", "internal/logthrottle", "simulate", "internal/jobschedule",
 	},
 	"node/role": {"cluster/protocol", "raftstore", "manager/identity", "internal/logthrottle"},
 	"node": {
@@ -66,7 +67,7 @@ var mayImport = map[string][]string{
 	"cmd/miniswarm/compose": {"cluster"},
 	"cmd/miniswarm": {
 		"cmd/miniswarm/compose", "simulate", "internal/recording", "internal/scenario", "internal/protoconflict",
-		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup",
+		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup", "internal/jobschedule",
 	},
 	"examples": {"lab", "ingress/lb"},
 	"benchmarks": {

@@ -63,6 +63,7 @@ func (a *Agent) streamHandler() http.Handler {
 	if a.cfg.About != nil {
 		mux.Handle(protocol.PathNode+"/", http.StripPrefix(protocol.PathNode, a.cfg.About))
 	}
+	mux.HandleFunc("GET /image", a.serveImageQuery)
 	mux.Handle("/", &engineAccess{engine: a.cfg.Engine, container: a.containerOf, allowed: a.node.allowed})
 	return mux
 }

@@ -39,6 +39,8 @@ func (x *pass) evict(n *node) {
 			why = "no longer meets the constraints"
 		} else if !x.hasDataPlaneFor(n, t.Spec.Networks, t.Endpoint) {
 			why, status = "no longer has a data plane", "assigned node no longer has a data plane"
+		} else if old := x.task(t.Replaces); old != nil && old.Wanted() && waitsFor(t, old) && inherits(t, old) {
+			continue // the task gets its resources when the old one stops
 		} else if known {
 			why = takeResources(t, &cpu, &mem, generic)
 		}

@@ -71,7 +71,7 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		return
 	}
 	x.restartSlot(sl)
-	if slices.ContainsFunc(sl.tasks, (*cluster.Task).Wanted) {
+	if slices.ContainsFunc(sl.tasks, (*cluster.Task).Wanted) || sl.awaitsRun(n) {
 		return
 	}
 	if len(sl.tasks) > 0 && !sl.rollingBack() && !x.mayRestart(sl.tasks[0], sl.tasks) {

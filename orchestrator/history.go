@@ -23,7 +23,13 @@ func (x *pass) trimHistory(sl *slot) {
 	if len(sl.tasks) <= limit {
 		return
 	}
-	for _, t := range sl.history() {
+	// The failures and delays of an update are read from the tasks that it created, so these stay until it ends.
+	history := sl.history()
+	if all := len(history); sl.updating() {
+		history = slices.DeleteFunc(history, sl.createdByUpdate)
+		limit += all - len(history)
+	}
+	for _, t := range history {
 		if len(sl.tasks) <= limit {
 			return
 		}

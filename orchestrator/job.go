@@ -29,9 +29,9 @@ func (s *service) inCurrentRun(t *cluster.Task) bool {
 	return !s.mode.job() || t.JobIteration != nil && t.JobIteration.Index == iteration(s.obj)
 }
 
-// keepEarlierRun remembers a task of an earlier run that has not stopped yet; t is nil if it has.
+// keepEarlierRun remembers a task of an earlier run that has not stopped yet. t may be nil.
 func (sl *slot) keepEarlierRun(t *cluster.Task) {
-	if t != nil && sl.mode.job() {
+	if t != nil && sl.mode.job() && !finished(t) {
 		sl.earlierRuns = append(sl.earlierRuns, t)
 	}
 }
@@ -163,6 +163,9 @@ func (x *pass) earlierRunDeadline(s *service) time.Time {
 // longer than a replacement waits for the task it replaces.
 func (x *pass) scaleJob(s *service) {
 	x.timers.set(timerKey{s.id, wholeService}, noTime)
+	if s.awaitsRun(nil) {
+		return
+	}
 	leaving := s.stopping.len()
 	if until := x.earlierRunDeadline(s); leaving > 0 && x.now.Before(until) {
 		x.timers.set(timerKey{s.id, wholeService}, until)
@@ -188,8 +191,11 @@ func (x *pass) reportJobEnd(s *service) {
 			where = ""
 		}
 		if s.done.len() == total {
-			message = fmt.Sprintf("the job failed: %d of %d%s completed; update the service to run it again",
-				total-s.gaveUp.len(), total, where)
+			next := "update the service to run it again"
+			if s.scheduled() {
+				next = "it runs again by its schedule"
+			}
+			message = fmt.Sprintf("the job failed: %d of %d%s completed; %s", total-s.gaveUp.len(), total, where, next)
 		}
 	}
 	stored := ""

@@ -29,6 +29,11 @@ func (x *pass) newTask(s *service, num int) *cluster.Task {
 	} else {
 		t.Slot, t.Numbered = num, s.mode == replicatedJob
 	}
+	if s.volume != "" {
+		if record := s.dataRecord(x.tasksOf(s, num, nil)); record != nil {
+			t.Labels = map[string]string{cluster.LabelVolumeNode: dataNode(record)}
+		}
+	}
 	x.created = append(x.created, t)
 	x.changes++
 	g := x.groupOf(s)

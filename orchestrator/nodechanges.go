@@ -110,6 +110,7 @@ func (p *Planner) observeNode(old, new *cluster.Node) {
 		p.setOrphanTimer(n)
 		p.changedNodes[old.ID] |= changesOf(old, nil)
 		p.holdAttachments(old, false)
+		p.retryScheduling = true // tasks may have waited for the node because of their volumes
 		return
 	}
 	p.accounts.SetNode(new)

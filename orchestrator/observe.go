@@ -171,6 +171,9 @@ func (p *Planner) routineChange(s *service, num int, old, new *cluster.Task) boo
 	if new == nil || s.obj == nil || new.DesiredState != s.mode.goal() || !new.Live() {
 		return false
 	}
+	if len(new.Labels) > 0 {
+		return false // the task is part of a rebalance, or the new data record of its slot
+	}
 	if old == nil {
 		if s.known.has(num) || new.SpecVersion != s.obj.SpecVersion || !s.inCurrentRun(new) ||
 			!p.nodes[new.NodeID].keepsTasks() {
@@ -183,6 +186,9 @@ func (p *Planner) routineChange(s *service, num int, old, new *cluster.Task) boo
 		s.occupied.put(num, true)
 		s.steady.put(num, true)
 		return true
+	}
+	if restarted(new) && len(s.versions) > 1 {
+		return false // the task may occupy a worker of an update from READY on
 	}
 	return s.steady.has(num) && old.DesiredState == s.mode.goal() && old.Live()
 }

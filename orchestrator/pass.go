@@ -22,6 +22,8 @@ type pass struct {
 	groups map[*service]*taskGroup
 	// retried is set when the pass tries again to schedule tasks that were pending.
 	retried bool
+	// movesCanceled is the last service whose moves the pass has canceled.
+	movesCanceled *service
 
 	idBatch   []string        // ids for new tasks, see nextID
 	slotTasks []*cluster.Task // a buffer of reconcileSlot
@@ -113,6 +115,7 @@ func (x *pass) reconcileService(s *service) {
 			x.reportJobEnd(s)
 		} else {
 			x.advanceUpdate(s)
+			x.advanceMoves(s)
 		}
 	}
 	if x.changes != before {

@@ -30,6 +30,7 @@ const (
 	GiveUp     Kind = "give-up"    // a task ended and the restart policy does not allow a restart
 	Release    Kind = "release"    // a task that was held back may start
 	Update     Kind = "update"     // a task of an older spec is replaced by one of the present spec
+	Moving     Kind = "move"       // a rebalance moves a replica to another node, or gives that up
 	Place      Kind = "place"      // tasks were assigned to nodes
 	Wait       Kind = "wait"       // tasks cannot get a node or an address now
 	Reject     Kind = "reject"     // a node can no longer run a task

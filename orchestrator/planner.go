@@ -18,8 +18,8 @@ var noTime time.Time
 
 // Options are settings that the cluster's own spec has no field for. The zero value behaves like Swarm.
 type Options struct {
-	// StopTimeout is how long a replacement waits for the task that it replaces to stop, counted from the creation of
-	// the replacement. Then it starts anyway. 0 means one minute, as in Swarm.
+	// StopTimeout is how long a replacement waits for the task that it replaces to stop, counted from the order to
+	// stop. Then it starts anyway. 0 means one minute, as in Swarm.
 	StopTimeout time.Duration
 }
 

@@ -29,6 +29,8 @@ type chaos struct {
 	// loose leaves nodes out of the comparison, and lets tasks fail. The scheduler ranks nodes by recent failures, and
 	// a planner that knows the snapshot only does not know the failures of removed tasks.
 	loose bool
+	// moves adds rebalances, volumes and images that are missing.
+	moves bool
 	nodes int
 }
 
@@ -62,6 +64,15 @@ func (c *chaos) act() string {
 			c.t.Fatalf("%v: %v", f, err)
 		}
 		return strings.Join(f, " ")
+	}
+	if c.moves && c.rand.IntN(4) == 0 {
+		switch n := c.rand.IntN(6); {
+		case n == 0 && svc != nil:
+			return do("service %s volume=data %s=%t", name, cluster.LabelStayWithVolumes, c.rand.IntN(3) > 0)
+		case n == 1 && (c.loose || !c.compare):
+			return do("miss app:%d", c.rand.IntN(4))
+		}
+		return do("rebalance")
 	}
 	what := c.rand.IntN(16)
 	if name == "batch" || name == "scan" {
@@ -372,6 +383,7 @@ func tail(s string) string { return s[max(0, len(s)-3000):] }
 func (c *chaos) recover() {
 	clear(c.crashing)
 	clear(c.frozen)
+	clear(c.missing)
 	clear(c.hung)
 	c.finishing["work:1"] = true
 	if c.state.Snapshot().Len(cluster.KindNode) == 0 {
@@ -535,7 +547,7 @@ func TestChaos(t *testing.T) {
 	for seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			c := newChaos(t, uint64(seed))
-			c.cut = seed%2 == 1
+			c.cut, c.moves = seed%2 == 1, seed%3 > 0
 			for range 150 {
 				c.act()
 				for range 1 + c.rand.IntN(3) {
@@ -563,7 +575,9 @@ func (c *chaos) scaleUpLeavesTasksAlone() {
 		}
 		before := make(map[string]*cluster.Task)
 		for t := range c.state.Snapshot().TasksOfService(s.ID) {
-			before[t.ID] = t
+			if t.DesiredState != swarm.TaskStateRemove { // the new task of a slot takes over from its data record
+				before[t.ID] = t
+			}
 		}
 		n := *s.Spec.Mode.Replicated.Replicas + 1 + c.rand.Uint64N(3)
 		c.setService(s.Spec.Name,
@@ -596,7 +610,7 @@ func TestIncrementalPlanEqualsPlanFromScratch(t *testing.T) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			c := newChaos(t, uint64(1000+seed))
 			c.cut = seed%2 == 1
-			c.compare = true
+			c.compare, c.moves = true, seed < n && seed%3 > 0
 			c.loose = seed%4 > 1
 			for range 120 {
 				c.act()

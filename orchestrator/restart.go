@@ -191,8 +191,8 @@ func (x *pass) restartSlot(sl *slot) {
 	}
 }
 
-// restart creates a task that replaces old, which was told to stop, if the policy of old allows it. ended is true if
-// old ended by itself.
+// restart creates a task that replaces old, if the policy of old allows it. The task waits for old if old was told to
+// stop. ended is true if old ended by itself.
 func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool {
 	if !x.mayRestart(old, sl.tasks) {
 		return false
@@ -207,7 +207,7 @@ func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool
 	}
 	t.StartAfter = x.now.Add(delay)
 	x.carryAttempts(t, old, old.JobIteration == nil || hasFailed(old) && !failedAfterReplacement(old, sl.tasks))
-	wait := x.mayBeRunning(old)
+	wait := x.mayBeRunning(old) && !old.Wanted()
 	if old.DesiredState == swarm.TaskStateShutdown && x.wasHeldBack(old) {
 		// old never started. t waits for the same time and the same task as old did.
 		if start := x.startTime(old); t.StartAfter.Before(start) {
@@ -241,7 +241,10 @@ func (x *pass) release(sl *slot) {
 		}
 		why := "the restart delay has passed"
 		if before := x.task(t.Replaces); before != nil && x.mayBeRunning(before) {
-			timeout := x.clampTime(t.CreatedAt).Add(x.stopTimeout)
+			if before.Wanted() || inherits(t, before) {
+				continue
+			}
+			timeout := x.stopOrdered(t, before).Add(x.stopTimeout)
 			if x.now.Before(timeout) {
 				sl.wakeAt(timeout)
 				continue
@@ -253,6 +256,18 @@ func (x *pass) release(sl *slot) {
 		sl.tasks[i] = x.setDesiredState(t, sl.mode.goal())
 		x.recordFor(Release, sl.service, t.ID, why)
 	}
+}
+
+// stopOrdered returns the time from which t waits for the task before it to stop. An update gives that order only when
+// t is READY and the update is not paused, which may be long after t was created.
+func (x *pass) stopOrdered(t, before *cluster.Task) time.Time {
+	switch stored := x.snap.Task(before.ID); {
+	case stored.Wanted():
+		return x.now
+	case t.SpecVersion != before.SpecVersion && stored.UpdatedAt.After(t.CreatedAt):
+		return x.clampTime(stored.UpdatedAt)
+	}
+	return x.clampTime(t.CreatedAt)
 }
 
 // wakeForRelease sets the time at which a task that was created in this pass may be released.

@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -53,7 +54,7 @@ func (x *pass) fillFreeSlots(s *service, first, n int, why string) (refilled map
 	return refilled
 }
 
-// scaleDown keeps the slots whose tasks are spread best over the nodes and ends the others.
+// scaleDown keeps the slots whose tasks run, and of these the ones that are spread best. It ends the others.
 func (x *pass) scaleDown(s *service, want int) {
 	var list []spreadSlot
 	x.eachSlot(s, func(num int, tasks []*cluster.Task) {
@@ -75,39 +76,36 @@ func (x *pass) scaleDown(s *service, want int) {
 type spreadSlot struct {
 	num     int
 	running bool
-	node    string // the node of the only wanted task, "" if there are several
+	node    string // the node of the running task, or else of a wanted one
 	copies  int    // slots before this one on the same node; -1 without a node
 }
 
 func (x *pass) spreadSlotOf(num int, tasks []*cluster.Task) spreadSlot {
 	c := spreadSlot{num: num, copies: -1}
-	n := 0
 	for _, t := range tasks {
 		if t = x.planned(t); t == nil || !t.Wanted() {
 			continue
 		}
-		n++
-		c.running = c.running || t.Status.State == swarm.TaskStateRunning
-		c.node = t.NodeID
-	}
-	if n != 1 {
-		c.node = ""
+		if !c.running {
+			c.running, c.node = t.Running(), t.NodeID
+		}
 	}
 	return c
 }
 
-// sortBySpread orders slots so that the first ones are spread evenly over the nodes. Running tasks and low slot numbers
-// come first on each node.
+// sortBySpread orders slots so that the first ones run and are spread evenly over the nodes. Low slot numbers come
+// first on each node.
 func sortBySpread(list []spreadSlot) {
-	slices.SortFunc(list, func(a, b spreadSlot) int {
-		if a.running != b.running {
-			if a.running {
-				return -1
-			}
-			return 1
+	runningFirst := func(a, b spreadSlot) int {
+		switch {
+		case a.running == b.running:
+			return 0
+		case a.running:
+			return -1
 		}
-		return a.num - b.num
-	})
+		return 1
+	}
+	slices.SortFunc(list, func(a, b spreadSlot) int { return cmp.Or(runningFirst(a, b), a.num-b.num) })
 	onNode := make(map[string]int)
 	for i := range list {
 		if c := &list[i]; c.node != "" {
@@ -119,15 +117,16 @@ func sortBySpread(list []spreadSlot) {
 		if (a.copies < 0) != (b.copies < 0) {
 			return b.copies - a.copies
 		}
-		return a.copies - b.copies
+		return cmp.Or(runningFirst(a, b), a.copies-b.copies)
 	})
 }
 
 // discardSlot ends all tasks of a slot, including those that this pass has created. It returns the ids of the stored
 // ones that were wanted.
 func (x *pass) discardSlot(s *service, num int, tasks []*cluster.Task) (ended []string) {
+	record := s.dataRecord(tasks)
 	for _, t := range tasks {
-		if x.discard(x.planned(t)) {
+		if x.discardExcept(x.planned(t), record) {
 			ended = append(ended, t.ID)
 		}
 	}
@@ -152,8 +151,9 @@ func (x *pass) dropEmptySlots(s *service, refilled map[int]bool) {
 			continue
 		}
 		tasks = x.tasksOf(s, num, tasks[:0])
+		record := s.dataRecord(tasks)
 		for _, t := range tasks {
-			x.discard(x.planned(t))
+			x.discardExcept(x.planned(t), record)
 		}
 		s.forgetSlot(num)
 		s.dirty[num] = struct{}{}

@@ -82,9 +82,9 @@ func (x *pass) scheduleService(s *service, g *taskGroup) {
 				x.keepPending(s, t, swarm.TaskStateNew, "created", s.unallocated)
 			}
 		case s.mode.perNode():
-			x.schedulePreassigned(s, tasks[:n])
+			x.schedulePreassigned(s, x.scheduleReplacements(s, tasks[:n]))
 		default:
-			x.scheduleGroup(s, tasks[:n])
+			x.scheduleGroup(s, x.scheduleReplacements(s, tasks[:n]))
 		}
 		tasks = tasks[n:]
 	}
@@ -100,6 +100,9 @@ func sortPending(tasks []*cluster.Task) {
 
 // scheduleGroup finds nodes for interchangeable tasks.
 func (x *pass) scheduleGroup(s *service, tasks []*cluster.Task) {
+	if len(tasks) == 0 {
+		return
+	}
 	x.fillEndpoints(s, tasks)
 	res := x.accounts.Place(scheduler.Group{Task: tasks[0], N: len(tasks)}, x.now)
 	nets := x.networksOf(s, tasks[0])
@@ -157,6 +160,9 @@ func assignedTo(d *scheduler.Decision) string {
 // schedulePreassigned schedules tasks of a global service. Each was created for one node and needs the node's
 // resources.
 func (x *pass) schedulePreassigned(s *service, tasks []*cluster.Task) {
+	if len(tasks) == 0 {
+		return
+	}
 	x.fillEndpoints(s, tasks)
 	nets := x.networksOf(s, tasks[0])
 	var placed []string

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -135,8 +136,8 @@ func (s *sim) command(f []string) (string, error) {
 		st := s.state.Snapshot().Task(args[0]).Status
 		st.State, st.Message = swarm.TaskStateComplete, "finished"
 		s.commit(cluster.PatchTask(args[0], cluster.TaskPatch{Status: &st, AppliedAt: s.now}))
-	case "crash", "freeze", "hang", "finish", "heal":
-		for _, m := range []map[string]bool{s.crashing, s.frozen, s.hung, s.finishing} {
+	case "crash", "freeze", "hang", "finish", "miss", "heal":
+		for _, m := range []map[string]bool{s.crashing, s.frozen, s.hung, s.finishing, s.missing} {
 			delete(m, args[0])
 		}
 		switch verb {
@@ -144,6 +145,8 @@ func (s *sim) command(f []string) (string, error) {
 			s.crashing[args[0]] = true
 		case "freeze":
 			s.frozen[args[0]] = true
+		case "miss":
+			s.missing[args[0]] = true
 		case "hang":
 			s.hung[args[0]] = true
 		case "finish":
@@ -193,12 +196,24 @@ func (s *sim) command(f []string) (string, error) {
 			fmt.Fprintf(&out, "wake in %s\n", plan.Wake.Sub(s.now))
 		}
 		return out.String(), nil
-	case "run":
+	case "rebalance":
+		return s.rebalance(), nil
+	case "due": // the next run of a job with a schedule starts
+		c := *s.state.Snapshot().ServiceNamed(args[0])
+		going, _ := RunState(s.state.Snapshot(), &c)
+		c.JobStatus = &swarm.JobStatus{JobIteration: swarm.Version{Index: iteration(&c) + 1}, LastExecution: s.now}
+		s.commit(cluster.UpdateOf(&c))
+		return fmt.Sprintf("the last run was still going: %t\n", going), nil
+	case "run", "after": // "after" shows the result instead of the steps
 		d, err := time.ParseDuration(args[0])
 		if err != nil {
 			return "", err
 		}
 		s.run(d)
+		if verb == "after" {
+			s.take()
+			return s.status(), nil
+		}
 	case "leader":
 		s.planner = New(Options{})
 		s.planner.Reset(s.state.Snapshot())
@@ -364,7 +379,13 @@ func editService(c *cluster.Service, args []string) error {
 		case "global-job":
 			spec.Mode = swarm.ServiceMode{GlobalJob: &swarm.GlobalJob{}}
 		case "image":
-			tmpl.ContainerSpec = &swarm.ContainerSpec{Image: v}
+			tmpl.ContainerSpec = withImage(tmpl.ContainerSpec, v)
+		case "volume":
+			tmpl.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: v, Target: "/data"}}
+		case cluster.LabelStayWithVolumes, cluster.LabelSchedule:
+			spec.Labels = map[string]string{k: v}
+		case "spread":
+			placement().Preferences = []swarm.PlacementPreference{{Spread: &swarm.SpreadOver{SpreadDescriptor: v}}}
 		case "privileged":
 			c := *tmpl.ContainerSpec
 			c.Labels = map[string]string{cluster.LabelPrivileged: v}

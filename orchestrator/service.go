@@ -17,6 +17,8 @@ type service struct {
 	// obj is the service as stored. It is nil if the service was removed, or if only its tasks have been observed.
 	obj  *cluster.Service
 	mode mode
+	// volume is the result of BindingVolume.
+	volume string
 	// tasks is the number of stored tasks.
 	tasks int
 	// versions has the spec versions of the stored tasks, by index.
@@ -35,8 +37,16 @@ type service struct {
 	gaveUp   intSet // of a job: has failed and is not restarted; also in done
 	stopping intSet // of a job: a task of an earlier run has not stopped yet
 
-	// busy has the slots that occupy a worker of the update, with the time at which their new task finished starting.
-	// The time is zero while the task is starting.
+	idle      intSet // is outdated and has no running task, so that its update costs nothing
+	replacing intSet // has a task that replaces another one and does not run yet
+	toMove    intSet // has a task that a rebalance has marked
+	// handovers has the slots with two wanted tasks.
+	handovers map[int]handover
+	// movedAt has the time since which the tasks run that a rebalance created.
+	movedAt map[int]time.Time
+
+	// busy has the slots that occupy a worker of the update for its delay, with the time at which their new task
+	// finished starting. Before that time they are in replacing.
 	busy map[int]time.Time
 	// startEnds has for each slot the time at which its last new task of this update finished starting. settled is the
 	// latest of these times, zero if it must be computed.
@@ -108,6 +118,8 @@ func newService(id string) *service {
 	return &service{
 		id:           id,
 		versions:     make(map[uint64]specVersion),
+		handovers:    make(map[int]handover),
+		movedAt:      make(map[int]time.Time),
 		busy:         make(map[int]time.Time),
 		startEnds:    make(map[int]time.Time),
 		failures:     make(map[int]failures),
@@ -141,6 +153,11 @@ func (s *service) forgetSlot(num int) {
 	s.gaveUp.put(num, false)
 	s.stopping.put(num, false)
 	s.touched.put(num, false)
+	s.idle.put(num, false)
+	s.replacing.put(num, false)
+	s.toMove.put(num, false)
+	delete(s.handovers, num)
+	delete(s.movedAt, num)
 	delete(s.busy, num)
 	delete(s.failures, num)
 	if at, ok := s.startEnds[num]; ok {
@@ -160,6 +177,11 @@ func (s *service) forgetSlots() {
 	s.done.clear()
 	s.gaveUp.clear()
 	s.stopping.clear()
+	s.idle.clear()
+	s.replacing.clear()
+	s.toMove.clear()
+	clear(s.handovers)
+	clear(s.movedAt)
 	s.forgetUpdate()
 }
 
@@ -193,24 +215,33 @@ func (s *service) replicas() int {
 }
 
 // updateState returns the state of the update, "" if there is none.
-func (s *service) updateState() swarm.UpdateState {
-	if s.obj.UpdateStatus == nil {
+func updateState(s *cluster.Service) swarm.UpdateState {
+	if s.UpdateStatus == nil {
 		return ""
 	}
-	return s.obj.UpdateStatus.State
+	return s.UpdateStatus.State
 }
 
 // updating reports whether an update or a rollback is in progress.
-func (s *service) updating() bool {
-	st := s.updateState()
+func updating(s *cluster.Service) bool {
+	st := updateState(s)
 	return st == swarm.UpdateStateUpdating || st == swarm.UpdateStateRollbackStarted
+}
+
+func (s *service) updating() bool { return updating(s.obj) }
+
+// paused reports whether an update or a rollback is paused.
+func paused(s *cluster.Service) bool {
+	st := updateState(s)
+	return st == swarm.UpdateStatePaused || st == swarm.UpdateStateRollbackPaused
 }
 
 // matchUpdate forgets the progress of an earlier update when another one has started.
 func (s *service) matchUpdate() {
 	started := noTime
-	if s.updating() && s.obj.UpdateStatus.StartedAt != nil {
-		started = *s.obj.UpdateStatus.StartedAt
+	if s.updating() {
+		// A rollback by a user has no start time until its first pass.
+		started = *cmp.Or(s.obj.UpdateStatus.StartedAt, &s.obj.UpdatedAt)
 	}
 	if !s.updateStarted.Equal(started) || !s.updating() {
 		s.updateStarted = started
@@ -221,22 +252,22 @@ func (s *service) matchUpdate() {
 
 // rollingBack reports whether a rollback is in progress. During a rollback, slots are filled again whose task was not
 // restarted before (swarm-semantics.md, 2.4).
-func (s *service) rollingBack() bool { return s.updateState() == swarm.UpdateStateRollbackStarted }
+func (s *service) rollingBack() bool { return updateState(s.obj) == swarm.UpdateStateRollbackStarted }
 
 // setObject stores the new version of the service and reports whether every slot has to be checked again. A new number
 // of replicas alone does not need that, so the cost of scaling depends on the added tasks only. A new run of a job
 // starts every slot again.
 func (s *service) setObject(obj *cluster.Service) (recheck bool) {
-	was := s.obj
-	s.obj, s.mode = obj, modeOf(obj)
+	was, volume := s.obj, s.volume
+	s.obj, s.mode, s.volume = obj, modeOf(obj), BindingVolume(obj)
 	if was == nil {
 		s.diffs = make(map[uint64]specDiff)
 		return true
 	}
-	if (was.UpdateStatus != nil && was.UpdateStatus.State == swarm.UpdateStateRollbackStarted) != s.rollingBack() ||
-		iteration(was) != iteration(obj) {
-		recheck = true
-	}
+	// The state of the update decides which old tasks may stop and which history is kept. To forget a completed update,
+	// as the next change of the replicas does, changes neither.
+	completed := !updating(was) && !paused(was) && obj.UpdateStatus == nil
+	recheck = updateState(was) != updateState(obj) && !completed || iteration(was) != iteration(obj) || volume != s.volume
 	if was.SpecVersion == obj.SpecVersion {
 		return recheck
 	}

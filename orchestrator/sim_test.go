@@ -32,6 +32,8 @@ type sim struct {
 	crashing, frozen map[string]bool
 	// finishing has the images whose containers end with success as soon as they run.
 	finishing map[string]bool
+	// missing has the images that no node can pull.
+	missing map[string]bool
 	// idle stops all agents.
 	idle bool
 
@@ -54,6 +56,7 @@ func newSim(t testing.TB) *sim {
 		crashing:  make(map[string]bool),
 		frozen:    make(map[string]bool),
 		finishing: make(map[string]bool),
+		missing:   make(map[string]bool),
 		names:     make(map[string]string),
 		nth:       make(map[string]int),
 	}
@@ -178,6 +181,9 @@ func (s *sim) step(t *cluster.Task) (swarm.TaskStatus, bool) {
 	case swarm.TaskStateAssigned:
 		return to(swarm.TaskStatePreparing, "preparing", "")
 	case swarm.TaskStatePreparing:
+		if s.missing[image] {
+			return to(swarm.TaskStateRejected, "preparing", "No such image: "+image)
+		}
 		return to(swarm.TaskStateReady, "prepared", "")
 	case swarm.TaskStateReady:
 		if t.DesiredState == swarm.TaskStateReady {
@@ -377,7 +383,7 @@ func (s *sim) setService(name string, edit func(*cluster.Service)) {
 	snap := s.state.Snapshot()
 	if old := snap.ServiceNamed(name); old != nil {
 		c := *old
-		c.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: old.Spec.TaskTemplate.ContainerSpec.Image}
+		c.Spec.TaskTemplate.ContainerSpec = withImage(old.Spec.TaskTemplate.ContainerSpec, "")
 		edit(&c)
 		previous := old.Spec
 		c.PreviousSpec, c.PreviousSpecVersion, c.SpecVersion = &previous, old.SpecVersion, swarm.Version{
@@ -405,6 +411,9 @@ func (s *sim) runJob(c *cluster.Service) {
 	}
 	// Names are ids here. A job must not count the tasks of a removed job with the same name.
 	c.JobStatus = &swarm.JobStatus{JobIteration: swarm.Version{Index: s.index + 1}, LastExecution: s.now}
+	if c.Spec.Labels[cluster.LabelSchedule] != "" {
+		c.JobStatus = &swarm.JobStatus{}
+	}
 }
 
 // rollBack does what the API does for a manual rollback.
@@ -414,11 +423,9 @@ func (s *sim) rollBack(name string) {
 	c.Spec, c.PreviousSpec = *c.PreviousSpec, &spec
 	c.SpecVersion, c.PreviousSpecVersion = c.PreviousSpecVersion, c.SpecVersion
 	c.RegistryAuth, c.PreviousRegistryAuth = c.PreviousRegistryAuth, c.RegistryAuth
-	at := s.now
 	c.UpdateStatus = &swarm.UpdateStatus{
-		State:     swarm.UpdateStateRollbackStarted,
-		StartedAt: &at,
-		Message:   "manually requested rollback",
+		State:   swarm.UpdateStateRollbackStarted,
+		Message: "manually requested rollback",
 	}
 	if s.runJob(&c); c.JobStatus != nil {
 		c.UpdateStatus = nil
@@ -447,4 +454,43 @@ func (s *sim) end(name, slot string, state swarm.TaskState, err string) bool {
 		}
 	}
 	return false
+}
+
+// withImage returns a container with the mounts of c, and with its image unless another one is given.
+func withImage(c *swarm.ContainerSpec, image string) *swarm.ContainerSpec {
+	return &swarm.ContainerSpec{Image: cmp.Or(image, c.Image), Mounts: c.Mounts}
+}
+
+// status returns how many tasks of each service run on each node, and the status of its update.
+func (s *sim) status() string {
+	var out strings.Builder
+	snap := s.state.Snapshot()
+	for svc := range snap.Services() {
+		running := make(map[string]int)
+		for t := range snap.TasksOfService(svc.ID) {
+			if t.Running() {
+				running[t.NodeID+"/"+t.Spec.ContainerSpec.Image]++
+			}
+		}
+		fmt.Fprint(&out, svc.ID, " ", strings.TrimPrefix(fmt.Sprint(running), "map"))
+		if u := svc.UpdateStatus; u != nil {
+			fmt.Fprintf(&out, " %s (%s)", u.State, u.Message)
+		}
+		out.WriteString("\n")
+	}
+	return out.String()
+}
+
+// rebalance marks the tasks that are to move, as the API does, and returns what it decided.
+func (s *sim) rebalance() string {
+	var out strings.Builder
+	r := Rebalance(s.state.Snapshot(), s.now, nil)
+	for _, m := range r.Moves {
+		fmt.Fprintf(&out, "%s: %s -> %s\n", s.name(m.Task), m.Task.NodeID, m.To)
+		s.commit(m.Change())
+	}
+	for _, skipped := range r.Skipped {
+		fmt.Fprintf(&out, "%s: %s\n", skipped.Service.ID, skipped.Reason)
+	}
+	return out.String()
 }

@@ -99,15 +99,17 @@ func (x *pass) tasksOf(s *service, num int, buf []*cluster.Task) []*cluster.Task
 func (x *pass) reconcileSlot(s *service, num int, stored []*cluster.Task) {
 	before := x.changes
 	sl := slot{service: s, num: num, tasks: x.slotTasks[:0]}
+	x.cancelFailedMoves(s, stored)
+	record := s.dataRecord(stored)
 	for _, t := range stored {
 		t := x.planned(t)
 		switch {
 		case t == nil:
 		case t.DesiredState == swarm.TaskStateRemove:
-			x.discard(t)
+			x.discardExcept(t, record)
 			sl.keepEarlierRun(x.planned(t))
 		case !s.inCurrentRun(t):
-			if x.discard(t) {
+			if x.endEarlierRun(s, t) {
 				x.recordFor(ScaleDown, s, t.ID, "the job was started again")
 			}
 			sl.keepEarlierRun(x.planned(t))
@@ -128,11 +130,11 @@ func (x *pass) reconcileSlot(s *service, num int, stored []*cluster.Task) {
 		x.reconcileJobSlot(&sl)
 	case sl.node != nil:
 		x.reconcileNodeSlot(&sl)
-	default:
+	case !x.drainStartFirst(&sl):
 		x.restartSlot(&sl)
 	}
-	x.release(&sl)
 	x.stopReplaced(&sl)
+	x.release(&sl)
 	x.trimHistory(&sl)
 	x.recordSlot(&sl)
 	x.slotTasks = sl.tasks
@@ -181,7 +183,7 @@ func (x *pass) recordSlot(sl *slot) {
 		}
 	}
 	present := wanted > 0
-	outdated := wanted > 0 && current == 0
+	outdated := wanted > 0 && current == 0 && !x.updateGaveUp(sl)
 	if wanted == 0 && len(sl.tasks) > 0 && !s.rollingBack() && !x.mayRestart(sl.tasks[0], sl.tasks) {
 		present = true // the task stays as it is until the spec changes
 		outdated = x.outdated(sl.service, sl.tasks[0])
@@ -189,7 +191,10 @@ func (x *pass) recordSlot(sl *slot) {
 	s.known.put(num, len(sl.tasks) > 0)
 	s.occupied.put(num, present)
 	s.outdated.put(num, outdated)
-	busy := x.recordUpdate(sl)
+	s.idle.put(num, outdated && !slices.ContainsFunc(sl.tasks, (*cluster.Task).Running))
+	x.recordHandover(sl)
+	sl.recordMove()
+	busy := x.recordUpdate(sl) || s.replacing.has(num)
 	if wanted == 1 && current == 1 && !busy {
 		s.steady.put(num, slices.ContainsFunc(sl.tasks, func(t *cluster.Task) bool {
 			return t.DesiredState == s.mode.goal() && t.Live() && !t.CreatedAt.IsZero()

@@ -3,6 +3,7 @@ package orchestrator
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -45,38 +46,11 @@ func hasImage(t *cluster.Task) bool {
 	return !cluster.Before(t.Status.State, swarm.TaskStateReady) && !cluster.Terminal(t.Status.State)
 }
 
-// stopReplaced stops the tasks of a slot that the update has replaced. With stop-first this happens at once, with
-// start-first when the new task runs.
-func (x *pass) stopReplaced(sl *slot) {
-	var keep *cluster.Task
-	wanted := 0
-	for _, t := range sl.tasks {
-		if !t.Wanted() {
-			continue
-		}
-		wanted++
-		if x.outdated(sl.service, t) {
-			continue
-		}
-		// The task closest to RUNNING stays. Of several, the oldest stays.
-		if keep == nil || !cluster.Before(t.Status.State, keep.Status.State) {
-			keep = t
-		}
-	}
-	if keep == nil || wanted < 2 {
-		return
-	}
-	startFirst := updateConfig(sl.service).Order == swarm.UpdateOrderStartFirst
-	for i, t := range sl.tasks {
-		if t == keep || !t.Wanted() {
-			continue
-		}
-		if startFirst && keep.Status.State != swarm.TaskStateRunning && x.outdated(sl.service, t) {
-			continue
-		}
-		sl.tasks[i] = x.shutdown(t)
-		x.recordFor(Update, sl.service, t.ID, "replaced by an updated task")
-	}
+// updateGaveUp reports whether the slot's task of the present spec has failed and is not restarted, while the old task
+// runs on. To update the slot again would be a loop without any delay.
+func (x *pass) updateGaveUp(sl *slot) bool {
+	t := sl.tasks[0]
+	return t.SpecVersion == sl.obj.SpecVersion && endedByItself(t) && !x.mayRestart(t, sl.tasks)
 }
 
 // createdByUpdate reports whether the current update created the task. Such a task replaces another one and, unlike a
@@ -86,10 +60,10 @@ func (s *service) createdByUpdate(t *cluster.Task) bool {
 		(t.CreatedAt.IsZero() || !t.CreatedAt.Before(s.updateStarted))
 }
 
-// recordUpdate records the progress of the current update in the slot, and reports whether the slot still occupies a
-// worker. It reads all of that from the slot's tasks.
+// recordUpdate records the progress of the current update in the slot, and reports whether the delay after a new
+// task may still occupy a worker. It reads all of that from the slot's tasks.
 func (x *pass) recordUpdate(sl *slot) (busy bool) {
-	s, starting := sl.service, false
+	s := sl.service
 	if !s.updating() {
 		return false
 	}
@@ -100,7 +74,6 @@ func (x *pass) recordUpdate(sl *slot) (busy bool) {
 		s.touched.put(sl.num, true)
 		s.recordFailure(sl.num, t)
 		if cluster.Before(t.Status.State, swarm.TaskStateRunning) {
-			starting = starting || t.Wanted()
 			continue
 		}
 		end := statusTime(t)
@@ -115,10 +88,7 @@ func (x *pass) recordUpdate(sl *slot) (busy bool) {
 			busy = true
 		}
 	}
-	if starting {
-		s.busy[sl.num] = noTime
-	}
-	return busy || starting
+	return busy
 }
 
 // advanceUpdate starts, continues and completes the update of a service's tasks to its present spec. Each of
@@ -127,21 +97,19 @@ func (x *pass) recordUpdate(sl *slot) (busy bool) {
 // update.
 func (x *pass) advanceUpdate(s *service) {
 	x.timers.set(timerKey{s.id, wholeService}, noTime)
-	switch s.updateState() {
-	case swarm.UpdateStatePaused, swarm.UpdateStateRollbackPaused:
+	if paused(s.obj) {
 		return // until the user updates or rolls back the service
 	}
 	config := updateConfig(s)
-	if s.outdated.len() == 0 && !s.updating() || x.stopForFailures(s, config) {
+	if s.outdated.len() == 0 && !s.updating() && !x.hasOutdatedHandover(s) || x.stopForFailures(s, config) {
 		return
 	}
 	var next time.Time
-	working := 0
+	working := s.replacing.len()
 	for num, since := range s.busy {
 		end := x.clampTime(since).Add(config.Delay)
 		switch {
-		case since.IsZero():
-			working++
+		case s.replacing.has(num):
 		case x.now.Before(end):
 			working++
 			if next.IsZero() || end.Before(next) {
@@ -151,7 +119,7 @@ func (x *pass) advanceUpdate(s *service) {
 			delete(s.busy, num)
 		}
 	}
-	if s.outdated.len() == 0 && working == 0 {
+	if s.outdated.len() == 0 && working == 0 && s.updating() && !s.nothingStarted() {
 		monitor := config.Monitor
 		if config.Delay >= monitor {
 			monitor = config.Delay + time.Second
@@ -159,15 +127,13 @@ func (x *pass) advanceUpdate(s *service) {
 		settled := s.settledAt()
 		if end := x.clampTime(settled).Add(config.Delay + monitor); !settled.IsZero() && x.now.Before(end) {
 			x.timers.set(timerKey{s.id, wholeService}, end)
+			x.writeUpdateStatus(s)
 			return
 		}
 		x.completeUpdate(s)
 		return
 	}
 	x.timers.set(timerKey{s.id, wholeService}, next)
-	if s.outdated.len() == 0 {
-		return
-	}
 	if !x.writeUpdateStatus(s) {
 		return
 	}
@@ -180,42 +146,63 @@ func (x *pass) advanceUpdate(s *service) {
 	}
 }
 
-// writeUpdateStatus writes to the service's UpdateStatus that the update is in progress. It returns false if the update
-// must wait because there are no ports or addresses for new tasks. Swarm stops the old tasks in that case.
-func (x *pass) writeUpdateStatus(s *service) bool {
-	state, word := swarm.UpdateStateUpdating, "update"
-	if s.rollingBack() {
-		state, word = swarm.UpdateStateRollbackStarted, "rollback"
+// hasOutdatedHandover reports whether a worker is still replacing an outdated task. Every change of the service clears
+// its UpdateStatus, also in the middle of an update.
+func (x *pass) hasOutdatedHandover(s *service) bool {
+	for num, h := range s.handovers {
+		if old := x.task(h.old); s.replacing.has(num) && old != nil && x.outdated(s, old) {
+			return true
+		}
 	}
-	message := word + " in progress"
-	if s.unallocated != "" {
-		message = word + " waits: " + s.unallocated
-	}
-	status := swarm.UpdateStatus{State: state}
-	if s.updating() {
-		status = *s.obj.UpdateStatus
-	} else {
-		at := x.now
-		status.StartedAt = &at
-	}
-	// If the user asked for a rollback, the message says so. It stays.
-	if status.Message == "" || s.unallocated != "" || strings.HasPrefix(status.Message, word+" waits: ") {
-		status.Message = message
-	}
-	if !s.updating() || status.Message != s.obj.UpdateStatus.Message {
-		x.editService(s).UpdateStatus = &status
-	}
-	return s.unallocated == ""
+	return false
 }
 
-// nextOutdated returns the next n slots to be updated.
+// writeUpdateStatus writes to the service's UpdateStatus that the update is in progress, or what is in its way. It
+// returns false if no further slot may be updated. Swarm stops old tasks even if new ones get no ports or addresses.
+func (x *pass) writeUpdateStatus(s *service) bool {
+	state, pause, word := swarm.UpdateStateUpdating, swarm.UpdateStatePaused, "update"
+	if s.rollingBack() {
+		state, pause, word = swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused, "rollback"
+	}
+	status := swarm.UpdateStatus{State: state, StartedAt: new(x.now)}
+	if s.updating() {
+		status = *s.obj.UpdateStatus
+		status.StartedAt = cmp.Or(status.StartedAt, new(s.updateStarted))
+	}
+	// The message of a rollback says why there is one. That reason stays.
+	waits := word + " waits: "
+	base, _, _ := strings.Cut(status.Message, waits)
+	base = strings.TrimSuffix(strings.TrimSuffix(base, "; "), word+" in progress")
+	obstacle, final := s.unallocated, false
+	if obstacle == "" {
+		obstacle, final = x.blockedBy(s)
+	}
+	switch {
+	case final:
+		status.State, status.Message = pause, word+" paused: "+obstacle
+		x.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})
+	case obstacle != "":
+		status.Message = strings.TrimPrefix(base+"; "+waits+obstacle, "; ")
+	default:
+		status.Message = cmp.Or(base, word+" in progress")
+	}
+	if !s.updating() || status != *s.obj.UpdateStatus {
+		x.editService(s).UpdateStatus = &status
+	}
+	return s.unallocated == "" && !final
+}
+
+// nextOutdated returns the next n slots to be updated. Slots without a running task come first.
 func (x *pass) nextOutdated(s *service, n int) []int {
 	var nums []int
-	for num := s.outdated.next(0); num >= 0 && (s.mode.perNode() || len(nums) < n); num = s.outdated.next(num + 1) {
-		nums = append(nums, num)
-	}
-	if s.mode.perNode() {
-		x.sortSlots(s, nums)
+	for _, set := range []*intSet{&s.idle, &s.outdated} {
+		from := len(nums)
+		for num := set.next(0); num >= 0 && (s.mode.perNode() || len(nums) < n); num = set.next(num + 1) {
+			if set == &s.idle || !s.idle.has(num) {
+				nums = append(nums, num)
+			}
+		}
+		x.sortSlots(s, nums[from:])
 	}
 	return nums[:max(0, min(n, len(nums)))]
 }
@@ -233,13 +220,9 @@ func (x *pass) updateSlot(s *service, num int, config swarm.UpdateConfig) {
 	}
 	newestFirst(tasks)
 	stays := (*cluster.Task)(nil)
-	if config.Order == swarm.UpdateOrderStartFirst {
-		for _, t := range tasks {
-			// A task without a node serves no requests and need not stay.
-			if t.Wanted() && t.Live() && (stays == nil || cluster.Before(stays.Status.State, t.Status.State)) {
-				stays = t
-			}
-		}
+	startFirst := config.Order == swarm.UpdateOrderStartFirst
+	if i := slices.IndexFunc(tasks, (*cluster.Task).Running); i >= 0 {
+		stays = tasks[i] // a task that does not run serves no requests and need not stay
 	}
 	t := x.newTask(s, num)
 	t.Replaces = tasks[0].ID
@@ -248,6 +231,10 @@ func (x *pass) updateSlot(s *service, num int, config swarm.UpdateConfig) {
 		switch {
 		case old == stays:
 			t.Replaces = old.ID
+			s.handovers[num] = handover{old.ID, t.ID}
+			if !startFirst {
+				t.DesiredState = swarm.TaskStateReady
+			}
 		case old.Wanted():
 			old = x.shutdown(old)
 			if stays == nil && x.mayBeRunning(old) {
@@ -259,9 +246,10 @@ func (x *pass) updateSlot(s *service, num int, config swarm.UpdateConfig) {
 	}
 	s.outdated.put(num, false)
 	s.steady.put(num, false)
-	s.busy[num] = noTime
+	s.idle.put(num, false)
+	s.replacing.put(num, true)
 	s.dirty[num] = struct{}{}
-	if t.DesiredState == swarm.TaskStateReady {
+	if stays == nil && t.DesiredState == swarm.TaskStateReady {
 		x.timers.set(timerKey{s.id, num}, x.now.Add(x.stopTimeout))
 	}
 }
@@ -274,6 +262,9 @@ func (x *pass) completeUpdate(s *service) {
 	status.State, status.Message = swarm.UpdateStateCompleted, "update completed"
 	if s.rollingBack() {
 		status.State, status.Message = swarm.UpdateStateRollbackCompleted, "rollback completed"
+		if why := s.obj.UpdateStatus.Message; strings.HasPrefix(why, rolledBack) {
+			status.Message += ": " + why
+		}
 	}
 	x.editService(s).UpdateStatus = &status
 	x.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})

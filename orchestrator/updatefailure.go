@@ -9,6 +9,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// rolledBack begins the message of an update that failures have turned into a rollback.
+const rolledBack = "update rolled back"
+
 // failures counts the tasks of one slot that an update created and that failed early; last is the latest of them.
 type failures struct {
 	count int
@@ -92,7 +95,7 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 		did = "rollback paused"
 		status.State = swarm.UpdateStateRollbackPaused
 	case config.FailureAction == swarm.UpdateFailureActionRollback && c.PreviousSpec != nil:
-		did = "update rolled back"
+		did = rolledBack
 		status.State = swarm.UpdateStateRollbackStarted
 		c.Spec, c.SpecVersion, c.RegistryAuth = *c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth
 		c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth = nil, swarm.Version{}, ""

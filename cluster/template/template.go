@@ -52,7 +52,9 @@ func (c *Context) Expand(spec *swarm.ContainerSpec) (out Fields, err error) {
 		if name, value, ok := strings.Cut(e, "="); ok {
 			v, err := c.plain(value)
 			if err != nil {
-				return out, fmt.Errorf("expanding env failed: expanding env %q: %w", e, err)
+				// The value may be a password that contains braces by chance.
+				return out, fmt.Errorf(`expanding env failed: expanding env %q: %w; to keep {{ as text, write {{"{{"}}`,
+					name, err)
 			}
 			e = name + "=" + v
 		}

@@ -61,7 +61,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		want string
 	}{
 		{swarm.ContainerSpec{Env: []string{"A={{.Nothing}}"}},
-			`expanding env failed: expanding env "A={{.Nothing}}": template: expansion:1`},
+			`expanding env failed: expanding env "A": template: expansion:1`},
 		{swarm.ContainerSpec{Hostname: "{{.Node"}, "expanding hostname failed: template: expansion:1"},
 		{swarm.ContainerSpec{Hostname: "{{.Service.Labels.none}}"}, "no entry for key"},
 		{swarm.ContainerSpec{Mounts: []mount.Mount{{Source: "{{.A}}", Target: "/{{.B}}"}}},

@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 	"github.com/miniswarm/miniswarm/manager/identity"
+	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/raftstore"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -134,6 +135,9 @@ func validateSettings(spec swarm.Spec) error {
 	}
 	if _, err := scheduler.ParseStrategy(spec.Labels[scheduler.LabelStrategy]); err != nil {
 		return httpapi.InvalidArgumentf("label %s: %v", scheduler.LabelStrategy, err)
+	}
+	if _, err := orchestrator.RebalanceAfter(spec.Labels); err != nil {
+		return httpapi.InvalidArgumentf("%v", err)
 	}
 	return identity.CheckExternalCAs(spec.CAConfig.ExternalCAs)
 }

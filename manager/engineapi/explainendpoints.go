@@ -89,6 +89,16 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error
 			return err
 		}
 	}
+	images, cancel := context.WithTimeout(r.Context(), registryTimeout)
+	defer cancel()
+	for _, svc := range req.Services {
+		if svc.ID == "" || svc.Rollback {
+			continue
+		}
+		if err := s.checkNewImage(images, c, serviceBeforeUpdate(c, svc.ID), svc.Spec, svc.RegistryAuth); err != nil {
+			return err
+		}
+	}
 	done, err := s.startDryRun(r.Context())
 	if err != nil {
 		return err

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"reflect"
+	"strings"
 	"time"
 
 	"github.com/distribution/reference"
@@ -14,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/versions"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
 )
@@ -37,7 +40,7 @@ const registryTimeout = 10 * time.Second
 // inspectDistribution passes on what the engine learns about an image from its registry, within registryTimeout. The
 // docker command asks for it before it creates a service, and prints a warning if it fails.
 func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) error {
-	resp, err := s.askRegistry(r, withOriginalPath(r).URL.EscapedPath(), registryTimeout)
+	resp, err := s.askRegistry(r.Context(), withOriginalPath(r).URL.EscapedPath(), r.Header.Get(headerRegistryAuth))
 	if err != nil {
 		return err
 	}
@@ -48,18 +51,18 @@ func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) err
 	return nil
 }
 
-// askRegistry makes the engine ask a registry, with the credentials of r. The caller closes the body.
-func (s *Server) askRegistry(r *http.Request, path string, timeout time.Duration) (*http.Response, error) {
+// askRegistry makes the engine ask a registry, within registryTimeout. The caller closes the body.
+func (s *Server) askRegistry(parent context.Context, path, auth string) (*http.Response, error) {
 	header := http.Header{}
-	if auth := r.Header.Get(headerRegistryAuth); auth != "" {
+	if auth != "" {
 		header.Set(headerRegistryAuth, auth)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	ctx, cancel := context.WithTimeout(parent, registryTimeout)
 	resp, err := s.engine.open(ctx, http.MethodGet, path, nil, header)
 	if err != nil {
 		cancel()
-		if ctx.Err() != nil && r.Context().Err() == nil {
-			return nil, httpapi.Errorf(http.StatusGatewayTimeout, "the registry did not answer within %s", timeout)
+		if ctx.Err() != nil && parent.Err() == nil {
+			return nil, httpapi.Errorf(http.StatusGatewayTimeout, "the registry did not answer within %s", registryTimeout)
 		}
 		return nil, err
 	}
@@ -84,32 +87,51 @@ const digestWarning = "image %s could not be accessed on a registry to record\ni
 	"Each node will access %s independently,\npossibly leading to different nodes running different\n" +
 	"versions of the image.\n"
 
-// pinImageForOldClient adds the digest to the service's image. Clients before API 1.30 leave that to the daemon; newer
-// clients ask /distribution themselves. It returns Docker's warning if the digest cannot be found.
-func (s *Server) pinImageForOldClient(r *http.Request, spec *swarm.ServiceSpec) []string {
-	if !versions.LessThan(apiVersion(r), "1.30") {
-		return nil
-	}
-	image := spec.TaskTemplate.ContainerSpec.Image
+// unpinned returns an image with its tag. ok is false if the image has a digest or an invalid name.
+func unpinned(image string) (tagged string, ok bool) {
 	named, err := reference.ParseNormalizedNamed(image)
-	if err != nil {
-		return nil // specs.Validate refuses the name
+	if _, pinned := named.(reference.Digested); err != nil || pinned {
+		return "", false
 	}
-	if _, pinned := named.(reference.Digested); pinned {
+	return reference.FamiliarString(reference.TagNameOnly(named)), true
+}
+
+// leavesDigestToDaemon reports whether the daemon has to look up the digest of the image. Clients from API 1.30 on ask
+// /distribution themselves, but docker 29 may send the bare tag. old is the service that is updated, or nil.
+func leavesDigestToDaemon(r *http.Request, spec swarm.ServiceSpec, old *cluster.Service) bool {
+	if versions.LessThan(apiVersion(r), "1.30") {
+		return true
+	}
+	client, isDocker := strings.CutPrefix(r.UserAgent(), "Docker-Client/")
+	if versions.LessThan(apiVersion(r), "1.52") && (!isDocker || versions.LessThan(client, "29")) {
+		return false
+	}
+	// A digest replaces all tasks, which "service scale" must not do.
+	return old == nil || imageOf(old.Spec) != imageOf(spec) || reflect.DeepEqual(old.Spec.Mode, spec.Mode)
+}
+
+// pinImage adds the digest to the service's image if the client leaves that to the daemon. It returns Docker's warning
+// if the digest cannot be found.
+func (s *Server) pinImage(r *http.Request, spec *swarm.ServiceSpec, old *cluster.Service) []string {
+	image, auth := imageOf(*spec), r.Header.Get(headerRegistryAuth)
+	tagged, ok := unpinned(image)
+	if !ok || !leavesDigestToDaemon(r, *spec, old) {
 		return nil
 	}
-	named = reference.TagNameOnly(named)
-	digest, err := s.imageDigest(r, reference.FamiliarString(named))
+	if auth == "" && old != nil {
+		auth = old.RegistryAuth
+	}
+	digest, err := s.imageDigest(r.Context(), tagged, auth)
 	if err != nil {
 		s.cfg.Logger.Warn("image digest lookup failed", "image", image, "err", err)
 		return []string{fmt.Sprintf(digestWarning, image, image)}
 	}
-	spec.TaskTemplate.ContainerSpec.Image = reference.FamiliarString(named) + "@" + digest
+	spec.TaskTemplate.ContainerSpec.Image = tagged + "@" + digest
 	return nil
 }
 
-func (s *Server) imageDigest(r *http.Request, image string) (string, error) {
-	resp, err := s.askRegistry(r, "/distribution/"+url.PathEscape(image)+"/json", registryTimeout)
+func (s *Server) imageDigest(ctx context.Context, image, auth string) (string, error) {
+	resp, err := s.askRegistry(ctx, "/distribution/"+url.PathEscape(image)+"/json", auth)
 	if err != nil {
 		return "", err
 	}

@@ -45,6 +45,8 @@ func (s *Server) addRoutes() {
 
 		"GET /miniswarm/tasks/{id}/explain":    s.explainTask,
 		"GET /miniswarm/services/{id}/explain": s.explainService,
+		"GET /miniswarm/images/check":          s.checkImage,
+		"POST /miniswarm/rebalance":            s.rebalance,
 		"POST /miniswarm/plan":                 s.dryRun,
 	} {
 		s.handleBoth(pattern, s.onLeader(e))

@@ -14,7 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/jobs"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
-	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 const headerRegistryAuth = "X-Registry-Auth"
@@ -63,13 +62,15 @@ func serviceStatus(snap *cluster.Snapshot, svc *cluster.Service) *swarm.ServiceS
 		return jobs.Status(snap, svc)
 	}
 	st := &swarm.ServiceStatus{}
+	counted := make(map[string]bool) // a node has two wanted tasks while one replaces the other
 	for t := range snap.TasksOfService(svc.ID) {
 		n := snap.Node(t.NodeID)
 		up := n == nil || n.Status.State != swarm.NodeStateDown
 		if up && t.Wanted() && t.Status.State == swarm.TaskStateRunning {
 			st.RunningTasks++
 		}
-		if svc.Spec.Mode.Global != nil && up && t.Wanted() {
+		if svc.Spec.Mode.Global != nil && up && t.Wanted() && !counted[t.NodeID] {
+			counted[t.NodeID] = true
 			st.DesiredTasks++
 		}
 	}
@@ -107,7 +108,7 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 	if err := specs.Normalize(&spec, apiVersion(r)); err != nil {
 		return err
 	}
-	warnings := append(s.pinImageForOldClient(r, &spec), impossibleConstraints(spec)...)
+	warnings := append(s.pinImage(r, &spec, nil), specs.Warnings(spec)...)
 	id := c.IDs().Next()
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		resolved, changes, err := specs.Resolve(snap, spec, c.IDs())
@@ -137,15 +138,6 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 	}
 	httpapi.WriteJSON(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: id, Warnings: warnings})
 	return nil
-}
-
-// impossibleConstraints returns warnings about constraints that no node can ever meet. Swarm accepts such a service,
-// and its tasks wait for ever.
-func impossibleConstraints(spec swarm.ServiceSpec) []string {
-	if spec.TaskTemplate.Placement == nil {
-		return nil
-	}
-	return scheduler.UnmatchableConstraints(spec.TaskTemplate.Placement.Constraints)
 }
 
 // specGuards make a transaction fail if the objects that a specification was checked against have changed: services,
@@ -180,9 +172,13 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	if err := specs.Normalize(&spec, apiVersion(r)); err != nil {
 		return err
 	}
-	warnings := s.pinImageForOldClient(r, &spec)
+	var warnings []string
 	if rollback != "previous" { // a rollback ignores the specification in the request
-		warnings = append(warnings, impossibleConstraints(spec)...)
+		old := serviceBeforeUpdate(c, r.PathValue("id"))
+		warnings = append(s.pinImage(r, &spec, old), specs.Warnings(spec)...)
+		if err := s.checkNewImage(r.Context(), c, old, spec, creds.Auth); err != nil {
+			return err
+		}
 	}
 	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		svc, err := objects.Find[*cluster.Service](snap, cluster.KindService, r.PathValue("id"))
@@ -208,7 +204,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
-		jobs.StartRun(&next)
+		jobs.AfterUpdate(&next, svc)
 		if svc.Version.Index != version { // Docker checks the version last, too
 			return nil, httpapi.ErrOutOfSequence
 		}

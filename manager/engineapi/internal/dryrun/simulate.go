@@ -42,6 +42,10 @@ type Service struct {
 	ID       string
 	Rollback bool
 	Spec     swarm.ServiceSpec
+	// Resolved is set if the image is what the real request would have, with or without a digest.
+	Resolved bool
+	// RegistryAuth is the X-Registry-Auth header of the real request.
+	RegistryAuth string
 }
 
 // MaxTasks returns how many tasks the services may have at a time. Their specifications must be normalized.
@@ -193,7 +197,9 @@ func (s *Simulation) applyService(req Service) error {
 		if old, err = objects.Find[*cluster.Service](snap, cluster.KindService, req.ID); err != nil {
 			return err
 		}
-		keepDigest(&req.Spec, old.Spec)
+		if !req.Resolved {
+			keepDigest(&req.Spec, old.Spec)
+		}
 	}
 	spec, changes, err := specs.Resolve(snap, req.Spec, s.ids)
 	if err != nil {
@@ -208,7 +214,7 @@ func (s *Simulation) applyService(req Service) error {
 		}
 		svc := &cluster.Service{}
 		svc.ID, svc.Spec = s.ids.Next(), spec
-		s.startRun(svc)
+		s.startRun(svc, nil)
 		if spec.EndpointSpec != nil {
 			svc.Endpoint.Spec = *spec.EndpointSpec
 		}
@@ -228,7 +234,7 @@ func (s *Simulation) applyService(req Service) error {
 	if err != nil {
 		return err
 	}
-	s.startRun(&next)
+	s.startRun(&next, old)
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
 	if len(p.Changes) == 0 {
 		p.Action = "none"
@@ -237,7 +243,7 @@ func (s *Simulation) applyService(req Service) error {
 }
 
 // keepDigest keeps the digest of an image whose name does not change, and the platforms. A real update looks both up in
-// the registry; a dry run does not.
+// the registry; the client of this dry run has not.
 func keepDigest(spec *swarm.ServiceSpec, old swarm.ServiceSpec) {
 	if old.TaskTemplate.ContainerSpec == nil || spec.TaskTemplate.ContainerSpec == nil {
 		return
@@ -264,10 +270,15 @@ func sameImage(a, b string) bool {
 	return err == nil && reference.TagNameOnly(x).String() == reference.TagNameOnly(y).String()
 }
 
-// startRun starts the next run of a job at the simulated time.
-func (s *Simulation) startRun(svc *cluster.Service) {
+// startRun starts the next run of a job at the simulated time. old is nil for a new service.
+func (s *Simulation) startRun(svc, old *cluster.Service) {
 	was := svc.JobStatus
-	if jobs.StartRun(svc); svc.JobStatus != was {
+	if old == nil {
+		jobs.StartRun(svc)
+	} else {
+		jobs.AfterUpdate(svc, old)
+	}
+	if svc.JobStatus != was && !svc.JobStatus.LastExecution.IsZero() {
 		svc.JobStatus.LastExecution = s.now
 	}
 }

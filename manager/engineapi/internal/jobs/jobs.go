@@ -3,6 +3,7 @@
 package jobs
 
 import (
+	"reflect"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -16,16 +17,35 @@ func Is(m swarm.ServiceMode) bool { return m.ReplicatedJob != nil || m.GlobalJob
 
 // StartRun starts the first or the next run of a job. Every update of a job starts a new run, whatever the update
 // changes (swarm-semantics, 1.7). The iteration number tells the tasks of different runs apart. Other services stay as
-// they are.
+// they are. A job with a schedule waits for its time: its run has no LastExecution yet.
 func StartRun(svc *cluster.Service) {
 	if !Is(svc.Spec.Mode) {
 		return
 	}
 	run := swarm.JobStatus{LastExecution: time.Now().UTC()}
+	if svc.Spec.Labels[cluster.LabelSchedule] != "" {
+		run.LastExecution = time.Time{}
+	}
 	if svc.JobStatus != nil {
 		run.JobIteration.Index = svc.JobStatus.JobIteration.Index + 1
 	}
 	svc.JobStatus = &run
+}
+
+// AfterUpdate is StartRun for an update of old. A job with a schedule runs at once only if the update is forced, so
+// that a deployment does not start it.
+func AfterUpdate(svc, old *cluster.Service) {
+	was, is := &old.Spec, &svc.Spec
+	switch {
+	case !Is(is.Mode) || is.Labels[cluster.LabelSchedule] == "":
+		StartRun(svc)
+	case is.TaskTemplate.ForceUpdate > was.TaskTemplate.ForceUpdate:
+		StartRun(svc)
+		svc.JobStatus.LastExecution = time.Now().UTC()
+	case !reflect.DeepEqual(is.Mode, was.Mode),
+		is.Mode.GlobalJob != nil && !reflect.DeepEqual(is.TaskTemplate.Placement, was.TaskTemplate.Placement):
+		StartRun(svc) // ends the last run, which would otherwise get further tasks now
+	}
 }
 
 // InCurrentRun reports whether the task belongs to the job's current run.

@@ -54,6 +54,8 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 		func() error { return validatePlacement(t.Placement) },
 		func() error { return validateContainer(t.ContainerSpec) },
 		func() error { return validateTemplates(spec) },
+		func() error { return validateRunnable(t.ContainerSpec, current) },
+		func() error { return validateLabels(spec) },
 		func() error { return validateUpdate(spec) },
 		func() error { return validateEndpoint(spec.EndpointSpec) },
 		func() error { return validateNetworks(snap, t.Networks) },

@@ -1,0 +1,37 @@
+package cluster
+
+// Settings and state that Docker's types have no field for are labels. Every client can read and write labels, and
+// managers of every version can store them.
+
+// Labels of a service.
+const (
+	// LabelSchedule makes a job run at the times of a cron expression.
+	LabelSchedule = "miniswarm.schedule"
+	// LabelScheduleTimezone is the time zone of LabelSchedule, such as "Europe/Berlin". The default is UTC.
+	LabelScheduleTimezone = "miniswarm.schedule.timezone"
+	// LabelScheduleOverlap says what happens when a run is due while the last one is still going: "skip" (the
+	// default), "queue" or "replace".
+	LabelScheduleOverlap = "miniswarm.schedule.overlap"
+	// LabelStayWithVolumes is "false" if replicas may leave the node that has their local volumes.
+	LabelStayWithVolumes = "miniswarm.stay-with-volumes"
+)
+
+// Labels of the cluster.
+const (
+	// LabelRebalance is "auto" if the leader rebalances the cluster by itself, otherwise "off" or missing.
+	LabelRebalance = "miniswarm.rebalance"
+	// LabelRebalanceAfter is how long no node must have changed before an automatic rebalance, such as "5m".
+	LabelRebalanceAfter = "miniswarm.rebalance.after"
+)
+
+// Labels of a task. Managers write them.
+const (
+	// LabelVolumeNode is the id of the node that has the local volumes of the task's slot.
+	LabelVolumeNode = "miniswarm.volume-node"
+	// LabelMoveTo is the id of the node to which a rebalance moves this task's replica.
+	LabelMoveTo = "miniswarm.move-to"
+	// LabelMoveError takes the place of LabelMoveTo if the move was canceled. It has the reason.
+	LabelMoveError = "miniswarm.move-error"
+	// LabelMovedTo is the id of the node for which a rebalance created this task.
+	LabelMovedTo = "miniswarm.moved-to"
+)

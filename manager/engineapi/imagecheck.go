@@ -1,0 +1,116 @@
+package engineapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
+)
+
+const (
+	// imageCheckTimeout limits the search for an image. An image that is not known to be missing is accepted: the
+	// orchestrator stops no replica before its replacement has the image.
+	imageCheckTimeout = 4 * time.Second
+	// imageQueries is how many nodes are asked for an image at a time.
+	imageQueries = 32
+)
+
+// checkImage answers GET /miniswarm/images/check: 422 if the image is known to be missing, otherwise 204.
+func (s *Server) checkImage(c Control, w http.ResponseWriter, r *http.Request) error {
+	image := r.URL.Query().Get("image")
+	if image == "" {
+		return httpapi.Errorf(http.StatusBadRequest, "the parameter image is missing")
+	}
+	if err := s.refuseMissingImage(r.Context(), c, image, r.Header.Get(headerRegistryAuth)); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// serviceBeforeUpdate returns the service that an update is about, nil if there is none. The update itself then
+// reports the error.
+func serviceBeforeUpdate(c Control, ref string) *cluster.Service {
+	snap, _, _ := c.Stale() // the leader has every service that a client can know of
+	svc, _ := objects.Find[*cluster.Service](snap, cluster.KindService, ref)
+	return svc
+}
+
+// checkNewImage refuses to update a service to an image that no node can get. old may be nil.
+func (s *Server) checkNewImage(
+	ctx context.Context, c Control, old *cluster.Service, spec swarm.ServiceSpec, auth string,
+) error {
+	if old == nil || imageOf(old.Spec) == imageOf(spec) {
+		return nil
+	}
+	return s.refuseMissingImage(ctx, c, imageOf(spec), cmp.Or(auth, old.RegistryAuth))
+}
+
+func imageOf(spec swarm.ServiceSpec) string {
+	if c := spec.TaskTemplate.ContainerSpec; c != nil {
+		return c.Image
+	}
+	return ""
+}
+
+// refuseMissingImage returns an error if the registry and all nodes say that they do not have the image.
+func (s *Server) refuseMissingImage(ctx context.Context, c Control, image, auth string) error {
+	tagged, ok := unpinned(image)
+	if !ok {
+		return nil // the client got the digest from the registry, and registries limit their requests
+	}
+	ctx, cancel := context.WithTimeout(ctx, imageCheckTimeout)
+	defer cancel()
+	_, err := s.imageDigest(ctx, tagged, auth)
+	if !isUnknownManifest(err) || !s.allNodesLack(ctx, c, image) {
+		return nil
+	}
+	return httpapi.Errorf(http.StatusUnprocessableEntity,
+		"image %s is neither in its registry (%v) nor on any node; check its name and tag, or push it first", image, err)
+}
+
+// isUnknownManifest reports whether a registry has answered that it has no such image. Engines pass that on with
+// different status codes, and with the registry's error code in words.
+func isUnknownManifest(err error) bool {
+	return err != nil && (strings.Contains(err.Error(), "manifest unknown") || strings.Contains(err.Error(), "name unknown"))
+}
+
+// allNodesLack reports whether every node that is up says that it lacks the image. People also build images on a node
+// or load them there.
+func (s *Server) allNodesLack(ctx context.Context, c Control, image string) bool {
+	snap, _, _ := c.Stale()
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(imageQueries)
+	for n := range snap.Nodes() {
+		if n.Status.State == swarm.NodeStateDown {
+			continue
+		}
+		g.Go(func() error {
+			req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node/image?name="+url.QueryEscape(image), nil)
+			if err != nil {
+				return err
+			}
+			resp, err := s.nodeProxy(c, n.ID, "").Transport.RoundTrip(req)
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			var answer struct{ Missing bool }
+			if err := decodeAnswer(resp, &answer); err != nil || answer.Missing {
+				return err
+			}
+			return errors.New("the node has the image")
+		})
+	}
+	return g.Wait() == nil
+}

@@ -1,0 +1,109 @@
+package engineapi
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"net/http"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+)
+
+// editWeb updates the service web through the API of that version.
+func (w *world) editWeb(version string, edit func(*swarm.ServiceSpec), header ...string) answer {
+	svc := must[swarm.Service](w, 200, "GET", "/services/web", nil)
+	edit(&svc.Spec)
+	return w.do("POST", fmt.Sprintf("%s/services/web/update?version=%d", version, svc.Version.Index), svc.Spec, header...)
+}
+
+func TestUpdateToAMissingImage(t *testing.T) {
+	t.Parallel()
+	const lacks = "200 OK\r\n\r\n{\"Missing\":true}"
+	for _, c := range []struct {
+		name, registry, node string
+		want                 int
+	}{
+		{"nobody has it", "manifest unknown: manifest unknown", lacks, 422},
+		{"a node has it", "manifest unknown", "200 OK\r\n\r\n{}", 200},
+		{"an older node cannot tell", "manifest unknown", "404 Not Found\r\n\r\n", 200},
+		{"the registry is down", "connection refused", lacks, 200},
+	} {
+		w := newWorld(t)
+		w.control.put(t, append(aCluster(), aNode("node2", "vm2"), aService("id", "web", 1))...)
+		w.engine.mu.Lock()
+		w.engine.distribution = func(w http.ResponseWriter, _ *http.Request) {
+			httpapi.WriteError(w, httpapi.Errorf(http.StatusInternalServerError, "%s", c.registry))
+		}
+		w.engine.mu.Unlock()
+		w.control.agents = map[string]func() net.Conn{"node2": func() net.Conn {
+			ours, theirs := net.Pipe()
+			go func() {
+				defer theirs.Close()
+				_, _ = http.ReadRequest(bufio.NewReader(theirs))
+				fmt.Fprint(theirs, "HTTP/1.0 "+c.node)
+			}()
+			return ours
+		}}
+		spec := serviceSpec("web")
+		spec.TaskTemplate.ContainerSpec.Image = "app:nosuch"
+		dry := w.do("POST", "/miniswarm/plan", PlanRequest{Services: []PlannedService{{ID: "web", Spec: spec}}})
+		if a := w.editWeb("", func(s *swarm.ServiceSpec) { *s = spec }); a.status != c.want || dry.status != c.want {
+			t.Errorf("%s: update %d %s, dry run %d, want %d", c.name, a.status, a.body, dry.status, c.want)
+		}
+	}
+}
+
+func TestTagsOfNewerClientsArePinned(t *testing.T) {
+	t.Parallel()
+	same := func(*swarm.ServiceSpec) {}
+	for _, c := range []struct {
+		name, version, agent string
+		edit                 func(*swarm.ServiceSpec)
+		want                 string
+	}{
+		{"the same tag again", "/v1.52", "curl", same, "app:1@" + someDigest},
+		{"a negotiated version", "/v1.41", "Docker-Client/29.0.1 (linux)", same, "app:1@" + someDigest},
+		{"a client that chose not to resolve", "/v1.41", "Docker-Client/28.2.2 (linux)", same, "app:1"},
+		{"scaling replaces no task", "/v1.52", "curl", func(s *swarm.ServiceSpec) { *s.Mode.Replicated.Replicas++ }, "app:1"},
+	} {
+		w := newWorld(t)
+		w.control.put(t, aCluster()...)
+		w.engine.registryAnswers("app:1")
+		w.do("POST", "/services/create", serviceSpec("web"), headerRegistryAuth, "auth")
+		a := w.editWeb(c.version, c.edit, "User-Agent", c.agent)
+		if got := imageOf(w.control.snapshot().ServiceNamed("web").Spec); got != c.want || a.status != 200 {
+			t.Errorf("%s: %s, want %s; answer %s", c.name, got, c.want, a.body)
+		}
+	}
+}
+
+func TestOnlyForceRunsAScheduledJob(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.control.put(t, aCluster()...)
+	spec := serviceSpec("web")
+	spec.Labels[cluster.LabelSchedule] = "@daily"
+	contains(t, w.do("POST", "/services/create", spec).body, "only a job can have a schedule")
+	spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
+	w.do("POST", "/services/create", spec)
+	for i, c := range []struct {
+		edit    func(*swarm.ServiceSpec)
+		run     uint64
+		started bool
+	}{
+		{func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Args = []string{"a"} }, 0, false},
+		{func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }, 1, true},
+		{func(*swarm.ServiceSpec) {}, 1, true},
+		{func(s *swarm.ServiceSpec) { *s.Mode.ReplicatedJob.TotalCompletions++ }, 2, false},
+	} {
+		w.editWeb("", c.edit)
+		st := w.control.snapshot().ServiceNamed("web").JobStatus
+		if st.JobIteration.Index != c.run || st.LastExecution.IsZero() == c.started {
+			t.Errorf("after update %d: %+v", i, st)
+		}
+	}
+}

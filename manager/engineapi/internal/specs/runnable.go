@@ -1,0 +1,114 @@
+package specs
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/jobschedule"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/jobs"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// maxHostname is the kernel's limit, HOST_NAME_MAX.
+const maxHostname = 64
+
+// validateRunnable refuses a container that no node can ever start. Swarm accepts it and rejects its tasks for ever.
+// What a service has stored already is not checked, so that the service can still be scaled and rolled back.
+func validateRunnable(c *swarm.ContainerSpec, current *cluster.Service) error {
+	stored := &swarm.ContainerSpec{}
+	if current != nil {
+		stored = cmp.Or(current.Spec.TaskTemplate.ContainerSpec, stored)
+	}
+	switch {
+	case c.Dir != stored.Dir && c.Dir != "" && !path.IsAbs(c.Dir):
+		return httpapi.InvalidArgumentf("ContainerSpec: the working directory %q must be an absolute path", c.Dir)
+	case c.Hostname != stored.Hostname && len(c.Hostname) > maxHostname && !isTemplate(c.Hostname):
+		return httpapi.InvalidArgumentf("ContainerSpec: the host name must be %d bytes or fewer", maxHostname)
+	case reflect.DeepEqual(c.Mounts, stored.Mounts):
+		return nil
+	}
+	targets := map[string]bool{}
+	for _, m := range c.Mounts {
+		if fault := mountFault(m); fault != "" {
+			return httpapi.InvalidArgumentf("ContainerSpec: %s", fault)
+		}
+		target := path.Clean(m.Target)
+		if targets[target] {
+			return httpapi.InvalidArgumentf("ContainerSpec: duplicate mount point: %s", target)
+		}
+		targets[target] = true
+	}
+	return nil
+}
+
+func isTemplate(text string) bool { return strings.Contains(text, "{{") }
+
+// mayBeAbsolute reports whether a path is absolute, or begins with a template that may make it so.
+func mayBeAbsolute(p string) bool { return path.IsAbs(p) || strings.HasPrefix(p, "{{") }
+
+// mountFault returns why the engine or runc refuses the mount on every node, "" if they may not.
+func mountFault(m mount.Mount) string {
+	switch target, bind := path.Clean(m.Target), m.Type == mount.TypeBind; {
+	case m.Type == mount.TypeNamedPipe:
+		return "invalid mount type, named pipes exist on Windows only: " + m.Target
+	case !mayBeAbsolute(m.Target):
+		return "invalid mount target, must be an absolute path: " + m.Target
+	case target == "/":
+		return "invalid mount target, must be a path below /: " + m.Target
+	case !bind && strings.HasPrefix(target+"/", "/proc/"), target == "/proc" && !strings.Contains(m.Source, "proc"):
+		// runc allows another proc file system there, and single files such as those of lxcfs.
+		return "invalid mount target, must not be in the kernel's /proc: " + m.Target
+	case bind && !mayBeAbsolute(m.Source):
+		return "invalid bind mount source, must be an absolute path: " + m.Source
+	case m.Type == mount.TypeVolume && path.IsAbs(m.Source):
+		return "invalid volume mount source, must be a name (a path needs type=bind): " + m.Source
+	case m.Type == mount.TypeTmpfs && m.Source != "":
+		return "invalid tmpfs source, must be empty: " + m.Source
+	}
+	return ""
+}
+
+// validateLabels checks the labels of a service that are settings.
+func validateLabels(spec swarm.ServiceSpec) error {
+	stay := cmp.Or(spec.Labels[cluster.LabelStayWithVolumes], "true")
+	if _, err := strconv.ParseBool(stay); err != nil {
+		return httpapi.InvalidArgumentf("label %s has the invalid value %q: use true or false",
+			cluster.LabelStayWithVolumes, stay)
+	}
+	switch schedule, err := jobschedule.Parse(spec.Labels); {
+	case err != nil:
+		return httpapi.InvalidArgumentf("%v", err)
+	case schedule != nil && !jobs.Is(spec.Mode):
+		return httpapi.InvalidArgumentf("only a job can have a schedule: use the mode replicated-job or global-job")
+	}
+	for _, label := range []string{cluster.LabelSchedule, cluster.LabelStayWithVolumes} {
+		if spec.TaskTemplate.ContainerSpec.Labels[label] != "" && spec.Labels[label] == "" {
+			return httpapi.InvalidArgumentf("%s must be a label of the service, not of its containers: "+
+				"in a Compose file, put it into deploy.labels", label)
+		}
+	}
+	return nil
+}
+
+// Warnings returns warnings about settings that are valid, but can never have their effect.
+func Warnings(spec swarm.ServiceSpec) (warnings []string) {
+	if p := spec.TaskTemplate.Placement; p != nil {
+		warnings = scheduler.UnmatchableConstraints(p.Constraints)
+	}
+	p := WithDefaults(spec).TaskTemplate.RestartPolicy
+	if p.Condition != swarm.RestartPolicyConditionNone && p.Window != nil && *p.Window > 0 &&
+		float64(*p.MaxAttempts)*float64(*p.Delay) >= float64(*p.Window) {
+		warnings = append(warnings, fmt.Sprintf("the restart limit is never reached: with a delay of %s, a window of %s "+
+			"is too short to count to %d; use a longer --restart-window, or none", *p.Delay, *p.Window, *p.MaxAttempts))
+	}
+	return warnings
+}

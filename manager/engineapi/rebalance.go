@@ -1,0 +1,85 @@
+package engineapi
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+// rebalanceAnswer is the answer of POST /miniswarm/rebalance.
+type rebalanceAnswer struct {
+	// Moves includes the moves of an earlier rebalance that are still under way.
+	Moves   []replicaMove
+	Skipped []skippedService
+}
+
+// replicaMove has the names of the replica and of both nodes, and the ids of the service and of the task that stops.
+type replicaMove struct{ Replica, From, To, ServiceID, TaskID string }
+
+type skippedService struct{ Service, Reason string }
+
+// movesPerTxn keeps the transactions of a large rebalance small.
+const movesPerTxn = 500
+
+// rebalance marks the tasks that are to move, unless it is a dry run. The orchestrator then moves them.
+func (s *Server) rebalance(c Control, w http.ResponseWriter, r *http.Request) error {
+	dry, err := httpapi.Bool(r, "dry-run")
+	if err != nil {
+		return err
+	}
+	done, err := s.startDryRun(r.Context()) // a second request must see the marks of the first
+	if err != nil {
+		return err
+	}
+	defer done()
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	var services []*cluster.Service
+	for _, ref := range r.URL.Query()["service"] {
+		svc, err := objects.Find[*cluster.Service](snap, cluster.KindService, ref)
+		if err != nil {
+			return err
+		}
+		services = append(services, svc)
+	}
+	plan := orchestrator.Rebalance(snap, time.Now(), services)
+	if !dry {
+		for moves := range slices.Chunk(plan.Moves, movesPerTxn) {
+			mark := func(snap *cluster.Snapshot) (*cluster.Txn, error) { return markMoves(snap, moves), nil }
+			if _, err := c.Update(r.Context(), mark); err != nil {
+				return err
+			}
+		}
+	}
+	answer := rebalanceAnswer{Moves: []replicaMove{}, Skipped: []skippedService{}}
+	for _, m := range slices.Concat(plan.Underway, plan.Moves) {
+		answer.Moves = append(answer.Moves, replicaMove{
+			Replica: m.Task.ServiceAnnotations.Name + "." + m.Task.SlotName(),
+			From:    objects.NodeName(snap, m.Task.NodeID), To: objects.NodeName(snap, m.To),
+			ServiceID: m.Task.ServiceID, TaskID: m.Task.ID,
+		})
+	}
+	for _, skipped := range plan.Skipped {
+		answer.Skipped = append(answer.Skipped, skippedService{skipped.Service.Spec.Name, skipped.Reason})
+	}
+	httpapi.WriteJSON(w, http.StatusOK, answer)
+	return nil
+}
+
+// markMoves returns the transaction that marks those of the tasks that still run.
+func markMoves(snap *cluster.Snapshot, moves []orchestrator.Move) *cluster.Txn {
+	txn := &cluster.Txn{Time: time.Now()}
+	for _, m := range moves {
+		if m.Task = snap.Task(m.Task.ID); m.Task != nil && m.Task.Running() {
+			txn.Changes = append(txn.Changes, m.Change())
+		}
+	}
+	return txn
+}

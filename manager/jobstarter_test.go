@@ -1,0 +1,66 @@
+package manager
+
+import (
+	"log/slog"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// A job is due every ten minutes. All times are in minutes.
+func TestJobStarter(t *testing.T) {
+	for _, c := range []struct {
+		name, overlap string
+		takes         int
+		noLeader      [2]int
+		want          []int
+	}{
+		{"short runs", "", 1, [2]int{}, []int{10, 20, 30, 40}},
+		{"skip", "skip", 13, [2]int{}, []int{10, 30}},
+		{"queue", "queue", 13, [2]int{}, []int{10, 23, 36}},
+		{"replace", "replace", 13, [2]int{}, []int{10, 20, 30, 40}},
+		{"missed runs are made up for once", "", 1, [2]int{15, 35}, []int{10, 35, 40}},
+		{"a skipped run is not", "skip", 13, [2]int{24, 25}, []int{10, 30}},
+		{"a new leader knows the queued run", "queue", 13, [2]int{21, 22}, []int{10, 23, 36}},
+	} {
+		state, now := cluster.NewState(), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+		commit := func(changes ...cluster.Change) {
+			if _, err := state.Apply(&cluster.Txn{Time: now, Changes: changes}, state.Index()+1); err != nil {
+				t.Fatal(err)
+			}
+		}
+		job := &cluster.Service{}
+		job.ID, job.Spec.Name, job.JobStatus = "job", "job", &swarm.JobStatus{}
+		job.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
+		job.Spec.Labels = map[string]string{cluster.LabelSchedule: "*/10 * * * *", cluster.LabelScheduleOverlap: c.overlap}
+		commit(cluster.CreateOf(job))
+		starter := jobStarter{logger: slog.New(slog.DiscardHandler)}
+		var got []int
+		for minute := 1; minute < 45; minute++ {
+			now = now.Add(time.Minute)
+			if slices.Contains(got, minute-c.takes) {
+				done := cluster.TaskPatch{Status: &swarm.TaskStatus{State: swarm.TaskStateComplete}, AppliedAt: now}
+				commit(cluster.PatchTask(strconv.Itoa(minute-c.takes), done))
+			}
+			if minute >= c.noLeader[0] && minute < c.noLeader[1] {
+				starter = jobStarter{logger: starter.logger}
+				continue
+			}
+			for _, run := range starter.due(state.Snapshot(), now) {
+				task := &cluster.Task{}
+				task.ID, task.ServiceID, task.JobIteration = strconv.Itoa(minute), run.ID, &run.JobStatus.JobIteration
+				task.DesiredState, task.Status.State = swarm.TaskStateComplete, swarm.TaskStateRunning
+				commit(cluster.UpdateOf(run), cluster.CreateOf(task))
+				got = append(got, minute)
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: runs at %v, want %v", c.name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,99 @@
+package orchestrator
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// RebalanceAfter returns the quiet time of automatic rebalancing that the cluster's labels set, 0 if it is off.
+func RebalanceAfter(labels map[string]string) (time.Duration, error) {
+	text := cmp.Or(labels[cluster.LabelRebalanceAfter], "5m")
+	quiet, err := time.ParseDuration(text)
+	if err != nil || quiet < time.Second {
+		return 0, fmt.Errorf("invalid quiet time before a rebalance %q: use a duration of at least 1s, such as 5m", text)
+	}
+	switch mode := labels[cluster.LabelRebalance]; strings.ToLower(mode) {
+	case "auto":
+		return quiet, nil
+	case "", "off":
+		return 0, nil
+	default:
+		return 0, fmt.Errorf("invalid rebalance mode %q: use auto or off", mode)
+	}
+}
+
+// AutoRebalancer decides when a cluster rebalances by itself: once, when no node has changed for the quiet time. To its
+// zero value all nodes are new, so a new leader waits for the whole quiet time.
+type AutoRebalancer struct {
+	nodes map[string]*cluster.Node
+	// seen is the log index of the last change of nodes that was looked at.
+	seen uint64
+	// changed is when a node last changed. since is when the present quiet time began, zero if nothing is left to do.
+	changed, since time.Time
+}
+
+// Due returns the moves that are due at the time now. The caller calls it regularly and commits the moves.
+func (a *AutoRebalancer) Due(snap *cluster.Snapshot, now time.Time) []Move {
+	var quiet time.Duration
+	if c := snap.Cluster(); c != nil {
+		quiet, _ = RebalanceAfter(c.Spec.Labels) // the API refuses invalid values
+	}
+	if quiet == 0 {
+		*a = AutoRebalancer{}
+		return nil
+	}
+	if a.nodesChanged(snap) {
+		a.changed, a.since = now, now
+	}
+	if a.since.IsZero() || now.Sub(a.since) < quiet {
+		return nil
+	}
+	a.since = noTime
+	var services []*cluster.Service
+	for s := range snap.Services() {
+		if !moveFailedSince(snap, s, a.changed) {
+			services = append(services, s)
+		}
+	}
+	if len(services) == 0 {
+		return nil
+	}
+	r := Rebalance(snap, now, services)
+	again := len(r.Moves) > 0 // the commit may fail
+	for _, s := range r.Skipped {
+		again = again || s.Busy
+	}
+	if again {
+		a.since = now
+	}
+	return r.Moves
+}
+
+// nodesChanged reports whether anything that the scheduler looks at has changed in a node since the last call.
+func (a *AutoRebalancer) nodesChanged(snap *cluster.Snapshot) bool {
+	if a.nodes != nil && a.seen == snap.Modified(cluster.KindNode) {
+		return false
+	}
+	nodes := make(map[string]*cluster.Node, len(a.nodes))
+	changed := snap.Len(cluster.KindNode) != len(a.nodes)
+	for n := range snap.Nodes() {
+		nodes[n.ID] = n
+		changed = changed || a.nodes[n.ID] != n && changesOf(a.nodes[n.ID], n)&^nodeAttachments != 0
+	}
+	a.nodes, a.seen = nodes, snap.Modified(cluster.KindNode)
+	return changed
+}
+
+// moveFailedSince reports whether a move of the service was canceled, or a moved task has failed, after that time.
+func moveFailedSince(snap *cluster.Snapshot, s *cluster.Service, at time.Time) bool {
+	for t := range snap.TasksOfService(s.ID) {
+		if (t.Labels[cluster.LabelMoveError] != "" && t.Wanted() || moved(t) && hasFailed(t)) && t.UpdatedAt.After(at) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,182 @@
+package orchestrator
+
+import (
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// handover names the two wanted tasks of a slot while one replaces the other. With start-first, the old task stops when
+// the next one runs. With stop-first, it stops when the next one is READY: that task has a node, its image and a
+// container, so no replica stops for one that cannot be created.
+type handover struct{ old, next string }
+
+// drainTimeout is how long a task on a drained node waits for its replacement to run.
+const drainTimeout = 5 * time.Minute
+
+// startsFirst reports whether the service starts a new task before it stops the old one.
+func (s *service) startsFirst() bool { return updateConfig(s).Order == swarm.UpdateOrderStartFirst }
+
+// waitsFor reports whether next is held back until old has stopped.
+func waitsFor(next, old *cluster.Task) bool {
+	return next.DesiredState == swarm.TaskStateReady && next.Replaces == old.ID
+}
+
+// successor returns the wanted task that stays in the slot, nil if all wanted tasks are outdated.
+func (x *pass) successor(sl *slot) (next *cluster.Task) {
+	current := func(t *cluster.Task) bool { return t.Wanted() && !x.outdated(sl.service, t) }
+	for _, t := range sl.tasks {
+		replaces := func(o *cluster.Task) bool { return o.Replaces == t.ID && current(o) }
+		if !current(t) || slices.ContainsFunc(sl.tasks, replaces) {
+			continue
+		}
+		// The task closest to RUNNING stays. Of several, the oldest stays.
+		if next == nil || !cluster.Before(t.Status.State, next.Status.State) {
+			next = t
+		}
+	}
+	return next
+}
+
+// stopReplaced stops the tasks of a slot whose successor has come far enough.
+func (x *pass) stopReplaced(sl *slot) {
+	if len(sl.tasks) < 2 {
+		return
+	}
+	next := x.successor(sl)
+	if next == nil {
+		return
+	}
+	for i, old := range sl.tasks {
+		if old == next || !old.Wanted() {
+			continue
+		}
+		outdated := x.outdated(sl.service, old)
+		switch {
+		case !outdated && next.Replaces != old.ID, x.takesOver(sl, next, old):
+			sl.tasks[i] = x.shutdown(old)
+			why := "replaced by an updated task"
+			if !outdated {
+				why = "replaced by a task on another node"
+			}
+			x.recordFor(Update, sl.service, old.ID, why)
+		case unassigned(next) && !next.CreatedAt.IsZero() && (!outdated || !sl.startsFirst() && !waitsFor(next, old)):
+			// The reason for the replacement is gone, or the order has changed to stop-first. A task that is to run
+			// cannot be held back again, so the update creates another one.
+			sl.tasks[slices.Index(sl.tasks, next)] = x.shutdown(next)
+			x.recordFor(Update, sl.service, next.ID, "found no node beside the task it was to replace")
+			return
+		}
+	}
+}
+
+// takesOver reports whether next has come far enough for old to stop.
+func (x *pass) takesOver(sl *slot, next, old *cluster.Task) bool {
+	switch {
+	case next.Status.State == swarm.TaskStateRunning:
+		return true
+	case !waitsFor(next, old) && (sl.startsFirst() || moved(next)):
+		return false
+	case old.Status.State != swarm.TaskStateRunning:
+		return true
+	case paused(sl.obj), x.now.Before(x.startTime(next)):
+		return false
+	}
+	return hasImage(next) || lacksAddressOf(next, old)
+}
+
+// lacksAddressOf reports whether next waits for an address of a full network on which old has one.
+func lacksAddressOf(next, old *cluster.Task) bool {
+	return slices.ContainsFunc(old.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
+		return next.Status.Err == errNoAddress+" on network "+a.Network.Spec.Name
+	})
+}
+
+// inherits reports whether next may need what old has on their common node: a host port, resources or a volume.
+func inherits(next, old *cluster.Task) bool {
+	if next.NodeID != old.NodeID {
+		return false
+	}
+	return sharedHostPort(next, old) != 0 || reserves(next) && reserves(old) || next.Labels[cluster.LabelVolumeNode] != ""
+}
+
+// reserves reports whether the task reserves any resources of its node.
+func reserves(t *cluster.Task) bool {
+	if t.Spec.Resources == nil {
+		return false
+	}
+	r := t.Spec.Resources.Reservations
+	return r != nil && (r.NanoCPUs > 0 || r.MemoryBytes > 0 || len(r.GenericResources) > 0)
+}
+
+// sharedHostPort returns a port that both tasks publish in host mode, 0 if there is none.
+func sharedHostPort(a, b *cluster.Task) uint32 {
+	if a.Endpoint == nil || b.Endpoint == nil {
+		return 0
+	}
+	for _, p := range a.Endpoint.Ports {
+		same := func(o swarm.PortConfig) bool { return !onMesh(o) && portOf(o) == portOf(p) }
+		if !onMesh(p) && p.PublishedPort != 0 && slices.ContainsFunc(b.Endpoint.Ports, same) {
+			return p.PublishedPort
+		}
+	}
+	return 0
+}
+
+// recordHandover records whether a task of the slot is taking the place of another one.
+func (x *pass) recordHandover(sl *slot) {
+	next := x.successor(sl)
+	if next == nil || next.Replaces == "" {
+		return
+	}
+	for _, old := range sl.tasks {
+		if old != next && old.Wanted() {
+			sl.handovers[sl.num] = handover{old.ID, next.ID}
+		}
+	}
+	switch old := x.task(next.Replaces); {
+	case !cluster.Before(next.Status.State, swarm.TaskStateRunning):
+	case restarted(next):
+		// Restarts occupy no worker, except one that is about to take over from a task that served.
+		sl.replacing.put(sl.num, hasImage(next) && old != nil && !endedByItself(old) && x.outdated(sl.service, old))
+	default:
+		// A slot that had no node before the update must not hold up the others.
+		sl.replacing.put(sl.num, next.Live() || old != nil && x.mayBeRunning(old))
+	}
+}
+
+func endedByItself(t *cluster.Task) bool { return hasFailed(t) || hasCompleted(t) }
+
+// drainStartFirst replaces the task of a start-first service on a drained node, and reports whether the task may still
+// run. It may not if its replacement finds no node, fails or takes too long: a drain must end.
+func (x *pass) drainStartFirst(sl *slot) bool {
+	if !sl.startsFirst() || sl.volume != "" {
+		return false
+	}
+	var old, next *cluster.Task
+	for _, t := range sl.tasks {
+		switch n := x.nodes[t.NodeID]; {
+		case old == nil && t.Running() && !n.lost() && !n.keepsTasks():
+			old = t
+		case t.Wanted():
+			next = t
+		}
+	}
+	switch {
+	case old == nil:
+		return false
+	case next == nil:
+		return x.restart(sl, old, false, x.stopReason(old))
+	case !next.Live() || next.Running() || next.DesiredState == swarm.TaskStateReady || x.stopReason(next) != "":
+		return false
+	}
+	deadline := x.clampTime(next.CreatedAt).Add(drainTimeout)
+	if !x.now.Before(deadline) {
+		return false
+	}
+	sl.wakeAt(deadline)
+	return true
+}

@@ -1,0 +1,69 @@
+package orchestrator
+
+import (
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// The leader starts the runs of a job with a schedule by raising its JobIteration. The planner treats such a job like
+// any other, but it creates no task before the first run and keeps the tasks of earlier runs as history.
+
+// scheduled reports whether the service is a job with a schedule.
+func (s *service) scheduled() bool {
+	return s.mode.job() && s.obj.Spec.Labels[cluster.LabelSchedule] != ""
+}
+
+// runStart returns when the job's current run started, zero if it has not.
+func runStart(s *cluster.Service) time.Time {
+	if s.JobStatus == nil {
+		return noTime
+	}
+	return s.JobStatus.LastExecution
+}
+
+// awaitsRun reports whether a job must wait for its next run before it gets a task. n is the node of a global job's
+// slot: a node that joins at noon must not start the work of the night.
+func (s *service) awaitsRun(n *node) bool {
+	return s.scheduled() && (runStart(s.obj).IsZero() || n != nil && n.obj.CreatedAt.After(runStart(s.obj)))
+}
+
+// endEarlierRun ends a task of an earlier run of a job, and reports whether the task was still wanted.
+func (x *pass) endEarlierRun(s *service, t *cluster.Task) bool {
+	kept := s.scheduled() && t.JobIteration != nil && (t.NodeID == "" || x.node(t.NodeID).obj != nil) &&
+		(x.historyLimit < 0 || iteration(s.obj)-t.JobIteration.Index < uint64(x.historyLimit))
+	if !kept {
+		return x.discard(t)
+	}
+	x.shutdown(t)
+	return t.Wanted() && !cluster.Terminal(t.Status.State)
+}
+
+// RunState reports whether the current run of a job is still going, and when the status of one of its tasks last
+// changed. A node that is down does not keep the run of a global job going.
+func RunState(snap *cluster.Snapshot, s *cluster.Service) (going bool, lastChange time.Time) {
+	if runStart(s).IsZero() {
+		return false, noTime
+	}
+	job := &service{obj: s, mode: modeOf(s)}
+	var started intSet
+	for t := range snap.TasksOfService(s.ID) {
+		if !job.inCurrentRun(t) {
+			continue
+		}
+		started.put(t.Slot, true)
+		if at := statusTime(t); at.After(lastChange) {
+			lastChange = at
+		}
+		n := snap.Node(t.NodeID)
+		lost := job.mode == globalJob && (n == nil || n.Status.State == swarm.NodeStateDown)
+		going = going || t.Wanted() && !hasCompleted(t) && !lost
+	}
+	if job.mode == replicatedJob {
+		total, concurrent := job.completions()
+		going = going || concurrent > 0 && started.len() < total
+	}
+	return going, lastChange
+}

@@ -1,0 +1,79 @@
+package orchestrator
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// blockedBy returns why the update cannot go on, "" if it can: the new tasks of all its workers have no node, and no
+// task that is stopping will make room. final is set if two settings of the service exclude each other, so that it is
+// no use to wait.
+func (x *pass) blockedBy(s *service) (reason string, final bool) {
+	var old, next *cluster.Task
+	for num := s.replacing.next(0); num >= 0; num = s.replacing.next(num + 1) {
+		h := s.handovers[num]
+		t := x.task(h.next)
+		if !unassigned(t) {
+			return "", false
+		}
+		if next == nil || t.ID < next.ID {
+			old, next = x.task(h.old), t
+		}
+	}
+	if next == nil && s.nothingStarted() {
+		return "no node can take the new tasks", false
+	}
+	if next == nil {
+		return "", false
+	}
+	for t := range x.snap.TasksOfService(s.id) {
+		if t = x.planned(t); t != nil && !t.Wanted() && x.mayBeRunning(t) {
+			return "", false
+		}
+	}
+	lack := next.Status.Err
+	if waitsFor(next, old) {
+		return "the old task keeps running until the new one has a node: " + lack, false
+	}
+	advice := "use --update-order stop-first"
+	if s.rollingBack() {
+		advice += " --rollback-order stop-first"
+	}
+	setting := ""
+	if port := sharedHostPort(next, old); port != 0 && strings.Contains(lack, "host-mode port") {
+		setting = fmt.Sprintf("port %d in host mode", port)
+	} else if p := next.Spec.Placement; p != nil && strings.Contains(lack, "max replicas per node") {
+		setting = fmt.Sprintf("--replicas-max-per-node %d", p.MaxReplicas)
+	} else {
+		return "start-first needs room for the new task beside the old one: " + lack, false
+	}
+	reason = fmt.Sprintf("start-first and %s exclude each other: the old task holds the place that the new one needs; %s",
+		setting, advice)
+	return reason, !x.mayFindNode(s, next)
+}
+
+// nothingStarted reports whether the update has reached every slot, but none of its tasks has found a node. Such an
+// update has not shown that the new spec works, so it is not completed.
+func (s *service) nothingStarted() bool {
+	return s.outdated.len() == 0 && s.touched.len() > 0 && len(s.pending) > 0 && s.settledAt().IsZero()
+}
+
+// mayFindNode reports whether a pending task fits somewhere now, or may fit on a node that is down.
+func (x *pass) mayFindNode(s *service, t *cluster.Task) bool {
+	if pl, _, lack := x.bookNode(s, t, ""); lack == "" {
+		x.accounts.Unbook([]scheduler.Placement{pl})
+		return true
+	}
+	if x.requiredNode(s, t) != "" {
+		return false
+	}
+	for _, n := range x.nodes {
+		if n.obj != nil && n.lost() {
+			return true
+		}
+	}
+	return false
+}
