@@ -21,9 +21,11 @@
 //     can no longer run are rejected (nodechanges.go, evict.go).
 //  3. Each marked service is reconciled, the oldest first. It gets its ports and virtual IPs (ports.go). In its marked
 //     slots, tasks that ended are restarted, held-back tasks are released, replaced tasks are stopped and old history
-//     is removed (slots.go, restart.go, history.go). Then replicas are added or removed (scale.go) and the update
-//     advances (update.go). Jobs start further slots (job.go), global services have one slot a node (global.go).
-//  4. Tasks without a node get one from package scheduler, and addresses on their networks (schedule.go).
+//     is removed (slots.go, restart.go, handover.go, history.go). Then replicas are added or removed (scale.go), and
+//     the update (update.go) or the moves of a rebalance (move.go) advance.
+//     Jobs start further slots (job.go), global services have one slot a node (global.go).
+//  4. Tasks without a node get one from package scheduler, and addresses on their networks (schedule.go). Some
+//     depend on the task before them (schedulereplacement.go, volumes.go).
 //  5. Nodes are attached to the networks that their tasks need, and detached from others (nodenetworks.go).
 //
 // So scaling from 4 to 12 replicas is one plan with eight tasks that already have their nodes. The steps change the
@@ -38,7 +40,8 @@
 //     come and the other task has stopped.
 //   - Tasks with a StartAfter were created by the restart policy. Counting them gives the number of restarts.
 //   - Tasks that replace another one and have no StartAfter were created by an update. Those that do not run yet occupy
-//     a worker of the update.
+//     a worker of the update. They are kept until the update ends, whatever the history limit is.
+//   - Labels of tasks name the node of a move and the node of a local volume.
 //
 // Only three things are kept in memory, and losing them does little harm: which address of a network was allocated last
 // (a new leader continues after the address of the newest task), when a task of an update began to run (a new leader
@@ -64,7 +67,8 @@
 //     leader evicts at once the tasks that the update has not reached.
 //   - An update that should be rolled back, but has no previous spec, is paused. A rollback that fails is paused and
 //     stays paused.
-//   - An update does not stop old tasks while there are no ports or addresses for new ones.
+//   - An update does not stop old tasks while new ones have no node, image, ports or addresses.
+//   - A replica with a local volume stays on its node.
 //   - Changes of nodes do not update global services faster than their update settings allow.
 //   - Jobs react to nodes: the work of a node that is down or drained is done on another one, and a new node gets its
 //     task of a global job. The task of a global job on a node that is down stays as it is, because no other node can

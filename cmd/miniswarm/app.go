@@ -67,6 +67,7 @@ func newApp(e *env) *cli.App {
 		stopCommand(e),
 		tokenCommand(e),
 		updateCommand(e),
+		rebalanceCommand(e),
 		caCommand(e),
 		unlockCommand(e),
 		unlockKeyCommand(e),

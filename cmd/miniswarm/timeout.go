@@ -10,7 +10,7 @@ import (
 
 // waitingCommands are those of our own commands that wait for the daemon or for other nodes.
 var waitingCommands = []string{
-	"init", "join", "leave", "start", "stop", "ca", "backup", "recover", "rejoin", "lab up",
+	"init", "join", "leave", "start", "stop", "ca", "backup", "recover", "rejoin", "lab up", "rebalance",
 }
 
 // addTimeout adds --timeout to a command.

@@ -17,7 +17,7 @@ service update'.`,
 miniswarm update --autolock=true
 miniswarm update --external-ca protocol=cfssl,url=https://ca:8888
 miniswarm update --external-ca ''                  # managers sign again`,
-		Flags: append(withoutDefaults(settingsFlags()),
+		Flags: append(withoutDefaults(append(settingsFlags(), rebalanceFlags()...)),
 			&cli.BoolFlag{Name: "autolock", Usage: "Lock managers at every restart (true or false)"},
 			externalCAFlag(),
 		),
@@ -98,6 +98,7 @@ func runUpdate(e *env, c *cli.Context) error {
 	}
 	wasLocked := sw.Spec.EncryptionConfig.AutoLockManagers
 	applySettings(c, &sw.Spec)
+	applyRebalanceFlags(c, &sw.Spec)
 	if c.IsSet("external-ca") {
 		if sw.Spec.CAConfig.ExternalCAs, err = parseExternalCAs(c, sw.TLSInfo.TrustRoot); err != nil {
 			return err

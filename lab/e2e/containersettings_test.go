@@ -369,11 +369,13 @@ var settings = []setting{
 		name:    "bindrelative",
 		set:     mounted(mount.Mount{Type: mount.TypeBind, Source: "etc", Target: "/x"}),
 		refused: `invalid bind mount source, must be an absolute path: etc`,
+		meant:   map[string]string{"refusal": "miniswarm refuses the service, not each of its tasks"},
 	},
 	{
 		name:    "targetrelative",
 		set:     mounted(mount.Mount{Type: mount.TypeVolume, Source: "v", Target: "x"}),
 		refused: `invalid mount target, must be an absolute path: x`,
+		meant:   map[string]string{"refusal": "miniswarm refuses the service, not each of its tasks"},
 	},
 	{
 		name: "volume",
@@ -453,6 +455,7 @@ var settings = []setting{
 		name:    "npipe",
 		set:     mounted(mount.Mount{Type: mount.TypeNamedPipe, Source: `\\.\pipe\x`, Target: `\\.\pipe\x`}),
 		refused: `npipe|named pipe`,
+		meant:   map[string]string{"refusal": "miniswarm refuses the service, not each of its tasks"},
 	},
 }
 

@@ -31,7 +31,7 @@ func Nouns() []Noun {
 		{Name: "node", Usage: "Manage the nodes of the cluster", new: node.NewNodeCommand, adapt: adaptNode},
 		{
 			Name: "service", Usage: "Manage services", new: service.NewServiceCommand, adapt: adaptService,
-			extra: []func(command.Cli) *cobra.Command{explainService, execService, copyService, restartService},
+			extra: []func(command.Cli) *cobra.Command{explainService, execService, copyService, restartService, listRuns},
 		},
 		{Name: "stack", Usage: "Deploy and manage Compose files", new: stack.NewStackCommand, adapt: adaptStack},
 		{Name: "task", Usage: "Show the tasks of services", new: newTaskCommand},
@@ -63,6 +63,8 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 		switch sub.Name() {
 		case "create", "update":
 			addHostAccessFlags(sub)
+			addLabelFlags(sub)
+			acceptIDsForRemoval(rc, sub)
 			waitForConvergence(rc, sub)
 		case "scale", "rollback", "restart":
 			waitForConvergence(rc, sub)

@@ -84,6 +84,9 @@ func waitForConvergence(rc *recordingCLI, cmd *cobra.Command) {
 // waitForService waits until a service has converged, and shows the progress. For tasks without a node it shows why
 // no node can take them. It returns an error with the reasons if the service cannot run, or was rolled back.
 func waitForService(ctx context.Context, rc *recordingCLI, id string, quiet bool) error {
+	if printIfScheduled(ctx, rc, id, quiet) {
+		return nil
+	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	cl := rc.recorder().APIClient

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -83,6 +84,9 @@ func waitForReplacements(ctx context.Context, rec *recordingClient, node, servic
 		}
 		tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool { return !slices.Contains(slots, t.Slot) })
 		moving := func(t swarm.Task) bool {
+			if strings.HasPrefix(t.Status.Err, "waits for node ") {
+				return false // the replica stays with its volume
+			}
 			wanted := t.DesiredState != swarm.TaskStateShutdown && t.DesiredState != swarm.TaskStateRemove
 			arrived := t.Status.State == swarm.TaskStateRunning && t.NodeID != node
 			return hasFailed(t) && t.JobIteration == nil || wanted && !arrived && !hasEnded(t.Status.State)

@@ -33,6 +33,9 @@ type plannedService struct {
 	ID       string `json:",omitempty"`
 	Rollback bool   `json:",omitempty"`
 	Spec     swarm.ServiceSpec
+	// Resolved says that the image is what the real request would have.
+	Resolved     bool   `json:",omitempty"`
+	RegistryAuth string `json:",omitempty"`
 }
 
 // addPlanned adds a secret or config once.

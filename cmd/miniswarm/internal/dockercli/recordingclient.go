@@ -68,7 +68,7 @@ func (r *recordingClient) ServiceCreate(
 ) (swarm.ServiceCreateResponse, error) {
 	r.adjust.service(&spec)
 	if r.plan != nil {
-		r.plan.Services = append(r.plan.Services, plannedService{Spec: spec})
+		r.planService(ctx, plannedService{Spec: spec}, opts.QueryRegistry, opts.EncodedRegistryAuth)
 		return swarm.ServiceCreateResponse{ID: spec.Name}, nil
 	}
 	resp, err := r.APIClient.ServiceCreate(ctx, spec, opts)
@@ -83,9 +83,8 @@ func (r *recordingClient) ServiceUpdate(
 ) (swarm.ServiceUpdateResponse, error) {
 	r.adjust.service(&spec)
 	if r.plan != nil {
-		r.plan.Services = append(
-			r.plan.Services, plannedService{ID: id, Spec: spec, Rollback: opts.Rollback == "previous"},
-		)
+		planned := plannedService{ID: id, Spec: spec, Rollback: opts.Rollback == "previous"}
+		r.planService(ctx, planned, opts.QueryRegistry, opts.EncodedRegistryAuth)
 		return swarm.ServiceUpdateResponse{}, nil
 	}
 	resp, err := r.APIClient.ServiceUpdate(ctx, id, version, spec, opts)

@@ -15,7 +15,8 @@
 //	witness work TIME [CODE] do nothing for that long, and end with that exit code
 //	witness hold HOST:PORT   listen there, and hang up on whoever calls, until killed
 //
-// VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM.
+// VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM, and ALSO is a
+// second address for HTTP. After a request for /sick/, its health check fails.
 package main
 
 import (
@@ -32,6 +33,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -166,12 +168,25 @@ func serve() error {
 		}
 	}()
 
+	var sick atomic.Bool
 	server := &http.Server{Addr: ":8000", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/sick/" {
+			sick.Store(true)
+		} else if r.URL.Path == "/healthz" && sick.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
 		client, _ := net.ResolveTCPAddr("tcp", r.RemoteAddr)
 		fmt.Println(r.Method, r.URL, "from", r.RemoteAddr)
 		_, _ = w.Write(reply(client, ""))
 	})}
-	ended := make(chan error, 1)
+	ended := make(chan error, 2)
+	if addr := os.Getenv("ALSO"); addr != "" {
+		also, err := net.Listen("tcp", addr)
+		if err != nil {
+			return err
+		}
+		go func() { ended <- server.Serve(also) }()
+	}
 	go func() { ended <- server.ListenAndServe() }()
 	fmt.Println("serving")
 	select {

@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+)
+
+func rebalanceCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name: "rebalance", Usage: "Spread replicas evenly over the nodes again", Category: groupServices,
+		ArgsUsage: "[SERVICE...]",
+		Description: `Moves as few replicas as it can, for example after a node has returned. Each new
+task runs before the old one stops. Replicas with a local volume stay. To have
+the cluster do this by itself, run 'miniswarm update --rebalance auto'.`,
+		UsageText: `miniswarm rebalance --dry-run
+miniswarm rebalance web api`,
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "dry-run", Usage: "Show the moves, but change nothing"},
+			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "Do not wait for the moves"},
+		},
+		Action: func(c *cli.Context) error { return withAdvice(runRebalance(e, c), c) },
+	}
+}
+
+// rebalanceFlags are the cluster's settings for automatic rebalancing.
+func rebalanceFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "rebalance", Usage: `Spread replicas again after nodes have changed: "auto" or "off"`},
+		&cli.DurationFlag{
+			Name:  "rebalance-after",
+			Usage: "How long no node must have changed before an automatic rebalance (at first 5m)",
+		},
+	}
+}
+
+func applyRebalanceFlags(c *cli.Context, spec *swarm.Spec) {
+	set := func(flag, label, value string) {
+		if !c.IsSet(flag) {
+			return
+		}
+		if spec.Labels == nil {
+			spec.Labels = make(map[string]string)
+		}
+		spec.Labels[label] = value
+	}
+	set("rebalance", cluster.LabelRebalance, strings.ToLower(c.String("rebalance")))
+	set("rebalance-after", cluster.LabelRebalanceAfter, c.Duration("rebalance-after").String())
+}
+
+// replicaMove is one move in the answer of POST /miniswarm/rebalance.
+type replicaMove struct{ Replica, From, To, ServiceID, TaskID string }
+
+func runRebalance(e *env, c *cli.Context) error {
+	cl, err := newClient(c)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	query := url.Values{"service": c.Args().Slice(), "dry-run": {strconv.FormatBool(c.Bool("dry-run"))}}
+	body, err := daemonclient.Do(c.Context, cl, http.MethodPost, "/miniswarm/rebalance?"+query.Encode(), nil)
+	if err != nil {
+		return err
+	}
+	var plan struct {
+		Moves   []replicaMove
+		Skipped []struct{ Service, Reason string }
+	}
+	if err := json.Unmarshal(body, &plan); err != nil {
+		return fmt.Errorf("read the daemon's answer to the rebalance: %w", err)
+	}
+	for _, s := range plan.Skipped {
+		fmt.Fprintf(e.stdout, "%s is left out: %s.\n", s.Service, s.Reason)
+	}
+	if len(plan.Moves) == 0 {
+		fmt.Fprintln(e.stdout, "Nothing to move: no move would make the cluster more even.")
+		return nil
+	}
+	table := tabwriter.NewWriter(e.stdout, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(table, "REPLICA\tFROM\tTO")
+	for _, m := range plan.Moves {
+		fmt.Fprintf(table, "%s\t%s\t%s\n", m.Replica, m.From, m.To)
+	}
+	if err := table.Flush(); err != nil {
+		return fmt.Errorf("print the moves: %w", err)
+	}
+	if c.Bool("dry-run") {
+		fmt.Fprintf(e.stdout, "%s would move. Nothing was changed.\n", count(len(plan.Moves), "replica"))
+	}
+	if c.Bool("dry-run") || c.Bool("detach") {
+		return nil
+	}
+	return waitForMoves(c.Context, e.stdout, cl, plan.Moves)
+}
+
+// waitForMoves prints each move when it has ended. It returns an error if a replica was not moved.
+func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves []replicaMove) error {
+	tick := time.NewTicker(500 * time.Millisecond)
+	defer tick.Stop()
+	var failures []error
+	for len(moves) > 0 {
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("wait for the moves, which continue in the background: %w", ctx.Err())
+		case <-tick.C:
+		}
+		services := filters.NewArgs()
+		for _, m := range moves {
+			services.Add("service", m.ServiceID)
+		}
+		tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: services})
+		if err != nil {
+			return fmt.Errorf("follow the moves, which continue in the background: %w", err)
+		}
+		byID := make(map[string]swarm.Task, len(tasks))
+		for _, t := range tasks {
+			byID[t.ID] = t
+		}
+		moves = slices.DeleteFunc(moves, func(m replicaMove) bool {
+			switch old := byID[m.TaskID]; {
+			case old.DesiredState != swarm.TaskStateRunning:
+				fmt.Fprintf(out, "%s was replaced\n", m.Replica)
+			case old.Labels[cluster.LabelMoveError] != "":
+				failures = append(failures,
+					fmt.Errorf("the move of %s was canceled: %s", m.Replica, old.Labels[cluster.LabelMoveError]))
+			default:
+				return false
+			}
+			return true
+		})
+	}
+	return errors.Join(failures...)
+}
