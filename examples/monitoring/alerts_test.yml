@@ -31,16 +31,16 @@ tests:
       - {eval_time: 9m, alertname: NoManagerToSpare}
 
   - name: a certificate that is not renewed
-    interval: 1h
+    interval: 1m
     input_series:
       - series: miniswarm_certificate_expiry_timestamp_seconds{job="miniswarm", node="vm1", certificate="node"}
-        values: 900000x30
+        values: 864300x30
       - series: miniswarm_certificate_expiry_timestamp_seconds{job="miniswarm", node="vm1", certificate="root"}
         values: 630720000x30
     alert_rule_test:
-      - {eval_time: 1h, alertname: CertificateExpires}
-      - {eval_time: 20h, alertname: RootCertificateExpires}
-      - eval_time: 20h
+      - {eval_time: 4m, alertname: CertificateExpires}
+      - {eval_time: 6m, alertname: RootCertificateExpires}
+      - eval_time: 6m
         alertname: CertificateExpires
         exp_alerts:
           - exp_labels: {severity: ticket, node: vm1, certificate: node}

@@ -1,12 +1,19 @@
 package e2e
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
+
+	"github.com/docker/docker/api/types/image"
+	"github.com/docker/docker/pkg/jsonmessage"
+	"golang.org/x/sync/errgroup"
 )
 
 // images are built once a run and are on every host. The tags h1 and h2 have a health check. Its timeout is long,
@@ -60,4 +67,51 @@ func goBuild(out, pkg, cgo string, flags ...string) error {
 		return fmt.Errorf("build %s: %w\n%s", pkg, err, output)
 	}
 	return nil
+}
+
+// provideImages puts the images into the lab's registry and on its hosts.
+func (c *testCluster) provideImages(ctx context.Context, dir string) error {
+	if err := c.fillRegistry(ctx, dir); err != nil {
+		return err
+	}
+	var g errgroup.Group
+	for _, h := range c.hosts {
+		g.Go(func() error {
+			engine := c.engine(h.Name)
+			for _, i := range images {
+				ref := c.Registry() + "/" + i.name + ":" + i.tag
+				progress, err := engine.ImagePull(ctx, ref, image.PullOptions{})
+				if err == nil {
+					err = jsonmessage.DisplayJSONMessagesStream(progress, io.Discard, 0, false, nil)
+					progress.Close()
+				}
+				if err != nil {
+					return fmt.Errorf("pull %s on %s: %w", ref, h.Name, err)
+				}
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+// registryCopy guards the copy of the first lab's registry.
+var registryCopy sync.Mutex
+
+// fillRegistry builds the images in the first lab of a run. Later labs get a copy of that registry's files, because
+// building takes more processor time than all the rest of a lab.
+func (c *testCluster) fillRegistry(ctx context.Context, dir string) error {
+	registryCopy.Lock()
+	defer registryCopy.Unlock()
+	kept, own := filepath.Join(dir, "registry"), filepath.Join(c.Dir(), "registry")
+	if _, err := os.Stat(kept); !errors.Is(err, fs.ErrNotExist) {
+		return os.CopyFS(own, os.DirFS(kept))
+	}
+	// The tags of one program share a layer, if they are built one after the other.
+	for _, i := range images {
+		if _, err := c.BuildImage(ctx, "vm1", filepath.Join(dir, i.name+"-"+i.tag), i.name+":"+i.tag); err != nil {
+			return err
+		}
+	}
+	return os.CopyFS(kept, os.DirFS(own))
 }

@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -142,26 +140,7 @@ func up(ctx context.Context, name string, opts lab.Options) (*testCluster, error
 	if c.hosts, err = l.Hosts(); err != nil {
 		return nil, errors.Join(err, l.Down(ctx))
 	}
-	var g errgroup.Group
-	// The tags of one program share a layer, if they are built one after the other. So each host unpacks a program once.
-	for _, name := range []string{"prime", "witness", "jobs"} {
-		g.Go(func() error {
-			for _, i := range images {
-				if i.name != name {
-					continue
-				}
-				ref, err := l.BuildImage(ctx, "vm1", filepath.Join(dir, i.name+"-"+i.tag), i.name+":"+i.tag)
-				if err == nil {
-					err = l.Preload(ctx, ref)
-				}
-				if err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
+	if err := c.provideImages(ctx, dir); err != nil {
 		return nil, errors.Join(err, l.Down(ctx))
 	}
 	return c, nil
