@@ -18,6 +18,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/lab"
@@ -30,11 +31,12 @@ type setting struct {
 	set     func(*swarm.ServiceSpec)
 	shows   map[string]string
 	refused string
-	// newer marks settings that the Docker Swarm of the installed engine (20.10) does not know. There is nothing to
-	// compare them with.
+	// newer marks settings that the Docker Swarm of engine 20.10 does not know. They are not compared.
 	newer bool
 	// meant explains the intended differences from Docker Swarm, by path.
 	meant map[string]string
+	// since26 replaces shows and refused on engines from 26 on.
+	since26 *setting
 }
 
 func spec(f func(*swarm.ContainerSpec)) func(*swarm.ServiceSpec) {
@@ -59,6 +61,11 @@ var settings = []setting{
 			"HostConfig.Privileged":                      `false`,
 			"HostConfig.RestartPolicy.MaximumRetryCount": "0",
 		},
+		since26: &setting{shows: map[string]string{
+			"HostConfig.NetworkMode":                     `"bridge"`,
+			"HostConfig.Privileged":                      `false`,
+			"HostConfig.RestartPolicy.MaximumRetryCount": "0",
+		}},
 	},
 	{
 		name: "entrypoint",
@@ -419,11 +426,12 @@ var settings = []setting{
 		newer: true,
 		set: mounted(mount.Mount{
 			Type:          mount.TypeVolume,
-			Source:        "v",
+			Source:        "empty",
 			Target:        "/v",
 			VolumeOptions: &mount.VolumeOptions{Subpath: "part"},
 		}),
 		refused: `mount /v: volume-subpath requires API v1.45 or later`,
+		since26: &setting{refused: `empty/_data/part: no such file or directory`},
 	},
 	{
 		name:  "anonymous",
@@ -508,6 +516,9 @@ func TestContainerSettings(t *testing.T) {
 	for _, s := range settings {
 		t.Run(s.name, func(t *testing.T) {
 			mine := ours.containerSettings(t, s.name)
+			if s.since26 != nil && versions.GreaterThanOrEqualTo(theirs.swarm.ClientVersion(), "1.45") {
+				s.shows, s.refused = s.since26.shows, s.since26.refused
+			}
 			if s.refused != "" {
 				if mine.refusal == "" || !regexp.MustCompile(s.refused).MatchString(mine.refusal) {
 					t.Errorf("refused with %q, want %s; the container's image is %v", mine.refusal, s.refused,
