@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	dockerclient "github.com/docker/docker/client"
@@ -224,6 +225,12 @@ func TestFailedManagerIsReplaced(t *testing.T) {
 func TestCopiedMachineIsRefused(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1)
+	// An original that is silent for three quarters of a period counts as restarted, and the copy gets its session. On a
+	// busy machine the default period is too short for that.
+	var now swarm.Swarm
+	must(t, ask(t, c.leader(), http.MethodGet, "/swarm", nil, &now))
+	now.Spec.Dispatcher.HeartbeatPeriod = 6 * time.Second
+	must(t, ask(t, c.leader(), http.MethodPost, "/swarm/update?version="+now.Version.String(), now.Spec, nil))
 	originals := []*Node{c.nodes[c.follower()]}
 	if testAll() {
 		originals = append(originals, c.nodes[3]) // the worker

@@ -19,6 +19,8 @@ import (
 type faultCluster struct {
 	*testCluster
 	ledger *writeLog
+	// uneven says that replicas may have moved. They are spread after the scenario, when no probe counts failures.
+	uneven bool
 }
 
 // newFaultCluster creates the cluster in a lab of its own. If diskMiB is positive, each daemon has a disk of that size.
@@ -45,6 +47,10 @@ func (f *faultCluster) runScenarios(t *testing.T, all []scenario) {
 		if !t.Run(s.name, func(t *testing.T) {
 			began := time.Now()
 			s.do(t)
+			if f.uneven {
+				f.uneven = false
+				f.spreadReplicas(t)
+			}
 			t.Logf("took %.1f s", time.Since(began).Seconds())
 		}) {
 			return // the next scenario needs a healthy cluster
@@ -179,7 +185,7 @@ func (f *faultCluster) expectNoEffect(t *testing.T, through []string, fault func
 		t.Logf(
 			"the fault took %.1f s on this busy machine, about the grace period or longer: effects not checked",
 			longest.Seconds())
-		f.spreadReplicas(t)
+		f.uneven = true
 		return
 	}
 	expectSameContainers(t, before, after)

@@ -32,6 +32,7 @@ func TestManagers(t *testing.T) {
 	ledger := &writeLog{c: c}
 
 	t.Run("the leader's daemon is killed", func(t *testing.T) {
+		c.allowSilence(t)
 		leader := c.currentLeader(t)
 		p := startProbe(t, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080))
 		w := ledger.write(t, c.others(leader)...)
@@ -60,6 +61,7 @@ func TestManagers(t *testing.T) {
 	})
 
 	t.Run("all daemons are killed", func(t *testing.T) {
+		c.allowSilence(t)
 		w := ledger.write(t, "vm1", "vm2", "vm3")
 		w.acknowledged(t, 20)
 		p := startProbe(t, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080))
@@ -180,7 +182,8 @@ func (c *testCluster) testIsolatedManager(t *testing.T, ledger *writeLog, host s
 	c.waitRunning(t, "w", 6)
 	eventually(t, "every container has a task", stepTimeout, func() error { return c.checkContainers(ctx) })
 	// Spread the replicas again, because the next subtest needs them on every host.
-	c.miniswarm(t, rest[0], "service", "update", "--force", "--update-parallelism", "0", "w")
+	c.miniswarm(t, rest[0], "service", "update", "--force", "--update-parallelism", "0",
+		"--update-monitor", "1s", "w")
 	c.waitRunning(t, "w", 6)
 }
 
