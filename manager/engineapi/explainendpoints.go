@@ -63,7 +63,12 @@ func (s *Server) explainService(c Control, w http.ResponseWriter, r *http.Reques
 	if err != nil {
 		return err
 	}
-	httpapi.WriteJSON(w, http.StatusOK, explain.New(snap, c.Decisions, time.Now()).Service(svc, limit, compact))
+	e := explain.New(snap, c.Decisions, time.Now())
+	if httpapi.Flag(r, "summary") {
+		httpapi.WriteJSON(w, http.StatusOK, struct{ Text string }{e.Summary(svc, limit)})
+	} else {
+		httpapi.WriteJSON(w, http.StatusOK, e.Service(svc, limit, compact))
+	}
 	return nil
 }
 

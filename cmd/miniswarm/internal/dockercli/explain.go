@@ -44,6 +44,9 @@ func explainService(dc command.Cli) *cobra.Command {
 		if !verbose {
 			query.Set("compact", "1")
 		}
+		if !verbose && *format == "" {
+			query.Set("summary", "1")
+		}
 		path := "/miniswarm/services/" + url.PathEscape(args[0]) + "/explain"
 		if len(query) > 0 {
 			path += "?" + query.Encode()

@@ -58,7 +58,6 @@ type Explainer struct {
 	decisions func(taskID string) []orchestrator.Decision
 	accounts  *scheduler.Accounts
 	now       time.Time
-	failures  failures // of the service that was explained last
 }
 
 // New returns an Explainer. It reads all nodes and tasks of the cluster, which takes much longer than to explain a
@@ -85,6 +84,23 @@ func (e *Explainer) Task(t *cluster.Task) Task {
 
 // Service explains at most limit tasks of a service, and where its next replica would go.
 func (e *Explainer) Service(svc *cluster.Service, limit int, compact bool) Service {
+	return e.service(svc, limit, compact, e.Task)
+}
+
+// Summary returns the compact text of Service. It leaves out the tables of nodes that the text does not need.
+func (e *Explainer) Summary(svc *cluster.Service, limit int) string {
+	waiting := map[swarm.Version]scheduler.Decision{}
+	return e.service(svc, limit, true, func(t *cluster.Task) Task {
+		if _, known := waiting[t.SpecVersion]; t.NodeID == "" && !known {
+			waiting[t.SpecVersion] = e.accounts.Explain(t, e.now)
+		}
+		return Task{
+			Task: t.Task, Service: t.ServiceAnnotations.Name, Recorded: e.decisions(t.ID), Now: waiting[t.SpecVersion],
+		}
+	}).Text
+}
+
+func (e *Explainer) service(svc *cluster.Service, limit int, compact bool, explain func(*cluster.Task) Task) Service {
 	out := Service{Service: objects.ClientService(svc), Tasks: []Task{}}
 	for t := range e.snap.TasksOfService(svc.ID) {
 		switch {
@@ -92,7 +108,7 @@ func (e *Explainer) Service(svc *cluster.Service, limit int, compact bool) Servi
 		case len(out.Tasks) == min(limit, MaxTasks):
 			out.Omitted++
 		default:
-			out.Tasks = append(out.Tasks, e.Task(t))
+			out.Tasks = append(out.Tasks, explain(t))
 		}
 	}
 	switch m := svc.Spec.Mode; {

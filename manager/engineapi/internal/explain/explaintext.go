@@ -88,10 +88,21 @@ func writeNext(b *strings.Builder, s *Service) {
 	writeUnsuitable(b, s.Next, "  ")
 }
 
-// writeUnsuitable says of each node that cannot run the task why.
+// maxUnsuitable is how many nodes the compact text names that cannot run a task.
+const maxUnsuitable = 10
+
+// writeUnsuitable says of the first nodes that cannot run the task why.
 func writeUnsuitable(b *strings.Builder, d *scheduler.Decision, indent string) {
-	for _, why := range Unsuitable(d) {
-		fmt.Fprintf(b, "%snot on %s\n", indent, why)
+	n := 0
+	for i := range d.Table {
+		if row := &d.Table[i]; !row.Fits {
+			if n++; n <= maxUnsuitable {
+				fmt.Fprintf(b, "%snot on %s: %s\n", indent, cmp.Or(row.Hostname, row.NodeID), row.Lacks())
+			}
+		}
+	}
+	if n > maxUnsuitable {
+		fmt.Fprintf(b, "%snot on %s; use --verbose to show all\n", indent, Count(n-maxUnsuitable, "more node"))
 	}
 }
 
@@ -126,6 +137,9 @@ func (e *Explainer) writeTaskLine(b *strings.Builder, shown *Task, width int) {
 			fmt.Fprintf(b, "; %s", t.Status.Err)
 		}
 		b.WriteByte('\n')
+	}
+	if replaces := e.replacement(t, shown.Recorded); replaces != "" {
+		fmt.Fprintf(b, "    %s\n", replaces)
 	}
 	if failed := e.earlierFailures(t); failed != "" {
 		fmt.Fprintf(b, "    %s\n", failed)

@@ -5,40 +5,36 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/jobs"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
+	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// failures are the failed tasks of one service that the cluster still keeps.
-type failures struct {
-	serviceID string
-	bySlot    map[slot][]*cluster.Task
-}
-
-// slot is a slot of a service, or a node of a global service.
-type slot struct {
-	num    int
-	nodeID string
-}
-
-func slotOf(svc *cluster.Service, t *cluster.Task) slot {
-	if m := svc.Spec.Mode; m.Global != nil || m.GlobalJob != nil {
-		return slot{nodeID: t.NodeID}
-	}
-	return slot{num: t.Slot}
-}
-
-func failuresOf(snap *cluster.Snapshot, svc *cluster.Service) failures {
-	f := failures{serviceID: svc.ID, bySlot: make(map[slot][]*cluster.Task)}
-	for t := range snap.TasksOfService(svc.ID) {
-		if hasFailed(t) && (!jobs.Is(svc.Spec.Mode) || jobs.InCurrentRun(svc, t)) {
-			at := slotOf(svc, t)
-			f.bySlot[at] = append(f.bySlot[at], t)
+// replacement says which node has lost the task that t replaces, or returns "".
+func (e *Explainer) replacement(t *cluster.Task, recorded []orchestrator.Decision) string {
+	for _, d := range recorded {
+		if d.Kind == orchestrator.Restart && strings.HasPrefix(d.Reason, "node ") {
+			return "replaces a task: " + d.Reason
 		}
 	}
-	return f
+	old := e.snap.Task(t.Replaces)
+	if old == nil || old.NodeID == "" || old.NodeID == t.NodeID {
+		return ""
+	}
+	text := "replaces a task on " + objects.NodeName(e.snap, old.NodeID)
+	switch n := e.snap.Node(old.NodeID); {
+	case n == nil:
+		return text + ", which was removed"
+	case n.Status.State == swarm.NodeStateDown:
+		return text + ", which is down"
+	case n.Spec.Availability == swarm.NodeAvailabilityDrain:
+		return text + ", which is drained"
+	}
+	return ""
 }
 
 // earlierFailures returns a sentence about the tasks that failed before t in the same slot, or "" if there are none.
@@ -48,13 +44,15 @@ func (e *Explainer) earlierFailures(t *cluster.Task) string {
 	if svc == nil {
 		return ""
 	}
-	if e.failures.serviceID != svc.ID {
-		e.failures = failuresOf(e.snap, svc)
+	slot := e.snap.TasksOfSlot(svc.ID, t.Slot)
+	if m := svc.Spec.Mode; m.Global != nil || m.GlobalJob != nil {
+		slot = e.snap.TasksOfNode(t.NodeID)
 	}
 	n := 0
 	var latest *cluster.Task
-	for _, old := range e.failures.bySlot[slotOf(svc, t)] {
-		if old.ID == t.ID || old.CreatedAt.After(t.CreatedAt) {
+	for old := range slot {
+		if old.ServiceID != svc.ID || !hasFailed(old) || old.ID == t.ID || old.CreatedAt.After(t.CreatedAt) ||
+			jobs.Is(svc.Spec.Mode) && !jobs.InCurrentRun(svc, old) {
 			continue
 		}
 		n++
@@ -65,8 +63,8 @@ func (e *Explainer) earlierFailures(t *cluster.Task) string {
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s failed before, the last one %s: %s", Count(n, "task"), e.ago(latest.Status.Timestamp),
-		failureText(latest))
+	return fmt.Sprintf("%s failed before, the last one on %s %s: %s", Count(n, "task"),
+		objects.NodeName(e.snap, latest.NodeID), e.ago(latest.Status.Timestamp), failureText(latest))
 }
 
 func failureText(t *cluster.Task) string {

@@ -1,0 +1,92 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+// runningCluster returns the objects of a cluster: nodes vm0, vm1 ..., then each service web0, web1 ... with its tasks.
+func runningCluster(nodes, services, replicas int) (all []cluster.Object) {
+	ids := cluster.SeededIDs(1)
+	for i := range nodes {
+		n := &cluster.Node{}
+		n.ID, n.Description.Hostname, n.Status.State = ids.Next(), fmt.Sprint("vm", i), swarm.NodeStateReady
+		all = append(all, n)
+	}
+	for i := range services {
+		svc := &cluster.Service{}
+		svc.ID, svc.Spec.Name = ids.Next(), fmt.Sprint("web", i)
+		svc.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(replicas))}
+		all = append(all, svc)
+		for slot := range replicas {
+			t := &cluster.Task{ServiceAnnotations: svc.Spec.Annotations}
+			t.ID, t.ServiceID, t.Slot, t.NodeID = ids.Next(), svc.ID, slot+1, all[(i*replicas+slot)%nodes].ObjectID()
+			t.DesiredState, t.Status.State = swarm.TaskStateRunning, swarm.TaskStateRunning
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+func snapshotOf(t testing.TB, all []cluster.Object) *cluster.Snapshot {
+	txn, state := &cluster.Txn{}, cluster.NewState()
+	for _, o := range all {
+		txn.Changes = append(txn.Changes, cluster.CreateOf(o))
+	}
+	if _, err := state.Apply(txn, 1); err != nil {
+		t.Fatal(err)
+	}
+	return state.Snapshot()
+}
+
+func TestSummaryNamesTheFailedNode(t *testing.T) {
+	all := runningCluster(15, 1, 1)
+	for _, n := range all[1:15] {
+		n.(*cluster.Node).Status.State = swarm.NodeStateDown
+	}
+	task := all[len(all)-1].(*cluster.Task)
+	lost, crashed := *task, *task
+	lost.ID, lost.NodeID, lost.DesiredState = "lost", all[3].ObjectID(), swarm.TaskStateShutdown
+	crashed.ID, crashed.DesiredState, crashed.Status.State = "crashed", swarm.TaskStateShutdown, swarm.TaskStateFailed
+	task.Replaces = lost.ID
+	snap := snapshotOf(t, append(all, &lost, &crashed))
+	for want, recorded := range map[string][]orchestrator.Decision{
+		"replaces a task on vm3, which is down":     nil, // a new leader has no records
+		"replaces a task: node vm3 is drained":      {{Kind: orchestrator.Restart, Reason: "node vm3 is drained"}},
+		"1 task failed before, the last one on vm0": nil,
+		"not on 4 more nodes":                       nil,
+	} {
+		e := New(snap, func(string) []orchestrator.Decision { return recorded }, time.Now())
+		svc := snap.ServiceNamed("web0")
+		if got := e.Summary(svc, 1); !strings.Contains(got, want) || got != e.Service(svc, 1, true).Text {
+			t.Errorf("want %q in:\n%s", want, got)
+		}
+	}
+}
+
+// BenchmarkSummary is what "service explain" costs the leader of 1,000 nodes with 100,000 tasks.
+func BenchmarkSummary(b *testing.B) {
+	for _, services := range []int{1, 1000} {
+		b.Run(fmt.Sprint("services=", services), func(b *testing.B) {
+			snap := snapshotOf(b, runningCluster(1000, services, 100_000/services))
+			var placed []string
+			for t := range snap.Tasks() {
+				placed = append(placed, t.ID)
+			}
+			decisions := func(id string) []orchestrator.Decision { // the leader searches its records
+				return []orchestrator.Decision{{Kind: orchestrator.Place, Tasks: placed[slices.Index(placed, id):]}}
+			}
+			for b.Loop() {
+				New(snap, decisions, time.Now()).Summary(snap.ServiceNamed("web0"), DefaultTasks)
+			}
+		})
+	}
+}
