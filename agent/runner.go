@@ -40,6 +40,8 @@ type runner struct {
 	ctl    controller // nil for a task that can never run
 	log    *slog.Logger
 	report func(*cluster.Task, swarm.TaskStatus)
+	// failures is shared by all runners of a worker.
+	failures *failureLog
 	// stopFirst makes run stop the container before anything else. The task had ended before the agent's restart, but
 	// its container may run.
 	stopFirst bool
@@ -274,7 +276,8 @@ func (r *runner) advance(state swarm.TaskState, message string) {
 // fail ends the task. The status keeps the message of the last state that the task reached, as in Swarm.
 func (r *runner) fail(err error) {
 	r.update(func(st *swarm.TaskStatus) { st.State, st.Err = stateAfterFailure(st.State), err.Error() })
-	r.log.Info("task failed", "err", err)
+	t, _ := r.current()
+	r.failures.add(r.log, t.ServiceID, err)
 }
 
 // showError shows in the task's status why a step is retried. The status of a running task does not change.

@@ -32,6 +32,8 @@ type workerParts struct {
 
 // worker keeps one runner for every task of this node.
 type worker struct {
+	failures failureLog
+
 	workerParts
 
 	// ctx is the context of Agent.Run. Tasks outlive the session in which they were assigned.
@@ -139,6 +141,7 @@ func (w *worker) runLocked(t *cluster.Task, st swarm.TaskStatus) {
 	known := *t
 	known.Status = st
 	r := newRunner(t, st, nil, log, report)
+	r.failures = &w.failures
 	var err error
 	if t.Attachment() {
 		// An ended attachment is not stopped again: another container may have its address by now.

@@ -1,0 +1,36 @@
+package agent
+
+import (
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestRepeatedFailuresAreCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var text strings.Builder
+		var failures failureLog
+		log, missing := slog.New(slog.NewTextHandler(&text, nil)), errors.New("no such path")
+		expect := func(lines int, last string) {
+			t.Helper()
+			if got := text.String(); strings.Count(got, "\n") != lines || !strings.HasSuffix(got, last+"\n") {
+				t.Fatalf("want %d lines that end with %s:\n%s", lines, last, got)
+			}
+		}
+		for range 600 {
+			failures.add(log, "web", missing)
+			time.Sleep(5 * time.Second)
+		}
+		expect(3, "failures=121 since=10m0s")
+		failures.add(log, "web", errors.New("exit"))
+		expect(4, "err=exit failures=601 since=50m0s")
+		failures.add(log, "db", missing)
+		expect(5, "failures=1 since=0s")
+		time.Sleep(2 * failureMemory)
+		failures.add(log, "web", missing)
+		expect(6, "failures=1 since=0s")
+	})
+}
