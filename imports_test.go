@@ -25,6 +25,7 @@ var mayImport = map[string][]string{
 	"internal/enginedial":    {},
 	"internal/enginemock":    {},
 	"internal/logthrottle":   {},
+	"internal/tasklog":       {"cluster/protocol"},
 	"internal/testrun":       {},
 	"cluster":                {},
 	"internal/jobschedule":   {"cluster"},
@@ -43,14 +44,15 @@ var mayImport = map[string][]string{
 	"raftstore":    {"cluster", "cluster/protocol", "internal/logthrottle"},
 	"agent": {
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
+		"internal/tasklog",
 	},
 	"manager/identity":   {"cluster"},
-	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle"},
+	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
 		"simulate", "internal/recording", "internal/jobschedule",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity", "manager/backup",
-		"internal/enginedial",
+		"internal/enginedial", "internal/tasklog",
 	},
 	"manager": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity",

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/internal/leaderconn"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/tasklog"
 )
 
 const (
@@ -60,6 +61,7 @@ func (s *leaderStreams) open(ctx context.Context, a *Agent, leader, id string) {
 // streamHandler answers the leader's requests: for containers of tasks, and for the node itself.
 func (a *Agent) streamHandler() http.Handler {
 	mux := http.NewServeMux()
+	mux.Handle("POST "+tasklog.Path, tasklog.Source(a.readLog))
 	if a.cfg.About != nil {
 		mux.Handle(protocol.PathNode+"/", http.StripPrefix(protocol.PathNode, a.cfg.About))
 	}
@@ -72,19 +74,21 @@ func (a *Agent) streamHandler() http.Handler {
 func serveConn(ctx context.Context, conn net.Conn, h http.Handler, log *slog.Logger) {
 	l := &connListener{conn: make(chan net.Conn, 1), closed: make(chan struct{}), addr: conn.LocalAddr()}
 	l.conn <- &notifyingConn{Conn: conn, closed: sync.OnceFunc(func() { close(l.closed) })}
-	var answering sync.WaitGroup
+	var answering sync.RWMutex // HTTP/2 may start a handler at any time, which a WaitGroup does not allow
 	server := &http.Server{
 		ReadHeaderTimeout: streamRequestLimit,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			answering.Add(1)
-			defer answering.Done()
-			h.ServeHTTP(w, r)
+			if answering.TryRLock() {
+				defer answering.RUnlock()
+				h.ServeHTTP(w, r)
+			}
 		}),
 	}
+	tasklog.Configure(server)
 	_ = server.Serve(l) // returns when the connection is closed
-	answering.Wait()
+	answering.Lock()    // waits for the handlers, and keeps later ones out
 }
 
 // connListener is a listener with a single connection. Accept fails when that connection is closed.

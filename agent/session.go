@@ -186,6 +186,7 @@ func (s *session) sendHello() error {
 		DataPlane:   cfg.Mesh != nil,
 		Version:     cfg.Version,
 		Epoch:       s.a.currentEpoch(),
+		LogStream:   true,
 		Instance:    cfg.Instance,
 
 		BackendChanges: true,

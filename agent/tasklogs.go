@@ -1,26 +1,30 @@
 package agent
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"io"
+	"slices"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// maxLogLine limits a line of a log. Longer lines are split, as the engine itself does at 16 KiB.
-const maxLogLine = 64 << 10
+const (
+	// maxSessionLine is the length after which a line is split in a session, so that heartbeats can come in between.
+	maxSessionLine = 64 << 10
+	// maxExactTail is the longest tail for which lines are counted. A longer tail counts the engine's entries.
+	maxExactTail = 100_000
+)
 
 // sendFunc sends a message to the leader of a session.
 type sendFunc func(protocol.FromAgent) error
 
-// logRequests are the running log requests of one session.
+// logRequests are the running log requests of one session. Only older leaders ask for logs in the session; newer
+// ones use a stream (package tasklog).
 type logRequests struct {
 	wg      sync.WaitGroup
 	mu      sync.Mutex
@@ -41,7 +45,16 @@ func (l *logRequests) start(ctx context.Context, a *Agent, send sendFunc, req pr
 	l.wg.Go(func() {
 		defer l.cancel(req.ID)
 		end := protocol.LogEnd{ID: req.ID}
-		if err := a.sendLog(ctx, send, req); err != nil {
+		err := a.readLog(ctx, req, func(m protocol.LogMessage) error {
+			for piece := range slices.Chunk(m.Data, maxSessionLine) {
+				m.ID, m.Data = req.ID, piece
+				if err := send(protocol.FromAgent{LogChunk: &m}); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
 			end.Err = err.Error()
 		}
 		if ctx.Err() == nil {
@@ -59,8 +72,8 @@ func (l *logRequests) cancel(id string) {
 	}
 }
 
-// sendLog sends the log of a task line by line. A request that follows the log waits until the task was started.
-func (a *Agent) sendLog(ctx context.Context, send sendFunc, req protocol.LogRequest) error {
+// readLog reads the log of a task line by line. A request that follows the log waits until the task was started.
+func (a *Agent) readLog(ctx context.Context, req protocol.LogRequest, each func(protocol.LogMessage) error) error {
 	r := a.worker.runnerOf(req.TaskID)
 	if r == nil {
 		return fmt.Errorf("task %s is not on this node", req.TaskID)
@@ -72,94 +85,64 @@ func (a *Agent) sendLog(ctx context.Context, send sendFunc, req protocol.LogRequ
 	if st.ContainerStatus == nil || st.ContainerStatus.ContainerID == "" {
 		return fmt.Errorf("task %s has not been started", req.TaskID)
 	}
-	if err := a.copyLog(ctx, send, req, st.ContainerStatus.ContainerID); err != nil {
+	if err := a.readContainerLog(ctx, req, st.ContainerStatus.ContainerID, each); err != nil {
 		return fmt.Errorf("read the log of task %s: %w", req.TaskID, err)
 	}
 	return nil
 }
 
-func (a *Agent) copyLog(ctx context.Context, send sendFunc, req protocol.LogRequest, containerID string) error {
+func (a *Agent) readContainerLog(
+	ctx context.Context, req protocol.LogRequest, containerID string, each func(protocol.LogMessage) error,
+) error {
 	c, err := a.cfg.Engine.Inspect(ctx, containerID)
 	if err != nil {
 		return err
 	}
-	body, err := a.cfg.Engine.Logs(ctx, c.ID, container.LogsOptions{
-		ShowStdout: req.Stdout,
-		ShowStderr: req.Stderr,
-		Follow:     req.Follow,
-		Details:    req.Details,
-		Since:      req.Since,
-		Tail:       req.Tail,
-		Timestamps: true,
-	})
-	if err != nil {
-		return err
-	}
-	defer body.Close()
-	unblock := context.AfterFunc(ctx, func() { _ = body.Close() })
-	defer unblock()
-
-	writer := func(stream string) *lineWriter {
-		return &lineWriter{details: req.Details, emit: func(m protocol.LogMessage) error {
-			m.ID, m.Stream = req.ID, stream
-			return send(protocol.FromAgent{LogChunk: &m})
-		}}
-	}
-	stdout, stderr := writer("stdout"), writer("stderr")
-	if c.Config.Tty {
-		_, err = io.Copy(stdout, body)
-	} else {
-		_, err = stdcopy.StdCopy(stdout, stderr, body)
-	}
-	for _, w := range []*lineWriter{stdout, stderr} {
-		if err == nil {
-			err = w.flush()
+	read := func(req protocol.LogRequest, each func(protocol.LogMessage) error) (entries int, err error) {
+		body, err := a.cfg.Engine.Logs(ctx, c.ID, container.LogsOptions{
+			ShowStdout: req.Stdout,
+			ShowStderr: req.Stderr,
+			Follow:     req.Follow,
+			Details:    req.Details,
+			Since:      req.Since,
+			Tail:       req.Tail,
+			Timestamps: true,
+		})
+		if err != nil {
+			return 0, err
 		}
+		defer body.Close()
+		unblock := context.AfterFunc(ctx, func() { _ = body.Close() })
+		defer unblock()
+		return readLines(body, c.Config.Tty, req.Details, each)
+	}
+	if req, err = wholeTail(req, read); err == nil {
+		_, err = read(req, each)
 	}
 	return err
 }
 
-// lineWriter splits its input into lines of the form "TIMESTAMP text", or with details "TIMESTAMP DETAILS text".
-type lineWriter struct {
-	details bool
-	emit    func(protocol.LogMessage) error
-	rest    []byte // an incomplete line
-}
-
-func (w *lineWriter) Write(p []byte) (int, error) {
-	w.rest = append(w.rest, p...)
-	for {
-		i := bytes.IndexByte(w.rest, '\n')
-		if i < 0 && len(w.rest) < maxLogLine {
-			return len(p), nil
-		}
-		if i < 0 {
-			i = len(w.rest) - 1
-		}
-		if err := w.line(w.rest[:i+1]); err != nil {
-			return 0, err
-		}
-		w.rest = w.rest[i+1:]
+// wholeTail returns a request whose tail has whole lines. An engine counts entries, so its tail may have too few lines
+// and begin in the middle of one.
+func wholeTail(
+	req protocol.LogRequest, read func(protocol.LogRequest, func(protocol.LogMessage) error) (entries int, err error),
+) (protocol.LogRequest, error) {
+	want, err := strconv.Atoi(req.Tail)
+	if err != nil || want <= 0 || want > maxExactTail {
+		return req, nil
 	}
-}
-
-func (w *lineWriter) flush() error {
-	if len(w.rest) == 0 {
-		return nil
-	}
-	return w.line(w.rest)
-}
-
-func (w *lineWriter) line(raw []byte) error {
-	var m protocol.LogMessage
-	if stamp, text, ok := bytes.Cut(raw, []byte(" ")); ok {
-		if at, err := time.Parse(time.RFC3339Nano, string(stamp)); err == nil {
-			m.Timestamp, raw = at, text
-			if details, text, ok := bytes.Cut(raw, []byte(" ")); ok && w.details { // an empty word if there are none
-				m.Details, raw = string(details), text
-			}
+	for tail := want + 1; ; tail *= 4 {
+		var times []time.Time
+		entries, err := read(protocol.LogRequest{Stdout: true, Stderr: true, Since: req.Since, Tail: strconv.Itoa(tail)},
+			func(m protocol.LogMessage) error { times = append(times, m.Timestamp); return nil })
+		switch {
+		case err != nil, entries == len(times), len(times) == 0:
+			return req, err
+		case len(times) > want, entries < tail:
+			first := slices.MinFunc(times[max(len(times)-want, 0):], time.Time.Compare)
+			// The longer tail leaves room for lines that were added meanwhile.
+			req.Since, req.Tail = first.Format(time.RFC3339Nano), strconv.Itoa(2*tail)
+			return req, nil
 		}
 	}
-	m.Data = bytes.Clone(raw)
-	return w.emit(m)
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/tasklog"
 )
 
 const (
@@ -60,6 +61,8 @@ type session struct {
 	wake          chan struct{} // capacity 1; wakes the writer
 	meshDue       chan struct{} // capacity 1; wakes the writer for the routing table only
 	reports       chan protocol.Status
+	logStream     atomic.Bool // the agent serves logs on a stream
+	logs          tasklog.Client
 
 	mu     sync.Mutex
 	outbox []protocol.ToAgent // guarded by mu; requests to the agent
@@ -217,6 +220,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	if _, err := netip.ParseAddr(h.DataAddr); err == nil {
 		s.addr = h.DataAddr
 	}
+	s.logStream.Store(h.LogStream)
 	noDataPlane := !h.DataPlane
 	patch := cluster.NodePatch{
 		Status:      &swarm.NodeStatus{State: swarm.NodeStateReady, Addr: s.addr},

@@ -1,12 +1,15 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/tasklog"
 )
 
 // maxRelayBytes bounds the log data of one request that waits for a slow reader. The log must never block the session,
@@ -63,16 +66,38 @@ func (r *logRelay) take() (lines []protocol.LogMessage, ended bool, err error) {
 }
 
 // TaskLogs reads the log of a task from its node and calls each for every line. It returns nil at the end of the log,
-// and an error if the node disconnects or ctx ends. TaskLogs sets req.ID.
+// and an error if the node disconnects or ctx ends.
 func (d *Dispatcher) TaskLogs(
 	ctx context.Context, nodeID string, req protocol.LogRequest, each func(protocol.LogMessage) error,
 ) error {
-	req.ID = d.cfg.IDs.Next()
 	d.mu.Lock()
 	s := d.sessions[nodeID]
-	if s == nil {
-		d.mu.Unlock()
+	d.mu.Unlock()
+	switch {
+	case s == nil:
 		return fmt.Errorf("node %s is not available", nodeID)
+	case !s.logStream.Load():
+		return d.logsInSession(ctx, s, req, each)
+	}
+	err := s.logs.Read(ctx, func(ctx context.Context) (net.Conn, error) { return d.Dial(ctx, nodeID) }, req, each)
+	switch {
+	case errors.Is(err, tasklog.ErrInterrupted):
+		return cmp.Or(ctx.Err(), s.errDisconnected())
+	case errors.As(err, new(tasklog.SourceError)):
+		return fmt.Errorf("node %s: %w", nodeID, err)
+	}
+	return err
+}
+
+// logsInSession is TaskLogs for an older agent, which sends logs in its session.
+func (d *Dispatcher) logsInSession(
+	ctx context.Context, s *session, req protocol.LogRequest, each func(protocol.LogMessage) error,
+) error {
+	req.ID = d.cfg.IDs.Next()
+	d.mu.Lock()
+	if d.sessions[s.nodeID] != s {
+		d.mu.Unlock()
+		return s.errDisconnected()
 	}
 	r := &logRelay{session: s, more: make(chan struct{}, 1)}
 	d.logs[req.ID] = r

@@ -53,6 +53,9 @@ func (s *Server) addRoutes() {
 	}
 	s.handleBoth("GET /services/{id}/logs", handler(s.serviceLogs))
 	s.handleBoth("GET /tasks/{id}/logs", handler(s.taskLogs))
+	s.handleBoth("GET /miniswarm/stacks/{id}/logs", handler(s.stackLogs))
+	s.handleBoth("GET /miniswarm/services/{id}/logs", handler(s.serviceLogs))
+	s.handleBoth("GET /miniswarm/tasks/{id}/logs", handler(s.taskLogs))
 	s.handleBoth("/miniswarm/tasks/{id}/engine/{rest...}", handler(s.taskEngine))
 	s.swarm.Handle("GET /miniswarm/tasks/{id}/log", s.onLeaderWithoutLimit(s.relayTaskLog))
 	s.addNodePages()

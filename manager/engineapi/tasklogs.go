@@ -3,6 +3,7 @@ package engineapi
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/docker/docker/api/types"
 	"github.com/docker/docker/api/types/swarm"
@@ -34,7 +35,23 @@ func (s *Server) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// findLogs finds the service or task whose logs are asked for, and the specification of its containers.
+// stackLogs answers with the logs of a stack's services, or of those that the parameter service names.
+func (s *Server) stackLogs(w http.ResponseWriter, r *http.Request) error {
+	return s.logs(w, r, func(snap *cluster.Snapshot, stack string) (*swarm.ContainerSpec, logs.Subject, error) {
+		subject := logs.Subject{Stack: stack, Services: r.URL.Query()["service"]}
+		if len(logs.Subject{Stack: stack}.Sources(snap)) == 0 {
+			return nil, subject, httpapi.Errorf(http.StatusNotFound, "nothing found in stack: %s", stack)
+		}
+		for _, name := range subject.Services {
+			if len(logs.Subject{Stack: stack, Services: []string{name}}.Sources(snap)) == 0 {
+				return nil, subject, httpapi.Errorf(http.StatusNotFound, "stack %s has no service %s", stack, name)
+			}
+		}
+		return &swarm.ContainerSpec{}, subject, nil
+	})
+}
+
+// findLogs finds the subject whose logs are asked for, and the specification of its containers.
 type findLogs func(snap *cluster.Snapshot, ref string) (*swarm.ContainerSpec, logs.Subject, error)
 
 // maxRemoteLogs is how many logs a manager reads through the leader, with a connection for each. More logs are merged
@@ -52,6 +69,7 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) err
 	if err != nil {
 		return err
 	}
+	q.Merged = strings.HasPrefix(r.URL.Path, "/miniswarm/")
 	ctx, cancel := context.WithTimeout(r.Context(), managerTimeout)
 	defer cancel()
 	snap, err := c.Read(ctx)
@@ -66,10 +84,10 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) err
 		return httpapi.Errorf(http.StatusInternalServerError, "logs only supported on container tasks")
 	}
 	stream := func(c Control, w http.ResponseWriter, r *http.Request) error {
-		s.streamLogs(c, w, r, q, spec.TTY, subject)
+		s.streamLogs(c, w, r, q, spec.TTY && !q.Merged, subject)
 		return nil
 	}
-	if self, _, _ := c.Leader(); !self && logs.CountTasks(snap, subject, q.Follow) > maxRemoteLogs {
+	if self, _, _ := c.Leader(); !self && logs.CountTasks(snap, subject) > maxRemoteLogs {
 		s.onLeaderWithoutLimit(stream).ServeHTTP(w, r)
 		return nil
 	}

@@ -35,7 +35,7 @@ func Nouns() []Noun {
 		},
 		{Name: "stack", Usage: "Deploy and manage Compose files", new: stack.NewStackCommand, adapt: adaptStack},
 		{Name: "task", Usage: "Show the tasks of services", new: newTaskCommand},
-		{Name: "network", Usage: "Manage networks", new: network.NewNetworkCommand},
+		{Name: "network", Usage: "Manage networks", new: network.NewNetworkCommand, adapt: adaptNetwork},
 		{Name: "secret", Usage: "Manage secrets", new: secret.NewSecretCommand},
 		{Name: "config", Usage: "Manage configs", new: config.NewConfigCommand},
 	}
@@ -68,6 +68,8 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 			waitForConvergence(rc, sub)
 		case "scale", "rollback", "restart":
 			waitForConvergence(rc, sub)
+		case "logs":
+			adaptLogs(rc, sub)
 		case "ls":
 			listPausedUpdates(rc, sub)
 		case "rm":
@@ -78,6 +80,7 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 
 // adaptStack makes the stack commands read today's Compose files, and adds dry runs and waiting.
 func adaptStack(rc *recordingCLI, cmd *cobra.Command) {
+	cmd.AddCommand(stackLogs(rc))
 	for _, sub := range cmd.Commands() {
 		switch sub.Name() {
 		case "deploy":

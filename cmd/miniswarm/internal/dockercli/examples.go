@@ -15,7 +15,7 @@ var examples = map[string][]string{
 	"config ls":          {"config ls"},
 	"config rm":          {"config rm web-conf"},
 	"network connect":    {"network connect backend my-container"},
-	"network create":     {"network create -d overlay backend"},
+	"network create":     {"network create backend"},
 	"network disconnect": {"network disconnect backend my-container"},
 	"network inspect":    {"network inspect backend"},
 	"network ls":         {"network ls --filter driver=overlay"},

@@ -72,6 +72,8 @@ func run(args []string) error {
 	case args[0] == "say":
 		fmt.Println(strings.Join(args[1:], " "))
 		return nil
+	case args[0] == "flood" && len(args) == 3:
+		return flood(args[1], args[2])
 	case args[0] == "file":
 		return show(args[1:])
 	case args[0] == "cat":

@@ -6,8 +6,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
 	timetypes "github.com/docker/docker/api/types/time"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
@@ -17,6 +19,15 @@ type Query struct {
 	Stdout, Stderr, Follow, Timestamps, Details bool
 	Since                                       time.Time // zero: from the beginning
 	Tail                                        string    // "all", or a number of lines of each task
+	// Merged treats the logs as one: Tail counts the lines of all tasks together, a followed log begins with their
+	// sorted history, and the details have names beside the ids.
+	Merged bool
+}
+
+// hasHistory reports whether a task's log is read without follow. Swarm leaves out containers that are not healthy yet,
+// but their logs say why.
+func (q *Query) hasHistory(t *cluster.Task) bool {
+	return hasReached(t, swarm.TaskStateRunning) || q.Merged && hasReached(t, swarm.TaskStateStarting)
 }
 
 // ReadQuery reads the query parameters. Errors have Docker's texts (swarm-semantics, 10.6).

@@ -1,7 +1,6 @@
 package logs
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,20 +8,16 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"sync"
-	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/tasklog"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
 // errLeaderGone ends a log that was read through a leader that no longer leads. The log can be resumed through the next
 // leader.
 var errLeaderGone = errors.New("the leader through which the log was read no longer answers")
-
-// relayDelay is how long the leader collects lines before it sends them on.
-const relayDelay = 20 * time.Millisecond
 
 // relayedLine is one JSON document in the answer to GET /miniswarm/tasks/{id}/log: a line, or the end of the log.
 type relayedLine struct {
@@ -119,8 +114,8 @@ func Relay(m Manager, w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusOK)
-	out := &batchWriter{buf: bufio.NewWriterSize(w, 32<<10), send: http.NewResponseController(w).Flush}
-	defer out.close()
+	out := tasklog.NewBatchWriter(w)
+	defer out.Close()
 	enc := json.NewEncoder(out)
 	err := m.TaskLogs(r.Context(), q.Get("node"), req,
 		func(line protocol.LogMessage) error { return enc.Encode(relayedLine{Line: &line}) })
@@ -129,46 +124,4 @@ func Relay(m Manager, w http.ResponseWriter, r *http.Request) {
 		end.Err = err.Error()
 	}
 	_ = enc.Encode(relayedLine{End: &end}) // fails only if the other manager is gone
-}
-
-// batchWriter collects what is written within relayDelay and sends it at once.
-type batchWriter struct {
-	mu     sync.Mutex
-	buf    *bufio.Writer // guarded by mu
-	send   func() error
-	timer  *time.Timer // guarded by mu; nil while the buffer is empty
-	closed bool        // guarded by mu
-}
-
-// Write implements io.Writer.
-func (b *batchWriter) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.timer == nil {
-		b.timer = time.AfterFunc(relayDelay, b.flush)
-	}
-	return b.buf.Write(p)
-}
-
-func (b *batchWriter) flush() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.closed {
-		return
-	}
-	b.timer = nil
-	if b.buf.Flush() == nil {
-		_ = b.send()
-	}
-}
-
-// close sends the rest. No timer touches the connection afterwards.
-func (b *batchWriter) close() {
-	b.flush()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.closed = true
-	if b.timer != nil {
-		b.timer.Stop()
-	}
 }

@@ -1,12 +1,11 @@
 package logs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -27,49 +26,13 @@ const (
 	// nodeTimeout is how long a node may send nothing of a log that is read to its end. Then its engine is taken to
 	// hang, and the log is given without it.
 	nodeTimeout = 10 * time.Second
+	// overlapTail is how many of a task's last lines are searched for the end of its history. Without a tail, an engine
+	// reads the whole log to find a time.
+	overlapTail = "200"
 )
 
-// Subject is what logs are asked of: a service with all its tasks, or one task.
-type Subject struct {
-	Kind cluster.Kind
-	ID   string
-}
-
-// includes reports whether the log of a task is part of the logs.
-func (s Subject) includes(t *cluster.Task) bool {
-	if s.Kind == cluster.KindService {
-		return t.ServiceID == s.ID
-	}
-	return t.ID == s.ID
-}
-
-// hasEnded reports whether no further tasks can come. o is the service or task at present, nil once it is removed.
-func (s Subject) hasEnded(o cluster.Object) bool {
-	t, isTask := o.(*cluster.Task)
-	return o == nil || isTask && cluster.Terminal(t.Status.State)
-}
-
-// hasLog reports whether a task may have a log. As in Swarm, tasks that have not run yet have one only with follow.
-func hasLog(t *cluster.Task, follow bool) bool {
-	first := swarm.TaskStateRunning
-	if follow {
-		first = swarm.TaskStateAssigned
-	}
-	return t.NodeID != "" && !cluster.Before(t.Status.State, first)
-}
-
-// CountTasks returns the number of tasks whose logs are asked for.
-func CountTasks(snap *cluster.Snapshot, subject Subject, follow bool) (n int) {
-	for t := range snap.Tasks() {
-		if subject.includes(t) && hasLog(t, follow) {
-			n++
-		}
-	}
-	return n
-}
-
 // Stream reads the logs of several tasks, each from its node, and writes them as one. The lines of one task keep their
-// order. The lines of different tasks have none, as in Swarm.
+// order. The lines of different tasks are in the order of their times.
 type Stream struct {
 	manager Manager
 	query   Query
@@ -79,23 +42,16 @@ type Stream struct {
 	readers sync.WaitGroup
 	ended   chan struct{} // has an element after a reader has ended
 
-	mu       sync.Mutex
-	latest   map[string]*cluster.Task // guarded by mu; the tasks of the subject, as they were last seen
-	nodeUp   map[string]bool          // guarded by mu; by node id
-	complete bool                     // guarded by mu; no further tasks can come
-	active   int                      // guarded by mu; readers that have not ended
+	mu     sync.Mutex
+	latest map[string]*cluster.Task // guarded by mu; the tasks of the subject, as they were last seen
+	nodes  map[string]*cluster.Node // guarded by mu; written only by the goroutine of Run
+	active int                      // guarded by mu; readers that have not ended
 
 	// The fields below belong to the goroutine of Run.
 
+	sources map[string]bool // see Subject.Sources
 	started map[string]bool // by task id; existing tasks whose log has been read, or is being read
-	missing []string        // the reasons why logs could not be read
-}
-
-// line is one line of a task's log or, with err set, the reason why the log cannot be read.
-type line struct {
-	task *cluster.Task
-	protocol.LogMessage
-	err error
+	waiting sorter
 }
 
 // NewStream returns a Stream that writes to out.
@@ -108,29 +64,31 @@ func NewStream(m Manager, q Query, subject Subject, out *Writer) *Stream {
 		lines:   make(chan line, lineBuffer),
 		ended:   make(chan struct{}, 1),
 		latest:  map[string]*cluster.Task{},
-		nodeUp:  map[string]bool{},
+		nodes:   map[string]*cluster.Node{},
 		started: map[string]bool{},
 	}
 }
 
-// Run writes until the logs end. With follow it writes until the service or task is removed and its logs are read, the
-// client is gone, ctx ends, or isManager returns false.
+// Run writes until the logs end. With follow it writes until the subject is removed and its logs are read, the client
+// is gone, ctx ends, or isManager returns false.
 func (s *Stream) Run(ctx context.Context, isManager func() bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() { cancel(); s.readers.Wait() }()
-	if !s.query.Follow {
-		start, _, stop := s.manager.Watch()
-		stop()
-		s.reset(ctx, start)
-		s.writeAll(ctx)
+	start, _, stop := s.manager.Watch()
+	stop()
+	if err := s.begin(ctx, s.reset(start)); err != nil {
+		_ = s.out.systemError(err.Error()) // fails if the client is gone
+		_ = s.out.flush()
 		return
 	}
-	for {
+	for s.query.Follow {
 		start, changes, stop := s.manager.Watch()
-		s.reset(ctx, start)
+		for _, t := range s.reset(start) {
+			s.start(ctx, t, "all", time.Time{})
+		}
 		err := s.follow(ctx, changes)
 		stop()
-		if err != nil || !isManager() {
+		if s.writeAndFlush(s.waiting.all()) != nil || err != nil || !isManager() {
 			return
 		}
 		select { // the watch lagged: the next snapshot has the changes that were missed
@@ -141,100 +99,98 @@ func (s *Stream) Run(ctx context.Context, isManager func() bool) {
 	}
 }
 
-// writeAll writes lines until all readers have ended, and then the reasons for what is missing.
-func (s *Stream) writeAll(ctx context.Context) {
-	done := make(chan struct{})
-	s.readers.Go(func() {}) // a first Go must not run concurrently with Wait
-	go func() { s.readers.Wait(); close(done) }()
-	for {
-		select {
-		case <-ctx.Done():
-			<-done
-			return
-		case l := <-s.lines:
-			if s.write(l) != nil {
-				return
+// begin writes the history of the tasks that exist at first and, with follow, starts to read what comes after it. The
+// query's tail applies only to them: later tasks are shown from their first line on.
+func (s *Stream) begin(ctx context.Context, tasks []*cluster.Task) error {
+	if !s.query.Follow || s.query.Merged && s.query.Tail != "0" {
+		all, err := s.writeHistory(ctx, tasks)
+		if err != nil || !s.query.Follow {
+			return cmp.Or(err, s.missing(all))
+		}
+		for _, h := range all {
+			switch {
+			case h.err == nil && cluster.Terminal(h.task.Status.State):
+				s.started[h.task.ID] = true
+			case h.err == nil || !h.last.IsZero():
+				s.start(ctx, h.task, "all", h.last)
 			}
-		case <-done:
-			for len(s.lines) > 0 {
-				if s.write(<-s.lines) != nil {
-					return
-				}
-			}
-			if len(s.missing) > 0 {
-				slices.Sort(s.missing)
-				_ = s.out.systemError(
-					"warning: incomplete log stream. some logs could not be retrieved for the following reasons: " +
-						strings.Join(slices.Compact(s.missing), ", "),
-				)
-			}
-			_ = s.out.flush()
-			return
 		}
 	}
+	for _, t := range tasks {
+		if hasReached(t, swarm.TaskStateStarting) {
+			s.start(ctx, t, s.query.Tail, time.Time{})
+		}
+	}
+	return nil
 }
 
-// errComplete ends a log with follow: its service or task is removed, and all logs are read.
+// errComplete ends a log with follow: its subject is removed, and all logs are read.
 var errComplete = errors.New("the log is complete")
 
 // follow writes lines and starts to read the logs of new tasks. It returns nil when the watch ends, and an error when
 // the log is complete, the client is gone or ctx ends.
-func (s *Stream) follow(ctx context.Context, changes <-chan []cluster.Event) error {
-	for {
+func (s *Stream) follow(ctx context.Context, changes <-chan []cluster.Event) (err error) {
+	var due <-chan time.Time // nil while no line waits
+	for err == nil {
 		if s.isComplete() && len(s.lines) == 0 {
 			return errComplete
+		}
+		if due == nil && len(s.waiting.lines) > 0 {
+			due = time.After(sortDelay)
 		}
 		select {
 		case <-s.ended:
 		case <-ctx.Done():
 			return ctx.Err()
 		case l := <-s.lines:
-			if err := s.write(l); err != nil {
-				return err
+			if s.waiting.add(l); s.waiting.size > maxSorted {
+				err = s.writeAndFlush(s.waiting.due())
 			}
+			l.release()
+		case <-due:
+			due, err = nil, s.writeAndFlush(s.waiting.due())
 		case batch, ok := <-changes:
 			if !ok {
 				return nil
 			}
 			for i := range batch {
 				s.observe(&batch[i])
-				if t, ok := batch[i].New.(*cluster.Task); ok {
-					s.start(ctx, t)
+				if t, ok := batch[i].New.(*cluster.Task); ok && s.subject.includes(t) {
+					s.start(ctx, t, "all", time.Time{})
 				}
 			}
 		}
 	}
+	return err
 }
 
-// reset takes over the state of a snapshot.
-func (s *Stream) reset(ctx context.Context, snap *cluster.Snapshot) {
+// reset takes over the state of a snapshot, and returns the tasks of the subject.
+func (s *Stream) reset(snap *cluster.Snapshot) []*cluster.Task {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	clear(s.latest)
-	clear(s.nodeUp)
+	clear(s.nodes)
 	for n := range snap.Nodes() {
-		s.nodeUp[n.ID] = n.Status.State != swarm.NodeStateDown
+		s.nodes[n.ID] = n
 	}
-	s.complete = s.subject.hasEnded(snap.Object(s.subject.Kind, s.subject.ID))
-	var tasks []*cluster.Task
-	for t := range snap.Tasks() {
-		if s.subject.includes(t) {
-			s.latest[t.ID] = t
-			tasks = append(tasks, t)
-		}
-	}
-	maps.DeleteFunc(s.started, func(id string, _ bool) bool { return s.latest[id] == nil })
-	s.mu.Unlock()
+	s.sources = s.subject.Sources(snap)
+	tasks := s.subject.tasks(snap)
 	for _, t := range tasks {
-		s.start(ctx, t)
+		s.latest[t.ID] = t
 	}
+	maps.DeleteFunc(s.started, func(id string, _ bool) bool {
+		t := snap.Task(id)
+		return t == nil || s.latest[id] == nil && !s.subject.includes(t)
+	})
+	return tasks
 }
 
 // observe takes over one change.
 func (s *Stream) observe(ev *cluster.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ev.ID() == s.subject.ID {
-		s.complete = s.subject.hasEnded(ev.New)
+	if delete(s.sources, ev.ID()); s.subject.isSource(ev.New) {
+		s.sources[ev.ID()] = true
 	}
 	switch o := ev.New.(type) {
 	case *cluster.Task:
@@ -242,17 +198,18 @@ func (s *Stream) observe(ev *cluster.Event) {
 			s.latest[o.ID] = o
 		}
 	case *cluster.Node:
-		s.nodeUp[o.ID] = o.Status.State != swarm.NodeStateDown
+		s.nodes[o.ID] = o
 	case nil:
 		delete(s.latest, ev.ID())
-		delete(s.nodeUp, ev.ID())
+		delete(s.nodes, ev.ID())
 		delete(s.started, ev.ID()) // ids are not used again
 	}
 }
 
-// start starts to read a task's log, unless the log is not asked for, does not exist or was started before.
-func (s *Stream) start(ctx context.Context, t *cluster.Task) {
-	if !s.subject.includes(t) || s.started[t.ID] || !hasLog(t, s.query.Follow) {
+// start starts to follow a task's log, unless the task has no node or was started before. The log begins after last
+// or, if that is zero, with the tail.
+func (s *Stream) start(ctx context.Context, t *cluster.Task, tail string, last time.Time) {
+	if s.started[t.ID] || !hasReached(t, swarm.TaskStateAssigned) {
 		return
 	}
 	s.started[t.ID] = true
@@ -260,7 +217,7 @@ func (s *Stream) start(ctx context.Context, t *cluster.Task) {
 	s.active++
 	s.mu.Unlock()
 	s.readers.Go(func() {
-		s.read(ctx, t)
+		s.read(ctx, t, tail, last)
 		s.mu.Lock()
 		s.active--
 		s.mu.Unlock()
@@ -275,35 +232,33 @@ func (s *Stream) start(ctx context.Context, t *cluster.Task) {
 func (s *Stream) isComplete() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.complete && s.active == 0
+	return len(s.sources) == 0 && s.active == 0
 }
 
-// read reads a task's log. With follow it resumes the log after each interruption until the task has ended.
-func (s *Stream) read(ctx context.Context, t *cluster.Task) {
-	var last time.Time
+// read follows a task's log. It resumes the log after each interruption until the task has ended.
+func (s *Stream) read(ctx context.Context, t *cluster.Task, tail string, last time.Time) {
 	reported := false
+	each := func(m protocol.LogMessage) error {
+		last, reported = later(last, m.Timestamp), false
+		return send(ctx, s.lines, line{task: t, LogMessage: m, order: last})
+	}
+	if !last.IsZero() && s.readAfterHistory(ctx, t, last, each) == nil && s.hasEnded(t) {
+		return
+	}
 	for {
-		var from time.Time
-		if !last.IsZero() {
-			from = last.Add(time.Nanosecond)
+		req := s.query.request(t.ID, time.Time{})
+		if req.Tail = tail; !last.IsZero() {
+			req = s.query.request(t.ID, last.Add(time.Nanosecond))
 		}
-		err := s.readOnce(ctx, t, from, func(m protocol.LogMessage) error {
-			last, reported = m.Timestamp, false
-			return s.send(ctx, line{task: t, LogMessage: m})
-		})
-		now, nodeDown := s.state(t)
-		ended := now == nil || cluster.Terminal(now.Status.State)
-		// Not worth a report: the container of an ended task may be removed, the container of a new task may not exist
-		// yet, and an election takes a moment.
-		report := err != nil && !reported && (!s.query.Follow || !errors.Is(err, errLeaderGone)) &&
-			(nodeDown || !ended && now.Status.State == swarm.TaskStateRunning || errors.As(err, new(*timeoutError)))
-		if report && ctx.Err() == nil {
-			reported = true
-			if s.send(ctx, line{task: t, err: err}) != nil {
-				return
-			}
+		err := readTask(ctx, s.manager, t, req, each)
+		electing := errors.Is(err, errLeaderGone)
+		if !reported && !electing && s.isWorthReport(t, err) && ctx.Err() == nil {
+			// Clients stop reading at an error, so it becomes a line of the task.
+			text := fmt.Sprintf("miniswarm: %v; the log continues when the node can be reached again\n", err)
+			note := protocol.LogMessage{Timestamp: time.Now(), Stream: "stderr", Data: []byte(text)}
+			reported = send(ctx, s.lines, line{task: t, LogMessage: note, order: last}) == nil
 		}
-		if !s.query.Follow || ended && !errors.Is(err, errLeaderGone) {
+		if s.hasEnded(t) && !electing {
 			return
 		}
 		select {
@@ -314,74 +269,53 @@ func (s *Stream) read(ctx context.Context, t *cluster.Task) {
 	}
 }
 
-// timeoutError says that a node has sent nothing for nodeTimeout.
-type timeoutError struct{ node string }
+var errNoOverlap = errors.New("the end of the history is not among the last lines")
 
-func (e *timeoutError) Error() string {
-	return fmt.Sprintf("node %s has not answered for %s", e.node, nodeTimeout)
-}
-
-// readOnce reads a task's log until its end or an interruption. Without follow the node always has something to send:
-// the next line, or the end.
-func (s *Stream) readOnce(
-	ctx context.Context, t *cluster.Task, from time.Time, each func(protocol.LogMessage) error,
+// readAfterHistory follows a log from the line after last, if that line is among the task's last lines.
+func (s *Stream) readAfterHistory(
+	ctx context.Context, t *cluster.Task, last time.Time, each func(protocol.LogMessage) error,
 ) error {
-	req := s.query.request(t.ID, from)
-	if s.query.Follow {
-		return readTask(ctx, s.manager, t, req, each)
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	timeout := time.AfterFunc(nodeTimeout, func() { cancel(&timeoutError{t.NodeID}) })
-	defer func() { timeout.Stop(); cancel(nil) }()
-	err := readTask(ctx, s.manager, t, req, func(m protocol.LogMessage) error {
-		timeout.Stop() // a slow client is not the node's fault
-		defer timeout.Reset(nodeTimeout)
+	req := s.query.request(t.ID, last)
+	req.Tail = overlapTail
+	overlaps, passed := false, false
+	return readTask(ctx, s.manager, t, req, func(m protocol.LogMessage) error {
+		switch passed = passed || m.Timestamp.After(last); {
+		case !passed:
+			overlaps = true
+			return nil
+		case !overlaps:
+			return errNoOverlap
+		}
 		return each(m)
 	})
-	if timedOut := new(timeoutError); err != nil && errors.As(context.Cause(ctx), &timedOut) {
-		return timedOut
-	}
-	return err
 }
 
-// state returns the task as it was last seen, nil if it is removed, and whether its node is down and may come back with
-// the log. The logs of a removed node are gone for good, like those of a removed container.
-func (s *Stream) state(t *cluster.Task) (now *cluster.Task, nodeDown bool) {
+// hasEnded reports whether a task has ended or was removed.
+func (s *Stream) hasEnded(t *cluster.Task) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	up, known := s.nodeUp[t.NodeID]
-	return s.latest[t.ID], known && !up
+	now := s.latest[t.ID]
+	return now == nil || cluster.Terminal(now.Status.State)
 }
 
-func (s *Stream) send(ctx context.Context, l line) error {
-	select {
-	case s.lines <- l:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+// isWorthReport reports whether an error means that a log is missing. The container of a new task may not exist yet,
+// that of an ended task may be removed, and the logs of a removed node are gone for good.
+func (s *Stream) isWorthReport(t *cluster.Task, err error) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, node := s.latest[t.ID], s.nodes[t.NodeID]
+	return err != nil && (node != nil && node.Status.State == swarm.NodeStateDown ||
+		now != nil && now.Status.State == swarm.TaskStateRunning || errors.As(err, new(*timeoutError)))
 }
 
-// write writes one line, and sends all written lines to the client if no other line is ready. Without follow, errors
-// are written at the end. With follow there is no end, and clients would stop reading at an error: there it becomes a
-// line of the task.
-func (s *Stream) write(l line) error {
-	switch {
-	case l.err == nil:
-		if err := s.out.line(l.task, l.LogMessage); err != nil {
+func (s *Stream) write(l line) error { return s.out.line(l.task, s.nodes[l.task.NodeID], l.LogMessage) }
+
+// writeAndFlush writes lines and sends all written lines to the client.
+func (s *Stream) writeAndFlush(lines []line) error {
+	for _, l := range lines {
+		if err := s.write(l); err != nil {
 			return err
 		}
-	case s.query.Follow:
-		text := fmt.Sprintf("miniswarm: %v; the log continues when the node can be reached again\n", l.err)
-		note := protocol.LogMessage{Timestamp: time.Now(), Stream: "stderr", Data: []byte(text)}
-		if err := s.out.line(l.task, note); err != nil {
-			return err
-		}
-	default:
-		s.missing = append(s.missing, l.err.Error())
 	}
-	if len(s.lines) == 0 {
-		return s.out.flush()
-	}
-	return nil
+	return s.out.flush()
 }

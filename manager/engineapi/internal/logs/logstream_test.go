@@ -80,7 +80,7 @@ func TestHangingNodeIsNamed(t *testing.T) {
 		q := Query{Stdout: true, Tail: "all"}
 		var out bytes.Buffer
 		slowClient := func() error { time.Sleep(3 * nodeTimeout); return nil }
-		NewStream(m, q, Subject{cluster.KindService, "svc1"},
+		NewStream(m, q, Subject{Kind: cluster.KindService, ID: "svc1"},
 			NewWriter(&out, slowClient, q, false)).Run(t.Context(), nil)
 		var stdout, stderr strings.Builder
 		_, err := stdcopy.StdCopy(&stdout, &stderr, &out)
@@ -97,7 +97,7 @@ func TestStreamForgetsRemovedTasks(t *testing.T) {
 	snap := twoTasks(t)
 	s := NewStream(&fakeManager{}, Query{}, Subject{Kind: cluster.KindService}, nil) // a service without tasks
 	s.started["task1"], s.started["removed"] = true, true
-	s.reset(t.Context(), snap)
+	s.reset(snap)
 	if len(s.started) != 0 {
 		t.Errorf("a new snapshot keeps %v", s.started)
 	}

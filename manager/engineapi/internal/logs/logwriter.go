@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -38,8 +39,8 @@ func NewWriter(w io.Writer, send func() error, q Query, tty bool) *Writer {
 	return &Writer{w: bufio.NewWriterSize(w, 32<<10), send: send, query: q, tty: tty}
 }
 
-// line writes a line of a task: [timestamp ][details ]text.
-func (l *Writer) line(t *cluster.Task, m protocol.LogMessage) error {
+// line writes a line of a task: [timestamp ][details ]text. node is nil if it was removed.
+func (l *Writer) line(t *cluster.Task, node *cluster.Node, m protocol.LogMessage) error {
 	stream := byte(streamStdout)
 	if m.Stream == "stderr" {
 		stream = streamStderr
@@ -52,41 +53,49 @@ func (l *Writer) line(t *cluster.Task, m protocol.LogMessage) error {
 		b = append(m.Timestamp.UTC().AppendFormat(b, timestampLayout), ' ')
 	}
 	if l.query.Details {
-		b = append(appendDetails(b, t, m.Details), ' ')
+		b = append(l.appendDetails(b, t, node, m.Details), ' ')
 	}
-	b = append(b, m.Data...)
 	l.scratch = b
-	return l.frame(stream, b)
+	return l.frame(stream, b, m.Data)
 }
 
 // appendDetails appends the ids of the line's node, service and task, and the details from the node, sorted by key.
 // Clients that show the names of tasks and nodes need the ids.
-func appendDetails(b []byte, t *cluster.Task, fromNode string) []byte {
-	details := []string{
-		"com.docker.swarm.node.id=" + url.QueryEscape(t.NodeID),
-		"com.docker.swarm.service.id=" + url.QueryEscape(t.ServiceID),
-		"com.docker.swarm.task.id=" + url.QueryEscape(t.ID),
+func (l *Writer) appendDetails(b []byte, t *cluster.Task, node *cluster.Node, fromNode string) []byte {
+	start := len(b)
+	add := func(key, value string) { b = append(append(b, key...), url.QueryEscape(value)...) }
+	add("com.docker.swarm.node.id=", t.NodeID)
+	add(",com.docker.swarm.service.id=", t.ServiceID)
+	add(",com.docker.swarm.task.id=", t.ID)
+	if l.query.Merged {
+		if node != nil {
+			add(",miniswarm.node.name=", node.Description.Hostname)
+		}
+		add(",miniswarm.service.name=", t.ServiceAnnotations.Name)
+		add(",miniswarm.task.slot=", strconv.Itoa(t.Slot))
 	}
-	if fromNode != "" {
-		details = append(details, strings.Split(fromNode, ",")...)
-		slices.Sort(details)
+	if fromNode == "" {
+		return b
 	}
-	return append(b, strings.Join(details, ",")...)
+	details := strings.Split(string(b[start:])+","+fromNode, ",")
+	slices.Sort(details)
+	return append(b[:start], strings.Join(details, ",")...)
 }
 
 // systemError writes an error into the stream. Clients show the error and stop reading.
 func (l *Writer) systemError(text string) error {
-	return l.frame(streamSystem, []byte("Error grabbing logs: "+text+"\n"))
+	return l.frame(streamSystem, nil, []byte("Error grabbing logs: "+text+"\n"))
 }
 
-func (l *Writer) frame(stream byte, text []byte) error {
+func (l *Writer) frame(stream byte, prefix, text []byte) error {
 	if !l.tty {
 		head := [8]byte{stream}
-		binary.BigEndian.PutUint32(head[4:], uint32(len(text)))
+		binary.BigEndian.PutUint32(head[4:], uint32(len(prefix)+len(text)))
 		if _, err := l.w.Write(head[:]); err != nil {
 			return err
 		}
 	}
+	_, _ = l.w.Write(prefix) // the next write returns the same error
 	_, err := l.w.Write(text)
 	return err
 }

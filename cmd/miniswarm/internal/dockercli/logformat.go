@@ -1,0 +1,128 @@
+package dockercli
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+
+	"github.com/docker/docker/pkg/stdcopy"
+)
+
+// logFormat says how log lines are printed. Without color they look like those of "docker service logs".
+type logFormat struct{ raw, timestamps, details, noResolve, noTaskIDs, noTrunc, color bool }
+
+// logColors are the terminal's codes for the names of replicas. Red is left out, because it looks like an error.
+var logColors = []int{36, 33, 32, 35, 34, 96, 93, 92, 95, 94}
+
+// print prints the daemon's stream, in which each frame is "[TIMESTAMP ]DETAILS text".
+func (f logFormat) print(stdout, stderr io.Writer, stream io.Reader) error {
+	p := &logPrinter{logFormat: f, stream: stream, labels: map[string]*logLabel{}, colors: map[string]int{}}
+	p.current = bufio.NewWriter(stdout)
+	_, err := stdcopy.StdCopy(
+		&logOutput{logPrinter: p, w: p.current}, &logOutput{logPrinter: p, w: bufio.NewWriter(stderr)}, p)
+	return cmp.Or(err, p.current.Flush())
+}
+
+type logPrinter struct {
+	logFormat
+	stream  io.Reader
+	current *bufio.Writer        // the output that was written last
+	labels  map[string]*logLabel // by the details of a frame
+	colors  map[string]int       // by replica
+	width   int                  // of the longest name so far
+}
+
+// Read prints what has arrived before it waits for more.
+func (p *logPrinter) Read(b []byte) (int, error) {
+	if err := p.current.Flush(); err != nil {
+		return 0, err
+	}
+	return p.stream.Read(b)
+}
+
+// logLabel is what stands before the lines of one task.
+type logLabel struct {
+	name, details string
+	width         int // of the name without its color
+}
+
+func (p *logPrinter) label(details []byte) *logLabel {
+	if l := p.labels[string(details)]; l != nil {
+		return l
+	}
+	values := map[string]string{}
+	var shown []string
+	for pair := range strings.SplitSeq(string(details), ",") {
+		text, _ := url.QueryUnescape(pair)
+		key, value, _ := strings.Cut(text, "=")
+		switch values[key] = value; {
+		case strings.HasPrefix(key, "miniswarm."):
+		case p.raw:
+			shown = append(shown, pair)
+		case !strings.HasPrefix(key, "com.docker.swarm.") || !strings.HasSuffix(key, ".id"):
+			shown = append(shown, text)
+		}
+	}
+	service, node := values["com.docker.swarm.service.id"], values["com.docker.swarm.node.id"]
+	if !p.noResolve {
+		service, node = values["miniswarm.service.name"], cmp.Or(values["miniswarm.node.name"], node)
+	}
+	replica, id := service+"."+values["miniswarm.task.slot"], "."+values["com.docker.swarm.task.id"]
+	if p.noTaskIDs {
+		id = ""
+	} else if !p.noTrunc {
+		id = fmt.Sprintf("%.13s", id)
+	}
+	l := &logLabel{name: replica + id + "@" + node, details: strings.Join(shown, ",")}
+	l.width, p.width = len(l.name), max(p.width, len(l.name))
+	if key := replica + "@" + node; p.color {
+		p.colors[key] = cmp.Or(p.colors[key], logColors[len(p.colors)%len(logColors)])
+		l.name = fmt.Sprintf("\x1b[%dm%s\x1b[0m", p.colors[key], l.name)
+	}
+	p.labels[string(details)] = l
+	return l
+}
+
+// logOutput is standard output or standard error.
+type logOutput struct {
+	*logPrinter
+	w    *bufio.Writer
+	open *logLabel // the task whose last line has no end yet
+}
+
+// Write prints one frame.
+func (o *logOutput) Write(frame []byte) (int, error) {
+	if o.current != o.w { // both outputs may be the same terminal
+		if err := o.current.Flush(); err != nil {
+			return 0, err
+		}
+		o.current = o.w
+	}
+	var stamp []byte
+	if o.timestamps {
+		stamp = frame[:bytes.IndexByte(frame, ' ')+1]
+	}
+	details, text, _ := bytes.Cut(frame[len(stamp):], []byte(" "))
+	l := o.label(details)
+	if o.open != l {
+		if o.open != nil {
+			o.w.WriteByte('\n')
+		}
+		o.w.Write(stamp)
+		if !o.raw {
+			fmt.Fprintf(o.w, "%s%*s    | ", l.name, o.width-l.width, "")
+		}
+		if o.details {
+			o.w.WriteString(l.details + " ")
+		}
+	}
+	if o.open = l; bytes.HasSuffix(text, []byte("\n")) {
+		o.open = nil
+	}
+	_, err := o.w.Write(text) // also returns the errors of the writes above
+	return len(frame), err
+}

@@ -1,0 +1,135 @@
+package dockercli
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/docker/api/types/swarm"
+	timetypes "github.com/docker/docker/api/types/time"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+)
+
+const (
+	tailUsage    = "Number of lines to show from the end, of all tasks together"
+	noColorUsage = "Do not color the names of tasks"
+)
+
+// adaptLogs makes "service logs" show the logs of all tasks as one. It also accepts SERVICE.SLOT.
+func adaptLogs(dc command.Cli, cmd *cobra.Command) {
+	cmd.Flags().Lookup("tail").Usage = tailUsage
+	cmd.Flags().Bool("no-color", false, noColorUsage)
+	dockers := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		ctx, cl := cmd.Context(), dc.Client()
+		ref, err := findTask(ctx, cl, args[0])
+		if err != nil {
+			return err
+		}
+		kind := "services"
+		if _, _, err = cl.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{}); cerrdefs.IsNotFound(err) {
+			kind = "tasks"
+			if _, _, err = cl.TaskInspectWithRaw(ctx, ref); cerrdefs.IsNotFound(err) {
+				return fmt.Errorf("no such task or service: %s", ref)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if err = showLogs(dc, cmd, kind, ref, nil); lacksMergedLogs(err) {
+			return dockers(cmd, []string{ref})
+		}
+		return err
+	}
+}
+
+// stackLogs returns "stack logs".
+func stackLogs(dc command.Cli) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "logs [OPTIONS] STACK [SERVICE...]",
+		Short: "Show the logs of a stack's services, in the order of time",
+		Args:  cli.RequiresMinArgs(1),
+		Example: "  miniswarm stack logs -f --tail 20 shop\n" +
+			"  miniswarm stack logs --since 10m shop web db",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if strings.TrimSpace(args[0]) == "" {
+				return fmt.Errorf("invalid stack name: %q", args[0])
+			}
+			err := showLogs(dc, cmd, "stacks", args[0], args[1:])
+			if lacksMergedLogs(err) {
+				return advice.Add(err, "The daemon is older than this command. Use 'miniswarm service logs'.")
+			}
+			return err
+		},
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+			services, err := dc.Client().ServiceList(cmd.Context(), swarm.ServiceListOptions{})
+			var names []string
+			seen := map[string]bool{"": true}
+			for _, s := range services {
+				switch stack := s.Spec.Labels["com.docker.stack.namespace"]; {
+				case len(args) == 0 && !seen[stack]:
+					names, seen[stack] = append(names, stack), true
+				case len(args) > 0 && stack == args[0]:
+					names = append(names, strings.TrimPrefix(s.Spec.Name, stack+"_"))
+				}
+			}
+			return completions(names, err)
+		},
+	}
+	f := cmd.Flags()
+	f.BoolP("follow", "f", false, "Follow log output")
+	f.BoolP("timestamps", "t", false, "Show timestamps")
+	f.StringP("tail", "n", "all", tailUsage)
+	f.String("since", "", `Show logs since a time ("2026-01-02T13:23:37Z") or for a duration ("42m")`)
+	f.Bool("details", false, "Show extra details provided to logs")
+	f.Bool("raw", false, "Show the lines without the names of tasks")
+	f.Bool("no-color", false, noColorUsage)
+	f.Bool("no-resolve", false, "Do not map IDs to Names in output")
+	f.Bool("no-task-ids", false, "Do not include task IDs in output")
+	f.Bool("no-trunc", false, "Do not truncate output")
+	return cmd
+}
+
+// lacksMergedLogs reports whether an error comes from a daemon that has only Docker's endpoints for logs.
+func lacksMergedLogs(err error) bool {
+	return err != nil && strings.HasSuffix(err.Error(), ": page not found")
+}
+
+// showLogs prints the logs of a task, a service or a stack, as the command's flags say.
+func showLogs(dc command.Cli, cmd *cobra.Command, kind, name string, services []string) error {
+	value := func(flag string) string { return cmd.Flag(flag).Value.String() }
+	isSet := func(flag string) bool { return value(flag) == "true" }
+	format := logFormat{
+		raw: isSet("raw"), timestamps: isSet("timestamps"), details: isSet("details"),
+		noResolve: isSet("no-resolve"), noTaskIDs: isSet("no-task-ids"), noTrunc: isSet("no-trunc"),
+		color: dc.Out().IsTerminal() && dc.Err().IsTerminal() && !isSet("no-color") &&
+			os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb",
+	}
+	query := url.Values{
+		"stdout": {"1"}, "stderr": {"1"}, "details": {"1"}, "service": services,
+		"follow": {value("follow")}, "timestamps": {value("timestamps")}, "tail": {strings.ToLower(value("tail"))},
+	}
+	if since := value("since"); since != "" {
+		stamp, err := timetypes.GetTimestamp(since, time.Now())
+		if err != nil {
+			return fmt.Errorf(`invalid value for "since": %w`, err)
+		}
+		query.Set("since", stamp)
+	}
+	path := "/miniswarm/" + kind + "/" + url.PathEscape(name) + "/logs?" + query.Encode()
+	body, err := daemonclient.Open(cmd.Context(), dc.Client(), http.MethodGet, path, http.Header{}, nil)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	return format.print(dc.Out(), dc.Err(), body)
+}

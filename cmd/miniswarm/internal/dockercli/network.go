@@ -1,0 +1,70 @@
+package dockercli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/network"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+)
+
+// bridgeFlags are the flags of "network create" that keep Docker's default driver: they choose the kind of network, or
+// overlay networks do not have them.
+var bridgeFlags = []string{"driver", "scope", "config-only", "config-from", "ipv4", "ipv6", "ipam-driver", "aux-address"}
+
+// adaptNetwork makes "network create" on a manager create a network that services and containers can use.
+func adaptNetwork(rc *recordingCLI, noun *cobra.Command) {
+	create, _, err := noun.Find([]string{"create"})
+	if err != nil {
+		return
+	}
+	driver, dockers := create.Flag("driver"), create.RunE
+	driver.Usage, driver.DefValue = "Driver of the network (default: an attachable overlay network)", ""
+	create.RunE = func(cmd *cobra.Command, args []string) error {
+		f := cmd.Flags()
+		if slices.ContainsFunc(bridgeFlags, f.Changed) ||
+			strings.Contains(cmd.Flag("opt").Value.String(), "com.docker.network.bridge.") {
+			return dockers(cmd, args)
+		}
+		info, err := rc.Client().Info(cmd.Context())
+		if err != nil {
+			return err
+		}
+		if !info.Swarm.ControlAvailable {
+			if err = dockers(cmd, args); err == nil {
+				fmt.Fprintln(rc.Err(), "Services cannot use this network, because it was not created on a manager.")
+			}
+			return err
+		}
+		if !f.Changed("attachable") && !f.Changed("ingress") {
+			err = f.Set("attachable", "true")
+		}
+		if err := errors.Join(err, f.Set("driver", "overlay")); err != nil {
+			return fmt.Errorf("create network %s: %w", args[0], err)
+		}
+		return dockers(cmd, args)
+	}
+}
+
+// NetworkInspect tells a network that services cannot use from one that does not exist. Docker's commands look for the
+// networks of a service with the scope swarm.
+func (r *recordingClient) NetworkInspect(
+	ctx context.Context, ref string, opts network.InspectOptions,
+) (network.Inspect, error) {
+	n, err := r.APIClient.NetworkInspect(ctx, ref, opts)
+	if opts.Scope != "swarm" || !cerrdefs.IsNotFound(err) || ref == network.NetworkNone {
+		return n, err
+	}
+	local, localErr := r.APIClient.NetworkInspect(ctx, ref, network.InspectOptions{})
+	if localErr != nil {
+		return n, err
+	}
+	return n, advice.Add(fmt.Errorf("network %s cannot be used with services: it exists on this node only", ref),
+		"Replace it: 'miniswarm network rm %[1]s', then 'miniswarm network create %[1]s'.", local.Name)
+}

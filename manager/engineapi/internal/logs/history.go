@@ -1,0 +1,156 @@
+package logs
+
+import (
+	"cmp"
+	"container/heap"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+)
+
+const (
+	// taskBuffer is how many lines of a task wait for their turn before its node has to wait.
+	taskBuffer = 32
+	// maxTail limits the memory for the last lines of several tasks.
+	maxTail = 128 << 20
+)
+
+var errTailTooLong = fmt.Errorf("the last lines need more than %d MiB; ask for fewer with --tail, or use --since",
+	maxTail>>20)
+
+// history is what a task has logged so far.
+type history struct {
+	task  *cluster.Task
+	rank  int       // decides between lines of the same time
+	lines chan line // closed at the end
+	next  line
+
+	// These are valid once lines is closed.
+	last time.Time // of the latest line
+	err  error
+}
+
+// advance waits for the next line. It returns false at the end.
+func (h *history) advance() (ok bool) {
+	h.next.release()
+	h.next, ok = <-h.lines
+	return ok
+}
+
+// byTime is a heap with the earliest next line on top.
+type byTime []*history
+
+func (h byTime) Len() int      { return len(h) }
+func (h byTime) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h byTime) Less(i, j int) bool {
+	return cmp.Or(h[i].next.Timestamp.Compare(h[j].next.Timestamp), h[i].rank-h[j].rank) < 0
+}
+func (h *byTime) Push(x any) { *h = append(*h, x.(*history)) }
+func (h *byTime) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}
+
+// writeHistory writes what the tasks have logged so far, in the order of time. It holds only a few lines of each task.
+func (s *Stream) writeHistory(ctx context.Context, tasks []*cluster.Task) ([]*history, error) {
+	var all []*history
+	for _, t := range tasks {
+		if s.query.hasHistory(t) {
+			h := &history{task: t, rank: len(all), lines: make(chan line, taskBuffer)}
+			all = append(all, h)
+			s.readers.Go(func() { s.readHistory(ctx, h) })
+		}
+	}
+	var open byTime
+	for _, h := range all {
+		if h.advance() {
+			heap.Push(&open, h)
+		}
+	}
+	var last tail
+	write := s.write
+	if n, err := strconv.Atoi(s.query.Tail); err == nil && s.query.Merged && len(open) > 1 {
+		last.limit, write = n, last.add
+	}
+	for len(open) > 0 {
+		if err := write(open[0].next); err != nil {
+			return nil, err
+		}
+		if open[0].advance() {
+			heap.Fix(&open, 0)
+		} else {
+			heap.Pop(&open)
+		}
+	}
+	return all, cmp.Or(ctx.Err(), s.writeAndFlush(last.lines))
+}
+
+// timeoutError says that a node has sent nothing for nodeTimeout.
+type timeoutError struct{ node string }
+
+func (e *timeoutError) Error() string {
+	return fmt.Sprintf("node %s has not answered for %s", e.node, nodeTimeout)
+}
+
+// readHistory reads a log without following it. The node always has something to send: the next line, or the end.
+func (s *Stream) readHistory(ctx context.Context, h *history) {
+	defer close(h.lines)
+	req := s.query.request(h.task.ID, time.Time{})
+	req.Follow = false
+	ctx, cancel := context.WithCancelCause(ctx)
+	timeout := time.AfterFunc(nodeTimeout, func() { cancel(&timeoutError{h.task.NodeID}) })
+	defer func() { timeout.Stop(); cancel(nil) }()
+	h.err = readTask(ctx, s.manager, h.task, req, func(m protocol.LogMessage) error {
+		timeout.Stop() // a slow client is not the node's fault
+		defer timeout.Reset(nodeTimeout)
+		h.last = later(h.last, m.Timestamp)
+		return send(ctx, h.lines, line{task: h.task, LogMessage: m})
+	})
+	if timedOut, ok := errors.AsType[*timeoutError](context.Cause(ctx)); ok && h.err != nil {
+		h.err = timedOut
+	}
+}
+
+// missing returns Docker's warning about logs that could not be read, or nil.
+func (s *Stream) missing(all []*history) error {
+	var reasons []string
+	for _, h := range all {
+		brokeOff := h.err != nil && !h.last.IsZero()
+		if brokeOff || s.isWorthReport(h.task, h.err) {
+			reasons = append(reasons, h.err.Error())
+		}
+	}
+	if len(reasons) == 0 {
+		return nil
+	}
+	slices.Sort(reasons)
+	return errors.New("warning: incomplete log stream. some logs could not be retrieved for the following reasons: " +
+		strings.Join(slices.Compact(reasons), ", "))
+}
+
+// tail keeps the last lines.
+type tail struct {
+	limit, size int
+	lines       []line
+}
+
+func (t *tail) add(l line) error {
+	t.lines, t.size = append(t.lines, l), t.size+l.size()
+	if len(t.lines) > t.limit {
+		t.size -= t.lines[0].size()
+		t.lines[0] = line{}
+		t.lines = t.lines[1:]
+	}
+	if t.size > maxTail {
+		return errTailTooLong
+	}
+	return nil
+}

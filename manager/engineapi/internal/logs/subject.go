@@ -1,0 +1,95 @@
+package logs
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// labelStack has the name of a service's stack.
+const labelStack = "com.docker.stack.namespace"
+
+// Subject is what logs are asked of: a task, a service, or the services of a stack.
+type Subject struct {
+	Kind cluster.Kind
+	ID   string
+	// Stack replaces Kind and ID. Services limits it to these names, with or without the stack's prefix.
+	Stack    string
+	Services []string
+}
+
+// includes reports whether the log of a task is part of the logs.
+func (s Subject) includes(t *cluster.Task) bool {
+	switch {
+	case s.Stack != "":
+		return s.inStack(t.ServiceAnnotations)
+	case s.Kind == cluster.KindService:
+		return t.ServiceID == s.ID
+	}
+	return t.ID == s.ID
+}
+
+func (s Subject) inStack(service swarm.Annotations) bool {
+	return service.Labels[labelStack] == s.Stack && (len(s.Services) == 0 ||
+		slices.Contains(s.Services, service.Name) ||
+		slices.Contains(s.Services, strings.TrimPrefix(service.Name, s.Stack+"_")))
+}
+
+// isSource reports whether an object may still add to the logs: a service of the subject, or its task until it ends.
+func (s Subject) isSource(o cluster.Object) bool {
+	switch o := o.(type) {
+	case *cluster.Service:
+		return o.ID == s.ID || s.Stack != "" && s.inStack(o.Spec.Annotations)
+	case *cluster.Task:
+		return o.ID == s.ID && !cluster.Terminal(o.Status.State)
+	}
+	return false
+}
+
+// Sources returns the ids of the objects that may still add to the logs.
+func (s Subject) Sources(snap *cluster.Snapshot) map[string]bool {
+	ids := map[string]bool{}
+	if s.Stack != "" {
+		for svc := range snap.Services() {
+			if s.isSource(svc) {
+				ids[svc.ID] = true
+			}
+		}
+	} else if s.isSource(snap.Object(s.Kind, s.ID)) {
+		ids[s.ID] = true
+	}
+	return ids
+}
+
+// tasks returns the tasks of the subject.
+func (s Subject) tasks(snap *cluster.Snapshot) (tasks []*cluster.Task) {
+	switch {
+	case s.Stack != "":
+		for id := range s.Sources(snap) {
+			tasks = slices.AppendSeq(tasks, snap.TasksOfService(id))
+		}
+	case s.Kind == cluster.KindService:
+		tasks = slices.Collect(snap.TasksOfService(s.ID))
+	case snap.Task(s.ID) != nil:
+		tasks = append(tasks, snap.Task(s.ID))
+	}
+	return tasks
+}
+
+// hasReached reports whether a task is on a node and has come as far as a state.
+func hasReached(t *cluster.Task, state swarm.TaskState) bool {
+	return t.NodeID != "" && !cluster.Before(t.Status.State, state)
+}
+
+// CountTasks returns the number of tasks that may have a log.
+func CountTasks(snap *cluster.Snapshot, subject Subject) (n int) {
+	for _, t := range subject.tasks(snap) {
+		if hasReached(t, swarm.TaskStateAssigned) {
+			n++
+		}
+	}
+	return n
+}
