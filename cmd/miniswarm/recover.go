@@ -204,9 +204,11 @@ func recoverySteps(r *backup.Report) []string {
 		)
 	}
 	if len(r.Dropped) > 0 {
-		steps = append(steps,
-			"When an old manager is back, it must join as a worker. If 'miniswarm node ls' shows\n"+
-				"it as Down, run on that machine: miniswarm rejoin "+r.Addr,
+		returning := "An old manager that returns joins as a worker, and deletes its own data.\nIf it stays Down"
+		if r.NewNode && !slices.Contains(r.Known, r.Addr) {
+			returning = "Old managers do not know this machine.\nWhen one is back"
+		}
+		steps = append(steps, returning+", run on that machine: miniswarm rejoin "+r.Addr,
 			"Remove old managers that will not come back: miniswarm node rm --force NODE")
 	}
 	return append(steps, "Add managers, so that the cluster survives the loss of this one:\n"+
