@@ -20,8 +20,6 @@ const (
 	maxStreams = 512
 	// streamRequestLimit is how long an open stream waits for the leader's request.
 	streamRequestLimit = 10 * time.Second
-	// streamUserTimeout is the limit for [leaderconn.SetUserTimeout] of streams.
-	streamUserTimeout = 10 * time.Second
 )
 
 // leaderStreams are the streams that the leader has asked for in one session (see [protocol.StreamRequest]). The agent
@@ -51,7 +49,7 @@ func (s *leaderStreams) open(ctx context.Context, a *Agent, leader, id string) {
 			a.log.Info("open stream to leader failed", "err", err)
 			return
 		}
-		leaderconn.SetUserTimeout(conn, streamUserTimeout)
+		// The stream ends with the session. A TCP user timeout would also end it when its reader pauses.
 		unblock := context.AfterFunc(ctx, func() { _ = conn.Close() })
 		defer unblock()
 		serveConn(ctx, conn, a.streamHandler(), a.log)

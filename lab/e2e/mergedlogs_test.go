@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -43,5 +44,20 @@ func TestLogsAreWholeAndInOrder(t *testing.T) {
 		if got := strings.TrimSpace(strings.ReplaceAll(tt.got, long, "LONG")); got != tt.want {
 			t.Errorf("got %d bytes, %.100q; want %q", len(got), got, tt.want)
 		}
+	}
+}
+
+// A pager or a slow disk stops reading for longer than any timeout between nodes.
+func TestOutputWaitsForAReaderThatPauses(t *testing.T) {
+	if os.Getenv("MINISWARM_TEST_ALL") != "1" {
+		t.Skip("the pause takes long; set MINISWARM_TEST_ALL=1")
+	}
+	c := sharedCluster(t)
+	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "paged", c.witness+":1")
+	c.waitRunning(t, "paged", 1)
+	out, err := c.Output(t.Context(), "vm1", "sh", "-c",
+		"miniswarm service exec paged /witness flood 0 40000000 | (sleep 25; wc -c)")
+	if err != nil || strings.TrimSpace(out) != "40000001" {
+		t.Errorf("%s bytes: %v", out, err)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -22,9 +24,40 @@ var logColors = []int{36, 33, 32, 35, 34, 96, 93, 92, 95, 94}
 func (f logFormat) print(stdout, stderr io.Writer, stream io.Reader) error {
 	p := &logPrinter{logFormat: f, stream: stream, labels: map[string]*logLabel{}, colors: map[string]int{}}
 	p.current = bufio.NewWriter(stdout)
-	_, err := stdcopy.StdCopy(
+	err := copyFrames(
 		&logOutput{logPrinter: p, w: p.current}, &logOutput{logPrinter: p, w: bufio.NewWriter(stderr)}, p)
 	return cmp.Or(err, p.current.Flush())
+}
+
+// copyFrames writes each frame of Docker's multiplexed format to its output. stdcopy.StdCopy does the same, but after
+// one long line it moves as many bytes for every short one.
+func copyFrames(stdout, stderr io.Writer, stream io.Reader) error {
+	in := bufio.NewReaderSize(stream, 64<<10)
+	var header [8]byte
+	var frame bytes.Buffer
+	for {
+		_, err := io.ReadFull(in, header[:])
+		if err == io.EOF {
+			return nil
+		}
+		if frame.Reset(); err == nil {
+			_, err = io.CopyN(&frame, in, int64(binary.BigEndian.Uint32(header[4:])))
+		}
+		if err != nil {
+			return fmt.Errorf("read the logs from the daemon: %w", err)
+		}
+		switch stdcopy.StdType(header[0]) {
+		case stdcopy.Stdout:
+			_, err = stdout.Write(frame.Bytes())
+		case stdcopy.Stderr:
+			_, err = stderr.Write(frame.Bytes())
+		default:
+			err = errors.New(strings.TrimSpace(frame.String()))
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 type logPrinter struct {

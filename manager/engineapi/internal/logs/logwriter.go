@@ -56,6 +56,13 @@ func (l *Writer) line(t *cluster.Task, node *cluster.Node, m protocol.LogMessage
 		b = append(l.appendDetails(b, t, node, m.Details), ' ')
 	}
 	l.scratch = b
+	// Docker's clients become slow after a large frame. A line with a prefix must be one frame, because they parse it.
+	for len(b) == 0 && len(m.Data) > longLine {
+		if err := l.frame(stream, nil, m.Data[:longLine]); err != nil {
+			return err
+		}
+		m.Data = m.Data[longLine:]
+	}
 	return l.frame(stream, b, m.Data)
 }
 
