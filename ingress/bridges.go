@@ -182,11 +182,13 @@ func (m *Mesh) withExistingBridges(in plan.Input) (_ plan.Input, ok bool) {
 	return in, ok
 }
 
-// ensureBridges makes the networks that are missing.
-func (m *Mesh) ensureBridges(ctx context.Context, in plan.Input) error {
+// ensureBridges makes the networks that are missing. It returns the networks of in, without those that were refused
+// for an overlap: their routes would do the same harm as their bridges.
+func (m *Mesh) ensureBridges(ctx context.Context, in plan.Input) ([]plan.Network, error) {
 	if err := m.readBridges(ctx); err != nil {
-		return err
+		return in.Networks, err
 	}
+	allowed := in.Networks
 	var errs []error
 	for _, n := range in.Networks {
 		b, ok := m.bridgeOf(n)
@@ -197,12 +199,15 @@ func (m *Mesh) ensureBridges(ctx context.Context, in plan.Input) error {
 		errs = append(errs, m.kernel.EnableForwarding())
 		if err := m.ask(func() error { return m.engine.Ensure(ctx, b) }); err != nil {
 			errs = append(errs, fmt.Errorf("set up network %s (%s) in the engine: %w", n.Name, n.ID, err))
+			if _, overlaps := errors.AsType[*OverlapError](err); overlaps {
+				allowed = slices.DeleteFunc(slices.Clone(allowed), func(other plan.Network) bool { return other == n })
+			}
 			continue
 		}
 		m.bridges[n.ID] = b
 		m.known = false // it may have replaced a bridge that had devices
 	}
-	return errors.Join(errs...)
+	return allowed, errors.Join(errs...)
 }
 
 // removeBridges removes the networks that are not in want. A network that still has containers stays until the next

@@ -12,7 +12,8 @@
 //  5. Remove what is no longer used, and the tracked connections to removed replicas. Their clients get a reset and
 //     connect again.
 //
-// The package names answers DNS questions of containers.
+// The package names answers DNS questions of containers. [Mesh.Overlaps] and [Mesh.CheckFirewalls] find the machine's
+// own routes and firewall rules that are in the way.
 //
 // # Concurrency
 //

@@ -3,13 +3,13 @@ package ingress
 import (
 	"errors"
 	"fmt"
-	"runtime"
 
 	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/conntrack"
+	"github.com/miniswarm/miniswarm/ingress/internal/command"
 	"github.com/miniswarm/miniswarm/ingress/nft"
 )
 
@@ -24,19 +24,9 @@ type Feature struct {
 
 // Features tests the kernel features that the data plane uses. It does so in a new network namespace, which it
 // removes afterwards, so this machine's rules and devices do not change. It needs root.
-func Features() []Feature {
-	result := make(chan []Feature)
-	go func() {
-		// The thread is never unlocked. It ends with the goroutine, and the namespace with it.
-		runtime.LockOSThread()
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			if errors.Is(err, unix.EPERM) {
-				err = fmt.Errorf("%w: run the command as root", err)
-			}
-			result <- []Feature{{Name: "network namespaces", Err: err}}
-			return
-		}
-		result <- []Feature{
+func Features() (all []Feature) {
+	err := command.InNewNamespace(func() error {
+		all = []Feature{
 			{Name: "nftables", Err: tryTable()},
 			{Name: "nftables on bridges", Err: tryBridgeTable(),
 				Optional: "connections to virtual addresses may take a detour over another node"},
@@ -48,8 +38,15 @@ func Features() []Feature {
 			{Name: "bridges", Err: tryLink(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br"}})},
 			{Name: "connection tracking", Err: tryConntrack()},
 		}
-	}()
-	return <-result
+		return nil
+	})
+	if errors.Is(err, unix.EPERM) {
+		err = fmt.Errorf("%w: run the command as root", err)
+	}
+	if err != nil {
+		return []Feature{{Name: "network namespaces", Err: err}}
+	}
+	return all
 }
 
 // tryTable makes objects of the kinds in the mesh's table: destination translation, and maps from numbers to

@@ -1,7 +1,6 @@
 package ingress
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/miniswarm/miniswarm/ingress/internal/command"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
@@ -46,8 +46,8 @@ func acceptRule() []string {
 		"-m", "comment", "--comment", "miniswarm", "-j", "ACCEPT"}
 }
 
-func inChain(command, chain string) []string {
-	return append([]string{command, chain}, acceptRule()...)
+func inChain(action, chain string) []string {
+	return append([]string{action, chain}, acceptRule()...)
 }
 
 // ensure adds the rules, unless they existed at the last check.
@@ -88,7 +88,7 @@ func (f *firewall) check(ctx context.Context) error {
 
 // insertBeforeDockerRules puts the rule before Docker's rules in FORWARD, if there are any.
 func insertBeforeDockerRules(ctx context.Context) error {
-	list, err := output(ctx, "", "iptables", "-w", "5", "-S", forward)
+	list, err := command.Output(ctx, "", "iptables", "-w", "5", "-S", forward)
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func insertBeforeDockerRules(ctx context.Context) error {
 		change = fmt.Sprintf("-D %s %s\n", forward, rule) + change
 	}
 	// One transaction deletes and inserts the rule, so that it is never missing.
-	_, err = output(ctx, "*filter\n"+change+"COMMIT\n", "iptables-restore", "--noflush", "-w", "5")
+	_, err = command.Output(ctx, "*filter\n"+change+"COMMIT\n", "iptables-restore", "--noflush", "-w", "5")
 	return err
 }
 
@@ -170,19 +170,6 @@ func chainExists(err error) bool { return strings.Contains(err.Error(), "already
 
 // iptables runs the command. With -w it waits for other programs that are changing rules.
 func iptables(ctx context.Context, args ...string) error {
-	_, err := output(ctx, "", "iptables", append([]string{"-w", "5"}, args...)...)
+	_, err := command.Output(ctx, "", "iptables", append([]string{"-w", "5"}, args...)...)
 	return err
-}
-
-// output runs a command and returns its standard output.
-func output(ctx context.Context, input, name string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Stdin = strings.NewReader(input)
-	var problem bytes.Buffer
-	cmd.Stderr = &problem
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, strings.TrimSpace(problem.String()))
-	}
-	return string(out), nil
 }

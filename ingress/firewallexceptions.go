@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/miniswarm/miniswarm/ingress/internal/command"
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
@@ -57,7 +58,7 @@ func setExceptions(ctx context.Context, want []exception) error {
 			continue // the kernel lacks the table, or nft has written rules into it that iptables cannot handle
 		}
 		if changes := c.changes(list, want); changes != "" {
-			_, err := output(ctx, "*"+c.table+"\n"+changes+"COMMIT\n", "iptables-restore", "--noflush", "-w", "5")
+			_, err := command.Output(ctx, "*"+c.table+"\n"+changes+"COMMIT\n", "iptables-restore", "--noflush", "-w", "5")
 			errs = append(errs, err)
 		}
 	}
@@ -76,7 +77,7 @@ func removeExceptions(ctx context.Context) error {
 }
 
 func (c iptablesChain) list(ctx context.Context) (string, error) {
-	return output(ctx, "", "iptables", "-w", "5", "-t", c.table, "-S", c.name)
+	return command.Output(ctx, "", "iptables", "-w", "5", "-t", c.table, "-S", c.name)
 }
 
 // changes returns the lines for iptables-restore that give the chain its wanted exceptions. list is the output of

@@ -343,13 +343,15 @@ func (c *cluster) container(n int, via string) *container {
 }
 
 // serve answers each line over TCP, and each datagram, with "name client-address".
-func (ct *container) serve(port int) {
+func (ct *container) serve(port int) { ct.serveAt(fmt.Sprintf(":%d", port)) }
+
+func (ct *container) serveAt(address string) {
 	ct.t.Helper()
 	var l net.Listener
 	var p net.PacketConn
 	ct.must(func() (err error) {
-		if l, err = net.Listen("tcp4", fmt.Sprintf(":%d", port)); err == nil {
-			p, err = net.ListenPacket("udp4", fmt.Sprintf(":%d", port))
+		if l, err = net.Listen("tcp4", address); err == nil {
+			p, err = net.ListenPacket("udp4", address)
 		}
 		return err
 	})
@@ -495,6 +497,9 @@ func dockerRules() []string {
 }
 
 func (b *bridges) Ensure(_ context.Context, n BridgeNetwork) error {
+	if on, err := os.ReadFile("/proc/sys/net/ipv4/ip_forward"); string(on) != "1\n" {
+		return errors.Join(errors.New("IPv4 forwarding is disabled"), err) // as with the nftables backend
+	}
 	b.mu.Lock()
 	b.made[n.ID] = n
 	b.mu.Unlock()

@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/ingress/conntrack"
+	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/ingress/ports"
+	"github.com/miniswarm/miniswarm/internal/hostrange"
 )
 
 // ErrTaken means that another process has the data plane of this network namespace. The node works without one: its
@@ -224,7 +226,7 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 		changed, _, err = m.converge(ctx, rest)
 		errs = append(errs, err)
 	}
-	if err := m.ensureBridges(ctx, in); err != nil {
+	if in.Networks, err = m.ensureBridges(ctx, in); err != nil {
 		errs = append(errs, err)
 	}
 	changedAgain, tableApplied, err := m.converge(ctx, in)
@@ -310,7 +312,7 @@ func (m *Mesh) reserve(published []plan.PublishedPort, errs *[]error) []plan.Pub
 			continue
 		}
 		if m.reserved[k] == nil {
-			r, err := ports.Reserve(k, m.inUse[k])
+			r, err := m.reservePort(k)
 			if err != nil {
 				if e, ok := errors.AsType[*ports.InUseError](err); ok {
 					m.inUse[k] = e
@@ -331,6 +333,25 @@ func (m *Mesh) reserve(published []plan.PublishedPort, errs *[]error) []plan.Pub
 		}
 	}
 	return free
+}
+
+// reservePort reserves one port. Port 53 stays free on overlay networks, for the name server of containers, and on
+// 127.0.0.53, for that of the machine. The nftables table does not translate it there either.
+func (m *Mesh) reservePort(k plan.PortKey) (*ports.Reservation, error) {
+	if k.Port != names.DefaultPort {
+		return ports.Reserve(k, m.inUse[k])
+	}
+	ranges, err := m.kernel.HostRanges()
+	if err != nil {
+		return nil, err
+	}
+	var own []netip.Addr
+	for _, r := range ranges {
+		if r.Kind == hostrange.Address && r.Prefix.IsSingleIP() && !slices.Contains(own, r.Prefix.Addr()) {
+			own = append(own, r.Prefix.Addr())
+		}
+	}
+	return ports.ReserveAt(k, m.inUse[k], own)
 }
 
 // dropConnections removes tracked connections to backends that no longer exist, and UDP flows that are older than

@@ -52,6 +52,7 @@ func TestOnlyPublishedPortsAreReachable(t *testing.T) {
 func TestMeshWorksBesideOtherSettings(t *testing.T) {
 	c := newCluster(t, options{hosts: 2, bridgeFilter: true})
 	client := c.plug("client", addr("192.0.2.100"))
+	c.hosts[1].run("sysctl", "-w", "net.ipv4.ip_forward=0")
 	ct, h := c.replicas(backID, 2)[0], c.hosts[1]
 	(&container{space: h.space}).serve(53)
 	for _, command := range []string{
@@ -71,5 +72,25 @@ func TestMeshWorksBesideOtherSettings(t *testing.T) {
 	ct.cannotReach(h.at(53))
 	if rules := h.run("iptables-save"); strings.Count(rules, "miniswarm-managed") != len(exceptions(ingressSubnet)) {
 		t.Errorf("not every exception is there once:\n%s", rules)
+	}
+}
+
+func TestPublishedPort53LeavesNameServersAlone(t *testing.T) {
+	c := newCluster(t, options{hosts: 1})
+	ct, h := c.replicas(ingressID, 1)[0], c.hosts[0]
+	ours, resolved := at(h.gateway(backSubnet), 53), "127.0.0.53:53"
+	(&container{space: h.space}).serveAt(resolved)
+	c.ports[0].Published, c.ports[1].Published = 53, 53
+	c.apply()
+	(&container{space: h.space}).serveAt(ours)
+	for _, tc := range []struct {
+		from     *space
+		to, want string
+	}{{ct.space, ours, h.name}, {h.space, resolved, h.name}, {h.space, h.at(53), ct.name}} {
+		for _, network := range []string{"tcp", "udp"} {
+			if got, _, err := tc.from.get(network, tc.to); got != tc.want {
+				t.Errorf("%s %s: %q answered, want %s: %v", network, tc.to, got, tc.want, err)
+			}
+		}
 	}
 }

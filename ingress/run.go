@@ -11,6 +11,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 )
 
@@ -19,11 +20,11 @@ const (
 	// After another program has changed a rule, its next changes are awaited for quietDelay, or for busyDelay if
 	// there was such a change just before. Engines that start many containers change rules all the time.
 	quietDelay = 50 * time.Millisecond
-	busyDelay  = time.Second
+	busyDelay  = 500 * time.Millisecond
 )
 
 // Run keeps the data plane as it was last applied, until ctx ends. It repairs changes of other programs: at once if
-// they change nftables rules, otherwise within ten seconds. It also finds out which neighbours can be reached
+// the kernel reports them, otherwise within ten seconds. It also finds out which neighbours can be reached
 // without VXLAN, and which suspect peers are dead. It uses the network namespace of the calling thread. It returns
 // nil when ctx ends. Failures are logged and retried.
 func (m *Mesh) Run(ctx context.Context) error {
@@ -32,6 +33,11 @@ func (m *Mesh) Run(ctx context.Context) error {
 		return err
 	}
 	defer stop()
+	watcher, err := overlay.Watch()
+	if err != nil {
+		return err
+	}
+	defer watcher.Close()
 	direct := &directProbes{m: m}
 	defer direct.close()
 	verify := time.NewTicker(m.verifyInterval)
@@ -41,9 +47,10 @@ func (m *Mesh) Run(ctx context.Context) error {
 	dead := &deadPeers{m: m, answered: map[netip.Addr]bool{}}
 	pinging := time.NewTimer(0)
 	defer pinging.Stop()
-	var settle <-chan time.Time
+	var settle, settleRoutes <-chan time.Time
+	var overlaps []OverlapError
 	wait := quietDelay
-	var rulesFailure, verifyFailure, pingFailure logthrottle.Failure
+	var rulesFailure, routesFailure, verifyFailure, pingFailure logthrottle.Failure
 	var listing chan listed // nil unless the engine is being asked
 	defer func() {
 		if listing != nil {
@@ -64,7 +71,15 @@ func (m *Mesh) Run(ctx context.Context) error {
 			if !disturbed {
 				wait = quietDelay
 			}
+		case <-watcher.C:
+			if settleRoutes == nil {
+				settleRoutes = time.After(quietDelay)
+			}
+		case <-settleRoutes:
+			settleRoutes = nil
+			m.logFailure(ctx, &routesFailure, slog.LevelWarn, "repair routes", m.verifyRoutes(ctx, watcher.Take()))
 		case <-verify.C:
+			overlaps = m.logOverlaps(overlaps)
 			wait = quietDelay
 			if listing == nil {
 				listing = m.startListing(ctx)
@@ -123,6 +138,32 @@ func (m *Mesh) startListing(ctx context.Context) chan listed {
 		answer <- listed{bridges, err}
 	}()
 	return answer
+}
+
+// verifyRoutes is the part of Verify for routes, devices and settings. It reads only what the events make necessary.
+func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.applied {
+		return nil
+	}
+	wasComplete, repaired := m.known, false
+	if events.Settings() {
+		repaired, err = m.kernel.RepairSettings(m.want.Sysctls)
+	}
+	if events.Damage(m.want) {
+		m.known = false
+		changed, reconcileErr := m.reconcile(ctx)
+		if !m.known { // other errors, such as a port in use, are those of the last Apply
+			return errors.Join(err, reconcileErr)
+		}
+		repaired = repaired || changed
+	}
+	if repaired && wasComplete {
+		m.stats.repaired()
+		m.log.Warn("data plane was changed, repaired")
+	}
+	return err
 }
 
 // verifyRules is the part of Verify for firewall rules. disturbed reports whether another program has changed any

@@ -31,13 +31,14 @@ func (s *Server) answer(ctx context.Context, listen netip.Addr, w dns.ResponseWr
 		reply = s.up.ask(ctx, q, client.Upstreams, isOwn, overTCP)
 	}
 	reply.RecursionAvailable = true
+	size := dns.MaxMsgSize
 	if !overTCP {
-		size := dns.MinMsgSize
+		size = dns.MinMsgSize
 		if opt := q.IsEdns0(); opt != nil {
 			size = max(size, int(opt.UDPSize()))
 		}
-		reply.Truncate(size)
 	}
+	reply.Truncate(size) // compresses first
 	if err := w.WriteMsg(reply); err != nil {
 		s.log.Debug("send DNS answer failed", "client", w.RemoteAddr(), "err", err)
 	}

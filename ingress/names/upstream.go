@@ -2,11 +2,13 @@ package names
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"os"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/miekg/dns"
@@ -55,10 +57,6 @@ func (u *upstreams) ask(
 	}
 	ctx, cancel := context.WithTimeout(ctx, allAnswers)
 	defer cancel()
-	client := dns.Client{Net: "udp", Timeout: oneAnswer}
-	if overTCP {
-		client.Net = "tcp"
-	}
 	failed := new(dns.Msg).SetRcode(q, dns.RcodeServerFailure)
 	asked := 0
 	for _, server := range servers {
@@ -68,7 +66,16 @@ func (u *upstreams) ask(
 		if asked++; asked > maxUpstreams || ctx.Err() != nil {
 			break
 		}
-		reply, err := exchange(ctx, &client, q, netip.AddrPortFrom(server, u.port))
+		// Some servers have no TCP, and send long answers over UDP.
+		at := netip.AddrPortFrom(server, u.port)
+		var reply *dns.Msg
+		var err error
+		if overTCP {
+			reply, err = exchange(ctx, "tcp", q, at)
+		}
+		if !overTCP || errors.Is(err, syscall.ECONNREFUSED) {
+			reply, err = exchange(ctx, "udp", q, at)
+		}
 		if err != nil {
 			u.log.Debug("name server does not answer", "server", server, "name", q.Question[0].Name, "err", err)
 			continue
@@ -82,8 +89,11 @@ func (u *upstreams) ask(
 	return failed
 }
 
-// exchange asks one server. The DNS client itself uses only the deadline of ctx.
-func exchange(ctx context.Context, client *dns.Client, q *dns.Msg, server netip.AddrPort) (*dns.Msg, error) {
+// exchange asks one server. Like the engine's resolver, it accepts an answer that is longer than the question allows.
+func exchange(ctx context.Context, network string, q *dns.Msg, server netip.AddrPort) (*dns.Msg, error) {
+	ctx, cancel := context.WithTimeout(ctx, oneAnswer)
+	defer cancel()
+	client := dns.Client{Net: network, UDPSize: dns.MaxMsgSize}
 	conn, err := client.DialContext(ctx, server.String())
 	if err != nil {
 		return nil, err
@@ -91,8 +101,14 @@ func exchange(ctx context.Context, client *dns.Client, q *dns.Msg, server netip.
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
-	reply, _, err := client.ExchangeWithConnContext(ctx, q, conn)
-	return reply, err
+	if err := conn.WriteMsg(q); err != nil {
+		return nil, err
+	}
+	for {
+		if reply, err := conn.ReadMsg(); err != nil || reply.Id == q.Id {
+			return reply, err
+		}
+	}
 }
 
 // nodeServers returns the node's own name servers. It reads the file again if that has changed.

@@ -32,19 +32,31 @@ func protectContainers(base plan.Base) []rule {
 // protectNames returns the rule that keeps other machines away from the name server of containers. A container that
 // was disconnected from its overlay network keeps its name server, and asks through another bridge.
 func protectNames(proto byte) rule {
-	const port = 53
 	return rule{"the name server is for containers only", match(
-		protocol(proto),
+		protocol(proto), toNameServer(),
 		[]expr.Any{
-			&expr.Payload{DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
-			equals(binary.BigEndian.AppendUint16(nil, port)),
-			loadDestination(reg), inSet(setInside),
 			// The machine's own address may be in an overlay subnet, and have another name server.
 			&expr.Fib{Register: reg, ResultADDRTYPE: true, FlagDADDR: true, FlagIIF: true},
 			&expr.Cmp{Op: expr.CmpOpNeq, Register: reg, Data: host32(unix.RTN_LOCAL)},
 		},
 		bridge(expr.MetaKeyIIFNAME, expr.CmpOpNeq), notFrom("lo"), notFrom("docker0"), verdict(expr.VerdictDrop),
 	)}
+}
+
+// keepNames returns the rule that keeps a published port 53 from taking the questions for the node's name servers.
+func keepNames() rule {
+	return rule{"name servers keep their port", match(toNameServer(), verdict(expr.VerdictAccept))}
+}
+
+// toNameServer matches packets to port 53 on an overlay network, or on a loopback address other than 127.0.0.1.
+func toNameServer() []expr.Any {
+	const port = 53
+	return []expr.Any{
+		&expr.Payload{DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
+		equals(binary.BigEndian.AppendUint16(nil, port)),
+		loadDestination(reg), inSet(setInside),
+		loadDestination(reg), &expr.Cmp{Op: expr.CmpOpNeq, Register: reg, Data: []byte{127, 0, 0, 1}},
+	}
 }
 
 // bridge compares the name of a packet's device with the prefix that the bridges of overlay networks have.

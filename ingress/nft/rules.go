@@ -146,15 +146,18 @@ func baseChains(base plan.Base) []baseChain {
 			)},
 		}},
 		{chain("enter", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -110), append(virtualRules(onItsBridge()),
+			keepNames(),
 			rule{"published ports", match(localDestination(), loadPort(), []expr.Any{verdictOf(setDispatch)})})},
-		{chain("enter-local", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110), append(virtualRules(nil), rule{
-			"published ports, from this node itself",
-			match(localDestination(), loadPort(), []expr.Any{verdictOf(setDispatch)}),
-		})},
+		{chain("enter-local", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110), append(virtualRules(nil),
+			keepNames(), rule{
+				"published ports, from this node itself",
+				match(localDestination(), loadPort(), []expr.Any{verdictOf(setDispatch)}),
+			})},
 		{chain("protect", nftables.ChainTypeFilter, nftables.ChainHookForward, -10), protectContainers(base)},
 		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), []rule{
 			protectNames(unix.IPPROTO_UDP),
 			protectNames(unix.IPPROTO_TCP),
+			keepNames(),
 			{"no backend: reset", match(protocol(unix.IPPROTO_TCP), newConnection(), loadPort(),
 				[]expr.Any{inSet(setPublished), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})},
 			{"no backend: unreachable", match(protocol(unix.IPPROTO_UDP), newConnection(), loadPort(),

@@ -279,6 +279,9 @@ func ipNet(p netip.Prefix) *net.IPNet {
 
 func ours(name string) bool { return strings.HasPrefix(name, devicePrefix) }
 
+// ownDevice reports whether a device is a VXLAN device or a bridge of the mesh.
+func ownDevice(name string) bool { return ours(name) || strings.HasPrefix(name, bridgePrefix) }
+
 // Remove deletes all objects of the mesh, also those of former processes, and restores the changed settings.
 func (k *Kernel) Remove(ctx context.Context) error {
 	have, err := k.Read(ctx, plan.State{})

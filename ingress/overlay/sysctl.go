@@ -137,3 +137,15 @@ func (s *settings) save() error {
 func (k *Kernel) EnableForwarding() error {
 	return k.settings.set(plan.Sysctl{Key: forwarding, Value: "1"})
 }
+
+// RepairSettings sets the settings that differ. foreign reports whether one of them does not belong to a device of the
+// mesh. Changes of those devices are normal: udev gives every new device the machine's default settings.
+func (k *Kernel) RepairSettings(want []plan.Sysctl) (foreign bool, err error) {
+	for _, s := range want {
+		if !k.settings.fits(s) {
+			foreign = foreign || !ownDevice(filepath.Base(filepath.Dir(s.Key)))
+			err = errors.Join(err, ignoreMissing(k.settings.set(s)))
+		}
+	}
+	return foreign, err
+}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -50,7 +49,7 @@ func (k *Kernel) readAddresses(names map[int]string, have *plan.State) error {
 	}
 	for _, a := range all {
 		p := prefix(a.IPNet)
-		if name := names[a.LinkIndex]; strings.HasPrefix(name, bridgePrefix) && p.Bits() == 32 {
+		if name := names[a.LinkIndex]; ownDevice(name) && p.Bits() == 32 {
 			have.Addresses = append(have.Addresses, plan.Address{Device: name, Addr: p.Addr()})
 		}
 	}

@@ -142,6 +142,8 @@ func (b *builder) peers(prev *State) {
 	for _, o := range b.out.Overlays {
 		b.out.Table.Guarded = append(b.out.Table.Guarded, o.Bridge)
 	}
+	// On a device without an address, even a loose reverse path filter drops the packets of clients outside.
+	b.out.Addresses = append(b.out.Addresses, Address{Device: b.ingress.Device, Addr: b.ingress.Gateway})
 	nodeOf := b.nodesByMAC(prev)
 	for _, p := range b.in.Peers {
 		gw, ok := p.Gateways[b.ingress.ID]
@@ -150,11 +152,12 @@ func (b *builder) peers(prev *State) {
 		}
 		mark := MarkServing | hostBits(gw, b.ingress.Subnet)
 		b.replyRoute(PeerMark{Device: b.ingress.Device, MAC: GatewayMAC(gw), Mark: mark}, gw)
+		// Only probes and pings are sent to a peer's own address on this network.
+		toPeer := Route{Table: MainTable, Dst: netip.PrefixFrom(gw, 32), Via: gw, Device: b.ingress.Device}
 		if d := p.Direct; d != nil {
-			// Only probes are sent to a peer's own address on this network.
-			b.out.Routes = append(b.out.Routes,
-				Route{Table: MainTable, Dst: netip.PrefixFrom(gw, 32), Via: p.Underlay, Device: d.Device})
+			toPeer.Via, toPeer.Device = p.Underlay, d.Device
 		}
+		b.out.Routes = append(b.out.Routes, toPeer)
 		if d := p.Direct; d != nil && d.MAC != (MAC{}) {
 			b.replyRoute(PeerMark{Device: d.Device, MAC: d.MAC, Mark: mark | markDirect}, p.Underlay)
 			// All nodes that the MAC address may belong to keep their reply routes, but only one gets new

@@ -91,7 +91,10 @@ func TestBuild(t *testing.T) {
 				MAC:    mac("10.0.0.2"),
 			}, {Device: "msv-in", Addr: addr("10.0.0.3"), MAC: mac("10.0.0.3")},
 		},
+		Addresses: []Address{{Device: "msv-in", Addr: addr("10.0.0.1")}},
 		Routes: []Route{
+			{Table: MainTable, Dst: netip.MustParsePrefix("10.0.0.2/32"), Via: addr("10.0.0.2"), Device: "msv-in"},
+			{Table: MainTable, Dst: netip.MustParsePrefix("10.0.0.3/32"), Via: addr("10.0.0.3"), Device: "msv-in"},
 			{Table: MainTable, Dst: netip.MustParsePrefix("10.0.0.12/32"), Via: addr("10.0.0.2"), Device: "msv-in"},
 			{Table: MarkServing | 2, Dst: netip.MustParsePrefix("0.0.0.0/0"), Via: addr("10.0.0.2"), Device: "msv-in"},
 			{Table: MarkServing | 3, Dst: netip.MustParsePrefix("0.0.0.0/0"), Via: addr("10.0.0.3"), Device: "msv-in"},
@@ -596,6 +599,7 @@ func TestVirtuals(t *testing.T) {
 	}
 	got := build(t, in, nil)
 	addresses := []Address{{"msb-app", addr("10.0.1.50")}, {"msb-app", addr("10.0.1.51")}}
+	addresses = append(addresses, Address{Device: "msv-in", Addr: addr("10.0.0.1")})
 	if d := cmp.Diff(addresses, got.Addresses, byValue); d != "" {
 		t.Errorf("addresses (-want +got):\n%s", d)
 	}

@@ -75,7 +75,8 @@ type Neighbor struct {
 	MAC    MAC
 }
 
-// Address is a virtual address of a service, on the bridge of its network on this node.
+// Address is a virtual address of a service, on the bridge of its network on this node, or the node's own
+// address on the ingress network's VXLAN device.
 type Address struct {
 	Device string
 	Addr   netip.Addr

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"syscall"
 	"time"
 
@@ -18,10 +19,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// Reservation reserves one port on all addresses of the node.
+// Reservation reserves one port of the node.
 type Reservation struct {
 	key plan.PortKey
-	fd  int
+	fds []int
 }
 
 // InUseError names the process that uses a port.
@@ -47,16 +48,26 @@ func (e *InUseError) Is(target error) bool { return target == syscall.EADDRINUSE
 // returns an *InUseError. Finding the process requires reading the open files of all processes. So known, the error
 // of an earlier call, is returned instead if it is not nil.
 func Reserve(k plan.PortKey, known *InUseError) (*Reservation, error) {
+	return ReserveAt(k, known, []netip.Addr{netip.IPv4Unspecified()})
+}
+
+// ReserveAt works like Reserve, and leaves the port free on all but these IPv4 addresses.
+func ReserveAt(k plan.PortKey, known *InUseError, addrs []netip.Addr) (*Reservation, error) {
 	kind := unix.SOCK_STREAM
 	if k.Protocol == plan.UDP {
 		kind = unix.SOCK_DGRAM
 	}
-	fd, err := unix.Socket(unix.AF_INET, kind|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return nil, fmt.Errorf("reserve port %s: %w", k, err)
-	}
-	if err := bind(fd, k); err != nil {
-		unix.Close(fd)
+	r := &Reservation{key: k}
+	for _, addr := range addrs {
+		fd, err := unix.Socket(unix.AF_INET, kind|unix.SOCK_CLOEXEC, 0)
+		if err == nil {
+			r.fds = append(r.fds, fd)
+			err = bind(fd, k, addr)
+		}
+		if err == nil {
+			continue
+		}
+		r.Close()
 		if errors.Is(err, unix.EADDRINUSE) {
 			if known != nil {
 				return nil, known
@@ -66,10 +77,10 @@ func Reserve(k plan.PortKey, known *InUseError) (*Reservation, error) {
 		}
 		return nil, fmt.Errorf("reserve port %s: %w", k, err)
 	}
-	return &Reservation{key: k, fd: fd}, nil
+	return r, nil
 }
 
-func bind(fd int, k plan.PortKey) error {
+func bind(fd int, k plan.PortKey, addr netip.Addr) error {
 	if k.Protocol == plan.TCP {
 		// Closed connections of a former owner must not prevent the reservation.
 		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
@@ -78,7 +89,7 @@ func bind(fd int, k plan.PortKey) error {
 	} else if err := dropAll(fd); err != nil {
 		return err
 	}
-	if err := unix.Bind(fd, &unix.SockaddrInet4{Port: int(k.Port)}); err != nil {
+	if err := unix.Bind(fd, &unix.SockaddrInet4{Addr: addr.As4(), Port: int(k.Port)}); err != nil {
 		return err
 	}
 	// From now on the port cannot be shared. Most servers set SO_REUSEADDR, and could otherwise listen on the port
@@ -97,7 +108,11 @@ func (r *Reservation) Port() plan.PortKey { return r.key }
 
 // Close releases the port.
 func (r *Reservation) Close() error {
-	if err := unix.Close(r.fd); err != nil {
+	var err error
+	for _, fd := range r.fds {
+		err = errors.Join(err, unix.Close(fd))
+	}
+	if err != nil {
 		return fmt.Errorf("release port %s: %w", r.key, err)
 	}
 	return nil

@@ -1,0 +1,67 @@
+package ingress
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miniswarm/miniswarm/ingress/ping"
+	"github.com/miniswarm/miniswarm/ingress/plan"
+)
+
+// Without periodic verification and probes, only the kernel's notifications can cause a repair.
+func TestRunRepairsRoutesAndSettingsAtOnce(t *testing.T) {
+	c := newCluster(t, options{hosts: 2, verifyInterval: time.Hour})
+	c.virtual(c.replicas(ingressID, 2)...)
+	h := c.hosts[0]
+	h.mesh.alwaysVXLAN = true
+	h.stop = h.background(h.mesh.Run)
+	device, back := plan.VXLANName(ingressID), plan.VXLANName(backID)
+	filter := "net.ipv4.conf." + device + ".rp_filter"
+	// A change before Run has begun to watch is not noticed.
+	eventually(t, "the first repair", func() bool {
+		h.run("sysctl", "-w", filter+"=2", filter+"=1")
+		time.Sleep(2 * quietDelay)
+		return h.run("sysctl", "-n", filter) != "1\n"
+	})
+	if n := h.mesh.Stats().Repairs; n != 0 {
+		t.Errorf("what udev does with each new device counts as %d repairs", n)
+	}
+	for _, tc := range []struct{ change, show string }{
+		{"ip rule del pref 4201", "ip rule"},
+		{"ip rule del pref 4202", "ip rule"},
+		{"ip route flush proto 109 table main", "ip route show proto 109"},
+		{"ip route flush table 0x6d800002", "ip route show table all proto 109"},
+		{"ip addr del " + virtual.String() + "/32 dev " + plan.BridgeName(backID), "ip -4 -o addr"},
+		{"ip neigh flush nud permanent dev " + device, "ip neigh show nud permanent"},
+		{"bridge fdb del 00:00:00:00:00:00 dev " + back + " dst 192.0.2.2", "bridge fdb | sed -n /^00:00/p"},
+		{"ip link set " + back + " nomaster", "bridge link | cut -d: -f2"},
+		{"sysctl -w net.ipv4.ip_forward=0", "sysctl net.ipv4.ip_forward"},
+	} {
+		show := func() []string { return slices.Sorted(strings.Lines(h.run("sh", "-c", tc.show))) }
+		before, began := show(), time.Now()
+		h.run("sh", "-c", tc.change)
+		eventually(t, "repair after "+tc.change, func() bool { return slices.Equal(show(), before) })
+		t.Logf("%s: repaired after %v", tc.change, time.Since(began))
+	}
+}
+
+// Ubuntu filters loosely on all devices, and hardened machines strictly.
+func TestVXLANWorksWithReversePathFilters(t *testing.T) {
+	c := newCluster(t, options{hosts: 2})
+	c.hosts[0].run("sysctl", "-w", "net.ipv4.conf.all.rp_filter=1")
+	c.hosts[1].run("sysctl", "-w", "net.ipv4.conf.all.rp_filter=2")
+	client := c.plug("client", addr("192.0.2.100"))
+	all := c.replicas(backID, 1, 2)
+	for i, h := range c.hosts {
+		even(t, client.survey("tcp", h.at(80), "192.0.2.100", 2), all, 1)
+		peer := c.hosts[1-i].gateway(ingressSubnet)
+		eventually(t, "an answer to the ping of 'miniswarm doctor'", func() bool {
+			var answered map[netip.Addr]bool
+			h.must(func() (err error) { answered, err = ping.Answering(t.Context(), []netip.Addr{peer}); return err })
+			return answered[peer]
+		})
+	}
+}

@@ -1,0 +1,72 @@
+// Package resolvconf reads the machine's DNS settings, and derives those of containers that use the node's name server.
+package resolvconf
+
+import (
+	"encoding/json"
+	"io/fs"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+)
+
+// Machine is the root directory of a machine. A file that cannot be read has no settings.
+type Machine struct{ Root fs.FS }
+
+// Local returns this machine.
+func Local() Machine { return Machine{os.DirFS("/")} }
+
+const (
+	systemFile = "etc/resolv.conf"
+	// resolvedFile has the servers behind systemd-resolved's 127.0.0.53.
+	resolvedFile = "run/systemd/resolve/resolv.conf"
+	engineFile   = "etc/docker/daemon.json"
+)
+
+// values returns the words of all lines that begin with the keyword.
+func (m Machine) values(file, keyword string) (all []string) {
+	text, _ := fs.ReadFile(m.Root, file)
+	for line := range strings.Lines(string(text)) {
+		if comment := strings.IndexAny(line, "#;"); comment >= 0 {
+			line = line[:comment]
+		}
+		if words := strings.Fields(line); len(words) > 0 && words[0] == keyword {
+			all = append(all, words[1:]...)
+		}
+	}
+	return all
+}
+
+// Servers returns the machine's name servers.
+func (m Machine) Servers() (all []netip.Addr) {
+	for _, text := range append(m.values(systemFile, "nameserver"), m.values(resolvedFile, "nameserver")...) {
+		if a, err := netip.ParseAddr(text); err == nil {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+// ContainerOptions returns the options for a container that asks for own, which may be empty. They are those that the
+// engine would choose, without ndots. If ndots has any value, the engine's resolver does not forward names without a
+// dot, so the node's name server never gets the names of services. The result is never empty, because the engine would
+// then choose again.
+func (m Machine) ContainerOptions(own []string) []string {
+	if len(own) == 0 {
+		var engine struct {
+			Options []string `json:"dns-opts"`
+		}
+		if text, err := fs.ReadFile(m.Root, engineFile); err == nil && json.Unmarshal(text, &engine) == nil {
+			own = engine.Options
+		}
+	}
+	if len(own) == 0 {
+		own = m.values(systemFile, "options")
+	}
+	options := slices.DeleteFunc(strings.Fields(strings.Join(own, " ")),
+		func(o string) bool { return strings.HasPrefix(o, "ndots") })
+	if len(options) == 0 {
+		return []string{"attempts:2"} // the default of all resolvers
+	}
+	return options
+}
