@@ -120,6 +120,9 @@ func bridgeOf(n network.Inspect) ingress.BridgeNetwork {
 // Networks makes and removes the engine's networks for the cluster's networks, on one node. Tasks use it when they
 // are prepared, and the data plane uses it as ingress.Networks. It is safe for concurrent use.
 type Networks struct {
+	// Check may refuse a network before it is made. It may be nil, and must be set before the first call.
+	Check func(ingress.BridgeNetwork) error
+
 	engine Engine
 	nodeID string
 	// busy is full while networks are made or removed, so that two tasks do not make the same one. It is not a
@@ -199,7 +202,15 @@ func (ns *Networks) Make(ctx context.Context, b ingress.BridgeNetwork) (name str
 			return name, err
 		}
 	}
+	if ns.Check != nil {
+		if err := ns.Check(b); err != nil {
+			return "", err
+		}
+	}
 	info, err := ns.engine.Info(ctx)
+	if err == nil && b.Bridge != "" && Rootless(info) {
+		err = ErrRootless
+	}
 	if err != nil {
 		return "", fmt.Errorf("create network %s: %w", b.Name, err)
 	}

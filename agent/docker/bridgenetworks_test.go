@@ -2,6 +2,7 @@ package docker_test
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"testing"
 
@@ -52,6 +53,17 @@ func TestGatewayModeAfterAnEngineUpgrade(t *testing.T) {
 		got, err := e.Networks(t.Context(), docker.LabelNetworkID, "net")
 		if err != nil || len(got) != 1 || got[0].Options[ingress.OptionGatewayMode] != tc.want {
 			t.Errorf("%+v: got %+v, %v", tc, got, err)
+		}
+	}
+}
+
+func TestRootlessEngineWorksOnlyWithoutDataPlane(t *testing.T) {
+	e := fake.New()
+	e.SetInfo(func(i *system.Info) { i.SecurityOptions = []string{"name=rootless"} })
+	for gateway, want := range map[netip.Prefix]error{{}: nil, netip.MustParsePrefix("10.0.1.2/24"): docker.ErrRootless} {
+		_, err := docker.NewNetworks(e, "node").Make(t.Context(), docker.Bridge(swarm.Network{ID: "net"}, gateway))
+		if !errors.Is(err, want) {
+			t.Errorf("gateway %v: got %v, want %v", gateway, err, want)
 		}
 	}
 }

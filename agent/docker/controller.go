@@ -69,7 +69,7 @@ type Runtime struct {
 	Listeners func(pid int) (map[uint16]int, error)
 	Logger    *slog.Logger
 
-	root rootOwner
+	info cachedInfo
 }
 
 // slot waits until a container may be created or started. Call done afterwards.
@@ -97,7 +97,9 @@ type Controller struct {
 	// runningEpoch is the watcher's epoch in which the container was last seen running or was started. Only steps
 	// use it.
 	runningEpoch uint64
-	unhealthy    bool // see wasUnhealthy; only steps use it
+	// extraFiles are the files of the task that are neither secrets nor configs. Only steps use them.
+	extraFiles []File
+	unhealthy  bool // see wasUnhealthy; only steps use it
 
 	mu     sync.Mutex
 	status swarm.ContainerStatus // guarded by mu
@@ -163,6 +165,7 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.adaptDNS(want, node)
 	if err := c.makeFiles(ctx); err != nil {
 		return err
 	}

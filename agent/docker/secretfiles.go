@@ -254,18 +254,21 @@ func withoutQuotes(err error) string {
 // makeFiles writes the files of the task's secrets and configs, unless they exist. It waits for those that the
 // managers have not sent yet.
 func (c *Controller) makeFiles(ctx context.Context) error {
-	if len(secretFilesOf(c.task.Spec.ContainerSpec)) == 0 || c.rt.Files.made(c.task.ID) {
+	if len(secretFilesOf(c.task.Spec.ContainerSpec))+len(c.extraFiles) == 0 || c.rt.Files.made(c.task.ID) {
 		return nil
 	}
 	files, err := render(ctx, c.task, c.rt.Node(), c.rt.Payloads)
 	if err != nil {
 		return err
 	}
-	uid, gid, err := c.rt.root.get(ctx, c.rt.Engine, c.rt.Watcher.Epoch())
+	info, err := c.rt.info.get(ctx, c.rt.Engine, c.rt.Watcher.Epoch())
 	if err != nil {
 		return err
 	}
+	files = append(files, c.extraFiles...)
+	uid, gid := remapped(info)
 	for i := range files {
+		files[i].SELinux = hasSecurityOption(info, "selinux")
 		files[i].UID += uid
 		files[i].GID += gid
 	}
@@ -286,7 +289,7 @@ func (c *Controller) explainMissingFiles(err error) error {
 
 // Discard removes the files of a task whose container will not be started again. The container may still exist.
 func (c *Controller) Discard() error {
-	if len(secretFilesOf(c.task.Spec.ContainerSpec)) == 0 {
+	if c.rt.Files == nil {
 		return nil
 	}
 	return c.rt.Files.remove(c.task.ID)

@@ -16,6 +16,8 @@ type File struct {
 	Data     []byte
 	UID, GID int
 	Mode     fs.FileMode
+	// SELinux is set if containers can read the file only with a label.
+	SELinux bool
 }
 
 // Files stores the secrets and configs of tasks, where the engine can mount them into containers: in one directory
@@ -73,6 +75,11 @@ func writeAll(dir string, files []File) error {
 		path := filepath.Join(dir, file.Name)
 		if err := os.WriteFile(path, file.Data, 0o600); err != nil {
 			return err
+		}
+		if file.SELinux {
+			if err := labelForContainers(path); err != nil {
+				return err
+			}
 		}
 		// The owner must be set first: that clears some bits of the mode.
 		if err := os.Chown(path, file.UID, file.GID); err != nil {

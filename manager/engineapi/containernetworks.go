@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/resolvconf"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
@@ -369,6 +370,10 @@ func (c *containerRequest) replaceNetwork(ref string, at *Attachment) {
 	if len(c.dns) == 0 && at.Resolver.IsValid() {
 		c.dns = []string{at.Resolver.String()}
 		c.host.set("Dns", c.dns)
+		var options []string
+		if c.host.read("DnsOptions", &options) == nil { // the engine refuses anything else
+			c.host.set("DnsOptions", resolvconf.Local().ContainerOptions(options))
+		}
 	}
 }
 

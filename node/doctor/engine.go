@@ -48,6 +48,14 @@ func (m Machine) engine(ctx context.Context) []Finding {
 			" swarm leave', or do not use miniswarm on this machine.",
 			"the engine is part of a Docker Swarm of its own, which uses the same ports and networks"))
 	}
+	if m.DataPlane && docker.Rootless(info) {
+		out = append(out, Broken(check, "Set --engine to the socket of an engine that runs as root.",
+			"%v", docker.ErrRootless))
+	}
+	if m.DataPlane && docker.HidesInternalNames(info.ServerVersion) {
+		out = append(out, Good(check, "containers of 'docker run' on only internal networks find no services with this "+
+			"version (tasks do); 26.1.3 and newer have no such limit"))
+	}
 	return slices.Concat(out, m.engineDisk(info.DockerRootDir), m.mounts())
 }
 

@@ -24,7 +24,8 @@ func TestEngine(t *testing.T) {
 	good := system.Info{
 		ServerVersion: "28.5.2", Driver: "overlay2", CgroupVersion: "2", CgroupDriver: "systemd", LiveRestoreEnabled: true,
 	}
-	old, slow, inSwarm := good, good, good
+	old, slow, inSwarm, rootless := good, good, good, good
+	rootless.SecurityOptions = []string{"name=seccomp,profile=builtin", "name=rootless"}
 	old.ServerVersion, slow.Driver = "19.03.1", "vfs"
 	inSwarm.Swarm.LocalNodeState = swarm.LocalNodeStateActive
 	for _, c := range []struct {
@@ -38,11 +39,13 @@ func TestEngine(t *testing.T) {
 		{"stopped", system.Info{}, errors.New("connection refused"), Failure, "does not answer: connection refused"},
 		{"an old version", old, nil, Warning, "19.03.1"},
 		{"the storage driver vfs", slow, nil, Warning, "vfs"},
+		{"rootless", rootless, nil, Failure, "rootless"},
 		{"in a Docker Swarm", inSwarm, nil, Failure, "Docker Swarm of its own"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := Machine{
 				StateDir:   t.TempDir(),
+				DataPlane:  true,
 				EngineHost: "unix:///nowhere",
 				Engine:     func(context.Context) (system.Info, error) { return c.info, c.err },
 			}
