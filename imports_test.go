@@ -26,12 +26,14 @@ var mayImport = map[string][]string{
 	"internal/enginemock":    {},
 	"internal/logthrottle":   {},
 	"internal/tasklog":       {"cluster/protocol"},
+	"internal/hostrange":     {"cluster"},
+	"internal/resolvconf":    {},
 	"internal/testrun":       {},
 	"cluster":                {},
 	"internal/jobschedule":   {"cluster"},
 	"cluster/protocol":       {"cluster"},
 	"scheduler":              {"cluster"},
-	"orchestrator":           {"cluster", "scheduler"},
+	"orchestrator":           {"cluster", "scheduler", "internal/hostrange"},
 	"simulate":               {"cluster", "scheduler", "orchestrator"},
 	"internal/recording":     {"cluster", "scheduler", "orchestrator", "simulate"},
 	"internal/protoconflict": {},
@@ -39,10 +41,11 @@ var mayImport = map[string][]string{
 		"cluster", "scheduler", "simulate", "manager/engineapi", "cmd/miniswarm/compose", "internal/protoconflict",
 	},
 	"ingress/plan": {"cluster"},
-	"ingress":      {"cluster", "ingress/plan", "internal/logthrottle"},
+	"ingress":      {"cluster", "ingress/plan", "internal/logthrottle", "internal/hostrange", "internal/resolvconf"},
 	"ingress/lb":   {},
 	"raftstore":    {"cluster", "cluster/protocol", "internal/logthrottle"},
 	"agent": {
+		"internal/hostrange", "internal/resolvconf",
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
 		"internal/tasklog",
 	},
@@ -50,6 +53,7 @@ var mayImport = map[string][]string{
 	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
+		"internal/hostrange", "internal/resolvconf",
 		"simulate", "internal/recording", "internal/jobschedule",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity", "manager/backup",
 		"internal/enginedial", "internal/tasklog",
@@ -62,7 +66,7 @@ var mayImport = map[string][]string{
 	"node": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "manager/identity",
 		"manager/dispatcher", "manager/engineapi", "manager/backup", "agent", "ingress", "ingress/plan",
-		"internal/logthrottle", "node/role", "simulate",
+		"internal/logthrottle", "internal/hostrange", "node/role", "simulate",
 	},
 	"lab":                   {},
 	"sim":                   {},
@@ -81,7 +85,7 @@ var mayImport = map[string][]string{
 
 // pure packages, and the packages below them, compute values from values: no I/O, no clock, no goroutines. Of other
 // modules and the standard library they may import only pureImports.
-var pure = []string{"cluster", "scheduler", "orchestrator", "simulate", "ingress/plan"}
+var pure = []string{"internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan"}
 
 var pureImports = []string{
 	"bytes", "cmp", "container/heap", "crypto/sha256", "encoding/base32", "encoding/base64", "encoding/binary",

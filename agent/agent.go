@@ -22,6 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/taskdb"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 )
 
@@ -70,6 +71,8 @@ type Config struct {
 	// without a health check counts as running when it listens on its published ports, and is stopped only after it has
 	// accepted all connections. Nil: such a container counts as running at once, and is stopped at once.
 	Listeners func(pid int) (map[uint16]int, error)
+	// HostRanges returns the addresses that overlay networks must avoid on this machine. It may be nil.
+	HostRanges func() []hostrange.Range
 	// Hostname describes the node until the engine has been reached.
 	Hostname string
 	// Version is miniswarm's version.
@@ -157,6 +160,7 @@ func New(cfg Config) (*Agent, error) {
 	a.reporter = newStatusReporter()
 	a.node = newNodeState(a.recorder)
 	a.describer = newDescriber(cfg.Engine, cfg.Hostname, cfg.TLSInfo, a.log, a.Redescribe)
+	a.describer.hostRanges = cfg.HostRanges
 	a.watcher = docker.NewWatcher(cfg.Engine, cfg.NodeID, a.log)
 	a.watcher.Opened = triggers.Verify.Send
 	a.attached = newAttachedContainers(cfg.Engine, a.networks, a.node, triggers.Clients, a.log)

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/hostrange"
 )
 
 const (
@@ -62,6 +63,8 @@ type describer struct {
 	tls     func() swarm.TLSInfo // may be nil
 	log     *slog.Logger
 	changed func() // called after each change
+	// hostRanges may be nil.
+	hostRanges func() []hostrange.Range
 
 	mu      sync.Mutex
 	current swarm.NodeDescription // guarded by mu
@@ -135,6 +138,9 @@ func (d *describer) ask(ctx context.Context) error {
 		return err
 	}
 	next := describe(info)
+	if d.hostRanges != nil {
+		next = hostrange.With(next, d.hostRanges())
+	}
 	d.mu.Lock()
 	next.TLSInfo = d.current.TLSInfo // Redescribe reports changes of the certificate
 	same := reflect.DeepEqual(next, d.current)

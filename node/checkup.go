@@ -138,7 +138,7 @@ func (m *membership) checkDataPlane(ctx context.Context) []doctor.Finding {
 	if m.mesh == nil {
 		return checkup.NoDataPlane(!m.node.cfg.DataPlane)
 	}
-	return checkup.DataPlane(ctx, m.mesh, m.agent)
+	return append(checkup.DataPlane(ctx, m.mesh, m.agent), m.checkHostNetwork(ctx)...)
 }
 
 // askManagers asks the cluster ports of all other managers, at the same time.

@@ -68,6 +68,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 	c.Findings = slices.Concat(
 		checkup.Quorum(lm.store.Status(), snap),
 		checkup.Nodes(snap),
+		checkup.Subnets(snap),
 		checkup.RootRotation(snap, now),
 		checkup.Versions(c.Nodes),
 		checkup.Services(snap, now),

@@ -40,6 +40,12 @@ func (n *Node) Init(ctx context.Context, req swarm.InitRequest) (string, error) 
 	if err := checkInit(&req); err != nil {
 		return "", err
 	}
+	if err := checkPoolsAreFree(req.DefaultAddrPool, n.hostRanges()); err != nil {
+		return "", err
+	}
+	if err := n.checkEngine(ctx); err != nil {
+		return "", err
+	}
 	if err := n.deleteState(); err != nil {
 		return "", err
 	}
@@ -97,6 +103,7 @@ func (n *Node) createCluster(ctx context.Context, state *statedir.State, req swa
 		unlock:    unlock,
 		req:       req,
 		dataAddr:  state.DataAddr,
+		ranges:    n.hostRanges(),
 		ids:       n.ids,
 		random:    rand.Reader,
 		now:       time.Now(),

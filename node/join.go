@@ -25,6 +25,9 @@ func (n *Node) Join(ctx context.Context, req swarm.JoinRequest) error {
 	if err != nil {
 		return err
 	}
+	if err := n.checkEngine(ctx); err != nil {
+		return err
+	}
 	if err := n.deleteState(); err != nil {
 		return err
 	}

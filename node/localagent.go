@@ -84,6 +84,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 	m.mesh, cfg.Mesh, cfg.Listeners = mesh, m.node.metrics.Mesh(mesh), docker.Listeners
 	m.names = names.New(names.Config{Logger: m.logger})
 	cfg.Names = m.names
+	cfg.HostRanges, networks.Check = m.node.hostRanges, ingress.CheckNewBridge
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/httperr"
 )
@@ -35,6 +36,7 @@ type newCluster struct {
 	unlock            identity.UnlockKey // nil without autolock
 	req               swarm.InitRequest
 	dataAddr          string
+	ranges            []hostrange.Range
 	ids               cluster.IDs
 	random            io.Reader
 	now               time.Time
@@ -53,6 +55,7 @@ func (nc *newCluster) firstObjects(configureCA func(*cluster.Cluster) (*cluster.
 
 	n := &cluster.Node{Role: swarm.NodeRoleManager, DataAddr: nc.dataAddr}
 	n.ID = nc.nodeID
+	n.Description = hostrange.With(n.Description, nc.ranges) // ingress gets its subnet before the agent reports
 	n.Spec.Role, n.Spec.Availability = swarm.NodeRoleManager, nc.req.Availability
 	n.Spec.Labels = map[string]string{}
 	if n.Spec.Availability == "" {

@@ -15,6 +15,9 @@ func (n *Node) statusPages() http.Handler {
 	mux.Handle("GET /healthz", health.NewPage(n.healthChecks))
 	mux.Handle("GET /readyz", health.NewPage(n.readyChecks))
 	mux.HandleFunc("GET /doctor", func(w http.ResponseWriter, r *http.Request) { writeJSON(w, n.checkup(r.Context())) })
+	mux.HandleFunc("GET /doctor/network", func(w http.ResponseWriter, r *http.Request) {
+		writeJSON(w, n.checkNewNode(r.Context()))
+	})
 	mux.HandleFunc("GET /doctor/cluster", func(w http.ResponseWriter, r *http.Request) {
 		lm := n.manager()
 		if lm == nil || lm.manager.Dispatcher() == nil {

@@ -21,6 +21,30 @@ type ipPool struct {
 	// cursor is where the next search begins: after the last allocated address (swarm-semantics.md, 5.3), so that a
 	// freed address is not used again at once.
 	cursor uint32
+	// nodesEnd is the end of the addresses that are reserved for nodes, 0 if none are. nodeCursor is their cursor.
+	nodesEnd, nodeCursor uint32
+}
+
+// nodeAddresses is the number of addresses that a large ingress network reserves for nodes. The host part of a node's
+// address is part of packet marks, in which the rules of Kubernetes use the bits 0x4000 and 0x8000. The reservation
+// ends when either part is full.
+const nodeAddresses = 0x2000
+
+// reserveForNodes reserves the lowest addresses for nodes, if the pool is large enough to have those bits.
+func (p *ipPool) reserveForNodes() {
+	if p.first < nodeAddresses && p.last >= 2*nodeAddresses {
+		p.nodesEnd, p.nodeCursor = nodeAddresses, p.first
+	}
+}
+
+// allocateForNode works like allocate, and prefers the addresses that are reserved for nodes.
+func (p *ipPool) allocateForNode() (cidr string, at uint32, ok bool) {
+	if p.nodesEnd > 0 {
+		if cidr, at, ok = p.allocateBetween(p.first, p.nodesEnd-1, &p.nodeCursor); ok {
+			return cidr, at, true
+		}
+	}
+	return p.allocate()
 }
 
 // newIPPool returns the pool of an allocated subnet; ok is false if the subnet is not IPv4.
@@ -54,16 +78,24 @@ func addrToUint32(a netip.Addr) uint32 {
 
 // allocate returns the next free address in CIDR form, as tasks, nodes and virtual IPs carry it.
 func (p *ipPool) allocate() (cidr string, at uint32, ok bool) {
-	at, ok = p.findFree(p.cursor, p.last)
-	if !ok && p.cursor > p.first {
-		at, ok = p.findFree(p.first, p.cursor-1)
+	cidr, at, ok = p.allocateBetween(max(p.first, p.nodesEnd), p.last, &p.cursor)
+	if !ok && p.nodesEnd > 0 {
+		return p.allocateBetween(p.first, p.nodesEnd-1, &p.nodeCursor)
+	}
+	return cidr, at, ok
+}
+
+func (p *ipPool) allocateBetween(first, last uint32, cursor *uint32) (cidr string, at uint32, ok bool) {
+	at, ok = p.findFree(max(*cursor, first), last)
+	if !ok && *cursor > first {
+		at, ok = p.findFree(first, *cursor-1)
 	}
 	if !ok {
 		return "", 0, false
 	}
 	p.used.put(int(at), true)
-	if p.cursor = at + 1; p.cursor > p.last {
-		p.cursor = p.first
+	if *cursor = at + 1; *cursor > last {
+		*cursor = first
 	}
 	return p.cidr(at), at, true
 }

@@ -2,7 +2,6 @@ package orchestrator
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"reflect"
@@ -54,6 +53,9 @@ func newNetwork(obj *cluster.Network) *network {
 	}
 	for _, c := range obj.IPAMOptions.Configs {
 		if p, ok := newIPPool(c); ok {
+			if obj.Spec.Ingress {
+				p.reserveForNodes()
+			}
 			n.pools = append(n.pools, p)
 		}
 	}
@@ -165,8 +167,14 @@ func (p *Planner) noteSubnet(n *cluster.Network) {
 	if n.VNI < p.lastSubnetVNI || n.IPAMOptions == nil || chosen {
 		return
 	}
-	if s, err := netip.ParsePrefix(n.IPAMOptions.Configs[0].Subnet); err == nil {
+	switch s, err := netip.ParsePrefix(n.IPAMOptions.Configs[0].Subnet); {
+	case err != nil:
+	case s.Bits() == p.subnetBits:
 		p.lastSubnet, p.lastSubnetVNI = s.Masked(), n.VNI
+	case !p.lastSubnet.IsValid():
+		// This is a large ingress network. Other networks get the subnets that they have in Swarm, where ingress has
+		// the first one.
+		p.lastSubnet = netip.PrefixFrom(p.addressPools[0].Addr(), p.subnetBits)
 	}
 }
 
@@ -249,7 +257,7 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 	for i := range ipam.Configs {
 		c := &ipam.Configs[i]
 		if c.Subnet == "" {
-			prefix, ok := x.freeSubnet()
+			prefix, ok := x.freeSubnet(from.Spec.Ingress)
 			if !ok {
 				return nil, errNoSubnet
 			}
@@ -319,41 +327,6 @@ func (p *Planner) networkName(id string) string {
 		return n.obj.Spec.Name
 	}
 	return id
-}
-
-// freeSubnet returns a free subnet from the cluster's address pools: the first one after lastSubnet, or else the first.
-func (p *Planner) freeSubnet() (found netip.Prefix, ok bool) {
-	// Subnets of the default size are looked up in the map; subnets of other sizes must be compared one by one.
-	var odd []netip.Prefix
-	for s := range p.subnets {
-		if s.Bits() != p.subnetBits {
-			odd = append(odd, s)
-		}
-	}
-	behind := !p.lastSubnet.IsValid()
-	for _, pool := range p.addressPools {
-		if !pool.Addr().Is4() || pool.Bits() > p.subnetBits {
-			continue
-		}
-		base, step := uint64(addrToUint32(pool.Addr())), uint64(1)<<(32-p.subnetBits)
-		for at := base; at < base+uint64(1)<<(32-pool.Bits()); at += step {
-			var b [4]byte
-			binary.BigEndian.PutUint32(b[:], uint32(at))
-			s := netip.PrefixFrom(netip.AddrFrom4(b), p.subnetBits)
-			if ok && !behind && s != p.lastSubnet {
-				continue
-			}
-			_, taken := p.subnets[s]
-			switch free := !taken && !slices.ContainsFunc(odd, s.Overlaps); {
-			case free && behind:
-				return s, true
-			case free && !ok:
-				found, ok = s, true
-			}
-			behind = behind || s == p.lastSubnet
-		}
-	}
-	return found, ok
 }
 
 // freeVNI returns the VXLAN id that the network asks for, otherwise the next one that was never used.

@@ -41,12 +41,14 @@ func (x *pass) attachNode(n *node, net *network) bool {
 			return true
 		}
 	}
-	addr := x.bookAddress(net)
-	if addr == "" {
-		return false
+	for _, pool := range net.pools {
+		if addr, at, ok := pool.allocateForNode(); ok {
+			x.booked = append(x.booked, booking{pool, at})
+			have[net.obj.ID] = addr
+			return true
+		}
 	}
-	have[net.obj.ID] = addr
-	return true
+	return false
 }
 
 // noteMissingIngressAddr remembers that a node has no address on ingress, so that it gets one when an address becomes

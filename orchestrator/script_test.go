@@ -300,6 +300,10 @@ func (s *sim) networkCommand(args []string) error {
 			switch k, v, _ := strings.Cut(a, "="); k {
 			case "ingress":
 				n.Spec.Ingress = true
+				if c := s.state.Snapshot().Cluster(); n.ID == "ingress" && (c == nil || len(c.DefaultAddrPool) == 0) {
+					// Short addresses keep the scripts readable. subnets_test.go tests the choice of this subnet.
+					n.Spec.IPAMOptions = &swarm.IPAMOptions{Configs: []swarm.IPAMConfig{{Subnet: "10.0.0.0/24"}}}
+				}
 			case "driver":
 				n.Spec.DriverConfiguration = &swarm.Driver{Name: v}
 			case "subnet":

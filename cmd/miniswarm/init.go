@@ -122,6 +122,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	defer printHostWarnings(ctx, e, cl)
 	fmt.Fprintf(e.stdout, "Swarm initialized: current node (%s) is now a manager.\n\n", id)
 	if err := printJoinCommand(ctx, e, cl, swarm.NodeRoleWorker); err != nil {
 		return err

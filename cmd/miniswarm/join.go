@@ -74,5 +74,6 @@ func runJoin(e *env, c *cli.Context) error {
 		role = swarm.NodeRoleManager
 	}
 	fmt.Fprintf(e.stdout, "This node joined a swarm as a %s.\n", role)
+	printHostWarnings(c.Context, e, cl)
 	return nil
 }

@@ -28,6 +28,7 @@ func (s *Server) addNodePages() {
 		s.socket.Handle("GET "+page, s.cfg.About)
 	}
 	s.socket.Handle("GET /miniswarm/doctor", http.StripPrefix("/miniswarm", s.cfg.About))
+	s.socket.Handle("GET /miniswarm/doctor/network", http.StripPrefix("/miniswarm", s.cfg.About))
 	clusterDoctor := func(_ Control, w http.ResponseWriter, r *http.Request) error {
 		http.StripPrefix("/miniswarm", s.cfg.About).ServeHTTP(w, r)
 		return nil

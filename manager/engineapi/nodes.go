@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -21,6 +22,7 @@ import (
 // clientNode returns a node as clients see it. A manager's status comes from the raft group.
 func clientNode(c Control, n *cluster.Node) swarm.Node {
 	out := n.Node
+	out.Description = hostrange.With(out.Description, nil)
 	if out.Spec.Labels == nil {
 		out.Spec.Labels = map[string]string{}
 	}

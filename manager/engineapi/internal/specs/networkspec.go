@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
@@ -133,6 +134,10 @@ func validateIPAM(snap *cluster.Snapshot, ipam *swarm.IPAMOptions) error {
 		// Swarm checks this only when it allocates; the network's tasks then wait for ever without an error.
 		if other := overlapping(snap, subnet); other != "" {
 			return httpapi.InvalidArgumentf("ipam configuration: subnet %s overlaps with network %s", cfg.Subnet, other)
+		}
+		if used := hostrange.Conflict(snap, subnet); used != "" {
+			return httpapi.InvalidArgumentf("ipam configuration: subnet %s overlaps with %s; "+
+				"choose another subnet, or leave it out to get a free one", cfg.Subnet, used)
 		}
 	}
 	if len(ipam.Configs) > 1 {

@@ -1,0 +1,30 @@
+package checkup
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+// Firewalls checks whether this machine's firewalls allow the cluster's traffic. manager is invalid on a worker.
+func Firewalls(ctx context.Context, mesh *ingress.Mesh, manager netip.AddrPort) (out []doctor.Finding) {
+	const check = "firewall"
+	blocked, err := mesh.CheckFirewalls(ctx, manager)
+	for _, b := range blocked {
+		cure := "Run '" + b.Command + "'."
+		if strings.Contains(b.Traffic, " from ") {
+			cure += " If strangers can reach this machine, limit the rule to the nodes' addresses."
+		}
+		out = append(out, doctor.Bad(check, cure, "%s blocks %s", b.Firewall, b.Traffic))
+	}
+	switch {
+	case err != nil: // rules that use an ipset cannot be copied, and that is no fault of theirs
+		out = append(out, doctor.Good(check, "not checked: %v", err))
+	case len(out) == 0:
+		out = append(out, doctor.Good(check, "no firewall on this machine blocks the cluster's traffic"))
+	}
+	return out
+}

@@ -1,0 +1,102 @@
+package checkup
+
+import (
+	"fmt"
+	"net/netip"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/hostrange"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+const checkSubnets = "subnets"
+
+// moveNetwork says how a network gets another subnet.
+func moveNetwork(name string, isIngress bool) string {
+	if isIngress {
+		return fmt.Sprintf("Create the network again; published ports are closed meanwhile. "+
+			"1. Run 'miniswarm service update --publish-rm PORT SERVICE' for each published port. "+
+			"2. Run 'miniswarm network rm %[1]s' and 'miniswarm network create -d overlay --ingress %[1]s'. "+
+			"3. Publish the ports again.", name)
+	}
+	return fmt.Sprintf("1. Run 'miniswarm network create -d overlay NEW'. "+
+		"2. Run 'miniswarm service update --network-add NEW' for all services on the network, then the same with "+
+		"'--network-rm %[1]s'. 3. Run 'miniswarm network rm %[1]s'.", name)
+}
+
+// LocalSubnets compares the networks of this node with the routes, addresses and name servers that it has now.
+func LocalSubnets(mesh *ingress.Mesh) (out []doctor.Finding) {
+	overlaps, err := mesh.Overlaps()
+	if err != nil {
+		return []doctor.Finding{doctor.Bad(checkSubnets, "Run 'miniswarm doctor' again.", "%v", err)}
+	}
+	for _, e := range overlaps {
+		finding := doctor.Bad
+		if e.With.Essential() {
+			finding = doctor.Broken
+		}
+		out = append(out, finding(checkSubnets, moveNetwork(e.Network, e.Ingress), "%v", e))
+	}
+	if len(out) == 0 {
+		out = append(out, doctor.Good(checkSubnets, "no network overlaps with this machine's routes or name servers"))
+	}
+	return out
+}
+
+// Subnets finds networks that are almost full, and the overlaps that nodes do not find themselves: with networks that
+// they do not have yet, and those of nodes of the first release.
+func Subnets(snap *cluster.Snapshot) (out []doctor.Finding) {
+	ranges := map[*cluster.Node][]hostrange.Range{}
+	for n := range snap.Nodes() {
+		ranges[n] = hostrange.Of(n)
+	}
+	used := usedAddresses(snap)
+	for net := range snap.Networks() {
+		if net.Local() || net.IPAMOptions == nil || len(net.IPAMOptions.Configs) == 0 {
+			continue
+		}
+		subnet, err := netip.ParsePrefix(net.IPAMOptions.Configs[0].Subnet)
+		if err != nil || !subnet.Addr().Is4() {
+			continue
+		}
+		cure := moveNetwork(net.Spec.Name, net.Spec.Ingress)
+		for n := range snap.Nodes() {
+			found := hostrange.Overlapping(ranges[n], subnet)
+			if len(found) > 0 && (n.Attachments[net.ID] == "" || !hostrange.Reported(n)) {
+				out = append(out, doctor.Bad(checkSubnets, cure, "subnet %v of network %s overlaps with %v of node %s",
+					subnet, net.Spec.Name, found[0], Name(n)))
+				break
+			}
+		}
+		const reserved = 3 // the first address, the last one and the gateway
+		if size := int64(1)<<(32-subnet.Bits()) - reserved; used[net.ID] > size*9/10 {
+			out = append(out, doctor.Bad(checkSubnets, cure+" Give the new network a larger --subnet.",
+				"network %s uses %d of its %d addresses", net.Spec.Name, used[net.ID], size))
+		}
+	}
+	return out
+}
+
+// usedAddresses counts the addresses of nodes, services and tasks, by network id.
+func usedAddresses(snap *cluster.Snapshot) map[string]int64 {
+	used := map[string]int64{}
+	for n := range snap.Nodes() {
+		for id := range n.Attachments {
+			used[id]++
+		}
+	}
+	for s := range snap.Services() {
+		for _, vip := range s.Endpoint.VirtualIPs {
+			used[vip.NetworkID]++
+		}
+	}
+	for t := range snap.Tasks() {
+		for _, a := range t.NetworksAttachments {
+			if !cluster.Terminal(t.Status.State) {
+				used[a.Network.ID] += int64(len(a.Addresses))
+			}
+		}
+	}
+	return used
+}
