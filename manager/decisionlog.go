@@ -32,19 +32,25 @@ func (l *decisionLog) add(ds []orchestrator.Decision) {
 	}
 }
 
-// ofTask returns the kept decisions about a task, oldest first.
-func (l *decisionLog) ofTask(taskID string) []orchestrator.Decision {
+// ofTask returns the kept decisions about a task, oldest first. The id of its service, if known, shortens the search.
+func (l *decisionLog) ofTask(serviceID, taskID string) []orchestrator.Decision {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []orchestrator.Decision
 	for i := range l.ring {
-		d := l.ring[(l.next+i)%len(l.ring)]
-		if slices.Contains(d.Tasks, taskID) {
-			out = append(out, d)
+		d := &l.ring[(l.next+i)%len(l.ring)]
+		if (serviceID == "" || d.ServiceID == "" || d.ServiceID == serviceID) && slices.Contains(d.Tasks, taskID) {
+			out = append(out, *d)
 		}
 	}
 	return out
 }
 
 // Decisions returns the decisions about a task that this manager still has in memory, oldest first.
-func (m *Manager) Decisions(taskID string) []orchestrator.Decision { return m.decisions.ofTask(taskID) }
+func (m *Manager) Decisions(taskID string) []orchestrator.Decision {
+	serviceID := ""
+	if t := m.cfg.Store.Snapshot().Task(taskID); t != nil {
+		serviceID = t.ServiceID
+	}
+	return m.decisions.ofTask(serviceID, taskID)
+}

@@ -6,7 +6,9 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime/debug"
+	"sync/atomic"
 
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/explain"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
@@ -31,6 +33,8 @@ type Server struct {
 	socket *http.ServeMux
 	// dryRuns has an element while a dry run is simulated: each needs a copy of the whole state.
 	dryRuns chan struct{}
+	// explainIndex is nil unless this manager leads a large cluster.
+	explainIndex atomic.Pointer[explain.Index]
 }
 
 // New returns a Server. It does not connect to anything yet.

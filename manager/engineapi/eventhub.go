@@ -68,6 +68,9 @@ func (h *eventHub) subscribe() (past []events.Message, next <-chan events.Messag
 // Run publishes the events of the cluster while this node is a manager, until ctx ends. Without Run, /events has only
 // the events of the engine.
 func (s *Server) Run(ctx context.Context) error {
+	var indexing sync.WaitGroup
+	defer indexing.Wait()
+	indexing.Go(func() { s.keepExplainIndex(ctx) })
 	for {
 		if c, err := s.cfg.Local.Control(); err == nil {
 			s.publishChanges(ctx, c)

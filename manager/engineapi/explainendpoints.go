@@ -63,11 +63,11 @@ func (s *Server) explainService(c Control, w http.ResponseWriter, r *http.Reques
 	if err != nil {
 		return err
 	}
-	e := explain.New(snap, c.Decisions, time.Now())
 	if httpapi.Flag(r, "summary") {
-		httpapi.WriteJSON(w, http.StatusOK, struct{ Text string }{e.Summary(svc, limit)})
+		text := s.explainIndex.Load().Summary(snap, c.Decisions, svc, limit)
+		httpapi.WriteJSON(w, http.StatusOK, struct{ Text string }{text})
 	} else {
-		httpapi.WriteJSON(w, http.StatusOK, e.Service(svc, limit, compact))
+		httpapi.WriteJSON(w, http.StatusOK, explain.New(snap, c.Decisions, time.Now()).Service(svc, limit, compact))
 	}
 	return nil
 }

@@ -248,6 +248,8 @@ func (c *fakeControl) setLeader(self bool, nodeID, addr string) {
 func (c *fakeControl) Forward(nodeID string) http.RoundTripper { return c.forward(nodeID) }
 
 func (c *fakeControl) Stale() (*cluster.Snapshot, time.Duration, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	return c.state.Snapshot(), 12300 * time.Millisecond, c.leader != ""
 }
 

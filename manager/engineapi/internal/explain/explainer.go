@@ -58,6 +58,7 @@ type Explainer struct {
 	decisions func(taskID string) []orchestrator.Decision
 	accounts  *scheduler.Accounts
 	now       time.Time
+	current   map[string]int // from an Index; nil without one
 }
 
 // New returns an Explainer. It reads all nodes and tasks of the cluster, which takes much longer than to explain a
@@ -103,6 +104,10 @@ func (e *Explainer) Summary(svc *cluster.Service, limit int) string {
 func (e *Explainer) service(svc *cluster.Service, limit int, compact bool, explain func(*cluster.Task) Task) Service {
 	out := Service{Service: objects.ClientService(svc), Tasks: []Task{}}
 	for t := range e.snap.TasksOfService(svc.ID) {
+		if e.current != nil && out.Omitted > 0 {
+			out.Omitted = max(e.current[svc.ID]-len(out.Tasks), 1)
+			break
+		}
 		switch {
 		case !isCurrent(t):
 		case len(out.Tasks) == min(limit, MaxTasks):
@@ -156,6 +161,9 @@ func (e *Explainer) unsuitableNodes(svc *cluster.Service) (out []NodeLack) {
 func (e *Explainer) nextReplica(svc *cluster.Service) *cluster.Task {
 	slot := 1
 	for t := range e.snap.TasksOfService(svc.ID) { // in the order of their slots
+		if e.current != nil {
+			break // a summary does not depend on the slot
+		}
 		if t.Wanted() && t.Slot == slot {
 			slot++
 		}

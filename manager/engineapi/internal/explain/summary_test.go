@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -76,16 +77,25 @@ func TestSummaryNamesTheFailedNode(t *testing.T) {
 func BenchmarkSummary(b *testing.B) {
 	for _, services := range []int{1, 1000} {
 		b.Run(fmt.Sprint("services=", services), func(b *testing.B) {
-			snap := snapshotOf(b, runningCluster(1000, services, 100_000/services))
+			all := runningCluster(1000, services, 100_000/services)
+			// The tasks of a real cluster are scattered in memory.
+			rand.New(rand.NewPCG(1, 1)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+			for i, o := range all {
+				if t, ok := o.(*cluster.Task); ok {
+					all[i] = new(*t)
+				}
+			}
+			snap := snapshotOf(b, all)
 			var placed []string
-			for t := range snap.Tasks() {
+			for t := range snap.TasksOfService(snap.ServiceNamed("web0").ID) {
 				placed = append(placed, t.ID)
 			}
-			decisions := func(id string) []orchestrator.Decision { // the leader searches its records
+			decisions := func(id string) []orchestrator.Decision { // the leader searches the service's records
 				return []orchestrator.Decision{{Kind: orchestrator.Place, Tasks: placed[slices.Index(placed, id):]}}
 			}
+			index := NewIndex(snap)
 			for b.Loop() {
-				New(snap, decisions, time.Now()).Summary(snap.ServiceNamed("web0"), DefaultTasks)
+				index.Summary(snap, decisions, snap.ServiceNamed("web0"), DefaultTasks)
 			}
 		})
 	}

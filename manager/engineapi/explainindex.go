@@ -1,0 +1,60 @@
+package engineapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/explain"
+)
+
+const (
+	// indexedTasks is the size of a cluster from which on reading all its tasks makes "service explain" slow.
+	indexedTasks = 10_000
+	// indexPause is the pause between two looks at the size, and after a watch that has lagged.
+	indexPause = 5 * time.Second
+)
+
+// keepExplainIndex keeps an index for explanations while this manager leads a large cluster, until ctx ends.
+func (s *Server) keepExplainIndex(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(indexPause):
+		}
+		if c, err := s.cfg.Local.Control(); err == nil && needsIndex(c) {
+			s.followForIndex(ctx, c)
+		}
+	}
+}
+
+func needsIndex(c Control) bool {
+	snap, _, _ := c.Stale()
+	if snap.Len(cluster.KindTask) < indexedTasks {
+		return false
+	}
+	self, _, _ := c.Leader()
+	return self
+}
+
+func (s *Server) followForIndex(ctx context.Context, c Control) {
+	start, changes, stop := c.Watch()
+	defer stop()
+	index := explain.NewIndex(start)
+	s.explainIndex.Store(index)
+	defer s.explainIndex.Store(nil)
+	tick := time.NewTicker(indexPause)
+	defer tick.Stop()
+	for goOn := true; goOn; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			goOn = needsIndex(c)
+		case batch, ok := <-changes:
+			index.Observe(batch)
+			goOn = ok
+		}
+	}
+}
