@@ -555,7 +555,8 @@ func TestHelloDescribesTheNode(t *testing.T) {
 					{Type: "Volume", Name: "local"},
 				},
 			}}
-		if d := cmp.Diff(m.heard().hellos, []protocol.Hello{{Description: want, DataPlane: true, BackendChanges: true, Version: "test"}}); d != "" {
+		hello := protocol.Hello{Description: want, DataPlane: true, BackendChanges: true, LogStream: true, Version: "test"}
+		if d := cmp.Diff(m.heard().hellos, []protocol.Hello{hello}); d != "" {
 			t.Error(d)
 		}
 		w.engine.SetInfo(func(info *system.Info) { info.NCPU = 4 })

@@ -217,8 +217,8 @@ func TestTranslateRefuses(t *testing.T) {
 			mount.Mount{Type: "odd", Target: "/d"}),
 		"invalid bind mount source, must be an absolute path: vm1": bind(
 			mount.Mount{Type: "bind", Source: "{{.Node.Hostname}}", Target: "/d"}),
-		`expanding env failed: expanding env "A={{.Nope}}": template: expansion:1`: {Env: []string{"A={{.Nope}}"}},
-		"expanding hostname failed": {Hostname: "{{"},
+		`expanding env failed: expanding env "A": template: expansion:1`: {Env: []string{"A={{.Nope}}"}},
+		"expanding hostname failed":                                      {Hostname: "{{"},
 		`expanding mounts failed: expanding mount source "{{.Service.Labels.nope}}": template: expansion:1`: bind(
 			mount.Mount{Type: "bind", Source: "{{.Service.Labels.nope}}", Target: "/d"}),
 	} {

@@ -100,7 +100,7 @@ func TestContainersOnClusterNetworks(t *testing.T) {
 	for _, c := range []struct{ path, body, engine, managers string }{
 		{"/v1.41/containers/create?name=x", `{"Image":"app","Future":1.50,"HostConfig":{"NetworkMode":"front",` +
 			`"Memory":9007199254740993},"NetworkingConfig":{"EndpointsConfig":{"front":{"Aliases":["www"]}}}}`,
-			`/v1.41/containers/create?name=x {"Future":1.50,"HostConfig":{"Dns":["10.0.1.2"],` +
+			`/v1.41/containers/create?name=x {"Future":1.50,"HostConfig":{"Dns":["10.0.1.2"],"DnsOptions":["attempts:2"],` +
 				`"Memory":9007199254740993,"NetworkMode":"front-1"},"Image":"app",` +
 				`"NetworkingConfig":{"EndpointsConfig":{"front-1":{"Aliases":["www"],"IPAMConfig":{"IPv4Address":"10.0.1.5"}}}}}`,
 			`front [x www] "" ""` + "\ndone"},
@@ -112,7 +112,7 @@ func TestContainersOnClusterNetworks(t *testing.T) {
 			`front [] "" ""` + "\ndone"},
 		{"/containers/create", `{"HostConfig":{"NetworkMode":"mine"},` +
 			`"NetworkingConfig":{"EndpointsConfig":{"front":{"IPAMConfig":{"IPv4Address":"10.0.1.99"}},"mine":{}}}}`,
-			`/containers/create {"HostConfig":{"Dns":["10.0.1.2"],"NetworkMode":"mine"},` +
+			`/containers/create {"HostConfig":{"Dns":["10.0.1.2"],"DnsOptions":["attempts:2"],"NetworkMode":"mine"},` +
 				`"NetworkingConfig":{"EndpointsConfig":{"front-1":{"IPAMConfig":{"IPv4Address":"10.0.1.99"}},"mine":{}}}}`,
 			`front [] "" "10.0.1.99"` + "\ndone"},
 		{"/networks/front/connect", `{"Container":"c1","EndpointConfig":{"Aliases":["a"]}}`,
