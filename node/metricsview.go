@@ -19,6 +19,7 @@ func (n *Node) metricsView() *metrics.View {
 	}
 	st := m.agent.Status()
 	v.Agent = &st
+	v.Total, v.Reserved = m.agent.Resources()
 	if m.mesh != nil {
 		stats := m.mesh.Stats()
 		v.DataPlane = &stats

@@ -37,6 +37,8 @@ type Simulation struct {
 //
 // more is called before each pass; the simulation ends when it returns false. The first pass costs as much as the
 // cluster is large, the others as much as they change.
+//
+// Deprecated: use package simulate.
 func Simulate(st *cluster.State, now time.Time, ids cluster.IDs, more func() bool) Simulation {
 	p := New(Options{})
 	p.Reset(st.Snapshot())

@@ -77,9 +77,16 @@ func (d *Decision) writeFull(b *strings.Builder) {
 		b.WriteString("the table does not count this task itself\n")
 	}
 	b.WriteByte('\n')
-	d.writeRanking(b)
+	b.WriteString(d.Tables())
+}
+
+// Tables returns the two tables of the full form: the ranking, and the results of the filters.
+func (d *Decision) Tables() string {
+	var b strings.Builder
+	d.writeRanking(&b)
 	b.WriteByte('\n')
-	d.writeFilters(b)
+	d.writeFilters(&b)
+	return b.String()
 }
 
 // writeRanking writes a table of the nodes with the values that rank them.

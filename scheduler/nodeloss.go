@@ -15,17 +15,20 @@ import (
 type Shortage struct {
 	Service  string
 	Replicas int
-	// Reason is Swarm's text: "no suitable node (...)".
-	Reason string
+	// Volume is the local volume that the replicas would wait for, "" if no other node is suitable.
+	Volume string
 }
 
 // NodeLosses yields each ready node, with the replicas that would find no other node if it failed. The cost for a node
-// depends on its tasks, not on the size of the cluster.
-func NodeLosses(snap *cluster.Snapshot, now time.Time) iter.Seq2[*cluster.Node, []Shortage] {
+// depends on its tasks, not on the size of the cluster. volume returns the volume that keeps the replicas of a service
+// on their nodes, "" if they may move.
+func NodeLosses(
+	snap *cluster.Snapshot, now time.Time, volume func(*cluster.Service) string,
+) iter.Seq2[*cluster.Node, []Shortage] {
 	return func(yield func(*cluster.Node, []Shortage) bool) {
 		a := FromSnapshot(snap)
 		for n := range snap.Nodes() {
-			if n.Status.State == swarm.NodeStateReady && !yield(n, a.withoutNode(snap, n, now)) {
+			if n.Status.State == swarm.NodeStateReady && !yield(n, a.withoutNode(snap, n, now, volume)) {
 				return
 			}
 		}
@@ -33,7 +36,9 @@ func NodeLosses(snap *cluster.Snapshot, now time.Time) iter.Seq2[*cluster.Node, 
 }
 
 // withoutNode places the replicas of a node elsewhere, the oldest service first as the orchestrator does.
-func (a *Accounts) withoutNode(snap *cluster.Snapshot, n *cluster.Node, now time.Time) (short []Shortage) {
+func (a *Accounts) withoutNode(
+	snap *cluster.Snapshot, n *cluster.Node, now time.Time, volume func(*cluster.Service) string,
+) (short []Shortage) {
 	down := *n
 	down.Status.State = swarm.NodeStateDown
 	a.SetNode(&down)
@@ -59,8 +64,10 @@ func (a *Accounts) withoutNode(snap *cluster.Snapshot, n *cluster.Node, now time
 		return cmp.Or(x.CreatedAt.Compare(y.CreatedAt), cmp.Compare(x.ID, y.ID))
 	})
 	for _, s := range services {
-		if res := a.Place(groups[s], now); res.Explanation != "" {
-			short = append(short, Shortage{s.Spec.Name, groups[s].N - len(res.Placements), res.Explanation})
+		if name := volume(s); name != "" {
+			short = append(short, Shortage{s.Spec.Name, groups[s].N, name})
+		} else if res := a.Place(groups[s], now); res.Explanation != "" {
+			short = append(short, Shortage{s.Spec.Name, groups[s].N - len(res.Placements), ""})
 		}
 	}
 	a.Rollback()

@@ -35,15 +35,22 @@ type lineGroup struct {
 type lineGroups struct {
 	byKey map[lineKey]*lineGroup
 	order []*lineGroup
+	// lines counts the groups of each kind and service.
+	lines map[lineKey]int
 }
 
 func (gs *lineGroups) add(key lineKey, subject, taskID, nodeID string) {
 	if key.text == "" {
 		return
 	}
+	topic := lineKey{kind: key.kind, service: key.service}
+	if key.kind == string(orchestrator.Restart) && gs.byKey[key] == nil && gs.lines[topic] >= maxNodeLines {
+		key.text = "replaced as well" // each lost node is a reason of its own
+	}
 	g := gs.byKey[key]
 	if g == nil {
 		g = &lineGroup{lineKey: key}
+		gs.lines[topic]++
 		gs.byKey[key], gs.order = g, append(gs.order, g)
 	}
 	g.subjects, g.nodes = append(g.subjects, subject), append(g.nodes, nodeID)
@@ -58,7 +65,7 @@ func (f *Frame) Lines() []Line {
 	for _, note := range f.Notes {
 		lines = append(lines, Line{Kind: "event", Text: note})
 	}
-	gs := lineGroups{byKey: make(map[lineKey]*lineGroup)}
+	gs := lineGroups{byKey: make(map[lineKey]*lineGroup), lines: make(map[lineKey]int)}
 	for i := range f.Decisions {
 		f.addDecision(&gs, &f.Decisions[i])
 	}
@@ -105,7 +112,7 @@ func (f *Frame) addDecision(gs *lineGroups, d *orchestrator.Decision) {
 		gs.add(key, s.Spec.Name, "", "")
 	}
 	if d.Kind == orchestrator.Place && d.Placement != nil {
-		key.text = "placed: " + placementReason(d.Placement)
+		key.text = placementReason(d.Placement)
 	}
 	for _, id := range d.Tasks {
 		t := f.task(id)
@@ -113,15 +120,15 @@ func (f *Frame) addDecision(gs *lineGroups, d *orchestrator.Decision) {
 			continue
 		}
 		name := TaskName(f.Snapshot, t)
-		if d.Kind == orchestrator.Place && d.Placement != nil && len(d.Tasks) <= maxPlacementLines {
+		if d.Kind == orchestrator.Place && d.Placement != nil && len(d.Tasks) <= maxNodeLines {
 			key.text = "placed on " + NodeName(f.Snapshot, t.NodeID) + nodeLoad(d.Placement, t.NodeID)
 		}
 		gs.add(key, name, id, t.NodeID)
 	}
 }
 
-// maxPlacementLines is the size of the largest group for which each node gets a line.
-const maxPlacementLines = 8
+// maxNodeLines is how many nodes get a line of their own when tasks of a service are placed or replaced.
+const maxNodeLines = 8
 
 func placementReason(d *scheduler.Decision) string {
 	if d.Strategy == scheduler.Pack {
@@ -192,6 +199,8 @@ func taskChange(old, t *cluster.Task) string {
 	switch state := t.Status.State; {
 	case state == old.Status.State || cluster.Before(state, swarm.TaskStateRunning):
 		return ""
+	case state == swarm.TaskStateShutdown && t.DesiredState == swarm.TaskStateShutdown:
+		return "old task stopped"
 	case state == swarm.TaskStateShutdown:
 		return "stopped"
 	case t.Status.Err != "":

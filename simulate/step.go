@@ -54,8 +54,8 @@ func (w *World) Until(t time.Time) iter.Seq[Frame] {
 	}
 }
 
-// Settled reports whether nothing is under way. What only the calendar causes does not count, such as the next run of
-// a scheduled job; [World.Until] plays that too.
+// Settled reports whether nothing is under way. It does not count that the tasks of a lost node are given up after a
+// day; [World.Until] plays that too.
 func (w *World) Settled() bool {
 	switch {
 	case len(w.agenda) > 0 || w.nextTimer() != nil:
@@ -66,6 +66,8 @@ func (w *World) Settled() bool {
 		return false
 	case w.wake.IsZero():
 		return true
+	case w.wake.Sub(w.now) <= time.Minute: // the usual delays, without a look at all tasks
+		return false
 	}
 	snap := w.Snapshot()
 	for s := range snap.Services() {
@@ -172,15 +174,17 @@ func (w *World) expireTimers() {
 	w.store(changes...)
 }
 
-// pass runs the orchestrator once. A pass without changes leaves the seed, so that a clone draws the same ids.
+// pass runs the orchestrator once. A pass without new tasks leaves the seed, so that a clone draws the same ids.
 func (w *World) pass() {
 	plan := w.planner.Next(w.Snapshot(), w.now, cluster.SeededIDs(w.seed))
 	w.passDue, w.wake = false, plan.Wake
 	if !w.wake.After(w.now) {
 		w.wake = time.Time{}
 	}
-	if len(plan.Changes) > 0 {
+	if slices.ContainsFunc(plan.Changes, func(c cluster.Change) bool { return c.Action == cluster.Create }) {
 		w.seed++
+	}
+	if len(plan.Changes) > 0 {
 		w.frame.Before, w.frame.Decisions = w.Snapshot(), plan.Decisions
 		w.store(plan.Changes...)
 	}

@@ -145,6 +145,15 @@ func (w *World) expectReport(t *cluster.Task) {
 	}
 }
 
+// ReportNow lets the tasks that are starting or stopping reach their next state at once.
+func (w *World) ReportNow() {
+	for _, t := range w.timers.byTime.Items() {
+		if t.kind == taskReport {
+			w.timers.set(timer{t.timerKey, w.now, t.state})
+		}
+	}
+}
+
 // appendReport appends the change with which the leader stores the task's next state.
 func (w *World) appendReport(changes []cluster.Change, t *cluster.Task) []cluster.Change {
 	r := w.nextReport(t)

@@ -42,12 +42,12 @@ func Why(frames []Frame, taskID string) (Explanation, error) {
 		}
 		last = cmp.Or(last, f)
 		for k, d := range slices.Backward(f.Decisions) {
-			switch at := slices.Index(d.Tasks, taskID); {
-			case at < 0 || d.Kind == orchestrator.Wait:
+			switch {
+			case !slices.Contains(d.Tasks, taskID) || d.Kind == orchestrator.Wait:
 			case d.Kind != orchestrator.Place && f.Before.Task(taskID) == nil:
 				e.Cause = d.Reason
-			case d.Kind == orchestrator.Place && d.Placement != nil && !e.AsDecided:
-				e.asDecided(f, k, at, t)
+			case d.Kind == orchestrator.Place && !e.AsDecided:
+				e.asDecided(f, k, t)
 			}
 		}
 	}
@@ -66,33 +66,122 @@ func Why(frames []Frame, taskID string) (Explanation, error) {
 	return e, nil
 }
 
-// asDecided explains task i of decision k. It leaves e as it is if the scheduler does not choose the same node again,
-// as may happen with a recording of another version.
-func (e *Explanation) asDecided(f *Frame, k, i int, t *cluster.Task) {
-	short := f.Decisions[k].Placement
-	a := accountsAt(f, k)
-	for nodeID, n := range short.Failing {
-		a.SetFailures([]scheduler.Failures{{
-			ServiceID: t.ServiceID, SpecVersion: t.SpecVersion.Index, NodeID: nodeID,
-			Times: slices.Repeat([]time.Time{short.Time}, min(max(n, 0), MaxTasks)),
-		}})
+// asDecided explains a task that decision k of the frame has placed.
+func (e *Explanation) asDecided(f *Frame, k int, t *cluster.Task) {
+	e.Task, e.NodeID, e.Time, e.AsDecided = TaskName(f.Snapshot, t), t.NodeID, f.Time, true
+	if f.Pass != nil {
+		e.Time = f.Pass.Time
 	}
 	bare := *t
 	bare.NodeID, bare.NetworksAttachments, bare.GenericResources = "", nil, nil
-	g := scheduler.Group{Task: &bare, N: min(short.Wanted, f.Snapshot.Len(cluster.KindTask))}
-	d := a.ExplainInGroup(g, i, short.Time)
-	if len(d.Winners) == 0 || d.Winners[0].NodeID != t.NodeID {
+	if f.Decisions[k].Placement != nil && e.placeAgain(f, k, &bare) {
 		return
 	}
-	e.Task, e.NodeID, e.Time, e.AsDecided = TaskName(f.Snapshot, t), t.NodeID, short.Time, true
-	e.Decision, e.Alternatives = d, a.Alternatives(g, i, short.Time)
-	e.Summary = fmt.Sprintf("%s went to %s: %s.", e.Task, NodeName(f.Before, t.NodeID), d.Why)
+	// The task's node was given, or the recording is of a version that ranks otherwise.
+	d := accountsAt(f, k, e.Time).Explain(&bare, e.Time)
+	d.Why, d.Explanation, d.Winners = "it was "+f.Decisions[k].Reason, "", nil
+	if perNode(t) {
+		d.Why = globalReason
+	}
+	for i := range d.Table {
+		d.Table[i].Winner = d.Table[i].NodeID == t.NodeID
+	}
+	e.Decision, e.Summary = d, fmt.Sprintf("%s went to %s: %s.", e.Task, NodeName(f.Before, t.NodeID), d.Why)
+}
+
+const globalReason = "a global service has a task on every suitable node"
+
+// placeAgain lets the scheduler place the task's group again, and explains the task if that has the recorded result.
+func (e *Explanation) placeAgain(f *Frame, k int, t *cluster.Task) bool {
+	short := f.Decisions[k].Placement
+	first, earlier := placedBefore(f, k, t.ID, e.NodeID)
+	g := scheduler.Group{Task: t, N: min(short.Wanted, f.Snapshot.Len(cluster.KindTask))}
+	// For a replacement, the orchestrator leaves out tasks that are about to stop: all, or only the one in its slot.
+	all, own := predecessors(f, t)
+	for _, leaving := range [][]*cluster.Task{all, own, nil} {
+		a := accountsAt(f, first, short.Time)
+		for _, old := range leaving {
+			a.SetTask(old, nil)
+		}
+		for nodeID, n := range short.Failing {
+			a.SetFailures([]scheduler.Failures{{
+				ServiceID: t.ServiceID, SpecVersion: t.SpecVersion.Index, NodeID: nodeID,
+				Times: slices.Repeat([]time.Time{short.Time}, min(max(n, 0), MaxTasks)),
+			}})
+		}
+		res := a.Place(g, short.Time)
+		a.Rollback()
+		var here []int
+		for i, p := range res.Placements {
+			if p.NodeID == e.NodeID {
+				here = append(here, i)
+			}
+		}
+		if earlier >= len(here) || !slices.Equal(res.Decision.Winners, short.Winners) {
+			continue
+		}
+		i := here[earlier]
+		e.Decision, e.Alternatives = a.ExplainInGroup(g, i, short.Time), a.Alternatives(g, i, short.Time)
+		e.Summary = fmt.Sprintf("%s went to %s: %s.", e.Task, NodeName(f.Before, e.NodeID), e.Decision.Why)
+		if len(leaving) > 0 {
+			e.Summary += " Tasks that were about to be replaced did not count."
+		}
+		return true
+	}
+	return false
+}
+
+// placedBefore returns the first decision about the group of decision k, and how many tasks of that group went to the
+// node before the given task did.
+func placedBefore(f *Frame, k int, taskID, nodeID string) (first, earlier int) {
+	first = k
+	for i, d := range f.Decisions[:k+1] {
+		own := f.Decisions[k].Placement
+		if d.Placement == nil || d.Placement.TaskID != own.TaskID {
+			continue
+		}
+		// A replacement that does not fit on the group's node is placed alone, by a decision of its own.
+		if first = min(first, i); d.Kind != orchestrator.Place || d.Placement.Wanted != own.Wanted {
+			continue
+		}
+		for _, id := range d.Tasks {
+			if id == taskID {
+				break
+			}
+			if t := f.Snapshot.Task(id); t != nil && t.NodeID == nodeID {
+				earlier++
+			}
+		}
+	}
+	return first, earlier
+}
+
+// predecessors returns the tasks of t's service that go on while a newer task is in their slot, and those among them in
+// the slot of t. Both are empty unless t has such a predecessor.
+func predecessors(f *Frame, t *cluster.Task) (all, own []*cluster.Task) {
+	for old := range f.Before.TasksOfService(t.ServiceID) {
+		if now := f.Snapshot.Task(old.ID); now == nil || !old.Live() || !now.Wanted() {
+			continue
+		}
+		for next := range f.Snapshot.TasksOfSlot(t.ServiceID, old.Slot) {
+			if next.Wanted() && next.CreatedAt.After(old.CreatedAt) {
+				if all = append(all, old); old.Slot == t.Slot {
+					own = append(own, old)
+				}
+				break
+			}
+		}
+	}
+	if own == nil {
+		return nil, nil
+	}
+	return all, own
 }
 
 // accountsAt returns the scheduler's accounts as they were before decision k of the frame. A pass first ends tasks and
 // then places groups. Reports of agents in the same frame came after the pass.
-func accountsAt(f *Frame, k int) *scheduler.Accounts {
-	a, now := scheduler.FromSnapshot(f.Before), f.Decisions[k].Placement.Time
+func accountsAt(f *Frame, k int, now time.Time) *scheduler.Accounts {
+	a := scheduler.FromSnapshot(f.Before)
 	seen := make(map[string]bool)
 	for _, ev := range f.Changes {
 		if ev.Kind != cluster.KindTask || seen[ev.ID()] {
@@ -133,15 +222,16 @@ func (e *Explanation) atPresent(f *Frame, t *cluster.Task) {
 	case t.NodeID == "":
 		e.Summary = e.Task + " ended before it got a node."
 	case perNode(t):
-		e.Summary = fmt.Sprintf("%s is on %s because a global service has a task on every suitable node.", e.Task, node)
+		e.Summary = fmt.Sprintf("%s is on %s because %s.", e.Task, node, globalReason)
 	case len(winners) == 0:
 		e.Summary = fmt.Sprintf("%s was placed on %s earlier. Now %s.", e.Task, node, e.Decision.Why)
 	default:
 		e.Summary = fmt.Sprintf("%s was placed on %s earlier. Now it would go to %s: %s.", e.Task, node,
 			NodeName(f.Snapshot, winners[0].NodeID), e.Decision.Why)
 	}
-	// A task that waits although a node fits lacks something else, such as an address.
-	if !perNode(t) && (!Waiting(t) || len(winners) == 0) {
+	// A task that waits although a node fits lacks something else, such as an address. Nor can the scheduler
+	// move a task away from its volume.
+	if !perNode(t) && t.Labels[cluster.LabelVolumeNode] == "" && (!Waiting(t) || len(winners) == 0) {
 		a.SetTask(t, nil)
 		e.Alternatives = a.Alternatives(scheduler.Group{Task: t, N: 1}, 0, f.Time)
 	}

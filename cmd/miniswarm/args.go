@@ -82,6 +82,7 @@ var takeNoArguments = map[string]string{
 	"info":       "",
 	"version":    "",
 	"events":     "",
+	"top":        "",
 	"doctor":     "",
 	"daemon":     "",
 	"start":      " It starts the daemon. For a service, run 'miniswarm service scale NAME=1'.",

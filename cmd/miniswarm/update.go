@@ -6,6 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 func updateCommand(e *env) *cli.Command {
@@ -40,6 +42,14 @@ func settingsFlags() []cli.Flag {
 		},
 		&cli.Uint64Flag{Name: "max-snapshots", Usage: "Number of old Raft snapshots to keep"},
 		&cli.Uint64Flag{Name: "snapshot-interval", Value: 10000, Usage: "Number of log entries between Raft snapshots"},
+		&cli.StringFlag{
+			Name:  "strategy",
+			Usage: `Where new tasks go: "spread" over the nodes, or "pack" onto few`,
+			Action: func(_ *cli.Context, name string) error {
+				_, err := scheduler.ParseStrategy(name)
+				return err
+			},
+		},
 		&cli.Int64Flag{Name: "task-history-limit", Value: 5, Usage: "Number of ended tasks to keep for each replica"},
 	}
 }
@@ -67,6 +77,12 @@ func applySettings(c *cli.Context, spec *swarm.Spec) {
 	}
 	if c.IsSet("dispatcher-heartbeat") {
 		spec.Dispatcher.HeartbeatPeriod = c.Duration("dispatcher-heartbeat")
+	}
+	if c.IsSet("strategy") {
+		if spec.Labels == nil {
+			spec.Labels = make(map[string]string)
+		}
+		spec.Labels[scheduler.LabelStrategy] = c.String("strategy")
 	}
 	if c.IsSet("cert-expiry") {
 		spec.CAConfig.NodeCertExpiry = c.Duration("cert-expiry")

@@ -11,7 +11,7 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
@@ -73,7 +73,10 @@ func (s *Stack) load(dir string) (err error) {
 		return nil
 	}
 	const inline = "the stack"
-	opts := compose.Options{Environment: make(map[string]string)}
+	opts := compose.Options{Name: s.Name, Environment: make(map[string]string)}
+	if dir == "" {
+		opts.EnvFiles = []string{os.DevNull} // a lesson must not depend on a file .env in the working directory
+	}
 	if s.file != "" {
 		if dir == "" {
 			return fmt.Errorf("cannot read %s from here: give the content of the Compose file instead", s.file)

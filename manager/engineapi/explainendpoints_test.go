@@ -81,6 +81,9 @@ func TestExplain(t *testing.T) {
 	if len(service.Tasks) != 3 || service.Omitted != 0 || service.Next == nil {
 		t.Errorf("service: %d tasks, %d omitted, next %+v", len(service.Tasks), service.Omitted, service.Next)
 	}
+	if n := strings.Count(service.Text, "RANK"); n != 1 {
+		t.Errorf("the ranking is shown %d times", n)
+	}
 	contains(t, service.Text, "For the next replica:\n  it would go to vm2 now: ")
 	limited := must[ServiceExplanation](w, 200, "GET", "/v1.41/miniswarm/services/svc1/explain?limit=1", nil)
 	if len(limited.Tasks) != 1 || limited.Omitted != 2 {

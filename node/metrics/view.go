@@ -22,6 +22,8 @@ type View struct {
 	Certificate, Root time.Time
 	Agent             *agent.Status
 	DataPlane         *ingress.Stats
+	// Total is what this node has, Reserved what its tasks reserve.
+	Total, Reserved swarm.Resources
 	// Raft and Counters exist on a manager.
 	Raft     *raftstore.Status
 	Counters *dispatcher.Counters

@@ -53,6 +53,12 @@ func adaptNode(rc *recordingCLI, cmd *cobra.Command) {
 		case "update":
 			addAllowFlag(sub)
 			addDrainWait(rc, sub)
+		case "ls":
+			addResourcesFlag(rc, sub)
+		}
+		switch sub.Name() {
+		case "update", "rm", "promote", "demote":
+			addNodeDryRun(rc, sub)
 		}
 	}
 }

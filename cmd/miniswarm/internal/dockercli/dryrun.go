@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 )
 
@@ -70,15 +71,19 @@ func startDryRun(rc *recordingCLI, cmd *cobra.Command) bool {
 
 // printPlan asks the daemon for the result of the collected changes, and prints it.
 func printPlan(ctx context.Context, rc *recordingCLI) error {
+	return printDryRun(ctx, rc, "/miniswarm/plan", rc.recorder().plan)
+}
+
+func printDryRun(ctx context.Context, rc *recordingCLI, path string, request any) error {
 	rc.mute = false
 	rec := rc.recorder()
-	body, err := json.Marshal(rec.plan)
+	body, err := json.Marshal(request)
 	if err != nil {
 		return fmt.Errorf("encode the request for a dry run: %w", err)
 	}
-	answer, err := daemonclient.Do(ctx, rec.APIClient, http.MethodPost, "/miniswarm/plan", bytes.NewReader(body))
+	answer, err := daemonclient.Do(ctx, rec.APIClient, http.MethodPost, path, bytes.NewReader(body))
 	if err != nil {
-		return err
+		return adviseUpgrade(err)
 	}
 	var plan struct{ Text string }
 	if err := json.Unmarshal(answer, &plan); err != nil {
@@ -86,4 +91,12 @@ func printPlan(ctx context.Context, rc *recordingCLI) error {
 	}
 	_, err = fmt.Fprintln(rc.Out(), strings.TrimRight(plan.Text, "\n"))
 	return err
+}
+
+// adviseUpgrade adds what to do if the daemon does not know a route.
+func adviseUpgrade(err error) error {
+	if err == nil || !strings.HasSuffix(err.Error(), "page not found") {
+		return err
+	}
+	return advice.Add(err, "This manager or the leader is too old for this command. Upgrade miniswarm on the managers.")
 }

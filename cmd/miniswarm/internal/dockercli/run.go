@@ -113,6 +113,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 		n.adapt(rc, noun)
 	}
 	addTimeouts(noun)
+	addWatchFlags(base, noun, e.Stdout)
 	addExamples(noun)
 	adaptHelp(root, noun)
 	if e.completing {

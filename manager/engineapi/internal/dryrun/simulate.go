@@ -295,6 +295,7 @@ type history struct {
 // play steps through the world until it has settled or more returns false.
 func (s *Simulation) play(more func() bool) history {
 	h := history{Started: make(map[string]int), Ended: make(map[string]int)}
+	s.World.ReportNow() // what is under way has ended by the time the user makes the change
 	for step := 1; more(); step++ {
 		f, ok := s.World.Step()
 		if h.Settled = !ok; h.Settled {

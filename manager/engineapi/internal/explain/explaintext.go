@@ -43,7 +43,11 @@ func (e *Explainer) fullText(svc *cluster.Service, s *Service) string {
 		b.WriteByte('\n')
 	}
 	for i := range s.Tasks {
-		b.WriteString(s.Tasks[i].Text)
+		text := s.Tasks[i].Text
+		if s.Next != nil || i > 0 { // the tables are nearly the same for all tasks, so they are shown once
+			text, _, _ = strings.Cut(text, "\n"+scheduledAgain)
+		}
+		b.WriteString(text)
 		b.WriteByte('\n')
 	}
 	if s.Omitted > 0 {
@@ -57,6 +61,8 @@ func (e *Explainer) fullText(svc *cluster.Service, s *Service) string {
 	}
 	return b.String()
 }
+
+const scheduledAgain = "If this task were scheduled again:\n"
 
 func writeOmitted(b *strings.Builder, s *Service) {
 	switch {
@@ -170,7 +176,7 @@ func (e *Explainer) taskText(t *cluster.Task, shown *Task) string {
 		e.writeRecorded(&b, t, shown.Recorded)
 	}
 	b.WriteByte('\n')
-	b.WriteString("If this task were scheduled again:\n")
+	b.WriteString(scheduledAgain)
 	b.WriteString(indent(shown.Now.Text()))
 	return b.String()
 }

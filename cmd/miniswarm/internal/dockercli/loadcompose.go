@@ -1,0 +1,26 @@
+package dockercli
+
+import (
+	"fmt"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
+)
+
+// LoadCompose reads Compose files as "stack deploy ARGS..." does, without a daemon. args are --compose-file, --profile,
+// --env-file and the name of the stack.
+func LoadCompose(e Env, args []string) (*compose.Stack, error) {
+	base, err := command.NewDockerCli(command.WithInputStream(e.Stdin), command.WithErrorStream(e.Stderr))
+	if err != nil {
+		return nil, fmt.Errorf("set up Docker's commands: %w", err)
+	}
+	cmd := &cobra.Command{Use: "deploy"}
+	cmd.Flags().StringSlice("compose-file", nil, "")
+	addComposeFlags(cmd)
+	if err := cmd.ParseFlags(args); err != nil {
+		return nil, err
+	}
+	return loadStack(&recordingCLI{Cli: base}, cmd)
+}

@@ -1,0 +1,115 @@
+package dockercli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/command/formatter"
+	"github.com/docker/cli/opts"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// addResourcesFlag adds --resources to "node ls".
+func addResourcesFlag(dc command.Cli, list *cobra.Command) {
+	resources, run := list.Flags().Bool("resources", false, "Show what is reserved and free on each node"), list.RunE
+	list.RunE = func(cmd *cobra.Command, args []string) error {
+		if quiet, _ := cmd.Flags().GetBool("quiet"); quiet || !*resources {
+			return run(cmd, args)
+		}
+		nodes, err := readUsage(dc, cmd)
+		if err != nil {
+			return err
+		}
+		format := cmd.Flags().Lookup("format").Value.String()
+		if format == "" || format == formatter.TableFormatKey {
+			return PrintUsage(dc.Out(), nodes)
+		}
+		out := formatter.Context{Output: dc.Out(), Format: formatter.Format(format)}
+		return out.Write(usageRow{}, func(write func(formatter.SubContext) error) error {
+			for _, n := range nodes {
+				if err := write(usageRow{n}); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+}
+
+// usageRow is a node for Docker's --format.
+type usageRow struct{ scheduler.NodeUsage }
+
+// FullHeader returns the titles of the columns.
+func (usageRow) FullHeader() any {
+	titles := map[string]any{
+		"NodeID": "ID", "Hostname": "HOSTNAME", "State": "STATE", "Availability": "AVAILABILITY", "Tasks": "TASKS",
+	}
+	for _, field := range []string{"Total", "Reserved", "Free", "Limit"} {
+		title := strings.ToUpper(field)
+		titles[field] = map[string]string{"NanoCPUs": title + " NANOCPUS", "MemoryBytes": title + " BYTES", "Generic": title}
+	}
+	return titles
+}
+
+// readUsage returns the usage of the nodes that match the command's filter.
+func readUsage(dc command.Cli, cmd *cobra.Command) (all []scheduler.NodeUsage, err error) {
+	body, err := daemonclient.Get(cmd.Context(), dc.Client(), "/miniswarm/resources")
+	if err == nil {
+		err = json.Unmarshal(body, &all)
+	}
+	filter, ok := cmd.Flags().Lookup("filter").Value.(*opts.FilterOpt)
+	if err != nil || !ok || filter.Value().Len() == 0 {
+		return all, adviseUpgrade(err)
+	}
+	nodes, err := dc.Client().NodeList(cmd.Context(), swarm.NodeListOptions{Filters: filter.Value()})
+	matches := make(map[string]bool)
+	for _, n := range nodes {
+		matches[n.ID] = true
+	}
+	return slices.DeleteFunc(all, func(u scheduler.NodeUsage) bool { return !matches[u.NodeID] }), err
+}
+
+// NodeState returns one word for a node: its availability if it is ready and not active, otherwise its state.
+func NodeState(u *scheduler.NodeUsage) string {
+	if u.State == string(swarm.NodeStateReady) && u.Availability != string(swarm.NodeAvailabilityActive) {
+		return u.Availability
+	}
+	return u.State
+}
+
+// PrintUsage prints a table of what is reserved and free on nodes.
+func PrintUsage(w io.Writer, nodes []scheduler.NodeUsage) error {
+	t := tabwriter.NewWriter(w, 0, 8, 3, ' ', 0)
+	fmt.Fprint(t, "HOSTNAME\tSTATE\tTASKS\tCPUS RESERVED\tFREE\tMEMORY RESERVED\tFREE")
+	generic := slices.ContainsFunc(nodes, func(u scheduler.NodeUsage) bool { return len(u.Total.Generic) > 0 })
+	if generic {
+		fmt.Fprint(t, "\tOTHER RESERVED")
+	}
+	cpus, size := scheduler.FormatCPUs, scheduler.FormatBytes
+	for _, u := range nodes {
+		fmt.Fprintf(t, "\n%s\t%s\t%d\t%s of %s\t%s\t%s of %s\t%s", screen.Plain(cmp.Or(u.Hostname, u.NodeID)),
+			screen.Plain(NodeState(&u)), u.Tasks, cpus(u.Reserved.NanoCPUs), cpus(u.Total.NanoCPUs), cpus(u.Free.NanoCPUs),
+			size(u.Reserved.MemoryBytes), size(u.Total.MemoryBytes), size(u.Free.MemoryBytes))
+		var others []string
+		for _, kind := range slices.Sorted(maps.Keys(u.Total.Generic)) {
+			others = append(others, fmt.Sprintf("%s %d of %d", kind, u.Reserved.Generic[kind], u.Total.Generic[kind]))
+		}
+		if generic {
+			fmt.Fprint(t, "\t", screen.Plain(strings.Join(others, ", ")))
+		}
+	}
+	fmt.Fprintln(t)
+	return t.Flush()
+}

@@ -1,0 +1,62 @@
+package dockercli
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+)
+
+// watchInterval is the shortest pause between two lists.
+const watchInterval = time.Second
+
+// addWatchFlags adds --watch to the subcommands that print lists.
+func addWatchFlags(dc *command.DockerCli, noun *cobra.Command, out io.Writer) {
+	for _, sub := range noun.Commands() {
+		if !slices.Contains([]string{"ls", "ps", "services"}, sub.Name()) {
+			continue
+		}
+		watches, run := sub.Flags().BoolP("watch", "w", false, "Keep the list up to date until Ctrl-C"), sub.RunE
+		sub.RunE = func(cmd *cobra.Command, args []string) error {
+			if !*watches {
+				return run(cmd, args)
+			}
+			return watch(dc, cmd, screen.New(out), func() error { return run(cmd, args) })
+		}
+	}
+}
+
+// watch shows what list prints, again and again. Only an error of the first list ends it: later ones, as during an
+// election, are shown in place of the list.
+func watch(dc *command.DockerCli, cmd *cobra.Command, s *screen.Screen, list func() error) error {
+	var text bytes.Buffer
+	if err := command.WithCombinedStreams(&text)(dc); err != nil {
+		return fmt.Errorf("collect the output of %s: %w", cmd.CommandPath(), err)
+	}
+	for first := true; ; first = false {
+		text.Reset()
+		began := time.Now()
+		switch err := list(); {
+		case cmd.Context().Err() != nil:
+			return nil
+		case err != nil && first:
+			return err
+		case err != nil:
+			fmt.Fprintln(&text, err)
+		}
+		if err := s.Show(text.String()); err != nil {
+			return err
+		}
+		select {
+		case <-cmd.Context().Done():
+			return nil
+		case <-time.After(max(watchInterval, time.Since(began))): // a long list must not keep the leader busy
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package main
+
+import (
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/recording"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+func recordCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name: "record", Usage: "Record what the leader sees and decides", Category: groupTools, ArgsUsage: "FILE",
+		Description: `Records until Ctrl-C, also through a change of leader. A FILE that ends in .gz
+is compressed; - is standard output. Keys, tokens and the contents of secrets
+and configs are left out. Values of variables, commands and driver options are
+masked. Names, images, addresses, errors and most labels stay readable.`,
+		UsageText: `miniswarm record update.jsonl.gz
+miniswarm record --duration 0s now.jsonl         # only the present state
+miniswarm simulate --replay update.jsonl.gz`,
+		Flags: []cli.Flag{
+			&cli.DurationFlag{Name: "duration", Usage: "Stop after this time"},
+			&cli.BoolFlag{Name: "force", Usage: "Overwrite FILE if it exists"},
+		},
+		Action: func(c *cli.Context) error { return runRecord(e, c) },
+	}
+}
+
+// followCluster yields the frames of the cluster that the command line names. follow is [recording.Follow] or its like.
+func followCluster(
+	ctx context.Context, c *cli.Context, follow func(context.Context, recording.Opener) iter.Seq2[simulate.Frame, error],
+) iter.Seq2[simulate.Frame, error] {
+	return func(yield func(simulate.Frame, error) bool) {
+		cl, err := newClient(c)
+		if err != nil {
+			yield(simulate.Frame{}, err)
+			return
+		}
+		defer cl.Close()
+		follow(ctx, func(ctx context.Context, path string, h http.Header) (io.ReadCloser, error) {
+			return daemonclient.Open(ctx, cl, http.MethodGet, path, h, nil)
+		})(yield)
+	}
+}
+
+// presentFrame returns the cluster as its leader sees it now.
+func presentFrame(c *cli.Context) (simulate.Frame, error) {
+	for f, err := range followCluster(c.Context, c, recording.Follow) {
+		return f, withAdvice(err, c)
+	}
+	return simulate.Frame{}, c.Context.Err()
+}
+
+func runRecord(e *env, c *cli.Context) (err error) {
+	if c.NArg() != 1 {
+		return usageError("miniswarm record needs the name of one file.\nSee 'miniswarm record --help'.")
+	}
+	ctx, stop := context.WithCancel(c.Context)
+	defer stop()
+	var file *recordingFile
+	decisions, connected := 0, true
+	for f, lost := range followCluster(ctx, c, recording.FollowReplayable) {
+		switch {
+		case lost != nil && file == nil:
+			return withAdvice(lost, c)
+		case lost != nil && connected:
+			fmt.Fprintf(e.stderr, "Interrupted: %v. Connecting again.\n", lost)
+		case lost == nil && !connected:
+			fmt.Fprintln(e.stderr, "Recording again.")
+		case file == nil: // only now, so that a command that fails leaves no file
+			if file, err = createRecording(c.Args().First(), c.Bool("force"), e.stdout); err != nil {
+				return err
+			}
+			if c.IsSet("duration") {
+				time.AfterFunc(c.Duration("duration"), stop)
+			}
+			fmt.Fprintln(e.stderr, "Recording. Press Ctrl-C to stop.")
+		}
+		if connected = lost == nil; connected {
+			if err = file.write(f); err != nil {
+				break
+			}
+			decisions += len(f.Decisions)
+		}
+	}
+	if file == nil {
+		return ctx.Err()
+	}
+	if err = errors.Join(err, file.close()); err == nil {
+		fmt.Fprintf(e.stderr, "Recorded the cluster and %s.\n", count(decisions, "decision"))
+	}
+	return err
+}
+
+// recordingFile is a recording that can be read after every frame, also if the command is killed.
+type recordingFile struct {
+	frames *recording.Writer
+	zip    *gzip.Writer // nil without compression
+	file   *os.File     // nil for standard output
+}
+
+func createRecording(name string, overwrite bool, out io.Writer) (r *recordingFile, err error) {
+	r = &recordingFile{}
+	if name != "-" {
+		mode := os.O_EXCL
+		if overwrite {
+			mode = os.O_TRUNC
+		}
+		if r.file, err = os.OpenFile(name, os.O_WRONLY|os.O_CREATE|mode, 0o644); errors.Is(err, fs.ErrExist) {
+			return nil, fmt.Errorf("%s exists already: choose another name, or add --force", name)
+		} else if err != nil {
+			return nil, fmt.Errorf("create the recording: %w", err)
+		}
+		out = r.file
+	}
+	if strings.HasSuffix(strings.ToLower(name), ".gz") {
+		r.zip = gzip.NewWriter(out)
+		out = r.zip
+	}
+	r.frames = recording.NewWriter(out, nil)
+	return r, nil
+}
+
+func (r *recordingFile) write(f simulate.Frame) error {
+	if err := r.frames.Write(f); err != nil || r.zip == nil {
+		return err
+	}
+	return r.zip.Flush()
+}
+
+func (r *recordingFile) close() (err error) {
+	if r.zip != nil {
+		err = r.zip.Close()
+	}
+	if r.file != nil {
+		err = errors.Join(err, r.file.Close())
+	}
+	return err
+}

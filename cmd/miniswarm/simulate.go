@@ -1,0 +1,265 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/internal/recording"
+	"github.com/miniswarm/miniswarm/internal/scenario"
+	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+func simulateCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name: "simulate", Usage: "Play a cluster in virtual time, with the real scheduler", Category: groupTools,
+		ArgsUsage: "[SCENARIO]",
+		Description: `Shows what happens when, where and why, and compares the strategies spread and
+pack. It changes no cluster, and only --from-cluster needs one. --add, --scale,
+--drain and --fail happen after everything else has settled. A node is named by
+its hostname, as "leader", or by a label such as zone=a.`,
+		UsageText: `miniswarm simulate -c compose.yml --nodes 100 --fail node7
+miniswarm simulate examples/scenarios/zone-fails.yml --why web.3
+miniswarm simulate --from-cluster --drain vm2 --add 1
+miniswarm simulate --replay update.jsonl.gz`,
+		Flags: []cli.Flag{
+			&cli.StringSliceFlag{Name: "compose-file", Aliases: []string{"c"}, Usage: "Deploy this Compose file"},
+			&cli.StringFlag{Name: "stack", Usage: "Name of the stack"},
+			&cli.StringSliceFlag{Name: "profile", Usage: "Also deploy services of this profile"},
+			&cli.StringSliceFlag{Name: "env-file", Usage: "Read variables for the Compose file from this file"},
+			&cli.IntFlag{Name: "nodes", Value: 3, Usage: "Number of nodes, up to 10000"},
+			&cli.StringFlag{Name: "cpus", Usage: "CPUs of each new node (default 4, or as in the cluster)"},
+			&cli.StringFlag{Name: "memory", Usage: "Memory of each new node (default 8G, or as in the cluster)"},
+			&cli.StringSliceFlag{Name: "label", Usage: "Label of new nodes; they get the values of zone=a,b,c in turn"},
+			&cli.UintFlag{Name: "subnet-size", Usage: "Prefix length of the subnets of overlay networks (default 24)"},
+			&cli.BoolFlag{Name: "from-cluster", Usage: "Begin with the real cluster as it is now"},
+			&cli.StringFlag{Name: "from-recording", Usage: "Begin with the end of this recording"},
+			&cli.StringFlag{Name: "replay", Usage: "Show this recording, and make its decisions again"},
+			&cli.IntFlag{Name: "add", Usage: "Add this many nodes"},
+			&cli.StringSliceFlag{Name: "scale", Usage: "Scale a service: SERVICE=REPLICAS"},
+			&cli.StringSliceFlag{Name: "drain", Usage: "Drain this node"},
+			&cli.StringSliceFlag{Name: "fail", Usage: "Turn this node off"},
+			&cli.StringFlag{Name: "strategy", Usage: `Play only this strategy: "spread" or "pack"`},
+			&cli.DurationFlag{Name: "until", Usage: "End at this virtual time instead of when all has settled"},
+			&cli.StringSliceFlag{Name: "why", Usage: "Explain the node of this replica, such as web.3"},
+			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "Do not shorten long lists"},
+			formatFlag(),
+		},
+		Action: func(c *cli.Context) error { return runSimulate(e, c) },
+	}
+}
+
+func simulateUsage(format string, args ...any) error {
+	return usageError("miniswarm simulate: "+format+"\nSee 'miniswarm simulate --help'.", args...)
+}
+
+// checkSimulateFlags refuses flags that would have no effect.
+func checkSimulateFlags(c *cli.Context) error {
+	ownNodes := c.NArg() > 0 || c.Bool("from-cluster") || c.IsSet("from-recording")
+	for _, name := range slices.Sorted(slices.Values(c.LocalFlagNames())) {
+		among := func(names ...string) bool { return slices.Contains(names, name) }
+		switch {
+		case len(name) == 1: // the long name is set too
+		case c.IsSet("replay") && !among("replay", "why", "all", "format"):
+			return simulateUsage("--%s does not go with --replay; use --from-recording", name)
+		case c.Bool("from-cluster") && among("from-recording"):
+			return simulateUsage("use either --from-cluster or --from-recording")
+		case (c.Bool("from-cluster") || c.IsSet("from-recording")) && among("nodes", "subnet-size"):
+			return simulateUsage("--%s is for a new cluster; to add nodes, use --add", name)
+		case ownNodes && !c.IsSet("add") && !c.IsSet("nodes") && among("cpus", "memory", "label"):
+			return simulateUsage("--%s describes new nodes; use it with --add or --nodes", name)
+		case !c.IsSet("compose-file") && among("stack", "profile", "env-file"):
+			return simulateUsage("--%s needs a Compose file (-c)", name)
+		}
+	}
+	switch {
+	case c.NArg() > 1 || c.NArg() > 0 && c.IsSet("replay"):
+		return simulateUsage("give one scenario or one recording")
+	case !ownNodes && !c.IsSet("compose-file") && !c.IsSet("replay"):
+		return simulateUsage("give a scenario, a Compose file (-c), --from-cluster or --replay")
+	case c.IsSet("until") && c.Duration("until") <= 0:
+		return simulateUsage("--until must be later than 0s")
+	}
+	return nil
+}
+
+func runSimulate(e *env, c *cli.Context) error {
+	if err := checkSimulateFlags(c); err != nil {
+		return err
+	}
+	if c.IsSet("replay") {
+		return runReplay(e, c)
+	}
+	nodes, then, err := whatIfFlags(c)
+	if err != nil {
+		return err
+	}
+	s, err := loadScenario(e, c, nodes)
+	if err != nil {
+		return err
+	}
+	first, err := s.Run(c.Context, scenario.RunOptions{Then: then})
+	if err != nil {
+		return err
+	}
+	results := []*scenario.Result{first}
+	if !c.IsSet("strategy") {
+		opts := scenario.RunOptions{Then: then, Strategy: scheduler.Pack}
+		if first.Strategy == scheduler.Pack {
+			opts.Strategy = scheduler.Spread
+		}
+		s.Questions = nil // they are about the first strategy
+		second, err := s.Run(c.Context, opts)
+		if err != nil {
+			return fmt.Errorf("with the strategy %s: %w", opts.Strategy, err)
+		}
+		results = append(results, second)
+	}
+	return cmp.Or(printSimulation(e, c, s.Title, results), first.Err())
+}
+
+// whatIfFlags returns the nodes that the flags describe, and what the flags let happen at the end.
+func whatIfFlags(c *cli.Context) (nodes scenario.Nodes, then scenario.Event, err error) {
+	nodes = scenario.Nodes{
+		Count: new(c.Int("nodes")), CPUs: c.String("cpus"), Memory: c.String("memory"), Labels: map[string]scenario.Names{},
+	}
+	key := ""
+	for _, value := range c.StringSlice("label") { // the library splits zone=a,b at the comma
+		if k, v, ok := strings.Cut(value, "="); ok {
+			key, value = k, v
+		}
+		if key == "" {
+			return nodes, then, simulateUsage("invalid --label %q: use KEY=VALUE", value)
+		}
+		nodes.Labels[key] = append(nodes.Labels[key], value)
+	}
+	then.Drain, then.Fail = append(then.Drain, c.StringSlice("drain")...), append(then.Fail, c.StringSlice("fail")...)
+	if c.Int("add") != 0 {
+		then.Join = new(nodes)
+		then.Join.Count = new(c.Int("add"))
+	}
+	if c.IsSet("scale") {
+		then.Scale = make(map[string]uint64)
+	}
+	for _, pair := range c.StringSlice("scale") {
+		service, replicas, _ := strings.Cut(pair, "=")
+		if then.Scale[service], err = strconv.ParseUint(replicas, 10, 64); err != nil {
+			return nodes, then, simulateUsage("invalid --scale %q: use SERVICE=REPLICAS", pair)
+		}
+	}
+	return nodes, then, nil
+}
+
+// loadScenario returns the scenario of the command line. Flags replace what its file says.
+func loadScenario(e *env, c *cli.Context, nodes scenario.Nodes) (s *scenario.Scenario, err error) {
+	if s = (&scenario.Scenario{}); c.NArg() > 0 {
+		if s, err = scenario.Load(c.Args().First()); err != nil {
+			return nil, err
+		}
+	}
+	if c.IsSet("compose-file") {
+		if s.Stack, err = loadSimulatedStack(e, c); err != nil {
+			return nil, err
+		}
+	}
+	s.Strategy, s.Until = cmp.Or(c.String("strategy"), s.Strategy), cmp.Or(c.Duration("until"), s.Until)
+	s.SubnetSize = cmp.Or(uint32(c.Uint("subnet-size")), s.SubnetSize)
+	s.Questions = append(s.Questions, whyQuestions(c)...)
+	switch {
+	case c.Bool("from-cluster"):
+		s.From, s.Nodes = new(simulate.Frame), nil
+		*s.From, err = presentFrame(c)
+	case c.IsSet("from-recording"):
+		s.Nodes = nil
+		err = readRecordedFrames(e, c, c.String("from-recording"), func(f simulate.Frame) { s.From = &f })
+	case c.IsSet("nodes") || c.NArg() == 0:
+		s.Nodes = scenario.NodeList{nodes}
+	}
+	return s, err
+}
+
+func loadSimulatedStack(e *env, c *cli.Context) (*scenario.Stack, error) {
+	var args []string
+	for _, flag := range []string{"compose-file", "profile", "env-file"} {
+		for _, value := range c.StringSlice(flag) {
+			args = append(args, "--"+flag+"="+value)
+		}
+	}
+	files, err := dockercli.LoadCompose(e.docker("", false), append(args, "--", c.String("stack")))
+	if err != nil {
+		return nil, err
+	}
+	return scenario.NewStack(c.String("stack"), files)
+}
+
+func whyQuestions(c *cli.Context) (all []scenario.Question) {
+	for _, replica := range c.StringSlice("why") {
+		all = append(all, scenario.Question{Where: replica})
+	}
+	return all
+}
+
+// readRecordedFrames calls each for the frames of a file. A file that was cut off counts as far as it goes.
+func readRecordedFrames(e *env, c *cli.Context, name string, each func(simulate.Frame)) (err error) {
+	file := e.stdin
+	if name != "-" {
+		if file, err = os.Open(name); err != nil {
+			return fmt.Errorf("read the recording: %w", err)
+		}
+		defer file.Close()
+	}
+	frames := 0
+	for f, err := range recording.Read(file) {
+		if errors.Is(err, recording.ErrCutOff) && frames > 0 {
+			fmt.Fprintf(e.stderr, "%s was cut off after %s.\n", name, count(frames, "frame"))
+			break
+		}
+		if err = cmp.Or(err, c.Context.Err()); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		frames++
+		each(f)
+	}
+	return nil
+}
+
+func runReplay(e *env, c *cli.Context) error {
+	var replay recording.Replay
+	var differs error
+	result, title := &scenario.Result{Questions: whyQuestions(c), Settled: true}, ""
+	err := readRecordedFrames(e, c, c.String("replay"), func(f simulate.Frame) {
+		title = cmp.Or(title, "Recording from "+f.Time.Format("2006-01-02 15:04:05 -0700"))
+		if leader := f.Leader(); leader != "" && leader != result.Last.Leader() {
+			f.Notes = append(f.Notes, leader+" leads")
+		}
+		differs = cmp.Or(differs, replay.Check(f))
+		result.Observe(f)
+	})
+	if err != nil {
+		return err
+	}
+	if err := result.Finish(); err != nil {
+		return err
+	}
+	if err := printSimulation(e, c, title, []*scenario.Result{result}); err != nil {
+		return err
+	}
+	switch {
+	case differs != nil:
+		return fmt.Errorf("%w\nThe leader may run another version of miniswarm than this one", differs)
+	case c.IsSet("format"):
+	case replay.Decisions == 0:
+		fmt.Fprintln(e.stdout, "\nThe recording has no decisions that can be replayed.")
+	default:
+		fmt.Fprintf(e.stdout, "\nReplayed %s: all are the same as recorded.\n", count(replay.Decisions, "decision"))
+	}
+	return nil
+}

@@ -1,0 +1,94 @@
+package main
+
+import (
+	"context"
+	"io"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/recording"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// topInterval is the shortest pause between two pictures.
+const topInterval = 250 * time.Millisecond
+
+func topCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name: "top", Usage: "Show nodes, their tasks and what fails, live", Category: groupHealth,
+		Description: `Each task is the letter of its service: a capital while it runs, a small letter
+while it starts, a dot while it stops, and ? on a node that is down. The bars
+show what is reserved. * marks the leader, + the other managers. Nodes that do
+not fit on the screen are shown in groups. Ctrl-C ends the command.`,
+		UsageText: "miniswarm top\nminiswarm top --once",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "once", Usage: "Print one picture and end, as without a terminal"},
+		},
+		Action: func(c *cli.Context) error { return runTop(e, c) },
+	}
+}
+
+func runTop(e *env, c *cli.Context) error {
+	s := screen.New(e.stdout)
+	if s.Terminal() && !c.Bool("once") {
+		return followTop(c, s)
+	}
+	f, err := presentFrame(c)
+	if err != nil {
+		return err
+	}
+	width, _ := s.Size()
+	_, err = io.WriteString(e.stdout, (&topView{frame: f}).text(f.Time, width, math.MaxInt32))
+	return err
+}
+
+func followTop(c *cli.Context, s *screen.Screen) error {
+	type update struct {
+		frame simulate.Frame
+		err   error
+	}
+	ctx, stop := context.WithCancel(c.Context)
+	updates := make(chan update)
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	defer stop()
+	reader.Go(func() {
+		for f, err := range followCluster(ctx, c, recording.Follow) {
+			select {
+			case updates <- update{f, err}:
+			case <-ctx.Done():
+			}
+		}
+	})
+	var view topView
+	var received time.Time
+	var draw <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case u := <-updates:
+			if view.lost = u.err; u.err == nil {
+				view.observe(u.frame)
+				received = time.Now()
+			} else if draw == nil {
+				return withAdvice(u.err, c)
+			}
+			if draw == nil {
+				draw = time.After(0)
+			}
+		case <-draw:
+			began := time.Now()
+			width, height := s.Size()
+			now := view.frame.Time.Add(began.Sub(received)) // by the leader's clock
+			if err := s.Show(view.text(now, width, height-1)); err != nil {
+				return err
+			}
+			draw = time.After(max(topInterval, 10*time.Since(began)))
+		}
+	}
+}

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/scenario"
+)
+
+func TestTopFitsTheScreenAndShowsWhatFails(t *testing.T) {
+	for nodes, row := range map[int]string{4: `node1 \* +ready +###--- +50% .* AA`,
+		500: `node1\.\.node\d+ +1 down .* A\d+`} {
+		s, err := scenario.Parse("top", fmt.Appendf(nil, `nodes: %d
+subnet_size: 16
+stack:
+  services:
+    api: {image: a, deploy: {replicas: %[1]d, resources: {reservations: {cpus: "1"}}}}
+    big: {image: b, deploy: {resources: {reservations: {cpus: "9"}}}}
+    crash: {image: c, deploy: {restart_policy: {condition: none}}}
+events: [tasks: {image: c, do: crash}, {at: 5s, fail: node4}]`, nodes))
+		if err != nil {
+			t.Fatal(err)
+		}
+		w, err := s.World()
+		if err != nil {
+			t.Fatal(err)
+		}
+		var view topView
+		for f := range w.Until(w.Now().Add(time.Hour)) {
+			view.observe(f)
+		}
+		text := view.text(w.Now(), 80, 23)
+		for _, want := range []string{
+			row, fmt.Sprintf("A api %d/%[1]d", nodes), "node4: down", "big: no place for 1 task", `crash.1: failed .*exit \(1\)`,
+		} {
+			if !regexp.MustCompile(want).MatchString(text) {
+				t.Errorf("no %s in\n%s", want, text)
+			}
+		}
+		if strings.Count(text, "\n") > 23 || regexp.MustCompile(`.{81}`).MatchString(text) {
+			t.Errorf("too large:\n%s", text)
+		}
+	}
+}
+
+// eachWrite passes on what is written.
+type eachWrite func(string)
+
+func (f eachWrite) Write(p []byte) (int, error) { f(string(p)); return len(p), nil }
+
+func TestWatchPrintsTheListAgainWhenItChanges(t *testing.T) {
+	t.Parallel()
+	f := startFake(t, t.TempDir())
+	f.member = true
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	var lists []string
+	code := run(ctx, &env{
+		args:  []string{"miniswarm", "--host", f.host(), "node", "ls", "--watch", "--format", "{{.Hostname}}"},
+		stdin: io.NopCloser(strings.NewReader("")), stderr: t.Output(),
+		stdout: eachWrite(func(text string) {
+			if lists = append(lists, text); len(lists) == 2 {
+				interrupt()
+			}
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.nodes = f.nodes[:1]
+		}),
+	})
+	if got := strings.Join(lists, ""); code != 0 || got != "vm1\nvm2\nvm3\n\nvm1\n\n" {
+		t.Errorf("code %d, %q", code, got)
+	}
+}

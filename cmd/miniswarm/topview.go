@@ -1,0 +1,272 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+const (
+	// topRecent is how many lines of the time line top keeps. topFailureAge is how long it shows a failed task.
+	topRecent     = 10
+	topFailureAge = 5 * time.Minute
+	// topRow has the columns of a node. topRowWidth is their width without the name and the tasks.
+	topRow      = "%s %-9s %-11s %-11s %5s %s"
+	topRowWidth = 41
+)
+
+// topView is the picture of "miniswarm top".
+type topView struct {
+	frame  simulate.Frame
+	recent []string
+	// lost says why the frame may be out of date, nil while frames arrive.
+	lost error
+}
+
+func (v *topView) observe(f simulate.Frame) {
+	v.frame = f
+	for _, l := range f.Lines() {
+		v.recent = append(v.recent, f.Time.Local().Format(time.TimeOnly)+" "+l.Text)
+	}
+	v.recent = v.recent[max(0, len(v.recent)-topRecent):]
+}
+
+// text returns the picture for a screen of that size.
+func (v *topView) text(now time.Time, width, height int) string {
+	snap := v.frame.Snapshot
+	nodes := scheduler.Usage(snap)
+	// The oldest service is A, so that a new service changes no letter.
+	services := slices.SortedStableFunc(snap.Services(), func(a, b *cluster.Service) int {
+		return a.CreatedAt.Compare(b.CreatedAt)
+	})
+	letters := make(map[string]byte)
+	for i, s := range services {
+		letters[s.ID] = byte('A' + i%26)
+	}
+	head := fmt.Sprintf("%s  %s, %s, leader %s, strategy %s", now.Local().Format(time.TimeOnly),
+		count(len(nodes), "node"), count(len(services), "service"), cmp.Or(v.frame.Leader(), "none"),
+		scheduler.StrategyOf(snap.Cluster()))
+	if v.lost != nil {
+		head = "OUT OF DATE: " + v.lost.Error()
+	}
+	problems := []string{"Nothing fails."}
+	if found := v.problems(nodes, services, now); len(found) > 0 {
+		problems = []string{"PROBLEMS"}
+		for _, p := range found {
+			problems = append(problems, fillLines(strings.Fields(screen.Cut(p, 2*width)), " ", "  ", width)...)
+		}
+	}
+	below := slices.Concat([]string{""}, firstLines(v.legend(services, letters, width), height/6),
+		[]string{""}, firstLines(problems, height/3))
+	lines := slices.Concat([]string{head, ""}, v.nodeRows(nodes, letters, width, max(1, height-len(below)-3)), below)
+	if room := min(height-len(lines)-2, len(v.recent)); room > 0 {
+		lines = slices.Concat(lines, []string{"", "RECENT"}, v.recent[len(v.recent)-room:])
+	}
+	var b strings.Builder
+	for _, line := range lines {
+		b.WriteString(screen.Cut(strings.TrimRight(line, " "), width) + "\n")
+	}
+	return b.String()
+}
+
+func firstLines(lines []string, most int) []string {
+	if most = max(most, 2); len(lines) <= most {
+		return lines
+	}
+	return append(lines[:most-1], fmt.Sprintf("... %d more lines: miniswarm top --once", len(lines)-most+1))
+}
+
+// fillLines joins items into lines of a width. The lines after the first begin with indent.
+func fillLines(items []string, separator, indent string, width int) (lines []string) {
+	for _, item := range items {
+		switch last := len(lines) - 1; {
+		case last < 0:
+			lines = append(lines, item)
+		case len(lines[last])+len(separator)+len(item) <= width:
+			lines[last] += separator + item
+		default:
+			lines = append(lines, indent+item)
+		}
+	}
+	return lines
+}
+
+// legend returns each service with its letter, its running tasks and its wanted ones.
+func (v *topView) legend(services []*cluster.Service, letters map[string]byte, width int) []string {
+	if len(services) == 0 {
+		return []string{"There are no services."}
+	}
+	var items []string
+	for _, s := range services {
+		running, wanted := 0, uint64(0)
+		for t := range v.frame.Snapshot.TasksOfService(s.ID) {
+			if v.frame.Serves(t) {
+				running++
+			}
+			if t.Wanted() && !cluster.Terminal(t.Status.State) {
+				wanted++
+			}
+		}
+		if r := s.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
+			wanted = *r.Replicas
+		}
+		item := fmt.Sprintf("%c %s %d/%d", letters[s.ID], s.Spec.Name, running, wanted)
+		if u := s.UpdateStatus; u != nil && u.State != swarm.UpdateStateCompleted {
+			item += " (" + strings.ReplaceAll(string(u.State), "_", " ") + ")"
+		}
+		items = append(items, item)
+	}
+	return fillLines(items, "   ", "", width)
+}
+
+// nodeRows returns a header and at most that many rows, each for a node or a group of nodes.
+func (v *topView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte, width, most int) []string {
+	groups := slices.Collect(slices.Chunk(nodes, max(0, len(nodes)-1)/most+1))
+	names, nameWidth := make([]string, len(groups)), len("NODE")
+	for i, g := range groups {
+		names[i] = v.groupName(g)
+		nameWidth = max(nameWidth, min(len(names[i]), width/4))
+	}
+	rows := []string{fmt.Sprintf(topRow, screen.Fit("NODE", nameWidth), "STATE", "CPUS", "MEMORY", "TASKS", "")}
+	for i, g := range groups {
+		var total, reserved scheduler.Resources
+		var marks []byte
+		states := make(map[string]int)
+		for _, u := range g {
+			total.NanoCPUs += u.Total.NanoCPUs
+			total.MemoryBytes += u.Total.MemoryBytes
+			reserved.NanoCPUs += u.Reserved.NanoCPUs
+			reserved.MemoryBytes += u.Reserved.MemoryBytes
+			marks = v.appendMarks(marks, &u, letters)
+			states[dockercli.NodeState(&u)]++
+		}
+		state := dockercli.NodeState(&g[0])
+		for _, worse := range []string{"pause", "drain", "unknown", "down"} {
+			if states[worse] > 0 && len(g) > 1 {
+				state = fmt.Sprint(states[worse], " ", worse)
+			}
+		}
+		rows = append(rows, fmt.Sprintf(topRow, screen.Fit(names[i], nameWidth), state,
+			shareBar(reserved.NanoCPUs, total.NanoCPUs), shareBar(reserved.MemoryBytes, total.MemoryBytes),
+			fmt.Sprint(len(marks)), fitMarks(marks, width-nameWidth-topRowWidth)))
+	}
+	return rows
+}
+
+func (v *topView) groupName(g []scheduler.NodeUsage) string {
+	name := cmp.Or(g[0].Hostname, g[0].NodeID)
+	switch i := slices.IndexFunc(v.frame.Managers, func(m simulate.Manager) bool { return m.NodeID == g[0].NodeID }); {
+	case len(g) > 1:
+		return name + ".." + g[len(g)-1].Hostname
+	case i < 0:
+		return name
+	case v.frame.Managers[i].Leader:
+		return name + " *"
+	}
+	return name + " +"
+}
+
+// appendMarks appends a character for each task of a node.
+func (v *topView) appendMarks(marks []byte, u *scheduler.NodeUsage, letters map[string]byte) []byte {
+	for t := range v.frame.Snapshot.TasksOfNode(u.NodeID) {
+		switch letter, known := letters[t.ServiceID]; {
+		case !t.Live() || t.Attachment():
+		case u.State != string(swarm.NodeStateReady):
+			marks = append(marks, '?')
+		case !t.Wanted() || !known:
+			marks = append(marks, '.')
+		case t.Running():
+			marks = append(marks, letter)
+		default:
+			marks = append(marks, letter-'A'+'a')
+		}
+	}
+	return marks
+}
+
+// fitMarks returns the marks in order, or if they do not fit, each with its number: "A120 B4".
+func fitMarks(marks []byte, width int) string {
+	slices.Sort(marks)
+	all := string(marks)
+	if len(all) <= width {
+		return all
+	}
+	var counts []string
+	for _, m := range slices.Compact(marks) {
+		counts = append(counts, fmt.Sprintf("%c%d", m, strings.Count(all, string(rune(m)))))
+	}
+	return strings.Join(counts, " ")
+}
+
+func shareBar(part, total int64) string {
+	const cells = 6
+	if total <= 0 {
+		return ""
+	}
+	share := float64(part) / float64(total)
+	filled := max(0, min(cells, int(share*cells+0.5)))
+	return fmt.Sprintf("%s%s%4.0f%%", strings.Repeat("#", filled), strings.Repeat("-", cells-filled), 100*share)
+}
+
+func (v *topView) problems(nodes []scheduler.NodeUsage, services []*cluster.Service, now time.Time) (found []string) {
+	var down []string
+	for _, u := range nodes {
+		if u.State == string(swarm.NodeStateDown) {
+			down = append(down, cmp.Or(u.Hostname, u.NodeID))
+		}
+	}
+	if len(down) > 0 {
+		found = append(found, simulate.List(down)+": down")
+	}
+	for _, m := range v.frame.Managers {
+		if !m.Reachable {
+			found = append(found, m.Hostname+": the leader cannot reach this manager")
+		}
+	}
+	snap := v.frame.Snapshot
+	for _, s := range services {
+		if n, reason := waitingTasks(snap, s); n > 0 {
+			found = append(found, fmt.Sprintf("%s: no place for %s: %s", s.Spec.Name, count(n, "task"), reason))
+		}
+		if u := s.UpdateStatus; u != nil &&
+			(u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused) {
+			found = append(found, s.Spec.Name+": "+u.Message)
+		}
+		if t := latestFailure(snap, s, now); t != nil {
+			found = append(found, fmt.Sprintf("%s: %s on %s %s ago: %s", simulate.TaskName(snap, t), t.Status.State,
+				simulate.NodeName(snap, t.NodeID), max(0, now.Sub(t.UpdatedAt)).Round(time.Second), t.Status.Err))
+		}
+	}
+	return found
+}
+
+// latestFailure returns the service's last task that has failed lately or was not replaced, nil if there is none.
+func latestFailure(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (latest *cluster.Task) {
+	replaced := make(map[string]bool)
+	var failed []*cluster.Task
+	for t := range snap.TasksOfService(s.ID) {
+		switch t.Status.State {
+		case swarm.TaskStateFailed, swarm.TaskStateRejected:
+			failed = append(failed, t)
+		default:
+			replaced[t.SlotName()] = replaced[t.SlotName()] || t.Wanted()
+		}
+	}
+	for _, t := range failed {
+		shown := now.Sub(t.UpdatedAt) < topFailureAge || !replaced[t.SlotName()]
+		if shown && (latest == nil || t.UpdatedAt.After(latest.UpdatedAt)) {
+			latest = t
+		}
+	}
+	return latest
+}
