@@ -38,9 +38,10 @@ test: ## the tests of all packages, samples of the long ones, and the story on t
 	scripts/setup.sh test
 	$(TESTRUN) -steps 2 "go test ./..." "go -C scheduler/swarmkit test -parallel 100 ." "MINISWARM_LAB=1 go test ./lab/e2e -run ^TestStory$$"
 
-test-all: ## adds the race detector, every end-to-end test, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
+test-all: ## adds the race detector, every end-to-end test, the page in Chromium, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
 	scripts/setup.sh test-all
 	MINISWARM_LAB=1 $(TESTRUN) "go test -timeout 40m -parallel 2 ./lab/e2e" \
+		"go test -tags browser ./ui -run TestPage" \
 		"CGO_ENABLED=1 go test -race -timeout 40m $(RACE_PACKAGES)" \
 		"MINISWARM_TEST_ALL=1 go test -timeout 40m ./lab/oracle ./sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
 		"go -C scheduler/swarmkit test -parallel 100 -seeds 10000 ." "go -C packaging test ."
@@ -68,12 +69,13 @@ demo: ## the whole story on three hosts, under three minutes (root; installs wha
 	go build -o bin/miniswarm-demo ./examples/prime/demo
 	bin/miniswarm-demo
 
-lint: ## gofmt, vet, staticcheck, shellcheck, known vulnerabilities
+lint: ## gofmt, vet, staticcheck, shellcheck, tsc, known vulnerabilities
 	scripts/setup.sh lint
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then echo "gofmt -w $$unformatted"; exit 1; fi
 	go vet ./...
 	go tool staticcheck ./...
 	shellcheck packaging/*.sh node/testdata/*.sh scripts/*.sh lab/*.sh .ci/run
+	tsc -p ui
 	@$(MAKE) --no-print-directory vuln
 
 vuln: ## known vulnerabilities in what is linked; says so where the database is out of reach

@@ -73,7 +73,11 @@ var mayImport = map[string][]string{
 	"cmd/miniswarm/compose": {"cluster"},
 	"cmd/miniswarm": {
 		"cmd/miniswarm/compose", "simulate", "internal/recording", "internal/scenario", "internal/protoconflict",
-		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup", "internal/jobschedule",
+		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup", "ui", "internal/jobschedule",
+	},
+	"ui": {
+		"cluster", "scheduler", "orchestrator", "simulate", "internal/recording", "internal/scenario",
+		"manager/engineapi", "examples",
 	},
 	"examples": {"lab", "ingress/lb"},
 	"benchmarks": {
@@ -99,7 +103,7 @@ var pureImports = []string{
 
 // importers lists, for each foreign package that must stay behind one of ours, who may import it.
 var importers = map[string][]string{
-	"github.com/docker/docker/client":       {"agent/docker", "cmd/miniswarm", "manager/engineapi", "lab"},
+	"github.com/docker/docker/client":       {"agent/docker", "cmd/miniswarm", "manager/engineapi", "lab", "ui"},
 	"github.com/vishvananda/netlink":        {"ingress", "lab"},
 	"github.com/google/nftables":            {"ingress"},
 	"github.com/miekg/dns":                  {"ingress", "lab"},

@@ -1,8 +1,8 @@
 #!/bin/bash
 # Installs what this project needs on a Debian machine and is missing, and nothing else:
 #   scripts/setup.sh [demo|test|test-all|engines|lint|bench]
-# demo and test are what the lab runs on. test-all adds the C compiler of Go's race detector, Locust, Prometheus and CFSSL (an
-# external CA); bench adds wrk. lint is shellcheck and the C compiler.
+# demo and test are what the lab runs on. test-all adds the C compiler of Go's race detector, Locust, Prometheus, CFSSL (an
+# external CA) and Chromium; bench adds wrk. lint is shellcheck, TypeScript and the C compiler.
 # engines, and test-all too, unpacks several versions of Docker Engine for the lab.
 # It is silent when nothing is missing, and needs root only when something is.
 set -euo pipefail
@@ -23,9 +23,9 @@ need=(
 )
 case $what in
 demo | test | engines) ;;
-test-all) need+=(ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl) ;;
+test-all) need+=(ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium) ;;
 bench) need+=(wrk:wrk) ;;
-lint) need=(gcc:gcc shellcheck:shellcheck) ;;
+lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
 *) die "unknown set \"$what\"; use demo, test, test-all, engines, lint or bench" ;;
 esac
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin

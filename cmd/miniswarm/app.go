@@ -84,6 +84,7 @@ func newApp(e *env) *cli.App {
 		daemonCommand(e),
 		lbCommand(e),
 		labCommand(e),
+		uiCommand(e),
 		completionCommand(e),
 		versionCommand(e),
 		completeCommand(e),

@@ -1,0 +1,110 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/recording"
+	"github.com/miniswarm/miniswarm/simulate"
+	"github.com/miniswarm/miniswarm/ui"
+)
+
+// defaultSandboxNodes is the size of the sandbox that the page offers beside a cluster or a recording.
+const defaultSandboxNodes = 5
+
+func uiCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name:      "ui",
+		Usage:     "Watch and study a cluster in a web browser",
+		ArgsUsage: "[RECORDING]",
+		Category:  groupTools,
+		Description: `The page shows where tasks run and why, previews changes, and has six lessons.
+It shows the cluster of this manager, a file of "miniswarm record", or a
+sandbox. A sandbox needs neither root nor Docker.
+
+Only this machine can open the page, at the printed address.`,
+		UsageText: `miniswarm ui --sandbox 5
+miniswarm ui --allow-changes
+miniswarm ui monday.rec`,
+		Flags: []cli.Flag{
+			&cli.IntFlag{Name: "sandbox", Usage: "Show a simulated cluster with this number of nodes"},
+			&cli.BoolFlag{Name: "allow-changes", Usage: "Let the page change the live cluster, after a confirmation"},
+			&cli.UintFlag{Name: "port", Usage: "Serve at this port of 127.0.0.1 instead of any free one"},
+		},
+		Action: func(c *cli.Context) error {
+			opts := ui.Options{SandboxNodes: defaultSandboxNodes}
+			if c.IsSet("sandbox") {
+				opts.SandboxNodes = c.Int("sandbox")
+			}
+			switch live := !c.IsSet("sandbox") && c.NArg() == 0; {
+			case c.NArg() > 1:
+				return usageError("miniswarm ui: name one recording at most")
+			case opts.SandboxNodes < 1 || opts.SandboxNodes > simulate.MaxNodes:
+				return usageError("miniswarm ui: --sandbox takes from 1 to %d nodes", simulate.MaxNodes)
+			case c.Uint("port") > math.MaxUint16:
+				return usageError("miniswarm ui: --port takes a number up to %d", math.MaxUint16)
+			case live:
+				return serveLiveUI(c, e, opts)
+			case c.Bool("allow-changes"):
+				return usageError("miniswarm ui: --allow-changes is for a live cluster, not a sandbox or a recording")
+			}
+			return serveUI(c, e, opts)
+		},
+	}
+}
+
+func serveLiveUI(c *cli.Context, e *env, opts ui.Options) error {
+	const trySandbox = "To try the page without a cluster, run: miniswarm ui --sandbox 5"
+	cl, err := newClient(c)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	info, err := cl.Info(c.Context)
+	if err != nil {
+		return fmt.Errorf("%w\n%s", withAdvice(err, c), trySandbox)
+	}
+	if !info.Swarm.ControlAvailable {
+		return fmt.Errorf("only an unlocked manager can show its cluster, and this node is not one\n%s", trySandbox)
+	}
+	var open recording.Opener = func(ctx context.Context, path string, h http.Header) (io.ReadCloser, error) {
+		return daemonclient.Open(ctx, cl, http.MethodGet, path, h, nil)
+	}
+	opts.Live = &ui.Live{Client: cl, Open: open, AllowChanges: c.Bool("allow-changes")}
+	return serveUI(c, e, opts)
+}
+
+// serveUI prints the address of the page and serves it until the command is interrupted.
+func serveUI(c *cli.Context, e *env, opts ui.Options) error {
+	ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", c.Uint("port")))
+	if err != nil {
+		return fmt.Errorf("serve the page: %w; choose another --port", err)
+	}
+	defer ln.Close()
+	server, err := ui.New(c.Context, opts)
+	if err != nil {
+		return err
+	}
+	if c.NArg() > 0 {
+		file, err := os.Open(c.Args().First())
+		if err != nil {
+			return fmt.Errorf("read the recording: %w", err)
+		}
+		defer file.Close()
+		if err := server.AddRecording(c.Context, filepath.Base(file.Name()), file); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintln(e.stderr, "Open this address in a browser on this machine. Press Ctrl-C to stop.")
+	fmt.Fprintln(e.stdout, server.URL(ln))
+	return server.Serve(c.Context, ln)
+}

@@ -1,0 +1,9 @@
+// Package lessons has the lessons of "miniswarm ui". Each is a scenario file, which "miniswarm simulate" runs as well.
+package lessons
+
+import "embed"
+
+// Files has the lessons. Their names sort in the order in which they are read.
+//
+//go:embed *.yml
+var Files embed.FS

@@ -1,0 +1,256 @@
+package ui
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-units"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/manager/engineapi"
+	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+const maxFormBytes = 64 << 10
+
+// form has the fields of "What if?" as the user typed them.
+type form map[string]string
+
+// change is a checked form. A simulation and a live cluster get the same edit, so a preview shows what will be done.
+type change struct {
+	kind, title       string
+	nodeID, serviceID string
+	editNode          func(*swarm.NodeSpec)
+	editService       func(*swarm.ServiceSpec)
+	create            *swarm.ServiceSpec
+	machines          []simulate.Machine
+	strategy          scheduler.Strategy
+	// behavior says what the new tasks do in a simulation.
+	behavior simulate.Behavior
+}
+
+func readChange(r io.Reader, snap *cluster.Snapshot) (*change, error) {
+	var f form
+	if err := json.NewDecoder(io.LimitReader(r, maxFormBytes)).Decode(&f); err != nil {
+		return nil, fmt.Errorf("read the change (at most %d bytes): %w", maxFormBytes, err)
+	}
+	for name, value := range f {
+		f[name] = strings.TrimSpace(value)
+	}
+	return f.change(snap)
+}
+
+func (f form) change(snap *cluster.Snapshot) (c *change, err error) {
+	c = &change{kind: f["kind"], behavior: simulate.Behavior{Image: f["image"], Do: simulate.Action(f["behavior"])}}
+	switch c.kind {
+	case "fail", "recover", "drain", "activate", "label":
+		err = c.readNodeChange(f, snap)
+	case "scale", "update", "remove":
+		err = c.readServiceChange(f, snap)
+	case "deploy":
+		err = c.readNewService(f)
+	case "add":
+		err = c.readNewNodes(f, snap)
+	case string(scheduler.Spread), string(scheduler.Pack):
+		c.title, c.strategy = "new tasks are placed with the strategy "+c.kind, scheduler.Strategy(c.kind)
+	case "continue":
+		c.title = "the simulation continues"
+	default:
+		err = fmt.Errorf("unknown kind of change %q", c.kind)
+	}
+	return c, err
+}
+
+func (c *change) readNodeChange(f form, snap *cluster.Snapshot) error {
+	if f["node"] == "" {
+		return errors.New("the name of the node is missing")
+	}
+	nodes, err := simulate.FindNodes(simulate.Frame{Snapshot: snap}, f["node"])
+	if err != nil {
+		return err
+	}
+	if len(nodes) != 1 {
+		return fmt.Errorf("%q stands for %d nodes: name one", f["node"], len(nodes))
+	}
+	c.nodeID, c.title = nodes[0].ID, simulate.NodeName(snap, nodes[0].ID)
+	switch c.kind {
+	case "fail":
+		c.title += " fails"
+	case "recover":
+		c.title += " comes back"
+	case "drain":
+		c.title += " is drained"
+		c.editNode = func(spec *swarm.NodeSpec) { spec.Availability = swarm.NodeAvailabilityDrain }
+	case "activate":
+		c.title += " is activated"
+		c.editNode = func(spec *swarm.NodeSpec) { spec.Availability = swarm.NodeAvailabilityActive }
+	case "label":
+		if f.addLabel(nil) == nil {
+			return errors.New("the label is missing: write it like disk=ssd")
+		}
+		c.title += " gets the label " + f["label"]
+		c.editNode = func(spec *swarm.NodeSpec) { spec.Labels = f.addLabel(spec.Labels) }
+	}
+	return nil
+}
+
+func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
+	s := cmp.Or(snap.Service(f["service"]), snap.ServiceNamed(f["service"]))
+	if s == nil {
+		return fmt.Errorf("there is no service %q at this step", f["service"])
+	}
+	c.serviceID, c.title, c.behavior.Service = s.ID, s.Spec.Name, s.Spec.Name
+	switch c.kind {
+	case "remove":
+		c.title += " is removed"
+	case "scale":
+		if s.Spec.Mode.Replicated == nil {
+			return fmt.Errorf("%s cannot be scaled: it is not a replicated service", s.Spec.Name)
+		}
+		replicas, err := f.number("replicas", 0, simulate.MaxTasks)
+		c.title += fmt.Sprintf(" is scaled to %d", replicas)
+		c.editService = func(spec *swarm.ServiceSpec) {
+			spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &replicas}
+		}
+		return err
+	case "update":
+		if s.Spec.TaskTemplate.ContainerSpec == nil {
+			return fmt.Errorf("%s has no image: it runs no containers", s.Spec.Name)
+		}
+		c.title += " gets the image " + f["image"]
+		c.editService = func(spec *swarm.ServiceSpec) { spec.TaskTemplate.ContainerSpec.Image = f["image"] }
+	}
+	return nil
+}
+
+func (c *change) readNewService(f form) error {
+	if f["name"] == "" {
+		return errors.New("the name of the service is missing")
+	}
+	replicas, replicasErr := f.number("replicas", 0, simulate.MaxTasks)
+	reservations, resourcesErr := f.resources()
+	task := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: f["image"]}, Placement: &swarm.Placement{}}
+	if reservations.NanoCPUs > 0 || reservations.MemoryBytes > 0 {
+		task.Resources = &swarm.ResourceRequirements{Reservations: &reservations}
+	}
+	if f["constraint"] != "" {
+		task.Placement.Constraints = []string{f["constraint"]}
+	}
+	if label := strings.TrimPrefix(f["spread"], "spread="); label != "" {
+		if !strings.Contains(strings.ToLower(label), ".labels.") {
+			label = "node.labels." + label
+		}
+		task.Placement.Preferences = []swarm.PlacementPreference{{Spread: &swarm.SpreadOver{SpreadDescriptor: label}}}
+	}
+	c.title, c.behavior.Service = f["name"]+" is deployed", f["name"]
+	c.create = &swarm.ServiceSpec{
+		Annotations: swarm.Annotations{Name: f["name"], Labels: f.addLabel(nil)}, TaskTemplate: task,
+		Mode: swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &replicas}},
+	}
+	return cmp.Or(replicasErr, resourcesErr)
+}
+
+func (c *change) readNewNodes(f form, snap *cluster.Snapshot) error {
+	n, countErr := f.number("count", 1, simulate.MaxNodes)
+	resources, resourcesErr := f.resources()
+	var m simulate.Machine
+	m.Spec.Labels, m.Description.Resources = f.addLabel(nil), resources
+	for other := range snap.Nodes() { // new nodes can run the same images as one that is there
+		m.Description.Platform = other.Description.Platform
+		m.Description.Engine.Plugins = other.Description.Engine.Plugins
+		break
+	}
+	c.title, c.machines = count(int(n), "new node"), slices.Repeat([]simulate.Machine{m}, int(n))
+	return cmp.Or(countErr, resourcesErr)
+}
+
+func (f form) number(field string, least, most uint64) (uint64, error) {
+	n, err := strconv.ParseUint(f[field], 10, 64)
+	if err != nil || n < least || n > most {
+		return 0, fmt.Errorf("invalid %s %q: write a number from %d to %d", field, f[field], least, most)
+	}
+	return n, nil
+}
+
+func (f form) resources() (swarm.Resources, error) {
+	const maxCPUs, maxMemory = 10_000, 100 * units.TiB // the sums over all nodes fit into an int64
+	cpus, err := strconv.ParseFloat(cmp.Or(f["cpus"], "0"), 64)
+	if err != nil || math.IsNaN(cpus) || cpus < 0 || cpus > maxCPUs {
+		return swarm.Resources{}, fmt.Errorf("invalid CPUs %q: write a number like 0.5, up to %d", f["cpus"], maxCPUs)
+	}
+	memory, err := units.RAMInBytes(cmp.Or(f["memory"], "0"))
+	if err != nil || memory != 0 && memory < units.MiB || memory > maxMemory {
+		return swarm.Resources{}, fmt.Errorf("invalid memory %q: write a size like 512M, from 1M to 100T", f["memory"])
+	}
+	return swarm.Resources{NanoCPUs: int64(math.Round(cpus * 1e9)), MemoryBytes: memory}, nil
+}
+
+// addLabel adds the form's label to labels, if it has one, and returns them.
+func (f form) addLabel(labels map[string]string) map[string]string {
+	key, value, _ := strings.Cut(f["label"], "=")
+	if key == "" {
+		return labels
+	}
+	if labels == nil {
+		labels = map[string]string{}
+	}
+	labels[strings.TrimSpace(key)] = strings.TrimSpace(value)
+	return labels
+}
+
+// Apply makes the change in a simulation.
+func (c *change) Apply(w *simulate.World) error {
+	node, service := w.Snapshot().Node(c.nodeID), w.Snapshot().Service(c.serviceID)
+	if c.nodeID != "" && node == nil || c.serviceID != "" && service == nil {
+		return errors.New("the sandbox has changed meanwhile: try again")
+	}
+	if c.behavior.Do != "" {
+		if err := w.SetBehavior(c.behavior); err != nil {
+			return err
+		}
+	}
+	switch {
+	case c.editNode != nil:
+		return w.UpdateNodes(c.editNode, node)
+	case c.editService != nil:
+		return putService(w, service.ID, &service.Spec, c.editService)
+	case c.create != nil:
+		return putService(w, "", c.create, func(*swarm.ServiceSpec) {})
+	case c.strategy != "":
+		return w.SetStrategy(c.strategy)
+	case c.kind == "remove":
+		return engineapi.ApplyPlan(w, &engineapi.PlanRequest{Remove: []string{service.ID}})
+	case c.kind == "add":
+		return w.Join(c.machines...)
+	case c.kind == "fail":
+		w.Fail(node)
+	case c.kind == "recover":
+		w.Recover(node)
+	default:
+		w.Notef("%s", c.title)
+	}
+	return nil
+}
+
+// putService creates or updates a service with an edited deep copy of spec.
+func putService(w *simulate.World, id string, spec *swarm.ServiceSpec, edit func(*swarm.ServiceSpec)) error {
+	planned := engineapi.PlannedService{ID: id}
+	text, err := json.Marshal(spec)
+	if err == nil {
+		err = json.Unmarshal(text, &planned.Spec)
+	}
+	if err != nil {
+		return fmt.Errorf("copy the spec of %s: %w", spec.Name, err)
+	}
+	edit(&planned.Spec)
+	return engineapi.ApplyPlan(w, &engineapi.PlanRequest{Services: []engineapi.PlannedService{planned}})
+}

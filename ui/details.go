@@ -1,0 +1,150 @@
+package ui
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator"
+	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+const (
+	// maxCandidates is how many nodes the ranking of a task lists. The others can be asked for by name.
+	maxCandidates = 30
+	maxMatches    = 10
+)
+
+// absent stands for the details of something that does not exist at a step.
+var absent = selection{Kind: "absent"}
+
+type taskRow struct {
+	taskView
+	Node   string `json:"node"`
+	NodeID string `json:"nodeID"`
+	Status string `json:"status"`
+	Error  string `json:"error"`
+}
+
+type taskDetails struct {
+	Kind           string                 `json:"kind"`
+	Task           taskRow                `json:"task"`
+	ServiceName    string                 `json:"serviceName"`
+	Answer         string                 `json:"answer"`
+	Note           string                 `json:"note"`
+	PlacedAt       int                    `json:"placedAt"`
+	Second         string                 `json:"second"`
+	Alternatives   []string               `json:"alternatives,omitempty"`
+	Nodes          int                    `json:"nodes"`
+	Rejected       []scheduler.Rejection  `json:"rejected,omitempty"`
+	Candidates     []scheduler.NodeResult `json:"candidates,omitempty"`
+	MoreCandidates int                    `json:"moreCandidates"`
+}
+
+type nodeDetails struct {
+	Kind string   `json:"kind"`
+	Node nodeView `json:"node"`
+}
+
+type match struct {
+	Kind string `json:"kind"`
+	ID   string `json:"id"`
+	Name string `json:"name"`
+}
+
+func (m *moment) taskRow(t *cluster.Task) taskRow {
+	row := taskRow{taskView: m.taskView(t), Status: string(t.Status.State), Error: t.Status.Err}
+	if t.NodeID != "" && row.State != "waiting" {
+		row.Node, row.NodeID = simulate.NodeName(m.snap, t.NodeID), t.NodeID
+	}
+	if row.State == "lost" || row.State == "stopping" {
+		row.Status = row.State
+	}
+	return row
+}
+
+// taskDetails explains the placement of a task. It lists the nodes whose names contain nodeFilter.
+func (m *moment) taskDetails(id, nodeFilter string) any {
+	t := m.snap.Task(id)
+	if t == nil {
+		return absent
+	}
+	d := taskDetails{Kind: "task", Task: m.taskRow(t), ServiceName: t.ServiceAnnotations.Name, PlacedAt: m.placedAt(id)}
+	why, err := simulate.Why(m.frames, id)
+	if err != nil {
+		d.Answer = err.Error()
+		return d
+	}
+	d.Answer, d.Second, d.Nodes, d.Rejected = why.Summary, why.SecondID, why.Decision.Nodes, why.Decision.Rejected
+	switch {
+	case !why.AsDecided && d.Task.NodeID != "":
+		d.Note = "The decision is older than the time line. The numbers below are those of this step, without the task."
+	case why.Cause != "":
+		d.Note = "Why the task exists: " + why.Cause + "."
+	}
+	for _, alternative := range why.Alternatives {
+		d.Alternatives = append(d.Alternatives, alternative.Text)
+	}
+	nodeFilter = strings.ToLower(strings.TrimSpace(nodeFilter))
+	for _, row := range why.Decision.Table {
+		switch name := strings.ToLower(row.Hostname); {
+		case !strings.Contains(name, nodeFilter):
+		case len(d.Candidates) < maxCandidates, row.NodeID == t.NodeID, row.NodeID == d.Second, name == nodeFilter:
+			d.Candidates = append(d.Candidates, row)
+		default:
+			d.MoreCandidates++
+		}
+	}
+	return d
+}
+
+// placedAt returns the step that gave a task its node, -1 if there is none.
+func (m *moment) placedAt(id string) int {
+	for i := len(m.frames) - 1; i >= 0; i-- {
+		for _, d := range m.frames[i].Decisions {
+			if d.Kind == orchestrator.Place && slices.Contains(d.Tasks, id) {
+				return m.number - (len(m.frames) - 1 - i)
+			}
+		}
+	}
+	return -1
+}
+
+func (m *moment) nodeDetails(id string) any {
+	n := m.snap.Node(id)
+	if n == nil {
+		return absent
+	}
+	usage := scheduler.UsageOf(m.snap, n)
+	return nodeDetails{"node", m.nodeView(&usage, maxRows)}
+}
+
+// find returns what has the text in its name or at the start of its id. The shortest names come first.
+func (m *moment) find(text string) []match {
+	const shortestID = 6 // shorter texts would match ids by chance
+	text = strings.ToLower(strings.TrimSpace(text))
+	matches := []match{}
+	consider := func(kind, id, name string) {
+		if strings.Contains(strings.ToLower(name), text) || len(text) >= shortestID && strings.HasPrefix(id, text) {
+			matches = append(matches, match{kind, id, name})
+		}
+	}
+	for s := range m.snap.Services() {
+		consider("service", s.ID, s.Spec.Name)
+	}
+	for n := range m.snap.Nodes() {
+		consider("node", n.ID, simulate.NodeName(m.snap, n.ID))
+	}
+	for t := range m.snap.Tasks() {
+		if t.Wanted() && !t.Attachment() {
+			consider("task", t.ID, simulate.TaskName(m.snap, t))
+		}
+	}
+	slices.SortFunc(matches, func(a, b match) int {
+		return cmp.Or(len(a.Name)-len(b.Name), cmp.Compare(a.Name, b.Name))
+	})
+	matches, _ = limited(matches, maxMatches)
+	return matches
+}

@@ -1,0 +1,166 @@
+package ui
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+	"github.com/docker/docker/pkg/stdcopy"
+
+	"github.com/miniswarm/miniswarm/internal/recording"
+)
+
+const (
+	// markup stands for text from users.
+	markup = "<img src=x onerror=alert(1)>"
+	// atEnd is a query for the last step.
+	atEnd = "?step=1000000"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// site is a running server.
+type site struct {
+	*Server
+	t   testing.TB
+	url string
+}
+
+func serve(t testing.TB, opts Options) *site {
+	t.Helper()
+	server, err := New(t.Context(), opts)
+	must(t, err)
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	ended := make(chan error)
+	go func() { ended <- server.Serve(t.Context(), ln) }()
+	t.Cleanup(func() { must(t, <-ended) })
+	return &site{server, t, server.URL(ln)}
+}
+
+// try posts a form, or sends a GET request without one.
+func try[T any](s *site, path string, f form) (answer T, err error) {
+	s.t.Helper()
+	method, body := http.MethodGet, &bytes.Buffer{}
+	if f != nil {
+		method = http.MethodPost
+		must(s.t, json.NewEncoder(body).Encode(f))
+	}
+	req, err := http.NewRequestWithContext(s.t.Context(), method, s.url+"api/"+path, body)
+	must(s.t, err)
+	resp, err := http.DefaultClient.Do(req)
+	must(s.t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	must(s.t, err)
+	if resp.StatusCode != http.StatusOK {
+		return answer, fmt.Errorf("%s: %s", resp.Status, text)
+	}
+	err = json.Unmarshal(text, &answer)
+	return answer, err
+}
+
+func call[T any](s *site, path string, f form) T {
+	s.t.Helper()
+	answer, err := try[T](s, path, f)
+	must(s.t, err)
+	return answer
+}
+
+// change makes a change at the end of the sandbox.
+func (s *site) change(f form) {
+	s.t.Helper()
+	call[string](s, "sources/sandbox/apply"+atEnd, f)
+}
+
+// record returns the history of the sandbox as a recording.
+func (s *site) record() []byte {
+	var file bytes.Buffer
+	w := recording.NewWriter(&file, []byte("key"))
+	for _, frame := range s.source(kindSandbox).at(maxSteps).frames {
+		must(s.t, w.Write(frame))
+	}
+	return file.Bytes()
+}
+
+// fakeManager offers a sandbox as a live cluster.
+type fakeManager struct {
+	client.APIClient
+	cluster *source
+	streams sync.WaitGroup
+}
+
+func newFakeManager(t *testing.T) *fakeManager {
+	sandbox, err := newSandbox(t.Context(), 5)
+	must(t, err)
+	m := &fakeManager{cluster: sandbox}
+	t.Cleanup(m.streams.Wait)
+	return m
+}
+
+func (m *fakeManager) serve(t *testing.T, allowChanges bool) *site {
+	s := serve(t, Options{SandboxNodes: 1, Live: &Live{Client: m, Open: m.open, AllowChanges: allowChanges}})
+	live := s.source(kindLive)
+	var seen timeline
+	for after := -1; live.latest().Index() < m.cluster.latest().Index(); after += len(seen.Steps) {
+		if seen = live.timeline(t.Context(), after, seen.Revision); seen.Problem != "" {
+			t.Fatal(seen.Problem)
+		}
+	}
+	return s
+}
+
+func (m *fakeManager) open(ctx context.Context, path string, _ http.Header) (io.ReadCloser, error) {
+	if strings.HasSuffix(path, "/metrics") {
+		return io.NopCloser(strings.NewReader("miniswarm_machine_memory_used_bytes 3.221225472e+09\n")), nil
+	}
+	r, pipe := io.Pipe()
+	m.streams.Go(func() {
+		w := recording.NewWriter(pipe, []byte("key"))
+		var news timeline
+		var err error
+		for after := -1; err == nil && ctx.Err() == nil; after += len(news.Steps) {
+			news = m.cluster.timeline(ctx, after, news.Revision)
+			for _, step := range news.Steps {
+				err = errors.Join(err, w.Write(m.cluster.at(step.Number).frame()))
+			}
+		}
+		pipe.CloseWithError(err)
+	})
+	return r, nil
+}
+
+func (m *fakeManager) NodeInspectWithRaw(_ context.Context, id string) (swarm.Node, []byte, error) {
+	return m.cluster.latest().Node(id).Node, nil, nil
+}
+
+func (m *fakeManager) NodeUpdate(ctx context.Context, id string, _ swarm.Version, spec swarm.NodeSpec) error {
+	return m.cluster.apply(ctx, maxSteps, &change{nodeID: id, editNode: func(old *swarm.NodeSpec) { *old = spec }})
+}
+
+// ServiceLogs returns a line of each task. The last task wrote first.
+func (m *fakeManager) ServiceLogs(_ context.Context, id string, _ container.LogsOptions) (io.ReadCloser, error) {
+	var logs bytes.Buffer
+	for t := range m.cluster.latest().TasksOfService(id) {
+		fmt.Fprintf(stdcopy.NewStdWriter(&logs, stdcopy.Stderr),
+			"2030-01-01T00:00:%02d.000000000Z a=b,com.docker.swarm.task.id=%s \x1b[31mGET\x1b[0m %s\r\n",
+			59-t.Slot, t.ID, markup)
+	}
+	return io.NopCloser(&logs), nil
+}

@@ -1,0 +1,93 @@
+package ui
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/examples/lessons"
+	"github.com/miniswarm/miniswarm/internal/scenario"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+type lessonInfo struct {
+	ID      string `json:"id"`
+	Title   string `json:"title"`
+	Summary string `json:"summary"`
+}
+
+// lesson is a scenario that has been run to its end. The page reveals it question by question.
+type lesson struct {
+	lessonInfo
+	Exercise string       `json:"exercise"`
+	Parts    []lessonPart `json:"parts"`
+
+	source *source
+}
+
+type lessonPart struct {
+	Situation string   `json:"situation"`
+	Question  string   `json:"question"`
+	Choices   []string `json:"choices"`
+	// Answer comes from the simulation, not from the file.
+	Answer      string `json:"answer"`
+	Explanation string `json:"explanation"`
+	// AskAt and EndAt are the steps at which the question is asked and answered.
+	AskAt int       `json:"askAt"`
+	EndAt int       `json:"endAt"`
+	Show  selection `json:"show,omitzero"`
+}
+
+func loadLessons() ([]*lesson, error) {
+	files, err := lessons.Files.ReadDir(".")
+	if err != nil {
+		return nil, fmt.Errorf("list the lessons: %w", err)
+	}
+	all := make([]*lesson, len(files))
+	for i, file := range files {
+		if all[i], err = loadLesson(file.Name()); err != nil {
+			return nil, fmt.Errorf("load lesson %s: %w", file.Name(), err)
+		}
+	}
+	return all, nil
+}
+
+func loadLesson(name string) (*lesson, error) {
+	text, err := lessons.Files.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	s, err := scenario.Parse(name, text)
+	if err != nil {
+		return nil, err
+	}
+	world, err := s.World()
+	if err != nil {
+		return nil, err
+	}
+	l := &lesson{lessonInfo: lessonInfo{ID: strings.TrimSuffix(name, ".yml"), Title: s.Title}}
+	l.Summary, l.Exercise, _ = strings.Cut(s.Description, "\n")
+	l.source = newSource(sourceInfo{ID: l.ID, Kind: kindLesson, Title: l.Title})
+	last := l.source.add(world.Frame())
+	runUntil := func(elapsed time.Duration) int {
+		for frame := range world.Until(simulate.Start.Add(elapsed)) {
+			last = l.source.add(frame)
+		}
+		return last
+	}
+	for _, q := range s.Questions {
+		part := lessonPart{Choices: q.Choices, Explanation: q.Explanation}
+		part.Situation, part.Question, _ = strings.Cut(q.Ask, "\n")
+		part.AskAt = runUntil(q.At - time.Nanosecond)
+		part.EndAt = runUntil(q.AnswerAt)
+		answer, err := q.Answer(l.source.frames)
+		if err != nil {
+			return nil, err
+		}
+		if part.Answer = answer.Value; answer.TaskID != "" {
+			part.Show = selection{"task", answer.TaskID}
+		}
+		l.Parts = append(l.Parts, part)
+	}
+	return l, nil
+}

@@ -1,0 +1,131 @@
+package ui
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+	"github.com/docker/docker/pkg/stdcopy"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/recording"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+const (
+	maxLogLines = 50
+	maxLogBytes = 4 << 20
+	logsTimeout = 10 * time.Second
+)
+
+// Live is the connection to a manager of a real cluster.
+type Live struct {
+	Client client.APIClient
+	// Open sends a GET request that Client has no method for.
+	Open func(ctx context.Context, path string, header http.Header) (io.ReadCloser, error)
+	// AllowChanges lets the page change nodes and services.
+	AllowChanges bool
+}
+
+// follow adds the cluster's frames to src until ctx ends.
+func (l *Live) follow(ctx context.Context, src *source) {
+	for frame, err := range recording.Follow(ctx, l.Open) {
+		if err == nil {
+			src.observe(frame)
+			continue
+		}
+		src.update(func() {
+			src.status.Problem = fmt.Sprintf("The map may be outdated. Trying to reach the leader again: %v", err)
+		})
+	}
+}
+
+// apply makes a change in the cluster. It edits specs as the leader has them, because those in frames are masked.
+func (l *Live) apply(ctx context.Context, c *change) (err error) {
+	switch {
+	case c.editNode != nil:
+		var n swarm.Node
+		if n, _, err = l.Client.NodeInspectWithRaw(ctx, c.nodeID); err == nil {
+			c.editNode(&n.Spec)
+			err = l.Client.NodeUpdate(ctx, n.ID, n.Version, n.Spec)
+		}
+	case c.editService != nil:
+		var s swarm.Service
+		if s, _, err = l.Client.ServiceInspectWithRaw(ctx, c.serviceID, swarm.ServiceInspectOptions{}); err == nil {
+			c.editService(&s.Spec)
+			opts := swarm.ServiceUpdateOptions{QueryRegistry: c.kind == "update"}
+			_, err = l.Client.ServiceUpdate(ctx, s.ID, s.Version, s.Spec, opts)
+		}
+	case c.create != nil:
+		_, err = l.Client.ServiceCreate(ctx, *c.create, swarm.ServiceCreateOptions{QueryRegistry: true})
+	case c.kind == "remove":
+		err = l.Client.ServiceRemove(ctx, c.serviceID)
+	default:
+		return fmt.Errorf("%s: this can only be simulated", c.title)
+	}
+	if err != nil {
+		return fmt.Errorf("change the cluster: %w", err)
+	}
+	return nil
+}
+
+// logs returns the last lines that the tasks of a service wrote, each after the name of its task.
+func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, serviceID string) (string, error) {
+	s := snap.Service(serviceID)
+	if s == nil {
+		return "", fmt.Errorf("service %s no longer exists", serviceID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
+	defer cancel()
+	stream, err := l.Client.ServiceLogs(ctx, s.ID,
+		container.LogsOptions{ShowStdout: true, ShowStderr: true, Timestamps: true, Details: true, Tail: "20"})
+	if err != nil {
+		return "", fmt.Errorf("read the logs of %s: %w", s.Spec.Name, err)
+	}
+	defer stream.Close()
+	var text strings.Builder
+	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil && c.TTY {
+		_, err = io.Copy(&text, io.LimitReader(stream, maxLogBytes))
+	} else {
+		_, err = stdcopy.StdCopy(&text, &text, io.LimitReader(stream, maxLogBytes))
+	}
+	lines := lastLogLines(snap, text.String())
+	if err != nil {
+		lines = append(lines, fmt.Sprintf("(Some lines are missing: %s)", strings.TrimSpace(err.Error())))
+	}
+	return strings.Join(lines, "\n"), nil
+}
+
+var (
+	logPrefix = regexp.MustCompile(`^\S+ \S*com\.docker\.swarm\.task\.id=([^,\s]+)\S* ?`)
+	colorCode = regexp.MustCompile(`\x1b\[[0-9;]*m`)
+)
+
+// lastLogLines takes lines with Docker's timestamps and details. The timestamps have one length, so they sort as text.
+func lastLogLines(snap *cluster.Snapshot, text string) []string {
+	lines := slices.SortedStableFunc(strings.Lines(text), func(a, b string) int {
+		timeA, _, _ := strings.Cut(a, " ")
+		timeB, _, _ := strings.Cut(b, " ")
+		return strings.Compare(timeA, timeB)
+	})
+	lines = lines[max(0, len(lines)-maxLogLines):]
+	for i, line := range lines {
+		if prefix := logPrefix.FindStringSubmatch(line); prefix != nil {
+			name := prefix[1]
+			if t := snap.Task(name); t != nil {
+				name = simulate.TaskName(snap, t)
+			}
+			line = name + " | " + line[len(prefix[0]):]
+		}
+		lines[i] = colorCode.ReplaceAllString(strings.TrimRight(line, "\r\n"), "")
+	}
+	return lines
+}

@@ -1,0 +1,212 @@
+// Opens sources, moves along the time line, and loads what the current step shows.
+
+import { get, messageOf, post } from './api.js';
+import { byID } from './dom.js';
+import { firstStep, lastStep, set, sourceState, state, stepAt } from './state.js';
+
+/** Ends the requests of the open source. */
+let requests = new AbortController();
+
+/** @param {unknown} error */
+export const showError = error => set({ error: messageOf(error) });
+
+/** @param {number} milliseconds */
+const sleep = milliseconds => new Promise(resolve => setTimeout(resolve, milliseconds));
+
+/** @param {string} name */
+export const sourcePath = name => `sources/${state.source.id}/${name}`;
+
+/** Returns the query that says which step and which nodes the map shows. */
+export const mapQuery = () => ({
+  step: state.step,
+  groupBy: state.groupBy,
+  ...Object.fromEntries(new URLSearchParams(state.openGroups.map(group => group.filter).join('&'))),
+});
+
+/**
+ * Opens a source or a lesson; for an unknown id, the first source.
+ * @param {string} id
+ */
+export async function openSource(id) {
+  requests.abort();
+  const { signal } = requests = new AbortController();
+  try {
+    /** @type {import('./types.js').Catalog} */
+    const catalog = await get('catalog', {}, { signal });
+    /** @type {import('./types.js').Lesson|null} */
+    const lesson = catalog.lessons.some(l => l.id === id) ? await get(`lessons/${id}`, {}, { signal }) : null;
+    /** @type {import('./types.js').Source} */
+    const source = lesson
+      ? { id, kind: 'lesson', title: lesson.title, canChange: false }
+      : catalog.sources.find(s => s.id === id) ?? catalog.sources[0];
+    set({ ...sourceState(), catalog, source, lesson, tab: 'details', playing: source.kind === 'live' });
+    history.replaceState(null, '', `#${source.id}`);
+    document.title = `${source.title} · miniswarm`;
+    showMap();
+    followTimeline(signal);
+    if (source.kind === 'live') followUsageAndLogs(signal);
+  } catch (error) {
+    if (!signal.aborted) showError(error);
+  }
+}
+
+/** @param {File} file */
+export const openRecording = file => post('recording', { name: file.name }, file).then(openSource, showError);
+
+export const copyToSandbox = () => post(sourcePath('copy'), { step: state.step }).then(openSource, showError);
+
+/**
+ * Adds steps as they come. The server answers each request when there is something new.
+ * @param {AbortSignal} signal
+ */
+async function followTimeline(signal) {
+  while (!signal.aborted) {
+    try {
+      const { steps, revision } = state;
+      const timeline = await get(sourcePath('timeline'), { after: steps.at(-1)?.number ?? -1, revision }, { signal });
+      if (steps === state.steps) addSteps(timeline); // otherwise playChange has been quicker
+      await sleep(100);
+    } catch (error) {
+      if (signal.aborted) return;
+      set({ problem: messageOf(error), revision: -1 });
+      await sleep(2000);
+    }
+    // Browsers allow six connections to a server, so tabs in the background must not keep one each.
+    while (document.hidden && !signal.aborted) await sleep(250);
+  }
+}
+
+/** @param {import('./types.js').Timeline} timeline */
+function addSteps({ revision, first, start, problem, unsettled, steps = [] }) {
+  const following = state.source.kind === 'live' && state.playing && state.step >= lastStep();
+  const rewritten = revision !== state.revision;
+  const kept = rewritten ? [] : state.steps.filter(step => step.number >= first);
+  set({ revision, start, problem, unsettled, steps: kept.concat(steps) });
+  if (state.steps.length === 0) return;
+  if (state.step < 0) show(state.source.kind === 'recording' ? first : lastStep());
+  else if (following) show(lastStep());
+  else if (rewritten || state.step < first) show(state.step);
+}
+
+/**
+ * Loads what is not part of the cluster's state, and so not on the time line.
+ * @param {AbortSignal} signal
+ */
+async function followUsageAndLogs(signal) {
+  while (!signal.aborted) {
+    const nodes = (state.map?.nodes ?? []).filter(node => node.state !== 'down').map(node => node.id);
+    if (!document.hidden) {
+      const usage = get('usage', { nodes: nodes.join(',') }, { signal }).catch(() => ({}));
+      await Promise.all([usage.then(usage => signal.aborted || set({ usage })), loadLogs(), load()]);
+    }
+    await sleep(state.map ? 3000 + 50 * nodes.length : 200);
+  }
+}
+
+async function loadLogs() {
+  const { selection } = state;
+  if (state.source.kind !== 'live' || selection?.kind !== 'service' || state.tab !== 'details') return;
+  const logs = await get('logs', { service: selection.id }).catch(messageOf);
+  if (state.selection === selection) set({ logs: logs || 'The service has written nothing.' });
+}
+
+let loading = false;
+let outdated = false;
+
+/** Loads the map and the details of the current step. Steps that pass during a request are skipped. */
+export async function load() {
+  outdated = true;
+  if (loading) return;
+  loading = true;
+  while (outdated && state.step >= 0) {
+    outdated = false;
+    const { source, selection, step, nodeFilter } = state;
+    try {
+      const [map, details] = await Promise.all([
+        get(sourcePath('map'), mapQuery()),
+        selection && get(sourcePath(selection.kind), { step, id: selection.id, nodeFilter }),
+      ]);
+      if (source === state.source) set(selection === state.selection ? { map, details } : { map });
+    } catch (error) {
+      if (source === state.source) showError(error);
+    }
+  }
+  loading = false;
+}
+
+/** @param {number} step */
+function show(step) {
+  set({ step: Math.max(firstStep(), Math.min(lastStep(), step)) });
+  if (state.prediction && !state.revealed && state.step === lastStep()) {
+    const selection = state.lesson?.parts[state.part].show;
+    set({ revealed: true, ...selection && { tab: 'details', details: null, selection } });
+  }
+  load();
+}
+
+/**
+ * Pauses at a step.
+ * @param {number} step
+ */
+export function goTo(step) {
+  set({ playing: false, preview: null });
+  show(step);
+}
+
+export function goToEnd() {
+  goTo(lastStep());
+  set({ playing: state.source.kind === 'live' });
+}
+
+let timer = 0;
+
+/** Plays from the current step. Each step stays long enough to be seen, and long pauses are shortened. */
+export function play() {
+  clearTimeout(timer);
+  const ended = state.step >= lastStep();
+  set({ playing: !ended || state.source.kind === 'live' });
+  if (ended) return;
+  const gap = (stepAt(state.step + 1)?.time ?? 0) - (stepAt(state.step)?.time ?? 0);
+  const delay = Math.max(350, Math.min(1200, gap)) / state.speed;
+  const stride = Math.ceil(80 / delay);
+  timer = setTimeout(() => {
+    if (!state.playing) return;
+    show(state.step + stride);
+    play();
+  }, delay * stride);
+}
+
+export function togglePlay() {
+  if (state.playing) return set({ playing: false });
+  goTo(state.step >= lastStep() && state.source.kind !== 'live' ? firstStep() : state.step);
+  play();
+}
+
+/** Plays the steps that a change has just added to a sandbox. */
+export async function playChange() {
+  const { signal } = requests;
+  const timeline = await get(sourcePath('timeline'), { after: -1, revision: -1 }, { signal });
+  set({ steps: [] });
+  addSteps(timeline);
+  show(state.step + 1);
+  play();
+}
+
+export const runOn = () =>
+  post(sourcePath('apply'), { step: state.step }, { kind: 'continue' }).then(playChange).catch(showError);
+
+/** @param {import('./types.js').Selection|null} selection */
+export function select(selection) {
+  set({ selection, details: null, logs: '', nodeFilter: '', preview: null, tab: 'details', search: '', matches: null });
+  load();
+  loadLogs();
+  if (selection) showSide();
+}
+
+/** On a narrow screen the side panel is below the map. */
+export const showSide = () => byID('side').scrollIntoView();
+
+export const showMap = () => {
+  scrollTo(0, 0);
+  byID('map').parentElement?.scrollTo(0, 0);
+};

@@ -1,0 +1,117 @@
+// The details of what is selected: the whole cluster, a node or a service. Those of a task are in why.js.
+
+import { copyToSandbox, openSource } from './actions.js';
+import { h } from './dom.js';
+import { count, cpus, gibibytes, number, sentence } from './format.js';
+import { clock, isPresent, isSimulated, state } from './state.js';
+import { managersView } from './timeline.js';
+import { ask } from './whatif.js';
+import { whyView } from './why.js';
+import { bar, button, colorClass, facts, link, meters, more, swatch, table } from './widgets.js';
+
+export function detailsView() {
+  const { selection, details, map } = state;
+  if (!selection) return map ? clusterView(map) : [];
+  switch (details?.kind) {
+    case 'task': return whyView(details);
+    case 'node': return nodeView(details.node);
+    case 'service': return serviceView(details);
+    case 'absent': return [h('p.answer', {}, `This ${selection.kind} does not exist at ${clock(state.step)}.`)];
+    default: return [h('p.dim', {}, 'Loading…')];
+  }
+}
+
+/** @param {import('./types.js').ClusterMap} map */
+function clusterView({ totals, down, services = [] }) {
+  const troubled = services.filter(service => service.problem);
+  return [
+    h('h2', {}, `${count(totals.running, 'task')} running, ${count(totals.nodes - totals.down, 'node')} up`),
+    h('p.answer', {}, 'Select a task to see why it is there, or a node to see what happens if it fails.'),
+    down && h('p.callout.problem', {}, h('b', {}, `${count(totals.down, 'node')} down`),
+      down.map(({ id, name }, i) => [i > 0 && ', ', link('node', id, name)]), totals.down > down.length && ', …'),
+    troubled.slice(0, 20).map(({ id, name, problem }) =>
+      h('p.callout.problem', {}, h('b', {}, link('service', id, name)), problem)),
+    more(troubled.length - 20),
+    state.source.kind === 'sandbox' && h('div.callout', {}, h('b', {}, 'Simulated machines, the real scheduler'),
+      'Nothing here can do harm. Every decision is made by the code that runs a real cluster.',
+      h('div.actions', {},
+        button('Start the first lesson', () => openSource(state.catalog.lessons[0].id), { class: 'primary' }),
+        button('Fail a node', () => ask({ kind: 'fail' })))),
+    h('h3', {}, 'Capacity of the nodes that take tasks'),
+    meters(totals),
+    managersView(),
+    state.source.kind !== 'sandbox' && h('div.actions', {}, button('Copy this moment to a sandbox', copyToSandbox)),
+    h('h3.keys', {}, 'Keys'),
+    h('dl.keys', {}, [
+      ['/', 'find a node, service or task'], ['← → ↑ ↓', 'move on the map'], ['j k l', 'step back, play, step on'],
+      ['Esc', 'return to this overview'],
+    ].map(([keys, text]) => [h('dt', {}, keys.split(' ').map(key => h('kbd', {}, key))), h('dd', {}, text)])),
+  ];
+}
+
+/** @param {import('./types.js').ClusterNode} node */
+function nodeView(node) {
+  const { name, cpu, memory, tasks = [] } = node;
+  /** @param {string} text @param {string} kind */
+  const question = (text, kind) => button(text, () => ask({ kind, node: node.id }, kind !== 'label'));
+  /** @type {Record<string, string>} */
+  const answers = {
+    ready: `${name} has ${count(tasks.length + node.moreTasks, 'task')}. ${cpus(cpu.total - cpu.reserved)} CPU and ` +
+      `${gibibytes(memory.total - memory.reserved)} GiB are free for more.`,
+    down: `${name} does not answer. It gets no tasks until it is back.`,
+    silent: `${name} has failed, but no leader has noticed yet. Its tasks still count as running.`,
+    drained: `${name} is drained: it keeps no tasks and gets none.`,
+    paused: `${name} is paused: it keeps its tasks and gets no new ones.`,
+  };
+  return [
+    h('p.context', {}, `${node.role} · ${node.state}`),
+    h('h2', {}, name),
+    h('p.answer', {}, answers[node.state] ?? `The leader has not heard from ${name} yet.`),
+    meters(node, isPresent() ? state.usage[node.id] : undefined, tasks),
+    h('p.dim', {}, 'The scheduler counts what tasks reserve, not what they use.'),
+    h('h3', {}, 'What if it…'),
+    h('div.actions', {},
+      ['down', 'silent'].includes(node.state) ? question('comes back', 'recover') : question('fails', 'fail'),
+      node.availability === 'active' ? question('is drained', 'drain') : question('is activated', 'activate'),
+      question('gets a label', 'label')),
+    node.labels && [h('h3', {}, 'Labels'), facts(Object.entries(node.labels))],
+    tasks.length > 0 && [h('h3', {}, 'Tasks'), table(['Task', 'State'], tasks.map(task => h('tr', { key: task.id },
+      h('td', {}, swatch(task.color), link('task', task.id, task.name)), h('td', {}, task.state))))],
+    more(node.moreTasks),
+  ];
+}
+
+/** @param {import('./types.js').ServiceDetails} details */
+function serviceView(details) {
+  const { service, tasks, failures } = details;
+  const { id, wanted, running, updated } = service;
+  const verb = service.mode.endsWith('job') ? 'running or complete' : 'running';
+  return [
+    h('p.context', {}, swatch(service.color), service.mode),
+    h('h2', {}, service.name),
+    h('p.answer', {}, `${number(running)} of ${count(wanted, 'replica')} ${verb}.`),
+    service.problem && h('p.callout.problem', {}, sentence(service.problem)),
+    service.update && h('div.callout', { key: 'update', class: colorClass(service.color) },
+      h('b', {}, `Update: ${service.update}`), bar(updated, wanted),
+      `${number(updated)} of ${number(wanted)} run the wanted version.`, h('div.dim', {}, details.updateMessage)),
+    h('h3', {}, 'What if it…'),
+    h('div.actions', {},
+      service.mode === 'replicated' &&
+        button('is scaled', () => ask({ kind: 'scale', service: id, replicas: String(wanted + 1) })),
+      button('gets a new image', () => ask({ kind: 'update', service: id, image: service.image }, false)),
+      button('is removed', () => ask({ kind: 'remove', service: id }))),
+    failures && [h('h3', {}, 'Latest failures'), ...failures.map(task =>
+      h('p', {}, link('task', task.id, task.name), ` on ${task.node}: `, h('span.bad', {}, task.error)))],
+    h('h3', {}, 'Last log lines'),
+    state.source.kind === 'live'
+      ? h('pre', { id: 'logs', tabindex: 0 }, h('span', {}, state.logs || 'Loading…'))
+      : h('p.dim', {}, isSimulated() ? 'Simulated tasks write no logs.' : 'A recording has no logs.'),
+    h('h3', {}, 'Definition'),
+    facts(details.facts),
+    tasks && [h('h3', {}, 'Replicas'), table(['Task', 'Node', 'State'], tasks.map(task => h('tr', { key: task.id },
+      h('td', {}, link('task', task.id, task.name)),
+      h('td', {}, task.node ? link('node', task.nodeID, task.node) : '–'),
+      h('td', {}, task.status, task.outdated && h('span.dim', {}, ', old version')))))],
+    more(details.moreTasks),
+  ];
+}

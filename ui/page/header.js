@@ -1,0 +1,72 @@
+// The header: the source, the health of the cluster, the search and the theme.
+
+import { openRecording, openSource, select, showError, sourcePath } from './actions.js';
+import { get } from './api.js';
+import { byID, h } from './dom.js';
+import { count } from './format.js';
+import { isPresent, set, state, stepAt } from './state.js';
+import { button, iconButton, input, menu } from './widgets.js';
+
+export function headerView() {
+  const sources = state.lesson ? [...state.catalog.sources, state.source] : state.catalog.sources;
+  return [
+    h('h1', {}, h('img', { src: 'icon.svg', alt: '' }), 'miniswarm'),
+    menu({ id: 'source', 'aria-label': 'Source', value: state.source.id },
+      sources.map(({ id, title }) => [id, title]), openSource),
+    healthView(),
+    searchView(),
+    button('Open recording', () => byID('file').click(), { id: 'open', class: 'quiet' }),
+    h('input', { id: 'file', type: 'file', hidden: true, onchange: openChosenFile }),
+    iconButton('Light or dark', 'M8 1a7 7 0 100 14A7 7 0 008 1zm0 1.5a5.5 5.5 0 010 11z', toggleTheme,
+      { id: 'theme', class: 'quiet' }),
+  ];
+}
+
+function openChosenFile() {
+  const chooser = /** @type {HTMLInputElement} */ (byID('file'));
+  if (chooser.files?.length) openRecording(chooser.files[0]);
+  chooser.value = '';
+}
+
+function toggleTheme() {
+  const { style } = document.documentElement;
+  const dark = style.colorScheme ? style.colorScheme === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches;
+  style.colorScheme = dark ? 'light' : 'dark';
+}
+
+function healthView() {
+  if (!state.map) return null;
+  const { totals, services = [] } = state.map;
+  const missing = services.reduce((sum, service) => sum + Math.max(0, service.wanted - service.running), 0);
+  const problems = [
+    !stepAt(state.step)?.leader && 'no leader',
+    totals.down > 0 && `${count(totals.down, 'node')} down`,
+    missing > 0 && `${count(missing, 'replica')} missing`,
+  ].filter(Boolean).join(' · ');
+  const text = isPresent() && state.problem ? 'not connected' : problems;
+  return button(text || (services.length ? 'All replicas run' : 'No services'), () => select(null),
+    { id: 'health', class: text ? 'bad' : 'good' });
+}
+
+/** @param {string} search */
+async function find(search) {
+  set({ search, matches: search.trim() ? state.matches : null });
+  if (!search.trim()) return;
+  const matches = await get(sourcePath('find'), { step: state.step, text: search }).catch(showError);
+  if (state.search === search) set({ matches });
+}
+
+function searchView() {
+  /** @param {Event} event */
+  const onsubmit = async event => {
+    event.preventDefault();
+    await find(state.search);
+    if (state.matches?.length) select(state.matches[0]);
+  };
+  const label = 'Find a node, service or task';
+  return h('form', { role: 'search', onsubmit },
+    input({ id: 'search', type: 'search', placeholder: label, 'aria-label': label, value: state.search }, find),
+    state.matches && h('div.matches', {}, state.matches.length === 0 && h('p.dim', {}, 'Nothing has this name.'),
+      state.matches.map(match => h('button', { type: 'button', onclick: () => select(match) },
+        match.name, h('span.dim', {}, match.kind)))));
+}

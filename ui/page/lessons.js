@@ -1,0 +1,62 @@
+// Lessons: the reader predicts, watches the scheduler, and is told why.
+
+import { copyToSandbox, goTo, goToEnd, openSource, play } from './actions.js';
+import { h } from './dom.js';
+import { lastStep, set, state } from './state.js';
+import { button } from './widgets.js';
+
+export function lessonListView() {
+  return [
+    h('h2', {}, 'Learn how the scheduler decides'),
+    h('p.answer', {}, 'Predict what happens, watch it, and read why. A lesson takes about ten minutes.'),
+    state.catalog.lessons.map(({ id, title, summary }, i) =>
+      h('button.lesson-link', { 'aria-current': id === state.source.id, onclick: () => openSource(id) },
+        h('span.number', {}, i + 1), h('b', {}, title), h('span.dim', {}, summary))),
+  ];
+}
+
+/** @param {string} prediction */
+function predict(prediction) {
+  if (state.prediction) return;
+  goTo(lastStep());
+  set({ prediction, tab: 'timeline', selection: null, details: null });
+  play();
+}
+
+function nextQuestion() {
+  set({ part: state.part + 1, prediction: '', revealed: false, selection: null, details: null });
+  goToEnd();
+}
+
+/**
+ * Sets what stands between backticks as code.
+ * @param {string} text
+ */
+const prose = text => text.split('`').map((piece, i) => i % 2 ? h('code', {}, piece) : piece);
+
+/** @param {import('./types.js').Lesson} lesson */
+export function lessonView({ id, title, parts, exercise }) {
+  const { prediction, revealed } = state;
+  const part = parts[state.part];
+  const index = state.catalog.lessons.findIndex(lesson => lesson.id === id);
+  const next = state.catalog.lessons[index + 1];
+  const finished = revealed && state.part === parts.length - 1;
+  const right = prediction === part.answer;
+  return h('section', { id: 'lesson', tabindex: -1 },
+    h('p.context', {}, `Lesson ${index + 1}: ${title} · question ${state.part + 1} of ${parts.length}`),
+    h('p', {}, prose(part.situation)),
+    h('h2', {}, prose(part.question)),
+    h('div.actions.choices', {}, part.choices.map(choice => button(choice, () => predict(choice), {
+      'aria-pressed': choice === prediction, 'aria-disabled': prediction !== '',
+      class: revealed && (choice === part.answer ? 'right' : choice === prediction && 'wrong'),
+    }))),
+    h('div', { role: 'status' }, revealed && h('p.explanation', {},
+      h('b', { class: right ? 'good' : 'warn' }, right ? 'Right. ' : `The answer is: ${part.answer}. `),
+      prose(part.explanation))),
+    finished && h('p', {}, h('b', {}, 'Try it yourself. '), prose(exercise)),
+    prediction && h('div.actions', {},
+      !revealed && [h('span.dim', {}, 'Watch the map…'), button('Skip to the result', goToEnd)],
+      revealed && !finished && button('Next question', nextQuestion, { class: 'primary' }),
+      finished && next && button('Next lesson', () => openSource(next.id), { class: 'primary' }),
+      finished && button('Continue in a sandbox', copyToSandbox)));
+}

@@ -1,0 +1,71 @@
+// Draws the parts of the page and handles the keys that work everywhere.
+
+import { goTo, openSource, select, togglePlay } from './actions.js';
+import { detailsView } from './details.js';
+import { byID, h, render } from './dom.js';
+import { headerView } from './header.js';
+import { lessonListView, lessonView } from './lessons.js';
+import { drawMap } from './map.js';
+import { onChange, set, state } from './state.js';
+import { playerView, timelineView } from './timeline.js';
+import { whatIfView } from './whatif.js';
+import { button } from './widgets.js';
+
+/** @type {Record<string, {text: string, view: () => import('./dom.js').Child[]}>} */
+const tabs = {
+  details: { text: 'Details', view: detailsView },
+  whatif: { text: 'What if?', view: whatIfView },
+  timeline: { text: 'Time line', view: timelineView },
+  lessons: { text: 'Lessons', view: lessonListView },
+};
+
+function sideView() {
+  return [
+    h('nav', { 'aria-label': 'Views' }, Object.entries(tabs).map(([tab, { text }]) =>
+      button(text, () => set({ tab, preview: null }), { 'aria-current': tab === state.tab }))),
+    h('div', { id: 'panel', key: `${state.tab} ${state.selection?.id}`, tabindex: -1 }, ...tabs[state.tab].view()),
+  ];
+}
+
+function noticesView() {
+  const { problem, error, lesson, preview } = state;
+  return [
+    problem && h('p.notice.problem', { role: 'alert' }, problem),
+    error && h('p.notice.problem', { role: 'alert' }, error, button('Dismiss', () => set({ error: '' }))),
+    lesson && lessonView(lesson),
+    preview && h('p.notice', {}, h('span', {}, h('b', {}, `Preview: ${preview.title}.`), ' Nothing has changed yet.'),
+      button('Close', () => set({ preview: null }))),
+  ];
+}
+
+onChange(() => {
+  const focused = document.activeElement;
+  const region = focused?.closest('#panel, #lesson')?.id;
+  render(byID('notices'), noticesView());
+  drawMap();
+  render(byID('header'), headerView());
+  render(byID('side'), sideView());
+  render(byID('player'), playerView());
+  // If the focused button is gone, the Tab key continues where the button was.
+  if (region && !focused?.isConnected) document.getElementById(region)?.focus({ preventScroll: true });
+});
+
+/** @type {Record<string, () => void>} */
+const keys = {
+  '/': () => byID('search').focus(),
+  j: () => goTo(state.step - 1),
+  k: togglePlay,
+  l: () => goTo(state.step + 1),
+  Escape: () => select(null),
+};
+
+addEventListener('keydown', event => {
+  const target = /** @type {Element} */ (event.target);
+  const typing = target.matches('input:not([type=range]), select') && event.key !== 'Escape';
+  if (typing || target.closest('dialog') || event.ctrlKey || event.metaKey || event.altKey || !keys[event.key]) return;
+  event.preventDefault();
+  keys[event.key]();
+});
+
+addEventListener('hashchange', () => openSource(location.hash.slice(1)));
+openSource(location.hash.slice(1));

@@ -1,0 +1,241 @@
+// The map: services, nodes with their tasks, and groups of nodes in a large cluster.
+
+import { load, select } from './actions.js';
+import { byID, h, render } from './dom.js';
+import { count, number } from './format.js';
+import { isPresent, set, state } from './state.js';
+import { ask } from './whatif.js';
+import { button, colorClass, menu, meters, swatch } from './widgets.js';
+
+/**
+ * @typedef {import('./types.js').ClusterMap} ClusterMap
+ * @typedef {import('./types.js').ClusterNode} ClusterNode
+ * @typedef {import('./types.js').Task} Task
+ */
+
+/** More moving tasks than this cannot be followed by eye. */
+const maxAnimations = 24;
+const maxLargeCards = 16;
+
+/**
+ * What the map was last drawn from.
+ * @type {unknown[]}
+ */
+let drawnFrom = [];
+/** @type {ClusterMap|null} */
+let drawnMap = null;
+/** The cards of nodes, so that a step only costs as much as it changes. */
+const cards = /** @type {Map<string, {inputs: string, view: import('./dom.js').View}>} */ (new Map());
+
+export function drawMap() {
+  const map = state.preview?.map ?? state.map;
+  const inputs = [map, state.selection, state.details, state.usage];
+  if (inputs.every((value, i) => value === drawnFrom[i])) return;
+  const moves = map && drawnMap ? findMoves(drawnMap, map) : [];
+  if (cards.size > 1000) cards.clear();
+  render(byID('map'), map ? mapView(map) : h('p.dim', {}, 'Loading…'));
+  animate(moves);
+  drawnFrom = inputs;
+  drawnMap = map;
+}
+
+/** @param {ClusterMap} map */
+function mapView(map) {
+  const { nodes = [], waiting = [], groups, services = [] } = map;
+  return [
+    h('div.services', { key: 'services', role: 'group', 'aria-label': 'Services' }, services.map(serviceChip),
+      !state.lesson && button('+ Service', () => ask({ kind: 'deploy' }, false), { class: 'quiet' })),
+    toolbar(map),
+    h('div', {
+      id: 'nodes', class: layoutOf(map), onclick: selectClicked, onkeydown: moveFocus,
+    },
+    waiting.length > 0 && h('section.unplaced', { key: 'waiting' },
+      h('b', {}, `${count(map.totals.waiting, 'task')} without a node`),
+      h('div.tasks', {}, waiting.map((task, i) => taskTile(task, i === 0)))),
+    groups ? h('div.groups', {}, groups.map(groupCard)) : sections(nodes)),
+    groups ? groupLegend() : taskLegend(),
+    nodes.length > maxLargeCards && h('p.caption', {}, 'The bars of a node show its reserved CPUs and memory.'),
+  ];
+}
+
+/**
+ * Returns the classes that say how much the map shows of each node and task.
+ * @param {ClusterMap} map
+ */
+function layoutOf({ nodes = [], waiting = [], totals }) {
+  if (nodes.length > maxLargeCards) return 'dense compact';
+  if (state.lesson) return totals.memory.reserved > 0 ? 'named narrow' : 'named narrow no-meters';
+  const tasks = Math.max(waiting.length, ...nodes.map(node => node.tasks?.length ?? 0));
+  return tasks > 60 ? 'dense' : tasks > 12 ? 'numbered' : 'named';
+}
+
+/** @param {import('./types.js').Service} service */
+function serviceChip({ id, name, color, running, wanted, problem, update }) {
+  const selected = state.selection?.id === id;
+  return h('button.chip', {
+    key: id, 'aria-pressed': selected, title: problem || name,
+    onclick: () => select(selected ? null : { kind: 'service', id }),
+  }, swatch(color), h('b', {}, name), h('span', { class: problem ? 'bad' : 'dim' }, running, '/', wanted),
+  /updating|started|paused/.test(update) && h('span.warn', {}, update));
+}
+
+/** @param {Partial<typeof state>} changes */
+function regroup(changes) {
+  set({ ...changes, preview: null });
+  load();
+}
+
+/** @param {ClusterMap} map */
+function toolbar({ totals, labels }) {
+  const path = [count(totals.nodes, 'node'), ...state.openGroups.map(group => group.name)];
+  return h('div.toolbar', { key: 'toolbar' },
+    h('h2', {}, path.map((name, i) => i === path.length - 1 ? name : [
+      button(name, () => regroup({ openGroups: state.openGroups.slice(0, i) }), { class: 'link' }), ' / '])),
+    labels && menu({ id: 'group-by', class: 'quiet', 'aria-label': 'Group nodes', value: state.groupBy },
+      [['', 'By name'], ...labels.map(label => [label, `By ${label}`])],
+      groupBy => regroup({ groupBy, openGroups: [] })),
+    !state.lesson && button('+ Node', () => ask({ kind: 'add' }, false), { class: 'quiet' }));
+}
+
+/** @param {ClusterNode[]} nodes */
+function sections(nodes) {
+  /** @param {ClusterNode} node */
+  const titleOf = ({ labels = {} }) => state.groupBy &&
+    (Object.hasOwn(labels, state.groupBy) ? `${state.groupBy}=${labels[state.groupBy]}` : `no ${state.groupBy}`);
+  return [...new Set(nodes.map(titleOf))].sort().map(title => h('section', { key: title },
+    title && h('h3', {}, title),
+    h('div.nodes', {}, nodes.filter(node => titleOf(node) === title)
+      .map((node, i) => nodeCard(node, i === 0, nodes.length <= maxLargeCards)))));
+}
+
+/**
+ * Returns how the node fared in the decision about the selected task.
+ * @param {ClusterNode} node
+ */
+function resultOf(node) {
+  if (state.details?.kind !== 'task' || state.preview) return '';
+  if (state.details.task.nodeID === node.id) return 'chosen';
+  if (state.details.second === node.id) return 'second';
+  return state.details.candidates?.find(c => c.node_id === node.id)?.fits === false ? 'excluded' : '';
+}
+
+/** @param {ClusterNode} node @param {boolean} tabStop @param {boolean} large */
+function nodeCard(node, tabStop, large) {
+  const usage = isPresent() && !state.preview ? state.usage[node.id] : undefined;
+  const result = resultOf(node);
+  const inputs = JSON.stringify([node, tabStop, large, usage, result, state.selection]);
+  const cached = cards.get(node.id);
+  if (cached?.inputs === inputs) return cached.view;
+  const labels = Object.entries(node.labels ?? {}).map(([key, value]) => `${key}=${value}`).join(' · ');
+  const view = h('article.node', {
+    key: node.id, 'data-node': node.id, 'data-state': node.state, 'data-result': result,
+    class: state.selection?.id === node.id && 'selected',
+  },
+  h('div.title', {}, h('button.name', { tabindex: tabStop ? 0 : -1, title: node.name }, node.name),
+    node.role !== 'worker' && h('span.role', { class: node.role }, node.role),
+    node.state !== 'ready' && h('span.state', {}, node.state),
+    result && h('span.tag', { class: result }, result)),
+  labels && h('div.labels', { key: 'labels', title: labels }, labels),
+  meters(node, usage, large ? node.tasks : undefined),
+  h('div.tasks', { key: 'tasks' }, (node.tasks ?? []).map(task => taskTile(task, false)),
+    node.moreTasks > 0 && h('span.dim', {}, `+${number(node.moreTasks)}`)));
+  cards.set(node.id, { inputs, view });
+  return view;
+}
+
+/** @param {Task} task @param {boolean} tabStop */
+function taskTile(task, tabStop) {
+  const { selection } = state;
+  const label = [task.name, task.preview ?? task.state, task.outdated && 'old version'].filter(Boolean).join(', ');
+  const classes = [
+    colorClass(task.color), task.preview ?? task.state, task.outdated && 'outdated',
+    selection?.id === task.id && 'selected', selection?.kind === 'service' && selection.id !== task.service && 'faded',
+  ];
+  return h('button.task', {
+    id: `task-${task.id}`, 'data-task': task.id, 'data-slot': task.slot || '', title: label, 'aria-label': label,
+    'data-name': task.name, tabindex: tabStop ? 0 : -1, class: classes.filter(Boolean).join(' '),
+  });
+}
+
+/** Draws a cell for each node. One path for each shade keeps 10,000 cells cheap. */
+function groupCard(/** @type {import('./types.js').Group} */ group) {
+  const columns = Math.max(25, Math.ceil(Math.sqrt(group.nodes * 2.5)));
+  /** @type {Record<string, string>} */
+  const paths = {};
+  [...group.cells].forEach((shade, i) => {
+    paths[shade] = `${paths[shade] ?? ''}M${i % columns * 5} ${Math.floor(i / columns) * 5}h4v4h-4z`;
+  });
+  return h('button.group', { key: group.filter, onclick: () => regroup({ openGroups: [...state.openGroups, group] }) },
+    h('b', {}, group.name),
+    h('span.caption', {}, `${count(group.nodes, 'node')} · ${count(group.tasks, 'task')}`,
+      group.down > 0 && h('span.bad', {}, group.down, ' down')),
+    h('svg', { viewBox: `0 0 ${columns * 5} ${Math.ceil(group.nodes / columns) * 5}`, 'aria-hidden': true },
+      Object.entries(paths).map(([shade, d]) => h('path', { class: `shade-${shade}`, d }))));
+}
+
+/** @param {string[][]} entries Pairs of class and text. */
+const legend = entries => h('div.legend', { key: 'legend' },
+  entries.map(([name, text]) => h('span', {}, h('i', { class: name }), text)));
+
+const groupLegend = () => legend([
+  ['swatch shade-0', 'no tasks'], ['swatch shade-1', 'little reserved'], ['swatch shade-4', 'full'],
+  ['swatch shade-p', 'drained or paused'], ['swatch shade-x', 'down'],
+]);
+
+const taskLegend = () => legend(state.preview
+  ? [['task', 'stays'], ['task arrives', 'would start'], ['task leaves', 'would stop'], ['task waiting', 'no node']]
+  : [['task', 'running'], ['task starting', 'starting'], ['task stopping', 'stopping or lost'],
+    ['task failed', 'failed'], ['task waiting', 'no node'], ['task outdated', 'old version']]);
+
+/** @param {MouseEvent} event */
+function selectClicked(event) {
+  const target = /** @type {Element} */ (event.target).closest('[data-task], [data-node]');
+  if (!(target instanceof HTMLElement) || state.preview && target.matches('.arrives, .waiting')) return;
+  const { task, node = '' } = target.dataset;
+  select(task ? { kind: 'task', id: task } : { kind: 'node', id: node });
+}
+
+/**
+ * Left and right go from task to task, up and down from node to node.
+ * @param {KeyboardEvent} event
+ */
+function moveFocus(event) {
+  if (!event.key.startsWith('Arrow') || event.altKey || event.metaKey) return;
+  event.preventDefault();
+  const buttons = [...byID('nodes').querySelectorAll('button')];
+  if (event.key === 'ArrowLeft' || event.key === 'ArrowUp') buttons.reverse();
+  const skipTasks = event.key === 'ArrowUp' || event.key === 'ArrowDown';
+  const ahead = buttons.slice(buttons.findIndex(b => b === event.target) + 1);
+  ahead.find(b => !skipTasks || !b.dataset.task)?.focus();
+}
+
+/**
+ * Returns the tasks whose replica was on another node before.
+ * @param {ClusterMap} before
+ * @param {ClusterMap} after
+ */
+function findMoves(before, after) {
+  if (before === after || matchMedia('(prefers-reduced-motion: reduce)').matches) return [];
+  const old = [{ id: '', tasks: before.waiting }, ...before.nodes ?? []]
+    .flatMap(node => (node.tasks ?? []).map(task => ({ task, node: node.id })));
+  const placed = new Set(old.filter(({ node }) => node).map(({ task }) => task.id));
+  const replicas = new Map(old.map(place => [place.task.name, place]));
+  const moves = [];
+  for (const node of after.nodes ?? []) {
+    for (const task of node.tasks ?? []) {
+      const from = replicas.get(task.name);
+      if (placed.has(task.id) || !from || from.node === node.id) continue;
+      moves.push({ id: task.id, from: byID(`task-${from.task.id}`).getBoundingClientRect() });
+      if (moves.length === maxAnimations) return moves;
+    }
+  }
+  return moves;
+}
+
+/** @param {{id: string, from: DOMRect}[]} moves */
+function animate(moves) {
+  const targets = moves.map(({ id }) => byID(`task-${id}`).getBoundingClientRect());
+  moves.forEach(({ id, from }, i) => byID(`task-${id}`).animate(
+    { transform: [`translate(${from.x - targets[i].x}px, ${from.y - targets[i].y}px)`, 'none'] },
+    { duration: 600, easing: 'cubic-bezier(.3, 0, .1, 1)' }));
+}

@@ -1,0 +1,90 @@
+// Everything that the page shows. Views read the state; set changes it and has the page drawn again.
+
+import { elapsed } from './format.js';
+
+/** Returns the part of the state that starts afresh with each source. */
+export const sourceState = () => ({
+  steps: /** @type {import('./types.js').Step[]} */ ([]),
+  revision: -1,
+  start: 0,
+  step: -1,
+  playing: false,
+  unsettled: false,
+  map: /** @type {import('./types.js').ClusterMap|null} */ (null),
+  groupBy: '',
+  openGroups: /** @type {import('./types.js').Group[]} */ ([]),
+  usage: /** @type {Record<string, import('./types.js').Usage>} */ ({}),
+  selection: /** @type {import('./types.js').Selection|null} */ (null),
+  details: /** @type {import('./types.js').Details|null} */ (null),
+  nodeFilter: '',
+  eventFilter: '',
+  logs: '',
+  search: '',
+  matches: /** @type {import('./types.js').Match[]|null} */ (null),
+  change: /** @type {import('./types.js').Change} */ ({ kind: 'fail' }),
+  preview: /** @type {import('./types.js').Preview|null} */ (null),
+  changeError: '',
+  busy: false,
+  lesson: /** @type {import('./types.js').Lesson|null} */ (null),
+  part: 0,
+  prediction: '',
+  revealed: false,
+  problem: '',
+  error: '',
+});
+
+export const state = {
+  catalog: /** @type {import('./types.js').Catalog} */ ({ sources: [], lessons: [] }),
+  source: /** @type {import('./types.js').Source} */ ({ id: '', kind: 'sandbox', title: '', canChange: false }),
+  tab: 'details',
+  speed: 1,
+  ...sourceState(),
+};
+
+let draw = () => {};
+let scheduled = false;
+
+/** @param {() => void} listener */
+export function onChange(listener) {
+  draw = listener;
+}
+
+/** @param {Partial<typeof state>} changes */
+export function set(changes) {
+  Object.assign(state, changes);
+  if (scheduled) return;
+  scheduled = true;
+  requestAnimationFrame(() => {
+    scheduled = false;
+    draw();
+  });
+}
+
+export const firstStep = () => state.steps[0]?.number ?? 0;
+
+/** Returns the last step that may be shown. A lesson hides what the reader has yet to predict. */
+export function lastStep() {
+  const part = state.lesson?.parts[state.part];
+  if (part) return state.prediction ? part.endAt : part.askAt;
+  return state.steps.at(-1)?.number ?? 0;
+}
+
+/** @param {number} number @returns {import('./types.js').Step|undefined} */
+export const stepAt = number => state.steps[number - firstStep()];
+
+export const visibleSteps = () => state.steps.slice(0, lastStep() - firstStep() + 1);
+
+export const isSimulated = () => state.source.kind === 'sandbox' || state.source.kind === 'lesson';
+
+export const isPresent = () => state.source.kind === 'live' && state.step === lastStep();
+
+const timeOfDay = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+
+/**
+ * Returns the time of a step: since the start in a simulation, else the time of day.
+ * @param {number} number
+ */
+export function clock(number) {
+  const time = stepAt(number)?.time ?? state.start;
+  return isSimulated() ? elapsed(time - state.start) : timeOfDay.format(time);
+}

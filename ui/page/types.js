@@ -1,0 +1,123 @@
+// The answers of the server, as its Go types define them. Empty lists are left out. This file is only read by tsc.
+
+/**
+ * @typedef {{id: string, kind: 'live'|'recording'|'sandbox'|'lesson', title: string, canChange: boolean}} Source
+ * @typedef {{sources: Source[], lessons: {id: string, title: string, summary: string}[]}} Catalog
+ * @typedef {{kind: 'task'|'node'|'service', id: string}} Selection
+ * @typedef {Selection & {name: string}} Match
+ *
+ * @typedef {{kind: 'change'|'decision'|'status'|'problem', text: string, about?: Selection}} Line
+ * @typedef {{number: number, time: number, leader: string, lines?: Line[]}} Step
+ * @typedef {{revision: number, first: number, start: number, problem: string, unsettled: boolean,
+ *   steps?: Step[]}} Timeline
+ *
+ * @typedef {{total: number, reserved: number}} Resource
+ * @typedef {{cpu: number, memory: number}} Usage
+ * @typedef {{name: string, leader: boolean, reachable: boolean, index: number}} Manager
+ *
+ * @typedef {object} Task
+ * @property {string} id
+ * @property {string} name
+ * @property {number} slot
+ * @property {string} service
+ * @property {number} color
+ * @property {'waiting'|'starting'|'running'|'stopping'|'failed'|'lost'|'ended'} state
+ * @property {number} [cpu]
+ * @property {number} [memory]
+ * @property {boolean} [outdated]
+ * @property {'arrives'|'leaves'} [preview]
+ *
+ * @typedef {object} ClusterNode
+ * @property {string} id
+ * @property {string} name
+ * @property {string} role
+ * @property {string} state
+ * @property {string} availability
+ * @property {Record<string, string>} [labels]
+ * @property {Resource} cpu
+ * @property {Resource} memory
+ * @property {Task[]} [tasks]
+ * @property {number} moreTasks
+ *
+ * @typedef {object} Service
+ * @property {string} id
+ * @property {string} name
+ * @property {number} color
+ * @property {string} image
+ * @property {string} mode
+ * @property {number} wanted
+ * @property {number} running
+ * @property {number} updated
+ * @property {string} update
+ * @property {string} problem
+ *
+ * @typedef {{name: string, filter: string, nodes: number, down: number, tasks: number, cells: string}} Group
+ *
+ * @typedef {object} ClusterMap
+ * @property {{nodes: number, down: number, running: number, waiting: number, cpu: Resource, memory: Resource}} totals
+ * @property {ClusterNode[]} [nodes]
+ * @property {Group[]} [groups]
+ * @property {Service[]} [services]
+ * @property {Task[]} [waiting]
+ * @property {Manager[]} [managers]
+ * @property {Match[]} [down]
+ * @property {string[]} [labels]
+ *
+ * @typedef {object} Candidate
+ * @property {string} node_id
+ * @property {string} [hostname]
+ * @property {boolean} fits
+ * @property {{filter: string, passed: boolean, detail: string}[]} filters
+ * @property {number} recent_failures
+ * @property {number} service_tasks
+ * @property {number} active_tasks
+ * @property {number} [reserved_percent]
+ * @property {number} [rank]
+ * @property {string[]} [branch]
+ *
+ * @typedef {Task & {node: string, nodeID: string, status: string, error: string}} TaskRow
+ *
+ * @typedef {object} TaskDetails
+ * @property {'task'} kind
+ * @property {TaskRow} task
+ * @property {string} serviceName
+ * @property {string} answer
+ * @property {string} note
+ * @property {number} placedAt The step of the decision, -1 if it is not on the time line.
+ * @property {string} second
+ * @property {string[]} [alternatives] The smallest change comes first.
+ * @property {number} nodes
+ * @property {{filter: string, nodes: number}[]} [rejected]
+ * @property {Candidate[]} [candidates]
+ * @property {number} moreCandidates
+ *
+ * @typedef {{kind: 'node', node: ClusterNode}} NodeDetails
+ *
+ * @typedef {object} ServiceDetails
+ * @property {'service'} kind
+ * @property {Service} service
+ * @property {string} updateMessage
+ * @property {[string, string][]} facts
+ * @property {TaskRow[]} [tasks]
+ * @property {number} moreTasks
+ * @property {TaskRow[]} [failures]
+ *
+ * @typedef {TaskDetails|NodeDetails|ServiceDetails|{kind: 'absent'}} Details
+ *
+ * @typedef {Record<string, string>} Change The fields of the form; "kind" says which others count.
+ * @typedef {{task: string, color: number, from: string, to: string, problem: string}} Move
+ * @typedef {{title: string, answer: string, moves?: Move[], moreMoves: number, map: ClusterMap}} Preview
+ *
+ * @typedef {object} LessonPart
+ * @property {string} situation
+ * @property {string} question
+ * @property {string[]} choices
+ * @property {string} answer
+ * @property {string} explanation
+ * @property {number} askAt
+ * @property {number} endAt
+ * @property {Selection} [show]
+ *
+ * @typedef {{id: string, title: string, exercise: string, parts: LessonPart[]}} Lesson
+ */
+export {};

@@ -1,0 +1,189 @@
+// What if? A form describes a change, a preview shows what would move, and a button makes the change.
+
+import { copyToSandbox, goToEnd, mapQuery, playChange, showMap, showSide, sourcePath } from './actions.js';
+import { messageOf, post } from './api.js';
+import { byID, h, render } from './dom.js';
+import { isPresent, isSimulated, lastStep, set, state } from './state.js';
+import { button, input, menu, more, swatch, table } from './widgets.js';
+
+/** @typedef {import('./types.js').Preview} Preview */
+
+/**
+ * The kinds of changes, with their fields and the defaults. Only those marked "real" can be made in a live cluster.
+ * @type {Record<string, {text: string, fields: Record<string, string>, real?: boolean}>}
+ */
+const kinds = {
+  fail: { text: 'a node fails', fields: { node: '' } },
+  recover: { text: 'a node comes back', fields: { node: '' } },
+  drain: { text: 'a node is drained', fields: { node: '' }, real: true },
+  activate: { text: 'a node is activated', fields: { node: '' }, real: true },
+  label: { text: 'a node gets a label', fields: { node: '', label: '' }, real: true },
+  add: { text: 'nodes are added', fields: { count: '1', label: '', cpus: '4', memory: '8G' } },
+  scale: { text: 'a service is scaled', fields: { service: '', replicas: '10' }, real: true },
+  update: { text: 'a service gets a new image', fields: { service: '', image: '', behavior: '' }, real: true },
+  remove: { text: 'a service is removed', fields: { service: '' }, real: true },
+  deploy: {
+    text: 'a service is deployed',
+    fields: {
+      name: 'shop', image: 'nginx:alpine', replicas: '3', label: '', cpus: '', memory: '', constraint: '', spread: '',
+      behavior: '',
+    },
+    real: true,
+  },
+  pack: { text: 'new tasks are packed onto few nodes', fields: {} },
+  spread: { text: 'new tasks are spread over all nodes', fields: {} },
+};
+
+/**
+ * The caption of each field, and an example.
+ * @type {Record<string, string[]>}
+ */
+const captions = {
+  node: ['Node', 'node7'], service: ['Service'], label: ['Label', 'disk=ssd'], count: ['How many'],
+  cpus: ['CPUs each', '0.5'], memory: ['Memory each', '512M'], replicas: ['Replicas'], name: ['Name'],
+  image: ['Image', 'web:2'], constraint: ['Constraint', 'node.labels.zone==a'],
+  spread: ['Spread over', 'node.labels.zone'], behavior: ['Its tasks'],
+};
+
+/**
+ * Returns the choices of a field, or nothing if it takes any text.
+ * @param {string} field
+ */
+function choicesOf(field) {
+  if (!state.map) return undefined;
+  const { nodes = [], services = [], totals } = state.map;
+  if (field === 'behavior') return [['', 'run'], ['crash', 'crash'], ['unhealthy', 'never get healthy']];
+  if (field === 'service') return services.map(({ id, name }) => [id, name]);
+  return field === 'node' && nodes.length === totals.nodes ? nodes.map(({ id, name }) => [id, name]) : undefined;
+}
+
+/** Returns the change as the form shows it. */
+function currentChange() {
+  const { kind } = state.change;
+  /** @type {import('./types.js').Change} */
+  const change = { kind };
+  for (const [field, preset] of Object.entries(kinds[kind].fields)) {
+    if (field === 'behavior' && !isSimulated()) continue;
+    change[field] = state.change[field] ?? choicesOf(field)?.at(field === 'node' ? -1 : 0)?.[0] ?? preset;
+  }
+  return change;
+}
+
+/**
+ * Opens the form, and the preview if the change is complete.
+ * @param {import('./types.js').Change} change
+ */
+export function ask(change, complete = true) {
+  set({ tab: 'whatif', change, preview: null, changeError: '', selection: null, details: null });
+  showSide();
+  if (complete) loadPreview();
+}
+
+async function loadPreview() {
+  // The defaults are fixed now, so that the change that is made is the one that was previewed.
+  const change = currentChange();
+  const { step } = state;
+  set({ change, busy: true, changeError: '', playing: isPresent() && state.playing });
+  try {
+    const preview = await post(sourcePath('preview'), mapQuery(), change);
+    if (state.change === change && state.tab === 'whatif' && (state.step === step || isPresent())) set({ preview });
+  } catch (error) {
+    if (state.change === change) set({ preview: null, changeError: messageOf(error) });
+  }
+  set({ busy: false });
+}
+
+async function apply() {
+  if (state.busy) return;
+  set({ busy: true });
+  try {
+    await post(sourcePath('apply'), { step: state.step }, state.change);
+    if (state.source.kind === 'live') goToEnd();
+    else await playChange();
+    set({ preview: null, tab: 'timeline', change: { kind: state.change.kind } });
+    showMap();
+  } catch (error) {
+    set({ changeError: messageOf(error) });
+  }
+  set({ busy: false });
+}
+
+async function applyInSandbox() {
+  const { change, step } = state;
+  await copyToSandbox();
+  if (state.source.kind !== 'sandbox') return;
+  set({ change, tab: 'whatif', step });
+  await apply();
+}
+
+/** @param {Preview} preview */
+function confirmAndApply({ title, answer }) {
+  const dialog = /** @type {HTMLDialogElement} */ (byID('confirm'));
+  render(dialog, h('h2', { id: 'confirm-title' }, 'Change the live cluster?'),
+    h('p.callout', {}, h('b', {}, title), answer),
+    h('div.actions', {}, button('Cancel', () => dialog.close()), button('Change the cluster', () => {
+      dialog.close();
+      apply();
+    }, { class: 'danger' })));
+  dialog.showModal();
+}
+
+export function whatIfView() {
+  const { kind, ...values } = currentChange();
+  /** @param {Event} event */
+  const onsubmit = event => {
+    event.preventDefault();
+    loadPreview();
+  };
+  return [
+    h('form', { onsubmit },
+      h('label.wide', {}, h('h2', {}, 'What if…'), menu({ name: 'kind', value: kind },
+        Object.entries(kinds).map(([value, { text }]) => [value, text]), kind => ask({ kind }, false))),
+      Object.entries(values).map(([name, value]) => field(name, value)),
+      h('div.wide', {}, h('button', { class: !state.preview && 'primary' }, state.busy ? 'Working…' : 'Preview'))),
+    state.changeError && h('p.callout.problem', { key: 'error', role: 'alert' }, state.changeError),
+    state.preview ? previewView(state.preview) : h('p.dim', {}, 'A preview changes only a copy of the cluster.'),
+  ];
+}
+
+/** @param {string} name @param {string} value */
+function field(name, value) {
+  const [caption, example] = captions[name];
+  const placeholder = example && `e.g. ${example}`;
+  const choices = choicesOf(name);
+  /** @param {string} text */
+  const edit = text => set({ change: { ...state.change, [name]: text }, preview: null, changeError: '' });
+  return h('label', { key: name }, h('span.dim', {}, caption),
+    choices ? menu({ name, value }, choices, edit) : input({ name, value, placeholder }, edit));
+}
+
+/** @param {Preview} preview */
+function previewView(preview) {
+  return h('section', { id: 'preview' },
+    h('p.answer', { role: 'status' }, preview.answer),
+    applyView(preview),
+    preview.moves && table(['Task', 'From', 'To'], preview.moves.map(move => h('tr', {},
+      h('td', {}, swatch(move.color), move.task), h('td', { class: !move.from && 'dim' }, move.from || 'new'),
+      h('td', { class: move.problem ? 'bad' : !move.to && 'dim' }, move.problem || move.to || 'stops')))),
+    more(preview.moreMoves));
+}
+
+/** @param {Preview} preview */
+function applyView(preview) {
+  const { kind, canChange } = state.source;
+  if (kind === 'sandbox') {
+    return [
+      h('div.actions', {}, button('Do it', apply, { class: 'primary' })),
+      state.step < lastStep() && h('p.dim', {}, 'This replaces the later steps of the time line.'),
+    ];
+  }
+  const obstacle = kind !== 'live' ? `A ${kind} cannot be changed.`
+    : !kinds[state.change.kind].real ? 'This can only be simulated.'
+    : !canChange ? 'To change the cluster from here, start miniswarm ui with --allow-changes.'
+    : !isPresent() ? 'This is the past. Go to the end of the time line to change the cluster.' : '';
+  return [
+    h('div.actions', {}, !obstacle && button('Do it…', () => confirmAndApply(preview), { class: 'primary' }),
+      button('Do it in a sandbox', applyInSandbox)),
+    obstacle && h('p.dim', {}, obstacle),
+  ];
+}

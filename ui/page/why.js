@@ -1,0 +1,77 @@
+// Why here? The scheduler's decision about one task: a sentence first, then the filters and the ranking.
+
+import { goTo, load } from './actions.js';
+import { h } from './dom.js';
+import { count, sentence } from './format.js';
+import { clock, set, state } from './state.js';
+import { bar, button, input, link, more, swatch } from './widgets.js';
+
+/** @typedef {import('./types.js').TaskDetails} TaskDetails */
+
+/** @param {TaskDetails} details */
+export function whyView(details) {
+  const { task, placedAt, candidates = [] } = details;
+  const [smallest, ...others] = details.alternatives ?? [];
+  return [
+    h('p.context', {}, swatch(task.color), link('service', task.service, details.serviceName), ` · ${task.status}`,
+      placedAt >= 0 && [' · ', button(`placed at ${clock(placedAt)}`, () => goTo(placedAt), { class: 'link' })]),
+    h('h2', {}, task.node ? `Why is ${task.name} on ${task.node}?` : `Why does ${task.name} have no node?`),
+    h('p.answer', {}, sentence(details.answer)),
+    task.node && task.error && h('p.callout.problem', {}, task.error),
+    details.note && h('p.dim', {}, details.note),
+    smallest && h('div.callout', { key: 'alternatives' },
+      h('b', {}, task.node ? 'What would have changed it' : 'What would give it a node'),
+      sentence(smallest),
+      others.length > 0 && h('details', {}, h('summary.dim', {}, count(others.length, 'other way')),
+        others.map(text => h('p', {}, sentence(text))))),
+    h('h3', {}, '1. Filters exclude nodes'),
+    filterCounts(details),
+    h('h3', {}, '2. The rest are ranked', placedAt >= 0 && ', with the numbers of that moment'),
+    details.nodes > 12 && input({
+      type: 'search', placeholder: 'Why not on node…', 'aria-label': 'Show only these nodes', value: state.nodeFilter,
+    }, nodeFilter => {
+      set({ nodeFilter });
+      load();
+    }),
+    h('table.ranking', {},
+      h('thead', {}, h('tr', {}, ['Rank', 'Node', 'This service', 'All tasks'].map(text => h('th', {}, text)))),
+      candidates.map(candidate => candidateRows(candidate, details))),
+    more(details.moreCandidates),
+  ];
+}
+
+/**
+ * Shows how many nodes are left after each filter that excluded some.
+ * @param {TaskDetails} details
+ */
+function filterCounts({ nodes, rejected }) {
+  if (!rejected) return h('p', {}, `${count(nodes, 'node')}, none excluded.`);
+  let left = nodes;
+  return h('div.bars', {}, h('span', {}, 'all nodes'), bar(nodes, nodes), h('span', {}, nodes),
+    rejected.map(rejection => {
+      left -= rejection.nodes;
+      return [
+        h('span', {}, rejection.filter, h('span.bad', {}, ' −', rejection.nodes)), bar(left, nodes),
+        h('span', {}, left, ' left'),
+      ];
+    }));
+}
+
+/** @param {import('./types.js').Candidate} node @param {TaskDetails} details */
+function candidateRows(node, { task, second }) {
+  const result = node.node_id === task.nodeID ? 'chosen' : node.node_id === second ? 'second' : '';
+  // Filters that pass without comparing numbers share one line.
+  const plain = node.filters.filter(({ passed, detail }) => passed && !/\b\d/.test(detail));
+  return h('tbody', { key: node.node_id, class: result },
+    h('tr', {}, h('td.dim', {}, node.rank ?? '–'),
+      h('td', {}, link('node', node.node_id, node.hostname ?? node.node_id),
+        node.branch && h('span.dim', {}, ` in ${node.branch.map(value => value || '(no label)').join(' / ')}`),
+        result && h('span.tag', { class: result }, result)),
+      h('td', {}, node.service_tasks), h('td', {}, node.active_tasks)),
+    h('tr.filters', {}, h('td', { colspan: 4 },
+      plain.map(({ filter, detail }) => h('span.dim', { title: detail }, `✓ ${filter}`)),
+      node.filters.filter(f => !plain.includes(f)).map(({ filter, passed, detail }) =>
+        h('div', { class: passed ? 'dim' : 'bad' }, `${passed ? '✓' : '✕'} ${filter}: ${detail}`)),
+      node.reserved_percent !== undefined && h('div', {}, `${Math.round(node.reserved_percent)}% reserved`),
+      node.recent_failures > 0 && h('div.warn', {}, `${count(node.recent_failures, 'failure')} in five minutes`))));
+}

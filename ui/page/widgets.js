@@ -1,0 +1,77 @@
+// Small parts that several views use.
+
+import { select } from './actions.js';
+import { h, valueOf } from './dom.js';
+import { cpus, gibibytes, number, percent } from './format.js';
+
+/** @param {number} color */
+export const colorClass = color => `color${color % 8}`;
+
+/** @param {number} color */
+export const swatch = color => h('i.swatch', { class: colorClass(color) });
+
+/** @param {string} text @param {() => unknown} action @param {Record<string, any>} [props] */
+export const button = (text, action, props = {}) =>
+  h('button', { type: 'button', onclick: () => void action(), ...props }, text);
+
+/** @param {'task'|'node'|'service'} kind @param {string} id @param {string} text */
+export const link = (kind, id, text) => button(text, () => select({ kind, id }), { class: 'link' });
+
+/** @param {string} label @param {string} path @param {() => unknown} action @param {Record<string, any>} [props] */
+export const iconButton = (label, path, action, props = {}) =>
+  h('button.icon', { 'aria-label': label, title: label, onclick: () => void action(), ...props },
+    h('svg', { viewBox: '0 0 16 16', 'aria-hidden': true }, h('path', { d: path })));
+
+/**
+ * @param {Record<string, any>} props
+ * @param {string[][]} options Pairs of value and text.
+ * @param {(value: string) => unknown} action
+ */
+export const menu = (props, options, action) =>
+  h('select', { ...props, onchange: (/** @type {Event} */ event) => void action(valueOf(event)) },
+    options.map(([value, text]) => h('option', { key: value, value }, text)));
+
+/** @param {Record<string, any>} props @param {(value: string) => unknown} action */
+export const input = (props, action) => h('input', {
+  autocomplete: 'off', spellcheck: 'false', ...props,
+  oninput: (/** @type {Event} */ event) => void action(valueOf(event)),
+});
+
+/** @param {number} part @param {number} whole */
+export const bar = (part, whole) => h('span.bar', {}, h('i', { style: `width:${percent(part, whole)}` }));
+
+const resources = /** @type {const} */ ([['cpu', 'CPU', cpus], ['memory', 'GiB', gibibytes]]);
+
+/**
+ * Shows what is reserved, used and free.
+ * @param {Record<'cpu'|'memory', import('./types.js').Resource>} owner
+ * @param {import('./types.js').Usage} [usage] A negative value is not known.
+ * @param {import('./types.js').Task[]} [tasks] Each gets its own piece of the bar, if they are few.
+ */
+export const meters = (owner, usage, tasks) => resources.map(([name, unit, format]) => {
+  const { total, reserved } = owner[name];
+  const used = usage?.[name] ?? -1;
+  const free = format(Math.max(0, total - reserved));
+  /** @param {number} part */
+  const width = part => `width:${percent(part, total)}`;
+  const pieces = tasks && tasks.length <= 20 && tasks.map(task => task[name] !== undefined && h('i', {
+    class: colorClass(task.color), style: width(task[name] ?? 0),
+    title: `${task.name} reserves ${format(task[name] ?? 0)} ${unit}`,
+  }));
+  return h('div.meter', { title: `${format(reserved)} of ${format(total)} ${unit} reserved, ${free} free` },
+    h('span.caption', {},
+      h('span', {}, `${format(reserved)} of ${format(total)} ${unit}`, h('span.optional', {}, ' reserved')),
+      h('span', { class: total > 0 && reserved >= 0.9 * total && 'warn' }, `${free} free`)),
+    pieces ? h('span.bar', {}, pieces) : bar(reserved, total),
+    used >= 0 && h('div.used', {}, bar(used, total), h('span.caption', {}, `${format(used)} used`)));
+});
+
+/** @param {string[][]} pairs */
+export const facts = pairs => h('dl', {}, pairs.map(([name, value]) => [h('dt', {}, name), h('dd', {}, value)]));
+
+/** @param {string[]} headings @param {import('./dom.js').View[]} rows */
+export const table = (headings, rows) => h('table', {},
+  h('thead', {}, h('tr', {}, headings.map(text => h('th', {}, text)))), h('tbody', {}, rows));
+
+/** @param {number} n */
+export const more = n => n > 0 && h('p.dim', {}, `and ${number(n)} more`);

@@ -1,0 +1,82 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+type preview struct {
+	Title     string     `json:"title"`
+	Answer    string     `json:"answer"`
+	Moves     []move     `json:"moves,omitempty"`
+	MoreMoves int        `json:"moreMoves"`
+	Map       clusterMap `json:"map"`
+}
+
+type move struct {
+	Task    string `json:"task"`
+	Color   int    `json:"color"`
+	From    string `json:"from"`
+	To      string `json:"to"`
+	Problem string `json:"problem"`
+}
+
+// preview returns what a change would lead to. The query selects the nodes of the map.
+func (m *moment) preview(c *change, query url.Values) (preview, error) {
+	m.source.simulating.Lock()
+	world := m.world()
+	m.source.simulating.Unlock()
+	outcome, err := world.Preview(c)
+	if err != nil {
+		return preview{}, err
+	}
+	after := moment{source: m.source, snap: outcome.After, before: m.snap}
+	p := preview{Title: c.title, Answer: outcome.Summary, Map: after.clusterMap(query)}
+	switch failing := c.behavior.Do != "" && !outcome.Settled; {
+	case failing:
+		p.Answer += " The new tasks would fail again and again, and the service would not recover by itself."
+	case outcome.Settled && len(outcome.Moves) > 0 && outcome.Seconds >= 1:
+		p.Answer += fmt.Sprintf(" In the simulation, that takes %.0f s.", outcome.Seconds)
+	}
+	outcome.Moves, p.MoreMoves = limited(outcome.Moves, maxRows)
+	for _, mv := range outcome.Moves {
+		row := move{Task: mv.Name, From: mv.From, To: mv.To}
+		if s := cmp.Or(after.snap.Service(mv.ServiceID), m.snap.Service(mv.ServiceID)); s != nil {
+			row.Color = m.source.color(s.Spec.Name)
+		}
+		if mv.Kind == simulate.KindWait {
+			row.Problem = cmp.Or(mv.Why, "no node")
+		}
+		p.Moves = append(p.Moves, row)
+	}
+	return p, nil
+}
+
+// previewTasks returns the tasks that a node has before or after the change, and marks those that differ.
+func (m *moment) previewTasks(nodeID string) (tasks []taskView) {
+	placed := func(t *cluster.Task) bool {
+		return t != nil && t.Wanted() && !t.Attachment() && !cluster.Terminal(t.Status.State) &&
+			m.taskState(t) != "waiting"
+	}
+	for t := range m.before.TasksOfNode(nodeID) {
+		if placed(t) && !placed(m.snap.Task(t.ID)) {
+			v := m.taskView(t)
+			v.Preview, v.CPU, v.Memory = "leaves", 0, 0
+			tasks = append(tasks, v)
+		}
+	}
+	for t := range m.snap.TasksOfNode(nodeID) {
+		if placed(t) {
+			v := m.taskView(t)
+			if !placed(m.before.Task(t.ID)) {
+				v.Preview = "arrives"
+			}
+			tasks = append(tasks, v)
+		}
+	}
+	return tasks
+}

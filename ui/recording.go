@@ -1,0 +1,36 @@
+package ui
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/miniswarm/miniswarm/internal/recording"
+)
+
+// AddRecording reads a file of "miniswarm record" and makes it the source that the page opens. It replaces an earlier
+// recording. A file that breaks off is shown as far as it goes.
+func (s *Server) AddRecording(ctx context.Context, name string, r io.Reader) error {
+	src := newSource(sourceInfo{ID: kindRecording, Kind: kindRecording, Title: "Recording: " + name})
+	var damage error
+	for frame, err := range recording.Read(r) {
+		if damage = errors.Join(err, ctx.Err()); damage != nil {
+			break
+		}
+		src.observe(frame)
+	}
+	switch {
+	case len(src.steps) == 0 && damage == nil:
+		return fmt.Errorf("read %s: the recording is empty", name)
+	case len(src.steps) == 0 || ctx.Err() != nil:
+		return fmt.Errorf("read %s: %w", name, damage)
+	case damage != nil:
+		src.status.Problem = fmt.Sprintf("The recording ends early: %v.", damage)
+	case src.status.First > 0:
+		src.status.Problem = fmt.Sprintf("The page keeps %d steps, so the first %d of this recording are left out.",
+			maxSteps, src.status.First)
+	}
+	s.put(src)
+	return nil
+}

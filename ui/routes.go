@@ -1,0 +1,149 @@
+package ui
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"strconv"
+	"strings"
+)
+
+var errReadOnly = errors.New("this source cannot be changed: a live cluster needs miniswarm ui --allow-changes")
+
+func (s *Server) routes() http.Handler {
+	mux := http.NewServeMux()
+	page, _ := fs.Sub(pageFiles, "page") // fails only for an invalid name
+	mux.Handle("GET /", http.FileServerFS(page))
+	mux.Handle("GET /api/catalog", endpoint(s.catalog))
+	for _, l := range s.lessons {
+		mux.Handle("GET /api/lessons/"+l.ID, endpoint(func(*http.Request) (any, error) { return l, nil }))
+	}
+	mux.Handle("POST /api/recording", endpoint(func(r *http.Request) (any, error) {
+		return kindRecording, s.AddRecording(r.Context(), r.URL.Query().Get("name"), r.Body)
+	}))
+	if s.live != nil {
+		mux.Handle("GET /api/logs", endpoint(func(r *http.Request) (any, error) {
+			return s.live.logs(r.Context(), s.source(kindLive).latest(), r.FormValue("service"))
+		}))
+		mux.Handle("GET /api/usage", endpoint(func(r *http.Request) (any, error) {
+			nodes := strings.Split(r.FormValue("nodes"), ",")
+			return s.usage.measure(r.Context(), s.live, s.source(kindLive).latest(), nodes), nil
+		}))
+	}
+	mux.Handle("GET /api/sources/{source}/timeline", s.withSource(func(r *http.Request, src *source) (any, error) {
+		after, err1 := intParameter(r, "after")
+		revision, err2 := intParameter(r, "revision")
+		if err := errors.Join(err1, err2); err != nil {
+			return nil, err
+		}
+		return src.timeline(r.Context(), after, revision), nil
+	}))
+	for name, view := range map[string]func(*http.Request, *moment) any{
+		"map":     func(r *http.Request, m *moment) any { return m.clusterMap(r.URL.Query()) },
+		"find":    func(r *http.Request, m *moment) any { return m.find(r.FormValue("text")) },
+		"node":    func(r *http.Request, m *moment) any { return m.nodeDetails(r.FormValue("id")) },
+		"service": func(r *http.Request, m *moment) any { return m.serviceDetails(r.FormValue("id")) },
+		"task": func(r *http.Request, m *moment) any {
+			return m.taskDetails(r.FormValue("id"), r.FormValue("nodeFilter"))
+		},
+	} {
+		mux.Handle("GET /api/sources/{source}/"+name,
+			s.withMoment(func(r *http.Request, m *moment) (any, error) { return view(r, m), nil }))
+	}
+	mux.Handle("POST /api/sources/{source}/preview", s.withMoment(func(r *http.Request, m *moment) (any, error) {
+		c, err := readChange(r.Body, m.snap)
+		if err != nil {
+			return nil, err
+		}
+		return m.preview(c, r.URL.Query())
+	}))
+	mux.Handle("POST /api/sources/{source}/apply", s.withMoment(s.apply))
+	mux.Handle("POST /api/sources/{source}/copy", s.withMoment(func(_ *http.Request, m *moment) (any, error) {
+		sandbox := m.copyToSandbox()
+		s.put(sandbox)
+		return sandbox.ID, nil
+	}))
+	return mux
+}
+
+// endpoint answers with JSON, or with an error as plain text that the page shows.
+type endpoint func(*http.Request) (any, error)
+
+func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	answer, err := e(r)
+	switch {
+	case errors.Is(err, errReadOnly):
+		http.Error(w, err.Error(), http.StatusForbidden)
+	case err != nil:
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	default:
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(answer) // fails if the browser has gone
+	}
+}
+
+func (s *Server) withSource(answer func(*http.Request, *source) (any, error)) endpoint {
+	return func(r *http.Request) (any, error) {
+		src := s.source(r.PathValue("source"))
+		if src == nil {
+			return nil, fmt.Errorf("there is no source %q", r.PathValue("source"))
+		}
+		return answer(r, src)
+	}
+}
+
+func (s *Server) withMoment(answer func(*http.Request, *moment) (any, error)) endpoint {
+	return s.withSource(func(r *http.Request, src *source) (any, error) {
+		number, err := intParameter(r, "step")
+		if err != nil {
+			return nil, err
+		}
+		m := src.at(number)
+		if m == nil {
+			return nil, errors.New("the cluster has not answered yet")
+		}
+		return answer(r, m)
+	})
+}
+
+func intParameter(r *http.Request, name string) (int, error) {
+	n, err := strconv.ParseInt(r.URL.Query().Get(name), 10, 32)
+	if err != nil {
+		return 0, fmt.Errorf("read the parameter %s: %w", name, err)
+	}
+	return int(n), nil
+}
+
+type catalog struct {
+	Sources []sourceInfo `json:"sources"`
+	Lessons []lessonInfo `json:"lessons"`
+}
+
+func (s *Server) catalog(*http.Request) (any, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var c catalog
+	for _, src := range s.sources {
+		c.Sources = append(c.Sources, src.sourceInfo)
+	}
+	for _, l := range s.lessons {
+		c.Lessons = append(c.Lessons, l.lessonInfo)
+	}
+	return c, nil
+}
+
+func (s *Server) apply(r *http.Request, m *moment) (any, error) {
+	if !m.source.CanChange {
+		return nil, errReadOnly
+	}
+	c, err := readChange(r.Body, m.snap)
+	if err != nil {
+		return nil, err
+	}
+	if m.source.Kind == kindLive {
+		return c.title, s.live.apply(r.Context(), c)
+	}
+	return c.title, m.source.apply(r.Context(), m.number, c)
+}

@@ -1,0 +1,120 @@
+package ui
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/scenario"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// After a change, a sandbox is simulated until it settles or reaches one of these limits. Tasks that crash never
+// settle.
+const (
+	maxRunTime    = time.Minute
+	maxRunSteps   = 1000
+	maxRunChanges = 500_000
+)
+
+// maxCheckpoints limits the memory of a sandbox: each checkpoint is as large as the cluster.
+const maxCheckpoints = 16
+
+// checkpoint is the world of a sandbox at a step. It has what frames lack, such as which tasks are to crash.
+type checkpoint struct {
+	step  int
+	world *simulate.World
+}
+
+// newSandbox returns a simulated cluster with a few services, which reserve about half of it.
+func newSandbox(ctx context.Context, nodes int) (*source, error) {
+	world, err := scenario.Sandbox(nodes)
+	if err != nil {
+		return nil, err
+	}
+	s := newSource(sourceInfo{ID: kindSandbox, Kind: kindSandbox, Title: "Sandbox", CanChange: true})
+	s.add(world.Frame())
+	perFiveNodes := func(n int) string { return strconv.Itoa(max(1, n*nodes/5)) }
+	for _, f := range []form{
+		{"name": "web", "replicas": perFiveNodes(8), "cpus": "0.25", "memory": "512M"},
+		{"name": "api", "replicas": perFiveNodes(6), "cpus": "0.5", "memory": "1G", "spread": "zone"},
+		{"name": "db", "replicas": perFiveNodes(2), "cpus": "1", "memory": "4G", "constraint": "node.labels.zone!=c"},
+		{"name": "queue", "replicas": perFiveNodes(3), "cpus": "0.5", "memory": "2G"},
+	} {
+		f["kind"], f["image"] = "deploy", f["name"]+":1"
+		s.color(f["name"])
+		c, err := f.change(world.Snapshot())
+		if err != nil {
+			return nil, err
+		}
+		frame, err := world.Do(c)
+		if err != nil {
+			return nil, err
+		}
+		s.add(frame)
+		s.run(ctx, world)
+	}
+	return s, nil
+}
+
+// copyToSandbox returns a sandbox that has the history up to the moment.
+func (m *moment) copyToSandbox() *source {
+	s := newSource(sourceInfo{ID: "copy", Kind: kindSandbox, Title: "Sandbox from " + m.source.Title, CanChange: true})
+	s.status.First = m.number + 1 - len(m.frames)
+	for i := range m.frames {
+		s.add(m.frames[i])
+	}
+	_, s.status.Unsettled = simulate.FromFrame(m.frame(), simulate.Options{}).Step()
+	m.source.mu.Lock()
+	defer m.source.mu.Unlock()
+	s.colors = maps.Clone(m.source.colors)
+	return s
+}
+
+// world returns a simulation that continues from the moment. The caller holds source.simulating.
+func (m *moment) world() *simulate.World {
+	for _, c := range slices.Backward(m.source.checkpoints) {
+		if c.step <= m.number {
+			world := c.world.Clone()
+			for range m.number - c.step {
+				world.Step() // a simulation repeats itself exactly
+			}
+			return world
+		}
+	}
+	return simulate.FromFrame(m.frame(), simulate.Options{})
+}
+
+// apply makes a change in a sandbox after a step. What follows from it replaces the later steps.
+func (s *source) apply(ctx context.Context, number int, c *change) error {
+	s.simulating.Lock()
+	defer s.simulating.Unlock()
+	m := s.at(number)
+	world := m.world()
+	frame, err := world.Do(c)
+	if err != nil {
+		return err
+	}
+	s.truncate(m.number)
+	s.checkpoints = slices.DeleteFunc(s.checkpoints, func(c checkpoint) bool { return c.step > m.number })
+	s.checkpoints = append(s.checkpoints, checkpoint{s.add(frame), world.Clone()})
+	s.checkpoints = slices.Delete(s.checkpoints, 0, max(0, len(s.checkpoints)-maxCheckpoints))
+	s.run(ctx, world)
+	return nil
+}
+
+// run adds the next steps of a world.
+func (s *source) run(ctx context.Context, world *simulate.World) {
+	end := world.Now().Add(maxRunTime)
+	for steps, changes := 0, 0; steps < maxRunSteps && changes < maxRunChanges && world.Now().Before(end); steps++ {
+		frame, ok := world.Step()
+		if !ok || ctx.Err() != nil {
+			break
+		}
+		s.add(frame)
+		changes += len(frame.Changes)
+	}
+	s.update(func() { s.status.Unsettled = !world.Settled() })
+}

@@ -1,0 +1,178 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-units"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// maxFailures is how many failed tasks the details of a service list.
+const maxFailures = 3
+
+type serviceView struct {
+	ID      string `json:"id"`
+	Name    string `json:"name"`
+	Color   int    `json:"color"`
+	Image   string `json:"image"`
+	Mode    string `json:"mode"`
+	Wanted  int    `json:"wanted"`
+	Running int    `json:"running"` // for a job, also the completed tasks of this run
+	Updated int    `json:"updated"`
+	Update  string `json:"update"`
+	// Problem says why replicas are missing.
+	Problem string `json:"problem"`
+}
+
+type serviceDetails struct {
+	Kind          string      `json:"kind"`
+	Service       serviceView `json:"service"`
+	UpdateMessage string      `json:"updateMessage"`
+	Facts         [][2]string `json:"facts"`
+	Tasks         []taskRow   `json:"tasks,omitempty"`
+	MoreTasks     int         `json:"moreTasks"`
+	Failures      []taskRow   `json:"failures,omitempty"`
+}
+
+func (m *moment) serviceView(s *cluster.Service) serviceView {
+	v := serviceView{ID: s.ID, Name: s.Spec.Name, Color: m.source.color(s.Spec.Name), Image: imageOf(s)}
+	if s.UpdateStatus != nil {
+		v.Update = strings.ReplaceAll(string(s.UpdateStatus.State), "_", " ")
+	}
+	for t := range m.snap.TasksOfService(s.ID) {
+		job := s.JobStatus != nil && t.JobIteration != nil
+		if job && *t.JobIteration != s.JobStatus.JobIteration {
+			continue
+		}
+		completed := job && t.Status.State == swarm.TaskStateComplete
+		if t.Wanted() || completed {
+			v.Wanted++
+		}
+		switch state := m.taskState(t); {
+		case state == "running" || completed:
+			v.Running++
+			if !outdated(s, t) {
+				v.Updated++
+			}
+		case v.Problem != "" || t.Status.Err == "":
+		case state == "waiting" || state == "starting":
+			v.Problem = simulate.TaskName(m.snap, t) + " waits: " + t.Status.Err
+		case state == "failed" && m.onMap(t):
+			v.Problem = simulate.TaskName(m.snap, t) + " failed: " + t.Status.Err
+		}
+	}
+	var wanted *uint64
+	switch mode := s.Spec.Mode; {
+	case mode.Replicated != nil:
+		v.Mode, wanted = "replicated", mode.Replicated.Replicas
+	case mode.ReplicatedJob != nil:
+		v.Mode, wanted = "replicated job", mode.ReplicatedJob.TotalCompletions
+	case mode.GlobalJob != nil:
+		v.Mode = "global job"
+	default:
+		v.Mode = "global"
+	}
+	if wanted != nil {
+		v.Wanted = int(*wanted)
+	}
+	if v.Problem == "" && strings.HasSuffix(v.Update, "paused") {
+		v.Problem = s.UpdateStatus.Message
+	}
+	return v
+}
+
+// imageOf returns the image of a service without its digest, if it also has a tag.
+func imageOf(s *cluster.Service) string {
+	container := s.Spec.TaskTemplate.ContainerSpec
+	if container == nil {
+		return ""
+	}
+	if name, _, _ := strings.Cut(container.Image, "@"); strings.LastIndex(name, ":") > strings.LastIndex(name, "/") {
+		return name
+	}
+	return container.Image
+}
+
+// outdated reports whether a task differs from what its service wants. The version alone does not tell, because
+// scaling changes it, too.
+func outdated(s *cluster.Service, t *cluster.Task) bool {
+	if s == nil || s.SpecVersion == t.SpecVersion {
+		return false
+	}
+	different, _ := t.Differs(s)
+	return different
+}
+
+func (m *moment) serviceDetails(id string) any {
+	s := m.snap.Service(id)
+	if s == nil {
+		return absent
+	}
+	d := serviceDetails{Kind: "service", Service: m.serviceView(s), Facts: factsOf(s)}
+	if s.UpdateStatus != nil {
+		d.UpdateMessage = s.UpdateStatus.Message
+	}
+	var failures []*cluster.Task
+	for t := range m.snap.TasksOfService(id) {
+		switch {
+		case failed(t):
+			failures = append(failures, t)
+		case !t.Wanted() && !m.onMap(t):
+		case len(d.Tasks) < maxRows:
+			d.Tasks = append(d.Tasks, m.taskRow(t))
+		default:
+			d.MoreTasks++
+		}
+	}
+	slices.SortStableFunc(failures, func(a, b *cluster.Task) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
+	failures = slices.CompactFunc(failures, func(a, b *cluster.Task) bool {
+		return a.NodeID == b.NodeID && a.Status.Err == b.Status.Err
+	})
+	for _, t := range failures[:min(len(failures), maxFailures)] {
+		d.Failures = append(d.Failures, m.taskRow(t))
+	}
+	return d
+}
+
+// factsOf returns the parts of a spec that matter for placing and updating, as pairs of name and value.
+func factsOf(s *cluster.Service) [][2]string {
+	var facts [][2]string
+	add := func(name, format string, args ...any) {
+		facts = append(facts, [2]string{name, fmt.Sprintf(format, args...)})
+	}
+	add("Image", "%s", imageOf(s))
+	if r := s.Spec.TaskTemplate.Resources; r != nil && r.Reservations != nil {
+		add("Reserves", "%g CPU, %s", float64(r.Reservations.NanoCPUs)/1e9,
+			units.BytesSize(float64(r.Reservations.MemoryBytes)))
+	}
+	if p := s.Spec.TaskTemplate.Placement; p != nil {
+		for _, constraint := range p.Constraints {
+			add("Constraint", "%s", constraint)
+		}
+		for _, preference := range p.Preferences {
+			if preference.Spread != nil {
+				add("Spread over", "%s", preference.Spread.SpreadDescriptor)
+			}
+		}
+		if p.MaxReplicas > 0 {
+			add("On one node", "at most %d", p.MaxReplicas)
+		}
+	}
+	if u := s.Spec.UpdateConfig; u != nil && u.Parallelism > 0 {
+		add("Updates", "%d at a time, %s", u.Parallelism, cmp.Or(u.Order, swarm.UpdateOrderStopFirst))
+	}
+	for _, port := range s.Endpoint.Ports {
+		add("Port", "%d → %d/%s", port.PublishedPort, port.TargetPort, port.Protocol)
+	}
+	for _, key := range slices.Sorted(maps.Keys(s.Spec.Labels)) {
+		add("Label", "%s=%s", key, s.Spec.Labels[key])
+	}
+	return facts
+}

@@ -1,0 +1,202 @@
+package ui
+
+import (
+	"context"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// The kinds of sources.
+const (
+	kindLive      = "live"
+	kindRecording = "recording"
+	kindSandbox   = "sandbox"
+	kindLesson    = "lesson"
+)
+
+const (
+	// maxSteps is how many steps a source keeps. Beyond that, it forgets the oldest tenth.
+	maxSteps = 10_000
+	// timelineWait is how long a request for the time line waits for news.
+	timelineWait = 10 * time.Second
+)
+
+type sourceInfo struct {
+	ID        string `json:"id"`
+	Kind      string `json:"kind"`
+	Title     string `json:"title"`
+	CanChange bool   `json:"canChange"`
+}
+
+// source is the history of one cluster.
+type source struct {
+	sourceInfo
+
+	// simulating guards checkpoints. It is held during a whole change of a sandbox, and is taken before mu.
+	simulating  sync.Mutex
+	checkpoints []checkpoint
+
+	mu sync.Mutex
+	// frames has a frame for each step. Moments share the array, so its elements are never overwritten.
+	frames []simulate.Frame
+	steps  []step
+	status sourceStatus
+	// colors numbers the services as they appear, so that each keeps its colour at all steps.
+	colors map[string]int
+	// changed is closed and replaced when there is news.
+	changed chan struct{}
+}
+
+type sourceStatus struct {
+	// Revision changes when steps that a page may have are no longer valid.
+	Revision int `json:"revision"`
+	// First is the number of the oldest step that is kept.
+	First int `json:"first"`
+	// Start is the time of step 0 in Unix milliseconds.
+	Start   int64  `json:"start"`
+	Problem string `json:"problem"`
+	// Unsettled is set if more would happen in a sandbox after its last step.
+	Unsettled bool `json:"unsettled"`
+}
+
+type timeline struct {
+	sourceStatus
+	Steps []step `json:"steps,omitempty"`
+}
+
+func newSource(info sourceInfo) *source {
+	return &source{
+		sourceInfo: info, colors: map[string]int{}, changed: make(chan struct{}),
+		status: sourceStatus{Revision: rand.IntN(1 << 30)}, // differs from that of a source which this one replaces
+	}
+}
+
+// update runs change under the lock and wakes the waiting requests.
+func (s *source) update(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change()
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+// add appends a step and returns its number.
+func (s *source) add(f simulate.Frame) (number int) {
+	s.update(func() {
+		number = s.status.First + len(s.steps)
+		next := stepOf(&f, number)
+		if len(s.steps) == 0 {
+			s.status.Start = next.Time
+		} else if len(f.Notes) == 0 {
+			next.Lines = append(managerLines(s.steps[len(s.steps)-1], next), next.Lines...)
+		}
+		if len(s.steps) == maxSteps {
+			const forget = maxSteps / 10
+			s.frames, s.steps = slices.Clone(s.frames[forget:]), slices.Clone(s.steps[forget:])
+			s.status.First += forget
+		}
+		s.frames, s.steps = append(s.frames, f), append(s.steps, next)
+		s.status.Problem = ""
+	})
+	return number
+}
+
+// observe adds a frame of a real cluster. If the frame only says that managers have caught up, it amends the last step.
+func (s *source) observe(f simulate.Frame) {
+	s.mu.Lock()
+	last := len(s.steps) - 1
+	amends := last >= 0 && !f.Full && len(f.Changes)+len(f.Decisions)+len(f.Notes) == 0 &&
+		len(managerLines(s.steps[last], stepOf(&f, 0))) == 0
+	if amends {
+		s.steps[last].managers = f.Managers
+	}
+	s.mu.Unlock()
+	if !amends {
+		s.add(f)
+	}
+}
+
+// truncate removes the steps after one.
+func (s *source) truncate(number int) {
+	s.update(func() {
+		if keep := number - s.status.First + 1; keep < len(s.steps) {
+			s.frames, s.steps = slices.Clone(s.frames[:keep]), s.steps[:keep]
+			s.status.Revision++
+		}
+	})
+}
+
+// timeline returns the steps after one, or all steps if the revision is not the current one. If there are none, it
+// first waits for news.
+func (s *source) timeline(ctx context.Context, after, revision int) timeline {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if revision == s.status.Revision && after >= s.status.First+len(s.steps)-1 {
+		changed := s.changed
+		s.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		case <-time.After(timelineWait):
+		}
+		s.mu.Lock()
+	}
+	from := 0
+	if revision == s.status.Revision {
+		from = min(max(0, after+1-s.status.First), len(s.steps))
+	}
+	return timeline{s.status, slices.Clone(s.steps[from:])}
+}
+
+func (s *source) color(service string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	color, ok := s.colors[service]
+	if !ok {
+		color = len(s.colors)
+		s.colors[service] = color
+	}
+	return color
+}
+
+// moment is a source at one step. The views of the page are its methods.
+type moment struct {
+	source *source
+	number int
+	// frames ends with the frame of the step.
+	frames   []simulate.Frame
+	snap     *cluster.Snapshot
+	managers []simulate.Manager
+	// before is set in a preview: the cluster without the change.
+	before *cluster.Snapshot
+}
+
+// at returns the moment of a step, or of the nearest step that is kept. It returns nil if there are no steps.
+func (s *source) at(number int) *moment {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.steps) == 0 {
+		return nil
+	}
+	i := min(max(0, number-s.status.First), len(s.steps)-1)
+	return &moment{
+		source: s, number: s.steps[i].Number, frames: s.frames[: i+1 : i+1], snap: s.frames[i].Snapshot,
+		managers: s.steps[i].managers,
+	}
+}
+
+// latest returns the cluster at the last step, an empty one if there are no steps.
+func (s *source) latest() *cluster.Snapshot {
+	if m := s.at(math.MaxInt); m != nil {
+		return m.snap
+	}
+	return cluster.NewState().Snapshot()
+}
+
+func (m *moment) frame() simulate.Frame { return m.frames[len(m.frames)-1] }
