@@ -77,7 +77,7 @@ func randomChanges(snap *cluster.Snapshot, r *rand.Rand, step int) (changes []cl
 		if !t.Wanted() {
 			status.State = swarm.TaskStateShutdown
 		} else if t.NodeID == "worker0" && r.IntN(2) == 0 {
-			status.State = swarm.TaskStateFailed
+			status.State, status.Err = swarm.TaskStateFailed, "mount: password=x"
 		}
 		if t.Live() {
 			changes = append(changes, cluster.PatchTask(t.ID, cluster.TaskPatch{Status: &status}))

@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // masker replaces private values by a keyed hash. Equal values stay equal, so the orchestrator finds the same
@@ -33,6 +34,21 @@ var (
 	privateLabel = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|auth|credential|header|hook|dsn`)
 	privateValue = regexp.MustCompile(`(?i)://[^/]*@|(pass\w*|secret|token|key)\W?[=:]|SWM(TKN|KEY)-|PRIVATE KEY|bearer `)
 )
+
+// credentialInText matches a credential that an error quotes, such as an option of a mount. Its groups stay.
+var credentialInText = regexp.MustCompile(
+	`(?i)((?:pass\w*|secret|token|key)=|SWM(?:TKN|KEY)-)[^\s,;"')]+|(://)[^\s/]+(@)`)
+
+// maskError hides credentials in the error of a task. Reasons quote such errors, and get the same result.
+func maskError(text string) string { return credentialInText.ReplaceAllString(text, "$1$2***$3") }
+
+func maskReasons(decisions []orchestrator.Decision) []orchestrator.Decision {
+	decisions = slices.Clone(decisions)
+	for i := range decisions {
+		decisions[i].Reason = maskError(decisions[i].Reason)
+	}
+	return decisions
+}
 
 func (m masker) labels(labels map[string]string) map[string]string {
 	out := maps.Clone(labels)
@@ -141,10 +157,15 @@ func (m masker) object(o cluster.Object) cluster.Object {
 		if s.PreviousRegistryAuth = m.text(s.PreviousRegistryAuth); s.PreviousSpec != nil {
 			s.PreviousSpec = new(m.serviceSpec(*s.PreviousSpec))
 		}
+		if s.UpdateStatus != nil {
+			s.UpdateStatus = new(*s.UpdateStatus)
+			s.UpdateStatus.Message = maskError(s.UpdateStatus.Message)
+		}
 		return &s
 	case *cluster.Task:
 		t := *o
 		new(template).fill(&t)
+		t.Status.Err = maskError(t.Status.Err)
 		t.Labels, t.NetworksAttachments = m.labels(t.Labels), slices.Clone(t.NetworksAttachments)
 		for i, a := range o.NetworksAttachments {
 			n := swarm.Network{ID: a.Network.ID, DriverState: swarm.Driver{Name: a.Network.DriverState.Name}}

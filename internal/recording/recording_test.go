@@ -92,6 +92,14 @@ func decode(text string) (frames []simulate.Frame, _ error) {
 
 func TestRecordingHasNothingPrivate(t *testing.T) {
 	frames, _ := story(t)
+	w := simulate.FromFrame(frames[len(frames)-1], simulate.Options{})
+	failed := swarm.TaskStatus{State: swarm.TaskStateFailed, Err: "mount smb://me:hunter2@nas: password=hunter2,ro"}
+	for task := range w.Snapshot().Tasks() {
+		if err := w.Commit(cluster.PatchTask(task.ID, cluster.TaskPatch{Status: &failed})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	frames = slices.AppendSeq(frames, w.Until(w.Now()))
 	last := frames[len(frames)-1].Snapshot
 	before, _ := last.Digest()
 	text := encode(t, private, frames...)
@@ -100,7 +108,7 @@ func TestRecordingHasNothingPrivate(t *testing.T) {
 			t.Fatalf("a private value is in %s", line)
 		}
 	}
-	for _, kept := range []string{`"team":"shop"`, "PW=masked-", "web:1"} {
+	for _, kept := range []string{`"team":"shop"`, "PW=masked-", "web:1", "smb://***@nas: password=***,ro; restarts"} {
 		if !strings.Contains(text, kept) {
 			t.Errorf("the recording lacks %s", kept)
 		}

@@ -42,6 +42,7 @@ func (r *Replay) Check(f simulate.Frame) (err error) {
 	}
 	if f.Pass != nil {
 		plan := r.planner.Next(f.Before, f.Pass.Time, &recordedIDs{f.Pass.IDs, cluster.SeededIDs(0)})
+		plan.Decisions = maskReasons(plan.Decisions)
 		for i := range max(len(plan.Decisions), len(f.Decisions)) {
 			if was, is := decisionText(f.Decisions, i), decisionText(plan.Decisions, i); !bytes.Equal(was, is) {
 				return fmt.Errorf("the decisions differ:\n  recorded: %.600s\n  replayed: %.600s", was, is)

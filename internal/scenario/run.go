@@ -137,7 +137,8 @@ func (s *Scenario) Run(ctx context.Context, opts RunOptions) (*Result, error) {
 	r := &Result{Questions: s.Questions}
 	r.Observe(w.Frame())
 	var before *cluster.Snapshot
-	if s.From != nil {
+	// What is under way in a real cluster is no effect of opts.Then.
+	if s.From != nil && (s.Stack != nil || len(s.Events) > 0 || opts.Then.Empty()) {
 		before = w.Snapshot()
 	}
 	if err := s.play(ctx, w, r); err != nil {

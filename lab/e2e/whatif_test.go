@@ -55,11 +55,11 @@ func TestWhatIf(t *testing.T) {
 	expect(run("node ls --resources"), `vm3 +ready +2`)
 
 	recording := filepath.Join(dir, "drain.jsonl")
-	out, err = c.Output(t.Context(), "vm1", "timeout", "120", "sh", "-ec", `miniswarm record "$0" &
+	out, err = c.Output(t.Context(), "vm1", "timeout", "90", "sh", "-ec", `"$1" record "$0" &
 until [ -s "$0" ]; do sleep 0.1; done
-miniswarm node update --availability drain vm3
+"$1" node update --availability drain vm3
 until grep -q '"Kind":"release"' "$0"; do sleep 0.1; done
-kill $! && wait $! && cat "$0"`, recording)
+kill $! && wait $! && cat "$0"`, recording, c.binary)
 	if err != nil || regexp.MustCompile("hunter2|SWMTKN").MatchString(out) {
 		t.Fatalf("the recording failed or has private values: %v\n%s", err, out)
 	}
