@@ -124,15 +124,24 @@ func allowInUfw(f flow) string {
 	return "ufw allow " + f.port()
 }
 
-func allowInFirewalld(rules string) func(flow) string {
-	return func(f flow) string {
-		options := []string{"--add-port=" + f.port()}
-		inZone := regexp.MustCompile(`iifname "` + regexp.QuoteMeta(f.device) + `" (?:goto|jump) filter_IN_([\w-]+)`)
-		for _, m := range inZone.FindAllStringSubmatch(rules, -1) {
-			if !strings.HasPrefix(m[1], "policy_") {
-				options[0] = "--zone=" + m[1] + " --add-port=" + f.port()
+// zoneOption returns firewall-cmd's option for the zone of a device, "" if the rules do not show the zone. Without the
+// option, firewall-cmd may advise the zone docker, which is wrong.
+func zoneOption(rules, device string) string {
+	for _, condition := range []string{`iifname "` + regexp.QuoteMeta(device) + `" `, ""} { // none: the default zone
+		toZone := regexp.MustCompile(`(?m)^\s*` + condition + `(?:goto|jump) filter_IN_([\w-]+)`)
+		for _, m := range toZone.FindAllStringSubmatch(rules, -1) {
+			// Each zone and each policy has a chain for what it allows.
+			if !strings.HasPrefix(m[1], "policy_") && strings.Contains(rules, "chain filter_IN_"+m[1]+"_allow ") {
+				return "--zone=" + m[1] + " "
 			}
 		}
+	}
+	return ""
+}
+
+func allowInFirewalld(rules string) func(flow) string {
+	return func(f flow) string {
+		options := []string{zoneOption(rules, f.device) + "--add-port=" + f.port()}
 		switch f.purpose {
 		case nameServer:
 			options = []string{"--zone=docker --add-interface=" + plan.BridgeName("") + "+"}
@@ -140,7 +149,8 @@ func allowInFirewalld(rules string) func(flow) string {
 			// Engines from 27 on add such a policy themselves. The mesh's own rules admit only published ports.
 			options = []string{
 				"--new-policy=miniswarm",
-				"--policy=miniswarm --add-ingress-zone=ANY --add-egress-zone=docker",
+				"--policy=miniswarm --add-ingress-zone=ANY",
+				"--policy=miniswarm --add-egress-zone=docker",
 				"--policy=miniswarm --set-target=ACCEPT",
 			}
 		}
