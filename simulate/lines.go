@@ -71,6 +71,10 @@ func (f *Frame) Lines() []Line {
 	}
 	for _, ev := range f.Changes {
 		switch ev.Kind {
+		case cluster.KindCluster:
+			if old, c := versions[*cluster.Cluster](ev); scheduler.StrategyOf(old) != scheduler.StrategyOf(c) {
+				gs.add(lineKey{"event", "", "the strategy is now " + string(scheduler.StrategyOf(c))}, "cluster", "", "")
+			}
 		case cluster.KindNode:
 			old, n := versions[*cluster.Node](ev)
 			name := cmp.Or(cmp.Or(n, old).Description.Hostname, ev.ID())

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -90,6 +92,16 @@ func Moves(before, after *cluster.Snapshot) []Move {
 			m.Kind = KindMove
 		}
 		moves = append(moves, m)
+	}
+	// A replica that is between two attempts would start again whatever else happens.
+	for old := range before.Tasks() {
+		if old.DesiredState != swarm.TaskStateReady || !cluster.Terminal(old.Status.State) {
+			continue
+		}
+		key := replicaOf(old)
+		if t := is[key]; was[key] == nil && t != nil && t.Live() && t.SpecVersion == old.SpecVersion {
+			delete(is, key)
+		}
 	}
 	for key, t := range is {
 		add(was[key], t)

@@ -278,7 +278,6 @@ func (w *World) apply(changes []cluster.Change) error {
 
 // SetStrategy changes the strategy for the tasks that are placed from now on.
 func (w *World) SetStrategy(s scheduler.Strategy) error {
-	w.Notef("the strategy is now %s", s)
 	return w.Commit(strategyChange(w.Snapshot(), s))
 }
 

@@ -207,3 +207,12 @@ func TestPreviewOfACrashLoopEnds(t *testing.T) {
 		t.Errorf("%+v, %v", out, err)
 	}
 }
+
+func TestRestartThatIsDueAnywayIsNoMove(t *testing.T) {
+	p := newPlayed(t, "", 1)
+	p.play(func(w *World) error { return w.SetBehavior(Behavior{Do: Reject}) })
+	p.play(create("web", 1, 0, swarm.Placement{}))
+	if out, err := FromFrame(p.Frame(), Options{}).Preview(); err != nil || out.Seconds == 0 || len(out.Moves) > 0 {
+		t.Errorf("%+v, %v", out, err)
+	}
+}

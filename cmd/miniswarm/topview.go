@@ -63,7 +63,7 @@ func (v *topView) text(now time.Time, width, height int) string {
 	if found := v.problems(nodes, services, now); len(found) > 0 {
 		problems = []string{"PROBLEMS"}
 		for _, p := range found {
-			problems = append(problems, fillLines(strings.Fields(screen.Cut(p, 2*width)), " ", "  ", width)...)
+			problems = append(problems, fillLines(strings.Fields(cutMiddle(p, 7*width/4)), " ", "  ", width)...)
 		}
 	}
 	below := slices.Concat([]string{""}, firstLines(v.legend(services, letters, width), height/6),
@@ -77,6 +77,15 @@ func (v *topView) text(now time.Time, width, height int) string {
 		b.WriteString(screen.Cut(strings.TrimRight(line, " "), width) + "\n")
 	}
 	return b.String()
+}
+
+// cutMiddle shortens a text to about that many characters. It keeps the end, where an engine's error has its cause.
+func cutMiddle(text string, most int) string {
+	r := []rune(text)
+	if len(r) <= most {
+		return text
+	}
+	return string(r[:most/3]) + "~ ~" + string(r[len(r)-2*most/3:])
 }
 
 func firstLines(lines []string, most int) []string {
