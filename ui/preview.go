@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/url"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -40,7 +42,10 @@ func (m *moment) preview(c *change, query url.Values) (preview, error) {
 	case failing:
 		p.Answer += " The new tasks would fail again and again, and the service would not recover by itself."
 	case outcome.Settled && len(outcome.Moves) > 0 && outcome.Seconds >= 1:
-		p.Answer += fmt.Sprintf(" In the simulation, that takes %.0f s.", outcome.Seconds)
+		p.Answer += fmt.Sprintf(" Simulated time: %.0f\u00a0s.", outcome.Seconds)
+	}
+	if names := updatingServices(m.snap); len(names) > 0 {
+		p.Answer += " This includes the update of " + simulate.List(names) + ", which is under way."
 	}
 	outcome.Moves, p.MoreMoves = limited(outcome.Moves, maxRows)
 	for _, mv := range outcome.Moves {
@@ -54,6 +59,16 @@ func (m *moment) preview(c *change, query url.Values) (preview, error) {
 		p.Moves = append(p.Moves, row)
 	}
 	return p, nil
+}
+
+func updatingServices(snap *cluster.Snapshot) (names []string) {
+	for s := range snap.Services() {
+		u := s.UpdateStatus
+		if u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
+			names = append(names, s.Spec.Name)
+		}
+	}
+	return names
 }
 
 // previewTasks returns the tasks that a node has before or after the change, and marks those that differ.

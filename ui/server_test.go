@@ -102,6 +102,16 @@ func TestPreviewShowsWhatAChangeDoes(t *testing.T) {
 	}
 }
 
+func TestPreviewNamesAnUpdateUnderWay(t *testing.T) {
+	s := serve(t, Options{SandboxNodes: 5})
+	s.change(form{"kind": "update", "service": "web", "image": "web:2"})
+	during := fmt.Sprint("?step=", s.source(kindSandbox).checkpoints[0].step+2)
+	for query, want := range map[string]bool{during: true, atEnd: false} {
+		p := call[preview](s, "sources/sandbox/preview"+query, form{"kind": "drain", "node": "node5"})
+		expectEqual(t, p.Answer, strings.Contains(p.Answer, "includes the update of web"), want)
+	}
+}
+
 func TestPackingFillsTheFullestNode(t *testing.T) {
 	s := serve(t, Options{SandboxNodes: 5})
 	for strategy, want := range map[string]string{"pack": "node4", "spread": "node5"} {

@@ -23,7 +23,7 @@ questions:
     expect: 2, 1, 1
     explanation: >-
       A task goes to the node with the fewest tasks of its service, so that the loss of a machine costs few replicas.
-      After three tasks all nodes are equal again, and the lowest node id wins. Select a square to see its decision.
+      After three tasks all nodes are equal again, and the lowest node id wins. Select a task to see its decision.
   - at: 20s
     answer_at: 35s
     ask: >-
@@ -60,7 +60,7 @@ questions:
     expect: "0"
     explanation: >-
       The scheduler only places new tasks. A task never moves: it would have to be stopped and replaced, and the
-      cluster does not stop a healthy container just to even out the nodes.
+      cluster does not stop a healthy container just to even out the nodes, unless you run `miniswarm rebalance`.
   - at: 80s
     answer_at: 95s
     ask: >-

@@ -2,7 +2,7 @@ title: A node dies
 description: >-
   How a failure is noticed and repaired, and what is left uneven.
 
-  Drain one node and fail another. Compare in the time line how long each repair takes, and find out why.
+  Bring both nodes back. Then preview a drain and a failure of the same worker. Which repair is quicker, and why?
 nodes:
   - {count: 1, role: manager}
   - {count: 2, role: worker}
@@ -52,7 +52,7 @@ questions:
     expect: "0"
     explanation: >-
       `web` has its six replicas, so there is nothing to repair. Only `monitor` returns. A machine that keeps failing
-      therefore does not disturb the service each time, but the cluster stays uneven.
+      therefore does not disturb the service each time, but the cluster stays uneven until `miniswarm rebalance`.
   - at: 60s
     answer_at: 90s
     ask: >-

@@ -1,6 +1,6 @@
 title: Zones
 description: >-
-  Even over nodes is not even over data centres.
+  How to spread a service over data centres of different sizes.
 
   Add a node without a label and scale `api` to 12. Select a task on the new node: which zone does it count as?
 nodes:

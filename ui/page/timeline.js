@@ -3,7 +3,7 @@
 import { goTo, goToEnd, runOn, select, togglePlay } from './actions.js';
 import { h } from './dom.js';
 import { number, percent } from './format.js';
-import { clock, firstStep, isPresent, lastStep, set, state, stepAt, visibleSteps } from './state.js';
+import { clock, firstStep, isPresent, lastStep, set, state, visibleSteps } from './state.js';
 import { bar, button, iconButton, input, menu } from './widgets.js';
 
 /** @typedef {import('./types.js').Step} Step */
@@ -13,7 +13,8 @@ const heights = { problem: 20, change: 20, decision: 11, status: 5 };
 
 export function playerView() {
   const [first, last, steps] = [firstStep(), lastStep(), visibleSteps()];
-  const lines = stepAt(state.step)?.lines ?? [];
+  // A step in which tasks only report progress has no lines, so the latest ones stay.
+  const lines = steps.filter(step => step.lines && step.number <= state.step).at(-1)?.lines ?? [];
   const live = state.source.kind === 'live';
   const following = isPresent() && state.playing && !state.problem;
   return [
