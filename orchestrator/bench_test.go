@@ -226,3 +226,43 @@ func BenchmarkNodeDown(b *testing.B) {
 		b.StartTimer()
 	}
 }
+
+// BenchmarkReplace has 50,000 running tasks on 900 of 1,000 nodes. It plans their rebalance, and an update of all at
+// once.
+func BenchmarkReplace(b *testing.B) {
+	s := newStage(b, 1000)
+	setAvailability := func(a swarm.NodeAvailability) {
+		for i := range 100 {
+			n := *s.state.Snapshot().Node(fmt.Sprintf("node%05d", i))
+			n.Spec.Availability = a
+			s.commit([]cluster.Change{cluster.UpdateOf(&n)})
+		}
+	}
+	setAvailability(swarm.NodeAvailabilityPause)
+	s.commit([]cluster.Change{s.service("web", 50_000)})
+	s.run()
+	var reports []cluster.Change
+	for t := range s.state.Snapshot().Tasks() {
+		running := &swarm.TaskStatus{State: swarm.TaskStateRunning}
+		reports = append(reports, cluster.PatchTask(t.ID, cluster.TaskPatch{Status: running}))
+	}
+	s.commit(reports)
+	setAvailability(swarm.NodeAvailabilityActive)
+	b.Run("rebalance", func(b *testing.B) {
+		for b.Loop() {
+			if n := len(Rebalance(s.state.Snapshot(), s.now, nil).Moves); n != 5000 {
+				b.Fatalf("%d moves", n)
+			}
+		}
+	})
+	c := *s.state.Snapshot().Service("web")
+	c.SpecVersion, c.Spec.TaskTemplate.ForceUpdate, c.Spec.UpdateConfig = c.Version, 1, &swarm.UpdateConfig{}
+	s.commit([]cluster.Change{cluster.UpdateOf(&c)})
+	b.Run("update", func(b *testing.B) {
+		for b.Loop() {
+			if n := len(s.next().Changes); n < 50_000 {
+				b.Fatalf("%d changes", n)
+			}
+		}
+	})
+}

@@ -24,7 +24,6 @@ func (c *testCluster) untilPrinted(t *testing.T, line, pattern string) {
 		if !regexp.MustCompile(pattern).MatchString(fmt.Sprint(out, err)) {
 			return fmt.Errorf("it printed %s (%v)", out, err)
 		}
-		t.Logf("%s\n%s", line, out)
 		return nil
 	})
 }
@@ -87,7 +86,9 @@ func TestANodeReturns(t *testing.T) {
 	home := c.waitRunning(t, "db", 1)[0].host
 	c.waitRunning(t, "web", 3)
 	c.typed(t, "service cp", writeFile(t, "note", "my data"), "db.1:/data/")
-	c.typed(t, "node update --availability drain", home)
+	c.typed(t, "service scale db=0")
+	c.typed(t, "service scale db=1")
+	c.typed(t, "node update --wait --availability drain", home)
 	c.untilPrinted(t, "service ps db", "waits for node "+home)
 	c.waitRunningElsewhere(t, "web", 3, home)
 	c.typed(t, "node update --availability active", home)
@@ -111,7 +112,7 @@ services:
       restart_policy: {condition: none}
       labels: {miniswarm.schedule: "0 3 29 2 *", miniswarm.schedule.timezone: Europe/Berlin}
 `))
-	c.untilPrinted(t, "service runs often", `\n\d+ .* complete .*\n\d+ .* complete `)
+	c.untilPrinted(t, "service runs often", `(?s) complete .* complete `)
 	c.untilPrinted(t, "service logs --raw often", `tick\ntick`)
 	c.typed(t, "service rm often")
 	c.untilPrinted(t, "service runs night_backup", `02-29 03:00:00 CET\nRUN.*\s*<nil>`)

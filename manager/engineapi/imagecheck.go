@@ -82,7 +82,8 @@ func (s *Server) refuseMissingImage(ctx context.Context, c Control, image, auth 
 // isUnknownManifest reports whether a registry has answered that it has no such image. Engines pass that on with
 // different status codes, and with the registry's error code in words.
 func isUnknownManifest(err error) bool {
-	return err != nil && (strings.Contains(err.Error(), "manifest unknown") || strings.Contains(err.Error(), "name unknown"))
+	return err != nil &&
+		(strings.Contains(err.Error(), "manifest unknown") || strings.Contains(err.Error(), "name unknown"))
 }
 
 // allNodesLack reports whether every node that is up says that it lacks the image. People also build images on a node

@@ -60,6 +60,10 @@ func printPausedUpdate(w io.Writer, svc swarm.Service) {
 		return
 	}
 	name, reason := svc.Spec.Name, svc.UpdateStatus.Message
+	if svc.JobStatus != nil { // a job has no update to undo or to continue
+		fmt.Fprintf(w, "%s: %s\n  To see why:         miniswarm service ps %[1]s\n", name, reason)
+		return
+	}
 	what, steps := "", ""
 	switch svc.UpdateStatus.State {
 	case swarm.UpdateStatePaused:

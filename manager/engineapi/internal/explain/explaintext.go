@@ -157,6 +157,8 @@ func (e *Explainer) whyThere(t *cluster.Task, recorded []orchestrator.Decision) 
 	for i := range recorded {
 		if d := &recorded[i]; d.Kind == orchestrator.Place && d.Placement != nil {
 			why = Choice(d.Placement, t.NodeID, t.Spec.Placement)
+		} else if d.Kind == orchestrator.Place && len(t.Labels) > 0 {
+			why = d.Reason // a volume or a rebalance left no choice
 		}
 	}
 	return why
@@ -242,6 +244,10 @@ func (e *Explainer) decisionText(d *orchestrator.Decision, t *cluster.Task) stri
 // writeJob says how far a job has come, and which of its tasks have failed for good.
 func (e *Explainer) writeJob(b *strings.Builder, svc *cluster.Service) {
 	if !jobs.Is(svc.Spec.Mode) {
+		return
+	}
+	if svc.Spec.Labels[cluster.LabelSchedule] != "" && svc.JobStatus.LastExecution.IsZero() {
+		fmt.Fprintf(b, "The job waits for its schedule; see 'miniswarm service runs %s'.\n", svc.Spec.Name)
 		return
 	}
 	var completed, active int
