@@ -121,6 +121,10 @@ type Agent struct {
 	noSession logthrottle.Failure
 	// descriptionChanges counts the calls of Redescribe.
 	descriptionChanges atomic.Uint64
+	// reconnectWindow is the ReconnectWindow of the last leader's welcome.
+	reconnectWindow atomic.Int64
+	// next is the connection that a session has opened for its successor, or nil.
+	next atomic.Pointer[leaderConn]
 
 	mu           sync.Mutex             // guards all fields below
 	running      bool                   // Run was called

@@ -6,13 +6,14 @@
 // [Agent.Run] starts all parts and waits for them.
 //
 //   - findleader.go finds the leader and opens the next session when one ends. Package leaderconn opens the
-//     connections.
+//     connections. silentleader.go keeps the session with a silent leader until there is a new one.
 //   - session.go exchanges messages with the leader. It never waits for the engine: heartbeats, acknowledgements and
 //     incoming messages continue while the engine is slow.
 //   - nodestate.go has this node's object and networks, secrets.go the secrets and configs of its tasks. Secrets are
 //     kept in memory only, and on a tmpfs as files for containers.
 //   - worker.go keeps one runner for each task. A runner (runner.go) is a goroutine that moves its task one step at a
 //     time. A pure function chooses the step (step.go; swarm-semantics.md, 2.3), and a docker.Controller performs it.
+//   - unhealthy.go takes a container that fails its health check out of the routes before it is stopped.
 //   - statusreport.go keeps the latest status of every task until the leader has stored it.
 //   - Package dataplane merges routing updates into one table and applies it. It does not depend on the engine.
 //   - Package taskdb saves what the agent needs after a restart.

@@ -15,7 +15,9 @@ import (
 
 const (
 	minReconnect = 50 * time.Millisecond
-	maxReconnect = 2 * time.Second
+	maxReconnect = time.Second
+	// refusedPause is the pause of a duplicate node, which waits for a person.
+	refusedPause = 2 * time.Second
 	// describeLimit is how long the first session waits until the engine has described the node. A node without a
 	// running engine joins the cluster too.
 	describeLimit = 2 * time.Second
@@ -28,9 +30,15 @@ var errNoManager = errors.New("no manager is known")
 func (a *Agent) runSessions(ctx context.Context) error {
 	a.describer.wait(ctx, describeLimit)
 	pause, loggedRefusal := minReconnect, ""
+	defer func() {
+		if next := a.next.Swap(nil); next != nil {
+			_ = next.Close()
+		}
+	}()
 	for {
+		began, hadSession := time.Now(), false
 		err := a.runSession(ctx, func() {
-			pause, loggedRefusal = minReconnect, ""
+			pause, loggedRefusal, hadSession = minReconnect, "", true
 			a.noSession.Recovered(time.Now())
 		})
 		if ctx.Err() != nil {
@@ -38,6 +46,9 @@ func (a *Agent) runSessions(ctx context.Context) error {
 		}
 		if _, ok := errors.AsType[*RemovedError](err); ok {
 			return err
+		}
+		if a.next.Load() != nil {
+			continue
 		}
 		if refused, ok := errors.AsType[*refusedError](err); ok {
 			if loggedRefusal != refused.reason {
@@ -47,7 +58,7 @@ func (a *Agent) runSessions(ctx context.Context) error {
 			if a.cfg.OnRefused != nil {
 				a.cfg.OnRefused(refused.Error())
 			}
-			pause = maxReconnect
+			pause = refusedPause
 		} else {
 			if all := leaderconn.ManagerErrors(err); len(all) > 0 && a.cfg.OnAlone != nil {
 				a.cfg.OnAlone(all)
@@ -56,8 +67,11 @@ func (a *Agent) runSessions(ctx context.Context) error {
 				a.log.Info("no session with a leader", "since", lasting.Round(time.Second), "err", err)
 			}
 		}
-		// The random part spreads the requests that a new leader gets from the agents of a large cluster.
-		if !pauseFor(ctx, pause/2+rand.N(pause/2)) {
+		wait := pause/2 + rand.N(pause/2)
+		if !hadSession && loggedRefusal == "" {
+			wait -= time.Since(began) // an attempt that has timed out was pause enough
+		}
+		if !pauseFor(ctx, max(wait, a.reconnectDelay())) {
 			return context.Cause(ctx)
 		}
 		pause = min(2*pause, maxReconnect)
@@ -66,22 +80,46 @@ func (a *Agent) runSessions(ctx context.Context) error {
 
 // runSession connects to the leader and holds one session. It calls welcomed when the leader has accepted the session.
 func (a *Agent) runSession(ctx context.Context, welcomed func()) error {
-	addrs, seeks := a.managersToAsk()
-	if len(addrs) == 0 {
-		return errNoManager
-	}
-	conn, addr, err := leaderconn.Connect(ctx, a.cfg.Dial, addrs)
-	if err != nil {
-		return err
+	conn := a.next.Swap(nil)
+	if conn == nil {
+		var err error
+		if conn, err = a.connect(ctx); err != nil {
+			return err
+		}
 	}
 	defer conn.Close()
-	return a.serve(ctx, conn, addr, seeks, func() {
+	return a.serve(ctx, conn.Stream, conn.addr, conn.seeks, func() {
 		a.mu.Lock()
-		a.leader = addr
+		a.leader = conn.addr
 		a.mu.Unlock()
-		a.log.Info("session started", "leader", addr)
+		a.log.Info("session started", "leader", conn.addr)
 		welcomed()
 	})
+}
+
+// leaderConn is a connection on which a leader waits for the node's hello.
+type leaderConn struct {
+	*leaderconn.Stream
+	addr  string
+	seeks uint64 // see managersToAsk
+}
+
+// connect asks the managers for a session once.
+func (a *Agent) connect(ctx context.Context) (*leaderConn, error) {
+	addrs, seeks := a.managersToAsk()
+	if len(addrs) == 0 {
+		return nil, errNoManager
+	}
+	stream, addr, err := leaderconn.Connect(ctx, a.cfg.Dial, addrs, time.Duration(a.reconnectWindow.Load()))
+	if err != nil {
+		return nil, err
+	}
+	return &leaderConn{stream, addr, seeks}, nil
+}
+
+// reconnectDelay returns a random delay that spreads the requests of a large cluster's agents. It is 0 in a small one.
+func (a *Agent) reconnectDelay() time.Duration {
+	return rand.N(max(time.Duration(a.reconnectWindow.Load()), 1))
 }
 
 // managersToAsk returns the addresses of the managers: the last leader first, the others in random order. seeks is the

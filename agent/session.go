@@ -6,14 +6,17 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/agent/internal/leaderconn"
+	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
@@ -24,9 +27,10 @@ const (
 	writeLimit = 5 * time.Second
 	// defaultHeartbeat is the heartbeat period if the leader names none.
 	defaultHeartbeat = time.Second
-	// A session ends when the leader has sent nothing for maxMissedHeartbeats periods, and at least for
-	// minLeaderTimeout. That is long enough for a busy machine, and short enough to reach the next leader before it
-	// marks this node as down.
+	// The agent looks for another leader when this one has sent nothing for maxMissedHeartbeats periods, and at least
+	// for minLeaderTimeout. That is short enough to reach the next leader before it marks this node as down. If there
+	// is no other leader, the session ends after giveUpFactor times as long.
+	giveUpFactor        = 10
 	maxMissedHeartbeats = 6
 	minLeaderTimeout    = 1500 * time.Millisecond
 )
@@ -55,6 +59,9 @@ type session struct {
 	streams *leaderStreams
 	periods chan time.Duration // capacity 1; a new heartbeat period
 
+	leaderSilent atomic.Bool   // the leader has timed out, and has sent nothing since
+	searchDue    wakeup.Signal // leaderSilent was set
+
 	sending sync.Mutex // held while a message is written
 
 	// These belong to the goroutine that reads messages.
@@ -75,6 +82,8 @@ func newSession(a *Agent, conn net.Conn, leader string, seeks uint64) *session {
 		logs:    newLogRequests(),
 		streams: newLeaderStreams(),
 		periods: make(chan time.Duration, 1),
+
+		searchDue: wakeup.New(),
 	}
 	s.dec = json.NewDecoder(reader{s})
 	return s
@@ -109,6 +118,7 @@ func (a *Agent) serve(ctx context.Context, conn net.Conn, leader string, seeks u
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.read(ctx) })
 	g.Go(func() error { return s.sendHeartbeats(ctx, a.heartbeatPeriod(welcome)) })
+	g.Go(func() error { return s.replaceSilentLeader(ctx) })
 	g.Go(func() error { return a.reporter.run(ctx, s.send) })
 	g.Go(func() error {
 		// After the first failure, closing the connection ends the other goroutines.
@@ -131,6 +141,7 @@ func (a *Agent) heartbeatPeriod(w *protocol.Welcome) time.Duration {
 }
 
 func (a *Agent) handleWelcome(w *protocol.Welcome) {
+	a.reconnectWindow.Store(int64(max(w.ReconnectWindow, 0)))
 	a.worker.drainLimit.Store(int64(w.DrainLimit))
 	if w.Managers != nil {
 		a.setManagers(w.Managers)
@@ -226,6 +237,7 @@ func (s *session) setHeard(heartbeat bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.heard = time.Now()
+	s.leaderSilent.Store(false)
 	s.answered = s.answered || heartbeat
 }
 
@@ -235,28 +247,38 @@ func (s *session) lastHeard() time.Time {
 	return s.heard
 }
 
-// timedOut reports whether the leader has sent nothing for longer than limit. Leaders that do not answer heartbeats
-// never time out.
-func (s *session) timedOut(limit time.Duration) bool {
+// silence returns for how long the leader has sent nothing. It is 0 for leaders that do not answer heartbeats.
+func (s *session) silence() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.answered && time.Since(s.heard) > limit
+	if !s.answered {
+		return 0
+	}
+	return time.Since(s.heard)
 }
 
-// sendHeartbeats sends a heartbeat in every period, and ends the session when the leader times out.
+// sendHeartbeats sends a heartbeat in every period, and notices when the leader is silent.
 func (s *session) sendHeartbeats(ctx context.Context, period time.Duration) error {
-	t := time.NewTicker(period)
+	t := time.NewTimer(period)
 	defer t.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case period = <-s.periods:
-			t.Reset(period)
+		case next := <-s.periods:
+			if next != period {
+				// All agents hear of a new period at the same moment, and must not send in step from then on.
+				t.Reset(rand.N(min(next, period)))
+				period = next
+			}
+			continue
 		case <-t.C:
+			t.Reset(period)
 		}
-		if s.timedOut(leaderTimeout(period)) {
+		if silence, limit := s.silence(), leaderTimeout(period); silence > giveUpFactor*limit {
 			return errLeaderTimeout
+		} else if silence > limit && !s.leaderSilent.Swap(true) {
+			s.searchDue.Send()
 		}
 		if err := s.send(protocol.FromAgent{Heartbeat: &protocol.Heartbeat{Clock: time.Now()}}); err != nil {
 			return err

@@ -10,7 +10,7 @@ import (
 
 // Status is the state of an agent at one moment.
 type Status struct {
-	// Leader is the address of the leader of the present session, "" without a session.
+	// Leader is the address of the leader of the present session, "" without a session or if the leader is silent.
 	Leader string
 	// Heard is the time of the leader's last message. Without a session it is the end of the last one, and zero if
 	// there was none.
@@ -34,7 +34,9 @@ func (a *Agent) Status() Status {
 	s := a.session
 	a.mu.Unlock()
 	if s != nil {
-		st.Leader = s.leader
+		if !s.leaderSilent.Load() {
+			st.Leader = s.leader
+		}
 		st.Heard = s.lastHeard()
 	}
 	return st

@@ -36,7 +36,7 @@ func (w *world) play(ctx context.Context, o options) (r result) {
 		defer w.mu.Unlock()
 		r.trace, r.violations = strings.Join(w.lines, "\n"), w.violations
 	}()
-	if err := w.build(size); err != nil {
+	if err := w.build(size, o); err != nil {
 		w.violation("build: %v", err)
 		return r
 	}
@@ -60,7 +60,11 @@ func (w *world) play(ctx context.Context, o options) (r result) {
 		mv := &roleChanger{w: w, rand: w.random(3)}
 		workers.Go(func() { mv.run(work) })
 	}
-	w.injectFaults(ctx, w.planFaults(w.random(2), o.faults))
+	if o.overload != nil {
+		w.playOverload(o.overload)
+	} else {
+		w.injectFaults(ctx, w.planFaults(w.random(2), o.faults))
+	}
 	_ = pause(ctx, 2*time.Second)
 	rest()
 	workers.Wait()

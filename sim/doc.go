@@ -24,6 +24,9 @@
 // The invariants are checked during all of this. docs/decisions/0010 lists them. When the faults end, the cluster must
 // converge, and the history of the clients must be linearizable.
 //
+// TestOverload plays seeds in which every machine stays alive, but the leader is slow, many nodes are silent, or the
+// cluster is large. No node may be marked Down in them.
+//
 // # Replay
 //
 //	make sim SEEDS=1000      many seeds, starting with a random one

@@ -54,6 +54,8 @@ type options struct {
 	bugs injectedBugs
 	// faults are the kinds of faults that are drawn; nil means all.
 	faults []faultKind
+	// overload takes the place of the faults, in a cluster with more workers and fixed roles.
+	overload func(*world, *rand.Rand)
 }
 
 // world is a simulated cluster with its machines.
@@ -194,7 +196,7 @@ func (w *world) pickManager(r *rand.Rand) *host {
 }
 
 // build creates the machines.
-func (w *world) build(size *rand.Rand) error {
+func (w *world) build(size *rand.Rand, o options) error {
 	w.managers = 3
 	if size.IntN(4) == 0 {
 		w.managers = 5
@@ -204,11 +206,15 @@ func (w *world) build(size *rand.Rand) error {
 		w.raftNetwork = raftstore.NewNetwork(w.seed)
 	}
 	w.rolesChange = size.IntN(4) == 0 || w.bugs.forged != "" || *members
+	workers := 2
+	if o.overload != nil {
+		workers, w.rolesChange = 4, false
+	}
 	var err error
 	if w.ca, err = identity.NewCA(identity.CAConfig{}); err != nil {
 		return err
 	}
-	for i := range w.managers + 2 {
+	for i := range w.managers + workers {
 		h := &host{w: w, i: i, manager: i < w.managers, engine: fake.New(), mesh: &mesh{}}
 		h.setID(fmt.Sprintf("node%021d", i))
 		h.state = filepath.Join(w.dir, h.String())

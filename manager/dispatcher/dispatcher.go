@@ -36,7 +36,7 @@ type Config struct {
 	// Former is the previous leader.
 	Former Former
 	// Period is the heartbeat period. 0 means the period in the cluster's spec, which may change at any time. A node
-	// that is silent for three periods is Down.
+	// that is silent for three periods is Down. Large clusters have longer times.
 	Period time.Duration
 	// Linger is how long a drained replica keeps running after every node has stopped sending to it (default 200 ms).
 	// Packets on their way arrive in this time.
@@ -82,7 +82,9 @@ type Dispatcher struct {
 	drainsChanged, periodChanged, meshChanged chan struct{}
 
 	meshes             atomic.Pointer[meshHistory] // nil before Run
-	storeStatusFailure logthrottle.Failure         // failures to store which nodes are down
+	starting           chan struct{}               // has an element for each session that is starting; see admit
+	overload           overload
+	storeStatusFailure logthrottle.Failure // failures to store which nodes are down
 
 	mu       sync.Mutex
 	sessions map[string]*session       // guarded by mu; by node id
@@ -92,13 +94,17 @@ type Dispatcher struct {
 	logs     map[string]*logRelay      // guarded by mu; by request id
 	pending  map[string]*pendingStream // guarded by mu; by id; streams that agents have not opened yet
 	streams  map[*nodeStream]bool      // guarded by mu; open streams
-	period   time.Duration             // guarded by mu; the current heartbeat period
+	timing   timing                    // guarded by mu
+	silent   int                       // guarded by mu; ready nodes that were silent at the last check
+	waiting  map[string]int            // guarded by mu; by node id; see keepWaiting
 	managers []protocol.ManagerAddr    // guarded by mu; as agents are told; replaced, never modified
 	// duplicatesLogged has when a duplicate node was last logged, by node id. Guarded by mu.
 	duplicatesLogged map[string]time.Time
 	// countedFrom is the earliest time from which silence counts, except for the former leader. Guarded by mu.
 	countedFrom time.Time
 	former      Former // guarded by mu; zero once the former leader's silence counts like that of other nodes
+	// returnedBy is when the agents of a large cluster have had the time to find this leader. Guarded by mu.
+	returnedBy time.Time
 	// served are the connections of ServeSession, also those that have no session yet. Guarded by mu.
 	served  map[*session]bool
 	closing bool           // guarded by mu
@@ -122,6 +128,8 @@ func New(cfg Config) *Dispatcher {
 		drainsChanged:    make(chan struct{}, 1),
 		periodChanged:    make(chan struct{}, 1),
 		meshChanged:      make(chan struct{}, 1),
+		starting:         make(chan struct{}, maxStarting),
+		waiting:          map[string]int{},
 		sessions:         map[string]*session{},
 		drains:           map[string]*drain{},
 		heard:            map[string]time.Time{},
@@ -140,8 +148,9 @@ func (d *Dispatcher) Run(ctx context.Context, start *cluster.Snapshot, events <-
 	d.mu.Lock()
 	d.mesh, d.countedFrom = newMeshTable(start), time.Now()
 	d.meshes.Store(newMeshHistory(d.mesh.current))
-	d.period, d.managers = d.periodOf(start.Cluster()), managers
-	d.former = d.cfg.Former.asOf(d.countedFrom, d.period)
+	d.timing, d.managers = timing{d.periodOf(start.Cluster()), clusterSize(start)}, managers
+	d.returnedBy = d.countedFrom.Add(2 * d.timing.reconnectWindow())
+	d.former = d.cfg.Former.asOf(d.countedFrom, d.timing.period)
 	d.mu.Unlock()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return d.followStore(ctx, events) })

@@ -30,7 +30,8 @@ func (d *Dispatcher) drained(t *cluster.Task) bool {
 		if !hasMeshAddress(t) {
 			return true
 		}
-		dr = &drain{nodeID: t.NodeID, serviceID: t.ServiceID, deadline: now.Add(d.cfg.AckTimeout)}
+		deadline := now.Add(d.cfg.AckTimeout + d.timing.ackDelay())
+		dr = &drain{nodeID: t.NodeID, serviceID: t.ServiceID, deadline: deadline}
 		d.drains[t.ID] = dr
 		notify(d.drainsChanged)
 	}
@@ -108,7 +109,7 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 func (d *Dispatcher) ackedByAllLocked(now time.Time) (least uint64, slowest string) {
 	least = d.mesh.ackSeq
 	for n := range d.cfg.Store.Snapshot().Nodes() {
-		if n.Status.State != swarm.NodeStateReady || now.Sub(d.lastHeardLocked(n.ID)) >= d.suspectAfterLocked() {
+		if n.Status.State != swarm.NodeStateReady || now.Sub(d.lastHeardLocked(n.ID)) >= d.timing.suspectAfter() {
 			continue
 		}
 		switch s := d.sessions[n.ID]; {

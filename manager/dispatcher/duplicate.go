@@ -49,7 +49,7 @@ func (d *Dispatcher) CheckDuplicate(nodeID, instance string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	other := d.duplicateSessionLocked(nodeID, instance)
-	if other == nil || time.Since(other.lastMessage()) > d.suspectAfterLocked() {
+	if other == nil || time.Since(other.lastMessage()) > d.timing.suspectAfter() {
 		return nil
 	}
 	return &DuplicateNodeError{NodeID: nodeID, Addr: other.remote, Since: other.began}
@@ -74,8 +74,8 @@ func (d *Dispatcher) duplicateSessionLocked(nodeID, instance string) *session {
 func (d *Dispatcher) waitForDuplicate(ctx context.Context, s *session) error {
 	arrived := time.Now()
 	d.mu.Lock()
-	heartbeat := d.period / heartbeatsPerPeriod
-	limit := min(d.suspectAfterLocked(), duplicateWaitLimit)
+	heartbeat := d.timing.heartbeat()
+	limit := min(d.timing.suspectAfter(), duplicateWaitLimit)
 	d.mu.Unlock()
 	check := time.NewTicker(max(heartbeat/4, minCheckInterval))
 	defer check.Stop()

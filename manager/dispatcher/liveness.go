@@ -10,14 +10,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// suspectAfterLocked returns the silence after which nodes open no new connections to a silent node's replicas.
-func (d *Dispatcher) suspectAfterLocked() time.Duration {
-	return missedLimit * d.period / heartbeatsPerPeriod
-}
-
-// downAfterLocked returns the silence after which a node is Down and its tasks are replaced.
-func (d *Dispatcher) downAfterLocked() time.Duration { return missedLimit * d.period }
-
 // minCheckInterval is the shortest time between two checks. In a large cluster, one check covers many nodes.
 const minCheckInterval = 25 * time.Millisecond
 
@@ -40,8 +32,8 @@ func (f Former) asOf(now time.Time, period time.Duration) Former {
 
 // watchLiveness checks all nodes for missing heartbeats until ctx ends.
 func (d *Dispatcher) watchLiveness(ctx context.Context) error {
-	period := d.currentPeriod()
-	checked, listed := time.Now(), time.Now()
+	t := d.currentTiming()
+	checked, listed, due := time.Now(), time.Now(), time.Now()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -49,21 +41,25 @@ func (d *Dispatcher) watchLiveness(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-d.periodChanged:
-			period = d.currentPeriod()
+			t = d.currentTiming()
 		case <-timer.C:
 			now := time.Now()
-			if now.Sub(checked) > missedLimit*period/heartbeatsPerPeriod {
+			d.overload.observeLag(now, now.Sub(due))
+			if now.Sub(checked) > t.suspectAfter() {
 				// This machine slept or was overloaded. Heartbeats may have been sent and not read.
 				d.resetHeartbeatTimers(now)
 			}
-			if now.Sub(listed) >= period {
+			if now.Sub(listed) >= t.period {
 				d.updateManagers()
+				d.followClusterSize()
 				listed = now
 			}
 			d.checkLiveness(ctx, now)
 			checked = time.Now()
 		}
-		timer.Reset(d.nextLivenessCheck(time.Now()))
+		wait := d.nextLivenessCheck(time.Now())
+		due = time.Now().Add(wait)
+		timer.Reset(wait)
 	}
 }
 
@@ -73,8 +69,8 @@ func (d *Dispatcher) watchLiveness(ctx context.Context) error {
 func (d *Dispatcher) nextLivenessCheck(now time.Time) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	next := now.Add(d.period / heartbeatsPerPeriod)
-	soon := now.Add(d.period / (2 * heartbeatsPerPeriod))
+	next := now.Add(d.timing.period / heartbeatsPerPeriod)
+	soon := now.Add(d.timing.period / (2 * heartbeatsPerPeriod))
 	for n := range d.cfg.Store.Snapshot().Nodes() {
 		if n.Status.State == swarm.NodeStateDown && d.sessions[n.ID] == nil {
 			continue
@@ -83,13 +79,13 @@ func (d *Dispatcher) nextLivenessCheck(now time.Time) time.Duration {
 			next = soon
 		}
 		last := d.lastHeardLocked(n.ID)
-		for _, limit := range [2]time.Duration{d.suspectAfterLocked(), d.downAfterLocked()} {
+		for _, limit := range [2]time.Duration{d.timing.suspectAfter(), d.overload.downAfter(d.timing)} {
 			if at := last.Add(limit + time.Millisecond); at.After(now) && at.Before(next) {
 				next = at
 			}
 		}
 	}
-	return max(next.Sub(now), minCheckInterval)
+	return max(next.Sub(now), minCheckInterval, meshPause(d.timing.nodes)/4)
 }
 
 func later(a, b time.Time) time.Time {
@@ -97,12 +93,6 @@ func later(a, b time.Time) time.Time {
 		return a
 	}
 	return b
-}
-
-func (d *Dispatcher) currentPeriod() time.Duration {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.period
 }
 
 // resetHeartbeatTimers counts the silence of all nodes from now on.
@@ -116,6 +106,33 @@ func (d *Dispatcher) resetHeartbeatTimersLocked(now time.Time) {
 	d.countedFrom, d.former = now, Former{}
 }
 
+// countSilentLocked counts the ready nodes that are silent.
+func (d *Dispatcher) countSilentLocked(snap *cluster.Snapshot, now time.Time) {
+	silent, ready := 0, 0
+	for n := range snap.Nodes() {
+		if n.Status.State == swarm.NodeStateReady {
+			ready++
+			if now.Sub(d.lastHeardLocked(n.ID)) > d.timing.suspectAfter() {
+				silent++
+			}
+		}
+	}
+	d.silent = silent
+	if d.overload.observeSilence(now, silent, ready, d.timing) {
+		d.cfg.Logger.Warn("many nodes are silent; waiting longer",
+			"silent", silent, "nodes", ready, "limit", massSilenceFactor*d.timing.downAfter())
+	}
+}
+
+// downAfterLocked returns the silence after which a node is Down and its tasks are replaced. A mass silence does not
+// excuse the former leader if it was not heard in this term: its failure is the likely cause.
+func (d *Dispatcher) downAfterLocked(nodeID string, now time.Time) time.Duration {
+	if d.overload.massSilence(now, d.timing) && (nodeID != d.former.NodeID || !d.heard[nodeID].IsZero()) {
+		return massSilenceFactor * d.timing.downAfter()
+	}
+	return d.overload.downAfter(d.timing)
+}
+
 // checkLiveness marks silent nodes as suspect or Down.
 func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 	type lostNode struct {
@@ -126,14 +143,15 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 	var changes []cluster.Change
 	d.mu.Lock()
 	snap := d.cfg.Store.Snapshot()
+	d.countSilentLocked(snap, now)
 	for n := range snap.Nodes() {
 		silent, s := now.Sub(d.lastHeardLocked(n.ID)), d.sessions[n.ID]
 		if n.Status.State == swarm.NodeStateDown && s == nil {
 			continue
 		}
-		d.mesh.setSuspect(n.ID, silent > d.suspectAfterLocked())
+		d.mesh.setSuspect(n.ID, silent > d.timing.suspectAfter())
 		switch {
-		case n.Status.State == swarm.NodeStateReady && silent > d.downAfterLocked():
+		case n.Status.State == swarm.NodeStateReady && silent > d.downAfterLocked(n.ID, now):
 			status := n.Status
 			status.State, status.Message = swarm.NodeStateDown, "heartbeat failure"
 			changes = append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))
@@ -141,13 +159,13 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 			if s != nil {
 				s.end(fmt.Errorf("node %s: no heartbeat for %s", n.ID, silent.Round(time.Millisecond)))
 			}
-		case n.Status.State != swarm.NodeStateReady && s != nil && silent <= d.suspectAfterLocked():
+		case n.Status.State != swarm.NodeStateReady && s != nil && silent <= d.timing.suspectAfter():
 			// The node returned at the moment in which it was marked Down.
 			status := swarm.NodeStatus{State: swarm.NodeStateReady, Addr: s.addr}
 			changes = append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))
 		}
 	}
-	if d.mesh.changed() {
+	if d.mesh.marked() > 0 {
 		notify(d.meshChanged)
 	}
 	if len(d.drains) > 0 {
@@ -175,14 +193,20 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 	}
 }
 
-// lastHeardLocked returns when the node was last heard. A node that was not heard in this term counts as heard at the
-// start of the term; for the former leader's node it is when raft last heard the node.
+// lastHeardLocked returns when the node was last heard. A node that was not heard in this term counts as heard when all
+// nodes should have returned; for the former leader's node it is when raft last heard the node.
 func (d *Dispatcher) lastHeardLocked(nodeID string) time.Time {
 	last := d.countedFrom
-	if d.former.NodeID == nodeID {
+	heard, known := d.heard[nodeID]
+	switch {
+	case d.waiting[nodeID] > 0:
+		return time.Now()
+	case d.former.NodeID == nodeID:
 		last = d.former.Heard
+	case !known:
+		heard = d.returnedBy
 	}
-	last = later(last, d.heard[nodeID])
+	last = later(last, heard)
 	if s := d.sessions[nodeID]; s != nil {
 		last = later(last, s.lastHeard())
 	}

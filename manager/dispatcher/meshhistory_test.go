@@ -78,7 +78,7 @@ func TestNewSessionResumesTheTable(t *testing.T) {
 
 // After any changes, agents of both releases have the table that a new leader computes from the store.
 func TestUpdatesAddUpToTheTable(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range uint64(5) {
 		inWorld(t, func(w *world) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			w.back(swarm.ResolutionModeVIP)

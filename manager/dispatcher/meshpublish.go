@@ -9,6 +9,9 @@ import (
 // pausePerSession is a few times what it costs the leader to send one node an update and to read its acknowledgement.
 const pausePerSession = 100 * time.Microsecond
 
+// busyPauses is for how many pauses after an update more changes are expected.
+const busyPauses = 5
+
 // meshPause returns the least time between two updates of the routing table. Small clusters have no pause.
 func meshPause(sessions int) time.Duration {
 	return (time.Duration(sessions) * pausePerSession).Truncate(time.Millisecond)
@@ -17,17 +20,38 @@ func meshPause(sessions int) time.Duration {
 // publishMeshes turns changes into updates of the routing table until ctx ends. The pause follows an update, so a
 // single change is sent at once, and all changes during the pause wake the sessions once.
 func (d *Dispatcher) publishMeshes(ctx context.Context) error {
+	var published time.Time
+	var pause time.Duration
 	for {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-d.meshChanged:
 		}
-		if pause := meshPause(d.publishMesh()); pause > 0 {
+		if since := time.Since(published); since < busyPauses*pause {
+			paused := time.After(pause - since)
+			d.gatherChanges(pause)
 			select {
 			case <-ctx.Done():
-			case <-time.After(pause):
+			case <-paused:
 			}
+		}
+		if woken := d.publishMesh(); woken > 0 {
+			published, pause = time.Now(), meshPause(woken)
+		}
+	}
+}
+
+// gatherChanges waits until changes stop arriving, for half a pause at most. The changes of a rolling update come in
+// bursts. If the first one were sent alone, the others would wait for a whole pause.
+func (d *Dispatcher) gatherChanges(pause time.Duration) {
+	for limit := time.After(pause / 2); ; {
+		select {
+		case <-d.meshChanged:
+		case <-time.After(pause / 10):
+			return
+		case <-limit:
+			return
 		}
 	}
 }
@@ -36,6 +60,10 @@ func (d *Dispatcher) publishMeshes(ctx context.Context) error {
 func (d *Dispatcher) publishMesh() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	select {
+	case <-d.meshChanged: // this update has these changes
+	default:
+	}
 	update := d.mesh.advance(d.cfg.Store.Snapshot())
 	if update == nil {
 		return 0

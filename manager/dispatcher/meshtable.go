@@ -56,9 +56,9 @@ func (m *meshTable) forgetChanges() {
 	m.changedNodes, m.changedServices, m.changedTasks = map[string]bool{}, map[string]bool{}, map[string]string{}
 }
 
-// changed reports whether objects are marked.
-func (m *meshTable) changed() bool {
-	return len(m.changedNodes)+len(m.changedServices)+len(m.changedTasks) > 0
+// marked returns the number of marked objects.
+func (m *meshTable) marked() int {
+	return len(m.changedNodes) + len(m.changedServices) + len(m.changedTasks)
 }
 
 // observe marks the object of an event.

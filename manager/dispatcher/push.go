@@ -19,14 +19,14 @@ const (
 
 // sessionSettings are what an agent is told about its session.
 type sessionSettings struct {
-	period   time.Duration
+	timing   timing
 	managers []protocol.ManagerAddr
 }
 
 func (d *Dispatcher) sessionSettings() sessionSettings {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return sessionSettings{d.period, d.managers}
+	return sessionSettings{d.timing, d.managers}
 }
 
 // write sends the node everything that it does not have yet, whenever the session is woken.
@@ -54,11 +54,6 @@ func (s *session) write(ctx context.Context) error {
 		if err := s.sendTrustedRoots(&roots); err != nil {
 			return err
 		}
-		if s.heartbeatDue.Swap(false) {
-			if err := s.send(protocol.ToAgent{Heartbeat: &protocol.Heartbeat{}}); err != nil {
-				return err
-			}
-		}
 		if seq := s.reportsStored.Load(); seq != acked {
 			if err := s.send(protocol.ToAgent{StatusAck: &protocol.StatusAck{Seq: seq}}); err != nil {
 				return err
@@ -72,6 +67,7 @@ func (s *session) write(ctx context.Context) error {
 		if err := s.sendMesh(); err != nil {
 			return err
 		}
+		s.started()
 		if a := assignments.difference(s.d.cfg.Store.Snapshot(), s.nodeID, s.d.drained); a != nil {
 			if err := s.send(protocol.ToAgent{Assignments: a}); err != nil {
 				return err
@@ -81,20 +77,35 @@ func (s *session) write(ctx context.Context) error {
 	}
 }
 
-// sendSettings sends a welcome at first and whenever the heartbeat period changes, and the list of managers when only
+// answerHeartbeats has a goroutine of its own, because the writer may wait for the store or the dispatcher's mutex.
+func (s *session) answerHeartbeats(ctx context.Context) error {
+	answer, err := encode(protocol.ToAgent{Heartbeat: &protocol.Heartbeat{}})
+	for err == nil {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-s.heartbeatDue:
+			err = s.sendLine(answer)
+		}
+	}
+	return err
+}
+
+// sendSettings sends a welcome at first and whenever the times of sessions change, and the list of managers when only
 // that has changed.
 func (s *session) sendSettings(sent *sessionSettings) error {
 	now := s.d.sessionSettings()
 	var m protocol.ToAgent
 	switch {
-	case now.period != sent.period:
+	case now.timing != sent.timing:
 		snap := s.d.cfg.Store.Snapshot()
 		m.Welcome = &protocol.Welcome{
 			SessionID:       s.id,
 			Node:            snap.Node(s.nodeID),
-			HeartbeatPeriod: now.period / heartbeatsPerPeriod,
+			HeartbeatPeriod: now.timing.heartbeat(),
+			ReconnectWindow: now.timing.reconnectWindow(),
 			Managers:        now.managers,
-			DrainLimit:      s.d.cfg.AckTimeout + s.d.cfg.Linger,
+			DrainLimit:      s.d.cfg.AckTimeout + now.timing.ackDelay() + s.d.cfg.Linger,
 		}
 		if c := snap.Cluster(); c != nil {
 			m.Welcome.ClusterID, m.Welcome.Epoch = c.ID, c.Epoch
@@ -122,7 +133,7 @@ func (s *session) sendRequests() error {
 	return nil
 }
 
-// send writes one message. Only register and, after it, the writer call send.
+// send writes one message.
 func (s *session) send(m protocol.ToAgent) error {
 	line, err := encode(m)
 	if err != nil {
@@ -137,6 +148,8 @@ func encode(m protocol.ToAgent) ([]byte, error) {
 }
 
 func (s *session) sendLine(line []byte) error {
+	s.sending <- struct{}{}
+	defer func() { <-s.sending }()
 	limit := writeTimeout + time.Duration(len(line))*time.Second/minWriteRate
 	_ = s.conn.SetWriteDeadline(time.Now().Add(limit))
 	if _, err := s.conn.Write(line); err != nil {

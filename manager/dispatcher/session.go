@@ -31,7 +31,8 @@ const (
 	reportQueue = 16
 )
 
-// session is one node's connection. Three goroutines serve it and end together: a reader, a writer and a reporter.
+// session is one node's connection. Four goroutines serve it and end together: a reader, a writer, a reporter, and one
+// that answers heartbeats.
 type session struct {
 	d         *Dispatcher
 	nodeID    string
@@ -45,6 +46,7 @@ type session struct {
 	began     time.Time
 	dataPlane bool
 	cancel    context.CancelCauseFunc // ends the session
+	started   func()                  // see admit
 
 	backendChanges bool   // from the hello
 	meshDigest     uint64 // from the hello
@@ -55,7 +57,8 @@ type session struct {
 	ackAwaited    atomic.Bool  // drains wait for the next acknowledgement of this node
 	meshAcked     atomic.Uint64
 	reportsStored atomic.Uint64 // sequence number of the last stored report
-	heartbeatDue  atomic.Bool   // the writer has to answer a heartbeat
+	heartbeatDue  chan struct{} // capacity 1; wakes answerHeartbeats
+	sending       chan struct{} // capacity 1; full while a message is written
 	resendRoots   atomic.Bool   // the writer has to send the trusted roots again
 	clock         clockOffset
 	wake          chan struct{} // capacity 1; wakes the writer
@@ -85,12 +88,21 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 		wake:    make(chan struct{}, 1),
 		meshDue: make(chan struct{}, 1),
 		reports: make(chan protocol.Status, reportQueue),
+
+		heartbeatDue: make(chan struct{}, 1),
+		sending:      make(chan struct{}, 1),
 	}
 	if !d.beginServing(s) {
 		http.Error(w, ErrStopped.Error(), http.StatusServiceUnavailable)
 		return
 	}
 	defer d.endServing(s)
+	var err error
+	if s.started, err = d.admit(ctx, nodeID); err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	defer s.started()
 
 	conn, buffered, err := upgrade(w)
 	if err != nil {
@@ -168,6 +180,7 @@ func (s *session) serve(ctx context.Context) error {
 	g.Go(func() error { return s.read(gctx) })
 	g.Go(func() error { return s.write(gctx) })
 	g.Go(func() error { return s.storeReports(gctx) })
+	g.Go(func() error { return s.answerHeartbeats(gctx) })
 	return causeOr(ctx, g.Wait())
 }
 
@@ -212,10 +225,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	if err := s.d.waitForDuplicate(ctx, s); err != nil {
 		return errors.Join(err, s.send(protocol.ToAgent{Refused: &protocol.Refused{Reason: err.Error()}}))
 	}
-	// Record now that the node was heard, so that it is not marked Down while its return is being stored.
-	s.d.mu.Lock()
-	s.d.heard[s.nodeID] = s.lastHeard()
-	s.d.mu.Unlock()
+	defer s.d.keepWaiting(s.nodeID)() // the node must not be marked Down while its return is being stored
 	s.dataPlane, s.backendChanges, s.meshDigest = h.DataPlane, h.BackendChanges, h.MeshDigest
 	if _, err := netip.ParseAddr(h.DataAddr); err == nil {
 		s.addr = h.DataAddr
@@ -325,8 +335,8 @@ func (s *session) request(m protocol.ToAgent) {
 	s.wakeWriter()
 }
 
-// read handles the node's messages. The writer sends the answers, so that a node that does not read cannot block the
-// reader.
+// read handles the node's messages. Other goroutines send the answers, so that a node that does not read cannot block
+// the reader.
 func (s *session) read(ctx context.Context) error {
 	for {
 		m, err := s.receive()
@@ -337,8 +347,7 @@ func (s *session) read(ctx context.Context) error {
 		case m.Heartbeat != nil:
 			s.measureClock(m.Heartbeat.Clock)
 			s.d.cfg.Counters.Heartbeats.Add(1)
-			s.heartbeatDue.Store(true)
-			s.wakeWriter()
+			notify(s.heartbeatDue)
 		case m.Status != nil, m.Hello != nil:
 			if err := s.storeMessage(ctx, m); err != nil {
 				return err

@@ -46,6 +46,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	snap := d.cfg.Store.Snapshot()
+	marked := d.mesh.marked()
 	wake := map[string]bool{}
 	wakeAll := false
 	for _, ev := range batch {
@@ -67,13 +68,13 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 				delete(d.duplicatesLogged, ev.ID())
 			}
 		case cluster.KindCluster:
-			d.setPeriodLocked(d.periodOf(snap.Cluster()))
+			d.setTimingLocked(timing{d.periodOf(snap.Cluster()), d.timing.nodes})
 			wakeAll = true
 		case cluster.KindNetwork, cluster.KindSecret, cluster.KindConfig:
 			wakeAll = true
 		}
 	}
-	if d.mesh.changed() {
+	if d.mesh.marked() > marked {
 		notify(d.meshChanged)
 	}
 	if wakeAll {
@@ -95,17 +96,6 @@ func (d *Dispatcher) periodOf(c *cluster.Cluster) time.Duration {
 		period = defaultPeriod
 	}
 	return max(period, minPeriod)
-}
-
-// setPeriodLocked changes the heartbeat period. The caller wakes the sessions, which tell their agents.
-func (d *Dispatcher) setPeriodLocked(period time.Duration) {
-	if period == d.period {
-		return
-	}
-	d.period = period
-	// Agents that have not heard of a shorter period yet send their heartbeats too slowly for it.
-	d.resetHeartbeatTimersLocked(time.Now())
-	notify(d.periodChanged)
 }
 
 // updateManagers reads the list of managers. Sessions send a changed list to their agents, which look there for the

@@ -32,9 +32,15 @@ type fakeStore struct {
 	deposed bool
 	// stall delays every proposal until it is closed; nil means no delay.
 	stall chan struct{}
+	// busy does the same to snapshots.
+	busy chan struct{}
 }
 
 func (s *fakeStore) Snapshot() *cluster.Snapshot {
+	var busy chan struct{}
+	if s.set(func() { busy = s.busy }); busy != nil {
+		<-busy
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state.Snapshot()
@@ -177,6 +183,7 @@ type fakeAgent struct {
 	table    *protocol.Mesh
 	updates  []*protocol.Mesh
 	drained  []string
+	answers  int // to heartbeats
 	refused  string
 	period   time.Duration
 	managers []protocol.ManagerAddr
@@ -281,6 +288,8 @@ func (a *fakeAgent) read(in *bufio.Reader) {
 		switch {
 		case m.Welcome != nil:
 			a.period, a.managers = m.Welcome.HeartbeatPeriod, m.Welcome.Managers
+		case m.Heartbeat != nil:
+			a.answers++
 		case m.Trust != nil:
 			a.trust = append(a.trust, *m.Trust)
 		case m.Refused != nil:

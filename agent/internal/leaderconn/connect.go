@@ -22,9 +22,11 @@ const (
 // address of that manager.
 //
 // The next manager is asked after a short delay, or at once when a manager has refused. A leader that a follower names
-// is asked before all others. A manager that knows no leader is asked again until every manager has answered or timed
-// out.
-func Connect(ctx context.Context, dial DialFunc, addrs []string) (s *Stream, addr string, err error) {
+// is asked before all others. A manager that may soon lead or know a new leader is asked again, after minPause at the
+// earliest, until every manager has answered or timed out.
+func Connect(
+	ctx context.Context, dial DialFunc, addrs []string, minPause time.Duration,
+) (s *Stream, addr string, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	c := &connector{dial: dial, queue: addrs, answers: make(chan answer), asked: map[string]bool{}}
 	defer func() {
@@ -42,7 +44,7 @@ func Connect(ctx context.Context, dial DialFunc, addrs []string) (s *Stream, add
 		if len(c.queue) > 0 {
 			next = time.After(nextManagerDelay)
 		} else if c.silent > 0 && len(c.leaderless) > 0 {
-			again = time.After(askAgainDelay)
+			again = time.After(max(askAgainDelay, minPause))
 		}
 		select {
 		case <-next:
@@ -68,7 +70,7 @@ type connector struct {
 	asked      map[string]bool // by address
 	pending    int             // requests without an answer
 	silent     int             // managers that have never answered
-	leaderless []string        // managers to ask again, because they knew no leader
+	leaderless []string        // managers to ask again, because they knew no leader that answers
 	errs       []error         // first answer of each manager
 }
 

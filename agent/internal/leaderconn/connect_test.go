@@ -41,7 +41,7 @@ func TestManagerThatNeverAnswersTimesOut(t *testing.T) {
 			return client, nil
 		}
 		began := time.Now()
-		if _, _, err := Connect(t.Context(), dial, []string{"a"}); !errors.Is(err, context.DeadlineExceeded) {
+		if _, _, err := Connect(t.Context(), dial, []string{"a"}, 0); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 		if d := time.Since(began); d != Timeout {
@@ -53,6 +53,12 @@ func TestManagerThatNeverAnswersTimesOut(t *testing.T) {
 // One manager's machine is dead, and the other manager has no leader yet. The new leader must be found as soon as it is
 // elected. If the node waited for the dead manager to time out, the new leader would have marked it as down.
 func TestNewLeaderIsFoundWhileADeadManagerTimesOut(t *testing.T) {
+	findNewLeader(t, "503 Service Unavailable")
+	findNewLeader(t, "421 Misdirected Request\r\n"+protocol.HeaderLeader+": dead")
+}
+
+// findNewLeader has a manager that answers with refusal until it is elected.
+func findNewLeader(t *testing.T, refusal string) {
 	synctest.Test(t, func(t *testing.T) {
 		const elected = nextManagerDelay + askAgainDelay/2
 		began := time.Now()
@@ -63,13 +69,13 @@ func TestNewLeaderIsFoundWhileADeadManagerTimesOut(t *testing.T) {
 			}
 			return manager(func() string {
 				if time.Since(began) < elected {
-					return "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n"
+					return "HTTP/1.1 " + refusal + "\r\nContent-Length: 0\r\n\r\n"
 				}
 				return "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\n" +
 					"Upgrade: " + protocol.UpgradeStream + "\r\n\r\n"
 			}), nil
 		}
-		s, addr, err := Connect(t.Context(), dial, []string{"dead", "alive"})
+		s, addr, err := Connect(t.Context(), dial, []string{"dead", "alive"}, 0)
 		if err != nil || addr != "alive" {
 			t.Fatalf("connected to %q: %v", addr, err)
 		}

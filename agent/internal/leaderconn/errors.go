@@ -3,6 +3,7 @@ package leaderconn
 import (
 	"errors"
 	"fmt"
+	"syscall"
 )
 
 // NotLeaderError is the answer of a manager that is not the leader.
@@ -47,11 +48,10 @@ func ManagerErrors(err error) map[string]error {
 	return all
 }
 
-// mayKnowLeaderSoon reports whether the manager that answered with err should be asked again: it has no leader yet.
+// mayKnowLeaderSoon reports whether the manager that answered with err should be asked again: it has no leader yet,
+// names one that may be dead, or is restarting.
 func mayKnowLeaderSoon(err error) bool {
-	if notLeader, ok := errors.AsType[*NotLeaderError](err); ok {
-		return notLeader.Leader == ""
-	}
-	_, ok := errors.AsType[*unavailableError](err)
-	return ok
+	_, notLeader := errors.AsType[*NotLeaderError](err)
+	_, unavailable := errors.AsType[*unavailableError](err)
+	return notLeader || unavailable || errors.Is(err, syscall.ECONNREFUSED)
 }

@@ -1,0 +1,45 @@
+package agent
+
+import (
+	"context"
+	"time"
+)
+
+// searchPause is the least time between two searches for a successor of a silent leader.
+const searchPause = 200 * time.Millisecond
+
+// replaceSilentLeader looks for a new session whenever the leader is silent, and returns errLeaderTimeout when it has
+// one. Until then the present session continues: the leader may only be busy, and a new session would add to its work.
+func (s *session) replaceSilentLeader(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-s.searchDue:
+		}
+		s.a.log.Info("leader is silent; looking for another", "leader", s.leader)
+		s.a.dataPlane.SetLeaderless(true)
+		if conn := s.searchWhileSilent(ctx); conn != nil {
+			s.a.next.Store(conn)
+			return errLeaderTimeout
+		}
+		if ctx.Err() == nil {
+			s.a.dataPlane.SetLeaderless(false)
+		}
+	}
+}
+
+// searchWhileSilent returns a connection to a leader, or nil when the present leader is heard again or ctx ends. The
+// present leader is asked too, because only the connection may be broken.
+func (s *session) searchWhileSilent(ctx context.Context) *leaderConn {
+	for pause := s.a.reconnectDelay(); pauseFor(ctx, pause) && s.leaderSilent.Load(); {
+		if conn, err := s.a.connect(ctx); err == nil {
+			if conn.addr != s.leader || s.leaderSilent.Load() {
+				return conn
+			}
+			_ = conn.Close()
+		}
+		pause = searchPause + s.a.reconnectDelay()
+	}
+	return nil
+}

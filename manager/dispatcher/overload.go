@@ -1,0 +1,107 @@
+package dispatcher
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+// Marking a node as Down makes work: its tasks move, and every routing table changes. If the silence comes from an
+// overloaded leader or network, that work silences more nodes. This file has the rules that prevent it.
+
+const (
+	// A mass silence is one of more than a third of the nodes, and of at least minMassSilence nodes.
+	minMassSilence = 3
+	// massSilenceFactor multiplies the silence that makes a node Down during a mass silence. The wait is bounded,
+	// because a whole zone may really have failed.
+	massSilenceFactor = 10
+
+	// A timer that fires more than normalLag late shows that this machine is overloaded. A heartbeat then waits several
+	// times on its way, so nodes get lagFactor times the excess as extra time, for lagMemory.
+	normalLag = 50 * time.Millisecond
+	lagFactor = 8
+	lagMemory = 10 * time.Second
+
+	// maxStarting is how many sessions may be between their request and their first routing table.
+	maxStarting = 128
+	// startLimit is how long a request waits to be among them, and how long a slow node keeps its place.
+	startLimit = time.Second
+)
+
+var errBusy = errors.New("the leader is busy with the new sessions of other nodes; try again")
+
+// overload has the signs that silent nodes may be alive. Only watchLiveness uses it.
+type overload struct {
+	lag      time.Duration // the greatest recent delay of a timer
+	lagAt    time.Time
+	massSeen time.Time // when a mass silence was last seen
+}
+
+// observeLag records how late a timer has fired.
+func (o *overload) observeLag(now time.Time, lag time.Duration) {
+	if lag >= o.lag || now.Sub(o.lagAt) > lagMemory {
+		o.lag, o.lagAt = lag, now
+	}
+}
+
+// observeSilence records how many of the ready nodes are silent. It reports whether a mass silence has begun.
+func (o *overload) observeSilence(now time.Time, silent, ready int, t timing) (begun bool) {
+	if silent < minMassSilence || 3*silent <= ready {
+		return false
+	}
+	begun = !o.massSilence(now, t)
+	o.massSeen = now
+	return begun
+}
+
+// massSilence reports whether many nodes are silent, or were so recently that the last ones are still returning.
+func (o *overload) massSilence(now time.Time, t timing) bool {
+	return now.Sub(o.massSeen) <= t.downAfter()
+}
+
+// downAfter returns the silence after which a node is Down, unless there is a mass silence.
+func (o *overload) downAfter(t timing) time.Duration {
+	return t.downAfter() + min(lagFactor*max(o.lag-normalLag, 0), 2*t.downAfter())
+}
+
+// admit waits until a session may start. The caller calls started when the node has its routing table or the session
+// has ended. A node that waits or is turned away is not silent.
+func (d *Dispatcher) admit(ctx context.Context, nodeID string) (started func(), err error) {
+	select {
+	case d.starting <- struct{}{}:
+	default:
+		defer d.keepWaiting(nodeID)()
+		select {
+		case d.starting <- struct{}{}:
+		case <-time.After(startLimit):
+			return nil, errBusy
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+	release := sync.OnceFunc(func() { <-d.starting })
+	limit := time.AfterFunc(startLimit, release)
+	return func() {
+		limit.Stop()
+		release()
+	}, nil
+}
+
+// keepWaiting makes a node count as heard until done is called, because the node waits for the leader.
+func (d *Dispatcher) keepWaiting(nodeID string) (done func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.waiting[nodeID]++
+	return func() {
+		member := d.cfg.Store.Snapshot().Node(nodeID) != nil
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.waiting[nodeID]--; d.waiting[nodeID] == 0 {
+			delete(d.waiting, nodeID)
+		}
+		if member {
+			d.heard[nodeID] = time.Now()
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package dispatcher
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// connectMany creates nodes with sessions. The sessions end with the dispatcher.
+func (w *world) connectMany(n int) (agents []*fakeAgent) {
+	for i := range n {
+		w.commit(cluster.CreateOf(node(fmt.Sprint("many", i))))
+		agents = append(agents, w.connect(fmt.Sprint("many", i)))
+	}
+	return agents
+}
+
+func (w *world) wantDown(when string, want uint64) {
+	w.t.Helper()
+	if got := w.d.cfg.Counters.Lost.Load(); got != want {
+		w.t.Errorf("%s: %d nodes were marked Down, want %d", when, got, want)
+	}
+}
+
+func TestManyChangesWakeSessionsOnce(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.connectMany(20)[0]
+		time.Sleep(100 * time.Millisecond)
+		a.takeUpdates()
+		for i := range 50 {
+			w.run(fmt.Sprint("t", i), "many0")
+			synctest.Wait()
+		}
+		if got := a.takeUpdates(); len(got) != 1 || entries(got[0]) != 1 {
+			t.Errorf("%d updates at once, want one with the first change", len(got))
+		}
+		time.Sleep(meshPause(20))
+		if got := a.takeUpdates(); len(got) != 1 || entries(got[0]) != 49 {
+			t.Errorf("%d updates after the pause, want one with all other changes", len(got))
+		}
+	})
+}
+
+func TestMassSilenceDelaysDown(t *testing.T) {
+	for silent, after := range map[int]time.Duration{3: 3 * time.Second, 4: 30 * time.Second} {
+		inWorld(t, func(w *world) {
+			for _, a := range w.connectMany(9)[:silent] {
+				a.close()
+			}
+			time.Sleep(after - 300*time.Millisecond)
+			w.wantDown(fmt.Sprint("before ", after), 0)
+			time.Sleep(600 * time.Millisecond)
+			w.wantDown(fmt.Sprint("after ", after), uint64(silent))
+		})
+	}
+}
+
+func TestLastNodesOfAMassSilenceMayReturn(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for _, a := range w.connectMany(4) {
+			a.close()
+		}
+		time.Sleep(10 * time.Second)
+		for i := range 3 {
+			w.connect(fmt.Sprint("many", i))
+			time.Sleep(time.Second)
+		}
+		w.wantDown("while nodes return", 0)
+		time.Sleep(2 * time.Second)
+		w.wantDown("when one node stays away", 1)
+	})
+}
+
+func TestLateTimersDelayDown(t *testing.T) {
+	var o overload
+	now := time.Now()
+	for _, c := range []struct{ after, lag, want time.Duration }{
+		{0, normalLag, 3 * time.Second},
+		{time.Second, 300 * time.Millisecond, 5 * time.Second},
+		{lagMemory, 0, 5 * time.Second},
+		{time.Second, 0, 3 * time.Second},
+		{time.Second, time.Hour, 9 * time.Second},
+	} {
+		now = now.Add(c.after)
+		o.observeLag(now, c.lag)
+		if got := o.downAfter(timing{period: time.Second}); got != c.want {
+			t.Errorf("%+v: Down after %s", c, got)
+		}
+	}
+}
+
+func TestNodeThatWaitsForItsSessionIsNotDown(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.connect("n1").close()
+		stall := make(chan struct{})
+		w.store.set(func() { w.store.stall = stall })
+		w.connect("n1")
+		time.Sleep(8 * time.Second)
+		close(stall)
+		time.Sleep(time.Second)
+		w.wantDown("after a slow registration", 0)
+	})
+}
+
+func TestSessionsBeyondTheLimitAreTurnedAway(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.commit(cluster.PatchNode("n1", cluster.NodePatch{Status: &swarm.NodeStatus{State: swarm.NodeStateReady}}))
+		for range maxStarting {
+			w.d.starting <- struct{}{}
+		}
+		for range 5 {
+			if _, err := w.d.admit(w.t.Context(), "n1"); !errors.Is(err, errBusy) {
+				t.Errorf("got %v, want a refusal", err)
+			}
+			time.Sleep(2 * time.Second)
+		}
+		w.wantDown("while the node asks again", 0)
+		<-w.d.starting
+		began := time.Now()
+		if w.connectMany(3); time.Since(began) > 0 {
+			t.Error("a session that has started keeps its place")
+		}
+	})
+}
+
+func TestHeartbeatsAreAnsweredWhileTheStoreIsBusy(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.connect("n1")
+		busy := make(chan struct{})
+		defer close(busy)
+		w.store.set(func() { w.store.busy = busy })
+		w.d.RemindOfTrust([]string{"n1"}) // makes the writer read the store
+		time.Sleep(2100 * time.Millisecond)
+		a.locked(func() {
+			if a.answers != 8 {
+				t.Errorf("%d of 8 heartbeats were answered", a.answers)
+			}
+		})
+	})
+}
+
+func TestTimesFollowTheNumberOfNodes(t *testing.T) {
+	for of, want := range map[timing]string{
+		{time.Second, 0}:        "250ms 3s",
+		{time.Second, 700}:      "250ms 3s",
+		{time.Second, 1000}:     "500ms 3.75s",
+		{time.Second, 5000}:     "1.75s 7.5s",
+		{5 * time.Second, 2000}: "1.25s 15s",
+		{minPeriod, 0}:          "25ms 300ms",
+	} {
+		if got := fmt.Sprint(of.heartbeat(), of.downAfter()); got != want {
+			t.Errorf("%+v: heartbeat and Down after %s, want %s", of, got, want)
+		}
+	}
+}

@@ -1,0 +1,133 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+func TestOverload(t *testing.T) {
+	for name, overload := range map[string]func(*world, *rand.Rand){
+		"slow store":    (*world).slowStore,
+		"busy leader":   (*world).busyLeader,
+		"mass silence":  (*world).massSilence,
+		"large cluster": (*world).largeCluster,
+	} {
+		for seed := range uint64(max(1, ordinarySeeds()/40)) {
+			t.Run(fmt.Sprint(name, "/", seed+1), func(t *testing.T) {
+				t.Parallel()
+				if r := run(t, options{seed: seed + 1, overload: overload}); len(r.violations) > 0 {
+					t.Errorf("%s\n\n%s", r.trace, strings.Join(r.violations, "\n"))
+				}
+			})
+		}
+	}
+}
+
+// playOverload plays an overload, in which no node may be marked Down.
+func (w *world) playOverload(overload func(*world, *rand.Rand)) {
+	r := w.random(2)
+	time.Sleep(between(r, time.Second, 3*time.Second))
+	w.invariants.countFault(w.hosts, 1)
+	overload(w, r)
+	time.Sleep(3 * time.Second)
+	w.invariants.countFault(w.hosts, -1)
+	for _, g := range w.runningManagers() {
+		if n := g.manager.Counters().Lost.Load(); n > 0 {
+			w.violation("%s has marked %d living nodes as Down", g.h, n)
+		}
+	}
+}
+
+func between(r *rand.Rand, least, most time.Duration) time.Duration {
+	return least + time.Duration(r.Int64N(int64(most-least)))
+}
+
+// slowStore makes commits take longer than a node may be silent, while one worker needs a new session.
+func (w *world) slowStore(r *rand.Rand) {
+	setDelay := func(d time.Duration) {
+		for _, h := range w.hosts[:w.managers] {
+			h.disk.set(func() { h.disk.syncDelay = d })
+		}
+	}
+	setDelay(between(r, 3500*time.Millisecond, 4*time.Second))
+	defer setDelay(0)
+	w.net.closeHost(w.managers, true)
+	other := w.hosts[w.managers+1]
+	if w.waitUntil(4*time.Second, func() bool { return time.Since(other.process().agent.Status().Heard) > time.Second }) {
+		w.violation("the heartbeats of %s wait for the store", other)
+	}
+}
+
+// busyLeader holds back everything that the leader sends to workers. They must keep their sessions.
+func (w *world) busyLeader(r *rand.Rand) {
+	leader := w.leader()
+	before := leader.manager.Counters().Sessions.Load()
+	for _, by := range []int{1, -1} {
+		for _, h := range w.hosts[w.managers:] {
+			w.cut(leader.h.i, h.i, by)
+		}
+		time.Sleep(between(r, 4*time.Second, 8*time.Second))
+	}
+	if n := leader.manager.Counters().Sessions.Load() - before; n > 0 {
+		w.violation("%d sessions with a busy leader were replaced", n)
+	}
+}
+
+// massSilence cuts off all workers at once. They return one after the other.
+func (w *world) massSilence(r *rand.Rand) {
+	cut := func(worker *host, by int) {
+		for m := range w.managers {
+			w.cut(worker.i, m, by)
+			w.cut(m, worker.i, by)
+		}
+	}
+	for _, h := range w.hosts[w.managers:] {
+		cut(h, 1)
+	}
+	time.Sleep(between(r, 5*time.Second, 12*time.Second))
+	for _, h := range w.hosts[w.managers:] {
+		cut(h, -1)
+		time.Sleep(between(r, 0, 500*time.Millisecond))
+	}
+}
+
+// largeCluster adds nodes that have joined and have no session yet. The agents must then send fewer heartbeats, and
+// spread their new sessions over time.
+func (w *world) largeCluster(*rand.Rand) {
+	var add, remove cluster.Txn
+	for i := range 1600 {
+		n := &cluster.Node{Role: swarm.NodeRoleWorker, NoDataPlane: true}
+		n.ID, n.Spec.Role, n.Status.State = fmt.Sprintf("more%021d", i), n.Role, swarm.NodeStateUnknown
+		add.Changes = append(add.Changes, cluster.CreateOf(n))
+		remove.Changes = append(remove.Changes, cluster.Change{Action: cluster.Remove, Kind: cluster.KindNode, ID: n.ID})
+	}
+	leader := w.leader()
+	commit := func(txn *cluster.Txn) {
+		if _, err := leader.store.Propose(context.Background(), txn); err != nil {
+			w.violation("change the number of nodes: %v", err)
+		}
+	}
+	commit(&add)
+	defer commit(&remove)
+	time.Sleep(2 * time.Second)
+	counters := leader.manager.Counters()
+	before := counters.Heartbeats.Load()
+	time.Sleep(1500 * time.Millisecond)
+	if n := int(counters.Heartbeats.Load() - before); n != 2*len(w.hosts) {
+		w.violation("%d agents sent %d heartbeats in 1.5 s, want two each", len(w.hosts), n)
+	}
+	before, began := counters.Sessions.Load(), time.Now()
+	w.net.closeHost(leader.h.i, true)
+	back := w.waitUntil(2*time.Second, func() bool { return int(counters.Sessions.Load()-before) >= len(w.hosts) })
+	if took := time.Since(began); !back || took < 200*time.Millisecond {
+		w.violation("all sessions are back: %t, after %s; want them spread over 1.6 s", back, took)
+	}
+}
