@@ -3,7 +3,9 @@ package ingress
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
@@ -59,6 +61,53 @@ func BenchmarkEndpointChange(b *testing.B) {
 					h.must(func() error { return h.mesh.table.Apply(b.Context(), tables[i%2]) })
 				}
 			})
+		})
+	}
+}
+
+// BenchmarkLargeTable measures Apply for one changed replica among 10,000 on other nodes. The replica starts, is
+// drained and ends in turn.
+func BenchmarkLargeTable(b *testing.B) {
+	const replicas = 10_000
+	ip := func(network byte, i int) netip.Addr {
+		return netip.AddrFrom4([4]byte{10, network, byte(1 + i>>8), byte(i)})
+	}
+	for _, nodes := range []int{100, 5000} {
+		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {
+			c := newCluster(b, options{hosts: 1})
+			h := c.hosts[0]
+			in := c.input(h)
+			in.Networks = in.Networks[:1]
+			in.Networks[0].Subnet = netip.PrefixFrom(ingressSubnet.Addr(), 16)
+			for i := range nodes {
+				gateways := map[string]netip.Addr{ingressID: ip(0, i)}
+				in.Peers = append(in.Peers, plan.Node{ID: fmt.Sprint(i), Underlay: ip(99, i), Gateways: gateways, Alive: true})
+			}
+			var started []plan.Backend
+			for i := range replicas {
+				started = append(started,
+					plan.Backend{TaskID: fmt.Sprintf("%025d", i), NodeID: fmt.Sprint(i % nodes), Addr: ip(0, nodes+i)})
+			}
+			drained := slices.Clone(started)
+			drained[0].Draining = true
+			in.Ports = []plan.PublishedPort{{ServiceID: "s", Protocol: plan.TCP, Published: 80, Target: 80}}
+			apply := func(step int) time.Duration {
+				began := time.Now()
+				in.Ports[0].Backends = [][]plan.Backend{started, drained, started[1:]}[step]
+				h.must(func() error { return h.mesh.Apply(b.Context(), in) })
+				return time.Since(began)
+			}
+			first := apply(2)
+			var took [3]time.Duration
+			for b.Loop() {
+				for step := range took {
+					took[step] += apply(step)
+				}
+			}
+			for step, name := range []string{"start", "drain", "end"} {
+				b.ReportMetric(took[step].Seconds()*1000/float64(b.N), "ms/"+name)
+			}
+			b.ReportMetric(first.Seconds(), "s/table")
 		})
 	}
 }

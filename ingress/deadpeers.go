@@ -117,7 +117,13 @@ func (s *deadPeers) interval(suspect []netip.Addr) time.Duration {
 func (s *deadPeers) allDue(all []netip.Addr, now time.Time) bool {
 	if !slices.Equal(all, s.all) {
 		s.all, s.pause = all, 0
-		maps.DeleteFunc(s.answered, func(a netip.Addr, _ bool) bool { return !slices.Contains(all, a) })
+		answered := map[netip.Addr]bool{}
+		for _, a := range all {
+			if s.answered[a] {
+				answered[a] = true
+			}
+		}
+		s.answered = answered
 	}
 	if now.Sub(s.pinged) < max(s.pause, pingNewInterval) {
 		return false

@@ -62,6 +62,7 @@ type Mesh struct {
 	bridges  map[string]BridgeNetwork           // the engine's networks, by id; nil if not known
 	hangErr  error                              // timeout of the engine, which is not asked again until it answers
 	input    plan.Input
+	planner  plan.Incremental
 	want     plan.State             // result of the last Build
 	have     plan.State             // state of the kernel, without the nftables table
 	known    bool                   // have is correct
@@ -245,7 +246,7 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 	if m.applied {
 		prev = &m.want
 	}
-	want, err := plan.Build(in, prev)
+	want, err := m.planner.Build(in, prev)
 	if err != nil {
 		errs = append(errs, err)
 		if len(want.Sysctls) == 0 {
@@ -386,12 +387,14 @@ func (m *Mesh) dropConnections(ctx context.Context, want plan.State) error {
 	return errors.Join(errs...)
 }
 
-// lacks reports whether sorted does not contain all of some.
-func lacks(sorted, some []netip.Addr) bool {
-	return slices.ContainsFunc(some, func(b netip.Addr) bool {
-		_, ok := slices.BinarySearchFunc(sorted, b, netip.Addr.Compare)
-		return !ok
-	})
+// lacks reports whether some has an address that is not in all. Both are sorted and have no duplicates.
+func lacks(all, some []netip.Addr) bool {
+	for _, a := range all {
+		if len(some) > 0 && some[0] == a {
+			some = some[1:]
+		}
+	}
+	return len(some) > 0
 }
 
 func (m *Mesh) hairpin() error {

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Table has everything that the server knows. It must not be changed after [Server.Set].
@@ -66,38 +67,55 @@ type zone struct {
 	suffix   string // "." and the network's name
 	subnet   netip.Prefix
 	internal bool
-	hosts    map[string][]netip.Addr
-	reverse  map[netip.Addr]string
+	// fill makes hosts and reverse for the first question, so that changes of routes do not wait for them.
+	fill    func()
+	hosts   map[string][]netip.Addr
+	reverse map[netip.Addr]string
 }
 
 func newIndex(t Table) *index {
 	x := &index{zones: map[string]*zone{}, clients: t.Clients, listen: map[netip.Addr]string{}}
 	for _, n := range t.Networks {
-		z := &zone{suffix: "." + strings.ToLower(n.Name), subnet: n.Subnet, internal: n.Internal,
-			hosts: map[string][]netip.Addr{}, reverse: map[netip.Addr]string{}}
+		z := &zone{suffix: "." + strings.ToLower(n.Name), subnet: n.Subnet, internal: n.Internal}
+		z.fill = sync.OnceFunc(func() { z.addServices(n.Services) })
 		x.zones[n.ID], x.listen[n.Listen] = z, n.ID
-		for _, s := range n.Services {
-			z.addService(s)
-		}
 	}
 	return x
 }
 
+func (z *zone) addServices(services []Service) {
+	tasks := 0
+	for _, s := range services {
+		tasks += len(s.Tasks)
+	}
+	z.hosts, z.reverse = make(map[string][]netip.Addr, 2*tasks), make(map[netip.Addr]string, tasks)
+	for _, s := range services {
+		z.addService(s)
+	}
+	for name, addrs := range z.hosts {
+		if len(addrs) > 1 {
+			seen := make(map[netip.Addr]bool, len(addrs))
+			z.hosts[name] = slices.DeleteFunc(addrs, func(a netip.Addr) (repeated bool) {
+				repeated, seen[a] = seen[a], true
+				return repeated
+			})
+		}
+	}
+}
+
 func (z *zone) addService(s Service) {
 	for _, name := range append([]string{s.Name}, s.Aliases...) {
-		z.add("tasks." + name)
-		z.add(name)
+		addrs := make([]netip.Addr, 0, len(s.Tasks))
+		for _, t := range s.Tasks {
+			if name == s.Name || !slices.Contains(t.Lacks, name) {
+				addrs = append(addrs, t.Addr)
+			}
+		}
+		z.add("tasks."+name, addrs...)
 		if s.VIP.IsValid() {
 			z.add(name, s.VIP)
-		}
-		for _, t := range s.Tasks {
-			if name != s.Name && slices.Contains(t.Lacks, name) {
-				continue
-			}
-			z.add("tasks."+name, t.Addr)
-			if !s.VIP.IsValid() {
-				z.add(name, t.Addr)
-			}
+		} else {
+			z.add(name, addrs...)
 		}
 	}
 	if s.VIP.IsValid() {
@@ -116,13 +134,7 @@ func (z *zone) addService(s Service) {
 // add adds addresses to a name. Two services may have the same alias.
 func (z *zone) add(name string, addrs ...netip.Addr) {
 	name = strings.ToLower(name)
-	have := z.hosts[name]
-	for _, a := range addrs {
-		if !slices.Contains(have, a) {
-			have = append(have, a)
-		}
-	}
-	z.hosts[name] = have
+	z.hosts[name] = append(z.hosts[name], addrs...)
 }
 
 // client returns the client with an address. If the address is not a container of this node, the client gets the
@@ -147,6 +159,7 @@ func (x *index) lookup(c Client, name string) (addrs []netip.Addr, known bool) {
 		if z == nil {
 			continue
 		}
+		z.fill()
 		if addrs, known = z.hosts[name]; known {
 			return addrs, true
 		}
@@ -164,6 +177,7 @@ func (x *index) lookup(c Client, name string) (addrs []netip.Addr, known bool) {
 func (x *index) name(c Client, a netip.Addr) (name string, ours bool) {
 	for _, id := range c.Networks {
 		if z := x.zones[id]; z != nil && z.subnet.Contains(a) {
+			z.fill()
 			return z.reverse[a], true
 		}
 	}

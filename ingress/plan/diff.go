@@ -146,9 +146,15 @@ func compareSlots(from, to []netip.AddrPort) PortChange {
 	return c
 }
 
+// sameSlice reports whether two lists are the same in memory. Successive States share the lists that have not changed.
+func sameSlice[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
+
 // change compares two sorted lists.
 func change[T comparable](from, to []T, compare func(T, T) int) Change[T] {
 	var c Change[T]
+	if sameSlice(from, to) {
+		return c
+	}
 	i, j := 0, 0
 	for i < len(from) || j < len(to) {
 		switch {
@@ -158,6 +164,8 @@ func change[T comparable](from, to []T, compare func(T, T) int) Change[T] {
 		case i == len(from):
 			c.Add = append(c.Add, to[j:]...)
 			j = len(to)
+		case from[i] == to[j]:
+			i, j = i+1, j+1
 		default:
 			switch n := compare(from[i], to[j]); {
 			case n < 0:
@@ -166,11 +174,9 @@ func change[T comparable](from, to []T, compare func(T, T) int) Change[T] {
 			case n > 0:
 				c.Add = append(c.Add, to[j])
 				j++
-			default:
-				if from[i] != to[j] { // the same key with other values
-					c.Del = append(c.Del, from[i])
-					c.Add = append(c.Add, to[j])
-				}
+			default: // the same key with other values
+				c.Del = append(c.Del, from[i])
+				c.Add = append(c.Add, to[j])
 				i, j = i+1, j+1
 			}
 		}

@@ -37,6 +37,7 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 			}
 			service := names.Service{Name: s.Name, Aliases: n.Aliases}
 			service.VIP, _ = netip.ParseAddr(n.VIP) // invalid in endpoint mode dnsrr
+			service.Tasks = slices.Grow(service.Tasks, len(s.Backends))
 			for _, b := range s.Backends {
 				if addr := addrOn(b, n.NetworkID); addr.IsValid() && !b.Draining {
 					service.Tasks = append(service.Tasks, names.Task{Names: b.Names, Addr: addr, Lacks: lacks(&b, n)})

@@ -17,7 +17,7 @@ import (
 // planInput converts the leader's routing table to the input of the data plane. Parts that cannot be parsed are left
 // out and named in the error.
 func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.Network,
-	services []protocol.MeshService, peers []protocol.Peer,
+	services []protocol.MeshService, peers []plan.Node,
 ) (plan.Input, error) {
 	var errs []error
 	in := plan.Input{Self: plan.Node{ID: nodeID, Alive: true, Gateways: map[string]netip.Addr{}}}
@@ -49,18 +49,13 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 			})
 		}
 	}
+	in.Peers = make([]plan.Node, 0, len(peers))
 	for _, p := range peers {
-		addr, err := netip.ParseAddr(p.Addr)
-		if p.NodeID == nodeID {
-			if !in.Self.Underlay.IsValid() {
-				in.Self.Underlay = addr
-			}
-			continue
+		if p.ID != nodeID {
+			in.Peers = append(in.Peers, p)
+		} else if !in.Self.Underlay.IsValid() {
+			in.Self.Underlay = p.Underlay
 		}
-		if err != nil {
-			continue // a node that has never had a session has no address
-		}
-		in.Peers = append(in.Peers, peer(p, addr))
 	}
 	for _, s := range services {
 		in.Virtuals = append(in.Virtuals, virtualAddresses(s)...)
@@ -69,6 +64,25 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 		errs = append(errs, err)
 	}
 	return in, errors.Join(errs...)
+}
+
+// parsedPeers keeps the peers of the last table in the form of the data plane. Most updates change no peer.
+type parsedPeers struct {
+	from  []protocol.Peer
+	nodes []plan.Node
+}
+
+func (c *parsedPeers) of(peers []protocol.Peer) []plan.Node {
+	if len(peers) > 0 && len(peers) == len(c.from) && &peers[0] == &c.from[0] {
+		return c.nodes
+	}
+	c.from, c.nodes = peers, make([]plan.Node, 0, len(peers))
+	for _, p := range peers {
+		if addr, err := netip.ParseAddr(p.Addr); err == nil { // a node that has never had a session has no address
+			c.nodes = append(c.nodes, peer(p, addr))
+		}
+	}
+	return c.nodes
 }
 
 func peer(p protocol.Peer, addr netip.Addr) plan.Node {
@@ -90,7 +104,10 @@ func peer(p protocol.Peer, addr netip.Addr) plan.Node {
 // publishedPorts returns the ports of a service in the routing mesh, with the service's replicas.
 func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err error) {
 	var errs []error
-	var backends []plan.Backend
+	if len(s.Ports) == 0 {
+		return nil, nil
+	}
+	backends := make([]plan.Backend, 0, len(s.Backends))
 	own := map[int]*protocol.Backend{} // replicas with their own ports, by index in backends
 	for i, b := range s.Backends {
 		if b.Addr == "" {
@@ -150,6 +167,9 @@ func virtualAddresses(s protocol.MeshService) (out []plan.Virtual) {
 		v := plan.Virtual{ServiceID: s.ServiceID, Name: s.Name, NetworkID: n.NetworkID, Addr: vip}
 		for _, b := range s.Backends {
 			if addr := addrOn(b, n.NetworkID); addr.IsValid() {
+				if v.Backends == nil {
+					v.Backends = make([]plan.Backend, 0, len(s.Backends))
+				}
 				v.Backends = append(v.Backends, backend(b, addr))
 			}
 		}

@@ -88,6 +88,7 @@ type Syncer struct {
 
 	mu    sync.Mutex     // guards all fields below
 	table *protocol.Mesh // complete, from a leader or from disk; nil if there is none
+	peers parsedPeers
 	// withdrawn has this node's replicas that get no new connections, whatever the table says: service id by task id.
 	withdrawn map[string]string
 	// leaderless is set while no leader reports the state of the peers. Every peer is suspect then, so that a machine
@@ -268,7 +269,7 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 		s.mu.Unlock()
 		return nil
 	}
-	table, services, peers, fromDisk := s.table, s.servicesLocked(), s.table.Peers, s.fromDisk
+	table, services, peers, fromDisk := s.table, s.servicesLocked(), s.peers.of(s.table.Peers), s.fromDisk
 	session, answerable := s.sessions, s.ack != nil
 	if s.leaderless {
 		peers = slices.Clone(peers)

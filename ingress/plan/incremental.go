@@ -1,0 +1,242 @@
+package plan
+
+import (
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+)
+
+// Incremental computes the same States as [Build], apart from the order of slots. If only some backends have changed
+// since the last call, it builds a plan of these backends alone, before and after, and applies the difference to the
+// last State. The zero value is ready to use.
+type Incremental struct {
+	last  Input // shares nothing with the caller
+	built State // from last
+	valid bool  // last was built without errors
+}
+
+// Build is like the function Build. The caller must not modify the result.
+func (c *Incremental) Build(in Input, prev *State) (State, error) {
+	if prev != nil && c.valid && sameButBackends(c.last, in) {
+		if next, ok := c.patch(in, c.built); ok {
+			c.built = next
+			return next, nil
+		}
+	}
+	next, err := Build(in, prev)
+	c.last, c.built, c.valid = cloneInput(in), next, err == nil
+	return next, err
+}
+
+func (c *Incremental) patch(in Input, s State) (_ State, ok bool) {
+	changed := changedBackends{addrs: map[netip.Addr]bool{}}
+	old, now := backendLists(c.last), backendLists(in)
+	var lists []int // that differ
+	for i := range old {
+		if !slices.Equal(*old[i], *now[i]) {
+			lists = append(lists, i)
+			changed.compare(*old[i], *now[i])
+		}
+	}
+	from, to := changed.only(c.last), changed.only(in)
+	from.Peers = peersOf(in.Peers, slices.Concat(backendLists(from), backendLists(to)))
+	to.Peers = from.Peers
+	before, errBefore := Build(from, nil)
+	after, errAfter := Build(to, nil)
+	if errBefore != nil || errAfter != nil {
+		return s, false
+	}
+	s.Routes = replace(s.Routes, before.Routes, after.Routes, compareRoute)
+	s.Backends = replace(s.Backends, before.Backends, after.Backends, compareAddr)
+	s.Table.Loops = replace(s.Table.Loops, before.Table.Loops, after.Table.Loops, compareLoop)
+	s.Table.Ports = replaceSlots(s.Table.Ports, before.Table.Ports, after.Table.Ports)
+	s.Table.Virtuals = replaceSlots(s.Table.Virtuals, before.Table.Virtuals, after.Table.Virtuals)
+	for _, i := range lists {
+		*old[i] = append((*old[i])[:0], *now[i]...)
+	}
+	return s, true
+}
+
+// backendLists returns the backends of all ports and virtual addresses.
+func backendLists(in Input) []*[]Backend {
+	lists := make([]*[]Backend, 0, len(in.Ports)+len(in.Virtuals))
+	for i := range in.Ports {
+		lists = append(lists, &in.Ports[i].Backends)
+	}
+	for i := range in.Virtuals {
+		lists = append(lists, &in.Virtuals[i].Backends)
+	}
+	return lists
+}
+
+// changedBackends has the addresses of backends that were added, changed or removed.
+type changedBackends struct {
+	addrs map[netip.Addr]bool
+	// lastBytes has the last bytes of addrs, which saves most lookups.
+	lastBytes [256]bool
+}
+
+func (c *changedBackends) add(a netip.Addr) { c.addrs[a], c.lastBytes[a.As16()[15]] = true, true }
+
+// compare adds the differences between two lists. It adds more than that if the lists are not sorted by task id.
+func (c *changedBackends) compare(old, now []Backend) {
+	for len(old) > 0 || len(now) > 0 {
+		switch {
+		case len(old) > 0 && len(now) > 0 && old[0] == now[0]:
+			old, now = old[1:], now[1:]
+		case len(now) == 0 || len(old) > 0 && old[0].TaskID <= now[0].TaskID:
+			c.add(old[0].Addr)
+			old = old[1:]
+		default:
+			c.add(now[0].Addr)
+			now = now[1:]
+		}
+	}
+}
+
+// only returns the input without other backends, and without the ports and virtual addresses that then have none.
+func (c *changedBackends) only(in Input) Input {
+	filter := func(all []Backend) (some []Backend) {
+		for i := range all {
+			if a := all[i].Addr; c.lastBytes[a.As16()[15]] && c.addrs[a] {
+				some = append(some, all[i])
+			}
+		}
+		return some
+	}
+	out := in
+	out.Ports, out.Virtuals = nil, nil
+	for _, p := range in.Ports {
+		if p.Backends = filter(p.Backends); p.Backends != nil {
+			out.Ports = append(out.Ports, p)
+		}
+	}
+	for _, v := range in.Virtuals {
+		if v.Backends = filter(v.Backends); v.Backends != nil {
+			out.Virtuals = append(out.Virtuals, v)
+		}
+	}
+	return out
+}
+
+// peersOf returns the peers that run one of the backends.
+func peersOf(all []Node, lists []*[]Backend) (some []Node) {
+	ids := map[string]bool{}
+	for _, list := range lists {
+		for _, b := range *list {
+			ids[b.NodeID] = true
+		}
+	}
+	for i := range all {
+		if ids[all[i].ID] {
+			some = append(some, all[i])
+		}
+	}
+	return some
+}
+
+// replace returns a sorted list in which the elements of before are replaced by those of after.
+func replace[T comparable](list, before, after []T, compare func(T, T) int) []T {
+	c := change(before, after, compare)
+	if c.Empty() {
+		return list
+	}
+	out := make([]T, 0, len(list)+len(c.Add))
+	for !c.Empty() {
+		if len(c.Add) == 0 || len(c.Del) > 0 && compare(c.Del[0], c.Add[0]) <= 0 {
+			if i, found := slices.BinarySearchFunc(list, c.Del[0], compare); found {
+				out, list = append(out, list[:i]...), list[i+1:]
+			}
+			c.Del = c.Del[1:]
+		} else {
+			i, _ := slices.BinarySearchFunc(list, c.Add[0], compare)
+			out, list = append(append(out, list[:i]...), c.Add[0]), list[i:]
+			c.Add = c.Add[1:]
+		}
+	}
+	return append(out, list...)
+}
+
+// replaceSlots returns ports in which the backends of before are replaced by those of after.
+func replaceSlots(ports, before, after []Port) []Port {
+	edits := map[PortKey][2][]netip.AddrPort{}
+	for _, p := range before {
+		edits[p.PortKey] = [2][]netip.AddrPort{p.Backends, nil}
+	}
+	for _, p := range after {
+		edits[p.PortKey] = [2][]netip.AddrPort{edits[p.PortKey][0], p.Backends}
+	}
+	ports = slices.Clone(ports)
+	for key, e := range edits {
+		if i, found := slices.BinarySearchFunc(ports, Port{PortKey: key}, ComparePorts); found {
+			ports[i].Backends = refill(ports[i].Backends, e[0], e[1])
+		}
+	}
+	return ports
+}
+
+// refill replaces backends in slots. The last slots move into the gaps, so that few slots change.
+func refill(slots, before, after []netip.AddrPort) []netip.AddrPort {
+	gone, fresh := missing(before, after), missing(after, before)
+	out := append(make([]netip.AddrPort, 0, len(slots)+len(fresh)), slots...)
+	for _, a := range after {
+		if _, ok := fresh[a]; ok {
+			out = append(out, a)
+		}
+	}
+	for i := len(slots) - 1; i >= 0 && len(gone) > 0; i-- {
+		if _, ok := gone[out[i]]; ok {
+			delete(gone, out[i])
+			out[i] = out[len(out)-1]
+			out = out[:len(out)-1]
+		}
+	}
+	return out
+}
+
+// sameButBackends reports whether two inputs differ in their backends at most.
+func sameButBackends(a, b Input) bool {
+	same := slices.EqualFunc(a.Peers, b.Peers, sameNode) &&
+		slices.EqualFunc(a.Ports, b.Ports, func(x, y PublishedPort) bool {
+			return x.ServiceID == y.ServiceID && x.Protocol == y.Protocol && x.Published == y.Published &&
+				x.Target == y.Target
+		}) &&
+		slices.EqualFunc(a.Virtuals, b.Virtuals, func(x, y Virtual) bool {
+			return x.ServiceID == y.ServiceID && x.NetworkID == y.NetworkID && x.Addr == y.Addr
+		})
+	for i := 0; same && i < len(a.Peers); i++ {
+		for _, n := range a.Networks { // addresses on other networks do not matter
+			same = same && a.Peers[i].Gateways[n.ID] == b.Peers[i].Gateways[n.ID]
+		}
+	}
+	a.Peers, a.Ports, a.Virtuals = nil, nil, nil
+	b.Peers, b.Ports, b.Virtuals = nil, nil, nil
+	return same && reflect.DeepEqual(a, b)
+}
+
+// sameNode compares what a plan depends on, except the gateways.
+func sameNode(a, b Node) bool {
+	return a.ID == b.ID && a.Underlay == b.Underlay && a.Alive == b.Alive &&
+		(a.Direct == b.Direct || a.Direct != nil && b.Direct != nil && *a.Direct == *b.Direct)
+}
+
+func cloneInput(in Input) Input {
+	in.Self, in.Networks = cloneNode(in.Self), slices.Clone(in.Networks)
+	in.Peers, in.Ports, in.Virtuals = slices.Clone(in.Peers), slices.Clone(in.Ports), slices.Clone(in.Virtuals)
+	for i, p := range in.Peers {
+		in.Peers[i] = cloneNode(p)
+	}
+	for _, list := range backendLists(in) {
+		*list = slices.Clone(*list)
+	}
+	return in
+}
+
+func cloneNode(n Node) Node {
+	n.Gateways = maps.Clone(n.Gateways)
+	if n.Direct != nil {
+		n.Direct = new(*n.Direct)
+	}
+	return n
+}
