@@ -34,6 +34,7 @@ func (f Former) asOf(now time.Time, period time.Duration) Former {
 func (d *Dispatcher) watchLiveness(ctx context.Context) error {
 	t := d.currentTiming()
 	checked, listed, due := time.Now(), time.Now(), time.Now()
+	sessions := d.cfg.Counters.Sessions.Load()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -52,7 +53,9 @@ func (d *Dispatcher) watchLiveness(ctx context.Context) error {
 			if now.Sub(listed) >= t.period {
 				d.updateManagers()
 				d.followClusterSize()
-				listed = now
+				total := d.cfg.Counters.Sessions.Load()
+				d.overload.observeArrivals(now, total-sessions)
+				listed, sessions = now, total
 			}
 			d.checkLiveness(ctx, now)
 			checked = time.Now()

@@ -17,6 +17,10 @@ const (
 	// because a whole zone may really have failed.
 	massSilenceFactor = 10
 
+	// With this many new sessions in one period, a silent node may be waiting for its TLS handshake. That counts as a
+	// mass silence.
+	massArrival = 20
+
 	// A timer that fires more than normalLag late shows that this machine is overloaded. A heartbeat then waits several
 	// times on its way, so nodes get lagFactor times the excess as extra time, for lagMemory.
 	normalLag = 50 * time.Millisecond
@@ -53,6 +57,13 @@ func (o *overload) observeSilence(now time.Time, silent, ready int, t timing) (b
 	begun = !o.massSilence(now, t)
 	o.massSeen = now
 	return begun
+}
+
+// observeArrivals records how many sessions have begun in the last period.
+func (o *overload) observeArrivals(now time.Time, sessions uint64) {
+	if sessions >= massArrival {
+		o.massSeen = now
+	}
 }
 
 // massSilence reports whether many nodes are silent, or were so recently that the last ones are still returning.

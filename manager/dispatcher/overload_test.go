@@ -77,6 +77,18 @@ func TestLastNodesOfAMassSilenceMayReturn(t *testing.T) {
 	})
 }
 
+func TestMassArrivalDelaysDown(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.connect("n1").close()
+		time.Sleep(1500 * time.Millisecond)
+		w.connectMany(massArrival)
+		time.Sleep(3 * time.Second)
+		w.wantDown("soon after many sessions began", 0)
+		time.Sleep(time.Second)
+		w.wantDown("later", 1)
+	})
+}
+
 func TestLateTimersDelayDown(t *testing.T) {
 	var o overload
 	now := time.Now()
