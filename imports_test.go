@@ -82,7 +82,7 @@ var mayImport = map[string][]string{
 	"examples": {"lab", "ingress/lb"},
 	"benchmarks": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "lab", "node", "ingress",
-		"ingress/plan", "examples",
+		"ingress/plan", "examples", "manager/identity",
 	},
 	"trouble": {"internal/logthrottle"},
 }
