@@ -64,6 +64,7 @@ func (a *Agent) streamHandler() http.Handler {
 		mux.Handle(protocol.PathNode+"/", http.StripPrefix(protocol.PathNode, a.cfg.About))
 	}
 	mux.HandleFunc("GET /image", a.serveImageQuery)
+	mux.HandleFunc("POST /missing-paths", serveMissingPaths)
 	mux.Handle("/", &engineAccess{engine: a.cfg.Engine, container: a.containerOf, allowed: a.node.allowed})
 	return mux
 }

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -199,6 +200,22 @@ func TestDeployingAfterDockerChangesNothing(t *testing.T) {
 		code, _, errs := callAt(t, host, args...)
 		if _, after, _ := callAt(t, host, inspect...); code != 0 || before == "" || after != before {
 			t.Errorf("%s: code %d, %s\n%s", files, code, errs, cmp.Diff(before, after))
+		}
+	}
+}
+
+func TestKeysThatAnOldEngineLosesAreNamed(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "f.yml")
+	text := "services:\n  web:\n    image: a\n    healthcheck: {start_interval: 1s}\n"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for version, want := range map[string]bool{"1.41": true, "1.44": false} {
+		t.Setenv("DOCKER_API_VERSION", version)
+		host, _ := record(t)
+		code, _, errs := callAt(t, host, "stack", "deploy", "--detach", "-c", file, "shop")
+		if code != 0 || strings.Contains(errs, "f.yml:4: services.web.healthcheck.start_interval: ignored") != want {
+			t.Errorf("API %s: code %d, %s", version, code, errs)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func TestRefusals(t *testing.T) {
 		{
 			"an unknown key",
 			"version: '3.8'\nservices:\n  web:\n    imag: x\n",
-			`compose\.yml:4: services\.web\.imag: .*imag is not allowed`,
+			`compose\.yml:4: services\.web\.imag: unknown key; did you mean image`,
 		},
 		{"invalid YAML", "version: '3.8'\nservices:\n  web:\n    ports: [1\n", `compose\.yml:\d: `},
 		{

@@ -49,15 +49,22 @@ func (s *Server) createConfig(c Control, w http.ResponseWriter, r *http.Request)
 	if err := httpapi.ReadJSON(r, &spec); err != nil {
 		return err
 	}
+	if err := validateConfig(r, spec); err != nil {
+		return err
+	}
+	o := &cluster.Config{}
+	o.ID, o.Spec = c.IDs().Next(), spec
+	return createSecretOrConfig(c, w, r, o)
+}
+
+func validateConfig(r *http.Request, spec swarm.ConfigSpec) error {
 	if err := validateSecretOrConfig(r, cluster.KindConfig, spec.Name, spec.Templating); err != nil {
 		return err
 	}
 	if len(spec.Data) == 0 || len(spec.Data) >= maxConfig {
 		return httpapi.InvalidArgumentf("config data must be larger than 0 and less than %d bytes", maxConfig)
 	}
-	o := &cluster.Config{}
-	o.ID, o.Spec = c.IDs().Next(), spec
-	return createSecretOrConfig(c, w, r, o)
+	return nil
 }
 
 func (s *Server) updateConfig(c Control, w http.ResponseWriter, r *http.Request) error {

@@ -48,6 +48,7 @@ func (s *Server) addRoutes() {
 		"GET /miniswarm/images/check":          s.checkImage,
 		"POST /miniswarm/rebalance":            s.rebalance,
 		"POST /miniswarm/plan":                 s.dryRun,
+		"POST /miniswarm/check":                s.checkObjects,
 	} {
 		s.handleBoth(pattern, s.onLeader(e))
 	}

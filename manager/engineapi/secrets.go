@@ -50,6 +50,15 @@ func (s *Server) createSecret(c Control, w http.ResponseWriter, r *http.Request)
 	if err := httpapi.ReadJSON(r, &spec); err != nil {
 		return err
 	}
+	if err := validateSecret(r, spec); err != nil {
+		return err
+	}
+	o := &cluster.Secret{}
+	o.ID, o.Spec = c.IDs().Next(), spec
+	return createSecretOrConfig(c, w, r, o)
+}
+
+func validateSecret(r *http.Request, spec swarm.SecretSpec) error {
 	if err := validateSecretOrConfig(r, cluster.KindSecret, spec.Name, spec.Templating); err != nil {
 		return err
 	}
@@ -62,9 +71,7 @@ func (s *Server) createSecret(c Control, w http.ResponseWriter, r *http.Request)
 	case len(spec.Data) == 0, len(spec.Data) >= maxSecret:
 		return httpapi.InvalidArgumentf("secret data must be larger than 0 and less than %d bytes", maxSecret)
 	}
-	o := &cluster.Secret{}
-	o.ID, o.Spec = c.IDs().Next(), spec
-	return createSecretOrConfig(c, w, r, o)
+	return nil
 }
 
 func (s *Server) updateSecret(c Control, w http.ResponseWriter, r *http.Request) error {

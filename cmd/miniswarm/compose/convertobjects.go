@@ -87,7 +87,8 @@ func (s *Stack) convertObject(section, key string, raw map[string]any) error {
 	}
 	if found := s.findAll(section, key); section != "services" && len(found) > 1 && len(s.opts.Files) > 1 {
 		last := found[len(found)-1]
-		if slices.ContainsFunc(sortedKeys(raw), func(k string) bool { return s.find(section, key, k).file != last.file }) {
+		isEarlier := func(k string) bool { return s.find(section, key, k).file != last.file }
+		if slices.ContainsFunc(sortedKeys(raw), isEarlier) {
 			s.noteOnce(last, "merged with the earlier declaration; docker stack deploy replaces it")
 		}
 	}
@@ -98,7 +99,9 @@ func (s *Stack) convertObject(section, key string, raw map[string]any) error {
 	case *model.NetworkConfig:
 		s.Config.Networks[key] = s.convertNetwork(key, o, raw)
 	case *model.VolumeConfig:
-		v := types.VolumeConfig{Name: o.Name, Driver: o.Driver, DriverOpts: o.DriverOpts, Labels: types.Labels(o.Labels)}
+		v := types.VolumeConfig{
+			Name: o.Name, Driver: o.Driver, DriverOpts: o.DriverOpts, Labels: types.Labels(o.Labels),
+		}
 		if o.External {
 			v = types.VolumeConfig{Name: cmp.Or(o.Name, key), External: external}
 		}

@@ -255,7 +255,11 @@ func (c *service) mounts() (out []types.ServiceVolumeConfig) {
 	}
 	for _, v := range c.Volumes {
 		m := types.ServiceVolumeConfig{
-			Type: v.Type, Source: v.Source, Target: path.Clean(v.Target), ReadOnly: v.ReadOnly, Consistency: v.Consistency,
+			Type: v.Type, Source: v.Source, Target: path.Clean(v.Target),
+			ReadOnly: v.ReadOnly, Consistency: v.Consistency,
+		}
+		if !path.IsAbs(m.Target) && !strings.HasPrefix(m.Target, "{{") {
+			c.fail(c.item("volumes", v.Target), "the target %q must be an absolute path", v.Target)
 		}
 		if v.Bind != nil && v.Bind.Propagation != "" {
 			m.Bind = &types.ServiceVolumeBind{Propagation: v.Bind.Propagation}
@@ -338,7 +342,8 @@ func (c *service) deploy() types.DeployConfig {
 			Delay: (*types.Duration)(p.Delay), Window: (*types.Duration)(p.Window),
 		}
 		if !slices.Contains([]string{"", "any", "on-failure", "none"}, p.Condition) {
-			c.fail(c.at("deploy.restart_policy.condition"), "unknown condition %q: use any, on-failure or none", p.Condition)
+			c.fail(c.at("deploy.restart_policy.condition"),
+				"unknown condition %q: use any, on-failure or none", p.Condition)
 		}
 	}
 	return out
@@ -390,10 +395,12 @@ func (c *service) resources(in model.Resources) (out types.Resources) {
 		r := ensure(&in.Reservations)
 		memory := either(c, "mem_reservation", c.MemReservation, reservations+"memory", r.MemoryBytes)
 		out.Reservations = &types.Resource{NanoCPUs: cpus(r.NanoCPUs), MemoryBytes: types.UnitBytes(memory)}
-		out.Reservations.GenericResources = each(r.GenericResources, func(g model.GenericResource) types.GenericResource {
+		for _, g := range r.GenericResources {
 			d := ensure(&g.DiscreteResourceSpec)
-			return types.GenericResource{DiscreteResourceSpec: &types.DiscreteGenericResource{Kind: d.Kind, Value: d.Value}}
-		})
+			out.Reservations.GenericResources = append(out.Reservations.GenericResources, types.GenericResource{
+				DiscreteResourceSpec: &types.DiscreteGenericResource{Kind: d.Kind, Value: d.Value},
+			})
+		}
 	}
 	return out
 }
@@ -409,7 +416,8 @@ func (c *service) noteRestart() {
 	case c.Restart == "always" || c.Restart == "unless-stopped":
 		text = "read as deploy.restart_policy.condition any"
 	case c.Restart == "no":
-		text = "ignored: tasks are restarted when they end; to prevent that, set deploy.restart_policy.condition to none"
+		text = "ignored: tasks are restarted when they end; " +
+			"to prevent that, set deploy.restart_policy.condition to none"
 	}
 	c.stack.note(c.at("restart"), text)
 }

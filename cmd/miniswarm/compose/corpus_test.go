@@ -110,7 +110,8 @@ func checkReadsBack(t *testing.T, s *Stack) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		back := mustLoad(t, Options{Files: []File{{"printed", first}}, Dir: t.TempDir(), Environment: s.opts.Environment})
+		back := mustLoad(t,
+			Options{Files: []File{{"printed", first}}, Dir: t.TempDir(), Environment: s.opts.Environment})
 		second, err := write(back)
 		if diff := cmp.Diff(string(first), string(second)); err != nil || diff != "" {
 			t.Errorf("printed again: %v\n%s", err, diff)
@@ -129,7 +130,8 @@ func checkSameAsCompose(t *testing.T, c corpusCase, s *Stack) {
 		t.Fatal(err)
 	}
 	meaning := func(files ...string) map[string]string {
-		opts, err := cli.NewProjectOptions(files, cli.WithName("shop"), cli.WithEnv(strings.Fields(c.files["environment"])),
+		opts, err := cli.NewProjectOptions(files, cli.WithName("shop"),
+			cli.WithEnv(strings.Fields(c.files["environment"])),
 			cli.WithEnvFiles(), cli.WithDotEnv, cli.WithDefaultProfiles())
 		if err != nil {
 			t.Fatal(err)

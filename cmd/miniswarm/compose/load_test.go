@@ -51,7 +51,8 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{
 		"quote.env": "A=1\nB=\"secret\nC=3\n", "latin.env": "# caf\xe9\nA=caf\xe9\n", "brace.env": "\nA=x${\n",
-		"name.env": "A$=secret", "base.yml": "services:\n  base:\n    mem_limit: lots\n", "loop.yml": "include: [loop.yml]",
+		"name.env": "A$=secret", "base.yml": "services:\n  base:\n    mem_limit: lots\n",
+		"loop.yml": "include: [loop.yml]",
 	} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -72,6 +73,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"oom_score_adj: 2000", "f:4: services.web.oom_score_adj: must be between -1000 and 1000"},
 		{"ulimits: {nofile: {soft: 1}}", "f:4: services.web.ulimits.nofile: must be a number, or"},
 		{"volumes:\n    - /a:/a\n    - data:/b", `f:6: services.web.volumes.1: service web: undefined volume "data"`},
+		{"volumes: [/a:data]", `f:4: services.web.volumes.0: the target "data" must be an absolute path`},
 		{"healthcheck: {test: [curl]}", "f:4: services.web.healthcheck.test: a list must begin with CMD"},
 		{"environment:\n    - A: b", `f:5: services.web.environment.0: must be a string; a text with ": "`},
 		{"user: !root", "f:4: services.web.user: unknown tag"},
@@ -146,7 +148,8 @@ func TestNameOfTheStack(t *testing.T) {
 
 func TestAnyTextReadsBack(t *testing.T) {
 	parts := []string{
-		"$", "${A}", "\n", "\n", " ", "\t", "\r", "#", ": ", "- ", "'", `"`, `\`, "é", "😀", "\u2028", "no", "null", "~",
+		"$", "${A}", "\n", "\n", " ", "\t", "\r", "#", ": ", "- ", "'", `"`, `\`, "é", "😀", "\u2028", "no",
+		"null", "~",
 		"1", "0", ".", "<<", "x-", "2020-01-02", "!", "&", "*", "---", "\x1b", strings.Repeat("word ", 30),
 	}
 	for seed := range uint64(20) {

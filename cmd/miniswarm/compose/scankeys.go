@@ -131,7 +131,7 @@ func (d *document) noteValue(e entry, at place, pattern string) {
 	case !strings.HasPrefix(pattern, "services.*.environment."):
 	case !hasValue:
 		d.stack.noteDotEnv(at, name)
-	case value == "" && d.stack.opts.Environment[name] != "":
-		d.stack.note(at, "stays empty; docker stack deploy takes the value of "+name+" from the environment")
+	case value == "":
+		d.stack.noteEmpty(at, name)
 	}
 }

@@ -112,7 +112,8 @@ func (r *rule) unknownKey(key string) string {
 	if strings.Contains(key, "\u00a0") {
 		return "unknown key: replace the no-break space (U+00A0) by a space"
 	}
-	text, best := "unknown key: check its spelling and indentation; keys of your own begin with x-", min(len(key)/2, 2)+1
+	text := "unknown key: check its spelling and indentation; keys of your own begin with x-"
+	best := min(len(key)/2, 2) + 1
 	for _, name := range sortedKeys(r.Properties) {
 		if distance := smetrics.WagnerFischer(strings.ToLower(key), name, 1, 1, 1); distance < best {
 			text, best = "unknown key; did you mean "+name+"?", distance

@@ -120,6 +120,12 @@ func (s *Stack) noteDotEnv(at place, name string) {
 	}
 }
 
+func (s *Stack) noteEmpty(at place, name string) {
+	if s.opts.Environment[name] != "" {
+		s.note(at, "stays empty; docker stack deploy takes the value of "+name+" from the environment")
+	}
+}
+
 // plainVariable matches an escaped dollar sign, or a variable without a default.
 var plainVariable = regexp.MustCompile(`\$(?:\$|(\w+)|\{(\w+)\})`)
 
@@ -211,7 +217,9 @@ func (s *Stack) resolveEnvironment(svc *model.ServiceConfig) error {
 		}
 		literal := make(map[string]string)
 		for _, line := range lines {
-			literal[line.path] = line.raw
+			if literal[line.path] = line.raw; line.raw == "" && own[line.path] == nil {
+				s.noteEmpty(line, line.path)
+			}
 		}
 		for _, line := range lines {
 			if value, ok := vars[line.path]; ok && value != literal[line.path] {

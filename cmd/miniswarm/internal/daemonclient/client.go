@@ -77,6 +77,14 @@ func Do(ctx context.Context, cl client.APIClient, method, path string, body io.R
 // refusalPrefix begins the daemon's refusals, as in Docker's client.
 const refusalPrefix = "Error response from daemon:"
 
+// RefusalError is the daemon's answer to a request that it refuses.
+type RefusalError struct {
+	Status  int
+	Message string
+}
+
+func (e *RefusalError) Error() string { return refusalPrefix + " " + e.Message }
+
 // Open sends a request and returns the body of the answer as a stream, which the caller closes. If the daemon refuses
 // the request, the error has the daemon's message.
 func Open(
@@ -114,7 +122,7 @@ func Open(
 	if json.Unmarshal(answer, &refusal) != nil || refusal.Message == "" {
 		refusal.Message = resp.Status
 	}
-	return nil, fmt.Errorf("%s %s", refusalPrefix, refusal.Message)
+	return nil, &RefusalError{Status: resp.StatusCode, Message: refusal.Message}
 }
 
 // WithAdvice adds what to do to an error that says that the daemon at host cannot be reached. It returns other errors

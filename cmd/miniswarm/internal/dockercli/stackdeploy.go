@@ -60,6 +60,9 @@ func deployOptions(cmd *cobra.Command, args []string, nameInFile string) (option
 	if err := errors.Join(errs[:]...); err != nil {
 		return o, err
 	}
+	if !slices.Contains([]string{"always", "changed", "never"}, o.ResolveImage) { // Docker checks it after --prune
+		return o, fmt.Errorf("invalid --resolve-image %q: use always, changed or never", o.ResolveImage)
+	}
 	switch o.Namespace = nameInFile; {
 	case len(args) == 1:
 		o.Namespace = args[0]
@@ -99,10 +102,14 @@ func (d *deployment) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	waves = d.releasePortsFirst(waves)
+	if err := d.check(ctx, slices.Concat(waves...)); err != nil {
+		return err
+	}
 	if err := d.prune(ctx); err != nil {
 		return err
 	}
-	if d.opts.Detach && len(waves) > 1 && !dry {
+	if d.opts.Detach && len(d.stack.Depends) > 0 && !dry {
 		fmt.Fprintln(
 			d.rc.Err(),
 			"Because of --detach, the services are created in the order of depends_on, without waiting for its conditions.",

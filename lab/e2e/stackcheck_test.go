@@ -1,0 +1,75 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// All that would end a deployment halfway is named with its line before anything is created.
+func TestStackIsCheckedBeforeItIsCreated(t *testing.T) {
+	c := sharedCluster(t)
+	deploy := func(text string) string {
+		file := writeFile(t, "compose.yml", strings.ReplaceAll(text, "IMAGE", c.witness))
+		out, err := c.tryMiniswarm(t, "vm1", "stack", "deploy", "--detach", "-c", file, "checked")
+		if err == nil {
+			return ""
+		}
+		return fmt.Sprint(out, err)
+	}
+	out := deploy(`services:
+  api.v1: {image: "IMAGE:1"}
+  braces:
+    image: IMAGE:1
+    environment:
+      FORMAT: "{{.Level}}"
+  data:
+    image: IMAGE:1
+    configs: [good]
+    ports: ["8471:80"]
+    volumes:
+      - /no/such/directory:/data
+      - /etc:/host:ro
+  port: {image: "IMAGE:1", ports: ["8471:80"]}
+  typo: {image: "IMAGE:no-such-tag", networks: [meet.jitsi]}
+networks:
+  meet.jitsi:
+configs:
+  good: {content: x}
+  empty: {content: "", name: checked-empty}
+`)
+	for _, says := range []string{
+		"yml:2: services.api.v1: name must be valid",
+		"yml:6: services.braces.environment.FORMAT: expanding env",
+		`yml:12: services.data.volumes.0: bind mount "/data": the source /no/such/directory exists on no node`,
+		"yml:14: services.port.ports.0: port '8471' is already in use by service 'checked_data'",
+		"yml:15: services.typo.image: image " + c.witness + ":no-such-tag",
+		"yml:17: networks.meet.jitsi: name must be valid",
+		"yml:20: configs.empty: config data must be larger than 0",
+	} {
+		if !strings.Contains(out, says) || strings.Contains(out, "/host") {
+			t.Errorf("stack deploy does not print %q, or names /host:\n%s", says, out)
+		}
+	}
+	for _, kind := range []string{"service", "network", "config"} {
+		if list := c.miniswarm(t, "vm1", kind, "ls"); strings.Contains(list, "checked") {
+			t.Errorf("a refused deployment has created a %s:\n%s", kind, list)
+		}
+	}
+
+	// The stack's own objects are no conflict, and a port may move to another service.
+	const valid = `services:
+  a: {image: "IMAGE:1", scale: 0, ports: [%s], configs: [good]}
+  b: {image: "IMAGE:1", scale: 0, ports: [%s]}
+configs: {good: {content: %s}}
+`
+	out = deploy(fmt.Sprintf(valid, "", "8471:80", "x")) + deploy(fmt.Sprintf(valid, "8471:80", "", "x"))
+	if out != "" {
+		t.Error(out)
+	}
+	out = deploy(fmt.Sprintf(valid, "", "", "other"))
+	if !strings.Contains(out, "yml:4: configs.good: ") || !strings.Contains(out, "name: checked_good_${VERSION}") {
+		t.Errorf("new content of a config: %s", out)
+	}
+	c.miniswarm(t, "vm1", "stack", "rm", "--wait", "checked")
+}

@@ -1,0 +1,155 @@
+package engineapi
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+const (
+	// bindCheckTimeout limits the wait for all nodes. A node that does not answer may have every path.
+	bindCheckTimeout = 5 * time.Second
+	// bindQueries is how many nodes are asked at a time.
+	bindQueries = 32
+)
+
+// checkBindSources returns the sources of bind mounts that are missing on nodes that may run their services.
+func (s *Server) checkBindSources(
+	ctx context.Context, c Control, snap *cluster.Snapshot, services []swarm.ServiceSpec,
+) (problems []objectProblem) {
+	missing := make(map[*cluster.Node]map[string]bool) // by path
+	nodes := make([][]*cluster.Node, len(services))
+	for i, spec := range services {
+		for _, m := range bindMounts(spec) {
+			if nodes[i] == nil {
+				nodes[i] = possibleNodes(snap, spec)
+			}
+			for _, n := range nodes[i] {
+				if missing[n] == nil {
+					missing[n] = make(map[string]bool)
+				}
+				missing[n][m.Source] = false
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, bindCheckTimeout)
+	defer cancel()
+	var g errgroup.Group
+	g.SetLimit(bindQueries)
+	for n, paths := range missing {
+		if n.Status.State == swarm.NodeStateReady {
+			g.Go(func() error { return s.markMissingPaths(ctx, c, n.ID, paths) })
+		}
+	}
+	_ = g.Wait() // see bindCheckTimeout; nodes of earlier releases do not answer either
+	for i, spec := range services {
+		for _, m := range bindMounts(spec) {
+			var lacking []string
+			for _, n := range nodes[i] {
+				if missing[n][m.Source] {
+					lacking = append(lacking, objects.NodeName(snap, n.ID))
+				}
+			}
+			if len(lacking) > 0 {
+				p := missingSource(spec.Name, m, lacking, len(nodes[i]))
+				p.Warning = p.Warning || mayBeCreated(m.Source, spec.Name, services)
+				problems = append(problems, p)
+			}
+		}
+	}
+	return problems
+}
+
+func missingSource(service string, m mount.Mount, lacking []string, nodes int) objectProblem {
+	const maxNames = 5
+	slices.Sort(lacking)
+	names := strings.Join(lacking[:min(len(lacking), maxNames)], ", ")
+	if len(lacking) > maxNames {
+		names += fmt.Sprintf(" and %d more", len(lacking)-maxNames)
+	}
+	text := "exists on no node that may run the service (" + names + "); create it there"
+	if len(lacking) < nodes {
+		text = "is missing on " + names + ", so tasks fail there; create it, add a placement constraint"
+	}
+	return objectProblem{
+		Kind: "service", Name: service, Warning: len(lacking) < nodes,
+		Message: fmt.Sprintf("bind mount %q: the source %s %s, or use a named volume or a config",
+			m.Target, m.Source, text),
+	}
+}
+
+// bindMounts returns the bind mounts whose sources must exist and are the same for all tasks.
+func bindMounts(spec swarm.ServiceSpec) (mounts []mount.Mount) {
+	if r := spec.Mode.Replicated; r != nil && *r.Replicas == 0 {
+		return nil
+	}
+	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
+		isCreated := m.BindOptions != nil && m.BindOptions.CreateMountpoint
+		if m.Type == mount.TypeBind && !isCreated && !strings.Contains(m.Source, "{{") {
+			mounts = append(mounts, m)
+		}
+	}
+	return mounts
+}
+
+// mayBeCreated reports whether another service can write to a directory above the path, as a setup job does.
+func mayBeCreated(path, service string, services []swarm.ServiceSpec) bool {
+	return slices.ContainsFunc(services, func(other swarm.ServiceSpec) bool {
+		return other.Name != service && slices.ContainsFunc(bindMounts(other), func(m mount.Mount) bool {
+			return !m.ReadOnly &&
+				strings.HasPrefix(strings.TrimSuffix(path, "/"), strings.TrimSuffix(m.Source, "/")+"/")
+		})
+	})
+}
+
+// possibleNodes returns the nodes that meet the constraints of a service and are not drained.
+func possibleNodes(snap *cluster.Snapshot, spec swarm.ServiceSpec) (nodes []*cluster.Node) {
+	var constraints []scheduler.Constraint
+	if p := spec.TaskTemplate.Placement; p != nil {
+		constraints, _ = scheduler.ParseConstraints(p.Constraints) // the specification is valid
+	}
+	for n := range snap.Nodes() {
+		if n.Spec.Availability != swarm.NodeAvailabilityDrain &&
+			!slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+// markMissingPaths asks a node for the paths, and sets those that it lacks to true.
+func (s *Server) markMissingPaths(ctx context.Context, c Control, nodeID string, paths map[string]bool) error {
+	body, err := json.Marshal(slices.Collect(maps.Keys(paths)))
+	if err != nil {
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node/missing-paths", bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	resp, err := s.nodeProxy(c, nodeID, "").Transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	var missing []string
+	err = decodeAnswer(resp, &missing)
+	for _, path := range missing {
+		paths[path] = true
+	}
+	return err
+}

@@ -1,0 +1,160 @@
+package engineapi
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/dryrun"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
+)
+
+// checkRequest is the body of POST /miniswarm/check: the objects of a stack that is about to be deployed.
+type checkRequest struct {
+	Networks []network.CreateRequest
+	Secrets  []swarm.SecretSpec
+	Configs  []swarm.ConfigSpec
+	// Services are in the order of deployment. They name their secrets and configs, which need not exist yet.
+	Services []swarm.ServiceSpec
+	// Remove has the services that are removed first.
+	Remove []string
+}
+
+// objectProblem says why an object would be refused, or could not run.
+type objectProblem struct {
+	Kind, Name, Message string
+	// Warning is set if the deployment may succeed all the same.
+	Warning bool `json:",omitempty"`
+}
+
+// checkObjects answers with the problems of all objects of a deployment. It stores nothing.
+func (s *Server) checkObjects(c Control, w http.ResponseWriter, r *http.Request) error {
+	var req checkRequest
+	if err := httpapi.ReadJSON(r, &req); err != nil {
+		return err
+	}
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	check := objectCheck{snap: snap, problems: []objectProblem{}}
+	for _, spec := range req.Secrets {
+		if old := objectNamed[*cluster.Secret](snap, cluster.KindSecret, spec.Name); old != nil {
+			check.add("secret", spec.Name, checkOnlyLabels(old.Spec.Name, spec.Name, old.Spec.Data, spec.Data))
+		} else {
+			check.add("secret", spec.Name, validateSecret(r, spec))
+		}
+	}
+	for _, spec := range req.Configs {
+		if old := objectNamed[*cluster.Config](snap, cluster.KindConfig, spec.Name); old != nil {
+			check.add("config", spec.Name, checkOnlyLabels(old.Spec.Name, spec.Name, old.Spec.Data, spec.Data))
+		} else {
+			check.add("config", spec.Name, validateConfig(r, spec))
+		}
+	}
+	if len(req.Networks)+len(req.Services) > 0 {
+		valid, err := check.apply(r, &req)
+		if err != nil {
+			return err
+		}
+		check.problems = append(check.problems, s.checkBindSources(r.Context(), c, snap, valid)...)
+	}
+	httpapi.WriteJSON(w, http.StatusOK, map[string]any{"Problems": check.problems})
+	return nil
+}
+
+// objectCheck collects the problems of one request.
+type objectCheck struct {
+	snap     *cluster.Snapshot
+	problems []objectProblem
+}
+
+func (c *objectCheck) add(kind, name string, err error) {
+	if err != nil {
+		c.problems = append(c.problems, objectProblem{Kind: kind, Name: name, Message: err.Error()})
+	}
+}
+
+// apply makes the changes in a copy of the cluster, so that it also finds objects that conflict with each other. It
+// returns the services that are accepted.
+func (c *objectCheck) apply(r *http.Request, req *checkRequest) (valid []swarm.ServiceSpec, err error) {
+	sim := dryrun.New(c.snap, time.Now())
+	if err := sim.Apply(&dryrun.Request{Remove: req.Remove}); err != nil {
+		return nil, err
+	}
+	refused := make(map[string]bool) // by the name of the network
+	for _, n := range req.Networks {
+		_, seen := refused[n.Name]
+		if old := c.snap.NetworkNamed(n.Name); !seen && (old == nil || !inSameStack(old.Spec.Labels, n.Labels)) {
+			err := sim.Apply(&dryrun.Request{Networks: []network.CreateRequest{n}})
+			refused[n.Name] = err != nil
+			c.add("network", n.Name, err)
+		}
+	}
+	planned := make(map[string]bool)
+	for _, spec := range req.Services {
+		if err := r.Context().Err(); err != nil {
+			return nil, err
+		}
+		err := specs.Normalize(&spec, apiVersion(r))
+		if err == nil {
+			err = sim.Apply(c.serviceRequest(spec, planned))
+		}
+		if err == nil {
+			valid = append(valid, spec)
+		} else if unknown, ok := errors.AsType[*specs.UnknownNetworkError](err); !ok || !refused[unknown.Name] {
+			c.add("service", spec.Name, err)
+		}
+	}
+	return valid, nil
+}
+
+// serviceRequest returns the change of a service, after the secrets and configs that neither exist nor are planned.
+func (c *objectCheck) serviceRequest(spec swarm.ServiceSpec, planned map[string]bool) *dryrun.Request {
+	req := &dryrun.Request{Services: []dryrun.Service{{Spec: spec}}}
+	if old := c.snap.ServiceNamed(spec.Name); old != nil && inSameStack(old.Spec.Labels, spec.Labels) {
+		req.Services[0].ID = old.ID
+	}
+	plan := func(list *[]dryrun.Object, id, name string) string {
+		if !planned[id] {
+			planned[id], *list = true, append(*list, dryrun.Object{ID: id, Name: name})
+		}
+		return id
+	}
+	for _, ref := range spec.TaskTemplate.ContainerSpec.Secrets {
+		if old := objectNamed[*cluster.Secret](c.snap, cluster.KindSecret, ref.SecretName); old != nil {
+			ref.SecretID = old.ID
+		} else {
+			ref.SecretID = plan(&req.Secrets, "secret-"+ref.SecretName, ref.SecretName)
+		}
+	}
+	for _, ref := range spec.TaskTemplate.ContainerSpec.Configs {
+		if old := objectNamed[*cluster.Config](c.snap, cluster.KindConfig, ref.ConfigName); old != nil {
+			ref.ConfigID = old.ID
+		} else {
+			ref.ConfigID = plan(&req.Configs, "config-"+ref.ConfigName, ref.ConfigName)
+		}
+	}
+	return req
+}
+
+func inSameStack(a, b map[string]string) bool {
+	const label = "com.docker.stack.namespace"
+	return a[label] == b[label]
+}
+
+// objectNamed returns the object that has a name, or nil. Unlike objects.Find, it takes no name for the start of an id.
+func objectNamed[T cluster.Object](snap *cluster.Snapshot, k cluster.Kind, name string) (found T) {
+	for _, o := range snap.Matches(k, name) {
+		if strings.EqualFold(o.ObjectName(), name) {
+			found, _ = o.(T)
+		}
+	}
+	return found
+}

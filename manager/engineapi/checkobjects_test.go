@@ -1,0 +1,63 @@
+package engineapi
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+)
+
+func TestCheckOfBindSources(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.control.put(t, aNode("node1", "vm1"), aNode("node2", "vm2"), aNode("node3", "silent"))
+	w.control.agents = make(map[string]func() net.Conn)
+	for id, missing := range map[string]string{"node1": `["/some","/none","/srv/new"]`, "node2": `["/none"]`} {
+		agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, missing)
+		}))
+		t.Cleanup(agent.Close)
+		w.control.agents[id] = func() net.Conn {
+			conn, _ := net.Dial("tcp", agent.Listener.Addr().String())
+			return conn
+		}
+	}
+	binding := func(name, source, host string) swarm.ServiceSpec {
+		spec := serviceSpec(name)
+		spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Source: source, Target: "/data"}}
+		spec.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{
+			{SecretName: "new", File: &swarm.SecretReferenceFileTarget{Name: "new"}},
+		}
+		spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname" + host}}
+		return spec
+	}
+	index := w.control.snapshot().Index()
+	for _, c := range []struct {
+		source, host, says string
+		warning            bool
+	}{
+		{"/none", "!=silent", "exists on no node that may run the service (vm1, vm2)", false},
+		{"/none", "!=other", "is missing on vm1, vm2", true},
+		{"/some", "!=silent", "is missing on vm1,", true},
+		{"/some", "==vm1", "exists on no node", false},
+		{"/some", "==vm2", "", false},
+		{"/none", "==other", "", false},
+		{"/srv/new", "==vm1", "exists on no node", true},
+	} {
+		services := []swarm.ServiceSpec{binding("setup", "/srv", "==vm1"), binding("web", c.source, c.host)}
+		got := must[struct{ Problems []objectProblem }](
+			w, 200, "POST", "/miniswarm/check", checkRequest{Services: services}).Problems
+		if len(got) != min(len(c.says), 1) ||
+			len(got) > 0 && (!strings.Contains(got[0].Message, c.says) || got[0].Warning != c.warning) {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+	if w.control.snapshot().Index() != index {
+		t.Error("a check has changed the cluster")
+	}
+}
