@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/compose-spec/compose-go/v2/interpolation"
@@ -122,10 +121,10 @@ func (s *Stack) merge(files []model.ConfigFile, env map[string]string) (merged m
 		o.SkipNormalization = true // a stack has Swarm's names, and links do not order it
 		o.MaxNodeVisits = maxValues
 		o.Interpolate.Substitute = s.substitute
-		// compose-go compares every value with each of these paths, and half of them are below ignored keys.
+		// compose-go compares every value with each of these paths, so it gets only those that have a text.
 		o.Interpolate.TypeCastMapping = maps.Clone(o.Interpolate.TypeCastMapping)
 		maps.DeleteFunc(o.Interpolate.TypeCastMapping, func(p tree.Path, _ interpolation.Cast) bool {
-			return strings.HasPrefix(string(p), "jobs.") || strings.Contains(string(p), ".pre_start.")
+			return !s.hasText[string(p)]
 		})
 	})
 }

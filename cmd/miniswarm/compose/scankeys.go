@@ -37,6 +37,9 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 		if at.value, err = d.interpolate(at); err != nil {
 			return err
 		}
+		s.hasText[pattern] = s.hasText[pattern] || typeOf(n) == "string"
+	}
+	if d.parent == nil { // compose-go reads the other files from the disk
 		d.expandShortForm(n, at.value, pattern)
 	}
 	if pattern == "services.*" {
@@ -46,7 +49,7 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	}
 	s.places[objectOf(path)] = append(s.places[objectOf(path)], at)
 	d.noteValue(e, at, pattern)
-	if isNull(n) && !strings.HasSuffix(pattern, "[]") { // a key without a value is as none
+	if isNull(n) && pattern != "services" && !strings.HasSuffix(pattern, "[]") { // a key without a value is as none
 		return nil
 	}
 	r, allowed := r.forType(typeOf(n))
@@ -94,11 +97,17 @@ func (d *document) scanEntries(n *yaml.Node, at place, r *rule, path []string, p
 	return nil
 }
 
-// expandShortForm replaces a single value by the list that Compose needs. These short forms are miniswarm's own.
+// expandShortForm completes the short forms that miniswarm takes and compose-go refuses.
 func (d *document) expandShortForm(n *yaml.Node, value, pattern string) {
 	var item any = value
 	switch ids, hasIDs := strings.CutPrefix(value, "device="); {
-	case d.parent != nil: // compose-go reads this file from the disk
+	case pattern == "services.*.depends_on.*" && isNull(n):
+		n.Kind, n.Tag, d.changed = yaml.MappingNode, "", true
+		return
+	case pattern == "services.*.devices.[]" && isNull(get(n, "target")) && !isNull(get(n, "source")):
+		n.Content, d.changed = append(n.Content, textNode("target"), textNode(get(n, "source").Value)), true
+		return
+	case n.Kind != yaml.ScalarNode || isNull(n):
 		return
 	case pattern == "services.*.profiles" || pattern == "services.*.group_add" || pattern == "services.*.dns_opt":
 	case pattern != "services.*.gpus" || n.Value == "all":

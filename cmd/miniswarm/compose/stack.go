@@ -1,6 +1,10 @@
 package compose
 
 import (
+	"cmp"
+	"fmt"
+	"slices"
+
 	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/docker/docker/api/types/swarm"
@@ -25,7 +29,8 @@ type Stack struct {
 	opened    map[[2]string][]*document // included and extended files, by path and directory
 	places    map[string][]place        // by object, such as services.web; later places override earlier ones
 	noted     map[Note]bool
-	scanned   int // values
+	hasText   map[string]bool // by the path as Keys has it
+	scanned   int             // values
 
 	model    map[string]any
 	services map[string]*model.ServiceConfig // also those of inactive profiles
@@ -41,6 +46,7 @@ func newStack(opts Options) *Stack {
 		opened:     make(map[[2]string][]*document),
 		places:     make(map[string][]place),
 		noted:      make(map[Note]bool),
+		hasText:    make(map[string]bool),
 		services:   make(map[string]*model.ServiceConfig),
 		contents:   make(map[[2]string]string),
 	}
@@ -53,6 +59,13 @@ func (s *Stack) Adjust(service string, spec *swarm.ServiceSpec) {
 	if svc == nil || c == nil {
 		return
 	}
+	// Docker's conversion leaves several targets of one source in a random order.
+	slices.SortFunc(c.Secrets, func(a, b *swarm.SecretReference) int {
+		return cmp.Or(cmp.Compare(a.SecretName, b.SecretName), cmp.Compare(fmt.Sprint(a.File), fmt.Sprint(b.File)))
+	})
+	slices.SortFunc(c.Configs, func(a, b *swarm.ConfigReference) int {
+		return cmp.Or(cmp.Compare(a.ConfigName, b.ConfigName), cmp.Compare(fmt.Sprint(a.File), fmt.Sprint(b.File)))
+	})
 	c.Groups = append(c.Groups, svc.GroupAdd...)
 	if len(svc.DNSOpts) > 0 {
 		ensure(&c.DNSConfig).Options = svc.DNSOpts
