@@ -10,6 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 func TestCheckOfBindSources(t *testing.T) {
@@ -59,5 +61,26 @@ func TestCheckOfBindSources(t *testing.T) {
 	}
 	if w.control.snapshot().Index() != index {
 		t.Error("a check has changed the cluster")
+	}
+}
+
+func TestCheckLetsAPortMove(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	ingress := &cluster.Network{}
+	ingress.ID, ingress.Spec.Name, ingress.Spec.Ingress = "net1", "ingress", true
+	ports := swarm.EndpointSpec{Ports: []swarm.PortConfig{
+		{Protocol: "tcp", PublishMode: "ingress", PublishedPort: 80, TargetPort: 80},
+	}}
+	old, next := aService("svc1", "old", 1), serviceSpec("next")
+	old.Spec.EndpointSpec, next.EndpointSpec = &ports, &ports
+	old.Endpoint = swarm.Endpoint{Spec: ports, Ports: ports.Ports}
+	w.control.put(t, ingress, old)
+	for want, services := range [][]swarm.ServiceSpec{{serviceSpec("old"), next}, {next}} {
+		got := must[struct{ Problems []objectProblem }](
+			w, 200, "POST", "/miniswarm/check", checkRequest{Services: services}).Problems
+		if len(got) != want {
+			t.Errorf("got %+v, want %d problems", got, want)
+		}
 	}
 }

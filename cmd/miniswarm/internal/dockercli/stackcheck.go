@@ -179,7 +179,7 @@ func (d *deployment) locate(p objectProblem) error {
 	case p.Kind == "image":
 		return fmt.Errorf("%s: services.%s.image: %s", d.stack.Position("services", key, "image"), key, p.Message)
 	case strings.HasPrefix(p.Message, "name must be"):
-		p.Message += fmt.Sprintf(": %q may have up to 63 letters, digits, - and _", p.Name)
+		p.Message += fmt.Sprintf(": %q", p.Name)
 	case strings.HasPrefix(p.Message, "only updates to Labels"): // explainChangedContent looks for this text
 		p.Message = fmt.Sprintf("failed to update %s %s: %s", p.Kind, p.Name, p.Message)
 	}

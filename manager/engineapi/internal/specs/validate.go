@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -313,11 +314,7 @@ func validatePorts(snap *cluster.Snapshot, e *swarm.EndpointSpec, current *clust
 		if current != nil && svc.ID == current.ID {
 			continue
 		}
-		ports := svc.Endpoint.Ports
-		if svc.Spec.EndpointSpec != nil {
-			ports = append(ports[:len(ports):len(ports)], svc.Spec.EndpointSpec.Ports...)
-		}
-		for _, p := range ports {
+		for _, p := range heldPorts(svc) {
 			mode, clash := wanted[portKey(p)]
 			if p.PublishedPort == 0 || !clash {
 				continue
@@ -335,6 +332,22 @@ func validatePorts(snap *cluster.Snapshot, e *swarm.EndpointSpec, current *clust
 		}
 	}
 	return nil
+}
+
+// heldPorts returns the ports that a service asks for or was allocated. A port that an update has just given up is left
+// out: the orchestrator frees it in its next pass, and allocates it to no other service before.
+func heldPorts(svc *cluster.Service) (held []swarm.PortConfig) {
+	var asked []swarm.PortConfig
+	if svc.Spec.EndpointSpec != nil {
+		asked = svc.Spec.EndpointSpec.Ports
+	}
+	for _, p := range svc.Endpoint.Ports {
+		inherits := func(a swarm.PortConfig) bool { return a.PublishedPort == 0 && a.TargetPort == p.TargetPort }
+		if !slices.Contains(svc.Endpoint.Spec.Ports, p) || slices.ContainsFunc(asked, inherits) {
+			held = append(held, p)
+		}
+	}
+	return append(held, asked...)
 }
 
 func portKey(p swarm.PortConfig) string { return fmt.Sprintf("%d/%s", p.PublishedPort, p.Protocol) }
