@@ -199,6 +199,7 @@ func New(cfg Config) (*Agent, error) {
 		nodeID: cfg.NodeID,
 		engine: cfg.Engine,
 		files:  cfg.Files,
+		local:  a.networks,
 		known:  a.worker.known,
 		wake:   cleanup,
 		log:    a.log,

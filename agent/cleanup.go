@@ -27,6 +27,8 @@ type cleaner struct {
 	engine docker.Engine
 	// networks is nil if the data plane removes the engine's networks.
 	networks *docker.Networks
+	// local has the networks that no data plane removes.
+	local *docker.Networks
 	// files is nil if tasks have no files.
 	files *docker.Files
 	// known returns the ids of the node's tasks and networks. ok is false until they are completely known.
@@ -88,7 +90,7 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 	if c.networks != nil {
 		err = errors.Join(err, c.networks.Keep(ctx, func(id string) bool { return networks[id] }))
 	}
-	return err
+	return errors.Join(err, c.local.PruneLocal(ctx))
 }
 
 // removeContainers stops containers, all at once and each with its own grace period, and removes them.

@@ -47,5 +47,5 @@ func (a *Agent) removeAll(ctx context.Context) error {
 	if err := a.attached.disconnectAll(ctx, a.cfg.NodeID); err != nil {
 		return err
 	}
-	return a.networks.Keep(ctx, func(string) bool { return false })
+	return errors.Join(a.networks.Keep(ctx, func(string) bool { return false }), a.networks.PruneLocal(ctx))
 }

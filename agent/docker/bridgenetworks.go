@@ -40,6 +40,9 @@ const networkLimit = 5 * time.Second
 
 // predefined returns the name of the engine's own network (host, bridge or none), if n stands for one.
 func predefined(n swarm.Network) (name string, ok bool) {
+	if isLocal(n) {
+		return "", false
+	}
 	driver := n.DriverState.Name
 	if n.Spec.DriverConfiguration != nil {
 		driver = cmp.Or(n.Spec.DriverConfiguration.Name, driver)

@@ -394,7 +394,8 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 		}
 		for _, cfg := range t.Spec.Networks {
 			if cfg.Target == a.Network.ID || cfg.Target == a.Network.Spec.Name {
-				if !n.Names { // with a DNS server, the engine's answer would have the local replica only
+				// With a DNS server for the network, the engine's answer would have the local replica only.
+				if !n.Names || isLocal(a.Network) {
 					e.Aliases = slices.Clone(cfg.Aliases)
 				}
 				e.DriverOpts = maps.Clone(cfg.DriverOpts)

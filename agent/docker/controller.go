@@ -137,6 +137,14 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	names, gateways := map[string]string{}, map[string]netip.Addr{} // by network id
 	node := c.rt.Node()
 	for _, n := range networksOf(c.task.NetworksAttachments) {
+		if isLocal(n) {
+			name, err := c.rt.Networks.makeLocal(ctx, n)
+			if err != nil {
+				return err
+			}
+			names[n.ID] = name
+			continue
+		}
 		var gateway netip.Prefix
 		if node.FixedAddresses {
 			var err error

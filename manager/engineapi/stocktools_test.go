@@ -129,3 +129,15 @@ func TestManagerDoesNotDenyItsRoleForANetworkPlugin(t *testing.T) {
 	w.refused("POST", "/networks/create", `{"Name":"n","Driver":"gp"}`, 400,
 		"rpc error: code = InvalidArgument desc = plugin gp of type NetworkDriver is not supported in swarm mode")
 }
+
+func TestBridgeNetworkWithScopeSwarm(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for options, want := range map[string]int{`"Attachable":true`: 501, `"ConfigFrom":{"Network":"c"}`: 501,
+		`"Internal":true`: 201} {
+		body := fmt.Sprintf(`{"Name":"n%d","Driver":"bridge","Scope":"swarm",%s}`, want, options)
+		if a := w.do("POST", "/networks/create", body); a.status != want {
+			t.Errorf("%s: %+v", options, a)
+		}
+	}
+}

@@ -73,7 +73,11 @@ func ValidateNetwork(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 		return httpapi.PermissionDeniedf(
 			"label %s is for internally created predefined networks and cannot be applied by users", LabelPredefined)
 	}
-	if d := spec.DriverConfiguration; d.Name != DriverOverlay {
+	switch d := spec.DriverConfiguration; {
+	case d.Name == network.NetworkBridge && (spec.Attachable || spec.ConfigFrom != nil && spec.ConfigFrom.Network != ""):
+		return httpapi.Unimplementedf("network %s: --attachable and --config-from are not supported for bridge "+
+			"networks of the swarm; leave them out, or use overlay", spec.Name)
+	case d.Name != DriverOverlay && d.Name != network.NetworkBridge:
 		return httpapi.Unimplementedf("network %s: driver %q is not supported for networks of the swarm; use overlay",
 			spec.Name, d.Name)
 	}

@@ -1,0 +1,90 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/ingress"
+)
+
+// labelLocalNode takes the place of [LabelNetworkNode] on local networks, so that the data plane leaves them alone.
+const labelLocalNode = "miniswarm.local.node.id"
+
+// isLocal reports whether a network is a bridge network with the scope swarm. Each node has its own copy, which
+// connects only its own containers.
+func isLocal(n swarm.Network) bool {
+	d := n.Spec.DriverConfiguration
+	return n.Spec.Scope == "swarm" && d != nil && d.Name == network.NetworkBridge
+}
+
+// makeLocal makes this node's copy of a local network, if there is none, and returns its name.
+func (ns *Networks) makeLocal(ctx context.Context, n swarm.Network) (name string, err error) {
+	unlock, err := ns.lock(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	list, err := ns.engine.Networks(ctx, labelLocalNode, ns.nodeID)
+	if err != nil {
+		return "", fmt.Errorf("look for network %s: %w", n.Spec.Name, err)
+	}
+	for _, have := range list {
+		if have.Labels[LabelNetworkID] == n.ID {
+			return have.Name, nil
+		}
+	}
+	want := network.CreateOptions{
+		Driver:   network.NetworkBridge,
+		Internal: n.Spec.Internal,
+		Options:  n.Spec.DriverConfiguration.Options,
+		Labels:   map[string]string{labelLocalNode: ns.nodeID, LabelNetworkID: n.ID, LabelNetworkName: n.Spec.Name},
+	}
+	if ipam := n.Spec.IPAMOptions; ipam != nil {
+		want.IPAM = &network.IPAM{Driver: "default"}
+		for _, c := range ipam.Configs {
+			want.IPAM.Config = append(want.IPAM.Config,
+				network.IPAMConfig{Subnet: c.Subnet, IPRange: c.Range, Gateway: c.Gateway})
+		}
+	}
+	name = n.Spec.Name
+	if _, err = ns.engine.CreateNetwork(ctx, name, want); cerrdefs.IsConflict(err) {
+		name = distinctName(ingress.BridgeNetwork{ID: n.ID, Name: name})
+		_, err = ns.engine.CreateNetwork(ctx, name, want)
+	}
+	if err != nil {
+		return "", fmt.Errorf("create network %s: %w", name, err)
+	}
+	return name, nil
+}
+
+// PruneLocal removes this node's copies of bridge networks with the scope swarm that are not needed (see
+// [Networks.ProtectNeeded]).
+func (ns *Networks) PruneLocal(ctx context.Context) error {
+	list, err := ns.engine.Networks(ctx, labelLocalNode, ns.nodeID)
+	if err != nil {
+		return fmt.Errorf("list networks of this node: %w", err)
+	}
+	if len(list) == 0 {
+		return nil
+	}
+	unlock, err := ns.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	var errs []error
+	for _, n := range list {
+		if needed := ns.needed.Load(); needed != nil && (*needed)(n.Labels[LabelNetworkID]) {
+			continue
+		}
+		if err := ns.engine.RemoveNetwork(ctx, n.ID); err != nil {
+			errs = append(errs, fmt.Errorf("remove network %s: %w", n.Name, err))
+		}
+	}
+	return errors.Join(errs...)
+}
