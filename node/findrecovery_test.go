@@ -3,6 +3,8 @@ package node
 import (
 	"bytes"
 	"net"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/manager/backup"
+	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
 // The cluster is recovered on its worker while the managers are away. One manager returns: as the only one it leads
@@ -40,6 +43,21 @@ func TestReturningManagerFindsTheRecoveredCluster(t *testing.T) {
 			awaitWorkerAfterRecovery(t, worker, c.restart(0))
 		})
 	}
+}
+
+// The recovered manager was promoted just before the failure. Only the old manager's raft log has its address.
+func TestRemovedManagerFindsTheManagerThatRefusedIt(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 2, 0)
+	c.stop(0)
+	dir := c.nodes[0].cfg.StateDir
+	state, err := statedir.Load(dir)
+	must(t, err)
+	state.Managers = nil
+	must(t, state.Save(dir))
+	must(t, os.RemoveAll(filepath.Join(dir, statedir.AgentDir)))
+	recoverWithoutLeader(t, c.nodes[1], backup.RecoverRequest{Force: true})
+	awaitWorkerAfterRecovery(t, c.nodes[1], c.restart(0))
 }
 
 func TestWorkingClusterIgnoresATrialOfItsBackup(t *testing.T) {

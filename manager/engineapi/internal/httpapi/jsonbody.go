@@ -27,8 +27,8 @@ func WriteJSON(w http.ResponseWriter, status int, v any) {
 // listChunk is how many bytes of a list are collected before they are sent.
 const listChunk = 64 << 10
 
-// writeList writes a list element by element. The encoder would build the whole text in one buffer. Copying hundreds of
-// megabytes cannot be preempted, and all goroutines stand still while the garbage collector waits for it.
+// writeList writes a list element by element. The encoder would build the whole text in one buffer. With large configs
+// that is hundreds of megabytes, and the leader misses heartbeats meanwhile.
 func writeList(w io.Writer, list reflect.Value) {
 	var buf bytes.Buffer
 	enc := json.NewEncoder(&buf)
