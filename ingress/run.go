@@ -47,10 +47,13 @@ func (m *Mesh) Run(ctx context.Context) error {
 	dead := &deadPeers{m: m, answered: map[netip.Addr]bool{}}
 	pinging := time.NewTimer(0)
 	defer pinging.Stop()
+	legacy := &legacyWatch{m: m}
+	comparing := time.NewTimer(0)
+	defer comparing.Stop()
 	var settle, settleRoutes <-chan time.Time
 	var overlaps []OverlapError
 	wait := quietDelay
-	var rulesFailure, routesFailure, verifyFailure, pingFailure logthrottle.Failure
+	var rulesFailure, legacyFailure, routesFailure, verifyFailure, pingFailure logthrottle.Failure
 	var listing chan listed // nil unless the engine is being asked
 	defer func() {
 		if listing != nil {
@@ -71,6 +74,10 @@ func (m *Mesh) Run(ctx context.Context) error {
 			if !disturbed {
 				wait = quietDelay
 			}
+		case <-comparing.C:
+			pause, err := legacy.check(ctx)
+			m.logFailure(ctx, &legacyFailure, slog.LevelError, "repair iptables rules", err)
+			comparing.Reset(pause)
 		case <-watcher.C:
 			if settleRoutes == nil {
 				settleRoutes = time.After(quietDelay)

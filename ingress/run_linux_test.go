@@ -2,6 +2,9 @@ package ingress
 
 import (
 	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -63,5 +66,31 @@ func TestVXLANWorksWithReversePathFilters(t *testing.T) {
 			h.must(func() (err error) { answered, err = ping.Answering(t.Context(), []netip.Addr{peer}); return err })
 			return answered[peer]
 		})
+	}
+}
+
+func TestRunRepairsRulesOfIptablesLegacy(t *testing.T) {
+	legacy, err := exec.LookPath("xtables-legacy-multi")
+	if _, noModule := os.Stat("/proc/net/ip_tables_names"); err != nil || noModule != nil {
+		t.Skip("this machine has no iptables-legacy")
+	}
+	dir := t.TempDir()
+	for _, name := range []string{"iptables", "iptables-restore", "iptables-save"} {
+		if err := os.Symlink(legacy, filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	c := newCluster(t, options{hosts: 1, verifyInterval: time.Hour, alone: true})
+	c.replicas(ingressID, 1)
+	h := c.hosts[0]
+	h.stop = h.background(h.mesh.Run)
+	for _, chain := range []string{dockerUser, dockerUser, inputChain.name} {
+		began := time.Now()
+		h.run(legacy, "iptables", "-w", "-F", chain)
+		eventually(t, "the rules in "+chain, func() bool {
+			return strings.Contains(h.run(legacy, "iptables", "-w", "-S", chain), "miniswarm")
+		})
+		t.Logf("%s: repaired after %v", chain, time.Since(began))
 	}
 }
