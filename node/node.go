@@ -133,6 +133,8 @@ func New(cfg Config) (*Node, error) {
 		Logger:  cfg.Logger,
 		Version: cfg.Version,
 		About:   n.pages,
+
+		ResolvConfDir: filepath.Join(cfg.StateDir, statedir.AgentDir, "dns"),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("node: %w", err)

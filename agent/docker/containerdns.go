@@ -1,11 +1,9 @@
 package docker
 
 import (
-	"fmt"
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
@@ -13,17 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/resolvconf"
 )
 
-const resolvConfPath = "/etc/resolv.conf"
-
-// HidesInternalNames reports whether an engine of that version forwards no DNS question of a container whose networks
-// are all internal, not even to a server on those networks. That began with the fix of CVE-2024-29018.
-func HidesInternalNames(engineVersion string) bool {
-	var major, minor, patch int
-	if _, err := fmt.Sscanf(engineVersion, "%d.%d.%d", &major, &minor, &patch); err != nil {
-		return false
-	}
-	return major == 23 && patch >= 11 || major == 25 && patch >= 5 || major == 26 && (minor == 0 || patch < 3)
-}
+const resolvConfPath = resolvconf.Path
 
 // onlyInternal reports whether a task has networks, and all of them are internal.
 func onlyInternal(attachments []swarm.NetworkAttachment) bool {
@@ -41,14 +29,10 @@ func (c *Controller) adaptDNS(want *Container, n Node) {
 	host.DNSOptions = resolvconf.Local().ContainerOptions(host.DNSOptions)
 	hasOwn := slices.ContainsFunc(host.Mounts, func(m mount.Mount) bool { return path.Clean(m.Target) == resolvConfPath })
 	if hasOwn || c.rt.Files == nil || !onlyInternal(c.task.NetworksAttachments) ||
-		!HidesInternalNames(n.Description.Engine.EngineVersion) {
+		!resolvconf.HidesInternalNames(n.Description.Engine.EngineVersion) {
 		return
 	}
-	text := fmt.Sprintf("nameserver %v\noptions %s\n", n.Resolver, strings.Join(host.DNSOptions, " "))
-	if search := strings.Fields(strings.Join(host.DNSSearch, " ")); len(search) > 0 {
-		text += "search " + strings.Join(search, " ") + "\n"
-	}
-	file := File{Name: "resolv.conf", Data: []byte(text), Mode: 0o444}
+	file := File{Name: "resolv.conf", Data: resolvconf.Text(n.Resolver, host.DNSOptions, host.DNSSearch), Mode: 0o444}
 	c.extraFiles = []File{file}
 	host.Mounts = append(host.Mounts, mount.Mount{
 		Type:     mount.TypeBind,

@@ -3,6 +3,7 @@ package resolvconf
 
 import (
 	"encoding/json"
+	"fmt"
 	"io/fs"
 	"net/netip"
 	"os"
@@ -69,4 +70,30 @@ func (m Machine) ContainerOptions(own []string) []string {
 		return []string{"attempts:2"} // the default of all resolvers
 	}
 	return options
+}
+
+// HidesInternalNames reports whether an engine of that version forwards no DNS question of a container whose networks
+// are all internal, not even to a server on those networks. That began with the fix of CVE-2024-29018.
+func HidesInternalNames(engineVersion string) bool {
+	var major, minor, patch int
+	if _, err := fmt.Sscanf(engineVersion, "%d.%d.%d", &major, &minor, &patch); err != nil {
+		return false
+	}
+	return major == 23 && patch >= 11 || major == 25 && patch >= 5 || major == 26 && (minor == 0 || patch < 3)
+}
+
+// Path is where a container has its DNS settings.
+const Path = "/" + systemFile
+
+// Text returns a resolv.conf for a container that must ask the server directly.
+func Text(server netip.Addr, options, search []string) []byte {
+	text := fmt.Appendf(nil, "nameserver %v\n", server)
+	add := func(keyword string, values []string) {
+		if words := strings.Fields(strings.Join(values, " ")); len(words) > 0 {
+			text = fmt.Appendln(text, keyword, strings.Join(words, " "))
+		}
+	}
+	add("options", options)
+	add("search", search)
+	return text
 }

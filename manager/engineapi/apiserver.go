@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime/debug"
+	"sync"
 	"sync/atomic"
 
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/explain"
@@ -22,6 +23,8 @@ type Config struct {
 	// About answers GET /metrics, /healthz, /readyz, /doctor and, on the leader, /doctor/cluster. Without it these
 	// paths do not exist.
 	About http.Handler
+	// ResolvConfDir is where the resolv.conf files of containers outlast a reboot. Without it they get the engine's.
+	ResolvConfDir string
 }
 
 // Server answers requests of the Engine API. Its handlers may be used concurrently.
@@ -35,6 +38,7 @@ type Server struct {
 	dryRuns chan struct{}
 	// explainIndex is nil unless this manager leads a large cluster.
 	explainIndex atomic.Pointer[explain.Index]
+	resolvConfMu sync.Mutex // held while a file in ResolvConfDir is written
 }
 
 // New returns a Server. It does not connect to anything yet.

@@ -55,6 +55,9 @@ func (s *Server) createContainer(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if len(attached) > 0 {
+		if err := s.mountResolvConf(r.Context(), c, attached); err != nil {
+			return err
+		}
 		if body, err = c.encode(); err != nil {
 			return fmt.Errorf("create a container on a cluster network: %w", err)
 		}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/resolvconf"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
@@ -96,11 +97,12 @@ func TestContainersOnClusterNetworks(t *testing.T) {
 	w.local.set(swarm.Info{NodeID: "node2", LocalNodeState: swarm.LocalNodeStateActive}, nil, errWorker)
 	asked, log := w.engine.containers(), w.attachments()
 	w.engine.add(networkNamed("mine", nil))
+	options, _ := json.Marshal(resolvconf.Local().ContainerOptions(nil)) // they depend on this machine
 
 	for _, c := range []struct{ path, body, engine, managers string }{
 		{"/v1.41/containers/create?name=x", `{"Image":"app","Future":1.50,"HostConfig":{"NetworkMode":"front",` +
 			`"Memory":9007199254740993},"NetworkingConfig":{"EndpointsConfig":{"front":{"Aliases":["www"]}}}}`,
-			`/v1.41/containers/create?name=x {"Future":1.50,"HostConfig":{"Dns":["10.0.1.2"],"DnsOptions":["attempts:2"],` +
+			`/v1.41/containers/create?name=x {"Future":1.50,"HostConfig":{"Dns":["10.0.1.2"],"DnsOptions":OPTIONS,` +
 				`"Memory":9007199254740993,"NetworkMode":"front-1"},"Image":"app",` +
 				`"NetworkingConfig":{"EndpointsConfig":{"front-1":{"Aliases":["www"],"IPAMConfig":{"IPv4Address":"10.0.1.5"}}}}}`,
 			`front [x www] "" ""` + "\ndone"},
@@ -112,7 +114,7 @@ func TestContainersOnClusterNetworks(t *testing.T) {
 			`front [] "" ""` + "\ndone"},
 		{"/containers/create", `{"HostConfig":{"NetworkMode":"mine"},` +
 			`"NetworkingConfig":{"EndpointsConfig":{"front":{"IPAMConfig":{"IPv4Address":"10.0.1.99"}},"mine":{}}}}`,
-			`/containers/create {"HostConfig":{"Dns":["10.0.1.2"],"DnsOptions":["attempts:2"],"NetworkMode":"mine"},` +
+			`/containers/create {"HostConfig":{"Dns":["10.0.1.2"],"DnsOptions":OPTIONS,"NetworkMode":"mine"},` +
 				`"NetworkingConfig":{"EndpointsConfig":{"front-1":{"IPAMConfig":{"IPv4Address":"10.0.1.99"}},"mine":{}}}}`,
 			`front [] "" "10.0.1.99"` + "\ndone"},
 		{"/networks/front/connect", `{"Container":"c1","EndpointConfig":{"Aliases":["a"]}}`,
@@ -132,6 +134,7 @@ func TestContainersOnClusterNetworks(t *testing.T) {
 		if a := w.do("POST", c.path, c.body); a.status != http.StatusCreated {
 			t.Errorf("%s: %d %s", c.body, a.status, a.message())
 		}
+		c.engine = strings.ReplaceAll(c.engine, "OPTIONS", string(options))
 		if got := asked(); got != c.engine {
 			t.Errorf("%s %s: the engine was asked\n%s\nwant\n%s", c.path, c.body, got, c.engine)
 		}

@@ -52,10 +52,6 @@ func (m Machine) engine(ctx context.Context) []Finding {
 		out = append(out, Broken(check, "Set --engine to the socket of an engine that runs as root.",
 			"%v", docker.ErrRootless))
 	}
-	if m.DataPlane && docker.HidesInternalNames(info.ServerVersion) {
-		out = append(out, Good(check, "containers of 'docker run' on only internal networks find no services with this "+
-			"version (tasks do); 26.1.3 and newer have no such limit"))
-	}
 	return slices.Concat(out, m.engineDisk(info.DockerRootDir), m.mounts())
 }
 

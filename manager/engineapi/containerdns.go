@@ -1,0 +1,80 @@
+package engineapi
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/resolvconf"
+)
+
+// mountResolvConf gives a new container a resolv.conf with the node's name server, if the engine's resolver would not
+// forward its questions. Containers with the same settings share a file.
+func (s *Server) mountResolvConf(ctx context.Context, c *containerRequest, attached []*Attachment) error {
+	var binds, options, search []string
+	var mounts []struct{ Target string }
+	if errors.Join(c.host.read("Binds", &binds), c.host.read("Mounts", &mounts),
+		c.host.read("DnsOptions", &options), c.host.read("DnsSearch", &search)) != nil {
+		return nil // the engine answers with the error
+	}
+	var targets []string
+	for _, m := range mounts {
+		targets = append(targets, path.Clean(m.Target))
+	}
+	for _, b := range binds {
+		if parts := strings.Split(b, ":"); len(parts) > 1 {
+			targets = append(targets, path.Clean(parts[1]))
+		}
+	}
+	server := attached[0].Resolver
+	// Only the engine's resolver knows the names on the engine's own networks.
+	if s.cfg.ResolvConfDir == "" || len(attached) < len(c.networks()) || slices.Contains(targets, resolvconf.Path) ||
+		!slices.Equal(c.dns, []string{server.String()}) || !s.hidesNames(ctx, attached) {
+		return nil
+	}
+	text := resolvconf.Text(server, options, search)
+	file, err := filepath.Abs(filepath.Join(s.cfg.ResolvConfDir, fmt.Sprintf("%.8x.conf", sha256.Sum256(text))))
+	if err == nil {
+		err = s.writeResolvConf(file, text)
+	}
+	if err != nil {
+		return fmt.Errorf("write the container's resolv.conf: %w", err)
+	}
+	c.host.set("Binds", append(binds, file+":"+resolvconf.Path+":ro,z")) // z is for SELinux
+	return nil
+}
+
+// writeResolvConf leaves a correct file alone, because other containers may be reading it.
+func (s *Server) writeResolvConf(file string, text []byte) error {
+	s.resolvConfMu.Lock()
+	defer s.resolvConfMu.Unlock()
+	if have, _ := os.ReadFile(file); slices.Equal(have, text) {
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return err
+	}
+	if err := os.WriteFile(file, text, 0o644); err != nil {
+		return err
+	}
+	return os.Chmod(file, 0o644) // every user in the container must read it, whatever the umask is
+}
+
+// hidesNames reports whether the engine forwards no DNS question of a container with these networks.
+func (s *Server) hidesNames(ctx context.Context, attached []*Attachment) bool {
+	for _, at := range attached {
+		var n struct{ Internal bool }
+		if s.engine.get(ctx, "/networks/"+url.PathEscape(at.Network), nil, &n) != nil || !n.Internal {
+			return false
+		}
+	}
+	var engine struct{ Version string }
+	return s.engine.get(ctx, "/version", nil, &engine) == nil && resolvconf.HidesInternalNames(engine.Version)
+}
