@@ -71,7 +71,7 @@ func fromTable(table *index, client Client, q *dns.Msg) *dns.Msg {
 		}
 		return reply
 	}
-	addrs, ok := table.lookup(client, name)
+	addrs, ok := table.lookup(table.chooseNetwork(client, name), name)
 	if !ok {
 		return nil
 	}

@@ -34,6 +34,9 @@ type Service struct {
 	// the tasks.
 	VIP   netip.Addr
 	Tasks []Task
+	// PartialRank is 0 if all replicas are on this network. Otherwise it is the network's place among those of the
+	// service, from 1. Networks that the service is leaving come last.
+	PartialRank int
 }
 
 // Task is one replica that may get connections.
@@ -60,6 +63,8 @@ type index struct {
 	zones   map[string]*zone // by network id
 	clients map[netip.Addr]Client
 	listen  map[netip.Addr]string // network id
+	// services is computed for the first client with several networks.
+	services func() map[serviceName]*Service
 }
 
 // zone has the names of one network, in lower case.
@@ -80,6 +85,7 @@ func newIndex(t Table) *index {
 		z.fill = sync.OnceFunc(func() { z.addServices(n.Services) })
 		x.zones[n.ID], x.listen[n.Listen] = z, n.ID
 	}
+	x.services = sync.OnceValue(func() map[serviceName]*Service { return servicesByName(t.Networks) })
 	return x
 }
 

@@ -30,7 +30,7 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 		})
 	}
 	for _, s := range services {
-		for _, n := range s.Networks {
+		for rank, n := range s.Networks {
 			i, ok := index[n.NetworkID]
 			if !ok {
 				continue
@@ -41,6 +41,8 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 			for _, b := range s.Backends {
 				if addr := addrOn(b, n.NetworkID); addr.IsValid() && !b.Draining {
 					service.Tasks = append(service.Tasks, names.Task{Names: b.Names, Addr: addr, Lacks: lacks(&b, n)})
+				} else if !b.Draining {
+					service.PartialRank = rank + 1
 				}
 			}
 			t.Networks[i].Services = append(t.Networks[i].Services, service)
