@@ -18,6 +18,7 @@
 //	raft/             a manager's encrypted log and snapshots: see package raftstore
 //	raft.key          the data keys, which encrypt the above and the certificate's key: see package datakeys
 //	raft.former/      the log that the latest recovery has replaced
+//	manager.former/   the files of a manager that has followed a recovery by itself
 //	recovery/         files of an interrupted recovery, which the next start completes: see package recovery
 //	agent/            the tasks of this machine: see package agent
 //	daemon.lock       locked while a daemon uses the directory

@@ -16,12 +16,17 @@ import (
 // A cluster may have been recovered on one of its workers while its managers were away. A recovered cluster contacts
 // nobody, so a manager that returns asks the nodes that it knows. It must not follow a backup that somebody tries out
 // beside a working cluster. A working cluster marks such a node as down, and nodes that were down are not asked.
+// A manager also stays if its log shows that its cluster has worked after the recovery.
 
 const (
 	// searchPause is the pause between two rounds of questions. It is longer than an election.
 	searchPause = 3 * time.Second
+	// retrySearchPause is the pause after a failed attempt to follow, which may have restarted the manager.
+	retrySearchPause = 15 * time.Second
 	// returnTime is how long a manager counts as just returned.
 	returnTime = 2 * time.Minute
+	// clockSkew is how far the clocks of two nodes are expected to differ.
+	clockSkew = time.Second
 	// searchWidth is how many nodes are asked at a time.
 	searchWidth = 32
 )
@@ -34,11 +39,15 @@ type recoverySearch struct {
 	opened  time.Time // when the manager started
 	// lost says that the manager has no leader, or that another manager has told it that it was removed.
 	lost bool
+	// removed says that the manager has ended, so it has no log to lose.
+	removed bool
 }
 
 func (lm *localManager) recoverySearch(lost bool) *recoverySearch {
 	epoch, _ := lm.store.Epoch()
-	return &recoverySearch{lm.store.Snapshot(), lm.store.Members(), epoch, lm.opened, lost}
+	return &recoverySearch{
+		snap: lm.store.Snapshot(), members: lm.store.Members(), epoch: epoch, opened: lm.opened, lost: lost,
+	}
 }
 
 // candidates returns the addresses at which the cluster may have been recovered, by node id. Workers do not report a
@@ -62,25 +71,49 @@ func (s *recoverySearch) candidates(port string, now time.Time) map[string]strin
 
 // follows reports whether the manager gives up its cluster for the one with that epoch.
 func (s *recoverySearch) follows(epoch uint64) bool {
-	return epoch > s.epoch && (s.lost || cluster.EpochTime(epoch).Before(s.opened))
+	recovered := cluster.EpochTime(epoch)
+	return epoch > s.epoch && (s.lost || recovered.Before(s.opened)) && (s.removed || !s.workedAfter(recovered))
+}
+
+// workedAfter reports whether the manager's cluster has changed a node, a service or a task after the recovery. What
+// it does around this manager's return does not count: the other managers may have returned a little earlier.
+func (s *recoverySearch) workedAfter(recovered time.Time) (worked bool) {
+	note := func(m swarm.Meta) {
+		for _, at := range []time.Time{m.CreatedAt, m.UpdatedAt} {
+			onReturn := recovered.Before(s.opened) && at.Sub(s.opened).Abs() < returnTime
+			worked = worked || at.After(recovered.Add(clockSkew)) && !onReturn
+		}
+	}
+	for n := range s.snap.Nodes() {
+		note(n.Meta)
+	}
+	for svc := range s.snap.Services() {
+		note(svc.Meta)
+	}
+	for t := range s.snap.Tasks() {
+		note(t.Meta)
+	}
+	return worked
 }
 
 // followRecoveries makes a worker of this manager when it finds that its cluster was recovered without it. It returns
 // when ctx ends.
 func (n *Node) followRecoveries(ctx context.Context) {
-	for {
+	for pause := searchPause; ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(searchPause):
+		case <-time.After(pause):
 		}
+		pause = searchPause
 		m := n.current()
 		if m == nil || m.locked {
 			continue
 		}
 		if addr := m.findRecovery(ctx); addr != "" && n.current() == m {
-			if err := n.Rejoin(ctx, addr); err != nil && ctx.Err() == nil {
+			if err := n.rejoin(ctx, m, addr, true); err != nil && ctx.Err() == nil {
 				n.cfg.Logger.Warn("join recovered cluster failed", "addr", addr, "err", err)
+				pause = retrySearchPause
 			}
 		}
 	}

@@ -34,6 +34,7 @@ func TestReturningManagerFindsTheRecoveredCluster(t *testing.T) {
 			awaitSession(t, c.leader(), worker)
 			write(t, first, "kept")
 			data := backUp(t, first, key)
+			write(t, first, "later")
 			for i := range managers {
 				c.stop(i)
 			}
@@ -41,6 +42,21 @@ func TestReturningManagerFindsTheRecoveredCluster(t *testing.T) {
 			_, err := worker.Recover(t.Context(), req, bytes.NewReader(data))
 			must(t, err)
 			awaitWorkerAfterRecovery(t, worker, c.restart(0))
+
+			// What the backup lacks comes back by the steps in docs/recovery.md.
+			c.stop(managers)
+			c.stop(0)
+			dir := first.cfg.StateDir
+			for _, name := range []string{"raft", "raft.key", "certificates", "state.json"} {
+				must(t, os.RemoveAll(filepath.Join(dir, name)))
+				must(t, os.Rename(filepath.Join(dir, "manager.former", name), filepath.Join(dir, name)))
+			}
+			first = c.restart(0)
+			_, err = first.Recover(t.Context(), backup.RecoverRequest{Force: true}, nil)
+			must(t, err)
+			if snapshot(t, first).Config("later") == nil {
+				t.Error("the config that is newer than the backup is lost")
+			}
 		})
 	}
 }
@@ -72,6 +88,8 @@ func TestWorkingClusterIgnoresATrialOfItsBackup(t *testing.T) {
 		{"return without a quorum", ready, -time.Hour, -2 * time.Hour, time.Second, true, true},
 		{"return with a quorum", down, -time.Hour, 5 * time.Second, time.Minute, false, true},
 		{"manager that was cut off", ready, time.Hour, 0, 2 * time.Hour, true, true},
+		{"cluster that worked on, then lost its quorum", ready, time.Hour, 2 * time.Hour, 3 * time.Hour, true, false},
+		{"cluster that worked on, then restarted", ready, -2 * time.Hour, -time.Hour, time.Second, true, false},
 		{"trial", down, time.Hour, time.Hour, time.Hour, false, false},
 		{"trial soon after a start", down, time.Second, 5 * time.Second, time.Minute, false, false},
 		{"restart during a trial", down, -time.Hour, -time.Hour, time.Second, true, false},

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/httperr"
+	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
@@ -33,7 +35,11 @@ var (
 //
 // A manager becomes a worker if the cluster at that address is a later recovery of its own cluster.
 func (n *Node) Rejoin(ctx context.Context, addr string) error {
-	m := n.current()
+	return n.rejoin(ctx, n.current(), addr, false)
+}
+
+// rejoin is Rejoin for the membership m. If keep is set, a manager that becomes a worker keeps a copy of its data.
+func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool) error {
 	switch {
 	case m == nil:
 		return httperr.Unavailable(httperr.NotInSwarm)
@@ -47,7 +53,7 @@ func (n *Node) Rejoin(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
 	if lm := m.manager(); lm != nil {
-		if m, err = n.rejoinManager(ctx, m, lm, addr); err != nil {
+		if m, err = n.rejoinManager(ctx, m, lm, addr, keep); err != nil {
 			return err
 		}
 	}
@@ -74,7 +80,9 @@ func (n *Node) Rejoin(ctx context.Context, addr string) error {
 // rejoinManager compares the epoch of the cluster at addr with that of this manager's cluster. If it is the same
 // cluster, the managers get to know each other. If it is a later recovery, this manager ends, and rejoinManager
 // returns the membership that continues as a worker.
-func (n *Node) rejoinManager(ctx context.Context, m *membership, lm *localManager, addr string) (*membership, error) {
+func (n *Node) rejoinManager(
+	ctx context.Context, m *membership, lm *localManager, addr string, keep bool,
+) (*membership, error) {
 	epoch, err := n.askEpoch(ctx, "", addr)
 	if err != nil {
 		return nil, httperr.Unavailable("ask the manager at %s for its cluster: %v", addr, explainUntrusted(err))
@@ -96,6 +104,12 @@ func (n *Node) rejoinManager(ctx context.Context, m *membership, lm *localManage
 	<-m.done
 	n.cfg.Logger.Warn("cluster was recovered elsewhere; stepping down",
 		"addr", addr, "recovered", cluster.EpochTime(epoch))
+	if keep {
+		if err := recovery.KeepManager(n.cfg.StateDir); err != nil {
+			return nil, errors.Join(err, m.close(), n.startAgain())
+		}
+		n.cfg.Logger.Warn("former manager's data kept", "dir", filepath.Join(n.cfg.StateDir, recovery.FormerManagerDir))
+	}
 	// The epoch is saved first: from now on this node does not follow the former managers. The present ones issue its
 	// certificate as a worker.
 	err = m.updateState(func(s *statedir.State) {

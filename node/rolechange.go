@@ -77,7 +77,9 @@ func (m machine) Open(answer *protocol.JoinResponse) (*localManager, error) {
 
 func (m machine) Removed(lm *localManager) {
 	m.saveRemovalEpoch(lm)
-	m.removed.Store(lm.recoverySearch(true))
+	search := lm.recoverySearch(true)
+	search.removed = true
+	m.removed.Store(search)
 }
 
 // Retire deletes what only a manager needs: the replica and the data keys. A worker's certificate does without them.

@@ -22,7 +22,9 @@ const (
 )
 
 // Names returns what recoveries leave in the state directory.
-func Names() []string { return []string{statedir.RaftDir + formerSuffix, readyDir, newDir} }
+func Names() []string {
+	return []string{statedir.RaftDir + formerSuffix, FormerManagerDir, readyDir, newDir}
+}
 
 // replacedNames are the files and directories that a recovery may replace, in this order. Package identity keeps its
 // files in certificates.

@@ -1,0 +1,47 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/miniswarm/miniswarm/node/internal/statedir"
+)
+
+// FormerManagerDir has the files of a manager that has followed a recovery by itself.
+const FormerManagerDir = "manager.former"
+
+// KeepManager saves all that this machine's manager needs to start again, because its log may be newer than the backup
+// that was recovered. The manager must have ended. Only the latest copy is kept.
+func KeepManager(stateDir string) error {
+	dir := filepath.Join(stateDir, FormerManagerDir)
+	err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700), statedir.SyncParent(dir))
+	for _, name := range append([]string{statedir.DataKeysFile}, replacedNames...) {
+		if err == nil {
+			err = linkTree(stateDir, dir, name)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("keep a copy of this manager's data: %w", err)
+	}
+	return nil
+}
+
+// linkTree copies a file or directory with hard links, which need no disk space. That is safe, because the originals
+// are only replaced or deleted afterwards.
+func linkTree(from, to, name string) error {
+	return fs.WalkDir(os.DirFS(from), name, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		target := filepath.Join(to, path)
+		if entry.IsDir() {
+			err = os.Mkdir(target, 0o700)
+		} else {
+			err = os.Link(filepath.Join(from, path), target)
+		}
+		return errors.Join(err, statedir.SyncParent(target))
+	})
+}
