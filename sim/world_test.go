@@ -208,7 +208,7 @@ func (w *world) build(size *rand.Rand, o options) error {
 	w.rolesChange = size.IntN(4) == 0 || w.bugs.forged != "" || *members
 	workers := 2
 	if o.overload != nil {
-		workers, w.rolesChange = 4, false
+		workers, w.rolesChange = 10-w.managers, false // smaller clusters have no rule for a mass silence
 	}
 	var err error
 	if w.ca, err = identity.NewCA(identity.CAConfig{}); err != nil {

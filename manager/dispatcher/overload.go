@@ -11,8 +11,9 @@ import (
 // overloaded leader or network, that work silences more nodes. This file has the rules that prevent it.
 
 const (
-	// A mass silence is one of more than a third of the nodes, and of at least minMassSilence nodes.
-	minMassSilence = 3
+	// A mass silence is one of more than a third of the nodes, in a cluster with at least minMassCluster ready ones.
+	// A smaller cluster cannot overload its leader, and several of its machines may well fail together.
+	minMassCluster = 10
 	// massSilenceFactor multiplies the silence that makes a node Down during a mass silence. The wait is bounded,
 	// because a whole zone may really have failed.
 	massSilenceFactor = 10
@@ -40,6 +41,7 @@ type overload struct {
 	lag      time.Duration // the greatest recent delay of a timer
 	lagAt    time.Time
 	massSeen time.Time // when a mass silence was last seen
+	small    bool      // fewer than minMassCluster nodes are ready
 }
 
 // observeLag records how late a timer has fired.
@@ -51,7 +53,8 @@ func (o *overload) observeLag(now time.Time, lag time.Duration) {
 
 // observeSilence records how many of the ready nodes are silent. It reports whether a mass silence has begun.
 func (o *overload) observeSilence(now time.Time, silent, ready int, t timing) (begun bool) {
-	if silent < minMassSilence || 3*silent <= ready {
+	o.small = ready < minMassCluster
+	if o.small || 3*silent <= ready {
 		return false
 	}
 	begun = !o.massSilence(now, t)
@@ -68,7 +71,7 @@ func (o *overload) observeArrivals(now time.Time, sessions uint64) {
 
 // massSilence reports whether many nodes are silent, or were so recently that the last ones are still returning.
 func (o *overload) massSilence(now time.Time, t timing) bool {
-	return now.Sub(o.massSeen) <= t.downAfter()
+	return !o.small && now.Sub(o.massSeen) <= t.downAfter()
 }
 
 // downAfter returns the silence after which a node is Down, unless there is a mass silence.

@@ -48,28 +48,31 @@ func TestManyChangesWakeSessionsOnce(t *testing.T) {
 }
 
 func TestMassSilenceDelaysDown(t *testing.T) {
-	for silent, after := range map[int]time.Duration{3: 3 * time.Second, 4: 30 * time.Second} {
+	for c, after := range map[struct{ silent, nodes int }]time.Duration{
+		{2, 3}: 3 * time.Second, {3, 5}: 3 * time.Second, {6, 7}: 3 * time.Second, {8, 9}: 3 * time.Second,
+		{4, 10}: 30 * time.Second, {4, 12}: 3 * time.Second,
+	} {
 		inWorld(t, func(w *world) {
-			for _, a := range w.connectMany(9)[:silent] {
+			for _, a := range w.connectMany(c.nodes)[:c.silent] {
 				a.close()
 			}
 			time.Sleep(after - 300*time.Millisecond)
-			w.wantDown(fmt.Sprint("before ", after), 0)
+			w.wantDown(fmt.Sprint(c, " before ", after), 0)
 			time.Sleep(600 * time.Millisecond)
-			w.wantDown(fmt.Sprint("after ", after), uint64(silent))
+			w.wantDown(fmt.Sprint(c, " after ", after), uint64(c.silent))
 		})
 	}
 }
 
 func TestLastNodesOfAMassSilenceMayReturn(t *testing.T) {
 	inWorld(t, func(w *world) {
-		for _, a := range w.connectMany(4) {
+		for _, a := range w.connectMany(minMassCluster)[:5] {
 			a.close()
 		}
 		time.Sleep(10 * time.Second)
-		for i := range 3 {
+		for i := range 4 {
 			w.connect(fmt.Sprint("many", i))
-			time.Sleep(time.Second)
+			time.Sleep(800 * time.Millisecond)
 		}
 		w.wantDown("while nodes return", 0)
 		time.Sleep(2 * time.Second)
@@ -86,6 +89,17 @@ func TestMassArrivalDelaysDown(t *testing.T) {
 		w.wantDown("soon after many sessions began", 0)
 		time.Sleep(time.Second)
 		w.wantDown("later", 1)
+	})
+}
+
+func TestFlappingNodeDoesNotDelayDownInASmallCluster(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.connect("n1").close()
+		for range 4 * 2 * massArrival {
+			w.connect("n2").close()
+			time.Sleep(time.Second / (2 * massArrival))
+		}
+		w.wantDown("after 4 s", 1)
 	})
 }
 
