@@ -12,6 +12,10 @@ const pausePerSession = 100 * time.Microsecond
 // busyPauses is for how many pauses after an update more changes are expected.
 const busyPauses = 5
 
+// arrivalPauses is how many more pauses an update waits if it only adds nodes. Every node is told of every arrival.
+// While thousands arrive, an update after each pause would take the time that their sessions need to begin.
+const arrivalPauses = 4
+
 // meshPause returns the least time between two updates of the routing table. Small clusters have no pause.
 func meshPause(sessions int) time.Duration {
 	return (time.Duration(sessions) * pausePerSession).Truncate(time.Millisecond)
@@ -35,6 +39,7 @@ func (d *Dispatcher) publishMeshes(ctx context.Context) error {
 			case <-ctx.Done():
 			case <-paused:
 			}
+			d.gatherArrivals(ctx, pause)
 		}
 		if woken := d.publishMesh(); woken > 0 {
 			published, pause = time.Now(), meshPause(woken)
@@ -52,6 +57,23 @@ func (d *Dispatcher) gatherChanges(pause time.Duration) {
 			return
 		case <-limit:
 			return
+		}
+	}
+}
+
+// gatherArrivals waits while all changes are arrivals of nodes. Other changes still wait for one pause at most.
+func (d *Dispatcher) gatherArrivals(ctx context.Context, pause time.Duration) {
+	for range arrivalPauses {
+		d.mu.Lock()
+		wait := d.mesh.onlyArrivals()
+		d.mu.Unlock()
+		if !wait {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
 		}
 	}
 }

@@ -61,6 +61,16 @@ func (m *meshTable) marked() int {
 	return len(m.changedNodes) + len(m.changedServices) + len(m.changedTasks)
 }
 
+// onlyArrivals reports whether nodes that join or return are marked, and nothing else.
+func (m *meshTable) onlyArrivals() bool {
+	for id := range m.changedNodes {
+		if p := m.current.Peer(id); p != nil && !p.Down {
+			return false
+		}
+	}
+	return len(m.changedNodes) > 0 && len(m.changedNodes) == m.marked()
+}
+
 // observe marks the object of an event.
 func (m *meshTable) observe(ev cluster.Event) {
 	switch ev.Kind {
@@ -178,9 +188,10 @@ func (m *meshTable) readService(id string, snap *cluster.Snapshot) {
 }
 
 // peer returns the entry of a node, or nil. A node without a data plane has no entry: it may share its address with
-// another node on the same machine, and the connections of that node must not be attributed to it.
+// another node on the same machine, and the connections of that node must not be attributed to it. Nor has a
+// node before its first session: it has no address yet, so agents would ignore the entry.
 func (m *meshTable) peer(n *cluster.Node) *protocol.Peer {
-	if n == nil || n.NoDataPlane {
+	if n == nil || n.NoDataPlane || n.DataAddr == "" && n.Status.State == swarm.NodeStateUnknown {
 		return nil
 	}
 	p := &protocol.Peer{NodeID: n.ID, Addr: n.DataAddr, Down: n.Status.State == swarm.NodeStateDown}

@@ -47,6 +47,36 @@ func TestManyChangesWakeSessionsOnce(t *testing.T) {
 	})
 }
 
+func TestArrivalsShareUpdates(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, pause := w.connectMany(20)[0], meshPause(20)
+		time.Sleep(100 * time.Millisecond)
+		a.takeUpdates()
+		want := func(when string, after time.Duration, updates int) {
+			t.Helper()
+			time.Sleep(after)
+			if got := len(a.takeUpdates()); got != updates {
+				t.Errorf("%s: %d updates, want %d", when, got, updates)
+			}
+		}
+		for _, id := range []string{"a", "b", "c"} {
+			n := node(id)
+			n.DataAddr = ""
+			w.commit(cluster.CreateOf(n))
+		}
+		want("nodes without a session", 0, 0)
+		w.connect("a")
+		want("the first arrival", 0, 1)
+		w.connect("b")
+		want("soon after the second arrival", arrivalPauses*pause, 0)
+		want("later", pause, 1)
+		w.connect("c")
+		want("soon after the third arrival", pause, 0)
+		w.run("t", "many0")
+		want("a new replica", pause, 1)
+	})
+}
+
 func TestMassSilenceDelaysDown(t *testing.T) {
 	for c, after := range map[struct{ silent, nodes int }]time.Duration{
 		{2, 3}: 3 * time.Second, {3, 5}: 3 * time.Second, {6, 7}: 3 * time.Second, {8, 9}: 3 * time.Second,
