@@ -121,7 +121,7 @@ type Agent struct {
 	noSession logthrottle.Failure
 	// descriptionChanges counts the calls of Redescribe.
 	descriptionChanges atomic.Uint64
-	// reconnectWindow is the ReconnectWindow of the last leader's welcome.
+	// reconnectWindow is the ReconnectWindow of the last leader's welcome, or follows from a busy leader's refusal.
 	reconnectWindow atomic.Int64
 	// next is the connection that a session has opened for its successor, or nil.
 	next atomic.Pointer[leaderConn]

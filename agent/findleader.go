@@ -71,6 +71,10 @@ func (a *Agent) runSessions(ctx context.Context) error {
 		if !hadSession && loggedRefusal == "" {
 			wait -= time.Since(began) // an attempt that has timed out was pause enough
 		}
+		if after := leaderconn.RetryAfter(err); after > 0 {
+			a.reconnectWindow.Store(int64(2 * after)) // later attempts may time out without an answer
+			wait = after + rand.N(after)
+		}
 		if !pauseFor(ctx, max(wait, a.reconnectDelay())) {
 			return context.Cause(ctx)
 		}

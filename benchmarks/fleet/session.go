@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,6 +35,7 @@ type agent struct {
 	tls    *tls.Config
 	hello  protocol.Hello
 	window time.Duration // the leader's ReconnectWindow; only run uses it
+	retry  time.Duration // the Retry-After of the last attempt; only run uses it
 	table  atomic.Pointer[table]
 	off    atomic.Bool // the node has no power: it sends nothing, and closes no connection
 
@@ -57,10 +59,18 @@ type session struct {
 // run holds one session after the other until ctx ends.
 func (a *agent) run(ctx context.Context) {
 	for pause := minReconnect; ctx.Err() == nil; pause = min(2*pause, maxReconnect) {
-		if !a.off.Load() && a.serve(ctx) {
+		began := time.Now()
+		wait := pause/2 + rand.N(pause/2)
+		switch {
+		case !a.off.Load() && a.serve(ctx):
 			pause = minReconnect
+			wait = pause/2 + rand.N(pause/2)
+		case a.retry > 0:
+			wait, a.window, a.retry = a.retry+rand.N(a.retry), 2*a.retry, 0
+		default:
+			wait -= time.Since(began)
 		}
-		sleep(ctx, max(pause/2+rand.N(pause/2), rand.N(a.window+1)))
+		sleep(ctx, max(wait, rand.N(a.window+1)))
 	}
 }
 
@@ -104,6 +114,8 @@ func (a *agent) connect(ctx context.Context) (*session, *bufio.Reader, error) {
 		return nil, nil, err
 	}
 	if resp.StatusCode != http.StatusSwitchingProtocols {
+		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
+		a.retry = time.Duration(seconds) * time.Second
 		return nil, nil, errors.New(resp.Status)
 	}
 	_ = conn.SetReadDeadline(time.Now().Add(welcomeLimit))

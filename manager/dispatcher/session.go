@@ -99,6 +99,9 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 	defer d.endServing(s)
 	var err error
 	if s.started, err = d.admit(ctx, nodeID); err != nil {
+		// An agent that has had no session does not know how large the cluster is, and each attempt costs a handshake.
+		wait := (d.currentTiming().reconnectWindow() / 2).Round(time.Second)
+		w.Header().Set("Retry-After", fmt.Sprint(wait.Seconds()))
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}

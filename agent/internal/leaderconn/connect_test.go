@@ -85,3 +85,18 @@ func findNewLeader(t *testing.T, refusal string) {
 		}
 	})
 }
+
+func TestBusyLeaderNamesAPause(t *testing.T) {
+	for header, want := range map[string]time.Duration{"": 0, "-1": 0, "3": 3 * time.Second, "999": 10 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			dial := func(context.Context, string) (net.Conn, error) {
+				return manager(func() string {
+					return "HTTP/1.1 503 Busy\r\nContent-Length: 0\r\nRetry-After: " + header + "\r\n\r\n"
+				}), nil
+			}
+			if _, _, err := Connect(t.Context(), dial, []string{"a"}, 0); RetryAfter(err) != want {
+				t.Errorf("Retry-After %q: pause of %s, want %s (%v)", header, RetryAfter(err), want, err)
+			}
+		})
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"syscall"
+	"time"
 )
 
 // NotLeaderError is the answer of a manager that is not the leader.
@@ -20,7 +21,10 @@ func (e *NotLeaderError) Error() string {
 }
 
 // unavailableError is the answer of a manager that cannot accept sessions at the moment.
-type unavailableError struct{ error }
+type unavailableError struct {
+	error
+	retryAfter time.Duration
+}
 
 func (e *unavailableError) Unwrap() error { return e.error }
 
@@ -46,6 +50,16 @@ func ManagerErrors(err error) map[string]error {
 		}
 	}
 	return all
+}
+
+// RetryAfter returns the pause that a busy leader has asked for in an error of [Connect], or 0.
+func RetryAfter(err error) (pause time.Duration) {
+	for _, err := range ManagerErrors(err) {
+		if u, ok := errors.AsType[*unavailableError](err); ok {
+			pause = max(pause, u.retryAfter)
+		}
+	}
+	return pause
 }
 
 // mayKnowLeaderSoon reports whether the manager that answered with err should be asked again: it has no leader yet,

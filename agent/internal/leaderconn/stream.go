@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,6 +21,8 @@ const (
 	Timeout = 3 * time.Second
 	// MaxErrorBody limits how much of a manager's error response is read.
 	MaxErrorBody = 4 << 10
+	// maxRetrySeconds limits the pause that a manager may ask for.
+	maxRetrySeconds = 10
 )
 
 // DialFunc opens a connection to a manager's cluster port.
@@ -86,7 +89,8 @@ func upgrade(conn net.Conn, addr, path string) (*Stream, error) {
 	reason := cmp.Or(strings.TrimSpace(string(text)), resp.Status)
 	err = fmt.Errorf("manager %s refuses a session: %s", addr, reason)
 	if resp.StatusCode == http.StatusServiceUnavailable {
-		return nil, &unavailableError{err}
+		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
+		return nil, &unavailableError{err, time.Duration(min(max(seconds, 0), maxRetrySeconds)) * time.Second}
 	}
 	return nil, err
 }
