@@ -38,7 +38,7 @@ func settingsFlags() []cli.Flag {
 		&cli.DurationFlag{
 			Name:  "dispatcher-heartbeat",
 			Value: time.Second,
-			Usage: "Heartbeat interval; a node is Down after three missed heartbeats",
+			Usage: "Heartbeat period; a silent node is Down after three periods, later in a large or overloaded cluster",
 		},
 		&cli.Uint64Flag{Name: "max-snapshots", Usage: "Number of old Raft snapshots to keep"},
 		&cli.Uint64Flag{Name: "snapshot-interval", Value: 10000, Usage: "Number of log entries between Raft snapshots"},
