@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -44,6 +45,8 @@ func (c controlAPI) Read(ctx context.Context) (*cluster.Snapshot, error) {
 	}
 	return c.p.store.Read(ctx)
 }
+
+func (c controlAPI) Stale() (*cluster.Snapshot, time.Duration, bool) { return c.p.store.Stale() }
 
 func (c controlAPI) Update(ctx context.Context, fn func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error) {
 	return c.p.store.Update(ctx, fn)
