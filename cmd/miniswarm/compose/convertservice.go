@@ -47,7 +47,14 @@ func (c *service) fail(at place, format string, args ...any) {
 // decodeService returns a service of the model in compose-go's type.
 func decodeService(raw map[string]any) (*model.ServiceConfig, error) {
 	raw = maps.Clone(raw)
-	delete(raw, "pre_start") // ignored, and its values do not have their types
+	maps.DeleteFunc(raw, func(key string, _ any) bool { return isIgnored("services.*." + key) })
+	for _, key := range shortLists {
+		if _, isList := raw[key].([]any); raw[key] == "" {
+			delete(raw, key)
+		} else if !isList && raw[key] != nil {
+			raw[key] = []any{fmt.Sprint(raw[key])}
+		}
+	}
 	for _, key := range []string{"command", "entrypoint"} {
 		// Compose refuses a command with brackets outside of quotes; docker stack deploy takes it.
 		if text, ok := raw[key].(string); ok && new(model.ShellCommand).DecodeMapstructure(text) != nil {
@@ -115,7 +122,7 @@ func (c *service) check() {
 		}
 	}
 	switch _, err := reference.ParseAnyReference(c.Image); {
-	case c.Image == "" && c.Build != nil:
+	case c.Image == "" && c.raw["build"] != nil:
 		c.fail(c.at(), "no image specified: build the image, push it to a registry, and add the key image")
 	case c.Image == "":
 		c.fail(c.at("image"), "service %s: no image specified", c.Name)
@@ -124,11 +131,13 @@ func (c *service) check() {
 	}
 }
 
+// command splits a text as docker stack deploy does. Compose would drop the end of "get http://host/?a=1&b=2".
 func (c *service) command(key string, words []string) types.ShellCommand {
 	if text, ok := c.raw[key].(string); ok {
 		if other, err := shlex.Split(text); err == nil && !slices.Equal(other, words) {
-			c.stack.note(c.at(key), "docker stack deploy splits this text differently: as in Compose, it ends at "+
-				"the first ; & | < or > outside of quotes, and # begins no comment; write it as a list")
+			c.stack.note(c.at(key), "split as by docker stack deploy, not as by Compose: ; & | < and > are passed to "+
+				"the program, and # begins a comment; write a list, or use sh -c")
+			return other
 		}
 	}
 	return words

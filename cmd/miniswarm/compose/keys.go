@@ -213,3 +213,7 @@ var keysByPath = func() map[string]*Key {
 	}
 	return m
 }()
+
+func isIgnored(path string) bool {
+	return keysByPath[path] != nil && keysByPath[path].Support == Ignored
+}

@@ -96,7 +96,7 @@ func Load(opts Options) (*Stack, error) {
 		return nil, err
 	}
 	files, err := s.scanFiles()
-	if err != nil {
+	if err := cmp.Or(s.checkDotEnv(), err); err != nil {
 		return nil, err
 	}
 	if s.model, err = s.merge(files, s.env); err != nil {
@@ -104,6 +104,9 @@ func Load(opts Options) (*Stack, error) {
 	}
 	// With its variables left in, a value need not have its type. Then Config is incomplete.
 	if err := s.convert(); err != nil && !opts.SkipInterpolation {
+		return nil, err
+	}
+	if err := s.checkDotEnv(); err != nil { // an env_file may have asked for a variable
 		return nil, err
 	}
 	slices.SortStableFunc(s.Notes, func(a, b Note) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
@@ -124,7 +127,7 @@ func (s *Stack) merge(files []model.ConfigFile, env map[string]string) (merged m
 		// compose-go compares every value with each of these paths, so it gets only those that have a text.
 		o.Interpolate.TypeCastMapping = maps.Clone(o.Interpolate.TypeCastMapping)
 		maps.DeleteFunc(o.Interpolate.TypeCastMapping, func(p tree.Path, _ interpolation.Cast) bool {
-			return !s.hasText[string(p)]
+			return !s.hasText[string(p)] || isIgnored(string(p))
 		})
 	})
 }

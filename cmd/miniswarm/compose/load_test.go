@@ -50,8 +50,8 @@ const web = "services:\n  web:\n    image: a\n"
 func TestMistakesNameTheirPlace(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{
-		"quote.env": "A=1\nB=\"secret\nC=3\n", "latin.env": "# caf\xe9\nA=caf\xe9\n", "brace.env": "\nA=x${\n",
-		"name.env": "A$=secret", "base.yml": "services:\n  base:\n    mem_limit: lots\n",
+		"quote.env": "A=1\nB=\"secret\nC=3\n", "latin.env": "# caf\xe9\nA=caf\xe9\n", "brace.env": "B='1'\nA=x${\n",
+		"name.env": "A$=secret\nB='1'", "base.yml": "services:\n  base:\n    mem_limit: lots\n",
 		"loop.yml": "include: [loop.yml]",
 	} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
@@ -135,13 +135,26 @@ func TestEncodingsAndLineEnds(t *testing.T) {
 
 func TestNameOfTheStack(t *testing.T) {
 	for _, c := range []struct{ argument, variable, key, name, value string }{
-		{"", "", "", "", "myshop"}, {"", "", "key", "key", "key"}, {"", "var", "key", "var", "var"},
-		{"Arg", "", "key", "Arg", "Arg"}, {"arg", "var", "", "arg", "var"},
+		{"", "", "", "", "myshop"}, {"", "", "key", "key", "key"}, {"", "var", "key", "key", "var"},
+		{"Arg", "", "key", "Arg", "Arg"}, {"arg", "var", "", "arg", "var"}, {"", "var", "", "var", "var"},
 	} {
 		opts := fileWith(web + "    user: $COMPOSE_PROJECT_NAME\nname: " + c.key)
 		opts.Dir, opts.Name, opts.Environment = "/My Shop", c.argument, map[string]string{projectName: c.variable}
 		if s := mustLoad(t, opts); s.Name != c.name || s.Config.Services[0].User != c.value {
 			t.Errorf("%+v: name %q, variable %q", c, s.Name, s.Config.Services[0].User)
+		}
+	}
+}
+
+func TestBrokenDotEnvMattersOnlyForVariables(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile(".env", []byte("source venv/bin/activate\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	mustLoad(t, fileWith(web))
+	for _, line := range []string{"user: $A", "user: ${A:?}", "environment: [A]", "profiles: [a]"} {
+		if _, err := Load(fileWith(web + "    " + line)); err == nil || !strings.HasPrefix(err.Error(), ".env:1:") {
+			t.Errorf("%s: %v", line, err)
 		}
 	}
 }

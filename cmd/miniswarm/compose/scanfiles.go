@@ -85,10 +85,26 @@ func (d *document) scanAll() error {
 	if err := d.scan(own, composeSchema().Properties["include"], []string{"include"}, "include"); err != nil {
 		return err
 	}
+	declaredBy, overlap := make(map[string]string), false // the item, by service
 	for _, item := range entries(include) {
+		before := len(d.stack.documents)
 		if err := d.scanIncluded(item); err != nil {
 			return err
 		}
+		for _, included := range d.stack.documents[before:] {
+			for name := range included.services {
+				if included.isScanned { // not just extended
+					overlap = overlap || cmp.Or(declaredBy[name], item.key) != item.key
+					declaredBy[name] = item.key
+				}
+			}
+		}
+	}
+	if overlap && d.parent == nil { // compose-go lets the earlier item win
+		slices.Reverse(include.Content)
+		d.changed = true
+		d.stack.note(place{file: d.name, line: include.Line, path: "include"},
+			"several files declare one service; the later file wins, in Compose the earlier one")
 	}
 	d.isIncluding = false
 	return d.scan(entry{line: d.root.Line, value: d.root}, composeSchema(), nil, "")
@@ -111,7 +127,7 @@ func (d *document) scanIncluded(item entry) error {
 	for _, e := range items(get(item.value, "env_file")) {
 		envFiles = append(envFiles, d.path(e.value))
 	}
-	env, err := d.stack.projectVariables(dir, envFiles, d.env)
+	env, err := d.stack.projectVariables(dir, envFiles, formatOfInclude, d.env)
 	if err != nil {
 		return withPlace(err, at)
 	}

@@ -52,6 +52,12 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	if isNull(n) && pattern != "services" && !strings.HasSuffix(pattern, "[]") { // a key without a value is as none
 		return nil
 	}
+	if n.Kind == yaml.ScalarNode && isShortList(pattern) { // decodeService makes the list
+		return nil
+	}
+	if n.Kind == yaml.ScalarNode && pattern == "services.*.gpus" && at.value != "all" && !s.opts.SkipInterpolation {
+		return at.error("an included or extended file needs Compose's form: all, [{count: 2}] or [{device_ids: [ID]}]")
+	}
 	r, allowed := r.forType(typeOf(n))
 	switch {
 	case r == nil && n.Kind == yaml.MappingNode && slices.Equal(allowed, []string{"a string"}):
@@ -97,6 +103,14 @@ func (d *document) scanEntries(n *yaml.Node, at place, r *rule, path []string, p
 	return nil
 }
 
+// shortLists are the lists of a service for which miniswarm also takes a single value.
+var shortLists = []string{"profiles", "group_add", "dns_opt"}
+
+func isShortList(pattern string) bool {
+	key, ok := strings.CutPrefix(pattern, "services.*.")
+	return ok && slices.Contains(shortLists, key)
+}
+
 // expandShortForm completes the short forms that miniswarm takes and compose-go refuses.
 func (d *document) expandShortForm(n *yaml.Node, value, pattern string) {
 	var item any = value
@@ -109,7 +123,7 @@ func (d *document) expandShortForm(n *yaml.Node, value, pattern string) {
 		return
 	case n.Kind != yaml.ScalarNode || isNull(n):
 		return
-	case pattern == "services.*.profiles" || pattern == "services.*.group_add" || pattern == "services.*.dns_opt":
+	case isShortList(pattern):
 	case pattern != "services.*.gpus" || n.Value == "all":
 		return
 	case hasIDs || strings.ContainsAny(value, ",-"):

@@ -14,16 +14,18 @@ import (
 type Stack struct {
 	// Config is the input of Docker's deployment.
 	Config *types.Config
-	// Name is Options.Name, or else COMPOSE_PROJECT_NAME, or else the value of the top-level key name, or "".
+	// Name is Options.Name, or else the value of the top-level key name, or else COMPOSE_PROJECT_NAME, or "".
 	Name string
 	// Notes are sorted by file and line.
 	Notes []Note
 	// Depends has the dependencies of each service. The keys are the names of services in the files.
 	Depends map[string][]Dependency
 
-	opts       Options
-	env        map[string]string
-	fromDotEnv map[string]bool // the variables of env that only the file .env sets
+	opts          Options
+	env           map[string]string
+	fromDotEnv    map[string]bool // the variables of env that only the file .env sets
+	dotEnvErr     error           // why the file .env could not be read
+	lacksVariable bool            // the files ask for a variable that env does not have
 
 	documents []*document
 	opened    map[[2]string][]*document // included and extended files, by path and directory

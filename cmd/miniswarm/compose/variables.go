@@ -22,12 +22,17 @@ import (
 const (
 	projectName     = "COMPOSE_PROJECT_NAME"
 	invalidVariable = "invalid variable: write ${NAME} or ${NAME:-default}, or $$ for a dollar sign"
+	// formatOfInclude is Compose's format without our exceptions: compose-go itself reads the variables of an include.
+	formatOfInclude = "include"
 )
 
 // readVariables joins the environment with the files of variables.
 func (s *Stack) readVariables() (err error) {
-	if s.env, err = s.projectVariables(s.opts.Dir, s.opts.EnvFiles, s.opts.Environment); err != nil {
-		return err
+	if s.env, err = s.projectVariables(s.opts.Dir, s.opts.EnvFiles, "", s.opts.Environment); err != nil {
+		if len(s.opts.EnvFiles) > 0 {
+			return err
+		}
+		s.env, s.dotEnvErr = make(map[string]string), err
 	}
 	for name := range s.env {
 		_, isSet := s.opts.Environment[name]
@@ -40,14 +45,23 @@ func (s *Stack) readVariables() (err error) {
 	return nil
 }
 
+// checkDotEnv returns the error of the file .env, if the stack could depend on it. It may belong to another program.
+func (s *Stack) checkDotEnv() error {
+	hasProfiles := s.hasText["services.*.profiles"] || s.hasText["services.*.profiles.[]"]
+	if s.dotEnvErr == nil || !s.lacksVariable && !hasProfiles {
+		return nil
+	}
+	return fmt.Errorf("%w; to do without this file, add --env-file /dev/null", s.dotEnvErr)
+}
+
 // projectVariables returns the variables of files, or without files those of the file .env in dir.
-func (s *Stack) projectVariables(dir string, files []string, env model.Mapping) (map[string]string, error) {
+func (s *Stack) projectVariables(dir string, files []string, format string, env model.Mapping) (model.Mapping, error) {
 	if info, err := os.Stat(filepath.Join(dir, ".env")); len(files) == 0 && err == nil && !info.IsDir() {
 		files = []string{filepath.Join(dir, ".env")}
 	}
 	vars := make(map[string]string)
 	for _, path := range files {
-		if _, err := s.readEnvFile(path, "", vars, env.Resolve); err != nil {
+		if _, err := s.readEnvFile(path, format, vars, env.Resolve); err != nil {
 			return nil, err
 		}
 	}
@@ -62,9 +76,10 @@ func (s *Stack) chooseName() {
 			inFile = place{file: d.name, line: n.Line, path: "name", value: d.text(n)}
 		}
 	}
-	s.Name = cmp.Or(s.opts.Name, s.env[projectName], inFile.value)
-	if s.opts.Name == "" && inFile.value != "" && inFile.value != s.Name {
-		s.note(inFile, "ignored: "+projectName+" names the stack "+s.Name)
+	// In Compose the variable wins. That would deploy a stack of an earlier release a second time, with empty volumes.
+	s.Name = cmp.Or(s.opts.Name, inFile.value, s.env[projectName])
+	if other := s.env[projectName]; s.opts.Name == "" && other != "" && other != s.Name {
+		s.note(inFile, "names the stack, although "+projectName+" is "+other+"; an argument overrides both")
 	}
 	// A value that the user has given stays: the names of volumes may depend on it.
 	if s.env[projectName] == "" || s.fromDotEnv[projectName] {
@@ -115,6 +130,9 @@ func (d *document) interpolate(at place) (string, error) {
 }
 
 func (s *Stack) noteDotEnv(at place, name string) {
+	if _, ok := s.env[name]; !ok {
+		s.lacksVariable = true
+	}
 	if s.fromDotEnv[name] {
 		s.noteUnless(Note{File: ".env"}, at, name+" comes from the file .env, which docker stack deploy does not read")
 	}
@@ -139,6 +157,7 @@ func (s *Stack) noteUnset(at place, unset map[string]bool) {
 }
 
 // readEnvFile adds the variables of a file to vars. It returns the file's lines as docker stack deploy reads them.
+// With an error, it returns them only if the file may have been written for that command.
 func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup dotenv.LookupFn) ([]place, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -165,21 +184,75 @@ func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup 
 		}
 		return lines, nil
 	}
-	unset := make(map[string]bool)
+	unset, kept, isInclude := make(map[string]bool), make(map[string]bool), format == formatOfInclude
+	if isInclude {
+		format = ""
+	}
+	for _, m := range plainVariable.FindAllStringSubmatch(text, -1) {
+		// The $word of a password or hash is no variable. Compose would drop it.
+		kept[m[1]] = !isInclude && m[1] != strings.ToUpper(m[1])
+	}
+	for _, m := range bracedVariable.FindAllStringSubmatch(text, -1) {
+		delete(kept, m[1])
+	}
 	err = dotenv.ParseWithFormat(strings.NewReader(text+"\n"), file, vars, func(name string) (string, bool) {
 		value, ok := lookup(name)
 		if _, inFile := vars[name]; !ok && !inFile {
-			unset[name] = true
+			if unset[name] = true; kept[name] {
+				return "$" + name, true
+			}
 		}
 		return value, ok
 	}, format)
 	if cause := errors.Unwrap(err); cause != nil {
-		return nil, envFileError(file, lines, cause)
+		if _, ok := errors.AsType[*template.MissingRequiredError](cause); ok || composeLine.MatchString(text) {
+			return nil, envFileError(file, lines, cause)
+		}
+		return lines, envFileError(file, lines, cause)
 	}
 	for _, line := range lines {
+		line.raw = plainVariable.ReplaceAllStringFunc(line.raw, func(word string) string {
+			if !kept[word[1:]] || !unset[word[1:]] {
+				return word
+			}
+			s.note(line, "a $ before a word that is no variable is kept; Compose needs single quotes for that")
+			return ""
+		})
 		s.noteUnset(line, unset)
 	}
 	return lines, err
+}
+
+var (
+	bracedVariable = regexp.MustCompile(`\$\{(\w+)`)
+	// composeLine matches a line that was written for Compose: it has a quoted value, or a space in or after its name.
+	composeLine = regexp.MustCompile(`(?m)^[ \t]*[^#=\s][^=\s]*([ \t]|=["'])`)
+)
+
+// readServiceEnvFile reads an env_file. If it has only plain lines, and Compose refuses one or would end a name such as
+// Logging:Level at the colon, the file was written for docker stack deploy and is read in that way.
+func (s *Stack) readServiceEnvFile(f model.EnvFile, vars map[string]string, lookup dotenv.LookupFn) ([]place, error) {
+	before, notes := maps.Clone(vars), len(s.Notes)
+	lines, err := s.readEnvFile(f.Path, f.Format, vars, lookup)
+	cause, _ := errors.AsType[*FileError](err)
+	if i := slices.IndexFunc(lines, func(p place) bool { return strings.Contains(p.path, ":") }); i >= 0 && err == nil {
+		cause = lines[i].error("Compose ends the name at the colon")
+	}
+	if cause == nil || lines == nil || f.Format != "" {
+		return lines, err
+	}
+	at := place{file: cause.File, line: cause.Line, path: cmp.Or(cause.Path, "env_file")}
+	if slices.ContainsFunc(lines, func(p place) bool { return composeLine.MatchString(p.path + "=" + p.raw) }) {
+		if !strings.Contains(at.path, ": ") {
+			s.noteOnce(at, cause.Text+"; to prevent that, set format: raw in env_file")
+		}
+		return lines, err
+	}
+	clear(vars)
+	maps.Copy(vars, before)
+	s.Notes = s.Notes[:notes]
+	s.noteOnce(at, cause.Text+"; the file is read as with format: raw")
+	return s.readEnvFile(f.Path, "raw", vars, lookup)
 }
 
 // envFileError returns an error of a file of variables with its line, and without the value, which may be a password.
@@ -208,10 +281,11 @@ func (s *Stack) resolveEnvironment(svc *model.ServiceConfig) error {
 		if value, ok := s.env[name]; ok {
 			return value, true
 		}
+		s.lacksVariable = true
 		return given.Resolve(name)
 	}
 	for _, f := range svc.EnvFiles {
-		lines, err := s.readEnvFile(f.Path, f.Format, vars, lookup)
+		lines, err := s.readServiceEnvFile(f, vars, lookup)
 		if err != nil && (bool(f.Required) || !errors.Is(err, os.ErrNotExist)) {
 			return withPlace(err, s.findWord(filepath.Base(f.Path), "services", svc.Name, "env_file"))
 		}
