@@ -35,7 +35,7 @@ daemon keeps running.`,
 	}
 }
 
-// infoBeforeLeaving returns what the node knows of itself, or nothing. A node must be able to leave if its engine hangs.
+// infoBeforeLeaving returns what the node knows of itself, or nothing. Its engine may hang.
 func infoBeforeLeaving(ctx context.Context, cl *client.Client) swarm.Info {
 	ctx, cancel := context.WithTimeout(ctx, defaultPingTimeout)
 	defer cancel()

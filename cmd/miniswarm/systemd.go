@@ -60,7 +60,8 @@ func startWithSystemd(ctx context.Context, e *env) error {
 			return fmt.Errorf("write the systemd unit: %w", err)
 		}
 		if !strings.HasPrefix(e.executable, "/usr/") && !strings.HasPrefix(e.executable, "/opt/") {
-			fmt.Fprintf(e.stderr, "Warning: %s runs %s. Keep that file, or install miniswarm.\n", unitPath, e.executable)
+			fmt.Fprintf(e.stderr, "Warning: %s runs %s. Keep that file, or install miniswarm.\n",
+				unitPath, e.executable)
 		}
 	}
 	if err := systemctl(ctx, "daemon-reload"); err != nil {

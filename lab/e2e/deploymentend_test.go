@@ -31,12 +31,24 @@ services:
 	)
 	var wg sync.WaitGroup
 	for command, want := range map[string][]string{
-		create + "loop --restart-delay 2s IMAGE boom":                                         {"keeps failing", "non-zero exit (1)", output},
-		create + "once --restart-condition none IMAGE boom":                                   {"no further attempt", output},
-		create + "nowhere --timeout 15s --constraint node.labels.a==b IMAGE":                  {"timed out after 15s"},
-		"service create --name job --mode replicated-job --restart-condition none IMAGE boom": {"job failed", output},
-		"service update --update-monitor 1m --args boom good":                                 {"was rolled back", output},
-		"stack deploy -c " + stack + " s":                                                     {"bind source path does not exist", "were not deployed"},
+		create + "loop --restart-delay 2s IMAGE boom": {
+			"keeps failing", "non-zero exit (1)", output,
+		},
+		create + "once --restart-condition none IMAGE boom": {
+			"no further attempt", output,
+		},
+		create + "nowhere --timeout 15s --constraint node.labels.a==b IMAGE": {
+			"timed out after 15s",
+		},
+		"service create --name job --mode replicated-job --restart-condition none IMAGE boom": {
+			"job failed", output,
+		},
+		"service update --update-monitor 1m --args boom good": {
+			"was rolled back", output,
+		},
+		"stack deploy -c " + stack + " s": {
+			"bind source path does not exist", "were not deployed",
+		},
 	} {
 		wg.Go(func() {
 			_, err := c.tryMiniswarm(t, "vm1", strings.Fields(strings.ReplaceAll(command, "IMAGE", image))...)

@@ -156,7 +156,8 @@ func testSSH(t *testing.T, c *testCluster) {
 	expectParts(t, c.shell(t, `! "$1" --host ssh://guest@127.0.0.1 info`, c.binary), "works there without sudo")
 
 	// Before version 24, docker accepts no path in an ssh URL. A forwarded socket works with every version.
-	c.shell(t, "ssh -fN -o ExitOnForwardFailure=yes -L /run/keys/sock:/run/miniswarm.sock member@127.0.0.1 >/dev/null 2>&1")
+	c.shell(t,
+		"ssh -fN -o ExitOnForwardFailure=yes -L /run/keys/sock:/run/miniswarm.sock member@127.0.0.1 >/dev/null 2>&1")
 	hosts := []string{"unix:///run/keys/sock"}
 	var major int
 	if _, err := fmt.Sscanf(c.shell(t, "docker --version"), "Docker version %d", &major); err != nil || major >= 24 {

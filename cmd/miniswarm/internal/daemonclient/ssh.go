@@ -53,5 +53,6 @@ func withSSHAdvice(err error, host string) error {
 	if ok {
 		err = fmt.Errorf("cannot connect to the miniswarm daemon at %s: %s", host, strings.TrimSpace(printed))
 	}
-	return advice.Add(err, "Check that ssh logs in to that machine, and that 'miniswarm info' works there without sudo.")
+	return advice.Add(err,
+		"Check that ssh logs in to that machine, and that 'miniswarm info' works there without sudo.")
 }

@@ -66,7 +66,8 @@ func confirmRoleChange(rc *recordingCLI, cmd *cobra.Command) {
 				managers++
 			}
 			if named && promotes && n.Status.State == swarm.NodeStateDown {
-				fmt.Fprintf(rc.Err(), "Node %s is down. It becomes a manager when it returns.\n", n.Description.Hostname)
+				fmt.Fprintf(rc.Err(), "Node %s is down. It becomes a manager when it returns.\n",
+					n.Description.Hostname)
 			}
 		}
 		if managers == 2 {
