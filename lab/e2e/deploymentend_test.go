@@ -21,9 +21,10 @@ func TestDeploymentsEnd(t *testing.T) {
 services:
   db:
     image: `+image+`
-    volumes: [{type: bind, source: /no/such/path, target: /data}]
+    command: boom
+    healthcheck: {test: [CMD, /witness, exit, "1"]}
     deploy: {restart_policy: {delay: 2s}}
-  web: {image: "`+image+`", depends_on: [db]}
+  web: {image: "`+image+`", depends_on: {db: {condition: service_healthy}}}
 `)
 	const (
 		output = `  | witness: unknown command ["boom"]`
@@ -47,7 +48,7 @@ services:
 			"was rolled back", output,
 		},
 		"stack deploy -c " + stack + " s": {
-			"bind source path does not exist", "were not deployed",
+			"keeps failing", output, "were not deployed",
 		},
 	} {
 		wg.Go(func() {
