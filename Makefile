@@ -3,8 +3,15 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 BUILD    = go build -ldflags "-s -w -X main.version=$(VERSION)"
 
 TESTRUN  = go run ./internal/testrun
-# The end-to-end tests and the simulator run without the race detector: they would take ten times as long.
-RACE_PACKAGES = $(shell go list ./... | grep -v -e /lab/e2e -e /lab/oracle -e '/sim$$')
+# The end-to-end tests and the simulator run without the race detector: they would take ten times as long. So do
+# the packages that start no goroutine.
+RACE_PACKAGES = $(shell go list ./... | sed 's|^github.com/miniswarm/miniswarm|.|' | \
+	grep -Ev '^.$$|/(e2e|oracle|sim|orchestrator|scheduler|simulate|scenario|plan|compose)$$')
+# The engine of the end-to-end tests: 20.10, 26.1, 28.5 or a directory. All other tests on real hosts use the oldest.
+ENGINE ?= 28.5
+ON_ENGINE = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=$(or $(abspath $(wildcard $(ENGINE))),$(ENGINE))
+ON_OLDEST = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=20.10
+OLDEST_SAMPLE = ^Test(PublishedPorts|Names|ContainerSettings|NetworksForStockTools|EngineRestart)$$
 
 # One way to compile everything: binaries, tests and clones in other folders share what is compiled already.
 export CGO_ENABLED ?= 0
@@ -40,10 +47,12 @@ test: ## the tests of all packages, samples of the long ones, and the story on t
 
 test-all: ## adds the race detector, every end-to-end test, the page in Chromium, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
 	scripts/setup.sh test-all
-	MINISWARM_LAB=1 $(TESTRUN) "go test -timeout 40m -parallel 2 ./lab/e2e" \
-		"go test -tags browser ./ui -run TestPage" \
-		"CGO_ENABLED=1 go test -race -timeout 40m $(RACE_PACKAGES)" \
-		"MINISWARM_TEST_ALL=1 go test -timeout 40m ./lab/oracle ./sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
+	$(TESTRUN) "$(ON_ENGINE) MINISWARM_TEST_ALL=1 go test -timeout 60m -parallel 3 ./lab/e2e" \
+		"MINISWARM_TEST_ALL=1 go test -timeout 40m ./sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
+		"$(ON_OLDEST) CGO_ENABLED=1 go test -race -timeout 40m $(RACE_PACKAGES)" \
+		"$(ON_OLDEST) go test -timeout 20m ./lab/e2e -run $(OLDEST_SAMPLE)" \
+		"$(ON_OLDEST) go test -timeout 20m ./lab/oracle" \
+		"MINISWARM_LAB=1 go test -tags browser ./ui -run TestPage" \
 		"go -C scheduler/swarmkit test -parallel 100 -seeds 10000 ." "go -C packaging test ."
 
 test-short: ## what needs neither root nor engines
@@ -51,7 +60,7 @@ test-short: ## what needs neither root nor engines
 
 oracle: ## every script of lab/oracle against a real Docker Swarm, and the scheduler against swarmkit's (root; installs what is missing)
 	scripts/setup.sh test-all
-	MINISWARM_LAB=1 go test -timeout 60m -parallel 6 -v ./lab/oracle -run TestScripts -all
+	$(ON_OLDEST) go test -timeout 60m -parallel 6 -v ./lab/oracle -run TestScripts -all
 	go -C scheduler/swarmkit test -parallel 100 -seeds 10000 .
 
 SEEDS ?= 1000
