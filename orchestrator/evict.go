@@ -10,6 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// evictedMessage is Swarm's status message of an evicted task.
+const evictedMessage = "task rejected by constraint enforcer"
+
 // evict rejects the tasks that may no longer run on a node that has changed: the node no longer meets the constraints,
 // has too few resources (swarm-semantics.md, 4.9), or runs without a data plane that the task needs. If resources are
 // short, the oldest tasks stay. In Swarm it is left to chance which tasks stay.
@@ -47,7 +50,7 @@ func (x *pass) evict(n *node) {
 		if why == "" {
 			continue
 		}
-		x.setStatus(t, swarm.TaskStateRejected, "task rejected by constraint enforcer", status)
+		x.setStatus(t, swarm.TaskStateRejected, evictedMessage, status)
 		x.recordFor(Reject, s, t.ID, fmt.Sprintf("node %s %s", hostname(n), why))
 		x.changedNodes[n.id] |= nodeDescription // check again until the change is committed
 		s.dirty[x.slotOf(s, t)] = struct{}{}

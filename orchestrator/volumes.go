@@ -54,7 +54,9 @@ func onLocalDisk(o *mount.VolumeOptions) bool {
 
 // dataNode returns the node on which the task has or expects its data, "" if there is none.
 func dataNode(t *cluster.Task) string {
-	if t.NodeID != "" && t.Status.State != swarm.TaskStateRejected && localVolume(t.Spec.ContainerSpec) != "" {
+	// A task that its node rejected has written nothing. A task that was evicted may have run for long.
+	neverRan := t.Status.State == swarm.TaskStateRejected && t.Status.Message != evictedMessage
+	if t.NodeID != "" && !neverRan && localVolume(t.Spec.ContainerSpec) != "" {
 		return t.NodeID
 	}
 	return t.Labels[cluster.LabelVolumeNode]
