@@ -68,6 +68,7 @@ func TestTagsOfNewerClientsArePinned(t *testing.T) {
 		{"the same tag again", "/v1.52", "curl", same, "app:1@" + someDigest},
 		{"a negotiated version", "/v1.41", "Docker-Client/29.0.1 (linux)", same, "app:1@" + someDigest},
 		{"a client that chose not to resolve", "/v1.41", "Docker-Client/28.2.2 (linux)", same, "app:1"},
+		{"a label replaces no task", "/v1.52", "curl", func(s *swarm.ServiceSpec) { s.Labels["new"] = "1" }, "app:1"},
 		{"scaling replaces no task", "/v1.52", "curl", func(s *swarm.ServiceSpec) { *s.Mode.Replicated.Replicas++ }, "app:1"},
 	} {
 		w := newWorld(t)

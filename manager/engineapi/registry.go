@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -106,8 +107,9 @@ func leavesDigestToDaemon(r *http.Request, spec swarm.ServiceSpec, old *cluster.
 	if versions.LessThan(apiVersion(r), "1.52") && (!isDocker || versions.LessThan(client, "29")) {
 		return false
 	}
-	// A digest replaces all tasks, which "service scale" must not do.
-	return old == nil || imageOf(old.Spec) != imageOf(spec) || reflect.DeepEqual(old.Spec.Mode, spec.Mode)
+	// A digest replaces all tasks, which "service scale" and a new label must not do.
+	return old == nil || imageOf(old.Spec) != imageOf(spec) ||
+		reflect.DeepEqual(old.Spec.Mode, spec.Mode) && maps.Equal(old.Spec.Labels, spec.Labels)
 }
 
 // pinImage adds the digest to the service's image if the client leaves that to the daemon. It returns Docker's warning
