@@ -94,11 +94,21 @@ func (m *membership) dial(ctx context.Context, addr string) (net.Conn, error) {
 		<-m.ending // without its key the node cannot prove its identity, so there is no use in trying
 		return nil, datakeys.ErrLocked
 	}
-	d := tls.Dialer{
-		NetDialer: &net.Dialer{Timeout: dialTimeout},
-		Config:    identity.ClientTLS(m.node.credentials, identity.Manager, "", "http/1.1"),
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	addr = m.reachable(addr)
+	plain, err := dialRepeatedly(ctx, func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	})
+	if err != nil {
+		return nil, err
 	}
-	return d.DialContext(ctx, "tcp", m.reachable(addr))
+	conn := tls.Client(plain, identity.ClientTLS(m.node.credentials, identity.Manager, "", "http/1.1"))
+	if err := conn.HandshakeContext(ctx); err != nil {
+		plain.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // reachable returns the address at which this machine reaches its own manager if addr is a router's address that the
