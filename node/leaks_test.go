@@ -93,7 +93,7 @@ func (r *recorder) ask(n *Node, method, path string, body any, header ...string)
 	raw, err := json.Marshal(body)
 	must(r.t, err)
 	ctx := r.t.Context()
-	if strings.HasPrefix(path, "/events") || strings.Contains(path, "/logs") {
+	if strings.HasPrefix(path, "/events") || strings.Contains(path, "/logs") || path == "/miniswarm/record" {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, 300*time.Millisecond)
 		defer cancel()
