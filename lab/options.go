@@ -90,7 +90,7 @@ func (o Options) complete() (Options, error) {
 		return o, fmt.Errorf("lab %s: no miniswarm binary is set; set one, or create hosts without a daemon", o.Name)
 	}
 	if o.NoDaemon && o.Cluster {
-		return o, fmt.Errorf("lab %s: a cluster needs the miniswarm daemon on its hosts", o.Name)
+		return o, fmt.Errorf("lab %s: the options Cluster and NoDaemon exclude each other", o.Name)
 	}
 	err := o.findEngines()
 	if err != nil {

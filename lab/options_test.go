@@ -16,7 +16,7 @@ func TestOptions(t *testing.T) {
 		{"defaults", Options{NoDaemon: true}, ""},
 		{"with a daemon", Options{MiniswarmBinary: "bin/miniswarm", Cluster: true}, ""},
 		{"no binary", Options{}, "no miniswarm binary"},
-		{"cluster without daemon", Options{NoDaemon: true, Cluster: true}, "needs the miniswarm daemon"},
+		{"cluster without daemon", Options{NoDaemon: true, Cluster: true}, "Cluster and NoDaemon exclude"},
 		{"name with a slash", Options{Name: "../x", NoDaemon: true}, "lower-case letters"},
 		{"too many hosts", Options{Nodes: 201, NoDaemon: true}, "1 to 200"},
 		{"fewer than no hosts", Options{Nodes: -1, NoDaemon: true}, "1 to 200"},

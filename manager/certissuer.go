@@ -114,7 +114,7 @@ func (i *certIssuer) recordNode(
 		// A rotation of the root CA waits for all recorded nodes. A rotation that has just ended did not wait for this
 		// one.
 		if now := snap.Cluster(); now == nil || !bytes.Equal(now.RootCA, c.RootCA) {
-			return nil, unavailable("the swarm's root CA has just been rotated; try again")
+			return nil, unavailable("the cluster's root CA has just been rotated; try again")
 		}
 		created := cluster.CreateOf(newNode(g.NodeID, role, avail, addr))
 		return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{created}}, nil

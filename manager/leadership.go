@@ -163,7 +163,7 @@ func (m *Manager) runOrchestrator(ctx context.Context) error {
 		if !errors.Is(err, errWatchEnded) || !errors.Is(watch.Err(), raftstore.ErrLagged) {
 			return err
 		}
-		m.cfg.Logger.Warn("orchestrator lagged behind store; restarting")
+		m.cfg.Logger.Warn("orchestrator fell behind; rereading cluster state")
 	}
 }
 

@@ -51,7 +51,7 @@ func (s *Store) serveStream(w http.ResponseWriter, r *http.Request) {
 	boot := r.Header.Get(transport.HeaderBoot)
 	if s.streams.refuses(from.RaftID, boot) {
 		http.Error(w, "another machine is connected as this manager: the disk of one is a copy of the other's; "+
-			"on the copy, leave the swarm and join again", http.StatusConflict)
+			"on the copy, leave the cluster and join again", http.StatusConflict)
 		return
 	}
 	conn, rw, err := http.NewResponseController(w).Hijack()

@@ -59,7 +59,7 @@ func HasImage(t *cluster.Task, image string) bool {
 // counts.
 func (w *World) SetBehavior(b Behavior) error {
 	if actionTexts[b.Do] == "" {
-		return fmt.Errorf("tasks cannot do %q: use obey, crash, unhealthy, hang or reject", b.Do)
+		return fmt.Errorf("unknown task behavior %q: use obey, crash, unhealthy, hang or reject", b.Do)
 	}
 	b.nodeIDs = make(map[string]bool)
 	for _, n := range b.Nodes {

@@ -88,7 +88,7 @@ func (s *Server) withSource(answer func(*http.Request, *source) (any, error)) en
 	return func(r *http.Request) (any, error) {
 		src := s.source(r.PathValue("source"))
 		if src == nil {
-			return nil, fmt.Errorf("there is no source %q", r.PathValue("source"))
+			return nil, fmt.Errorf("there is no cluster, sandbox or recording %q: reload the page", r.PathValue("source"))
 		}
 		return answer(r, src)
 	}

@@ -25,8 +25,8 @@ func eventsCommand(e *env) *cli.Command {
 				Usage: `Only show events that match, such as "type=node" or "scope=swarm"`,
 			},
 			formatFlag(),
-			&cli.StringFlag{Name: "since", Usage: "Begin with events since a time, or a duration ago"},
-			&cli.StringFlag{Name: "until", Usage: "End with events until a time, or a duration ago"},
+			&cli.StringFlag{Name: "since", Usage: "Show events since this timestamp, or this long ago (10m)"},
+			&cli.StringFlag{Name: "until", Usage: "Show events until this timestamp, or this long ago (0s)"},
 		},
 		Action: func(c *cli.Context) error { return runEvents(e, c) },
 	}

@@ -46,7 +46,7 @@ func rebalanceFlags() []cli.Flag {
 		&cli.StringFlag{Name: "rebalance", Usage: `Spread replicas again after nodes have changed: "auto" or "off"`},
 		&cli.DurationFlag{
 			Name:  "rebalance-after",
-			Usage: "How long no node must have changed before an automatic rebalance (at first 5m)",
+			Usage: "Time without node changes before an automatic rebalance (5m in a new cluster)",
 		},
 	}
 }

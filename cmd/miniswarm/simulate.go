@@ -20,7 +20,7 @@ import (
 
 func simulateCommand(e *env) *cli.Command {
 	return &cli.Command{
-		Name: "simulate", Usage: "Play a cluster in virtual time, with the real scheduler", Category: groupTools,
+		Name: "simulate", Usage: "Simulate a cluster in virtual time, with the real scheduler", Category: groupTools,
 		ArgsUsage: "[SCENARIO]",
 		Description: `Shows what happens when, where and why, and compares the strategies spread and
 pack. It changes no cluster, and only --from-cluster needs one. --add, --scale,
@@ -47,9 +47,9 @@ miniswarm simulate --replay update.jsonl.gz`,
 			&cli.StringSliceFlag{Name: "scale", Usage: "Scale a service: SERVICE=REPLICAS"},
 			&cli.StringSliceFlag{Name: "drain", Usage: "Drain this node"},
 			&cli.StringSliceFlag{Name: "fail", Usage: "Turn this node off"},
-			&cli.StringFlag{Name: "strategy", Usage: `Play only this strategy: "spread" or "pack"`},
+			&cli.StringFlag{Name: "strategy", Usage: `Simulate only this strategy: "spread" or "pack"`},
 			&cli.DurationFlag{Name: "until", Usage: "End at this virtual time instead of when all has settled"},
-			&cli.StringSliceFlag{Name: "why", Usage: "Explain the node of this replica, such as web.3"},
+			&cli.StringSliceFlag{Name: "why", Usage: "Show why this replica, such as web.3, runs on its node"},
 			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "Do not shorten long lists"},
 			formatFlag(),
 		},

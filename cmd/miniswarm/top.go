@@ -26,7 +26,7 @@ show what is reserved. * marks the leader, + the other managers. Nodes that do
 not fit on the screen are shown in groups. Ctrl-C ends the command.`,
 		UsageText: "miniswarm top\nminiswarm top --once",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "once", Usage: "Print one picture and end, as without a terminal"},
+			&cli.BoolFlag{Name: "once", Usage: "Print once and exit (the default without a terminal)"},
 		},
 		Action: func(c *cli.Context) error { return runTop(e, c) },
 	}

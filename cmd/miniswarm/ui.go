@@ -34,7 +34,7 @@ sandbox. A sandbox needs neither root nor Docker.
 Only this machine can open the page, at the printed address.`,
 		UsageText: `miniswarm ui --sandbox 5
 miniswarm ui --allow-changes
-miniswarm ui monday.rec`,
+miniswarm ui monday.jsonl.gz`,
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "sandbox", Usage: "Show a simulated cluster with this number of nodes"},
 			&cli.BoolFlag{Name: "allow-changes", Usage: "Let the page change the live cluster, after a confirmation"},

@@ -128,7 +128,7 @@ func runUpdate(e *env, c *cli.Context) error {
 		fmt.Fprintln(e.stdout, "A negative task history limit means no limit: ended tasks are kept forever.")
 	}
 	if c.IsSet("dispatcher-heartbeat") && c.Duration("dispatcher-heartbeat") == 0 {
-		fmt.Fprintln(e.stdout, "A heartbeat interval of 0s means the default, 1s.")
+		fmt.Fprintln(e.stdout, "A heartbeat period of 0s means the default, 1s.")
 	}
 	if sw.Spec.EncryptionConfig.AutoLockManagers && !wasLocked {
 		return printUnlockKey(c.Context, e, cl)

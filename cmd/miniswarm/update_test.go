@@ -17,7 +17,7 @@ func TestUpdateExplainsSpecialValues(t *testing.T) {
 	for _, c := range []struct{ flag, value, want string }{
 		{"--task-history-limit", "3", ""},
 		{"--task-history-limit", "-3", "A negative task history limit means no limit: ended tasks are kept forever.\n"},
-		{"--dispatcher-heartbeat", "0s", "A heartbeat interval of 0s means the default, 1s.\n"},
+		{"--dispatcher-heartbeat", "0s", "A heartbeat period of 0s means the default, 1s.\n"},
 	} {
 		code, out, errs := callAt(t, host, "update", c.flag+"="+c.value)
 		if code != 0 || out != "Cluster updated.\n"+c.want {

@@ -79,7 +79,7 @@ func normalize(n *yaml.Node, t reflect.Type) error {
 	case kind != reflect.String && kind != reflect.Bool:
 		number, err := strconv.ParseUint(strings.ReplaceAll(n.Value, "_", ""), 10, t.Bits()-1)
 		if err != nil {
-			return fmt.Errorf("line %d: %q: a whole number from 0 on is expected here", n.Line, n.Value)
+			return fmt.Errorf("line %d: %q: a whole number, 0 or more, is expected here", n.Line, n.Value)
 		}
 		n.Tag, n.Style, n.Value = "!!int", 0, strconv.FormatUint(number, 10)
 	}

@@ -87,7 +87,7 @@ func (e Event) Empty() bool { return reflect.DeepEqual(e, Event{At: e.At}) }
 func (e *Event) prepare(dir string) error {
 	switch {
 	case e.Empty():
-		return errors.New(`nothing happens: add an action such as "fail: node2"`)
+		return errors.New(`no action: add one such as "fail: node2"`)
 	case e.Label != nil && len(e.Label.Nodes) == 0:
 		return errors.New(`label names no node: add a key such as "nodes: node2"`)
 	}

@@ -124,7 +124,7 @@ var mistakes = map[string]string{
 	"nodes: 1\nstrategy: best":            "spread or pack",
 	"nodes: 1\nevents: [{fial: a}]":       `line 2: unknown key "fial"`,
 	"nodes: 1\nevents: [{at: -1s}]":       "invalid time",
-	"nodes: 1\nevents: [{at: 1s}]":        "event 1: nothing happens",
+	"nodes: 1\nevents: [{at: 1s}]":        "event 1: no action",
 	"nodes: 2\nevents: {at: 3, fail: vm}": `at 3s: no node matches "vm"; the cluster has node1, node2`,
 	"nodes: 1\nevents: {demote: node1}":   "too few reachable managers",
 	"nodes: 1\nevents: {tasks: {do: x}}":  "use obey",

@@ -388,7 +388,7 @@ func (s *session) storeMessage(ctx context.Context, m protocol.FromAgent) error 
 // before.
 func (s *session) handleMeshAck(a protocol.MeshAck) {
 	if a.Err != "" {
-		s.d.cfg.Logger.Warn("node failed to apply mesh", "node", s.nodeID, "mesh", a.Seq, "err", a.Err)
+		s.d.cfg.Logger.Warn("node failed to update its routes", "node", s.nodeID, "update", a.Seq, "err", a.Err)
 		return
 	}
 	if first := s.meshAcked.Swap(a.Seq) == 0; s.ackAwaited.Swap(false) || first {

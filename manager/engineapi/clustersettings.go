@@ -107,7 +107,7 @@ func (s *Server) updateSwarm(c Control, w http.ResponseWriter, r *http.Request) 
 	}
 	keep := spec.Raft.LogEntriesForSlowFollowers
 	if keep != before.Raft.LogEntriesForSlowFollowers && keep < raftstore.MinKeepEntries {
-		s.cfg.Logger.Warn("LogEntriesForSlowFollowers is below the minimum", "value", keep, "minimum",
+		s.cfg.Logger.Warn("LogEntriesForSlowFollowers too low; using minimum", "value", keep, "minimum",
 			raftstore.MinKeepEntries)
 	}
 	w.WriteHeader(http.StatusOK)

@@ -510,7 +510,7 @@ func TestWarningAboutFewEntriesForSlowFollowers(t *testing.T) {
 			t.Fatalf("%d %s", a.status, a.body)
 		}
 		if warned := strings.Contains(log.String(),
-			"LogEntriesForSlowFollowers is below the minimum"); warned != c.warn {
+			"LogEntriesForSlowFollowers too low; using minimum"); warned != c.warn {
 			t.Errorf("%d: warned %v: %s", c.keep, warned, log.String())
 		}
 	}

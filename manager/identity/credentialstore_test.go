@@ -193,7 +193,7 @@ func TestLoadNamesTheFaultyFile(t *testing.T) {
 			}
 			got, err := fresh.Load()
 			if err == nil || !strings.Contains(err.Error(), tc.words) ||
-				!strings.Contains(err.Error(), "leave the swarm and join again") {
+				!strings.Contains(err.Error(), "leave the cluster and join again") {
 				t.Errorf("Load = %v, want an error with %q", err, tc.words)
 			}
 			if got != nil || fresh.Current() != nil {

@@ -38,7 +38,7 @@ var (
 	// Swarm, such a node has to leave and join again.
 	ErrExpired = errors.New("this node's certificate has expired")
 	// ErrNotJoined means that the node has no certificate: it is not part of a cluster.
-	ErrNotJoined = errors.New("this node has no certificate: it is not part of a swarm")
+	ErrNotJoined = errors.New("this node has no certificate: it is not in a cluster")
 	// ErrClockBehind means that the node's certificate is not valid yet, according to the machine's clock.
 	ErrClockBehind = errors.New("set the clock right")
 	// ErrUnreachable means that no manager answered at the address. A later attempt may succeed.

@@ -185,7 +185,7 @@ func (a *Authority) signExternally(
 				"lower \"backdate\" in CFSSL's configuration", formatTime(leaf.NotBefore))
 		case leaf.NotAfter.Sub(a.cfg.Now()) > RemovedFor(expiry):
 			return fmt.Errorf("the issued certificate is valid for too long, until %s: "+
-				"shorten \"expiry\" in CFSSL's configuration, or lengthen the swarm's --cert-expiry", formatTime(leaf.NotAfter))
+				"shorten \"expiry\" in CFSSL's configuration, or raise the cluster's --cert-expiry", formatTime(leaf.NotAfter))
 		case leaf.IsCA:
 			return errors.New("the issued certificate is a CA certificate instead of a node certificate")
 		case !bytes.Equal(leaf.RawSubjectPublicKeyInfo, csr.RawSubjectPublicKeyInfo):
@@ -326,9 +326,9 @@ func explainExternal(err error) error {
 	var alert *net.OpError
 	switch {
 	case errors.As(err, &unknownCA):
-		return fmt.Errorf("the server certificate is not signed by the root CA of the swarm's certificates: %w", err)
+		return fmt.Errorf("the server certificate is not signed by the root CA of the cluster's certificates: %w", err)
 	case errors.As(err, &alert) && alert.Op == "remote error": // crypto/tls uses this text for alerts of the peer
-		return fmt.Errorf("the CA does not accept this manager's certificate: it must accept certificates of the swarm's "+
+		return fmt.Errorf("the CA does not accept this manager's certificate: it must accept those of the cluster's "+
 			"current root CA (printed by \"miniswarm ca\"); a new machine has no certificate yet: %w", err)
 	}
 	return err

@@ -73,7 +73,7 @@ func ParseToken(s string) (Token, error) {
 	}
 	parts := strings.Split(s, "-")
 	if parts[0] != tokenPrefix {
-		return Token{}, fmt.Errorf("%w: it does not begin with %s-; paste it as \"join-token\" prints it",
+		return Token{}, fmt.Errorf("%w: it does not begin with %s-; paste it as 'miniswarm token' prints it",
 			ErrMalformedToken, tokenPrefix)
 	}
 	if len(parts) > 1 && parts[1] != tokenVersion {

@@ -377,7 +377,7 @@ func TestExpiredCertificateCanBeRenewed(t *testing.T) {
 	year.shift(maxExpired)
 	must(Found(ca, manager, tc.store.Current().Identity, 0))
 	if resp, err := renew(node); err == nil || errors.Is(err, ErrRemoved) ||
-		!strings.Contains(err.Error(), "leave the swarm and join again") {
+		!strings.Contains(err.Error(), "leave the cluster and join again") {
 		t.Errorf("renewal a year after it expired: %+v, %v", resp, err)
 	}
 	// If all managers were off for so long, the first that returns must not refuse the others.

@@ -184,8 +184,8 @@ func TestHandshakes(t *testing.T) {
 		{"client's clock is early", ServerTLS(manager), ClientTLS(early, Manager, ""), "clocks disagree", nil},
 		{"server's clock is late", ServerTLS(late), careless(worker), "has expired or is not yet valid", nil},
 		{"client has no certificate yet", ServerTLS(manager), ClientTLS(empty, Manager, ""),
-			"it is not part of a swarm", ErrNotJoined},
-		{"server has no certificate yet", ServerTLS(empty), ClientTLS(worker, Manager, ""), "it is not part of a swarm", nil},
+			"it is not in a cluster", ErrNotJoined},
+		{"server has no certificate yet", ServerTLS(empty), ClientTLS(worker, Manager, ""), "it is not in a cluster", nil},
 		{"TLS 1.1", ServerTLS(manager), atMost(ClientTLS(worker, Manager, ""), tls.VersionTLS11), "protocol version", nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -80,7 +80,7 @@ func try(ctx context.Context, f firewall, h host, flows []flow) ([]flow, error) 
 	if lost, err := s.send(flows, 5*time.Second); err != nil {
 		return nil, err
 	} else if len(lost) > 0 {
-		return nil, fmt.Errorf("%v does not arrive even without a firewall", lost[0])
+		return nil, fmt.Errorf("a test packet is lost even without a firewall: %v", lost[0])
 	}
 	if err := s.load(ctx, f); err != nil {
 		return nil, err
