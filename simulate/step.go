@@ -81,6 +81,12 @@ func (w *World) Settled() bool {
 		if t.DesiredState == swarm.TaskStateReady && !Waiting(t) {
 			return false
 		}
+		// A task on a drained node waits some minutes for its replacement to run.
+		if old := snap.Task(t.Replaces); old != nil && old.Running() {
+			if n := snap.Node(old.NodeID); n != nil && n.Spec.Availability == swarm.NodeAvailabilityDrain {
+				return false
+			}
+		}
 	}
 	return true
 }

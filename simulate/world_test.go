@@ -216,3 +216,25 @@ func TestRestartThatIsDueAnywayIsNoMove(t *testing.T) {
 		t.Errorf("%+v, %v", out, err)
 	}
 }
+
+// With start-first, a task on a drained node waits minutes for a replacement that does not come to run.
+func TestPreviewPlaysADrainToItsEnd(t *testing.T) {
+	for _, cpus := range [][]int64{{1}, {1, 1}} { // the replacement finds no node, or hangs
+		p := newPlayed(t, scheduler.Spread, cpus...)
+		p.play(create("web", 1, 0, swarm.Placement{}))
+		old := slices.Collect(p.Snapshot().Tasks())[0]
+		out, err := p.Preview(EventFunc(func(w *World) error {
+			s := *w.Snapshot().Service("web")
+			s.Spec.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
+			drain := func(spec *swarm.NodeSpec) { spec.Availability = swarm.NodeAvailabilityDrain }
+			return errors.Join(w.Commit(cluster.UpdateOf(&s)), w.SetBehavior(Behavior{Do: Hang}),
+				w.UpdateNodes(drain, w.Snapshot().Node(old.NodeID)))
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if state := out.After.Task(old.ID).Status.State; !out.Settled || state != swarm.TaskStateShutdown {
+			t.Errorf("%d nodes: settled: %t; the task on the drained node is %s", len(cpus), out.Settled, state)
+		}
+	}
+}
