@@ -38,8 +38,13 @@ func FollowReplayable(ctx context.Context, open Opener) iter.Seq2[simulate.Frame
 func follow(ctx context.Context, open Opener, path string) iter.Seq2[simulate.Frame, error] {
 	return func(yield func(simulate.Frame, error) bool) {
 		key := rand.Text()
+		var managers []simulate.Manager
 		for {
-			err := stream(ctx, open, path, key, yield)
+			err := stream(ctx, open, path, key, func(f simulate.Frame) bool {
+				keepIndexes(f.Managers, managers)
+				managers = f.Managers
+				return yield(f, nil)
+			})
 			if err == nil || ctx.Err() != nil || !yield(simulate.Frame{}, err) {
 				return
 			}
@@ -52,8 +57,20 @@ func follow(ctx context.Context, open Opener, path string) iter.Seq2[simulate.Fr
 	}
 }
 
+// keepIndexes fills in unknown log indexes from the frame before. A new leader knows nothing about the log of a manager
+// that it has not reached.
+func keepIndexes(managers, before []simulate.Manager) {
+	for i, m := range managers {
+		for _, was := range before {
+			if m.Index == 0 && m.NodeID == was.NodeID {
+				managers[i].Index = was.Index
+			}
+		}
+	}
+}
+
 // stream yields the frames of one connection. It returns nil only if the caller wants no more.
-func stream(ctx context.Context, open Opener, path, key string, yield func(simulate.Frame, error) bool) error {
+func stream(ctx context.Context, open Opener, path, key string, yield func(simulate.Frame) bool) error {
 	body, err := open(ctx, path, http.Header{HeaderKey: {key}})
 	if err != nil && strings.HasSuffix(err.Error(), "page not found") {
 		return errOldDaemon
@@ -67,7 +84,7 @@ func stream(ctx context.Context, open Opener, path, key string, yield func(simul
 		} else if err != nil {
 			return err
 		}
-		if f.Mask = masker(key).serviceSpec; !yield(f, nil) {
+		if f.Mask = masker(key).serviceSpec; !yield(f) {
 			return nil
 		}
 	}

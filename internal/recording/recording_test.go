@@ -175,6 +175,31 @@ func TestFollowConnectsAgainAndCanMaskSpecs(t *testing.T) {
 	})
 }
 
+func TestFollowKeepsTheLogIndexOfADeadManager(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sent := simulate.New(simulate.Options{}).Frame()
+		terms := [][2]uint64{{7, 6}, {0, 8}, {0, 9}, {10, 10}}
+		var got [][2]uint64
+		for f, err := range Follow(t.Context(), func(context.Context, string, http.Header) (io.ReadCloser, error) {
+			indexes := terms[len(got)]
+			sent.Managers = []simulate.Manager{{NodeID: "a", Index: indexes[0]}, {NodeID: "b", Index: indexes[1]}}
+			return io.NopCloser(strings.NewReader(encode(t, "", sent))), nil
+		}) {
+			if errors.Is(err, errStreamEnded) {
+				continue
+			} else if err != nil {
+				t.Fatal(err)
+			}
+			if got = append(got, [2]uint64{f.Managers[0].Index, f.Managers[1].Index}); len(got) == len(terms) {
+				break
+			}
+		}
+		if want := [][2]uint64{{7, 6}, {7, 8}, {7, 9}, {10, 10}}; !slices.Equal(got, want) {
+			t.Errorf("got the indexes %v, want %v", got, want)
+		}
+	})
+}
+
 // Whatever the reader accepts can be shown and written again.
 func FuzzRead(f *testing.F) {
 	frames, _ := story(f)
