@@ -99,9 +99,9 @@ func (s *source) apply(ctx context.Context, number int, c *change) error {
 	}
 	s.truncate(m.number)
 	s.checkpoints = slices.DeleteFunc(s.checkpoints, func(c checkpoint) bool { return c.step > m.number })
-	s.checkpoints = append(s.checkpoints, checkpoint{s.add(frame), world.Clone()})
+	s.checkpoints = append(s.checkpoints, checkpoint{s.add(frame), world})
 	s.checkpoints = slices.Delete(s.checkpoints, 0, max(0, len(s.checkpoints)-maxCheckpoints))
-	s.run(ctx, world)
+	s.run(ctx, world.Clone()) // a clone has a new orchestrator, so only a clone's steps can be repeated by another one
 	return nil
 }
 

@@ -37,7 +37,9 @@ function toggleTheme() {
 function healthView() {
   if (!state.map) return null;
   const { totals, services = [] } = state.map;
-  const missing = services.reduce((sum, service) => sum + Math.max(0, service.wanted - service.running), 0);
+  // A job misses nothing while it waits for its schedule, or runs its tasks one after another.
+  const missing = services.filter(service => service.problem || !service.mode.endsWith('job'))
+    .reduce((sum, service) => sum + Math.max(0, service.wanted - service.running), 0);
   const problems = [
     !stepAt(state.step)?.leader && 'no leader',
     totals.down > 0 && `${count(totals.down, 'node')} down`,
