@@ -17,6 +17,8 @@ type Shortage struct {
 	Replicas int
 	// Volume is the local volume that the replicas would wait for, "" if no other node is suitable.
 	Volume string
+	// Pinned is set if the service asks for this node: by Volume, or by constraints that no other node meets.
+	Pinned bool
 }
 
 // NodeLosses yields each ready node, with the replicas that would find no other node if it failed. The cost for a node
@@ -65,11 +67,23 @@ func (a *Accounts) withoutNode(
 	})
 	for _, s := range services {
 		if name := volume(s); name != "" {
-			short = append(short, Shortage{s.Spec.Name, groups[s].N, name})
+			short = append(short, Shortage{s.Spec.Name, groups[s].N, name, true})
 		} else if res := a.Place(groups[s], now); res.Explanation != "" {
-			short = append(short, Shortage{s.Spec.Name, groups[s].N - len(res.Placements), ""})
+			pinned := a.constrainedTo(groups[s].Task, n.ID)
+			short = append(short, Shortage{s.Spec.Name, groups[s].N - len(res.Placements), "", pinned})
 		}
 	}
 	a.Rollback()
 	return short
+}
+
+// constrainedTo reports whether the task's constraints exclude all other nodes, also those that are down or drained.
+func (a *Accounts) constrainedTo(t *cluster.Task, nodeID string) bool {
+	constraints := a.eligibleFor(t).rules.constraints
+	for _, nd := range a.sorted() {
+		if nd.id != nodeID && !slices.ContainsFunc(constraints, func(c Constraint) bool { return !c.Matches(nd.obj) }) {
+			return false
+		}
+	}
+	return len(constraints) > 0
 }

@@ -66,7 +66,7 @@ func (d *diagnosis) print(w io.Writer, all, colored bool) {
 	list := func(where string, findings []doctor.Finding) {
 		for _, f := range findings {
 			counts[f.Level]++
-			if f.Level == doctor.Ok && !all {
+			if f.Level == doctor.Ok && !f.Notable && !all {
 				continue
 			}
 			level := fmt.Sprintf("%-7s", f.Level)

@@ -64,6 +64,12 @@ func TestDoctorListsProblemsAndSteps(t *testing.T) {
 			hides: []string{"disk"},
 		},
 		{
+			name: "a note is shown and is no warning", own: manager,
+			all:   &doctor.Cluster{Findings: []doctor.Finding{doctor.Note("spare capacity", "db is pinned")}},
+			shows: []string{"db is pinned", "0 warnings"},
+			hides: []string{"disk"},
+		},
+		{
 			name: "with --all also what is well", own: manager, all: &doctor.Cluster{}, args: []string{"--all"},
 			shows: []string{"ok        vm1   disk   10 GiB free"},
 		},

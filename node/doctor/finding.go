@@ -39,6 +39,8 @@ type Finding struct {
 	Says string
 	// Cure says what to do, "" if there is nothing to do.
 	Cure string `json:",omitempty"`
+	// Notable is set if the finding is shown along with the problems, although its level is Ok.
+	Notable bool `json:",omitempty"`
 }
 
 // Report contains the findings of one node.
@@ -61,6 +63,11 @@ type Cluster struct {
 // Good returns a finding that needs no action.
 func Good(check, says string, args ...any) Finding {
 	return Finding{Check: check, Level: Ok, Says: fmt.Sprintf(says, args...)}
+}
+
+// Note returns a finding that needs no action, but that the user should see.
+func Note(check, says string, args ...any) Finding {
+	return Finding{Check: check, Level: Ok, Says: fmt.Sprintf(says, args...), Notable: true}
 }
 
 // Bad returns a warning. cure says what to do.

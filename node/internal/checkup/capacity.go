@@ -15,34 +15,57 @@ import (
 const maxLosses = 5
 
 // SpareCapacity finds the nodes whose loss would leave replicas without a place. It says nothing about a cluster of one
-// node, whose owner knows that.
+// node, whose owner knows that. Pinned replicas get a note instead of a warning, because their owner has chosen that.
 func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	const check = "spare capacity"
 	if snap.Len(cluster.KindNode) < 2 {
 		return nil
 	}
-	var out []doctor.Finding
+	var warnings, notes []doctor.Finding
 	for n, shortages := range scheduler.NodeLosses(snap, now, orchestrator.BindingVolume) {
-		if len(shortages) == 0 {
+		switch text := lossText(n, shortages, true); {
+		case text == "":
+		case len(notes) < maxLosses:
+			notes = append(notes, doctor.Note(check, "%s", text))
+		case len(notes) == maxLosses:
+			notes = append(notes, doctor.Note(check, "more nodes have pinned replicas"))
+		}
+		text := lossText(n, shortages, false)
+		if text == "" {
 			continue
 		}
-		if len(out) == maxLosses {
-			return append(out, doctor.Bad(check, "See 'miniswarm node ls --resources'.", "the same holds for more nodes"))
+		if len(warnings) == maxLosses {
+			warnings = append(warnings,
+				doctor.Bad(check, "See 'miniswarm node ls --resources'.", "the same holds for more nodes"))
+			break
 		}
-		var parts []string
-		for _, s := range shortages[:min(len(shortages), maxServices)] {
-			parts = append(parts, fmt.Sprintf("%d of %s", s.Replicas, s.Service))
-			if s.Volume != "" {
-				parts[len(parts)-1] += " (its volume " + s.Volume + " is there)"
-			}
-		}
-		out = append(out, doctor.Bad(check,
+		warnings = append(warnings, doctor.Bad(check,
 			"1. See why: 'miniswarm simulate --from-cluster --fail "+reference(snap, n)+"'. "+
-				"2. If that is not intended, add a node, or change reservations, constraints or volumes.",
-			"if %s fails, replicas find no other node: %s", Name(n), strings.Join(parts, ", ")))
+				"2. Add a node, or change the reservations or the placement of the services.", "%s", text))
 	}
-	if len(out) == 0 {
+	if len(warnings)+len(notes) == 0 {
 		return []doctor.Finding{doctor.Good(check, "the replicas of any one node would fit on the others")}
 	}
-	return out
+	return append(warnings, notes...)
+}
+
+// lossText names either the pinned replicas among the shortages or the others. It returns "" if there are none.
+func lossText(n *cluster.Node, shortages []scheduler.Shortage, pinned bool) string {
+	var parts []string
+	for _, s := range shortages {
+		if s.Pinned != pinned || len(parts) == maxServices {
+			continue
+		}
+		part := fmt.Sprintf("%d of %s", s.Replicas, s.Service)
+		if s.Volume != "" {
+			part += " (pinned by its volume " + s.Volume + ")"
+		} else if s.Pinned {
+			part += " (pinned by a constraint)"
+		}
+		parts = append(parts, part)
+	}
+	if len(parts) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("if %s fails, replicas find no other node: %s", Name(n), strings.Join(parts, ", "))
 }

@@ -1,6 +1,7 @@
 package checkup
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/docker/docker/api/types/mount"
@@ -11,12 +12,20 @@ import (
 )
 
 func TestSpareCapacity(t *testing.T) {
-	const warning = "if node1 fails, replicas find no other node: 1 of db"
+	const loss = "if node1 fails, replicas find no other node: 1 of db"
+	machines := make([]simulate.Machine, 2)
+	machines[0].Description.Resources.NanoCPUs = 1e9
 	for want, spec := range map[string]swarm.TaskSpec{
-		"the replicas of any one node would fit on the others": {},
+		"ok: the replicas of any one node would fit on the others": {},
 
-		warning: {Placement: &swarm.Placement{Constraints: []string{"node.hostname==node1"}}},
-		warning + " (its volume data is there)": {
+		"warning: " + loss: { // node2 meets the constraint and lacks the room
+			Placement: &swarm.Placement{Constraints: []string{"node.role==worker"}},
+			Resources: &swarm.ResourceRequirements{Reservations: &swarm.Resources{NanoCPUs: 1e9}},
+		},
+		"ok: " + loss + " (pinned by a constraint)": {
+			Placement: &swarm.Placement{Constraints: []string{"node.role==worker", "node.hostname==node1"}},
+		},
+		"ok: " + loss + " (pinned by its volume data)": {
 			ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data"}}},
 		},
 	} {
@@ -24,13 +33,15 @@ func TestSpareCapacity(t *testing.T) {
 		s.ID, s.Spec.Name, s.Spec.TaskTemplate = "db", "db", spec
 		s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
 		out, err := simulate.New(simulate.Options{}).Preview(
-			simulate.EventFunc(func(w *simulate.World) error { return w.Join(make([]simulate.Machine, 2)...) }),
+			simulate.EventFunc(func(w *simulate.World) error { return w.Join(machines...) }),
 			simulate.EventFunc(func(w *simulate.World) error { return w.Commit(cluster.CreateOf(s)) }),
 		)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := SpareCapacity(out.After, simulate.Start); len(got) != 1 || got[0].Says != want {
+		got := SpareCapacity(out.After, simulate.Start)
+		if len(got) != 1 || string(got[0].Level)+": "+got[0].Says != want ||
+			got[0].Notable != strings.Contains(want, "pinned") {
 			t.Errorf("got %+v, want %q", got, want)
 		}
 	}
