@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -37,6 +38,14 @@ func (m *moment) preview(c *change, query url.Values) (preview, error) {
 		return preview{}, err
 	}
 	after := moment{source: m.source, snap: outcome.After, before: m.snap}
+	// A leader that stays a working manager goes on leading. Nobody can tell who would follow it.
+	for _, manager := range m.managers {
+		n := after.snap.Node(manager.NodeID)
+		if manager.Leader && n != nil && n.Status.State == swarm.NodeStateReady && n.Spec.Role == swarm.NodeRoleManager &&
+			!strings.Contains(outcome.Summary, simulate.NoLeaderWarning) {
+			after.managers = m.managers
+		}
+	}
 	p := preview{Title: c.title, Answer: outcome.Summary, Map: after.clusterMap(query)}
 	switch failing := c.behavior.Do != "" && !outcome.Settled; {
 	case failing:

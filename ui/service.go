@@ -168,6 +168,9 @@ func factsOf(s *cluster.Service) [][2]string {
 	if u := s.Spec.UpdateConfig; u != nil && u.Parallelism > 0 {
 		add("Updates", "%d at a time, %s", u.Parallelism, cmp.Or(u.Order, swarm.UpdateOrderStopFirst))
 	}
+	if len(s.Endpoint.Ports) == 0 {
+		add("Port", "none is published")
+	}
 	for _, port := range s.Endpoint.Ports {
 		add("Port", "%d → %d/%s", port.PublishedPort, port.TargetPort, port.Protocol)
 	}

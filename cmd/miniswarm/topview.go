@@ -85,7 +85,7 @@ func cutMiddle(text string, most int) string {
 	if len(r) <= most {
 		return text
 	}
-	return string(r[:most/3]) + "~ ~" + string(r[len(r)-2*most/3:])
+	return string(r[:most/3]) + "..." + string(r[len(r)-2*most/3:])
 }
 
 func firstLines(lines []string, most int) []string {
@@ -146,7 +146,8 @@ func (v *topView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte,
 		names[i] = v.groupName(g)
 		nameWidth = max(nameWidth, min(len(names[i]), width/4))
 	}
-	rows := []string{fmt.Sprintf(topRow, screen.Fit("NODE", nameWidth), "STATE", "CPUS", "MEMORY", "TASKS", "")}
+	rows := []string{fmt.Sprintf(topRow, screen.Fit("NODE", nameWidth), "STATE", "CPUS", "MEMORY", "TASKS",
+		"(bars: reserved)")}
 	for i, g := range groups {
 		var total, reserved scheduler.Resources
 		var marks []byte

@@ -59,6 +59,8 @@ func TestChangesFailNoRequest(t *testing.T) {
 			c.both(t, "service update -d --args nonsense $S")
 			for _, s := range updateOrders {
 				c.waitUpdateState(t, s, swarm.UpdateStatePaused)
+				_, err := c.tryMiniswarm(t, "vm1", "service", "restart", "-d", s)
+				expectParts(t, fmt.Sprint(err), "was not restarted", "service rollback "+s)
 			}
 		}},
 		{"rollback", true, func(t *testing.T) {

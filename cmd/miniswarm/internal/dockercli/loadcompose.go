@@ -22,5 +22,10 @@ func LoadCompose(e Env, args []string) (*compose.Stack, error) {
 	if err := cmd.ParseFlags(args); err != nil {
 		return nil, err
 	}
-	return loadStack(&recordingCLI{Cli: base}, cmd)
+	rc := &recordingCLI{Cli: base}
+	stack, err := loadStack(rc, cmd)
+	if err == nil {
+		printNotes(rc, stack)
+	}
+	return stack, err
 }

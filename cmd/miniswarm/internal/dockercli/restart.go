@@ -42,6 +42,13 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string) error {
 	if err != nil {
 		return err
 	}
+	// Another update would replace the spec that a rollback returns to.
+	if svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused {
+		return fmt.Errorf("service %[1]s was not restarted, because its last update has failed.\n"+
+			"To return to the version before it, run 'miniswarm service rollback %[1]s'.\n"+
+			"To try the new version again and give up the rollback, run 'miniswarm service update --force %[1]s'",
+			svc.Spec.Name)
+	}
 	svc.Spec.TaskTemplate.ForceUpdate++
 	_, err = cl.ServiceUpdate(ctx, svc.ID, svc.Version, svc.Spec, swarm.ServiceUpdateOptions{})
 	return err
