@@ -56,7 +56,7 @@ func TestOutputWaitsForAReaderThatPauses(t *testing.T) {
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "paged", c.witness+":1")
 	c.waitRunning(t, "paged", 1)
 	out, err := c.Output(t.Context(), "vm1", "sh", "-c",
-		"miniswarm service exec paged /witness flood 0 40000000 | (sleep 25; wc -c)")
+		c.binary+" service exec paged /witness flood 0 40000000 | (sleep 25; wc -c)")
 	if err != nil || strings.TrimSpace(out) != "40000001" {
 		t.Errorf("%s bytes: %v", out, err)
 	}
