@@ -73,7 +73,8 @@ var mayImport = map[string][]string{
 	"cmd/miniswarm/compose": {"cluster"},
 	"cmd/miniswarm": {
 		"cmd/miniswarm/compose", "simulate", "internal/recording", "internal/scenario", "internal/protoconflict",
-		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup", "ui", "internal/jobschedule",
+		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup", "ui",
+		"internal/jobschedule",
 	},
 	"ui": {
 		"cluster", "scheduler", "orchestrator", "simulate", "internal/recording", "internal/scenario",

@@ -94,7 +94,7 @@ func TaskName(snap *cluster.Snapshot, t *cluster.Task) string {
 // perNode reports whether the task was created for one node.
 func perNode(t *cluster.Task) bool { return t.Slot == 0 && !t.Numbered }
 
-// Waiting reports whether the task is wanted and has found no place yet.
+// Waiting reports whether the task is wanted and has found no node yet.
 func Waiting(t *cluster.Task) bool {
 	return t.Wanted() && cluster.Before(t.Status.State, swarm.TaskStateAssigned)
 }

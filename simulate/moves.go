@@ -19,7 +19,7 @@ const (
 	KindReplace = "replace" // the replica gets a new task on the same node
 	KindStart   = "start"
 	KindStop    = "stop"
-	KindWait    = "wait" // the replica finds no place
+	KindWait    = "wait" // the replica finds no node
 )
 
 // Move is what happens to one replica between two moments.
@@ -43,9 +43,9 @@ func (m Move) String() string {
 	case m.Kind == KindStop:
 		return fmt.Sprintf("%s stops on %s", m.Name, m.From)
 	case m.From != "":
-		return fmt.Sprintf("%s from %s finds no place: %s", m.Name, m.From, m.Why)
+		return fmt.Sprintf("%s from %s finds no node: %s", m.Name, m.From, m.Why)
 	}
-	return fmt.Sprintf("%s finds no place: %s", m.Name, m.Why)
+	return fmt.Sprintf("%s finds no node: %s", m.Name, m.Why)
 }
 
 // currentTasks returns the newest task of each replica that runs or is to run.
@@ -62,7 +62,7 @@ func currentTasks(snap *cluster.Snapshot) map[replica]*cluster.Task {
 	return current
 }
 
-// Moves returns the replicas that differ between two moments: first those without a place, then the others, by name.
+// Moves returns the replicas that differ between two moments: first those without a node, then the others, by name.
 func Moves(before, after *cluster.Snapshot) []Move {
 	was, is := currentTasks(before), currentTasks(after)
 	var moves []Move
@@ -133,7 +133,7 @@ func Summarize(moves []Move) string {
 	var parts []string
 	for _, k := range [][2]string{
 		{KindMove, "move"}, {KindStart, "start"}, {KindReplace, "be replaced in place"}, {KindStop, "stop"},
-		{KindWait, "find no place"},
+		{KindWait, "find no node"},
 	} {
 		if n := counts[k[0]]; n > 0 {
 			parts = append(parts, count(n, "replica")+" would "+k[1])

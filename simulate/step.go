@@ -91,7 +91,7 @@ func (w *World) Settled() bool {
 	return true
 }
 
-// hasWaitingTask reports whether a task of the service's present spec finds no place, which holds up an update.
+// hasWaitingTask reports whether a task of the service's present spec finds no node, which holds up an update.
 func (w *World) hasWaitingTask(s *cluster.Service) bool {
 	for t := range w.Snapshot().TasksOfService(s.ID) {
 		if Waiting(t) && t.SpecVersion == s.SpecVersion {

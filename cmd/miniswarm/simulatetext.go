@@ -123,7 +123,7 @@ func (t simulationText) waiting(snap *cluster.Snapshot) {
 	if len(lines) == 0 {
 		return
 	}
-	t.linef("Without a place at the end:")
+	t.linef("Without a node at the end:")
 	for _, line := range lines[:min(len(lines), t.most)] {
 		t.linef("  %s", line)
 	}
@@ -145,7 +145,7 @@ func waitingTasks(snap *cluster.Snapshot, s *cluster.Service) (n int, reason str
 
 func (t simulationText) figures(results []*scenario.Result) {
 	rows := []string{
-		"STRATEGY", "tasks running", "tasks without a place", "nodes in use", "nodes needed for this load",
+		"STRATEGY", "tasks running", "tasks without a node", "nodes in use", "nodes needed for this load",
 		"tasks per node", "evenness (1 is even)", "tasks moved", "most replicas lost at once", "seconds to repair",
 	}
 	for _, r := range results {

@@ -14,7 +14,7 @@ import (
 // maxLosses is how many nodes the check of spare capacity names before it ends.
 const maxLosses = 5
 
-// SpareCapacity finds the nodes whose loss would leave replicas without a place. It says nothing about a cluster of one
+// SpareCapacity finds the nodes whose loss would leave replicas without a node. It says nothing about a cluster of one
 // node, whose owner knows that. Pinned replicas get a note instead of a warning, because their owner has chosen that.
 func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	const check = "spare capacity"
