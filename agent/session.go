@@ -184,7 +184,7 @@ func (s *session) greet() (*protocol.Welcome, error) {
 	}
 	s.setHeard(false)
 	if err := s.a.checkEpoch(s.leader, m.Welcome.Epoch); err != nil {
-		return nil, fmt.Errorf("ignore the leader at %s: %w", s.leader, err)
+		return nil, fmt.Errorf("this node does not accept %s as leader: %w", s.leader, err)
 	}
 	return m.Welcome, nil
 }

@@ -30,7 +30,7 @@ func (w *worker) drainUnhealthy(ctx context.Context, r *runner) error {
 		return context.Cause(ctx)
 	case <-r.drained:
 	case <-time.After(time.Duration(w.drainLimit.Load()) + drainMargin):
-		r.log.Warn("drain not confirmed; stopping unhealthy container")
+		r.log.Warn("stopping unhealthy container; requests may fail")
 	}
 	return nil
 }

@@ -246,7 +246,7 @@ func (v *topView) problems(nodes []scheduler.NodeUsage, services []*cluster.Serv
 	snap := v.frame.Snapshot
 	for _, s := range services {
 		if n, reason := waitingTasks(snap, s); n > 0 {
-			found = append(found, fmt.Sprintf("%s: no place for %s: %s", s.Spec.Name, count(n, "task"), reason))
+			found = append(found, fmt.Sprintf("%s: no node for %s: %s", s.Spec.Name, count(n, "task"), reason))
 		}
 		if u := s.UpdateStatus; u != nil &&
 			(u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused) {

@@ -97,7 +97,7 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 		}
 	}
 	if timedOut > 0 {
-		d.cfg.Logger.Warn("routes not confirmed; stopping tasks anyway",
+		d.cfg.Logger.Warn("node may route to stopping tasks",
 			"tasks", timedOut, "node", slowest, "mesh", d.mesh.ackSeq, "acknowledged", acked)
 	}
 	return next

@@ -131,7 +131,7 @@ func (r *snapshotDecoder) chunk(chunk []byte) error {
 
 func (r *snapshotDecoder) record(typ byte, content []byte) error {
 	if r.begun == (typ == recordMeta) {
-		return errors.New("the snapshot must begin with its description and contain no other one")
+		return errors.New("the snapshot is damaged: its header is missing or appears twice")
 	}
 	switch typ {
 	case recordMeta:
