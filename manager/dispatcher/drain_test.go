@@ -71,7 +71,7 @@ func TestDrainTimesOut(t *testing.T) {
 		}
 		w.d.mu.Lock()
 		defer w.d.mu.Unlock()
-		if !strings.Contains(log.String(), "routes not confirmed; stopping tasks anyway\" tasks=1 node=n2") {
+		if !strings.Contains(log.String(), "node may route to stopping tasks\" tasks=1 node=n2") {
 			t.Errorf("the log does not name the node:\n%s", log.String())
 		}
 	})
