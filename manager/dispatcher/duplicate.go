@@ -73,14 +73,10 @@ func (d *Dispatcher) duplicateSessionLocked(nodeID, instance string) *session {
 // stays silent for as long as makes a node suspect. Otherwise it returns a [*DuplicateNodeError].
 func (d *Dispatcher) waitForDuplicate(ctx context.Context, s *session) error {
 	arrived := time.Now()
-	d.mu.Lock()
-	heartbeat := d.timing.heartbeat()
-	limit := min(d.timing.suspectAfter(), duplicateWaitLimit)
-	d.mu.Unlock()
-	check := time.NewTicker(max(heartbeat/4, minCheckInterval))
-	defer check.Stop()
 	for {
+		// The period may be shortened meanwhile, and the node must not be Down while it waits here.
 		d.mu.Lock()
+		heartbeat, limit := d.timing.heartbeat(), min(d.timing.suspectAfter(), duplicateWaitLimit)
 		other := d.duplicateSessionLocked(s.nodeID, s.instance)
 		d.mu.Unlock()
 		switch {
@@ -94,7 +90,7 @@ func (d *Dispatcher) waitForDuplicate(ctx context.Context, s *session) error {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-check.C:
+		case <-time.After(max(min(heartbeat, defaultPeriod)/4, minCheckInterval)):
 		}
 	}
 }

@@ -89,3 +89,20 @@ func TestNewLeaderPrefersTheOriginalMachine(t *testing.T) {
 		})
 	})
 }
+
+// After an upgrade, people shorten the period again while restarted daemons may still wait for a new leader.
+func TestShorterPeriodShortensTheWaitForADuplicate(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.commit(cluster.PatchNode("n1", cluster.NodePatch{Instance: "first"}))
+		w.commitCluster(func(cl *cluster.Cluster) { cl.Spec.Dispatcher.HeartbeatPeriod = 20 * time.Second })
+		restarted := w.connectAs("n1", "second")
+		defer restarted.close()
+		w.commitCluster(func(cl *cluster.Cluster) { cl.Spec.Dispatcher.HeartbeatPeriod = defaultPeriod })
+		time.Sleep(2 * defaultPeriod)
+		restarted.locked(func() {
+			if restarted.period == 0 {
+				t.Error("the restarted daemon has no session one period before its node is Down")
+			}
+		})
+	})
+}
