@@ -47,7 +47,7 @@ test: ## the tests of all packages, samples of the long ones, and the story on t
 
 test-all: ## adds the race detector, every end-to-end test, the page in Chromium, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
 	scripts/setup.sh test-all
-	$(TESTRUN) "$(ON_ENGINE) MINISWARM_TEST_ALL=1 go test -timeout 60m -parallel 3 ./lab/e2e" \
+	$(TESTRUN) "$(ON_ENGINE) MINISWARM_TEST_ALL=1 go test -timeout 60m -parallel 2 ./lab/e2e" \
 		"MINISWARM_TEST_ALL=1 go test -timeout 40m ./sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
 		"$(ON_OLDEST) CGO_ENABLED=1 go test -race -timeout 40m $(RACE_PACKAGES)" \
 		"$(ON_OLDEST) go test -timeout 20m ./lab/e2e -run $(OLDEST_SAMPLE)" \

@@ -315,15 +315,20 @@ func TestOnAnEngine(t *testing.T) {
 	})
 
 	part("pulls", func(t *testing.T) {
-		// A registry that never answers: packets to 192.0.2.0/24 lead nowhere.
-		n.onHost("docker", "tag", n.image, "192.0.2.1:5000/probe:1")
-		local := n.probe("local")
-		local.Spec.ContainerSpec.Image = "192.0.2.1:5000/probe:1"
 		began := time.Now()
+		n.assignMore(n.probe("usual"))
+		n.reaches("usual", running)
+		usual := time.Since(began)
+		// This registry never answers.
+		n.onHost("iptables", "-A", "INPUT", "-p", "tcp", "--dport", "5999", "-j", "DROP")
+		n.onHost("docker", "tag", n.image, "127.0.0.1:5999/probe:1")
+		local := n.probe("local")
+		local.Spec.ContainerSpec.Image = "127.0.0.1:5999/probe:1"
+		began = time.Now()
 		n.assignMore(local)
 		n.reaches("local", running)
-		if d := time.Since(began); d > 4*time.Second {
-			t.Errorf("a silent registry delayed a task by %s", d)
+		if d := time.Since(began); d > 4*time.Second+2*usual {
+			t.Errorf("with a silent registry a task ran after %s, otherwise after %s", d, usual)
 		}
 		missing := n.probe("missing")
 		missing.Spec.ContainerSpec.Image = n.lab.Registry() + "/none:1"
@@ -332,9 +337,9 @@ func TestOnAnEngine(t *testing.T) {
 			"No such image: "+missing.Spec.ContainerSpec.Image) {
 			t.Errorf("missing image: %q", st.Err)
 		}
-		n.end("local", "missing")
+		n.end("usual", "local", "missing")
 		// After it was removed from the node, the image is pulled, once for both tasks.
-		n.onHost("docker", "rmi", "-f", n.image, "192.0.2.1:5000/probe:1")
+		n.onHost("docker", "rmi", "-f", n.image, "127.0.0.1:5999/probe:1")
 		n.assignMore(n.probe("p1"), n.probe("p2"))
 		n.reaches("p1", running)
 		n.reaches("p2", running)
