@@ -39,14 +39,14 @@ func (s *leaderStreams) open(ctx context.Context, a *Agent, leader, id string) {
 	select {
 	case s.slots <- struct{}{}:
 	default: // the leader's request times out
-		a.log.Warn("too many streams, request refused", "limit", maxStreams)
+		a.log.Warn("too many concurrent requests from leader", "limit", maxStreams)
 		return
 	}
 	s.wg.Go(func() {
 		defer func() { <-s.slots }()
 		conn, err := leaderconn.Open(ctx, a.cfg.Dial, leader, protocol.PathStreams+"/"+url.PathEscape(id))
 		if err != nil {
-			a.log.Info("open stream to leader failed", "err", err)
+			a.log.Info("cannot connect to answer leader's request", "err", err)
 			return
 		}
 		// The stream ends with the session. A TCP user timeout would also end it when its reader pauses.

@@ -122,7 +122,7 @@ func (a *Agent) attach(ctx context.Context, req protocol.AttachRequest) (*Attach
 }
 
 // errAttachmentRemoved means that the managers removed the attachment before it could be used.
-var errAttachmentRemoved = errors.New("the managers removed the attachment before the network was ready")
+var errAttachmentRemoved = errors.New("the managers released the container's address before the network was ready")
 
 // errNetworkNotMade means that the managers accepted the attachment, but this node's engine could not make the network.
 var errNetworkNotMade = errors.New("this node could not create the network")

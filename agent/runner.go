@@ -315,7 +315,7 @@ func (r *runner) discard() {
 		return
 	}
 	if err := r.ctl.Discard(); err != nil {
-		r.log.Warn("clean up ended task failed", "err", err)
+		r.log.Warn("cannot remove task's secrets and configs", "err", err)
 	}
 }
 

@@ -159,7 +159,7 @@ func (ns *Networks) lock(ctx context.Context) (unlock func(), err error) {
 	case ns.busy <- struct{}{}:
 		return func() { <-ns.busy }, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("wait for another change of the engine's networks: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("wait for the engine to finish an earlier network change: %w", context.Cause(ctx))
 	}
 }
 
@@ -334,7 +334,7 @@ func (ns *Networks) Remove(ctx context.Context, b ingress.BridgeNetwork) error {
 		}
 		if needed := ns.needed.Load(); needed != nil && (*needed)(id) {
 			neededErr = &ingress.HasContainersError{
-				Err: fmt.Errorf("keep network %s: this node needs the network again", b.Name),
+				Err: fmt.Errorf("network %s was not removed: this node needs it again", b.Name),
 			}
 			return true
 		}

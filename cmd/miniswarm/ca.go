@@ -67,7 +67,7 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 	if !c.Bool("rotate") {
 		for _, f := range []string{"ca-cert", "ca-key", "cert-expiry", "external-ca"} {
 			if c.IsSet(f) {
-				return usageError("--%s needs --rotate; without it, 'miniswarm update' changes the settings", f)
+				return usageError("--%s needs --rotate; to change only CA settings, see 'miniswarm update --help'", f)
 			}
 		}
 		return printRoot(ctx, e, cl)

@@ -43,7 +43,7 @@ func initialExternalCAs(c *cli.Context, config *swarm.CAConfig) error {
 	for _, ca := range external {
 		if ca.CACert == "" || ca.CACert != external[0].CACert {
 			return usageError(
-				"--external-ca needs cacert=FILE, the root certificate of the new cluster, once or the same each time",
+				"--external-ca needs cacert=FILE, the new cluster's root certificate; all external CAs must share it",
 			)
 		}
 		config.SigningCACert = ca.CACert

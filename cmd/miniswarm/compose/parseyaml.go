@@ -48,7 +48,7 @@ func parse(f File) ([]*yaml.Node, error) {
 		}
 	}
 	if !slices.ContainsFunc(roots, func(root *yaml.Node) bool { return root.Kind == yaml.MappingNode }) {
-		return nil, &FileError{File: f.Name, Line: 1, Text: "the file must be a mapping with the key services"}
+		return nil, &FileError{File: f.Name, Line: 1, Text: "not a Compose file: expected a top-level 'services:' key"}
 	}
 	return roots, nil
 }
