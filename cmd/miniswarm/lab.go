@@ -330,7 +330,7 @@ func labEnv(e *env) *cli.Command {
 		ArgsUsage: "HOST",
 		UsageText: "eval \"$(miniswarm lab env vm1)\"\neval \"$(miniswarm lab env --unset)\"",
 		Flags: labFlags(
-			&cli.BoolFlag{Name: "unset", Aliases: []string{"u"}, Usage: "Print how to unset the variables"},
+			&cli.BoolFlag{Name: "unset", Aliases: []string{"u"}, Usage: "Print commands that unset the variables"},
 		),
 		Action: func(c *cli.Context) error {
 			if c.Bool("unset") {

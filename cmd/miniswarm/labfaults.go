@@ -46,7 +46,7 @@ func labFail(e *env) *cli.Command {
 
 func labStart(e *env) *cli.Command {
 	return &cli.Command{
-		Name: "start", Usage: "Start a host, or what is not running on it", ArgsUsage: "HOST...",
+		Name: "start", Usage: "Start a host, or its stopped daemon or engine", ArgsUsage: "HOST...",
 		UsageText: "miniswarm lab start vm2\nminiswarm lab start vm2 --engine 28.5",
 		Flags: labFlags(&cli.StringFlag{
 			Name:  "engine",
@@ -198,7 +198,7 @@ func labStarve(e *env) *cli.Command {
 			&cli.Float64Flag{
 				Name:  "cpus",
 				Value: 0.1,
-				Usage: "Number of processors for the whole host with its containers",
+				Usage: "CPU limit for the host and its containers together; 0.5 is half a CPU",
 			},
 		),
 		Action: forEachHost(e, func(c *cli.Context, l *lab.Lab, host string) (string, error) {

@@ -150,7 +150,7 @@ func (n *clusterNodes) Follow(ctx context.Context, set func([]string) error) err
 			return nil
 		case err != nil:
 			if !failing {
-				n.log.Warn("list nodes failed; using last list", "err", err)
+				n.log.Warn("cannot refresh nodes; keeping previous list", "err", err)
 			}
 		case len(nodes) == 0:
 			// Right after an election no node is Ready yet. A cluster without any node is unlikely.
@@ -186,7 +186,8 @@ func (n *clusterNodes) ready(ctx context.Context) ([]string, error) {
 			out = append(out, addr)
 		} else if len(all) == 1 {
 			return nil, errors.New(
-				"the only node is this machine, and the load balancer has its port; set --port to the nodes' port",
+				"the only node is this machine, and the load balancer would forward to itself; " +
+					"set --port to the service's published port, and --listen to a different port",
 			)
 		}
 	}

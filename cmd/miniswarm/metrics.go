@@ -33,12 +33,12 @@ miniswarm metrics --listen 127.0.0.1:9323`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{
 				Name:  "listen",
-				Usage: "Serve metrics at this address, which must be a local one such as 127.0.0.1:9323",
+				Usage: "Serve metrics at this address, which must be a loopback address such as 127.0.0.1:9323",
 			},
 		},
 		Action: func(c *cli.Context) error {
 			if c.NArg() > 1 || c.NArg() == 1 && c.IsSet("listen") {
-				return usageError("miniswarm metrics: name one node at most, and none with --listen")
+				return usageError("miniswarm metrics: name one node at most; with --listen, do not name a node")
 			}
 			cl, err := newClient(c)
 			if err != nil {

@@ -87,7 +87,7 @@ func runRebalance(e *env, c *cli.Context) error {
 		return fmt.Errorf("read the daemon's answer to the rebalance: %w", err)
 	}
 	for _, s := range plan.Skipped {
-		fmt.Fprintf(e.stdout, "%s is left out: %s.\n", s.Service, s.Reason)
+		fmt.Fprintf(e.stdout, "Service %s is not rebalanced: %s.\n", s.Service, s.Reason)
 	}
 	if len(plan.Moves) == 0 {
 		fmt.Fprintln(e.stdout, "Nothing to move: no move would make the cluster more even.")
@@ -127,7 +127,7 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 		}
 		tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: services})
 		if err != nil {
-			return fmt.Errorf("follow the moves, which continue in the background: %w", err)
+			return fmt.Errorf("check the progress of the moves, which continue in the background: %w", err)
 		}
 		byID := make(map[string]swarm.Task, len(tasks))
 		for _, t := range tasks {

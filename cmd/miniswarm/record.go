@@ -76,7 +76,7 @@ func runRecord(e *env, c *cli.Context) (err error) {
 		case lost != nil && file == nil:
 			return withAdvice(lost, c)
 		case lost != nil && connected:
-			fmt.Fprintf(e.stderr, "Interrupted: %v. Connecting again.\n", lost)
+			fmt.Fprintf(e.stderr, "The recording was interrupted: %v. Connecting again.\n", lost)
 		case lost == nil && !connected:
 			fmt.Fprintln(e.stderr, "Recording again.")
 		case file == nil: // only now, so that a command that fails leaves no file
@@ -99,7 +99,7 @@ func runRecord(e *env, c *cli.Context) (err error) {
 		return ctx.Err()
 	}
 	if err = errors.Join(err, file.close()); err == nil {
-		fmt.Fprintf(e.stderr, "Recorded the cluster and %s.\n", count(decisions, "decision"))
+		fmt.Fprintf(e.stderr, "Recorded the cluster's state and %s of its leader.\n", count(decisions, "decision"))
 	}
 	return err
 }

@@ -38,15 +38,15 @@ miniswarm simulate --replay update.jsonl.gz`,
 			&cli.IntFlag{Name: "nodes", Value: 3, Usage: "Number of nodes, up to 10000"},
 			&cli.StringFlag{Name: "cpus", Usage: "CPUs of each new node (default 4, or as in the cluster)"},
 			&cli.StringFlag{Name: "memory", Usage: "Memory of each new node (default 8G, or as in the cluster)"},
-			&cli.StringSliceFlag{Name: "label", Usage: "Label of new nodes; they get the values of zone=a,b,c in turn"},
+			&cli.StringSliceFlag{Name: "label", Usage: "Label of new nodes; zone=a,b gives them zones a and b in turn"},
 			&cli.UintFlag{Name: "subnet-size", Usage: "Prefix length of the subnets of overlay networks (default 24)"},
-			&cli.BoolFlag{Name: "from-cluster", Usage: "Begin with the real cluster as it is now"},
-			&cli.StringFlag{Name: "from-recording", Usage: "Begin with the end of this recording"},
+			&cli.BoolFlag{Name: "from-cluster", Usage: "Begin with a copy of the real cluster's current state"},
+			&cli.StringFlag{Name: "from-recording", Usage: "Begin with the last state in this 'miniswarm record' file"},
 			&cli.StringFlag{Name: "replay", Usage: "Show this recording, and check that a simulation places its tasks the same way"},
 			&cli.IntFlag{Name: "add", Usage: "Add this many nodes"},
 			&cli.StringSliceFlag{Name: "scale", Usage: "Scale a service: SERVICE=REPLICAS"},
-			&cli.StringSliceFlag{Name: "drain", Usage: "Drain this node"},
-			&cli.StringSliceFlag{Name: "fail", Usage: "Turn this node off"},
+			&cli.StringSliceFlag{Name: "drain", Usage: "Drain this node in the simulation"},
+			&cli.StringSliceFlag{Name: "fail", Usage: "Turn this node off in the simulation"},
 			&cli.StringFlag{Name: "strategy", Usage: `Simulate only this strategy: "spread" or "pack"`},
 			&cli.DurationFlag{Name: "until", Usage: "End at this virtual time instead of when all has settled"},
 			&cli.StringSliceFlag{Name: "why", Usage: "Show why this replica, such as web.3, runs on its node"},
@@ -219,7 +219,7 @@ func readRecordedFrames(e *env, c *cli.Context, name string, each func(simulate.
 	frames := 0
 	for f, err := range recording.Read(file) {
 		if errors.Is(err, recording.ErrCutOff) && frames > 0 {
-			fmt.Fprintf(e.stderr, "%s was cut off after %s.\n", name, count(frames, "frame"))
+			fmt.Fprintf(e.stderr, "Recording %s is incomplete; using what it has (%s).\n", name, count(frames, "frame"))
 			break
 		}
 		if err = cmp.Or(err, c.Context.Err()); err != nil {
@@ -254,7 +254,7 @@ func runReplay(e *env, c *cli.Context) error {
 	}
 	switch {
 	case differs != nil:
-		return fmt.Errorf("%w\nThe leader may run another version of miniswarm than this one", differs)
+		return fmt.Errorf("%w\nThe recording may come from a leader with a different miniswarm version", differs)
 	case c.IsSet("format"):
 	case replay.Decisions == 0:
 		fmt.Fprintln(e.stdout, "\nThe recording has no decisions that can be replayed.")

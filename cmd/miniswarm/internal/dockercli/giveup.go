@@ -26,7 +26,7 @@ const (
 var (
 	errKeepsFailing = errors.New("a replica keeps failing")
 	errNoRestart    = errors.New("a replica failed, and its restart policy allows no further attempt")
-	errBlocked      = errors.New("its replicas make no progress")
+	errBlocked      = errors.New("its replicas are stuck waiting to start")
 )
 
 // serviceMonitor follows the tasks of one service, and decides when it makes no sense to wait for them any longer.

@@ -27,7 +27,7 @@ func addAllowFlag(update *cobra.Command) {
 		}
 		allowance, err := cluster.ParseAllowance(allow)
 		if err == nil && allowance == (cluster.Allowance{}) {
-			err = errors.New(`the value is empty; use "none" to allow nothing`)
+			err = errors.New(`the value is empty; use "none" to allow no host access`)
 		}
 		if err != nil {
 			return flagError("--allow", err)

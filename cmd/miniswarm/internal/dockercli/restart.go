@@ -46,7 +46,8 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string) error {
 	if svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused {
 		return fmt.Errorf("service %[1]s was not restarted, because its last update has failed.\n"+
 			"To return to the version before it, run 'miniswarm service rollback %[1]s'.\n"+
-			"To try the new version again and give up the rollback, run 'miniswarm service update --force %[1]s'",
+			"To try the new version again, run 'miniswarm service update --force %[1]s'; "+
+			"after that, a rollback no longer returns to the old version",
 			svc.Spec.Name)
 	}
 	svc.Spec.TaskTemplate.ForceUpdate++

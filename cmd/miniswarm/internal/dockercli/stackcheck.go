@@ -96,7 +96,7 @@ func (d *deployment) askCluster(ctx context.Context, requests []checkRequest) (p
 		case req.Configs != nil:
 			return append(problems, objectProblem{Kind: "config", Name: req.Configs[0].Name, Message: tooLarge}), nil
 		default:
-			fmt.Fprintln(d.rc.Err(), "The services are too large to be checked before they are created.")
+			fmt.Fprintln(d.rc.Err(), "The service definitions are too large to check in advance; skipping that check.")
 			continue
 		}
 		body, err = daemonclient.Do(ctx, d.rc.Client(), http.MethodPost, "/miniswarm/check", bytes.NewReader(body))
