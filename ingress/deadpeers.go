@@ -144,7 +144,7 @@ func (m *Mesh) setDeadPeers(ctx context.Context, dead map[netip.Addr]bool) error
 	}
 	for a := range dead {
 		if !m.dead[a] {
-			m.log.Warn("peer is dead, closing its connections", "addr", a)
+			m.log.Warn("node is unreachable, closing its connections", "addr", a)
 		}
 	}
 	m.dead = dead

@@ -81,7 +81,7 @@ func (r *directProbes) probe(ctx context.Context) error {
 	if !maps.Equal(direct, m.direct) {
 		for id, d := range direct {
 			if d.Proven != m.direct[id].Proven {
-				m.log.Info("peer route changed", "node", id, "device", d.Device, "vxlan", !d.Proven)
+				m.log.Info("route to another node changed", "node", id, "device", d.Device, "vxlan", !d.Proven)
 			}
 		}
 		m.direct = direct

@@ -158,7 +158,7 @@ func (f *firewall) remove(ctx context.Context) error {
 			}
 		}
 		if err := iptables(ctx, inChain("-C", chain)...); err == nil {
-			return fmt.Errorf("remove the mesh's rule from firewall chain %s: it still exists", chain)
+			return fmt.Errorf("remove the routing mesh's rule from firewall chain %s: iptables left it there", chain)
 		}
 	}
 	// This fails while Docker uses the chain, or while it has other rules. That is correct.

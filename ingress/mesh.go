@@ -201,7 +201,7 @@ func (m *Mesh) verify(
 	repaired, err = m.reconcile(ctx)
 	if repaired {
 		m.stats.repaired()
-		m.log.Warn("outside change to data plane repaired")
+		m.log.Warn("restored network settings changed outside miniswarm")
 	}
 	return repaired, errors.Join(engineErr, firewallErr, err, m.hairpin())
 }

@@ -168,7 +168,7 @@ func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err err
 	}
 	if repaired && wasComplete {
 		m.stats.repaired()
-		m.log.Warn("outside change to data plane repaired")
+		m.log.Warn("restored network settings changed outside miniswarm")
 	}
 	return err
 }
@@ -195,7 +195,7 @@ func (m *Mesh) verifyTable(ctx context.Context) (disturbed bool, err error) {
 	repaired, err := m.table.Verify(ctx, m.want.Table)
 	if repaired {
 		m.stats.repaired()
-		m.log.Warn("outside change to nftables rules repaired")
+		m.log.Warn("restored nftables rules changed outside miniswarm")
 	}
 	return true, err
 }

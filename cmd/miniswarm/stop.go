@@ -51,7 +51,8 @@ func stopDaemon(c *cli.Context) (stopped bool, err error) {
 	}
 	defer cl.Close()
 	if _, err := isHanging(c.Context, cl, defaultPingTimeout); !client.IsErrConnectionFailed(err) {
-		return false, errors.New("'miniswarm start' did not start it; send SIGTERM to the process 'miniswarm daemon'")
+		return false, errors.New("it was not started with 'miniswarm start'; " +
+			"to stop it, send SIGTERM to the process 'miniswarm daemon'")
 	}
 	return stopped, nil
 }

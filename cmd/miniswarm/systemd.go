@@ -60,7 +60,7 @@ func startWithSystemd(ctx context.Context, e *env) error {
 			return fmt.Errorf("write the systemd unit: %w", err)
 		}
 		if !strings.HasPrefix(e.executable, "/usr/") && !strings.HasPrefix(e.executable, "/opt/") {
-			fmt.Fprintf(e.stderr, "Warning: %s runs %s. Keep that file, or install miniswarm.\n",
+			fmt.Fprintf(e.stderr, "Warning: %s runs %s. Do not move or delete that binary: systemd needs it.\n",
 				unitPath, e.executable)
 		}
 	}

@@ -135,10 +135,10 @@ func (c Config) withDefaults() (Config, error) {
 		c.Reuse = 50
 	}
 	if c.Reuse < 0 {
-		return c, errors.New("load balancer: reuse must be at least 1")
+		return c, errors.New("load balancer: Config.Reuse must not be negative")
 	}
 	if c.Check.Rise < 0 || c.Check.Fall < 0 {
-		return c, errors.New("load balancer: rise and fall must be at least 1")
+		return c, errors.New("load balancer: Config.Check.Rise and Config.Check.Fall must not be negative")
 	}
 	if c.Check.Path != "" && !strings.HasPrefix(c.Check.Path, "/") {
 		return c, fmt.Errorf("load balancer: check path %q must begin with a slash", c.Check.Path)

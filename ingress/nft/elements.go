@@ -72,7 +72,7 @@ func parseSlot(e nftables.SetElement) (int, netip.AddrPort, error) {
 		return int(binary.NativeEndian.Uint32(e.Key)), netip.AddrPortFrom(netip.AddrFrom4([4]byte(e.Val)), 0), nil
 	}
 	if len(e.Key) != 4 || len(e.Val) != 8 {
-		return 0, netip.AddrPort{}, fmt.Errorf("slot has a key of %d bytes and a value of %d bytes",
+		return 0, netip.AddrPort{}, fmt.Errorf("backend entry has a key of %d bytes and a value of %d bytes",
 			len(e.Key), len(e.Val))
 	}
 	addr := netip.AddrFrom4([4]byte(e.Val))
@@ -123,7 +123,7 @@ func loopElement(l plan.Loop) nftables.SetElement {
 
 func parseLoop(e nftables.SetElement) (plan.Loop, error) {
 	if len(e.Key) != 8 {
-		return plan.Loop{}, fmt.Errorf("loop has %d bytes instead of 8", len(e.Key))
+		return plan.Loop{}, fmt.Errorf("pair of addresses has %d bytes instead of 8", len(e.Key))
 	}
 	return plan.Loop{Src: netip.AddrFrom4([4]byte(e.Key)), Dst: netip.AddrFrom4([4]byte(e.Key[4:]))}, nil
 }

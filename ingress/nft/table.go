@@ -334,12 +334,12 @@ func (t *Table) currentGeneration() (uint32, error) {
 		Data:   []byte{unix.AF_UNSPEC, unix.NFNETLINK_V0, 0, 0},
 	})
 	if err != nil {
-		return 0, fmt.Errorf("read the generation of the nftables rules: %w", err)
+		return 0, fmt.Errorf("read the change counter of the nftables rules: %w", err)
 	}
 	for _, m := range reply {
 		ad, err := netlink.NewAttributeDecoder(m.Data[4:])
 		if err != nil {
-			return 0, fmt.Errorf("read the generation of the nftables rules: %w", err)
+			return 0, fmt.Errorf("read the change counter of the nftables rules: %w", err)
 		}
 		for ad.Next() {
 			if ad.Type() == unix.NFTA_GEN_ID {
@@ -348,5 +348,5 @@ func (t *Table) currentGeneration() (uint32, error) {
 			}
 		}
 	}
-	return 0, errors.New("read the generation of the nftables rules: the kernel's answer contains no number")
+	return 0, errors.New("read the change counter of the nftables rules: the kernel's answer contains no number")
 }

@@ -30,7 +30,7 @@ func (k *Kernel) setBridge(o plan.Overlay) error {
 		return fmt.Errorf("the bridge that Docker Engine makes for this network is missing: %w", err)
 	}
 	if bridge.Type() != "bridge" {
-		return fmt.Errorf("the device is a %s, not a bridge: remove the device", bridge.Type())
+		return fmt.Errorf("the device of that name is a %s, not a bridge: remove it with 'ip link del'", bridge.Type())
 	}
 	if bridge.Attrs().Flags&net.FlagUp == 0 {
 		return k.nl.LinkSetUp(bridge)

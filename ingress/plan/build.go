@@ -100,7 +100,7 @@ func checkNetwork(n Network, gw netip.Addr, ok bool) error {
 	case !n.Subnet.Contains(gw):
 		return fmt.Errorf("this node's address %v is outside subnet %v", gw, n.Subnet)
 	case n.Ingress && n.Subnet.Bits() < 10:
-		return fmt.Errorf("subnet %v of the ingress network is larger than a /10", n.Subnet)
+		return fmt.Errorf("subnet %v of the ingress network is larger than a /10: use a smaller subnet", n.Subnet)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ import (
 
 var (
 	// ErrCutOff ends a recording whose last frame is incomplete. The frames before it are good.
-	ErrCutOff = errors.New("the recording ends in the middle of a frame")
+	ErrCutOff = errors.New("the recording ends in the middle of an entry; earlier entries are intact")
 
 	errNoRecording = errors.New("this is not a recording; 'miniswarm record' writes one")
 )
@@ -156,7 +156,7 @@ func (r *reader) apply(
 ) (ev cluster.Event, err error) {
 	i := slices.IndexFunc(cluster.Kinds(), func(k cluster.Kind) bool { return k.String() == c.Kind })
 	if i < 0 {
-		return ev, fmt.Errorf("unknown kind of object %q", c.Kind)
+		return ev, fmt.Errorf("unknown kind of object %q: the file is damaged or from a newer miniswarm", c.Kind)
 	}
 	ev.Kind, ev.Index = cluster.Kinds()[i], c.Index
 	key := objectKey{ev.Kind, c.Removed}
@@ -173,7 +173,7 @@ func (r *reader) apply(
 	changed[key] = ev.New
 	switch {
 	case ev.New == nil && ev.Old == nil:
-		return ev, fmt.Errorf("%s %s is removed but does not exist", key.kind, key.id)
+		return ev, fmt.Errorf("the file is damaged: it removes %s %s, which it does not contain", key.kind, key.id)
 	case ev.New == nil:
 		ev.Action = cluster.Remove
 		_, err = r.state.Apply(&cluster.Txn{Changes: []cluster.Change{cluster.RemoveOf(ev.Old)}}, c.Index)
@@ -207,7 +207,7 @@ func (r *reader) object(k cluster.Kind, c *changeLine) (cluster.Object, error) {
 		}
 		p := r.templates[c.Template]
 		if p == nil {
-			return nil, fmt.Errorf("task %s has an unknown template", t.ID)
+			return nil, fmt.Errorf("the file is damaged: the settings of task %s are missing", t.ID)
 		}
 		p.fill(t)
 	}

@@ -25,7 +25,7 @@ func (r *Replay) Check(f simulate.Frame) (err error) {
 	defer func() {
 		// The orchestrator relies on the checks of the API, which the objects of an edited file have not passed.
 		if p := recover(); p != nil {
-			err = fmt.Errorf("the recording has objects that no cluster can have: %v", p)
+			err = fmt.Errorf("the recording has invalid objects; it may be edited or damaged: %v", p)
 		}
 		if err != nil {
 			r.planner, err = nil, fmt.Errorf("replay the frame of %s: %w", f.Time.Format(time.RFC3339Nano), err)

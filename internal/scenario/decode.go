@@ -75,7 +75,7 @@ func normalize(n *yaml.Node, t reflect.Type) error {
 	case kind == reflect.Struct || kind == reflect.Map:
 		return normalizeMapping(n, t)
 	case n.Kind != yaml.ScalarNode:
-		return fmt.Errorf("line %d: a single value is expected here", n.Line)
+		return fmt.Errorf("line %d: a single value is expected here, not a list or pairs of KEY: VALUE", n.Line)
 	case kind != reflect.String && kind != reflect.Bool:
 		number, err := strconv.ParseUint(strings.ReplaceAll(n.Value, "_", ""), 10, t.Bits()-1)
 		if err != nil {

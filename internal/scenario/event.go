@@ -89,7 +89,7 @@ func (e *Event) prepare(dir string) error {
 	case e.Empty():
 		return errors.New(`no action: add one such as "fail: node2"`)
 	case e.Label != nil && len(e.Label.Nodes) == 0:
-		return errors.New(`label names no node: add a key such as "nodes: node2"`)
+		return errors.New(`the action "label" names no node: add a key such as "nodes: node2"`)
 	}
 	return e.Deploy.load(dir)
 }
@@ -194,7 +194,7 @@ func (e Event) changeServices(w *simulate.World) error {
 			case m.ReplicatedJob != nil:
 				m.ReplicatedJob.TotalCompletions = new(e.Scale[ref])
 			default:
-				return fmt.Errorf("scale %s: a global service has one task on each node", ref)
+				return fmt.Errorf("scale %s: a global service has one task on each node and cannot be scaled", ref)
 			}
 			return nil
 		}))

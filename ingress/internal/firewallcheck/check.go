@@ -58,7 +58,7 @@ func Check(ctx context.Context, n Node) (blocked []Blocked, err error) {
 			return err
 		})
 		if tryErr != nil {
-			err = errors.Join(err, fmt.Errorf("try a copy of %s: %w", f.name, tryErr))
+			err = errors.Join(err, fmt.Errorf("send test packets through a copy of %s: %w", f.name, tryErr))
 		}
 		for _, l := range lost {
 			b := Blocked{Firewall: f.name, Traffic: l.String(), Command: f.allow(l)}
@@ -80,7 +80,7 @@ func try(ctx context.Context, f firewall, h host, flows []flow) ([]flow, error) 
 	if lost, err := s.send(flows, 5*time.Second); err != nil {
 		return nil, err
 	} else if len(lost) > 0 {
-		return nil, fmt.Errorf("a test packet is lost even without a firewall: %v", lost[0])
+		return nil, fmt.Errorf("cannot check here: a test packet is lost even without a firewall: %v", lost[0])
 	}
 	if err := s.load(ctx, f); err != nil {
 		return nil, err
