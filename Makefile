@@ -49,7 +49,7 @@ test-all: ## adds the race detector, every end-to-end test, the page in Chromium
 	scripts/setup.sh test-all
 	$(TESTRUN) "$(ON_ENGINE) MINISWARM_TEST_ALL=1 go test -timeout 60m -parallel 2 ./lab/e2e" \
 		"MINISWARM_TEST_ALL=1 go test -timeout 40m ./sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
-		"$(ON_OLDEST) CGO_ENABLED=1 go test -race -timeout 40m $(RACE_PACKAGES)" \
+		"$(ON_OLDEST) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)" \
 		"$(ON_OLDEST) go test -timeout 20m ./lab/e2e -run $(OLDEST_SAMPLE)" \
 		"$(ON_OLDEST) go test -timeout 20m ./lab/oracle" \
 		"MINISWARM_LAB=1 go test -tags browser ./ui -run TestPage" \
