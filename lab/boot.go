@@ -53,7 +53,7 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	}
 	word := make([]byte, len("ready"))
 	if _, err := io.ReadFull(ready, word); err != nil {
-		return h, fmt.Errorf("boot host %s: the first process failed; the end of %s:\n%s", h.Name,
+		return h, fmt.Errorf("boot host %s: its init process did not become ready; the end of %s:\n%s", h.Name,
 			l.path(h.Name, bootLog), tail(l.path(h.Name, bootLog), 5))
 	}
 	if err := l.fabric().plug(ctx, h, h.Init); err != nil {

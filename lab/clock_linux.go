@@ -142,7 +142,7 @@ func stopThreads(ctx context.Context, p process, entry int64) (resume func(), er
 			resume()
 		}
 		return allStopped && !inside, err
-	}, func() error { resume(); return fmt.Errorf("process %d does not stop", p.PID) })
+	}, func() error { resume(); return fmt.Errorf("process %d did not pause in time", p.PID) })
 }
 
 // stopped reports whether all threads of a process are stopped, and whether one of them has begun the function at
@@ -181,7 +181,7 @@ func atExec(ctx context.Context, p process, do func() error) error {
 	if err := until(ctx, time.Millisecond, func() (bool, error) {
 		state, _, err := stat(p.PID)
 		return state == 'T', err
-	}, func() error { return fmt.Errorf("process %d does not stop", p.PID) }); err != nil {
+	}, func() error { return fmt.Errorf("process %d did not pause in time", p.PID) }); err != nil {
 		return err
 	}
 	runtime.LockOSThread() // a process is traced by one thread
@@ -215,5 +215,5 @@ func atExec(ctx context.Context, p process, do func() error) error {
 			}
 		}
 		return false, unix.PtraceCont(p.PID, 0)
-	}, func() error { return fmt.Errorf("process %d does not run", p.PID) })
+	}, func() error { return fmt.Errorf("process %d did not start its program in time", p.PID) })
 }

@@ -80,7 +80,7 @@ func (o *Options) findEngines() (err error) {
 	}
 	for host := range o.HostEngines {
 		if _, ok := dirs[host]; !ok {
-			return fmt.Errorf("an engine is named for host %q, but the hosts are vm1 to %s", host, hostName(o.Nodes))
+			return fmt.Errorf("cannot set the engine of host %q: the lab has only vm1 to %s", host, hostName(o.Nodes))
 		}
 	}
 	if len(dirs) > 0 {

@@ -31,7 +31,7 @@ func (f loss) touches(host string) bool { return f.From == host || f.To == host 
 // registry. A later call for the same direction replaces the percentage. 0, or Heal of either host, ends the loss.
 func (l *Lab) Lose(ctx context.Context, from, to string, percent int) error {
 	if percent < 0 || percent > 100 || from == to {
-		return fmt.Errorf("lose %d %% of the frames from %q to %q: use 0 to 100 %% and two different hosts", percent,
+		return fmt.Errorf("cannot drop %d%% of packets from %q to %q: use 0 to 100%% and two different hosts", percent,
 			from, to)
 	}
 	return l.changeLosses(ctx, func(r *record) error {

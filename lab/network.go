@@ -196,7 +196,7 @@ func freeSubnet(ctx context.Context, taken []netip.Prefix) (netip.Prefix, error)
 		}
 	}
 	return netip.Prefix{}, errors.New("no free network left in 10.213.0.0/16; `miniswarm lab ls` shows the labs, " +
-		"`ip route` the rest")
+		"`ip route` shows what else uses this range")
 }
 
 func overlapsAny(p netip.Prefix, others []netip.Prefix) bool {

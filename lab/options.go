@@ -75,7 +75,7 @@ func (o Options) complete() (Options, error) {
 		o.StateDir = DefaultRoot
 	}
 	if !validName.MatchString(o.Name) {
-		return o, fmt.Errorf("lab name %q: use lower-case letters, digits and dashes, at most 30", o.Name)
+		return o, fmt.Errorf("lab name %q: use lower-case letters, digits and dashes, at most 30 characters", o.Name)
 	}
 	if o.Nodes < 1 || o.Nodes > maxNodes {
 		return o, fmt.Errorf("lab %s: %d nodes: use 1 to %d", o.Name, o.Nodes, maxNodes)

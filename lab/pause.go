@@ -64,7 +64,7 @@ const cpuPeriod = 100 * time.Millisecond
 func (l *Lab) Starve(ctx context.Context, host string, cpus float64) error {
 	quota := time.Duration(cpus * float64(cpuPeriod))
 	if quota < time.Millisecond {
-		return fmt.Errorf("starve %s: %v processors are too few: use at least 0.01", host, cpus)
+		return fmt.Errorf("starve %s: a limit of %v CPUs is too low: use at least 0.01", host, cpus)
 	}
 	return l.injectFault(ctx, host, fmt.Sprintf("%v cpus", cpus), func(ctx context.Context, h hostRecord) error {
 		at, unified, err := l.moveToCgroup(ctx, h, "cpu")

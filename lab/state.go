@@ -127,7 +127,7 @@ func readRecord(dir string) (*record, error) {
 	}
 	var r record
 	if err := json.Unmarshal(data, &r); err != nil {
-		return nil, fmt.Errorf("read lab %s: %s: %w; `miniswarm lab down --name %s` removes it",
+		return nil, fmt.Errorf("read lab %s: %s: %w; `miniswarm lab down --name %s` removes the lab",
 			filepath.Base(dir), filepath.Join(dir, recordFile), err, filepath.Base(dir))
 	}
 	if r.BootID != bootID() {

@@ -79,7 +79,7 @@ func (s *Stack) load(dir string) (err error) {
 	}
 	if s.file != "" {
 		if dir == "" {
-			return fmt.Errorf("cannot read %s from here: give the content of the Compose file instead", s.file)
+			return fmt.Errorf("cannot read %s: this scenario cannot use files; put the content under \"stack\"", s.file)
 		}
 		if !filepath.IsAbs(s.file) {
 			s.file = filepath.Join(dir, s.file)

@@ -53,7 +53,7 @@ func ParseSecret(text string) (Secret, error) {
 	if encoded, ok := strings.CutPrefix(text, keyPrefix); ok {
 		key, err := base64.RawStdEncoding.Strict().DecodeString(encoded)
 		if err != nil || len(key) != keyBytes {
-			return Secret{}, errors.New("invalid recovery key: it must be SWMBKP-1- and 43 characters")
+			return Secret{}, errors.New("invalid recovery key: it must be SWMBKP-1- followed by 43 characters")
 		}
 		return Secret{key: key}, nil
 	}
@@ -107,7 +107,7 @@ func (s Secret) derive(k kdf) ([]byte, error) {
 		return hkdf.Key(sha256.New, s.key, k.Salt, "miniswarm backup", chacha20poly1305.KeySize)
 	case k.Name == kdfPassphrase:
 		if k.N < 2 || k.N > maxScryptN || k.N&(k.N-1) != 0 {
-			return nil, fmt.Errorf("unsupported key-derivation cost %d", k.N)
+			return nil, fmt.Errorf("the backup's header has an unsupported key-derivation cost %d", k.N)
 		}
 		return scrypt.Key([]byte(s.passphrase), k.Salt, k.N, scryptR, scryptP, chacha20poly1305.KeySize)
 	}

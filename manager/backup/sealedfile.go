@@ -130,7 +130,7 @@ func newChunkReader(r io.Reader) (*chunkReader, error) {
 	f := &chunkReader{r: bufio.NewReaderSize(r, 128<<10)}
 	begin := make([]byte, len(magic))
 	if _, err := io.ReadFull(f.r, begin); err != nil || string(begin) != magic {
-		return nil, f.damage(errors.New("the file does not begin like a backup of this version of miniswarm"))
+		return nil, f.damage(errors.New("the file is not a backup that this version of miniswarm can read"))
 	}
 	f.offset = int64(len(magic))
 	line, err := f.r.ReadSlice('\n')

@@ -122,7 +122,7 @@ func (d *Dispatcher) countSilentLocked(snap *cluster.Snapshot, now time.Time) {
 	}
 	d.silent = silent
 	if d.overload.observeSilence(now, silent, ready, d.timing) {
-		d.cfg.Logger.Warn("many nodes are silent; waiting longer",
+		d.cfg.Logger.Warn("many nodes silent; heartbeat timeout extended",
 			"silent", silent, "nodes", ready, "limit", massSilenceFactor*d.timing.downAfter())
 	}
 }
@@ -183,7 +183,7 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 			return
 		}
 		if log, lasting := d.storeStatusFailure.Failed(now, ""); log {
-			d.cfg.Logger.Warn("store node status failed; retrying",
+			d.cfg.Logger.Warn("cannot save node status; retrying",
 				"nodes", len(changes), "since", lasting.Round(time.Second), "err", err)
 		}
 		return

@@ -109,7 +109,7 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 
 	conn, buffered, err := upgrade(w)
 	if err != nil {
-		d.cfg.Logger.Info("session not opened", "node", nodeID, "err", err)
+		d.cfg.Logger.Info("cannot accept connection from node", "node", nodeID, "err", err)
 		return
 	}
 	defer conn.Close()

@@ -20,7 +20,7 @@ const maxRelayBytes = 64 << 20
 const lineOverhead = 128
 
 // errSlowReader ends a log request whose reader does not keep up.
-var errSlowReader = errors.New("the log is read too slowly; request less with --tail or --since")
+var errSlowReader = errors.New("the client reads the log too slowly; request fewer lines with --tail or --since")
 
 // logRelay carries one task's log from its node to one reader.
 type logRelay struct {

@@ -22,7 +22,7 @@ const (
 	maxTail = 128 << 20
 )
 
-var errTailTooLong = fmt.Errorf("the last lines need more than %d MiB; ask for fewer with --tail, or use --since",
+var errTailTooLong = fmt.Errorf("the requested log lines exceed %d MiB; ask for fewer with --tail, or use --since",
 	maxTail>>20)
 
 // history is what a task has logged so far.
