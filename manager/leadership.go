@@ -80,7 +80,7 @@ func (m *Manager) runTerm(ctx context.Context, l raftstore.Leadership) {
 			failure.Recovered(time.Now())
 		}
 		if log, lasting := failure.Failed(time.Now(), err.Error()); log {
-			m.cfg.Logger.Warn("leader loops failed; restarting", "since", lasting.Round(time.Second), "err", err)
+			m.cfg.Logger.Warn("leader's duties failed; retrying", "since", lasting.Round(time.Second), "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -136,7 +136,7 @@ func (m *Manager) createCluster(ctx context.Context) error {
 		return txn, nil
 	})
 	if err != nil {
-		return fmt.Errorf("create the first objects of the cluster: %w", err)
+		return fmt.Errorf("save the initial state of the new cluster: %w", err)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ const (
 )
 
 // errWatchEnded ends a loop whose events stopped because the watch lagged or the store closed.
-var errWatchEnded = errors.New("the store sends no more changes")
+var errWatchEnded = errors.New("stopped receiving cluster changes: the leader fell behind or is stopping")
 
 // events is a stream of committed changes without gaps.
 type events interface {
@@ -98,7 +98,7 @@ func (l *orchestratorLoop) pass(ctx context.Context) (time.Duration, error) {
 		}
 		if !cluster.Retryable(err) { // after a retryable error, the planner is about to observe a newer state
 			if log, lasting := l.commitFailure.Failed(now, ""); log {
-				l.logger.Warn("commit orchestrator changes failed; retrying",
+				l.logger.Warn("saving orchestrator's changes failed; retrying",
 					"changes", len(plan.Changes), "since", lasting.Round(time.Second), "err", err)
 			}
 		}

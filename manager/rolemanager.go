@@ -138,7 +138,7 @@ func (r *roleManager) pass(ctx context.Context) (ok bool) {
 		if len(changes) > 0 {
 			if _, err := r.store.Propose(ctx, &cluster.Txn{Time: r.now(), Changes: changes}); err != nil {
 				if log, lasting := r.logFailure(ctx, err); log {
-					r.logger.Warn("store node roles failed; retrying", "since", lasting, "err", err)
+					r.logger.Warn("saving node roles failed; retrying", "since", lasting, "err", err)
 				}
 				return false
 			}
@@ -167,7 +167,7 @@ func (r *roleManager) removeMember(ctx context.Context, s roleStep) error {
 	}
 	if _, transferred := errors.AsType[*raftstore.ErrNotLeader](err); transferred {
 		// The next leader removes this member.
-		r.logger.Info("leadership transferred for demotion", "node", s.node)
+		r.logger.Info("demoted manager handed over leadership", "node", s.node)
 		return err
 	}
 	if log, lasting := r.logFailure(ctx, err); log {

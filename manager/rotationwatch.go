@@ -48,7 +48,7 @@ func (m *Manager) watchRotation(ctx context.Context, d *dispatcher.Dispatcher) e
 		if err := m.checkRotation(ctx, d, &r); err == nil {
 			failure.Recovered(time.Now())
 		} else if log, lasting := failure.Failed(time.Now(), ""); log && ctx.Err() == nil {
-			m.cfg.Logger.Warn("complete root CA rotation failed; retrying", "since", lasting.Round(time.Second), "err", err)
+			m.cfg.Logger.Warn("root CA rotation unfinished; retrying", "since", lasting.Round(time.Second), "err", err)
 		}
 	}
 }

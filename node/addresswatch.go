@@ -102,7 +102,7 @@ func (m *membership) saveInterface(host netip.Addr) {
 		return // the address is gone again
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Interface = name }); err != nil {
-		m.logger.Warn("save interface name failed", "err", err)
+		m.logger.Warn("saving advertised address's interface failed", "err", err)
 	}
 }
 

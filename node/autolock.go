@@ -140,7 +140,7 @@ func (lm *localManager) followUnlockKey(ctx context.Context) error {
 		}
 		if err := lm.sealKeys(ctx); err != nil && ctx.Err() == nil {
 			if log, lasting := failing.Failed(time.Now(), ""); log {
-				lm.membership.logger.Warn("seal data keys failed",
+				lm.membership.logger.Warn("applying cluster's autolock setting failed",
 					"err", err, "since", lasting.Round(time.Second), "retry", sealRetry)
 			}
 			retry.Reset(sealRetry)

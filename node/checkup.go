@@ -179,7 +179,7 @@ func (m *membership) askClock(ctx context.Context, a protocol.ManagerAddr) (ahea
 	resp.Body.Close()
 	date, err := http.ParseTime(resp.Header.Get("Date"))
 	if err != nil {
-		return 0, fmt.Errorf("the manager's answer contains no time: %w", err)
+		return 0, fmt.Errorf("read the manager's clock: its answer has no valid Date header: %w", err)
 	}
 	middle := began.Add(time.Since(began) / 2)
 	return middle.Sub(date.Add(500 * time.Millisecond)), nil // the header is cut to whole seconds

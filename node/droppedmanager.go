@@ -16,7 +16,7 @@ func (m *membership) saveRemovalEpoch(lm *localManager) {
 		return
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Managed = &epoch }); err != nil {
-		m.logger.Warn("save time of removal failed", "err", err)
+		m.logger.Warn("recording loss of manager role failed", "err", err)
 	}
 }
 
@@ -30,7 +30,7 @@ func (m *membership) forgetDemotion() {
 		return
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Managed = nil }); err != nil {
-		m.logger.Warn("delete time of removal failed", "err", err)
+		m.logger.Warn("clearing this node's demotion record failed", "err", err)
 	}
 }
 

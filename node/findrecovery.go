@@ -112,7 +112,7 @@ func (n *Node) followRecoveries(ctx context.Context) {
 		}
 		if addr := m.findRecovery(ctx); addr != "" && n.current() == m {
 			if err := n.rejoin(ctx, m, addr, true); err != nil && ctx.Err() == nil {
-				n.cfg.Logger.Warn("join recovered cluster failed", "addr", addr, "err", err)
+				n.cfg.Logger.Warn("joining recovered cluster failed", "addr", addr, "err", err)
 				pause = retrySearchPause
 			}
 		}

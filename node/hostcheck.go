@@ -20,7 +20,7 @@ func (n *Node) hostRanges() []hostrange.Range {
 	}
 	ranges, err := ingress.HostRanges()
 	if err != nil {
-		n.cfg.Logger.Warn("reading routes failed", "err", err)
+		n.cfg.Logger.Warn("reading this machine's IP routes failed", "err", err)
 	}
 	return ranges
 }

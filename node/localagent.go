@@ -75,11 +75,11 @@ func (m *membership) prepareAgent() error {
 func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks) error {
 	mesh, err := ingress.New(ingress.Config{Logger: m.logger, StateDir: cfg.StateDir, Engine: networks})
 	if errors.Is(err, ingress.ErrTaken) {
-		m.logger.Warn("daemon runs without data plane", "err", err)
+		m.logger.Warn("daemon runs without routing mesh", "err", err)
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("open the data plane: %w", err)
+		return fmt.Errorf("set up the routing mesh: %w", err)
 	}
 	m.mesh, cfg.Mesh, cfg.Listeners = mesh, m.node.metrics.Mesh(mesh), docker.Listeners
 	m.names = names.New(names.Config{Logger: m.logger})

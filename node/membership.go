@@ -202,7 +202,7 @@ func (m *membership) saveManagers(all []protocol.ManagerAddr) {
 		return
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Managers = slices.Clone(all) }); err != nil {
-		m.logger.Warn("save manager addresses failed", "err", err)
+		m.logger.Warn("saving manager addresses failed", "err", err)
 	}
 }
 

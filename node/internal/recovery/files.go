@@ -95,7 +95,7 @@ func commit(stateDir string) error {
 		return err
 	}
 	if err := os.Rename(from, to); err != nil {
-		return fmt.Errorf("commit the files of the recovered cluster: %w", err)
+		return fmt.Errorf("mark the files of the recovered cluster as complete: %w", err)
 	}
 	return statedir.SyncParent(to)
 }

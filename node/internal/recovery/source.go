@@ -42,7 +42,7 @@ func ReadBackup(r io.Reader, secret backup.Secret) (*Source, error) {
 	}
 	snap := s.State.Snapshot()
 	if c := snap.Cluster(); c == nil || c.ID != m.ClusterID || !maps.Equal(backup.Count(snap), m.Objects) {
-		return nil, errors.New("read backup: its objects do not match its description; use another backup")
+		return nil, errors.New("read backup: it is damaged: its contents do not match its header; use another backup")
 	}
 	return &Source{Backup: &m, Salvaged: s}, nil
 }

@@ -58,7 +58,7 @@ func Load(dir string) (*State, error) {
 	var s State
 	if err := json.Unmarshal(raw, &s); err != nil {
 		return nil, fmt.Errorf("read this node's state: %s is damaged (%w); "+
-			"restore it from a backup, or remove the directory and join again", path, err)
+			"restore it from a backup, or remove the daemon's state directory (--state-dir) and join again", path, err)
 	}
 	return &s, nil
 }
