@@ -311,7 +311,7 @@ func (n *Node) cleanUpRemoved(ctx context.Context, m *membership, err error) err
 	n.cfg.Logger.Error("node was removed from cluster", "err", err)
 	n.setState(swarm.LocalNodeStateError, err)
 	if cleanErr := m.cleanUp(ctx); cleanErr != nil && ctx.Err() == nil {
-		n.cfg.Logger.Error("cleanup after removal incomplete", "err", cleanErr)
+		n.cfg.Logger.Error("remove leftover containers or networks failed", "err", cleanErr)
 		n.setState(swarm.LocalNodeStateError, errors.Join(err, cleanErr))
 	}
 	return err

@@ -26,7 +26,7 @@ var (
 	// errRejoining ends the membership of a manager whose cluster was recovered on another machine.
 	errRejoining = errors.New("the cluster was recovered on another machine")
 	// errMembershipEnded answers a request during which this node's membership has ended.
-	errMembershipEnded = errors.New("the membership of this node has ended")
+	errMembershipEnded = errors.New("this node stopped taking part in the cluster during the request")
 )
 
 // Rejoin implements engineapi.Local. It tells this node an address of its cluster's managers that the node could not

@@ -262,7 +262,7 @@ func (a *applier) restore(at *raftpb.SnapshotMetadata) error {
 	a.s.view.replace(a.index, a.term, a.membership())
 	a.s.log.Info("snapshot from leader installed", "index", a.index, "term", a.term)
 	if err := a.s.disk.DeleteOld(a.index, 0); err != nil {
-		a.s.log.Warn("delete old log failed", "err", err)
+		a.s.log.Warn("delete old raft files failed", "err", err)
 	}
 	return nil
 }

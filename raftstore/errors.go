@@ -16,7 +16,7 @@ var (
 	// is unknown.
 	ErrStopped = transport.ErrStopped
 	// ErrLagged ends a watch whose reader was too slow. Start a new watch; it begins with a new snapshot.
-	ErrLagged = errors.New("the reader of the watch was too slow: start a new watch")
+	ErrLagged = errors.New("the cluster changed faster than this watch was read: start a new watch")
 	// ErrRemoved ends Run on a member that is not part of the group any more. Its directory is of no further use.
 	ErrRemoved = transport.ErrRemoved
 	// ErrTooLarge refuses a transaction that is larger than MaxTxnBytes. The text is Swarm's.

@@ -117,7 +117,7 @@ func (s *Store) changeMember(ctx context.Context, kind confKind, m protocol.Memb
 	case r := <-p.done:
 		return r.err
 	case <-ctx.Done():
-		return fmt.Errorf("change members: no result yet, the change may still happen: %w", context.Cause(ctx))
+		return fmt.Errorf("change the managers: no result yet, the change may still happen: %w", context.Cause(ctx))
 	case <-s.done:
 		return ErrStopped
 	}
@@ -152,7 +152,7 @@ func (l *loop) proposeConf(c *confRequest) error {
 	}
 	cc, err := c.change.raftChange()
 	if err != nil {
-		return fmt.Errorf("change members: %w", err)
+		return fmt.Errorf("change the managers: %w", err)
 	}
 	l.s.pending.add([]*proposal{c.p})
 	if err := l.node.ProposeConfChange(cc); err != nil {

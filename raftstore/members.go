@@ -136,7 +136,7 @@ func (s *Store) UpdateMemberAddr(ctx context.Context, raftID uint64, addr string
 	m.Addr = addr
 	check := func(l *loop) error {
 		if now, ok := l.s.view.membership().member(raftID); !ok || now.Learner != m.Learner {
-			return fmt.Errorf("the member has changed meanwhile: %w", ErrNoMember)
+			return fmt.Errorf("the manager was removed or finished joining during its address change: %w", ErrNoMember)
 		}
 		return nil
 	}

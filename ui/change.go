@@ -79,7 +79,7 @@ func (c *change) readNodeChange(f form, snap *cluster.Snapshot) error {
 		return err
 	}
 	if len(nodes) != 1 {
-		return fmt.Errorf("%q stands for %d nodes: name one", f["node"], len(nodes))
+		return fmt.Errorf("%q matches %d nodes: name exactly one", f["node"], len(nodes))
 	}
 	c.nodeID, c.title = nodes[0].ID, simulate.NodeName(snap, nodes[0].ID)
 	switch c.kind {
@@ -106,7 +106,7 @@ func (c *change) readNodeChange(f form, snap *cluster.Snapshot) error {
 func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 	s := cmp.Or(snap.Service(f["service"]), snap.ServiceNamed(f["service"]))
 	if s == nil {
-		return fmt.Errorf("there is no service %q at this step", f["service"])
+		return fmt.Errorf("there is no service %q at this step of the time line", f["service"])
 	}
 	c.serviceID, c.title, c.behavior.Service = s.ID, s.Spec.Name, s.Spec.Name
 	switch c.kind {
@@ -211,7 +211,7 @@ func (f form) addLabel(labels map[string]string) map[string]string {
 func (c *change) Apply(w *simulate.World) error {
 	node, service := w.Snapshot().Node(c.nodeID), w.Snapshot().Service(c.serviceID)
 	if c.nodeID != "" && node == nil || c.serviceID != "" && service == nil {
-		return errors.New("the sandbox has changed meanwhile: try again")
+		return errors.New("the node or service is no longer in the sandbox: choose another one")
 	}
 	if c.behavior.Do != "" {
 		if err := w.SetBehavior(c.behavior); err != nil {

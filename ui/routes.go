@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-var errReadOnly = errors.New("this source cannot be changed: a live cluster needs miniswarm ui --allow-changes")
+var errReadOnly = errors.New("this view is read-only: to change a live cluster, run miniswarm ui --allow-changes")
 
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()

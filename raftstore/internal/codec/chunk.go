@@ -41,7 +41,7 @@ func ReadChunk(r io.Reader) ([]byte, error) {
 		return nil, io.ErrUnexpectedEOF
 	}
 	if sum := crc32.Checksum(chunk, Castagnoli); sum != binary.BigEndian.Uint32(head[4:]) {
-		return nil, fmt.Errorf("checksum is %08x, want %08x", sum, binary.BigEndian.Uint32(head[4:]))
+		return nil, fmt.Errorf("damaged data: checksum is %08x, want %08x", sum, binary.BigEndian.Uint32(head[4:]))
 	}
 	return chunk, nil
 }

@@ -108,7 +108,7 @@ func (r *snapshotDecoder) chunk(chunk []byte) error {
 	r.d.data, r.d.off = chunk, 0
 	for r.d.left() > 0 {
 		if r.ended {
-			return errors.New("unexpected record after the end of the snapshot")
+			return errors.New("the snapshot is damaged: it has data after its end marker")
 		}
 		typ, err := r.d.byte()
 		if err != nil {
@@ -137,7 +137,7 @@ func (r *snapshotDecoder) record(typ byte, content []byte) error {
 	case recordMeta:
 		r.begun = true
 		if err := json.Unmarshal(content, &r.meta); err != nil {
-			return fmt.Errorf("decode the description of the snapshot: %w", err)
+			return fmt.Errorf("decode the header of the snapshot: %w", err)
 		}
 	case recordObject:
 		o, err := r.d.objectRecord(content)

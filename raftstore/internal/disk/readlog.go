@@ -66,7 +66,7 @@ func Open(path string, sealer *Sealer, log *slog.Logger) (*Dir, *Log, error) {
 	}
 	l, err := d.replay(wal.Open)
 	if errors.Is(err, io.ErrUnexpectedEOF) && d.hasTornEnd() {
-		log.Warn("incomplete log record removed", "dir", walDir(path), "err", err)
+		log.Warn("discarding interrupted last raft write", "dir", walDir(path), "err", err)
 		if !wal.Repair(walLogger(log), walDir(path)) {
 			return nil, nil, fmt.Errorf("repair write-ahead log: %w", d.locateDamage(err))
 		}
@@ -125,7 +125,7 @@ func (d *Dir) replay(open func(*zap.Logger, string, *walpb.Snapshot) (*wal.WAL, 
 		return nil, errors.Join(err, w.Close())
 	}
 	if err := json.Unmarshal(meta, &d.ID); err != nil {
-		return nil, errors.Join(fmt.Errorf("decode the member description in the write-ahead log: %w", err), w.Close())
+		return nil, errors.Join(fmt.Errorf("decode this manager's identity in the write-ahead log: %w", err), w.Close())
 	}
 	d.wal = w
 	return l, nil

@@ -195,7 +195,7 @@ func (s *SnapshotReader) read() ([]byte, int64, error) {
 		return nil, 0, err
 	}
 	if len(sealed) == 0 {
-		return nil, 0, errors.New("the chunk is empty")
+		return nil, 0, errors.New("the snapshot is damaged: the chunk is empty")
 	}
 	chunk, newest, err := s.sealer.openAny(sealed, additionalData(chunkRecord, s.index, s.chunks))
 	if err != nil {

@@ -18,11 +18,11 @@ func SegmentBytes() uint64 { return uint64(wal.SegmentSizeBytes) }
 func CheckSpace(dir string) error {
 	f, err := os.CreateTemp(dir, "*.tmp")
 	if err != nil {
-		return fmt.Errorf("check disk space for the log: %w", err)
+		return fmt.Errorf("check disk space for the raft log: %w", err)
 	}
 	err = fileutil.Preallocate(f, wal.SegmentSizeBytes, true)
 	if err := errors.Join(err, f.Close(), os.Remove(f.Name())); err != nil {
-		return fmt.Errorf("check disk space for the log in %s: %w", dir, err)
+		return fmt.Errorf("check disk space for the raft log in %s: %w", dir, err)
 	}
 	return nil
 }
