@@ -56,6 +56,8 @@ func readLegacyTables() (all []legacyTable) {
 type legacyWatch struct {
 	m       *Mesh
 	checked []legacyTable // as they were during the last check
+	// unchanged counts the checks in a row that left the tables like that.
+	unchanged int
 }
 
 // check checks the rules if their tables have changed. It returns the pause before the next call.
@@ -64,7 +66,11 @@ func (w *legacyWatch) check(ctx context.Context) (time.Duration, error) {
 	if len(tables) == 0 {
 		return w.m.verifyInterval, nil
 	}
-	if slices.Equal(tables, w.checked) {
+	if !slices.Equal(tables, w.checked) {
+		w.unchanged = 0
+	}
+	// One check is not enough: it may have repaired a rule that was deleted again at once.
+	if w.unchanged >= 2 {
 		return legacyInterval, nil
 	}
 	w.m.mu.Lock()
@@ -80,6 +86,7 @@ func (w *legacyWatch) check(ctx context.Context) (time.Duration, error) {
 	// After a repair, the same damage must count as a change again.
 	if slices.Equal(tables, readLegacyTables()) {
 		w.checked = tables
+		w.unchanged++
 	}
 	return legacyInterval, nil
 }
