@@ -48,7 +48,7 @@ func TestInitStartsTheDaemon(t *testing.T) {
 	if out := miniswarm("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"); out != "vm1 Leader\n" {
 		t.Errorf("node ls says %q", out)
 	}
-	if out := miniswarm("leave", "--force"); out != "Node left the cluster.\n" {
+	if out := miniswarm("leave", "--force"); !strings.HasPrefix(out, "Node left the cluster.\n\nWhat is left") {
 		t.Errorf("leave says %q", out)
 	}
 	if out := miniswarm("init"); strings.Contains(out, "Started") {
