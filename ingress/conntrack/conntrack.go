@@ -7,6 +7,7 @@
 package conntrack
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -27,6 +28,7 @@ const (
 
 	attrTupleOrig  = 1
 	attrTupleReply = 2
+	attrProtoInfo  = 4
 	attrMark       = 8
 	attrID         = 12
 	attrMarkMask   = 21
@@ -36,6 +38,10 @@ const (
 	ipv4Source = 1
 	protoNum   = 1
 	protoDst   = 3
+
+	protoInfoTCP = 1
+	tcpState     = 1
+	tcpTimeWait  = 7 // linux/netfilter/nf_conntrack_tcp.h
 )
 
 // flow has the properties of a connection that this package uses.
@@ -44,6 +50,7 @@ type flow struct {
 	backend  netip.Addr
 	protocol plan.Protocol
 	port     uint16 // the original destination port
+	closed   bool   // TCP is in TIME_WAIT
 }
 
 // Conn accesses the tracked connections of the network namespace in which it was opened. It is not safe for
@@ -97,12 +104,15 @@ func (c *Conn) execute(m netlink.Message) ([]netlink.Message, error) {
 
 // Retain removes the connections that this node has translated to other addresses than backends. It returns their
 // number.
+//
+// Closed connections stay; the kernel replaces one when a client uses its port again. The new connection may get the
+// same id, which is a hash of its place in memory and its addresses, so removing the closed one could reset it.
 func (c *Conn) Retain(ctx context.Context, backends []netip.Addr) (int, error) {
 	keep := map[netip.Addr]bool{}
 	for _, b := range backends {
 		keep[b] = true
 	}
-	return c.forget(ctx, plan.MarkEntry, plan.MarkSideMask, func(f flow) bool { return !keep[f.backend] })
+	return c.forget(ctx, plan.MarkEntry, plan.MarkSideMask, func(f flow) bool { return !f.closed && !keep[f.backend] })
 }
 
 // ForgetUntranslated removes UDP flows to ports that are older than the ports' first backend. Otherwise a client
@@ -203,11 +213,24 @@ func parse(b []byte) (flow, error) {
 			ad.Nested(func(ad *netlink.AttributeDecoder) error {
 				return tuple(ad, func(a netip.Addr) { f.backend = a }, func(plan.Protocol, uint16) {})
 			})
+		case attrProtoInfo:
+			f.closed = bytes.Equal(attribute(attribute(ad.Bytes(), protoInfoTCP), tcpState), []byte{tcpTimeWait})
 		case attrID:
 			f.id = ad.Bytes()
 		}
 	}
 	return f, ad.Err()
+}
+
+// attribute returns the value of one of the attributes in b, nil if it is missing.
+func attribute(b []byte, kind uint16) []byte {
+	ad, err := netlink.NewAttributeDecoder(b)
+	for err == nil && ad.Next() {
+		if ad.Type() == kind {
+			return ad.Bytes()
+		}
+	}
+	return nil
 }
 
 // tuple reads the source address, the protocol and the destination port.
