@@ -244,7 +244,16 @@ func TestAReplicaThatStandsStill(t *testing.T) {
 		}
 		return err
 	})
-	c.miniswarm(t, "vm1", "node", "update", "--availability", "drain", still.host)
+	// The waiting requests have a time limit, and a busy machine takes seconds to start the command.
+	api := c.swarm("vm1")
+	node, _, err := api.NodeInspectWithRaw(t.Context(), still.host)
+	if err == nil {
+		node.Spec.Availability = swarm.NodeAvailabilityDrain
+		err = api.NodeUpdate(t.Context(), node.ID, node.Version, node.Spec)
+	}
+	if err != nil {
+		t.Errorf("drain %s: %v", still.host, err)
+	}
 	// The replica would have got its stop signal long ago if miniswarm did not wait for it to accept its connections.
 	// miniswarm waits for twice as long as this loop runs.
 	for began := time.Now(); time.Since(began) < time.Second; time.Sleep(50 * time.Millisecond) {
