@@ -213,7 +213,7 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	}
 	size := int64(len(p.data))
 	if err := s.proposalBytes.Acquire(ctx, size); err != nil {
-		return proposalResult{err: fmt.Errorf("store change: too many writes are waiting for the log: %w",
+		return proposalResult{err: fmt.Errorf("store change: too many writes are waiting for the raft log: %w",
 			context.Cause(ctx))}
 	}
 	defer s.proposalBytes.Release(size)
