@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -98,6 +99,10 @@ func withoutLines(text, part string) string {
 	return strings.Join(lines, "")
 }
 
+// emptyRawTable is what a container leaves behind on engines from 28 on. A node that leaves cannot tell it from the
+// table of its own rule, and removes it.
+var emptyRawTable = regexp.MustCompile(`table ip raw \{\s+chain PREROUTING \{\s+type .*accept;\s+\}\s+\}\n`)
+
 // A node that leaves the cluster removes everything that it had from it: containers, networks, rules, devices, reserved
 // ports and its certificate. It can join again as a new node.
 func TestLeave(t *testing.T) {
@@ -105,7 +110,7 @@ func TestLeave(t *testing.T) {
 	ctx := t.Context()
 	before := c.machineState(t, "vm4")
 	for what, state := range before { // an earlier test may have left the bridge of its cluster to the engine
-		before[what] = withoutLines(state, "msb-")
+		before[what] = emptyRawTable.ReplaceAllString(withoutLines(state, "msb-"), "")
 	}
 	files := filesBelow(t, filepath.Join(c.Dir(), "vm4", "miniswarm"))
 	c.docker(t, "vm1", "network", "create", "--driver", "overlay", "net1")
