@@ -92,7 +92,7 @@ func isBlankFrom(name string, at int64) (bool, error) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := f.Read(buf)
-		if len(bytes.TrimLeft(buf[:n], "\x00")) > 0 {
+		if !allZeros(buf[:n]) {
 			return false, nil
 		}
 		if errors.Is(err, io.EOF) {
@@ -105,7 +105,15 @@ func isBlankFrom(name string, at int64) (bool, error) {
 }
 
 // usedLength returns the length of a segment without the zeros at its end.
-func usedLength(segment []byte) int { return len(bytes.TrimRight(segment, "\x00")) }
+func usedLength(segment []byte) int {
+	for len(segment) >= sectorSize && allZeros(segment[len(segment)-sectorSize:]) {
+		segment = segment[:len(segment)-sectorSize]
+	}
+	return len(bytes.TrimRight(segment, "\x00"))
+}
+
+// allZeros counts instead of trimming, because bytes.Count compares many bytes at once.
+func allZeros(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 
 // isWhole reports whether the unreadable record at an offset was written completely, so that only its header is
 // damaged. Then its content continues the checksum crc, if it ends where another record begins or the log ends.
