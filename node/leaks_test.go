@@ -271,6 +271,8 @@ func (r *recorder) createObjects(first, second *Node) map[string]string {
 	}
 
 	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web"}}
+	ids["stacks"], ids["containers"] = "shop", "none" // the engine has no containers
+	spec.Labels = map[string]string{"com.docker.stack.namespace": ids["stacks"]}
 	spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
 		Image: "registry.invalid/web:1",
 		Secrets: []*swarm.SecretReference{{
