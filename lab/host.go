@@ -24,6 +24,8 @@ type Host struct {
 	Name string
 	// Addr is the host's address in the lab's network, the same after every boot unless it was moved.
 	Addr netip.Addr
+	// Addr6 is the host's IPv6 address, which never changes.
+	Addr6 netip.Addr
 	// Manager says that the lab makes this host a manager when it forms the cluster.
 	Manager bool
 	// On reports whether the host runs, Engine and Daemon whether its dockerd and its miniswarm daemon run.
@@ -67,7 +69,7 @@ func (l *Lab) Host(name string) (Host, error) {
 func (l *Lab) describe(h hostRecord) Host {
 	h.dropFaultsOfDead()
 	d := Host{
-		Name: h.Name, Addr: h.Addr, Manager: h.Manager, Cut: h.Cut,
+		Name: h.Name, Addr: h.Addr, Addr6: ipv6Of(h.home()), Manager: h.Manager, Cut: h.Cut,
 		On: h.Init.alive(), Engine: h.Engine.alive(), Daemon: h.Daemon.alive(), Faults: slices.Clone(h.Faults),
 		EngineSocket: l.path(h.Name, engineSocket), DaemonSocket: l.path(h.Name, daemonSocket),
 		EngineLog: l.path(h.Name, engineLog), DaemonLog: l.path(h.Name, daemonLog),

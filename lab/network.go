@@ -76,6 +76,7 @@ link set br0 up
 		return fmt.Errorf("connect this machine to the switch: %w", err)
 	}
 	script = fmt.Sprintf("addr add %s/%d dev %s\nlink set %s up\n", f.machine(), f.subnet.Bits(), f.uplink, f.uplink)
+	script += ifIPv6("addr add %s/64 dev %s nodad\n", ipv6Of(f.machine()), f.uplink)
 	if _, err := run(ctx, script, "ip", "-batch", "-"); err != nil {
 		return fmt.Errorf("connect this machine to the switch: %w", err)
 	}
@@ -121,6 +122,7 @@ link set eth0 up
 addr add %s/%d dev eth0
 route add default via %s
 `, h.Addr, f.subnet.Bits(), f.machine())
+	inside += ifIPv6("addr add %s/64 dev eth0 nodad\nroute add ::/0 via %s\n", ipv6Of(h.home()), ipv6Of(f.machine()))
 	if _, err := run(ctx, inside, "nsenter", "-t", strconv.Itoa(init.PID), "-n", "ip", "-batch", "-"); err != nil {
 		return fmt.Errorf("configure the network of %s: %w", h.Name, err)
 	}
