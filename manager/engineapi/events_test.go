@@ -135,12 +135,13 @@ func TestEventsAreMergedAndFiltered(t *testing.T) {
 	w := newWorld(t)
 	w.watched()
 	all, services := w.stream(""), w.stream(filtersOf("type", "service"))
-	named, scoped := w.stream(filtersOf("service", "we")), w.stream(filtersOf("scope", "swarm", "event", "remove"))
 	w.engine.events <- `{"Type":"container","Action":"start","Actor":{"ID":"c1","Attributes":{"name":"x"}},"time":1,` +
 		`"timeNano":1000000000,"scope":"local"}`
 	if got := all(); got != "container start x" {
 		t.Errorf("the engine's: %q", got)
 	}
+	// The fake engine sends an event to only one of its streams, so the second one opens after the event.
+	named, scoped := w.stream(filtersOf("service", "we")), w.stream(filtersOf("scope", "swarm", "event", "remove"))
 	w.control.put(t, aService("svc1", "web", 1))
 	w.control.put(t, aNode("node2", "vm2"))
 	w.do("DELETE", "/services/web", nil)

@@ -689,6 +689,7 @@ func (w *world) serve(enginePath string) {
 	server.Start()
 	w.t.Cleanup(server.Close)
 	w.http = &http.Client{
+		Timeout: 3 * time.Minute, // a test that waits in vain fails with its own message
 		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			var d net.Dialer
 			return d.DialContext(ctx, "unix", w.socket)
