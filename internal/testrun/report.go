@@ -35,6 +35,9 @@ type failure struct {
 	again  string // the command that runs it again
 }
 
+// timeoutOutput takes the place of a test's name for what a package writes when its time limit is reached.
+const timeoutOutput = " "
+
 // summaryLines is how much of a failed test's output the summary repeats.
 const summaryLines = 20
 
@@ -68,7 +71,14 @@ func (r *report) handle(s step, e event, output map[[2]string][]string, failedTe
 	switch e.Action {
 	case "build-output":
 		output[[2]string{e.ImportPath}] = append(output[[2]string{e.ImportPath}], e.Output)
+	case "run":
+		output[key] = nil // the key stays until the test has passed
 	case "output":
+		// go test attributes the report of a timeout to the test that wrote last, even if that test has passed.
+		timeout := [2]string{e.Package, timeoutOutput}
+		if strings.HasPrefix(e.Output, "panic: test timed out") || output[timeout] != nil {
+			key = timeout
+		}
 		if !strings.HasPrefix(e.Output, "=== ") {
 			output[key] = append(output[key], e.Output)
 		}
@@ -127,6 +137,7 @@ func (r *report) endPackage(s step, e event, output map[[2]string][]string, test
 			lines = append(lines, "--- did not end: "+test+"\n")
 			lines = append(lines, output[[2]string{e.Package, test}]...)
 		}
+		lines = append(lines, output[[2]string{e.Package, timeoutOutput}]...)
 		lines = append(lines, output[[2]string{e.Package}]...)
 		text += strings.Join(lines, "")
 		found = append(found, failure{name: e.Package, output: shorten(lines), again: again(s, e.Package, "")})
@@ -139,12 +150,12 @@ func (r *report) endPackage(s step, e event, output map[[2]string][]string, test
 	return len(found)
 }
 
-// unfinishedTests returns the tests of a package that have written something and have no result: the process of the
+// unfinishedTests returns the tests of a package that have begun and have no result: the process of the
 // package ended before them, for example because of its time limit.
 func unfinishedTests(pkg string, output map[[2]string][]string, failed []string) []string {
 	var tests []string
 	for key := range output {
-		if key[0] == pkg && key[1] != "" && !slices.Contains(failed, key[1]) {
+		if key[0] == pkg && key[1] != "" && key[1] != timeoutOutput && !slices.Contains(failed, key[1]) {
 			tests = append(tests, key[1])
 		}
 	}

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -59,27 +61,32 @@ func TestSummary(t *testing.T) {
 	}
 }
 
-// The first test fails, and the second one does not end within the time limit.
+// One test fails, one passes, and one does not end within the time limit. go test attributes the report of the timeout
+// to the test that passed.
 func TestSummaryNamesATimeoutAfterAFailure(t *testing.T) {
-	dir := t.TempDir()
-	for name, text := range map[string]string{
-		"go.mod": "module example.com/m\n\ngo 1.26\n",
-		"a_test.go": "package m\n\nimport \"testing\"\n\nfunc TestFails(t *testing.T) { t.Error(\"wrong\") }\n" +
-			"func TestHangs(t *testing.T) { <-t.Context().Done() }\n",
+	var events bytes.Buffer
+	for _, e := range []event{
+		{Action: "run", Test: "TestFails"}, {Action: "fail", Test: "TestFails"},
+		{Action: "run", Test: "TestHangs"}, {Action: "run", Test: "TestPasses"},
+		{Action: "output", Test: "TestPasses", Output: "panic: test timed out after 100ms\n"},
+		{Action: "pass", Test: "TestPasses"}, {Action: "fail"},
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+		e.Package = "example.com/m"
+		if err := json.NewEncoder(&events).Encode(e); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var b strings.Builder
-	if ok, err := run(t.Context(), &b, 1, []string{"go -C " + dir + " test -timeout 100ms ./..."}); ok || err != nil {
-		t.Errorf("ok %v, error %v", ok, err)
+	r := &report{w: &b}
+	if failed, err := r.read(&events, parseStep("go test ./...")); failed != 2 || err != nil {
+		t.Errorf("%d failures, error %v", failed, err)
 	}
+	r.summarize(0)
 	_, summary, _ := strings.Cut(b.String(), "\n\nFAIL ")
 	for _, want := range []string{
 		"example.com/m TestFails\n",
 		"FAIL example.com/m\n--- did not end: TestHangs\npanic: test timed out after 100ms\n",
-		"\n0 passed, 2 failed, 0 skipped\n",
+		"\n1 passed, 2 failed, 0 skipped\n",
 	} {
 		if !strings.Contains(summary, want) {
 			t.Errorf("the summary lacks %q:\n%s", want, b.String())
