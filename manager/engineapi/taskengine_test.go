@@ -108,7 +108,7 @@ func (w *world) converse(path, say string) string {
 	req, _ := http.NewRequestWithContext(w.t.Context(), "POST", "http://docker"+path, nil)
 	req.Header.Set("Connection", "Upgrade")
 	req.Header.Set("Upgrade", "tcp")
-	resp, err := w.http.Do(req)
+	resp, err := w.http.Transport.RoundTrip(req) // a client with a time limit returns a body that can only be read
 	if err != nil {
 		w.t.Fatal(err)
 	}
