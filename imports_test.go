@@ -22,6 +22,7 @@ const module = "github.com/miniswarm/miniswarm/"
 // packages below it (manager/engineapi/internal/logs belongs to manager/engineapi) unless they have their own entry.
 // Imports go down the layers of docs/architecture.md, never up.
 var mayImport = map[string][]string{
+	"internal/dualstack":     {},
 	"internal/enginedial":    {},
 	"internal/enginemock":    {},
 	"internal/logthrottle":   {},
@@ -40,12 +41,15 @@ var mayImport = map[string][]string{
 	"internal/scenario": {
 		"cluster", "scheduler", "simulate", "manager/engineapi", "cmd/miniswarm/compose", "internal/protoconflict",
 	},
-	"ingress/plan": {"cluster"},
-	"ingress":      {"cluster", "ingress/plan", "internal/logthrottle", "internal/hostrange", "internal/resolvconf"},
-	"ingress/lb":   {},
-	"raftstore":    {"cluster", "cluster/protocol", "internal/logthrottle"},
+	"ingress/plan": {"cluster", "internal/dualstack"},
+	"ingress": {
+		"cluster", "ingress/plan", "internal/logthrottle", "internal/hostrange", "internal/resolvconf",
+		"internal/dualstack",
+	},
+	"ingress/lb": {},
+	"raftstore":  {"cluster", "cluster/protocol", "internal/logthrottle"},
 	"agent": {
-		"internal/hostrange", "internal/resolvconf",
+		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
 		"internal/tasklog",
 	},
@@ -53,14 +57,14 @@ var mayImport = map[string][]string{
 	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
-		"internal/hostrange", "internal/resolvconf",
+		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
 		"simulate", "internal/recording", "internal/jobschedule",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity", "manager/backup",
 		"internal/enginedial", "internal/tasklog",
 	},
 	"manager": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity",
-		"manager/dispatcher", "internal/logthrottle", "simulate", "internal/jobschedule",
+		"manager/dispatcher", "internal/logthrottle", "simulate", "internal/jobschedule", "internal/dualstack",
 	},
 	"node/role": {"cluster/protocol", "raftstore", "manager/identity", "internal/logthrottle"},
 	"node": {
@@ -90,7 +94,9 @@ var mayImport = map[string][]string{
 
 // pure packages, and the packages below them, compute values from values: no I/O, no clock, no goroutines. Of other
 // modules and the standard library they may import only pureImports.
-var pure = []string{"internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan"}
+var pure = []string{
+	"internal/dualstack", "internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan",
+}
 
 var pureImports = []string{
 	"bytes", "cmp", "container/heap", "crypto/sha256", "encoding/base32", "encoding/base64", "encoding/binary",

@@ -77,6 +77,8 @@ type Backend struct {
 	Draining bool `json:",omitempty"`
 	// Own has what the replica was started with, or is nil if that is what its MeshService has.
 	Own *Endpoints `json:",omitempty"`
+	// IPv6 is empty for a replica that is reached over IPv4 only.
+	IPv6 IPv6 `json:",omitempty"`
 }
 
 // Endpoints are the published ports, networks and aliases by which replicas are reached. The networks have no VIP.
@@ -124,7 +126,7 @@ type BackendAddr struct{ NetworkID, Addr string }
 // Equal reports whether all fields are equal.
 func (b Backend) Equal(o Backend) bool {
 	return b.TaskID == o.TaskID && b.NodeID == o.NodeID && b.Addr == o.Addr && b.Draining == o.Draining &&
-		slices.Equal(b.Networks, o.Networks) && slices.Equal(b.Names, o.Names) && b.Own.Equal(o.Own)
+		slices.Equal(b.Networks, o.Networks) && slices.Equal(b.Names, o.Names) && b.Own.Equal(o.Own) && b.IPv6 == o.IPv6
 }
 
 // Equal reports whether all fields are equal.

@@ -2,6 +2,7 @@ package names
 
 import (
 	"context"
+	"encoding/hex"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -75,19 +76,28 @@ func fromTable(table *index, client Client, q *dns.Msg) *dns.Msg {
 	if !ok {
 		return nil
 	}
-	if question.Qtype != dns.TypeA {
-		return reply // the name exists, but has no record of this type
-	}
 	addrs = slices.Clone(addrs)
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 	for _, a := range addrs {
-		reply.Answer = append(reply.Answer, &dns.A{Hdr: head, A: a.AsSlice()})
+		switch {
+		case question.Qtype == dns.TypeA && a.Is4():
+			reply.Answer = append(reply.Answer, &dns.A{Hdr: head, A: a.AsSlice()})
+		case question.Qtype == dns.TypeAAAA && a.Is6():
+			reply.Answer = append(reply.Answer, &dns.AAAA{Hdr: head, AAAA: a.AsSlice()})
+		}
 	}
-	return reply
+	return reply // it is empty if the name has no record of this type
 }
 
 // reversed returns the address in the name of a reverse lookup, such as 2.1.0.10.in-addr.arpa.
 func reversed(name string) (netip.Addr, bool) {
+	if parts, ok := strings.CutSuffix(name, ".ip6.arpa"); ok {
+		digits := strings.Split(parts, ".")
+		slices.Reverse(digits)
+		b, err := hex.DecodeString(strings.Join(digits, ""))
+		a, _ := netip.AddrFromSlice(b)
+		return a, err == nil && len(digits) == 32 && a.Is6()
+	}
 	parts, ok := strings.CutSuffix(name, ".in-addr.arpa")
 	if !ok {
 		return netip.Addr{}, false

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/miniswarm/miniswarm/internal/dualstack"
 )
 
 // Table has everything that the server knows. It must not be changed after [Server.Set].
@@ -19,6 +21,8 @@ type Table struct {
 type Network struct {
 	ID, Name string
 	Subnet   netip.Prefix
+	// Subnet6 is invalid for a network without IPv6. All addresses in a Table are those in Subnet.
+	Subnet6 netip.Prefix
 	// Listen is the node's own address, to which the network's containers send questions.
 	Listen netip.Addr
 	// Internal networks have no connection to the outside. Questions are not forwarded either.
@@ -46,6 +50,8 @@ type Task struct {
 	Addr  netip.Addr
 	// Lacks has the aliases of the service that this task was not started with.
 	Lacks []string
+	// IPv6 is set if the task also has its address in Subnet6.
+	IPv6 bool
 }
 
 // Client is a container that sends questions.
@@ -70,7 +76,7 @@ type index struct {
 // zone has the names of one network, in lower case.
 type zone struct {
 	suffix   string // "." and the network's name
-	subnet   netip.Prefix
+	subnets  dualstack.Subnets
 	internal bool
 	// fill makes hosts and reverse for the first question, so that changes of routes do not wait for them.
 	fill    func()
@@ -81,7 +87,8 @@ type zone struct {
 func newIndex(t Table) *index {
 	x := &index{zones: map[string]*zone{}, clients: t.Clients, listen: map[netip.Addr]string{}}
 	for _, n := range t.Networks {
-		z := &zone{suffix: "." + strings.ToLower(n.Name), subnet: n.Subnet, internal: n.Internal}
+		z := &zone{suffix: "." + strings.ToLower(n.Name), internal: n.Internal}
+		z.subnets = dualstack.Subnets{V4: n.Subnet, V6: n.Subnet6}
 		z.fill = sync.OnceFunc(func() { z.addServices(n.Services) })
 		x.zones[n.ID], x.listen[n.Listen] = z, n.ID
 	}
@@ -110,31 +117,46 @@ func (z *zone) addServices(services []Service) {
 }
 
 func (z *zone) addService(s Service) {
+	var vips []netip.Addr
+	if s.VIP.IsValid() {
+		ipv6 := len(s.Tasks) == 0 || slices.ContainsFunc(s.Tasks, func(t Task) bool { return t.IPv6 })
+		vips = z.appendAddrs(nil, s.VIP, ipv6)
+	}
 	for _, name := range append([]string{s.Name}, s.Aliases...) {
 		addrs := make([]netip.Addr, 0, len(s.Tasks))
 		for _, t := range s.Tasks {
 			if name == s.Name || !slices.Contains(t.Lacks, name) {
-				addrs = append(addrs, t.Addr)
+				addrs = z.appendAddrs(addrs, t.Addr, t.IPv6)
 			}
 		}
 		z.add("tasks."+name, addrs...)
 		if s.VIP.IsValid() {
-			z.add(name, s.VIP)
+			z.add(name, vips...)
 		} else {
 			z.add(name, addrs...)
 		}
 	}
-	if s.VIP.IsValid() {
-		z.reverse[s.VIP] = s.Name + z.suffix
+	for _, vip := range vips {
+		z.reverse[vip] = s.Name + z.suffix
 	}
 	for _, t := range s.Tasks {
-		for i, name := range t.Names {
-			z.add(name, t.Addr)
-			if i == 0 {
-				z.reverse[t.Addr] = name + z.suffix
+		for _, addr := range z.appendAddrs(make([]netip.Addr, 0, 2), t.Addr, t.IPv6) {
+			for i, name := range t.Names {
+				z.add(name, addr)
+				if i == 0 {
+					z.reverse[addr] = name + z.suffix
+				}
 			}
 		}
 	}
+}
+
+// appendAddrs appends an IPv4 address and, if its holder and the network have IPv6, its IPv6 address.
+func (z *zone) appendAddrs(list []netip.Addr, a netip.Addr, ipv6 bool) []netip.Addr {
+	if six := z.subnets.To6(a); ipv6 && six.IsValid() {
+		return append(list, a, six)
+	}
+	return append(list, a)
 }
 
 // add adds addresses to a name. Two services may have the same alias.
@@ -151,7 +173,7 @@ func (x *index) client(from, listen netip.Addr) Client {
 		return c
 	}
 	id, ok := x.listen[listen]
-	if !ok || !x.zones[id].subnet.Contains(from) {
+	if !ok || !x.zones[id].subnets.V4.Contains(from) {
 		return Client{Confined: true}
 	}
 	return Client{Networks: []string{id}, Confined: x.zones[id].internal}
@@ -182,7 +204,7 @@ func (x *index) lookup(c Client, name string) (addrs []netip.Addr, known bool) {
 // questions are not forwarded.
 func (x *index) name(c Client, a netip.Addr) (name string, ours bool) {
 	for _, id := range c.Networks {
-		if z := x.zones[id]; z != nil && z.subnet.Contains(a) {
+		if z := x.zones[id]; z != nil && (z.subnets.V4.Contains(a) || z.subnets.V6.Contains(a)) {
 			z.fill()
 			return z.reverse[a], true
 		}

@@ -69,6 +69,8 @@ type Network struct {
 	VNI uint32
 	// Subnet is the same on every node.
 	Subnet netip.Prefix
+	// Subnet6 is invalid for a network without IPv6. All addresses in an Input are those in Subnet.
+	Subnet6 netip.Prefix
 	// MTU is the MTU inside containers; zero means 1450, Swarm's default for an underlay of 1500 bytes.
 	MTU int
 	// Internal networks have no connection to the outside.
@@ -106,6 +108,8 @@ type Backend struct {
 	Addr netip.Addr
 	// Draining replicas get no new connections. Existing connections continue.
 	Draining bool
+	// IPv6 is set if the replica also gets the connections of IPv6 clients.
+	IPv6 bool
 	// Target replaces the target of the published port for this replica, unless it is 0.
 	Target uint16
 }

@@ -89,6 +89,7 @@ func attachedContainer(t *cluster.Task) *protocol.MeshService {
 		return nil
 	}
 	b := protocol.Backend{TaskID: t.ID, NodeID: t.NodeID}
+	_, b.IPv6 = protocol.CutIPv6(t.Status.Message)
 	_, b.Networks = taskAddresses(t)
 	s := &protocol.MeshService{ServiceID: t.ID, Backends: []protocol.Backend{b}}
 	for _, to := range t.Spec.Networks {

@@ -56,6 +56,7 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 		return
 	}
 	b := protocol.Backend{TaskID: t.ID, NodeID: t.NodeID}
+	_, b.IPv6 = protocol.CutIPv6(t.Status.Message)
 	if b.Addr, b.Networks = taskAddresses(t); len(b.Networks) > 0 {
 		b.Names = taskNames(t) // the ingress network has no names
 	} else if b.Addr == "" {

@@ -7,6 +7,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/names"
+	"github.com/miniswarm/miniswarm/internal/dualstack"
 )
 
 // nameTable returns the names on the overlay networks that this node takes part in, for the node's containers.
@@ -25,6 +26,7 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 			ID:       n.ID,
 			Name:     n.Spec.Name,
 			Subnet:   own.Masked(),
+			Subnet6:  dualstack.Of(&n.Network).V6,
 			Listen:   own.Addr(),
 			Internal: n.Spec.Internal,
 		})
@@ -40,7 +42,9 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 			service.Tasks = slices.Grow(service.Tasks, len(s.Backends))
 			for _, b := range s.Backends {
 				if addr := addrOn(b, n.NetworkID); addr.IsValid() && !b.Draining {
-					service.Tasks = append(service.Tasks, names.Task{Names: b.Names, Addr: addr, Lacks: lacks(&b, n)})
+					service.Tasks = append(service.Tasks, names.Task{
+						Names: b.Names, Addr: addr, Lacks: lacks(&b, n), IPv6: b.IPv6.Has(protocol.IPv6Networks),
+					})
 				} else if !b.Draining {
 					service.PartialRank = rank + 1
 				}

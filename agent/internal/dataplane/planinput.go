@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/dualstack"
 )
 
 // planInput converts the leader's routing table to the input of the data plane. Parts that cannot be parsed are left
@@ -43,6 +44,7 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 				Name:     n.Spec.Name,
 				VNI:      n.VNI,
 				Subnet:   subnet,
+				Subnet6:  dualstack.Of(&n.Network).V6,
 				MTU:      docker.NetworkMTU(n.Network),
 				Internal: n.Spec.Internal,
 				Ingress:  n.Spec.Ingress,
@@ -141,6 +143,7 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 			Backends:  withTargets(backends, own, p),
 		})
 	}
+	markIPv6(ports, s.Backends)
 	return ports, errors.Join(errs...)
 }
 
@@ -170,7 +173,9 @@ func virtualAddresses(s protocol.MeshService) (out []plan.Virtual) {
 				if v.Backends == nil {
 					v.Backends = make([]plan.Backend, 0, len(s.Backends))
 				}
-				v.Backends = append(v.Backends, backend(b, addr))
+				e := backend(b, addr)
+				e.IPv6 = b.IPv6.Has(protocol.IPv6Networks)
+				v.Backends = append(v.Backends, e)
 			}
 		}
 		out = append(out, v)
