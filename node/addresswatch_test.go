@@ -114,7 +114,10 @@ func TestNodeFollowsANewAddress(t *testing.T) {
 		JoinToken:   snapshot(t, first).Cluster().JoinTokens.Worker,
 	}))
 	before := first.current()
-	must(t, before.updateState(func(s *statedir.State) { s.Interface = loopback() }))
+	first.changing.Lock() // the node must not restart from its disk before the change is there
+	err = before.updateState(func(s *statedir.State) { s.Interface = loopback() })
+	first.changing.Unlock()
+	must(t, err)
 	now := "127.0.0.1:" + port
 	waitFor(t, "manager at its new address", func() bool {
 		m := first.current()

@@ -29,16 +29,13 @@ var (
 const invalidKey = "swarm could not be unlocked: invalid key provided"
 
 // setUnlockKey changes the cluster's unlock key. nil turns autolock off.
-func setUnlockKey(t *testing.T, n *Node, key identity.UnlockKey) {
-	t.Helper()
-	c, err := n.Control()
-	must(t, err)
-	_, err = c.Update(t.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+func (c *testCluster) setUnlockKey(key identity.UnlockKey) {
+	c.t.Helper()
+	c.update(func(snap *cluster.Snapshot) []cluster.Change {
 		next := *snap.Cluster()
 		next.UnlockKeys, next.Spec.EncryptionConfig.AutoLockManagers = key, key != nil
-		return &cluster.Txn{Changes: []cluster.Change{cluster.UpdateOf(&next)}}, nil
+		return []cluster.Change{cluster.UpdateOf(&next)}
 	})
-	must(t, err)
 }
 
 // awaitSealed waits until a node's data keys are sealed with an unlock key, and the former ones are deleted.
@@ -106,7 +103,7 @@ func TestAutolock(t *testing.T) {
 		return string(raw)
 	}
 	before := certificate()
-	setUnlockKey(t, n, keyB)
+	clusterOf(t, n).setUnlockKey(keyB)
 	awaitSealed(t, n, keyB)
 	waitFor(t, "new certificate", func() bool { return certificate() != before })
 	must(t, stop())
@@ -115,7 +112,7 @@ func TestAutolock(t *testing.T) {
 	refused(t, "unlock with the former key", n.Unlock(t.Context(), key.Text()), http.StatusUnauthorized, invalidKey)
 	must(t, n.Unlock(t.Context(), keyB.Text()))
 	waitFor(t, "leader", func() bool { return isLeader(n) })
-	setUnlockKey(t, n, nil)
+	clusterOf(t, n).setUnlockKey(nil)
 	awaitSealed(t, n, nil)
 	must(t, stop())
 	n, _ = restarted(t, n)
@@ -294,7 +291,7 @@ func TestUnlockKeyReachesEveryManager(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 2, 0)
 	first := c.nodes[0]
-	setUnlockKey(t, first, keyA)
+	c.setUnlockKey(keyA)
 	third := c.join(identity.Manager)
 	if !isLocked(third) {
 		t.Error("the data keys of a manager that has joined open without the unlock key")
@@ -304,7 +301,7 @@ func TestUnlockKeyReachesEveryManager(t *testing.T) {
 	}
 	c.awaitVoters(3)
 	c.stop(1)
-	setUnlockKey(t, c.leader(), keyB)
+	c.setUnlockKey(keyB)
 	awaitSealed(t, first, keyB)
 	awaitSealed(t, third, keyB)
 	second := c.restart(1)
@@ -345,7 +342,7 @@ func watchControl(n *Node) (stop func() map[string]bool) {
 func TestAutolockFollowsTheRole(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 1, 1)
-	setUnlockKey(t, c.nodes[0], keyA)
+	c.setUnlockKey(keyA)
 	awaitSealed(t, c.nodes[0], keyA)
 	c.changeRole(c.nodes[1], identity.Manager)
 	if !isLocked(c.nodes[1]) {
@@ -353,9 +350,7 @@ func TestAutolockFollowsTheRole(t *testing.T) {
 	}
 	c.awaitVoters(2)
 	awaitSealed(t, c.nodes[1], keyA)
-	if !hasSealedCertificateKey(c.nodes[1]) {
-		t.Error("the key of a manager's certificate is not sealed")
-	}
+	waitFor(t, "sealed key of the manager's certificate", func() bool { return hasSealedCertificateKey(c.nodes[1]) })
 	n := c.restart(1)
 	awaitState(t, n, swarm.LocalNodeStateLocked)
 	must(t, n.Unlock(t.Context(), keyA.Text()))

@@ -76,14 +76,14 @@ func awaitIssuer(t *testing.T, root swarm.TLSInfo, nodes ...*Node) {
 }
 
 // removeNodeObject removes a node from the cluster, whatever its state.
-func removeNodeObject(t *testing.T, manager *Node, id string) {
-	t.Helper()
-	c, err := manager.Control()
-	must(t, err)
-	_, err = c.Update(t.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
-		return &cluster.Txn{Changes: []cluster.Change{cluster.RemoveOf(snap.Node(id))}}, nil
+func (c *testCluster) removeNodeObject(id string) {
+	c.t.Helper()
+	c.update(func(snap *cluster.Snapshot) []cluster.Change {
+		if snap.Node(id) == nil {
+			return nil
+		}
+		return []cluster.Change{cluster.RemoveOf(snap.Node(id))}
 	})
-	must(t, err)
 }
 
 // A rotation of the root CA is replaced by another one, and waits for a node that is off.
@@ -168,7 +168,7 @@ func TestAllCertificatesHaveExpired(t *testing.T) {
 		ids[n.Info().NodeID] = true
 	}
 	c.stop(removed)
-	removeNodeObject(t, c.leader(), c.nodes[removed].Info().NodeID)
+	c.removeNodeObject(c.nodes[removed].Info().NodeID)
 	for i := range removed {
 		c.stop(i)
 	}
@@ -203,9 +203,12 @@ func TestAllCertificatesHaveExpired(t *testing.T) {
 		return true
 	})
 	for _, n := range c.nodes[:removed] {
-		if info := n.Info(); !ids[info.NodeID] || info.Error != "" {
-			t.Errorf("after the renewal: %+v", info)
-		}
+		eventually(t, func() error { // the state "ready" may be from before the restart
+			if info := n.Info(); !ids[info.NodeID] || info.Error != "" {
+				return fmt.Errorf("after the renewal: %+v", info)
+			}
+			return nil
+		})
 	}
 	n := c.nodes[removed]
 	waitFor(t, "removed node", func() bool { renew(n); return n.Info().LocalNodeState == swarm.LocalNodeStateError })

@@ -3,7 +3,6 @@ package node
 import (
 	"bytes"
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -98,18 +97,38 @@ func waitFor(t *testing.T, what string, ok func() bool) {
 	t.Fatalf("no %s within 2 minutes", what)
 }
 
+// eventually waits until check returns nil.
+func eventually(t *testing.T, check func() error) {
+	t.Helper()
+	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		if err := check(); err == nil || time.Since(began) > 2*time.Minute {
+			must(t, err)
+			return
+		}
+	}
+}
+
 // logRecorder is the log of a node's daemons.
 type logRecorder struct {
 	slog.Handler
 
 	mu   sync.Mutex
 	text bytes.Buffer // guarded by mu
+	out  io.Writer    // guarded by mu
 }
 
 func (r *logRecorder) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.text.Write(p)
+	r.text.Write(p)
+	return r.out.Write(p)
+}
+
+// detach stops writing to the test's output. The handler of a request may log after its daemon and the test have ended.
+func (r *logRecorder) detach() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.out = io.Discard
 }
 
 // logged counts the lines of a node's log that contain all the texts.
@@ -133,8 +152,9 @@ lines:
 func newNode(t *testing.T, change ...func(*Config)) *Node {
 	t.Helper()
 	dir := t.TempDir()
-	log := &logRecorder{}
-	log.Handler = slog.NewTextHandler(io.MultiWriter(t.Output(), log), nil)
+	log := &logRecorder{out: t.Output()}
+	t.Cleanup(log.detach)
+	log.Handler = slog.NewTextHandler(log, nil)
 	cfg := Config{
 		StateDir: filepath.Join(dir, "state"),
 		RunDir:   filepath.Join(dir, "files"),
@@ -218,21 +238,48 @@ func isLeader(n *Node) bool {
 	return lm != nil && lm.manager.Dispatcher() != nil
 }
 
+// clusterOf returns the cluster of nodes that run already.
+func clusterOf(t *testing.T, nodes ...*Node) *testCluster { return &testCluster{t: t, nodes: nodes} }
+
+// update changes the cluster through its leader, which may change at any time on a busy machine. An attempt that fails
+// may still have been stored.
+func (c *testCluster) update(changes func(*cluster.Snapshot) []cluster.Change) {
+	c.t.Helper()
+	eventually(c.t, func() error {
+		ctl, err := c.leader().Control()
+		if err != nil {
+			return err
+		}
+		_, err = ctl.Update(c.t.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+			return &cluster.Txn{Changes: changes(snap)}, nil
+		})
+		return err
+	})
+}
+
 // write stores a config.
+func (c *testCluster) write(name string) {
+	c.t.Helper()
+	c.update(func(snap *cluster.Snapshot) []cluster.Change {
+		if snap.Config(name) != nil {
+			return nil
+		}
+		config := &cluster.Config{}
+		config.ID, config.Spec.Name = name, name
+		return []cluster.Change{cluster.CreateOf(config)}
+	})
+}
+
+// write stores a config in a cluster whose only manager is n.
 func write(t *testing.T, n *Node, name string) {
 	t.Helper()
-	c := &cluster.Config{}
-	c.ID, c.Spec.Name = name, name
-	waitFor(t, "write", func() bool {
-		ctl, err := n.Control()
-		if err != nil {
-			return false
-		}
-		_, err = ctl.Update(t.Context(), func(*cluster.Snapshot) (*cluster.Txn, error) {
-			return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.CreateOf(c)}}, nil
-		})
-		return err == nil || errors.Is(err, cluster.ErrExists)
-	})
+	clusterOf(t, n).write(name)
+}
+
+// awaitSession waits until the present leader has a session with a node.
+func (c *testCluster) awaitSession(n *Node) {
+	c.t.Helper()
+	waitFor(c.t, "session with the leader", func() bool { return hasSession(c.leader(), n.Info().NodeID) })
 }
 
 // awaitSession waits until the leader on a node has a session with another node.
@@ -362,15 +409,39 @@ func (c *testCluster) awaitVoters(want int) {
 	})
 }
 
-// setRole changes a node's role through the API.
-func (c *testCluster) setRole(id string, role swarm.NodeRole) error {
-	return nodeUpdate(c.t, c.leader(), id, func(s *swarm.NodeSpec) { s.Role = role })
+// setRole changes a node's role through the API. It asks again if the leader has changed meanwhile.
+func (c *testCluster) setRole(id string, role swarm.NodeRole) (err error) {
+	c.t.Helper()
+	eventually(c.t, func() error {
+		err = nodeUpdate(c.t, c.leader(), id, func(s *swarm.NodeSpec) { s.Role = role })
+		return errorWith(err, "leader")
+	})
+	return err
+}
+
+// mustSetRole is setRole for a change that must be accepted. A manager that is slow counts as lost for a moment.
+func (c *testCluster) mustSetRole(id string, role swarm.NodeRole) {
+	c.t.Helper()
+	var err error
+	eventually(c.t, func() error {
+		err = c.setRole(id, role)
+		return errorWith(err, "loss of quorum")
+	})
+	must(c.t, err)
+}
+
+// errorWith returns err if it contains the text, and nil otherwise.
+func errorWith(err error, text string) error {
+	if err != nil && strings.Contains(err.Error(), text) {
+		return err
+	}
+	return nil
 }
 
 // changeRole changes a node's role and waits until certificate, manager and node object have it.
 func (c *testCluster) changeRole(n *Node, role swarm.NodeRole) {
 	c.t.Helper()
-	must(c.t, c.setRole(n.Info().NodeID, role))
+	c.mustSetRole(n.Info().NodeID, role)
 	c.awaitRole(n, identity.Role(role))
 }
 

@@ -31,10 +31,13 @@ func TestReturningManagerFindsTheRecoveredCluster(t *testing.T) {
 				RemoteAddrs: []string{addr},
 				JoinToken:   snapshot(t, first).Cluster().JoinTokens.Worker,
 			}))
-			awaitSession(t, c.leader(), worker)
-			write(t, first, "kept")
+			c.awaitSession(worker)
+			c.write("kept")
 			data := backUp(t, first, key)
-			write(t, first, "later")
+			c.write("later")
+			waitFor(t, "first manager that has everything and a ready worker", func() bool {
+				return nodeOf(t, first, worker.Info().NodeID).Status.State == swarm.NodeStateReady
+			})
 			for i := range managers {
 				c.stop(i)
 			}

@@ -76,10 +76,14 @@ func (r *recorder) addSecretsOf(n *Node) {
 	for i, k := range append(older, newest) {
 		r.addSecret(fmt.Sprintf("data key %d of %s", i, id), k)
 	}
-	sealed, err := os.ReadFile(certificateKey(n))
-	must(r.t, err)
-	plain, err := n.keys.Open(sealed)
-	must(r.t, err)
+	var plain []byte
+	eventually(r.t, func() error { // the node may replace its data key between the two steps
+		sealed, err := os.ReadFile(certificateKey(n))
+		if err == nil {
+			plain, err = n.keys.Open(sealed)
+		}
+		return err
+	})
 	block, _ = pem.Decode(plain)
 	r.addSecret("the key of the certificate of "+id, block.Bytes)
 }
@@ -283,9 +287,14 @@ func (r *recorder) createObjects(first, second *Node) map[string]string {
 	}
 	const header = "X-Registry-Auth"
 	ids["services"] = r.create(first, "/services/create", spec, header, credentials)
-	version := snapshot(t, first).Service(ids["services"]).Version.Index
-	r.want(http.StatusOK, second, post, fmt.Sprintf("/services/%s/update?version=%d", ids["services"], version),
-		spec, header, credentials)
+	eventually(t, func() error { // the orchestrator may change the new service's version
+		version := snapshot(t, first).Service(ids["services"]).Version.Index
+		path := fmt.Sprintf("/services/%s/update?version=%d", ids["services"], version)
+		if status, text := r.ask(second, post, path, spec, header, credentials); status != http.StatusOK {
+			return fmt.Errorf("POST %s: %d %s", path, status, text)
+		}
+		return nil
+	})
 	r.ask(first, post, "/services/create", spec, header, credentials+"!")
 	r.ask(first, post, "/miniswarm/plan", spec, header, credentials)
 	waitFor(t, "task", func() bool {

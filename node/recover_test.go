@@ -56,8 +56,8 @@ func TestRecoverFromOwnDisk(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1)
 	survivor, worker := c.nodes[2], c.nodes[3]
-	write(t, c.nodes[0], "kept")
-	before := snapshot(t, c.nodes[0])
+	c.write("kept")
+	before := snapshot(t, survivor) // after a read, the survivor knows the leader
 	_, err := survivor.Recover(t.Context(), backup.RecoverRequest{}, nil)
 	if err == nil || !strings.Contains(err.Error(), "has a leader") {
 		t.Errorf("recovering a cluster that works: %v", err)
@@ -132,14 +132,12 @@ func checkRecovered(t *testing.T, n *Node, before *cluster.Snapshot, r *backup.R
 // awaitWorkerAfterRecovery waits until a manager that a recovery has dropped is a worker of the recovered cluster.
 func awaitWorkerAfterRecovery(t *testing.T, leader, n *Node) {
 	t.Helper()
-	waitFor(t, "dropped manager that knows it", func() bool {
-		return strings.Contains(n.Info().Error, recoveredElsewhere)
+	waitFor(t, "dropped manager that knows it and advises 'node promote'", func() bool {
+		_, err := n.Control() // it says "not ready" while the membership restarts
+		return strings.Contains(n.Info().Error, recoveredElsewhere) && errorWith(err, "node promote") != nil
 	})
 	if info := n.Info(); info.ControlAvailable || info.LocalNodeState != swarm.LocalNodeStateActive {
 		t.Errorf("a dropped manager is %+v", info)
-	}
-	if _, err := n.Control(); err == nil || !strings.Contains(err.Error(), "node promote") {
-		t.Errorf("control of a dropped manager: %v", err)
 	}
 	awaitSession(t, leader, n)
 	if o := nodeOf(t, leader, n.Info().NodeID); o.Spec.Role != identity.Worker || o.ManagerAddr != "" {
@@ -156,7 +154,7 @@ func TestRecoverFromBackupOnNewMachine(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, 1)
 	worker, key := c.nodes[3], backup.NewRecoveryKey()
-	write(t, c.nodes[0], "kept")
+	c.write("kept")
 	data := backUp(t, c.nodes[1], key) // any manager will do
 	m, err := CheckBackup(bytes.NewReader(data), key)
 	must(t, err)
@@ -166,7 +164,7 @@ func TestRecoverFromBackupOnNewMachine(t *testing.T) {
 	if err := worker.Backup(t.Context(), key.Text(), io.Discard); err == nil || err.Error() != httperr.IsWorker {
 		t.Errorf("a backup on a worker: %v", err)
 	}
-	write(t, c.nodes[0], "later")
+	c.write("later")
 
 	const newMachine = 4
 	fresh := c.addDaemon()
@@ -191,7 +189,7 @@ func TestRecoverFromBackupOnNewMachine(t *testing.T) {
 	awaitSession(t, fresh, worker)
 
 	// While the recovered manager is away, the worker does not return to the old ones.
-	old := c.leaderAmong(c.nodes[:3])
+	old := clusterOf(t, c.nodes[:3]...).leader()
 	c.stop(newMachine)
 	waitFor(t, "worker without a session", func() bool { return worker.current().agent.Status().Leader == "" })
 	again := c.restart(newMachine)
@@ -215,12 +213,6 @@ func TestRecoverFromBackupOnNewMachine(t *testing.T) {
 	if members := again.manager().store.Members(); len(members) != 1 {
 		t.Errorf("members %v", members)
 	}
-}
-
-// leaderAmong waits for the leader of some of the nodes, which are a cluster of their own.
-func (c *testCluster) leaderAmong(nodes []*Node) *Node {
-	c.t.Helper()
-	return (&testCluster{t: c.t, nodes: nodes}).leader()
 }
 
 // A manager recovers its cluster from an older backup. It keeps its identity, and its newer log as raft.former.
@@ -300,7 +292,7 @@ func TestForceNewCluster(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 2, 1)
 	n, worker := c.nodes[1], c.nodes[2]
-	write(t, c.nodes[0], "kept")
+	c.write("kept")
 	waitFor(t, "manager that has everything", func() bool { return n.manager().store.Snapshot().Config("kept") != nil })
 	_, err := worker.Init(t.Context(), swarm.InitRequest{ForceNewCluster: true})
 	if err == nil || err.Error() != httperr.IsWorker {
@@ -345,7 +337,7 @@ func TestRecoverWithAutolock(t *testing.T) {
 	c := newTestCluster(t, 1, 1)
 	n, secret := c.nodes[0], backup.NewRecoveryKey()
 	unlocked := backUp(t, n, secret)
-	setUnlockKey(t, n, keyA)
+	c.setUnlockKey(keyA)
 	awaitSealed(t, n, keyA)
 	locked := backUp(t, n, secret)
 	req := backup.RecoverRequest{FromBackup: true, Force: true, Secret: secret.Text()}

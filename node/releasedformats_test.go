@@ -32,10 +32,11 @@ func releasedFile(t *testing.T, name string) string {
 }
 
 func TestReleasedFormats(t *testing.T) {
+	// No other test may run while tar starts: the new process has copies of all sockets and locks for a moment.
+	n := newNode(t, withoutEngine, func(c *Config) { unpackState(t, c) })
 	t.Parallel()
 	t.Run("state", func(t *testing.T) {
 		t.Parallel()
-		n := newNode(t, withoutEngine, func(c *Config) { unpackState(t, c) })
 		stop := run(t, n)
 		waitFor(t, "locked manager", func() bool { return n.Info().LocalNodeState == swarm.LocalNodeStateLocked })
 		must(t, n.Unlock(t.Context(), strings.TrimSpace(releasedFile(t, "unlock.key"))))

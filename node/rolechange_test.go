@@ -78,9 +78,11 @@ func TestWorkerIsPromotedAndDemoted(t *testing.T) {
 			st, err := statedir.Load(worker.cfg.StateDir)
 			return err == nil && st.RaftID == 0 && st.Managed == nil && isGone(before.raftDir())
 		})
-		if _, err := worker.Control(); err == nil || err.Error() != httperr.IsWorker {
-			t.Errorf("control of a worker: %v", err)
-		}
+		// The certificate may have the new role before the session names it.
+		waitFor(t, "worker that refuses control as a worker", func() bool {
+			_, err := worker.Control()
+			return err != nil && err.Error() == httperr.IsWorker
+		})
 	}
 	if worker.current() != before {
 		t.Error("the node's other parts were restarted")
@@ -125,7 +127,8 @@ func TestManagersThatLeaveAreDemotedFirst(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 2, 0)
 	leader := c.leader()
-	must(t, leader.manager().demoteSelf(t.Context()))
+	lm := leader.manager()
+	eventually(t, func() error { return lm.demoteSelf(t.Context()) }) // one attempt has only a few seconds
 	c.awaitRole(leader, identity.Worker)
 	c.awaitVoters(1)
 	last := c.leader()
@@ -175,14 +178,18 @@ func TestFailedManagerIsReplaced(t *testing.T) {
 	})
 	leader := c.leader()
 	other := c.nodes[c.follower()]
+	// The numbers are lower for a moment if one of the two is slow.
 	for _, n := range []*Node{leader, other} {
-		warning := n.manager().leaveWarning(t.Context())
-		if !strings.Contains(warning, "Removing this node leaves 1 managers out of 3. Without a Raft quorum") {
-			t.Errorf("leave: %s", warning)
-		}
+		eventually(t, func() error {
+			warning := n.manager().leaveWarning(t.Context())
+			if !strings.Contains(warning, "Removing this node leaves 1 managers out of 3. Without a Raft quorum") {
+				return fmt.Errorf("leave: %s", warning)
+			}
+			return nil
+		})
 	}
 	const lossOfQuorum = "loss of quorum: 2 managers would remain, 1 of them can be reached, and 2 are needed"
-	if err := c.setRole(other.Info().NodeID, identity.Worker); err == nil || !strings.Contains(err.Error(), lossOfQuorum) {
+	if err := c.setRole(other.Info().NodeID, identity.Worker); errorWith(err, lossOfQuorum) == nil {
 		t.Errorf("demotion of one of the remaining two: %v", err)
 	}
 	err := nodeRemove(t, c.leader(), failedID)
@@ -190,7 +197,7 @@ func TestFailedManagerIsReplaced(t *testing.T) {
 		t.Errorf("removal of a manager: %v", err)
 	}
 
-	must(t, c.setRole(failedID, identity.Worker))
+	c.mustSetRole(failedID, identity.Worker)
 	c.awaitVoters(2)
 	waitFor(t, "demoted node", func() bool { return nodeOf(t, c.leader(), failedID).Role == identity.Worker })
 	back := c.restart(i) // it starts as the manager that it was
@@ -238,7 +245,10 @@ func TestCopiedMachineIsRefused(t *testing.T) {
 	for _, original := range originals {
 		id := original.Info().NodeID
 		copied := newNode(t, func(cfg *Config) {
-			must(t, os.CopyFS(cfg.StateDir, os.DirFS(original.cfg.StateDir)))
+			eventually(t, func() error { // the original may rename a temporary file meanwhile
+				must(t, os.RemoveAll(cfg.StateDir))
+				return os.CopyFS(cfg.StateDir, os.DirFS(original.cfg.StateDir))
+			})
 			cfg.ListenAddr = freePort(t) // on one machine, only one of the two can have the cluster port
 		})
 		stop := run(t, copied)
@@ -257,9 +267,7 @@ func TestCopiedMachineIsRefused(t *testing.T) {
 		if !has(findings, "session", doctor.Failure, "in session with another machine") {
 			t.Errorf("doctor on the copy: %+v", findings)
 		}
-		if !hasSession(c.leader(), id) {
-			t.Error("the original has no session")
-		}
+		c.awaitSession(original)
 		addr := nodeOf(t, c.leader(), id).ManagerAddr
 		if addr != "" && addr != original.current().state.AdvertiseAddr {
 			t.Errorf("the copy has replaced the manager's address by %s", addr)
@@ -332,8 +340,8 @@ func TestWorkerFindsTheNextLeader(t *testing.T) {
 	waitFor(t, "next leader that marks the former one as down", func() bool {
 		return nodeOf(t, c.leader(), former.Info().NodeID).Status.State == swarm.NodeStateDown
 	})
-	awaitSession(t, c.leader(), worker)
-	if got := nodeOf(t, c.leader(), worker.Info().NodeID).Status.State; got != swarm.NodeStateReady {
-		t.Errorf("the worker is %s", got)
-	}
+	c.awaitSession(worker)
+	waitFor(t, "ready worker", func() bool {
+		return nodeOf(t, c.leader(), worker.Info().NodeID).Status.State == swarm.NodeStateReady
+	})
 }

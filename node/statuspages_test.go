@@ -2,6 +2,7 @@ package node
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -124,11 +125,12 @@ func TestStatusInACluster(t *testing.T) {
 			t.Errorf("%s without a certificate: %d", path, status)
 		}
 	}
-	checkReports(t, first, worker)
+	// A slow answer looks like a wrong clock, and a late heartbeat like a node that is down.
+	eventually(t, func() error { return checkReports(t, first, worker) })
 }
 
 // checkReports checks the reports for 'miniswarm doctor' of a worker and its leader.
-func checkReports(t *testing.T, leader, worker *Node) {
+func checkReports(t *testing.T, leader, worker *Node) error {
 	t.Helper()
 	var report doctor.Report
 	_, body := page(t, worker, "/miniswarm/doctor")
@@ -138,13 +140,14 @@ func checkReports(t *testing.T, leader, worker *Node) {
 		!has(fs, "engine", doctor.Failure, "does not answer") ||
 		!has(fs, "session", doctor.Ok, leader.current().state.AdvertiseAddr) || !has(fs, "managers", doctor.Ok, "1 of 1") ||
 		!has(fs, "clock", doctor.Ok, "") || !has(fs, "certificate", doctor.Ok, "") {
-		t.Errorf("the worker's report: %s", body)
+		return fmt.Errorf("the worker's report: %s", body)
 	}
 	var all doctor.Cluster
 	_, body = page(t, leader, "/miniswarm/doctor/cluster")
 	must(t, json.Unmarshal([]byte(body), &all))
 	if len(all.Nodes) != 2 || !has(all.Findings, "quorum", doctor.Ok, "one manager") ||
 		!has(all.Findings, "nodes", doctor.Ok, "2 of 2 are ready") {
-		t.Errorf("the cluster's report: %s", body)
+		return fmt.Errorf("the cluster's report: %s", body)
 	}
+	return nil
 }

@@ -23,7 +23,7 @@ func TestNodeRemovedDuringARootRotationSaysSo(t *testing.T) {
 	c.stop(1)
 	created := rotateRoot(t, first, func(c *swarm.CAConfig) { c.ForceRotate++ })
 	awaitIssuer(t, created.TLSInfo, first)
-	removeNodeObject(t, first, n.credentials.Current().Identity.NodeID)
+	c.removeNodeObject(n.credentials.Current().Identity.NodeID)
 	waitFor(t, "manager that trusts only the new root", func() bool {
 		c := snapshot(t, first).Cluster()
 		return c.Rotation == nil && bytes.Equal(first.credentials.Current().Root.PEM(), c.RootCA)
@@ -31,7 +31,7 @@ func TestNodeRemovedDuringARootRotationSaysSo(t *testing.T) {
 
 	n = c.restart(1)
 	waitFor(t, "node that says that it is not trusted", func() bool {
-		return strings.Contains(n.Info().Error, textUntrusted)
+		return strings.Contains(n.Info().Error, textUntrusted) && logged(n, textUntrusted) > 0
 	})
 	if got := n.Info(); got.LocalNodeState != swarm.LocalNodeStateActive {
 		t.Errorf("the node gave up by itself: %+v", got)

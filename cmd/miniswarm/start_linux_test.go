@@ -4,14 +4,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/miniswarm/miniswarm/lab"
 )
 
 // On a machine without a daemon, init starts one, says so, and the cluster is there. The daemon outlives the command.
 func TestInitStartsTheDaemon(t *testing.T) {
+	dir := t.TempDir() // before the lab, so that it is removed after the daemon has ended
 	l := lab.ForTest(t, lab.Options{Nodes: 1, NoDaemon: true})
-	binary, dir := lab.Miniswarm(t), t.TempDir()
+	binary := lab.Miniswarm(t)
 	h, err := l.Host("vm1")
 	if err != nil {
 		t.Fatal(err)
@@ -45,8 +47,12 @@ func TestInitStartsTheDaemon(t *testing.T) {
 	if !strings.HasPrefix(out, "Started the daemon (pid ") || !strings.Contains(out, "Swarm initialized") {
 		t.Errorf("init says %q", out)
 	}
-	if out := miniswarm("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"); out != "vm1 Leader\n" {
-		t.Errorf("node ls says %q", out)
+	// The host name arrives with the agent's first session.
+	for began := time.Now(); out != "vm1 Leader\n"; {
+		if time.Since(began) > time.Minute {
+			t.Fatalf("node ls says %q", out)
+		}
+		out = miniswarm("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}")
 	}
 	if out := miniswarm("leave", "--force"); !strings.HasPrefix(out, "Node left the cluster.\n\nWhat is left") {
 		t.Errorf("leave says %q", out)

@@ -70,6 +70,7 @@ func TestClientsLoseNothing(t *testing.T) {
 	defer stop()
 	var crowd *loadgen.Generator
 	killed := false
+	var enough int64 // requests; counted from the first report after the kill, which may be late
 	crowd, err = loadgen.New(loadgen.Config{
 		Targets: []string{"http://" + balancer.Addr().String()}, Users: 30, FirstPhase: "three",
 		ThinkMin: 10 * time.Millisecond, ThinkMax: 50 * time.Millisecond,
@@ -80,7 +81,10 @@ func TestClientsLoseNothing(t *testing.T) {
 				killed = true
 				crowd.Phase("two")
 				_ = victim.Process.Kill() // had it not died, the balancer would not find it down
-			case l.Requests >= 300 && balancer.Stats().Backends[0].State == "down":
+			case !killed:
+			case enough == 0:
+				enough = l.Requests + 200
+			case l.Requests >= enough && balancer.Stats().Backends[0].State == "down":
 				stop()
 			}
 		},

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -62,7 +63,7 @@ func TestReadSettings(t *testing.T) {
 // startServe runs serve on a free port and returns its base address and what it returns in the end.
 func startServe(t *testing.T, ctx context.Context, set settings) (base string, ended <-chan error) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", claim.Addr(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,29 +72,55 @@ func startServe(t *testing.T, ctx context.Context, set settings) (base string, e
 	return "http://" + ln.Addr().String(), done
 }
 
-// newClient returns a client whose connections do not outlive the test.
-func newClient(t *testing.T) *http.Client {
-	transport := &http.Transport{}
-	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport, Timeout: 20 * time.Second}
+// pipeListener makes connections in memory, for tests in virtual time.
+type pipeListener struct {
+	conns  chan net.Conn
+	closed chan struct{}
+}
+
+func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
+func (l pipeListener) Close() error   { close(l.closed); return nil }
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.conns:
+		return conn, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l pipeListener) dial(context.Context, string, string) (net.Conn, error) {
+	client, server := net.Pipe()
+	select {
+	case l.conns <- server:
+		return client, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
 }
 
 // A request that arrived before the signal is answered whole; one that arrives while draining is answered too; after
 // that nobody listens.
-func TestStopLosesNothing(t *testing.T) {
+func TestStopLosesNothing(t *testing.T) { synctest.Test(t, stopLosesNothing) }
+
+func stopLosesNothing(t *testing.T) {
+	const base = "http://prime"
 	ctx, cancel := context.WithCancel(t.Context())
-	base, ended := startServe(t, ctx, settings{drain: time.Second, grace: 20 * time.Second, replica: "r1"})
-	addr := strings.TrimPrefix(base, "http://")
+	ln, ended := pipeListener{make(chan net.Conn), make(chan struct{})}, make(chan error, 1)
+	set := settings{drain: time.Second, grace: 20 * time.Second, replica: "r1"}
+	go func() { ended <- serve(ctx, ln, set, slog.New(slog.DiscardHandler)) }()
 
 	// In flight: the request's first half is there before the signal, its second half only once draining has begun.
-	early, err := net.Dial("tcp", addr)
+	early, err := ln.dial(t.Context(), "", "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer early.Close()
 	fmt.Fprintf(early, "GET /primes?start=1&end=100 HTTP/1.1\r\n")
 
-	client := newClient(t)
+	client := &http.Client{Transport: &http.Transport{DialContext: ln.dial}}
+	defer client.CloseIdleConnections()
 	before, err := client.Get(base + "/healthz")
 	if err != nil || before.StatusCode != http.StatusOK {
 		t.Fatalf("healthz before: %v, %v", before, err)
@@ -125,7 +152,7 @@ func TestStopLosesNothing(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Errorf("serve: %v", err)
 	}
-	if conn, err := net.Dial("tcp", addr); err == nil {
+	if conn, err := ln.dial(t.Context(), "", ""); err == nil {
 		conn.Close()
 		t.Error("still listening after the end")
 	}

@@ -182,26 +182,27 @@ func TestProbe(t *testing.T) {
 	defer silent.Close()
 	address := strings.TrimPrefix(server.URL, "http://")
 
-	probe := func(path, address string) error {
-		b, err := New(Config{Listen: ":0", Check: Check{Path: path, Timeout: 200 * time.Millisecond}})
+	probeWithin := func(limit time.Duration, path, address string) error {
+		b, err := New(Config{Listen: ":0", Check: Check{Path: path, Timeout: limit}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return b.probe(t.Context(), address)
 	}
+	probe := func(path, address string) error { return probeWithin(time.Minute, path, address) }
 	if err := probe("", address); err != nil {
 		t.Errorf("by connection: %v", err)
 	}
 	if err := probe("", silent.Addr().String()); err != nil {
 		t.Errorf("by connection, a server that says nothing: %v", err)
 	}
-	if err := probe("", blackHole(t)); err == nil {
+	if err := probeWithin(200*time.Millisecond, "", blackHole(t)); err == nil {
 		t.Error("by connection, a black hole passes")
 	}
 	if err := probe("/healthz", address); err != nil {
 		t.Errorf("by path: %v", err)
 	}
-	if err := probe("/healthz", silent.Addr().String()); err == nil {
+	if err := probeWithin(200*time.Millisecond, "/healthz", silent.Addr().String()); err == nil {
 		t.Error("by path, a server that says nothing passes")
 	}
 	status = http.StatusServiceUnavailable

@@ -1,6 +1,7 @@
 package lb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,6 +13,8 @@ import (
 
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
 func TestMain(m *testing.M) {
@@ -29,7 +32,12 @@ const inNamespace = "LB_TEST_IN_NAMESPACE"
 // Run.
 func start(t testing.TB, cfg Config) (b *Balancer, address string, stop func() error) {
 	t.Helper()
-	cfg.Listen = "127.0.0.1:0"
+	cfg.Listen = claim.Addr(t).String()
+	if os.Getenv(inNamespace) == "" {
+		// On a busy machine, the default limits would mark healthy backends as down.
+		cfg.DialTimeout = cmp.Or(cfg.DialTimeout, time.Minute)
+		cfg.Check.Timeout = cmp.Or(cfg.Check.Timeout, time.Minute)
+	}
 	if cfg.Grace == 0 {
 		cfg.Grace = -1 // the default in these tests
 	}
@@ -54,6 +62,9 @@ func start(t testing.TB, cfg Config) (b *Balancer, address string, stop func() e
 			t.Errorf("Run: %v", err)
 		}
 	})
+	if list, ok := cfg.Source.(Static); ok {
+		eventually(t, "the backends are known", func() bool { return len(b.pool.list()) == len(list) })
+	}
 	return b, b.Addr().String(), stop
 }
 
@@ -66,7 +77,7 @@ type tcpServer struct {
 // serveTCP runs handle for every connection, which handle need not close.
 func serveTCP(t *testing.T, handle func(conn *net.TCPConn)) *tcpServer {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", claim.Addr(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,12 +114,7 @@ func namedServer(t *testing.T, name string) *tcpServer {
 // refusing returns an address that refuses connections.
 func refusing(t *testing.T) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ln.Close()
-	return ln.Addr().String()
+	return claim.Addr(t).String()
 }
 
 // blackHole returns an address that does not answer, like a machine without power. It belongs to a listener whose
@@ -145,12 +151,22 @@ func blackHole(t *testing.T) string {
 	return ""
 }
 
-// eventually polls until ok returns true, for at most ten seconds.
-func eventually(t *testing.T, what string, ok func() bool) {
+// onlyTimesOut returns a dial function for which time limits count only for one address.
+func onlyTimesOut(hole string) dialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		if address != hole {
+			ctx = context.WithoutCancel(ctx)
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+}
+
+// eventually polls until ok returns true, for at most a minute.
+func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("not within ten seconds: %s", what)
+			t.Fatalf("not within a minute: %s", what)
 		}
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
 // httpServer is a backend that counts the requests it saw.
@@ -25,10 +27,17 @@ type httpServer struct {
 func serveHTTP(t *testing.T, handle http.HandlerFunc) *httpServer {
 	t.Helper()
 	s := &httpServer{}
-	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.seen.Add(1)
 		handle(w, r)
 	}))
+	// No other process may get the port when a test closes the listener.
+	s.Listener.Close()
+	var err error
+	if s.Listener, err = net.Listen("tcp", claim.Addr(t).String()); err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
 	t.Cleanup(s.Close)
 	return s
 }
@@ -268,18 +277,23 @@ func TestHTTPPostIsNotRepeated(t *testing.T) {
 }
 
 func TestHTTPFirstByteTimeout(t *testing.T) {
-	slow, taken := never(t)
-	good := saying(t, "good")
+	slow, _ := never(t)
+	list := Static{slow.address()}
+	for range 5 { // on a busy machine, good backends miss the limit too
+		list = append(list, saying(t, "good").address())
+	}
 	b, address, _ := start(t, Config{
 		Mode:             HTTP,
 		Policy:           RoundRobin,
-		Source:           Static{slow.address(), good.address()},
+		Source:           list,
 		FirstByteTimeout: 50 * time.Millisecond,
 	})
 	if status, body := request(t, client(t), "GET", "http://"+address+"/x", ""); status != 200 || body != "good GET " {
 		t.Errorf("got %d %q", status, body)
 	}
-	<-taken
+	if b.Stats().Backends[0].Total == 0 {
+		t.Error("the slow backend was not tried")
+	}
 	if got := stateOf(b, slow.address()); got == "down" {
 		t.Error("a slow backend is marked down")
 	}
@@ -464,7 +478,7 @@ func TestHTTPRollingRestartUnderLoad(t *testing.T) {
 		return ln.Addr().String()
 	}
 	for i := range servers {
-		addresses = append(addresses, serve(i, "127.0.0.1:0"))
+		addresses = append(addresses, serve(i, claim.Addr(t).String()))
 	}
 	b, address, _ := start(t, Config{Mode: HTTP, Source: addresses, Check: Check{Interval: 20 * time.Millisecond}})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -568,6 +582,7 @@ func TestHTTPIncompleteAnswerIsRepeated(t *testing.T) {
 		Mode:   HTTP,
 		Policy: RoundRobin,
 		Listen: "127.0.0.1:0",
+		Check:  Check{Timeout: time.Minute},
 		Source: Static{broken.Listener.Addr().String(), good.Listener.Addr().String()},
 	})
 	if err != nil {

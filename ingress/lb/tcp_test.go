@@ -23,7 +23,8 @@ func ask(address string) (string, error) {
 		return "", err
 	}
 	defer conn.Close()
-	if err := conn.(*net.TCPConn).CloseWrite(); err != nil {
+	// ENOTCONN means that a reset has arrived already. The read reports it.
+	if err := conn.(*net.TCPConn).CloseWrite(); err != nil && !errors.Is(err, syscall.ENOTCONN) {
 		return "", err
 	}
 	name, err := io.ReadAll(conn)
@@ -60,7 +61,7 @@ func TestTCPClientsDoNotNoticeDeadBackends(t *testing.T) {
 			refusing(t),
 			hole,
 			alive.address(),
-		}, DialTimeout: 100 * time.Millisecond, Check: Check{Interval: time.Hour},
+		}, DialTimeout: 100 * time.Millisecond, Check: Check{Interval: time.Hour}, Dial: onlyTimesOut(hole),
 	})
 	var clients sync.WaitGroup
 	for range 50 {
@@ -173,7 +174,7 @@ func TestTCPResets(t *testing.T) {
 // A backend answers before it has read the whole upload, and closes the connection. The client still gets the
 // answer.
 func TestTCPAnswerBeforeReset(t *testing.T) {
-	words := strings.Repeat("too large ", 10_000)
+	words := strings.Repeat("too large ", 3000) // less than one TCP window: a reset discards what is not sent yet
 	server := serveTCP(t, func(conn *net.TCPConn) {
 		_, _ = conn.Read(make([]byte, 1024))
 		_, _ = io.WriteString(conn, words)
@@ -290,9 +291,8 @@ func TestTCPServerRestartsUnderLoad(t *testing.T) {
 			for ctx.Err() == nil {
 				name, err := ask(address)
 				// The kernel resets connections in the queue of a listener that is closed. In TCP mode nothing can
-				// prevent that. If the reset arrives early, CloseWrite in ask fails with ENOTCONN.
-				reset := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.ENOTCONN)
-				if reset && name == "" {
+				// prevent that.
+				if errors.Is(err, syscall.ECONNRESET) && name == "" {
 					again.Add(1)
 					continue
 				}

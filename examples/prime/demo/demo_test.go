@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
+	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
 // Without a terminal, progress says each thing once.
@@ -43,17 +44,13 @@ func TestProbe(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer alive.Close()
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = closed.Close()
+	closed := claim.Addr(t)
 	p := startProbe(t.Context(), nil)
 	defer p.stop()
-	p.connect(t.Context(), closed.Addr().String()) // before the failure
+	p.connect(t.Context(), closed.String()) // before the failure
 	p.start(time.Now())
 	p.connect(t.Context(), alive.Addr().String())
-	p.connect(t.Context(), closed.Addr().String())
+	p.connect(t.Context(), closed.String())
 	if p.attempts != 2 || p.refused != 1 || p.failed != 0 || p.recovered() != 0 {
 		t.Errorf("%d begun, %d early, %d lost, recovered %s", p.attempts, p.refused, p.failed, p.recovered())
 	}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -27,10 +28,18 @@ func TestRun(t *testing.T) {
 	defer server.Close()
 	file := filepath.Join(t.TempDir(), "load.json")
 	var stdout, stderr bytes.Buffer
-	err := run(t.Context(), []string{
-		"-users", "2", "-spawn-rate", "0", "-think-min", "5ms", "-think-max", "10ms", "-phases", "one=300ms,two=300ms",
-		"-json", file, "-max-failures", "3", server.URL,
-	}, &stdout, &stderr, false)
+	var err error
+	// A busy machine needs longer phases for four requests.
+	for long := 100 * time.Millisecond; long < time.Minute; long *= 2 {
+		stdout.Reset()
+		err = run(t.Context(), []string{
+			"-users", "2", "-spawn-rate", "0", "-think-min", "5ms", "-think-max", "10ms",
+			"-phases", fmt.Sprintf("one=%s,two=%[1]s", long), "-json", file, "-max-failures", "3", server.URL,
+		}, &stdout, &stderr, false)
+		if err != nil && strings.Contains(stdout.String(), "one ") {
+			break
+		}
+	}
 	if err == nil || !strings.Contains(err.Error(), "requests failed, more than the 3 allowed") {
 		t.Errorf("err = %v; want one about failures", err)
 	}

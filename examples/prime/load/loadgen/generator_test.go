@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -262,19 +264,14 @@ func TestClasses(t *testing.T) {
 		t.Cleanup(func() { ln.Close(); conns.Wait() })
 		return "http://" + ln.Addr().String()
 	}
-	gone, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	gone.Close()
 	readRequest := func(conn net.Conn) { _, _ = conn.Read(make([]byte, 4096)) }
 
 	for _, tc := range []struct {
 		target string
 		want   Class
 	}{
-		{"http://" + gone.Addr().String(), Refused},
-		{"http://no-such-host.invalid", NoSuchHost},
+		{"http://" + claim.Addr(t).String(), Refused},
+		{"http://no-such-host..invalid", NoSuchHost}, // no name server is asked for a name with an empty label
 		{handler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(502) }), "http 502"},
 		{handler(func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/docs", http.StatusFound) }),
 			"http 302"},
@@ -293,7 +290,11 @@ func TestClasses(t *testing.T) {
 			conn.Close()
 		}), Reset},
 	} {
-		g, err := New(Config{Targets: []string{tc.target}, Users: 1, Timeout: 200 * time.Millisecond, NewConnections: true})
+		limit := time.Minute
+		if tc.want == Timeout {
+			limit = 50 * time.Millisecond
+		}
+		g, err := New(Config{Targets: []string{tc.target}, Users: 1, Timeout: limit, NewConnections: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -302,6 +303,8 @@ func TestClasses(t *testing.T) {
 		if done.err == nil || classify(done.err) != tc.want {
 			t.Errorf("%s: %v is %q; want %q", tc.target, done.err, classify(done.err), tc.want)
 		}
+		// A connection that is made after the timeout is kept for the next request, and its server would wait forever.
+		(&http.Client{Transport: transport}).CloseIdleConnections()
 	}
 }
 
@@ -330,7 +333,9 @@ func TestConnections(t *testing.T) {
 			Targets: []string{server.URL}, Users: 3, ThinkMin: -1, ThinkMax: -1, NewConnections: fresh,
 			LiveInterval: time.Millisecond,
 			Live: func(l Live) {
-				if l.Requests >= 60 {
+				mu.Lock()
+				defer mu.Unlock()
+				if l.Requests >= 60 && conns >= 3 || l.Elapsed > time.Minute { // a user may start late
 					cancel()
 				}
 			},
@@ -343,7 +348,8 @@ func TestConnections(t *testing.T) {
 		if err != nil || result.Total.Failures != 0 {
 			t.Fatalf("%v, %+v", err, result.Total)
 		}
-		if !fresh && conns != 3 {
+		// net/http replaces a connection if its writing goroutine is 50 ms late.
+		if !fresh && (conns < 3 || conns > 6) {
 			t.Errorf("keep-alive: %d connections for %d requests of 3 users", conns, requests)
 		}
 		if fresh && conns < requests {
