@@ -17,6 +17,8 @@ import (
 type churn struct {
 	First, Last int
 	Dir         string
+
+	beforeMeasuring func(*raftstore.Store) // may be nil
 }
 
 // usage is what a manager uses after a number of cycles.
@@ -78,6 +80,9 @@ func (c churn) run(ctx context.Context, tune ...func(*raftstore.Config)) (all []
 			return nil, fmt.Errorf("cycle %d: %w", n, err)
 		}
 		if n == c.First || n == c.Last {
+			if c.beforeMeasuring != nil {
+				c.beforeMeasuring(ctl.store)
+			}
 			all = append(all, ctl.measureUsage(n, time.Since(begun)))
 		}
 	}

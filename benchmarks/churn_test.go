@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"testing"
+	"time"
 
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -19,6 +20,12 @@ func TestServicesThatComeAndGoLeaveNothing(t *testing.T) {
 	c := churn{First: 250, Last: 1250, Dir: dir}
 	if testing.Short() {
 		c.First, c.Last = 100, 400
+	}
+	const maxEntries = 700
+	c.beforeMeasuring = func(s *raftstore.Store) { // the log grows on while a snapshot is written
+		for began := time.Now(); s.Status().LogEntries > maxEntries && time.Since(began) < time.Minute; {
+			time.Sleep(time.Millisecond)
+		}
 	}
 	all, err := c.run(t.Context(), func(cfg *raftstore.Config) { cfg.SnapshotEvery, cfg.KeepEntries = 500, 100 })
 	if err != nil {
@@ -37,7 +44,7 @@ func TestServicesThatComeAndGoLeaveNothing(t *testing.T) {
 		t.Errorf("%d goroutines, were %d", last.Routines, first.Routines)
 	}
 	// Two segments at the most, one of them prepared, and a snapshot of little.
-	if last.Entries > 700 || last.Disk > 150<<20 {
+	if last.Entries > maxEntries || last.Disk > 150<<20 {
 		t.Errorf("%d entries in memory, %s on disk", last.Entries, mib(last.Disk))
 	}
 }

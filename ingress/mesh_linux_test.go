@@ -566,14 +566,15 @@ func TestRemovedServicesLeaveNothing(t *testing.T) {
 	c := newCluster(t, options{hosts: 2, bridgeFilter: true, alone: true})
 	h := c.hosts[0]
 	c.applyTo(h)
-	count := func() string {
+	count := func() (goroutines, descriptors int) {
 		fds, err := os.ReadDir("/proc/self/fd")
 		if err != nil {
 			t.Fatal(err)
 		}
-		return fmt.Sprintf("%d goroutines, %d descriptors\n%s", runtime.NumGoroutine(), len(fds), h.snapshot())
+		return runtime.NumGoroutine(), len(fds)
 	}
-	before := count()
+	before := h.snapshot()
+	goroutines, descriptors := count()
 	for i := range byte(100) {
 		c.ports = []plan.PublishedPort{
 			{
@@ -597,7 +598,12 @@ func TestRemovedServicesLeaveNothing(t *testing.T) {
 	}
 	c.ports = nil
 	c.applyTo(h)
-	after := count()
+	// Goroutines of commands and of earlier tests take a moment to end.
+	eventually(t, fmt.Sprintf("at most %d goroutines and %d descriptors", goroutines, descriptors), func() bool {
+		g, d := count()
+		return g <= goroutines && d <= descriptors
+	})
+	after := h.snapshot()
 	if strip(before) != strip(after) {
 		t.Errorf("before %s\nafter %s", before, after)
 	}

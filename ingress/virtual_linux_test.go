@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
@@ -115,10 +114,11 @@ func TestVirtualAddressStaysOnItsNode(t *testing.T) {
 	one, two := c.container(1, backID), c.container(2, backID)
 	c.virtual() // no replica: the nodes themselves refuse, in the name of the address
 	for _, ct := range []*container{one, two} {
-		start := time.Now()
-		if _, _, err := ct.get("tcp", at(virtual, 8000)); err == nil || !strings.Contains(err.Error(), "refused") ||
-			time.Since(start) > time.Second {
-			t.Errorf("%s: without a replica: %v after %v", ct.name, err, time.Since(start))
+		if _, _, err := ct.get("tcp", at(virtual, 8000)); err == nil || !strings.Contains(err.Error(), "refused") {
+			t.Errorf("%s: without a replica: %v", ct.name, err)
+		}
+		if out := ct.run("nstat", "-aszj", "TcpRetransSegs"); !strings.Contains(out, `"TcpRetransSegs":0`) {
+			t.Errorf("%s: the first packet was not refused: %s", ct.name, out)
 		}
 		for _, h := range c.hosts {
 			// The node may have to resolve the client's address first, with an ARP request that the client sees.

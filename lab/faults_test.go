@@ -109,22 +109,22 @@ func TestFaults(t *testing.T) {
 
 	t.Run("pause and starve", func(t *testing.T) {
 		for _, h := range []string{"vm1", "vm2"} {
-			go func() { _ = l.Exec(ctx, h, []string{"timeout", "60", "yes"}, lab.Stdio{}) }()
+			go func() { _ = l.Exec(t.Context(), h, []string{"yes"}, lab.Stdio{}) }()
 		}
 		eventually(t, func() bool { return ticks("vm1", "yes") > 0 && ticks("vm2", "yes") > 0 })
 		must(l.Pause(ctx, "vm1"))
 		if n := spent("vm1", "yes", 300*time.Millisecond); n != 0 {
 			t.Errorf("a paused host used %d ticks", n)
 		}
-		if n := spent("vm2", "yes", 300*time.Millisecond); n == 0 {
-			t.Error("another host is paused as well")
-		}
+		eventually(t, func() bool { return spent("vm2", "yes", 100*time.Millisecond) > 0 }) // it is not paused
 		must(l.Resume(ctx, "vm1"))
 		eventually(t, func() bool { return spent("vm1", "yes", 100*time.Millisecond) > 0 })
 
 		must(l.Starve(ctx, "vm1", 0.05))
-		if n := spent("vm1", "yes", time.Second); n > 12 { // 100 ticks are a processor's second
-			t.Errorf("a host with 0.05 of a processor used %d ticks in a second", n)
+		began := time.Now()
+		n := spent("vm1", "yes", time.Second)
+		if took := time.Since(began); float64(n) > 12*took.Seconds() { // 100 ticks are a processor's second
+			t.Errorf("a host with 0.05 of a processor used %d ticks in %s", n, took)
 		}
 		if got := faults("vm1"); !slices.Equal(got, []string{"0.05 cpus"}) {
 			t.Errorf("faults: %v", got)
@@ -142,9 +142,8 @@ func TestFaults(t *testing.T) {
 		}
 		must(l.PauseEngine(ctx, "vm2"))
 		must(l.PauseDaemon(ctx, "vm2"))
-		if e, d := state("dockerd"), state("fakeswarm"); e != "T" || d != "T" {
-			t.Errorf("engine is %q, daemon %q", e, d)
-		}
+		// A process stops only when it gets a processor.
+		eventually(t, func() bool { return state("dockerd") == "T" && state("fakeswarm") == "T" })
 		must(l.Resume(ctx, "vm2"))
 		if e, d := state("dockerd"), state("fakeswarm"); e == "T" || d == "T" {
 			t.Errorf("after resume engine is %q, daemon %q", e, d)

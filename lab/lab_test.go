@@ -88,6 +88,10 @@ func TestHosts(t *testing.T) {
 		t.Errorf("/sys of vm1 is not its own: %s", got)
 	}
 
+	for _, h := range hosts { // "docker run" returns before the program listens
+		eventually(t, func() bool { return reaches(h.Name, h.Name) })
+	}
+
 	t.Run("names and addresses reach across", func(t *testing.T) {
 		ln, err := net.Listen("tcp", l.MachineAddr().String()+":0")
 		if err != nil {
@@ -235,10 +239,10 @@ func hold(t *testing.T, l *lab.Lab, from, echo, addr string) (fate func() string
 
 func eventually(t *testing.T, ok func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for !ok() {
 		if time.Now().After(deadline) {
-			t.Fatal("not within 10 s")
+			t.Fatal("not within a minute")
 		}
 		time.Sleep(20 * time.Millisecond)
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
@@ -77,7 +79,7 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	w := &world{t: t, port: 10000 + uint16(os.Getpid()%20000), conf: filepath.Join(t.TempDir(), "resolv.conf")}
+	w := &world{t: t, port: claim.Addr(t).Port(), conf: filepath.Join(t.TempDir(), "resolv.conf")}
 	w.resolvers("127.0.70.1")
 	w.server = New(Config{Port: w.port, UpstreamPort: w.port, ResolvConf: w.conf})
 	t.Cleanup(func() {

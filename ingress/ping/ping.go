@@ -19,8 +19,10 @@ const (
 	// Each address gets up to rounds pings, with a pause after each. So one lost packet does not matter.
 	rounds = 3
 	pause  = 100 * time.Millisecond
-	// lateRead is the time for reading answers that arrived while this process had to wait for a processor.
-	lateRead = 10 * time.Millisecond
+	// lateRead is the time for reading answers that arrived while this process had to wait for a processor. The
+	// process may have to wait again, so reading ends only after lateReads such times in a row without an answer.
+	lateRead  = 3 * time.Millisecond
+	lateReads = 3
 	// protocolICMP is the IP protocol number for the parser.
 	protocolICMP = 1
 )
@@ -78,7 +80,7 @@ func collect(
 	if err := conn.SetReadDeadline(until); err != nil {
 		return fmt.Errorf("wait for ping answers: %w", err)
 	}
-	over := false
+	late := 0
 	buf := make([]byte, 1500)
 	for len(waiting) > 0 {
 		n, from, err := conn.ReadFrom(buf)
@@ -86,10 +88,9 @@ func collect(
 			return ctx.Err()
 		}
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			if over {
+			if late++; late > lateReads {
 				return nil
 			}
-			over = true
 			if err = conn.SetReadDeadline(time.Now().Add(lateRead)); err == nil {
 				continue
 			}
@@ -103,7 +104,7 @@ func collect(
 		if ip, ok := from.(*net.IPAddr); ok {
 			if a, ok := netip.AddrFromSlice(ip.IP); ok && waiting[a.Unmap()] {
 				delete(waiting, a.Unmap())
-				alive[a.Unmap()] = true
+				alive[a.Unmap()], late = true, 0
 			}
 		}
 	}

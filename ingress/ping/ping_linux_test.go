@@ -1,14 +1,12 @@
 package ping
 
 import (
-	"context"
 	"net"
 	"net/netip"
 	"os"
 	"os/exec"
 	"runtime"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -64,31 +62,23 @@ func TestAnswersOfOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	stray := icmp.Message{
-		Type: ipv4.ICMPTypeEchoReply,
-		Body: &icmp.Echo{ID: os.Getpid() & 0xffff, Data: []byte("late")},
-	}
-	raw, err := stray.Marshal(nil)
+	// The other answer arrives first. A flood of them would fill the socket's buffer, and the right one would be lost.
+	const id = 4712
+	raw, err := (&icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{ID: id}}).Marshal(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel()
-	wg.Go(func() {
-		for ctx.Err() == nil {
-			_, _ = conn.WriteTo(raw, &net.IPAddr{IP: here.AsSlice()})
-		}
-	})
-	for range 20 {
-		got, err := Answering(t.Context(), []netip.Addr{there})
-		if err != nil {
+	for _, a := range []netip.Addr{here, there} {
+		if _, err := conn.WriteTo(raw, &net.IPAddr{IP: a.AsSlice()}); err != nil {
 			t.Fatal(err)
 		}
-		if !got[there] || got[here] {
-			t.Fatalf("answering are %v, want %s alone", got, there)
-		}
+	}
+	waiting, got := map[netip.Addr]bool{there: true}, map[netip.Addr]bool{}
+	if err := collect(t.Context(), conn, id, time.Now().Add(time.Minute), waiting, got); err != nil {
+		t.Fatal(err)
+	}
+	if !got[there] || got[here] {
+		t.Fatalf("answering are %v, want %s alone", got, there)
 	}
 }
 

@@ -120,7 +120,7 @@ func (r *Reservation) Close() error {
 
 // lockLimit is how long Lock waits for a name. A child process has copies of all descriptors until it executes its
 // program. So it keeps a name that was just released in use for a moment, and for longer on a busy machine.
-const lockLimit = 500 * time.Millisecond
+const lockLimit = 2 * time.Second
 
 // Lock reserves name in this network namespace, until the returned function is called or the process ends. If another
 // process has it, the error matches syscall.EADDRINUSE.

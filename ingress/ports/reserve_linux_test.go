@@ -15,10 +15,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// free returns an unused port.
+// free returns a port that is unused on all addresses.
 func free(t *testing.T) uint16 {
 	t.Helper()
-	l, err := net.Listen("tcp4", "127.0.0.1:0")
+	l, err := net.Listen("tcp4", ":0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func TestErrorNamesTheOwner(t *testing.T) {
 
 // Closed connections of a server that has ended do not prevent the reservation of its port.
 func TestClosedConnectionsDoNotPreventReservation(t *testing.T) {
-	l, err := net.Listen("tcp4", "127.0.0.1:0")
+	l, err := net.Listen("tcp4", ":0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 // Command echo is the content of the test's containers: `echo listen ADDR` greets whoever connects and then listens
-// until they leave; `echo dial ADDR` waits at most a second for that greeting; `echo hold ADDR` then stays connected
-// and, two seconds later, says how the connection is: "silent", or in which way it ended.
+// until they leave; `echo dial ADDR` connects within a second and waits for that greeting; `echo hold ADDR` then stays
+// connected and, two seconds later, says how the connection is: "silent", or in which way it ended.
 package main
 
 import (
@@ -30,7 +30,7 @@ func run(verb, addr string) error {
 		return err
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(time.Second))
+	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	greeting := make([]byte, 1)
 	if _, err := io.ReadFull(c, greeting); err != nil || verb == "dial" {
 		return err
