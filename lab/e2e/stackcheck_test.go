@@ -67,6 +67,11 @@ configs: {good: {content: %s}}
 	if out != "" {
 		t.Error(out)
 	}
+	for _, ports := range [][2]string{{"8471:80", "8472:80"}, {"8472:80", "8471:80"}} {
+		if out := deploy(fmt.Sprintf(valid, ports[0], ports[1], "x")); out != "" {
+			t.Errorf("two services cannot swap their ports: %s", out)
+		}
+	}
 	out = deploy(fmt.Sprintf(valid, "", "", "other"))
 	if !strings.Contains(out, "yml:4: configs.good: ") || !strings.Contains(out, "name: checked_good_${VERSION}") {
 		t.Errorf("new content of a config: %s", out)

@@ -84,3 +84,17 @@ func TestCheckLetsAPortMove(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckTakesAStackThatIsLargerThanOtherRequests(t *testing.T) {
+	t.Parallel()
+	var req checkRequest
+	for _, name := range strings.Fields("a b c d e f g h i not.valid") {
+		spec := serviceSpec(name)
+		spec.Labels = map[string]string{"text": strings.Repeat("x", 450_000)}
+		req.Services = append(req.Services, spec)
+	}
+	got := must[struct{ Problems []objectProblem }](newWorld(t), 200, "POST", "/miniswarm/check", req).Problems
+	if len(got) != 1 || got[0].Name != "not.valid" {
+		t.Errorf("got %+v", got)
+	}
+}

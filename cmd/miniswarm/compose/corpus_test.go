@@ -95,6 +95,7 @@ func TestCorpus(t *testing.T) {
 				t.Errorf("notes (-want +got):\n%s", diff)
 			}
 			checkReadsBack(t, s)
+			checkSameAsDocker(t, s)
 			if !strings.HasPrefix(filepath.Base(path), "beyond") {
 				checkSameAsCompose(t, c, s)
 			}

@@ -3,10 +3,11 @@ package compose
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
-	"github.com/docker/cli/cli/compose/types"
+	model "github.com/compose-spec/compose-go/v2/types"
 )
 
 // Condition is a condition of depends_on.
@@ -37,13 +38,9 @@ type Dependency struct {
 // resolveDependencies fills in Depends. It returns an error if a service does not exist or can never meet its
 // condition.
 func (s *Stack) resolveDependencies() error {
-	services := make(map[string]*types.ServiceConfig)
-	for i := range s.Config.Services {
-		services[s.Config.Services[i].Name] = &s.Config.Services[i]
-	}
-	for _, name := range sortedKeys(services) {
+	for _, name := range sortedKeys(s.services) {
 		for _, target := range sortedKeys(s.services[name].DependsOn) {
-			item, other := s.services[name].DependsOn[target], services[target]
+			item, other := s.services[name].DependsOn[target], s.services[target]
 			if other == nil && !item.Required {
 				continue
 			}
@@ -58,7 +55,6 @@ func (s *Stack) resolveDependencies() error {
 				return at.error(text)
 			}
 			position := fmt.Sprintf("%s:%d: %s", at.file, at.line, at.path)
-			services[name].DependsOn = append(services[name].DependsOn, target)
 			s.Depends[name] = append(s.Depends[name], Dependency{target, condition, position, position})
 		}
 	}
@@ -67,10 +63,10 @@ func (s *Stack) resolveDependencies() error {
 }
 
 // checkDependency returns why a service can never meet a condition, or "". svc is nil if the service does not exist.
-func (s *Stack) checkDependency(name string, svc *types.ServiceConfig, condition Condition) string {
+func (s *Stack) checkDependency(name string, svc *service, condition Condition) string {
 	switch {
-	case svc == nil && s.services[name] != nil:
-		profiles := strings.Join(s.services[name].Profiles, " or ")
+	case svc == nil && s.inactive[name] != nil:
+		profiles := strings.Join(s.inactive[name], " or ")
 		return fmt.Sprintf("service %s is deployed only with --profile %s", name, profiles)
 	case svc == nil:
 		return "there is no such service"
@@ -84,7 +80,7 @@ func (s *Stack) checkDependency(name string, svc *types.ServiceConfig, condition
 
 // canComplete reports whether a service stays ended after its tasks have completed. If the file sets no restart policy,
 // canComplete sets the policy none, because Docker Compose also runs such a service only once.
-func (s *Stack) canComplete(svc *types.ServiceConfig) bool {
+func (s *Stack) canComplete(svc *service) bool {
 	if strings.HasSuffix(svc.Deploy.Mode, "-job") {
 		return true
 	}
@@ -95,7 +91,7 @@ func (s *Stack) canComplete(svc *types.ServiceConfig) bool {
 	case "always", "unless-stopped":
 		return false
 	case "", "no":
-		svc.Deploy.RestartPolicy = &types.RestartPolicy{Condition: "none"}
+		svc.Deploy.RestartPolicy = &model.RestartPolicy{Condition: "none"}
 		s.note(s.find("services", svc.Name),
 			"deploy.restart_policy.condition is read as none, because other services wait until it has completed")
 	}
@@ -105,11 +101,8 @@ func (s *Stack) canComplete(svc *types.ServiceConfig) bool {
 // Waves returns the names of the services in the order of deployment. The services of a wave depend only on services of
 // earlier waves.
 func (s *Stack) Waves() ([][]string, error) {
-	remaining := make(map[string]bool)
-	for _, svc := range s.Config.Services {
-		remaining[svc.Name] = true
-	}
-	isBlocked := func(d Dependency) bool { return remaining[d.Service] }
+	remaining := maps.Clone(s.services)
+	isBlocked := func(d Dependency) bool { return remaining[d.Service] != nil }
 	var waves [][]string
 	for len(remaining) > 0 {
 		var wave []string

@@ -52,7 +52,6 @@ const (
 	ownMACAddress      = "each task gets its own MAC address"
 	openOnAllAddresses = "a published port is open on every address of every node"
 	pulledIfMissing    = "a node pulls the image if it is missing, in the version that was current at deployment"
-	onlyIPv4           = "overlay networks use IPv4"
 	ifNodeAllows       = "only on nodes that allow it"
 	fromEnvironment    = "content from an environment variable of the command"
 )
@@ -188,10 +187,10 @@ var Keys = []Key{
 	newKey("services.*.networks.*.use_service_name_alias", Ignored, notForServices),
 	newKey("services.*.networks.*.priority", Ignored, notForServices),
 
-	newKey("networks.*", Honoured, "`name`, `driver` (`bridge` is read as `overlay`), `driver_opts`, `internal`, "+
-		"`attachable`, `labels`, `external`, `ipam` with driver and IPv4 subnet"),
-	newKey("networks.*.enable_ipv4", Ignored, onlyIPv4),
-	newKey("networks.*.enable_ipv6", Ignored, onlyIPv4),
+	newKey("networks.*", Honoured, "`name`, `driver` (`bridge` is read as `overlay`), `internal`, `attachable`, "+
+		"`labels`, `external`, `driver_opts` (also `encrypted`), `ipam` with driver and IPv4 and IPv6 subnets"),
+	newKey("networks.*.enable_ipv4", Added, "as `network create --ipv4` and `--ipv6`"),
+	newKey("networks.*.enable_ipv6", Added, "as `network create --ipv4` and `--ipv6`"),
 	newKey("networks.*.ipam.options", Ignored, automaticAddresses),
 	newKey("networks.*.ipam.config.[].gateway", Ignored, "the gateway is the first address of the subnet"),
 	newKey("networks.*.ipam.config.[].ip_range", Ignored, automaticAddresses),

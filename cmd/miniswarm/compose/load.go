@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"sync"
 
@@ -40,6 +41,9 @@ type Options struct {
 	Profiles []string
 	// SkipInterpolation keeps variables as they are written.
 	SkipInterpolation bool
+	// IsDeployed, if set, reports whether a service of the stack already runs with a variable, given as NAME=VALUE.
+	// Such a line of an env_file keeps its $$ and $NAME, so that a password in use does not change.
+	IsDeployed func(stack, variable string) bool
 }
 
 // FileError is an error in a Compose file.
@@ -95,20 +99,27 @@ func Load(opts Options) (*Stack, error) {
 	if err := s.readVariables(); err != nil {
 		return nil, err
 	}
+	defer func() { _ = os.RemoveAll(s.copies.dir) }() // does nothing without a directory
 	files, err := s.scanFiles()
 	if err := cmp.Or(s.checkDotEnv(), err); err != nil {
 		return nil, err
+	}
+	if s.suspect != nil { // one object loads much faster than all
+		if err := s.firstRefused(s.suspect[:2]); err != nil {
+			return nil, err
+		}
 	}
 	if s.model, err = s.merge(files, s.env); err != nil {
 		return nil, s.locateLoadError(err)
 	}
 	// With its variables left in, a value need not have its type. Then Config is incomplete.
-	if err := s.convert(); err != nil && !opts.SkipInterpolation {
+	if err := s.normalize(); err != nil && !opts.SkipInterpolation {
 		return nil, err
 	}
 	if err := s.checkDotEnv(); err != nil { // an env_file may have asked for a variable
 		return nil, err
 	}
+	s.Config = s.dockerLayout()
 	slices.SortStableFunc(s.Notes, func(a, b Note) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
 	return s, nil
 }
@@ -122,6 +133,7 @@ func (s *Stack) merge(files []model.ConfigFile, env map[string]string) (merged m
 		o.SkipInterpolation = s.opts.SkipInterpolation
 		o.SkipValidation = true    // the scan has applied the schema
 		o.SkipNormalization = true // a stack has Swarm's names, and links do not order it
+		o.ResourceLoaders = []loader.ResourceLoader{&s.copies}
 		o.MaxNodeVisits = maxValues
 		o.Interpolate.Substitute = s.substitute
 		// compose-go compares every value with each of these paths, so it gets only those that have a text.

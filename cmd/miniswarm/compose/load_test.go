@@ -2,6 +2,7 @@ package compose
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -37,7 +38,7 @@ func FuzzLoad(f *testing.F) {
 			if _, err = s.YAML(); err != nil {
 				t.Errorf("write the stack: %v", err)
 			}
-		} else if !strings.HasPrefix(err.Error(), "f.yml:") {
+		} else if e, ok := errors.AsType[*FileError](err); !ok || e.File != "f.yml" || e.Line == 0 {
 			t.Errorf("the error has no position: %v", err)
 		}
 	})
@@ -74,7 +75,14 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"ulimits: {nofile: {soft: 1}}", "f:4: services.web.ulimits.nofile: must be a number, or"},
 		{"volumes:\n    - /a:/a\n    - data:/b", `f:6: services.web.volumes.1: service web: undefined volume "data"`},
 		{"volumes: [/a:data]", `f:4: services.web.volumes.0: the target "data" must be an absolute path`},
-		{"healthcheck: {test: [curl]}", "f:4: services.web.healthcheck.test: a list must begin with CMD"},
+		{"x-a: &a {b: *a}", "f:4: anchor 'a' value contains itself"},
+		{"x-a: {80: b}", "f:4: services.web.x-a: the key 80 must be a string"},
+		{"<<: 1", "f:3: map merge requires"},
+		{"restart: never", `f:4: services.web.restart: unknown restart policy "never"`},
+		{"deploy: {mode: all}", `f:4: services.web.deploy.mode: unknown mode "all"`},
+		{"deploy: {mode: global, replicas: 1}", "f:4: services.web.deploy.replicas: replicas can only"},
+		{"volumes: [{type: tmpfs, source: a, target: /a}]", "f:4: services.web.volumes.0.target: a mount of type tmpfs"},
+		{"x-a: {b: c}\n---\nservices: {web: {x-a: [b]}}", "f:6: services.web.x-a: cannot override"},
 		{"environment:\n    - A: b", `f:5: services.web.environment.0: must be a string; a text with ": "`},
 		{"user: !root", "f:4: services.web.user: unknown tag"},
 		{"user: ${A", "f:4: services.web.user: invalid variable"},
@@ -99,6 +107,12 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 				break
 			}
 		}
+	}
+}
+
+func TestMalformedValueMayBeOverridden(t *testing.T) {
+	for _, value := range []string{"8m", "!reset"} {
+		mustLoad(t, fileWith(web+"    mem_limit: $UNSET\n---\n"+web+"    mem_limit: "+value))
 	}
 }
 
@@ -129,6 +143,16 @@ func TestEncodingsAndLineEnds(t *testing.T) {
 		got := mustSpecs(t, mustLoad(t, opts)).Services[0].TaskTemplate.ContainerSpec.Env
 		if !slices.Equal(got, []string{"A=café", "B=/srv/pa$word", "C=écafé/srv/pa$word"}) {
 			t.Errorf("%s: %q", name, got)
+		}
+		if err := os.WriteFile("included", []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s := mustLoad(t, fileWith("include: [{path: included, env_file: vars}]"))
+		if included := mustSpecs(t, s).Services[0].TaskTemplate.ContainerSpec.Env; !slices.Equal(included, got) {
+			t.Errorf("%s, included: %q", name, included)
+		}
+		if _, err := os.Stat(s.copies.dir); err == nil {
+			t.Errorf("%s: the temporary files are left", name)
 		}
 	}
 }

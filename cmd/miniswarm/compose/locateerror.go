@@ -3,10 +3,13 @@ package compose
 import (
 	"cmp"
 	"errors"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
+	"github.com/compose-spec/compose-go/v2/format"
 	model "github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
 )
@@ -19,9 +22,62 @@ func withPlace(err error, at place) error {
 	return at.error(err.Error())
 }
 
-// locateLoadError returns the first value in the files that compose-go refuses, such as a malformed port. It loads each
-// object alone, and then each key of the object that fails. object is the failing object, if it is known.
+// numberTypes has compose-go's types of numbers, sizes, durations and booleans, by the path as Keys has it.
+var numberTypes = sync.OnceValue(func() map[string]reflect.Type {
+	found := make(map[string]reflect.Type)
+	var walk func(string, reflect.Type)
+	walk = func(path string, t reflect.Type) {
+		switch kind := t.Kind(); {
+		case isIgnored(path):
+		case kind == reflect.Pointer:
+			walk(path, t.Elem())
+		case kind == reflect.Slice:
+			walk(path+".[]", t.Elem())
+		case kind == reflect.Struct:
+			for field := range t.Fields() {
+				key, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
+				walk(strings.TrimSuffix(path+"."+key, "."), field.Type)
+			}
+		case kind == reflect.Uint32, kind == reflect.Uint64: // compose-go reads their texts as int
+			found[path] = reflect.TypeFor[int]()
+		case kind <= reflect.Float64:
+			found[path] = t
+		}
+	}
+	walk("services.*", reflect.TypeFor[model.ServiceConfig]())
+	return found
+})
+
+// looksMalformed reports whether compose-go is likely to refuse a single value of a service.
+func looksMalformed(pattern, value string) bool {
+	var err error
+	switch t := numberTypes()[pattern]; {
+	case pattern == "services.*.ports.[]":
+		_, err = model.ParsePortConfig(value)
+	case pattern == "services.*.volumes.[]":
+		_, err = format.ParseVolume(value)
+	case t != nil:
+		err = decode(value, reflect.New(t).Interface())
+	}
+	return err != nil
+}
+
+var namedPath = regexp.MustCompile(`\b(services|networks|volumes|secrets|configs)(\.[\w-]+)*`)
+
+// locateLoadError gives an error of compose-go its place. object is the failing object, if it is known.
 func (s *Stack) locateLoadError(err error, object ...string) error {
+	found := s.firstRefused(object)
+	if object == nil { // values that cannot be merged are correct alone
+		object = strings.Split(namedPath.FindString(err.Error()), ".")
+	} else if found == nil { // the value may be in a service that this one extends
+		found = s.firstRefused(nil)
+	}
+	return cmp.Or(found, s.errorAt(plainText(err), object...))
+}
+
+// firstRefused returns the first value of an object, or of all, that compose-go refuses, such as a malformed port. It
+// loads each object alone, and then each key of the object that fails.
+func (s *Stack) firstRefused(object []string) error {
 	for _, d := range s.documents {
 		for _, section := range entries(d.root) {
 			if section.value.Kind != yaml.MappingNode {
@@ -39,10 +95,7 @@ func (s *Stack) locateLoadError(err error, object ...string) error {
 			}
 		}
 	}
-	if object != nil { // the value may be in a service that this one extends
-		return s.locateLoadError(s.errorAt(plainText(err), object...))
-	}
-	return withPlace(err, place{file: s.opts.Files[0].Name})
+	return nil
 }
 
 // loadAlone returns the first error in an entry. wrap returns a file with only the entry's value.
@@ -111,7 +164,7 @@ var subjects = [][]string{
 	{"ipam", "ipam"}, {"encrypted", "driver_opts"}, {"driver", "driver"},
 }
 
-var quoted = regexp.MustCompile(`"(.*?)"|'(.*?)'|^service \S+`)
+var quoted = regexp.MustCompile(`"(.*?)"|'(.*?)'`)
 
 // Locate returns a message about a service, network, secret or config as an error with the position of the key that
 // the message is about, or else with the position of the object.

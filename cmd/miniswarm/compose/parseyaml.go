@@ -44,13 +44,29 @@ func parse(f File) ([]*yaml.Node, error) {
 	}
 	for _, root := range roots {
 		if err := root.Decode(new(any)); err != nil { // a duplicate key, or aliases that expand without end
-			return nil, errorWithLine(f.Name, err)
+			e := errorWithLine(f.Name, err)
+			if e.Line == 0 {
+				e.Line = undecodableLine(root)
+			}
+			return nil, e
 		}
 	}
 	if !slices.ContainsFunc(roots, func(root *yaml.Node) bool { return root.Kind == yaml.MappingNode }) {
 		return nil, &FileError{File: f.Name, Line: 1, Text: "not a Compose file: expected a top-level 'services:' key"}
 	}
 	return roots, nil
+}
+
+// undecodableLine returns the line of the innermost value that cannot be decoded.
+func undecodableLine(n *yaml.Node) int {
+	for range 10 { // each level is decoded again
+		i := slices.IndexFunc(n.Content, func(child *yaml.Node) bool { return child.Decode(new(any)) != nil })
+		if i < 0 {
+			break
+		}
+		n = n.Content[i]
+	}
+	return n.Line
 }
 
 func parseDocuments(text string) (roots []*yaml.Node, err error) {
@@ -110,13 +126,14 @@ type entry struct {
 	key   string
 	line  int
 	value *yaml.Node
+	slot  **yaml.Node // where the value, or its alias, is stored
 }
 
 // entries returns the entries of a mapping or list. It follows aliases and merge keys.
 func entries(n *yaml.Node) (all []entry) {
 	if n.Kind == yaml.SequenceNode {
 		for i, item := range n.Content {
-			all = append(all, entry{strconv.Itoa(i), item.Line, followAlias(item)})
+			all = append(all, entry{strconv.Itoa(i), item.Line, followAlias(item), &n.Content[i]})
 		}
 		return all
 	}
@@ -124,7 +141,7 @@ func entries(n *yaml.Node) (all []entry) {
 	for pair := range slices.Chunk(n.Content, 2) {
 		key, value := followAlias(pair[0]), followAlias(pair[1])
 		if key.ShortTag() != "!!merge" {
-			all = append(all, entry{key.Value, key.Line, value})
+			all = append(all, entry{key.Value, key.Line, value, &pair[1]})
 			continue
 		}
 		for _, item := range items(value) {
@@ -144,7 +161,7 @@ func items(n *yaml.Node) []entry {
 	if n.Kind == yaml.SequenceNode || isNull(n) {
 		return entries(n)
 	}
-	return []entry{{"0", n.Line, n}}
+	return []entry{{"0", n.Line, n, &n}}
 }
 
 func followAlias(n *yaml.Node) *yaml.Node {

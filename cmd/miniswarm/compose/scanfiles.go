@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/dotenv"
 	model "github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
 )
@@ -21,22 +22,22 @@ type document struct {
 	services map[string]entry
 	dir      string // for relative paths
 	env      map[string]string
-	parent   *document // includes or extends this one
-	changed  bool      // root differs from the file
+	changed  bool // root differs from the file
 
 	isScanned, isIncluding bool
 	extending              []*yaml.Node // the services whose key extends is being followed
 }
 
 // parseFile adds the documents of a file to the stack.
-func (s *Stack) parseFile(f File, dir string, env map[string]string, parent *document) (docs []*document, err error) {
+func (s *Stack) parseFile(f File, dir string, env map[string]string) (docs []*document, err error) {
 	roots, err := parse(f)
 	hasEmpty := slices.ContainsFunc(roots, isNull) // compose-go refuses an empty document
 	for _, root := range slices.DeleteFunc(roots, isNull) {
-		d := &document{stack: s, name: f.Name, root: root, dir: dir, env: env, parent: parent, changed: hasEmpty}
+		d := &document{stack: s, name: f.Name, root: root, dir: dir, env: env, changed: hasEmpty}
 		d.services = make(map[string]entry)
 		for _, e := range entries(get(root, "services")) {
 			d.services[e.key] = e
+			err = cmp.Or(err, d.expandShortForms(e))
 		}
 		if docs = append(docs, d); len(docs) == 2 {
 			s.note(place{file: f.Name, line: root.Line, path: "---"},
@@ -51,27 +52,41 @@ func (s *Stack) parseFile(f File, dir string, env map[string]string, parent *doc
 func (s *Stack) scanFiles() (files []model.ConfigFile, err error) {
 	docs := make([][]*document, len(s.opts.Files))
 	for i, f := range s.opts.Files {
-		if docs[i], err = s.parseFile(f, s.opts.Dir, s.env, nil); err != nil {
+		if docs[i], err = s.parseFile(f, s.opts.Dir, s.env); err != nil {
 			return nil, err
 		}
 	}
 	s.chooseName()
-	for i, f := range s.opts.Files {
-		var roots []*yaml.Node
-		for _, d := range docs[i] {
-			if err := d.scanAll(); err != nil {
-				return nil, err
-			}
-			roots = append(roots, d.root)
+	for _, d := range slices.Concat(docs...) {
+		if err := d.scanAll(); err != nil {
+			return nil, err
 		}
-		if slices.ContainsFunc(docs[i], func(d *document) bool { return d.changed }) {
-			if f.Text, err = encode(roots...); err != nil {
+	}
+	isChanged := func(d *document) bool { return d.changed }
+	if named := s.documents[len(slices.Concat(docs...)):]; s.copies.needed || slices.ContainsFunc(named, isChanged) {
+		if err := s.copies.write(); err != nil {
+			return nil, fmt.Errorf("write temporary copies of the included and extended files: %w", err)
+		}
+	}
+	for i, f := range s.opts.Files {
+		if slices.ContainsFunc(docs[i], isChanged) {
+			if f.Text, err = encodeDocuments(docs[i]); err != nil {
 				return nil, &FileError{File: f.Name, Text: err.Error()}
 			}
 		}
 		files = append(files, model.ConfigFile{Filename: f.Name, Content: f.Text})
 	}
 	return files, nil
+}
+
+func encodeDocuments(docs []*document) ([]byte, error) {
+	return encode(each(docs, func(d *document) *yaml.Node { return d.root })...)
+}
+
+// redirect says what a value becomes if compose-go has to read copies of the files.
+func (d *document) redirect(n *yaml.Node, to func(*copies) any) {
+	c := &d.stack.copies
+	c.redirects = append(c.redirects, func() { *n, d.changed = *d.stack.toNode(to(c)), true })
 }
 
 // scanAll scans the included files and then the document itself, which overrides them.
@@ -81,7 +96,7 @@ func (d *document) scanAll() error {
 	}
 	d.isScanned, d.isIncluding = true, true
 	include := get(d.root, "include")
-	own := entry{"include", include.Line, include}
+	own := entry{key: "include", line: include.Line, value: include}
 	if err := d.scan(own, composeSchema().Properties["include"], []string{"include"}, "include"); err != nil {
 		return err
 	}
@@ -100,7 +115,7 @@ func (d *document) scanAll() error {
 			}
 		}
 	}
-	if overlap && d.parent == nil { // compose-go lets the earlier item win
+	if overlap { // compose-go lets the earlier item win
 		slices.Reverse(include.Content)
 		d.changed = true
 		d.stack.note(place{file: d.name, line: include.Line, path: "include"},
@@ -127,16 +142,26 @@ func (d *document) scanIncluded(item entry) error {
 	for _, e := range items(get(item.value, "env_file")) {
 		envFiles = append(envFiles, d.path(e.value))
 	}
-	env, err := d.stack.projectVariables(dir, envFiles, formatOfInclude, d.env)
+	vars, err := d.stack.projectVariables(dir, envFiles, d.env)
 	if err != nil {
 		return withPlace(err, at)
 	}
-	maps.Copy(env, d.env)
+	if other, err := dotenv.GetEnvFromFile(d.env, orDotEnv(dir, envFiles)); err != nil || !maps.Equal(other, vars) {
+		d.stack.copies.needed = true
+	}
+	env := model.Mapping(d.env).Clone().Merge(vars)
+	var opened []copiedFile
+	d.redirect(item.value, func(c *copies) any {
+		dir, _ := filepath.Abs(dir) // the files in it have been read
+		envFile := c.add(copiedFile{vars: vars})
+		return map[string]any{"path": each(opened, c.add), "project_directory": dir, "env_file": envFile}
+	})
 	for _, file := range files {
 		docs, err := d.open(d.path(file.value), dir, env)
 		if err != nil {
 			return withPlace(err, at)
 		}
+		opened = append(opened, copiedFile{docs: docs})
 		for _, included := range docs {
 			if included.isIncluding {
 				return at.error("the files include each other in a cycle")
@@ -171,6 +196,7 @@ func (d *document) scanExtended(service *yaml.Node, r *rule, path []string) (err
 			return withPlace(err, at)
 		}
 		found = false
+		d.redirect(file, func(c *copies) any { return c.add(copiedFile{docs: docs}) })
 	}
 	for _, doc := range docs {
 		if base, ok := doc.services[name]; ok && err == nil {
@@ -191,7 +217,7 @@ func (d *document) open(path, dir string, env map[string]string) ([]*document, e
 	}
 	text, err := os.ReadFile(path)
 	if err == nil {
-		s.opened[key], err = s.parseFile(File{Name: shortPath(path), Text: text}, dir, env, d)
+		s.opened[key], err = s.parseFile(File{Name: shortPath(path), Text: text}, dir, env)
 	}
 	return s.opened[key], err
 }

@@ -25,10 +25,13 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	case strings.HasPrefix(n.Tag, "!") && !strings.HasPrefix(n.Tag, "!!") && n.Tag != "!":
 		return at.error("unknown tag: use !reset or !override; a text that begins with ! needs quotes")
 	}
+	if overrides := n.Tag == "!reset" || n.Tag == "!override"; overrides || slices.Equal(path, s.suspect) {
+		s.suspect = nil // a malformed value may not matter if a later file replaces it
+	}
 	if n.Tag == "!reset" {
 		return nil
 	}
-	if key := keysByPath[pattern]; key != nil && key.Support == Ignored {
+	if key := keysByPath[pattern]; key != nil && key.Support == Ignored && (e.key != "host_ip" || n.Value != "::") {
 		s.note(at, "ignored: "+key.Explanation)
 	}
 	if n.Kind == yaml.ScalarNode && !isNull(n) {
@@ -38,9 +41,9 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 			return err
 		}
 		s.hasText[pattern] = s.hasText[pattern] || typeOf(n) == "string"
-	}
-	if d.parent == nil { // compose-go reads the other files from the disk
-		d.expandShortForm(n, at.value, pattern)
+		if s.suspect == nil && looksMalformed(pattern, at.value) {
+			s.suspect = path
+		}
 	}
 	if pattern == "services.*" {
 		if err := d.scanExtended(n, r, path); err != nil {
@@ -51,12 +54,6 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	d.noteValue(e, at, pattern)
 	if isNull(n) && pattern != "services" && !strings.HasSuffix(pattern, "[]") { // a key without a value is as none
 		return nil
-	}
-	if n.Kind == yaml.ScalarNode && isShortList(pattern) { // decodeService makes the list
-		return nil
-	}
-	if n.Kind == yaml.ScalarNode && pattern == "services.*.gpus" && at.value != "all" && !s.opts.SkipInterpolation {
-		return at.error("an included or extended file needs Compose's form: all, [{count: 2}] or [{device_ids: [ID]}]")
 	}
 	r, allowed := r.forType(typeOf(n))
 	switch {
@@ -78,6 +75,11 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 var sizeKeys = []string{"services.*.mem_limit", "services.*.mem_reservation", "services.*.shm_size"}
 
 func (d *document) scanEntries(n *yaml.Node, at place, r *rule, path []string, pattern string) error {
+	for i := 0; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
+		if key := followAlias(n.Content[i]); key.ShortTag() != "!!str" && key.ShortTag() != "!!merge" {
+			return &FileError{d.name, key.Line, at.path, "the key " + key.Value + " must be a string: put it in quotes"}
+		}
+	}
 	for _, e := range entries(n) {
 		child, name := cmp.Or(r.Items, anything), "[]"
 		if n.Kind == yaml.MappingNode {
@@ -103,40 +105,6 @@ func (d *document) scanEntries(n *yaml.Node, at place, r *rule, path []string, p
 	return nil
 }
 
-// shortLists are the lists of a service for which miniswarm also takes a single value.
-var shortLists = []string{"profiles", "group_add", "dns_opt"}
-
-func isShortList(pattern string) bool {
-	key, ok := strings.CutPrefix(pattern, "services.*.")
-	return ok && slices.Contains(shortLists, key)
-}
-
-// expandShortForm completes the short forms that miniswarm takes and compose-go refuses.
-func (d *document) expandShortForm(n *yaml.Node, value, pattern string) {
-	var item any = value
-	switch ids, hasIDs := strings.CutPrefix(value, "device="); {
-	case pattern == "services.*.depends_on.*" && isNull(n):
-		n.Kind, n.Tag, d.changed = yaml.MappingNode, "", true
-		return
-	case pattern == "services.*.devices.[]" && isNull(get(n, "target")) && !isNull(get(n, "source")):
-		n.Content, d.changed = append(n.Content, textNode("target"), textNode(get(n, "source").Value)), true
-		return
-	case n.Kind != yaml.ScalarNode || isNull(n):
-		return
-	case isShortList(pattern):
-	case pattern != "services.*.gpus" || n.Value == "all":
-		return
-	case hasIDs || strings.ContainsAny(value, ",-"):
-		item = map[string]any{"device_ids": strings.Split(ids, ",")}
-	default:
-		item = map[string]any{"count": value}
-	}
-	if n.Kind, n.Tag, n.Style, d.changed = yaml.SequenceNode, "", 0, true; value != "" {
-		n.Content = []*yaml.Node{d.stack.toNode(item)}
-		n.Content[0].Line = n.Line
-	}
-}
-
 // noteValue adds the notes about a variable or label of a container.
 func (d *document) noteValue(e entry, at place, pattern string) {
 	name, value, hasValue := e.key, at.value, !isNull(e.value)
@@ -153,7 +121,7 @@ func (d *document) noteValue(e entry, at place, pattern string) {
 	switch {
 	case !strings.HasPrefix(pattern, "services.*.environment."):
 	case !hasValue:
-		d.stack.noteDotEnv(at, name)
+		d.noteDotEnv(at, name)
 	case value == "":
 		d.stack.noteEmpty(at, name)
 	}

@@ -2,16 +2,21 @@ package compose
 
 import (
 	"cmp"
-	"context"
 	"maps"
+	"os"
 	"slices"
 
-	"github.com/docker/cli/cli/compose/convert"
-	"github.com/docker/cli/cli/compose/types"
-	"github.com/docker/docker/api"
+	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
-	"github.com/docker/docker/client"
+)
+
+// The labels by which Docker's commands know a stack.
+const (
+	// LabelStack has the name of the stack that an object belongs to.
+	LabelStack = "com.docker.stack.namespace"
+	// LabelImage has the image of a service as the files name it, without the digest that a deployment adds.
+	LabelImage = "com.docker.stack.image"
 )
 
 // Specs are the objects that a deployment creates, in the order of their keys. External objects are left out. Services
@@ -25,92 +30,82 @@ type Specs struct {
 
 // Specs returns the specifications of the stack with the given name. It needs no daemon.
 func (s *Stack) Specs(name string) (*Specs, error) {
-	namespace, specs := convert.NewNamespace(name), &Specs{}
-	var err error
-	if specs.Services, err = s.serviceSpecs(namespace); err != nil {
-		return nil, err
-	}
-	used := make(map[string]*types.ServiceNetworkConfig)
-	for _, svc := range s.Config.Services {
-		if maps.Copy(used, svc.Networks); len(svc.Networks) == 0 {
-			used["default"] = nil
+	specs, used := &Specs{}, make(map[string]*model.ServiceNetworkConfig)
+	for _, key := range sortedKeys(s.services) {
+		c := converter{*s.services[key], name}
+		if specs.Services = append(specs.Services, c.spec()); c.err != nil {
+			return nil, c.err
 		}
+		maps.Copy(used, c.networksOrDefault())
 	}
 	for _, key := range sortedKeys(used) {
-		n := s.Config.Networks[key]
-		n.Labels, n.Driver = maps.Clone(n.Labels), cmp.Or(n.Driver, "overlay")
-		created, _ := convert.Networks(namespace, map[string]types.NetworkConfig{key: n}, map[string]struct{}{key: {}})
-		for name, options := range created {
-			specs.Networks = append(specs.Networks, network.CreateRequest{Name: name, CreateOptions: options})
+		if n := s.networks[key]; !n.External {
+			specs.Networks = append(specs.Networks, networkSpec(name, s.nameOf(name, "networks", key), n))
 		}
 	}
-	for _, key := range sortedKeys(s.Config.Secrets) {
-		secret := s.Config.Secrets[key]
-		secret.Labels = maps.Clone(secret.Labels)
-		created, err := convert.Secrets(namespace, map[string]types.SecretConfig{key: secret})
-		if err != nil {
-			return nil, s.errorAt(err.Error(), "secrets", key)
+	for _, section := range []string{"secrets", "configs"} {
+		for _, key := range sortedKeys(s.files[section]) {
+			o := s.files[section][key]
+			if o.External {
+				continue
+			}
+			data, isGiven := s.data(section, key)
+			if !isGiven && o.Driver == "" {
+				var err error
+				if data, err = os.ReadFile(o.File); err != nil {
+					return nil, s.errorAt(err.Error(), section, key, "file")
+				}
+			}
+			meta := swarm.Annotations{Name: s.nameOf(name, section, key), Labels: stackLabels(name, o.Labels)}
+			if t := driver(o.TemplateDriver, nil); section == "configs" {
+				specs.Configs = append(specs.Configs, swarm.ConfigSpec{Annotations: meta, Data: data, Templating: t})
+			} else {
+				specs.Secrets = append(specs.Secrets, swarm.SecretSpec{
+					Annotations: meta, Data: data, Templating: t, Driver: driver(o.Driver, o.DriverOpts),
+				})
+			}
 		}
-		if data, ok := s.SecretData(key); ok && len(created) > 0 {
-			created[0].Data = data
-		}
-		specs.Secrets = append(specs.Secrets, created...)
-	}
-	for _, key := range sortedKeys(s.Config.Configs) {
-		config := s.Config.Configs[key]
-		config.Labels = maps.Clone(config.Labels)
-		created, err := convert.Configs(namespace, map[string]types.ConfigObjConfig{key: config})
-		if err != nil {
-			return nil, s.errorAt(err.Error(), "configs", key)
-		}
-		if data, ok := s.ConfigData(key); ok && len(created) > 0 {
-			created[0].Data = data
-		}
-		specs.Configs = append(specs.Configs, created...)
 	}
 	return specs, nil
 }
 
-func (s *Stack) serviceSpecs(namespace convert.Namespace) ([]swarm.ServiceSpec, error) {
-	// Docker's conversion adds the stack's label to the maps of labels, so it gets copies.
-	cfg := *s.Config
-	cfg.Volumes = maps.Clone(cfg.Volumes)
-	for key, v := range cfg.Volumes {
-		v.Labels = maps.Clone(v.Labels)
-		cfg.Volumes[key] = v
+func networkSpec(stack, name string, n model.NetworkConfig) network.CreateRequest {
+	o := network.CreateOptions{
+		Driver: cmp.Or(n.Driver, "overlay"), Options: n.DriverOpts, Labels: stackLabels(stack, n.Labels),
+		Internal: n.Internal, Attachable: n.Attachable, EnableIPv4: n.EnableIPv4, EnableIPv6: n.EnableIPv6,
 	}
-	var specs []swarm.ServiceSpec
-	for _, svc := range s.Config.Services {
-		svc.Labels, svc.Deploy.Labels = maps.Clone(svc.Labels), maps.Clone(svc.Deploy.Labels)
-		cfg.Services = types.Services{svc}
-		converted, err := convert.Services(context.Background(), namespace, &cfg, namesAsIDs{})
-		if err != nil {
-			return nil, s.Locate(err.Error(), "services", svc.Name)
+	if n.Ipam.Driver != "" || len(n.Ipam.Config) > 0 {
+		subnet := func(p *model.IPAMPool) network.IPAMConfig { return network.IPAMConfig{Subnet: p.Subnet} }
+		o.IPAM = &network.IPAM{Driver: n.Ipam.Driver, Config: each(n.Ipam.Config, subnet)}
+	}
+	return network.CreateRequest{Name: name, CreateOptions: o}
+}
+
+func driver(name string, options map[string]string) *swarm.Driver {
+	if name == "" {
+		return nil
+	}
+	return &swarm.Driver{Name: name, Options: options}
+}
+
+func stackLabels(stack string, labels model.Labels) map[string]string {
+	return maps.Clone(labels).Add(LabelStack, stack)
+}
+
+// nameOf returns the name that an object has in the cluster.
+func (s *Stack) nameOf(stack, section, key string) string {
+	own, _ := mapping(mapping(s.model[section])[key])["name"].(string)
+	return cmp.Or(own, stack+"_"+key)
+}
+
+// KeyOf returns the key below a section, such as "networks", of the object that has a name in the cluster.
+func (s *Stack) KeyOf(stack, section, name string) string {
+	for _, key := range sortedKeys(mapping(s.model[section])) {
+		if s.nameOf(stack, section, key) == name {
+			return key
 		}
-		spec := converted[svc.Name]
-		s.Adjust(svc.Name, &spec)
-		specs = append(specs, spec)
 	}
-	return specs, nil
-}
-
-// namesAsIDs answers what Docker's conversion asks the daemon: every secret and config exists, and its id is its name.
-type namesAsIDs struct{ client.APIClient }
-
-func (namesAsIDs) ClientVersion() string { return api.DefaultVersion }
-
-func (namesAsIDs) SecretList(_ context.Context, opts swarm.SecretListOptions) (all []swarm.Secret, _ error) {
-	for _, name := range opts.Filters.Get("name") {
-		all = append(all, swarm.Secret{ID: name, Spec: swarm.SecretSpec{Annotations: swarm.Annotations{Name: name}}})
-	}
-	return all, nil
-}
-
-func (namesAsIDs) ConfigList(_ context.Context, opts swarm.ConfigListOptions) (all []swarm.Config, _ error) {
-	for _, name := range opts.Filters.Get("name") {
-		all = append(all, swarm.Config{ID: name, Spec: swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name}}})
-	}
-	return all, nil
+	return defaultNetwork // no other object may be undeclared
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

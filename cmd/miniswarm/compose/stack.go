@@ -1,10 +1,6 @@
 package compose
 
 import (
-	"cmp"
-	"fmt"
-	"slices"
-
 	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/docker/docker/api/types/swarm"
@@ -12,7 +8,9 @@ import (
 
 // Stack is the result of Load.
 type Stack struct {
-	// Config is the input of Docker's deployment.
+	// Config is the stack in Docker's types, as YAML prints it.
+	//
+	// Deprecated: use Specs.
 	Config *types.Config
 	// Name is Options.Name, or else the value of the top-level key name, or else COMPOSE_PROJECT_NAME, or "".
 	Name string
@@ -33,10 +31,16 @@ type Stack struct {
 	noted     map[Note]bool
 	hasText   map[string]bool // by the path as Keys has it
 	scanned   int             // values
+	suspect   []string        // the path of a value that looks malformed
+	copies    copies
 
 	model    map[string]any
-	services map[string]*model.ServiceConfig // also those of inactive profiles
-	contents map[[2]string]string            // of secrets and configs without a file, by section and key
+	services map[string]*service
+	inactive map[string][]string // the profiles of the services that are left out
+	networks map[string]model.NetworkConfig
+	volumes  map[string]model.VolumeConfig
+	files    map[string]map[string]*model.FileObjectConfig // secrets and configs, by section and key
+	contents map[[2]string]string                          // of those without a file
 }
 
 func newStack(opts Options) *Stack {
@@ -49,31 +53,22 @@ func newStack(opts Options) *Stack {
 		places:     make(map[string][]place),
 		noted:      make(map[Note]bool),
 		hasText:    make(map[string]bool),
-		services:   make(map[string]*model.ServiceConfig),
+		services:   make(map[string]*service),
+		inactive:   make(map[string][]string),
+		networks:   make(map[string]model.NetworkConfig),
+		volumes:    make(map[string]model.VolumeConfig),
+		files:      map[string]map[string]*model.FileObjectConfig{"secrets": {}, "configs": {}},
 		contents:   make(map[[2]string]string),
 	}
 }
 
 // Adjust adds the settings that Docker's conversion has no fields for to a service's specification. service is the name
 // in the file.
+//
+// Deprecated: use Specs.
 func (s *Stack) Adjust(service string, spec *swarm.ServiceSpec) {
-	svc, c := s.services[service], spec.TaskTemplate.ContainerSpec
-	if svc == nil || c == nil {
-		return
-	}
-	// Docker's conversion leaves several targets of one source in a random order.
-	slices.SortFunc(c.Secrets, func(a, b *swarm.SecretReference) int {
-		return cmp.Or(cmp.Compare(a.SecretName, b.SecretName), cmp.Compare(fmt.Sprint(a.File), fmt.Sprint(b.File)))
-	})
-	slices.SortFunc(c.Configs, func(a, b *swarm.ConfigReference) int {
-		return cmp.Or(cmp.Compare(a.ConfigName, b.ConfigName), cmp.Compare(fmt.Sprint(a.File), fmt.Sprint(b.File)))
-	})
-	c.Groups = append(c.Groups, svc.GroupAdd...)
-	if len(svc.DNSOpts) > 0 {
-		ensure(&c.DNSConfig).Options = svc.DNSOpts
-	}
-	for _, option := range svc.SecurityOpt {
-		setSecurityOption(ensure(&c.Privileges), option)
+	if svc, c := s.services[service], spec.TaskTemplate.ContainerSpec; svc != nil && c != nil {
+		svc.addOptions(c)
 	}
 }
 
@@ -86,9 +81,13 @@ func ensure[T any](p **T) *T {
 }
 
 // ConfigData returns the content of a config that comes from the Compose file itself or from the environment.
+//
+// Deprecated: use Specs.
 func (s *Stack) ConfigData(name string) ([]byte, bool) { return s.data("configs", name) }
 
 // SecretData returns the content of a secret that comes from the environment.
+//
+// Deprecated: use Specs.
 func (s *Stack) SecretData(name string) ([]byte, bool) { return s.data("secrets", name) }
 
 func (s *Stack) data(section, name string) ([]byte, bool) {

@@ -22,17 +22,12 @@ import (
 const (
 	projectName     = "COMPOSE_PROJECT_NAME"
 	invalidVariable = "invalid variable: write ${NAME} or ${NAME:-default}, or $$ for a dollar sign"
-	// formatOfInclude is Compose's format without our exceptions: compose-go itself reads the variables of an include.
-	formatOfInclude = "include"
 )
 
 // readVariables joins the environment with the files of variables.
 func (s *Stack) readVariables() (err error) {
-	if s.env, err = s.projectVariables(s.opts.Dir, s.opts.EnvFiles, "", s.opts.Environment); err != nil {
-		if len(s.opts.EnvFiles) > 0 {
-			return err
-		}
-		s.env, s.dotEnvErr = make(map[string]string), err
+	if s.env, err = s.projectVariables(s.opts.Dir, s.opts.EnvFiles, s.opts.Environment); err != nil {
+		return err
 	}
 	for name := range s.env {
 		_, isSet := s.opts.Environment[name]
@@ -51,18 +46,26 @@ func (s *Stack) checkDotEnv() error {
 	if s.dotEnvErr == nil || !s.lacksVariable && !hasProfiles {
 		return nil
 	}
-	return fmt.Errorf("%w; to do without this file, add --env-file /dev/null", s.dotEnvErr)
+	return fmt.Errorf("%w; to do without this file, set --env-file (or env_file in include) to /dev/null", s.dotEnvErr)
 }
 
-// projectVariables returns the variables of files, or without files those of the file .env in dir.
-func (s *Stack) projectVariables(dir string, files []string, format string, env model.Mapping) (model.Mapping, error) {
+// orDotEnv returns files, or without files the file .env in dir, if it exists.
+func orDotEnv(dir string, files []string) []string {
 	if info, err := os.Stat(filepath.Join(dir, ".env")); len(files) == 0 && err == nil && !info.IsDir() {
-		files = []string{filepath.Join(dir, ".env")}
+		return []string{filepath.Join(dir, ".env")}
 	}
+	return files
+}
+
+// projectVariables returns the variables of files or of the file .env. It leaves an error of .env to checkDotEnv.
+func (s *Stack) projectVariables(dir string, files []string, env model.Mapping) (model.Mapping, error) {
 	vars := make(map[string]string)
-	for _, path := range files {
-		if _, err := s.readEnvFile(path, format, vars, env.Resolve); err != nil {
+	for _, path := range orDotEnv(dir, files) {
+		if _, err := s.readEnvFile(path, "", vars, env.Resolve); err != nil && len(files) > 0 {
 			return nil, err
+		} else if err != nil {
+			s.dotEnvErr = cmp.Or(s.dotEnvErr, err)
+			clear(vars)
 		}
 	}
 	return vars, nil
@@ -110,7 +113,7 @@ func (d *document) text(n *yaml.Node) string {
 func (d *document) interpolate(at place) (string, error) {
 	s, unset := d.stack, make(map[string]bool)
 	value, err := s.substitute(at.raw, func(name string) (string, bool) {
-		s.noteDotEnv(at, name)
+		d.noteDotEnv(at, name)
 		value, ok := d.env[name]
 		unset[name] = !ok
 		return value, ok
@@ -129,8 +132,9 @@ func (d *document) interpolate(at place) (string, error) {
 	return value, nil
 }
 
-func (s *Stack) noteDotEnv(at place, name string) {
-	if _, ok := s.env[name]; !ok {
+func (d *document) noteDotEnv(at place, name string) {
+	s := d.stack
+	if _, ok := d.env[name]; !ok {
 		s.lacksVariable = true
 	}
 	if s.fromDotEnv[name] {
@@ -184,13 +188,11 @@ func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup 
 		}
 		return lines, nil
 	}
-	unset, kept, isInclude := make(map[string]bool), make(map[string]bool), format == formatOfInclude
-	if isInclude {
-		format = ""
-	}
+	text, isLiteral := s.escapeDeployed(text, lines)
+	unset, kept := make(map[string]bool), make(map[string]bool)
 	for _, m := range plainVariable.FindAllStringSubmatch(text, -1) {
 		// The $word of a password or hash is no variable. Compose would drop it.
-		kept[m[1]] = !isInclude && m[1] != strings.ToUpper(m[1])
+		kept[m[1]] = m[1] != strings.ToUpper(m[1])
 	}
 	for _, m := range bracedVariable.FindAllStringSubmatch(text, -1) {
 		delete(kept, m[1])
@@ -211,6 +213,9 @@ func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup 
 		return lines, envFileError(file, lines, cause)
 	}
 	for _, line := range lines {
+		if isLiteral[line.line] {
+			continue
+		}
 		line.raw = plainVariable.ReplaceAllStringFunc(line.raw, func(word string) string {
 			if !kept[word[1:]] || !unset[word[1:]] {
 				return word
@@ -221,6 +226,25 @@ func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup 
 		s.noteUnset(line, unset)
 	}
 	return lines, err
+}
+
+// escapeDeployed escapes the dollar signs of the lines that a service of the stack runs with as they are written.
+// Only its author knows whether pa$$word has one dollar sign or two. Quotes, ${...} and comments leave no such doubt.
+func (s *Stack) escapeDeployed(text string, lines []place) (_ string, escaped map[int]bool) {
+	if s.opts.IsDeployed == nil || s.model == nil { // files that are read before the merge are no env_file
+		return text, nil
+	}
+	all, escaped := strings.Split(text, "\n"), make(map[int]bool)
+	for _, p := range lines {
+		variable := p.path + "=" + p.raw
+		forCompose := composeLine.MatchString(variable) || strings.Contains(p.raw, "${") || strings.Contains(p.raw, " #")
+		if !forCompose && plainVariable.MatchString(p.raw) && s.opts.IsDeployed(s.Name, variable) {
+			all[p.line-1], escaped[p.line] = strings.ReplaceAll(variable, "$", "$$"), true
+			s.note(p, "$ is kept, because the stack runs with this value; "+
+				"put it in single quotes to keep it in new stacks too, or in double quotes to replace $$ and $NAME")
+		}
+	}
+	return strings.Join(all, "\n"), escaped
 }
 
 var (
@@ -303,8 +327,14 @@ func (s *Stack) resolveEnvironment(svc *model.ServiceConfig) error {
 		}
 	}
 	for _, path := range svc.LabelFiles {
-		if _, err := s.readEnvFile(path, "", labels, labels.Resolve); err != nil {
-			return withPlace(err, s.find("services", svc.Name, "label_file"))
+		at := s.find("services", svc.Name, "label_file")
+		switch _, err := s.readEnvFile(path, "", labels, labels.Resolve); {
+		case errors.Is(err, os.ErrNotExist):
+			s.note(at, "ignored: the file "+shortPath(path)+" does not exist")
+		case err != nil:
+			return withPlace(err, at)
+		default:
+			s.noteOnce(at, "is applied; earlier releases ignore it")
 		}
 	}
 	maps.Copy(labels, svc.Labels)

@@ -93,7 +93,7 @@ func (s *Stack) toNode(value any) *yaml.Node {
 	case reflect.Struct:
 		for field, f := range v.Fields() {
 			switch key, _, _ := strings.Cut(field.Tag.Get("yaml"), ","); {
-			case key == "-", f.IsZero(), (f.Kind() == reflect.Map || f.Kind() == reflect.Slice) && f.Len() == 0:
+			case key == "-", isEmpty(f):
 			case field.Name == "File" && f.String() == os.DevNull && v.FieldByName("Extras").IsValid():
 			case field.Name == "Extras":
 				n.Content = append(n.Content, s.toNode(f.Interface()).Content...)
@@ -109,6 +109,18 @@ func (s *Stack) toNode(value any) *yaml.Node {
 	return n
 }
 
+func isEmpty(v reflect.Value) bool {
+	if v.Kind() == reflect.Struct {
+		for _, f := range v.Fields() {
+			if !isEmpty(f) {
+				return false
+			}
+		}
+		return true
+	}
+	return v.IsZero() || (v.Kind() == reflect.Map || v.Kind() == reflect.Slice) && v.Len() == 0
+}
+
 func textNode(text string) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
 }
@@ -119,7 +131,7 @@ func encode(roots ...*yaml.Node) ([]byte, error) {
 	enc := yaml.NewEncoder(&buf)
 	enc.SetIndent(2)
 	for _, root := range roots {
-		quoteAmbiguous(root)
+		prepare(root)
 		if err := enc.Encode(root); err != nil {
 			return nil, fmt.Errorf("write the stack: %w", err)
 		}
@@ -131,14 +143,17 @@ func encode(roots ...*yaml.Node) ([]byte, error) {
 // ambiguous matches texts that the encoder changes without quotes, or that readers of YAML 1.1 take for another type.
 var ambiguous = regexp.MustCompile(`^\s|[\x{85}\x{2028}\x{2029}]|^(?i:y|n|yes|no|on|off|<<|\d+(:\d+)+)$`)
 
-func quoteAmbiguous(n *yaml.Node) {
+// prepare quotes ambiguous texts. It also expands aliases, because the value with the anchor may have been replaced.
+func prepare(n *yaml.Node) {
+	n.Anchor = ""
 	if n.Style&yaml.FoldedStyle != 0 || n.Tag == "!!str" && ambiguous.MatchString(n.Value) {
 		n.Style = yaml.DoubleQuotedStyle
 	}
 	if n.Tag == "!!null" {
 		n.Value = "null"
 	}
-	for _, child := range n.Content {
-		quoteAmbiguous(child)
+	for i, child := range n.Content {
+		n.Content[i] = followAlias(child)
+		prepare(n.Content[i])
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/docker/cli/cli/command/node"
 	"github.com/docker/cli/cli/command/secret"
 	"github.com/docker/cli/cli/command/service"
-	"github.com/docker/cli/cli/command/stack"
 	"github.com/spf13/cobra"
 )
 
@@ -33,7 +32,7 @@ func Nouns() []Noun {
 			Name: "service", Usage: "Manage services", new: service.NewServiceCommand, adapt: adaptService,
 			extra: []func(command.Cli) *cobra.Command{explainService, execService, copyService, restartService, listRuns},
 		},
-		{Name: "stack", Usage: "Deploy and manage Compose files", new: stack.NewStackCommand, adapt: adaptStack},
+		{Name: "stack", Usage: "Deploy and manage Compose files", new: newStackCommand, adapt: adaptStack},
 		{Name: "task", Usage: "Show the tasks of services", new: newTaskCommand},
 		{Name: "network", Usage: "Manage networks", new: network.NewNetworkCommand, adapt: adaptNetwork},
 		{Name: "secret", Usage: "Manage secrets", new: secret.NewSecretCommand},
@@ -84,15 +83,11 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 	}
 }
 
-// adaptStack makes the stack commands read today's Compose files, and adds dry runs and waiting.
+// adaptStack adds the commands that read Compose files, logs and waiting.
 func adaptStack(rc *recordingCLI, cmd *cobra.Command) {
-	cmd.AddCommand(stackLogs(rc))
+	cmd.AddCommand(stackDeploy(rc), stackConfig(rc), stackLogs(rc))
 	for _, sub := range cmd.Commands() {
 		switch sub.Name() {
-		case "deploy":
-			adaptDeploy(rc, sub)
-		case "config":
-			adaptConfig(rc, sub)
 		case "services":
 			listPausedUpdates(rc, sub)
 		case "rm":

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
@@ -15,17 +16,22 @@ import (
 // stdinFile is the name by which Docker's commands mean a Compose file on standard input.
 const stdinFile = "-"
 
-// addComposeFlags adds our flags to a command that reads Compose files.
+// addComposeFlags adds the flags of a command that reads Compose files.
 func addComposeFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
+	f.StringSliceP("compose-file", "c", nil, `Path to a Compose file, or "-" to read from stdin`)
 	f.StringSlice("profile", nil, `Also deploy services of this profile; "*" means all (default $COMPOSE_PROFILES)`)
 	f.StringSlice("env-file", nil, "Read variables from this file instead of .env; the environment wins")
 }
 
-// adaptConfig makes "stack config" read today's Compose files.
-func adaptConfig(rc *recordingCLI, cmd *cobra.Command) {
+// stackConfig returns "stack config".
+func stackConfig(rc *recordingCLI) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "config [OPTIONS]", Short: "Print the merged Compose files with their variables replaced",
+		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
+	}
 	addComposeFlags(cmd)
-	cmd.Short = "Print the merged Compose files with their variables replaced"
+	skip := cmd.Flags().Bool("skip-interpolation", false, "Skip interpolation and output only merged config")
 	format := cmd.Flags().String("format", "yaml", `Print "yaml" or "json"`)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		write := (*compose.Stack).YAML
@@ -34,7 +40,7 @@ func adaptConfig(rc *recordingCLI, cmd *cobra.Command) {
 		} else if !strings.EqualFold(*format, "yaml") {
 			return fmt.Errorf("unknown format %q: use yaml or json", *format)
 		}
-		stack, err := loadStack(rc, cmd)
+		stack, err := loadStack(rc, cmd, compose.Options{SkipInterpolation: *skip})
 		if err != nil {
 			return err
 		}
@@ -46,19 +52,17 @@ func adaptConfig(rc *recordingCLI, cmd *cobra.Command) {
 		_, err = rc.Out().Write(text)
 		return err
 	}
+	return cmd
 }
 
 // loadStack reads the Compose files that the command line names.
-func loadStack(rc *recordingCLI, cmd *cobra.Command) (*compose.Stack, error) {
+func loadStack(rc *recordingCLI, cmd *cobra.Command, opts compose.Options) (*compose.Stack, error) {
 	f := cmd.Flags()
 	names, err := f.GetStringSlice("compose-file")
 	if err != nil {
 		return nil, err
 	}
-	opts := compose.Options{Environment: make(map[string]string)}
-	if cmd.Name() == "deploy" {
-		opts.Name = f.Arg(0)
-	}
+	opts.Name, opts.Environment = f.Arg(0), make(map[string]string)
 	if f.Changed("profile") {
 		if opts.Profiles, err = f.GetStringSlice("profile"); err != nil {
 			return nil, err
@@ -71,9 +75,6 @@ func loadStack(rc *recordingCLI, cmd *cobra.Command) (*compose.Stack, error) {
 		if name, value, ok := strings.Cut(pair, "="); ok && name != "" {
 			opts.Environment[name] = value
 		}
-	}
-	if skip, err := f.GetBool("skip-interpolation"); err == nil { // only "stack config" has this flag
-		opts.SkipInterpolation = skip
 	}
 	for _, name := range names {
 		file := compose.File{Name: name}

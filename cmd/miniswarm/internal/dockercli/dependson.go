@@ -15,8 +15,8 @@ import (
 // error if that cannot happen any more.
 func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependency) error {
 	id, cl := d.services[dep.Service], d.rc.recorder().APIClient
-	name := d.opts.Namespace + "_" + dep.Service
-	out := &progressPrinter{write: d.rc.Out(), printed: make(map[string]string), quiet: d.opts.Quiet}
+	name := d.name + "_" + dep.Service
+	out := &progressPrinter{write: d.rc.Out(), printed: make(map[string]string), quiet: d.quiet}
 	monitor := newServiceMonitor(ctx)
 	err := poll(ctx, func() (bool, error) {
 		svc, _, err := cl.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})

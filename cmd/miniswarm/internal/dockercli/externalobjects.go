@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -15,56 +13,55 @@ import (
 // checkExternal returns an error for each network, secret and config that the stack declares as external and that
 // does not exist. It runs before anything is created.
 func (d *deployment) checkExternal(ctx context.Context) error {
-	cl, cfg := d.rc.recorder(), d.stack.Config
+	known := make(map[[2]string]bool) // by kind and name
+	for _, n := range d.specs.Networks {
+		known[[2]string{"network", n.Name}] = true
+	}
+	for _, s := range d.specs.Secrets {
+		known[[2]string{"secret", s.Name}] = true
+	}
+	for _, c := range d.specs.Configs {
+		known[[2]string{"config", c.Name}] = true
+	}
 	var errs []error
-	check := func(section, key, kind, name string, err error) {
-		switch {
-		case errdefs.IsNotFound(err):
-			errs = append(errs, fmt.Errorf(
-				"%s: %s.%s: the external %s %s does not exist; create it with 'miniswarm %[4]s create'",
-				d.stack.Position(section, key), section, key, kind, name,
-			))
-		case err != nil:
-			errs = append(errs, err)
+	check := func(kind, name string) {
+		if known[[2]string{kind, name}] {
+			return
+		}
+		known[[2]string{kind, name}] = true
+		if err := d.findExternal(ctx, kind, name); err != nil {
+			key := d.stack.KeyOf(d.name, kind+"s", name)
+			errs = append(errs, fmt.Errorf("%s: %ss.%s: %w", d.stack.Position(kind+"s", key), kind, key, err))
 		}
 	}
-	// What services use.
-	networks, secrets, configs := make(map[string]bool), make(map[string]bool), make(map[string]bool)
-	for _, svc := range cfg.Services {
-		for name := range svc.Networks {
-			networks[name] = true
+	for _, spec := range d.specs.Services {
+		for _, n := range spec.TaskTemplate.Networks {
+			if container.NetworkMode(n.Target).IsUserDefined() {
+				check("network", n.Target)
+			}
 		}
-		for _, ref := range svc.Secrets {
-			secrets[ref.Source] = true
+		for _, ref := range spec.TaskTemplate.ContainerSpec.Secrets {
+			check("secret", ref.SecretName)
 		}
-		for _, ref := range svc.Configs {
-			configs[ref.Source] = true
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(cfg.Networks)) {
-		n := cfg.Networks[key]
-		if !n.External.External || !networks[key] || !container.NetworkMode(n.Name).IsUserDefined() {
-			continue
-		}
-		found, err := cl.NetworkInspect(ctx, n.Name, network.InspectOptions{})
-		check("networks", key, "network", n.Name, err)
-		if err == nil && found.Scope != "swarm" {
-			errs = append(errs, fmt.Errorf("%s: networks.%s: the external network %s exists on one node only; "+
-				"services need a network of the cluster, made with 'miniswarm network create -d overlay'",
-				d.stack.Position("networks", key), key, n.Name))
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(cfg.Secrets)) {
-		if s := cfg.Secrets[key]; s.External.External && secrets[key] {
-			_, _, err := cl.SecretInspectWithRaw(ctx, s.Name)
-			check("secrets", key, "secret", s.Name, err)
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(cfg.Configs)) {
-		if c := cfg.Configs[key]; c.External.External && configs[key] {
-			_, _, err := cl.ConfigInspectWithRaw(ctx, c.Name)
-			check("configs", key, "config", c.Name, err)
+		for _, ref := range spec.TaskTemplate.ContainerSpec.Configs {
+			check("config", ref.ConfigName)
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (d *deployment) findExternal(ctx context.Context, kind, name string) (err error) {
+	if kind == "network" {
+		var n network.Inspect
+		if n, err = d.rc.Client().NetworkInspect(ctx, name, network.InspectOptions{}); err == nil && n.Scope != "swarm" {
+			return fmt.Errorf("the external network %s exists on one node only; "+
+				"services need a network of the cluster, made with 'miniswarm network create -d overlay'", name)
+		}
+	} else {
+		d.ids[[2]string{kind, name}], _, err = d.findContent(ctx, kind, name)
+	}
+	if errdefs.IsNotFound(err) {
+		return fmt.Errorf("the external %s %s does not exist; create it with 'miniswarm %[1]s create'", kind, name)
+	}
+	return err
 }

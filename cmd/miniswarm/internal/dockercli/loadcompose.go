@@ -17,13 +17,12 @@ func LoadCompose(e Env, args []string) (*compose.Stack, error) {
 		return nil, fmt.Errorf("set up Docker's commands: %w", err)
 	}
 	cmd := &cobra.Command{Use: "deploy"}
-	cmd.Flags().StringSlice("compose-file", nil, "")
 	addComposeFlags(cmd)
 	if err := cmd.ParseFlags(args); err != nil {
 		return nil, err
 	}
 	rc := &recordingCLI{Cli: base}
-	stack, err := loadStack(rc, cmd)
+	stack, err := loadStack(rc, cmd, compose.Options{})
 	if err == nil {
 		printNotes(rc, stack)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"slices"
 	"sync"
 
 	"github.com/docker/cli/cli/command"
@@ -50,8 +49,6 @@ func (c *recordingCLI) recorder() *recordingClient {
 // recordingClient is Docker's client. It records the services that are written, and in a dry run it writes nothing.
 type recordingClient struct {
 	client.APIClient
-	// adjust completes a stack's objects before they are written; nil leaves them.
-	adjust *stackAdjuster
 	// plan collects the changes of a dry run; nil makes the changes.
 	plan *planRequest
 	// written has the ids of the created and updated services, in that order.
@@ -66,7 +63,6 @@ type recordingClient struct {
 func (r *recordingClient) ServiceCreate(
 	ctx context.Context, spec swarm.ServiceSpec, opts swarm.ServiceCreateOptions,
 ) (swarm.ServiceCreateResponse, error) {
-	r.adjust.service(&spec)
 	if r.plan != nil {
 		r.planService(ctx, plannedService{Spec: spec}, opts.QueryRegistry, opts.EncodedRegistryAuth)
 		return swarm.ServiceCreateResponse{ID: spec.Name}, nil
@@ -81,7 +77,6 @@ func (r *recordingClient) ServiceCreate(
 func (r *recordingClient) ServiceUpdate(
 	ctx context.Context, id string, version swarm.Version, spec swarm.ServiceSpec, opts swarm.ServiceUpdateOptions,
 ) (swarm.ServiceUpdateResponse, error) {
-	r.adjust.service(&spec)
 	if r.plan != nil {
 		planned := plannedService{ID: id, Spec: spec, Rollback: opts.Rollback == "previous"}
 		r.planService(ctx, planned, opts.QueryRegistry, opts.EncodedRegistryAuth)
@@ -111,15 +106,11 @@ func (r *recordingClient) NetworkCreate(
 	if r.plan == nil {
 		return r.APIClient.NetworkCreate(ctx, name, opts)
 	}
-	planned := func(n network.CreateRequest) bool { return n.Name == name }
-	if !slices.ContainsFunc(r.plan.Networks, planned) { // each wave of a stack creates all networks
-		r.plan.Networks = append(r.plan.Networks, network.CreateRequest{Name: name, CreateOptions: opts})
-	}
+	r.plan.Networks = append(r.plan.Networks, network.CreateRequest{Name: name, CreateOptions: opts})
 	return network.CreateResponse{ID: name}, nil
 }
 
 func (r *recordingClient) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (swarm.SecretCreateResponse, error) {
-	r.adjust.secret(&spec)
 	if r.plan != nil {
 		r.plan.Secrets = addPlanned(r.plan.Secrets, spec.Name)
 		return swarm.SecretCreateResponse{ID: plannedID(spec.Name)}, nil
@@ -130,26 +121,13 @@ func (r *recordingClient) SecretCreate(ctx context.Context, spec swarm.SecretSpe
 func (r *recordingClient) SecretUpdate(
 	ctx context.Context, id string, version swarm.Version, spec swarm.SecretSpec,
 ) error {
-	r.adjust.secret(&spec)
 	if r.plan != nil {
 		return nil
 	}
 	return r.APIClient.SecretUpdate(ctx, id, version, spec)
 }
 
-func (r *recordingClient) SecretList(ctx context.Context, opts swarm.SecretListOptions) ([]swarm.Secret, error) {
-	all, err := r.APIClient.SecretList(ctx, opts)
-	if err == nil && r.plan != nil {
-		for _, p := range r.plan.Secrets {
-			spec := swarm.SecretSpec{Annotations: swarm.Annotations{Name: p.Name}}
-			all = append(all, swarm.Secret{ID: p.ID, Spec: spec})
-		}
-	}
-	return all, err
-}
-
 func (r *recordingClient) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (swarm.ConfigCreateResponse, error) {
-	r.adjust.config(&spec)
 	if r.plan != nil {
 		r.plan.Configs = addPlanned(r.plan.Configs, spec.Name)
 		return swarm.ConfigCreateResponse{ID: plannedID(spec.Name)}, nil
@@ -160,20 +138,8 @@ func (r *recordingClient) ConfigCreate(ctx context.Context, spec swarm.ConfigSpe
 func (r *recordingClient) ConfigUpdate(
 	ctx context.Context, id string, version swarm.Version, spec swarm.ConfigSpec,
 ) error {
-	r.adjust.config(&spec)
 	if r.plan != nil {
 		return nil
 	}
 	return r.APIClient.ConfigUpdate(ctx, id, version, spec)
-}
-
-func (r *recordingClient) ConfigList(ctx context.Context, opts swarm.ConfigListOptions) ([]swarm.Config, error) {
-	all, err := r.APIClient.ConfigList(ctx, opts)
-	if err == nil && r.plan != nil {
-		for _, p := range r.plan.Configs {
-			spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: p.Name}}
-			all = append(all, swarm.Config{ID: p.ID, Spec: spec})
-		}
-	}
-	return all, err
 }

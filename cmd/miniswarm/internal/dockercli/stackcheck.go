@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/docker/cli/cli/command"
-	"github.com/docker/cli/cli/compose/convert"
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/versions"
@@ -35,19 +34,15 @@ type objectProblem struct {
 	Warning             bool
 }
 
-// check finds all that would end the deployment halfway. order has the keys of the services.
-func (d *deployment) check(ctx context.Context, order []string) error {
-	specs, err := d.stack.Specs(d.opts.Namespace)
-	if err != nil {
-		return err
-	}
-	d.noteOldEngine(specs.Services)
-	problems, err := d.askCluster(ctx, d.checkRequests(specs, order))
+// check finds all that would end the deployment halfway.
+func (d *deployment) check(ctx context.Context, steps []deployStep) error {
+	d.noteOldEngine(d.specs.Services)
+	problems, err := d.askCluster(ctx, steps)
 	if err != nil {
 		return err
 	}
 	var errs []error
-	for _, p := range append(problems, d.missingImages(ctx, specs.Services)...) {
+	for _, p := range append(problems, d.missingImages(ctx, d.specs.Services)...) {
 		if p.Warning {
 			fmt.Fprintln(d.rc.Err(), d.locate(p))
 		} else {
@@ -60,48 +55,61 @@ func (d *deployment) check(ctx context.Context, order []string) error {
 	return ctx.Err()
 }
 
-// checkRequests has a request for each secret and config, because together they may be too large for one.
-func (d *deployment) checkRequests(specs *compose.Specs, order []string) []checkRequest {
-	first := checkRequest{Specs: compose.Specs{Networks: specs.Networks}}
-	byName := make(map[string]swarm.ServiceSpec)
-	for _, spec := range specs.Services {
-		byName[spec.Name] = spec
+// The daemon's limits for the request that creates one object, and for the check of all services.
+const maxObjectBytes, maxCheckBytes = 4 << 20, 64 << 20
+
+// checkRequests has a request for each secret and config, and one for the rest, which may conflict with each other. It
+// leaves out the objects that are too large to be sent.
+func (d *deployment) checkRequests(steps []deployStep) (requests []checkRequest, problems []objectProblem) {
+	fits := func(kind, name string, spec any) bool {
+		body, _ := json.Marshal(spec) // askCluster reports an error
+		if len(body) > maxObjectBytes {
+			problems = append(problems, objectProblem{Kind: kind, Name: name, Message: tooLarge})
+		}
+		return len(body) <= maxObjectBytes
 	}
-	for _, key := range order {
-		first.Services = append(first.Services, byName[d.opts.Namespace+"_"+key])
+	all := checkRequest{Specs: compose.Specs{Networks: d.specs.Networks}}
+	for _, step := range steps {
+		if step.releasesPorts { // the old bind sources no longer matter
+			c := *step.spec.TaskTemplate.ContainerSpec
+			c.Mounts, step.spec.TaskTemplate.ContainerSpec = nil, &c
+		}
+		if fits("service", step.spec.Name, step.spec) {
+			all.Services = append(all.Services, step.spec)
+		}
 	}
 	for _, svc := range d.pruned() {
-		first.Remove = append(first.Remove, svc.ID)
+		all.Remove = append(all.Remove, svc.ID)
 	}
-	requests := []checkRequest{first}
-	for one := range slices.Chunk(specs.Secrets, 1) {
-		requests = append(requests, checkRequest{Specs: compose.Specs{Secrets: one}})
+	// An empty request comes first: a daemon without the route may close the connection during a large one.
+	requests = []checkRequest{{}, all}
+	for one := range slices.Chunk(d.specs.Secrets, 1) {
+		if fits("secret", one[0].Name, one[0]) {
+			requests = append(requests, checkRequest{Specs: compose.Specs{Secrets: one}})
+		}
 	}
-	for one := range slices.Chunk(specs.Configs, 1) {
-		requests = append(requests, checkRequest{Specs: compose.Specs{Configs: one}})
+	for one := range slices.Chunk(d.specs.Configs, 1) {
+		if fits("config", one[0].Name, one[0]) {
+			requests = append(requests, checkRequest{Specs: compose.Specs{Configs: one}})
+		}
 	}
-	return requests
+	return requests, problems
 }
 
-func (d *deployment) askCluster(ctx context.Context, requests []checkRequest) (problems []objectProblem, err error) {
-	const maxBody = 4 << 20 // of the daemon
+func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]objectProblem, error) {
+	requests, problems := d.checkRequests(steps)
 	for _, req := range requests {
 		body, err := json.Marshal(req)
-		switch {
-		case err != nil:
+		if err != nil {
 			return nil, fmt.Errorf("check the stack: %w", err)
-		case len(body) <= maxBody:
-		case req.Secrets != nil:
-			return append(problems, objectProblem{Kind: "secret", Name: req.Secrets[0].Name, Message: tooLarge}), nil
-		case req.Configs != nil:
-			return append(problems, objectProblem{Kind: "config", Name: req.Configs[0].Name, Message: tooLarge}), nil
-		default:
-			fmt.Fprintln(d.rc.Err(), "The service definitions are too large to check in advance; skipping that check.")
-			continue
+		}
+		if len(body) > maxCheckBytes {
+			return nil, fmt.Errorf("%s: services: the definitions have more than %d MiB together; split the stack",
+				d.stack.Position("services"), maxCheckBytes>>20)
 		}
 		body, err = daemonclient.Do(ctx, d.rc.Client(), http.MethodPost, "/miniswarm/check", bytes.NewReader(body))
 		if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
-			return nil, nil // an earlier release checks each object when it is created
+			return problems, nil // an earlier release checks each object when it is created
 		}
 		var answer struct{ Problems []objectProblem }
 		if err == nil {
@@ -127,13 +135,13 @@ func (d *deployment) missingImages(ctx context.Context, services []swarm.Service
 		mode := spec.Mode.Replicated
 		isOff := mode != nil && mode.Replicas != nil && *mode.Replicas == 0
 		old, exists := d.deployed[spec.Name]
-		if seen[image] || image == old.Spec.Labels[convert.LabelImage] ||
-			!exists && (isOff || d.opts.ResolveImage == "never") {
+		if seen[image] || image == old.Spec.Labels[compose.LabelImage] ||
+			!exists && (isOff || d.resolveImage == "never") {
 			continue
 		}
 		seen[image] = true
 		header := make(http.Header)
-		if d.opts.SendRegistryAuth {
+		if d.sendAuth {
 			auth, _ := command.RetrieveAuthTokenFromImage(d.rc.ConfigFile(), image) // the deployment reports an error
 			header.Set(registry.AuthHeader, auth)
 		}
@@ -156,26 +164,16 @@ func (d *deployment) missingImages(ctx context.Context, services []swarm.Service
 
 // locate returns a problem with its file, line and key.
 func (d *deployment) locate(p objectProblem) error {
-	namespace := convert.NewNamespace(d.opts.Namespace)
-	key := namespace.Descope(p.Name)
-	named := func(kind, k, name string) {
-		if kind == p.Kind && name == p.Name {
-			key = k
-		}
-	}
-	for k, o := range d.stack.Config.Networks {
-		named("network", k, o.Name)
-	}
-	for k, o := range d.stack.Config.Secrets {
-		named("secret", k, o.Name)
-	}
-	for k, o := range d.stack.Config.Configs {
-		named("config", k, o.Name)
+	key := d.key(p.Name)
+	if p.Kind != "service" && p.Kind != "image" {
+		key = d.stack.KeyOf(d.name, p.Kind+"s", p.Name)
 	}
 	if _, text, ok := strings.Cut(p.Message, " desc = "); ok {
 		p.Message = text
 	}
 	switch {
+	case p.Message == tooLarge:
+		return fmt.Errorf("%s: %ss.%s: %s", d.stack.Position(p.Kind+"s", key), p.Kind, key, p.Message)
 	case p.Kind == "image":
 		return fmt.Errorf("%s: services.%s.image: %s", d.stack.Position("services", key, "image"), key, p.Message)
 	case strings.HasPrefix(p.Message, "name must be"):
@@ -189,8 +187,8 @@ func (d *deployment) locate(p objectProblem) error {
 // noteOldEngine names the keys that get lost because the daemon offers the API version of an old engine.
 func (d *deployment) noteOldEngine(services []swarm.ServiceSpec) {
 	version := d.rc.Client().ClientVersion()
-	for i, spec := range services {
-		c, name := spec.TaskTemplate.ContainerSpec, d.stack.Config.Services[i].Name
+	for _, spec := range services {
+		c, name := spec.TaskTemplate.ContainerSpec, d.key(spec.Name)
 		note := func(isSet bool, key, api string, engine int) {
 			if isSet && versions.LessThan(version, api) {
 				fmt.Fprintf(d.rc.Err(),
@@ -203,30 +201,4 @@ func (d *deployment) noteOldEngine(services []swarm.ServiceSpec) {
 		note(p.NoNewPrivileges || p.Seccomp != nil || p.AppArmor != nil, "security_opt", "1.44", 25)
 		note(c.OomScoreAdj != 0, "oom_score_adj", "1.46", 27)
 	}
-}
-
-// releasePortsFirst splits waves so that a service gives up a published port before another service takes it.
-func (d *deployment) releasePortsFirst(waves [][]string) (split [][]string) {
-	wants := make(map[uint32][]string)
-	for _, svc := range d.stack.Config.Services {
-		for _, p := range svc.Ports {
-			wants[p.Published] = append(wants[p.Published], svc.Name)
-		}
-	}
-	for _, wave := range waves {
-		var first, rest []string
-		for _, key := range wave {
-			passesOn := func(p swarm.PortConfig) bool {
-				return wants[p.PublishedPort] != nil && !slices.Contains(wants[p.PublishedPort], key)
-			}
-			e := d.deployed[d.opts.Namespace+"_"+key].Spec.EndpointSpec
-			if e != nil && slices.ContainsFunc(e.Ports, passesOn) {
-				first = append(first, key)
-			} else {
-				rest = append(rest, key)
-			}
-		}
-		split = append(split, first, rest)
-	}
-	return slices.DeleteFunc(split, func(wave []string) bool { return wave == nil })
 }

@@ -1,11 +1,10 @@
 package dockercli
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
-
-	"github.com/docker/cli/cli/compose/convert"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
@@ -16,7 +15,7 @@ var changedContent = regexp.MustCompile(`failed to update (secret|config) (\S+):
 
 // explainChangedContent adds what to do to the error of a deployment that would change the content of a secret or
 // config.
-func explainChangedContent(err error, stack *compose.Stack, namespace convert.Namespace) error {
+func explainChangedContent(err error, stack *compose.Stack, stackName string) error {
 	if err == nil {
 		return nil
 	}
@@ -25,7 +24,8 @@ func explainChangedContent(err error, stack *compose.Stack, namespace convert.Na
 		return err
 	}
 	kind, name := m[1], m[2]
-	written, where := nameInFile(stack, namespace, kind+"s", name)
+	path := []string{kind + "s", stack.KeyOf(stackName, kind+"s", name), "name"}
+	written, where := cmp.Or(stack.RawValue(path...), name), stack.Position(path...)
 	step := fmt.Sprintf(
 		"Give the new content a new name in the Compose file, for example:\n    name: %s_${VERSION}", written,
 	)
@@ -36,29 +36,4 @@ func explainChangedContent(err error, stack *compose.Stack, namespace convert.Na
 		err, "The Compose files have new content for %[1]s %[2]s, but an existing %[1]s cannot be changed.\n%[3]s",
 		kind, name, step,
 	)
-}
-
-// nameInFile returns the name of a secret or config as the Compose file has it, with variables, and where. If the
-// file gives no name, it returns the name in the cluster.
-func nameInFile(stack *compose.Stack, namespace convert.Namespace, section, name string) (written, where string) {
-	names := make(map[string]string) // by key
-	switch section {
-	case "secrets":
-		for key, s := range stack.Config.Secrets {
-			names[key] = s.Name
-		}
-	case "configs":
-		for key, c := range stack.Config.Configs {
-			names[key] = c.Name
-		}
-	}
-	for key, own := range names {
-		if stackName(namespace, own, key) != name {
-			continue
-		}
-		if written := stack.RawValue(section, key, "name"); written != "" {
-			return written, stack.Position(section, key, "name")
-		}
-	}
-	return name, ""
 }

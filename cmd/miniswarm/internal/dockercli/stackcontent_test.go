@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/docker/cli/cli/compose/convert"
-
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
 )
 
@@ -39,17 +37,17 @@ configs:
 			"failed to update " + what + ": Error response from daemon: " +
 				"rpc error: code = InvalidArgument desc = only updates to Labels are allowed",
 		)
-		got := explainChangedContent(refused, stack, convert.NewNamespace("shop"))
+		got := explainChangedContent(refused, stack, "shop")
 		if !errors.Is(got, refused) || !strings.Contains(got.Error(), "new content for "+what) ||
 			!strings.Contains(got.Error(), advice) {
 			t.Errorf("got %v", got)
 		}
 	}
 	other := errors.New("something else")
-	if got := explainChangedContent(other, stack, convert.NewNamespace("shop")); got != other {
+	if got := explainChangedContent(other, stack, "shop"); got != other {
 		t.Errorf("got %v", got)
 	}
-	if explainChangedContent(nil, stack, convert.NewNamespace("shop")) != nil {
+	if explainChangedContent(nil, stack, "shop") != nil {
 		t.Error("a nil error became an error")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"mime"
 	"net/http"
 	"reflect"
+	"strings"
 )
 
 // WriteJSON answers a request with v. Errors of the connection are ignored: the client is gone.
@@ -54,6 +55,9 @@ func writeList(w io.Writer, list reflect.Value) {
 // MaxBody is the largest request body that is read. A service with the largest allowed configs is well below it.
 const MaxBody = 4 << 20
 
+// maxStackBody replaces MaxBody for the requests that have all services of a stack.
+const maxStackBody = 64 << 20
+
 // ReadJSON decodes the request's body into v, with Docker's checks and texts. Unknown fields are ignored, and a request
 // without a body leaves v unchanged.
 func ReadJSON(r *http.Request, v any) error {
@@ -70,11 +74,11 @@ func ReadJSON(r *http.Request, v any) error {
 	if empty {
 		return nil
 	}
-	dec := json.NewDecoder(http.MaxBytesReader(nil, r.Body, MaxBody))
+	dec := json.NewDecoder(http.MaxBytesReader(nil, r.Body, bodyLimit(r)))
 	if err := dec.Decode(v); err != nil {
 		switch {
 		case isTooLarge(err):
-			return errTooLarge
+			return tooLarge(r)
 		case errors.Is(err, io.EOF):
 			return Errorf(http.StatusBadRequest, "invalid JSON: got EOF while reading request body")
 		}
@@ -91,17 +95,26 @@ func ReadBody(r *http.Request) ([]byte, error) {
 	if r.Body == nil || r.Body == http.NoBody {
 		return nil, nil
 	}
-	b, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, MaxBody))
+	b, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, bodyLimit(r)))
 	switch {
 	case isTooLarge(err):
-		return nil, errTooLarge
+		return nil, tooLarge(r)
 	case err != nil:
 		return nil, Errorf(http.StatusBadRequest, "read the request body: %v", err)
 	}
 	return b, nil
 }
 
-var errTooLarge = Errorf(http.StatusRequestEntityTooLarge, "the request body is larger than %d bytes", MaxBody)
+func bodyLimit(r *http.Request) int64 {
+	if strings.HasSuffix(r.URL.Path, "/miniswarm/check") || strings.HasSuffix(r.URL.Path, "/miniswarm/plan") {
+		return maxStackBody
+	}
+	return MaxBody
+}
+
+func tooLarge(r *http.Request) error {
+	return Errorf(http.StatusRequestEntityTooLarge, "the request body is larger than %d bytes", bodyLimit(r))
+}
 
 func isTooLarge(err error) bool {
 	_, ok := errors.AsType[*http.MaxBytesError](err)

@@ -1,0 +1,334 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	model "github.com/compose-spec/compose-go/v2/types"
+	"github.com/distribution/reference"
+	"github.com/docker/go-connections/nat"
+	"github.com/docker/go-units"
+	"github.com/google/shlex"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// service is a service of the merged model.
+type service struct {
+	*model.ServiceConfig
+	stack *Stack
+	raw   map[string]any
+	err   error // the first one
+}
+
+func (c *service) at(keys ...string) place {
+	return c.stack.find(append([]string{"services", c.Name}, keys...)...)
+}
+
+func (c *service) item(key, word string) place {
+	return c.stack.findWord(word, "services", c.Name, key)
+}
+
+// isMerged reports whether several files have the key.
+func (c *service) isMerged(key string) bool { return len(c.stack.findAll("services", c.Name, key)) > 1 }
+
+func (c *service) fail(at place, format string, args ...any) {
+	c.err = cmp.Or(c.err, error(at.error(fmt.Sprintf(format, args...))))
+}
+
+// decodeService returns a service of the model in compose-go's type.
+func decodeService(raw map[string]any) (*model.ServiceConfig, error) {
+	raw = maps.Clone(raw)
+	maps.DeleteFunc(raw, func(key string, _ any) bool { return isIgnored("services.*." + key) })
+	for _, key := range []string{"command", "entrypoint"} {
+		// Compose refuses a command with brackets outside of quotes; docker stack deploy takes it.
+		if text, ok := raw[key].(string); ok && new(model.ShellCommand).DecodeMapstructure(text) != nil {
+			if words, err := shlex.Split(text); err == nil {
+				raw[key] = each(words, func(word string) any { return word })
+			}
+		}
+	}
+	svc := new(model.ServiceConfig)
+	return svc, decode(raw, svc)
+}
+
+func each[From, To any](list []From, convert func(From) To) (out []To) {
+	for _, item := range list {
+		out = append(out, convert(item))
+	}
+	return out
+}
+
+// addService normalizes a service and adds it to the stack, if one of its profiles is active.
+func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
+	if !in.HasProfile(s.opts.Profiles) {
+		s.inactive[in.Name] = in.Profiles
+		return nil
+	}
+	c := &service{ServiceConfig: in, stack: s, raw: raw}
+	if err := s.resolveEnvironment(in); err != nil {
+		return err
+	}
+	c.Command, c.Entrypoint = c.command("command", c.Command), c.command("entrypoint", c.Entrypoint)
+	c.Secrets, c.Configs = fileReferences(c, "secrets", c.Secrets), fileReferences(c, "configs", c.Configs)
+	c.Ports = c.ports()
+	c.Volumes, c.Tmpfs, c.ShmSize = c.mounts(), nil, 0
+	if orZero(c.HealthCheck).Disable {
+		c.HealthCheck = &model.HealthCheckConfig{Disable: true}
+	}
+	for _, n := range c.Networks {
+		if n != nil {
+			n.Ipv4Address, n.Ipv6Address = "", ""
+		}
+	}
+	if c.OomScoreAdj != 0 {
+		s.noteOnce(c.at("oom_score_adj"), "is applied; docker stack deploy and earlier releases ignore it")
+	}
+	c.moveToDeploy()
+	c.addHostAccess()
+	c.noteRestart()
+	c.check()
+	s.services[c.Name] = c
+	return c.err
+}
+
+func (c *service) check() {
+	for _, name := range sortedKeys(c.raw) {
+		if key := keysByPath["services.*."+name]; key != nil && key.Support == Refused {
+			c.fail(c.at(name), "unsupported option: %s", key.Explanation)
+		}
+	}
+	switch _, err := reference.ParseAnyReference(c.Image); {
+	case c.Image == "" && c.raw["build"] != nil:
+		c.fail(c.at(), "no image specified: build the image, push it to a registry, and add the key image")
+	case c.Image == "":
+		c.fail(c.at("image"), "service %s: no image specified", c.Name)
+	case err != nil:
+		c.fail(c.at("image"), "invalid image reference %q: %v", c.Image, err)
+	}
+}
+
+// command splits a text as docker stack deploy does. Compose would drop the end of "get http://host/?a=1&b=2".
+func (c *service) command(key string, words []string) []string {
+	if text, ok := c.raw[key].(string); ok {
+		if other, err := shlex.Split(text); err == nil && !slices.Equal(other, words) {
+			c.stack.note(c.at(key), "split as by docker stack deploy, not as by Compose: ; & | < and > are passed to "+
+				"the program, and # begins a comment; write a list, or use sh -c")
+			return other
+		}
+	}
+	return words
+}
+
+// extraHosts keeps the order of a list, which compose-go's type loses.
+func (c *service) extraHosts() (hosts []string) {
+	list, ok := c.raw["extra_hosts"].([]any)
+	if !ok {
+		return slices.Sorted(slices.Values(c.ExtraHosts.AsList(":")))
+	}
+	for _, item := range list {
+		host, _ := model.NewHostsList([]string{fmt.Sprint(item)}) // the whole list has been decoded
+		hosts = append(hosts, host.AsList(":")...)
+	}
+	return hosts
+}
+
+func fileReferences[T model.ServiceSecretConfig | model.ServiceConfigObjConfig](c *service, key string, list []T) []T {
+	seen := make(map[string]bool)
+	return each(list, func(item T) T {
+		in := model.FileReferenceConfig(item)
+		if key == "secrets" && in.Target == "/run/secrets/"+in.Source && c.item(key, in.Target).value == "" {
+			in.Target = "" // Compose's default, which Swarm spells in another way
+		}
+		if seen[in.Source] && c.isMerged(key) {
+			c.stack.noteOnce(c.at(key), "merged by target; docker stack deploy keeps one item for each source")
+		}
+		seen[in.Source] = true
+		return T(in)
+	})
+}
+
+// ports returns one item for each published port.
+func (c *service) ports() (out []model.ServicePortConfig) {
+	index := make(map[string]int) // in out, by published port and protocol
+	seen := make(map[uint64]bool)
+	for _, p := range c.Ports {
+		if p.HostIP != "" && p.HostIP != "::" {
+			if at := c.item("ports", p.HostIP); !strings.HasSuffix(at.path, "host_ip") { // the long form has its note
+				c.stack.note(at, "the address "+p.HostIP+" is ignored: "+openOnAllAddresses)
+			}
+		}
+		first, last, err := nat.ParsePortRange(cmp.Or(p.Published, "0"))
+		if err != nil {
+			c.fail(c.item("ports", p.Published), "%q is neither a port nor a range of ports", p.Published)
+		}
+		for n := first; n <= last; n++ {
+			p.Published = fmt.Sprint(n)
+			key := fmt.Sprint(n, "/", cmp.Or(p.Protocol, "tcp"))
+			if n == 0 {
+				key += fmt.Sprint(p.Target)
+			}
+			// A cluster publishes a port once, on all addresses, so the later item wins.
+			if i, ok := index[key]; ok && (out[i].Target == p.Target || c.isMerged("ports")) {
+				out[i] = p
+				continue
+			}
+			if seen[n] && len(c.stack.findAll("services", c.Name)) > 1 {
+				c.stack.noteOnce(c.at("ports"),
+					"all ports are kept; when it merges files, docker stack deploy keeps one for each published number")
+			}
+			index[key], seen[n], out = len(out), true, append(out, p)
+		}
+	}
+	return out
+}
+
+// mounts returns the volumes, tmpfs and shm_size of a service.
+func (c *service) mounts() (out []model.ServiceVolumeConfig) {
+	index := func(target string) int {
+		return slices.IndexFunc(out, func(v model.ServiceVolumeConfig) bool { return v.Target == path.Clean(target) })
+	}
+	for _, m := range c.Volumes {
+		if !path.IsAbs(m.Target) && !strings.HasPrefix(m.Target, "{{") {
+			c.fail(c.item("volumes", m.Target), "the target %q must be an absolute path", m.Target)
+		}
+		m.Target = path.Clean(m.Target)
+		if orZero(m.Bind).Propagation == "" {
+			m.Bind = nil
+		}
+		if v := orZero(m.Volume); !v.NoCopy && v.Subpath == "" {
+			m.Volume = nil
+		}
+		if i := index(m.Target); i >= 0 {
+			out[i] = m
+		} else {
+			out = append(out, m)
+		}
+	}
+	addTmpfs := func(key, target string, size int64) {
+		if index(target) >= 0 {
+			c.stack.note(c.at(key), "ignored for "+target+": another mount has this target")
+			return
+		}
+		m := model.ServiceVolumeConfig{Type: "tmpfs", Target: path.Clean(target)}
+		if size > 0 {
+			m.Tmpfs = &model.ServiceVolumeTmpfs{Size: model.UnitBytes(size)}
+		}
+		out = append(out, m)
+	}
+	for _, text := range c.Tmpfs {
+		target, options, _ := strings.Cut(text, ":")
+		addTmpfs("tmpfs", target, c.tmpfsSize(options))
+	}
+	if c.raw["shm_size"] != nil {
+		if c.ShmSize <= 0 {
+			c.stack.note(c.at("shm_size"), "read as a tmpfs without a size; for Docker's default, remove the key")
+		}
+		addTmpfs("shm_size", "/dev/shm", int64(c.ShmSize))
+	}
+	return out
+}
+
+func (c *service) tmpfsSize(options string) (size int64) {
+	for option := range strings.SplitSeq(options, ",") {
+		var err error
+		if text, ok := strings.CutPrefix(option, "size="); ok {
+			if size, err = units.RAMInBytes(text); err != nil {
+				c.fail(c.at("tmpfs"), "invalid size %q", text)
+			}
+		} else if option != "" && option != "rw" {
+			c.stack.note(c.at("tmpfs"), "the option "+option+" is ignored: "+notForServices)
+		}
+	}
+	return size
+}
+
+// moveToDeploy moves scale, cpus and the like to their places below deploy.
+func (c *service) moveToDeploy() {
+	const limits, reservations = "deploy.resources.limits.", "deploy.resources.reservations."
+	d := ensure(&c.Deploy)
+	if c.Scale != nil && (d.Replicas == nil || *c.Scale != *d.Replicas) {
+		d.Replicas = either(c, "scale", c.Scale, "deploy.replicas", d.Replicas)
+	}
+	if c.CPUS != 0 || c.MemLimit != 0 || c.PidsLimit != 0 {
+		r := ensure(&d.Resources.Limits)
+		r.NanoCPUs = either(c, "cpus", model.NanoCPUs(c.CPUS), limits+"cpus", r.NanoCPUs)
+		r.MemoryBytes = either(c, "mem_limit", c.MemLimit, limits+"memory", r.MemoryBytes)
+		r.Pids = either(c, "pids_limit", c.PidsLimit, limits+"pids", r.Pids)
+	}
+	if c.MemReservation != 0 {
+		r := ensure(&d.Resources.Reservations)
+		r.MemoryBytes = either(c, "mem_reservation", c.MemReservation, reservations+"memory", r.MemoryBytes)
+	}
+}
+
+// either returns the value of a setting that has two keys. If both are set, the later file counts.
+func either[T comparable](c *service, short string, a T, long string, b T) T {
+	var unset T
+	if a == unset || b == unset || a == b {
+		return cmp.Or(a, b)
+	}
+	x, y, all := c.at(short), c.at(long), c.stack.places["services."+c.Name]
+	if x.file == y.file {
+		c.fail(x, "is %s, but %s is %s", x.value, long, y.value)
+	}
+	if slices.Index(all, x) > slices.Index(all, y) {
+		return a
+	}
+	return b
+}
+
+// noteRestart says which restart policy the key restart becomes.
+func (c *service) noteRestart() {
+	text := "read as deploy.restart_policy.condition " + strings.Replace(c.Restart, ":", ", max_attempts ", 1)
+	switch {
+	case c.Restart == "":
+		return
+	case c.Deploy.RestartPolicy != nil:
+		text = "ignored: deploy.restart_policy is set"
+	case c.Restart == "always" || c.Restart == "unless-stopped":
+		text = "read as deploy.restart_policy.condition any"
+	case c.Restart == "no":
+		text = "ignored: tasks are restarted when they end; " +
+			"to prevent that, set deploy.restart_policy.condition to none"
+	}
+	c.stack.note(c.at("restart"), text)
+}
+
+// addHostAccess adds the labels that ask for privileges, devices and GPUs.
+func (c *service) addHostAccess() {
+	if c.Privileged {
+		c.Labels[cluster.LabelPrivileged] = "true"
+	}
+	if len(c.Devices) > 0 {
+		c.Labels[cluster.LabelDevices] = strings.Join(each(c.Devices, deviceText), ",")
+	}
+	gpus := c.Gpus
+	for _, d := range orZero(c.Deploy.Resources.Reservations).Devices {
+		if slices.Contains(d.Capabilities, "gpu") {
+			gpus = append(gpus, d)
+		} else {
+			c.stack.note(c.at("deploy.resources.reservations.devices"), "ignored: only the capability gpu is supported")
+		}
+	}
+	for _, d := range gpus { // the last request counts
+		switch {
+		case len(d.IDs) > 0:
+			c.Labels[cluster.LabelGPUs] = "device=" + strings.Join(d.IDs, ",")
+		case d.Count > 0:
+			c.Labels[cluster.LabelGPUs] = fmt.Sprint(d.Count)
+		case d.Count < 0:
+			c.Labels[cluster.LabelGPUs] = "all"
+		}
+	}
+}
+
+// deviceText returns the shortest form of a device.
+func deviceText(d model.DeviceMapping) string {
+	text := d.Source + ":" + d.Target + ":" + cmp.Or(d.Permissions, "rwm")
+	return strings.TrimSuffix(strings.TrimSuffix(text, ":rwm"), ":"+d.Source)
+}

@@ -1,0 +1,82 @@
+package dockercli
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
+)
+
+// deployStep creates or updates one service.
+type deployStep struct {
+	spec swarm.ServiceSpec
+	// after has the conditions to wait for.
+	after []compose.Dependency
+	// releasesPorts is set if spec is the deployed one without ports that another service takes.
+	releasesPorts bool
+}
+
+// steps returns the order of a deployment. A service that gives up a published port comes before the service that takes
+// it. If it cannot, because two services swap ports or because of depends_on, an extra step only releases the port.
+func (d *deployment) steps(waves [][]string) (steps []deployStep) {
+	specs := make(map[string]swarm.ServiceSpec)
+	held := make(map[string][]swarm.PortConfig) // by the key of a service that is not yet updated
+	holders := make(map[uint32][]string)        // by published port
+	for _, spec := range d.specs.Services {
+		key := d.key(spec.Name)
+		specs[key], held[key] = spec, cmp.Or(d.deployed[spec.Name].Spec.EndpointSpec, &swarm.EndpointSpec{}).Ports
+		for _, p := range held[key] {
+			holders[p.PublishedPort] = append(holders[p.PublishedPort], key)
+		}
+	}
+	delete(holders, 0)
+	ready := make(map[string]bool) // the services of the wave that are not yet begun
+	var add func(key string)
+	add = func(key string) {
+		if !ready[key] {
+			return
+		}
+		delete(ready, key)
+		wanted := specs[key].EndpointSpec.Ports
+		for _, p := range wanted {
+			for _, other := range holders[p.PublishedPort] {
+				if other == key || !conflicts(held[other], p) || conflicts(specs[other].EndpointSpec.Ports, p) {
+					continue // the check names a port that both services want
+				}
+				if add(other); held[other] == nil {
+					continue
+				}
+				isWanted := func(p swarm.PortConfig) bool { return conflicts(wanted, p) }
+				held[other] = slices.DeleteFunc(slices.Clone(held[other]), isWanted)
+				spec := d.deployed[specs[other].Name].Spec
+				spec.EndpointSpec = &swarm.EndpointSpec{Mode: spec.EndpointSpec.Mode, Ports: held[other]}
+				steps = append(steps, deployStep{spec: spec, releasesPorts: true})
+			}
+		}
+		delete(held, key)
+		steps = append(steps, deployStep{spec: specs[key]})
+	}
+	for _, wave := range waves {
+		first := len(steps)
+		for _, key := range wave {
+			ready[key] = true
+		}
+		for _, key := range wave {
+			add(key)
+		}
+		steps[first].after = d.dependencies(wave)
+	}
+	return steps
+}
+
+// conflicts reports whether a service with these ports keeps another from publishing p.
+func conflicts(ports []swarm.PortConfig, p swarm.PortConfig) bool {
+	const host = swarm.PortConfigPublishModeHost
+	return p.PublishedPort != 0 && slices.ContainsFunc(ports, func(q swarm.PortConfig) bool {
+		return q.PublishedPort == p.PublishedPort && (q.PublishMode != host || p.PublishMode != host) &&
+			strings.EqualFold(string(cmp.Or(q.Protocol, "tcp")), string(cmp.Or(p.Protocol, "tcp")))
+	})
+}

@@ -1,0 +1,55 @@
+package dockercli
+
+import (
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
+)
+
+// However ports move between services, no step asks for a port that another service still has.
+func TestPortsAreReleasedBeforeTheyAreTaken(t *testing.T) {
+	keys := []string{"a", "b", "c", "d"}
+	for seed := range uint64(500) {
+		random, ports := rand.New(rand.NewPCG(seed, 0)), uint32(seed%6)+1
+		deal := func() (specs []swarm.ServiceSpec) {
+			for _, key := range keys {
+				name := swarm.Annotations{Name: "s_" + key}
+				specs = append(specs, swarm.ServiceSpec{Annotations: name, EndpointSpec: &swarm.EndpointSpec{}})
+			}
+			for port := range ports {
+				e := specs[random.IntN(len(keys))].EndpointSpec
+				e.Ports = append(e.Ports, swarm.PortConfig{PublishedPort: port + 1})
+			}
+			return specs
+		}
+		now := make(map[string]swarm.Service)
+		for _, spec := range deal() {
+			now[spec.Name] = swarm.Service{Spec: spec}
+		}
+		d := deployment{name: "s", stack: &compose.Stack{}, specs: &compose.Specs{Services: deal()}, deployed: now}
+		waves := slices.Collect(slices.Chunk(keys, 1+random.IntN(len(keys))))
+		for _, step := range d.steps(waves) {
+			if step.releasesPorts && ports == 1 && len(waves) == 1 {
+				t.Fatalf("seed %d: one port needs no extra step", seed)
+			}
+			for name, other := range now {
+				for _, p := range step.spec.EndpointSpec.Ports {
+					if name != step.spec.Name && slices.Contains(other.Spec.EndpointSpec.Ports, p) {
+						t.Fatalf("seed %d: %s asks for port %d of %s", seed, step.spec.Name, p.PublishedPort, name)
+					}
+				}
+			}
+			now[step.spec.Name] = swarm.Service{Spec: step.spec}
+		}
+		for _, want := range d.specs.Services {
+			if !reflect.DeepEqual(now[want.Name].Spec, want) {
+				t.Fatalf("seed %d: %s does not end with its new ports", seed, want.Name)
+			}
+		}
+	}
+}

@@ -1,0 +1,193 @@
+package dockercli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
+)
+
+// createNetworks creates the networks that the stack does not have yet.
+func (d *deployment) createNetworks(ctx context.Context) error {
+	cl := d.rc.Client()
+	list, err := cl.NetworkList(ctx, network.ListOptions{Filters: filterOf("label", compose.LabelStack+"="+d.name)})
+	if err != nil {
+		return fmt.Errorf("list the networks of stack %s: %w", d.name, err)
+	}
+	existing, created := make(map[string]network.Summary), make(map[string]bool)
+	for _, n := range list {
+		existing[n.Name] = n
+	}
+	for _, n := range d.specs.Networks {
+		if old, ok := existing[n.Name]; ok {
+			d.noteUnchangedNetwork(n, old)
+		} else if !created[n.Name] {
+			created[n.Name] = true
+			fmt.Fprintln(d.rc.Out(), "Creating network", n.Name)
+			if _, err := cl.NetworkCreate(ctx, n.Name, n.CreateOptions); err != nil {
+				return fmt.Errorf("failed to create network %s: %w", n.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// noteUnchangedNetwork says so if the files ask for IPv6 or encryption on a network that exists without it.
+func (d *deployment) noteUnchangedNetwork(n network.CreateRequest, old network.Summary) {
+	note := func(setting string) {
+		key := d.stack.KeyOf(d.name, "networks", n.Name)
+		fmt.Fprintf(d.rc.Err(), "%s: networks.%s.%s: ignored: network %s exists without it and cannot be changed; "+
+			"give the network a new name, or remove the stack first\n",
+			d.stack.Position("networks", key, setting), key, setting, n.Name)
+	}
+	if n.EnableIPv6 != nil && *n.EnableIPv6 && !old.EnableIPv6 {
+		note("enable_ipv6")
+	}
+	_, wants := n.Options["encrypted"]
+	if _, has := old.Options["encrypted"]; wants && !has {
+		note("driver_opts.encrypted")
+	}
+}
+
+// findContent returns the id and version of the secret or config with a name.
+func (d *deployment) findContent(ctx context.Context, kind, name string) (id string, v swarm.Version, err error) {
+	var found string
+	if kind == "secret" {
+		var s swarm.Secret
+		s, _, err = d.rc.Client().SecretInspectWithRaw(ctx, name)
+		id, v, found = s.ID, s.Version, s.Spec.Name
+	} else {
+		var c swarm.Config
+		c, _, err = d.rc.Client().ConfigInspectWithRaw(ctx, name)
+		id, v, found = c.ID, c.Version, c.Spec.Name
+	}
+	if err == nil && !strings.EqualFold(found, name) { // a name such as "db" may begin the id of another object
+		err = errdefs.ErrNotFound
+	}
+	return id, v, err
+}
+
+func (d *deployment) writeSecrets(ctx context.Context) error {
+	for _, spec := range d.specs.Secrets {
+		if err := writeContent(ctx, d, "secret", spec.Name, spec, d.rc.Client().SecretCreate,
+			d.rc.Client().SecretUpdate); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *deployment) writeConfigs(ctx context.Context) error {
+	for _, spec := range d.specs.Configs {
+		if err := writeContent(ctx, d, "config", spec.Name, spec, d.rc.Client().ConfigCreate,
+			d.rc.Client().ConfigUpdate); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeContent creates a secret or config, or updates its labels.
+func writeContent[Spec any, Response ~struct{ ID string }](
+	ctx context.Context, d *deployment, kind, name string, spec Spec,
+	create func(context.Context, Spec) (Response, error),
+	update func(context.Context, string, swarm.Version, Spec) error,
+) error {
+	id, version, err := d.findContent(ctx, kind, name)
+	switch {
+	case errdefs.IsNotFound(err):
+		fmt.Fprintln(d.rc.Out(), "Creating", kind, name)
+		created, err := create(ctx, spec)
+		if err != nil {
+			return fmt.Errorf("failed to create %s %s: %w", kind, name, err)
+		}
+		id = struct{ ID string }(created).ID
+	case err != nil:
+		return fmt.Errorf("look up %s %s: %w", kind, name, err)
+	default:
+		if err := update(ctx, id, version, spec); err != nil {
+			return fmt.Errorf("failed to update %s %s: %w", kind, name, err)
+		}
+	}
+	d.ids[[2]string{kind, name}] = id
+	return nil
+}
+
+// writeService creates or updates a service.
+func (d *deployment) writeService(ctx context.Context, step deployStep) (err error) {
+	spec, c := step.spec, step.spec.TaskTemplate.ContainerSpec
+	old, exists := d.deployed[spec.Name]
+	if step.releasesPorts {
+		fmt.Fprintf(d.rc.Out(), "Releasing ports of service %s for another service\n", spec.Name)
+		return d.updateService(ctx, old.ID, spec, swarm.ServiceUpdateOptions{})
+	}
+	d.setIDs(c)
+	var auth string
+	if d.sendAuth {
+		if auth, err = command.RetrieveAuthTokenFromImage(d.rc.ConfigFile(), c.Image); err != nil {
+			return fmt.Errorf("read the credentials for image %s: %w", c.Image, err)
+		}
+	}
+	resolve := d.resolveImage != "never"
+	if !exists {
+		fmt.Fprintln(d.rc.Out(), "Creating service", spec.Name)
+		opts := swarm.ServiceCreateOptions{EncodedRegistryAuth: auth, QueryRegistry: resolve}
+		created, err := d.rc.Client().ServiceCreate(ctx, spec, opts)
+		if err != nil {
+			return fmt.Errorf("failed to create service %s: %w", spec.Name, err)
+		}
+		d.services[d.key(spec.Name)] = created.ID
+		return nil
+	}
+	fmt.Fprintf(d.rc.Out(), "Updating service %s (id: %s)\n", spec.Name, old.ID)
+	if d.resolveImage != "always" && c.Image == old.Spec.Labels[compose.LabelImage] {
+		c.Image, resolve = old.Spec.TaskTemplate.ContainerSpec.Image, false // with its digest
+	}
+	keepSpelling(&spec, old.Spec)
+	d.services[d.key(spec.Name)] = old.ID
+	opts := swarm.ServiceUpdateOptions{EncodedRegistryAuth: auth, QueryRegistry: resolve}
+	return d.updateService(ctx, old.ID, spec, opts)
+}
+
+// setIDs replaces the names that stand in for the ids of secrets and configs.
+func (d *deployment) setIDs(c *swarm.ContainerSpec) {
+	for _, ref := range c.Secrets {
+		ref.SecretID = d.ids[[2]string{"secret", ref.SecretName}]
+	}
+	for _, ref := range c.Configs {
+		if ref.ConfigID = d.ids[[2]string{"config", ref.ConfigName}]; ref.Runtime != nil {
+			c.Privileges.CredentialSpec.Config = ref.ConfigID
+		}
+	}
+}
+
+// updateService replaces the specification of a service. It tries again if the cluster has changed the service in
+// between, as it does after a step that has released ports.
+func (d *deployment) updateService(
+	ctx context.Context, id string, spec swarm.ServiceSpec, opts swarm.ServiceUpdateOptions,
+) error {
+	const maxAttempts = 10
+	for attempt := 1; ; attempt++ {
+		current, _, err := d.rc.Client().ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
+		if err != nil {
+			return fmt.Errorf("look up service %s: %w", spec.Name, err)
+		}
+		spec.TaskTemplate.ForceUpdate = current.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
+		answer, err := d.rc.Client().ServiceUpdate(ctx, id, current.Version, spec, opts)
+		if err == nil {
+			for _, warning := range answer.Warnings {
+				fmt.Fprintln(d.rc.Err(), warning)
+			}
+			return nil
+		}
+		if attempt == maxAttempts || !strings.Contains(err.Error(), "update out of sequence") {
+			return fmt.Errorf("failed to update service %s: %w", spec.Name, err)
+		}
+	}
+}
