@@ -69,7 +69,7 @@ var Keys = []Key{
 	newKey("services.*.entrypoint", Honoured, ""),
 	newKey("services.*.environment", Honoured, "variables without a value come from the command's environment"),
 	newKey("services.*.env_file", Honoured, "also as objects with `path`, `required` and `format: raw`"),
-	newKey("services.*.label_file", Added, "labels from files of the same form as `env_file`"),
+	newKey("services.*.label_file", Added, "labels from files of the same form as `env_file`; they may be missing"),
 	newKey("services.*.labels", Honoured, "labels of the containers"),
 	newKey("services.*.hostname", Honoured, ""),
 	newKey("services.*.extra_hosts", Honoured, "as a map, or as a list of `HOST:IP` or `HOST=IP`"),
@@ -189,8 +189,8 @@ var Keys = []Key{
 
 	newKey("networks.*", Honoured, "`name`, `driver` (`bridge` is read as `overlay`), `internal`, `attachable`, "+
 		"`labels`, `external`, `driver_opts` (also `encrypted`), `ipam` with driver and IPv4 and IPv6 subnets"),
-	newKey("networks.*.enable_ipv4", Added, "as `network create --ipv4` and `--ipv6`"),
-	newKey("networks.*.enable_ipv6", Added, "as `network create --ipv4` and `--ipv6`"),
+	newKey("networks.*.enable_ipv4", Ignored, "networks of the cluster always have IPv4"),
+	newKey("networks.*.enable_ipv6", Added, "as `network create --ipv6`; an IPv6 subnet implies it"),
 	newKey("networks.*.ipam.options", Ignored, automaticAddresses),
 	newKey("networks.*.ipam.config.[].gateway", Ignored, "the gateway is the first address of the subnet"),
 	newKey("networks.*.ipam.config.[].ip_range", Ignored, automaticAddresses),

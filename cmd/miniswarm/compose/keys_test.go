@@ -65,7 +65,7 @@ func keysTable() string {
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(keys[r], " "), r.support, r.explanation)
 	}
 	b.WriteByte('\n')
-	return b.String()
+	return strings.ReplaceAll(b.String(), string(Honoured), "honored")
 }
 
 // A key that a new version of compose-go brings must not be dropped without a word.

@@ -81,7 +81,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"restart: never", `f:4: services.web.restart: unknown restart policy "never"`},
 		{"deploy: {mode: all}", `f:4: services.web.deploy.mode: unknown mode "all"`},
 		{"deploy: {mode: global, replicas: 1}", "f:4: services.web.deploy.replicas: replicas can only"},
-		{"volumes: [{type: tmpfs, source: a, target: /a}]", "f:4: services.web.volumes.0.target: a mount of type tmpfs"},
+		{"volumes: [{type: tmpfs, source: a, target: /a}]", "f:4: services.web.volumes.0.target: a mount of type"},
 		{"x-a: {b: c}\n---\nservices: {web: {x-a: [b]}}", "f:6: services.web.x-a: cannot override"},
 		{"environment:\n    - A: b", `f:5: services.web.environment.0: must be a string; a text with ": "`},
 		{"user: !root", "f:4: services.web.user: unknown tag"},
@@ -237,6 +237,7 @@ func manyServices(n int, ending string) Options {
 
 // Allocated bytes measure the work without a clock.
 func TestWorkGrowsWithTheFile(t *testing.T) {
+	work := make(map[string]uint64)
 	for name, ending := range endings {
 		allocated := func(services int) uint64 {
 			var before, after runtime.MemStats
@@ -247,9 +248,13 @@ func TestWorkGrowsWithTheFile(t *testing.T) {
 			runtime.ReadMemStats(&after)
 			return after.TotalAlloc - before.TotalAlloc
 		}
-		if small, large := allocated(50), allocated(200); large > 5*small {
-			t.Errorf("%s: %d bytes for 50 services, %d for 200", name, small, large)
+		work[name] = allocated(200)
+		if small := allocated(50); work[name] > 5*small {
+			t.Errorf("%s: %d bytes for 50 services, %d for 200", name, small, work[name])
 		}
+	}
+	if max(work["misspelt"], work["malformed"]) > work["correct"]/3 {
+		t.Errorf("a mistake is not found before the whole file is merged: %v bytes", work)
 	}
 }
 

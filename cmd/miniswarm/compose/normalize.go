@@ -89,7 +89,7 @@ func (s *Stack) normalizeObject(section, key string, raw map[string]any) error {
 		if o.External {
 			*o = model.NetworkConfig{Name: externalName(o.Name), External: true}
 		}
-		o.Extensions = extensions(raw, "enable_ipv4", "enable_ipv6")
+		o.Extensions = extensions(raw, "enable_ipv6")
 		s.normalizeNetwork(key, o)
 		s.networks[key] = *o
 	case *model.VolumeConfig:
@@ -115,9 +115,9 @@ func (s *Stack) normalizeNetwork(key string, n *model.NetworkConfig) {
 			"bridge is read as overlay, because the services may run on several nodes")
 	}
 	n.Ipam.Config = slices.DeleteFunc(n.Ipam.Config, func(pool *model.IPAMPool) bool {
-		isOff := strings.Contains(pool.Subnet, ":") && !orZero(n.EnableIPv6)
+		isOff := strings.Contains(pool.Subnet, ":") && n.EnableIPv6 != nil && !*n.EnableIPv6
 		if isOff {
-			s.note(s.findWord(pool.Subnet, "networks", key, "ipam"), "ignored: an IPv6 subnet needs enable_ipv6: true")
+			s.note(s.findWord(pool.Subnet, "networks", key, "ipam"), "ignored: enable_ipv6 is false")
 		}
 		return isOff
 	})

@@ -72,7 +72,7 @@ func (s *Stack) Specs(name string) (*Specs, error) {
 func networkSpec(stack, name string, n model.NetworkConfig) network.CreateRequest {
 	o := network.CreateOptions{
 		Driver: cmp.Or(n.Driver, "overlay"), Options: n.DriverOpts, Labels: stackLabels(stack, n.Labels),
-		Internal: n.Internal, Attachable: n.Attachable, EnableIPv4: n.EnableIPv4, EnableIPv6: n.EnableIPv6,
+		Internal: n.Internal, Attachable: n.Attachable, EnableIPv6: n.EnableIPv6,
 	}
 	if n.Ipam.Driver != "" || len(n.Ipam.Config) > 0 {
 		subnet := func(p *model.IPAMPool) network.IPAMConfig { return network.IPAMConfig{Subnet: p.Subnet} }

@@ -237,8 +237,8 @@ func (s *Stack) escapeDeployed(text string, lines []place) (_ string, escaped ma
 	all, escaped := strings.Split(text, "\n"), make(map[int]bool)
 	for _, p := range lines {
 		variable := p.path + "=" + p.raw
-		forCompose := composeLine.MatchString(variable) || strings.Contains(p.raw, "${") || strings.Contains(p.raw, " #")
-		if !forCompose && plainVariable.MatchString(p.raw) && s.opts.IsDeployed(s.Name, variable) {
+		isClear := composeLine.MatchString(variable) || strings.Contains(p.raw, "${") || strings.Contains(p.raw, " #")
+		if !isClear && plainVariable.MatchString(p.raw) && s.opts.IsDeployed(s.Name, variable) {
 			all[p.line-1], escaped[p.line] = strings.ReplaceAll(variable, "$", "$$"), true
 			s.note(p, "$ is kept, because the stack runs with this value; "+
 				"put it in single quotes to keep it in new stacks too, or in double quotes to replace $$ and $NAME")

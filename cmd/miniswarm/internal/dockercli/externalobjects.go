@@ -53,7 +53,8 @@ func (d *deployment) checkExternal(ctx context.Context) error {
 func (d *deployment) findExternal(ctx context.Context, kind, name string) (err error) {
 	if kind == "network" {
 		var n network.Inspect
-		if n, err = d.rc.Client().NetworkInspect(ctx, name, network.InspectOptions{}); err == nil && n.Scope != "swarm" {
+		n, err = d.rc.Client().NetworkInspect(ctx, name, network.InspectOptions{})
+		if err == nil && n.Scope != "swarm" {
 			return fmt.Errorf("the external network %s exists on one node only; "+
 				"services need a network of the cluster, made with 'miniswarm network create -d overlay'", name)
 		}

@@ -20,8 +20,9 @@ import (
 func stackDeploy(rc *recordingCLI) *cobra.Command {
 	d := &deployment{rc: rc, services: make(map[string]string), ids: make(map[[2]string]string)}
 	cmd := &cobra.Command{
-		Use: "deploy [OPTIONS] [STACK]", Aliases: []string{"up"}, Short: "Deploy a new stack or update an existing stack",
-		Args: cli.RequiresMaxArgs(1), ValidArgsFunction: completeWith(rc, stackNames),
+		Use: "deploy [OPTIONS] [STACK]", Aliases: []string{"up"},
+		Short: "Deploy a new stack or update an existing stack",
+		Args:  cli.RequiresMaxArgs(1), ValidArgsFunction: completeWith(rc, stackNames),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := d.load(cmd); err != nil {
 				return err
@@ -103,10 +104,8 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 		return err
 	}
 	if d.detach && len(d.stack.Depends) > 0 && !dry {
-		fmt.Fprintln(
-			d.rc.Err(),
-			"Because of --detach, the services are created in the order of depends_on, without waiting for its conditions.",
-		)
+		fmt.Fprintln(d.rc.Err(), "Because of --detach, the services are created in the order of depends_on, "+
+			"without waiting for its conditions.")
 	}
 	for _, do := range []func(context.Context) error{d.prune, d.createNetworks, d.writeSecrets, d.writeConfigs} {
 		if err := do(ctx); err != nil {

@@ -49,8 +49,11 @@ func (d *deployment) noteUnchangedNetwork(n network.CreateRequest, old network.S
 	if n.EnableIPv6 != nil && *n.EnableIPv6 && !old.EnableIPv6 {
 		note("enable_ipv6")
 	}
-	_, wants := n.Options["encrypted"]
-	if _, has := old.Options["encrypted"]; wants && !has {
+	encrypts := func(options map[string]string) bool {
+		value, ok := options["encrypted"]
+		return ok && value != "false"
+	}
+	if encrypts(n.Options) && !encrypts(old.Options) {
 		note("driver_opts.encrypted")
 	}
 }
