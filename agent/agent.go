@@ -264,7 +264,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	stored, err := db.Read()
 	if err != nil {
-		a.log.Error("local task records are partly unreadable", "err", err)
+		a.log.Error("skipping unreadable local task records", "err", err)
 	}
 
 	g, ctx := errgroup.WithContext(ctx)

@@ -62,7 +62,8 @@ func (e *AttachError) StatusCode() int { return e.Status }
 // that address. A refusal is an [*AttachError].
 func (a *Agent) Attach(ctx context.Context, req protocol.AttachRequest) (*Attached, error) {
 	if a.cfg.Mesh == nil {
-		const text = "this node has no data plane, so its containers cannot use the cluster's networks"
+		const text = "this node has no data plane, so its containers cannot use the cluster's networks; " +
+			"'miniswarm doctor' says why"
 		return nil, &AttachError{http.StatusNotImplemented, text}
 	}
 	ctx, cancel := context.WithTimeout(ctx, attachLimit)
@@ -122,7 +123,8 @@ func (a *Agent) attach(ctx context.Context, req protocol.AttachRequest) (*Attach
 }
 
 // errAttachmentRemoved means that the managers removed the attachment before it could be used.
-var errAttachmentRemoved = errors.New("the managers released the container's address before the network was ready")
+var errAttachmentRemoved = errors.New("the managers released the container's address before the network was ready; " +
+	"try again")
 
 // errNetworkNotMade means that the managers accepted the attachment, but this node's engine could not make the network.
 var errNetworkNotMade = errors.New("this node could not create the network")

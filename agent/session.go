@@ -180,7 +180,8 @@ func (s *session) greet() (*protocol.Welcome, error) {
 	case m.Refused != nil:
 		return nil, &refusedError{m.Refused.Reason}
 	case m.Welcome == nil:
-		return nil, errors.New("the leader did not begin the session with a welcome message")
+		return nil, errors.New("the leader neither accepted nor refused the session; " +
+			"it may run another version of miniswarm")
 	}
 	s.setHeard(false)
 	if err := s.a.checkEpoch(s.leader, m.Welcome.Epoch); err != nil {
@@ -342,7 +343,7 @@ func (s *session) handleAssignments(as *protocol.Assignments) error {
 	}
 	if slices.Contains(as.Tasks, nil) || slices.Contains(as.Networks, nil) ||
 		slices.Contains(as.Secrets, nil) || slices.Contains(as.Configs, nil) {
-		return fmt.Errorf("the leader's task update number %d is invalid: it has null entries", as.Seq)
+		return fmt.Errorf("the leader's task update number %d is invalid: it has empty entries", as.Seq)
 	}
 	s.assignmentsSeq = as.Seq
 	s.a.worker.apply(as)

@@ -28,7 +28,8 @@ func hostGroup(dir, host string) string { return filepath.Join(labGroup(dir), ho
 
 // removeCgroups removes a group whose processes have ended and all groups in it.
 func removeCgroups(ctx context.Context, group string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, cgroupTimeout, fmt.Errorf("still there after %s", cgroupTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, cgroupTimeout, fmt.Errorf("its processes have not ended after %s",
+		cgroupTimeout))
 	defer cancel()
 	hierarchies := []string{cgroupRoot}
 	entries, err := os.ReadDir(cgroupRoot)

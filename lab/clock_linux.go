@@ -68,7 +68,7 @@ func shiftClock(ctx context.Context, p process, ahead time.Duration, running boo
 	at := size - 64
 	jump := binary.LittleEndian.AppendUint32([]byte{0xe9}, uint32(int32(at-entry-jumpSize)))
 	if !bytes.Equal(image[entry:entry+jumpSize], jump) && len(bytes.Trim(image[at:], "\x00")) > 0 {
-		return errors.New("the kernel's vDSO has no free space for another clock")
+		return errors.New("the lab cannot change clocks on this kernel: its vDSO has no free space")
 	}
 	if running {
 		resume, err := stopThreads(ctx, p, start+int64(entry))
@@ -117,7 +117,7 @@ func clockEntry(image []byte) (int, error) {
 	}
 	i := slices.IndexFunc(symbols, func(s elf.Symbol) bool { return s.Name == clockSymbol })
 	if i < 0 || symbols[i].Size < jumpSize || symbols[i].Value+symbols[i].Size > uint64(len(image)) {
-		return 0, fmt.Errorf("the kernel's vDSO has no %s", clockSymbol)
+		return 0, fmt.Errorf("the lab cannot change clocks on this kernel: its vDSO has no %s", clockSymbol)
 	}
 	return int(symbols[i].Value), nil
 }

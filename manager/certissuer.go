@@ -42,7 +42,7 @@ func (i *certIssuer) Issue(
 	self, leaderID, leaderAddr := i.m.Leader()
 	if !self {
 		if leaderAddr == "" {
-			return identity.IssueResponse{}, unavailable("the swarm has no leader at present; try again")
+			return identity.IssueResponse{}, unavailable("the cluster has no leader at present; try again")
 		}
 		return i.m.client.ForwardIssue(ctx, leaderAddr, leaderID, i.m.cfg.Credentials, req, peer, addr)
 	}
@@ -52,7 +52,7 @@ func (i *certIssuer) Issue(
 	}
 	c := snap.Cluster()
 	if c == nil {
-		return identity.IssueResponse{}, unavailable("the swarm is being created; try again")
+		return identity.IssueResponse{}, unavailable("the cluster is being created; try again")
 	}
 	grant, err := identity.Authorise(c.JoinTokens, req, peer)
 	if err != nil {
@@ -174,7 +174,7 @@ func (m *Manager) RenewAlone(csrPEM []byte) (identity.IssueResponse, error) {
 	}
 	isSelf := func(mem protocol.Member) bool { return mem.NodeID == m.cfg.NodeID }
 	if !slices.ContainsFunc(m.cfg.Store.Members(), isSelf) {
-		return refuse("this machine is not a member of the raft group")
+		return refuse("this machine is not one of the cluster's managers (raft group)")
 	}
 	cert, err := m.authority.SignOwn(c, csrPEM, own)
 	if err != nil {

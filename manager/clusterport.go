@@ -124,7 +124,7 @@ func (m *Manager) redirect(w http.ResponseWriter) {
 	_, _, addr := m.Leader()
 	w.Header().Set(protocol.HeaderLeader, addr)
 	if addr == "" {
-		writeError(w, http.StatusServiceUnavailable, "the swarm has no leader at present")
+		writeError(w, http.StatusServiceUnavailable, "the cluster has no leader at present")
 		return
 	}
 	writeError(w, http.StatusMisdirectedRequest, "this manager is not the leader; the leader is at "+addr)

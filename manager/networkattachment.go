@@ -97,7 +97,8 @@ func (m *Manager) attach(ctx context.Context, nodeID string, req protocol.Attach
 			}
 			continue
 		case t == nil:
-			return refuseAttach(http.StatusConflict, "Aborted", "the attachment was removed while it was being created")
+			return refuseAttach(http.StatusConflict, "Aborted",
+				"the container's address on the network was released before it could be used; try again")
 		case !cluster.Before(t.Status.State, swarm.TaskStateAssigned):
 			m.cfg.Logger.Info("container attached to network", "task", t.ID, "node", nodeID, "network", req.Network)
 			return nil
@@ -152,7 +153,7 @@ func (m *Manager) removeAttachment(ctx context.Context, id string) error {
 func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachRequest) (*cluster.Txn, error) {
 	if !attachmentID.MatchString(req.ID) {
 		return nil, refuseAttach(http.StatusBadRequest, "InvalidArgument",
-			"attachment id %q is not one of %d characters of 0-9a-z", req.ID, cluster.IDLength)
+			"attachment id %q must have %d characters, each 0-9 or a-z", req.ID, cluster.IDLength)
 	}
 	if _, err := netip.ParseAddr(req.Address); req.Address != "" && err != nil {
 		return nil, refuseAttach(http.StatusBadRequest, "InvalidArgument", "invalid address %q", req.Address)

@@ -84,7 +84,7 @@ func TestAttach(t *testing.T) {
 			rpc(403, "PermissionDenied", "network back not manually attachable")},
 		{worker, protocol.AttachRequest{ID: id(), Network: "nosuch"}, rpc(404, "NotFound", "network nosuch not found")},
 		{worker, protocol.AttachRequest{ID: "web", Network: "front"},
-			rpc(400, "InvalidArgument", `attachment id \"web\" is not one of 25 characters of 0-9a-z`)},
+			rpc(400, "InvalidArgument", `attachment id \"web\" must have 25 characters, each 0-9 or a-z`)},
 		{worker, protocol.AttachRequest{ID: id(), Network: "front", Address: "x"},
 			rpc(400, "InvalidArgument", `invalid address \"x\"`)},
 		{worker, protocol.AttachRequest{ID: id(), Network: "front", Address: "10.9.0.5"},

@@ -64,7 +64,8 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 	}
 	switch n := snap.Node(nodeID); {
 	case n == nil:
-		return refuse(http.StatusNotFound, "the node is not part of this swarm")
+		return refuse(http.StatusNotFound, "the node is not part of this swarm; "+
+			"run 'miniswarm leave --force' on it, then join again")
 	case n.Spec.Role != swarm.NodeRoleManager:
 		return refuse(http.StatusForbidden, "the node is a worker; promote it first")
 	}

@@ -59,7 +59,7 @@ func (n *Node) Attach(ctx context.Context, req protocol.AttachRequest) (*enginea
 	m := n.current()
 	switch {
 	case m == nil && n.inCluster():
-		return nil, httperr.Unavailable("this node is restarting its part in the cluster: try again in a moment")
+		return nil, httperr.Unavailable("this node is reconnecting to its cluster: try again in a moment")
 	case m == nil:
 		return nil, httperr.Unavailable(httperr.NeverInSwarm)
 	case m.locked:

@@ -216,7 +216,7 @@ func (n *Node) resumeLocked() {
 	}
 	switch {
 	case err != nil:
-		n.setFailed("resume cluster membership failed", err)
+		n.setFailed("cannot return to the cluster", err)
 	case n.current() == nil: // only an interrupted recovery was on disk
 		n.setState(swarm.LocalNodeStateInactive, nil)
 	}
@@ -299,7 +299,7 @@ func (n *Node) launch(m *membership, local swarm.LocalNodeState) {
 		}
 		m.setErr(err)
 		if err != nil && ctx.Err() == nil {
-			n.setFailed("cluster membership failed", err)
+			n.setFailed("node stopped working in its cluster", err)
 		}
 	}()
 }
@@ -311,7 +311,7 @@ func (n *Node) cleanUpRemoved(ctx context.Context, m *membership, err error) err
 	n.cfg.Logger.Error("node was removed from cluster", "err", err)
 	n.setState(swarm.LocalNodeStateError, err)
 	if cleanErr := m.cleanUp(ctx); cleanErr != nil && ctx.Err() == nil {
-		n.cfg.Logger.Error("remove leftover containers or networks failed", "err", cleanErr)
+		n.cfg.Logger.Error("removing leftover containers or networks failed", "err", cleanErr)
 		n.setState(swarm.LocalNodeStateError, errors.Join(err, cleanErr))
 	}
 	return err
@@ -360,7 +360,7 @@ func (n *Node) endMembership(cause error) {
 func (n *Node) closeMembership(m *membership) {
 	<-m.done
 	if err := m.close(); err != nil {
-		n.cfg.Logger.Warn("close network and engine connections failed", "err", err)
+		n.cfg.Logger.Warn("closing network and engine connections failed", "err", err)
 	}
 	n.mu.Lock()
 	n.membership = nil

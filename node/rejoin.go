@@ -26,7 +26,8 @@ var (
 	// errRejoining ends the membership of a manager whose cluster was recovered on another machine.
 	errRejoining = errors.New("the cluster was recovered on another machine")
 	// errMembershipEnded answers a request during which this node's membership has ended.
-	errMembershipEnded = errors.New("this node stopped taking part in the cluster during the request")
+	errMembershipEnded = errors.New("this node stopped taking part in the cluster during the request; " +
+		"'miniswarm info' shows its state")
 )
 
 // Rejoin implements engineapi.Local. It tells this node an address of its cluster's managers that the node could not

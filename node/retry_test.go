@@ -52,7 +52,7 @@ func TestClockThatIsBehindIsLoggedOnce(t *testing.T) {
 	waitFor(t, "another attempt", func() bool { return n.Info().Error != first })
 	behind.Store(0)
 	awaitState(t, n, swarm.LocalNodeStateActive)
-	if count := logged(n, "resume cluster membership failed"); count != 1 {
+	if count := logged(n, "cannot return to the cluster"); count != 1 {
 		t.Errorf("logged %d times", count)
 	}
 }

@@ -67,7 +67,8 @@ func (x *pass) stopReplaced(sl *slot) {
 			// The reason for the replacement is gone, or the order has changed to stop-first. A task that is to run
 			// cannot be held back again, so the update creates another one.
 			sl.tasks[slices.Index(sl.tasks, next)] = x.shutdown(next)
-			x.recordFor(Update, sl.service, next.ID, "found no node beside the task it was to replace")
+			x.recordFor(Update, sl.service, next.ID,
+				"no node had room for it while the task it was to replace still ran")
 			return
 		}
 	}

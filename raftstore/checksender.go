@@ -40,7 +40,8 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 		return refuse(http.StatusForbidden, reason)
 	}
 	if to != s.self {
-		return refuse(http.StatusMisdirectedRequest, fmt.Sprintf("this manager is raft member %x, not %x", s.self, to))
+		return refuse(http.StatusMisdirectedRequest, fmt.Sprintf("this manager is raft member %x, not %x: "+
+			"the manager that was called no longer has this address, or has joined anew", s.self, to))
 	}
 	return protocol.Member{RaftID: from, NodeID: node, Addr: r.Header.Get(transport.HeaderAddr)}, true
 }
@@ -74,7 +75,8 @@ func certifiedSince(r *http.Request) time.Time {
 func (s *Store) staleSenderReason(from uint64, node string, since time.Time) string {
 	if m, ok := s.view.membership().member(from); ok {
 		if m.NodeID != node {
-			return fmt.Sprintf("member %x does not belong to node %s", from, node)
+			return fmt.Sprintf("raft member %x does not belong to node %s: the node may use another manager's data; "+
+				"on that node, leave the cluster and join again", from, node)
 		}
 		return ""
 	}
@@ -108,7 +110,8 @@ func (s *Store) compareEpoch(header string) (status int, reason string) {
 	epoch, err := strconv.ParseUint(header, 16, 64)
 	switch {
 	case err != nil:
-		return http.StatusBadRequest, "the header " + transport.HeaderEpoch + " is not an epoch"
+		return http.StatusBadRequest, "the header " + transport.HeaderEpoch + " must be a number: " +
+			"the time of the cluster's last recovery"
 	case epoch < own:
 		return http.StatusGone, fmt.Sprintf("the cluster was recovered without this manager at %s",
 			cluster.EpochTime(own).Format(time.RFC3339))

@@ -50,7 +50,7 @@ func (s *Store) AddMember(ctx context.Context, m protocol.Member) (protocol.Memb
 	check := func(l *loop) error {
 		for _, o := range l.s.view.membership().members {
 			if o.NodeID == m.NodeID || o.RaftID == m.RaftID {
-				return fmt.Errorf("node %s is being added already", m.NodeID)
+				return fmt.Errorf("node %s is being added already as a manager; wait for that to finish", m.NodeID)
 			}
 		}
 		return nil

@@ -154,13 +154,19 @@ func (s *Store) createDir(sealer *disk.Sealer) error {
 
 func (s *Store) load(d *disk.Dir, l *disk.Log) error {
 	if s.cfg.RaftID != 0 && s.cfg.RaftID != d.ID.RaftID {
-		return fmt.Errorf("%s belongs to member %x, not to %x", s.cfg.Dir, d.ID.RaftID, s.cfg.RaftID)
+		return fmt.Errorf("the data in %s belongs to member %x, not to %x: "+
+			"it is left from an earlier time as a manager; run 'miniswarm leave --force' here, "+
+			"which deletes this data, and join again", s.cfg.Dir, d.ID.RaftID, s.cfg.RaftID)
 	}
 	if s.cfg.NodeID != d.ID.NodeID {
-		return fmt.Errorf("%s belongs to node %s, not to %s", s.cfg.Dir, d.ID.NodeID, s.cfg.NodeID)
+		return fmt.Errorf("the data in %s belongs to node %s, not to %s: give each daemon its own --state-dir, "+
+			"or run 'miniswarm leave --force' here, which deletes this data, and join again", s.cfg.Dir,
+			d.ID.NodeID, s.cfg.NodeID)
 	}
 	if s.cfg.ClusterID != "" && d.ID.ClusterID != "" && s.cfg.ClusterID != d.ID.ClusterID {
-		return fmt.Errorf("%s belongs to cluster %s, not to %s", s.cfg.Dir, d.ID.ClusterID, s.cfg.ClusterID)
+		return fmt.Errorf("the data in %s belongs to cluster %s, not to %s: "+
+			"check --state-dir, or run 'miniswarm leave --force' here, which deletes this data, and join again",
+			s.cfg.Dir, d.ID.ClusterID, s.cfg.ClusterID)
 	}
 	s.disk, s.self = d, d.ID.RaftID
 	d.OnSync = s.cfg.Timings.Sync

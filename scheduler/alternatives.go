@@ -178,11 +178,11 @@ func (d *requirements) addResources(c *trial, nd *node) {
 	has := &c.node.Description.Resources
 	if short := nd.usedCPU + d.cpu - nd.cpu; short > 0 {
 		has.NanoCPUs += short
-		c.assume(float64(short)/float64(max(d.cpu, short)), "%s had %s CPU more free", nd.name(), cpus(short))
+		c.assume(float64(short)/float64(max(d.cpu, short)), "%s had another %s CPU free", nd.name(), cpus(short))
 	}
 	if short := nd.usedMem + d.mem - nd.mem; short > 0 {
 		has.MemoryBytes += short
-		c.assume(float64(short)/float64(max(d.mem, short)), "%s had %s more free", nd.name(), size(short))
+		c.assume(float64(short)/float64(max(d.mem, short)), "%s had another %s free", nd.name(), size(short))
 	}
 	for _, q := range d.generic {
 		g := nd.generic[q.kind]
@@ -192,7 +192,7 @@ func (d *requirements) addResources(c *trial, nd *node) {
 				more.DiscreteResourceSpec.Value = q.n
 			}
 			has.GenericResources = append([]swarm.GenericResource{more}, has.GenericResources...)
-			c.assume(1, "%s had %d %s more free", nd.name(), short, q.kind)
+			c.assume(1, "%s had another %d %s free", nd.name(), short, q.kind)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
 		parts = append(parts, fmt.Sprintf("needs %d %s, %d of %d free", q.n, q.kind, left, g.total()))
 	}
 	if d.bad {
-		parts = append(parts, "generic resources can only be reserved by number")
+		parts = append(parts, "generic resources can only be reserved by number, such as gpu=2")
 	}
 	return FilterResource, passed, strings.Join(parts, "; ")
 }

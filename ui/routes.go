@@ -102,7 +102,7 @@ func (s *Server) withMoment(answer func(*http.Request, *moment) (any, error)) en
 		}
 		m := src.at(number)
 		if m == nil {
-			return nil, errors.New("the cluster has not answered yet")
+			return nil, errors.New("the cluster has not answered yet; the page keeps trying")
 		}
 		return answer(r, m)
 	})

@@ -140,7 +140,7 @@ func readPEM(path string) (string, error) {
 		return "", err
 	}
 	if block, _ := pem.Decode(text); block == nil {
-		return "", fmt.Errorf("%s is not a PEM file", path)
+		return "", fmt.Errorf("%s is not a PEM file: it needs a block that starts with -----BEGIN", path)
 	}
 	return string(text), nil
 }
@@ -153,7 +153,7 @@ func printRoot(ctx context.Context, e *env, cl *client.Client) error {
 	}
 	text := strings.TrimSpace(sw.TLSInfo.TrustRoot)
 	if text == "" {
-		return errors.New("the daemon returned no root certificate")
+		return errors.New("the daemon returned no root certificate; 'miniswarm doctor' checks this manager")
 	}
 	fmt.Fprintln(e.stdout, text)
 	if block, _ := pem.Decode([]byte(text)); block != nil {

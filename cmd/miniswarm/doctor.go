@@ -112,7 +112,8 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		result.Node = checkWithoutDaemon(ctx, c, doctor.Broken(
 			"daemon",
 			"Run 'systemctl restart miniswarm'. Containers keep running.",
-			"the daemon at %s accepts connections but does not answer (waited %s); only checks without it were made",
+			"the daemon at %s accepts connections but does not answer (waited %s); "+
+				"the checks that need it were skipped",
 			host, pingTimeout,
 		))
 		return result, nil
@@ -130,7 +131,7 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 			"daemon",
 			"1. Run 'miniswarm start'. "+
 				"2. If that fails, read the log: 'journalctl -u miniswarm'.",
-			"the daemon at %s is not running; only checks without it were made", host,
+			"the daemon at %s is not running; the checks that need it were skipped", host,
 		))
 		return result, nil
 	case err != nil:

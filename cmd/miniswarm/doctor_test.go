@@ -151,7 +151,7 @@ func TestDoctorWithoutADaemon(t *testing.T) {
 		t.Errorf("code %d, %q", code, errs)
 	}
 	for _, want := range []string{
-		"/none.sock is not running; only checks", "'miniswarm start'", "free of",
+		"/none.sock is not running; the checks", "'miniswarm start'", "free of",
 		"a write of 4 KiB takes", "kernel",
 		"the Docker Engine at unix://" + dir + "/engine.sock does not answer: Cannot connect to the Docker daemon",
 	} {

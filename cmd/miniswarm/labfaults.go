@@ -203,7 +203,7 @@ func labStarve(e *env) *cli.Command {
 		),
 		Action: forEachHost(e, func(c *cli.Context, l *lab.Lab, host string) (string, error) {
 			cpus := c.Float64("cpus")
-			return fmt.Sprintf("%s is limited to %v processors", host, cpus), l.Starve(c.Context, host, cpus)
+			return fmt.Sprintf("%s is limited to %v CPUs", host, cpus), l.Starve(c.Context, host, cpus)
 		}),
 	}
 }
@@ -213,7 +213,7 @@ func labMove(e *env) *cli.Command {
 		Name:        "move",
 		Usage:       "Change a host's address without telling its daemon",
 		ArgsUsage:   "HOST...",
-		Description: "As DHCP may do. A host that is off starts with the new address.",
+		Description: "This imitates DHCP. A host that is off starts with the new address.",
 		UsageText:   "miniswarm lab move vm2\nminiswarm lab move vm2 --to 10.213.0.12",
 		Flags: labFlags(
 			&cli.StringFlag{Name: "to", DefaultText: "a free one", Usage: "New address, in the lab's network"},
@@ -261,7 +261,7 @@ same daemon state.`,
 func labClock(e *env) *cli.Command {
 	return &cli.Command{
 		Name:      "clock",
-		Usage:     "Set the clock of a host's daemon wrong",
+		Usage:     "Shift the clock of a host's daemon",
 		ArgsUsage: "HOST...",
 		UsageText: "miniswarm lab clock vm2 --ahead 26h\nminiswarm lab clock vm2 --ahead=-10m",
 		Flags: labFlags(

@@ -49,7 +49,7 @@ miniswarm lb --listen :443 --from-managers`,
 			&cli.StringFlag{
 				Name:  "policy",
 				Value: lb.LeastOfTwo.String(),
-				Usage: `How to choose a node: "least-of-two" or "round-robin"`,
+				Usage: `How to choose a node: "least-of-two" (the less busy of two random nodes) or "round-robin"`,
 			},
 			&cli.UintFlag{
 				Name:        "port",

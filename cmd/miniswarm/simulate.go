@@ -72,7 +72,8 @@ func checkSimulateFlags(c *cli.Context) error {
 		switch {
 		case len(name) == 1: // the long name is set too
 		case c.IsSet("replay") && !among("replay", "why", "all", "format"):
-			return simulateUsage("--%s does not go with --replay; use --from-recording", name)
+			return simulateUsage("--%s cannot be used with --replay; to simulate changes to a recorded cluster, "+
+				"use --from-recording", name)
 		case c.Bool("from-cluster") && among("from-recording"):
 			return simulateUsage("use either --from-cluster or --from-recording")
 		case (c.Bool("from-cluster") || c.IsSet("from-recording")) && among("nodes", "subnet-size"):

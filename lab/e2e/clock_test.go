@@ -108,7 +108,7 @@ func (f *faultCluster) startsBehind(t *testing.T) {
 	f.waitNodeState(t, host, "Ready")
 	f.spreadReplicas(t)
 	t.Logf("clock set -> cluster healthy after %.1f s", time.Since(set).Seconds())
-	if log := readFile(t, f.hostNamed(t, host).DaemonLog); strings.Count(log, "resume cluster membership failed") != 1 {
+	if log := readFile(t, f.hostNamed(t, host).DaemonLog); strings.Count(log, "cannot return to the cluster") != 1 {
 		t.Error("the log does not report the failure exactly once")
 	}
 }

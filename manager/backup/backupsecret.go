@@ -98,7 +98,7 @@ func (s Secret) kdf() kdf {
 func (s Secret) derive(k kdf) ([]byte, error) {
 	switch {
 	case len(k.Salt) != saltBytes:
-		return nil, errors.New("the salt in the backup's header has the wrong length")
+		return nil, errors.New("the backup's header is damaged: its salt has the wrong length; use another backup")
 	case k.Name == kdfKey && s.key == nil:
 		return nil, fmt.Errorf("%w: use the recovery key (%s...), not a passphrase", ErrSecret, keyPrefix)
 	case k.Name == kdfPassphrase && s.passphrase == "":
@@ -107,7 +107,8 @@ func (s Secret) derive(k kdf) ([]byte, error) {
 		return hkdf.Key(sha256.New, s.key, k.Salt, "miniswarm backup", chacha20poly1305.KeySize)
 	case k.Name == kdfPassphrase:
 		if k.N < 2 || k.N > maxScryptN || k.N&(k.N-1) != 0 {
-			return nil, fmt.Errorf("the backup's header has an unsupported key-derivation cost %d", k.N)
+			return nil, fmt.Errorf("the backup's header has an unsupported key-derivation cost %d: "+
+				"the file is damaged, or from a newer version of miniswarm", k.N)
 		}
 		return scrypt.Key([]byte(s.passphrase), k.Salt, k.N, scryptR, scryptP, chacha20poly1305.KeySize)
 	}

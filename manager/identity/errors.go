@@ -64,7 +64,7 @@ func (e *ClockError) Error() string {
 		remote = fmt.Sprintf("the clock of %s says %s (%s)", e.Addr, formatTime(e.Remote), clockDifference(e.Local, e.Remote))
 	}
 	return fmt.Sprintf("clocks disagree: the certificate is valid from %s to %s, this machine's clock says %s, %s: "+
-		"set both clocks right, for example by NTP, and try again",
+		"correct both clocks, for example with NTP, and try again",
 		formatTime(e.NotBefore), formatTime(e.NotAfter), formatTime(e.Local), remote)
 }
 

@@ -187,7 +187,8 @@ func (a *Authority) signExternally(
 			return fmt.Errorf("the issued certificate is valid for too long, until %s: "+
 				"shorten \"expiry\" in CFSSL's configuration, or raise the cluster's --cert-expiry", formatTime(leaf.NotAfter))
 		case leaf.IsCA:
-			return errors.New("the issued certificate is a CA certificate instead of a node certificate")
+			return errors.New("the issued certificate is a CA certificate instead of a node certificate: " +
+				"remove \"is_ca\" from CFSSL's default profile")
 		case !bytes.Equal(leaf.RawSubjectPublicKeyInfo, csr.RawSubjectPublicKeyInfo):
 			return errors.New("the issued certificate is for another key than the one requested")
 		}
@@ -304,7 +305,7 @@ func askCFSSL(ctx context.Context, client *http.Client, target string, body []by
 	case !got.Success && len(got.Errors) > 0:
 		return nil, fmt.Errorf("the CA refused to sign: %s", got.Errors[0].Message)
 	case !got.Success:
-		return nil, errors.New("the CA refused to sign")
+		return nil, errors.New("the CA refused to sign and gave no reason; see its log")
 	}
 	chain, err := parseCertificates([]byte(got.Result.Certificate))
 	if err != nil {
@@ -326,10 +327,13 @@ func explainExternal(err error) error {
 	var alert *net.OpError
 	switch {
 	case errors.As(err, &unknownCA):
-		return fmt.Errorf("the server certificate is not signed by the root CA of the cluster's certificates: %w", err)
+		return fmt.Errorf("the CA's HTTPS certificate is not signed by the root CA that it issues node certificates "+
+			"for; give its server one that is: %w", err)
 	case errors.As(err, &alert) && alert.Op == "remote error": // crypto/tls uses this text for alerts of the peer
-		return fmt.Errorf("the CA does not accept this manager's certificate: it must accept those of the cluster's "+
-			"current root CA (printed by \"miniswarm ca\"); a new machine has no certificate yet: %w", err)
+		return fmt.Errorf("the CA does not accept this manager's certificate: "+
+			"configure it to trust clients of the cluster's "+
+			"current root CA (printed by \"miniswarm ca\"); in a recovery, a new machine has no certificate yet "+
+			"(see docs/certificates.md, External CA): %w", err)
 	}
 	return err
 }

@@ -87,7 +87,8 @@ func ParseToken(s string) (Token, error) {
 	case len(parts) == 2:
 		return Token{}, fmt.Errorf("%w: it ends after its version: root CA digest and secret are missing", ErrMalformedToken)
 	case len(parts) > 4:
-		return Token{}, fmt.Errorf("%w: it has %d parts instead of 4", ErrMalformedToken, len(parts))
+		return Token{}, fmt.Errorf("%w: it has %d parts instead of 4; copy the whole token from 'miniswarm token'",
+			ErrMalformedToken, len(parts))
 	}
 	if err := checkPart("root CA digest (third part)", parts[2], tokenDigestChars); err != nil {
 		return Token{}, err
@@ -108,7 +109,7 @@ func ParseToken(s string) (Token, error) {
 func checkPart(name, text string, chars int) error {
 	for i, c := range text {
 		if (c < '0' || c > '9') && (c < 'a' || c > 'z') {
-			return fmt.Errorf("%w: its %s has %q as character %d, where only 0-9 and a-z may be",
+			return fmt.Errorf("%w: its %s has %q as character %d, but only 0-9 and a-z are allowed",
 				ErrMalformedToken, name, c, i+1)
 		}
 	}

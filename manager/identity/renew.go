@@ -187,11 +187,12 @@ func (r *Renewer) expired() bool {
 func (r *Renewer) logFailure(err error, retry time.Duration) {
 	if c := r.cfg.Store.Current(); c != nil {
 		if expired := c.CheckTime(r.cfg.Now()); expired != nil {
-			r.cfg.Logger.Error("invalid certificate not renewed", "err", errors.Join(expired, err), "retry", retry)
+			r.cfg.Logger.Error("unusable certificate not renewed; retrying", "err", errors.Join(expired, err),
+				"retry", retry)
 			return
 		}
 	}
-	r.cfg.Logger.Warn("certificate not renewed", "err", err, "retry", retry)
+	r.cfg.Logger.Warn("certificate not renewed; retrying", "err", err, "retry", retry)
 }
 
 // renew makes one attempt. The old credentials stay in use if it fails.

@@ -32,7 +32,8 @@ func (m Machine) disk(ctx context.Context) []Finding {
 	advice := func() string { return FreeSpaceAdvice(m.StateDir, m.engineDir(ctx)) }
 	out, err := space(check, m.StateDir, advice, "a manager stops when its disk is full")
 	if err != nil {
-		return []Finding{Broken(check, "Let the daemon read the state directory.", "%s: %v", m.StateDir, err)}
+		return []Finding{Broken(check, "Check the owner and permissions of the state directory, "+
+			"or run the command with sudo.", "%s: %v", m.StateDir, err)}
 	}
 	return append(out, m.latency(ctx))
 }
@@ -79,7 +80,8 @@ func (m Machine) latency(ctx context.Context) Finding {
 	const check = "disk latency"
 	f, err := os.CreateTemp(m.StateDir, ".doctor-*")
 	if err != nil {
-		return Broken(check, "Let the daemon write to the file system.", "cannot write to %s: %v", m.StateDir, err)
+		return Broken(check, "Check that the file system is neither full nor read-only, "+
+			"and the directory's permissions.", "cannot write to %s: %v", m.StateDir, err)
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
@@ -101,7 +103,8 @@ func (m Machine) latency(ctx context.Context) Finding {
 		took = append(took, time.Since(began))
 	}
 	if len(took) == 0 {
-		return Bad(check, "Run 'miniswarm doctor' again.", "no time was left to measure the disk")
+		return Bad(check, "Run 'miniswarm doctor' again.",
+			"the check timed out before it could measure the disk's speed")
 	}
 	slices.Sort(took)
 	return judgeLatency(check, took[len(took)/2].Round(10*time.Microsecond))

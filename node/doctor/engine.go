@@ -95,5 +95,5 @@ func (m Machine) mounts() []Finding {
 			"PrivateMounts= and the like from its systemd unit.",
 			"the engine (process %d) has another mount namespace, and may not see the secrets of containers", pid)}
 	}
-	return []Finding{Good(check, "the engine sees what is mounted here")}
+	return []Finding{Good(check, "the engine can see the secrets that the daemon mounts")}
 }

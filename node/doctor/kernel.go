@@ -51,7 +51,7 @@ func settings(root string) []Finding {
 	count, limit := number(read("net/netfilter/nf_conntrack_count")), number(read("net/netfilter/nf_conntrack_max"))
 	if limit > 0 && count > limit*9/10 {
 		out = append(out, Bad(check, "Run 'sysctl -w net.netfilter.nf_conntrack_max="+strconv.Itoa(2*limit)+"'.",
-			"%d connections are tracked of %d that may be: new connections will soon fail", count, limit))
+			"the kernel tracks %d connections, and its limit is %d: new connections will soon fail", count, limit))
 	}
 	if len(out) > 0 {
 		return out

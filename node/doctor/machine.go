@@ -37,5 +37,5 @@ func (m Machine) damagedFiles() []Finding {
 		return nil
 	}
 	return []Finding{Bad("state", "1. Check the disk. 2. Delete the file. The managers have sent the tasks again.",
-		"the list of this node's tasks was damaged and is now %s", strings.Join(damaged, ", "))}
+		"the list of this node's tasks was damaged and was renamed to %s", strings.Join(damaged, ", "))}
 }

@@ -68,7 +68,7 @@ func TestKernelSettings(t *testing.T) {
 		{"good", map[string]string{forward: "1\n", filter: "2\n"}, Ok, "ip_forward 1, rp_filter 2"},
 		{"no forwarding", map[string]string{forward: "0\n"}, Failure, `net.ipv4.ip_forward is "0"`},
 		{"many connections", map[string]string{forward: "1", tracked: "95", trackedMax: "100"},
-			Warning, "95 connections are tracked of 100"},
+			Warning, "tracks 95 connections, and its limit is 100"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			root := t.TempDir()

@@ -56,7 +56,8 @@ func (r Renewal) Certify(ctx context.Context, csrPEM []byte) (identity.IssueResp
 	}
 	if r.Own == nil || refused || !r.Expired {
 		if len(errs) == 0 {
-			errs = append(errs, errors.New("no manager is known that could renew the certificate"))
+			errs = append(errs, errors.New("no manager is known that could renew the certificate; "+
+				"name one with 'miniswarm rejoin ADDRESS'"))
 		}
 		return identity.IssueResponse{}, errors.Join(errs...)
 	}

@@ -122,7 +122,7 @@ func (s *Supervisor[P]) Renewed(before, after identity.Identity) {
 	if before.Role == after.Role {
 		return
 	}
-	s.cfg.Logger.Info("own role changed", "node", s.cfg.NodeID, "before", before.Role, "now", after.Role)
+	s.cfg.Logger.Info("this node's role changed", "node", s.cfg.NodeID, "before", before.Role, "now", after.Role)
 	select {
 	case s.changed <- struct{}{}:
 	default:
@@ -153,7 +153,8 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 			if parts, err = s.becomeManager(ctx); err != nil {
 				if ctx.Err() == nil {
 					if log, lasting := failing.Failed(time.Now(), ""); log {
-						s.cfg.Logger.Warn("become manager failed; retrying", "since", lasting.Round(time.Second), "err", err)
+						s.cfg.Logger.Warn("promotion to manager failed; retrying", "since",
+							lasting.Round(time.Second), "err", err)
 					}
 					s.cfg.Machine.RenewNow() // the node may be a worker again
 					s.awaitChange(ctx, promoteRetry)

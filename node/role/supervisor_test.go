@@ -210,7 +210,7 @@ type scenario struct {
 }
 
 const (
-	warnPromotion = "become manager failed"
+	warnPromotion = "promotion to manager failed"
 	warnRemoved   = "removed from raft group"
 )
 

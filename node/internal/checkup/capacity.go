@@ -28,7 +28,8 @@ func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		case len(notes) < maxLosses:
 			notes = append(notes, doctor.Note(check, "%s", text))
 		case len(notes) == maxLosses:
-			notes = append(notes, doctor.Note(check, "more nodes have pinned replicas"))
+			notes = append(notes, doctor.Note(check,
+				"more nodes, not listed here, have replicas that can run nowhere else"))
 		}
 		text := lossText(n, shortages, false)
 		if text == "" {
@@ -36,7 +37,8 @@ func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		}
 		if len(warnings) == maxLosses {
 			warnings = append(warnings,
-				doctor.Bad(check, "See 'miniswarm node ls --resources'.", "the same holds for more nodes"))
+				doctor.Bad(check, "See 'miniswarm node ls --resources'.",
+					"the failure of other nodes, not listed here, would also leave replicas without a node"))
 			break
 		}
 		warnings = append(warnings, doctor.Bad(check,

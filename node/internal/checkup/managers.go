@@ -58,7 +58,8 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 			"If one more fails, nothing can be changed any more.", "%s", says))
 	case voters%2 == 0:
 		out = append(out, doctor.Bad(check,
-			"Add or demote one manager: an odd number tolerates as many failures.", "%s", says))
+			"Add or demote one manager: an even number survives no more failures than the odd one below it.",
+			"%s", says))
 	default:
 		out = append(out, doctor.Good(check, "%s", says))
 	}

@@ -93,7 +93,7 @@ func Clock(whose string, ahead time.Duration) doctor.Finding {
 	}
 	switch d := ahead.Abs().Round(100 * time.Millisecond); {
 	case d >= clockFailure:
-		return doctor.Broken(check, setClocks+" Certificates are refused until then.",
+		return doctor.Broken(check, setClocks+" Certificates are refused until the clocks agree.",
 			"%s clock is %s %s the leader's", whose, d, direction)
 	case d >= clockWarning:
 		return doctor.Bad(check, setClocks, "%s clock is %s %s the leader's", whose, d, direction)
@@ -138,7 +138,8 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 		}
 	}
 	if clocks != nil {
-		out = append(out, doctor.Broken("clock", setClocks+" Certificates are refused until then.", "%v", clocks))
+		out = append(out, doctor.Broken("clock", setClocks+" Certificates are refused until the clocks agree.",
+			"%v", clocks))
 	}
 	if reached > 0 {
 		out = append(out, doctor.Good(check, "%d of %d other managers answer", reached, len(answers)))

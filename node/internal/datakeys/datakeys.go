@@ -267,7 +267,8 @@ func (s *Store) Open(sealed []byte) ([]byte, error) {
 			return plain, nil
 		}
 	}
-	return nil, fmt.Errorf("decrypt the private key of this manager's certificate: no key in %s fits", s.Path())
+	return nil, fmt.Errorf("decrypt the private key of this manager's certificate: no key in %s fits; "+
+		"restore the state directory from one copy, or run 'miniswarm leave --force' and join again", s.Path())
 }
 
 func newDataKey() []byte {

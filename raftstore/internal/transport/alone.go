@@ -19,7 +19,7 @@ func (a *alone) SetMembers([]protocol.Member)  {}
 func (a *alone) Meet(protocol.Member)          {}
 func (a *alone) Run(ctx context.Context) error { <-ctx.Done(); return nil }
 
-var errAlone = errors.New("this member has no transport to other members")
+var errAlone = errors.New("this manager was set up without connections to other managers")
 
 func (a *alone) Send(msgs []*raftpb.Message) {
 	for _, m := range msgs {

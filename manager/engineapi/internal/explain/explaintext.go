@@ -172,7 +172,7 @@ func (e *Explainer) taskText(t *cluster.Task, shown *Task) string {
 		fmt.Fprintf(&b, "%s\n", failed)
 	}
 	if len(shown.Recorded) == 0 {
-		b.WriteString("The leader has no record of how this task came about: " +
+		b.WriteString("The leader has no record of why this task was created: " +
 			"it keeps only recent decisions, and none of an earlier leader.\n")
 	} else {
 		e.writeRecorded(&b, t, shown.Recorded)

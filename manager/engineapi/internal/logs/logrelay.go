@@ -17,7 +17,7 @@ import (
 
 // errLeaderGone ends a log that was read through a leader that no longer leads. The log can be resumed through the next
 // leader.
-var errLeaderGone = errors.New("the leader through which the log was read no longer answers")
+var errLeaderGone = errors.New("the leader, which passes on the log from the task's node, no longer answers")
 
 // relayedLine is one JSON document in the answer to GET /miniswarm/tasks/{id}/log: a line, or the end of the log.
 type relayedLine struct {
