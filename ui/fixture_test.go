@@ -13,7 +13,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
@@ -130,6 +129,9 @@ func (m *fakeManager) open(ctx context.Context, path string, _ http.Header) (io.
 	if strings.HasSuffix(path, "/metrics") {
 		return io.NopCloser(strings.NewReader("miniswarm_machine_memory_used_bytes 3.221225472e+09\n")), nil
 	}
+	if id, _, ok := strings.Cut(strings.TrimPrefix(path, "/miniswarm/services/"), "/logs?"); ok {
+		return m.logs(id), nil
+	}
 	r, pipe := io.Pipe()
 	m.streams.Go(func() {
 		w := recording.NewWriter(pipe, []byte("key"))
@@ -154,13 +156,14 @@ func (m *fakeManager) NodeUpdate(ctx context.Context, id string, _ swarm.Version
 	return m.cluster.apply(ctx, maxSteps, &change{nodeID: id, editNode: func(old *swarm.NodeSpec) { *old = spec }})
 }
 
-// ServiceLogs returns a line of each task. The last task wrote first.
-func (m *fakeManager) ServiceLogs(_ context.Context, id string, _ container.LogsOptions) (io.ReadCloser, error) {
+// logs returns a line of two replicas. The second wrote first, and did not end its line.
+func (m *fakeManager) logs(serviceID string) io.ReadCloser {
 	var logs bytes.Buffer
-	for t := range m.cluster.latest().TasksOfService(id) {
-		fmt.Fprintf(stdcopy.NewStdWriter(&logs, stdcopy.Stderr),
-			"2030-01-01T00:00:%02d.000000000Z a=b,com.docker.swarm.task.id=%s \x1b[31mGET\x1b[0m %s\r\n",
-			59-t.Slot, t.ID, markup)
+	for i, end := range []string{"", "\r\n"} {
+		for t := range m.cluster.latest().TasksOfSlot(serviceID, 2-i) {
+			fmt.Fprintf(stdcopy.NewStdWriter(&logs, stdcopy.Stderr),
+				"a=b,com.docker.swarm.task.id=%s,z=1 \x1b[31mGET\x1b[0m %s%s", t.ID, markup, end)
+		}
 	}
-	return io.NopCloser(&logs), nil
+	return io.NopCloser(&logs)
 }

@@ -6,11 +6,9 @@ import (
 	"io"
 	"net/http"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
@@ -85,47 +83,40 @@ func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, serviceID strin
 	}
 	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
 	defer cancel()
-	stream, err := l.Client.ServiceLogs(ctx, s.ID,
-		container.LogsOptions{ShowStdout: true, ShowStderr: true, Timestamps: true, Details: true, Tail: "20"})
+	path := fmt.Sprintf("/miniswarm/services/%s/logs?stdout=1&stderr=1&details=1&tail=%d", s.ID, maxLogLines)
+	stream, err := l.Open(ctx, path, http.Header{})
 	if err != nil {
 		return "", fmt.Errorf("read the logs of %s: %w", s.Spec.Name, err)
 	}
 	defer stream.Close()
-	var text strings.Builder
-	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil && c.TTY {
-		_, err = io.Copy(&text, io.LimitReader(stream, maxLogBytes))
-	} else {
-		_, err = stdcopy.StdCopy(&text, &text, io.LimitReader(stream, maxLogBytes))
+	log := logLines{snap: snap}
+	if _, err := stdcopy.StdCopy(&log, &log, io.LimitReader(stream, maxLogBytes)); err != nil {
+		log.lines = append(log.lines, fmt.Sprintf("(Some lines are missing: %s)", strings.TrimSpace(err.Error())))
 	}
-	lines := lastLogLines(snap, text.String())
-	if err != nil {
-		lines = append(lines, fmt.Sprintf("(Some lines are missing: %s)", strings.TrimSpace(err.Error())))
-	}
-	return strings.Join(lines, "\n"), nil
+	return strings.Join(log.lines, "\n"), nil
 }
 
 var (
-	logPrefix = regexp.MustCompile(`^\S+ \S*com\.docker\.swarm\.task\.id=([^,\s]+)\S* ?`)
-	colorCode = regexp.MustCompile(`\x1b\[[0-9;]*m`)
+	taskDetail = regexp.MustCompile(`com\.docker\.swarm\.task\.id=([^,]+)`)
+	colorCode  = regexp.MustCompile(`\x1b\[[0-9;]*m`)
 )
 
-// lastLogLines takes lines with Docker's timestamps and details. The timestamps have one length, so they sort as text.
-func lastLogLines(snap *cluster.Snapshot, text string) []string {
-	lines := slices.SortedStableFunc(strings.Lines(text), func(a, b string) int {
-		timeA, _, _ := strings.Cut(a, " ")
-		timeB, _, _ := strings.Cut(b, " ")
-		return strings.Compare(timeA, timeB)
-	})
-	lines = lines[max(0, len(lines)-maxLogLines):]
-	for i, line := range lines {
-		if prefix := logPrefix.FindStringSubmatch(line); prefix != nil {
-			name := prefix[1]
-			if t := snap.Task(name); t != nil {
-				name = simulate.TaskName(snap, t)
-			}
-			line = name + " | " + line[len(prefix[0]):]
+// logLines collects the lines that the manager has merged, and names their tasks as the map does.
+type logLines struct {
+	snap  *cluster.Snapshot
+	lines []string
+}
+
+// Write takes one frame: Docker's details, a space, and a line.
+func (l *logLines) Write(frame []byte) (int, error) {
+	details, line, _ := strings.Cut(string(frame), " ")
+	if id := taskDetail.FindStringSubmatch(details); id != nil {
+		name := id[1]
+		if t := l.snap.Task(name); t != nil {
+			name = simulate.TaskName(l.snap, t)
 		}
-		lines[i] = colorCode.ReplaceAllString(strings.TrimRight(line, "\r\n"), "")
+		line = name + " | " + line
 	}
-	return lines
+	l.lines = append(l.lines, colorCode.ReplaceAllString(strings.TrimRight(line, "\r\n"), ""))
+	return len(frame), nil
 }

@@ -279,7 +279,7 @@ func TestLiveClusterChangesOnlyIfAllowed(t *testing.T) {
 	expectEqual(t, "node5", state(), "drained")
 }
 
-func TestLogLinesAreSortedAndNamed(t *testing.T) {
+func TestLogLinesAreNamed(t *testing.T) {
 	manager := newFakeManager(t)
 	got := call[string](manager.serve(t, false), "logs?service="+manager.cluster.latest().ServiceNamed("db").ID, nil)
 	expectEqual(t, "logs", got, "db.2 | GET "+markup+"\ndb.1 | GET "+markup)
