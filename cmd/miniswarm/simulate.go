@@ -24,8 +24,9 @@ func simulateCommand(e *env) *cli.Command {
 		ArgsUsage: "[SCENARIO]",
 		Description: `Shows what happens when, where and why, and compares the strategies spread and
 pack. It changes no cluster, and only --from-cluster needs one. --add, --scale,
---drain and --fail happen after everything else has settled. A node is named by
-its hostname, as "leader", or by a label such as zone=a.`,
+--drain and --fail happen when all has settled, or at --until, and are played to
+their end. A node is named by its hostname, as "leader", or by a label such as
+zone=a.`,
 		UsageText: `miniswarm simulate -c compose.yml --nodes 100 --fail node7
 miniswarm simulate examples/scenarios/zone-fails.yml --why web.3
 miniswarm simulate --from-cluster --drain vm2 --add 1
@@ -51,7 +52,7 @@ miniswarm simulate --replay update.jsonl.gz`,
 			&cli.StringSliceFlag{Name: "drain", Usage: "Drain this node in the simulation"},
 			&cli.StringSliceFlag{Name: "fail", Usage: "Turn this node off in the simulation"},
 			&cli.StringFlag{Name: "strategy", Usage: `Simulate only this strategy: "spread" or "pack"`},
-			&cli.DurationFlag{Name: "until", Usage: "End at this virtual time instead of when all has settled"},
+			&cli.DurationFlag{Name: "until", Usage: "End the scenario at this virtual time, not when all has settled"},
 			&cli.StringSliceFlag{Name: "why", Usage: "Show why this replica, such as web.3, runs on its node"},
 			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "Do not shorten long lists"},
 			formatFlag(),

@@ -48,6 +48,35 @@ events: [tasks: {image: c, do: crash}, {at: 5s, fail: node4}]`, nodes))
 	}
 }
 
+func TestTopListsOnlyFailuresThatLast(t *testing.T) {
+	for events, listed := range map[string]bool{
+		"{at: 5s, fail: node4}, {at: 20s, recover: node4}":                          false,
+		"tasks: {image: a, do: reject}, {at: 2s, tasks: {image: a, do: obey}}":      false,
+		"tasks: {image: a, do: crash}, {at: 30s, update: {service: web, image: b}}": false,
+		"tasks: {image: a, do: crash}":                                              true,
+	} {
+		s, err := scenario.Parse("top", []byte(`nodes: 4
+stack: {services: {web: {image: a, deploy: {replicas: 4, update_config: {parallelism: 0}}}}}
+events: [`+events+"]"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		w, err := s.World()
+		if err != nil {
+			t.Fatal(err)
+		}
+		var view topView
+		for second := range 80 {
+			for f := range w.Until(w.Now().Add(time.Second)) {
+				view.observe(f)
+			}
+			if text := view.text(w.Now(), 80, 23); second >= 60 && strings.Contains(text, "PROBLEMS") != listed {
+				t.Fatalf("%s: after %d s:\n%s", events, second, text)
+			}
+		}
+	}
+}
+
 // eachWrite passes on what is written.
 type eachWrite func(string)
 

@@ -17,9 +17,11 @@ import (
 )
 
 const (
-	// topRecent is how many lines of the time line top keeps. topFailureAge is how long it shows a failed task.
+	// topRecent is how many lines of the time line top keeps. topFailureAge is how long a failure is recent.
 	topRecent     = 10
 	topFailureAge = 5 * time.Minute
+	// topStable is how long a replica must run after repeated failures to count as repaired.
+	topStable = 30 * time.Second
 	// topRow has the columns of a node. topRowWidth is their width without the name and the tasks.
 	topRow      = "%s %-9s %-11s %-11s %5s %s"
 	topRowWidth = 41
@@ -248,11 +250,10 @@ func (v *topView) problems(nodes []scheduler.NodeUsage, services []*cluster.Serv
 		if n, reason := waitingTasks(snap, s); n > 0 {
 			found = append(found, fmt.Sprintf("%s: no node for %s: %s", s.Spec.Name, count(n, "task"), reason))
 		}
-		if u := s.UpdateStatus; u != nil &&
-			(u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused) {
-			found = append(found, s.Spec.Name+": "+u.Message)
+		if updatePaused(s) {
+			found = append(found, s.Spec.Name+": "+s.UpdateStatus.Message)
 		}
-		if t := latestFailure(snap, s, now); t != nil {
+		if t := v.latestFailure(s, now); t != nil {
 			found = append(found, fmt.Sprintf("%s: %s on %s %s ago: %s", simulate.TaskName(snap, t), t.Status.State,
 				simulate.NodeName(snap, t.NodeID), max(0, now.Sub(t.UpdatedAt)).Round(time.Second), t.Status.Err))
 		}
@@ -260,21 +261,36 @@ func (v *topView) problems(nodes []scheduler.NodeUsage, services []*cluster.Serv
 	return found
 }
 
-// latestFailure returns the service's last task that has failed lately or was not replaced, nil if there is none.
-func latestFailure(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (latest *cluster.Task) {
-	replaced := make(map[string]bool)
+func updatePaused(s *cluster.Service) bool {
+	u := s.UpdateStatus
+	return u != nil && (u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused)
+}
+
+// latestFailure returns the service's last failure that is not repaired, nil if there is none. A replica that has
+// failed twice lately is not repaired just because it runs at the moment.
+func (v *topView) latestFailure(s *cluster.Service, now time.Time) (latest *cluster.Task) {
+	running, recent, endedWell := map[string]*cluster.Task{}, map[string]int{}, map[string]time.Time{}
 	var failed []*cluster.Task
-	for t := range snap.TasksOfService(s.ID) {
-		switch t.Status.State {
-		case swarm.TaskStateFailed, swarm.TaskStateRejected:
+	for t := range v.frame.Snapshot.TasksOfService(s.ID) {
+		switch slot, state := t.SlotName(), t.Status.State; {
+		case state == swarm.TaskStateFailed, state == swarm.TaskStateRejected:
 			failed = append(failed, t)
-		default:
-			replaced[t.SlotName()] = replaced[t.SlotName()] || t.Wanted()
+			if t.SpecVersion == s.SpecVersion && now.Sub(t.UpdatedAt) < topFailureAge {
+				recent[slot]++
+			}
+		case state == swarm.TaskStateComplete, state == swarm.TaskStateShutdown:
+			if t.CreatedAt.After(endedWell[slot]) {
+				endedWell[slot] = t.CreatedAt
+			}
+		case t.Wanted() && t.Running():
+			running[slot] = t
 		}
 	}
 	for _, t := range failed {
-		shown := now.Sub(t.UpdatedAt) < topFailureAge || !replaced[t.SlotName()]
-		if shown && (latest == nil || t.UpdatedAt.After(latest.UpdatedAt)) {
+		slot := t.SlotName()
+		stable := running[slot] != nil && (recent[slot] < 2 || now.Sub(running[slot].UpdatedAt) >= topStable)
+		repaired := endedWell[slot].After(t.CreatedAt) || stable && !updatePaused(s)
+		if !repaired && (latest == nil || t.UpdatedAt.After(latest.UpdatedAt)) {
 			latest = t
 		}
 	}

@@ -99,7 +99,12 @@ func (q Question) Answer(frames []simulate.Frame) (Answer, error) {
 		if !t.Live() || !t.Wanted() {
 			return explained("nowhere", frames, t)
 		}
-		return explained(simulate.NodeName(f.Snapshot, t.NodeID), frames, t)
+		node := simulate.NodeName(f.Snapshot, t.NodeID)
+		a, err := explained(node, frames, t)
+		if isDown(f, t.NodeID) {
+			a.Why = fmt.Sprintf("%s is down, and the task has not been replaced yet.\n%s", node, a.Why)
+		}
+		return a, err
 	}
 	s, err := findService(f.Snapshot, cmp.Or(q.Running, q.Waiting, q.Spread, q.Update))
 	switch {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -26,7 +28,8 @@ const (
 type RunOptions struct {
 	// Strategy replaces the scenario's unless it is empty.
 	Strategy scheduler.Strategy
-	// Then is applied when the scenario's own events have been played. The result's moves are counted from there.
+	// Then is applied at the scenario's end, and played until the world has settled. The result's moves are counted
+	// from there.
 	Then Event
 }
 
@@ -109,10 +112,31 @@ func (r *Result) answer(at time.Duration) (err error) {
 
 // Finish computes the figures and the remaining answers after the last frame.
 func (r *Result) Finish() error {
-	r.Figures, r.Nodes = r.meter.Figures(), scheduler.Usage(r.Last.Snapshot)
+	r.Figures, r.Nodes = r.meter.Figures(), nodeUsage(r.Last)
 	err := r.answer(0)
 	r.decided, r.meter = nil, simulate.Meter{}
 	return err
+}
+
+// nodeUsage returns the usage of all nodes. A node that is down has no tasks and nothing free, as in the figures. The
+// leader counts otherwise, because such a node never reports that its tasks have ended.
+func nodeUsage(f simulate.Frame) []scheduler.NodeUsage {
+	nodes := scheduler.Usage(f.Snapshot)
+	for i, u := range nodes {
+		if isDown(f, u.NodeID) {
+			nodes[i] = scheduler.NodeUsage{
+				NodeID: u.NodeID, Hostname: u.Hostname, Total: u.Total,
+				State: string(swarm.NodeStateDown), Availability: u.Availability,
+			}
+		}
+	}
+	return nodes
+}
+
+// isDown reports whether a node is off or cut off, even if no leader has noticed that.
+func isDown(f simulate.Frame, nodeID string) bool {
+	n := f.Snapshot.Node(nodeID)
+	return n == nil || f.Silent[nodeID] || n.Status.State == swarm.NodeStateDown
 }
 
 // Err returns an error for each answer that is not the expected one.
@@ -130,6 +154,9 @@ func (r *Result) Err() error {
 func (s *Scenario) Run(ctx context.Context, opts RunOptions) (*Result, error) {
 	own := *s
 	own.Strategy = cmp.Or(string(opts.Strategy), s.Strategy)
+	if s.Until > 0 && !opts.Then.Empty() { // the world runs on for Then, but the scenario has ended
+		own.Events = slices.DeleteFunc(slices.Clone(s.Events), func(e Event) bool { return e.At > s.Until })
+	}
 	w, err := own.World()
 	if err != nil {
 		return nil, err
@@ -138,7 +165,7 @@ func (s *Scenario) Run(ctx context.Context, opts RunOptions) (*Result, error) {
 	r.Observe(w.Frame())
 	var before *cluster.Snapshot
 	// What is under way in a real cluster is no effect of opts.Then.
-	if s.From != nil && (s.Stack != nil || len(s.Events) > 0 || opts.Then.Empty()) {
+	if s.From != nil && (s.Stack != nil || len(own.Events) > 0 || opts.Then.Empty()) {
 		before = w.Snapshot()
 	}
 	if err := s.play(ctx, w, r); err != nil {
