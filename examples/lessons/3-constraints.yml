@@ -16,7 +16,7 @@ questions:
     answer_at: 15s
     ask: >-
       `db` needs a fast disk, so it has the constraint `node.labels.disk==ssd`. You deploy two replicas, but nobody
-      has labelled the nodes.
+      has labeled the nodes.
 
       Where does the first replica go?
     choices: [node1, node3, nowhere]
@@ -55,7 +55,7 @@ questions:
     ask: >-
       Somebody removes the label from node3, where two replicas are running well.
 
-      How many replicas run on node2 afterwards?
+      How many replicas run on node2 afterward?
     choices: ["1", "2", "3"]
     running: db
     nodes: node2

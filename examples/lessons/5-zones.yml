@@ -1,6 +1,6 @@
 title: Zones
 description: >-
-  How to spread a service over data centres of different sizes.
+  How to spread a service over data centers of different sizes.
 
   Add a node without a label and scale `api` to 12. Select a task on the new node: which zone does it count as?
 nodes:

@@ -52,7 +52,7 @@ questions:
     ask: >-
       node1 is still off, and node2 leads. Now the third manager, node3, fails. node2 is perfectly well.
 
-      Who leads afterwards?
+      Who leads afterward?
     choices: [node2, node4, nobody]
     leader: true
     expect: nobody
