@@ -73,6 +73,8 @@ type Config struct {
 	Listeners func(pid int) (map[uint16]int, error)
 	// HostRanges returns the addresses that overlay networks must avoid on this machine. It may be nil.
 	HostRanges func() []hostrange.Range
+	// WireGuard returns the public keys of the data plane. Call [Agent.Redescribe] when they change. It may be nil.
+	WireGuard func() cluster.WireGuard
 	// Hostname describes the node until the engine has been reached.
 	Hostname string
 	// Version is miniswarm's version.

@@ -201,6 +201,8 @@ func (s *session) sendHello() error {
 		LogStream:   true,
 		Instance:    cfg.Instance,
 
+		WireGuard:      s.a.wireGuard(),
+		FromDataAddr:   s.fromDataAddr(),
 		BackendChanges: true,
 		MeshDigest:     s.a.dataPlane.Digest(),
 	}})

@@ -214,7 +214,7 @@ func (t *Task) SlotName() string {
 // Network is a swarm-scoped network.
 type Network struct {
 	swarm.Network
-	// VNI is the network's VXLAN id.
+	// VNI is the network's VXLAN id, plus [VNIEncrypted] if the network is encrypted.
 	VNI uint32
 	// PendingDelete is set while nodes still have the network.
 	PendingDelete bool

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // Mesh is the table of the data plane: the endpoints behind published ports, and the names and addresses on overlay
@@ -141,6 +143,8 @@ type Peer struct {
 	Addr string
 	// Attachments maps a network id to the node's address in the network, in CIDR form.
 	Attachments map[string]string
+	// WireGuard is nil if the node has no key and is not behind address translation.
+	WireGuard *cluster.WireGuard `json:",omitempty"`
 	// Down is set if the node must not get traffic.
 	Down bool `json:",omitempty"`
 	// Suspect is set if heartbeats of the node's daemon are missing. The nodes that send it traffic then probe its

@@ -94,6 +94,10 @@ type Hello struct {
 	// DataAddr is the underlay address of this node for overlay traffic. If it is empty, the manager uses the address
 	// of the connection.
 	DataAddr string
+	// FromDataAddr says that the session's source is DataAddr. If the leader sees another one, a router translates it.
+	FromDataAddr bool `json:",omitempty"`
+	// WireGuard has the node's public keys. It is nil only if the agent's version has no WireGuard.
+	WireGuard *cluster.WireGuard `json:",omitempty"`
 	// DataPlane says whether this node runs a data plane. The leader does not wait for a node without one when it
 	// drains a replica.
 	DataPlane bool
@@ -271,6 +275,8 @@ type JoinRequest struct {
 	// Fresh is set if the caller has no log. It then gets a new member id, because a voter that has lost its log could
 	// vote twice in a term.
 	Fresh bool `json:",omitempty"`
+	// WireGuard says that the caller's version knows encrypted networks.
+	WireGuard bool `json:",omitempty"`
 	// Instance identifies the run of the caller's daemon, see [Hello].
 	Instance string `json:",omitempty"`
 }

@@ -20,12 +20,12 @@ func Build(in Input, prev *State) (State, error) {
 	if b.port == 0 {
 		b.port = DefaultVXLANPort
 	}
-	if !in.Self.Underlay.Is4() {
-		return State{}, fmt.Errorf("node %s: data path address %v: only IPv4 is supported", in.Self.ID,
-			in.Self.Underlay)
+	if !in.Self.Underlay.IsValid() {
+		return State{}, fmt.Errorf("node %s has no data path address", in.Self.ID)
 	}
 	b.in.Peers = slices.SortedFunc(slices.Values(in.Peers), func(x, y Node) int { return cmp.Compare(x.ID, y.ID) })
 	b.overlays()
+	b.tunnels()
 	b.peers(prev)
 	b.published(prev)
 	b.virtuals(prev)
@@ -70,6 +70,9 @@ func (b *builder) overlays() {
 			VNI: n.VNI, Local: b.in.Self.Underlay, Port: b.port, Subnet: n.Subnet.Masked(), Gateway: gw,
 			MTU: cmp.Or(n.MTU, DefaultMTU), Internal: n.Internal, Ingress: n.Ingress,
 		}
+		if n.Encrypted {
+			o = o.throughTunnel()
+		}
 		if n.Ingress && b.ingress != nil {
 			b.leaveOut("network %s (%s) is not used for published ports: %s is the ingress network already", n.Name,
 				n.ID, b.ingress.Name)
@@ -111,19 +114,20 @@ func (b *builder) forwards(o Overlay) {
 	flooded := map[netip.Addr]bool{}
 	for _, p := range b.in.Peers {
 		gw, ok := p.Gateways[o.ID]
-		if !ok || !o.Subnet.Contains(gw) || !p.Underlay.Is4() || p.Underlay == b.in.Self.Underlay {
-			continue // another daemon on this machine has no data path of its own
+		device, to := o.pathTo(&p)
+		if !ok || !o.Subnet.Contains(gw) || !to.IsValid() {
+			continue
 		}
 		if !o.Ingress {
-			if !flooded[p.Underlay] { // two daemons on one machine need one entry
-				flooded[p.Underlay] = true
-				b.out.Forwards = append(b.out.Forwards, Forward{Device: o.Device, Peer: p.Underlay})
+			if !flooded[to] { // two daemons on one machine need one entry
+				flooded[to] = true
+				b.out.Forwards = append(b.out.Forwards, Forward{Device: device, Peer: to})
 			}
 			continue
 		}
 		mac := GatewayMAC(gw)
-		b.out.Forwards = append(b.out.Forwards, Forward{Device: o.Device, MAC: mac, Peer: p.Underlay})
-		b.out.Neighbors = append(b.out.Neighbors, Neighbor{Device: o.Device, Addr: gw, MAC: mac})
+		b.out.Forwards = append(b.out.Forwards, Forward{Device: device, MAC: mac, Peer: to})
+		b.out.Neighbors = append(b.out.Neighbors, Neighbor{Device: device, Addr: gw, MAC: mac})
 	}
 }
 
@@ -135,7 +139,7 @@ func (b *builder) peers(prev *State) {
 	b.out.Table.Base = Base{
 		Ingress:   b.ingress.Subnet,
 		Bridge:    b.ingress.Bridge,
-		Source:    b.in.Self.Underlay,
+		Source:    b.source(),
 		VXLANPort: b.port,
 	}
 	b.out.Table.Guarded = append(b.out.Table.Guarded, b.ingress.Device)
@@ -151,9 +155,9 @@ func (b *builder) peers(prev *State) {
 			continue
 		}
 		mark := MarkServing | hostBits(gw, b.ingress.Subnet)
-		b.replyRoute(PeerMark{Device: b.ingress.Device, MAC: GatewayMAC(gw), Mark: mark}, gw)
+		b.replyRoute(PeerMark{Device: b.ingressDevice(&p), MAC: GatewayMAC(gw), Mark: mark}, gw)
 		// Only probes and pings are sent to a peer's own address on this network.
-		toPeer := Route{Table: MainTable, Dst: netip.PrefixFrom(gw, 32), Via: gw, Device: b.ingress.Device}
+		toPeer := Route{Table: MainTable, Dst: netip.PrefixFrom(gw, 32), Via: gw, Device: b.ingressDevice(&p)}
 		if d := p.Direct; d != nil {
 			toPeer.Via, toPeer.Device = p.Underlay, d.Device
 		}
@@ -265,13 +269,15 @@ func (b *builder) published(prev *State) {
 			Table:  MainTable,
 			Dst:    netip.PrefixFrom(addr, 32),
 			Via:    peer.Gateways[b.ingress.ID],
-			Device: b.ingress.Device,
+			Device: b.ingressDevice(peer),
 		}
 		if d := peer.Direct; d != nil && d.Proven {
 			r.Via, r.Device = peer.Underlay, d.Device
 		}
 		b.out.Routes = append(b.out.Routes, r)
-		b.out.Table.Loops = append(b.out.Table.Loops, Loop{Src: peer.Underlay, Dst: addr})
+		if peer.Underlay.Is4() {
+			b.out.Table.Loops = append(b.out.Table.Loops, Loop{Src: peer.Underlay, Dst: addr})
+		}
 	}
 }
 

@@ -213,7 +213,7 @@ func sorted[T comparable](s []T, compare func(T, T) int) []T {
 	return slices.Compact(s)
 }
 
-func compareOverlay(a, b Overlay) int { return cmp.Compare(a.ID, b.ID) }
+func compareOverlay(a, b Overlay) int { return cmp.Compare(a.Device, b.Device) }
 
 func compareForward(a, b Forward) int {
 	return cmp.Or(cmp.Compare(a.Device, b.Device), slices.Compare(a.MAC[:], b.MAC[:]), a.Peer.Compare(b.Peer))

@@ -218,6 +218,7 @@ func sameButBackends(a, b Input) bool {
 // sameNode compares what a plan depends on, except the gateways.
 func sameNode(a, b Node) bool {
 	return a.ID == b.ID && a.Underlay == b.Underlay && a.Alive == b.Alive &&
+		a.TunnelAddr == b.TunnelAddr && a.TunnelOnly == b.TunnelOnly &&
 		(a.Direct == b.Direct || a.Direct != nil && b.Direct != nil && *a.Direct == *b.Direct)
 }
 

@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // Input is the desired state of one node's network, as the cluster knows it. It is complete: what is not in it must
@@ -46,6 +48,12 @@ type Node struct {
 	// Direct is set if the node is on a network segment that this machine shares. The cluster does not know that;
 	// the Mesh finds out.
 	Direct *Direct
+	// WireGuard is what the node has announced for tunnels, or nil. It is never modified.
+	WireGuard *cluster.WireGuard
+	// TunnelAddr is the peer's address inside WireGuard. TunnelOnly is set if networks without encryption use the tunnel
+	// too, because VXLAN alone does not reach the peer. The Mesh sets both.
+	TunnelAddr netip.Addr
+	TunnelOnly bool
 }
 
 // Direct describes a peer on a shared segment, which may be reachable without VXLAN.
@@ -73,6 +81,8 @@ type Network struct {
 	Subnet6 netip.Prefix
 	// MTU is the MTU inside containers; zero means 1450, Swarm's default for an underlay of 1500 bytes.
 	MTU int
+	// Encrypted networks reach other nodes through WireGuard only.
+	Encrypted bool
 	// Internal networks have no connection to the outside.
 	Internal bool
 	// Ingress is set for the network that carries connections to published ports.

@@ -58,6 +58,8 @@ type Overlay struct {
 	Internal bool
 	// Ingress is set if packets are routed to the device. It is then not a port of the bridge.
 	Ingress bool
+	// Tunnel is set if the device's packets pass through WireGuard. Local is then invalid.
+	Tunnel bool
 }
 
 // Forward is a forwarding entry of a VXLAN device: frames to MAC are sent to the node at Peer. The zero MAC stands

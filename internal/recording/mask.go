@@ -148,6 +148,7 @@ func (m masker) object(o cluster.Object) cluster.Object {
 	case *cluster.Node: // its labels stay, because constraints read them
 		n := *o
 		n.Description.TLSInfo, n.Instance = swarm.TLSInfo{}, ""
+		n.Description = cluster.WithWireGuard(n.Description, cluster.WireGuard{Unsupported: n.WireGuard().Unsupported})
 		return &n
 	case *cluster.Network:
 		return m.network(o)

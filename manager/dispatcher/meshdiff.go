@@ -32,7 +32,7 @@ func (u *meshUpdate) setPeer(id string, p *protocol.Peer) bool {
 	case p == nil:
 		u.RemovePeers = append(u.RemovePeers, id)
 	case old != nil && old.Addr == p.Addr && old.Down == p.Down && old.Suspect == p.Suspect &&
-		maps.Equal(old.Attachments, p.Attachments):
+		maps.Equal(old.Attachments, p.Attachments) && old.WireGuard.Equal(p.WireGuard):
 		return false
 	default:
 		u.Peers = append(u.Peers, *p)

@@ -19,6 +19,8 @@ type meshTable struct {
 	services map[string]*meshService // by id
 	suspects map[string]bool         // ids of suspect nodes
 	ports    portClaims
+	// keyRotation is the value of the cluster's label for new WireGuard keys.
+	keyRotation string
 
 	changedNodes, changedServices map[string]bool   // by id
 	changedTasks                  map[string]string // service id by task id
@@ -35,6 +37,7 @@ func newMeshTable(snap *cluster.Snapshot) *meshTable {
 	m.forgetChanges()
 	if c := snap.Cluster(); c != nil {
 		m.current.DataPathPort, m.current.Key = uint16(c.DataPathPort), c.MeshKey
+		m.observeKeyRotation(c)
 	}
 	m.current.Digest = digest("", m.current)
 	for s := range snap.Services() {
@@ -80,6 +83,9 @@ func (m *meshTable) observe(ev cluster.Event) {
 				m.markTask(t)
 			}
 		}
+	case cluster.KindCluster:
+		c, _ := ev.New.(*cluster.Cluster)
+		m.observeKeyRotation(c)
 	case cluster.KindService:
 		m.changedServices[ev.ID()] = true
 	case cluster.KindNode:
@@ -197,6 +203,7 @@ func (m *meshTable) peer(n *cluster.Node) *protocol.Peer {
 	p := &protocol.Peer{NodeID: n.ID, Addr: n.DataAddr, Down: n.Status.State == swarm.NodeStateDown}
 	// The next leader must compute the same entry, and does not know which nodes were suspect before they went Down.
 	p.Suspect = m.suspects[n.ID] && n.Status.State == swarm.NodeStateReady
+	p.WireGuard = m.wireGuard(n)
 	if len(n.Attachments) > 0 {
 		p.Attachments = n.Attachments
 	}

@@ -224,6 +224,10 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 			"if the recovery was intended, run 'miniswarm leave --force' on this manager",
 			s.nodeID, cluster.EpochTime(h.Epoch).Format(time.RFC3339))
 	}
+	if h.WireGuard == nil && s.d.cfg.Store.Snapshot().Cluster().EncryptsAll() {
+		refused := &protocol.Refused{Reason: ErrCannotEncrypt.Error()}
+		return errors.Join(ErrCannotEncrypt, s.send(protocol.ToAgent{Refused: refused}))
+	}
 	s.instance = h.Instance
 	if err := s.d.waitForDuplicate(ctx, s); err != nil {
 		return errors.Join(err, s.send(protocol.ToAgent{Refused: &protocol.Refused{Reason: err.Error()}}))
@@ -237,7 +241,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	noDataPlane := !h.DataPlane
 	patch := cluster.NodePatch{
 		Status:      &swarm.NodeStatus{State: swarm.NodeStateReady, Addr: s.addr},
-		Description: &h.Description,
+		Description: s.description(h),
 		DataAddr:    s.addr,
 		NoDataPlane: &noDataPlane,
 		Instance:    h.Instance,

@@ -13,7 +13,7 @@ import (
 
 // storeDescription stores a changed description of the node.
 func (s *session) storeDescription(ctx context.Context, h *protocol.Hello) error {
-	change := cluster.PatchNode(s.nodeID, cluster.NodePatch{Description: &h.Description})
+	change := cluster.PatchNode(s.nodeID, cluster.NodePatch{Description: s.description(h)})
 	_, err := s.d.cfg.Store.Propose(ctx, &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{change}})
 	if err != nil {
 		return fmt.Errorf("store description of node %s: %w", s.nodeID, err)

@@ -22,7 +22,7 @@ import (
 // clientNode returns a node as clients see it. A manager's status comes from the raft group.
 func clientNode(c Control, n *cluster.Node) swarm.Node {
 	out := n.Node
-	out.Description = hostrange.With(out.Description, nil)
+	out.Description = cluster.WithWireGuard(hostrange.With(out.Description, nil), cluster.WireGuard{})
 	if out.Spec.Labels == nil {
 		out.Spec.Labels = map[string]string{}
 	}

@@ -42,12 +42,14 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 			in.Networks = append(in.Networks, plan.Network{
 				ID:       n.ID,
 				Name:     n.Spec.Name,
-				VNI:      n.VNI,
+				VNI:      n.VXLANID(),
 				Subnet:   subnet,
 				Subnet6:  dualstack.Of(&n.Network).V6,
 				MTU:      docker.NetworkMTU(n.Network),
 				Internal: n.Spec.Internal,
 				Ingress:  n.Spec.Ingress,
+
+				Encrypted: n.Encrypted(),
 			})
 		}
 	}
@@ -55,7 +57,10 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 	for _, p := range peers {
 		if p.ID != nodeID {
 			in.Peers = append(in.Peers, p)
-		} else if !in.Self.Underlay.IsValid() {
+			continue
+		}
+		in.Self.WireGuard = p.WireGuard
+		if !in.Self.Underlay.IsValid() {
 			in.Self.Underlay = p.Underlay
 		}
 	}
@@ -95,6 +100,7 @@ func peer(p protocol.Peer, addr netip.Addr) plan.Node {
 		Suspect:  p.Suspect,
 		Gateways: map[string]netip.Addr{},
 	}
+	n.WireGuard = p.WireGuard
 	for id, text := range p.Attachments {
 		if prefix, err := netip.ParsePrefix(text); err == nil {
 			n.Gateways[id] = prefix.Addr()

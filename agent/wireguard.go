@@ -1,0 +1,24 @@
+package agent
+
+import (
+	"net"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// wireGuard returns the node's public keys for a hello. The result is never nil.
+func (a *Agent) wireGuard() *cluster.WireGuard {
+	if a.cfg.WireGuard == nil {
+		return &cluster.WireGuard{}
+	}
+	return new(a.cfg.WireGuard())
+}
+
+// fromDataAddr reports whether the session leaves this machine with the data path address as its source.
+func (s *session) fromDataAddr() bool {
+	if s.a.cfg.WireGuard == nil {
+		return false
+	}
+	local, ok := s.conn.LocalAddr().(*net.TCPAddr)
+	return ok && local.IP.String() == s.a.cfg.DataAddr
+}

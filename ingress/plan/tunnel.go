@@ -1,0 +1,82 @@
+package plan
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// A network has up to two VXLAN devices. The packets of one cross the underlay as they are. Those of the other, the
+// tunnel device, pass through WireGuard. An encrypted network has only the tunnel device. Other networks have it too
+// while they have a peer that is reached through WireGuard only.
+
+// TunnelName returns the name of a network's VXLAN device whose packets pass through WireGuard.
+func TunnelName(networkID string) string { return VXLANName(networkID) + "W" }
+
+// RuleDropReplies is the priority of the rule that drops replies whose entry node has no route any more. Without the
+// rule, they would leave an encrypted ingress network by the machine's default route.
+const RuleDropReplies = rulesEnd + 1
+
+// dummySource stands for a node that has no unique IPv4 address (RFC 7600). Replies are routed by their mark, so all
+// nodes can use the same one.
+var dummySource = netip.AddrFrom4([4]byte{192, 0, 0, 8})
+
+// source returns the address that replaces a client's address if that cannot be kept.
+func (b *builder) source() netip.Addr {
+	if self := b.in.Self; self.Underlay.Is4() && !self.WireGuard.Translated() {
+		return self.Underlay
+	}
+	return dummySource
+}
+
+// throughTunnel returns the tunnel device of o's network.
+func (o Overlay) throughTunnel() Overlay {
+	o.Device, o.Tunnel, o.Local = TunnelName(o.ID), true, netip.Addr{}
+	return o
+}
+
+// pathTo returns the device of o's network that leads to a peer, and the destination of its VXLAN packets. The
+// destination is invalid if nothing can be sent.
+func (o Overlay) pathTo(p *Node) (device string, to netip.Addr) {
+	switch {
+	case o.Tunnel || p.TunnelOnly:
+		return TunnelName(o.ID), p.TunnelAddr
+	case p.Underlay == o.Local, p.Underlay.Is4() != o.Local.Is4():
+		return o.Device, netip.Addr{} // another daemon on this machine has no data path of its own
+	}
+	return o.Device, p.Underlay
+}
+
+// ingressDevice returns the VXLAN device that leads to a peer on the ingress network.
+func (b *builder) ingressDevice(p *Node) string {
+	device, _ := b.ingress.pathTo(p)
+	return device
+}
+
+// tunnels adds the tunnel devices of networks without encryption, and removes direct routes that would bypass a tunnel.
+func (b *builder) tunnels() {
+	encrypted := b.ingress != nil && b.ingress.Tunnel
+	if encrypted {
+		b.out.Rules = append(b.out.Rules, Rule{Priority: RuleDropReplies, Mark: MarkServing, Mask: MarkSideMask})
+	}
+	var tunneled []*Node
+	for i := range b.in.Peers {
+		p := &b.in.Peers[i]
+		if p.TunnelOnly {
+			tunneled = append(tunneled, p)
+		}
+		if encrypted || p.TunnelOnly {
+			p.Direct = nil
+		}
+	}
+	for _, o := range b.out.Overlays {
+		if o.Tunnel || !slices.ContainsFunc(tunneled, func(p *Node) bool { return p.Gateways[o.ID].IsValid() }) {
+			continue
+		}
+		o = o.throughTunnel()
+		b.out.Overlays = append(b.out.Overlays, o)
+		if o.Ingress {
+			b.out.Table.Guarded = append(b.out.Table.Guarded, o.Device)
+			b.out.Addresses = append(b.out.Addresses, Address{Device: o.Device, Addr: o.Gateway})
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package dispatcher
+
+import (
+	"errors"
+	"net/netip"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+)
+
+// ErrCannotEncrypt refuses a node of a version without WireGuard.
+var ErrCannotEncrypt = errors.New("this cluster encrypts traffic between nodes, and this node's version of " +
+	"miniswarm cannot; upgrade miniswarm on this node")
+
+// description returns the description to store for a hello. It includes the node's keys, and the address that the
+// leader sees if a router has translated the node's data path address.
+func (s *session) description(h *protocol.Hello) *swarm.NodeDescription {
+	w := cluster.WireGuard{Unsupported: true}
+	if h.WireGuard != nil {
+		w = *h.WireGuard
+		remote, _ := netip.ParseAddr(s.remote)
+		if !w.Translated() && h.FromDataAddr && s.remote != h.DataAddr && remote.IsGlobalUnicast() {
+			w.Public = remote
+		}
+	}
+	return new(cluster.WithWireGuard(h.Description, w))
+}
+
+// wireGuard returns what the other nodes are told about tunnels to a node, or nil.
+func (m *meshTable) wireGuard(n *cluster.Node) *cluster.WireGuard {
+	w := n.WireGuard()
+	if w.Key == "" && !w.Translated() {
+		return nil
+	}
+	w.Manager, w.Rotation = n.Role == swarm.NodeRoleManager, m.keyRotation
+	return new(w)
+}
+
+// observeKeyRotation marks the nodes that have keys if the user has asked for new keys. c may be nil.
+func (m *meshTable) observeKeyRotation(c *cluster.Cluster) {
+	if c == nil || c.Spec.Labels[cluster.LabelKeyRotation] == m.keyRotation {
+		return
+	}
+	m.keyRotation = c.Spec.Labels[cluster.LabelKeyRotation]
+	for _, p := range m.current.Peers {
+		if p.WireGuard != nil {
+			m.changedNodes[p.NodeID] = true
+		}
+	}
+}
