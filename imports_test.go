@@ -112,6 +112,7 @@ var pureImports = []string{
 var importers = map[string][]string{
 	"github.com/docker/docker/client":       {"agent/docker", "cmd/miniswarm", "manager/engineapi", "lab", "ui"},
 	"github.com/vishvananda/netlink":        {"ingress", "lab"},
+	"golang.zx2c4.com/wireguard/device":     {"ingress"},
 	"github.com/google/nftables":            {"ingress"},
 	"github.com/miekg/dns":                  {"ingress", "lab"},
 	"go.etcd.io/raft/v3":                    {"raftstore"},

@@ -62,7 +62,8 @@ type session struct {
 	leaderSilent atomic.Bool   // the leader has timed out, and has sent nothing since
 	searchDue    wakeup.Signal // leaderSilent was set
 
-	sending sync.Mutex // held while a message is written
+	describing sync.Mutex // held while a hello is made and sent, so that an older one cannot overtake it
+	sending    sync.Mutex // held while a message is written
 
 	// These belong to the goroutine that reads messages.
 	assignmentsSeq uint64 // number of the last assignments, 0 before the first
@@ -191,6 +192,8 @@ func (s *session) greet() (*protocol.Welcome, error) {
 }
 
 func (s *session) sendHello() error {
+	s.describing.Lock()
+	defer s.describing.Unlock()
 	cfg := s.a.cfg
 	return s.send(protocol.FromAgent{Hello: &protocol.Hello{
 		Description: s.a.describer.description(),

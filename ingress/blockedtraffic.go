@@ -3,7 +3,6 @@ package ingress
 import (
 	"context"
 	"net/netip"
-	"slices"
 
 	"github.com/miniswarm/miniswarm/ingress/internal/firewallcheck"
 )
@@ -15,7 +14,10 @@ type Blocked = firewallcheck.Blocked
 // this node's cluster port, invalid on a worker. The error names firewalls that could not be checked.
 func (m *Mesh) CheckFirewalls(ctx context.Context, manager netip.AddrPort) ([]Blocked, error) {
 	m.mu.Lock()
-	n := firewallcheck.Node{Manager: manager, Overlays: slices.Clone(m.want.Overlays)}
+	n := firewallcheck.Node{Manager: manager, Overlays: onePerNetwork(m.want.Overlays)}
+	if port := m.tunnel.Status().Port; port != 0 {
+		n.WireGuard = netip.AddrPortFrom(m.input.Self.Underlay, port)
+	}
 	for _, p := range m.input.Peers {
 		n.Peers = append(n.Peers, p.Underlay)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miniswarm/miniswarm/ingress/internal/wireguard"
 	"github.com/miniswarm/miniswarm/ingress/ping"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
@@ -41,10 +42,13 @@ type deadPeers struct {
 // check pings the peers, if that is due, and applies the result. It returns the pause until the next check.
 func (s *deadPeers) check(ctx context.Context, now time.Time) (time.Duration, error) {
 	s.m.mu.Lock()
-	peers := s.m.input.Peers
+	self, peers := s.m.input.Self, s.m.input.Peers
 	s.m.mu.Unlock()
 	var all, suspect []netip.Addr
 	for _, p := range peers {
+		if wireguard.Indirect(&self, &p) {
+			continue // its address may belong to another machine here
+		}
 		all = append(all, p.Underlay)
 		if p.Suspect && p.Alive {
 			suspect = append(suspect, p.Underlay)
@@ -94,7 +98,7 @@ func (s *deadPeers) addUnresolved(addrs []netip.Addr, dead map[netip.Addr]bool) 
 		return // the next check tries again
 	}
 	for a, seg := range segments {
-		if seg.MAC == (plan.MAC{}) {
+		if a.Is4() && seg.MAC == (plan.MAC{}) { // only the IPv4 neighbors were read
 			dead[a] = true
 		}
 	}

@@ -61,7 +61,7 @@ func (r *directProbes) probe(ctx context.Context) error {
 	r.since++
 	self, ok := m.ingressGateway()
 	key := m.input.ProbeKey
-	if !ok || m.alwaysVXLAN || len(key) == 0 {
+	if !ok || m.alwaysVXLAN || len(key) == 0 || encryptsIngress(m.input) || m.input.Self.Underlay.Is6() {
 		r.close()
 		return nil
 	}
@@ -124,7 +124,7 @@ func (m *Mesh) findDirect(p *probe.Prober) (map[string]plan.Direct, []probe.Peer
 	var peers []probe.Peer
 	for _, n := range m.input.Peers {
 		gw, ok := n.Gateways[m.ingressID()]
-		if !ok {
+		if !ok || n.Underlay.Is6() || m.tunnel.Reached(n.ID) {
 			continue
 		}
 		before, known := m.direct[n.ID]
@@ -178,7 +178,7 @@ func (m *Mesh) restoreDirect(ctx context.Context) error {
 func (m *Mesh) addDirect(peers []plan.Node) []plan.Node {
 	out := make([]plan.Node, len(peers))
 	for i, p := range peers {
-		if d, ok := m.direct[p.ID]; ok && !m.alwaysVXLAN && p.Underlay != m.input.Self.Underlay {
+		if d, ok := m.direct[p.ID]; ok && !m.alwaysVXLAN && p.Underlay != m.input.Self.Underlay && p.Underlay.Is4() {
 			p.Direct = &d
 		}
 		out[i] = p

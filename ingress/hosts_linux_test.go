@@ -156,6 +156,9 @@ type cluster struct {
 	run      bool
 	plugs    int
 	next     int // last byte of the next container's address
+	// adjust changes the input of each host, and configure its Config. Both may be nil.
+	adjust    func(*plan.Input)
+	configure func(*host, *Config)
 }
 
 type host struct {
@@ -181,7 +184,8 @@ type options struct {
 	// verifyInterval replaces that of the meshes, if not 0.
 	verifyInterval time.Duration
 	// alone is for a test that looks at the whole process. All others run in parallel.
-	alone bool
+	alone     bool
+	configure func(*host, *Config)
 }
 
 func newCluster(t testing.TB, o options) *cluster {
@@ -193,6 +197,7 @@ func newCluster(t testing.TB, o options) *cluster {
 		t.Parallel()
 	}
 	c := &cluster{t: t, run: o.run, lan: newSpace(t, "lan"), dead: map[int]bool{}, next: 100}
+	c.configure = o.configure
 	c.lan.run("ip", "link", "add", "lan", "type", "bridge")
 	c.lan.run("ip", "link", "set", "lan", "up")
 	for i := 1; i <= o.hosts; i++ {
@@ -228,12 +233,16 @@ func (c *cluster) plug(name string, addr netip.Addr) *space {
 func (h *host) start() {
 	h.t.Helper()
 	h.must(func() (err error) {
-		h.mesh, err = New(Config{
+		config := Config{
 			Engine:   h.engine,
 			StateDir: h.stateDir,
 			Logger: slog.New(slog.NewTextHandler(h.t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})).
 				With("host", h.name),
-		})
+		}
+		if h.c.configure != nil {
+			h.c.configure(h, &config)
+		}
+		h.mesh, err = New(config)
 		return err
 	})
 	if h.verifyInterval > 0 {
@@ -287,6 +296,9 @@ func (c *cluster) input(self *host) plan.Input {
 		if h != self {
 			in.Peers = append(in.Peers, c.node(h))
 		}
+	}
+	if c.adjust != nil {
+		c.adjust(&in)
 	}
 	return in
 }

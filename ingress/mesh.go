@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/ingress/conntrack"
+	"github.com/miniswarm/miniswarm/ingress/internal/wireguard"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/overlay"
@@ -36,6 +37,10 @@ type Config struct {
 	// StateDir stores the original values of changed kernel settings. It must exist. Empty: Remove restores only the
 	// settings that this process changed.
 	StateDir string
+	// RunDir keeps the network namespace of WireGuard for the next process. Empty: tunnels end with this process.
+	RunDir string
+	// WireGuardInDaemon encrypts in this process even if the kernel has WireGuard.
+	WireGuardInDaemon bool
 	// Engine makes the networks of containers.
 	Engine Networks
 	// AlwaysVXLAN disables direct routes between neighbours.
@@ -57,6 +62,7 @@ type Mesh struct {
 	table    dataPlane
 	tracked  *conntrack.Conn
 	firewall firewall
+	tunnel   *wireguard.Tunnel
 	reserved map[plan.PortKey]*ports.Reservation
 	inUse    map[plan.PortKey]*ports.InUseError // owners of ports that could not be reserved, since the last Verify
 	bridges  map[string]BridgeNetwork           // the engine's networks, by id; nil if not known
@@ -118,6 +124,8 @@ func New(c Config) (*Mesh, error) {
 		reserved:       map[plan.PortKey]*ports.Reservation{},
 		inUse:          map[plan.PortKey]*ports.InUseError{},
 	}
+	m.tunnel = wireguard.New(
+		wireguard.Config{StateDir: c.StateDir, RunDir: c.RunDir, InDaemon: c.WireGuardInDaemon, Logger: c.Logger})
 	if err := m.open(c.StateDir); err != nil {
 		return nil, errors.Join(err, unlock())
 	}
@@ -222,6 +230,7 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 	}
 	in := m.input
 	in.Peers = m.markDead(m.addDirect(in.Peers))
+	errs = append(errs, m.applyTunnel(in))
 	in.Ports = m.reserve(in.Ports, &errs)
 	if rest, ok := m.withExistingBridges(in); ok {
 		changed, _, err = m.converge(ctx, rest)
@@ -414,6 +423,7 @@ func (m *Mesh) Remove(ctx context.Context) error {
 		m.table.Remove(ctx),
 		m.kernel.Remove(ctx),
 		m.firewall.remove(ctx),
+		m.tunnel.Remove(),
 		m.tracked.ForgetOurs(ctx),
 		m.removeBridges(ctx, nil))
 	for _, k := range slices.Collect(maps.Keys(m.reserved)) {
@@ -433,6 +443,7 @@ func (m *Mesh) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.applied = false
+	m.tunnel.Close()
 	errs := []error{m.table.Close(), m.tracked.Close()}
 	m.kernel.Close()
 	for k, r := range m.reserved {

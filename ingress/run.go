@@ -60,8 +60,16 @@ func (m *Mesh) Run(ctx context.Context) error {
 			<-listing
 		}
 	}()
+	var tunnelTick <-chan time.Time
+	var tunnelFailure logthrottle.Failure
 	for {
+		if tunnelTick == nil {
+			tunnelTick = m.nextTunnelTick()
+		}
 		select {
+		case <-tunnelTick:
+			tunnelTick = nil
+			m.logFailure(ctx, &tunnelFailure, slog.LevelError, "maintain WireGuard", m.tickTunnel(ctx))
 		case <-changes:
 			if settle == nil {
 				settle = time.After(wait)

@@ -12,10 +12,12 @@ import (
 type Stats struct {
 	// Ports is the number of published ports, Backends that of replicas, Networks that of this node's overlay networks.
 	Ports, Backends, Networks int
-	// Peers counts the other nodes by how packets reach them: directly, by VXLAN, or not at all.
+	// Peers counts the other nodes by how packets reach them: directly, by VXLAN, through WireGuard, or not at all.
 	Peers map[string]int
 	// Gateways has the addresses of live nodes on the ingress network, by node id.
 	Gateways map[string]netip.Addr
+	// Tunnel is the state of WireGuard.
+	Tunnel TunnelStatus
 	// Repairs counts how often changes of other programs were repaired. RepairedAt is the time of the last repair.
 	Repairs    uint64
 	RepairedAt time.Time
@@ -23,9 +25,10 @@ type Stats struct {
 
 // The routes to a peer.
 const (
-	WayPlain = "plain"
-	WayVXLAN = "vxlan"
-	WayNone  = "none"
+	WayPlain     = "plain"
+	WayVXLAN     = "vxlan"
+	WayWireGuard = "wireguard"
+	WayNone      = "none"
 )
 
 // stats has its own lock, so that reading it never waits for the kernel.
@@ -38,7 +41,9 @@ type stats struct {
 func (m *Mesh) Stats() Stats {
 	m.stats.mu.Lock()
 	defer m.stats.mu.Unlock()
-	return m.stats.now
+	now := m.stats.now
+	now.Tunnel = m.tunnel.Status()
+	return now
 }
 
 func (s *stats) repaired() {
@@ -56,11 +61,14 @@ func (s *stats) converged(want plan.State, in plan.Input) {
 		}
 	}
 	peers, gateways := map[string]int{WayPlain: 0, WayVXLAN: 0, WayNone: 0}, map[string]netip.Addr{}
+	encrypted := encryptsIngress(in)
 	for _, p := range in.Peers {
 		switch {
 		case !p.Alive:
 			peers[WayNone]++
 			continue
+		case encrypted || p.TunnelOnly:
+			peers[WayWireGuard]++
 		case p.Direct != nil && p.Direct.Proven:
 			peers[WayPlain]++
 		default:
@@ -72,6 +80,7 @@ func (s *stats) converged(want plan.State, in plan.Input) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.now.Ports, s.now.Backends, s.now.Networks = len(want.Table.Ports), len(want.Backends), len(want.Overlays)
+	s.now.Ports, s.now.Backends = len(want.Table.Ports), len(want.Backends)
+	s.now.Networks = len(onePerNetwork(want.Overlays))
 	s.now.Peers, s.now.Gateways = peers, gateways
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
@@ -68,6 +69,8 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 			"run 'miniswarm leave --force' on it, then join again")
 	case n.Spec.Role != swarm.NodeRoleManager:
 		return refuse(http.StatusForbidden, "the node is a worker; promote it first")
+	case !req.WireGuard && slices.ContainsFunc(slices.Collect(snap.Networks()), (*cluster.Network).Encrypted):
+		return refuse(http.StatusForbidden, dispatcher.ErrCannotEncrypt.Error()) // as leader it would spread no keys
 	}
 	if d := m.Dispatcher(); d != nil {
 		if err := d.CheckDuplicate(nodeID, req.Instance); err != nil {

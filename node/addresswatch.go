@@ -79,6 +79,7 @@ func (n *Node) addressLost() (lost bool, checks int) {
 		}
 		if state.Interface == "" {
 			m.saveInterface(host)
+			m.agent.Redescribe() // the address is not a router's after all
 		}
 		return false, 0
 	}

@@ -93,7 +93,7 @@ func (n *Node) joinAsManager(ctx context.Context, state *statedir.State) ([]prot
 	}
 	managers := func() []protocol.ManagerAddr { return state.Managers }
 	answer, err := n.joinRaft(ctx, managers,
-		protocol.JoinRequest{Addr: state.AdvertiseAddr, Fresh: true, Instance: n.instance})
+		protocol.JoinRequest{Addr: state.AdvertiseAddr, Fresh: true, Instance: n.instance, WireGuard: true})
 	if err != nil {
 		return nil, err
 	}

@@ -73,7 +73,8 @@ func (m *membership) prepareAgent() error {
 
 // openDataPlane opens the routing mesh. If another daemon on this machine has it, this one runs without.
 func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks) error {
-	mesh, err := ingress.New(ingress.Config{Logger: m.logger, StateDir: cfg.StateDir, Engine: networks})
+	mesh, err := ingress.New(
+		ingress.Config{Logger: m.logger, StateDir: cfg.StateDir, RunDir: m.node.cfg.RunDir, Engine: networks})
 	if errors.Is(err, ingress.ErrTaken) {
 		m.logger.Warn("daemon runs without routing mesh", "err", err)
 		return nil
@@ -83,7 +84,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 	}
 	m.mesh, cfg.Mesh, cfg.Listeners = mesh, m.node.metrics.Mesh(mesh), docker.Listeners
 	m.names = names.New(names.Config{Logger: m.logger})
-	cfg.Names = m.names
+	cfg.Names, cfg.WireGuard = m.names, m.wireGuard
 	cfg.HostRanges, networks.Check = m.node.hostRanges, ingress.CheckNewBridge
 	return nil
 }

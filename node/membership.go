@@ -124,6 +124,7 @@ func (m *membership) run(ctx context.Context) error {
 	}
 	if m.mesh != nil {
 		g.Go(func() error { return m.mesh.Run(gctx) })
+		g.Go(func() error { return m.announceKeys(gctx) })
 	}
 	g.Go(func() error { return m.agent.Run(gctx) })
 	err := g.Wait()

@@ -136,11 +136,11 @@ func (p *Planner) observeNetwork(old, new *cluster.Network) {
 func (p *Planner) reserve(n *cluster.Network, hold bool) {
 	if n.VNI != 0 {
 		if hold {
-			p.vnis[n.VNI] = n.ID
-			p.lastVNI = max(p.lastVNI, n.VNI)
+			p.vnis[n.VXLANID()] = n.ID
+			p.lastVNI = max(p.lastVNI, n.VXLANID())
 			p.noteSubnet(n)
-		} else if p.vnis[n.VNI] == n.ID {
-			delete(p.vnis, n.VNI)
+		} else if p.vnis[n.VXLANID()] == n.ID {
+			delete(p.vnis, n.VXLANID())
 		}
 	}
 	if n.IPAMOptions == nil {
@@ -164,13 +164,13 @@ func (p *Planner) reserve(n *cluster.Network, hold bool) {
 func (p *Planner) noteSubnet(n *cluster.Network) {
 	asked := n.Spec.IPAMOptions
 	chosen := asked != nil && len(asked.Configs) > 0 && asked.Configs[0].Subnet != ""
-	if n.VNI < p.lastSubnetVNI || n.IPAMOptions == nil || chosen {
+	if n.VXLANID() < p.lastSubnetVNI || n.IPAMOptions == nil || chosen {
 		return
 	}
 	switch s, err := netip.ParsePrefix(n.IPAMOptions.Configs[0].Subnet); {
 	case err != nil:
 	case s.Bits() == p.subnetBits:
-		p.lastSubnet, p.lastSubnetVNI = s.Masked(), n.VNI
+		p.lastSubnet, p.lastSubnetVNI = s.Masked(), n.VXLANID()
 	case !p.lastSubnet.IsValid():
 		// This is a large ingress network. Other networks get the subnets that they have in Swarm, where ingress has
 		// the first one.
@@ -226,7 +226,7 @@ func (x *pass) allocateNetworks() {
 		}
 		x.changedNetworks = true // check again until the change is committed
 		x.networkChanges = append(x.networkChanges, cluster.UpdateOf(obj))
-		reason := fmt.Sprintf("network %s: subnet %s, VXLAN id %d", obj.Spec.Name, subnetsOf(obj), obj.VNI)
+		reason := fmt.Sprintf("network %s: subnet %s, VXLAN id %d", obj.Spec.Name, subnetsOf(obj), obj.VXLANID())
 		x.record(Decision{Kind: Allocation, Reason: reason})
 		// The rest of this pass uses the allocated network.
 		cut, cutVNI := x.lastSubnet, x.lastSubnetVNI
@@ -288,6 +288,7 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 		}
 	}
 	obj.DriverState.Options[vniOption] = strconv.FormatUint(uint64(vni), 10)
+	x.chooseEncryption(&obj)
 	return &obj, ""
 }
 

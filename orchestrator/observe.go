@@ -35,6 +35,7 @@ func cast[T cluster.Object](o cluster.Object) T {
 // observeCluster updates the settings that a pass uses.
 func (p *Planner) observeCluster(c *cluster.Cluster) {
 	p.accounts.SetCluster(c)
+	p.encryptAll = c.EncryptsAll()
 	p.historyLimit, p.addressPools, p.subnetBits = defaultHistory, defaultPool, defaultSubnetBits
 	if c != nil {
 		if limit := c.Spec.Orchestration.TaskHistoryRetentionLimit; limit != nil {

@@ -42,6 +42,7 @@ type Planner struct {
 	historyLimit int
 	addressPools []netip.Prefix
 	subnetBits   int
+	encryptAll   bool
 
 	// Subnets and VXLAN ids in use with the id of their network, published ports with the id of their service.
 	subnets map[netip.Prefix]string

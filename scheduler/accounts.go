@@ -36,6 +36,8 @@ type Accounts struct {
 
 	// overlays has the ids of the networks that data planes carry.
 	overlays map[string]struct{}
+	// encrypted has the ids of the encrypted networks. The value is true for the ingress network.
+	encrypted map[string]bool
 
 	eligible []*eligibleNodes // the last used one first
 
@@ -84,11 +86,12 @@ type portHolder struct{ service, task string }
 // New returns Accounts of a cluster without nodes and tasks.
 func New() *Accounts {
 	return &Accounts{
-		byID:     make(map[string]*node),
-		services: make(map[string]*taskCounts),
-		failures: make(map[versionedService]map[int32][]time.Time),
-		pending:  make(map[pendingKey]*pending),
-		overlays: make(map[string]struct{}),
+		byID:      make(map[string]*node),
+		services:  make(map[string]*taskCounts),
+		failures:  make(map[versionedService]map[int32][]time.Time),
+		pending:   make(map[pendingKey]*pending),
+		encrypted: make(map[string]bool),
+		overlays:  make(map[string]struct{}),
 	}
 }
 
@@ -212,10 +215,16 @@ func (a *Accounts) SetNetwork(n *cluster.Network) {
 	} else {
 		a.overlays[n.ID] = struct{}{}
 	}
+	if n.Encrypted() || cluster.AsksForEncryption(n.Spec.DriverConfiguration) {
+		a.encrypted[n.ID] = n.Spec.Ingress
+	}
 }
 
 // RemoveNetwork observes that a network was removed.
-func (a *Accounts) RemoveNetwork(id string) { delete(a.overlays, id) }
+func (a *Accounts) RemoveNetwork(id string) {
+	delete(a.overlays, id)
+	delete(a.encrypted, id)
+}
 
 // NeedsDataPlane reports whether tasks with these networks and this endpoint (may be nil) need a node with a data
 // plane, because they publish ports on the routing mesh or use an overlay network.

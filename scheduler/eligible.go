@@ -170,7 +170,7 @@ func pluginsOf(t *cluster.Task) []plugin {
 
 // eligibleFor returns the eligible nodes for a task and updates them if needed.
 func (a *Accounts) eligibleFor(t *cluster.Task) *eligibleNodes {
-	plugins, dataPlane := pluginsOf(t), a.NeedsDataPlane(t.Spec.Networks, t.Endpoint)
+	plugins, dataPlane := a.withWireGuard(pluginsOf(t), t), a.NeedsDataPlane(t.Spec.Networks, t.Endpoint)
 	key := eligibleKey(t, plugins, dataPlane)
 	at := slices.IndexFunc(a.eligible, func(v *eligibleNodes) bool { return v.key == key })
 	if at < 0 {

@@ -174,6 +174,9 @@ func (r *rules) firstNotAllowed(n *cluster.Node) Filter {
 // hasPlugin reports whether the node's engine has the plugin. It is true for a node that has not described its engine
 // yet, and for log plugins if the engine reports none at all.
 func hasPlugin(want plugin, n *cluster.Node) bool {
+	if want == wireGuardPlugin && !n.WireGuard().Unsupported {
+		return true
+	}
 	e := &n.Description.Engine
 	if e.EngineVersion == "" && len(e.Labels) == 0 && len(e.Plugins) == 0 {
 		return true

@@ -43,6 +43,7 @@ miniswarm init --external-ca protocol=cfssl,url=https://ca:8888,cacert=ca.pem`,
 				Value: 24,
 				Usage: "Size of each network, as the length of its subnet mask",
 			},
+			&cli.BoolFlag{Name: "encrypt", Usage: "Encrypt all traffic between containers on different nodes"},
 			externalCAFlag(),
 			&cli.BoolFlag{
 				Name:  "force-new-cluster",
@@ -101,8 +102,10 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	}
 	defer cl.Close()
 	if started && !c.Bool("force-new-cluster") {
-		if resumed, err := printResumed(ctx, e, cl); resumed || err != nil {
+		if resumed, err := printResumed(ctx, e, cl); err != nil {
 			return err
+		} else if resumed {
+			return confirmEncryption(ctx, c, cl)
 		}
 	}
 	req := swarm.InitRequest{
@@ -120,6 +123,9 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	req.AutoLockManagers = c.Bool("autolock")
 	id, err := cl.SwarmInit(ctx, req)
 	if err != nil {
+		return err
+	}
+	if err := confirmEncryption(ctx, c, cl); err != nil {
 		return err
 	}
 	defer printHostWarnings(ctx, e, cl)

@@ -22,6 +22,7 @@ miniswarm update --external-ca ''                  # managers sign again`,
 		Flags: append(withoutDefaults(append(settingsFlags(), rebalanceFlags()...)),
 			&cli.BoolFlag{Name: "autolock", Usage: "Lock managers at every restart (true or false)"},
 			externalCAFlag(),
+			&cli.BoolFlag{Name: "rotate-network-keys", Usage: "Make all nodes replace their WireGuard keys now"},
 		),
 		Action: func(c *cli.Context) error { return runUpdate(e, c) },
 	}
@@ -71,6 +72,7 @@ func withoutDefaults(flags []cli.Flag) []cli.Flag {
 
 // applySettings changes the settings for which the command line has a flag.
 func applySettings(c *cli.Context, spec *swarm.Spec) {
+	applyEncryptionFlags(c, spec)
 	if c.IsSet("task-history-limit") {
 		limit := c.Int64("task-history-limit")
 		spec.Orchestration.TaskHistoryRetentionLimit = &limit

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
@@ -27,6 +28,7 @@ const (
 type Kernel struct {
 	nl       *netlink.Handle
 	settings *settings
+	tunnel   netns.NsHandle
 }
 
 // Open opens the kernel's interface. It changes nothing. stateDir stores the original values of settings, for the
@@ -92,10 +94,10 @@ func (k *Kernel) Delete(ctx context.Context, d plan.Diff) error {
 	})
 	again := map[string]bool{}
 	for _, o := range d.Overlays.Add {
-		again[o.ID] = true
+		again[o.Device] = true
 	}
 	each(ctx, &errs, d.Overlays.Del, func(o plan.Overlay) error {
-		if again[o.ID] {
+		if again[o.Device] {
 			return nil
 		}
 		return k.deleteOverlay(o)
@@ -253,6 +255,8 @@ func rule(r plan.Rule) *netlink.Rule {
 		n.Table = int(r.Table)
 	case r.Goto != 0:
 		n.Goto = int(r.Goto)
+	case r.Priority == plan.RuleDropReplies:
+		n.Type = unix.FR_ACT_BLACKHOLE
 	default:
 		n.Type = actionNothing
 	}

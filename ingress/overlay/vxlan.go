@@ -46,7 +46,7 @@ func (k *Kernel) setVXLAN(o plan.Overlay) error {
 	}
 	link, err := k.nl.LinkByName(o.Device)
 	switch {
-	case err == nil && !sameVXLAN(link, o):
+	case err == nil && !k.sameVXLAN(link, o):
 		if err := k.nl.LinkDel(link); err != nil {
 			return fmt.Errorf("replace the device: %w", err)
 		}
@@ -68,6 +68,9 @@ func (k *Kernel) setVXLAN(o plan.Overlay) error {
 			return fmt.Errorf("add to bridge %s: %w", o.Bridge, err)
 		}
 	}
+	if err := k.isolate(o); err != nil {
+		return err
+	}
 	if link.Attrs().MTU != o.MTU {
 		if err := k.nl.LinkSetMTU(link, o.MTU); err != nil {
 			return fmt.Errorf("set MTU %d: %w", o.MTU, err)
@@ -88,7 +91,7 @@ func (k *Kernel) createVXLAN(o plan.Overlay) (netlink.Link, error) {
 	link := &netlink.Vxlan{
 		LinkAttrs: attrs, VxlanId: int(o.VNI), SrcAddr: o.Local.AsSlice(), Port: int(o.Port), Learning: learns(o),
 	}
-	switch err := k.nl.LinkAdd(link); {
+	switch err := k.addLink(link, o.Tunnel); {
 	case errors.Is(err, fs.ErrExist):
 		return nil, fmt.Errorf(
 			"VNI %d at UDP port %d is used by another device (see: ip -d link show type vxlan): %w",
@@ -123,10 +126,10 @@ func masterOf(o plan.Overlay, bridge netlink.Link) int {
 }
 
 // sameVXLAN compares the properties that can only be set when a device is created.
-func sameVXLAN(l netlink.Link, o plan.Overlay) bool {
+func (k *Kernel) sameVXLAN(l netlink.Link, o plan.Overlay) bool {
 	v, ok := l.(*netlink.Vxlan)
 	return ok && v.VxlanId == int(o.VNI) && v.Port == int(o.Port) && v.SrcAddr.Equal(o.Local.AsSlice()) &&
-		v.Learning == learns(o)
+		v.Learning == learns(o) && (!o.Tunnel || k.inTunnel(l))
 }
 
 func sameMAC(l netlink.Link, o plan.Overlay) bool {
@@ -191,7 +194,7 @@ func (k *Kernel) readOverlays(want []plan.Overlay) ([]plan.Overlay, error) {
 			continue
 		}
 		b, d := bridge.Attrs(), device.Attrs()
-		if bridge.Type() == "bridge" && b.Flags&net.FlagUp != 0 && sameVXLAN(device, o) && sameMAC(device, o) &&
+		if bridge.Type() == "bridge" && b.Flags&net.FlagUp != 0 && k.sameVXLAN(device, o) && sameMAC(device, o) &&
 			d.MasterIndex == masterOf(o, bridge) && d.MTU == o.MTU && d.Flags&net.FlagUp != 0 {
 			have = append(have, o)
 		}

@@ -6,13 +6,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/net/icmp"
 	"golang.org/x/net/ipv4"
+	"golang.org/x/net/ipv6"
 )
 
 const (
@@ -23,24 +26,30 @@ const (
 	// process may have to wait again, so reading ends only after lateReads such times in a row without an answer.
 	lateRead  = 3 * time.Millisecond
 	lateReads = 3
-	// protocolICMP is the IP protocol number for the parser.
-	protocolICMP = 1
 )
 
-// Answering pings all addrs at once and returns those that answered. It takes a third of a second at most, and less
-// if all answer. It needs permission to open raw sockets. IPv6 addresses are not pinged, and count as answering.
+// Answering pings all addrs at once and returns those that answered. It takes a third of a second at most for
+// each IP version, and less if all answer. It needs permission to open raw sockets.
 func Answering(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]bool, error) {
+	alive, err := answering(ctx, slices.DeleteFunc(slices.Clone(addrs), netip.Addr.Is6), "ip4:icmp", ipv4.ICMPTypeEcho)
+	if err != nil || !slices.ContainsFunc(addrs, netip.Addr.Is6) {
+		return alive, err
+	}
+	six := slices.DeleteFunc(slices.Clone(addrs), netip.Addr.Is4)
+	more, err := answering(ctx, six, "ip6:ipv6-icmp", ipv6.ICMPTypeEchoRequest)
+	maps.Copy(alive, more)
+	return alive, err
+}
+
+// answering is Answering for one IP version.
+func answering(ctx context.Context, addrs []netip.Addr, network string, echo icmp.Type) (map[netip.Addr]bool, error) {
 	// Only these addresses count. A late answer to an earlier ping must not end the wait.
 	alive := make(map[netip.Addr]bool, len(addrs))
 	waiting := make(map[netip.Addr]bool, len(addrs))
 	for _, a := range addrs {
-		if a.Is4() {
-			waiting[a] = true
-		} else {
-			alive[a] = true
-		}
+		waiting[a] = true
 	}
-	conn, err := icmp.ListenPacket("ip4:icmp", "0.0.0.0")
+	conn, err := icmp.ListenPacket(network, "")
 	if err != nil {
 		return nil, fmt.Errorf("ping: %w", err)
 	}
@@ -50,7 +59,7 @@ func Answering(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]bool, er
 	id := os.Getpid() & 0xffff
 	for seq := range rounds {
 		for a := range waiting {
-			m := icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{ID: id, Seq: seq, Data: []byte("miniswarm")}}
+			m := icmp.Message{Type: echo, Body: &icmp.Echo{ID: id, Seq: seq, Data: []byte("miniswarm")}}
 			raw, err := m.Marshal(nil)
 			if err != nil {
 				return nil, fmt.Errorf("ping %s: %w", a, err)
@@ -81,6 +90,10 @@ func collect(
 		return fmt.Errorf("wait for ping answers: %w", err)
 	}
 	late := 0
+	reply := icmp.Type(ipv4.ICMPTypeEchoReply)
+	if conn.IPv6PacketConn() != nil {
+		reply = ipv6.ICMPTypeEchoReply
+	}
 	buf := make([]byte, 1500)
 	for len(waiting) > 0 {
 		n, from, err := conn.ReadFrom(buf)
@@ -98,7 +111,7 @@ func collect(
 		if err != nil {
 			return fmt.Errorf("wait for ping answers: %w", err)
 		}
-		if !isAnswer(buf[:n], id) {
+		if !isAnswer(buf[:n], reply, id) {
 			continue
 		}
 		if ip, ok := from.(*net.IPAddr); ok {
@@ -112,9 +125,9 @@ func collect(
 }
 
 // isAnswer reports whether a packet is the answer to a ping with that id.
-func isAnswer(packet []byte, id int) bool {
-	m, err := icmp.ParseMessage(protocolICMP, packet)
-	if err != nil || m.Type != ipv4.ICMPTypeEchoReply {
+func isAnswer(packet []byte, reply icmp.Type, id int) bool {
+	m, err := icmp.ParseMessage(reply.Protocol(), packet)
+	if err != nil || m.Type != reply {
 		return false
 	}
 	echo, ok := m.Body.(*icmp.Echo)

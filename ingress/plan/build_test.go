@@ -437,9 +437,9 @@ func TestInvalidPartsAreLeftOutAndNamed(t *testing.T) {
 		})
 	}
 	in := example()
-	in.Self.Underlay = addr("fd00::1")
+	in.Self.Underlay = netip.Addr{}
 	if _, err := Build(in, nil); err == nil {
-		t.Error("a node without an IPv4 address was planned for")
+		t.Error("a node without an address was planned for")
 	}
 }
 

@@ -58,6 +58,11 @@ func (b *builder) tunnels() {
 	if encrypted {
 		b.out.Rules = append(b.out.Rules, Rule{Priority: RuleDropReplies, Mark: MarkServing, Mask: MarkSideMask})
 	}
+	if b.ingress != nil && b.in.Self.Underlay.Is6() {
+		// The machine may have no IPv4 default route. Even a loose reverse path filter needs a route to each source.
+		b.out.Routes = append(b.out.Routes,
+			Route{Table: MainTable, Dst: netip.PrefixFrom(dummySource, 32), Via: dummySource, Device: b.ingress.Device})
+	}
 	var tunneled []*Node
 	for i := range b.in.Peers {
 		p := &b.in.Peers[i]

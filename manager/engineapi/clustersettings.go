@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -96,6 +97,9 @@ func (s *Server) updateSwarm(c Control, w http.ResponseWriter, r *http.Request) 
 		next.Spec.CAConfig = withCA.Spec.CAConfig // without the signing key of the request
 		if next.Spec.Labels == nil {
 			next.Spec.Labels = map[string]string{}
+		}
+		if err := specs.KeepEncryption(cl, next.Spec.Labels); err != nil {
+			return nil, err
 		}
 		if err := rotateSecrets(&next, cl, rotate); err != nil {
 			return nil, err

@@ -163,10 +163,10 @@ func TestInvalidNetworksAreRefused(t *testing.T) {
 			CreateOptions: network.CreateOptions{Scope: "swarm", Driver: "macvlan"}}, 501,
 			`rpc error: code = Unimplemented desc = network n: driver "macvlan" is not supported for networks of ` +
 				`the swarm; use overlay`},
-		{"encryption", network.CreateRequest{Name: "n",
-			CreateOptions: network.CreateOptions{Options: map[string]string{"encrypted": ""}}}, 501,
-			"rpc error: code = Unimplemented desc = network n: encrypted overlay networks are not supported; leave " +
-				"the option out to create a network without encryption"},
+		{"an encrypted bridge", network.CreateRequest{Name: "n", CreateOptions: network.CreateOptions{
+			Scope: "swarm", Driver: "bridge", Options: map[string]string{"encrypted": ""}}}, 400,
+			"rpc error: code = InvalidArgument desc = network n: only overlay networks can be encrypted; " +
+				"use --driver overlay"},
 		{"reserved label", network.CreateRequest{Name: "n",
 			CreateOptions: network.CreateOptions{Labels: map[string]string{specs.LabelPredefined: "true"}}}, 403,
 			"rpc error: code = PermissionDenied desc = label com.docker.swarm.predefined is for internally created " +

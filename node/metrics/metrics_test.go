@@ -143,6 +143,9 @@ func busy(t *testing.T) *View {
 			Tasks:    map[swarm.TaskState]int{swarm.TaskStateRunning: 3},
 		},
 		DataPlane: &ingress.Stats{
+			Tunnel: ingress.TunnelStatus{Port: 4790, Peers: map[string]ingress.TunnelPeer{
+				"a": {Answers: true, MTU: 1390}, "b": {Answers: true, Relay: "a", MTU: 1278},
+			}},
 			Ports: 1, Backends: 2, Networks: 3, Peers: map[string]int{ingress.WayPlain: 1}, Repairs: 4,
 		},
 		Raft: &raftstore.Status{
@@ -215,6 +218,8 @@ func TestLeaderShowsAllDocumentedMetrics(t *testing.T) {
 		`miniswarm_dispatcher_messages_total{kind="heartbeat"} 42`,
 		`miniswarm_cluster_oldest_pending_timestamp_seconds 1.7e+09`,
 		`miniswarm_cluster_nodes{availability="active",role="manager",state="down"} 1`,
+		`miniswarm_wireguard_peers{way="relayed"} 1`,
+		`miniswarm_wireguard_mtu_bytes 1278`,
 		`miniswarm_cluster_updates{state="paused"} 1`,
 	} {
 		if !strings.Contains(w.Body.String(), line+"\n") {

@@ -145,7 +145,7 @@ var meshSeries = []series{
 	{
 		group:  "Data plane",
 		name:   "miniswarm_mesh_peers",
-		help:   "Other nodes by how packets reach them: plain (directly), vxlan, none.",
+		help:   "Other nodes by how packets reach them: plain (directly), vxlan, wireguard, none.",
 		labels: []string{"way"},
 		read: func(v *View, emit emit) {
 			if v.DataPlane != nil {
@@ -154,6 +154,32 @@ var meshSeries = []series{
 				}
 			}
 		},
+	},
+	{
+		group:  "Data plane",
+		name:   "miniswarm_wireguard_up",
+		help:   "1 if WireGuard runs, in the kernel or the daemon. Only on nodes that need it.",
+		labels: []string{"in"},
+		read:   ofTunnel(tunnelUp),
+	},
+	{
+		group:  "Data plane",
+		name:   "miniswarm_wireguard_peers",
+		help:   "Other nodes by how WireGuard reaches them: direct, relayed, none.",
+		labels: []string{"way"},
+		read:   ofTunnel(tunnelPeers),
+	},
+	{
+		group: "Data plane",
+		name:  "miniswarm_wireguard_mtu_bytes",
+		help:  "Largest packet of a container that reaches all WireGuard peers in one piece.",
+		read:  ofTunnel(tunnelMTU),
+	},
+	{
+		group: "Data plane",
+		name:  "miniswarm_wireguard_key_timestamp_seconds",
+		help:  "When this node began to use its WireGuard key.",
+		read:  ofTunnel(tunnelKeyCreated),
 	},
 	{
 		group:   "Data plane",

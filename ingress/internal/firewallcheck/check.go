@@ -21,6 +21,8 @@ import (
 type Node struct {
 	// Manager is the address of the cluster port; invalid on a worker.
 	Manager netip.AddrPort
+	// WireGuard is the address of the tunnels' port; invalid on a node without tunnels.
+	WireGuard netip.AddrPort
 	// Overlays are the node's networks.
 	Overlays []plan.Overlay
 	// Peers are the data path addresses of other nodes. Without any, a neighbour's address stands for them.
@@ -141,10 +143,15 @@ func (n Node) flows(h host) (all []flow) {
 			}
 		}
 	}
+	fromNodes(flow{purpose: dataPath, protocol: plan.UDP, to: n.WireGuard}, n.Peers)
 	managerPeers := n.Peers
+	if n.WireGuard.IsValid() && n.WireGuard.Addr() != n.Manager.Addr() {
+		managerPeers = nil
+	}
+	firstPlain := slices.IndexFunc(n.Overlays, func(o plan.Overlay) bool { return !o.Tunnel })
 	for i, o := range n.Overlays {
 		container := neighbour(netip.PrefixFrom(o.Gateway, o.Subnet.Bits()))
-		if i == 0 {
+		if i == firstPlain {
 			fromNodes(flow{purpose: dataPath, protocol: plan.UDP, to: netip.AddrPortFrom(o.Local, o.Port)}, n.Peers)
 			if o.Local != n.Manager.Addr() {
 				managerPeers = nil // their addresses on that other network are not known

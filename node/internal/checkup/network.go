@@ -57,7 +57,7 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 		f = doctor.Good(checkDataPlane, "networking is up to date: %d published ports, %d endpoints, %d networks",
 			stats.Ports, stats.Backends, stats.Networks)
 	}
-	return append([]doctor.Finding{f}, peers(ctx, stats)...)
+	return slices.Concat([]doctor.Finding{f}, peers(ctx, stats), wireGuard(stats.Tunnel, time.Now()))
 }
 
 // checkPeers names the check whose findings name other nodes.
@@ -89,6 +89,11 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 			"%d of %d nodes do not answer on the ingress network: %s", len(silent), len(addrs), strings.Join(silent, ", "))}
 	}
 	direct := stats.Peers[ingress.WayPlain]
+	if tunneled := stats.Peers[ingress.WayWireGuard]; tunneled > 0 {
+		return []doctor.Finding{doctor.Good(checkPeers,
+			"all %d other nodes answer (%d directly, %d through VXLAN, %d through WireGuard)",
+			len(addrs), direct, stats.Peers[ingress.WayVXLAN], tunneled)}
+	}
 	return []doctor.Finding{doctor.Good(checkPeers, "all %d other nodes answer (%d directly, %d through VXLAN)",
 		len(addrs), direct, len(addrs)-direct)}
 }
@@ -101,7 +106,7 @@ func NamePeers(snap *cluster.Snapshot, findings []doctor.Finding) {
 	}
 	r := strings.NewReplacer(names...)
 	for i := range findings {
-		if findings[i].Check == checkPeers {
+		if findings[i].Check == checkPeers || findings[i].Check == checkWireGuard {
 			findings[i].Says = r.Replace(findings[i].Says)
 		}
 	}

@@ -79,7 +79,7 @@ func splitPort(s, defaultPort string) (host, port string, err error) {
 	if strings.Count(s, ":") == 1 {
 		return "", "", fmt.Errorf("%q is not an address", s)
 	}
-	return s, defaultPort, nil
+	return strings.TrimSuffix(strings.TrimPrefix(s, "["), "]"), defaultPort, nil
 }
 
 // parse reads an IP address, or returns the first address of the interface with that name, IPv4 before IPv6.

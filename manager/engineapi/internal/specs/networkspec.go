@@ -81,9 +81,8 @@ func ValidateNetwork(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 		return httpapi.Unimplementedf("network %s: driver %q is not supported for networks of the swarm; use overlay",
 			spec.Name, d.Name)
 	}
-	if v, ok := spec.DriverConfiguration.Options["encrypted"]; ok && v != "false" {
-		return httpapi.Unimplementedf("network %s: encrypted overlay networks are not supported; "+
-			"leave the option out to create a network without encryption", spec.Name)
+	if err := validateEncryption(snap, spec); err != nil {
+		return err
 	}
 	if spec.IPv6Enabled {
 		return httpapi.Unimplementedf("network %s: IPv6 is not supported on overlay networks; leave --ipv6 out",

@@ -1,0 +1,102 @@
+package wireguard
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"time"
+
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+const (
+	keyLifetime = 12 * time.Hour
+	// A node uses its next key keyNotice after the leader has spread it, plus a random part of keySpread. Two nodes that
+	// change their keys at the same moment have no tunnel until the leader tells them.
+	keyNotice = 2 * time.Second
+	keySpread = 4 * time.Second
+)
+
+// state is what a node keeps on disk, so that its tunnels work after a restart without a leader.
+type state struct {
+	// Key and Next are private keys. Next is zero outside a rotation.
+	Key, Next  wgtypes.Key
+	Generation uint32
+	Created    time.Time
+	// Rotation is the last request for new keys that the node has followed; nil until the leader has spread Key.
+	Rotation *string
+	// Endpoints has the endpoints at which peers behind address translation have answered last, by node id.
+	Endpoints map[string]netip.AddrPort
+
+	switchAt time.Time
+}
+
+// loadState returns the zero state if the file is missing or damaged. The node then makes a new key.
+func loadState(path string) state {
+	var s state
+	if text, err := os.ReadFile(path); err != nil || json.Unmarshal(text, &s) != nil {
+		return state{}
+	}
+	return s
+}
+
+func (s *state) save(path string) error {
+	if path == "" {
+		return nil
+	}
+	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err == nil {
+		err = errors.Join(json.NewEncoder(f).Encode(s), f.Sync(), f.Close())
+	}
+	if err == nil {
+		err = os.Rename(path+".new", path)
+	}
+	if err != nil {
+		return fmt.Errorf("save the WireGuard key: %w", err)
+	}
+	return nil
+}
+
+// public returns the public key of a private one, "" for none.
+func public(private wgtypes.Key) string {
+	if private == (wgtypes.Key{}) {
+		return ""
+	}
+	return private.PublicKey().String()
+}
+
+// rotate makes the first key, or takes the next step of a rotation. spread is what the leader has told all nodes about
+// this one, and may be nil. Without a leader the key stays.
+func (s *state) rotate(now time.Time, spread *cluster.WireGuard) (changed bool, err error) {
+	var none wgtypes.Key
+	switch {
+	case s.Key == none:
+		s.Key, err = wgtypes.GeneratePrivateKey()
+		s.Created = now
+	case spread == nil:
+		return false, nil
+	case s.Rotation == nil:
+		s.Rotation = new(spread.Rotation)
+	case s.Next == none:
+		due := *s.Rotation != spread.Rotation || now.Sub(s.Created).Abs() >= keyLifetime
+		if !due || spread.Key != public(s.Key) {
+			return false, nil
+		}
+		s.Next, err = wgtypes.GeneratePrivateKey()
+		s.Rotation = new(spread.Rotation)
+	case spread.Next != public(s.Next), now.Before(s.switchAt):
+		return false, nil
+	case s.switchAt.IsZero():
+		s.switchAt = now.Add(keyNotice + rand.N(keySpread))
+		return false, nil
+	default:
+		s.Key, s.Next, s.Created, s.switchAt = s.Next, none, now, time.Time{}
+		s.Generation++
+	}
+	return err == nil, err
+}

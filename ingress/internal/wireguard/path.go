@@ -1,0 +1,107 @@
+package wireguard
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+const (
+	// A peer that answers is pinged every pingInterval, any other one every pingTimeout.
+	pingInterval = 10 * time.Second
+	pingTimeout  = time.Second
+	// silentAfter rounds without an answer, a peer counts as silent.
+	silentAfter = 3
+	// endpointRounds is how long an endpoint is tried. WireGuard repeats a handshake after five seconds.
+	endpointRounds = 6
+	// searchInterval is how often a reduced MTU is checked. A search has two rounds, in case a ping is lost by chance.
+	searchInterval = time.Minute
+	searchRounds   = 2
+
+	// WireGuard pads packets to a multiple of padding, so MTUs are multiples of it.
+	padding     = 16
+	smallPing   = 32
+	ethernetMTU = 1440
+)
+
+// path is what pings have found out about the way to one peer. It does no I/O.
+type path struct {
+	// endpoints are tried in turn while the peer is silent. try is one that the device has yet to get.
+	endpoints []netip.AddrPort
+	try       netip.AddrPort
+
+	answers bool
+	misses  int // rounds without an answer
+
+	// mtu is the size of the largest packet that fits into the tunnel. limit follows from the machine's route.
+	mtu, limit int
+	searching  int // rounds left
+	found      int // largest answer of the present search
+	searched   time.Time
+
+	sent    time.Time // beginning of the present round; zero between rounds
+	largest int       // largest answer of the present round
+	due     time.Time // beginning of the next round
+}
+
+// setEndpoints replaces the endpoints to try. An endpoint that works is kept, unless the peer has moved.
+func (p *path) setEndpoints(all []netip.AddrPort) {
+	if slices.Equal(all, p.endpoints) {
+		return
+	}
+	if !p.answers || len(all) == 1 {
+		p.try = all[0]
+	}
+	p.endpoints, p.due = all, time.Time{}
+}
+
+func (p *path) setLimit(limit int) {
+	if limit != p.limit {
+		p.limit, p.mtu = limit, limit
+	}
+}
+
+// begin begins a round, and returns the sizes of its pings in ascending order.
+func (p *path) begin(now time.Time) []int {
+	p.sent, p.largest = now, 0
+	if p.searching == 0 && p.mtu < p.limit && now.Sub(p.searched) >= searchInterval {
+		p.searching, p.found = searchRounds, 0
+	}
+	if p.searching == 0 || p.misses > 0 {
+		return []int{smallPing, p.mtu}
+	}
+	sizes := []int{smallPing, 512, 768, 1024}
+	for size := 1120; size <= ethernetMTU; size += padding {
+		sizes = append(sizes, size)
+	}
+	return append(slices.DeleteFunc(sizes, func(size int) bool { return size >= p.limit }), p.limit)
+}
+
+// finish ends the present round, if its answers are complete or its time is over. It reports whether it did.
+func (p *path) finish(now time.Time) bool {
+	if p.sent.IsZero() || p.largest < p.limit && now.Sub(p.sent) < pingTimeout {
+		return false
+	}
+	p.sent, p.due = time.Time{}, now
+	if p.largest == 0 {
+		p.misses++
+		p.answers = p.answers && p.misses < silentAfter
+		if p.misses%endpointRounds == 0 {
+			p.try = p.endpoints[p.misses/endpointRounds%len(p.endpoints)]
+		}
+		return true
+	}
+	switch {
+	case p.searching > 0 && p.misses == 0:
+		p.found = max(p.found, p.largest)
+		if p.searching--; p.searching == 0 && p.found > smallPing {
+			p.mtu, p.searched = min(p.found, p.limit), now
+		}
+	case p.largest < p.mtu:
+		p.searching, p.found = searchRounds, 0
+	}
+	if p.answers, p.misses = true, 0; p.searching == 0 {
+		p.due = now.Add(pingInterval)
+	}
+	return true
+}

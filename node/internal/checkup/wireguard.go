@@ -1,0 +1,64 @@
+package checkup
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+const (
+	checkWireGuard = "wireguard"
+	// maxListed limits the nodes that one finding names.
+	maxListed = 10
+)
+
+// wireGuard reports how the node's tunnels reach each peer. It reports nothing on a node without tunnels.
+func wireGuard(s ingress.TunnelStatus, now time.Time) []doctor.Finding {
+	if s.Port == 0 {
+		return nil
+	}
+	if s.Err != nil {
+		return []doctor.Finding{doctor.Broken(checkWireGuard, "Remove the cause. The daemon tries again by itself.",
+			"encrypted networks and nodes behind NAT are cut off: %v", s.Err)}
+	}
+	age := now.Sub(s.KeyCreated).Round(time.Second)
+	out := []doctor.Finding{doctor.Good(checkWireGuard, "runs in the kernel on %d/udp; the key is %s old", s.Port, age)}
+	if !s.InKernel {
+		out[0] = doctor.Note(checkWireGuard, "runs in the daemon on %d/udp, because the kernel lacks the module: "+
+			"its traffic pauses while the daemon restarts; the key is %s old", s.Port, age)
+	}
+	var reached, silent []string
+	for _, id := range slices.Sorted(maps.Keys(s.Peers)) {
+		p := s.Peers[id]
+		way := fmt.Sprintf("%s at %v", id, p.Endpoint)
+		if p.Relay != "" {
+			way = id + " through " + p.Relay
+		}
+		if p.Answers {
+			reached = append(reached, fmt.Sprintf("%s (MTU %d)", way, p.MTU))
+		} else if p.Silent {
+			silent = append(silent, way)
+		}
+	}
+	if len(reached) > 0 {
+		out = append(out, doctor.Good(checkWireGuard, "reaches %s", listSome(reached)))
+	}
+	if len(silent) > 0 {
+		out = append(out, doctor.Bad(checkWireGuard,
+			fmt.Sprintf("Open %d/udp between the nodes. A manager behind a router needs the port forwarded.", s.Port),
+			"no answer from %s", listSome(silent)))
+	}
+	return out
+}
+
+func listSome(all []string) string {
+	if len(all) > maxListed {
+		return fmt.Sprintf("%s and %d more", strings.Join(all[:maxListed], ", "), len(all)-maxListed)
+	}
+	return strings.Join(all, ", ")
+}
