@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/big"
 	"os"
 	"slices"
 	"sync"
@@ -138,10 +139,23 @@ func (s *Stack) merge(files []model.ConfigFile, env map[string]string) (merged m
 		o.Interpolate.Substitute = s.substitute
 		// compose-go compares every value with each of these paths, so it gets only those that have a text.
 		o.Interpolate.TypeCastMapping = maps.Clone(o.Interpolate.TypeCastMapping)
+		for _, key := range []tree.Path{"cpus", "deploy.resources.limits.cpus", "deploy.resources.reservations.cpus"} {
+			o.Interpolate.TypeCastMapping["services.*."+key] = parseCPUs
+		}
 		maps.DeleteFunc(o.Interpolate.TypeCastMapping, func(p tree.Path, _ interpolation.Cast) bool {
 			return !s.hasText[string(p)] || isIgnored(string(p))
 		})
 	})
+}
+
+// parseCPUs also takes what only docker stack deploy takes: a fraction, and an empty text for no limit.
+func parseCPUs(text string) (any, error) {
+	n, ok := new(big.Rat).SetString(cmp.Or(text, "0"))
+	if !ok {
+		return nil, fmt.Errorf("invalid number %q", text)
+	}
+	cpus, _ := n.Float64()
+	return cpus, nil
 }
 
 // decode fills one of compose-go's types from a part of the merged model.

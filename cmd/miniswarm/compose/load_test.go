@@ -77,6 +77,8 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"volumes: [/a:data]", `f:4: services.web.volumes.0: the target "data" must be an absolute path`},
 		{"x-a: &a {b: *a}", "f:4: anchor 'a' value contains itself"},
 		{"x-a: {80: b}", "f:4: services.web.x-a: the key 80 must be a string"},
+		{"extends:", "f:4: services.web.extends: must be"},
+		{"cpus: all", `f:4: services.web.cpus: invalid number "all"`},
 		{"<<: 1", "f:3: map merge requires"},
 		{"restart: never", `f:4: services.web.restart: unknown restart policy "never"`},
 		{"deploy: {mode: all}", `f:4: services.web.deploy.mode: unknown mode "all"`},

@@ -254,13 +254,13 @@ func (c *service) moveToDeploy() {
 	if c.Scale != nil && (d.Replicas == nil || *c.Scale != *d.Replicas) {
 		d.Replicas = either(c, "scale", c.Scale, "deploy.replicas", d.Replicas)
 	}
-	if c.CPUS != 0 || c.MemLimit != 0 || c.PidsLimit != 0 {
+	if c.raw["cpus"] != nil || c.raw["mem_limit"] != nil || c.raw["pids_limit"] != nil {
 		r := ensure(&d.Resources.Limits)
 		r.NanoCPUs = either(c, "cpus", model.NanoCPUs(c.CPUS), limits+"cpus", r.NanoCPUs)
 		r.MemoryBytes = either(c, "mem_limit", c.MemLimit, limits+"memory", r.MemoryBytes)
 		r.Pids = either(c, "pids_limit", c.PidsLimit, limits+"pids", r.Pids)
 	}
-	if c.MemReservation != 0 {
+	if c.raw["mem_reservation"] != nil {
 		r := ensure(&d.Resources.Reservations)
 		r.MemoryBytes = either(c, "mem_reservation", c.MemReservation, reservations+"memory", r.MemoryBytes)
 	}

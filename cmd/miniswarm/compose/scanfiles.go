@@ -161,6 +161,9 @@ func (d *document) scanIncluded(item entry) error {
 		if err != nil {
 			return withPlace(err, at)
 		}
+		if filepath.Dir(d.path(file.value)) != filepath.Clean(dir) {
+			d.stack.note(at, "paths are relative to the project's directory; in earlier releases, to each file")
+		}
 		opened = append(opened, copiedFile{docs: docs})
 		for _, included := range docs {
 			if included.isIncluding {

@@ -52,7 +52,8 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	}
 	s.places[objectOf(path)] = append(s.places[objectOf(path)], at)
 	d.noteValue(e, at, pattern)
-	if isNull(n) && pattern != "services" && !strings.HasSuffix(pattern, "[]") { // a key without a value is as none
+	needsValue := pattern == "services" || pattern == "services.*.extends" || strings.HasSuffix(pattern, "[]")
+	if isNull(n) && !needsValue { // a key without a value is as none
 		return nil
 	}
 	r, allowed := r.forType(typeOf(n))
@@ -121,7 +122,7 @@ func (d *document) noteValue(e entry, at place, pattern string) {
 	switch {
 	case !strings.HasPrefix(pattern, "services.*.environment."):
 	case !hasValue:
-		d.noteDotEnv(at, name)
+		d.noteOrigin(at, name)
 	case value == "":
 		d.stack.noteEmpty(at, name)
 	}

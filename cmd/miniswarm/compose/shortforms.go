@@ -36,7 +36,7 @@ func (d *document) expandShortForms(service entry) error {
 				}
 			}
 		case "gpus", "profiles", "group_add", "dns_opt":
-			if e.value.Kind != yaml.ScalarNode || isNull(e.value) || e.key == "gpus" && e.value.Value == "all" {
+			if e.value.Kind != yaml.ScalarNode || e.value.Tag == "!reset" || e.key == "gpus" && e.value.Value == "all" {
 				continue
 			}
 			path := "services." + service.key + "." + e.key
@@ -44,11 +44,11 @@ func (d *document) expandShortForms(service entry) error {
 			switch ids, hasIDs := strings.CutPrefix(value, "device="); {
 			case err != nil:
 				return err
-			case value == "":
+			case value == "" || isNull(e.value):
 				replace(e, []any{})
 			case e.key != "gpus":
 				replace(e, []any{value})
-			case hasIDs || strings.ContainsAny(value, ",-"):
+			case hasIDs || strings.ContainsAny(value[1:], ",-"):
 				replace(e, []any{map[string]any{"device_ids": strings.Split(ids, ",")}})
 			default:
 				replace(e, []any{map[string]any{"count": value}})

@@ -23,6 +23,7 @@ type Stack struct {
 	env           map[string]string
 	fromDotEnv    map[string]bool // the variables of env that only the file .env sets
 	dotEnvErr     error           // why the file .env could not be read
+	namesProject  bool            // the user has not set COMPOSE_PROJECT_NAME
 	lacksVariable bool            // the files ask for a variable that env does not have
 
 	documents []*document

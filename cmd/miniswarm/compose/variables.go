@@ -85,7 +85,7 @@ func (s *Stack) chooseName() {
 		s.note(inFile, "names the stack, although "+projectName+" is "+other+"; an argument overrides both")
 	}
 	// A value that the user has given stays: the names of volumes may depend on it.
-	if s.env[projectName] == "" || s.fromDotEnv[projectName] {
+	if s.namesProject = s.env[projectName] == ""; s.namesProject || s.fromDotEnv[projectName] {
 		s.env[projectName] = cmp.Or(s.Name, loader.NormalizeProjectName(filepath.Base(s.opts.Dir)))
 	}
 }
@@ -96,10 +96,11 @@ func (s *Stack) substitute(text string, lookup template.Mapping) (string, error)
 		return text, nil
 	}
 	return template.Substitute(text, func(name string) (string, bool) {
+		value, ok := lookup(name)
 		if name == projectName && s.env[name] != "" { // compose-go has it in lower case
 			return s.env[name], true
 		}
-		return lookup(name)
+		return value, ok
 	})
 }
 
@@ -113,7 +114,7 @@ func (d *document) text(n *yaml.Node) string {
 func (d *document) interpolate(at place) (string, error) {
 	s, unset := d.stack, make(map[string]bool)
 	value, err := s.substitute(at.raw, func(name string) (string, bool) {
-		d.noteDotEnv(at, name)
+		d.noteOrigin(at, name)
 		value, ok := d.env[name]
 		unset[name] = !ok
 		return value, ok
@@ -132,12 +133,18 @@ func (d *document) interpolate(at place) (string, error) {
 	return value, nil
 }
 
-func (d *document) noteDotEnv(at place, name string) {
+// noteOrigin names a variable that docker stack deploy or an earlier release does not have.
+func (d *document) noteOrigin(at place, name string) {
 	s := d.stack
-	if _, ok := d.env[name]; !ok {
+	_, isSet := d.env[name]
+	switch _, inMain := s.env[name]; {
+	case !isSet:
 		s.lacksVariable = true
-	}
-	if s.fromDotEnv[name] {
+	case !inMain:
+		s.noteOnce(at, "variables come from the .env or env_file of the include; earlier releases do not read it")
+	case name == projectName && s.namesProject:
+		s.noteOnce(at, projectName+" is "+s.env[name]+"; docker stack deploy leaves it unset")
+	case s.fromDotEnv[name]:
 		s.noteUnless(Note{File: ".env"}, at, name+" comes from the file .env, which docker stack deploy does not read")
 	}
 }

@@ -47,6 +47,14 @@ func keepSpelling(spec *swarm.ServiceSpec, deployed swarm.ServiceSpec) {
 		keepSet(&p.Constraints, old.Constraints, nil)
 		keepRepeats(&p.Preferences, old.Preferences)
 	}
+	if r, old := spec.TaskTemplate.Resources, deployed.TaskTemplate.Resources; r != nil && old != nil {
+		if r.Limits != nil && old.Limits != nil {
+			keepDigits(&r.Limits.NanoCPUs, old.Limits.NanoCPUs)
+		}
+		if r.Reservations != nil && old.Reservations != nil {
+			keepDigits(&r.Reservations.NanoCPUs, old.Reservations.NanoCPUs)
+		}
+	}
 	if spec.EndpointSpec != nil && deployed.EndpointSpec != nil {
 		keepSet(&spec.EndpointSpec.Ports, deployed.EndpointSpec.Ports, func(p *swarm.PortConfig) {
 			p.Protocol, p.PublishMode = cmp.Or(p.Protocol, "tcp"), cmp.Or(p.PublishMode, "ingress")
@@ -60,6 +68,13 @@ func keepSpelling(spec *swarm.ServiceSpec, deployed swarm.ServiceSpec) {
 				c.Labels[label] = old.Labels[label]
 			}
 		}
+	}
+}
+
+// keepDigits keeps the digits of a number of CPUs that compose-go's float32 loses.
+func keepDigits(nano *int64, old int64) {
+	if float32(float64(*nano)/1e9) == float32(float64(old)/1e9) {
+		*nano = old
 	}
 }
 

@@ -8,6 +8,7 @@ services:
     secrets: [key]
     deploy:
       replicas: 1
+      resources: {limits: {cpus: "0.333333333"}}
       placement: {constraints: [node.role == worker], preferences: [{spread: node.labels.zone}]}
 volumes: {data: }
 secrets:
