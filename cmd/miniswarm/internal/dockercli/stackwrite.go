@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
 )
 
@@ -49,10 +50,7 @@ func (d *deployment) noteUnchangedNetwork(n network.CreateRequest, old network.S
 	if n.EnableIPv6 != nil && *n.EnableIPv6 && !old.EnableIPv6 {
 		note("enable_ipv6")
 	}
-	encrypts := func(options map[string]string) bool {
-		value, ok := options["encrypted"]
-		return ok && value != "false"
-	}
+	encrypts := func(o map[string]string) bool { return cluster.AsksForEncryption(&swarm.Driver{Options: o}) }
 	if encrypts(n.Options) && !encrypts(old.Options) {
 		note("driver_opts.encrypted")
 	}
