@@ -5,6 +5,9 @@ import (
 	"context"
 	"io"
 	"os"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,10 +16,22 @@ import (
 
 func TestMain(m *testing.M) { testscript.Main(m, map[string]func(){"miniswarm": main}) }
 
+// sequentialScripts check arguments, files and texts. With the race detector, their 200 processes only cost time.
+var sequentialScripts = []string{"cluster", "complete", "compose_mistakes", "compose_today", "simulate", "usage"}
+
+func hasRaceDetector() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
 // The scripts are command lines with their output. They run against a fake daemon.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	testscript.Run(t, testscript.Params{Dir: "testdata/script", Setup: func(ts *testscript.Env) error {
+		name := strings.TrimPrefix(filepath.Base(ts.WorkDir), "script-")
+		if hasRaceDetector() && slices.Contains(sequentialScripts, name) {
+			ts.T().Skip("it runs without the race detector")
+		}
 		dir, err := os.MkdirTemp("", "msw") // a unix socket's path must be short
 		if err != nil {
 			return err
