@@ -33,17 +33,20 @@ type BridgeNetwork struct {
 	// Bridge is the name of the bridge device.
 	Bridge string
 	// Subnet is the same on all nodes. Gateway is this node's own address.
-	Subnet   netip.Prefix
-	Gateway  netip.Addr
+	Subnet  netip.Prefix
+	Gateway netip.Addr
+	// Subnet6 is invalid for a network without IPv6, and for the ingress network: see [IPv6.Attach].
+	Subnet6  netip.Prefix
 	MTU      int
 	Internal bool
 	// Ingress is set for the network of published ports. List need not report it.
 	Ingress bool
 }
 
-// Same reports whether an engine's network that was made for n also serves for other.
+// Same reports whether an engine's network that was made for n also serves for other. A network that was made
+// without IPv6 continues to serve: it cannot be replaced while it has containers.
 func (n BridgeNetwork) Same(other BridgeNetwork) bool {
-	n.Ingress = other.Ingress
+	n.Ingress, n.Subnet6 = other.Ingress, other.Subnet6
 	return n == other
 }
 
@@ -143,12 +146,16 @@ func (m *Mesh) ask(call func() error) error {
 // address.
 func (m *Mesh) bridgeOf(n plan.Network) (BridgeNetwork, bool) {
 	gw, ok := m.input.Self.Gateways[n.ID]
+	if n.Ingress {
+		n.Subnet6 = netip.Prefix{}
+	}
 	return BridgeNetwork{
 		ID:       n.ID,
 		Name:     n.Name,
 		Bridge:   plan.BridgeName(n.ID),
 		Subnet:   n.Subnet.Masked(),
 		Gateway:  gw,
+		Subnet6:  n.Subnet6,
 		MTU:      cmp.Or(n.MTU, plan.DefaultMTU),
 		Internal: n.Internal,
 		Ingress:  n.Ingress,
@@ -203,6 +210,10 @@ func (m *Mesh) ensureBridges(ctx context.Context, in plan.Input) ([]plan.Network
 				allowed = slices.DeleteFunc(slices.Clone(allowed), func(other plan.Network) bool { return other == n })
 			}
 			continue
+		}
+		if b.Subnet6.IsValid() {
+			// Duplicate address detection would begin with the bridge's first port. Failures are reported later.
+			_, _ = m.kernel.RepairSettings(plan.DeviceSysctls6(b.Bridge))
 		}
 		m.bridges[n.ID] = b
 		m.known = false // it may have replaced a bridge that had devices

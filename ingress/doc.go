@@ -12,13 +12,16 @@
 //  5. Remove what is no longer used, and the tracked connections to removed replicas. Their clients get a reset and
 //     connect again.
 //
+// Steps 3 to 5 are then repeated for IPv6, see [IPv6].
+//
 // The package names answers DNS questions of containers. [Mesh.Overlaps] and [Mesh.CheckFirewalls] find the machine's
 // own routes and firewall rules that are in the way.
 //
 // # Concurrency
 //
-// Methods of a Mesh may be called from any goroutine, and run one after the other. A Mesh starts no goroutine before
-// Run. Only one process in a network namespace can have a Mesh. Another one gets [ErrTaken] and works without a data
+// Methods of a Mesh may be called from any goroutine, and run one after the other. Before Run, a Mesh starts only the
+// goroutines of its proxies, which Close ends.
+// Only one process in a network namespace can have a Mesh. Another one gets [ErrTaken] and works without a data
 // plane.
 //
 // # After the process has ended

@@ -28,6 +28,8 @@ import (
 // The command waits up to five seconds for other programs that are changing rules. So callers must call check before
 // they take a lock that others need.
 type firewall struct {
+	ipv6 bool // the rules are those of ip6tables
+
 	mu      sync.Mutex   // held while rules are changed
 	present atomic.Bool  // the rules existed at the last check
 	ingress atomic.Value // netip.Prefix: the subnet of the ingress network
@@ -62,19 +64,19 @@ func (f *firewall) ensure(ctx context.Context, ingress netip.Prefix) error {
 func (f *firewall) check(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	err := iptables(ctx, inChain("-C", dockerUser)...)
+	err := f.iptables(ctx, inChain("-C", dockerUser)...)
 	if err != nil && !errors.Is(err, exec.ErrNotFound) {
 		// Docker uses an existing chain as it is.
-		if err = iptables(ctx, "-N", dockerUser); err == nil || chainExists(err) {
-			err = iptables(ctx, inChain("-I", dockerUser)...)
+		if err = f.iptables(ctx, "-N", dockerUser); err == nil || chainExists(err) {
+			err = f.iptables(ctx, inChain("-I", dockerUser)...)
 		}
 	}
 	if err == nil {
-		err = insertBeforeDockerRules(ctx)
+		err = f.insertBeforeDockerRules(ctx)
 	}
 	if err == nil {
 		ingress, _ := f.ingress.Load().(netip.Prefix)
-		err = setExceptions(ctx, exceptions(ingress))
+		err = f.setExceptions(ctx, f.exceptions(ingress))
 	}
 	if errors.Is(err, exec.ErrNotFound) {
 		err = nil // without iptables Docker has no such rules either
@@ -87,12 +89,15 @@ func (f *firewall) check(ctx context.Context) error {
 }
 
 // insertBeforeDockerRules puts the rule before Docker's rules in FORWARD, if there are any.
-func insertBeforeDockerRules(ctx context.Context) error {
-	list, err := command.Output(ctx, "", "iptables", "-w", "5", "-S", forward)
+func (f *firewall) insertBeforeDockerRules(ctx context.Context) error {
+	list, err := command.Output(ctx, "", f.command(), "-w", "5", "-S", forward)
 	if err != nil {
 		return err
 	}
 	at, found := positionInForward(list)
+	if at == 0 && !found && f.ipv6 {
+		at = 1 // engines before 27 have no rules for IPv6
+	}
 	if at == 0 && !found && strings.HasPrefix(list, "-P "+forward+" DROP") {
 		// An engine with the nftables backend has no rules here, but the policy still applies.
 		at = strings.Count(list, "\n-A ") + 1
@@ -100,7 +105,7 @@ func insertBeforeDockerRules(ctx context.Context) error {
 	if at == 0 {
 		return nil
 	}
-	if !found && iptables(ctx, inChain("-C", forward)...) == nil {
+	if !found && f.iptables(ctx, inChain("-C", forward)...) == nil {
 		return nil // the rule exists, but this version of iptables prints it in another form
 	}
 	rule := strings.Join(acceptRule(), " ")
@@ -109,7 +114,7 @@ func insertBeforeDockerRules(ctx context.Context) error {
 		change = fmt.Sprintf("-D %s %s\n", forward, rule) + change
 	}
 	// One transaction deletes and inserts the rule, so that it is never missing.
-	_, err = command.Output(ctx, "*filter\n"+change+"COMMIT\n", "iptables-restore", "--noflush", "-w", "5")
+	_, err = command.Output(ctx, "*filter\n"+change+"COMMIT\n", f.command()+"-restore", "--noflush", "-w", "5")
 	return err
 }
 
@@ -146,7 +151,7 @@ func (f *firewall) remove(ctx context.Context) error {
 	f.present.Store(false)
 	for _, chain := range []string{forward, dockerUser} {
 		for {
-			err := iptables(ctx, inChain("-D", chain)...)
+			err := f.iptables(ctx, inChain("-D", chain)...)
 			if errors.Is(err, exec.ErrNotFound) {
 				return nil
 			}
@@ -157,19 +162,19 @@ func (f *firewall) remove(ctx context.Context) error {
 				break // there are no more
 			}
 		}
-		if err := iptables(ctx, inChain("-C", chain)...); err == nil {
+		if err := f.iptables(ctx, inChain("-C", chain)...); err == nil {
 			return fmt.Errorf("remove the routing mesh's rule from firewall chain %s: iptables left it there", chain)
 		}
 	}
 	// This fails while Docker uses the chain, or while it has other rules. That is correct.
-	_ = iptables(ctx, "-X", dockerUser)
-	return removeExceptions(ctx)
+	_ = f.iptables(ctx, "-X", dockerUser)
+	return f.removeExceptions(ctx)
 }
 
 func chainExists(err error) bool { return strings.Contains(err.Error(), "already exists") }
 
 // iptables runs the command. With -w it waits for other programs that are changing rules.
-func iptables(ctx context.Context, args ...string) error {
-	_, err := command.Output(ctx, "", "iptables", append([]string{"-w", "5"}, args...)...)
+func (f *firewall) iptables(ctx context.Context, args ...string) error {
+	_, err := command.Output(ctx, "", f.command(), append([]string{"-w", "5"}, args...)...)
 	return err
 }

@@ -16,8 +16,9 @@ import (
 type iptablesChain struct{ table, name string }
 
 var (
-	inputChain = iptablesChain{"filter", "INPUT"}
-	rawChain   = iptablesChain{"raw", "PREROUTING"}
+	inputChain   = iptablesChain{"filter", "INPUT"}
+	forwardChain = iptablesChain{"filter", forward}
+	rawChain     = iptablesChain{"raw", "PREROUTING"}
 )
 
 // exception is a rule at the top of a chain that accepts packets which later rules may drop.
@@ -50,15 +51,16 @@ func exceptions(ingress netip.Prefix) []exception {
 }
 
 // setExceptions adds the exceptions that are missing, and removes all others.
-func setExceptions(ctx context.Context, want []exception) error {
+func (f *firewall) setExceptions(ctx context.Context, want []exception) error {
 	var errs []error
-	for _, c := range []iptablesChain{inputChain, rawChain} {
-		list, err := c.list(ctx)
+	for _, c := range f.chains() {
+		list, err := f.list(ctx, c)
 		if err != nil {
 			continue // the kernel lacks the table, or nft has written rules into it that iptables cannot handle
 		}
 		if changes := c.changes(list, want); changes != "" {
-			_, err := command.Output(ctx, "*"+c.table+"\n"+changes+"COMMIT\n", "iptables-restore", "--noflush", "-w", "5")
+			_, err := command.Output(ctx, "*"+c.table+"\n"+changes+"COMMIT\n",
+				f.command()+"-restore", "--noflush", "-w", "5")
 			errs = append(errs, err)
 		}
 	}
@@ -66,18 +68,22 @@ func setExceptions(ctx context.Context, want []exception) error {
 }
 
 // removeExceptions removes all exceptions, and the chains that existed only for them.
-func removeExceptions(ctx context.Context) error {
-	err := setExceptions(ctx, nil)
-	for _, c := range []iptablesChain{inputChain, rawChain} {
-		if list, _ := c.list(ctx); list == "-P "+c.name+" ACCEPT\n" {
-			err = errors.Join(err, nft.DeleteIfEmpty(c.table, c.name))
+func (f *firewall) removeExceptions(ctx context.Context) error {
+	err := f.setExceptions(ctx, nil)
+	deleteIfEmpty := nft.DeleteIfEmpty
+	if f.ipv6 {
+		deleteIfEmpty = nft.DeleteIfEmpty6
+	}
+	for _, c := range f.chains() {
+		if list, _ := f.list(ctx, c); list == "-P "+c.name+" ACCEPT\n" {
+			err = errors.Join(err, deleteIfEmpty(c.table, c.name))
 		}
 	}
 	return err
 }
 
-func (c iptablesChain) list(ctx context.Context) (string, error) {
-	return command.Output(ctx, "", "iptables", "-w", "5", "-t", c.table, "-S", c.name)
+func (f *firewall) list(ctx context.Context, c iptablesChain) (string, error) {
+	return command.Output(ctx, "", f.command(), "-w", "5", "-t", c.table, "-S", c.name)
 }
 
 // changes returns the lines for iptables-restore that give the chain its wanted exceptions. list is the output of
@@ -97,8 +103,12 @@ func (c iptablesChain) changes(list string, want []exception) string {
 			out.WriteString("-D " + c.name + " " + rule)
 		}
 	}
+	action := "-I "
+	if c == forwardChain {
+		action = "-A " // the rules of the administrator and of the engine decide first
+	}
 	for _, e := range missing {
-		out.WriteString("-I " + c.name + " " + e.key + " " + e.rest + end)
+		out.WriteString(action + c.name + " " + e.key + " " + e.rest + end)
 	}
 	return out.String()
 }

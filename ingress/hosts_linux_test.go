@@ -357,13 +357,15 @@ func (c *cluster) container(n int, via string) *container {
 // serve answers each line over TCP, and each datagram, with "name client-address".
 func (ct *container) serve(port int) { ct.serveAt(fmt.Sprintf(":%d", port)) }
 
-func (ct *container) serveAt(address string) {
+func (ct *container) serveAt(address string) { ct.serveOn("4", address) }
+
+func (ct *container) serveOn(family, address string) {
 	ct.t.Helper()
 	var l net.Listener
 	var p net.PacketConn
 	ct.must(func() (err error) {
-		if l, err = net.Listen("tcp4", address); err == nil {
-			p, err = net.ListenPacket("udp4", address)
+		if l, err = net.Listen("tcp"+family, address); err == nil {
+			p, err = net.ListenPacket("udp"+family, address)
 		}
 		return err
 	})

@@ -80,7 +80,7 @@ func (w *legacyWatch) check(ctx context.Context) (time.Duration, error) {
 		return legacyInterval, nil
 	}
 	w.checked = nil
-	if err := w.m.firewall.check(ctx); err != nil {
+	if err := w.m.repairFirewalls(ctx); err != nil {
 		return 5 * legacyInterval, err
 	}
 	// After a repair, the same damage must count as a change again.

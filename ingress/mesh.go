@@ -54,6 +54,7 @@ type Mesh struct {
 	unlock      func() error
 	alwaysVXLAN bool
 	stats       stats
+	ipv6        *IPv6
 	// verifyInterval is how often Run verifies everything without a reason.
 	verifyInterval time.Duration
 
@@ -145,7 +146,7 @@ func (m *Mesh) open(stateDir string) (err error) {
 		m.kernel.Close()
 		return errors.Join(err, m.tracked.Close())
 	}
-	m.table = table
+	m.table, m.ipv6 = table, newIPv6(stateDir, m.kernel, table)
 	if !table.KeepsARP() {
 		m.log.Warn("kernel lacks nftables for bridges", "module", "nf_tables_bridge",
 			"effect", "connections to virtual addresses may take a detour over another node")
@@ -197,7 +198,7 @@ func (m *Mesh) verify(
 	if !m.isApplied() {
 		return false, nil
 	}
-	firewallErr := m.firewall.check(ctx)
+	firewallErr := m.repairFirewalls(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.applied {
@@ -274,6 +275,7 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 	m.known = false // until every step has succeeded
 	d := plan.Compare(m.have, withoutTable(want))
 	changed = !d.Empty()
+	reread := verify || len(d.Overlays.Add) > 0
 	var kernelErr error
 	if len(d.Overlays.Add) > 0 {
 		kernelErr = m.kernel.AddDevices(ctx, d.Overlays.Add)
@@ -295,6 +297,7 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 		kernelErr = errors.Join(kernelErr, m.kernel.Delete(ctx, d))
 	}
 	errs = append(errs, kernelErr, tableErr, m.dropConnections(ctx, want))
+	changed = m.convergeIPv6(ctx, in, want, reread) || changed
 	newBackends := prev == nil || lacks(prev.Backends, want.Backends)
 	m.want, m.have, m.applied = want, withoutTable(want), true
 	m.known = kernelErr == nil && tableErr == nil
@@ -420,6 +423,7 @@ func (m *Mesh) Remove(ctx context.Context) error {
 	defer m.mu.Unlock()
 	var errs []error
 	errs = append(errs,
+		m.ipv6.remove(ctx),
 		m.table.Remove(ctx),
 		m.kernel.Remove(ctx),
 		m.firewall.remove(ctx),
@@ -444,7 +448,7 @@ func (m *Mesh) Close() error {
 	defer m.mu.Unlock()
 	m.applied = false
 	m.tunnel.Close()
-	errs := []error{m.table.Close(), m.tracked.Close()}
+	errs := []error{m.table.Close(), m.tracked.Close(), m.ipv6.close()}
 	m.kernel.Close()
 	for k, r := range m.reserved {
 		errs = append(errs, r.Close())

@@ -166,7 +166,7 @@ func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err err
 	if events.Settings() {
 		repaired, err = m.kernel.RepairSettings(m.want.Sysctls)
 	}
-	if events.Damage(m.want) {
+	if events.Damage(m.want) || events.Damage(m.ipv6.want) {
 		m.known = false
 		changed, reconcileErr := m.reconcile(ctx)
 		if !m.known { // other errors, such as a port in use, are those of the last Apply
@@ -187,7 +187,7 @@ func (m *Mesh) verifyRules(ctx context.Context) (disturbed bool, err error) {
 	if disturbed, err = m.verifyTable(ctx); !disturbed {
 		return false, err
 	}
-	return true, errors.Join(err, m.firewall.check(ctx))
+	return true, errors.Join(err, m.repairFirewalls(ctx))
 }
 
 func (m *Mesh) verifyTable(ctx context.Context) (disturbed bool, err error) {
@@ -201,7 +201,7 @@ func (m *Mesh) verifyTable(ctx context.Context) (disturbed bool, err error) {
 		return disturbed, err
 	}
 	repaired, err := m.table.Verify(ctx, m.want.Table)
-	if repaired {
+	if m.verifyTableIPv6(ctx) || repaired {
 		m.stats.repaired()
 		m.log.Warn("restored nftables rules changed outside miniswarm")
 	}

@@ -36,6 +36,7 @@ const (
 	tupleIP    = 1
 	tupleProto = 2
 	ipv4Source = 1
+	ipv6Source = 3
 	protoNum   = 1
 	protoDst   = 3
 
@@ -60,12 +61,16 @@ type flow struct {
 // nftables rules. That takes longer than the change.
 type Conn struct {
 	// nl is nil after an error.
-	nl *netlink.Conn
+	nl     *netlink.Conn
+	family byte
 }
 
-// Open opens the kernel's interface.
+// IPv6 returns a Conn for IPv6 connections, which opens its socket when it is first used.
+func IPv6() *Conn { return &Conn{family: unix.AF_INET6} }
+
+// Open opens the kernel's interface for IPv4 connections.
 func Open() (*Conn, error) {
-	c := &Conn{}
+	c := &Conn{family: unix.AF_INET}
 	return c, c.ready()
 }
 
@@ -130,17 +135,17 @@ func (c *Conn) ForgetOurs(ctx context.Context) error {
 	if err := errors.Join(ctx.Err(), c.ready()); err != nil {
 		return err
 	}
-	if _, err := c.execute(request(msgDelete, netlink.Acknowledge, marked(plan.MarkOurs, plan.MarkMask))); err != nil &&
+	if _, err := c.execute(c.request(msgDelete, netlink.Acknowledge, marked(plan.MarkOurs, plan.MarkMask))); err != nil &&
 		!errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove tracked connections: %w", err)
 	}
 	return nil
 }
 
-func request(kind netlink.HeaderType, flags netlink.HeaderFlags, attrs []byte) netlink.Message {
+func (c *Conn) request(kind netlink.HeaderType, flags netlink.HeaderFlags, attrs []byte) netlink.Message {
 	return netlink.Message{
 		Header: netlink.Header{Type: kind, Flags: netlink.Request | flags},
-		Data:   append([]byte{unix.AF_INET, unix.NFNETLINK_V0, 0, 0}, attrs...),
+		Data:   append([]byte{c.family, unix.NFNETLINK_V0, 0, 0}, attrs...),
 	}
 }
 
@@ -157,7 +162,7 @@ func (c *Conn) forget(ctx context.Context, mark, mask uint32, match func(flow) b
 	if err := errors.Join(ctx.Err(), c.ready()); err != nil {
 		return 0, err
 	}
-	dump, err := c.execute(request(msgGet, netlink.Dump, marked(mark, mask)))
+	dump, err := c.execute(c.request(msgGet, netlink.Dump, marked(mark, mask)))
 	if err != nil {
 		return 0, fmt.Errorf("list tracked connections: %w", err)
 	}
@@ -180,7 +185,7 @@ func (c *Conn) forget(ctx context.Context, mark, mask uint32, match func(flow) b
 			return n, fmt.Errorf("remove a tracked connection: %w", err)
 		}
 		// It is no error if the connection has ended in the meantime.
-		if _, err := c.execute(request(msgDelete, netlink.Acknowledge, named)); err != nil &&
+		if _, err := c.execute(c.request(msgDelete, netlink.Acknowledge, named)); err != nil &&
 			!errors.Is(err, fs.ErrNotExist) {
 			return n, fmt.Errorf("remove a tracked connection: %w", err)
 		}
@@ -240,7 +245,7 @@ func tuple(ad *netlink.AttributeDecoder, source func(netip.Addr), port func(plan
 		case tupleIP:
 			ad.Nested(func(ad *netlink.AttributeDecoder) error {
 				for ad.Next() {
-					if a, ok := netip.AddrFromSlice(ad.Bytes()); ok && ad.Type() == ipv4Source {
+					if a, ok := netip.AddrFromSlice(ad.Bytes()); ok && (ad.Type() == ipv4Source || ad.Type() == ipv6Source) {
 						source(a)
 					}
 				}

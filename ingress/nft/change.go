@@ -30,7 +30,7 @@ func (t *Table) rebuild(conn *nftables.Conn, want plan.Table) error {
 		}
 	}
 	if t.zones {
-		conn.AddChain(zoneChain()) // the library cannot encode its rule, see zoneRule
+		conn.AddChain(t.zoneChain()) // the library cannot encode its rule, see zoneRule
 	}
 	return t.change(conn, plan.CompareTables(plan.Table{Base: want.Base}, want))
 }
@@ -41,7 +41,8 @@ func addRule(conn *nftables.Conn, c *nftables.Chain, r rule) {
 }
 
 func (t *Table) change(conn *nftables.Conn, d plan.TableDiff) error {
-	var b batch
+	b := batch{family: t.family}
+	collect(&b, setEntries, d.Entries, one(entryElement))
 	collect(&b, setGuarded, d.Guarded, one(guardedElement))
 	collect(&b, setBridges, d.Bridges, one(bridgeElement))
 	collect(&b, setInside, d.Inside, prefixElements)
@@ -73,7 +74,7 @@ func (t *Table) changePort(conn *nftables.Conn, b *batch, p plan.PortChange) err
 			b.del(set, keyElement(p.PortKey))
 		}
 	}
-	chain, slots := portChain(p.PortKey), portMap(p.PortKey)
+	chain, slots := t.portChain(p.PortKey), t.portMap(p.PortKey)
 	if p.Before > 0 && p.After == 0 {
 		b.del(dispatch, dispatchElement(p.PortKey))
 		b.last = append(b.last, func(c *nftables.Conn) {
@@ -108,7 +109,7 @@ func (t *Table) changePort(conn *nftables.Conn, b *batch, p plan.PortChange) err
 	}
 	if p.Before != p.After {
 		conn.FlushChain(chain)
-		for _, r := range portRules(p.PortKey, p.After) {
+		for _, r := range t.portRules(p.PortKey, p.After) {
 			addRule(conn, chain, r)
 		}
 	}
@@ -117,6 +118,7 @@ func (t *Table) changePort(conn *nftables.Conn, b *batch, p plan.PortChange) err
 
 // batch collects the elements of the shared sets, so that they need few messages.
 type batch struct {
+	*family
 	names   []string
 	adds    map[string][]nftables.SetElement
 	deletes map[string][]nftables.SetElement
@@ -159,10 +161,10 @@ func one[T any](element func(T) nftables.SetElement) func(T) []nftables.SetEleme
 // chains last, when nothing refers to them.
 func (b *batch) write(c *nftables.Conn) error {
 	for _, name := range b.names {
-		if err := deleteElements(c, sharedSet(name), b.deletes[name]); err != nil {
+		if err := deleteElements(c, b.sharedSet(name), b.deletes[name]); err != nil {
 			return fmt.Errorf("delete elements of nftables set %s: %w", name, err)
 		}
-		if err := addElements(c, sharedSet(name), b.adds[name]); err != nil {
+		if err := addElements(c, b.sharedSet(name), b.adds[name]); err != nil {
 			return fmt.Errorf("add elements to nftables set %s: %w", name, err)
 		}
 	}

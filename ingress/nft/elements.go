@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"net"
 	"net/netip"
 
 	"github.com/google/nftables"
@@ -31,14 +32,13 @@ func parsePort(e nftables.SetElement) (plan.PortKey, error) {
 }
 
 func addressElement(a netip.Addr) nftables.SetElement {
-	b := a.As4()
-	return nftables.SetElement{Key: b[:]}
+	return nftables.SetElement{Key: a.AsSlice()}
 }
 
 func parseVirtual(e nftables.SetElement) (plan.PortKey, error) {
 	a, ok := netip.AddrFromSlice(e.Key)
-	if !ok || !a.Is4() {
-		return plan.PortKey{}, fmt.Errorf("address has %d bytes instead of 4", len(e.Key))
+	if !ok {
+		return plan.PortKey{}, fmt.Errorf("address has %d bytes instead of 4 or 16", len(e.Key))
 	}
 	return plan.PortKey{Virtual: a}, nil
 }
@@ -59,24 +59,25 @@ func dispatchElement(k plan.PortKey) nftables.SetElement {
 
 // slotElement returns the element that maps a slot to a backend. Backends of a virtual address have no port.
 func slotElement(index int, a netip.AddrPort) nftables.SetElement {
-	addr := a.Addr().As4()
+	addr := a.Addr().AsSlice()
 	if a.Port() == 0 {
-		return nftables.SetElement{Key: host32(uint32(index)), Val: addr[:]}
+		return nftables.SetElement{Key: host32(uint32(index)), Val: addr}
 	}
-	val := binary.BigEndian.AppendUint16(addr[:], a.Port())
+	val := binary.BigEndian.AppendUint16(addr, a.Port())
 	return nftables.SetElement{Key: host32(uint32(index)), Val: append(val, 0, 0)}
 }
 
 func parseSlot(e nftables.SetElement) (int, netip.AddrPort, error) {
-	if len(e.Key) == 4 && len(e.Val) == 4 {
-		return int(binary.NativeEndian.Uint32(e.Key)), netip.AddrPortFrom(netip.AddrFrom4([4]byte(e.Val)), 0), nil
+	val, port := e.Val, uint16(0)
+	if n := len(val); n == 4+4 || n == 16+4 {
+		val, port = val[:n-4], binary.BigEndian.Uint16(val[n-4:])
 	}
-	if len(e.Key) != 4 || len(e.Val) != 8 {
+	addr, ok := netip.AddrFromSlice(val)
+	if len(e.Key) != 4 || !ok {
 		return 0, netip.AddrPort{}, fmt.Errorf("backend entry has a key of %d bytes and a value of %d bytes",
 			len(e.Key), len(e.Val))
 	}
-	addr := netip.AddrFrom4([4]byte(e.Val))
-	return int(binary.NativeEndian.Uint32(e.Key)), netip.AddrPortFrom(addr, binary.BigEndian.Uint16(e.Val[4:])), nil
+	return int(binary.NativeEndian.Uint32(e.Key)), netip.AddrPortFrom(addr, port), nil
 }
 
 func deviceName(name string) []byte {
@@ -130,38 +131,41 @@ func parseLoop(e nftables.SetElement) (plan.Loop, error) {
 
 // prefixElements returns the two ends of an interval: its first address, and the first address after it.
 func prefixElements(p netip.Prefix) []nftables.SetElement {
-	first := p.Masked().Addr().As4()
-	elements := []nftables.SetElement{{Key: first[:]}}
-	after := uint64(binary.BigEndian.Uint32(first[:])) + 1<<(32-p.Bits())
-	if after <= 1<<32-1 {
-		elements = append(elements,
-			nftables.SetElement{Key: binary.BigEndian.AppendUint32(nil, uint32(after)), IntervalEnd: true})
+	elements := []nftables.SetElement{{Key: p.Masked().Addr().AsSlice()}}
+	if end := after(p); end.IsValid() {
+		elements = append(elements, nftables.SetElement{Key: end.AsSlice(), IntervalEnd: true})
 	}
 	return elements
 }
 
+// after returns the first address after a prefix, or an invalid one if there is none.
+func after(p netip.Prefix) netip.Addr {
+	b := p.Addr().AsSlice()
+	for i, mask := range net.CIDRMask(p.Bits(), p.Addr().BitLen()) {
+		b[i] |= ^mask
+	}
+	last, _ := netip.AddrFromSlice(b)
+	return last.Next()
+}
+
 // parsePrefixes converts the ends of disjoint intervals to prefixes.
 func parsePrefixes(elements []nftables.SetElement) ([]netip.Prefix, error) {
-	starts, ends := map[uint64]bool{}, map[uint64]bool{}
+	var out []netip.Prefix
+	ends := map[netip.Addr]bool{{}: true}
 	for _, e := range elements {
-		if len(e.Key) != 4 {
-			return nil, fmt.Errorf("address has %d bytes instead of 4", len(e.Key))
-		}
-		at := uint64(binary.BigEndian.Uint32(e.Key))
-		if e.IntervalEnd {
+		switch at, ok := netip.AddrFromSlice(e.Key); {
+		case !ok:
+			return nil, fmt.Errorf("address has %d bytes instead of 4 or 16", len(e.Key))
+		case e.IntervalEnd:
 			ends[at] = true
-		} else {
-			starts[at] = true
+		default:
+			out = append(out, netip.PrefixFrom(at, at.BitLen()))
 		}
 	}
-	var out []netip.Prefix
-	for at := range starts {
-		size := 0
-		for size <= 32 && !ends[at+1<<size] && at+1<<size < 1<<32 {
-			size++
+	for i := range out {
+		for !ends[after(out[i])] {
+			out[i] = netip.PrefixFrom(out[i].Addr(), out[i].Bits()-1)
 		}
-		b := binary.BigEndian.AppendUint32(nil, uint32(at))
-		out = append(out, netip.PrefixFrom(netip.AddrFrom4([4]byte(b)), 32-size))
 	}
 	return out, nil
 }

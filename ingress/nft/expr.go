@@ -2,6 +2,7 @@ package nft
 
 import (
 	"encoding/binary"
+	"net"
 	"net/netip"
 
 	"github.com/google/nftables/expr"
@@ -52,12 +53,16 @@ func masked(mask, v []byte) []expr.Any {
 	}
 }
 
-func loadSource(to uint32) expr.Any {
-	return &expr.Payload{DestRegister: to, Base: expr.PayloadBaseNetworkHeader, Offset: 12, Len: 4}
+func (f *family) loadSource(to uint32) expr.Any {
+	return f.loadAddr(to, f.sourceOffset)
 }
 
-func loadDestination(to uint32) expr.Any {
-	return &expr.Payload{DestRegister: to, Base: expr.PayloadBaseNetworkHeader, Offset: 16, Len: 4}
+func (f *family) loadDestination(to uint32) expr.Any {
+	return f.loadAddr(to, f.sourceOffset+f.addrType.Bytes)
+}
+
+func (f *family) loadAddr(to, offset uint32) expr.Any {
+	return &expr.Payload{DestRegister: to, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: f.addrType.Bytes}
 }
 
 // loadPort loads "protocol . destination port".
@@ -77,12 +82,14 @@ func loadNeighbour() []expr.Any {
 }
 
 // arpOut matches ARP packets that leave through a VXLAN device of the mesh.
-func arpOut() []expr.Any {
+func arpOut() []expr.Any { return intoVXLAN(unix.ETH_P_ARP) }
+
+func intoVXLAN(etherType uint16) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{
 			Key:      expr.MetaKeyPROTOCOL,
 			Register: reg,
-		}, equals(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)),
+		}, equals(binary.BigEndian.AppendUint16(nil, etherType)),
 		&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: reg}, equals([]byte(plan.VXLANName(""))), // a prefix
 	}
 }
@@ -109,14 +116,16 @@ func verdictOf(name string) expr.Any {
 	return &expr.Lookup{SourceRegister: reg, DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: name}
 }
 
-func destinationIn(p netip.Prefix) []expr.Any {
+func (f *family) destinationIn(p netip.Prefix) []expr.Any {
 	if !p.IsValid() {
-		// Without an ingress network, this uses 255.255.255.255, which is never routed.
-		p = netip.PrefixFrom(netip.AddrFrom4([4]byte{255, 255, 255, 255}), 32)
+		p = netip.PrefixFrom(f.unrouted, f.unrouted.BitLen())
 	}
-	addr := p.Masked().Addr().As4()
-	mask := binary.BigEndian.AppendUint32(nil, ^uint32(0)<<(32-p.Bits()))
-	return append([]expr.Any{loadDestination(reg)}, masked(mask, addr[:])...)
+	return append([]expr.Any{f.loadDestination(reg)}, inPrefix(p)...)
+}
+
+// inPrefix matches if the address in the register is in p.
+func inPrefix(p netip.Prefix) []expr.Any {
+	return masked(net.CIDRMask(p.Bits(), p.Addr().BitLen()), p.Masked().Addr().AsSlice())
 }
 
 func protocol(p byte) []expr.Any {
@@ -203,12 +212,13 @@ func udpTo(port uint16) []expr.Any {
 }
 
 // sourceIs replaces the source address of the connection by a.
-func sourceIs(a netip.Addr) []expr.Any {
-	if !a.Is4() {
-		a = netip.IPv4Unspecified() // no port is published, so no packet gets here
+func (f *family) sourceIs(a netip.Addr) []expr.Any {
+	if a.BitLen() != f.unrouted.BitLen() {
+		a = f.unrouted // no port is published, so no packet gets here
 	}
-	b := a.As4()
-	return []expr.Any{value(b[:]), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: reg}}
+	return []expr.Any{
+		value(a.AsSlice()), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.table.Family), RegAddrMin: reg},
+	}
 }
 
 // onItsBridge matches packets to an address of the device through which they arrived. For a virtual address that is

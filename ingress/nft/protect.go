@@ -11,10 +11,10 @@ import (
 
 // protectContainers returns the rules that keep other machines and other networks away from containers. The engine's
 // rules are not enough: they depend on its version, on the network's gateway mode and on the policy of FORWARD.
-func protectContainers(base plan.Base) []rule {
+func (f *family) protectContainers(base plan.Base) []rule {
 	const destinationTranslated = 1 << 5 // IPS_DST_NAT
 	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
-	return []rule{
+	return append([]rule{
 		{"connections of the mesh", match(connectionMark(plan.MarkMask, plan.MarkOurs), accept)},
 		{"replies", match(connection(reply), accept)},
 		{"within one network", match([]expr.Any{
@@ -25,8 +25,9 @@ func protectContainers(base plan.Base) []rule {
 		{"ports that the engine publishes", match([]expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}},
 			masked(host32(destinationTranslated), host32(destinationTranslated)), accept)},
 		{"containers are reached by published ports only", match(bridge(expr.MetaKeyOIFNAME, expr.CmpOpEq), drop)},
-		{"so are replicas on other nodes", match(destinationIn(base.Ingress), notFrom(base.Bridge), drop)},
-	}
+		{"so are replicas on other nodes", match(f.destinationIn(base.Ingress), notFrom(base.Bridge), drop)},
+	}, f.only(ipv6, rule{"internal networks have no way out",
+		match([]expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg}, inSet(setGuarded)}, drop)})...)
 }
 
 // protectNames returns the rule that keeps other machines away from the name server of containers. A container that
@@ -54,8 +55,8 @@ func toNameServer() []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
 		equals(binary.BigEndian.AppendUint16(nil, port)),
-		loadDestination(reg), inSet(setInside),
-		loadDestination(reg), &expr.Cmp{Op: expr.CmpOpNeq, Register: reg, Data: []byte{127, 0, 0, 1}},
+		ipv4.loadDestination(reg), inSet(setInside),
+		ipv4.loadDestination(reg), &expr.Cmp{Op: expr.CmpOpNeq, Register: reg, Data: []byte{127, 0, 0, 1}},
 	}
 }
 

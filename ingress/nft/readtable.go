@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"github.com/google/nftables/userdata"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
@@ -60,22 +61,37 @@ func (t *Table) sameRules(c *nftables.Chain, want []rule) (bool, error) {
 	}
 	for i, r := range rules {
 		comment, _ := userdata.GetString(r.UserData, userdata.TypeComment)
-		if comment != want[i].comment || len(r.Exprs) != len(want[i].exprs) {
+		if comment != want[i].comment || countReadable(r.Exprs) != countReadable(want[i].exprs) {
 			return false, nil
 		}
 	}
 	return true, nil
 }
 
+// countReadable counts the expressions that the library reads back.
+func countReadable(exprs []expr.Any) (n int) {
+	for _, e := range exprs {
+		if _, dup := e.(*expr.Dup); !dup {
+			n++
+		}
+	}
+	return n
+}
+
 func (t *Table) readShared(have *plan.Table) error {
+	if t.family == ipv6 {
+		if err := readSet(t, setEntries, &have.Entries, parseEntry); err != nil {
+			return err
+		}
+	}
 	device := func(e nftables.SetElement) (string, error) { return parseDevice(e.Key), nil }
 	return errors.Join(
-		readSet(t.conn, setPeers, &have.Peers, parsePeer),
-		readSet(t.conn, setLoops, &have.Loops, parseLoop),
-		readSet(t.conn, setGuarded, &have.Guarded, device),
-		readSet(t.conn, setBridges, &have.Bridges, device),
+		readSet(t, setPeers, &have.Peers, parsePeer),
+		readSet(t, setLoops, &have.Loops, parseLoop),
+		readSet(t, setGuarded, &have.Guarded, device),
+		readSet(t, setBridges, &have.Bridges, device),
 		func() error {
-			elements, err := t.conn.GetSetElements(sharedSet(setInside))
+			elements, err := t.conn.GetSetElements(t.sharedSet(setInside))
 			if err != nil {
 				return err
 			}
@@ -85,8 +101,8 @@ func (t *Table) readShared(have *plan.Table) error {
 	)
 }
 
-func readSet[T any](c *nftables.Conn, set string, into *[]T, parse func(nftables.SetElement) (T, error)) error {
-	elements, err := c.GetSetElements(sharedSet(set))
+func readSet[T any](t *Table, set string, into *[]T, parse func(nftables.SetElement) (T, error)) error {
+	elements, err := t.conn.GetSetElements(t.sharedSet(set))
 	if err != nil {
 		return fmt.Errorf("read nftables set %s: %w", set, err)
 	}
@@ -104,16 +120,16 @@ func readSet[T any](c *nftables.Conn, set string, into *[]T, parse func(nftables
 func (t *Table) readPorts(ctx context.Context, have *plan.Table, exists map[string]bool) (intact bool, err error) {
 	var published, virtuals, kept, dispatched []plan.PortKey
 	if err := errors.Join(
-		readSet(t.conn, setPublished, &published, parsePort),
-		readSet(t.conn, setDispatch, &dispatched, parsePort),
-		readSet(t.conn, setVirtuals, &virtuals, parseVirtual),
-		readSet(t.conn, setVirtualDispatch, &dispatched, parseVirtual),
+		readSet(t, setPublished, &published, parsePort),
+		readSet(t, setDispatch, &dispatched, parsePort),
+		readSet(t, setVirtuals, &virtuals, parseVirtual),
+		readSet(t, setVirtualDispatch, &dispatched, parseVirtual),
 	); err != nil {
 		return false, err
 	}
 	if !t.bridges {
 		kept = slices.Clone(virtuals)
-	} else if err := readSet(t.conn, setKept, &kept, parseVirtual); err != nil {
+	} else if err := readSet(t, setKept, &kept, parseVirtual); err != nil {
 		return false, err
 	}
 	for _, keys := range [2][]plan.PortKey{virtuals, kept} {
@@ -148,7 +164,7 @@ func (t *Table) readPorts(ctx context.Context, have *plan.Table, exists map[stri
 }
 
 func (t *Table) readSlots(k plan.PortKey) (slots []netip.AddrPort, ok bool, err error) {
-	elements, err := t.conn.GetSetElements(portMap(k))
+	elements, err := t.conn.GetSetElements(t.portMap(k))
 	if err != nil {
 		return nil, false, fmt.Errorf("read the nftables map of port %s: %w", k, err)
 	}
@@ -163,6 +179,6 @@ func (t *Table) readSlots(k plan.PortKey) (slots []netip.AddrPort, ok bool, err 
 		}
 		slots[i] = a
 	}
-	same, err := t.sameRules(portChain(k), portRules(k, len(slots)))
+	same, err := t.sameRules(t.portChain(k), t.portRules(k, len(slots)))
 	return slots, same && len(slots) > 0, err
 }

@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
@@ -42,24 +43,22 @@ var (
 	typePort      = nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService)
 	typeNeighbour = nftables.MustConcatSetType(nftables.TypeIFName, nftables.TypeEtherAddr)
 	typeDevices   = nftables.MustConcatSetType(nftables.TypeIFName, nftables.TypeIFName)
-	typeLoop      = nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeIPAddr)
-	typeBackend   = nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService)
 )
 
 // sharedSets returns the sets and maps that exist once.
-func sharedSets() []*nftables.Set {
-	return []*nftables.Set{
+func (f *family) sharedSets() []*nftables.Set {
+	sets := []*nftables.Set{
 		{
-			Table:         table,
+			Table:         f.table,
 			Name:          setDispatch,
 			IsMap:         true,
 			Concatenation: true,
 			KeyType:       typePort,
 			DataType:      nftables.TypeVerdict,
 		},
-		{Table: table, Name: setPublished, Concatenation: true, KeyType: typePort},
+		{Table: f.table, Name: setPublished, Concatenation: true, KeyType: typePort},
 		{
-			Table:         table,
+			Table:         f.table,
 			Name:          setPeers,
 			IsMap:         true,
 			Concatenation: true,
@@ -67,29 +66,36 @@ func sharedSets() []*nftables.Set {
 			DataType:      nftables.TypeMark,
 		},
 		{
-			Table:        table,
+			Table:        f.table,
 			Name:         setInside,
 			Interval:     true,
 			KeyByteOrder: binaryutil.BigEndian,
-			KeyType:      nftables.TypeIPAddr,
+			KeyType:      f.addrType,
 		},
-		{Table: table, Name: setBridges, Concatenation: true, KeyType: typeDevices},
-		{Table: table, Name: setLoops, Concatenation: true, KeyType: typeLoop},
-		{Table: table, Name: setGuarded, KeyByteOrder: binaryutil.NativeEndian, KeyType: nftables.TypeIFName},
+		{Table: f.table, Name: setBridges, Concatenation: true, KeyType: typeDevices},
+		{Table: f.table, Name: setLoops, Concatenation: true, KeyType: f.addrAnd(f.addrType)},
+		{Table: f.table, Name: setGuarded, KeyByteOrder: binaryutil.NativeEndian, KeyType: nftables.TypeIFName},
 		{
-			Table:    table,
+			Table:    f.table,
 			Name:     setVirtualDispatch,
 			IsMap:    true,
-			KeyType:  nftables.TypeIPAddr,
+			KeyType:  f.addrType,
 			DataType: nftables.TypeVerdict,
 		},
-		{Table: table, Name: setVirtuals, KeyType: nftables.TypeIPAddr},
-		{Table: bridgeTable, Name: setKept, KeyType: nftables.TypeIPAddr},
+		{Table: f.table, Name: setVirtuals, KeyType: f.addrType},
+		{Table: f.bridgeTable, Name: setKept, KeyType: f.addrType},
 	}
+	if f == ipv6 {
+		sets = append(sets, &nftables.Set{
+			Table: f.table, Name: setEntries, IsMap: true,
+			KeyByteOrder: binaryutil.NativeEndian, KeyType: nftables.TypeMark, DataType: f.addrType,
+		})
+	}
+	return sets
 }
 
-func sharedSet(name string) *nftables.Set {
-	for _, s := range sharedSets() {
+func (f *family) sharedSet(name string) *nftables.Set {
+	for _, s := range f.sharedSets() {
 		if s.Name == name {
 			return s
 		}
@@ -106,92 +112,93 @@ type baseChain struct {
 // baseChains returns the rules that do not depend on the published ports. Priorities order them among other
 // programs' chains: translation is just before Docker's (-100 and 100), marks are set before translation, and
 // untracked packets are selected first.
-func baseChains(base plan.Base) []baseChain {
+func (f *family) baseChains(base plan.Base) []baseChain {
 	chain := func(name string, kind nftables.ChainType, hook *nftables.ChainHook,
 		priority nftables.ChainPriority,
 	) *nftables.Chain {
-		return hooked(table, name, kind, hook, priority)
+		return hooked(f.table, name, kind, hook, priority)
 	}
 	untracked := []rule{
 		{"what is in them is tracked", match(udpTo(base.VXLANPort), []expr.Any{&expr.Notrack{}})},
 		// If they were tracked, Docker would masquerade packets from its network's address.
 		{
 			"probes travel as they are",
-			match(destinationIn(base.Ingress), udpTo(plan.ProbePort), []expr.Any{&expr.Notrack{}}),
+			match(f.destinationIn(base.Ingress), udpTo(plan.ProbePort), []expr.Any{&expr.Notrack{}}),
 		},
 	}
 	chains := []baseChain{
 		{chain("untracked", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300), untracked},
 		{chain("untracked-local", nftables.ChainTypeFilter, nftables.ChainHookOutput, -300), untracked},
-		{chain("classify", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -150), []rule{
+		{chain("classify", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -150), append([]rule{
 			{"replies go back through the entry node", match(
 				connection(reply), connectionMark(plan.MarkSideMask, plan.MarkServing),
 				[]expr.Any{&expr.Ct{Key: expr.CtKeyMARK, Register: reg}, markPacket()},
 			)},
 			{"remember the entry node", match(
-				destinationIn(
+				f.destinationIn(
 					base.Ingress,
 				),
 				connection(original),
 				loadNeighbour(),
 				[]expr.Any{mapped(setPeers), markConnection()},
 			)},
-			{"loopback addresses do not come from outside", match(
-				destinationIn(netip.MustParsePrefix("127.0.0.0/8")),
+		}, f.only(ipv4,
+			rule{"loopback addresses do not come from outside", match(
+				f.destinationIn(netip.MustParsePrefix("127.0.0.0/8")),
 				[]expr.Any{
 					&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg},
 					inSet(setGuarded),
 					&expr.Verdict{Kind: expr.VerdictDrop},
 				},
 			)},
-		}},
-		{chain("enter", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -110), append(virtualRules(onItsBridge()),
-			keepNames(),
-			rule{"published ports", match(localDestination(), loadPort(), []expr.Any{verdictOf(setDispatch)})})},
-		{chain("enter-local", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110), append(virtualRules(nil),
-			keepNames(), rule{
-				"published ports, from this node itself",
-				match(localDestination(), loadPort(), []expr.Any{verdictOf(setDispatch)}),
-			})},
-		{chain("protect", nftables.ChainTypeFilter, nftables.ChainHookForward, -10), protectContainers(base)},
-		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), []rule{
+		)...)},
+		{chain("enter", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -110),
+			f.enterRules(onItsBridge(), "published ports")},
+		{chain("enter-local", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110),
+			f.enterRules(nil, "published ports, from this node itself")},
+		{chain("protect", nftables.ChainTypeFilter, nftables.ChainHookForward, -10), f.protectContainers(base)},
+		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), slices.Concat(f.only(ipv4,
 			protectNames(unix.IPPROTO_UDP),
 			protectNames(unix.IPPROTO_TCP),
 			keepNames(),
-			{"no backend: reset", match(protocol(unix.IPPROTO_TCP), newConnection(), loadPort(),
+			rule{"no backend: reset", match(protocol(unix.IPPROTO_TCP), newConnection(), loadPort(),
 				[]expr.Any{inSet(setPublished), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})},
-			{"no backend: unreachable", match(protocol(unix.IPPROTO_UDP), newConnection(), loadPort(),
-				[]expr.Any{inSet(setPublished), &expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: 3}})},
+			rule{"no backend: unreachable", match(protocol(unix.IPPROTO_UDP), newConnection(), loadPort(),
+				[]expr.Any{inSet(setPublished), &expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: f.portUnreachable}})},
+		), f.toProxy(), []rule{
 			{"no backend of a virtual address: reset", match(protocol(unix.IPPROTO_TCP), newConnection(),
-				[]expr.Any{loadDestination(reg), inSet(setVirtuals), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})},
+				[]expr.Any{f.loadDestination(reg), inSet(setVirtuals), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})},
 			{"no backend of a virtual address: unreachable", match(
 				protocol(unix.IPPROTO_UDP),
 				newConnection(),
 				[]expr.Any{
-					loadDestination(reg),
+					f.loadDestination(reg),
 					inSet(setVirtuals),
-					&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: 3},
+					&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: f.portUnreachable},
 				},
 			)},
-		}},
-		{chain("source", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 90), []rule{
+		})},
+		{chain("source", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 90), append([]rule{
 			// The kernel uses this node's address on the network of the backend.
 			{
 				"replies to clients of virtual addresses come through here",
 				match(connectionMark(^uint32(0), plan.MarkVirtual), []expr.Any{&expr.Masq{}}),
 			},
 			{"loopback and containers as clients", match(connectionMark(plan.MarkSideMask, plan.MarkEntry),
-				[]expr.Any{loadSource(reg), inSet(setInside)}, sourceIs(base.Source))},
+				[]expr.Any{f.loadSource(reg), inSet(setInside)}, f.sourceIs(base.Source))},
 			{"a node as client of itself", match(connectionMark(plan.MarkSideMask, plan.MarkEntry),
-				[]expr.Any{loadSource(reg), loadDestination(second), inSet(setLoops)}, sourceIs(base.Source))},
-		}},
-		keepChain(),
+				[]expr.Any{f.loadSource(reg), f.loadDestination(f.afterAddr()), inSet(setLoops)}, f.sourceIs(base.Source))},
+		}, f.leaveOverlays()...)},
+		f.keepChain(),
+	}
+	if f == ipv6 {
+		chains = append(chains, loopbackChains()...)
 	}
 	// The first comment has a hash of all rules. If another version of this program has written the table, the hash
 	// differs, and the table is made anew.
 	first := &chains[0].rules[0]
-	zones := baseChain{zoneChain(), []rule{{zoneComment, fromPeers(base)}}}
-	first.comment = fmt.Sprintf("%s (%s)", first.comment, fingerprint(append(slices.Clone(chains), zones)))
+	zones := baseChain{f.zoneChain(), []rule{{zoneComment, f.fromPeers(base)}}}
+	first.comment = fmt.Sprintf("%s (%s)", first.comment, f.fingerprint(append(slices.Clone(chains), zones)))
 	return chains
 }
 
@@ -208,8 +215,12 @@ func hooked(
 
 // keepChain drops ARP packets for virtual addresses on VXLAN devices, so that each node answers only its own
 // containers.
-func keepChain() baseChain {
-	return baseChain{hooked(bridgeTable, "keep", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, 0), []rule{
+func (f *family) keepChain() baseChain {
+	chain := hooked(f.bridgeTable, "keep", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, 0)
+	if f == ipv6 {
+		return baseChain{chain, keepSolicitations()}
+	}
+	return baseChain{chain, []rule{
 		{
 			"virtual addresses are not asked for elsewhere",
 			match(arpOut(), arpTarget(), []expr.Any{inSet(setKept), &expr.Verdict{Kind: expr.VerdictDrop}}),
@@ -221,20 +232,20 @@ func keepChain() baseChain {
 	}}
 }
 
-func fingerprint(chains []baseChain) string {
+func (f *family) fingerprint(chains []baseChain) string {
 	h := fnv.New32a()
-	for _, s := range sharedSets() {
+	for _, s := range f.sharedSets() {
 		fmt.Fprintln(h, s.Name, s.KeyType, s.DataType)
 	}
 	for _, c := range chains {
 		fmt.Fprintln(h, c.chain.Name, *c.chain.Hooknum, *c.chain.Priority)
 		for _, r := range slices.Concat(c.rules,
-			portRules(plan.PortKey{Protocol: plan.TCP}, 1), portRules(plan.PortKey{Protocol: plan.UDP}, 1),
-			portRules(plan.PortKey{Virtual: netip.IPv4Unspecified()}, 1)) {
+			f.portRules(plan.PortKey{Protocol: plan.TCP}, 1), f.portRules(plan.PortKey{Protocol: plan.UDP}, 1),
+			f.portRules(plan.PortKey{Virtual: netip.IPv4Unspecified()}, 1)) {
 			fmt.Fprintln(h, r.comment)
 			for _, e := range r.exprs {
 				// An error here appears again when the rule is written.
-				b, _ := expr.Marshal(byte(table.Family), e)
+				b, _ := expr.Marshal(byte(f.table.Family), e)
 				h.Write(b)
 			}
 		}
@@ -242,15 +253,21 @@ func fingerprint(chains []baseChain) string {
 	return fmt.Sprintf("%08x", h.Sum32())
 }
 
+// enterRules translates connections to virtual addresses, if virtual matches, and to published ports.
+func (f *family) enterRules(virtual []expr.Any, comment string) []rule {
+	return slices.Concat(f.virtualRules(virtual), f.only(ipv4, keepNames()), f.notRoutable(),
+		[]rule{{comment, match(localDestination(), loadPort(), []expr.Any{verdictOf(setDispatch)})}})
+}
+
 // virtualRules sends connections to virtual addresses to their chains, if first matches. All other connections to
 // virtual addresses are accepted without translation: those whose address has no chain, and those from other
 // networks. Otherwise they would use a published port, because this node has the address itself.
-func virtualRules(first []expr.Any) []rule {
+func (f *family) virtualRules(first []expr.Any) []rule {
 	return []rule{
-		{"virtual addresses", match(first, []expr.Any{loadDestination(reg), verdictOf(setVirtualDispatch)})},
+		{"virtual addresses", match(first, []expr.Any{f.loadDestination(reg), verdictOf(setVirtualDispatch)})},
 		{
 			"virtual addresses publish nothing",
-			[]expr.Any{loadDestination(reg), inSet(setVirtuals), &expr.Verdict{Kind: expr.VerdictAccept}},
+			[]expr.Any{f.loadDestination(reg), inSet(setVirtuals), &expr.Verdict{Kind: expr.VerdictAccept}},
 		},
 	}
 }
@@ -258,34 +275,34 @@ func virtualRules(first []expr.Any) []rule {
 // portName returns the name of the chain and of the map of a port or virtual address.
 func portName(k plan.PortKey) string {
 	if k.Virtual.IsValid() {
-		return "virtual/" + k.Virtual.String()
+		return "virtual/" + strings.ReplaceAll(k.Virtual.String(), ":", "_") // the nft command reads no colon in a name
 	}
 	return fmt.Sprintf("%s/%d", k.Protocol, k.Port)
 }
 
-func portChain(k plan.PortKey) *nftables.Chain {
-	return &nftables.Chain{Table: table, Name: portName(k)}
+func (f *family) portChain(k plan.PortKey) *nftables.Chain {
+	return &nftables.Chain{Table: f.table, Name: portName(k)}
 }
 
-func portMap(k plan.PortKey) *nftables.Set {
+func (f *family) portMap(k plan.PortKey) *nftables.Set {
 	s := &nftables.Set{
-		Table:        table,
+		Table:        f.table,
 		Name:         portName(k),
 		IsMap:        true,
 		KeyByteOrder: binaryutil.NativeEndian,
 		KeyType:      nftables.TypeMark,
-		DataType:     typeBackend,
+		DataType:     f.addrAnd(nftables.TypeInetService),
 	}
 	if k.Virtual.IsValid() {
-		s.DataType = nftables.TypeIPAddr
+		s.DataType = f.addrType
 	}
 	return s
 }
 
 // portRules returns the rules that distribute the connections of a port or virtual address over its n slots.
-func portRules(k plan.PortKey, n int) []rule {
+func (f *family) portRules(k plan.PortKey, n int) []rule {
 	to := func(mark uint32, nat *expr.NAT, first ...[]expr.Any) rule {
-		nat.Type, nat.Family, nat.RegAddrMin = expr.NATTypeDestNAT, unix.NFPROTO_IPV4, reg
+		nat.Type, nat.Family, nat.RegAddrMin = expr.NATTypeDestNAT, uint32(f.table.Family), reg
 		return rule{fmt.Sprintf("slots: %d", n), match(append(first, []expr.Any{
 			value(host32(mark)), markConnection(),
 			&expr.Numgen{Register: reg, Modulus: uint32(n), Type: unix.NFT_NG_INCREMENTAL},
@@ -299,7 +316,7 @@ func portRules(k plan.PortKey, n int) []rule {
 			to(plan.MarkVirtual, &expr.NAT{}, protocol(unix.IPPROTO_UDP)),
 		}
 	case k.Protocol == plan.TCP:
-		return []rule{to(plan.MarkEntry, &expr.NAT{RegProtoMin: second, Specified: true}, firstOfTCP())}
+		return []rule{to(plan.MarkEntry, &expr.NAT{RegProtoMin: f.afterAddr(), Specified: true}, firstOfTCP())}
 	}
-	return []rule{to(plan.MarkEntry, &expr.NAT{RegProtoMin: second, Specified: true})}
+	return []rule{to(plan.MarkEntry, &expr.NAT{RegProtoMin: f.afterAddr(), Specified: true})}
 }

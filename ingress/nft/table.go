@@ -17,6 +17,9 @@ import (
 // Table is the mesh's nftables table in the network namespace in which it was opened. It is not safe for concurrent
 // use. Only one Table in a namespace may write at a time.
 type Table struct {
+	*family
+	// sibling is the table of the other family, or nil. Its changes are not those of another program.
+	sibling *Table
 	// conn is nil if it was closed after an error and could not be opened again.
 	conn *nftables.Conn
 	// wire is the socket of conn, for transactions.
@@ -38,7 +41,7 @@ type Table struct {
 
 // Open opens the kernel's interface. It changes nothing.
 func Open() (*Table, error) {
-	t := &Table{}
+	t := &Table{family: ipv4}
 	if err := t.reopenQuery(); err != nil {
 		return nil, err
 	}
@@ -88,8 +91,8 @@ func (t *Table) request(m netlink.Message) ([]netlink.Message, error) {
 // hasBridge tests whether the kernel supports the mesh's chain of family bridge. The same transaction creates and
 // deletes a table for that.
 func (t *Table) hasBridge() (bool, error) {
-	probe := &nftables.Table{Name: TableName + "-probe", Family: bridgeTable.Family}
-	keep := keepChain().chain
+	probe := &nftables.Table{Name: TableName + "-probe", Family: t.bridgeTable.Family}
+	keep := t.keepChain().chain
 	keep.Table = probe
 	messages, err := encode(func(c *nftables.Conn) error {
 		c.AddTable(probe)
@@ -119,18 +122,18 @@ func (t *Table) KeepsARP() bool { return t.bridges }
 // tables returns the mesh's tables that the kernel supports.
 func (t *Table) tables() []*nftables.Table {
 	if !t.bridges {
-		return []*nftables.Table{table}
+		return []*nftables.Table{t.table}
 	}
-	return []*nftables.Table{table, bridgeTable}
+	return []*nftables.Table{t.table, t.bridgeTable}
 }
 
 // sets and chains return the initial content of the tables.
 func (t *Table) sets() []*nftables.Set {
-	return slices.DeleteFunc(sharedSets(), func(s *nftables.Set) bool { return !slices.Contains(t.tables(), s.Table) })
+	return slices.DeleteFunc(t.sharedSets(), func(s *nftables.Set) bool { return !slices.Contains(t.tables(), s.Table) })
 }
 
 func (t *Table) chains(base plan.Base) []baseChain {
-	return slices.DeleteFunc(baseChains(base),
+	return slices.DeleteFunc(t.baseChains(base),
 		func(c baseChain) bool { return !slices.Contains(t.tables(), c.chain.Table) })
 }
 
@@ -242,17 +245,17 @@ func (t *Table) Recall(ctx context.Context) ([]plan.PeerMark, error) {
 	if err != nil || !exists {
 		return nil, err
 	}
-	sets, err := t.conn.GetSets(table)
+	sets, err := t.conn.GetSets(t.table)
 	if err != nil || !slices.ContainsFunc(sets, func(s *nftables.Set) bool { return s.Name == setPeers }) {
 		return nil, err
 	}
 	var peers []plan.PeerMark
-	err = readSet(t.conn, setPeers, &peers, parsePeer)
+	err = readSet(t, setPeers, &peers, parsePeer)
 	return peers, err
 }
 
 func (t *Table) exists() (bool, error) {
-	return t.has(table)
+	return t.has(t.table)
 }
 
 func (t *Table) has(own *nftables.Table) (bool, error) {
@@ -296,7 +299,7 @@ func (t *Table) commit(d plan.TableDiff, want plan.Table) error {
 		}
 		write = func(c *nftables.Conn) error { return t.rebuild(c, want) }
 		if t.zones {
-			rule, err := zoneRule(zoneChain(), want.Base)
+			rule, err := t.zoneRule(t.zoneChain(), want.Base)
 			if err != nil {
 				return err
 			}
@@ -313,6 +316,9 @@ func (t *Table) commit(d plan.TableDiff, want plan.Table) error {
 	t.have, t.known = want, true
 	if after == before+1 {
 		t.generation = after // no other program has changed rules in between
+		if t.sibling != nil && t.sibling.generation == before {
+			t.sibling.generation = after
+		}
 	}
 	return nil
 }

@@ -24,13 +24,13 @@ func TestEncode(t *testing.T) {
 		{"nothing", func(*nftables.Conn) error { return nil }, nil, false},
 		{"a table and a chain", func(c *nftables.Conn) error {
 			c.AddTable(table)
-			c.AddChain(zoneChain())
+			c.AddChain(ipv4.zoneChain())
 			return nil
 		}, []netlink.HeaderType{newTable, newChain}, false},
 		{"two transactions", func(c *nftables.Conn) error {
 			c.AddTable(table)
 			err := c.Flush()
-			c.AddChain(zoneChain())
+			c.AddChain(ipv4.zoneChain())
 			return err
 		}, nil, true},
 		{"a question", func(c *nftables.Conn) error {

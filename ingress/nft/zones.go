@@ -44,20 +44,20 @@ func network32(v uint32) []byte { return binary.BigEndian.AppendUint32(nil, v) }
 
 const zoneComment = "a zone for each entry node"
 
-func zoneChain() *nftables.Chain {
+func (f *family) zoneChain() *nftables.Chain {
 	// The kernel looks up connections at priority -200.
-	return hooked(table, "zones", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -290)
+	return hooked(f.table, "zones", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -290)
 }
 
 // fromPeers matches packets that a peer has sent to a replica on this node, and loads the peer's mark into the
 // register. It does not match probes: they are untracked, and a zone would track them.
-func fromPeers(base plan.Base) []expr.Any {
-	return match(destinationIn(base.Ingress), tracked(), loadNeighbour(), []expr.Any{mapped(setPeers)})
+func (f *family) fromPeers(base plan.Base) []expr.Any {
+	return match(f.destinationIn(base.Ingress), tracked(), loadNeighbour(), []expr.Any{mapped(setPeers)})
 }
 
 // hasZoneRule reports whether the zone chain has exactly the expected rule.
 func (t *Table) hasZoneRule() (bool, error) {
-	data, err := netlink.MarshalAttributes(ruleOf(zoneChain()))
+	data, err := netlink.MarshalAttributes(ruleOf(t.zoneChain()))
 	if err != nil {
 		return false, err
 	}
@@ -66,7 +66,7 @@ func (t *Table) hasZoneRule() (bool, error) {
 			Type:  unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE,
 			Flags: netlink.Request | netlink.Dump,
 		},
-		Data: append([]byte{byte(table.Family), unix.NFNETLINK_V0, 0, 0}, data...),
+		Data: append([]byte{byte(t.table.Family), unix.NFNETLINK_V0, 0, 0}, data...),
 	})
 	if err != nil {
 		return false, fmt.Errorf("read nftables rule %q: %w", zoneComment, err)
@@ -96,10 +96,10 @@ func ruleOf(c *nftables.Chain) []netlink.Attribute {
 }
 
 // zoneRule returns the message that adds the rule to the zone chain.
-func zoneRule(c *nftables.Chain, base plan.Base) (netlink.Message, error) {
+func (f *family) zoneRule(c *nftables.Chain, base plan.Base) (netlink.Message, error) {
 	var elements []netlink.Attribute
-	for _, e := range fromPeers(base) {
-		b, err := expr.Marshal(byte(table.Family), e)
+	for _, e := range f.fromPeers(base) {
+		b, err := expr.Marshal(byte(f.table.Family), e)
 		if err != nil {
 			return netlink.Message{}, fmt.Errorf("encode nftables rule %q: %w", zoneComment, err)
 		}
@@ -142,8 +142,8 @@ func (t *Table) hasZones() (bool, error) {
 	if binary.NativeEndian.Uint16([]byte{1, 0}) != 1 {
 		return false, nil // on big-endian machines the register does not begin with the lower half of the mark
 	}
-	probe := &nftables.Table{Name: TableName + "-probe", Family: table.Family}
-	chain, peers := zoneChain(), *sharedSet(setPeers)
+	probe := &nftables.Table{Name: TableName + "-probe", Family: t.table.Family}
+	chain, peers := t.zoneChain(), *t.sharedSet(setPeers)
 	chain.Table, peers.Table = probe, probe
 	without, err := encode(func(c *nftables.Conn) error {
 		c.AddTable(probe)
@@ -153,7 +153,7 @@ func (t *Table) hasZones() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	rule, err := zoneRule(chain, plan.Base{})
+	rule, err := t.zoneRule(chain, plan.Base{})
 	if err != nil {
 		return false, err
 	}

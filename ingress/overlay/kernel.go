@@ -29,6 +29,8 @@ type Kernel struct {
 	nl       *netlink.Handle
 	settings *settings
 	tunnel   netns.NsHandle
+	// family is that of the addresses, neighbors, routes and rules.
+	family int
 }
 
 // Open opens the kernel's interface. It changes nothing. stateDir stores the original values of settings, for the
@@ -38,7 +40,7 @@ func Open(stateDir string) (*Kernel, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open netlink socket for routes: %w", err)
 	}
-	return &Kernel{nl: nl, settings: newSettings(stateDir)}, nil
+	return &Kernel{family: unix.AF_INET, nl: nl, settings: newSettings(stateDir)}, nil
 }
 
 // Close closes the kernel's interface. All objects stay.
@@ -184,7 +186,7 @@ func (k *Kernel) addNeighbor(n plan.Neighbor) error {
 	i, err := k.index(n.Device)
 	if err == nil {
 		err = k.nl.NeighSet(&netlink.Neigh{
-			LinkIndex: i, Family: unix.AF_INET, State: unix.NUD_PERMANENT, IP: n.Addr.AsSlice(), HardwareAddr: n.MAC[:],
+			LinkIndex: i, Family: k.family, State: unix.NUD_PERMANENT, IP: n.Addr.AsSlice(), HardwareAddr: n.MAC[:],
 		})
 	}
 	if err != nil {
@@ -196,7 +198,7 @@ func (k *Kernel) addNeighbor(n plan.Neighbor) error {
 func (k *Kernel) deleteNeighbor(n plan.Neighbor) error {
 	i, err := k.index(n.Device)
 	if err == nil {
-		err = k.nl.NeighDel(&netlink.Neigh{LinkIndex: i, Family: unix.AF_INET, IP: n.Addr.AsSlice()})
+		err = k.nl.NeighDel(&netlink.Neigh{LinkIndex: i, Family: k.family, IP: n.Addr.AsSlice()})
 	}
 	if ignoreMissing(err) != nil {
 		return fmt.Errorf("remove neighbor %v on %s: %w", n.Addr, n.Device, err)
@@ -209,10 +211,13 @@ func (k *Kernel) route(r plan.Route) (*netlink.Route, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &netlink.Route{
+	route := &netlink.Route{
 		LinkIndex: i, Table: int(r.Table), Protocol: routeProtocol, Dst: ipNet(r.Dst), Gw: r.Via.AsSlice(),
-		Flags: int(netlink.FLAG_ONLINK),
-	}, nil
+	}
+	if r.Via.Is4() {
+		route.Flags = int(netlink.FLAG_ONLINK)
+	}
+	return route, nil
 }
 
 func (k *Kernel) addRoute(r plan.Route) error {
@@ -241,9 +246,9 @@ func (k *Kernel) deleteRoute(r plan.Route) error {
 // actionNothing is the action of a rule that is only a target for others (linux/fib_rules.h, FR_ACT_NOP).
 const actionNothing = 3
 
-func rule(r plan.Rule) *netlink.Rule {
+func (k *Kernel) rule(r plan.Rule) *netlink.Rule {
 	n := netlink.NewRule()
-	n.Family, n.Priority, n.Protocol = unix.AF_INET, int(r.Priority), routeProtocol
+	n.Family, n.Priority, n.Protocol = k.family, int(r.Priority), routeProtocol
 	if r.Mask != 0 {
 		n.Mark, n.Mask = r.Mark, &r.Mask
 	}
@@ -264,21 +269,21 @@ func rule(r plan.Rule) *netlink.Rule {
 }
 
 func (k *Kernel) addRule(r plan.Rule) error {
-	if err := k.nl.RuleAdd(rule(r)); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := k.nl.RuleAdd(k.rule(r)); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("add routing rule %d for mark %#x: %w", r.Priority, r.Mark, err)
 	}
 	return nil
 }
 
 func (k *Kernel) deleteRule(r plan.Rule) error {
-	if err := ignoreMissing(k.nl.RuleDel(rule(r))); err != nil {
+	if err := ignoreMissing(k.nl.RuleDel(k.rule(r))); err != nil {
 		return fmt.Errorf("remove routing rule %d for mark %#x: %w", r.Priority, r.Mark, err)
 	}
 	return nil
 }
 
 func ipNet(p netip.Prefix) *net.IPNet {
-	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), 32)}
+	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
 func ours(name string) bool { return strings.HasPrefix(name, devicePrefix) }

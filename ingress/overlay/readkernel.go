@@ -18,7 +18,10 @@ import (
 func (k *Kernel) Read(ctx context.Context, want plan.State) (plan.State, error) {
 	var have plan.State
 	var err error
-	if have.Overlays, err = k.readOverlays(want.Overlays); err != nil {
+	if k.family == unix.AF_INET { // the devices belong to the state for IPv4
+		have.Overlays, err = k.readOverlays(want.Overlays)
+	}
+	if err != nil {
 		return have, fmt.Errorf("read network devices: %w", err)
 	}
 	names, err := k.deviceNames()
@@ -89,6 +92,9 @@ func ignoreInterrupted(err error) error {
 }
 
 func (k *Kernel) readForwards(names map[int]string, have *plan.State) error {
+	if k.family != unix.AF_INET {
+		return nil
+	}
 	entries, err := k.listNeighbors(unix.AF_BRIDGE)
 	if ignoreInterrupted(err) != nil {
 		return err
@@ -105,7 +111,7 @@ func (k *Kernel) readForwards(names map[int]string, have *plan.State) error {
 }
 
 func (k *Kernel) readNeighbors(names map[int]string, have *plan.State) error {
-	entries, err := k.listNeighbors(unix.AF_INET)
+	entries, err := k.listNeighbors(k.family)
 	if ignoreInterrupted(err) != nil {
 		return err
 	}
@@ -122,7 +128,7 @@ func (k *Kernel) readNeighbors(names map[int]string, have *plan.State) error {
 
 func (k *Kernel) readRoutes(names map[int]string, have *plan.State) error {
 	routes, err := listComplete(func() ([]netlink.Route, error) {
-		return k.nl.RouteListFiltered(unix.AF_INET,
+		return k.nl.RouteListFiltered(k.family,
 			&netlink.Route{Protocol: routeProtocol, Table: unix.RT_TABLE_UNSPEC},
 			netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
 	})
@@ -131,7 +137,7 @@ func (k *Kernel) readRoutes(names map[int]string, have *plan.State) error {
 	}
 	for _, r := range routes {
 		via, ok := netip.AddrFromSlice(r.Gw)
-		if !ok {
+		if !ok && k.family == unix.AF_INET {
 			continue
 		}
 		have.Routes = append(have.Routes,
@@ -150,7 +156,7 @@ func prefix(n *net.IPNet) netip.Prefix {
 }
 
 func (k *Kernel) readRules(have *plan.State) error {
-	rules, err := listComplete(func() ([]netlink.Rule, error) { return k.nl.RuleList(unix.AF_INET) })
+	rules, err := listComplete(func() ([]netlink.Rule, error) { return k.nl.RuleList(k.family) })
 	if ignoreInterrupted(err) != nil {
 		return err
 	}

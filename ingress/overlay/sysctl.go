@@ -20,12 +20,14 @@ type settings struct {
 	former map[string]string
 }
 
-func newSettings(stateDir string) *settings {
+func newSettings(stateDir string) *settings { return settingsIn(stateDir, "sysctl-before.json") }
+
+func settingsIn(stateDir, file string) *settings {
 	s := &settings{former: map[string]string{}}
 	if stateDir == "" {
 		return s
 	}
-	s.file = filepath.Join(stateDir, "sysctl-before.json")
+	s.file = filepath.Join(stateDir, file)
 	// If the file is damaged, some settings cannot be restored later. The data plane works.
 	if b, err := os.ReadFile(s.file); err == nil && json.Unmarshal(b, &s.former) != nil {
 		s.former = map[string]string{}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
@@ -12,12 +13,18 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// address returns the netlink form of a virtual address. It has a prefix length of 32, which distinguishes it from
+// address returns the netlink form of a virtual address. It has the longest prefix, which distinguishes it from
 // the engine's address. Its scope must be global, because the kernel lists addresses of narrower scopes first. An
 // engine that restarts takes the first address in its subnet for the bridge's own, and removes the network if that
 // is wrong.
 func address(a plan.Address) *netlink.Addr {
-	return &netlink.Addr{IPNet: ipNet(netip.PrefixFrom(a.Addr, 32))}
+	addr := &netlink.Addr{IPNet: ipNet(netip.PrefixFrom(a.Addr, a.Addr.BitLen()))}
+	if a.Addr.Is6() {
+		// Every node has the address. Without a preferred lifetime, the kernel does not choose it as a source.
+		const forever = min(math.MaxUint32, math.MaxInt)
+		addr.Flags, addr.ValidLft = unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE, forever
+	}
+	return addr
 }
 
 func (k *Kernel) addAddress(a plan.Address) error {
@@ -43,13 +50,13 @@ func (k *Kernel) deleteAddress(a plan.Address) error {
 }
 
 func (k *Kernel) readAddresses(names map[int]string, have *plan.State) error {
-	all, err := listComplete(func() ([]netlink.Addr, error) { return k.nl.AddrList(nil, unix.AF_INET) })
+	all, err := listComplete(func() ([]netlink.Addr, error) { return k.nl.AddrList(nil, k.family) })
 	if ignoreInterrupted(err) != nil {
 		return err
 	}
 	for _, a := range all {
 		p := prefix(a.IPNet)
-		if name := names[a.LinkIndex]; ownDevice(name) && p.Bits() == 32 {
+		if name := names[a.LinkIndex]; ownDevice(name) && p.IsSingleIP() {
 			have.Addresses = append(have.Addresses, plan.Address{Device: name, Addr: p.Addr()})
 		}
 	}

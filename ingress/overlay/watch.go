@@ -53,7 +53,8 @@ const (
 // Watch begins to watch the calling thread's network namespace.
 func Watch() (*Watcher, error) {
 	const settings = 1 << (unix.RTNLGRP_IPV4_NETCONF - 1)
-	conn, err := netlink.Dial(unix.NETLINK_ROUTE, &netlink.Config{Groups: settings | unix.RTMGRP_LINK |
+	const ipv6 = 1<<(unix.RTNLGRP_IPV6_RULE-1) | unix.RTMGRP_IPV6_IFADDR | unix.RTMGRP_IPV6_ROUTE
+	conn, err := netlink.Dial(unix.NETLINK_ROUTE, &netlink.Config{Groups: settings | ipv6 | unix.RTMGRP_LINK |
 		unix.RTMGRP_NEIGH | unix.RTMGRP_IPV4_IFADDR | unix.RTMGRP_IPV4_ROUTE | unix.RTMGRP_IPV4_RULE})
 	if err != nil {
 		return nil, fmt.Errorf("watch routes and devices: %w", err)
@@ -112,7 +113,7 @@ func parseEvent(m netlink.Message) event {
 		return event{kind: settingChanged}
 	case unix.RTM_DELROUTE:
 		if h, a, ok := decode[unix.RtMsg](m); ok && h.Protocol == routeProtocol {
-			return event{kind: routeDeleted, number: a.number(unix.RTA_TABLE), addr: a.addr(unix.RTA_DST)}
+			return event{kind: routeDeleted, number: a.number(unix.RTA_TABLE), addr: a.addr(h.Family, unix.RTA_DST)}
 		}
 	case unix.RTM_DELRULE:
 		if _, a, ok := decode[unix.RtMsg](m); ok { // the header of a rule has the same size
@@ -121,10 +122,14 @@ func parseEvent(m netlink.Message) event {
 	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
 		h, a, _ := decode[unix.IfAddrmsg](m)
 		switch {
+		case h.Family == unix.AF_INET6:
+			if m.Header.Type == unix.RTM_DELADDR {
+				return event{kind: addressDeleted, addr: a.addr(h.Family, unix.IFA_ADDRESS)}
+			}
 		case h.Prefixlen != 32 || !ownDevice(a.text(unix.IFA_LABEL)):
 			return event{kind: anythingChanged} // the kernel deletes routes with an address, without a notification
 		case m.Header.Type == unix.RTM_DELADDR:
-			return event{kind: addressDeleted, addr: a.addr(unix.IFA_LOCAL)}
+			return event{kind: addressDeleted, addr: a.addr(h.Family, unix.IFA_LOCAL)}
 		}
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
 		h, a, _ := decode[unix.IfInfomsg](m)
@@ -138,8 +143,8 @@ func parseEvent(m netlink.Message) event {
 		switch deleted := m.Header.Type == unix.RTM_DELNEIGH; {
 		case h.Family == unix.AF_BRIDGE && deleted && h.State&unix.NUD_PERMANENT != 0 && a[unix.NDA_DST] != nil:
 			return event{kind: anythingChanged} // a forwarding entry; the mesh deletes one only when a node leaves
-		case h.Family == unix.AF_INET && (deleted || h.State&unix.NUD_FAILED != 0):
-			return event{kind: addressDeleted, addr: a.addr(unix.NDA_DST)}
+		case h.Family != unix.AF_BRIDGE && (deleted || h.State&unix.NUD_FAILED != 0):
+			return event{kind: addressDeleted, addr: a.addr(h.Family, unix.NDA_DST)}
 		}
 	}
 	return event{}
@@ -171,8 +176,16 @@ func (a attributes) number(kind uint16) uint32 {
 	return binary.NativeEndian.Uint32(b[:])
 }
 
-func (a attributes) addr(kind uint16) netip.Addr { return netip.AddrFrom4(a.fourBytes(kind)) }
-func (a attributes) text(kind uint16) string     { return unix.ByteSliceToString(a[kind]) }
+func (a attributes) addr(family uint8, kind uint16) netip.Addr {
+	if family != unix.AF_INET6 {
+		return netip.AddrFrom4(a.fourBytes(kind))
+	}
+	var b [16]byte
+	copy(b[:], a[kind])
+	return netip.AddrFrom16(b)
+}
+
+func (a attributes) text(kind uint16) string { return unix.ByteSliceToString(a[kind]) }
 
 // Settings reports whether a kernel setting may have changed.
 func (e Events) Settings() bool { return e[event{kind: settingChanged}] }

@@ -37,6 +37,7 @@ type TableDiff struct {
 	Inside   Change[netip.Prefix]
 	Loops    Change[Loop]
 	Peers    Change[PeerMark]
+	Entries  Change[Entry]
 	Ports    []PortChange
 	Virtuals []PortChange
 }
@@ -63,7 +64,7 @@ type Slot struct {
 // Empty reports whether there are no changes.
 func (d TableDiff) Empty() bool {
 	return !d.Rebuild && d.Guarded.Empty() && d.Inside.Empty() && d.Loops.Empty() && d.Peers.Empty() &&
-		d.Bridges.Empty() && len(d.Ports) == 0 && len(d.Virtuals) == 0
+		d.Bridges.Empty() && d.Entries.Empty() && len(d.Ports) == 0 && len(d.Virtuals) == 0
 }
 
 // Empty reports whether there are no changes.
@@ -98,6 +99,7 @@ func CompareTables(from, to Table) TableDiff {
 		Inside:  change(from.Inside, to.Inside, comparePrefix),
 		Loops:   change(from.Loops, to.Loops, compareLoop),
 		Peers:   change(from.Peers, to.Peers, comparePeer),
+		Entries: change(from.Entries, to.Entries, compareEntry),
 
 		Ports:    changePorts(from.Ports, to.Ports),
 		Virtuals: changePorts(from.Virtuals, to.Virtuals),
@@ -204,6 +206,7 @@ func (t *Table) Normalize() {
 	t.Inside = sorted(t.Inside, comparePrefix)
 	t.Loops = sorted(t.Loops, compareLoop)
 	t.Peers = sorted(t.Peers, comparePeer)
+	t.Entries = sorted(t.Entries, compareEntry)
 	slices.SortFunc(t.Ports, ComparePorts)
 	slices.SortFunc(t.Virtuals, ComparePorts)
 }
@@ -247,7 +250,7 @@ func compareLoop(a, b Loop) int {
 	return compareAddr(a.Src, b.Src)
 }
 
-// compareAddr compares IPv4 addresses as numbers. All addresses here are IPv4.
+// compareAddr compares IPv4 addresses as numbers, which is faster.
 func compareAddr(a, b netip.Addr) int {
 	if !a.Is4() || !b.Is4() {
 		return a.Compare(b)
@@ -259,6 +262,8 @@ func compareAddr(a, b netip.Addr) int {
 func number(b [4]byte) uint32 {
 	return uint32(b[0])<<24 | uint32(b[1])<<16 | uint32(b[2])<<8 | uint32(b[3])
 }
+
+func compareEntry(a, b Entry) int { return cmp.Compare(a.Mark, b.Mark) }
 
 func comparePeer(a, b PeerMark) int {
 	return cmp.Or(cmp.Compare(a.Device, b.Device), slices.Compare(a.MAC[:], b.MAC[:]))

@@ -87,7 +87,8 @@ type Address struct {
 // MainTable is the kernel's main routing table.
 const MainTable uint32 = 254
 
-// Route sends packets to Dst to the gateway Via over Device. Via need not be in the device's subnet.
+// Route sends packets to Dst to the gateway Via over Device. Via need not be in the device's subnet. Without
+// Via, Dst is on the device itself.
 type Route struct {
 	Table  uint32
 	Dst    netip.Prefix
@@ -129,7 +130,8 @@ type Sysctl struct {
 // differ.
 type Table struct {
 	Base
-	// Guarded are the devices with route_localnet. Packets from them to loopback addresses are dropped.
+	// Guarded are the devices with route_localnet. Packets from them to loopback addresses are dropped. For IPv6
+	// they are the bridges whose containers cannot connect to the outside.
 	Guarded []string
 	// Bridges are the bridges of all overlay networks. Only their own containers and published ports lead into them.
 	Bridges []string
@@ -140,6 +142,8 @@ type Table struct {
 	Loops []Loop
 	// Peers has the marks by which the entry node of a connection is recognised.
 	Peers []PeerMark
+	// Entries has the address for each of these marks, for IPv6 only.
+	Entries []Entry
 	// Ports are the published ports. A port without a replica refuses connections.
 	Ports []Port
 	// Virtuals are the virtual addresses of services. The port in their keys and backends is 0.

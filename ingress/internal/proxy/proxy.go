@@ -1,0 +1,115 @@
+// Package proxy passes IPv6 clients of a published port on to the same port at 127.0.0.1. There the kernel chooses a
+// replica as for any IPv4 client. It serves ports whose replicas do not listen on IPv6.
+package proxy
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// Dial connects to an address, like [net.Dialer.DialContext].
+type Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
+const (
+	// maxClients limits the TCP connections or UDP flows of a port, so that clients cannot use up the daemon's files.
+	maxClients = 4096
+	dialLimit  = 30 * time.Second
+	// errorPause follows an error that may pass, such as a lack of files.
+	errorPause = 50 * time.Millisecond
+)
+
+// Proxy serves one port.
+type Proxy struct {
+	listener io.Closer
+	connect  func() (net.Conn, error)
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+}
+
+// Listen serves a port on all IPv6 addresses. protocol is tcp or udp.
+func Listen(protocol string, port uint16, dial Dial) (*Proxy, error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	p := &Proxy{cancel: cancel, connect: func() (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, dialLimit)
+		defer cancel()
+		return dial(ctx, protocol+"4", "127.0.0.1:"+strconv.Itoa(int(port)))
+	}}
+	listen := p.listenTCP
+	if protocol == "udp" {
+		listen = p.listenUDP
+	}
+	if err := listen(ctx, int(port)); err != nil {
+		cancel()
+		return nil, err
+	}
+	return p, nil
+}
+
+// Close releases the port, ends all connections and waits.
+func (p *Proxy) Close() {
+	p.listener.Close()
+	p.cancel()
+	p.running.Wait()
+}
+
+func (p *Proxy) listenTCP(ctx context.Context, port int) error {
+	l, err := net.ListenTCP("tcp6", &net.TCPAddr{Port: port})
+	if err != nil {
+		return err
+	}
+	p.listener = l
+	clients := make(chan struct{}, maxClients)
+	p.running.Go(func() {
+		for {
+			switch client, err := l.AcceptTCP(); {
+			case errors.Is(err, net.ErrClosed):
+				return
+			case err != nil:
+				time.Sleep(errorPause)
+			case len(clients) == maxClients:
+				reset(client)
+			default:
+				clients <- struct{}{}
+				p.running.Go(func() { p.serve(ctx, client); <-clients })
+			}
+		}
+	})
+	return nil
+}
+
+// serve copies in both directions. It passes an end on as an end, and a failure as a reset.
+func (p *Proxy) serve(ctx context.Context, client *net.TCPConn) {
+	defer client.Close()
+	conn, err := p.connect()
+	if err != nil {
+		reset(client)
+		return
+	}
+	defer conn.Close()
+	replica := conn.(*net.TCPConn)
+	abort := func() { reset(client); reset(replica) }
+	defer context.AfterFunc(ctx, abort)()
+	var upload sync.WaitGroup
+	defer upload.Wait()
+	upload.Go(func() {
+		// A replica that has stopped reading may have sent an answer, which must still reach the client.
+		if _, err := io.Copy(replica, client); err != nil {
+			_ = replica.SetReadDeadline(time.Now().Add(time.Second))
+		} else {
+			_ = replica.CloseWrite()
+		}
+	})
+	if _, err := io.Copy(client, replica); err != nil || client.CloseWrite() != nil {
+		abort()
+	}
+}
+
+func reset(c *net.TCPConn) {
+	_ = c.SetLinger(0)
+	c.Close()
+}
