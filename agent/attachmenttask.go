@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
 // attachmentTask is the [controller] of a task that attaches one container to a network. It makes the network. A person
@@ -44,6 +45,19 @@ func (t *attachmentTask) address() netip.Addr {
 		}
 	}
 	return netip.Addr{}
+}
+
+// address6 returns the container's IPv6 address, which may be invalid. Prepare must have succeeded.
+func (t *attachmentTask) address6() netip.Addr {
+	return t.all.networks.Address6(t.task.NetworksAttachments[0])
+}
+
+// IPv6 says whether the container has an IPv6 address.
+func (t *attachmentTask) IPv6() protocol.IPv6 {
+	if t.address6().IsValid() {
+		return protocol.IPv6Networks
+	}
+	return ""
 }
 
 // Prepare makes the engine's network.

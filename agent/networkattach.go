@@ -37,6 +37,8 @@ type Attached struct {
 	Network string
 	// Address is the container's address.
 	Address netip.Addr
+	// Address6 is the container's IPv6 address, invalid if the network has none on this node.
+	Address6 netip.Addr
 	// Resolver is the address of the network's DNS server; invalid on a node without one.
 	Resolver netip.Addr
 	// Done must be called when the container exists, or when it will not be created. In the second case the attachment
@@ -115,7 +117,7 @@ func (a *Agent) attach(ctx context.Context, req protocol.AttachRequest) (*Attach
 	}
 	task := r.ctl.(*attachmentTask)
 	name, gateway, _ := task.endpoint()
-	at := &Attached{Network: name, Address: task.address()}
+	at := &Attached{Network: name, Address: task.address(), Address6: task.address6()}
 	if a.cfg.Names != nil {
 		at.Resolver = gateway.Addr()
 	}

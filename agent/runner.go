@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 )
 
@@ -293,6 +294,11 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	r.mu.Lock()
 	st := r.status
 	change(&st)
+	var ipv6 protocol.IPv6
+	if ctl, ok := r.ctl.(interface{ IPv6() protocol.IPv6 }); ok && st.State == swarm.TaskStateRunning {
+		ipv6 = ctl.IPv6()
+	}
+	st.Message = ipv6.Message(st.Message)
 	st.Timestamp = time.Now().UTC()
 	if r.ctl != nil && !cluster.Before(st.State, swarm.TaskStateStarting) && st.State != swarm.TaskStateRejected {
 		cs, ports := r.ctl.Status()

@@ -150,6 +150,7 @@ func (w *worker) runLocked(t *cluster.Task, st swarm.TaskStatus) {
 		var ctl *docker.Controller
 		if ctl, err = docker.NewController(w.runtime, &known); err == nil {
 			ctl.Drain = func(ctx context.Context) error { return w.drainUnhealthy(ctx, r) }
+			ctl.IPv6Changed = func() { r.update(func(*swarm.TaskStatus) {}) }
 			r.ctl = ctl
 		}
 		r.stopFirst = cluster.Terminal(st.State)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/dualstack"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -170,6 +171,16 @@ func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachReq
 	n, err := attachableNetwork(snap, req.Network)
 	if err != nil {
 		return nil, err
+	}
+	if six, _ := netip.ParseAddr(req.Address); six.Is6() {
+		subnets := dualstack.Of(&n.Network)
+		four := subnets.To4(six)
+		if !four.IsValid() {
+			return nil, refuseAttach(http.StatusBadRequest, "InvalidArgument", "network %s does not have the address %s: "+
+				"it must be among the first %d addresses of the network's IPv6 subnet",
+				n.Spec.Name, six, int64(1)<<(32-subnets.V4.Bits()))
+		}
+		req.Address = four.String()
 	}
 	attached := 0
 	for t := range snap.TasksOfNode(nodeID) {

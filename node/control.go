@@ -72,6 +72,7 @@ func (n *Node) Attach(ctx context.Context, req protocol.AttachRequest) (*enginea
 	return &engineapi.Attachment{
 		Network:  at.Network,
 		Address:  at.Address,
+		Address6: at.Address6,
 		Resolver: at.Resolver,
 		Done:     at.Done,
 	}, nil

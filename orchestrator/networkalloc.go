@@ -163,7 +163,8 @@ func (p *Planner) reserve(n *cluster.Network, hold bool) {
 // noteSubnet remembers the subnet of a network whose user chose none, see lastSubnet.
 func (p *Planner) noteSubnet(n *cluster.Network) {
 	asked := n.Spec.IPAMOptions
-	chosen := asked != nil && len(asked.Configs) > 0 && asked.Configs[0].Subnet != ""
+	chosen := asked != nil &&
+		slices.ContainsFunc(asked.Configs, func(c swarm.IPAMConfig) bool { return c.Subnet != "" && !isIPv6(c) })
 	if n.VXLANID() < p.lastSubnetVNI || n.IPAMOptions == nil || chosen {
 		return
 	}
@@ -253,6 +254,13 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 	if len(ipam.Configs) == 0 {
 		ipam.Configs = make([]swarm.IPAMConfig, 1)
 	}
+	if from.Spec.IPv6Enabled && isIPv6(ipam.Configs[0]) {
+		// Every network has an IPv4 subnet, as in Swarm. That subnet comes first.
+		if len(ipam.Configs) == 1 {
+			ipam.Configs = append(ipam.Configs, swarm.IPAMConfig{})
+		}
+		slices.Reverse(ipam.Configs)
+	}
 	usable := false
 	for i := range ipam.Configs {
 		c := &ipam.Configs[i]
@@ -297,6 +305,8 @@ func (p *ipPool) address(at uint32) string {
 	host, _, _ := strings.Cut(p.cidr(at), "/")
 	return host
 }
+
+func isIPv6(c swarm.IPAMConfig) bool { return strings.Contains(c.Subnet, ":") }
 
 func subnetsOf(n *cluster.Network) string {
 	var list []string

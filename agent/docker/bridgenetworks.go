@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/dualstack"
 )
 
 // Labels of the engine's networks that belong to networks of the cluster.
@@ -64,6 +66,9 @@ func Bridge(n swarm.Network, gateway netip.Prefix) ingress.BridgeNetwork {
 	if gateway.IsValid() {
 		b.Ingress = n.Spec.Ingress
 		b.Bridge, b.Subnet, b.Gateway = plan.BridgeName(n.ID), gateway.Masked(), gateway.Addr()
+		if !b.Ingress {
+			b.Subnet6 = dualstack.Of(&n).V6
+		}
 	}
 	return b
 }
@@ -101,6 +106,11 @@ func networkOptions(b ingress.BridgeNetwork, nodeID, engineVersion string) netwo
 		Driver: "default",
 		Config: []network.IPAMConfig{{Subnet: b.Subnet.String(), Gateway: b.Gateway.String()}},
 	}
+	if b.Subnet6.IsValid() {
+		gateway := dualstack.Subnets{V4: b.Subnet, V6: b.Subnet6}.To6(b.Gateway)
+		o.EnableIPv6 = new(true)
+		o.IPAM.Config = append(o.IPAM.Config, network.IPAMConfig{Subnet: b.Subnet6.String(), Gateway: gateway.String()})
+	}
 	return o
 }
 
@@ -113,9 +123,15 @@ func bridgeOf(n network.Inspect) ingress.BridgeNetwork {
 		Internal: n.Internal,
 	}
 	b.MTU, _ = strconv.Atoi(n.Options[optionMTU])
-	if b.Bridge != "" && len(n.IPAM.Config) > 0 {
-		b.Subnet, _ = netip.ParsePrefix(n.IPAM.Config[0].Subnet)
-		b.Gateway, _ = netip.ParseAddr(n.IPAM.Config[0].Gateway)
+	for _, c := range n.IPAM.Config {
+		switch subnet, _ := netip.ParsePrefix(c.Subnet); {
+		case b.Bridge == "":
+		case subnet.Addr().Is6():
+			b.Subnet6 = subnet
+		default:
+			b.Subnet = subnet
+			b.Gateway, _ = netip.ParseAddr(c.Gateway)
+		}
 	}
 	return b
 }
@@ -125,9 +141,12 @@ func bridgeOf(n network.Inspect) ingress.BridgeNetwork {
 type Networks struct {
 	// Check may refuse a network before it is made. It may be nil, and must be set before the first call.
 	Check func(ingress.BridgeNetwork) error
+	// IPv6 is nil on a node without a data plane. It must be set before the first call.
+	IPv6 IPv6
 
-	engine Engine
-	nodeID string
+	withIPv6 sync.Map // ids of the networks that Make has found or made with IPv6
+	engine   Engine
+	nodeID   string
 	// busy is full while networks are made or removed, so that two tasks do not make the same one. It is not a
 	// mutex, because the data plane must be able to stop waiting.
 	busy chan struct{}
@@ -217,6 +236,10 @@ func (ns *Networks) Make(ctx context.Context, b ingress.BridgeNetwork) (name str
 	if err != nil {
 		return "", fmt.Errorf("create network %s: %w", b.Name, err)
 	}
+	if b.Subnet6.IsValid() && (ns.IPv6 == nil || b.MTU < dualstack.MinMTU || ns.IPv6.Prepare(ctx) != nil) {
+		b.Subnet6 = netip.Prefix{} // on this machine, the network's containers work with IPv4 alone
+	}
+	ns.noteIPv6(b.ID, b.Subnet6.IsValid())
 	want := networkOptions(b, ns.nodeID, info.ServerVersion)
 	name = b.Name
 	switch name {
@@ -242,7 +265,7 @@ func (ns *Networks) reuseOrRemove(
 	want ingress.BridgeNetwork,
 ) (string, error) {
 	was, owner := bridgeOf(have), have.Labels[LabelNetworkNode]
-	overlaps := want.Subnet.IsValid() && was.Subnet.Overlaps(want.Subnet)
+	overlaps := want.Subnet.IsValid() && was.Subnet.Overlaps(want.Subnet) || was.Subnet6.Overlaps(want.Subnet6)
 	var reason string
 	switch {
 	case owner != ns.nodeID && overlaps:
@@ -261,6 +284,7 @@ func (ns *Networks) reuseOrRemove(
 		reason = fmt.Sprintf("replace network %s, which an older engine has made and other nodes cannot reach "+
 			"(drain this node once)", have.Name)
 	case want.Bridge != "" && was.Same(want), want.Bridge == "" && have.Options[optionBridgeName] == "":
+		ns.noteIPv6(want.ID, want.Subnet6.IsValid() && was.Subnet6 == want.Subnet6)
 		return have.Name, nil
 	default:
 		reason = fmt.Sprintf("replace network %s, which has old addresses of this node", have.Name)

@@ -16,6 +16,7 @@ import (
 	"github.com/docker/go-connections/nat"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
 // callLimit limits calls to the engine that must not be interrupted. If creating a container was interrupted, the
@@ -90,6 +91,8 @@ type Controller struct {
 	// Drain is called before Wait stops an unhealthy container. It returns when the container gets no new connections.
 	// It may be nil.
 	Drain func(context.Context) error
+	// IPv6Changed is called during Wait when the result of IPv6 has changed. It may be nil.
+	IPv6Changed func()
 
 	rt   *Runtime
 	task *cluster.Task
@@ -104,6 +107,9 @@ type Controller struct {
 	mu     sync.Mutex
 	status swarm.ContainerStatus // guarded by mu
 	ports  swarm.PortStatus      // guarded by mu
+	ipv6   protocol.IPv6         // guarded by mu
+
+	hasIPv6Addresses bool // guarded by mu
 }
 
 // NewController returns the controller of a task. An error means that this node can never run the task.
@@ -121,6 +127,7 @@ func NewController(rt *Runtime, t *cluster.Task) (*Controller, error) {
 		c.status = *s
 	}
 	c.ports = t.Status.PortStatus
+	_, c.ipv6 = protocol.CutIPv6(t.Status.Message)
 	return c, nil
 }
 
@@ -173,6 +180,7 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.askForIPv6(want, names)
 	c.adaptDNS(want, node)
 	if err := c.makeFiles(ctx); err != nil {
 		return err
@@ -262,6 +270,7 @@ func (c *Controller) Start(ctx context.Context) error {
 		switch health(have) {
 		case container.NoHealthcheck:
 			if waited {
+				c.checkIPv6()
 				return nil
 			}
 			if err := c.waitForListeners(ctx, sub, have); err != nil {
@@ -270,6 +279,7 @@ func (c *Controller) Start(ctx context.Context) error {
 			waited = true
 			continue // the container may have ended in the meantime
 		case container.Healthy:
+			c.checkIPv6()
 			return nil
 		case container.Unhealthy:
 			return c.stopUnhealthy(ctx)
@@ -299,6 +309,7 @@ func (c *Controller) start(ctx context.Context, id string) error {
 // Wait waits until the container has ended. It returns nil for exit code 0, and an [ExitError] otherwise. It stops a
 // container that becomes unhealthy.
 func (c *Controller) Wait(ctx context.Context) error {
+	defer c.watchIPv6()()
 	sub := c.rt.Watcher.Subscribe(c.task.ID)
 	defer sub.Close()
 	for {
@@ -429,7 +440,7 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	defer c.mu.Unlock()
 	c.status = swarm.ContainerStatus{ContainerID: have.ID, PID: have.State.Pid, ExitCode: have.State.ExitCode}
 	if have.State.Running {
-		c.ports = portStatus(c.task, have)
+		c.ports, c.hasIPv6Addresses = portStatus(c.task, have), hasIPv6Addresses(c.task, have)
 	}
 	return have, nil
 }

@@ -2,6 +2,7 @@ package engineapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -44,13 +46,17 @@ func (s *Server) createContainer(w http.ResponseWriter, r *http.Request) error {
 		}
 	}()
 	for _, ref := range c.networks() {
-		at, err := s.attach(r.Context(), ref,
-			protocol.AttachRequest{Names: c.names(r.URL.Query().Get("name"), ref), Address: c.address(ref)})
+		at, err := s.attach(r.Context(), ref, protocol.AttachRequest{
+			Names: c.names(r.URL.Query().Get("name"), ref), Address: askedAddress(c.endpoint(ref)),
+		})
 		if err != nil {
 			return err
 		}
 		if at != nil {
 			attached = append(attached, at)
+			if err := checkAddress6(c.endpoint(ref), at); err != nil {
+				return err
+			}
 			c.replaceNetwork(ref, at)
 		}
 	}
@@ -104,9 +110,7 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 	var endpoint network.EndpointSettings
 	_ = req.read("EndpointConfig", &endpoint)
 	ask := protocol.AttachRequest{ContainerID: have.ID, Names: append(containerName(have.Name), endpoint.Aliases...)}
-	if endpoint.IPAMConfig != nil {
-		ask.Address = endpoint.IPAMConfig.IPv4Address
-	}
+	ask.Address = askedAddress(endpoint)
 	// A stopped container gets the new settings, as in Swarm. The engine would keep the old ones.
 	part := s.localPartOf(r.Context(), ref)
 	old := have.NetworkSettings.Networks[part]
@@ -115,7 +119,8 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 	case have.State.Running:
 		return httpapi.Errorf(http.StatusConflict, "%s is already attached to network %s",
 			strings.TrimPrefix(have.Name, "/"), part)
-	case old.IPAMConfig != nil && old.IPAMConfig.IPv4Address == ask.Address: // the address must be free first
+	case old.IPAMConfig != nil && (old.IPAMConfig.IPv4Address == ask.Address ||
+		ask.Address != "" && old.IPAMConfig.IPv6Address == ask.Address): // the address must be free first
 		if err := s.detach(r, part, have.ID); err != nil {
 			return err
 		}
@@ -130,6 +135,9 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 		return nil
 	}
 	defer at.Done()
+	if err := checkAddress6(endpoint, at); err != nil {
+		return err
+	}
 	if old != nil {
 		if err := s.detach(r, part, have.ID); err != nil {
 			return err
@@ -302,6 +310,9 @@ func (o jsonObject) setAddress(at *Attachment) {
 	delete(o, o.key("NetworkID"))
 	ipam := o.object("IPAMConfig")
 	ipam.set("IPv4Address", at.Address.String())
+	if at.Address6.IsValid() {
+		ipam.set("IPv6Address", at.Address6.String())
+	}
 	o.set("IPAMConfig", ipam)
 }
 
@@ -349,12 +360,24 @@ func (c *containerRequest) names(name, ref string) []string {
 	return append(containerName(name), c.endpoint(ref).Aliases...)
 }
 
-// address returns the address that the request asks for, or "" for any.
-func (c *containerRequest) address(ref string) string {
-	if e := c.endpoint(ref); e.IPAMConfig != nil {
-		return e.IPAMConfig.IPv4Address
+// askedAddress returns the address that an endpoint asks for, or "" for any. One address decides the other.
+func askedAddress(e network.EndpointSettings) string {
+	if e.IPAMConfig == nil {
+		return ""
 	}
-	return ""
+	return cmp.Or(e.IPAMConfig.IPv4Address, e.IPAMConfig.IPv6Address)
+}
+
+// checkAddress6 refuses an endpoint that asks for two addresses which do not belong together.
+func checkAddress6(e network.EndpointSettings, at *Attachment) error {
+	if e.IPAMConfig == nil || e.IPAMConfig.IPv6Address == "" || !at.Address6.IsValid() {
+		return nil
+	}
+	if asked, _ := netip.ParseAddr(e.IPAMConfig.IPv6Address); asked != at.Address6 {
+		return httpapi.Errorf(http.StatusBadRequest, "a container with the address %s has the IPv6 address %s; "+
+			"give only one of --ip and --ip6", at.Address, at.Address6)
+	}
+	return nil
 }
 
 // replaceNetwork replaces the cluster network that ref names by its local part.

@@ -58,6 +58,8 @@ type Attachment struct {
 	Network string
 	// Address is the container's address. Resolver is the DNS server of the network, invalid if it has none.
 	Address, Resolver netip.Addr
+	// Address6 is the container's IPv6 address, invalid if the network has none on this node.
+	Address6 netip.Addr
 	// Done says that the engine has created or refused the container. Done must be called. The address of a container
 	// that does not exist is then released.
 	Done func()

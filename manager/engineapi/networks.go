@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/dualstack"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
 )
@@ -67,6 +68,9 @@ func clientNetwork(n *cluster.Network) network.Inspect {
 			out.IPAM.Config = append(out.IPAM.Config,
 				network.IPAMConfig{Subnet: cfg.Subnet, IPRange: cfg.Range, Gateway: cfg.Gateway})
 		}
+	}
+	if s := dualstack.Of(&n.Network); n.Spec.IPv6Enabled && s.V6.IsValid() && len(out.IPAM.Config) == 1 {
+		out.IPAM.Config = append(out.IPAM.Config, network.IPAMConfig{Subnet: s.V6.String()})
 	}
 	return out
 }

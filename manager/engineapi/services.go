@@ -36,7 +36,7 @@ func (s *Server) listServices(c Control, w http.ResponseWriter, r *http.Request)
 		if !matchesService(args, svc) {
 			continue
 		}
-		shown := objects.ClientService(svc)
+		shown := objects.WithIPv6(snap, objects.ClientService(svc))
 		if status {
 			shown.ServiceStatus = serviceStatus(snap, svc)
 		}
@@ -85,11 +85,11 @@ func (s *Server) inspectService(c Control, w http.ResponseWriter, r *http.Reques
 	if err != nil {
 		return err
 	}
-	_, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
+	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	shown := objects.ClientService(svc)
+	shown := objects.WithIPv6(snap, objects.ClientService(svc))
 	if defaults {
 		shown.Spec = specs.WithDefaults(shown.Spec)
 	}

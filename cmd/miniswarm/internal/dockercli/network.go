@@ -17,7 +17,7 @@ import (
 // bridgeFlags are the flags of "network create" that keep Docker's default driver: they choose the kind of network, or
 // overlay networks do not have them.
 var bridgeFlags = []string{
-	"driver", "scope", "config-only", "config-from", "ipv4", "ipv6", "ipam-driver", "aux-address",
+	"driver", "scope", "config-only", "config-from", "ipv4", "ipam-driver", "aux-address",
 }
 
 // adaptNetwork makes "network create" on a manager create a network that services and containers can use.

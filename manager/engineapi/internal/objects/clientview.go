@@ -4,12 +4,15 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
 // ClientTask returns a task as clients see it. As in Swarm, a task has no container status before it has a
 // container, and always one from its start on, if only an empty one.
 func ClientTask(t *cluster.Task) swarm.Task {
 	out := t.Task
+	out.Status.Message, _ = protocol.CutIPv6(out.Status.Message)
+	out.NetworksAttachments = withIPv6Addresses(out.NetworksAttachments)
 	if out.Labels == nil {
 		out.Labels = map[string]string{}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/dualstack"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
@@ -48,6 +49,7 @@ func Network(req network.CreateRequest) swarm.NetworkSpec {
 			Driver: swarm.Driver{Name: cmp.Or(req.IPAM.Driver, "default"), Options: req.IPAM.Options},
 		}
 		for _, cfg := range req.IPAM.Config {
+			spec.IPv6Enabled = spec.IPv6Enabled || isIPv6(cfg.Subnet)
 			ipam.Configs = append(ipam.Configs,
 				swarm.IPAMConfig{Subnet: cfg.Subnet, Range: cfg.IPRange, Gateway: cfg.Gateway})
 		}
@@ -84,10 +86,6 @@ func ValidateNetwork(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 	if err := validateEncryption(snap, spec); err != nil {
 		return err
 	}
-	if spec.IPv6Enabled {
-		return httpapi.Unimplementedf("network %s: IPv6 is not supported on overlay networks; leave --ipv6 out",
-			spec.Name)
-	}
 	if spec.Ingress {
 		for n := range snap.Networks() {
 			if n.Spec.Ingress {
@@ -95,7 +93,10 @@ func ValidateNetwork(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 			}
 		}
 	}
-	return validateIPAM(snap, spec.IPAMOptions)
+	if err := validateIPAM(snap, spec.IPAMOptions); err != nil {
+		return err
+	}
+	return validateIPv6(snap, spec)
 }
 
 func validateIPAM(snap *cluster.Snapshot, ipam *swarm.IPAMOptions) error {
@@ -107,12 +108,8 @@ func validateIPAM(snap *cluster.Snapshot, ipam *swarm.IPAMOptions) error {
 	}
 	for _, cfg := range ipam.Configs {
 		subnet, err := netip.ParsePrefix(cfg.Subnet)
-		switch {
-		case err != nil:
+		if err != nil {
 			return httpapi.InvalidArgumentf("ipam configuration: invalid subnet %s", cfg.Subnet)
-		case !subnet.Addr().Is4():
-			return httpapi.Unimplementedf("ipam configuration: subnet %s: only IPv4 is supported on overlay networks",
-				cfg.Subnet)
 		}
 		if cfg.Range != "" {
 			within, err := netip.ParsePrefix(cfg.Range)
@@ -143,8 +140,8 @@ func validateIPAM(snap *cluster.Snapshot, ipam *swarm.IPAMOptions) error {
 				"choose another subnet, or leave it out to get a free one", cfg.Subnet, used)
 		}
 	}
-	if len(ipam.Configs) > 1 {
-		// A network is one bridge on each node, and a bridge of an engine has one subnet.
+	if c := ipam.Configs; len(c) > 2 || len(c) == 2 && isIPv6(c[0].Subnet) == isIPv6(c[1].Subnet) {
+		// A network is one bridge on each node, and a bridge of an engine has one subnet of each address family.
 		return httpapi.Unimplementedf(
 			"ipam configuration: a network of several subnets is not supported; use one that is large enough")
 	}
@@ -154,6 +151,9 @@ func validateIPAM(snap *cluster.Snapshot, ipam *swarm.IPAMOptions) error {
 // overlapping returns the name of a network whose addresses overlap with the subnet, or "".
 func overlapping(snap *cluster.Snapshot, subnet netip.Prefix) string {
 	for n := range snap.Networks() {
+		if dualstack.Of(&n.Network).V6.Overlaps(subnet) {
+			return n.Spec.Name
+		}
 		for _, ipam := range []*swarm.IPAMOptions{n.IPAMOptions, n.Spec.IPAMOptions} {
 			if ipam == nil {
 				continue

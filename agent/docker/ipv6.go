@@ -1,0 +1,216 @@
+package docker
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/prometheus/procfs"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/dualstack"
+)
+
+// IPv6 is the part of the data plane that serves IPv6; see ingress.IPv6, which implements it.
+type IPv6 interface {
+	Prepare(ctx context.Context) error
+	Off() bool
+	Attach(pid int, addr netip.Addr, ports []plan.PortKey) error
+}
+
+// A program may begin to listen at any time. The pause between two checks grows from minIPv6Pause to maxIPv6Pause.
+const (
+	minIPv6Pause = 250 * time.Millisecond
+	maxIPv6Pause = 30 * time.Second
+)
+
+// Address6 returns the IPv6 address of an attachment whose network was made by Make. The address is invalid if the
+// engine's network has no IPv6.
+func (ns *Networks) Address6(a swarm.NetworkAttachment) netip.Addr {
+	if _, ok := ns.withIPv6.Load(a.Network.ID); !ok {
+		return netip.Addr{}
+	}
+	return dualstack.Of(&a.Network).To6(addressOf(a))
+}
+
+// noteIPv6 records whether the engine's network really has its IPv6 subnet.
+func (ns *Networks) noteIPv6(networkID string, has bool) {
+	if has {
+		ns.withIPv6.Store(networkID, true)
+	} else {
+		ns.withIPv6.Delete(networkID)
+	}
+}
+
+func addressOf(a swarm.NetworkAttachment) netip.Addr {
+	if len(a.Addresses) == 0 {
+		return netip.Addr{}
+	}
+	p, _ := netip.ParsePrefix(a.Addresses[0])
+	return p.Addr()
+}
+
+// askForIPv6 adds the task's IPv6 addresses to a container. names has the engine's networks by id.
+func (c *Controller) askForIPv6(want *Container, names map[string]string) {
+	for _, a := range c.task.NetworksAttachments {
+		for _, n := range want.Networks {
+			addr := c.rt.Networks.Address6(a)
+			if n.Network == names[a.Network.ID] && addr.IsValid() && n.Endpoint.IPAMConfig != nil {
+				n.Endpoint.IPAMConfig.IPv6Address = addr.String()
+			}
+		}
+	}
+}
+
+// IPv6 returns how the running container can be reached over IPv6.
+func (c *Controller) IPv6() protocol.IPv6 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.ipv6
+}
+
+// mayHaveIPv6 reports whether the task is on a network with IPv6, and has not disabled IPv6.
+func (c *Controller) mayHaveIPv6() bool {
+	for key, value := range c.task.Spec.ContainerSpec.Sysctls {
+		if strings.HasSuffix(key, "disable_ipv6") && value != "0" {
+			return false
+		}
+	}
+	return c.rt.Networks != nil && c.rt.Networks.IPv6 != nil && slices.ContainsFunc(c.task.NetworksAttachments,
+		func(a swarm.NetworkAttachment) bool { return dualstack.Of(&a.Network).V6.IsValid() })
+}
+
+// watchIPv6 repeats checkIPv6 until stop is called.
+func (c *Controller) watchIPv6() (stop func()) {
+	if c.IPv6Changed == nil || !c.mayHaveIPv6() {
+		return func() {}
+	}
+	quit, done := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(done)
+		for pause := minIPv6Pause; ; pause = min(2*pause, maxIPv6Pause) {
+			select {
+			case <-quit:
+				return
+			case <-time.After(pause):
+			}
+			if c.checkIPv6() {
+				c.IPv6Changed()
+			}
+		}
+	}()
+	return func() { close(quit); <-done }
+}
+
+// checkIPv6 finds out how the running container can be reached over IPv6. A port counts even after the program has
+// closed its listener, because its connections need their routes.
+func (c *Controller) checkIPv6() (changed bool) {
+	st, _ := c.Status()
+	if st.PID == 0 || !c.mayHaveIPv6() {
+		return false
+	}
+	var now protocol.IPv6
+	if !c.rt.Networks.IPv6.Off() {
+		var err error
+		if now, err = c.withIPv6Ports(c.IPv6(), st.PID); err != nil {
+			c.log.Debug("replica gets no IPv6 clients yet", "err", err)
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.hasIPv6Addresses && !c.rt.Networks.IPv6.Off() {
+		now = now.With(protocol.IPv6Networks)
+	}
+	changed, c.ipv6 = now != c.ipv6, now
+	return changed
+}
+
+// hasIPv6Addresses reports whether a task has networks that were created with IPv6, and its container has its IPv6
+// address on all of them.
+func hasIPv6Addresses(t *cluster.Task, have container.InspectResponse) (all bool) {
+	for _, a := range t.NetworksAttachments {
+		if !a.Network.Spec.IPv6Enabled || a.Network.Spec.Ingress || isLocal(a.Network) || have.NetworkSettings == nil {
+			continue
+		}
+		want := dualstack.Of(&a.Network).To6(addressOf(a)).String()
+		all = false
+		for _, e := range have.NetworkSettings.Networks {
+			all = all || e != nil && e.GlobalIPv6Address == want
+		}
+		if !all {
+			break
+		}
+	}
+	return all
+}
+
+// withIPv6Ports adds the target ports on which the process has begun to listen on IPv6, and makes them reachable.
+func (c *Controller) withIPv6Ports(known protocol.IPv6, pid int) (protocol.IPv6, error) {
+	i := slices.IndexFunc(c.task.NetworksAttachments,
+		func(a swarm.NetworkAttachment) bool { return a.Network.Spec.Ingress })
+	if i < 0 {
+		return known, nil
+	}
+	var fresh []plan.PortKey
+	now, open := known, map[plan.Protocol]map[uint16]bool{}
+	for _, p := range endpointPorts(c.task) {
+		proto, err := plan.ParseProtocol(string(p.Protocol))
+		port := uint16(p.TargetPort)
+		word := protocol.IPv6Port(port, proto.String())
+		if err != nil || p.PublishMode == swarm.PortConfigPublishModeHost || now.Has(word) {
+			continue
+		}
+		if open[proto] == nil {
+			if open[proto], err = listeners6(pid, proto); err != nil {
+				return known, fmt.Errorf("find the listening ports of process %d: %w", pid, err)
+			}
+		}
+		if open[proto][port] && len(now) < maxIPv6Text {
+			now, fresh = now.With(word), append(fresh, plan.PortKey{Protocol: proto, Port: port})
+		}
+	}
+	if len(fresh) > 0 {
+		if err := c.rt.Networks.IPv6.Attach(pid, addressOf(c.task.NetworksAttachments[i]), fresh); err != nil {
+			return known, err
+		}
+	}
+	return now, nil
+}
+
+// maxIPv6Text limits what a task adds to its status and to the routing table. It has room for 100 ports. The proxy
+// serves the others.
+const maxIPv6Text = 1000
+
+// listeners6 returns the ports on which a process listens on all IPv6 addresses.
+func listeners6(pid int, proto plan.Protocol) (map[uint16]bool, error) {
+	fs, err := procfs.NewFS(path.Join(procfs.DefaultMountPoint, strconv.Itoa(pid)))
+	if err != nil {
+		return nil, err
+	}
+	var sockets procfs.NetTCP
+	if proto == plan.TCP {
+		//lint:ignore SA1019 as in Listeners
+		sockets, err = fs.NetTCP6()
+	} else {
+		var udp procfs.NetUDP
+		udp, err = fs.NetUDP6()
+		sockets = procfs.NetTCP(udp)
+	}
+	open := map[uint16]bool{}
+	for _, s := range sockets {
+		if s.LocalAddr.Equal(net.IPv6unspecified) {
+			open[uint16(s.LocalPort)] = true
+		}
+	}
+	return open, err
+}
