@@ -55,7 +55,7 @@ func (c *testCluster) addresses(t *testing.T, service, networkName string) (task
 		t.Fatal(err)
 	}
 	for _, v := range ep.VirtualIPs {
-		if v.NetworkID == id {
+		if v.NetworkID == id && vip == "" { // the IPv4 address comes first
 			vip, _, _ = strings.Cut(v.Addr, "/")
 		}
 	}

@@ -55,10 +55,12 @@ func TestUnderLoad(t *testing.T) {
 			eventually(t, service+" answers on "+n, stepTimeout, func() error {
 				if service == "p" {
 					_, err := primeReplica(t.Context(), c.addr(n, port))
-					return err
+					_, err6 := primeReplica(t.Context(), c.addr6(n, port))
+					return errors.Join(err, err6)
 				}
 				_, err := ask(t.Context(), c.addr(n, port))
-				return err
+				_, err6 := ask(t.Context(), c.addr6(n, port))
+				return errors.Join(err, err6)
 			})
 		}
 	}
@@ -107,11 +109,12 @@ func TestUnderLoad(t *testing.T) {
 					FirstPhase:     step.name,
 				}
 				for _, n := range nodes {
-					cfg.Targets = append(cfg.Targets, "http://"+c.addr(n, 80))
+					cfg.Targets = append(cfg.Targets, "http://"+c.addr(n, 80), "http://"+c.addr6(n, 80))
 				}
 				crowds = append(crowds, startLoadTest(t, cfg))
 			}
-			p := startProbe(t, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080))
+			p := startProbe(t, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080),
+				c.addr6("vm1", 8080), c.addr6("vm3", 8080))
 			step.do(t)
 			p.expectNoFailures(t, "service w")
 			for _, w := range crowds {

@@ -193,12 +193,13 @@ func TestInvalidNetworksAreRefused(t *testing.T) {
 				{Subnet: "10.8.0.0/24"}}}}}, 501,
 			"rpc error: code = Unimplemented desc = ipam configuration: a network of several subnets is not " +
 				"supported; use one that is large enough"},
-		{"IPv6 subnet", network.CreateRequest{Name: "n",
-			CreateOptions: network.CreateOptions{IPAM: ipam("fd00::/64", "", "")}}, 501,
-			"rpc error: code = Unimplemented desc = ipam configuration: subnet fd00::/64: only IPv4 is supported on " +
-				"overlay networks"},
-		{"IPv6", network.CreateRequest{Name: "n", CreateOptions: network.CreateOptions{EnableIPv6: &yes}}, 501,
-			"rpc error: code = Unimplemented desc = network n: IPv6 is not supported on overlay networks; leave --ipv6 out"},
+		{"small IPv6 subnet", network.CreateRequest{Name: "n",
+			CreateOptions: network.CreateOptions{IPAM: ipam("fd00::/124", "", "")}}, 400,
+			invalid + "ipam configuration: subnet fd00::/124 has fewer addresses than the network's IPv4 subnet; " +
+				"use a /120 or a larger subnet"},
+		{"link-local IPv6 subnet", network.CreateRequest{Name: "n",
+			CreateOptions: network.CreateOptions{EnableIPv6: &yes, IPAM: ipam("fe80::/64", "", "")}}, 400,
+			invalid + "ipam configuration: subnet fe80::/64 is reserved; choose one in fd00::/8"},
 		{"IPAM driver", network.CreateRequest{Name: "n",
 			CreateOptions: network.CreateOptions{IPAM: &network.IPAM{Driver: "magic"}}}, 400,
 			invalid + "error during lookup of plugin magic"},

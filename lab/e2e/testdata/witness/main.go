@@ -16,7 +16,7 @@
 //	witness hold HOST:PORT   listen there, and hang up on whoever calls, until killed
 //
 // VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM, and ALSO is a
-// second address for HTTP. After a request for /sick/, its health check fails.
+// second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails.
 package main
 
 import (
@@ -181,9 +181,12 @@ func serve() error {
 		fmt.Println(r.Method, r.URL, "from", r.RemoteAddr)
 		_, _ = w.Write(reply(client, ""))
 	})}
-	ended := make(chan error, 2)
-	if addr := os.Getenv("ALSO"); addr != "" {
-		also, err := net.Listen("tcp", addr)
+	ended := make(chan error, 3)
+	for network, addr := range map[string]string{"tcp": os.Getenv("ALSO"), "tcp4": os.Getenv("ONLY4")} {
+		if addr == "" {
+			continue
+		}
+		also, err := net.Listen(network, addr)
 		if err != nil {
 			return err
 		}
