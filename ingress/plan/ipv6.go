@@ -37,8 +37,14 @@ func IPv6(in Input, four State) State {
 		subnet6[n.ID] = n.Subnet6
 	}
 	for _, o := range four.Overlays {
-		if _, done := b.subnets[o.ID]; done || !subnet6[o.ID].IsValid() || o.MTU < dualstack.MinMTU {
+		if !subnet6[o.ID].IsValid() || o.MTU < dualstack.MinMTU {
 			continue
+		}
+		if o.Ingress {
+			b.out.Sysctls = append(b.out.Sysctls, DeviceSysctls6(o.Device)...)
+		}
+		if _, done := b.subnets[o.ID]; done {
+			continue // this is the network's second device
 		}
 		s := dualstack.Subnets{V4: o.Subnet, V6: subnet6[o.ID]}
 		b.subnets[o.ID] = s
@@ -106,8 +112,7 @@ func (b *builder6) ingress(o Overlay, s dualstack.Subnets, four State) {
 	b.out.Addresses = append(b.out.Addresses, Address{o.Device, t.Source}, Address{o.Device, Loopback6})
 	t.Inside = append(t.Inside, netip.PrefixFrom(Loopback6, 128))
 	b.out.Routes = append(b.out.Routes, Route{Table: MainTable, Dst: s.V6, Device: o.Bridge})
-	b.out.Sysctls = append(b.out.Sysctls, DeviceSysctls6(o.Device)...)
-	marks := map[uint32]bool{0: true}
+	marks := map[uint32]bool{0: true, MarkServing: true} // those of the rules for all peers
 	for _, n := range four.Neighbors {
 		addr := s.To6(n.Addr)
 		if !addr.IsValid() {

@@ -101,9 +101,19 @@ func TestUpgradeFromFirstRelease(t *testing.T) {
 		}
 		c.miniswarm(t, "vm2", "service", "restart", "--quiet", "changing")
 		allAnswer("changing", 81)
+		eventually(t, host+" answers over IPv6", stepTimeout, func() (err error) {
+			for i := 0; i < 2*len(nodes) && err == nil; i++ {
+				_, err = ask(t.Context(), c.addr6(host, 80))
+			}
+			return err
+		})
 		c.miniswarm(t, "vm2", "service", "logs", "web")
 		c.miniswarm(t, "vm2", "service", "exec", before[3].task, "/witness", "get", "http://changing:8000/")
 	}
 	p.expectNoFailures(t, "the upgrade")
 	expectSameContainers(t, before, allAnswer("web", 80))
+	eventually(t, "replicas that the first release has started see IPv6 clients", stepTimeout, func() error {
+		request := func() (response, error) { return ask(t.Context(), c.addr6("vm1", 80)) }
+		return askAllReplicas(byShortID(before), 10, request, c.MachineAddr6().String())
+	})
 }
