@@ -131,7 +131,6 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 	if reread || !v.known && v.unusable == nil {
 		v.known, v.unusable = false, v.Prepare(ctx)
 		v.firewalld = v.table.BesideFirewalld() && firewalldChecksSources()
-		v.off.Store(v.unusable != nil)
 	}
 	var usable *ingress6
 	if v.unusable != nil {
@@ -152,6 +151,8 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 		err = errors.Join(err, applyErr)
 	}
 	v.ingress.Store(usable)
+	smallMTU := v.known && four.Table.Ingress.IsValid() && !v.want.Table.Ingress.IsValid()
+	v.off.Store(v.unusable != nil || v.firewalld || smallMTU)
 	m.logFailure(ctx, &v.failure, slog.LevelWarn, "set up IPv6", err)
 	return changed
 }
@@ -257,7 +258,9 @@ func (v *IPv6) clearKernel(ctx context.Context) error {
 func (v *IPv6) remove(ctx context.Context) error {
 	v.ingress.Store(nil)
 	_, err := v.listen(nil)
-	err = errors.Join(err, v.clearKernel(ctx))
+	if v.installed.Load() {
+		err = errors.Join(err, v.clearKernel(ctx), v.tracked.ForgetOurs(ctx))
+	}
 	v.forwardingMu.Lock()
 	defer v.forwardingMu.Unlock()
 	v.prepared.Store(false)

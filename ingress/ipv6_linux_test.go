@@ -100,7 +100,11 @@ func TestIPv6KeepsClientAddress(t *testing.T) {
 		})
 	}
 	h.run("nft", "add", "table", "ip", "other") // the tables must be read again
+	rules := h.run("nft", "-as", "list", "ruleset", "ip6") // with the kernel's numbers of the rules
 	verify(false)
+	if now := h.run("nft", "-as", "list", "ruleset", "ip6"); now != rules {
+		t.Errorf("Verify has rewritten rules:\n%s\nbefore:\n%s", now, rules)
+	}
 	h.run("sh", "-ec", "nft delete table ip6 miniswarm; ip -6 route flush proto 109; ip6tables -w -F")
 	verify(true)
 	both(c.client, "tcp", "[2001:db8::1]:80", client6)
