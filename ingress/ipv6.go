@@ -21,8 +21,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 )
 
-// IPv6 is the part of a [Mesh] that serves IPv6. The kernel sends IPv6 clients to the replicas that listen on IPv6. If a
-// port has none, a proxy passes its clients on over IPv4. Failures are logged and retried, and never fail IPv4.
+// IPv6 is the part of a [Mesh] that serves IPv6. The kernel sends IPv6 clients to the replicas that listen on IPv6.
+// If a port has none, a proxy passes its clients on over IPv4. Failures are logged and retried, and never fail IPv4.
 type IPv6 struct {
 	firewall firewall
 	// ingress is nil while peers cannot reach this node's replicas over IPv6.
@@ -157,8 +157,8 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 	return changed
 }
 
-// listen opens a proxy for each port with replicas, and closes the others. It returns the ports that have one. A port on
-// which another process answers IPv6 clients is left to that process.
+// listen opens a proxy for each port with replicas, and closes the others. It returns the ports that have one.
+// A port on which another process answers IPv6 clients is left to that process.
 func (v *IPv6) listen(published []plan.PublishedPort) (open []plan.PublishedPort, err error) {
 	wanted := map[plan.PortKey]bool{}
 	for _, p := range published {
