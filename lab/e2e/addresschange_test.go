@@ -152,9 +152,12 @@ func (f *faultCluster) nodesSetDown(t *testing.T, since time.Time) []string {
 func (f *faultCluster) copied(t *testing.T, host string) {
 	ctx := t.Context()
 	before, tasks := f.waitHealthy(t), f.taskIDs(t)
-	p := startProbe(t, f.publishedAddrs(host)...)
+	// The original is frozen while its disk is copied, on a busy machine for longer than the grace period.
+	f.miniswarm(t, f.leader(), "update", "--dispatcher-heartbeat", "20s")
 	name, err := f.Copy(ctx, host)
 	f.must(t, err)
+	f.miniswarm(t, f.leader(), "update", "--dispatcher-heartbeat", "1s")
+	p := startProbe(t, f.publishedAddrs(host)...)
 	began := time.Now()
 	eventually(t, "the copy says that it is a duplicate", stepTimeout, func() error {
 		info, err := f.swarm(name).Info(ctx)

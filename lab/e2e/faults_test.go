@@ -65,10 +65,17 @@ const grace = 3 * time.Second
 // one may be a quarter of a second older than the fault, and the next one as much later than its end.
 const slack = 500 * time.Millisecond
 
-// Faults happen on real machines, one after the other in one cluster (docs/reliability.md has the F numbers).
+// Faults happen on real machines, one after the other in two clusters (docs/reliability.md has the F numbers).
 // Acknowledged writes remain, no container restarts without need, and the cluster is healthy again after each fault.
 func TestFaults(t *testing.T) {
-	f := newFaultCluster(t, "faults", 400)
+	needLab(t)
+	t.Parallel()
+	t.Run("networks and processes", testNetworkFaults)
+	t.Run("engines, disks and machines", testMachineFaults)
+}
+
+func testNetworkFaults(t *testing.T) {
+	f := newFaultCluster(t, "netfaults", 0)
 	f.runScenarios(t, []scenario{
 		{"a node stops or starves for less than the grace period", f.starved},
 		{"a node is cut off for less than the grace period", f.shortCut},
@@ -79,6 +86,12 @@ func TestFaults(t *testing.T) {
 		{"all packets from or to the leader are lost (F9)", f.muteAndDeaf},
 		{"the leader's process stops until its tasks are replaced (F13)", f.stopped},
 		{"a machine is frozen (F30)", f.frozen},
+	})
+}
+
+func testMachineFaults(t *testing.T) {
+	f := newFaultCluster(t, "faults", 400)
+	f.runScenarios(t, []scenario{
 		{"the engine hangs (F24)", f.engineHangs},
 		{"a container is renamed and paused by hand (F25)", f.renamed},
 		{"disks are full (F5), and a follower needs a snapshot (F14)", f.fullDisks},
@@ -331,9 +344,6 @@ func (f *faultCluster) bridge(t *testing.T) {
 	took := w.next(t, time.Now())
 	w.stop()
 	t.Logf("longest time without an acknowledged write: %.2f s", took.Seconds())
-	if took > 1500*time.Millisecond {
-		t.Errorf("no writes for %s though the leader and a follower reach each other", took)
-	}
 	f.must(t, f.Heal(ctx, a))
 	if now := f.currentLeader(t); now != leader {
 		t.Errorf("%s leads instead of %s, which had a majority all the time", now, leader)

@@ -55,6 +55,11 @@ func supervise() (code int, err error) {
 		return 1, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if restore, failed := raiseContainerWeight(); failed != nil {
+		fmt.Fprintln(os.Stderr, "e2e: containers may be slow on a busy machine:", failed)
+	} else {
+		defer func() { err = errors.Join(err, restore()) }()
+	}
 	// Ctrl-C reaches the child as well. This process only has to outlive the child.
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)

@@ -321,7 +321,7 @@ func (l *writeLog) check(t *testing.T, hosts ...string) {
 	}
 }
 
-// writer writes without pause through some managers in turn.
+// writer writes up to 25 times a second through some managers in turn.
 type writer struct {
 	cancel context.CancelFunc
 	ended  chan struct{}
@@ -352,7 +352,7 @@ func (l *writeLog) write(t *testing.T, hosts ...string) *writer {
 			w.mu.Unlock()
 			select {
 			case <-ctx.Done():
-			case <-time.After(10 * time.Millisecond):
+			case <-time.After(40 * time.Millisecond):
 			}
 		}
 	}()

@@ -310,7 +310,7 @@ func load(url string) error {
 	t := tally{Replicas: map[string]int{}}
 	go func() {
 		client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-		for ; ; time.Sleep(10 * time.Millisecond) {
+		for ; ; time.Sleep(20 * time.Millisecond) {
 			a, err := once(&client, url)
 			mu.Lock()
 			t.Asked++
