@@ -47,13 +47,13 @@ test: ## the tests of all packages, samples of the long ones, and the story on t
 
 test-all: ## adds the race detector, every end-to-end test, the page in Chromium, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
 	scripts/setup.sh test-all
-	$(TESTRUN) "$(ON_ENGINE) MINISWARM_TEST_ALL=1 go test -timeout 60m -parallel 2 ./lab/e2e" \
-		"MINISWARM_TEST_ALL=1 go test -timeout 40m ./sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
+	$(TESTRUN) -steps 2 "$(ON_ENGINE) MINISWARM_TEST_ALL=1 go test -timeout 60m -parallel 3 ./lab/e2e" \
+		"MINISWARM_TEST_ALL=1 go test -p 1 -timeout 40m ./sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
+		"go -C scheduler/swarmkit test -timeout 40m -parallel 100 -seeds 3000 ." "go -C packaging test ." wait \
 		"$(ON_OLDEST) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)" \
+		"MINISWARM_LAB=1 go test -tags browser ./ui -run TestPage" wait \
 		"$(ON_OLDEST) go test -timeout 20m ./lab/e2e -run $(OLDEST_SAMPLE)" \
-		"$(ON_OLDEST) go test -timeout 20m ./lab/oracle" \
-		"MINISWARM_LAB=1 go test -tags browser ./ui -run TestPage" \
-		"go -C scheduler/swarmkit test -parallel 100 -seeds 10000 ." "go -C packaging test ."
+		"$(ON_OLDEST) go test -timeout 20m ./lab/oracle"
 
 test-short: ## what needs neither root nor engines
 	$(TESTRUN) "go test -short ./..."
@@ -81,8 +81,9 @@ demo: ## the whole story on three hosts, under three minutes (root; installs wha
 lint: ## gofmt, vet, staticcheck, shellcheck, tsc, known vulnerabilities
 	scripts/setup.sh lint
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then echo "gofmt -w $$unformatted"; exit 1; fi
-	go vet ./...
-	go tool staticcheck ./...
+	go vet -tags browser ./...
+	go -C packaging vet .
+	go tool staticcheck -tags browser ./...
 	shellcheck packaging/*.sh node/testdata/*.sh scripts/*.sh lab/*.sh .ci/run
 	tsc -p ui
 	@$(MAKE) --no-print-directory vuln

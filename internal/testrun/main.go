@@ -4,7 +4,8 @@
 //	testrun [-steps 2] 'go test ./...' 'MINISWARM_LAB=1 go test ./lab/e2e -run ^TestStory$'
 //
 // Each argument is one step: environment variables and a go test command, separated by blanks. -steps is how many of
-// them run at the same time. A failed step does not stop the others. The last line counts the tests.
+// them run at the same time. The argument "wait" lets all earlier steps end first. A failed step does not stop the
+// others. The last line counts the tests.
 package main
 
 import (
@@ -48,10 +49,16 @@ func run(ctx context.Context, w io.Writer, limit int, args []string) (ok bool, e
 	errs := make([]error, len(args))
 	var wg sync.WaitGroup
 	for i, arg := range args {
+		if arg == "wait" {
+			wg.Wait()
+			continue
+		}
 		free <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-free }()
+			began := time.Now()
 			errs[i] = runStep(ctx, r, parseStep(arg))
+			r.print(fmt.Sprintf("step %7.1f s  %.100s\n", time.Since(began).Seconds(), arg))
 		})
 	}
 	wg.Wait()

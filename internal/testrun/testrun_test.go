@@ -33,7 +33,7 @@ func TestSummary(t *testing.T) {
 		}
 	}
 	var b strings.Builder
-	ok, err := run(t.Context(), &b, 1, []string{"COLOUR=red go -C " + dir + " test ./..."})
+	ok, err := run(t.Context(), &b, 1, []string{"COLOUR=red go -C " + dir + " test ./...", "wait"})
 	if ok || err != nil {
 		t.Errorf("ok %v, error %v", ok, err)
 	}
