@@ -125,6 +125,9 @@ func (m *Manager) attach(ctx context.Context, nodeID string, req protocol.Attach
 func (m *Manager) createAttachment(
 	ctx context.Context, nodeID string, req protocol.AttachRequest,
 ) (created bool, err error) {
+	// A write that is given up may still happen, and nobody would remove that task.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attachTimeout)
+	defer cancel()
 	_, err = m.cfg.Store.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		txn, err := attachmentTxn(snap, nodeID, req)
 		created = txn != nil
