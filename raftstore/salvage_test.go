@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -137,33 +136,32 @@ func TestSalvageWorksWhileTheStoreWrites(t *testing.T) {
 	g.grow(1)
 	m := g.leader()
 	m.mustPut("first")
-	ended := make(chan error, 1)
-	ctx, cancel := context.WithCancel(t.Context())
-	go func() {
-		for i := 0; ctx.Err() == nil; i++ {
-			if err := m.put(fmt.Sprint("object", i)); err != nil {
-				ended <- err
-				return
-			}
-		}
-		ended <- nil
-	}()
-	rounds := 10
+	rounds := 12
 	if storetest.All() {
 		rounds = 50
 	}
-	for range rounds {
-		s, err := Salvage(m.dir, testKey, nil)
-		if err != nil {
+	for round := range rounds {
+		// The writes come in bursts. A writer without an end could replace the snapshot during every try of Salvage.
+		ended := make(chan error, 1)
+		go func() {
+			var err error
+			for i := 0; i < salvageTries/2 && err == nil; i++ {
+				_, err = m.Propose(t.Context(), createConfig(fmt.Sprint("object", round, "-", i), 3000))
+			}
+			ended <- err
+		}()
+		for done := false; !done; done = len(ended) > 0 {
+			s, err := Salvage(m.dir, testKey, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if s.State.Snapshot().Len(cluster.KindConfig) <= round*(salvageTries/2) {
+				t.Fatal("a write from before the call is missing")
+			}
+		}
+		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
-		if s.State.Snapshot().Config("first") == nil {
-			t.Fatal("a write from before the call is missing")
-		}
-	}
-	cancel()
-	if err := <-ended; err != nil {
-		t.Error(err)
 	}
 }
 

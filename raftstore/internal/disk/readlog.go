@@ -213,6 +213,9 @@ func (d *Dir) checkEnd() error {
 	if err != nil {
 		return fmt.Errorf("open write-ahead log: %w", err)
 	}
+	if _, _, ok := parseHeader(segment, int(at)); ok {
+		return nil // a running store has appended a record since the end was found
+	}
 	if recordsFollow(segment, int(at)) {
 		return fmt.Errorf("open write-ahead log: %s: record at offset %d is damaged, and more records follow; %s",
 			last, at, damageAdvice)
