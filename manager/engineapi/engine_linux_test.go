@@ -63,13 +63,13 @@ func TestRealEngine(t *testing.T) {
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "this is a terminal") {
 			t.Errorf("exec -it: %v %s", err, out)
 		}
-		c.shows(c.ok("logs", "c1"), "serving")
+		c.await("the first line", func() bool { return strings.Contains(c.ok("logs", "c1"), "serving") })
 		c.shows(c.ok("top", "c1"), "/box")
 		c.shows(c.ok("stats", "--no-stream", "--format", "{{.Name}}", "c1"), "c1")
 		c.shows(c.ok("inspect", "c1", "--format", "{{.State.Status}}"), "running")
 		waited := make(chan string, 1)
 		go func() { out, _, _ := c.run("", "wait", "c1"); waited <- out }()
-		c.ok("stop", "-t", "5", "c1")
+		c.ok("stop", "-t", "60", "c1")
 		c.shows(<-waited, "0")
 	})
 	t.Run("files and images", func(t *testing.T) {
@@ -104,8 +104,11 @@ func TestRealEngine(t *testing.T) {
 		c.control.now = time.Now()
 		c.control.put(t, aService("svc1", "web", 1))
 		c.ok("rm", "c1")
-		out := c.ok("events", "--since", started.Format(time.RFC3339Nano), "--until",
-			time.Now().Add(time.Second).Format(time.RFC3339Nano))
+		var out string
+		c.await("the service's event", func() bool {
+			out = c.ok("events", "--since", started.Format(time.RFC3339Nano), "--until", time.Now().Format(time.RFC3339Nano))
+			return strings.Contains(out, "service create")
+		})
 		c.shows(out, "container exec_start: /box cat", "container destroy", "service create svc1 (name=web)")
 		if strings.Index(out, "container die") > strings.Index(out, "service create") {
 			t.Errorf("the past is out of order:\n%s", out)

@@ -142,7 +142,12 @@ func (m *eventMerger) run(
 	defer func() { cancel(); reader.Wait() }()
 	var end <-chan time.Time
 	if !m.req.until.IsZero() {
-		t := time.NewTimer(max(time.Until(m.req.until), 0))
+		left := time.Until(m.req.until)
+		if left <= 0 { // all events are past, so their order does not depend on pastDelay
+			m.finish(ctx, lines)
+			return
+		}
+		t := time.NewTimer(left)
 		defer t.Stop()
 		end = t.C
 	}
