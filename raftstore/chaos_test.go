@@ -75,6 +75,12 @@ func (c *chaos) pick(r *rand.Rand, leader bool) *member {
 	return c.members[r.IntN(len(c.members))]
 }
 
+func (c *chaos) acknowledged() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.acked)
+}
+
 const never = int64(1) << 60
 
 // client writes and reads until ctx ends.
@@ -231,7 +237,8 @@ func runChaos(t *testing.T, members int, seed uint64) []porcupine.Operation {
 		clients.Go(func() { c.client(ctx, i, rand.New(rand.NewPCG(seed, uint64(i)+2))) })
 	}
 	var dead []*member
-	for range 40 {
+	// Some seeds leave the group without a majority for most of the first 40 faults.
+	for i := 0; i < 40 || i < 400 && c.acknowledged() < 50; i++ {
 		time.Sleep(time.Duration(c.rand.IntN(1500)) * time.Millisecond)
 		dead = c.fault(dead)
 		c.check()
@@ -244,6 +251,7 @@ func runChaos(t *testing.T, members int, seed uint64) []porcupine.Operation {
 	for _, m := range dead {
 		m.restart()
 	}
+	time.Sleep(10 * time.Second) // a member that was cut off may still take itself for the leader
 	g.leader().mustPut("the end")
 	g.settle()
 	final := g.members[0].Snapshot()
@@ -256,5 +264,8 @@ func runChaos(t *testing.T, members int, seed uint64) []porcupine.Operation {
 		t.Errorf("only %d writes were acknowledged: too few for this test", len(c.acked))
 	}
 	t.Logf("%d writes acknowledged, %d operations, %d messages lost", len(c.acked), len(c.history), g.net.Dropped())
-	return c.history
+	// Each write of unknown outcome can double the work of the checker. Those that did not happen are known by now.
+	return slices.DeleteFunc(c.history, func(op porcupine.Operation) bool {
+		return op.Return == never && final.Config("w"+op.Input.(registerInput).write) == nil
+	})
 }

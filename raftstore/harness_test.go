@@ -234,6 +234,7 @@ func (g *group) isolate(m *member) (others []uint64) {
 func (g *group) settle() {
 	g.t.Helper()
 	g.wait("the same index everywhere", func() bool {
+		time.Sleep(time.Microsecond) // virtual time passes only when no member has work left
 		for _, m := range g.members {
 			if m.Status().Applied != g.members[0].Status().Applied {
 				return false

@@ -28,9 +28,7 @@ func TestASnapshotFromTheLeaderIsOnDiskBeforeItIsAcknowledged(t *testing.T) {
 		g.grow(3)
 		slow := g.follower()
 		others := g.isolate(slow)
-		for i := range 100 {
-			g.leader().mustPut(fmt.Sprint("a", i))
-		}
+		g.leader().putMany("a", 100)
 		from.Store(slow.Snapshot().Index())
 		doomed.Store(slow)
 		g.net.Partition()

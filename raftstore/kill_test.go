@@ -335,7 +335,12 @@ func TestKilledLeadersLoseNoAcknowledgedWrite(t *testing.T) {
 	clients.Wait()
 	for _, m := range members {
 		for rest := acked; len(rest) > 0; rest = rest[min(200, len(rest)):] {
-			if got := m.do("has %s", strings.Join(rest[:min(200, len(rest))], " ")); got != "ok" {
+			var got string
+			eventually(t, "a read", func() bool { // the last member has only just been started
+				got = m.do("has %s", strings.Join(rest[:min(200, len(rest))], " "))
+				return !strings.HasPrefix(got, "error")
+			})
+			if got != "ok" {
 				t.Fatalf("%s %s, which was acknowledged", m.cfg.NodeID, got)
 			}
 		}

@@ -32,8 +32,8 @@ func (m *member) putMany(name string, n int) {
 	m.g.t.Helper()
 	for i := range n {
 		m.mustPut(fmt.Sprint(name, i))
+		synctest.Wait() // while one snapshot is being written, the next is put off
 	}
-	synctest.Wait()
 }
 
 func (m *member) snapshotFiles() []string {
