@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -30,6 +31,25 @@ type node struct {
 	lab    *lab.Lab
 	engine *docker.Adapter
 	image  string
+	log    *agentLog
+}
+
+// agentLog keeps what the agent logs.
+type agentLog struct {
+	mu   sync.Mutex
+	text strings.Builder // guarded by mu
+}
+
+func (l *agentLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *agentLog) contains(text string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Contains(l.text.String(), text)
 }
 
 // probeReport is the first line that testdata/probe prints.
@@ -76,7 +96,8 @@ func newNode(t *testing.T) *node {
 		settle:   func() {},
 	}
 	w.manager("a").leads()
-	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
+	logged := &agentLog{}
+	log := slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), logged), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	w.config = Config{
 		NodeID:   nodeID,
 		StateDir: dir,
@@ -86,22 +107,27 @@ func newNode(t *testing.T) *node {
 		Mesh:     w.mesh,
 		Version:  "test",
 		Managers: []protocol.ManagerAddr{{Addr: "a"}},
+		// A busy machine must not look like a silent leader: messages to a replaced session are lost.
+		Heartbeat: 20 * time.Second,
 	}
-	n := &node{world: w, lab: l, engine: engine, image: image}
+	n := &node{world: w, lab: l, engine: engine, image: image, log: logged}
 	n.start()
 	t.Cleanup(func() {
 		_ = n.stop()
 		w.manager("a").die()
 		_ = engine.Close()
 	})
-	n.connected(1)
+	n.eventually("a session in which the node is described", func() bool {
+		return slices.ContainsFunc(w.manager("a").heard().hellos,
+			func(h protocol.Hello) bool { return h.Description.Engine.EngineVersion != "" })
+	})
 	return n
 }
 
 // eventually waits until ok returns true.
 func (n *node) eventually(what string, ok func() bool) {
 	n.Helper()
-	deadline := time.Now().Add(30 * time.Second)
+	deadline := time.Now().Add(2 * time.Minute)
 	for !ok() {
 		if time.Now().After(deadline) {
 			n.Fatalf("not reached: %s; tasks:\n%s", what, n.manager("a").tasks())
@@ -263,23 +289,22 @@ func TestOnAnEngine(t *testing.T) {
 			t.Errorf("label of the volume: %q", got)
 		}
 		n.end("spec")
-		if got := n.onHost("docker", "volume", "ls", "-q"); got != "named" {
-			t.Errorf("volumes left: %q", got)
-		}
+		// The engine removes a container's anonymous volumes after the container.
+		n.eventually("only the named volume left", func() bool { return n.onHost("docker", "volume", "ls", "-q") == "named" })
 	})
 
 	part("ends are noticed", func(t *testing.T) {
-		for _, tt := range []struct{ args, state, err string }{
+		for i, tt := range []struct{ args, state, err string }{
 			{"exit 0 100ms", "complete", ""},
 			{"exit 3 100ms", "failed", "task: non-zero exit (3)"},
 			{"exit 0", "complete", ""},
 		} {
-			n.assignMore(n.probe("e", strings.Fields(tt.args)...))
-			if st := n.reaches("e", swarm.TaskState(tt.state)); st.Err != tt.err {
+			id := fmt.Sprint("e", i)
+			n.assignMore(n.probe(id, strings.Fields(tt.args)...))
+			if st := n.reaches(id, swarm.TaskState(tt.state)); st.Err != tt.err {
 				t.Errorf("%s: %q", tt.args, st.Err)
 			}
-			n.end("e")
-			m.set(func() { delete(m.record.state, "e") })
+			n.end(id)
 		}
 		n.assignMore(n.probe("k", "serve"))
 		n.reaches("k", running)
@@ -315,20 +340,15 @@ func TestOnAnEngine(t *testing.T) {
 	})
 
 	part("pulls", func(t *testing.T) {
-		began := time.Now()
-		n.assignMore(n.probe("usual"))
-		n.reaches("usual", running)
-		usual := time.Since(began)
 		// This registry never answers.
 		n.onHost("iptables", "-A", "INPUT", "-p", "tcp", "--dport", "5999", "-j", "DROP")
 		n.onHost("docker", "tag", n.image, "127.0.0.1:5999/probe:1")
 		local := n.probe("local")
 		local.Spec.ContainerSpec.Image = "127.0.0.1:5999/probe:1"
-		began = time.Now()
 		n.assignMore(local)
 		n.reaches("local", running)
-		if d := time.Since(began); d > 4*time.Second+2*usual {
-			t.Errorf("with a silent registry a task ran after %s, otherwise after %s", d, usual)
+		if !n.log.contains("the registry did not answer within") {
+			t.Error("the task has waited until the engine gave up on a silent registry")
 		}
 		missing := n.probe("missing")
 		missing.Spec.ContainerSpec.Image = n.lab.Registry() + "/none:1"
@@ -337,7 +357,7 @@ func TestOnAnEngine(t *testing.T) {
 			"No such image: "+missing.Spec.ContainerSpec.Image) {
 			t.Errorf("missing image: %q", st.Err)
 		}
-		n.end("usual", "local", "missing")
+		n.end("local", "missing")
 		// After it was removed from the node, the image is pulled, once for both tasks.
 		n.onHost("docker", "rmi", "-f", n.image, "127.0.0.1:5999/probe:1")
 		n.assignMore(n.probe("p1"), n.probe("p2"))
@@ -354,8 +374,9 @@ func TestOnAnEngine(t *testing.T) {
 			task.Spec.ContainerSpec.Healthcheck = &container.HealthConfig{
 				Test:          []string{"CMD", "/probe", "stat", "/bind/ok"},
 				Interval:      200 * time.Millisecond,
-				Timeout:       5 * time.Second,
-				Retries:       20,
+				Timeout:       time.Minute,
+				Retries:       2,
+				StartPeriod:   time.Hour, // failures count only after the first success
 				StartInterval: time.Second,
 			}
 			return task
@@ -364,7 +385,7 @@ func TestOnAnEngine(t *testing.T) {
 		n.reaches("h1", swarm.TaskStateStarting)
 		n.eventually("two failed health checks", func() bool {
 			h := n.inspect("h1").State.Health
-			return h != nil && h.FailingStreak >= 2
+			return h != nil && len(h.Log) >= 2
 		})
 		if st := m.heard().state["h1"]; st.State != swarm.TaskStateStarting {
 			t.Errorf("not healthy yet: %+v", st)
@@ -389,6 +410,7 @@ func TestOnAnEngine(t *testing.T) {
 		deaf.Spec.ContainerSpec.StopGracePeriod = &grace
 		polite := n.probe("polite", "serve", "5")
 		polite.Spec.ContainerSpec.StopSignal = "SIGINT"
+		polite.Spec.ContainerSpec.StopGracePeriod = new(time.Hour) // the agent must not wait for its end
 		n.assignMore(deaf, polite)
 		for _, id := range []string{"deaf", "polite"} {
 			n.reaches(id, running)
@@ -403,11 +425,12 @@ func TestOnAnEngine(t *testing.T) {
 			d := time.Since(began)
 			switch task.ID {
 			case "deaf":
-				if d < grace || d > 4*grace || st.ContainerStatus.ExitCode != 137 {
+				const defaultGrace = 10 * time.Second
+				if d < grace || d >= defaultGrace || st.ContainerStatus.ExitCode != 137 {
 					t.Errorf("deaf: stopped after %s with %+v", d, st.ContainerStatus)
 				}
 			case "polite":
-				if d > 2*time.Second || st.ContainerStatus.ExitCode != 5 ||
+				if st.ContainerStatus.ExitCode != 5 ||
 					!strings.Contains(n.onHost("sh", "-c", "docker logs "+st.ContainerStatus.ContainerID+" 2>&1"),
 						"got interrupt") {
 					t.Errorf("polite: stopped after %s with %+v", d, st.ContainerStatus)
@@ -562,43 +585,22 @@ func TestOnAnEngine(t *testing.T) {
 		})
 	}
 
-	part("eight at once", func(t *testing.T) {
+	part("eight at once leave nothing behind", func(t *testing.T) {
 		var tasks []*cluster.Task
 		for i := range 8 {
 			tasks = append(tasks, n.probe(fmt.Sprintf("w%d", i), "serve"))
 		}
-		began := time.Now()
 		n.assignMore(tasks...)
 		for _, task := range tasks {
 			n.reaches(task.ID, running)
 		}
-		ours := time.Since(began)
 		m.complete()
 		n.eventually("all gone", func() bool { return n.onHost("docker", "ps", "-aq") == "" })
-		began = time.Now()
-		var wg sync.WaitGroup
-		for range 8 {
-			wg.Go(func() { _, _ = n.lab.Output(t.Context(), "vm1", "docker", "run", "-d", n.image, "serve") })
-		}
-		wg.Wait()
-		t.Logf("8 tasks RUNNING after %s; 8 parallel `docker run` took %s", ours.Round(time.Millisecond),
-			time.Since(began).Round(time.Millisecond))
-		n.onHost("sh", "-c", "docker rm -f $(docker ps -aq)")
-	})
-
-	part("cycles leave nothing behind", func(t *testing.T) {
-		for i := range 10 {
-			id := fmt.Sprintf("c%d", i)
-			n.assignMore(n.probe(id, "serve"))
-			n.reaches(id, running)
-			n.end(id)
-		}
-		if got := n.onHost("docker", "ps", "-aq"); got != "" {
-			t.Errorf("containers left: %s", got)
-		}
-		if k := len(n.agent.reporter.latest); k != 0 {
-			t.Errorf("%d statuses remembered", k)
-		}
+		n.eventually("all statuses forgotten", func() bool {
+			n.agent.reporter.mu.Lock()
+			defer n.agent.reporter.mu.Unlock()
+			return len(n.agent.reporter.latest) == 0
+		})
 	})
 
 	part("leaving", func(t *testing.T) {

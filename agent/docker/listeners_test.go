@@ -181,7 +181,15 @@ func TestListeners(t *testing.T) {
 			}
 			defer conn.Close()
 		}
+		// The kernel may queue a connection after Dial has returned, and its table can skip or repeat a line while
+		// other programs open ports.
 		open, err := docker.Listeners(os.Getpid())
+		for end := time.Now().Add(time.Minute); err == nil && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+			if n, ok := open[port(reached)]; ok && n == waiting {
+				break
+			}
+			open, err = docker.Listeners(os.Getpid())
+		}
 		if n, ok := open[port(reached)]; err != nil || !ok || n != waiting {
 			t.Errorf("port %d of %v (%v), want %d connections that wait", port(reached), open, err, waiting)
 		}

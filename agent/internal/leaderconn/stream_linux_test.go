@@ -100,8 +100,9 @@ func TestOpenOverTLS(t *testing.T) {
 			t.Errorf("got %v, %v; want %s", s, err, tt.want)
 		}
 	}
-	if _, err := Open(t.Context(), dial, "127.0.0.1:1", protocol.PathSession); err == nil ||
-		!strings.Contains(err.Error(), "reach manager 127.0.0.1:1") {
+	refuse := func(context.Context, string) (net.Conn, error) { return nil, unix.ECONNREFUSED }
+	if _, err := Open(t.Context(), refuse, addr, protocol.PathSession); err == nil ||
+		!strings.Contains(err.Error(), "reach manager "+addr) {
 		t.Errorf("no manager at the address: %v", err)
 	}
 }
