@@ -773,7 +773,10 @@ func (w *world) do(method, path string, body any, header ...string) answer {
 		w.t.Fatalf("%s %s: %v", method, path, err)
 	}
 	a := answer{resp.StatusCode, resp.Header, strings.TrimSuffix(string(raw), "\n")}
-	if err := checkAnswer(method, path, a); w.api != nil && err != nil {
+	if w.api == nil {
+		return a
+	}
+	if err := checkAnswer(method, path, a); err != nil {
 		w.t.Errorf("%s %s: the answer does not match the API document: %v", method, path, err)
 	}
 	return a

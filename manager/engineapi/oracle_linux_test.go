@@ -49,6 +49,16 @@ func TestErrorsAreDockerSwarms(t *testing.T) {
 	// Texts of 20.10, and those of newer engines, which miniswarm has.
 	newer := strings.NewReplacer("Invalid filter", "invalid filter", "unsupported registryAuthFrom value",
 		"invalid registryAuthFrom 'moon'")
+	var ids []string // pairs of an id and a word that is the same on both sides
+	for _, w := range []*world{ours, theirs} {
+		for _, n := range must[[]network.Inspect](w, 200, "GET", "/networks", nil) {
+			ids = append(ids, n.ID, "ID-OF-"+n.Name)
+		}
+		for _, n := range must[[]swarm.Node](w, 200, "GET", "/nodes", nil) {
+			ids = append(ids, n.ID, "NODE")
+		}
+	}
+	withoutIDs := strings.NewReplacer(ids...)
 	compare := func(name, method, path string, body func(refs) any) {
 		t.Helper()
 		if why := meant[name]; why != "" {
@@ -69,13 +79,7 @@ func TestErrorsAreDockerSwarms(t *testing.T) {
 			for id, word := range map[string]string{r.other: "OTHER", r.secret: "SECRET", r.config: "CONFIG"} {
 				text = strings.ReplaceAll(text, id, word)
 			}
-			for _, n := range must[[]network.Inspect](w, 200, "GET", "/networks", nil) {
-				text = strings.ReplaceAll(text, n.ID, "ID-OF-"+n.Name)
-			}
-			for _, n := range must[[]swarm.Node](w, 200, "GET", "/nodes", nil) {
-				text = strings.ReplaceAll(text, n.ID, "NODE")
-			}
-			return fmt.Sprintf("%d %s", a.status, text)
+			return fmt.Sprintf("%d %s", a.status, withoutIDs.Replace(text))
 		}
 		o, d := ask(ours, mine), newer.Replace(ask(theirs, docker))
 		o = strings.Replace(o, "400 invalid JSON: ", "400 ", 1)
@@ -218,7 +222,9 @@ func TestErrorsAreDockerSwarms(t *testing.T) {
 func bothSwarms(t *testing.T, host lab.Host) (ours, theirs *world, mine, docker refs) {
 	t.Helper()
 	ours = newWorld(t)
-	ours.control.put(t, append(aCluster(), aManager("node1", "vm1"))...)
+	node := aManager("node1", "vm1")
+	node.Spec.Labels["side"] = "ours" // a task gets its addresses with its node
+	ours.control.put(t, append(aCluster(), node)...)
 	theirs = &world{
 		t: t,
 		http: &http.Client{
@@ -263,6 +269,8 @@ func bothSwarms(t *testing.T, host lab.Host) (ours, theirs *world, mine, docker 
 				File:       &swarm.ConfigReferenceFileTarget{Name: "f", UID: "0", GID: "0"},
 			},
 		}
+		// Docker's task stays pending. Otherwise Docker would create and remove its networks with every failed pull.
+		spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.labels.side==ours"}}
 		r.other = id("/services/create", spec)
 		return r
 	}
@@ -313,7 +321,7 @@ func TestShapesAreDockerSwarms(t *testing.T) {
 		".EnableIPv4": "newer engines say it", ".Volumes": "newer engines say it",
 		".Labels": "{} is easier to read than null", ".Containers": "{} is easier to read than null",
 		".Peers":  "nobody is on the network yet",
-		".Status": "nothing runs there", ".NodeID": "the image is nowhere, so the tasks may be anywhere",
+		".Status": "nothing runs there", ".NodeID": "Docker's task has no suitable node",
 		".NetworksAttachments[].Network.Spec.IPAMOptions":              "what was allocated is in IPAMOptions beside it",
 		".NetworksAttachments[].Network.Spec.DriverConfiguration.Name": "the ingress network names its driver",
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
-const (
+// These are variables so that tests can wait longer on a busy machine.
+var (
 	// mergeTimeout is how long an answer that merges two sources waits for the managers or the engine. One source is
 	// better than no answer.
 	mergeTimeout = 5 * time.Second
@@ -24,9 +25,10 @@ const (
 	// everything else, and often ask for /info next.
 	pingTimeout   = time.Second
 	engineTimeout = 2 * time.Second
-	// fallbackAPIVersion is announced until the engine has answered for the first time.
-	fallbackAPIVersion = "1.41"
 )
+
+// fallbackAPIVersion is announced until the engine has answered for the first time.
+const fallbackAPIVersion = "1.41"
 
 const twoManagersWarning = `WARNING: Running Swarm in a two-manager configuration. This configuration provides
          no fault tolerance, and poses a high risk to lose control over the cluster.

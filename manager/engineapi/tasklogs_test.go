@@ -249,8 +249,8 @@ func TestLogsSurviveAChangeOfLeader(t *testing.T) {
 			t.Fatalf("got %q, want %q", got, want)
 		}
 	}
-	ports["first"].CloseClientConnections() // the leader dies
 	lead("second")
+	ports["first"].CloseClientConnections() // the former leader dies
 	if got := next(); got != "three" {
 		t.Errorf("through the new leader: %q", got)
 	}

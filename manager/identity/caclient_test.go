@@ -301,7 +301,7 @@ func TestHandlerBoundsItsInput(t *testing.T) {
 		body   string
 		status int
 	}{
-		"too large": {`{"CSR":"` + strings.Repeat("x", 1<<20) + `"}`, http.StatusRequestEntityTooLarge},
+		"too large": {`{"CSR":"` + strings.Repeat("x", maxRequestBytes) + `"}`, http.StatusRequestEntityTooLarge},
 		"no JSON":   {"hello", http.StatusBadRequest},
 		"empty":     {"", http.StatusBadRequest},
 		"nothing":   {"{}", http.StatusBadRequest},

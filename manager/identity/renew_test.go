@@ -164,13 +164,29 @@ func TestRenewNow(t *testing.T) {
 		time.Sleep(time.Hour)
 		v.role = Manager
 		v.r.RenewNow()
-		v.r.RenewNow() // counts as one
 		synctest.Wait()
 		want := testIdentity
 		want.Role = Manager
 		if !slices.Equal(v.at, []time.Duration{time.Hour}) || v.store.Current().Identity != want ||
 			!slices.Equal(v.changes, []Identity{want}) {
 			t.Errorf("after promotion: requests at %v, %+v", v.at, v.store.Current().Identity)
+		}
+		v.finish()
+	})
+}
+
+func TestRequestsDuringARenewalCountAsOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		answer := make(chan error)
+		v := startRenewal(t, 99*time.Hour, 0, func(int) error { return <-answer })
+		for range 4 {
+			v.r.RenewNow()
+			synctest.Wait()
+		}
+		close(answer)
+		synctest.Wait()
+		if len(v.at) != 2 {
+			t.Errorf("%d renewals, want the first one and one more", len(v.at))
 		}
 		v.finish()
 	})

@@ -41,7 +41,8 @@ func TestParseUnlockKey(t *testing.T) {
 	}
 	var log strings.Builder
 	slog.New(slog.NewTextHandler(&log, nil)).Info("x", "key", k)
-	for _, shown := range []string{log.String(), fmt.Sprint(k), fmt.Sprintf("%s %v", k, k)} {
+	_, logged, _ := strings.Cut(log.String(), " ") // without the time, which may have the digits of a byte
+	for _, shown := range []string{logged, fmt.Sprint(k), fmt.Sprintf("%s %v", k, k)} {
 		if strings.Contains(shown, text[12:30]) || strings.Contains(shown, "251") {
 			t.Errorf("the key is shown: %s", shown)
 		}
