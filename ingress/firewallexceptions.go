@@ -18,6 +18,7 @@ type iptablesChain struct{ table, name string }
 var (
 	inputChain   = iptablesChain{"filter", "INPUT"}
 	forwardChain = iptablesChain{"filter", forward}
+	outputChain  = iptablesChain{"filter", "OUTPUT"}
 	rawChain     = iptablesChain{"raw", "PREROUTING"}
 )
 

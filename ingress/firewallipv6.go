@@ -21,7 +21,7 @@ func (f *firewall) command() string {
 // chains returns the chains that have exceptions.
 func (f *firewall) chains() []iptablesChain {
 	if f.ipv6 {
-		return []iptablesChain{inputChain, forwardChain}
+		return []iptablesChain{inputChain, forwardChain, outputChain}
 	}
 	return []iptablesChain{inputChain, rawChain}
 }
@@ -34,6 +34,9 @@ func (f *firewall) exceptions(ingress netip.Prefix) []exception {
 	bridges := plan.BridgeName("") + "+"
 	return []exception{
 		{inputChain, "-i " + bridges, "-p 58"}, // ICMPv6, which has the job of ARP
+		{outputChain, "-o " + bridges, "-p 58"},
+		// Clients of localhost try ::1 first, also where the firewall allows IPv6 on the loopback device only.
+		{inputChain, fmt.Sprintf("-m connmark --mark %#x", plan.MarkEntry), "-m conntrack --ctdir REPLY"},
 		// A published port is open whether the kernel or the proxy serves it.
 		{inputChain, fmt.Sprintf("-m connmark --mark %#x", plan.MarkProxied), ""},
 		// Engines before 27 have no rules for IPv6. The mesh's own table keeps the networks apart.
