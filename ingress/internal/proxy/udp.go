@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -15,7 +16,13 @@ const (
 	// idleLimit ends a flow without datagrams. It is the kernel's limit for a tracked UDP stream.
 	idleLimit   = 2 * time.Minute
 	maxDatagram = 1 << 16
+	// maxAllFlows limits the flows of all ports. Each takes one of the machine's 28,232 ephemeral ports, and without a
+	// free one no program can ask a name server. A port's first flow is always allowed.
+	maxAllFlows = 2 * maxClients
 )
+
+// allFlows counts the flows of all ports.
+var allFlows atomic.Int32
 
 // buffers are taken only when a datagram has arrived, so that waiting flows need little memory.
 var buffers = sync.Pool{New: func() any { return new([maxDatagram]byte) }}
@@ -93,12 +100,13 @@ func (u *udpProxy) forward(ctx context.Context, data []byte, key flowKey) {
 	replica := u.flows[key]
 	if replica == nil {
 		// Most flows are one question and one answer. So at the limit, a random one makes room.
-		for other, conn := range u.flows {
-			if len(u.flows) < maxClients {
+		if len(u.flows) >= maxClients || allFlows.Load() >= maxAllFlows {
+			for other, conn := range u.flows {
+				conn.Close()
+				delete(u.flows, other)
+				allFlows.Add(-1)
 				break
 			}
-			conn.Close()
-			delete(u.flows, other)
 		}
 		conn, err := u.connect()
 		if err != nil {
@@ -106,6 +114,7 @@ func (u *udpProxy) forward(ctx context.Context, data []byte, key flowKey) {
 		}
 		replica = conn.(*net.UDPConn)
 		u.flows[key] = replica
+		allFlows.Add(1)
 		u.running.Go(func() { u.reply(ctx, replica, key) })
 	}
 	_ = replica.SetDeadline(time.Now().Add(idleLimit))
@@ -126,5 +135,6 @@ func (u *udpProxy) reply(ctx context.Context, replica *net.UDPConn, key flowKey)
 	defer u.mu.Unlock()
 	if u.flows[key] == replica {
 		delete(u.flows, key)
+		allFlows.Add(-1)
 	}
 }
