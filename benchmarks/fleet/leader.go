@@ -43,13 +43,18 @@ func runLeader(ctx context.Context, dir string) error {
 	go func() {
 		defer cancel()
 		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-			pprof.StopCPUProfile()
-			if file, err := os.Create(lines.Text()); err == nil {
-				_ = pprof.StartCPUProfile(file) // fails only if a profile is running
-			}
+			profileTo(lines.Text())
 		}
 	}()
 	return n.Run(ctx)
+}
+
+// profileTo ends the present profile of this process, and begins another unless path is empty.
+func profileTo(path string) {
+	pprof.StopCPUProfile()
+	if file, err := os.Create(path); err == nil {
+		_ = pprof.StartCPUProfile(file) // fails only if a profile is running
+	}
 }
 
 // leader controls the process of the daemon.

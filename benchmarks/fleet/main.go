@@ -48,7 +48,7 @@ func run(ctx context.Context) error {
 	flag.DurationVar(&o.limit, "limit", 2*time.Minute, "longest time that a phase may take")
 	flag.DurationVar(&o.heartbeat, "heartbeat", 0, "heartbeat period; 0 means the default")
 	flag.DurationVar(&o.spread, "spread", 0, "containers take up to this much longer to start")
-	flag.StringVar(&o.profiles, "profiles", "", "directory for a profile of the leader in each phase")
+	flag.StringVar(&o.profiles, "profiles", "", "directory for profiles of leader and agents in each phase")
 	flag.Parse()
 	if o.nodes < 10 || o.spread < 0 || flag.NArg() > 0 {
 		return errors.New("use only flags, with at least 10 nodes and no negative spread; -h lists them")

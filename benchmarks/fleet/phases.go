@@ -100,6 +100,7 @@ func (t *trial) phase(ctx context.Context, name string, do func(context.Context)
 	t.fleet.tables.forget()
 	if t.profiles != "" {
 		fmt.Fprintln(t.leader.input, filepath.Join(t.profiles, name+".prof"))
+		profileTo(filepath.Join(t.profiles, name+"-agents.prof"))
 	}
 	before, began := t.usage(), time.Now()
 	err := do(ctx)
@@ -112,6 +113,7 @@ func (t *trial) phase(ctx context.Context, name string, do func(context.Context)
 	}
 	tables, after := time.Since(began), t.usage()
 	fmt.Fprintln(t.leader.input)
+	profileTo("")
 	if after.leader.PID != before.leader.PID {
 		before.leader = procfs.ProcStat{}
 	}
