@@ -49,6 +49,7 @@ var mayImport = map[string][]string{
 	"ingress/lb": {},
 	"raftstore":  {"cluster", "cluster/protocol", "internal/logthrottle"},
 	"agent": {
+		"internal/handshakequeue",
 		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
 		"internal/tasklog",
@@ -68,6 +69,7 @@ var mayImport = map[string][]string{
 	},
 	"node/role": {"cluster/protocol", "raftstore", "manager/identity", "internal/logthrottle"},
 	"node": {
+		"internal/handshakequeue",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "manager/identity",
 		"manager/dispatcher", "manager/engineapi", "manager/backup", "agent", "ingress", "ingress/plan",
 		"internal/logthrottle", "internal/hostrange", "node/role", "simulate",
@@ -86,10 +88,12 @@ var mayImport = map[string][]string{
 	},
 	"examples": {"lab", "ingress/lb"},
 	"benchmarks": {
+		"internal/handshakequeue",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "lab", "node", "ingress",
 		"ingress/plan", "examples", "manager/identity",
 	},
-	"trouble": {"internal/logthrottle"},
+	"internal/handshakequeue": {},
+	"trouble":                 {"internal/logthrottle"},
 }
 
 // pure packages, and the packages below them, compute values from values: no I/O, no clock, no goroutines. Of other

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/names"
+	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
@@ -105,7 +106,8 @@ func (m *membership) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn := tls.Client(plain, identity.ClientTLS(m.node.credentials, identity.Manager, "", "http/1.1"))
+	config := identity.ClientTLS(m.node.credentials, identity.Manager, "", handshakequeue.Protocols(ctx)...)
+	conn := tls.Client(plain, config)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		plain.Close()
 		return nil, err

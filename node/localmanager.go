@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 	"github.com/miniswarm/miniswarm/manager"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -153,9 +155,10 @@ func (lm *localManager) Run(ctx context.Context) error {
 
 // serve serves the cluster port.
 func (lm *localManager) serve(ctx context.Context, l net.Listener) error {
+	config := identity.ServerTLS(lm.membership.node.credentials, "http/1.1")
 	server := &http.Server{
 		Handler:           lm.manager.Handler(),
-		TLSConfig:         identity.ServerTLS(lm.membership.node.credentials, "http/1.1"),
+		TLSConfig:         handshakequeue.Wrap(config, runtime.GOMAXPROCS(0)),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		ErrorLog:          slog.NewLogLogger(lm.membership.logger.Handler(), slog.LevelDebug),

@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/role"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -143,7 +144,7 @@ func (h *host) start(ctx context.Context) (*process, error) {
 			if err != nil {
 				return nil, err
 			}
-			conn := tls.Client(raw, identity.ClientTLS(h.creds, identity.Manager, "", "http/1.1"))
+			conn := tls.Client(raw, identity.ClientTLS(h.creds, identity.Manager, "", handshakequeue.Protocols(ctx)...))
 			if err := conn.HandshakeContext(ctx); err != nil {
 				_ = raw.Close()
 				return nil, err

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 	"github.com/miniswarm/miniswarm/manager"
 	"github.com/miniswarm/miniswarm/manager/engineapi"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -163,7 +164,8 @@ func (g *managerProcess) run(ctx context.Context) error {
 	stored := make(chan error, 1)
 	go func() { stored <- g.store.Run(storeCtx) }()
 	listener := h.w.net.listen(h.i)
-	server := &http.Server{Handler: g.manager.Handler(), TLSConfig: identity.ServerTLS(h.creds, "http/1.1"),
+	config := handshakequeue.Wrap(identity.ServerTLS(h.creds, "http/1.1"), 2)
+	server := &http.Server{Handler: g.manager.Handler(), TLSConfig: config,
 		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		ErrorLog:    slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 		BaseContext: func(net.Listener) context.Context { return ctx }}

@@ -2,15 +2,20 @@ package sim
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/handshakequeue"
+	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
 func TestOverload(t *testing.T) {
@@ -18,6 +23,8 @@ func TestOverload(t *testing.T) {
 		"slow store":    (*world).slowStore,
 		"busy leader":   (*world).busyLeader,
 		"mass silence":  (*world).massSilence,
+		"mass arrival":  (*world).massArrival,
+		"handshakes":    (*world).manyHandshakes,
 		"large cluster": (*world).largeCluster,
 	} {
 		for seed := range uint64(max(1, ordinarySeeds()/40)) {
@@ -96,6 +103,60 @@ func (w *world) massSilence(r *rand.Rand) {
 	for _, h := range w.hosts[w.managers:] {
 		cut(h, -1)
 		time.Sleep(between(r, 0, 500*time.Millisecond))
+	}
+}
+
+// massArrival keeps one worker from the leader, while the other workers begin many sessions.
+func (w *world) massArrival(r *rand.Rand) {
+	late, leader := w.managers, w.leader().h.i
+	w.cut(late, leader, 1)
+	defer w.cut(late, leader, -1)
+	for end := time.Now().Add(between(r, 3500*time.Millisecond, 4*time.Second)); time.Now().Before(end); {
+		for _, h := range w.hosts[late+1:][:4] {
+			w.net.closeHost(h.i, true)
+		}
+		time.Sleep(125 * time.Millisecond)
+	}
+}
+
+// manyHandshakes asks the leader for more sessions than it begins in a second. It must refuse the rest, and must not
+// make other connections wait.
+func (w *world) manyHandshakes(r *rand.Rand) {
+	from, leader := w.hosts[w.managers], address(w.leader().h.i)
+	handshake := func(config *tls.Config) error {
+		raw, err := w.net.dial(context.Background(), from.i, leader)
+		if err != nil {
+			return err
+		}
+		defer raw.Close()
+		return tls.Client(raw, config).Handshake()
+	}
+	// Managers have no RSA key. So a handshake ends when its turn has come, and costs the test no cryptography.
+	session := &tls.Config{
+		ServerName:   "leader",
+		NextProtos:   []string{handshakequeue.Protocol, "http/1.1"},
+		MaxVersion:   tls.VersionTLS12,
+		CipherSuites: []uint16{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256},
+	}
+	var clients sync.WaitGroup
+	var refused atomic.Int64
+	n := 1300 + r.Int64N(100)
+	for range n {
+		clients.Go(func() {
+			if handshakequeue.Refused(handshake(session)) {
+				refused.Add(1)
+			}
+		})
+		time.Sleep(50 * time.Microsecond)
+	}
+	began := time.Now()
+	err := handshake(identity.ClientTLS(from.creds, identity.Manager, "", "http/1.1"))
+	if took := time.Since(began); err != nil || took > 500*time.Millisecond {
+		w.violation("a handshake that is not for a session took %s: %v", took, err)
+	}
+	clients.Wait()
+	if begun := n - refused.Load(); begun < 1000 || begun > 1200 {
+		w.violation("the leader began %d of %d handshakes, want those of one second", begun, n)
 	}
 }
 

@@ -11,7 +11,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
@@ -84,6 +86,7 @@ func (f *fleet) join(ctx context.Context, joinToken string) error {
 			}
 			// The agents leave out their share of the handshake's cost: the server is this program's own child.
 			config := &tls.Config{Certificates: []tls.Certificate{cert}, InsecureSkipVerify: true}
+			config.NextProtos = handshakequeue.Protocols(handshakequeue.ForSession(ctx))
 			f.agents[i] = &agent{fleet: f, tls: config, hello: hello(i, root.TLSInfo()), tasks: map[string]*task{}}
 			f.agents[i].table.Store(empty)
 			return nil
@@ -104,6 +107,7 @@ func hello(i int, info swarm.TLSInfo) protocol.Hello {
 		DataAddr:       fmt.Sprintf("198.18.%d.%d", i>>8, i&255), // only named in tables; nothing is sent there
 		DataPlane:      true,
 		BackendChanges: true,
+		WireGuard:      &cluster.WireGuard{},
 		Instance:       fmt.Sprint(i),
 	}
 }

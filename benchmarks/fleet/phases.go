@@ -119,6 +119,8 @@ func (t *trial) phase(ctx context.Context, name string, do func(context.Context)
 	}
 	if err == nil {
 		err = t.waitForQuiet(ctx)
+	} else if t.profiles != "" {
+		sleep(ctx, 2*time.Second) // the leader writes its profile before it is killed
 	}
 	last := t.usage()
 	fmt.Fprintf(t.out, "%-11s %7.2f %9.2f %9.2f %9.2f %9.1f %11d %5d %5d %5.1f\n", name, done.Seconds(), tables.Seconds(),
@@ -267,6 +269,9 @@ func (t *trial) restart(ctx context.Context) error {
 	t.fleet.lost.Add(-int64(t.nodes)) // these had to end
 	if err := t.leader.start(); err != nil {
 		return err
+	}
+	if t.profiles != "" {
+		fmt.Fprintln(t.leader.input, filepath.Join(t.profiles, "restart.prof"))
 	}
 	return t.waitForSessions(ctx, t.nodes)
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 )
 
 // These are the times of package agent. A session counts as lost as soon as a real agent would look for another leader.
@@ -101,6 +102,9 @@ func (a *agent) connect(ctx context.Context) (*session, *bufio.Reader, error) {
 	limited, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	conn, err := (&tls.Dialer{Config: a.tls}).DialContext(limited, "tcp", a.fleet.addr)
+	if handshakequeue.Refused(err) {
+		a.retry = handshakequeue.RetryAfter
+	}
 	if err != nil {
 		return nil, nil, err
 	}

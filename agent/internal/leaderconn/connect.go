@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 )
 
 const (
@@ -107,7 +108,7 @@ func (c *connector) askLeaderlessAgain(ctx context.Context) {
 func (c *connector) request(ctx context.Context, addr string, again bool) {
 	c.pending++
 	go func() {
-		s, err := Open(ctx, c.dial, addr, protocol.PathSession)
+		s, err := Open(handshakequeue.ForSession(ctx), c.dial, addr, protocol.PathSession)
 		c.answers <- answer{addr, s, err, again}
 	}()
 }

@@ -3,6 +3,7 @@ package leaderconn
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 )
 
 // manager returns a connection to a manager in memory that answers every request with what respond returns.
@@ -98,5 +100,17 @@ func TestBusyLeaderNamesAPause(t *testing.T) {
 				t.Errorf("Retry-After %q: pause of %s, want %s (%v)", header, RetryAfter(err), want, err)
 			}
 		})
+	}
+}
+
+func TestRefusedHandshakeMeansAPause(t *testing.T) {
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		if len(handshakequeue.Protocols(ctx)) == 1 {
+			t.Error("the handshake does not say that it is for a session")
+		}
+		return nil, &net.OpError{Op: "remote error", Err: tls.AlertError(80)}
+	}
+	if _, _, err := Connect(t.Context(), dial, []string{"a"}, 0); RetryAfter(err) != handshakequeue.RetryAfter {
+		t.Errorf("pause of %s, want %s (%v)", RetryAfter(err), handshakequeue.RetryAfter, err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 )
 
 const (
@@ -52,6 +53,9 @@ func Open(ctx context.Context, dial DialFunc, addr, path string) (*Stream, error
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	conn, err := dial(ctx, addr)
+	if handshakequeue.Refused(err) {
+		err = &unavailableError{fmt.Errorf("probably busy with other nodes: %w", err), handshakequeue.RetryAfter}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("reach manager %s: %w", addr, err)
 	}
