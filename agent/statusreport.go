@@ -84,6 +84,19 @@ func (r *statusReporter) pending() (unsent int, acked uint64) {
 	return len(r.unsent), r.acked
 }
 
+// awaited reports whether an unsent status says that a task runs or was stopped. Routes and the next step of an
+// update wait for that, so it is sent without batchDelay.
+func (r *statusReporter) awaited() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id := range r.unsent {
+		if state := r.latest[id].State; state == swarm.TaskStateRunning || state == swarm.TaskStateShutdown {
+			return true
+		}
+	}
+	return false
+}
+
 // takeUnsent returns the statuses that were not sent, in the order of the task ids.
 func (r *statusReporter) takeUnsent() []protocol.TaskStatus {
 	r.mu.Lock()
@@ -109,7 +122,7 @@ func (r *statusReporter) run(ctx context.Context, send sendFunc) error {
 			}
 			continue
 		}
-		if !pauseFor(ctx, batchDelay) {
+		if !r.awaited() && !pauseFor(ctx, batchDelay) {
 			return context.Cause(ctx)
 		}
 		for limit := time.After(ackLimit); acked < seq; _, acked = r.pending() {

@@ -120,7 +120,11 @@ func (a *agent) reportLocked(t *task) {
 	t.batch = 0
 	if s := a.session; s != nil && !s.reporting {
 		s.reporting = true
-		time.AfterFunc(batchDelay, s.report)
+		delay := batchDelay
+		if t.status.State == swarm.TaskStateRunning || t.status.State == swarm.TaskStateShutdown {
+			delay = 0 // as in package agent
+		}
+		time.AfterFunc(delay, s.report)
 	}
 }
 

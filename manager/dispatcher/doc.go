@@ -27,7 +27,8 @@
 // short linger for packets on their way. So no request is sent to a process that is shutting down. The wait is
 // bounded: a node that does not acknowledge in time cannot block a stop, and the log names that node. Swarm instead
 // sleeps for 2 s and does not know whether the other nodes have updated their routes. A replica that its agent
-// reports as unhealthy is drained in the same way.
+// reports as unhealthy is drained in the same way. Large services begin the drain while the replacement is being
+// prepared (earlydrain.go).
 //
 // # Streams
 //

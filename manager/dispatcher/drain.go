@@ -14,10 +14,13 @@ type drain struct {
 	nodeID    string // the node that runs the replica
 	serviceID string
 	seq       uint64    // a mesh that sends no new connections to the replica; 0 until there is one
-	deadline  time.Time // when the replica may stop without all acknowledgements
+	deadline  time.Time // when the replica may stop without all acknowledgements; zero while the drain is early
 	release   time.Time // when the replica may stop; zero until every node has acknowledged
 	notified  bool      // the node's session was woken after release
 }
+
+// early reports whether the replica is not to stop yet, see earlydrain.go.
+func (dr *drain) early() bool { return dr.deadline.IsZero() }
 
 // drained reports whether a running task may be told to stop now. If not, it begins to drain the task, and the session
 // of the task's node is woken when the task may stop.
@@ -30,9 +33,11 @@ func (d *Dispatcher) drained(t *cluster.Task) bool {
 		if !hasMeshAddress(t) {
 			return true
 		}
-		deadline := now.Add(d.cfg.AckTimeout + d.timing.ackDelay())
-		dr = &drain{nodeID: t.NodeID, serviceID: t.ServiceID, deadline: deadline}
+		dr = &drain{nodeID: t.NodeID, serviceID: t.ServiceID}
 		d.drains[t.ID] = dr
+	}
+	if dr.early() {
+		dr.deadline = now.Add(d.cfg.AckTimeout + d.timing.ackDelay())
 		notify(d.drainsChanged)
 	}
 	return !dr.release.IsZero() && !now.Before(dr.release)
@@ -61,28 +66,33 @@ func (d *Dispatcher) watchDrains(ctx context.Context) error {
 func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var acked uint64
-	var slowest string
-	ackedKnown, timedOut := false, 0
+	var needed uint64 // the oldest mesh that a drain waits for
 	for id, dr := range d.drains {
 		if dr.seq == 0 && !d.mesh.serves(dr.serviceID, id) {
 			dr.seq = d.mesh.ackSeq
 		}
+		if dr.release.IsZero() && dr.seq != 0 && (needed == 0 || dr.seq < needed) {
+			needed = dr.seq
+		}
+	}
+	acked, slowest, timedOut := uint64(0), "", 0
+	if needed != 0 {
+		acked, slowest = d.ackedByAllLocked(now, needed)
+	}
+	for _, dr := range d.drains {
 		if dr.release.IsZero() {
-			if dr.seq != 0 && !ackedKnown { // looks at every node, so do this once for all drains
-				acked, slowest = d.ackedByAllLocked(now)
-				ackedKnown = true
-			}
 			switch {
 			case dr.seq != 0 && acked >= dr.seq:
 				dr.release = now.Add(d.cfg.Linger)
-			case !now.Before(dr.deadline):
+			case !dr.early() && !now.Before(dr.deadline):
 				dr.release = now
 				timedOut++
 			}
 		}
 		at := dr.release
 		switch {
+		case dr.early():
+			continue
 		case at.IsZero():
 			at = dr.deadline
 		case dr.notified:
@@ -105,8 +115,9 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 
 // ackedByAllLocked returns the newest mesh number that all nodes have acknowledged, and the node that is furthest
 // behind. A node without a session still routes by an older mesh: its session broke, or has not begun under a new
-// leader. Silent nodes and nodes without a data plane do not count.
-func (d *Dispatcher) ackedByAllLocked(now time.Time) (least uint64, slowest string) {
+// leader. Silent nodes and nodes without a data plane do not count. The search ends at the first node that lacks
+// mesh number needed, because no drain can end then.
+func (d *Dispatcher) ackedByAllLocked(now time.Time, needed uint64) (least uint64, slowest string) {
 	least = d.mesh.ackSeq
 	for n := range d.cfg.Store.Snapshot().Nodes() {
 		if n.Status.State != swarm.NodeStateReady || now.Sub(d.lastHeardLocked(n.ID)) >= d.timing.suspectAfter() {
@@ -119,6 +130,9 @@ func (d *Dispatcher) ackedByAllLocked(now time.Time) (least uint64, slowest stri
 			if acked := s.meshAcked.Load(); acked < least {
 				least, slowest = acked, n.ID
 			}
+		}
+		if least < needed {
+			break
 		}
 	}
 	// Only an acknowledgement of the slowest node can change the result, so those of other nodes wake nobody.

@@ -55,6 +55,7 @@ func (d *Dispatcher) watchLiveness(ctx context.Context) error {
 				d.followClusterSize()
 				total := d.cfg.Counters.Sessions.Load()
 				d.overload.observeArrivals(now, total-sessions)
+				d.extendReturn(now, total-sessions)
 				listed, sessions = now, total
 			}
 			d.checkLiveness(ctx, now)

@@ -10,11 +10,12 @@ import (
 const pausePerSession = 100 * time.Microsecond
 
 // busyPauses is for how many pauses after an update more changes are expected.
-const busyPauses = 5
+const busyPauses = 10
 
-// arrivalPauses is how many more pauses an update waits if it only adds nodes. Every node is told of every arrival.
-// While thousands arrive, an update after each pause would take the time that their sessions need to begin.
-const arrivalPauses = 4
+// lazyPauses is how many more pauses an update waits if it is not urgent. While thousands of nodes arrive, an update
+// after each pause would take the time that their sessions need to begin. In a rolling update, the end of the old
+// replicas is sent together with the start of the new ones.
+const lazyPauses = 6
 
 // meshPause returns the least time between two updates of the routing table. Small clusters have no pause.
 func meshPause(sessions int) time.Duration {
@@ -34,12 +35,13 @@ func (d *Dispatcher) publishMeshes(ctx context.Context) error {
 		}
 		if since := time.Since(published); since < busyPauses*pause {
 			paused := time.After(pause - since)
-			d.gatherChanges(pause)
+			if d.waitForUrgent(ctx, max(pause-since, 0)+lazyPauses*pause) {
+				d.gatherChanges(pause)
+			}
 			select {
 			case <-ctx.Done():
 			case <-paused:
 			}
-			d.gatherArrivals(ctx, pause)
 		}
 		if woken := d.publishMesh(); woken > 0 {
 			published, pause = time.Now(), meshPause(woken)
@@ -47,33 +49,40 @@ func (d *Dispatcher) publishMeshes(ctx context.Context) error {
 	}
 }
 
-// gatherChanges waits until changes stop arriving, for half a pause at most. The changes of a rolling update come in
-// bursts. If the first one were sent alone, the others would wait for a whole pause.
+// gatherChanges waits until changes stop arriving and no replacement is starting, for one pause at most. The changes of
+// a rolling update come in bursts. If the first one were sent alone, the others would wait for a whole pause.
 func (d *Dispatcher) gatherChanges(pause time.Duration) {
-	for limit := time.After(pause / 2); ; {
+	for limit := time.After(pause); ; {
 		select {
 		case <-d.meshChanged:
 		case <-time.After(pause / 10):
-			return
+			d.mu.Lock()
+			starting := len(d.mesh.starting)
+			d.mu.Unlock()
+			if starting == 0 {
+				return
+			}
 		case <-limit:
 			return
 		}
 	}
 }
 
-// gatherArrivals waits while all changes are arrivals of nodes. Other changes still wait for one pause at most.
-func (d *Dispatcher) gatherArrivals(ctx context.Context, pause time.Duration) {
-	for range arrivalPauses {
+// waitForUrgent waits until a change is urgent. It returns false if limit has passed first.
+func (d *Dispatcher) waitForUrgent(ctx context.Context, limit time.Duration) bool {
+	for passed := time.After(limit); ; {
 		d.mu.Lock()
-		wait := d.mesh.onlyArrivals()
+		urgent := d.mesh.urgent
 		d.mu.Unlock()
-		if !wait {
-			return
+		if urgent {
+			return true
 		}
 		select {
+		case <-d.meshChanged:
 		case <-ctx.Done():
-			return
-		case <-time.After(pause):
+			return false
+		case <-passed:
+			return false
 		}
 	}
 }
@@ -90,6 +99,7 @@ func (d *Dispatcher) publishMesh() int {
 	if update == nil {
 		return 0
 	}
+	d.trackEarlyDrainsLocked(update)
 	d.meshes.Store(d.meshes.Load().with(update, d.mesh.current))
 	for _, s := range d.sessions {
 		notify(s.meshDue)

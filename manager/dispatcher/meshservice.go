@@ -22,6 +22,9 @@ type meshService struct {
 	// suspect replicas get new connections: the containers of a silent daemon may still work.
 	serving    int
 	lastResort bool
+
+	replaces map[string]string // id of the old task by id of the replacement that is being prepared
+	early    map[string]bool   // ids of the tasks that are drained early
 }
 
 // replicaGroup counts the replicas that were started with the same endpoints.
@@ -48,6 +51,7 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 		delete(s.replicas, id)
 	}
 	t := snap.Task(id)
+	s.readReplacement(id, t)
 	if t == nil || t.Status.State != swarm.TaskStateRunning {
 		return
 	}
@@ -130,12 +134,13 @@ func (s *meshService) addChanges(u *meshUpdate, all protocol.Endpoints, changed 
 		u.setService(id, nil)
 		return
 	}
+	changed = append(changed, s.chooseEarly()...)
 	if lastResort := s.serving == 0; lastResort != s.lastResort {
 		s.lastResort = lastResort
 		changed = slices.AppendSeq(changed, maps.Keys(s.replicas))
-		slices.Sort(changed)
-		changed = slices.Compact(changed)
 	}
+	slices.Sort(changed)
+	changed = slices.Compact(changed)
 	entry := &protocol.MeshService{ServiceID: id, Name: s.obj.Spec.Name, Ports: all.Ports}
 	for _, n := range all.Networks {
 		n.VIP = virtualIP(s.obj, n.NetworkID)
@@ -160,7 +165,7 @@ func (s *meshService) backend(taskID string, all *protocol.Endpoints) *protocol.
 		return nil
 	}
 	b := r.backend
-	b.Draining = r.stopping || r.suspect && !s.lastResort
+	b.Draining = r.stopping || s.early[taskID] || r.suspect && !s.lastResort
 	if !r.group.endpoints.Equal(all) {
 		b.Own = &r.group.endpoints
 	}

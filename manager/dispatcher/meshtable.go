@@ -24,6 +24,10 @@ type meshTable struct {
 
 	changedNodes, changedServices map[string]bool   // by id
 	changedTasks                  map[string]string // service id by task id
+	// urgent is set unless all marked objects are nodes that join or return, or drained replicas that end.
+	urgent bool
+	// starting has the replacements that were told to start since the last update, and do not run yet.
+	starting map[string]bool
 }
 
 func newMeshTable(snap *cluster.Snapshot) *meshTable {
@@ -56,6 +60,7 @@ func newMeshTable(snap *cluster.Snapshot) *meshTable {
 
 // forgetChanges makes new maps: a cleared map that once was large stays slow to iterate.
 func (m *meshTable) forgetChanges() {
+	m.urgent, m.starting = false, map[string]bool{}
 	m.changedNodes, m.changedServices, m.changedTasks = map[string]bool{}, map[string]bool{}, map[string]string{}
 }
 
@@ -64,38 +69,57 @@ func (m *meshTable) marked() int {
 	return len(m.changedNodes) + len(m.changedServices) + len(m.changedTasks)
 }
 
-// onlyArrivals reports whether nodes that join or return are marked, and nothing else.
-func (m *meshTable) onlyArrivals() bool {
-	for id := range m.changedNodes {
-		if p := m.current.Peer(id); p != nil && !p.Down {
-			return false
-		}
-	}
-	return len(m.changedNodes) > 0 && len(m.changedNodes) == m.marked()
-}
-
 // observe marks the object of an event.
 func (m *meshTable) observe(ev cluster.Event) {
 	switch ev.Kind {
 	case cluster.KindTask:
-		for _, o := range [2]cluster.Object{ev.Old, ev.New} {
-			if t, ok := o.(*cluster.Task); ok {
-				m.markTask(t)
-			}
+		before, _ := ev.Old.(*cluster.Task)
+		after, _ := ev.New.(*cluster.Task)
+		if preparing(before) && preparing(after) {
+			return // the steps of a preparation change no route
+		}
+		if after == nil || !cluster.Before(after.Status.State, swarm.TaskStateRunning) {
+			delete(m.starting, ev.ID())
+		} else if preparing(before) && len(before.NetworksAttachments) > 0 {
+			m.starting[after.ID] = true
+		}
+		if m.markTask(before) || m.markTask(after) {
+			m.urgent = m.urgent || !m.harmless(before, after)
 		}
 	case cluster.KindCluster:
 		c, _ := ev.New.(*cluster.Cluster)
 		m.observeKeyRotation(c)
 	case cluster.KindService:
-		m.changedServices[ev.ID()] = true
+		m.changedServices[ev.ID()], m.urgent = true, true
 	case cluster.KindNode:
-		m.changedNodes[ev.ID()] = true
+		m.markNode(ev.ID())
 	}
 }
 
-func (m *meshTable) markTask(t *cluster.Task) {
-	if t.Status.State == swarm.TaskStateRunning && len(t.NetworksAttachments) > 0 {
-		m.changedTasks[t.ID] = t.ServiceID
+// harmless reports whether the change of a task has no effect on new connections.
+func (m *meshTable) harmless(before, after *cluster.Task) bool {
+	switch {
+	case before == nil || before.ServiceID == "":
+		return false
+	case preparing(before):
+		return after != nil && after.DesiredState == swarm.TaskStateRunning && after.Status.State == before.Status.State
+	}
+	return (after == nil || stopping(after)) && !m.serves(before.ServiceID, before.ID)
+}
+
+// markTask marks a task if the table depends on it, and reports whether it does.
+func (m *meshTable) markTask(t *cluster.Task) bool {
+	if t == nil || len(t.NetworksAttachments) == 0 || t.Status.State != swarm.TaskStateRunning && !preparing(t) {
+		return false
+	}
+	m.changedTasks[t.ID] = t.ServiceID
+	return true
+}
+
+func (m *meshTable) markNode(id string) {
+	m.changedNodes[id] = true
+	if p := m.current.Peer(id); p != nil && !p.Down {
+		m.urgent = true
 	}
 }
 
@@ -109,7 +133,7 @@ func (m *meshTable) setSuspect(nodeID string, suspect bool) {
 	} else {
 		delete(m.suspects, nodeID)
 	}
-	m.changedNodes[nodeID] = true
+	m.markNode(nodeID)
 }
 
 // serves reports whether the current table sends new connections to a replica.
@@ -175,7 +199,7 @@ func (m *meshTable) advance(snap *cluster.Snapshot) *protocol.Mesh {
 func (m *meshTable) readService(id string, snap *cluster.Snapshot) {
 	s, obj := m.services[id], snap.Service(id)
 	if s == nil {
-		s = &meshService{replicas: map[string]*replica{}}
+		s = &meshService{replicas: map[string]*replica{}, replaces: map[string]string{}}
 	} else {
 		m.ports.count(s.obj, -1)
 	}

@@ -79,6 +79,18 @@ func (o *overload) downAfter(t timing) time.Duration {
 	return t.downAfter() + min(lagFactor*max(o.lag-normalLag, 0), 2*t.downAfter())
 }
 
+// extendReturn gives the nodes more time to find a new leader, for as long as many sessions begin in each period.
+// Otherwise the last nodes would become suspect, and the changed table would have to be sent whole to each of them.
+func (d *Dispatcher) extendReturn(now time.Time, sessions uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	t := d.timing
+	if sessions >= massArrival && now.Sub(d.returnedBy) < t.suspectAfter() &&
+		now.Sub(d.created) < 2*massSilenceFactor*t.reconnectWindow() {
+		d.returnedBy = later(d.returnedBy, now.Add(min(2*t.reconnectWindow(), t.downAfter())))
+	}
+}
+
 // admit waits until a session may start. The caller calls started when the node has its routing table or the session
 // has ended. A node that waits or is turned away is not silent.
 func (d *Dispatcher) admit(ctx context.Context, nodeID string) (started func(), err error) {

@@ -68,7 +68,7 @@ func TestArrivalsShareUpdates(t *testing.T) {
 		w.connect("a")
 		want("the first arrival", 0, 1)
 		w.connect("b")
-		want("soon after the second arrival", arrivalPauses*pause, 0)
+		want("soon after the second arrival", lazyPauses*pause, 0)
 		want("later", pause, 1)
 		w.connect("c")
 		want("soon after the third arrival", pause, 0)
@@ -213,5 +213,61 @@ func TestTimesFollowTheNumberOfNodes(t *testing.T) {
 		if got := fmt.Sprint(of.heartbeat(), of.downAfter()); got != want {
 			t.Errorf("%+v: heartbeat and Down after %s, want %s", of, got, want)
 		}
+	}
+}
+
+func TestEndOfADrainedReplicaWaitsForTheNextChange(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, pause := w.connectMany(20)[0], meshPause(20)
+		w.run("old", "many0")
+		time.Sleep(100 * time.Millisecond)
+		w.commit(cluster.PatchTask("old", cluster.TaskPatch{DesiredState: swarm.TaskStateShutdown}))
+		a.takeUpdates()
+		a.report("old", swarm.TaskStateShutdown)
+		time.Sleep(2 * pause)
+		w.run("new", "many0")
+		time.Sleep(pause)
+		if got := a.takeUpdates(); len(got) != 1 || a.routes() != "new " {
+			t.Errorf("%d updates have led to %q, want one with both changes", len(got), a.routes())
+		}
+	})
+}
+
+func TestNodesAreNotSuspectWhileOthersStillReturn(t *testing.T) {
+	for sessions, want := range map[uint64]time.Duration{massArrival - 1: 4 * time.Second, massArrival: 23 * time.Second} {
+		d := New(Config{})
+		d.timing = timing{time.Second, 1000}
+		d.returnedBy = d.created.Add(2 * d.timing.reconnectWindow())
+		now := d.created
+		for now.Sub(d.lastHeardLocked("late")) <= d.timing.suspectAfter() && now.Sub(d.created) < time.Hour {
+			now = now.Add(time.Second)
+			d.extendReturn(now, sessions)
+		}
+		if got := now.Sub(d.created); got != want {
+			t.Errorf("%d new sessions a second: a missing node is suspect after %s, want %s", sessions, got, want)
+		}
+	}
+}
+
+func TestUpdatesAnswerHeartbeatsInALargeCluster(t *testing.T) {
+	for nodes, want := range map[int]int{0: 4, nodesPerStep: 2} {
+		inWorld(t, func(w *world) {
+			w.d.mu.Lock()
+			w.d.timing.nodes, w.d.timing.period = nodes, time.Minute // nodes are counted once in a period
+			w.d.mu.Unlock()
+			notify(w.d.periodChanged)
+			a := w.connect("n1")
+			time.Sleep(100 * time.Millisecond)
+			for i := range 3 { // the first heartbeat is always answered, and the fourth follows no update
+				w.run(fmt.Sprint("t", i), "n2")
+				time.Sleep(250 * time.Millisecond)
+			}
+			time.Sleep(250 * time.Millisecond)
+			a.locked(func() {
+				if a.answers != want {
+					t.Errorf("%d nodes: %d of 4 heartbeats were answered, want %d", nodes, a.answers, want)
+				}
+			})
+		})
 	}
 }

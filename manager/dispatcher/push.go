@@ -37,10 +37,11 @@ func (s *session) write(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-s.meshDue:
-			if s.meshSent != 0 { // otherwise the welcome comes first
+			if before := s.meshSent; before != 0 { // otherwise the welcome comes first
 				if err := s.sendMesh(); err != nil {
 					return err
 				}
+				s.skipAnswer.Store(settings.timing.nodes >= nodesPerStep && s.meshSent != before)
 				continue
 			}
 		case <-s.wake:
@@ -78,14 +79,17 @@ func (s *session) write(ctx context.Context) error {
 }
 
 // answerHeartbeats has a goroutine of its own, because the writer may wait for the store or the dispatcher's mutex.
+// In a large cluster, a routing update since the last heartbeat is answer enough: agents count every message.
 func (s *session) answerHeartbeats(ctx context.Context) error {
 	answer, err := encode(protocol.ToAgent{Heartbeat: &protocol.Heartbeat{}})
-	for err == nil {
+	for first := true; err == nil; first = false {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-s.heartbeatDue:
-			err = s.sendLine(answer)
+			if !s.skipAnswer.Swap(false) || first {
+				err = s.sendLine(answer)
+			}
 		}
 	}
 	return err

@@ -59,6 +59,7 @@ type session struct {
 	reportsStored atomic.Uint64 // sequence number of the last stored report
 	heartbeatDue  chan struct{} // capacity 1; wakes answerHeartbeats
 	sending       chan struct{} // capacity 1; full while a message is written
+	skipAnswer    atomic.Bool   // see answerHeartbeats
 	resendRoots   atomic.Bool   // the writer has to send the trusted roots again
 	clock         clockOffset
 	wake          chan struct{} // capacity 1; wakes the writer

@@ -46,7 +46,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	snap := d.cfg.Store.Snapshot()
-	marked := d.mesh.marked()
+	marked, urgent := d.mesh.marked(), d.mesh.urgent
 	wake := map[string]bool{}
 	wakeAll := false
 	for _, ev := range batch {
@@ -74,7 +74,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 			wakeAll = true
 		}
 	}
-	if d.mesh.marked() > marked {
+	if d.mesh.marked() > marked || d.mesh.urgent != urgent {
 		notify(d.meshChanged)
 	}
 	if wakeAll {
