@@ -66,7 +66,7 @@ func BenchmarkEndpointChange(b *testing.B) {
 }
 
 // BenchmarkLargeTable measures Apply for one changed replica among 10,000 on other nodes. The replica starts, is
-// drained and ends in turn.
+// drained and ends in turn. Then a node goes down or returns.
 func BenchmarkLargeTable(b *testing.B) {
 	const replicas = 10_000
 	ip := func(network byte, i int) netip.Addr {
@@ -79,6 +79,7 @@ func BenchmarkLargeTable(b *testing.B) {
 			in := c.input(h)
 			in.Networks = in.Networks[:1]
 			in.Networks[0].Subnet = netip.PrefixFrom(ingressSubnet.Addr(), 16)
+			in.Networks[0].Subnet6 = netip.MustParsePrefix("fd00:1::/64") // as every ingress network has
 			for i := range nodes {
 				gateways := map[string]netip.Addr{ingressID: ip(0, i)}
 				in.Peers = append(in.Peers, plan.Node{ID: fmt.Sprint(i), Underlay: ip(99, i), Gateways: gateways, Alive: true})
@@ -93,18 +94,21 @@ func BenchmarkLargeTable(b *testing.B) {
 			in.Ports = []plan.PublishedPort{{ServiceID: "s", Protocol: plan.TCP, Published: 80, Target: 80}}
 			apply := func(step int) time.Duration {
 				began := time.Now()
-				in.Ports[0].Backends = [][]plan.Backend{started, drained, started[1:]}[step]
+				in.Ports[0].Backends = [][]plan.Backend{started, drained, started[1:]}[min(step, 2)]
+				if step == 3 {
+					in.Peers[1].Alive = !in.Peers[1].Alive
+				}
 				h.must(func() error { return h.mesh.Apply(b.Context(), in) })
 				return time.Since(began)
 			}
 			first := apply(2)
-			var took [3]time.Duration
+			var took [4]time.Duration
 			for b.Loop() {
 				for step := range took {
 					took[step] += apply(step)
 				}
 			}
-			for step, name := range []string{"start", "drain", "end"} {
+			for step, name := range []string{"start", "drain", "end", "peer"} {
 				b.ReportMetric(took[step].Seconds()*1000/float64(b.N), "ms/"+name)
 			}
 			b.ReportMetric(first.Seconds(), "s/table")

@@ -179,7 +179,7 @@ func (m *Mesh) addDirect(peers []plan.Node) []plan.Node {
 	out := make([]plan.Node, len(peers))
 	for i, p := range peers {
 		if d, ok := m.direct[p.ID]; ok && !m.alwaysVXLAN && p.Underlay != m.input.Self.Underlay && p.Underlay.Is4() {
-			p.Direct = &d
+			p.Direct = new(d) // with &d, every peer would cost an allocation
 		}
 		out[i] = p
 	}

@@ -119,7 +119,7 @@ func (v *IPv6) Attach(pid int, addr netip.Addr, ports []plan.PortKey) error {
 	return overlay.Replica{PID: pid, Addr4: addr, Addr6: in.subnets.To6(addr), Via: in.gateway, Ports: ports}.AddIPv6()
 }
 
-// convergeIPv6 makes the kernel match the IPv6 form of a state. With reread it trusts nothing that it knows.
+// convergeIPv6 makes the kernel match the IPv6 form of the last plan. With reread it trusts nothing that it knows.
 func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State, reread bool) (changed bool) {
 	v := m.ipv6
 	if !v.installed.Load() && len(v.proxies) == 0 &&
@@ -140,7 +140,7 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 		}
 	} else {
 		var applyErr error
-		changed, applyErr = v.apply(ctx, plan.IPv6(in, four))
+		changed, applyErr = v.apply(ctx, m.planner.IPv6(in))
 		if v.firewalld {
 			applyErr = errors.Join(applyErr, errFirewalld)
 		}

@@ -99,7 +99,7 @@ func TestIPv6KeepsClientAddress(t *testing.T) {
 			return nil
 		})
 	}
-	h.run("nft", "add", "table", "ip", "other") // the tables must be read again
+	h.run("nft", "add", "table", "ip", "other")            // the tables must be read again
 	rules := h.run("nft", "-as", "list", "ruleset", "ip6") // with the kernel's numbers of the rules
 	verify(false)
 	if now := h.run("nft", "-as", "list", "ruleset", "ip6"); now != rules {

@@ -35,12 +35,18 @@ const (
 type stats struct {
 	mu  sync.Mutex
 	now Stats // guarded by mu; its maps are replaced, never modified
+	// uncounted is the last input until Stats has counted its peers, which a change of routes need not wait for.
+	uncounted *plan.Input // guarded by mu
 }
 
 // Stats returns the state of the data plane. It does not wait. The caller must not change the maps.
 func (m *Mesh) Stats() Stats {
 	m.stats.mu.Lock()
 	defer m.stats.mu.Unlock()
+	if in := m.stats.uncounted; in != nil {
+		m.stats.now.Peers, m.stats.now.Gateways = countPeers(*in)
+		m.stats.uncounted = nil
+	}
 	now := m.stats.now
 	now.Tunnel = m.tunnel.Status()
 	return now
@@ -54,6 +60,14 @@ func (s *stats) repaired() {
 }
 
 func (s *stats) converged(want plan.State, in plan.Input) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.now.Ports, s.now.Backends = len(want.Table.Ports), len(want.Backends)
+	s.now.Networks = len(onePerNetwork(want.Overlays))
+	s.uncounted = &in
+}
+
+func countPeers(in plan.Input) (map[string]int, map[string]netip.Addr) {
 	ingress := ""
 	for _, n := range in.Networks {
 		if n.Ingress {
@@ -78,9 +92,5 @@ func (s *stats) converged(want plan.State, in plan.Input) {
 			gateways[p.ID] = gw
 		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.now.Ports, s.now.Backends = len(want.Table.Ports), len(want.Backends)
-	s.now.Networks = len(onePerNetwork(want.Overlays))
-	s.now.Peers, s.now.Gateways = peers, gateways
+	return peers, gateways
 }

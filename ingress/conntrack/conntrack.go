@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
+	"slices"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
@@ -113,11 +114,13 @@ func (c *Conn) execute(m netlink.Message) ([]netlink.Message, error) {
 // Closed connections stay; the kernel replaces one when a client uses its port again. The new connection may get the
 // same id, which is a hash of its place in memory and its addresses, so removing the closed one could reset it.
 func (c *Conn) Retain(ctx context.Context, backends []netip.Addr) (int, error) {
-	keep := map[netip.Addr]bool{}
-	for _, b := range backends {
-		keep[b] = true
+	if !slices.IsSortedFunc(backends, netip.Addr.Compare) {
+		backends = slices.SortedFunc(slices.Values(backends), netip.Addr.Compare)
 	}
-	return c.forget(ctx, plan.MarkEntry, plan.MarkSideMask, func(f flow) bool { return !f.closed && !keep[f.backend] })
+	return c.forget(ctx, plan.MarkEntry, plan.MarkSideMask, func(f flow) bool {
+		_, keep := slices.BinarySearchFunc(backends, f.backend, netip.Addr.Compare)
+		return !f.closed && !keep
+	})
 }
 
 // ForgetUntranslated removes UDP flows to ports that are older than the ports' first backend. Otherwise a client

@@ -7,18 +7,29 @@ import (
 	"slices"
 )
 
-// Incremental computes the same States as [Build], apart from the order of slots. If only some backends have changed
-// since the last call, it builds a plan of these backends alone, before and after, and applies the difference to the
+// Incremental computes the same States as [Build], apart from the order of slots. If only some backends and peers have
+// changed since the last call, it builds a plan of these alone, before and after, and applies the difference to the
 // last State. The zero value is ready to use.
 type Incremental struct {
 	last  Input // shares nothing with the caller
 	built State // from last
 	valid bool  // last was built without errors
+
+	builds  uint64       // counts the calls of Build
+	patched *changedPart // of the last Build; nil if it has built everything
+	six     lastIPv6
+}
+
+// changedPart has the changed peers and backends before and after a change, and their plans.
+type changedPart struct {
+	from, to      Input
+	before, after State
 }
 
 // Build is like the function Build. The caller must not modify the result.
 func (c *Incremental) Build(in Input, prev *State) (State, error) {
-	if prev != nil && c.valid && sameButBackends(c.last, in) {
+	c.builds, c.patched = c.builds+1, nil
+	if prev != nil && c.valid && sameServices(c.last, in) {
 		if next, ok := c.patch(in, c.built); ok {
 			c.built = next
 			return next, nil
@@ -30,32 +41,61 @@ func (c *Incremental) Build(in Input, prev *State) (State, error) {
 }
 
 func (c *Incremental) patch(in Input, s State) (_ State, ok bool) {
-	changed := changedBackends{addrs: map[netip.Addr]bool{}}
+	peers := changedPeers(c.last.Peers, in.Peers, in.Networks)
+	if len(peers) > 0 && (2*len(peers) > len(in.Peers) || !independent(peers, peersWith(c.last.Peers, peers), in)) {
+		return s, false
+	}
+	var changed changedBackends
 	old, now := backendLists(c.last), backendLists(in)
 	var lists []int // that differ
 	for i := range old {
-		if !slices.Equal(*old[i], *now[i]) {
+		if changed.compare(*old[i], *now[i]) {
 			lists = append(lists, i)
-			changed.compare(*old[i], *now[i])
 		}
+		changed.addOn(peers, *now[i])
 	}
 	from, to := changed.only(c.last), changed.only(in)
-	from.Peers = peersOf(in.Peers, slices.Concat(backendLists(from), backendLists(to)))
-	to.Peers = from.Peers
+	needed := maps.Clone(peers)
+	for _, list := range slices.Concat(backendLists(from), backendLists(to)) {
+		for _, b := range *list {
+			needed[b.NodeID] = true
+		}
+	}
+	if len(peers) > 0 {
+		addExamples(needed, in.Peers)
+	}
+	from.Peers, to.Peers = peersWith(c.last.Peers, needed), peersWith(in.Peers, needed)
 	before, errBefore := Build(from, nil)
 	after, errAfter := Build(to, nil)
 	if errBefore != nil || errAfter != nil {
 		return s, false
 	}
+	if len(peers) > 0 {
+		if !reflect.DeepEqual(sharedByPeers(before), sharedByPeers(after)) {
+			return s, false
+		}
+		c.last.Peers = copyPeers(c.last.Peers, in.Peers, peers)
+	}
+	for _, i := range lists {
+		*old[i] = append((*old[i])[:0], *now[i]...)
+	}
+	c.patched = &changedPart{from, to, before, after}
+	return replacePart(s, before, after), true
+}
+
+// replacePart returns a State in which the peers and backends of before are replaced by those of after.
+func replacePart(s, before, after State) State {
+	s.Forwards = replace(s.Forwards, before.Forwards, after.Forwards, compareForward)
+	s.Neighbors = replace(s.Neighbors, before.Neighbors, after.Neighbors, compareNeighbor)
+	s.Rules = replace(s.Rules, before.Rules, after.Rules, compareRule)
+	s.Table.Peers = replace(s.Table.Peers, before.Table.Peers, after.Table.Peers, comparePeer)
 	s.Routes = replace(s.Routes, before.Routes, after.Routes, compareRoute)
 	s.Backends = replace(s.Backends, before.Backends, after.Backends, compareAddr)
 	s.Table.Loops = replace(s.Table.Loops, before.Table.Loops, after.Table.Loops, compareLoop)
 	s.Table.Ports = replaceSlots(s.Table.Ports, before.Table.Ports, after.Table.Ports)
 	s.Table.Virtuals = replaceSlots(s.Table.Virtuals, before.Table.Virtuals, after.Table.Virtuals)
-	for _, i := range lists {
-		*old[i] = append((*old[i])[:0], *now[i]...)
-	}
-	return s, true
+	s.Table.Entries = replace(s.Table.Entries, before.Table.Entries, after.Table.Entries, compareEntry)
+	return s
 }
 
 // backendLists returns the backends of all ports and virtual addresses.
@@ -70,27 +110,47 @@ func backendLists(in Input) []*[]Backend {
 	return lists
 }
 
-// changedBackends has the addresses of backends that were added, changed or removed.
-type changedBackends struct {
-	addrs map[netip.Addr]bool
-	// lastBytes has the last bytes of addrs, which saves most lookups.
-	lastBytes [256]bool
+// addressSet is a set that is quick to ask for addresses that it does not have. The zero value is empty.
+type addressSet struct {
+	addrs     map[netip.Addr]bool
+	lastBytes [256]bool // of addrs
 }
 
-func (c *changedBackends) add(a netip.Addr) { c.addrs[a], c.lastBytes[a.As16()[15]] = true, true }
+func (s *addressSet) add(a netip.Addr) {
+	if s.addrs == nil {
+		s.addrs = map[netip.Addr]bool{}
+	}
+	s.addrs[a], s.lastBytes[a.As16()[15]] = true, true
+}
 
-// compare adds the differences between two lists. It adds more than that if the lists are not sorted by task id.
-func (c *changedBackends) compare(old, now []Backend) {
+func (s *addressSet) has(a netip.Addr) bool { return s.lastBytes[a.As16()[15]] && s.addrs[a] }
+
+// changedBackends has the addresses of backends that were added, changed or removed.
+type changedBackends struct{ addressSet }
+
+// compare adds the differences between two lists, and reports whether there are any. It adds more than that if the
+// lists are not sorted by task id.
+func (c *changedBackends) compare(old, now []Backend) (differ bool) {
 	for len(old) > 0 || len(now) > 0 {
 		switch {
 		case len(old) > 0 && len(now) > 0 && old[0] == now[0]:
 			old, now = old[1:], now[1:]
 		case len(now) == 0 || len(old) > 0 && old[0].TaskID <= now[0].TaskID:
 			c.add(old[0].Addr)
-			old = old[1:]
+			old, differ = old[1:], true
 		default:
 			c.add(now[0].Addr)
-			now = now[1:]
+			now, differ = now[1:], true
+		}
+	}
+	return differ
+}
+
+// addOn adds the backends that run on one of the nodes.
+func (c *changedBackends) addOn(nodes map[string]bool, backends []Backend) {
+	for i := 0; i < len(backends) && len(nodes) > 0; i++ {
+		if nodes[backends[i].NodeID] {
+			c.add(backends[i].Addr)
 		}
 	}
 }
@@ -99,7 +159,7 @@ func (c *changedBackends) compare(old, now []Backend) {
 func (c *changedBackends) only(in Input) Input {
 	filter := func(all []Backend) (some []Backend) {
 		for i := range all {
-			if a := all[i].Addr; c.lastBytes[a.As16()[15]] && c.addrs[a] {
+			if c.has(all[i].Addr) {
 				some = append(some, all[i])
 			}
 		}
@@ -118,22 +178,6 @@ func (c *changedBackends) only(in Input) Input {
 		}
 	}
 	return out
-}
-
-// peersOf returns the peers that run one of the backends.
-func peersOf(all []Node, lists []*[]Backend) (some []Node) {
-	ids := map[string]bool{}
-	for _, list := range lists {
-		for _, b := range *list {
-			ids[b.NodeID] = true
-		}
-	}
-	for i := range all {
-		if ids[all[i].ID] {
-			some = append(some, all[i])
-		}
-	}
-	return some
 }
 
 // replace returns a sorted list in which the elements of before are replaced by those of after.
@@ -195,21 +239,15 @@ func refill(slots, before, after []netip.AddrPort) []netip.AddrPort {
 	return out
 }
 
-// sameButBackends reports whether two inputs differ in their backends at most.
-func sameButBackends(a, b Input) bool {
-	same := slices.EqualFunc(a.Peers, b.Peers, sameNode) &&
-		slices.EqualFunc(a.Ports, b.Ports, func(x, y PublishedPort) bool {
-			return x.ServiceID == y.ServiceID && x.Protocol == y.Protocol && x.Published == y.Published &&
-				x.Target == y.Target
-		}) &&
+// sameServices reports whether two inputs differ in their backends and peers at most.
+func sameServices(a, b Input) bool {
+	same := slices.EqualFunc(a.Ports, b.Ports, func(x, y PublishedPort) bool {
+		return x.ServiceID == y.ServiceID && x.Protocol == y.Protocol && x.Published == y.Published &&
+			x.Target == y.Target
+	}) &&
 		slices.EqualFunc(a.Virtuals, b.Virtuals, func(x, y Virtual) bool {
 			return x.ServiceID == y.ServiceID && x.NetworkID == y.NetworkID && x.Addr == y.Addr
 		})
-	for i := 0; same && i < len(a.Peers); i++ {
-		for _, n := range a.Networks { // addresses on other networks do not matter
-			same = same && a.Peers[i].Gateways[n.ID] == b.Peers[i].Gateways[n.ID]
-		}
-	}
 	a.Peers, a.Ports, a.Virtuals = nil, nil, nil
 	b.Peers, b.Ports, b.Virtuals = nil, nil, nil
 	return same && reflect.DeepEqual(a, b)

@@ -41,13 +41,23 @@ func BenchmarkLargeTable(b *testing.B) {
 		Node:     func() (*cluster.Node, []*cluster.Network) { return &cluster.Node{}, nil },
 	})
 	s.Update(table, nil)
-	changed := service.Backends[replicas/2]
-	for b.Loop() {
-		changed.Draining = !changed.Draining
-		changes := protocol.BackendChanges{ServiceID: "s", Put: []protocol.Backend{changed}}
-		s.Update(&protocol.Mesh{Backends: []protocol.BackendChanges{changes}}, nil)
+	apply := func(b *testing.B, update *protocol.Mesh) {
+		s.Update(update, nil)
 		if err := s.Sync(b.Context()); err != nil {
 			b.Fatal(err)
 		}
 	}
+	b.Run("replica", func(b *testing.B) {
+		for changed := service.Backends[replicas/2]; b.Loop(); {
+			changed.Draining = !changed.Draining
+			changes := protocol.BackendChanges{ServiceID: "s", Put: []protocol.Backend{changed}}
+			apply(b, &protocol.Mesh{Backends: []protocol.BackendChanges{changes}})
+		}
+	})
+	b.Run("peer", func(b *testing.B) {
+		for changed := table.Peers[nodes/2]; b.Loop(); {
+			changed.Down = !changed.Down
+			apply(b, &protocol.Mesh{Peers: []protocol.Peer{changed}})
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"reflect"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -83,13 +84,29 @@ func (c *parsedPeers) of(peers []protocol.Peer) []plan.Node {
 	if len(peers) > 0 && len(peers) == len(c.from) && &peers[0] == &c.from[0] {
 		return c.nodes
 	}
+	from, nodes := c.from, c.nodes // all lists are sorted by id
 	c.from, c.nodes = peers, make([]plan.Node, 0, len(peers))
-	for _, p := range peers {
-		if addr, err := netip.ParseAddr(p.Addr); err == nil { // a node that has never had a session has no address
-			c.nodes = append(c.nodes, peer(p, addr))
+	for i := range peers {
+		p := &peers[i]
+		for len(from) > 0 && from[0].NodeID < p.NodeID {
+			from = from[1:]
+		}
+		for len(nodes) > 0 && nodes[0].ID < p.NodeID {
+			nodes = nodes[1:]
+		}
+		if len(nodes) > 0 && nodes[0].ID == p.NodeID && sameEntry(&from[0], p) {
+			c.nodes, from, nodes = append(c.nodes, nodes[0]), from[1:], nodes[1:]
+		} else if addr, err := netip.ParseAddr(p.Addr); err == nil { // a node has no address before its first session
+			c.nodes = append(c.nodes, peer(*p, addr))
 		}
 	}
 	return c.nodes
+}
+
+// sameEntry reports whether two tables share the entry of a peer. Entries are never modified.
+func sameEntry(a, b *protocol.Peer) bool {
+	return a.Addr == b.Addr && a.Down == b.Down && a.Suspect == b.Suspect && a.WireGuard == b.WireGuard &&
+		reflect.ValueOf(a.Attachments).Pointer() == reflect.ValueOf(b.Attachments).Pointer()
 }
 
 func peer(p protocol.Peer, addr netip.Addr) plan.Node {
@@ -117,7 +134,8 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 	}
 	backends := make([]plan.Backend, 0, len(s.Backends))
 	own := map[int]*protocol.Backend{} // replicas with their own ports, by index in backends
-	for i, b := range s.Backends {
+	for i := range s.Backends {
+		b := &s.Backends[i]
 		if b.Addr == "" {
 			continue // the replica is on no published port
 		}
@@ -127,7 +145,7 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 			continue
 		}
 		if b.Own != nil {
-			own[len(backends)] = &s.Backends[i]
+			own[len(backends)] = b
 		}
 		backends = append(backends, backend(b, addr))
 	}
@@ -179,7 +197,7 @@ func virtualAddresses(s protocol.MeshService) (out []plan.Virtual) {
 				if v.Backends == nil {
 					v.Backends = make([]plan.Backend, 0, len(s.Backends))
 				}
-				e := backend(b, addr)
+				e := backend(&b, addr)
 				e.IPv6 = b.IPv6.Has(protocol.IPv6Networks)
 				v.Backends = append(v.Backends, e)
 			}
@@ -189,6 +207,6 @@ func virtualAddresses(s protocol.MeshService) (out []plan.Virtual) {
 	return out
 }
 
-func backend(b protocol.Backend, addr netip.Addr) plan.Backend {
+func backend(b *protocol.Backend, addr netip.Addr) plan.Backend {
 	return plan.Backend{TaskID: b.TaskID, NodeID: b.NodeID, Addr: addr, Draining: b.Draining}
 }

@@ -1,0 +1,42 @@
+package dataplane
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+)
+
+func TestKeptPeersAgreeWithParsedOnes(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 0))
+	var kept parsedPeers
+	table := &protocol.Mesh{}
+	for step := range 500 {
+		update := &protocol.Mesh{Peers: []protocol.Peer{{NodeID: fmt.Sprint(r.IntN(6)), Addr: "192.0.2.1"}}}
+		p := &update.Peers[0]
+		if old := table.Peer(p.NodeID); old != nil {
+			*p = *old
+		}
+		switch r.IntN(6) {
+		case 0:
+			p.Addr = []string{"", "192.0.2.2", "192.0.2.3"}[r.IntN(3)]
+		case 1:
+			p.Down = !p.Down
+		case 2:
+			p.Suspect = !p.Suspect
+		case 3:
+			p.Attachments = map[string]string{"i": fmt.Sprintf("10.0.0.%d/24", r.IntN(200))}
+		case 4:
+			p.WireGuard = &cluster.WireGuard{}
+		case 5:
+			update.RemovePeers = []string{p.NodeID}
+		}
+		table = table.Apply(update)
+		if got, want := kept.of(table.Peers), new(parsedPeers).of(table.Peers); !reflect.DeepEqual(got, want) {
+			t.Fatalf("step %d: got %v, want %v", step, got, want)
+		}
+	}
+}
