@@ -247,3 +247,16 @@ func TestNodesWithOnlyIPv6(t *testing.T) {
 		})
 	}
 }
+
+// The manager has both IP versions, and relays between a host with only IPv4 and one with only IPv6.
+func TestNodesWithDifferentIPVersions(t *testing.T) {
+	c := newTunnelCluster(t, options{hosts: 3})
+	c.useIPv6()
+	c.hosts[0].underlay, c.hosts[1].underlay = addr("192.0.2.1"), addr("192.0.2.2")
+	c.hosts[1].run("ip", "-6", "addr", "flush", "dev", "eth0")
+	c.hosts[2].run("ip", "-4", "addr", "flush", "dev", "eth0")
+	all := c.replicas(ingressID, 1, 2, 3)
+	c.awaitTunnels()
+	even(t, c.hosts[1].survey("tcp", "127.0.0.1:80", "192.0.2.2", 3), all, 1)
+	all[2].survey("tcp", at(all[1].back, 8000), all[2].back.String(), 1)
+}

@@ -275,6 +275,8 @@ func (s *sim) nodeCommand(args []string) error {
 						n.Description.Resources.GenericResources = []swarm.GenericResource{
 							{DiscreteResourceSpec: &swarm.DiscreteGenericResource{Kind: "gpu", Value: value}},
 						}
+					case "wireguard":
+						n.Description = cluster.WithWireGuard(n.Description, cluster.WireGuard{Unsupported: v == "none"})
 					case "data-plane":
 						n.NoDataPlane = v == "none"
 					default:
@@ -304,6 +306,8 @@ func (s *sim) networkCommand(args []string) error {
 					// Short addresses keep the scripts readable. subnets_test.go tests the choice of this subnet.
 					n.Spec.IPAMOptions = &swarm.IPAMOptions{Configs: []swarm.IPAMConfig{{Subnet: "10.0.0.0/24"}}}
 				}
+			case "encrypted":
+				n.Spec.DriverConfiguration = &swarm.Driver{Options: map[string]string{k: v}}
 			case "driver":
 				n.Spec.DriverConfiguration = &swarm.Driver{Name: v}
 			case "subnet":

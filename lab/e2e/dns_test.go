@@ -170,6 +170,9 @@ func TestNames(t *testing.T) {
 		finds(t, in, "out") // on another network
 	})
 	t.Run("the daemon restarts", func(t *testing.T) {
+		if strings.Contains(c.miniswarm(t, "vm2", "metrics"), `miniswarm_wireguard_up{in="daemon"}`) {
+			t.Skip("this kernel has no WireGuard, so encrypted traffic needs the daemon")
+		}
 		c.allowSilence(t)
 		from := byHost(clients, "vm2")
 		if err := c.StopDaemon(ctx, "vm2"); err != nil {
