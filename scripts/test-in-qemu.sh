@@ -27,7 +27,7 @@ for tool in sh ip bridge nft sysctl wrk iptables iptables-save iptables-restore 
 done
 ldd "$root"/tools/* | grep -o '[[:space:]]/[^ ]*' | sort -u | xargs cp --parents -t "$root"
 cp -r --parents /usr/lib/x86_64-linux-gnu/xtables /etc/protocols "$root"
-for modules in net/netfilter net/ipv4 net/ipv6 net/bridge net/802 net/llc lib crypto arch/x86/crypto \
+for modules in net/netfilter net/ipv4 net/ipv6 net/bridge net/xfrm net/802 net/llc lib crypto arch/x86/crypto \
 	drivers/net/wireguard drivers/net/vxlan drivers/net/veth.ko drivers/net/tun.ko; do
 	(cd "$kernel" && cp -r --parents lib/modules/*/kernel/$modules "$root")
 done
@@ -38,7 +38,7 @@ cat >"$root/init" <<'END'
 export PATH=/tools:/sbin
 /bin/busybox --install -s /sbin
 mount -t proc proc /proc && mount -t sysfs sys /sys && mount -t devtmpfs dev /dev && mount -t tmpfs tmp /tmp
-modprobe -a crc32c_generic tun br_netfilter wireguard
+modprobe -a crc32c_generic tun br_netfilter wireguard xfrm_user
 xargs -0 /test </arguments
 poweroff -f
 END
