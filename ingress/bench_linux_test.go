@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -192,13 +193,15 @@ func median(v []float64) float64 {
 	return v[len(v)/2]
 }
 
+var wrkSeconds = flag.Int("seconds", 1, "duration of each measurement with wrk")
+
 var wrkRate = regexp.MustCompile(`(\d+) requests in`)
 
 // wrk loads a server and returns requests per second, and the processor time that
 // client, server and what the kernel did for them took per request, in µs.
 func wrk(b *testing.B, from *space, to string, args ...string) (rate, cost float64) {
 	b.Helper()
-	const seconds = 1
+	seconds := *wrkSeconds
 	cmd := exec.Command("wrk", append(args, fmt.Sprintf("-d%ds", seconds), "http://"+to)...)
 	before := processorTime()
 	var out []byte
@@ -215,7 +218,7 @@ func wrk(b *testing.B, from *space, to string, args ...string) (rate, cost float
 	if err != nil {
 		b.Fatal(err)
 	}
-	return float64(n) / seconds, float64(used.Microseconds()) / float64(n)
+	return float64(n) / float64(seconds), float64(used.Microseconds()) / float64(n)
 }
 
 // processorTime is what this process has used.
@@ -232,7 +235,7 @@ func (ct *container) serveHTTP(port int) {
 	ct.t.Helper()
 	var l net.Listener
 	ct.must(func() (err error) {
-		l, err = net.Listen("tcp4", fmt.Sprintf(":%d", port))
+		l, err = net.Listen("tcp", fmt.Sprintf(":%d", port))
 		return err
 	})
 	body, bulk := strings.Repeat("x", 100), make([]byte, 1<<20)

@@ -25,7 +25,7 @@ type dualCluster struct {
 
 const client6 = "2001:db8::99"
 
-func newDualCluster(t *testing.T, hosts int) dualCluster {
+func newDualCluster(t testing.TB, hosts int) dualCluster {
 	c := dualCluster{cluster: newCluster(t, options{hosts: hosts, bridgeFilter: true})}
 	c.client = c.plug("client", addr("192.0.2.99"))
 	c.client.run("ip", "addr", "add", client6+"/64", "dev", "eth0", "nodad")

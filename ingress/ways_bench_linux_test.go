@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
@@ -19,20 +21,22 @@ func BenchmarkWays(b *testing.B) {
 	if _, err := exec.LookPath("wrk"); err != nil {
 		b.Skip("wrk is not installed (apt-get install wrk)")
 	}
-	for _, way := range []string{"plain", "vxlan", "vxlan-over-ipv6", "wireguard-kernel", "wireguard-daemon"} {
+	for _, way := range []string{
+		"plain", "vxlan", "vxlan-over-ipv6", "ipv6-client", "wireguard-kernel", "wireguard-daemon",
+	} {
 		b.Run(way, func(b *testing.B) {
 			client, to := setUpWay(b, way)
 			results := map[string][]float64{}
 			measure := func(unit, url string, args ...string) {
 				before := machineTime(b)
-				rate, _ := wrk(b, client, url, args...) // of one second
-				cost := float64((machineTime(b) - before).Microseconds()) / rate
+				rate, _ := wrk(b, client, url, args...)
+				cost := float64((machineTime(b) - before).Microseconds()) / rate / float64(*wrkSeconds)
 				results[unit+"/s"] = append(results[unit+"/s"], rate)
 				results["cpu-µs/"+unit] = append(results["cpu-µs/"+unit], cost)
 			}
 			for b.Loop() {
-				measure("req", to+"/", "-t2", "-c64")
-				measure("MiB", to+"/bulk", "-t1", "-c1")
+				measure("req", to+"/", "-t2", "-c64", "--timeout", "30s")
+				measure("MiB", to+"/bulk", "-t1", "-c1", "--timeout", "30s")
 			}
 			for unit, all := range results {
 				b.ReportMetric(median(all), unit)
@@ -42,6 +46,9 @@ func BenchmarkWays(b *testing.B) {
 }
 
 func setUpWay(b *testing.B, way string) (client *space, to string) {
+	if way == "ipv6-client" {
+		return setUpIPv6Client(b)
+	}
 	var encrypted []string
 	mtu := plan.DefaultMTU // as the managers choose it
 	if strings.HasPrefix(way, "wireguard") {
@@ -68,6 +75,21 @@ func setUpWay(b *testing.B, way string) (client *space, to string) {
 	}
 	client.transfer(to)
 	return client, to
+}
+
+func setUpIPv6Client(b *testing.B) (client *space, to string) {
+	c := newDualCluster(b, 2)
+	c.publish6()
+	ct := c.replica6(2)
+	ct.serveHTTP(8080)
+	ct.task.Target = 8080
+	ct.must(func() error {
+		return ct.host.mesh.IPv6().Attach(unix.Gettid(), ct.addr, []plan.PortKey{{Protocol: plan.TCP, Port: 8080}})
+	})
+	c.publish6(ct.task)
+	to = "[2001:db8::1]:80"
+	c.client.transfer(to)
+	return c.client, to
 }
 
 // machineTime returns how long all processors have been busy.

@@ -74,7 +74,7 @@ func TestEncryptedClusterOverIPv6(t *testing.T) {
 	var entries []string
 	nothingPlain := map[string]func() bool{}
 	for i, h := range c.hosts {
-		entries = append(entries, c.addr(h.Name, 80))
+		entries = append(entries, c.addr(h.Name, 80), netip.AddrPortFrom(h.Addr6, 80).String())
 		nothingPlain[h.Name] = c.countPackets(t, h.Name, "plain", "meta l4proto { tcp, udp } th dport { 4789, 7946, 8000 }")
 		c.runScript(t, h.Name,
 			fmt.Sprintf("iptables -w -A INPUT -i eth0 -s %v,%v -j DROP", c.hosts[(i+1)%3].Addr, c.hosts[(i+2)%3].Addr))
@@ -86,7 +86,7 @@ func TestEncryptedClusterOverIPv6(t *testing.T) {
 		c.miniswarm(t, h.Name, append(args, "--advertise-addr", h.Addr6.String(), "--listen-addr", "[::]")...)
 	}
 	c.waitAllReady(t)
-	c.miniswarm(t, "vm1", "network", "create", "-d", "overlay", "app")
+	c.miniswarm(t, "vm1", "network", "create", "-d", "overlay", "--ipv6", "app")
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "web", "--mode", "global", "-p", "80:8000",
 		"--network", "app", "--update-monitor", "1ms", c.witness+":h1")
 	c.expectConnected(t, "web", 3, entries...)
@@ -153,7 +153,7 @@ services:
 networks:
   default: {driver_opts: {encrypted: ""}}
 `), "s")
-	c.expectConnected(t, "s_web", 2, c.addr("vm1", 80), c.addr("vm2", 80))
+	c.expectConnected(t, "s_web", 2, c.addr("vm1", 80), c.addr("vm2", 80), fmt.Sprintf("[%v]:80", c.hosts[0].Addr6))
 	id := c.miniswarm(t, "vm1", "network", "inspect", "--format", "{{.Id}}", "s_default")[:10]
 	if links := c.runScript(t, "vm1", "ip -br link show type vxlan"); strings.Count(links, id) != 1 ||
 		!strings.Contains(links, id+"W") {
