@@ -188,7 +188,7 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 				[]expr.Any{f.loadSource(reg), inSet(setInside)}, f.sourceIs(base.Source))},
 			{"a node as client of itself", match(connectionMark(plan.MarkSideMask, plan.MarkEntry),
 				[]expr.Any{f.loadSource(reg), f.loadDestination(f.afterAddr()), inSet(setLoops)}, f.sourceIs(base.Source))},
-		}, f.leaveOverlays()...)},
+		}, append(f.masqueradedClients(base), f.leaveOverlays()...)...)},
 		f.keepChain(),
 	}
 	if f == ipv6 {
