@@ -45,6 +45,7 @@ END
 chmod +x "$root/init"
 (cd "$root" && find . | bin/busybox cpio -o -H newc) >"$work/initrd"
 
+# With random addresses, qemu would translate each program anew whenever it starts.
 qemu-system-x86_64 -accel tcg -m 2048 -nic none -nographic -no-reboot -kernel "$kernel"/boot/vmlinuz-* \
-	-initrd "$work/initrd" -append 'console=ttyS0 quiet panic=-1 mitigations=off' </dev/null | tee "$work/log"
+	-initrd "$work/initrd" -append 'console=ttyS0 quiet panic=-1 mitigations=off norandmaps' </dev/null | tee "$work/log"
 grep -q '^PASS' "$work/log"
