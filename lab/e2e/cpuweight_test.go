@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,8 +17,19 @@ func raiseContainerWeight() (restore func() error, err error) {
 	}
 	group := filepath.Join(root, "miniswarm-lab")
 	set := func(weight int) error { return os.WriteFile(filepath.Join(group, file), fmt.Append(nil, weight), 0) }
-	if err := os.MkdirAll(group, 0o755); err != nil {
+	// A lab that ends removes the group if it is empty.
+	keep := filepath.Join(group, fmt.Sprint("e2e", os.Getpid()))
+	if err := os.MkdirAll(keep, 0o755); err != nil {
 		return nil, err
 	}
-	return func() error { return set(usual) }, set(8 * usual)
+	restore = func() error {
+		err := errors.Join(set(usual), os.Remove(keep))
+		_ = os.Remove(group) // the group stays while another lab uses it
+		return err
+	}
+	if err := set(8 * usual); err != nil {
+		_ = restore() // it fails for the same reason
+		return nil, err
+	}
+	return restore, nil
 }
