@@ -121,7 +121,7 @@ func TestKeysChangeUnderLoad(t *testing.T) {
 	}
 	for i, ct := range all {
 		stops[i]()
-		even(t, ct.host.survey("tcp", "127.0.0.1:80", ct.host.underlay.String(), 3), all, 1)
+		even(t, ct.host.survey("tcp", "127.0.0.1:80", "192.0.0.8", 3), all, 1)
 	}
 	if onWire(knownText) {
 		t.Error("the text was on the wire")
@@ -164,6 +164,20 @@ func TestRemovedNodeReadsNothing(t *testing.T) {
 	stays.survey("tcp", at(witness.back, 8000), stays.back.String(), 10)
 	if read, wrote := onRemoved("secret"), atStays("intrusion"); read || wrote {
 		t.Errorf("the removed host has read: %v, has written: %v", read, wrote)
+	}
+
+	// Without rules, nothing marks a reply for the tunnel.
+	stays.host.run("ip", "route", "add", "default", "via", gone.host.underlay.String())
+	stays.host.close()
+	stays.host.run("nft", "flush", "ruleset")
+	server.WriteTo([]byte("secret"), subscriber)
+	onWire := c.lan.capture()
+	eventually(t, "a later packet", func() bool {
+		stays.sendUDP(gone.host.at(9), "the end")
+		return onWire("the end")
+	})
+	if onRemoved("secret") {
+		t.Error("a reply has left in plain text after the rules were flushed")
 	}
 }
 

@@ -27,6 +27,7 @@ func Build(in Input, prev *State) (State, error) {
 	b.overlays()
 	b.tunnels()
 	b.peers(prev)
+	b.encryptedReplies()
 	b.published(prev)
 	b.virtuals(prev)
 	b.sysctls()

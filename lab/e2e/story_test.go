@@ -159,6 +159,9 @@ func TestPublishedPorts(t *testing.T) {
 					want := hostOf(c.addr(other, 0))
 					if who[a.Replica] == other {
 						want = hostOf(c.addr(entry, 0))
+						if encryptShared {
+							want = "192.0.0.8"
+						}
 					}
 					if err == nil && a.from() != want {
 						err = fmt.Errorf("request from %s to %s: the replica on %s saw %s", other, entry,
