@@ -78,7 +78,7 @@ func (s *state) rotate(now time.Time, spread *cluster.WireGuard) (changed bool, 
 	case s.Key == none:
 		s.Key, err = wgtypes.GeneratePrivateKey()
 		s.Created = now
-	case spread == nil:
+	case spread == nil, s.Rotation == nil && spread.Key != public(s.Key):
 		return false, nil
 	case s.Rotation == nil:
 		s.Rotation = new(spread.Rotation)
