@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miniswarm/miniswarm/ingress/internal/wireguard"
 	"github.com/miniswarm/miniswarm/ingress/ping"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
@@ -41,19 +40,18 @@ type deadPeers struct {
 
 // check pings the peers, if that is due, and applies the result. It returns the pause until the next check.
 func (s *deadPeers) check(ctx context.Context, now time.Time) (time.Duration, error) {
-	s.m.mu.Lock()
-	self, peers := s.m.input.Self, s.m.input.Peers
-	s.m.mu.Unlock()
 	var all, suspect []netip.Addr
-	for _, p := range peers {
-		if wireguard.Indirect(&self, &p) {
-			continue // its address may belong to another machine here
+	s.m.mu.Lock()
+	for _, p := range s.m.input.Peers {
+		if s.m.indirect(p) && (s.m.tunnel.Reached(p.ID) || p.Underlay.Is6() != s.m.input.Self.Underlay.Is6()) {
+			continue // nothing is sent to its address, which may belong to another machine here
 		}
 		all = append(all, p.Underlay)
 		if p.Suspect && p.Alive {
 			suspect = append(suspect, p.Underlay)
 		}
 	}
+	s.m.mu.Unlock()
 	next := s.interval(suspect)
 	addrs := suspect
 	if s.allDue(all, now) {

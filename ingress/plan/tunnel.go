@@ -20,9 +20,12 @@ const RuleDropReplies = rulesEnd + 1
 // nodes can use the same one.
 var dummySource = netip.AddrFrom4([4]byte{192, 0, 0, 8})
 
-// source returns the address that replaces a client's address if that cannot be kept.
+// source returns the address that replaces a client's address if that cannot be kept. A node behind a router keeps its
+// own address while it is alone, or while all its peers reach it at that address.
 func (b *builder) source() netip.Addr {
-	if self := b.in.Self; self.Underlay.Is4() && !self.WireGuard.Translated() {
+	self := b.in.Self
+	hidden := self.WireGuard.Translated() && slices.ContainsFunc(b.in.Peers, func(p Node) bool { return p.TunnelOnly })
+	if self.Underlay.Is4() && !hidden {
 		return self.Underlay
 	}
 	return dummySource
