@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,7 +18,28 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
+const waitLimit = time.Minute
+
 var screenshots = flag.String("screenshots", "", "write pictures of every view to this folder")
+
+// browser is the Chromium of all tests, because its start costs more than most of them. The first test starts it.
+var browser context.Context
+
+var startBrowser = sync.OnceValue(func() error { return chromedp.Do(browser) })
+
+func TestMain(m *testing.M) {
+	opts := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.DisableGPU, chromedp.Flag("disable-quic", true),
+		chromedp.Flag("disable-component-update", true), chromedp.Flag("no-sandbox", os.Geteuid() == 0),
+		// Even without a window, Chromium would load two pages for its address bar.
+		chromedp.Flag("disable-features", "Translate,WebUIOmniboxPopup,WebUIOmniboxAimPopup"),
+		chromedp.WSURLReadTimeout(waitLimit))
+	ctx, endProcess := chromedp.NewExecAllocator(context.Background(), opts...)
+	defer endProcess()
+	ctx, closeBrowser := chromedp.NewContext(ctx)
+	defer closeBrowser()
+	browser = ctx
+	m.Run()
+}
 
 // tab is the page in Chromium.
 type tab struct {
@@ -25,15 +47,12 @@ type tab struct {
 	ctx context.Context
 }
 
-// browse opens the page. An exception or a request to another address fails the test.
+// browse opens the page, at its highest speed. An exception or a request to another address fails the test.
 func browse(s *site) *tab {
 	t := s.t
 	t.Helper()
-	opts := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.DisableGPU, chromedp.Flag("disable-quic", true),
-		chromedp.Flag("disable-component-update", true), chromedp.Flag("no-sandbox", os.Geteuid() == 0))
-	ctx, closeBrowser := chromedp.NewExecAllocator(context.Background(), opts...)
-	t.Cleanup(closeBrowser)
-	ctx, closeTab := chromedp.NewContext(ctx, chromedp.WithListener(func(event any) {
+	must(t, startBrowser())
+	ctx, closeTab := chromedp.NewContext(browser, chromedp.WithListener(func(event any) {
 		switch e := event.(type) {
 		case *runtime.EventExceptionThrown:
 			t.Errorf("the page throws %+v", e.ExceptionDetails.Exception)
@@ -47,6 +66,7 @@ func browse(s *site) *tab {
 	b := &tab{t, ctx}
 	b.do(chromedp.EmulateViewport(1280, 760), chromedp.Navigate(s.url))
 	b.see("#map", "node")
+	b.fill("#speed", "16")
 	return b
 }
 
@@ -68,7 +88,7 @@ func evaluate[T any](b *tab, script string) T {
 func (b *tab) wait(format string, args ...any) {
 	b.t.Helper()
 	script := fmt.Sprintf(format, args...)
-	for deadline := time.Now().Add(time.Minute); !evaluate[bool](b, script); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waitLimit); !evaluate[bool](b, script); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			b.t.Fatalf("never true: %s\nThe page says:\n%s", script,
 				evaluate[string](b, "return document.body.innerText"))

@@ -8,10 +8,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 )
 
 func TestPageExplainsAndChangesASandbox(t *testing.T) {
+	t.Parallel()
 	b := browse(serve(t, Options{SandboxNodes: 5}))
 	b.see("#panel", "19 tasks running, 5 nodes up")
 	b.checkView("map")
@@ -27,7 +29,10 @@ func TestPageExplainsAndChangesASandbox(t *testing.T) {
 	b.click(".name", "node1")
 	b.see("#panel", "are free for more")
 	b.checkView("node")
+	b.wait(`new MutationObserver(changes => window.flown ??= changes[0].addedNodes[0].dataset.name)
+		.observe(document.getElementById('moves'), {childList: true}); return true`)
 	b.click("#panel button", "fails")
+	b.wait("return !!window.flown && !document.querySelector('#moves *')")
 	b.see("#preview", "would move")
 	b.see("[data-state=down] .task", "web.1, leaves")
 	b.see("[data-state=ready] .task", "web.1, arrives")
@@ -48,6 +53,7 @@ func TestPageExplainsAndChangesASandbox(t *testing.T) {
 }
 
 func TestPageShowsWhyAnUpdateFails(t *testing.T) {
+	t.Parallel()
 	b := browse(serve(t, Options{SandboxNodes: 3}))
 	b.click(".chip", "web")
 	b.click("button", "gets a new image")
@@ -56,17 +62,21 @@ func TestPageShowsWhyAnUpdateFails(t *testing.T) {
 	b.click("button", "Preview")
 	b.see("#preview", "would not recover")
 	b.click("button", "Do it")
+	b.see("#end", "Run on")
+	b.fill("#panel [type=search]", "web:2")
 	b.see(".events", "web:2")
-	b.click("#end", "To the end")
 	b.click(".chip", "paused")
 	b.see("#panel .problem", "unhealthy")
 	b.see("#panel", "0 of 4 run the wanted version")
 	b.see(".task", "old version")
 	b.checkView("service")
+	const step = "document.getElementById('slider').valueAsNumber"
+	end := evaluate[int](b, "return "+step)
 	b.click("#end", "Run on")
-	b.see("footer button", "Pause")
+	b.wait("return %s > %d", step, end+1) // the click shows one step, and the others are played
 }
 
+// This test runs alone, because only one window has the focus.
 func TestPageWorksByKeyboard(t *testing.T) {
 	b := browse(serve(t, Options{SandboxNodes: 5}))
 	for range 20 {
@@ -89,6 +99,7 @@ func TestPageWorksByKeyboard(t *testing.T) {
 }
 
 func TestPageKeepsTextAsText(t *testing.T) {
+	t.Parallel()
 	s := serve(t, Options{SandboxNodes: 3})
 	s.change(form{"kind": "label", "node": "node1", "label": "note=" + markup})
 	b := browse(s)
@@ -113,11 +124,11 @@ func TestPageKeepsTextAsText(t *testing.T) {
 }
 
 func TestPageTeachesAllLessons(t *testing.T) {
+	t.Parallel()
 	s := serve(t, Options{SandboxNodes: 1})
 	b := browse(s)
 	b.click("nav button", "Lessons")
 	b.checkView("lessons")
-	b.fill("#speed", "16")
 	b.click(".lesson-link", "Four replicas")
 	for n, l := range s.lessons {
 		for i, part := range l.Parts {
@@ -144,6 +155,7 @@ func TestPageTeachesAllLessons(t *testing.T) {
 }
 
 func TestPageOpensARecording(t *testing.T) {
+	t.Parallel()
 	s := serve(t, Options{SandboxNodes: 5})
 	b := browse(s)
 	b.wait(`const chosen = new DataTransfer(), chooser = document.getElementById('file');
@@ -165,6 +177,7 @@ func TestPageOpensARecording(t *testing.T) {
 }
 
 func TestPageChangesALiveClusterAfterAConfirmation(t *testing.T) {
+	t.Parallel()
 	manager := newFakeManager(t)
 	b := browse(manager.serve(t, true))
 	b.see(".used", "3 used")
@@ -193,6 +206,7 @@ func TestPageChangesALiveClusterAfterAConfirmation(t *testing.T) {
 }
 
 func TestPageShowsLargeClusters(t *testing.T) {
+	t.Parallel()
 	b := browse(serveThousandTasks(t))
 	b.wait("return document.querySelectorAll('.node .task').length === 1000")
 	b.checkView("100-nodes")
@@ -214,7 +228,8 @@ func serveThousandTasks(t testing.TB) *site {
 	return s
 }
 
-// BenchmarkPageFrames plays the failures of six nodes among 1,000 tasks and counts the frames that Chromium draws.
+// BenchmarkPageFrames plays the failures of six nodes among 1,000 tasks and counts the frames that Chromium draws. Its
+// peer is an empty page with one moving square, for the same time: what that drops is due to the machine.
 func BenchmarkPageFrames(bench *testing.B) {
 	s := serveThousandTasks(bench)
 	first := s.source(kindSandbox).at(maxSteps).number
@@ -222,21 +237,37 @@ func BenchmarkPageFrames(bench *testing.B) {
 		s.change(form{"kind": "fail", "node": fmt.Sprint("node", 10+n)})
 	}
 	b := browse(s)
-	b.click("nav button", "Time line")
-	var frames, dropped, milliseconds float64
+	var page, peer frameCount
 	for bench.Loop() {
+		b.fill("#speed", "1")
+		b.click("nav button", "Time line")
 		b.fill("#slider", fmt.Sprint(first))
 		b.see("#health", "All replicas run")
 		b.click("footer button", "Play")
-		for _, gap := range evaluate[[]float64](b, `
-			const times = [], button = document.querySelector('[aria-label=Pause]');
-			while (button.ariaLabel === 'Pause') times.push(await new Promise(requestAnimationFrame));
-			return times.slice(1).map((time, i) => time - times[i])`) {
-			frames, milliseconds = frames+1, milliseconds+gap
-			dropped += float64(max(0, int(gap*60/1000+0.5)-1))
-		}
+		page.measure(b, "const button = document.querySelector('[aria-label=Pause]')", "button.ariaLabel === 'Pause'")
 	}
-	bench.ReportMetric(1000*frames/milliseconds, "frames/s")
-	bench.ReportMetric(frames, "frames")
-	bench.ReportMetric(dropped, "dropped")
+	b.do(chromedp.Navigate("data:text/html,<div style='width:12px;height:12px;background:blue'></div>"))
+	peer.measure(b, fmt.Sprintf("const move = document.querySelector('div').animate({translate: '900px'}, %f)",
+		page.milliseconds), "move.playState === 'running'")
+	page.report(bench, "")
+	peer.report(bench, "empty-")
+}
+
+type frameCount struct{ frames, dropped, milliseconds float64 }
+
+// measure runs a script, and then counts frames while a condition holds.
+func (c *frameCount) measure(b *tab, script, condition string) {
+	for _, gap := range evaluate[[]float64](b, script+`;
+		const times = [];
+		while (`+condition+`) times.push(await new Promise(requestAnimationFrame));
+		return times.slice(1).map((time, i) => time - times[i])`) {
+		c.frames, c.milliseconds = c.frames+1, c.milliseconds+gap
+		c.dropped += float64(max(0, int(gap*60/1000+0.5)-1))
+	}
+}
+
+func (c *frameCount) report(bench *testing.B, prefix string) {
+	bench.ReportMetric(1000*c.frames/c.milliseconds, prefix+"frames/s")
+	bench.ReportMetric(c.frames, prefix+"frames")
+	bench.ReportMetric(c.dropped, prefix+"dropped")
 }

@@ -2,7 +2,7 @@
 
 import { get, messageOf, post } from './api.js';
 import { byID } from './dom.js';
-import { firstStep, lastStep, set, sourceState, state, stepAt } from './state.js';
+import { firstStep, lastStep, reuseUnchanged, set, sourceState, state, stepAt } from './state.js';
 
 /** Ends the requests of the open source. */
 let requests = new AbortController();
@@ -126,6 +126,7 @@ export async function load() {
         get(sourcePath('map'), mapQuery()),
         selection && get(sourcePath(selection.kind), { step, id: selection.id, nodeFilter }),
       ]);
+      map.nodes = reuseUnchanged(state.map?.nodes, map.nodes);
       if (source === state.source) set(selection === state.selection ? { map, details } : { map });
     } catch (error) {
       if (source === state.source) showError(error);

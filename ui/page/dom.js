@@ -2,13 +2,16 @@
 // names, labels and logs cannot become markup. Elements that stay keep their focus, scroll position and animations.
 
 /**
- * @typedef {{tag: string, props: Record<string, any>, children: (View|string)[]}} View
+ * @typedef {{tag: string, key: string, props: Record<string, any>, children: (View|string)[]}} View
  * @typedef {View|string|number|false|null|undefined} Leaf
  * @typedef {Leaf|(Leaf|Leaf[])[]} Child
  */
 
 /** @type {WeakMap<Node, View>} */
 const rendered = new WeakMap();
+/** @type {WeakMap<object, {inputs: unknown[], view: View}>} */
+const memoized = new WeakMap();
+const numbers = new Intl.NumberFormat('en');
 const svgTags = new Set(['svg', 'path']);
 
 /**
@@ -21,14 +24,29 @@ const svgTags = new Set(['svg', 'path']);
 export function h(selector, props = {}, ...children) {
   const [tag, ...classes] = selector.split('.');
   if (props.class) classes.push(props.class);
-  return { tag, props: { ...props, class: classes.join(' ') || undefined }, children: flatten(children) };
+  const key = `${tag} ${props.key ?? props.id ?? ''}`;
+  return { tag, key, props: { ...props, class: classes.join(' ') || undefined }, children: flatten(children) };
+}
+
+/**
+ * Returns the last view of an object if the other inputs are the same too. render skips such a view.
+ * @param {object} subject
+ * @param {unknown[]} inputs
+ * @param {() => View} describe
+ */
+export function memoize(subject, inputs, describe) {
+  const last = memoized.get(subject);
+  if (last?.inputs.every((value, i) => value === inputs[i])) return last.view;
+  const view = describe();
+  memoized.set(subject, { inputs, view });
+  return view;
 }
 
 /** @param {Child[]} children @param {(View|string)[]} views */
 function flatten(children, views = []) {
   for (const child of children) {
     if (Array.isArray(child)) flatten(child, views);
-    else if (typeof child === 'number') views.push(child.toLocaleString('en'));
+    else if (typeof child === 'number') views.push(numbers.format(child));
     else if (child) views.push(child);
   }
   return views;
@@ -43,9 +61,28 @@ export const byID = id => /** @type {HTMLElement} */ (document.getElementById(id
  * @param {Child[]} children
  */
 export function render(parent, ...children) {
-  const views = flatten(children);
-  /** @param {View|string|undefined} view */
-  const keyOf = view => typeof view === 'object' ? `${view.tag} ${view.props.key ?? view.props.id ?? ''}` : '';
+  updateChildren(parent, flatten(children));
+}
+
+/** @param {View|string|undefined} view */
+const keyOf = view => typeof view === 'object' ? view.key : '';
+
+/** @param {Element} parent @param {(View|string)[]} views */
+function updateChildren(parent, views) {
+  // Most children are where they were, or are added at the end.
+  let next = parent.firstChild;
+  for (let i = 0; i < views.length; i++) {
+    if (next && keyOf(rendered.get(next)) !== keyOf(views[i])) return reorderChildren(parent, views);
+    const node = next ?? create(views[i]);
+    update(node, views[i]);
+    if (next) next = next.nextSibling;
+    else parent.append(node);
+  }
+  if (next) reorderChildren(parent, views);
+}
+
+/** @param {Element} parent @param {(View|string)[]} views */
+function reorderChildren(parent, views) {
   /** @type {Map<string, ChildNode[]>} */
   const unused = new Map();
   for (let node = parent.lastChild; node; node = node.previousSibling) {
@@ -78,7 +115,7 @@ function update(node, view) {
   const before = rendered.get(node);
   if (before === view) return;
   rendered.set(node, view);
-  render(node, view.children);
+  updateChildren(node, view.children);
   for (const name in { ...before?.props, ...view.props }) {
     const value = view.props[name];
     if (name === 'key' || name === 'value' || value === before?.props[name]) continue;

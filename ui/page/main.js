@@ -38,14 +38,23 @@ function noticesView() {
   ];
 }
 
+/** While steps are played, the other parts are drawn a frame after the map. Together they may not fit into one. */
+let postponed = false;
+
 onChange(() => {
   const focused = document.activeElement;
   const region = focused?.closest('#panel, #lesson')?.id;
   render(byID('notices'), noticesView());
-  drawMap();
-  render(byID('header'), headerView());
-  render(byID('side'), sideView());
-  render(byID('player'), playerView());
+  const mapChanged = drawMap();
+  if (mapChanged && state.playing && !postponed) {
+    postponed = true;
+    set({});
+  } else {
+    postponed = false;
+    render(byID('header'), headerView());
+    render(byID('side'), sideView());
+    render(byID('player'), playerView());
+  }
   // If the focused button is gone, the Tab key continues where the button was.
   if (region && !focused?.isConnected) document.getElementById(region)?.focus({ preventScroll: true });
 });

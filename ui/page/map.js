@@ -1,8 +1,9 @@
 // The map: services, nodes with their tasks, and groups of nodes in a large cluster.
 
 import { load, select } from './actions.js';
-import { byID, h, render } from './dom.js';
+import { byID, h, memoize, render } from './dom.js';
 import { count, number } from './format.js';
+import { animate, findMoves } from './moves.js';
 import { isPresent, set, state } from './state.js';
 import { ask } from './whatif.js';
 import { button, colorClass, menu, meters, swatch } from './widgets.js';
@@ -13,8 +14,6 @@ import { button, colorClass, menu, meters, swatch } from './widgets.js';
  * @typedef {import('./types.js').Task} Task
  */
 
-/** More moving tasks than this cannot be followed by eye. */
-const maxAnimations = 24;
 const maxLargeCards = 16;
 
 /**
@@ -24,19 +23,18 @@ const maxLargeCards = 16;
 let drawnFrom = [];
 /** @type {ClusterMap|null} */
 let drawnMap = null;
-/** The cards of nodes, so that a step only costs as much as it changes. */
-const cards = /** @type {Map<string, {inputs: string, view: import('./dom.js').View}>} */ (new Map());
 
+/** Draws the map if it has changed, and returns whether it has. */
 export function drawMap() {
   const map = state.preview?.map ?? state.map;
   const inputs = [map, state.selection, state.details, state.usage];
-  if (inputs.every((value, i) => value === drawnFrom[i])) return;
+  if (inputs.every((value, i) => value === drawnFrom[i])) return false;
   const moves = map && drawnMap ? findMoves(drawnMap, map) : [];
-  if (cards.size > 1000) cards.clear();
   render(byID('map'), map ? mapView(map) : h('p.dim', {}, 'Loading…'));
   animate(moves);
   drawnFrom = inputs;
   drawnMap = map;
+  return true;
 }
 
 /** @param {ClusterMap} map */
@@ -123,11 +121,17 @@ function resultOf(node) {
 function nodeCard(node, tabStop, large) {
   const usage = isPresent() && !state.preview ? state.usage[node.id] : undefined;
   const result = resultOf(node);
-  const inputs = JSON.stringify([node, tabStop, large, usage, result, state.selection]);
-  const cached = cards.get(node.id);
-  if (cached?.inputs === inputs) return cached.view;
+  return memoize(node, [tabStop, large, usage, result, state.selection],
+    () => describeNode(node, tabStop, large, result, usage));
+}
+
+/**
+ * @param {ClusterNode} node @param {boolean} tabStop @param {boolean} large @param {string} result
+ * @param {import('./types.js').Usage} [usage]
+ */
+function describeNode(node, tabStop, large, result, usage) {
   const labels = Object.entries(node.labels ?? {}).map(([key, value]) => `${key}=${value}`).join(' · ');
-  const view = h('article.node', {
+  return h('article.node', {
     key: node.id, 'data-node': node.id, 'data-state': node.state, 'data-result': result,
     class: state.selection?.id === node.id && 'selected',
   },
@@ -139,17 +143,22 @@ function nodeCard(node, tabStop, large) {
   meters(node, usage, large ? node.tasks : undefined),
   h('div.tasks', { key: 'tasks' }, (node.tasks ?? []).map(task => taskTile(task, false)),
     node.moreTasks > 0 && h('span.dim', {}, `+${number(node.moreTasks)}`)));
-  cards.set(node.id, { inputs, view });
-  return view;
 }
 
 /** @param {Task} task @param {boolean} tabStop */
 function taskTile(task, tabStop) {
   const { selection } = state;
+  const selected = selection?.id === task.id;
+  const faded = selection?.kind === 'service' && selection.id !== task.service;
+  return memoize(task, [tabStop, selected, faded], () => describeTask(task, tabStop, selected, faded));
+}
+
+/** @param {Task} task @param {boolean} tabStop @param {boolean} selected @param {boolean} faded */
+function describeTask(task, tabStop, selected, faded) {
   const label = [task.name, task.preview ?? task.state, task.outdated && 'old version'].filter(Boolean).join(', ');
   const classes = [
     colorClass(task.color), task.preview ?? task.state, task.outdated && 'outdated',
-    selection?.id === task.id && 'selected', selection?.kind === 'service' && selection.id !== task.service && 'faded',
+    selected && 'selected', faded && 'faded',
   ];
   return h('button.task', {
     id: `task-${task.id}`, 'data-task': task.id, 'data-slot': task.slot || '', title: label, 'aria-label': label,
@@ -207,35 +216,4 @@ function moveFocus(event) {
   const skipTasks = event.key === 'ArrowUp' || event.key === 'ArrowDown';
   const ahead = buttons.slice(buttons.findIndex(b => b === event.target) + 1);
   ahead.find(b => !skipTasks || !b.dataset.task)?.focus();
-}
-
-/**
- * Returns the tasks whose replica was on another node before.
- * @param {ClusterMap} before
- * @param {ClusterMap} after
- */
-function findMoves(before, after) {
-  if (before === after || matchMedia('(prefers-reduced-motion: reduce)').matches) return [];
-  const old = [{ id: '', tasks: before.waiting }, ...before.nodes ?? []]
-    .flatMap(node => (node.tasks ?? []).map(task => ({ task, node: node.id })));
-  const placed = new Set(old.filter(({ node }) => node).map(({ task }) => task.id));
-  const replicas = new Map(old.map(place => [place.task.name, place]));
-  const moves = [];
-  for (const node of after.nodes ?? []) {
-    for (const task of node.tasks ?? []) {
-      const from = replicas.get(task.name);
-      if (placed.has(task.id) || !from || from.node === node.id) continue;
-      moves.push({ id: task.id, from: byID(`task-${from.task.id}`).getBoundingClientRect() });
-      if (moves.length === maxAnimations) return moves;
-    }
-  }
-  return moves;
-}
-
-/** @param {{id: string, from: DOMRect}[]} moves */
-function animate(moves) {
-  const targets = moves.map(({ id }) => byID(`task-${id}`).getBoundingClientRect());
-  moves.forEach(({ id, from }, i) => byID(`task-${id}`).animate(
-    { transform: [`translate(${from.x - targets[i].x}px, ${from.y - targets[i].y}px)`, 'none'] },
-    { duration: 600, easing: 'cubic-bezier(.3, 0, .1, 1)' }));
 }

@@ -60,6 +60,23 @@ export function set(changes) {
   });
 }
 
+/**
+ * Returns JSON data in which all parts that have not changed are the old objects. Their views are then kept, so that a
+ * step only costs as much as it changes.
+ * @param {any} old
+ * @param {any} data
+ */
+export function reuseUnchanged(old, data) {
+  if (!old || !data || typeof old !== 'object' || typeof data !== 'object') return data;
+  const keys = Object.keys(data);
+  let same = keys.length === Object.keys(old).length;
+  for (const key of keys) {
+    if (typeof data[key] === 'object') data[key] = reuseUnchanged(old[key], data[key]);
+    same &&= data[key] === old[key];
+  }
+  return same ? old : data;
+}
+
 export const firstStep = () => state.steps[0]?.number ?? 0;
 
 /** Returns the last step that may be shown. A lesson hides what the reader has yet to predict. */

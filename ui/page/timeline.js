@@ -1,7 +1,7 @@
 // The time line: the player at the bottom, and the list of events and decisions in the side panel.
 
 import { goTo, goToEnd, runOn, select, togglePlay } from './actions.js';
-import { h } from './dom.js';
+import { h, memoize } from './dom.js';
 import { number, percent } from './format.js';
 import { clock, firstStep, isPresent, lastStep, set, state, visibleSteps } from './state.js';
 import { bar, button, iconButton, input, menu } from './widgets.js';
@@ -10,6 +10,10 @@ import { bar, button, iconButton, input, menu } from './widgets.js';
 
 /** The height of a step's mark on the slider, by its most important line. */
 const heights = { problem: 20, change: 20, decision: 11, status: 5 };
+/** More lines than this do not fit beside each other below the slider. */
+const maxLinesNow = 6;
+/** The layout of text is slow, so a step with more lines than this enters the list in two frames. */
+const linesPerFrame = 6;
 
 export function playerView() {
   const [first, last, steps] = [firstStep(), lastStep(), visibleSteps()];
@@ -35,7 +39,8 @@ export function playerView() {
         : button(following ? '● Live' : live ? 'Go live' : 'To the end', goToEnd,
           { id: 'end', class: following && 'good', disabled: !live && state.step >= last })),
     h('span.position.dim', {}, `Step ${number(Math.max(0, state.step))} of ${number(last)}`),
-    h('p.now', { 'aria-live': state.playing ? 'off' : 'polite' }, lines.map(line => line.text).join(' · ')),
+    h('p.now', { 'aria-live': state.playing ? 'off' : 'polite' },
+      lines.slice(0, maxLinesNow).map(line => line.text).join(' · ')),
   ];
 }
 
@@ -78,25 +83,43 @@ export function managersView() {
     ])));
 }
 
+/** @param {Step} step @param {NonNullable<Step['lines']>} lines */
+function stepRow(step, lines) {
+  return h('li', { key: step.number, 'aria-current': step.number === state.step },
+    button(clock(step.number), () => goTo(step.number), { class: 'link', title: `Go to step ${step.number}` }),
+    h('div', {}, lines.map(({ kind, text, about }) => h('p', { class: kind }, text, ' ',
+      about && button(about.kind === 'task' ? 'Why?' : 'Show', () => {
+        goTo(step.number);
+        select(about);
+      }, { class: 'link' })))));
+}
+
+/** The step at which the list was last drawn. */
+let listedStep = -1;
+
 export function timelineView() {
   const wanted = state.eventFilter.trim().toLowerCase();
   /** @param {Step} step */
   const linesOf = step => (step.lines ?? []).filter(line => line.text.toLowerCase().includes(wanted));
   // A search also finds later steps. Otherwise the list grows as the steps are played.
   const steps = visibleSteps().filter(step => wanted ? linesOf(step).length : step.lines && step.number <= state.step);
+  const arriving = state.playing && state.step !== listedStep;
+  listedStep = state.step;
+  /** @param {Step} step */
+  const rowOf = step => {
+    const current = step.number === state.step;
+    if (current && arriving && linesOf(step).length > linesPerFrame) {
+      set({});
+      return stepRow(step, linesOf(step).slice(0, linesPerFrame));
+    }
+    return memoize(step, [wanted, current], () => stepRow(step, linesOf(step)));
+  };
   return [
     managersView(),
     h('h3', {}, 'Events and decisions, newest first'),
     input({ type: 'search', placeholder: 'Search all steps', 'aria-label': 'Search steps', value: state.eventFilter },
       eventFilter => set({ eventFilter })),
-    h('ol.events', {}, steps.slice(-40).reverse().map(step =>
-      h('li', { key: step.number, 'aria-current': step.number === state.step },
-        button(clock(step.number), () => goTo(step.number), { class: 'link', title: `Go to step ${step.number}` }),
-        h('div', {}, linesOf(step).map(({ kind, text, about }) => h('p', { class: kind }, text, ' ',
-          about && button(about.kind === 'task' ? 'Why?' : 'Show', () => {
-            goTo(step.number);
-            select(about);
-          }, { class: 'link' }))))))),
+    h('ol.events', {}, steps.slice(-40).reverse().map(rowOf)),
     steps.length === 0 && h('p.dim', {}, 'No events.'),
     steps.length > 40 && h('p.dim', {}, 'For earlier steps, move the slider back or search.'),
   ];

@@ -3,7 +3,7 @@
 import { copyToSandbox, goToEnd, mapQuery, playChange, showMap, showSide, sourcePath } from './actions.js';
 import { messageOf, post } from './api.js';
 import { byID, h, render } from './dom.js';
-import { isPresent, isSimulated, lastStep, set, state } from './state.js';
+import { isPresent, isSimulated, lastStep, reuseUnchanged, set, state } from './state.js';
 import { button, input, menu, more, swatch, table } from './widgets.js';
 
 /** @typedef {import('./types.js').Preview} Preview */
@@ -86,6 +86,7 @@ async function loadPreview() {
   set({ change, busy: true, changeError: '', playing: isPresent() && state.playing });
   try {
     const preview = await post(sourcePath('preview'), mapQuery(), change);
+    preview.map.nodes = reuseUnchanged(state.map?.nodes, preview.map.nodes);
     if (state.change === change && state.tab === 'whatif' && (state.step === step || isPresent())) set({ preview });
   } catch (error) {
     if (state.change === change) set({ preview: null, changeError: messageOf(error) });

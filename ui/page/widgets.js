@@ -52,15 +52,16 @@ export const meters = (owner, usage, tasks) => resources.map(([name, unit, forma
   const { total, reserved } = owner[name];
   const used = usage?.[name] ?? -1;
   const free = format(Math.max(0, total - reserved));
+  const share = `${format(reserved)} of ${format(total)} ${unit}`;
   /** @param {number} part */
   const width = part => `width:${percent(part, total)}`;
   const pieces = tasks && tasks.length <= 20 && tasks.map(task => task[name] !== undefined && h('i', {
     class: colorClass(task.color), style: width(task[name] ?? 0),
     title: `${task.name} reserves ${format(task[name] ?? 0)} ${unit}`,
   }));
-  return h('div.meter', { title: `${format(reserved)} of ${format(total)} ${unit} reserved, ${free} free` },
+  return h('div.meter', { title: `${share} reserved, ${free} free` },
     h('span.caption', {},
-      h('span', {}, `${format(reserved)} of ${format(total)} ${unit}`, h('span.optional', {}, ' reserved')),
+      h('span', {}, share, h('span.optional', {}, ' reserved')),
       h('span', { class: total > 0 && reserved >= 0.9 * total && 'warn' }, `${free} free`)),
     pieces ? h('span.bar', {}, pieces) : bar(reserved, total),
     used >= 0 && h('div.used', {}, bar(used, total), h('span.caption', {}, `${format(used)} used`)));
