@@ -58,7 +58,8 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		x.stopOnNode(sl, fmt.Sprintf("node %s has no data plane", hostname(n)))
 		return
 	case !cluster.Allowed(n.obj).Covers(cluster.Needs(sl.obj.Spec.TaskTemplate.ContainerSpec)):
-		x.stopUnstartedTasks(sl, fmt.Sprintf("node %s does not allow what the service needs", hostname(n)))
+		x.stopUnstartedTasks(sl,
+			fmt.Sprintf("node %s does not allow the privileges, devices or GPUs that the service needs", hostname(n)))
 		return
 	case n.paused():
 		// Running tasks stay. Tasks that end are not restarted before the node is active again.

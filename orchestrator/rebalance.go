@@ -156,7 +156,7 @@ func (r *rebalancer) skipReason(s *cluster.Service) (reason string, busy bool) {
 	case BindingVolume(s) != "":
 		return "its replicas stay with their volume " + BindingVolume(s), false
 	case scheduler.StrategyOf(r.snap.Cluster()).Packs(&cluster.Task{Task: swarm.Task{Spec: s.Spec.TaskTemplate}}):
-		return "the cluster packs services with reservations", false
+		return "the cluster's strategy is pack, which keeps services with reservations on few nodes", false
 	case paused(s):
 		return "its update is paused", false
 	case updating(s):

@@ -46,7 +46,7 @@ func (a *Accounts) ExplainInGroup(g Group, i int, now time.Time) Decision {
 	if len(d.Spread) > 0 {
 		turns = "each value of " + d.Spread[0] + " gets its share in turn"
 	}
-	d.Why = fmt.Sprintf("%d tasks were placed together, for which %s, and it was the turn of %s; "+
+	d.Why = fmt.Sprintf("%d tasks were placed at once, so %s, and it was the turn of %s; "+
 		"a single task would have gone to %s", g.N, turns, nd.name(), a.byID[alone].name())
 	return d
 }

@@ -67,7 +67,8 @@ type Grant struct {
 func Authorise(tokens swarm.JoinTokens, req IssueRequest, peer *Identity) (Grant, error) {
 	if req.Token == "" && peer != nil {
 		if req.NodeID != "" && req.NodeID != peer.NodeID {
-			return Grant{}, forbidden("node %s requested a certificate for node %s", peer.NodeID, req.NodeID)
+			return Grant{}, forbidden("node %s requested a certificate for node %s, but may renew only its own",
+				peer.NodeID, req.NodeID)
 		}
 		return Grant{NodeID: peer.NodeID, Role: peer.Role, Renewal: true}, nil
 	}

@@ -34,7 +34,7 @@ func ReadChunk(r io.Reader) ([]byte, error) {
 	}
 	size := binary.BigEndian.Uint32(head[:])
 	if size > maxChunk {
-		return nil, fmt.Errorf("chunk length %d exceeds the limit of %d", size, maxChunk)
+		return nil, fmt.Errorf("damaged data: chunk length %d exceeds the limit of %d", size, maxChunk)
 	}
 	chunk := make([]byte, size)
 	if _, err := io.ReadFull(r, chunk); err != nil {

@@ -134,7 +134,7 @@ func (d *decoder) time() (time.Time, error) {
 	}
 	const day = 24 * 60 * 60
 	if nsec >= uint64(time.Second) || offset <= -day || offset >= day {
-		return time.Time{}, fmt.Errorf("invalid time: %d ns, zone offset %d s", nsec, offset)
+		return time.Time{}, fmt.Errorf("damaged data: invalid time: %d ns, zone offset %d s", nsec, offset)
 	}
 	t := time.Unix(sec, int64(nsec)).UTC()
 	if offset != 0 {

@@ -55,7 +55,7 @@ func ParseProposalID(b []byte) (id ProposalID, ok bool) {
 // EntryID returns the proposal id of an entry's data without decoding the transaction.
 func EntryID(data []byte) (ProposalID, error) {
 	if len(data) < entryOverhead {
-		return ProposalID{}, fmt.Errorf("an entry of %d bytes is too short", len(data))
+		return ProposalID{}, fmt.Errorf("damaged data: an entry of %d bytes is too short", len(data))
 	}
 	id, _ := ParseProposalID(data[1:entryOverhead])
 	return id, nil
@@ -170,7 +170,7 @@ func DecodeEntry(data []byte, pool *InternPool) (ProposalID, *cluster.Txn, error
 	d := &decoder{data: data[entryOverhead:], pool: pool}
 	txn, err := d.txn()
 	if err == nil && d.left() != 0 {
-		err = fmt.Errorf("%d unexpected bytes after the transaction", d.left())
+		err = fmt.Errorf("damaged data: %d unexpected bytes after the transaction", d.left())
 	}
 	if err != nil {
 		return id, nil, fmt.Errorf("decode transaction at byte %d of %d: %w", entryOverhead+d.off, len(data), err)

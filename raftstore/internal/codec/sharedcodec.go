@@ -59,7 +59,7 @@ func (c sharedCodec) decode(d *decoder, v reflect.Value) error {
 	}
 	if n > 0 {
 		if n > uint64(len(d.shared)) || d.shared[n-1].Type() != c.typ {
-			return fmt.Errorf("the data refers to shared %s number %d, which does not exist", c.typ, n)
+			return fmt.Errorf("damaged data: it refers to shared %s number %d, which does not exist", c.typ, n)
 		}
 		v.Set(d.shared[n-1])
 		return nil
@@ -85,7 +85,7 @@ func (c sharedCodec) decode(d *decoder, v reflect.Value) error {
 			return err
 		}
 		if inner.left() != 0 {
-			return fmt.Errorf("%d unexpected bytes after the shared %s", inner.left(), c.typ)
+			return fmt.Errorf("damaged data: %d unexpected bytes after the shared %s", inner.left(), c.typ)
 		}
 		d.pool.keep(c.id, content, value)
 	}

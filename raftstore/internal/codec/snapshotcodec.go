@@ -168,7 +168,7 @@ func (d *decoder) objectRecord(content []byte) (cluster.Object, error) {
 	}
 	o, err := d.object(cluster.Kind(k))
 	if err == nil && d.left() != 0 {
-		err = fmt.Errorf("%d unexpected bytes after %s %s", d.left(), o.Kind(), o.ObjectID())
+		err = fmt.Errorf("damaged data: %d unexpected bytes after %s %s", d.left(), o.Kind(), o.ObjectID())
 	}
 	return o, err
 }

@@ -263,7 +263,7 @@ func (intCodec) encode(e *encoder, v reflect.Value) { e.varint(v.Int()) }
 func (intCodec) decode(d *decoder, v reflect.Value) error {
 	n, err := d.varint()
 	if err == nil && v.OverflowInt(n) {
-		err = fmt.Errorf("number %d is out of range for type %s", n, v.Type())
+		err = fmt.Errorf("damaged data: number %d is out of range for type %s", n, v.Type())
 	}
 	if err == nil {
 		v.SetInt(n)
@@ -278,7 +278,7 @@ func (uintCodec) encode(e *encoder, v reflect.Value) { e.uvarint(v.Uint()) }
 func (uintCodec) decode(d *decoder, v reflect.Value) error {
 	n, err := d.uvarint()
 	if err == nil && v.OverflowUint(n) {
-		err = fmt.Errorf("number %d is out of range for type %s", n, v.Type())
+		err = fmt.Errorf("damaged data: number %d is out of range for type %s", n, v.Type())
 	}
 	if err == nil {
 		v.SetUint(n)

@@ -51,7 +51,7 @@ func (s *Sealer) use(key []byte) error {
 	}
 	aead, err := chacha20poly1305.NewX(key)
 	if err != nil {
-		return fmt.Errorf("the encryption key has %d bytes, want %d", len(key), KeySize)
+		return fmt.Errorf("the encryption key has %d bytes, want %d: the key is damaged", len(key), KeySize)
 	}
 	after := append([]sealKey{{bytes.Clone(key), aead}}, before...)
 	s.keys.Store(&after)
@@ -81,7 +81,7 @@ func (s *Sealer) open(sealed []byte, ad [17]byte) ([]byte, error) {
 // openAny is open, and reports whether the record was sealed with the newest key.
 func (s *Sealer) openAny(sealed []byte, ad [17]byte) (plain []byte, newest bool, err error) {
 	if len(sealed) < chacha20poly1305.NonceSizeX+chacha20poly1305.Overhead {
-		return nil, false, fmt.Errorf("an encrypted record of %d bytes is too short", len(sealed))
+		return nil, false, fmt.Errorf("damaged data: an encrypted record of %d bytes is too short", len(sealed))
 	}
 	nonce, text := sealed[:chacha20poly1305.NonceSizeX], sealed[chacha20poly1305.NonceSizeX:]
 	for i, k := range *s.keys.Load() {
