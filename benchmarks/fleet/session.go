@@ -67,7 +67,7 @@ func (a *agent) run(ctx context.Context) {
 			pause = minReconnect
 			wait = pause/2 + rand.N(pause/2)
 		case a.retry > 0:
-			wait, a.window, a.retry = a.retry+rand.N(a.retry), 2*a.retry, 0
+			wait, a.window, a.retry = a.retry+rand.N(a.retry), max(a.window, 2*a.retry), 0
 		default:
 			wait -= time.Since(began)
 		}

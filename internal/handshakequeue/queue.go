@@ -20,7 +20,7 @@ const (
 	// Protocol is offered by ALPN to say that a connection is for a session. No server selects it.
 	Protocol = "miniswarm-session/1"
 	// RetryAfter is how long a refused agent waits at least. A TLS alert cannot name a time.
-	RetryAfter = 2 * time.Second
+	RetryAfter = time.Second
 
 	// turnTime is about the processor time of one handshake. A turn ends by time, so a slow client holds up nobody.
 	turnTime = time.Millisecond
