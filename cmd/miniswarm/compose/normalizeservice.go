@@ -52,6 +52,19 @@ func decodeService(raw map[string]any) (*model.ServiceConfig, error) {
 			}
 		}
 	}
+	if _, ok := raw["extra_hosts"].([]any); ok {
+		delete(raw, "extra_hosts") // see extraHosts
+	}
+	if list, ok := raw["environment"].([]any); ok { // Compose refuses "A =1" only in a list
+		vars := make(map[string]any)
+		for _, item := range list {
+			name, value, hasValue := strings.Cut(fmt.Sprint(item), "=")
+			if vars[name] = nil; hasValue {
+				vars[name] = value
+			}
+		}
+		raw["environment"] = vars
+	}
 	svc := new(model.ServiceConfig)
 	return svc, decode(raw, svc)
 }
@@ -124,17 +137,31 @@ func (c *service) command(key string, words []string) []string {
 	return words
 }
 
-// extraHosts keeps the order of a list, which compose-go's type loses.
+// extraHosts keeps the order of a list, which compose-go's type loses. Incomplete items have no effect. They stay or go
+// as with docker stack deploy, so that no task is replaced.
 func (c *service) extraHosts() (hosts []string) {
 	list, ok := c.raw["extra_hosts"].([]any)
 	if !ok {
-		return slices.Sorted(slices.Values(c.ExtraHosts.AsList(":")))
+		given := maps.Clone(c.ExtraHosts)
+		maps.DeleteFunc(given, func(host string, _ []string) bool { return mapping(c.raw["extra_hosts"])[host] == nil })
+		return slices.Sorted(slices.Values(given.AsList(":")))
 	}
 	for _, item := range list {
-		host, _ := model.NewHostsList([]string{fmt.Sprint(item)}) // the whole list has been decoded
-		hosts = append(hosts, host.AsList(":")...)
+		if host, addresses, ok := cutHost(fmt.Sprint(item)); ok {
+			for address := range strings.SplitSeq(addresses, ",") {
+				hosts = append(hosts, host+":"+strings.Trim(address, "[]"))
+			}
+		}
 	}
 	return hosts
+}
+
+// cutHost splits HOST=IP or HOST:IP.
+func cutHost(item string) (host, address string, ok bool) {
+	if strings.Contains(item, "=") {
+		return strings.Cut(item, "=")
+	}
+	return strings.Cut(item, ":")
 }
 
 func fileReferences[T model.ServiceSecretConfig | model.ServiceConfigObjConfig](c *service, key string, list []T) []T {

@@ -106,12 +106,22 @@ func (d *document) scanEntries(n *yaml.Node, at place, r *rule, path []string, p
 	return nil
 }
 
-// noteValue adds the notes about a variable or label of a container.
+// noteValue adds the notes about a variable, label or extra host of a container.
 func (d *document) noteValue(e entry, at place, pattern string) {
 	name, value, hasValue := e.key, at.value, !isNull(e.value)
 	switch pattern {
 	case "services.*.environment.[]":
 		name, value, hasValue = strings.Cut(at.value, "=")
+		if strings.TrimRight(name, " \t") != name {
+			d.stack.note(at, fmt.Sprintf("the name %q ends with a space: write NAME=value", name))
+		}
+	case "services.*.extra_hosts.[]":
+		name, value, _ = cutHost(at.value)
+		fallthrough
+	case "services.*.extra_hosts.*":
+		if e.value.Kind == yaml.ScalarNode && (name == "" || value == "") && !d.stack.opts.SkipInterpolation {
+			d.stack.note(at, "ignored: needs a host name and an address, as in db=10.0.0.1")
+		}
 	case "services.*.environment.*", "services.*.labels.*", "services.*.deploy.labels.*":
 		var read any
 		if hasValue && at.raw != "" && e.value.Tag != "!!str" && e.value.Decode(&read) == nil &&
