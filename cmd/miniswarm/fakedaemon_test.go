@@ -613,6 +613,9 @@ func (f *fakeDaemon) createConfig(r *http.Request) (any, error) {
 
 // plan returns the names of the objects in the request.
 func (f *fakeDaemon) plan(r *http.Request) (any, error) {
+	if !strings.HasPrefix(r.RequestURI, "/v1.") {
+		return nil, fmt.Errorf("%s lacks the API version of the real request", r.RequestURI)
+	}
 	var req struct {
 		Networks []network.CreateRequest
 		Services []struct{ Spec swarm.ServiceSpec }

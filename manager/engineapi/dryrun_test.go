@@ -58,6 +58,21 @@ func TestDryRun(t *testing.T) {
 		t.Errorf("scale down: %+v", s)
 	}
 
+	twice := plan(PlanRequest{Services: []PlannedService{{ID: "web", Spec: down}, {ID: "web", Spec: up}}})
+	if has(twice, "Replicas: 2 -> 5"); len(twice.Services) != 1 {
+		t.Errorf("a service that is updated twice needs one plan:\n%s", twice.Text)
+	}
+
+	confined := present()
+	confined.TaskTemplate.ContainerSpec.Privileges = &swarm.Privileges{NoNewPrivileges: true}
+	for version, isKnown := range map[string]bool{"/v1.41": false, "/v1.44": true} {
+		req := PlanRequest{Services: []PlannedService{{ID: "web", Spec: confined}}}
+		text := must[PlanAnswer](w, 200, "POST", version+"/miniswarm/plan", req).Text
+		if strings.Contains(text, "true") != isKnown {
+			t.Errorf("no-new-privileges with %s:\n%s", version, text)
+		}
+	}
+
 	image := present()
 	image.TaskTemplate.ContainerSpec.Image = "web:2"
 	a = plan(PlanRequest{Services: []PlannedService{{ID: "svc1", Spec: image}}})

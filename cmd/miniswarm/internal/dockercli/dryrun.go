@@ -71,7 +71,8 @@ func startDryRun(rc *recordingCLI, cmd *cobra.Command) bool {
 
 // printPlan asks the daemon for the result of the collected changes, and prints it.
 func printPlan(ctx context.Context, rc *recordingCLI) error {
-	return printDryRun(ctx, rc, "/miniswarm/plan", rc.recorder().plan)
+	// With the version, the daemon drops the same fields as from a real request.
+	return printDryRun(ctx, rc, "/v"+rc.Client().ClientVersion()+"/miniswarm/plan", rc.recorder().plan)
 }
 
 func printDryRun(ctx context.Context, rc *recordingCLI, path string, request any) error {

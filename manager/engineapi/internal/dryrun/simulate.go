@@ -235,6 +235,11 @@ func (s *Simulation) applyService(req Service) error {
 		return err
 	}
 	s.startRun(&next, old)
+	// A service that first gives up a port is updated twice. It gets one plan with all its changes.
+	if first := s.before.Service(old.ID); first != nil && first.Version != old.Version {
+		old = first
+		s.answer.Services = slices.DeleteFunc(s.answer.Services, func(p ServicePlan) bool { return p.ID == old.ID })
+	}
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
 	if len(p.Changes) == 0 {
 		p.Action = "none"
