@@ -32,6 +32,17 @@ func (s *meshService) readReplacement(id string, t *cluster.Task) {
 	}
 }
 
+// stoppedEarly returns the replicas that were drained early and are to stop now. Their events may still be on the way,
+// while their sessions have already told them to stop. They must not get connections again.
+func (s *meshService) stoppedEarly(snap *cluster.Snapshot) (ids []string) {
+	for id := range s.early {
+		if r, t := s.replicas[id], snap.Task(id); r != nil && !r.stopping && (t == nil || stopping(t)) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 // mayDrainEarly reports whether the service can do without the replicas that are being replaced. It cannot if its
 // replicas differ in their endpoints: the last ones with some port or alias might be among them.
 func (s *meshService) mayDrainEarly() bool {

@@ -100,6 +100,23 @@ func TestEarlyDrainShortensOnlyWhatHasPassed(t *testing.T) {
 	}
 }
 
+func TestEarlyDrainLastsWhenEventsLag(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.beginUpdate(minEarlyService)
+		w.prepare("t0")
+		w.prepare("t1")
+		m := newMeshTable(w.store.Snapshot())
+		stop := cluster.TaskPatch{DesiredState: swarm.TaskStateShutdown}
+		w.commit(cluster.PatchTask("t0", stop))
+		m.markTask(w.task("t0")) // too few replicas serve now for an early drain
+		w.commit(cluster.PatchTask("t1", stop))
+		m.advance(w.store.Snapshot())
+		if m.serves(webService, "t1") {
+			t.Error("a replica that may have been told to stop gets connections again")
+		}
+	})
+}
+
 func TestReplicasOfOneStepShareAnUpdate(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, pause := w.connectMany(20)[0], meshPause(20)

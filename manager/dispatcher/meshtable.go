@@ -178,6 +178,7 @@ func (m *meshTable) advance(snap *cluster.Snapshot) *protocol.Mesh {
 			u.setService(id, nil)
 			continue
 		}
+		tasks[id] = append(tasks[id], s.stoppedEarly(snap)...)
 		slices.Sort(tasks[id])
 		for _, taskID := range tasks[id] {
 			s.readTask(taskID, snap, m.suspects)
