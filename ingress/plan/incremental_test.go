@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 func TestIncrementalAgreesWithBuild(t *testing.T) {
@@ -31,6 +33,14 @@ func TestIncrementalAgreesWithBuild(t *testing.T) {
 		}
 		in.Networks[0].Subnet6 = netip.MustParsePrefix("fd00:1::/64")
 		in.Networks[1].Subnet6 = netip.MustParsePrefix("fd00:2::/64")
+		in.Networks[0].Encrypted = seed%5 == 4
+		if seed%3 == 1 {
+			in.Self.WireGuard = &cluster.WireGuard{Public: ip(7, 1)}
+		}
+		if seed%7 == 6 {
+			in.Self.Underlay = netip.MustParseAddr("fd00:9::1")
+			in.Peers[0].Underlay = in.Self.Underlay.Next()
+		}
 		var c Incremental
 		var prev *State
 		for step := range 100 {
@@ -40,7 +50,7 @@ func TestIncrementalAgreesWithBuild(t *testing.T) {
 				switch n := r.IntN(27); {
 				case n == 0:
 					peer.Alive = !peer.Alive
-				case n == 1:
+				case n == 1 && peer.Underlay.Is4():
 					peer.Direct = &Direct{Device: "eth0", MAC: GatewayMAC(peer.Underlay), Proven: r.IntN(2) == 0}
 				case n == 20: // a peer joins or leaves
 					m := machine(2 + r.IntN(6))
