@@ -12,6 +12,7 @@ ENGINE ?= 28.5
 ON_ENGINE = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=$(or $(abspath $(wildcard $(ENGINE))),$(ENGINE))
 ON_OLDEST = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=20.10
 OLDEST_SAMPLE = ^Test(PublishedPorts|Names|ContainerSettings|NetworksForStockTools|EngineRestart)$$
+ENCRYPTED_SAMPLE = ^Test(PublishedPorts|Names|UnderLoad)$$
 
 # One way to compile everything: binaries, tests and clones in other folders share what is compiled already.
 export CGO_ENABLED ?= 0
@@ -53,7 +54,8 @@ test-all: ## adds the race detector, every end-to-end test, the page in Chromium
 		"$(ON_OLDEST) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)" \
 		"MINISWARM_LAB=1 go test -tags browser ./ui -run TestPage" wait \
 		"$(ON_OLDEST) go test -timeout 20m ./lab/e2e -run $(OLDEST_SAMPLE)" \
-		"$(ON_OLDEST) go test -timeout 20m ./lab/oracle"
+		"$(ON_OLDEST) go test -timeout 20m ./lab/oracle" \
+		"$(ON_ENGINE) MINISWARM_LAB_ENCRYPT=1 go test -timeout 20m ./lab/e2e -run $(ENCRYPTED_SAMPLE)"
 
 test-short: ## what needs neither root nor engines
 	$(TESTRUN) "go test -short ./..."
