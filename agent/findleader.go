@@ -180,7 +180,8 @@ func (a *Agent) checkEpoch(addr string, epoch uint64) error {
 			a.leader = "" // do not ask it first the next time
 		}
 		a.mu.Unlock()
-		return fmt.Errorf("the leader's cluster was replaced by the recovery of %s",
+		return fmt.Errorf("the leader's cluster was replaced by the recovery of %s; "+
+			"on that leader's machine, run 'miniswarm rejoin ADDRESS' with the recovered manager's address",
 			cluster.EpochTime(seen).Format(time.RFC3339))
 	case epoch == seen:
 		return nil

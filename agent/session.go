@@ -344,11 +344,13 @@ func (s *session) handle(ctx context.Context, m *protocol.ToAgent) error {
 // the next session begins with complete assignments.
 func (s *session) handleAssignments(as *protocol.Assignments) error {
 	if !as.Complete && as.Seq != s.assignmentsSeq+1 {
-		return fmt.Errorf("a task update from the leader was lost: got number %d after %d", as.Seq, s.assignmentsSeq)
+		return fmt.Errorf("a task update from the leader was lost: got number %d after %d; "+
+			"this node reconnects by itself", as.Seq, s.assignmentsSeq)
 	}
 	if slices.Contains(as.Tasks, nil) || slices.Contains(as.Networks, nil) ||
 		slices.Contains(as.Secrets, nil) || slices.Contains(as.Configs, nil) {
-		return fmt.Errorf("the leader's task update number %d is invalid: it has empty entries", as.Seq)
+		return fmt.Errorf("the leader's task update number %d is invalid: it has empty entries; "+
+			"this node reconnects by itself", as.Seq)
 	}
 	s.assignmentsSeq = as.Seq
 	s.a.worker.apply(as)
@@ -362,10 +364,12 @@ func (s *session) handleAssignments(as *protocol.Assignments) error {
 // quickly.
 func (s *session) handleMesh(m *protocol.Mesh) error {
 	if m.Resumed && (m.Digest == 0 || m.Digest != s.a.dataPlane.Digest()) {
-		return fmt.Errorf("the leader's routing update %d builds on earlier routes that this node does not have", m.Seq)
+		return fmt.Errorf("the leader's routing update %d builds on earlier routes that this node does not have; "+
+			"it reconnects by itself", m.Seq)
 	}
 	if !m.Complete && !m.Resumed && (m.Seq <= s.meshSeq || s.meshSeq == 0) {
-		return fmt.Errorf("the leader's routing updates are out of order: got number %d after %d", m.Seq, s.meshSeq)
+		return fmt.Errorf("the leader's routing updates are out of order: got number %d after %d; "+
+			"this node reconnects by itself", m.Seq, s.meshSeq)
 	}
 	s.meshSeq = m.Seq
 	s.a.dataPlane.Update(m, func(ack protocol.MeshAck) {

@@ -41,7 +41,7 @@ func (n *Node) loadDataKeys() error {
 // if no manager could be reached.
 func (n *Node) startLocked(state *statedir.State) error {
 	if !n.running() {
-		return errors.New("the daemon is not running")
+		return errors.New("the daemon is starting or stopping; try again when it runs")
 	}
 	id, err := n.credentials.Identity()
 	if err != nil {
@@ -95,7 +95,8 @@ func (n *Node) Unlock(_ context.Context, text string) error {
 	}
 	if err != nil {
 		n.setFailed("start after unlock failed", err)
-		return fmt.Errorf("unlock this manager: swarm component could not be started: %w", err)
+		return fmt.Errorf("unlock this manager: swarm component could not be started: %w; "+
+			"the key was correct", err)
 	}
 	n.cfg.Logger.Info("manager unlocked", "node", m.nodeID)
 	return nil

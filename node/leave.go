@@ -63,7 +63,8 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	}
 	errs = append(errs, n.abandon())
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("leave the cluster: the node left, but not everything was cleaned up: %w", err)
+		return fmt.Errorf("leave the cluster: the node left, but not everything was cleaned up: %w; "+
+			"look for leftovers with 'docker ps -a' and 'docker network ls', and remove them", err)
 	}
 	n.cfg.Logger.Info("left cluster")
 	return nil

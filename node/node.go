@@ -273,7 +273,7 @@ func (n *Node) setState(s swarm.LocalNodeState, err error) {
 // cluster exists.
 func (n *Node) start(state *statedir.State, first func() *cluster.Txn, peers []protocol.Member) error {
 	if !n.running() {
-		return errors.New("the daemon is not running")
+		return errors.New("the daemon is starting or stopping; try again when it runs")
 	}
 	m, err := newMembership(n, state, first, peers)
 	if err != nil {

@@ -88,10 +88,12 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 		return nil, fmt.Errorf("recover: %w", errors.Join(err, n.startAgain()))
 	}
 	if err := n.startAgain(); err != nil {
-		return nil, fmt.Errorf("recover: the cluster is recovered on disk, but does not start: %w", err)
+		return nil, fmt.Errorf("recover: the cluster is recovered on disk, but does not start: %w; "+
+			"the daemon keeps trying, see 'miniswarm doctor'", err)
 	}
 	if err := n.current().awaitCluster(ctx); err != nil {
-		return nil, fmt.Errorf("recover: the cluster is recovered on disk, but has no leader yet: %w", err)
+		return nil, fmt.Errorf("recover: the cluster is recovered on disk, but has no leader yet: %w; "+
+			"wait a moment, then run 'miniswarm doctor'", err)
 	}
 	r := &plan.Report
 	n.cfg.Logger.Info("cluster recovered",

@@ -94,7 +94,8 @@ func (n *Node) rejoinManager(
 	}
 	if known && epoch < own {
 		return nil, httperr.Conflict("the cluster at %s is not newer than the cluster of this manager: "+
-			"there is nothing to rejoin", addr)
+			"there is nothing to rejoin. To give up that cluster and its changes, "+
+			"run 'miniswarm rejoin' there with this manager's address", addr)
 	}
 	n.changing.Lock()
 	defer n.changing.Unlock()

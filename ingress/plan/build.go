@@ -226,7 +226,8 @@ func (b *builder) published(prev *State) {
 			b.leaveOut("port %s of service %s left out: this node has no ingress network", key, p.Name)
 			continue
 		case p.Protocol != TCP && p.Protocol != UDP, p.Published == 0, p.Target == 0:
-			b.leaveOut("port %s to %d of service %s left out: the routing mesh cannot publish this port",
+			b.leaveOut("port %s to %d of service %s left out: the routing mesh cannot publish this port; "+
+				"it needs tcp or udp, and port numbers above 0",
 				key, p.Target, p.Name)
 			continue
 		case owner[key] != "":

@@ -17,7 +17,8 @@ func kernel() []Finding {
 	for _, f := range ingress.Features() {
 		switch {
 		case f.Err != nil && f.Optional != "":
-			out = append(out, Bad(check, "Load its module (nf_tables_bridge), or use a kernel that has it.",
+			out = append(out, Bad(check,
+				"Use a kernel that has it. For bridges, loading nf_tables_bridge may be enough.",
 				"%s: %v: %s", f.Name, f.Err, f.Optional))
 		case f.Err != nil:
 			out = append(out, Broken(check,

@@ -90,7 +90,9 @@ func requestMembership(ctx context.Context, client *http.Client, addr string, bo
 		}
 		return answer, "", nil
 	case http.StatusMisdirectedRequest:
-		return nil, resp.Header.Get(protocol.HeaderLeader), fmt.Errorf("manager %s is not the leader", addr)
+		return nil, resp.Header.Get(protocol.HeaderLeader), fmt.Errorf(
+			"found no leader: manager %s is not the leader; more than half of the managers must run "+
+				"and reach each other, see 'miniswarm doctor' on a manager", addr)
 	}
 	var refusal struct{ Message string }
 	raw, _ := io.ReadAll(io.LimitReader(resp.Body, 4096))

@@ -67,7 +67,7 @@ func enterOrMount(path string) error {
 		return err
 	}
 	if err := unix.Mount("/proc/thread-self/ns/net", path, "", unix.MS_BIND, ""); err != nil {
-		return fmt.Errorf("mount it at %s: %w", path, err)
+		return fmt.Errorf("mount the namespace at %s: %w", path, err)
 	}
 	return nil
 }

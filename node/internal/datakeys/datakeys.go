@@ -81,7 +81,7 @@ func (s *Store) Load(unlock identity.UnlockKey) error {
 	if errors.Is(err, os.ErrNotExist) {
 		if raftstore.Exists(filepath.Join(s.dir, statedir.RaftDir)) {
 			return fmt.Errorf("read the encryption keys of the raft log: %s is missing; "+
-				"restore it from a copy, or run 'miniswarm leave --force' and join again", s.Path())
+				"restore it from a copy of this machine's state directory"+orReplaceManager, s.Path())
 		}
 		return nil
 	}
@@ -116,9 +116,13 @@ func (s *Store) Load(unlock identity.UnlockKey) error {
 	return nil
 }
 
+// orReplaceManager ends the advice about keys that are lost.
+const orReplaceManager = ", or run 'miniswarm leave --force' and join again. " +
+	"Leaving deletes this manager's data: if it is the only manager, you then need a backup (docs/recovery.md)"
+
 func (s *Store) damaged(err error) error {
 	return fmt.Errorf("read the encryption keys of the raft log: %s is damaged (%w); "+
-		"restore it from a copy, or run 'miniswarm leave --force' and join again", s.Path(), err)
+		"restore it from a copy of this machine's state directory"+orReplaceManager, s.Path(), err)
 }
 
 // Loaded reports whether the data keys are in memory.
@@ -268,7 +272,7 @@ func (s *Store) Open(sealed []byte) ([]byte, error) {
 		}
 	}
 	return nil, fmt.Errorf("decrypt the private key of this manager's certificate: no key in %s fits; "+
-		"restore the state directory from one copy, or run 'miniswarm leave --force' and join again", s.Path())
+		"restore the state directory from one copy"+orReplaceManager, s.Path())
 }
 
 func newDataKey() []byte {

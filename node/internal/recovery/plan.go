@@ -83,7 +83,8 @@ func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Sou
 	c := snap.Cluster()
 	if c == nil {
 		return nil, httperr.BadRequest("there is no cluster to recover: " +
-			"this manager had not received the cluster's data when the other managers were lost")
+			"this manager had not received the cluster's data when the other managers were lost. " +
+			"Recover on another manager, or use a backup: miniswarm recover --from FILE")
 	}
 	if former != nil && own != nil && own.Identity.ClusterID != c.ID {
 		return nil, httperr.Unavailable("this machine is part of cluster %s, and the backup is of cluster %s: "+
