@@ -15,7 +15,7 @@ import (
 // commands keep the machine's clock.
 func (l *Lab) SetClock(ctx context.Context, host string, to time.Duration) error {
 	if to != to.Truncate(time.Second) {
-		return fmt.Errorf("set the clock of %s %s ahead: use whole seconds", host, to)
+		return fmt.Errorf("cannot shift the clock of %s by %s: use whole seconds", host, to)
 	}
 	return l.locked(ctx, host, func() error { return l.setClock(ctx, host, to) })
 }

@@ -57,7 +57,8 @@ func (r *record) freeAddr(want netip.Addr) (netip.Addr, error) {
 		f := newFabric("", r.Subnet)
 		if !r.Subnet.Contains(want) || want == nth(r.Subnet, 0) || want == nth(r.Subnet, 255) || want == f.machine() ||
 			want == f.switchIP() || taken(want) {
-			return want, fmt.Errorf("%s is not a free address of the lab's network %s", want, r.Subnet)
+			return want, fmt.Errorf("%s is not a free address of the lab's network %s: choose another, "+
+				"or leave out --to", want, r.Subnet)
 		}
 		return want, nil
 	}

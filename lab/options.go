@@ -78,10 +78,11 @@ func (o Options) complete() (Options, error) {
 		return o, fmt.Errorf("lab name %q: use lower-case letters, digits and dashes, at most 30 characters", o.Name)
 	}
 	if o.Nodes < 1 || o.Nodes > maxNodes {
-		return o, fmt.Errorf("lab %s: %d nodes: use 1 to %d", o.Name, o.Nodes, maxNodes)
+		return o, fmt.Errorf("lab %s: cannot have %d nodes: use 1 to %d", o.Name, o.Nodes, maxNodes)
 	}
 	if o.Managers < 1 || o.Managers > o.Nodes {
-		return o, fmt.Errorf("lab %s: %d managers among %d nodes: use 1 to %d", o.Name, o.Managers, o.Nodes, o.Nodes)
+		return o, fmt.Errorf("lab %s: cannot have %d managers among %d nodes: use 1 to %d managers",
+			o.Name, o.Managers, o.Nodes, o.Nodes)
 	}
 	if o.DiskMiB != 0 && o.DiskMiB < minDiskMiB {
 		return o, fmt.Errorf("lab %s: a disk of %d MiB is too small: use at least %d", o.Name, o.DiskMiB, minDiskMiB)

@@ -114,7 +114,7 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 		c.title += " is removed"
 	case "scale":
 		if s.Spec.Mode.Replicated == nil {
-			return fmt.Errorf("%s cannot be scaled: it is not a replicated service", s.Spec.Name)
+			return fmt.Errorf("%s cannot be scaled: it is a global service or a job", s.Spec.Name)
 		}
 		replicas, err := f.number("replicas", 0, simulate.MaxTasks)
 		c.title += fmt.Sprintf(" is scaled to %d", replicas)

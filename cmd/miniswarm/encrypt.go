@@ -40,7 +40,7 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) e
 	for {
 		all, err := cl.NetworkList(ctx, network.ListOptions{})
 		if err != nil {
-			return fmt.Errorf("check that the cluster encrypts: %w", err)
+			return fmt.Errorf("the cluster exists, but its encryption could not be checked: %w", err)
 		}
 		pending := false
 		for _, n := range all {
@@ -49,8 +49,8 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) e
 			case len(n.Options) == 0: // the leader has yet to allocate the network
 				pending = true
 			case !cluster.AsksForEncryption(&swarm.Driver{Options: n.Options}):
-				return errors.New("the cluster is not encrypted: it existed before, or its daemon is too old for --encrypt; " +
-					"upgrade and restart the daemon, and create networks with --opt encrypted")
+				return errors.New("the cluster is not encrypted, although it runs: it existed before, or its daemon is too " +
+					"old for --encrypt; upgrade and restart an old daemon, and create networks with --opt encrypted")
 			}
 		}
 		if !pending {

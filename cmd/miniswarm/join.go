@@ -51,7 +51,7 @@ func runJoin(e *env, c *cli.Context) error {
 		}
 		if member {
 			return advice.Add(errors.New("this machine is part of a cluster already, and its daemon is running again"),
-				"'miniswarm info' shows that cluster.")
+				"'miniswarm info' shows that cluster. To join another one, run 'miniswarm leave' first.")
 		}
 	}
 	err = cl.SwarmJoin(c.Context, swarm.JoinRequest{

@@ -139,7 +139,8 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 				fmt.Fprintf(out, "%s was replaced\n", m.Replica)
 			case old.Labels[cluster.LabelMoveError] != "":
 				failures = append(failures,
-					fmt.Errorf("the move of %s was canceled: %s", m.Replica, old.Labels[cluster.LabelMoveError]))
+					fmt.Errorf("the move of %s was canceled, so it stays on its node: %s",
+						m.Replica, old.Labels[cluster.LabelMoveError]))
 			default:
 				return false
 			}

@@ -107,7 +107,7 @@ func runRecover(e *env, c *cli.Context) error {
 	defer answer.Close()
 	var report backup.Report
 	if err := json.NewDecoder(answer).Decode(&report); err != nil {
-		return fmt.Errorf("read the daemon's report: %w", err)
+		return fmt.Errorf("read the daemon's report: %w; 'miniswarm info' shows whether this is now the only manager", err)
 	}
 	if f := c.String("format"); f != "" {
 		return printFormatted(e.stdout, f, report)

@@ -74,7 +74,8 @@ func serveLiveUI(c *cli.Context, e *env, opts ui.Options) error {
 		return fmt.Errorf("%w\n%s", withAdvice(err, c), trySandbox)
 	}
 	if !info.Swarm.ControlAvailable {
-		return fmt.Errorf("only an unlocked manager can show its cluster, and this node is not one\n%s", trySandbox)
+		return fmt.Errorf("only an unlocked manager can show its cluster, and this node is not one; "+
+			"'miniswarm info' shows its state\n%s", trySandbox)
 	}
 	var open recording.Opener = func(ctx context.Context, path string, h http.Header) (io.ReadCloser, error) {
 		return daemonclient.Open(ctx, cl, http.MethodGet, path, h, nil)

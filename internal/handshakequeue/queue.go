@@ -30,7 +30,7 @@ const (
 	shortQueue = 32
 )
 
-var errBusy = errors.New("too many nodes ask for a session at once")
+var errBusy = errors.New("too many nodes ask for a session at once; refused nodes try again by themselves")
 
 type sessionKey struct{}
 

@@ -58,7 +58,8 @@ func (s *Stack) UnmarshalYAML(n *yaml.Node) (err error) {
 		Others           map[string]any `yaml:",inline"`
 	}
 	if n.Decode(&keys) != nil || keys.File+keys.Text != "" && len(keys.Others) > 0 {
-		return fmt.Errorf(`line %d: a stack is either the content of a Compose file, or "file" and "name"`, n.Line)
+		return fmt.Errorf(`line %d: invalid stack: write either the content of a Compose file, `+
+			`or only the keys "file" (its path) and "name"`, n.Line)
 	}
 	if s.Name, s.file, s.text = keys.Name, keys.File, []byte(keys.Text); keys.File+keys.Text == "" {
 		s.line = n.Line

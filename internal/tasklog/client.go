@@ -66,7 +66,7 @@ func (c *Client) Read(
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return SourceError("the request for a log was answered with " + resp.Status)
+		return SourceError("the task's node did not send the log: it answered " + resp.Status)
 	}
 	for in := bufio.NewReader(resp.Body); ; {
 		kind, m, err := readFrame(in)

@@ -145,7 +145,8 @@ func (c *converter) mount(v model.ServiceVolumeConfig) mount.Mount {
 	switch {
 	case v.Bind != nil && m.Type != mount.TypeBind, v.Volume != nil && m.Type != mount.TypeVolume,
 		v.Tmpfs != nil && m.Type != mount.TypeTmpfs, v.Image != nil && m.Type != mount.TypeImage:
-		c.fail(c.item("volumes", v.Target), "a mount of type %s cannot have the options of another type", v.Type)
+		c.fail(c.item("volumes", v.Target),
+			"a mount of type %s cannot have the options of another type: remove them, or change the type", v.Type)
 	case v.Source != "" && m.Type == mount.TypeTmpfs:
 		c.fail(c.item("volumes", v.Target), "a mount of type tmpfs cannot have a source")
 	case v.Source == "" && m.Type != mount.TypeTmpfs && m.Type != mount.TypeVolume:

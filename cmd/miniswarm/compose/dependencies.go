@@ -69,7 +69,7 @@ func (s *Stack) checkDependency(name string, svc *service, condition Condition) 
 		profiles := strings.Join(s.inactive[name], " or ")
 		return fmt.Sprintf("service %s is deployed only with --profile %s", name, profiles)
 	case svc == nil:
-		return "there is no such service"
+		return "there is no such service in the Compose files"
 	case condition == Completed && !s.canComplete(svc):
 		return fmt.Sprintf("%s is restarted whenever it ends, so it never meets the condition %s: "+
 			"set its deploy.restart_policy.condition to none or on-failure, or its deploy.mode to replicated-job",

@@ -132,7 +132,7 @@ func (d *document) scanIncluded(item entry) error {
 		files = items(get(item.value, "path"))
 	}
 	if len(files) == 0 {
-		return at.error("the key path is missing")
+		return at.error("the key path is missing: it names the file to include")
 	}
 	dir := filepath.Dir(d.path(files[0].value))
 	if n := get(item.value, "project_directory"); !isNull(n) {
@@ -191,7 +191,7 @@ func (d *document) scanExtended(service *yaml.Node, r *rule, path []string) (err
 	defer func() { d.extending = d.extending[:len(d.extending)-1] }()
 	name := cmp.Or(d.text(extends), d.text(get(extends, "service")))
 	if name == "" {
-		return at.error("the key service is missing")
+		return at.error("the key service is missing: it names the service to extend")
 	}
 	docs, found := []*document{d}, !isNull(get(d.root, "include")) && d.stack.places["services."+name] != nil
 	if file := get(extends, "file"); !isNull(file) {

@@ -17,7 +17,7 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	s, n := d.stack, e.value
 	at := place{file: d.name, line: e.line, path: strings.Join(path, ".")}
 	if s.scanned++; s.scanned > maxValues {
-		return at.error(fmt.Sprintf("the stack is too large: it has more than %d values", maxValues))
+		return at.error(fmt.Sprintf("the stack is too large: it has more than %d values; split it", maxValues))
 	}
 	switch {
 	case n.Tag == "!reset" || n.Tag == "!override":

@@ -40,7 +40,8 @@ func adaptNetwork(rc *recordingCLI, noun *cobra.Command) {
 		}
 		if !info.Swarm.ControlAvailable {
 			if err = dockers(cmd, args); err == nil {
-				fmt.Fprintln(rc.Err(), "Services cannot use this network, because it was not created on a manager.")
+				fmt.Fprintln(rc.Err(), "Services cannot use this network, because it was not created on a manager.\n"+
+					"If they need it, remove it here and create it on a manager.")
 			}
 			return err
 		}

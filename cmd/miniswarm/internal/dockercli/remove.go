@@ -97,7 +97,7 @@ func poll(ctx context.Context, done func() (bool, error)) error {
 func allEnded(ctx context.Context, cl client.APIClient, filter ...string) (bool, error) {
 	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf(filter...)})
 	if err != nil {
-		return false, fmt.Errorf("wait for tasks to stop: %w", err)
+		return false, fmt.Errorf("cannot tell whether the tasks have stopped yet: %w", err)
 	}
 	for _, t := range tasks {
 		if !hasEnded(t.Status.State) {
@@ -114,7 +114,7 @@ func waitForServices(ctx context.Context, cl client.APIClient, ids []string) err
 			// The daemon filters only by services that exist.
 			tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{})
 			if err != nil {
-				return false, fmt.Errorf("wait for the tasks of service %s to stop: %w", id, err)
+				return false, fmt.Errorf("cannot tell whether the tasks of service %s have stopped yet: %w", id, err)
 			}
 			for _, t := range tasks {
 				if t.ServiceID == id && !hasEnded(t.Status.State) {
@@ -140,7 +140,7 @@ func waitForStacks(ctx context.Context, cl client.APIClient, names []string) err
 			}
 			networks, err := cl.NetworkList(ctx, network.ListOptions{Filters: filterOf("label", label)})
 			if err != nil {
-				return false, fmt.Errorf("wait for the networks of stack %s to be removed: %w", name, err)
+				return false, fmt.Errorf("cannot tell whether the networks of stack %s are gone yet: %w", name, err)
 			}
 			return len(networks) == 0, nil
 		})
