@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
@@ -83,6 +84,7 @@ type Dispatcher struct {
 
 	meshes             atomic.Pointer[meshHistory] // nil before Run
 	starting           chan struct{}               // has an element for each session that is starting; see admit
+	inFlight           *semaphore.Weighted         // bytes; see reserveInFlight
 	overload           overload
 	storeStatusFailure logthrottle.Failure // failures to store which nodes are down
 
@@ -129,6 +131,7 @@ func New(cfg Config) *Dispatcher {
 		periodChanged:    make(chan struct{}, 1),
 		meshChanged:      make(chan struct{}, 1),
 		starting:         make(chan struct{}, maxStarting),
+		inFlight:         semaphore.NewWeighted(maxInFlight),
 		waiting:          map[string]int{},
 		sessions:         map[string]*session{},
 		drains:           map[string]*drain{},

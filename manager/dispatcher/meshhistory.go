@@ -31,7 +31,15 @@ type meshMessage struct {
 }
 
 func newMeshMessage(m *protocol.Mesh) *meshMessage {
-	return &meshMessage{m, sync.OnceValues(func() ([]byte, error) { return encode(protocol.ToAgent{Mesh: m}) })}
+	return &meshMessage{m, sync.OnceValues(func() ([]byte, error) {
+		line, err := encode(protocol.ToAgent{Mesh: m})
+		if !m.NoAck || len(line) < largeUpdate {
+			return line, err
+		}
+		acked := *m
+		acked.NoAck = false // other sessions may wait for the acknowledgement, see reserveInFlight
+		return encode(protocol.ToAgent{Mesh: &acked})
+	})}
 }
 
 func newMeshHistory(table *protocol.Mesh) *meshHistory {

@@ -109,7 +109,7 @@ func (d *Dispatcher) publishMesh() int {
 }
 
 // sendMesh brings the node's routing table up to date.
-func (s *session) sendMesh() error {
+func (s *session) sendMesh(ctx context.Context) error {
 	var messages []*meshMessage
 	if h := s.d.meshes.Load(); s.meshSent == 0 {
 		messages = h.first(s.meshDigest, s.backendChanges)
@@ -120,6 +120,9 @@ func (s *session) sendMesh() error {
 		line, err := m.encode()
 		if err != nil {
 			return fmt.Errorf("send message to node %s: %w", s.nodeID, err)
+		}
+		if err := s.reserveInFlight(ctx, m.Seq, len(line)); err != nil {
+			return err
 		}
 		if err := s.sendLine(line); err != nil {
 			return err

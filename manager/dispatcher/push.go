@@ -38,7 +38,7 @@ func (s *session) write(ctx context.Context) error {
 			return ctx.Err()
 		case <-s.meshDue:
 			if before := s.meshSent; before != 0 { // otherwise the welcome comes first
-				if err := s.sendMesh(); err != nil {
+				if err := s.sendMesh(ctx); err != nil {
 					return err
 				}
 				s.skipAnswer.Store(settings.timing.nodes >= nodesPerStep && s.meshSent != before)
@@ -65,7 +65,7 @@ func (s *session) write(ctx context.Context) error {
 			return err
 		}
 		// The mesh comes before the assignments: a node must stop sending to a replica before others wait for it.
-		if err := s.sendMesh(); err != nil {
+		if err := s.sendMesh(ctx); err != nil {
 			return err
 		}
 		s.started()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/netip"
@@ -68,8 +69,9 @@ type session struct {
 	logStream     atomic.Bool // the agent serves logs on a stream
 	logs          tasklog.Client
 
-	mu     sync.Mutex
-	outbox []protocol.ToAgent // guarded by mu; requests to the agent
+	mu       sync.Mutex
+	outbox   []protocol.ToAgent // guarded by mu; requests to the agent
+	inFlight []inFlightUpdate   // guarded by mu; oldest first
 }
 
 // ServeSession upgrades the request to a stream and serves the node's session until it ends. remote is the IP address
@@ -181,6 +183,7 @@ func (s *session) serve(ctx context.Context) error {
 		return ErrStopped
 	}
 	defer s.deactivate()
+	defer s.releaseInFlight(math.MaxUint64)
 	g.Go(func() error { return s.read(gctx) })
 	g.Go(func() error { return s.write(gctx) })
 	g.Go(func() error { return s.storeReports(gctx) })
@@ -392,6 +395,7 @@ func (s *session) storeMessage(ctx context.Context, m protocol.FromAgent) error 
 // handleMeshAck records which mesh the node routes by. A node that failed to apply a mesh still routes by the one
 // before.
 func (s *session) handleMeshAck(a protocol.MeshAck) {
+	s.releaseInFlight(a.Seq)
 	if a.Err != "" {
 		s.d.cfg.Logger.Warn("node failed to update its routes", "node", s.nodeID, "update", a.Seq, "err", a.Err)
 		return
