@@ -193,7 +193,8 @@ func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachReq
 	}
 	if attached >= maxAttachments {
 		return nil, refuseAttach(http.StatusTooManyRequests, "ResourceExhausted",
-			"node %s already has %d containers on networks of the swarm, which is the limit", nodeID, attached)
+			"node %s already has %d containers on networks of the swarm, which is the limit; "+
+				"stop one of them, or use another node", nodeID, attached)
 	}
 	now := time.Now()
 	t := &cluster.Task{}

@@ -68,7 +68,7 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 		return refuse(http.StatusNotFound, "the node is not part of this swarm; "+
 			"run 'miniswarm leave --force' on it, then join again")
 	case n.Spec.Role != swarm.NodeRoleManager:
-		return refuse(http.StatusForbidden, "the node is a worker; promote it first")
+		return refuse(http.StatusForbidden, "the node is a worker; promote it first with 'miniswarm node promote'")
 	case !req.WireGuard && slices.ContainsFunc(slices.Collect(snap.Networks()), (*cluster.Network).Encrypted):
 		return refuse(http.StatusForbidden, dispatcher.ErrCannotEncrypt.Error()) // as leader it would spread no keys
 	}

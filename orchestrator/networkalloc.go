@@ -349,7 +349,8 @@ func (p *Planner) freeVNI(n *cluster.Network) (uint32, string) {
 			return 0, fmt.Sprintf("invalid VXLAN id %q", first)
 		}
 		if other, taken := p.vnis[uint32(v)]; taken && other != n.ID {
-			return 0, fmt.Sprintf("VXLAN id %d is already used by network %s", v, p.networkName(other))
+			return 0, fmt.Sprintf("VXLAN id %d is already used by network %s; create this network again with another id",
+				v, p.networkName(other))
 		}
 		return uint32(v), ""
 	}

@@ -90,11 +90,12 @@ func (s *Store) staleSenderReason(from uint64, node string, since time.Time) str
 	switch n := snap.Node(node); {
 	case n == nil:
 		if c := snap.Cluster(); c != nil && certifiedBefore(c.UpdatedAt) {
-			return "node " + node + " was removed"
+			return "node " + node + " was removed from the cluster; run 'miniswarm leave --force' on it, then join again"
 		}
 	case n.Role == swarm.NodeRoleWorker:
 		if upToDate || certifiedBefore(n.UpdatedAt) {
-			return "node " + node + " is a worker"
+			return "node " + node + " is a worker, and only managers may send raft messages; " +
+				"to make it a manager, use 'miniswarm node promote'"
 		}
 	}
 	return ""
@@ -117,7 +118,8 @@ func (s *Store) compareEpoch(header string) (status int, reason string) {
 			cluster.EpochTime(own).Format(time.RFC3339))
 	case epoch > own:
 		return http.StatusConflict, fmt.Sprintf(
-			"this manager belongs to the cluster as it was before its recovery at %s",
+			"the manager that was called belongs to the cluster as it was before its recovery at %s; "+
+				"on that manager, run 'miniswarm rejoin' with the address of a recovered manager",
 			cluster.EpochTime(epoch).Format(time.RFC3339))
 	}
 	return 0, ""

@@ -49,7 +49,8 @@ func (c confChange) raftChange() (*raftpb.ConfChange, error) {
 func decodeConf(e *raftpb.Entry) (*raftpb.ConfChange, confChange, error) {
 	var change confChange
 	if e.GetType() != raftpb.EntryConfChange {
-		return nil, change, fmt.Errorf("unknown type %s of membership change: written by a newer version of miniswarm",
+		return nil, change, fmt.Errorf("unknown type %s of membership change: written by a newer version of miniswarm; "+
+			"upgrade miniswarm on this machine",
 			e.GetType())
 	}
 	cc := &raftpb.ConfChange{}

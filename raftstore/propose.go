@@ -213,8 +213,8 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	}
 	size := int64(len(p.data))
 	if err := s.proposalBytes.Acquire(ctx, size); err != nil {
-		return proposalResult{err: fmt.Errorf("store change: too many writes are waiting for the raft log: %w",
-			context.Cause(ctx))}
+		return proposalResult{err: fmt.Errorf("store change: too many writes are waiting for the raft log, "+
+			"so this one was not made: %w", context.Cause(ctx))}
 	}
 	defer s.proposalBytes.Release(size)
 	if !s.inbox.put(func(in *inboxItems) { in.proposals = append(in.proposals, p) }) {

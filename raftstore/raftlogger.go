@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"strconv"
+
+	"github.com/miniswarm/miniswarm/raftstore/internal/disk"
 )
 
 // hexID formats a raft id as raft itself does in its messages.
@@ -46,6 +48,5 @@ type inconsistentLog string
 
 func (e inconsistentLog) Error() string {
 	return "the raft log of this manager is inconsistent: " + string(e) +
-		"; the disk may have lost writes, or was restored from an older copy; " +
-		"remove this manager from the cluster and join it again"
+		"; the disk may have lost writes, or was restored from an older copy; " + disk.DamageAdvice
 }

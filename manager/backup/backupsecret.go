@@ -112,5 +112,6 @@ func (s Secret) derive(k kdf) ([]byte, error) {
 		}
 		return scrypt.Key([]byte(s.passphrase), k.Salt, k.N, scryptR, scryptP, chacha20poly1305.KeySize)
 	}
-	return nil, fmt.Errorf("unsupported key derivation %q: the backup was written by a newer version of miniswarm", k.Name)
+	return nil, fmt.Errorf("unsupported key derivation %q: the backup was written by a newer version of miniswarm; "+
+		"upgrade miniswarm on this machine", k.Name)
 }

@@ -374,7 +374,7 @@ func checkAddress6(e network.EndpointSettings, at *Attachment) error {
 		return nil
 	}
 	if asked, _ := netip.ParseAddr(e.IPAMConfig.IPv6Address); asked != at.Address6 {
-		return httpapi.Errorf(http.StatusBadRequest, "a container with the address %s has the IPv6 address %s; "+
+		return httpapi.Errorf(http.StatusBadRequest, "the IPv6 address is derived from the IPv4 address: %s gets %s; "+
 			"give only one of --ip and --ip6", at.Address, at.Address6)
 	}
 	return nil

@@ -56,7 +56,8 @@ func (s *Server) taskEngineOnLeader(c Control, w http.ResponseWriter, r *http.Re
 	case err != nil:
 		return err
 	case t.NodeID == "":
-		return httpapi.Errorf(http.StatusConflict, "task %s has no node yet: it is %s", t.ID, t.Status.State)
+		return httpapi.Errorf(http.StatusConflict, "task %s has no node yet: it is %s; "+
+			"see 'miniswarm task explain %[1]s'", t.ID, t.Status.State)
 	}
 	node := objects.NodeName(snap, t.NodeID)
 	if n := snap.Node(t.NodeID); n != nil && n.Status.State == swarm.NodeStateDown {

@@ -85,7 +85,8 @@ func (c *Client) RequestCertificate(ctx context.Context, addr string, root *Root
 	conf.VerifyConnection = func(cs tls.ConnectionState) (err error) {
 		server, err = verifyChain(cs.PeerCertificates, root, c.cfg.Now(), x509.ExtKeyUsageServerAuth)
 		if err == nil && server.Role != Manager {
-			err = fmt.Errorf("%w: the server is node %s, a %s", ErrNotManager, server.NodeID, server.Role)
+			err = fmt.Errorf("%w: the server is node %s, a %s; use the address of a manager",
+				ErrNotManager, server.NodeID, server.Role)
 		}
 		return err
 	}

@@ -221,7 +221,8 @@ func (d *decoder) change() (cluster.Change, error) {
 	c := cluster.Change{Action: cluster.Action(head[0]), Kind: cluster.Kind(head[1])}
 	flags := head[2]
 	if c.Action < cluster.Create || c.Action > cluster.Patch || flags >= changeHasNodePatch<<1 {
-		return c, fmt.Errorf("change (%s, %s, flags %#x) is unknown: written by a newer version of miniswarm",
+		return c, fmt.Errorf("change (%s, %s, flags %#x) is unknown: written by a newer version of miniswarm; "+
+			"upgrade miniswarm on this machine",
 			c.Action, c.Kind, flags)
 	}
 	needsObject := c.Action == cluster.Create || c.Action == cluster.Update
@@ -264,7 +265,8 @@ func (d *decoder) change() (cluster.Change, error) {
 func (d *decoder) object(k cluster.Kind) (cluster.Object, error) {
 	o, err := cluster.NewObject(k)
 	if err != nil {
-		return nil, fmt.Errorf("%w: written by a newer version of miniswarm", err)
+		return nil, fmt.Errorf("%w: written by a newer version of miniswarm; "+
+			"upgrade miniswarm on this machine", err)
 	}
 	if err := objectCodecs()[k].decode(d, reflect.ValueOf(o).Elem()); err != nil {
 		return nil, fmt.Errorf("%s: %w", k, err)

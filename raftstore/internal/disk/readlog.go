@@ -152,8 +152,8 @@ func (d *Dir) openEntries(l *Log) error {
 		e.Data = plain
 	}
 	if commit := l.State.GetCommit(); commit > last {
-		return fmt.Errorf("write-ahead log %s ends at index %d, but index %d was committed: the log is damaged; "+
-			"remove this manager from the cluster and join it again", walDir(d.path), last, commit)
+		return fmt.Errorf("write-ahead log %s ends at index %d, but index %d was committed: the log is damaged; %s",
+			walDir(d.path), last, commit, DamageAdvice)
 	}
 	return nil
 }
@@ -170,13 +170,15 @@ func (d *Dir) locateDamage(err error) error {
 	names, _ := d.segments()
 	for _, name := range names {
 		if at, _, bad := firstBadRecord(name); bad != nil {
-			return fmt.Errorf("read %s: record at offset %d: %w; %s", name, at, err, damageAdvice)
+			return fmt.Errorf("read %s: record at offset %d: %w; %s", name, at, err, DamageAdvice)
 		}
 	}
 	return fmt.Errorf("%s: %w", walDir(d.path), err)
 }
 
-const damageAdvice = "restore the file, or remove this manager from the cluster and join it again"
+// DamageAdvice says what to do about a manager whose raft data cannot be used.
+const DamageAdvice = "remove this manager from the cluster and join it again; " +
+	"if it is the only manager, run 'miniswarm recover --from BACKUP' instead"
 
 // hasTornEnd reports whether the log is unreadable because of a torn write at its end.
 func (d *Dir) hasTornEnd() bool {
@@ -218,7 +220,7 @@ func (d *Dir) checkEnd() error {
 	}
 	if recordsFollow(segment, int(at)) {
 		return fmt.Errorf("open write-ahead log: %s: record at offset %d is damaged, and more records follow; %s",
-			last, at, damageAdvice)
+			last, at, DamageAdvice)
 	}
 	return nil
 }

@@ -166,7 +166,8 @@ func (d *Dir) OpenSnapshot(term, index uint64) (*SnapshotReader, error) {
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(s.r, magic); err != nil || string(magic) != snapshotMagic {
 		f.Close()
-		return nil, fmt.Errorf("open snapshot: %s is not a snapshot of this version of miniswarm", path)
+		return nil, fmt.Errorf("open snapshot: %s is not a snapshot of this version of miniswarm: "+
+			"it is damaged, or this machine needs a newer version", path)
 	}
 	s.offset = int64(len(snapshotMagic))
 	return s, nil
@@ -213,8 +214,8 @@ func (s *SnapshotReader) Close() error { return s.f.Close() }
 func (d *Dir) LoadSnapshot(term, index uint64) (codec.SnapshotMeta, *cluster.State, error) {
 	r, err := d.OpenSnapshot(term, index)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w: the log in %s refers to this snapshot, so one of the two is damaged; "+
-			"remove this manager from the cluster and join it again", err, walDir(d.path))
+		err = fmt.Errorf("%w: the log in %s refers to this snapshot, so one of the two is damaged; %s",
+			err, walDir(d.path), DamageAdvice)
 	}
 	if err != nil {
 		return codec.SnapshotMeta{}, nil, err

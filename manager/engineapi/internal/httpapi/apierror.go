@@ -88,7 +88,8 @@ func StatusOf(err error) (int, string) {
 	case errors.Is(err, cluster.ErrNotExist):
 		return StatusOf(NotFoundf("%v", err))
 	case errors.Is(err, context.DeadlineExceeded):
-		return http.StatusInternalServerError, "the managers did not answer in time: " + err.Error()
+		return http.StatusInternalServerError, "the managers did not answer in time: " + err.Error() +
+			"; if you asked for a change, check whether it was made before you try again"
 	}
 	return http.StatusInternalServerError, err.Error()
 }

@@ -46,8 +46,8 @@ func validateIPv6(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 		case subnet.Addr().Is4():
 			bits4 = subnet.Bits()
 		case cfg.Range != "":
-			return httpapi.Unimplementedf("ipam configuration: range %s: IPv6 addresses follow the IPv4 addresses; "+
-				"give an IPv4 range or a smaller IPv6 subnet", cfg.Range)
+			return httpapi.Unimplementedf("ipam configuration: range %s: IPv6 ranges are not supported, because "+
+				"IPv6 addresses follow the IPv4 addresses; give an IPv4 range or a smaller IPv6 subnet", cfg.Range)
 		default:
 			six = subnet
 		}

@@ -108,7 +108,8 @@ func Warnings(spec swarm.ServiceSpec) (warnings []string) {
 	if p.Condition != swarm.RestartPolicyConditionNone && p.Window != nil && *p.Window > 0 &&
 		float64(*p.MaxAttempts)*float64(*p.Delay) >= float64(*p.Window) {
 		warnings = append(warnings, fmt.Sprintf("the restart limit is never reached: with a delay of %s, a window of %s "+
-			"is too short to count to %d; use a longer --restart-window, or none", *p.Delay, *p.Window, *p.MaxAttempts))
+			"is too short for a limit of %d; use a longer --restart-window, or none",
+			*p.Delay, *p.Window, *p.MaxAttempts))
 	}
 	return warnings
 }
