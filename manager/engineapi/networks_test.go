@@ -167,6 +167,9 @@ func TestInvalidNetworksAreRefused(t *testing.T) {
 			Scope: "swarm", Driver: "bridge", Options: map[string]string{"encrypted": ""}}}, 400,
 			"rpc error: code = InvalidArgument desc = network n: only overlay networks can be encrypted; " +
 				"use --driver overlay"},
+		{"misspelled encryption", network.CreateRequest{Name: "n", CreateOptions: network.CreateOptions{
+			Driver: "overlay", Options: map[string]string{"encrpyted": "true"}}}, 400,
+			invalid + `network n: option "encrpyted" does not encrypt anything; did you mean "encrypted"?`},
 		{"reserved label", network.CreateRequest{Name: "n",
 			CreateOptions: network.CreateOptions{Labels: map[string]string{specs.LabelPredefined: "true"}}}, 403,
 			"rpc error: code = PermissionDenied desc = label com.docker.swarm.predefined is for internally created " +

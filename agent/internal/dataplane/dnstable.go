@@ -14,7 +14,7 @@ import (
 func nameTable(node *cluster.Node, networks []*cluster.Network, services []protocol.MeshService,
 	clients map[netip.Addr]names.Client,
 ) names.Table {
-	t := names.Table{Clients: clients}
+	t := names.Table{Clients: encryptedFirst(clients, networks)}
 	index := map[string]int{} // into t.Networks, by network id
 	for _, n := range networks {
 		own, err := netip.ParsePrefix(node.Attachments[n.ID])
@@ -53,6 +53,27 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 		}
 	}
 	return t
+}
+
+// encryptedFirst returns the clients with their encrypted networks before their others. A name that exists on both
+// kinds then leads through encryption.
+func encryptedFirst(clients map[netip.Addr]names.Client, networks []*cluster.Network) map[netip.Addr]names.Client {
+	rank := map[string]int{}
+	for _, n := range networks {
+		if n.Encrypted() {
+			rank[n.ID] = -1
+		}
+	}
+	if len(rank) == 0 {
+		return clients
+	}
+	sorted := make(map[netip.Addr]names.Client, len(clients))
+	for addr, c := range clients {
+		c.Networks = slices.Clone(c.Networks)
+		slices.SortStableFunc(c.Networks, func(a, b string) int { return rank[a] - rank[b] })
+		sorted[addr] = c
+	}
+	return sorted
 }
 
 // lacks returns the aliases of a service on a network that a replica was not started with.

@@ -2,9 +2,12 @@ package specs
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/xrash/smetrics"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
@@ -13,7 +16,7 @@ import (
 // validateEncryption refuses an encrypted network that would not work.
 func validateEncryption(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 	if !cluster.AsksForEncryption(spec.DriverConfiguration) {
-		return nil
+		return refuseMisspelledEncryption(spec)
 	}
 	if spec.DriverConfiguration.Name != DriverOverlay {
 		return httpapi.InvalidArgumentf("network %s: only overlay networks can be encrypted; use --driver overlay",
@@ -29,6 +32,22 @@ func validateEncryption(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 	if len(old) > 0 {
 		return httpapi.InvalidArgumentf("network %s cannot be encrypted yet: upgrade miniswarm on %s first",
 			spec.Name, strings.Join(old, ", "))
+	}
+	return nil
+}
+
+// refuseMisspelledEncryption refuses an option that is almost "encrypted". Unknown options have no effect, so the
+// network would send plain text unnoticed.
+func refuseMisspelledEncryption(spec swarm.NetworkSpec) error {
+	if spec.DriverConfiguration == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(spec.DriverConfiguration.Options)) {
+		edits := smetrics.WagnerFischer(strings.ToLower(name), cluster.OptionEncrypted, 1, 1, 1)
+		if edits > 0 && edits <= 3 {
+			return httpapi.InvalidArgumentf("network %s: option %q does not encrypt anything; did you mean %q?",
+				spec.Name, name, cluster.OptionEncrypted)
+		}
 	}
 	return nil
 }
