@@ -99,7 +99,7 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 		}
 	}
 	if c.OomScoreAdj != 0 {
-		s.noteOnce(c.at("oom_score_adj"), "is applied; docker stack deploy and earlier releases ignore it")
+		s.noteOnce(c.at("oom_score_adj"), "is applied; docker stack deploy and older versions of miniswarm ignore it")
 	}
 	c.moveToDeploy()
 	c.addHostAccess()

@@ -162,7 +162,7 @@ func (d *document) scanIncluded(item entry) error {
 			return withPlace(err, at)
 		}
 		if filepath.Dir(d.path(file.value)) != filepath.Clean(dir) {
-			d.stack.note(at, "paths are relative to the project's directory; in earlier releases, to each file")
+			d.stack.note(at, "paths are relative to the project's directory; in older versions of miniswarm, to each file")
 		}
 		opened = append(opened, copiedFile{docs: docs})
 		for _, included := range docs {

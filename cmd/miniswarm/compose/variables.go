@@ -141,7 +141,7 @@ func (d *document) noteOrigin(at place, name string) {
 	case !isSet:
 		s.lacksVariable = true
 	case !inMain:
-		s.noteOnce(at, "variables come from the .env or env_file of the include; earlier releases do not read it")
+		s.noteOnce(at, "variables come from the .env or env_file of the include; older versions of miniswarm do not read it")
 	case name == projectName && s.namesProject:
 		s.noteOnce(at, projectName+" is "+s.env[name]+"; docker stack deploy leaves it unset")
 	case s.fromDotEnv[name]:
@@ -341,7 +341,7 @@ func (s *Stack) resolveEnvironment(svc *model.ServiceConfig) error {
 		case err != nil:
 			return withPlace(err, at)
 		default:
-			s.noteOnce(at, "is applied; earlier releases ignore it")
+			s.noteOnce(at, "is applied; older versions of miniswarm ignore it")
 		}
 	}
 	maps.Copy(labels, svc.Labels)
