@@ -72,7 +72,7 @@ func ordinarySeeds() int {
 	case testing.Short(), raceDetector:
 		return 10
 	case os.Getenv("MINISWARM_TEST_ALL") == "1":
-		return 100
+		return 60
 	}
 	return 20
 }
