@@ -78,10 +78,12 @@ func (d *Dispatcher) waitForDuplicate(ctx context.Context, s *session) error {
 		d.mu.Lock()
 		heartbeat, limit := d.timing.heartbeat(), min(d.timing.suspectAfter(), duplicateWaitLimit)
 		other := d.duplicateSessionLocked(s.nodeID, s.instance)
+		// The other machine can follow a shorter period only from the change on.
+		silent := min(time.Since(arrived), time.Since(d.countedFrom))
 		d.mu.Unlock()
 		switch {
 		case other == nil && d.formerInstanceMayReturn(s, limit):
-		case other == nil || time.Since(arrived) > limit:
+		case other == nil || silent > limit || time.Since(arrived) > duplicateWaitLimit:
 			return nil
 		case other.lastMessage().Sub(arrived) > heartbeat/2:
 			// Messages that the other machine sent before s arrived have been read by now, so this one is new.

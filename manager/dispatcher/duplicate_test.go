@@ -106,3 +106,29 @@ func TestShorterPeriodShortensTheWaitForADuplicate(t *testing.T) {
 		})
 	})
 }
+
+// Silence that a long period allowed does not count against the original machine when the period is shortened.
+func TestShorterPeriodDoesNotLetACopyIn(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.commitCluster(func(cl *cluster.Cluster) { cl.Spec.Dispatcher.HeartbeatPeriod = 20 * time.Second })
+		original := w.connectAs("n1", "first")
+		defer original.close()
+		original.stop() // its next heartbeat is not due yet
+		copied := w.connectAs("n1", "second")
+		defer copied.close()
+		time.Sleep(2 * time.Second)
+		w.commitCluster(func(cl *cluster.Cluster) { cl.Spec.Dispatcher.HeartbeatPeriod = defaultPeriod })
+		time.Sleep(defaultPeriod / 2)
+		copied.locked(func() {
+			if copied.period != 0 {
+				t.Error("the copy has the session before the original could follow the new period")
+			}
+		})
+		time.Sleep(defaultPeriod)
+		copied.locked(func() {
+			if copied.period == 0 {
+				t.Error("the copy has no session, although the original stays silent")
+			}
+		})
+	})
+}
