@@ -153,7 +153,7 @@ func (f *faultCluster) copied(t *testing.T, host string) {
 	ctx := t.Context()
 	before, tasks := f.waitHealthy(t), f.taskIDs(t)
 	// The original is frozen while its disk is copied, on a busy machine for longer than the grace period.
-	f.miniswarm(t, f.leader(), "update", "--dispatcher-heartbeat", "20s")
+	f.miniswarm(t, f.leader(), "update", "--dispatcher-heartbeat", "8s")
 	name, err := f.Copy(ctx, host)
 	f.must(t, err)
 	f.miniswarm(t, f.leader(), "update", "--dispatcher-heartbeat", "1s")

@@ -65,7 +65,7 @@ func TestExternalCA(t *testing.T) {
 	joining.Go(func() { c.expectError(t, "external CA "+ca.url+": dial tcp", "vm3", args...) })
 	c.miniswarm(t, "vm1", "update", "--task-history-limit", "4")
 	c.expectError(t, "corresponding to the current CA certificate", "vm1", "ca", "--rotate")
-	unrenewed := c.watchLog(t, "vm2", "certificate not renewed")
+	unrenewed := c.watchLog(t, "vm2", "certificate not renewed; retrying")
 	c.miniswarm(t, "vm1", "node", "demote", "vm2")
 	unrenewed()
 	joining.Wait()
@@ -93,7 +93,7 @@ func TestExternalCA(t *testing.T) {
 	c.miniswarm(t, "vm3", join("worker")...)
 	c.workers = []string{"vm2", "vm3"}
 	c.watchLog(t, "vm3", "certificate renewed")()
-	unrenewed = c.watchLog(t, "vm3", "certificate not renewed")
+	unrenewed = c.watchLog(t, "vm3", "certificate not renewed; retrying")
 	ca.stop()
 	unrenewed()
 	ca.policy(`"expiry": "62m"`, `"expiry": "2160h"`)

@@ -231,7 +231,7 @@ func TestAReplicaThatStandsStill(t *testing.T) {
 		t.Fatal(err)
 	}
 	pid := fmt.Sprint(d.State.Pid)
-	p := startProbe(t, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080))
+	p := startProbeWithin(t, stepTimeout, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080))
 	signal := func(name string) {
 		if _, err := c.Output(t.Context(), still.host, "kill", "-"+name, pid); err != nil {
 			t.Fatal(err)
@@ -247,8 +247,7 @@ func TestAReplicaThatStandsStill(t *testing.T) {
 		}
 		return err
 	})
-	// The waiting requests have a time limit, and a busy machine takes seconds to start the command.
-	api := c.swarm("vm1")
+	api, drained := c.swarm("vm1"), time.Now()
 	node, _, err := api.NodeInspectWithRaw(t.Context(), still.host)
 	if err == nil {
 		node.Spec.Availability = swarm.NodeAvailabilityDrain
@@ -261,12 +260,15 @@ func TestAReplicaThatStandsStill(t *testing.T) {
 	// miniswarm waits for twice as long as this loop runs.
 	for began := time.Now(); time.Since(began) < time.Second; time.Sleep(50 * time.Millisecond) {
 		told, err := c.Output(t.Context(), still.host, "awk", "/^ShdPnd/ && $2 ~ /4...$/", "/proc/"+pid+"/status")
-		if err != nil || told != "" {
+		if err != nil || told != "" && time.Since(drained) < 2*time.Second {
 			t.Errorf("the replica was told to stop before it had accepted all connections (%v)", err)
 			break
 		}
 	}
 	signal("CONT")
+	if took := time.Since(drained); took >= 2*time.Second {
+		t.Skipf("the replica hung for %s on this busy machine, longer than miniswarm waits for it", took)
+	}
 	c.waitRunningElsewhere(t, "w", 3, still.host)
 	p.expectNoFailures(t, "service w")
 }

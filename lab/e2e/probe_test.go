@@ -35,7 +35,10 @@ type failure struct {
 }
 
 // startProbe sends a request to each address every 20 ms, or as soon as the last one is answered.
-func startProbe(t *testing.T, addrs ...string) *probe {
+func startProbe(t *testing.T, addrs ...string) *probe { return startProbeWithin(t, askLimit, addrs...) }
+
+// startProbeWithin is startProbe with another time limit for each request.
+func startProbeWithin(t *testing.T, limit time.Duration, addrs ...string) *probe {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	p := &probe{cancel: cancel}
 	for _, addr := range addrs {
@@ -44,7 +47,7 @@ func startProbe(t *testing.T, addrs ...string) *probe {
 			defer tick.Stop()
 			for ctx.Err() == nil {
 				at := time.Now()
-				_, err := ask(ctx, addr)
+				_, err := askWithin(ctx, addr, limit)
 				if ctx.Err() != nil {
 					return
 				}

@@ -53,8 +53,10 @@ func (a response) from() string {
 const askLimit = 5 * time.Second
 
 // ask sends one HTTP request over a connection of its own.
-func ask(ctx context.Context, addr string) (a response, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+func ask(ctx context.Context, addr string) (response, error) { return askWithin(ctx, addr, askLimit) }
+
+func askWithin(ctx context.Context, addr string, limit time.Duration) (a response, err error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/", nil)
 	if err != nil {
