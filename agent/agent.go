@@ -266,7 +266,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	stored, err := db.Read()
 	if err != nil {
-		a.log.Error("skipping unreadable local task records", "err", err)
+		a.log.Error("skipping unreadable local task records", "err", err,
+			"todo", "the leader sends the tasks again; if this repeats, check the disk")
 	}
 
 	g, ctx := errgroup.WithContext(ctx)

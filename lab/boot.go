@@ -211,7 +211,8 @@ func (l *Lab) awaitStateLock(ctx context.Context, h hostRecord) error {
 		return nil // there was none yet
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, endTimeout,
-		fmt.Errorf("another daemon still uses the state directory after %s", endTimeout))
+		fmt.Errorf("the host's former daemon still locks %s after %s; "+
+			"turn the host off with 'miniswarm lab fail', and start it again", path, endTimeout))
 	defer cancel()
 	unlock, err := lock(ctx, path)
 	if err != nil {

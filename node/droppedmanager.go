@@ -16,7 +16,8 @@ func (m *membership) saveRemovalEpoch(lm *localManager) {
 		return
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Managed = &epoch }); err != nil {
-		m.logger.Warn("recording loss of manager role failed", "err", err)
+		m.logger.Warn("recording loss of manager role failed", "err", err,
+			"todo", "this node is a worker now; check that its state directory has space and is writable")
 	}
 }
 

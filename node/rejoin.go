@@ -195,7 +195,7 @@ func (n *Node) askEpoch(ctx context.Context, nodeID, addr string) (uint64, error
 	}
 	var answer protocol.EpochAnswer
 	if err := json.Unmarshal(body, &answer); err != nil {
-		return 0, fmt.Errorf("decode the manager's answer: %w", err)
+		return 0, fmt.Errorf("decode the manager's answer: %w; check that both machines run the same version", err)
 	}
 	return answer.Epoch, nil
 }

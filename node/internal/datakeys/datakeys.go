@@ -92,6 +92,10 @@ func (s *Store) Load(unlock identity.UnlockKey) error {
 	if err := json.Unmarshal(raw, &f); err != nil {
 		return s.damaged(err)
 	}
+	if f.Format > keyFileFormat {
+		return fmt.Errorf("%s has format %d, this version reads format %d: upgrade miniswarm on this machine",
+			s.Path(), f.Format, keyFileFormat)
+	}
 	if f.Format != keyFileFormat {
 		return s.damaged(fmt.Errorf("the file has format %d, this version of miniswarm reads format %d",
 			f.Format, keyFileFormat))

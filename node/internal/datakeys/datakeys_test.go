@@ -147,7 +147,7 @@ func TestErrorsNameTheDamage(t *testing.T) {
 	for content, want := range map[string]string{
 		"":                           "is damaged",
 		"{":                          "is damaged",
-		`{"Format":2,"Keys":"AAAA"}`: "format 1",
+		`{"Format":2,"Keys":"AAAA"}`: "format 1: upgrade miniswarm",
 		`{"Format":1}`:               "0 bytes of keys",
 		`{"Format":1,"Keys":"AAAA"}`: "3 bytes of keys",
 		`{"Format":1,"Locked":true,"Keys":"AAAA"}`:                  "wrong unlock key",
