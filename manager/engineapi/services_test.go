@@ -313,7 +313,7 @@ func refusedServices(refs refs) []refusal {
 		}, 400, invalid + "secret not found: a"},
 		{"config for nothing", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.ContainerSpec.Configs = []*swarm.ConfigReference{{ConfigName: "conf", ConfigID: refs.config}}
-		}, 400, `invalid Config: either File or Runtime should be set (config "conf")`},
+		}, 400, "invalid Config: either File or Runtime should be set"},
 		{"config for two things", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.ContainerSpec.Configs = []*swarm.ConfigReference{
 				{
@@ -323,7 +323,7 @@ func refusedServices(refs refs) []refusal {
 					Runtime:    &swarm.ConfigReferenceRuntimeTarget{},
 				},
 			}
-		}, 400, `invalid Config: cannot specify both File and Runtime (config "conf")`},
+		}, 400, "invalid Config: cannot specify both File and Runtime"},
 		{"config that is not there", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.ContainerSpec.Configs = []*swarm.ConfigReference{
 				{ConfigName: "c", ConfigID: "9", File: &swarm.ConfigReferenceFileTarget{Name: "c"}},

@@ -203,11 +203,9 @@ func normalizeContainer(c *swarm.ContainerSpec) error {
 	for _, ref := range c.Configs {
 		switch {
 		case ref.File == nil && ref.Runtime == nil:
-			return httpapi.Errorf(http.StatusBadRequest,
-				"invalid Config: either File or Runtime should be set (config %q)", ref.ConfigName)
+			return httpapi.Errorf(http.StatusBadRequest, "invalid Config: either File or Runtime should be set")
 		case ref.File != nil && ref.Runtime != nil:
-			return httpapi.Errorf(http.StatusBadRequest,
-				"invalid Config: cannot specify both File and Runtime (config %q)", ref.ConfigName)
+			return httpapi.Errorf(http.StatusBadRequest, "invalid Config: cannot specify both File and Runtime")
 		}
 	}
 	return nil
