@@ -7,19 +7,27 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"os"
+	"slices"
 	"time"
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
 const (
 	keyLifetime = 12 * time.Hour
-	// A node uses its next key keyNotice after the leader has spread it, plus a random part of keySpread. Two nodes that
-	// change their keys at the same moment have no tunnel until the leader tells them.
+	// A node uses its next key keyNotice after the leader has spread it, plus a random part of keySpread.
 	keyNotice = 2 * time.Second
 	keySpread = 4 * time.Second
+	// Two nodes that change their keys at the same moment lose their tunnel, and WireGuard repeats a handshake only after
+	// five seconds. So nodes take turns, turnPause apart. A node waits for its turn for about turnLimit at most.
+	turnPause = 500 * time.Millisecond
+	turnLimit = time.Minute
+	// announceDelay is how long a node uses its new key before it tells the leader. Peers learn of the change from its
+	// handshake. If the leader were quicker, they would begin a handshake too, and handshakes that cross both fail.
+	announceDelay = time.Second
 )
 
 // state is what a node keeps on disk, so that its tunnels work after a restart without a leader.
@@ -34,6 +42,7 @@ type state struct {
 	Endpoints map[string]netip.AddrPort
 
 	switchAt time.Time
+	waited   time.Time // when another node last had its turn
 }
 
 // loadState returns the zero state if the file is missing or damaged. The node then makes a new key.
@@ -68,6 +77,19 @@ func public(private wgtypes.Key) string {
 		return ""
 	}
 	return private.PublicKey().String()
+}
+
+// waitsForTurn reports whether the use of the next key must wait for a living node with a lower id.
+func (s *state) waitsForTurn(now time.Time, id string, others []plan.Node) bool {
+	if s.switchAt.IsZero() || now.Sub(s.switchAt) >= turnLimit {
+		return false
+	}
+	if slices.ContainsFunc(others, func(n plan.Node) bool {
+		return n.ID < id && n.Alive && n.WireGuard != nil && n.WireGuard.Next != ""
+	}) {
+		s.waited = now
+	}
+	return now.Sub(s.waited) < turnPause
 }
 
 // rotate makes the first key, or takes the next step of a rotation. spread is what the leader has told all nodes about

@@ -46,6 +46,9 @@ func (t *Tunnel) publish() {
 		Port: t.port, InKernel: t.inKernel, Err: t.err, KeyCreated: t.state.Created, Peers: map[string]PeerStatus{},
 		Announce: cluster.WireGuard{Key: public(t.state.Key), Next: public(t.state.Next), Generation: t.state.Generation},
 	}
+	if !t.announceAt.IsZero() {
+		s.Announce = t.Status().Announce
+	}
 	if t.state.Rotation == nil && t.device == nil {
 		// The key has never worked. Peers that knew it would give up VXLAN for a relay that cannot reach this node.
 		s.Announce = cluster.WireGuard{}

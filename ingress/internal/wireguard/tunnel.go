@@ -49,6 +49,8 @@ type Tunnel struct {
 	synced  time.Time
 	err     error // of the last sync
 	removed bool  // nothing is left on the machine
+
+	announceAt time.Time // when the leader is told of a changed key; zero afterwards
 }
 
 // New returns a tunnel that is not in use. It changes nothing.
@@ -84,6 +86,10 @@ func (t *Tunnel) Apply(now time.Time, self plan.Node, nodes []plan.Node, port ui
 // Tick rotates keys, pings peers and repairs the device. Call it several times a second while the tunnel is in use.
 // reached reports whether the result of [Tunnel.Reached] may have changed.
 func (t *Tunnel) Tick(now time.Time) (reached bool, err error) {
+	if !t.announceAt.IsZero() && now.After(t.announceAt) {
+		t.announceAt = time.Time{}
+		t.publish()
+	}
 	changed, age := t.rotate(now), now.Sub(t.synced)
 	if t.pinger != nil {
 		changed = t.collect(now) || changed
@@ -105,7 +111,14 @@ func (t *Tunnel) Tick(now time.Time) (reached bool, err error) {
 }
 
 func (t *Tunnel) rotate(now time.Time) (changed bool) {
+	if t.state.waitsForTurn(now, t.self.ID, t.nodes) {
+		return false
+	}
+	generation := t.state.Generation
 	changed, err := t.state.rotate(now, t.self.WireGuard)
+	if t.state.Generation != generation {
+		t.announceAt = now.Add(announceDelay)
+	}
 	if err != nil {
 		t.cfg.Logger.Error("making a WireGuard key failed", "err", err)
 	}
@@ -203,7 +216,7 @@ func (t *Tunnel) Remove() error {
 		return nil
 	}
 	t.Close()
-	t.state, t.unsaved = state{}, false
+	t.state, t.unsaved, t.announceAt = state{}, false, time.Time{}
 	t.publish()
 	err := errors.Join(removeNamespace(t.namespacePath), removeFile(t.statePath))
 	t.removed = err == nil
