@@ -122,10 +122,12 @@ func TestEncryptedClusterOverIPv6(t *testing.T) {
 		}
 	}
 
+	const ownMounts = "grep ' /run/.*wireguard' /proc/mounts" // a host also sees the machine's mounts outside /run
+	c.runScript(t, "vm3", ownMounts)
 	c.miniswarm(t, "vm3", "leave")
 	c.miniswarm(t, "vm1", "node", "rm", "--force", "vm3")
 	c.waitForOutput(t, "vm1", "metrics", `miniswarm_wireguard_peers{way="direct"} 1`)
-	if left := c.runScript(t, "vm3", "ss -Huan sport = 4790; grep wireguard /proc/mounts || true"); left != "" {
+	if left := c.runScript(t, "vm3", "ss -Huan sport = 4790; "+ownMounts+" || true"); left != "" {
 		t.Errorf("left on vm3:\n%s", left)
 	}
 }
