@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"path/filepath"
 	"runtime"
 	"sync"
@@ -71,6 +72,9 @@ type Config struct {
 	// without a health check counts as running when it listens on its published ports, and is stopped only after it has
 	// accepted all connections. Nil: such a container counts as running at once, and is stopped at once.
 	Listeners func(pid int) (map[uint16]int, error)
+	// ForgetClosed is called with the addresses of a drained container before it is stopped, see
+	// ingress.Mesh.ForgetClosed. It may be nil.
+	ForgetClosed func(ctx context.Context, addrs []netip.Addr) error
 	// HostRanges returns the addresses that overlay networks must avoid on this machine. It may be nil.
 	HostRanges func() []hostrange.Range
 	// WireGuard returns the public keys of the data plane. Call [Agent.Redescribe] when they change. It may be nil.
@@ -215,18 +219,19 @@ func New(cfg Config) (*Agent, error) {
 // newRuntime returns what the controllers of all tasks share.
 func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 	return &docker.Runtime{
-		Engine:     a.cfg.Engine,
-		Watcher:    a.watcher,
-		Images:     docker.NewImages(a.cfg.Engine),
-		Networks:   a.networks,
-		Node:       a.containerNode,
-		Attachment: a.node.waitForAddress,
-		Payloads:   secrets,
-		Files:      a.cfg.Files,
-		Offline:    a.cfg.Offline,
-		Listeners:  a.cfg.Listeners,
-		Slots:      make(chan struct{}, max(minSlots, slotsPerCPU*runtime.NumCPU())),
-		Logger:     a.log,
+		Engine:       a.cfg.Engine,
+		Watcher:      a.watcher,
+		Images:       docker.NewImages(a.cfg.Engine),
+		Networks:     a.networks,
+		Node:         a.containerNode,
+		Attachment:   a.node.waitForAddress,
+		Payloads:     secrets,
+		Files:        a.cfg.Files,
+		Offline:      a.cfg.Offline,
+		Listeners:    a.cfg.Listeners,
+		ForgetClosed: a.cfg.ForgetClosed,
+		Slots:        make(chan struct{}, max(minSlots, slotsPerCPU*runtime.NumCPU())),
+		Logger:       a.log,
 	}
 }
 

@@ -55,6 +55,7 @@ type Mesh struct {
 	alwaysVXLAN bool
 	stats       stats
 	ipv6        *IPv6
+	closed      closedConnections
 	// verifyInterval is how often Run verifies everything without a reason.
 	verifyInterval time.Duration
 
@@ -448,7 +449,7 @@ func (m *Mesh) Close() error {
 	defer m.mu.Unlock()
 	m.applied = false
 	m.tunnel.Close()
-	errs := []error{m.table.Close(), m.tracked.Close(), m.ipv6.close()}
+	errs := []error{m.table.Close(), m.tracked.Close(), m.closed.close(), m.ipv6.close()}
 	m.kernel.Close()
 	for k, r := range m.reserved {
 		errs = append(errs, r.Close())

@@ -87,7 +87,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 	m.names = names.New(names.Config{Logger: m.logger})
 	cfg.Names, cfg.WireGuard = m.names, m.wireGuard
 	cfg.HostRanges, networks.Check = m.node.hostRanges, ingress.CheckNewBridge
-	networks.IPv6 = mesh.IPv6()
+	networks.IPv6, cfg.ForgetClosed = mesh.IPv6(), mesh.ForgetClosed
 	return nil
 }
 

@@ -68,7 +68,10 @@ type Runtime struct {
 	// accepted; normally the function [Listeners]. It is nil on a node without a data plane, where published ports
 	// do not lead to containers.
 	Listeners func(pid int) (map[uint16]int, error)
-	Logger    *slog.Logger
+	// ForgetClosed is called with the addresses of a drained container before it is stopped, see
+	// ingress.Mesh.ForgetClosed. It may be nil.
+	ForgetClosed func(ctx context.Context, addrs []netip.Addr) error
+	Logger       *slog.Logger
 
 	info cachedInfo
 }
@@ -371,6 +374,7 @@ func (c *Controller) exit(ctx context.Context, have container.InspectResponse) e
 // all waiting connections. It does nothing if the container does not run or does not exist.
 func (c *Controller) Shutdown(ctx context.Context) error {
 	c.waitForAccepts(ctx)
+	c.forgetClosed(ctx)
 	return c.stop(ctx)
 }
 

@@ -33,6 +33,7 @@ func (c *Controller) drainAndStop(ctx context.Context) error {
 		}
 	}
 	c.waitForAccepts(ctx)
+	c.forgetClosed(ctx)
 	return c.stopUnhealthy(ctx)
 }
 

@@ -6,9 +6,11 @@ import (
 	"github.com/mdlayher/netlink"
 )
 
-func TestOnlyTimeWaitCountsAsClosed(t *testing.T) {
-	const synSent, established, finWait, timeWait = 1, 3, 4, 7
-	for state, want := range map[byte]bool{synSent: false, established: false, finWait: false, timeWait: true} {
+func TestClosedStates(t *testing.T) {
+	const synSent, established, finWait, timeWait, reset = 1, 3, 4, 7, 8
+	for state, want := range map[byte]bool{
+		synSent: false, established: false, finWait: false, timeWait: true, reset: true,
+	} {
 		b := []byte{state}
 		for _, kind := range []uint16{tcpState, protoInfoTCP | netlink.Nested, attrProtoInfo | netlink.Nested} {
 			var err error

@@ -7,7 +7,6 @@
 package conntrack
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -44,19 +43,21 @@ const (
 	protoInfoTCP = 1
 	tcpState     = 1
 	tcpTimeWait  = 7 // linux/netfilter/nf_conntrack_tcp.h
+	tcpClose     = 8
 )
 
 // flow has the properties of a connection that this package uses.
 type flow struct {
-	orig, id []byte // identify the connection, in the kernel's encoding
-	backend  netip.Addr
-	protocol plan.Protocol
-	port     uint16 // the original destination port
-	closed   bool   // TCP is in TIME_WAIT
+	family    byte
+	reply, id []byte // identify the connection, in the kernel's encoding
+	backend   netip.Addr
+	protocol  plan.Protocol
+	port      uint16 // the original destination port
+	closed    bool   // TCP has ended, and a new connection from the same port replaces this one
 }
 
 // Conn accesses the tracked connections of the network namespace in which it was opened. It is not safe for
-// concurrent use.
+// concurrent use. The zero value serves IPv4 and IPv6, and opens its socket when it is first used.
 //
 // It stays open, because closing a netfilter socket waits until the kernel has cleaned up after the last change of
 // nftables rules. That takes longer than the change.
@@ -108,19 +109,24 @@ func (c *Conn) execute(m netlink.Message) ([]netlink.Message, error) {
 	return answer, err
 }
 
-// Retain removes the connections that this node has translated to other addresses than backends. It returns their
-// number.
-//
-// Closed connections stay; the kernel replaces one when a client uses its port again. The new connection may get the
-// same id, which is a hash of its place in memory and its addresses, so removing the closed one could reset it.
+// Retain removes the connections that this node has translated to other addresses than backends. It returns how many
+// of them were open.
 func (c *Conn) Retain(ctx context.Context, backends []netip.Addr) (int, error) {
 	if !slices.IsSortedFunc(backends, netip.Addr.Compare) {
 		backends = slices.SortedFunc(slices.Values(backends), netip.Addr.Compare)
 	}
 	return c.forget(ctx, plan.MarkEntry, plan.MarkSideMask, func(f flow) bool {
 		_, keep := slices.BinarySearchFunc(backends, f.backend, netip.Addr.Compare)
-		return !f.closed && !keep
+		return !keep
 	})
+}
+
+// ForgetClosed removes the closed TCP connections that this node has translated to one of backends.
+func (c *Conn) ForgetClosed(ctx context.Context, backends []netip.Addr) error {
+	_, err := c.forget(ctx, plan.MarkEntry, plan.MarkSideMask, func(f flow) bool {
+		return f.closed && slices.Contains(backends, f.backend)
+	})
+	return err
 }
 
 // ForgetUntranslated removes UDP flows to ports that are older than the ports' first backend. Otherwise a client
@@ -138,17 +144,17 @@ func (c *Conn) ForgetOurs(ctx context.Context) error {
 	if err := errors.Join(ctx.Err(), c.ready()); err != nil {
 		return err
 	}
-	if _, err := c.execute(c.request(msgDelete, netlink.Acknowledge, marked(plan.MarkOurs, plan.MarkMask))); err != nil &&
-		!errors.Is(err, fs.ErrNotExist) {
+	_, err := c.execute(request(c.family, msgDelete, netlink.Acknowledge, marked(plan.MarkOurs, plan.MarkMask)))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove tracked connections: %w", err)
 	}
 	return nil
 }
 
-func (c *Conn) request(kind netlink.HeaderType, flags netlink.HeaderFlags, attrs []byte) netlink.Message {
+func request(family byte, kind netlink.HeaderType, flags netlink.HeaderFlags, attrs []byte) netlink.Message {
 	return netlink.Message{
 		Header: netlink.Header{Type: kind, Flags: netlink.Request | flags},
-		Data:   append([]byte{c.family, unix.NFNETLINK_V0, 0, 0}, attrs...),
+		Data:   append([]byte{family, unix.NFNETLINK_V0, 0, 0}, attrs...),
 	}
 }
 
@@ -161,11 +167,12 @@ func marked(mark, mask uint32) []byte {
 	return b
 }
 
+// forget removes the connections that have the mark and match. It returns how many of them were open.
 func (c *Conn) forget(ctx context.Context, mark, mask uint32, match func(flow) bool) (int, error) {
 	if err := errors.Join(ctx.Err(), c.ready()); err != nil {
 		return 0, err
 	}
-	dump, err := c.execute(c.request(msgGet, netlink.Dump, marked(mark, mask)))
+	dump, err := c.execute(request(c.family, msgGet, netlink.Dump, marked(mark, mask)))
 	if err != nil {
 		return 0, fmt.Errorf("list tracked connections: %w", err)
 	}
@@ -181,18 +188,22 @@ func (c *Conn) forget(ctx context.Context, mark, mask uint32, match func(flow) b
 		if err := ctx.Err(); err != nil {
 			return n, err
 		}
+		// The client may have used its port again since the dump. The new connection has the same original tuple, and
+		// often the same id, which is a hash of that tuple and its place in memory. Only the reply tuple differs.
 		named, err := netlink.MarshalAttributes([]netlink.Attribute{
-			{Type: attrTupleOrig | netlink.Nested, Data: f.orig}, {Type: attrID, Data: f.id},
+			{Type: attrTupleReply | netlink.Nested, Data: f.reply}, {Type: attrID, Data: f.id},
 		})
 		if err != nil {
 			return n, fmt.Errorf("remove a tracked connection: %w", err)
 		}
 		// It is no error if the connection has ended in the meantime.
-		if _, err := c.execute(c.request(msgDelete, netlink.Acknowledge, named)); err != nil &&
+		if _, err := c.execute(request(f.family, msgDelete, netlink.Acknowledge, named)); err != nil &&
 			!errors.Is(err, fs.ErrNotExist) {
 			return n, fmt.Errorf("remove a tracked connection: %w", err)
 		}
-		n++
+		if !f.closed {
+			n++
+		}
 	}
 	return n, nil
 }
@@ -205,6 +216,7 @@ func parse(b []byte) (flow, error) {
 	if len(b) < headLen {
 		return f, fmt.Errorf("conntrack message of %d bytes is too short", len(b))
 	}
+	f.family = b[0]
 	ad, err := netlink.NewAttributeDecoder(b[headLen:])
 	if err != nil {
 		return f, err
@@ -212,17 +224,18 @@ func parse(b []byte) (flow, error) {
 	for ad.Next() {
 		switch ad.Type() {
 		case attrTupleOrig:
-			f.orig = ad.Bytes()
 			ad.Nested(func(ad *netlink.AttributeDecoder) error {
 				return tuple(ad, func(netip.Addr) {},
 					func(p plan.Protocol, port uint16) { f.protocol, f.port = p, port })
 			})
 		case attrTupleReply:
+			f.reply = ad.Bytes()
 			ad.Nested(func(ad *netlink.AttributeDecoder) error {
 				return tuple(ad, func(a netip.Addr) { f.backend = a }, func(plan.Protocol, uint16) {})
 			})
 		case attrProtoInfo:
-			f.closed = bytes.Equal(attribute(attribute(ad.Bytes(), protoInfoTCP), tcpState), []byte{tcpTimeWait})
+			state := attribute(attribute(ad.Bytes(), protoInfoTCP), tcpState)
+			f.closed = len(state) == 1 && (state[0] == tcpTimeWait || state[0] == tcpClose)
 		case attrID:
 			f.id = ad.Bytes()
 		}

@@ -26,7 +26,7 @@ func FuzzDump(f *testing.F) {
 	whole := nested(0, tuple(attrTupleOrig, 10, 0, 0, 1), tuple(attrTupleReply, 10, 0, 0, 2),
 		netlink.Attribute{Type: attrID, Data: []byte{0, 0, 0, 7}}).Data
 	got, err := parse(append(make([]byte, headLen), whole...))
-	if err != nil || got.backend.String() != "10.0.0.2" || got.port != 8080 || len(got.orig) == 0 || len(got.id) != 4 {
+	if err != nil || got.backend.String() != "10.0.0.2" || got.port != 8080 || len(got.reply) == 0 || len(got.id) != 4 {
 		f.Fatalf("a connection to port 8080 of 10.0.0.2 is read as %+v, %v", got, err)
 	}
 	f.Add(append(make([]byte, headLen), whole...))
