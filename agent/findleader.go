@@ -64,7 +64,8 @@ func (a *Agent) runSessions(ctx context.Context) error {
 				a.cfg.OnAlone(all)
 			}
 			if log, lasting := a.noSession.Failed(time.Now(), ""); log {
-				a.log.Info("no session with a leader", "since", lasting.Round(time.Second), "err", err)
+				a.log.Info("no session with a leader", "since", lasting.Round(time.Second), "err", err,
+					"todo", "if this lasts, run 'miniswarm doctor' on this node")
 			}
 		}
 		wait := pause/2 + rand.N(pause/2)

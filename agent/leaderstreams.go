@@ -39,7 +39,8 @@ func (s *leaderStreams) open(ctx context.Context, a *Agent, leader, id string) {
 	select {
 	case s.slots <- struct{}{}:
 	default: // the leader's request times out
-		a.log.Warn("too many concurrent requests from leader", "limit", maxStreams)
+		a.log.Warn("too many concurrent requests from leader", "limit", maxStreams,
+			"todo", "this request times out; repeat it when fewer commands use this node")
 		return
 	}
 	s.wg.Go(func() {

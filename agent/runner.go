@@ -202,7 +202,8 @@ func (r *runner) take(ctx context.Context, s step) bool {
 		r.showError(err)
 		return false
 	case s == stepStop:
-		r.log.Error("stop container failed, retrying", "err", err)
+		r.log.Error("stop container failed, retrying", "err", err,
+			"todo", "if this lasts, read the engine's log: 'journalctl -u docker'")
 		r.showError(err)
 		return false
 	default:
@@ -355,7 +356,8 @@ func (r *runner) retry(ctx context.Context, operation string, op func(context.Co
 		}
 		if !errors.Is(err, docker.ErrUnavailable) {
 			if log, _ := refused.Failed(time.Now(), err.Error()); log {
-				r.log.Warn("engine operation failed, retrying", "operation", operation, "err", err)
+				r.log.Warn("engine operation failed, retrying", "operation", operation, "err", err,
+					"todo", "if this lasts, read the engine's log: 'journalctl -u docker'")
 			}
 		}
 		if !pauseFor(ctx, maxRetry) {

@@ -30,7 +30,8 @@ func (w *worker) drainUnhealthy(ctx context.Context, r *runner) error {
 		return context.Cause(ctx)
 	case <-r.drained:
 	case <-time.After(time.Duration(w.drainLimit.Load()) + drainMargin):
-		r.log.Warn("stopping unhealthy container; requests may fail")
+		r.log.Warn("stopping unhealthy container; requests may fail",
+			"reason", "the leader did not confirm in time that no node sends it connections")
 	}
 	return nil
 }

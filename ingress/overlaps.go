@@ -79,7 +79,7 @@ func (m *Mesh) logOverlaps(logged []OverlapError) (now []OverlapError) {
 	for _, e := range all {
 		if now = append(now, *e); !slices.Contains(logged, *e) {
 			m.log.Warn("subnet overlaps with machine's network",
-				"network", e.Network, "subnet", e.Subnet, "with", e.With, "next", "run 'miniswarm doctor'")
+				"network", e.Network, "subnet", e.Subnet, "with", e.With, "todo", "run 'miniswarm doctor'")
 		}
 	}
 	return now

@@ -133,7 +133,8 @@ func (m *Mesh) logFailure(
 	default:
 		if log, lasting := f.Failed(time.Now(), err.Error()); log {
 			m.log.Log(ctx, level, "data plane operation failed, retrying",
-				"operation", operation, "since", lasting.Round(time.Second), "err", err)
+				"operation", operation, "since", lasting.Round(time.Second), "err", err,
+				"todo", "if this lasts, run 'miniswarm doctor' on this node")
 		}
 	}
 }
@@ -176,7 +177,8 @@ func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err err
 	}
 	if repaired && wasComplete {
 		m.stats.repaired()
-		m.log.Warn("restored network settings changed outside miniswarm")
+		m.log.Warn("restored network settings changed outside miniswarm",
+			"todo", "if this repeats, find the program that changes them, such as a network manager")
 	}
 	return err
 }
@@ -203,7 +205,8 @@ func (m *Mesh) verifyTable(ctx context.Context) (disturbed bool, err error) {
 	repaired, err := m.table.Verify(ctx, m.want.Table)
 	if m.verifyTableIPv6(ctx) || repaired {
 		m.stats.repaired()
-		m.log.Warn("restored nftables rules changed outside miniswarm")
+		m.log.Warn("restored nftables rules changed outside miniswarm",
+			"todo", "if this repeats, find the program that changes them, such as a firewall")
 	}
 	return true, err
 }

@@ -103,7 +103,8 @@ func (m *membership) saveInterface(host netip.Addr) {
 		return // the address is gone again
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Interface = name }); err != nil {
-		m.logger.Warn("saving advertised address's interface failed", "err", err)
+		m.logger.Warn("saving advertised address's interface failed", "err", err,
+			"todo", "check that the state directory has space and is writable")
 	}
 }
 

@@ -142,7 +142,8 @@ func (lm *localManager) followUnlockKey(ctx context.Context) error {
 		if err := lm.sealKeys(ctx); err != nil && ctx.Err() == nil {
 			if log, lasting := failing.Failed(time.Now(), ""); log {
 				lm.membership.logger.Warn("applying cluster's autolock setting failed",
-					"err", err, "since", lasting.Round(time.Second), "retry", sealRetry)
+					"err", err, "since", lasting.Round(time.Second), "retry", sealRetry,
+					"todo", "if this lasts, run 'miniswarm doctor' on this node")
 			}
 			retry.Reset(sealRetry)
 		} else {

@@ -83,7 +83,8 @@ func (m *membership) followRootCA(ctx context.Context) error {
 			return context.Cause(ctx)
 		case t := <-m.trust:
 			if err := m.adoptRootCA(t); err != nil {
-				m.logger.Warn("saving the cluster's root certificate failed", "err", err)
+				m.logger.Warn("saving the cluster's root certificate failed", "err", err,
+					"todo", "check that the state directory has space and is writable")
 			}
 		}
 	}

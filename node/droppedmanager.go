@@ -31,7 +31,8 @@ func (m *membership) forgetDemotion() {
 		return
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Managed = nil }); err != nil {
-		m.logger.Warn("clearing this node's demotion record failed", "err", err)
+		m.logger.Warn("clearing this node's demotion record failed", "err", err,
+			"todo", "check that the state directory has space and is writable")
 	}
 }
 

@@ -31,7 +31,8 @@ func (n *Node) healthChecks() []health.Check {
 	}
 	checks = append(checks, health.Check{Name: "agent", Ask: func(context.Context) error {
 		if d := m.agent.Status().Routing.Working; d > hangTime {
-			return fmt.Errorf("the kernel has not completed a change of the routing mesh for %s", d.Round(time.Second))
+			return fmt.Errorf("the kernel has not completed a change of the routing mesh for %s; "+
+				"see 'dmesg', then restart this daemon", d.Round(time.Second))
 		}
 		return nil
 	}})
@@ -44,7 +45,8 @@ func (n *Node) healthChecks() []health.Check {
 			d.Load() // returns unless the dispatcher hangs
 		}
 		if d := lm.manager.Passing(); d > hangTime {
-			return fmt.Errorf("the leader's orchestrator has made no progress for %s", d.Round(time.Second))
+			return fmt.Errorf("the leader's orchestrator has made no progress for %s; "+
+				"if this lasts, restart this daemon", d.Round(time.Second))
 		}
 		return nil
 	}

@@ -189,7 +189,8 @@ func (lm *localManager) announceAddress(ctx context.Context) {
 			case err != nil:
 				if log, lasting := failing.Failed(time.Now(), ""); log {
 					m.logger.Warn("announce new manager address failed", "addr", m.state.AdvertiseAddr, "former", former,
-						"since", lasting.Round(time.Second), "err", err)
+						"since", lasting.Round(time.Second), "err", err,
+						"todo", "if this lasts, run 'miniswarm rejoin ADDRESS' here with another manager's address")
 				}
 			default:
 				failing.Recovered(time.Now())

@@ -203,7 +203,8 @@ func (m *membership) saveManagers(all []protocol.ManagerAddr) {
 		return
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Managers = slices.Clone(all) }); err != nil {
-		m.logger.Warn("saving manager addresses failed", "err", err)
+		m.logger.Warn("saving manager addresses failed", "err", err,
+			"todo", "check that the state directory has space and is writable")
 	}
 }
 

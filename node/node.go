@@ -311,7 +311,8 @@ func (n *Node) cleanUpRemoved(ctx context.Context, m *membership, err error) err
 	n.cfg.Logger.Error("node was removed from cluster", "err", err)
 	n.setState(swarm.LocalNodeStateError, err)
 	if cleanErr := m.cleanUp(ctx); cleanErr != nil && ctx.Err() == nil {
-		n.cfg.Logger.Error("removing leftover containers or networks failed", "err", cleanErr)
+		n.cfg.Logger.Error("removing leftover containers or networks failed", "err", cleanErr,
+			"todo", "find them with 'docker ps -a' and 'docker network ls', and remove them")
 		n.setState(swarm.LocalNodeStateError, errors.Join(err, cleanErr))
 	}
 	return err

@@ -110,7 +110,8 @@ func (n *Node) rejoinManager(
 		if err := recovery.KeepManager(n.cfg.StateDir); err != nil {
 			return nil, errors.Join(err, m.close(), n.startAgain())
 		}
-		n.cfg.Logger.Warn("former manager's data kept", "dir", filepath.Join(n.cfg.StateDir, recovery.FormerManagerDir))
+		n.cfg.Logger.Warn("former manager's data kept", "dir", filepath.Join(n.cfg.StateDir, recovery.FormerManagerDir),
+			"todo", "it contains the cluster's secrets: remove it once you are sure that nothing is missing")
 	}
 	// The epoch is saved first: from now on this node does not follow the former managers. The present ones issue its
 	// certificate as a worker.
@@ -139,7 +140,7 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 	m := lm.membership
 	id, err := m.managerAt(ctx, addr)
 	if err != nil {
-		return httperr.Unavailable("ask the manager at %s: %v", addr, err)
+		return httperr.Unavailable("ask the manager at %s for its node ID: %v", addr, err)
 	}
 	if id == m.nodeID {
 		return httperr.BadRequest("%s is this manager's own address. Use the address of another manager, "+

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
+	"github.com/miniswarm/miniswarm/raftstore/internal/disk"
 )
 
 // applyWork is one request to the applier. Only the fields of one group are set.
@@ -181,7 +182,7 @@ func (a *applier) apply(m *raftpb.Message) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("apply entry %d of term %d: %w", e.GetIndex(), e.GetTerm(), err)
+			return fmt.Errorf("apply entry %d of term %d: %w", e.GetIndex(), e.GetTerm(), disk.WithAdvice(err))
 		}
 		a.index, a.term = e.GetIndex(), e.GetTerm()
 		a.snapshots.applied(len(e.Data))
@@ -262,7 +263,8 @@ func (a *applier) restore(at *raftpb.SnapshotMetadata) error {
 	a.s.view.replace(a.index, a.term, a.membership())
 	a.s.log.Info("snapshot from leader installed", "index", a.index, "term", a.term)
 	if err := a.s.disk.DeleteOld(a.index, 0); err != nil {
-		a.s.log.Warn("delete old raft files failed", "err", err)
+		a.s.log.Warn("delete old raft files failed", "err", err,
+			"todo", "check that the state directory has space and is writable")
 	}
 	return nil
 }

@@ -31,7 +31,8 @@ func (s *Store) Handler() http.Handler {
 func (s *Store) serveEpoch(w http.ResponseWriter, _ *http.Request) {
 	epoch, known := s.Epoch()
 	if !known {
-		http.Error(w, "this manager has not loaded the cluster's data yet", http.StatusServiceUnavailable)
+		http.Error(w, "this manager has not loaded the cluster's data yet; try again in a moment",
+			http.StatusServiceUnavailable)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -65,7 +66,8 @@ func (s *Store) serveStream(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if duplicate {
-		s.log.Error("duplicate manager refused", "member", hexID(from.RaftID), "node", from.NodeID, "addr", from.Addr)
+		s.log.Error("duplicate manager refused", "member", hexID(from.RaftID), "node", from.NodeID, "addr", from.Addr,
+			"todo", "one machine has a copy of another's disk; on the copy, leave the cluster and join again")
 	}
 	defer s.streams.remove(from.RaftID, conn)
 	s.addresses.noteSender(s, from)
@@ -106,7 +108,8 @@ func (s *Store) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err := s.receiveSnapshotBody(w, r); err != nil {
-		s.log.Warn("receive snapshot failed", "member", hexID(from.RaftID), "node", from.NodeID, "err", err)
+		s.log.Warn("receive snapshot failed", "member", hexID(from.RaftID), "node", from.NodeID, "err", err,
+			"todo", "the leader tries again; if this lasts, run 'miniswarm doctor' on both managers")
 		http.Error(w, err.Error(), http.StatusUnprocessableEntity)
 		return
 	}

@@ -127,7 +127,8 @@ func (l *loop) resignIfDiskHangs() {
 			successor = hexID(to)
 		}
 		l.s.log.Error("disk is not responding",
-			"dir", l.s.cfg.Dir, "successor", successor, "since", since.Round(time.Second))
+			"dir", l.s.cfg.Dir, "successor", successor, "since", since.Round(time.Second),
+			"todo", "look for disk errors with 'dmesg'; if this lasts, replace this manager")
 	}
 	if to != 0 {
 		l.node.TransferLeader(to)

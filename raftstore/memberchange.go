@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 
 // confKind is the kind of a membership change.
@@ -49,9 +50,8 @@ func (c confChange) raftChange() (*raftpb.ConfChange, error) {
 func decodeConf(e *raftpb.Entry) (*raftpb.ConfChange, confChange, error) {
 	var change confChange
 	if e.GetType() != raftpb.EntryConfChange {
-		return nil, change, fmt.Errorf("unknown type %s of membership change: written by a newer version of miniswarm; "+
-			"upgrade miniswarm on this machine",
-			e.GetType())
+		return nil, change, codec.VersionErrorf("unknown type %s of membership change: "+
+			"written by a newer version of miniswarm; upgrade miniswarm on this machine", e.GetType())
 	}
 	cc := &raftpb.ConfChange{}
 	if err := proto.Unmarshal(e.Data, cc); err != nil {

@@ -114,7 +114,7 @@ func salvage(dir string, sealer *disk.Sealer, log *slog.Logger) (*Salvaged, erro
 	for _, e := range l.Entries {
 		if err := s.apply(e, members, pool); err != nil {
 			return nil, fmt.Errorf("apply the write-ahead log in %s: entry %d of term %d: %w",
-				dir, e.GetIndex(), e.GetTerm(), err)
+				dir, e.GetIndex(), e.GetTerm(), disk.WithAdvice(err))
 		}
 	}
 	byRaftID := func(a, b protocol.Member) int { return cmp.Compare(a.RaftID, b.RaftID) }

@@ -55,7 +55,7 @@ type Adapter struct {
 func Open(host string) (*Adapter, error) {
 	at, err := client.ParseHostURL(host)
 	if err != nil {
-		return nil, fmt.Errorf("invalid engine address %s: %w", host, err)
+		return nil, fmt.Errorf("invalid engine address %s: %w; use unix:///path or tcp://host:port", host, err)
 	}
 	protocol := "tcp"
 	if at.Scheme == "unix" {
@@ -245,8 +245,8 @@ func checkMounts(mounts []mount.Mount, version string) error {
 			{m.TmpfsOptions != nil && len(m.TmpfsOptions.Options) > 0, "a tmpfs option", "1.46"},
 		} {
 			if q.set && versions.LessThan(version, q.since) {
-				return fmt.Errorf("mount %s: %s requires API v%s or later, the engine of this node has v%s",
-					m.Target, q.name, q.since, version)
+				return fmt.Errorf("mount %s: %s requires API v%s or later, the engine of this node has v%s; "+
+					"upgrade its Docker Engine", m.Target, q.name, q.since, version)
 			}
 		}
 	}
@@ -266,7 +266,8 @@ func (a *Adapter) Inspect(ctx context.Context, id string) (container.InspectResp
 		return cli.ContainerInspect(ctx, id)
 	})
 	if err == nil && (c.ContainerJSONBase == nil || c.State == nil || c.Config == nil) {
-		err = errors.New("the engine's description of the container is incomplete")
+		err = errors.New("the engine's description of the container is incomplete; " +
+			"if this repeats, read the engine's log: 'journalctl -u docker'")
 	}
 	return c, err
 }

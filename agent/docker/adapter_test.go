@@ -65,9 +65,11 @@ func TestMountsThatNeedANewerEngine(t *testing.T) {
 		m             mount.Mount
 		version, want string
 	}{
-		{part, "1.44", "mount /v: volume-subpath requires API v1.45 or later, the engine of this node has v1.44"},
+		{part, "1.44", "mount /v: volume-subpath requires API v1.45 or later, the engine of this node has v1.44; " +
+			"upgrade its Docker Engine"},
 		{part, "1.45", ""},
-		{special, "1.45", "mount /t: a tmpfs option requires API v1.46 or later, the engine of this node has v1.45"},
+		{special, "1.45", "mount /t: a tmpfs option requires API v1.46 or later, the engine of this node has v1.45; " +
+			"upgrade its Docker Engine"},
 		{special, "1.46", ""},
 		{mount.Mount{Type: mount.TypeVolume, Target: "/v", VolumeOptions: &mount.VolumeOptions{NoCopy: true}}, "1.41", ""},
 	} {

@@ -260,7 +260,8 @@ func specialRights(spec *swarm.ContainerSpec, allowed cluster.Allowance) (cluste
 	if need.GPUs && !allowed.GPUs {
 		missing = append(missing, "GPUs")
 	}
-	return x, fmt.Errorf("this node does not allow %s", strings.Join(missing, ", "))
+	return x, fmt.Errorf("this node does not allow %s; "+
+		"'miniswarm node update --allow' changes that", strings.Join(missing, ", "))
 }
 
 func limits(t *cluster.Task, x cluster.Extras) container.Resources {
@@ -386,7 +387,8 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 		}
 		name, ok := networks[a.Network.ID]
 		if !ok {
-			return fmt.Errorf("network %s of task %s is not on this node", a.Network.Spec.Name, t.ID)
+			return fmt.Errorf("network %s of task %s is not on this node; "+
+				"if this repeats, run 'miniswarm doctor' on the node", a.Network.Spec.Name, t.ID)
 		}
 		e := network.EndpointSettings{}
 		if a.Network.Spec.Ingress {

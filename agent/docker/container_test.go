@@ -305,8 +305,10 @@ func TestSpecialRightsNeedPermission(t *testing.T) {
 		allowed cluster.Allowance
 		err     string
 	}{
-		{cluster.Allowance{}, "this node does not allow privileged containers, devices, GPUs"},
-		{cluster.Allowance{Privileged: true, GPUs: true}, "this node does not allow devices"},
+		{cluster.Allowance{}, "this node does not allow privileged containers, devices, GPUs; " +
+			"'miniswarm node update --allow' changes that"},
+		{cluster.Allowance{Privileged: true, GPUs: true}, "this node does not allow devices; " +
+			"'miniswarm node update --allow' changes that"},
 		{cluster.Allowance{Privileged: true, Devices: true, GPUs: true}, ""},
 	} {
 		n := vm1

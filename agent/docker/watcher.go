@@ -104,7 +104,8 @@ func (w *Watcher) Run(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		if pause == minReopen {
-			w.log.Warn("engine event stream interrupted, reconnecting", "err", err)
+			w.log.Warn("engine event stream interrupted, reconnecting", "err", err,
+				"todo", "if this lasts, read the engine's log: 'journalctl -u docker'")
 		}
 		select {
 		case <-ctx.Done():

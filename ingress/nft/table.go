@@ -326,7 +326,7 @@ func (t *Table) commit(d plan.TableDiff, want plan.Table) error {
 func explain(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%w (the data plane needs CAP_NET_ADMIN)", err)
+		return fmt.Errorf("%w (the data plane needs CAP_NET_ADMIN: run the daemon as root)", err)
 	case errors.Is(err, unix.EMSGSIZE), errors.Is(err, unix.ENOBUFS):
 		return fmt.Errorf("%w (the change is larger than the netlink socket's buffers)", err)
 	}
@@ -354,5 +354,6 @@ func (t *Table) currentGeneration() (uint32, error) {
 			}
 		}
 	}
-	return 0, errors.New("read the change counter of the nftables rules: the kernel's answer contains no number")
+	return 0, errors.New("read the change counter of the nftables rules: the kernel's answer contains no number; " +
+		"please report this as a bug, with the output of 'uname -r'")
 }

@@ -49,7 +49,8 @@ func encode(f func(*nftables.Conn) error) ([]netlink.Message, error) {
 	last := len(batch) - 1
 	if len(batches) > 1 || batch[0].Header.Type != unix.NFNL_MSG_BATCH_BEGIN ||
 		batch[last].Header.Type != unix.NFNL_MSG_BATCH_END {
-		return nil, errors.New("the nftables library has not encoded exactly one transaction")
+		return nil, errors.New("the nftables library has not encoded exactly one transaction; " +
+			"no rule was changed; please report this as a bug")
 	}
 	messages := batch[1:last]
 	for i := range messages {

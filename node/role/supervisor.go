@@ -142,7 +142,8 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 			s.closeUnused(first)
 			first = none
 			if err := s.cfg.Machine.Retire(); err != nil {
-				s.cfg.Logger.Warn("delete old raft data failed", "err", err)
+				s.cfg.Logger.Warn("delete old raft data failed", "err", err,
+					"todo", "check that the state directory has space and is writable")
 			}
 			s.awaitChange(ctx, 0)
 			continue
@@ -154,7 +155,8 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 				if ctx.Err() == nil {
 					if log, lasting := failing.Failed(time.Now(), ""); log {
 						s.cfg.Logger.Warn("promotion to manager failed; retrying", "since",
-							lasting.Round(time.Second), "err", err)
+							lasting.Round(time.Second), "err", err,
+							"todo", "if this lasts, run 'miniswarm doctor' on this node")
 					}
 					s.cfg.Machine.RenewNow() // the node may be a worker again
 					s.awaitChange(ctx, promoteRetry)

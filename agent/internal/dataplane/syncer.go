@@ -222,7 +222,8 @@ func (s *Syncer) Run(ctx context.Context) error {
 		// A network may wait for a long time until its last container has stopped. That is no failure.
 		if attempts >= quietAttempts && !ingress.Waiting(err) && err.Error() != logged && ctx.Err() == nil {
 			logged = err.Error()
-			s.cfg.Logger.Warn("cannot configure container networking, retrying", "err", err)
+			s.cfg.Logger.Warn("cannot configure container networking, retrying", "err", err,
+				"todo", "if this lasts, run 'miniswarm doctor' on this node")
 		}
 		retry = time.After(pause)
 		pause = min(2*pause, maxRetry)

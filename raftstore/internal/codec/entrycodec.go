@@ -163,7 +163,7 @@ func DecodeEntry(data []byte, pool *InternPool) (ProposalID, *cluster.Txn, error
 		return id, nil, err
 	}
 	if data[0] != txnVersion {
-		return ProposalID{}, nil, fmt.Errorf(
+		return ProposalID{}, nil, VersionErrorf(
 			"the entry has format %d, but this version of miniswarm reads format %d: upgrade miniswarm",
 			data[0], txnVersion)
 	}
@@ -221,7 +221,7 @@ func (d *decoder) change() (cluster.Change, error) {
 	c := cluster.Change{Action: cluster.Action(head[0]), Kind: cluster.Kind(head[1])}
 	flags := head[2]
 	if c.Action < cluster.Create || c.Action > cluster.Patch || flags >= changeHasNodePatch<<1 {
-		return c, fmt.Errorf("change (%s, %s, flags %#x) is unknown: written by a newer version of miniswarm; "+
+		return c, VersionErrorf("change (%s, %s, flags %#x) is unknown: written by a newer version of miniswarm; "+
 			"upgrade miniswarm on this machine",
 			c.Action, c.Kind, flags)
 	}
@@ -265,7 +265,7 @@ func (d *decoder) change() (cluster.Change, error) {
 func (d *decoder) object(k cluster.Kind) (cluster.Object, error) {
 	o, err := cluster.NewObject(k)
 	if err != nil {
-		return nil, fmt.Errorf("%w: written by a newer version of miniswarm; "+
+		return nil, VersionErrorf("%w: written by a newer version of miniswarm; "+
 			"upgrade miniswarm on this machine", err)
 	}
 	if err := objectCodecs()[k].decode(d, reflect.ValueOf(o).Elem()); err != nil {

@@ -152,7 +152,7 @@ func (r *snapshotDecoder) record(typ byte, content []byte) error {
 			return fmt.Errorf("the snapshot is damaged: it has %d objects instead of %d", r.count, n)
 		}
 	default:
-		return fmt.Errorf("unknown record type %d: written by a newer version of miniswarm; "+
+		return VersionErrorf("unknown record type %d: written by a newer version of miniswarm; "+
 			"upgrade miniswarm on this machine", typ)
 	}
 	return nil

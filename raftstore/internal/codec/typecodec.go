@@ -214,17 +214,17 @@ func (c *structCodec) field(d *decoder, n uint64) (*structField, error) {
 		if at, ok := c.byName[name]; ok {
 			return &c.fields[at], nil
 		}
-		return nil, fmt.Errorf("%s has no field %q: written by another version of miniswarm; "+
+		return nil, VersionErrorf("%s has no field %q: written by another version of miniswarm; "+
 			"install that version on this machine", c.name, name)
 	}
 	if n >= uint64(len(c.byNumber)) {
-		return nil, fmt.Errorf("%s: field number %d is unknown: written by a newer version of miniswarm; "+
+		return nil, VersionErrorf("%s: field number %d is unknown: written by a newer version of miniswarm; "+
 			"upgrade miniswarm on this machine", c.name, n)
 	}
 	if at := c.byNumber[n]; at > 0 {
 		return &c.fields[at-1], nil
 	}
-	return nil, fmt.Errorf("%s has no field %s: written by another version of miniswarm; "+
+	return nil, VersionErrorf("%s has no field %s: written by another version of miniswarm; "+
 		"install that version on this machine", c.name,
 		fieldNames[n-firstNumber])
 }

@@ -147,7 +147,7 @@ func (d *Dir) openEntries(l *Log) error {
 		plain, err := d.sealer.open(e.Data, additionalData(entryRecord, e.GetTerm(), e.GetIndex()))
 		if err != nil {
 			return fmt.Errorf("decrypt write-ahead log %s: entry %d of term %d: %w",
-				walDir(d.path), e.GetIndex(), e.GetTerm(), err)
+				walDir(d.path), e.GetIndex(), e.GetTerm(), WithAdvice(err))
 		}
 		e.Data = plain
 	}
@@ -175,10 +175,6 @@ func (d *Dir) locateDamage(err error) error {
 	}
 	return fmt.Errorf("%s: %w", walDir(d.path), err)
 }
-
-// DamageAdvice says what to do about a manager whose raft data cannot be used.
-const DamageAdvice = "remove this manager from the cluster and join it again; " +
-	"if it is the only manager, run 'miniswarm recover --from BACKUP' instead"
 
 // hasTornEnd reports whether the log is unreadable because of a torn write at its end.
 func (d *Dir) hasTornEnd() bool {
@@ -245,7 +241,7 @@ func (d *Dir) checkSegments() error {
 			}
 		}
 		if bad != nil {
-			return fmt.Errorf("read %s: record at offset %d: %w", name, at, bad)
+			return fmt.Errorf("read %s: record at offset %d: %w; %s", name, at, bad, DamageAdvice)
 		}
 	}
 	return d.checkEnd()

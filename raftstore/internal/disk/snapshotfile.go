@@ -167,7 +167,7 @@ func (d *Dir) OpenSnapshot(term, index uint64) (*SnapshotReader, error) {
 	if _, err := io.ReadFull(s.r, magic); err != nil || string(magic) != snapshotMagic {
 		f.Close()
 		return nil, fmt.Errorf("open snapshot: %s is not a snapshot of this version of miniswarm: "+
-			"it is damaged, or this machine needs a newer version", path)
+			"it is damaged, or this machine needs a newer version; if upgrading does not help, %s", path, DamageAdvice)
 	}
 	s.offset = int64(len(snapshotMagic))
 	return s, nil
@@ -226,7 +226,7 @@ func (d *Dir) LoadSnapshot(term, index uint64) (codec.SnapshotMeta, *cluster.Sta
 		err = fmt.Errorf("the file contains another snapshot, at index %d of term %d", meta.Index, meta.Term)
 	}
 	if err != nil {
-		return meta, nil, fmt.Errorf("read snapshot %s before offset %d: %w", r.path, r.offset, err)
+		return meta, nil, fmt.Errorf("read snapshot %s before offset %d: %w", r.path, r.offset, WithAdvice(err))
 	}
 	return meta, state, nil
 }
