@@ -89,7 +89,8 @@ func requireOwnNodeID(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller, _ := identity.FromContext(r.Context())
 		if node := r.Header.Get(raftstore.HeaderNode); node != "" && node != caller.NodeID {
-			writeError(w, http.StatusForbidden, "node "+caller.NodeID+" cannot send raft messages as node "+node)
+			writeError(w, http.StatusForbidden, "node "+caller.NodeID+" cannot send raft messages as node "+node+
+				": its certificate and its raft data belong to different nodes")
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -142,7 +143,8 @@ func (m *Manager) checkUpgrade(
 	}
 	if r.Header.Get("Upgrade") != protocol.UpgradeStream {
 		w.Header().Set("Upgrade", protocol.UpgradeStream)
-		writeError(w, http.StatusUpgradeRequired, r.URL.Path+" requires an upgrade to "+protocol.UpgradeStream)
+		writeError(w, http.StatusUpgradeRequired,
+			r.URL.Path+" is for miniswarm's nodes and requires the HTTP header Upgrade: "+protocol.UpgradeStream)
 		return nil, "", false
 	}
 	return d, caller.NodeID, true

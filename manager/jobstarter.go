@@ -44,7 +44,9 @@ func (s *jobStarter) due(snap *cluster.Snapshot, now time.Time) (started []*clus
 			job.JobStatus, job.UpdateStatus = &swarm.JobStatus{JobIteration: run, LastExecution: now.UTC()}, nil
 			started = append(started, &job)
 		case j.schedule.Overlap == jobschedule.Skip:
-			s.logger.Warn("scheduled run skipped", "service", j.service.Spec.Name, "reason", "the last run is still going")
+			s.logger.Warn("scheduled run skipped", "service", j.service.Spec.Name,
+				"reason", "the last run is still going",
+				"todo", "to skip no runs, schedule them less often or change --schedule-overlap")
 			j.next = j.schedule.Next(now)
 		}
 	}

@@ -163,7 +163,8 @@ func (m *Manager) runOrchestrator(ctx context.Context) error {
 		if !errors.Is(err, errWatchEnded) || !errors.Is(watch.Err(), raftstore.ErrLagged) {
 			return err
 		}
-		m.cfg.Logger.Warn("orchestrator fell behind; rereading cluster state")
+		m.cfg.Logger.Warn("orchestrator fell behind; rereading cluster state",
+			"todo", "if this repeats, check this manager's load")
 	}
 }
 

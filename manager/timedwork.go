@@ -27,7 +27,8 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 		commit := func(changes ...cluster.Change) bool {
 			_, err := m.cfg.Store.Propose(ctx, &cluster.Txn{Time: now, Changes: changes})
 			if err != nil && ctx.Err() == nil && !cluster.Retryable(err) {
-				m.cfg.Logger.Warn("scheduled run or rebalance not started", "err", err)
+				m.cfg.Logger.Warn("scheduled run or rebalance not started", "err", err,
+					"todo", "the leader tries again; if this repeats, run 'miniswarm doctor'")
 			}
 			return err == nil
 		}

@@ -271,7 +271,8 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 			}
 			c.Subnet = prefix.String()
 		} else if other := x.overlapping(c.Subnet, from.ID); other != "" {
-			return nil, fmt.Sprintf("subnet %s overlaps with network %s", c.Subnet, other)
+			return nil, fmt.Sprintf("subnet %s overlaps with network %s; create this network again with another subnet",
+				c.Subnet, other)
 		}
 		if c.Gateway == "" {
 			if pool, ok := newIPPool(*c); ok {
@@ -282,7 +283,7 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 		usable = usable || ok
 	}
 	if !usable {
-		return nil, "the network has no IPv4 subnet, and tasks need IPv4 addresses"
+		return nil, "the network has no IPv4 subnet, and tasks need IPv4 addresses; create it again with one"
 	}
 	vni, err := x.freeVNI(from)
 	if err != "" {
@@ -346,7 +347,8 @@ func (p *Planner) freeVNI(n *cluster.Network) (uint32, string) {
 		first, _, _ := strings.Cut(d.Options[vniOption], ",")
 		v, err := strconv.ParseUint(strings.TrimSpace(first), 10, 32)
 		if err != nil || v == 0 || v > lastVNI {
-			return 0, fmt.Sprintf("invalid VXLAN id %q", first)
+			return 0, fmt.Sprintf("invalid VXLAN id %q; create this network again with an id from 1 to %d",
+				first, lastVNI)
 		}
 		if other, taken := p.vnis[uint32(v)]; taken && other != n.ID {
 			return 0, fmt.Sprintf("VXLAN id %d is already used by network %s; create this network again with another id",
@@ -362,5 +364,5 @@ func (p *Planner) freeVNI(n *cluster.Network) (uint32, string) {
 			return v, ""
 		}
 	}
-	return 0, "no free VXLAN id"
+	return 0, "no free VXLAN id: remove overlay networks that are not in use"
 }

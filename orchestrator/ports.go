@@ -140,7 +140,8 @@ func (x *pass) allocateEndpoint(s *service) (swarm.Endpoint, string) {
 			}
 		}
 		if c.PublishedPort == 0 {
-			return ep, fmt.Sprintf("no free published port between %d and %d", firstDynamicPort, lastDynamicPort)
+			return ep, fmt.Sprintf("no free published port between %d and %d: publish a port outside this range",
+				firstDynamicPort, lastDynamicPort)
 		}
 	}
 	return x.allocateVIPs(s, ep)

@@ -77,7 +77,7 @@ func (f *Filter) UnmarshalText(text []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("unknown scheduler filter %q", text)
+	return fmt.Errorf("unknown scheduler filter %q: it may be from a newer version; upgrade miniswarm here", text)
 }
 
 // explanation says that n nodes failed the filter. The texts of Swarm's filters are Swarm's.

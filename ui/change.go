@@ -65,7 +65,7 @@ func (f form) change(snap *cluster.Snapshot) (c *change, err error) {
 	case "continue":
 		c.title = "the simulation continues"
 	default:
-		err = fmt.Errorf("unknown kind of change %q", c.kind)
+		err = fmt.Errorf("unknown kind of change %q: reload the page", c.kind)
 	}
 	return c, err
 }

@@ -108,9 +108,11 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		secret, _, hasSlash := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 		switch {
 		case !strings.EqualFold(host, "localhost") && !net.ParseIP(host).IsLoopback():
-			http.Error(w, "This page is only served as localhost or 127.0.0.1.", http.StatusForbidden)
+			http.Error(w, "This page is only served as localhost or 127.0.0.1. From elsewhere, use an SSH tunnel.",
+				http.StatusForbidden)
 		case origin != "" && !strings.EqualFold(origin, "http://"+r.Host):
-			http.Error(w, "Requests from other sites are refused.", http.StatusForbidden)
+			http.Error(w, "Requests from other sites are refused. Open the address that miniswarm ui printed.",
+				http.StatusForbidden)
 		case subtle.ConstantTimeCompare([]byte(secret), []byte(s.secret)) != 1:
 			http.Error(w, "Open the whole address that miniswarm ui printed. It changes with each start.",
 				http.StatusForbidden)

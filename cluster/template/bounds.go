@@ -17,8 +17,9 @@ const (
 )
 
 var (
-	errText   = errors.New("the template output exceeds 1 MiB")
-	errRounds = errors.New("the template exceeds 100000 range iterations and template calls")
+	errText   = errors.New("the template output exceeds 1 MiB: make the template produce less text")
+	errRounds = errors.New("the template exceeds 100000 range iterations and template calls: " +
+		"shorten its loops or its recursion")
 )
 
 // bounded is a builder that does not grow beyond maxText.

@@ -90,7 +90,7 @@ func (r *reader) decode(v any) error {
 		case r.unfinished:
 			return ErrCutOff
 		default:
-			return fmt.Errorf("line %d: %w", r.number, err)
+			return fmt.Errorf("line %d: the file is damaged: %w", r.number, err)
 		}
 	}
 	if errors.Is(r.lines.Err(), io.ErrUnexpectedEOF) {

@@ -45,7 +45,8 @@ func (r *Replay) Check(f simulate.Frame) (err error) {
 		plan.Decisions = maskReasons(plan.Decisions)
 		for i := range max(len(plan.Decisions), len(f.Decisions)) {
 			if was, is := decisionText(f.Decisions, i), decisionText(plan.Decisions, i); !bytes.Equal(was, is) {
-				return fmt.Errorf("the decisions differ:\n  recorded: %.600s\n  replayed: %.600s", was, is)
+				return fmt.Errorf("the decisions differ; the recording may be edited or from another version "+
+					"of miniswarm:\n  recorded: %.600s\n  replayed: %.600s", was, is)
 			}
 			r.Decisions++
 		}

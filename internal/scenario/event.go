@@ -282,7 +282,8 @@ func checkSize(w *simulate.World) error {
 		}
 	}
 	if tasks > simulate.MaxTasks {
-		return fmt.Errorf("a simulation has at most %d tasks; this one would have %d", simulate.MaxTasks, tasks)
+		return fmt.Errorf("a simulation has at most %d tasks; this one would have %d: use fewer replicas",
+			simulate.MaxTasks, tasks)
 	}
 	return nil
 }

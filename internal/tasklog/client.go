@@ -66,7 +66,8 @@ func (c *Client) Read(
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return SourceError("the task's node did not send the log: it answered " + resp.Status)
+		return SourceError("the task's node did not send the log: it answered " + resp.Status +
+			"; use 'docker logs' on that node")
 	}
 	for in := bufio.NewReader(resp.Body); ; {
 		kind, m, err := readFrame(in)

@@ -34,7 +34,7 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("the backup is damaged at offset %d: %v", e.Offset, e.Err)
+	return fmt.Sprintf("the backup is damaged at offset %d: %v; use another copy or another backup", e.Offset, e.Err)
 }
 func (e *DamageError) Unwrap() error { return e.Err }
 

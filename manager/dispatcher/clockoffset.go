@@ -61,7 +61,8 @@ func (s *session) measureClock(nodeTime time.Time) {
 	switch offset, changed := s.clock.add(time.Until(nodeTime)); {
 	case changed && offset.Abs() > maxClockOffset:
 		s.d.cfg.Logger.Warn("node clock differs from the leader's",
-			"node", s.nodeID, "ahead", offset.Round(time.Millisecond))
+			"node", s.nodeID, "ahead", offset.Round(time.Millisecond),
+			"todo", "synchronize both clocks, for example with NTP")
 	case changed:
 		s.d.cfg.Logger.Info("node clock matches the leader's again",
 			"node", s.nodeID, "ahead", offset.Round(time.Millisecond))

@@ -108,7 +108,8 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 	}
 	if timedOut > 0 {
 		d.cfg.Logger.Warn("node may route to stopping tasks",
-			"tasks", timedOut, "node", slowest, "mesh", d.mesh.ackSeq, "acknowledged", acked)
+			"tasks", timedOut, "node", slowest, "mesh", d.mesh.ackSeq, "acknowledged", acked,
+			"todo", "check that node's load: it is slow to update its routes")
 	}
 	return next
 }

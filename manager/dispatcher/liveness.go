@@ -124,7 +124,8 @@ func (d *Dispatcher) countSilentLocked(snap *cluster.Snapshot, now time.Time) {
 	d.silent = silent
 	if d.overload.observeSilence(now, silent, ready, d.timing) {
 		d.cfg.Logger.Warn("many nodes silent; heartbeat timeout extended",
-			"silent", silent, "nodes", ready, "limit", massSilenceFactor*d.timing.downAfter())
+			"silent", silent, "nodes", ready, "limit", massSilenceFactor*d.timing.downAfter(),
+			"todo", "check this manager's network and load")
 	}
 }
 

@@ -144,7 +144,7 @@ func (d *Dispatcher) endServing(s *session) {
 	d.serving.Done()
 }
 
-var errTooLarge = errors.New("message is too large")
+var errTooLarge = errors.New("message is too large for the leader to accept")
 
 // limitedReader returns errTooLarge when one message is too long.
 type limitedReader struct {
@@ -207,7 +207,8 @@ func (s *session) readHello(ctx context.Context) error {
 		return err
 	}
 	if first.Hello == nil {
-		return fmt.Errorf("node %s did not begin its session with a Hello message", s.nodeID)
+		return fmt.Errorf("node %s did not begin its session with a Hello message; "+
+			"check that it runs the same version of miniswarm as this manager", s.nodeID)
 	}
 	_ = s.conn.SetReadDeadline(time.Time{})
 	return s.register(ctx, first.Hello)
@@ -397,7 +398,8 @@ func (s *session) storeMessage(ctx context.Context, m protocol.FromAgent) error 
 func (s *session) handleMeshAck(a protocol.MeshAck) {
 	s.releaseInFlight(a.Seq)
 	if a.Err != "" {
-		s.d.cfg.Logger.Warn("node failed to update its routes", "node", s.nodeID, "update", a.Seq, "err", a.Err)
+		s.d.cfg.Logger.Warn("node failed to update its routes", "node", s.nodeID, "update", a.Seq, "err", a.Err,
+			"todo", "run 'miniswarm doctor' on that node")
 		return
 	}
 	if first := s.meshAcked.Swap(a.Seq) == 0; s.ackAwaited.Swap(false) || first {

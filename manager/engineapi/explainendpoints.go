@@ -126,7 +126,7 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error
 		return steps <= maxDryRunSteps && r.Context().Err() == nil
 	})
 	if err := r.Context().Err(); err != nil {
-		return fmt.Errorf("dry run interrupted after %d steps: %w", steps, err)
+		return fmt.Errorf("dry run interrupted after %d steps: %w; nothing was changed", steps, err)
 	}
 	httpapi.WriteJSON(w, http.StatusOK, answer)
 	return nil

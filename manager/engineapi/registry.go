@@ -125,7 +125,8 @@ func (s *Server) pinImage(r *http.Request, spec *swarm.ServiceSpec, old *cluster
 	}
 	digest, err := s.imageDigest(r.Context(), tagged, auth)
 	if err != nil {
-		s.cfg.Logger.Warn("image digest lookup failed", "image", image, "err", err)
+		s.cfg.Logger.Warn("image digest lookup failed", "image", image, "err", err,
+			"todo", "each node looks up the tag itself; check the image's name and the registry login")
 		return []string{fmt.Sprintf(digestWarning, image, image)}
 	}
 	spec.TaskTemplate.ContainerSpec.Image = tagged + "@" + digest

@@ -64,7 +64,7 @@ func (c *Client) fetchRoot(ctx context.Context, addr string, token Token) (*Root
 	}
 	root, err := ParseRoot(answer.body)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the response to GET %s is not a certificate", ErrNotManager, RootPath)
+		return nil, fmt.Errorf("%w: the response to GET %s is not a certificate"+adviceAddress, ErrNotManager, RootPath)
 	}
 	if !token.matchesRoot(root.pem) {
 		return nil, fmt.Errorf("%w: the manager's root CA has digest %s, but the join token is for %s; "+
@@ -110,7 +110,8 @@ func (c *Client) RenewCertificate(
 	req := IssueRequest{CSR: string(csrPEM), NodeID: own.Identity.NodeID}
 	resp, err := c.issue(ctx, addr, ClientTLS(store, Manager, "", RenewProtocol, "http/1.1"), req, own.Root, &own.Identity)
 	if err == nil && resp.NodeID != own.Identity.NodeID {
-		err = fmt.Errorf("the issued certificate is for node %s instead of node %s", resp.NodeID, own.Identity.NodeID)
+		err = fmt.Errorf("the issued certificate is for node %s instead of node %s"+adviceIssuer,
+			resp.NodeID, own.Identity.NodeID)
 	}
 	if err != nil {
 		return IssueResponse{}, fmt.Errorf("request new certificate from %s: %w", addr, err)
@@ -165,14 +166,15 @@ func (c *Client) issue(ctx context.Context, addr string, conf *tls.Config,
 	}
 	if want := (Identity{resp.NodeID, issuer.ClusterID, resp.Role}); id != want {
 		return IssueResponse{}, fmt.Errorf(
-			"the issued certificate is for %s instead of %s", id.describe(), want.describe())
+			"the issued certificate is for %s instead of %s"+adviceIssuer, id.describe(), want.describe())
 	}
 	csr, err := parseRequest([]byte(req.CSR))
 	if err != nil {
 		return IssueResponse{}, err
 	}
 	if key, ok := csr.PublicKey.(*ecdsa.PublicKey); !ok || !key.Equal(chain[0].PublicKey) {
-		return IssueResponse{}, errors.New("the issued certificate is for another key than the one requested")
+		return IssueResponse{}, errors.New("the issued certificate is for another key than the one requested" +
+			adviceIssuer)
 	}
 	return resp, nil
 }
@@ -188,7 +190,8 @@ func (c *Client) post(ctx context.Context, addr string, conf *tls.Config, req Is
 func decodeIssued(r response) (IssueResponse, error) {
 	var resp IssueResponse
 	if err := json.Unmarshal(r.body, &resp); err != nil || resp.Certificate == "" {
-		return IssueResponse{}, fmt.Errorf("%w: the response to POST %s has no certificate", ErrNotManager, IssuePath)
+		return IssueResponse{}, fmt.Errorf("%w: the response to POST %s has no certificate"+adviceAddress,
+			ErrNotManager, IssuePath)
 	}
 	return resp, nil
 }
@@ -260,7 +263,7 @@ func (c *Client) roundTrip(
 	}
 	var m message
 	if json.Unmarshal(got.body, &m) != nil || m.Message == "" {
-		return response{}, fmt.Errorf("%w: the response to %s is %s", ErrNotManager, path, resp.Status)
+		return response{}, fmt.Errorf("%w: the response to %s is %s"+adviceAddress, ErrNotManager, path, resp.Status)
 	}
 	return response{}, &StatusError{resp.StatusCode, m.Message}
 }

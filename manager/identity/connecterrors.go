@@ -79,9 +79,10 @@ func (c *Client) explainHandshake(err error) error {
 		return fmt.Errorf("%w: the server accepted the connection but did not answer the TLS handshake within %s; "+
 			"the manager is overloaded, or another program listens there", ErrUnreachable, c.cfg.DialTimeout)
 	case isAlert && alert == alertInternalError:
-		return fmt.Errorf("%w: the manager has no certificate of its own yet: %w", ErrUnreachable, err)
+		return fmt.Errorf("%w: the manager has no certificate of its own yet: %w; try again once it has started",
+			ErrUnreachable, err)
 	case isAlert:
-		return fmt.Errorf("%w: the TLS handshake was refused: %w", ErrNotManager, err)
+		return fmt.Errorf("%w: the TLS handshake was refused: %w"+adviceAddress, ErrNotManager, err)
 	case isClosed(err):
 		return fmt.Errorf("%w: the server closed the connection during the TLS handshake; "+
 			"the manager is just starting, or another program listens there", ErrUnreachable)
@@ -111,7 +112,8 @@ func (c *Client) explainExchange(ctx context.Context, err error, addr string, co
 	case isAlert && (alert == alertBadCertificate || alert == alertUnknownCA || alert == alertCertificateUnknown):
 		return fmt.Errorf("%w: the manager does not accept this node's certificate: %w", ErrOtherCluster, err)
 	case isTimeout(err):
-		return fmt.Errorf("%w: no answer to the request within %s", ErrUnreachable, c.cfg.Timeout)
+		return fmt.Errorf("%w: no answer to the request within %s; check the manager's load and its log",
+			ErrUnreachable, c.cfg.Timeout)
 	}
 	return fmt.Errorf("%w: %w", ErrUnreachable, err)
 }

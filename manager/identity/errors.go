@@ -84,3 +84,11 @@ func clockDifference(local, remote time.Time) string {
 	}
 	return fmt.Sprintf("%d days %s", int((d.Hours()+12)/24), way)
 }
+
+// These texts end errors that have the same next step.
+const (
+	adviceAddress = "; check the address and the port"
+	adviceIssuer  = "; it was discarded: see the leader's log"
+	adviceToken   = "; copy the whole token from 'miniswarm token'"
+	adviceCFSSL   = "; the CA must keep the subject and the key of the request: check its configuration"
+)

@@ -176,7 +176,8 @@ func (a *Authority) signExternally(
 			case err != nil:
 				return fmt.Errorf("the issued certificate cannot be used: %w", err)
 			case got != id:
-				return fmt.Errorf("the issued certificate is for %s instead of %s", got.describe(), id.describe())
+				return fmt.Errorf("the issued certificate is for %s instead of %s"+adviceCFSSL,
+					got.describe(), id.describe())
 			}
 		}
 		switch leaf := chain[0]; {
@@ -190,7 +191,7 @@ func (a *Authority) signExternally(
 			return errors.New("the issued certificate is a CA certificate instead of a node certificate: " +
 				"remove \"is_ca\" from CFSSL's default profile")
 		case !bytes.Equal(leaf.RawSubjectPublicKeyInfo, csr.RawSubjectPublicKeyInfo):
-			return errors.New("the issued certificate is for another key than the one requested")
+			return errors.New("the issued certificate is for another key than the one requested" + adviceCFSSL)
 		}
 		return nil
 	})
@@ -301,7 +302,8 @@ func askCFSSL(ctx context.Context, client *http.Client, target string, body []by
 		text := strings.Join(strings.Fields(string(raw)), " ")
 		return nil, fmt.Errorf("the server answered %s: %.200s", resp.Status, text)
 	case err != nil:
-		return nil, fmt.Errorf("the answer is not in CFSSL's JSON format: %w", err)
+		return nil, fmt.Errorf("the answer is not in CFSSL's JSON format: %w; "+
+			"check the URL, which usually ends in /api/v1/cfssl/sign", err)
 	case !got.Success && len(got.Errors) > 0:
 		return nil, fmt.Errorf("the CA refused to sign: %s", got.Errors[0].Message)
 	case !got.Success:
@@ -319,7 +321,8 @@ func askCFSSL(ctx context.Context, client *http.Client, target string, body []by
 func explainExternal(err error) error {
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		if failed.Timeout() {
-			return fmt.Errorf("no answer within %s", externalTimeout)
+			return fmt.Errorf("no answer within %s; check that the CA runs and that the managers can reach it",
+				externalTimeout)
 		}
 		err = failed.Err
 	}

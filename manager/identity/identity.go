@@ -34,7 +34,7 @@ func unitOf(r Role) (string, error) {
 	case Manager:
 		return managerUnit, nil
 	}
-	return "", fmt.Errorf("role %q is neither %q nor %q", r, Worker, Manager)
+	return "", fmt.Errorf("the node's role %q is neither %q nor %q", r, Worker, Manager)
 }
 
 // Identity identifies a node, as its certificate does.
@@ -87,7 +87,8 @@ func fromCertificate(cert *x509.Certificate) (Identity, error) {
 	case managerUnit:
 		id.Role = Manager
 	default:
-		return Identity{}, fmt.Errorf("certificate of node %s has the role %q, which is neither %s nor %s",
+		return Identity{}, fmt.Errorf("certificate of node %s has the role %q, which is neither %s nor %s: "+
+			"it was not issued for a miniswarm node",
 			id.NodeID, sub.OrganizationalUnit[0], workerUnit, managerUnit)
 	}
 	return id, nil

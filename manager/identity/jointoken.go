@@ -77,28 +77,29 @@ func ParseToken(s string) (Token, error) {
 			ErrMalformedToken, tokenPrefix)
 	}
 	if len(parts) > 1 && parts[1] != tokenVersion {
-		return Token{}, fmt.Errorf("%w: its version (second part) is %.10q; only version %s is supported",
+		return Token{}, fmt.Errorf("%w: its version (second part) is %.10q; only version %s is supported"+adviceToken,
 			ErrMalformedToken, parts[1], tokenVersion)
 	}
 	switch {
 	case len(parts) == 1:
-		return Token{}, fmt.Errorf("%w: it ends after its first part: version, root CA digest and secret are missing",
-			ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: it ends after its first part: version, root CA digest and secret are missing"+
+			adviceToken, ErrMalformedToken)
 	case len(parts) == 2:
-		return Token{}, fmt.Errorf("%w: it ends after its version: root CA digest and secret are missing", ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: it ends after its version: root CA digest and secret are missing"+adviceToken,
+			ErrMalformedToken)
 	case len(parts) > 4:
-		return Token{}, fmt.Errorf("%w: it has %d parts instead of 4; copy the whole token from 'miniswarm token'",
-			ErrMalformedToken, len(parts))
+		return Token{}, fmt.Errorf("%w: it has %d parts instead of 4"+adviceToken, ErrMalformedToken, len(parts))
 	}
 	if err := checkPart("root CA digest (third part)", parts[2], tokenDigestChars); err != nil {
 		return Token{}, err
 	}
 	if n, _ := new(big.Int).SetString(parts[2], 36); n.BitLen() > 8*sha256.Size {
-		return Token{}, fmt.Errorf("%w: its root CA digest (third part) is larger than any SHA-256: it was mistyped",
-			ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: its root CA digest (third part) is larger than any SHA-256: it was mistyped"+
+			adviceToken, ErrMalformedToken)
 	}
 	if len(parts) == 3 {
-		return Token{}, fmt.Errorf("%w: it ends after its root CA digest: the secret is missing", ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: it ends after its root CA digest: the secret is missing"+adviceToken,
+			ErrMalformedToken)
 	}
 	if err := checkPart("secret (last part)", parts[3], tokenSecretChars); err != nil {
 		return Token{}, err
@@ -109,16 +110,17 @@ func ParseToken(s string) (Token, error) {
 func checkPart(name, text string, chars int) error {
 	for i, c := range text {
 		if (c < '0' || c > '9') && (c < 'a' || c > 'z') {
-			return fmt.Errorf("%w: its %s has %q as character %d, but only 0-9 and a-z are allowed",
+			return fmt.Errorf("%w: its %s has %q as character %d, but only 0-9 and a-z are allowed"+adviceToken,
 				ErrMalformedToken, name, c, i+1)
 		}
 	}
 	switch {
 	case len(text) < chars:
-		return fmt.Errorf("%w: its %s has %d of %d characters: the end was cut off",
+		return fmt.Errorf("%w: its %s has %d of %d characters: the end was cut off"+adviceToken,
 			ErrMalformedToken, name, len(text), chars)
 	case len(text) > chars:
-		return fmt.Errorf("%w: its %s has %d characters instead of %d", ErrMalformedToken, name, len(text), chars)
+		return fmt.Errorf("%w: its %s has %d characters instead of %d"+adviceToken,
+			ErrMalformedToken, name, len(text), chars)
 	}
 	return nil
 }

@@ -217,7 +217,8 @@ func (r *Renewer) renew(ctx context.Context) error {
 			return nil, fmt.Errorf("the new certificate cannot be used: %w", err)
 		}
 		if fresh.Identity.NodeID != old.Identity.NodeID || fresh.Identity.ClusterID != old.Identity.ClusterID {
-			return nil, fmt.Errorf("the new certificate is for node %s of cluster %s instead of node %s of cluster %s",
+			return nil, fmt.Errorf(
+				"the new certificate is for node %s of cluster %s instead of node %s of cluster %s"+adviceIssuer,
 				fresh.Identity.NodeID, fresh.Identity.ClusterID, old.Identity.NodeID, old.Identity.ClusterID)
 		}
 		if err := fresh.CheckTime(r.cfg.Now()); err != nil {

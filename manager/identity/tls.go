@@ -120,7 +120,8 @@ func (s *Store) verifyServer(cs tls.ConnectionState, role Role, nodeID string) (
 		return Identity{}, fmt.Errorf("%w: connected to node %s of cluster %s, but this node belongs to cluster %s",
 			ErrOtherCluster, id.NodeID, id.ClusterID, c.Identity.ClusterID)
 	case id.Role != role:
-		return Identity{}, fmt.Errorf("connected to node %s, a %s; expected a %s", id.NodeID, id.Role, role)
+		return Identity{}, fmt.Errorf("connected to node %s, a %s; expected a %s: its role may have just changed",
+			id.NodeID, id.Role, role)
 	case nodeID != "" && id.NodeID != nodeID:
 		return Identity{}, fmt.Errorf("connected to node %s instead of node %s, "+
 			"whose address may now belong to another node", id.NodeID, nodeID)

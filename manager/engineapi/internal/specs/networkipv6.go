@@ -28,7 +28,8 @@ func validateIPv6(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 	const least = dualstack.MinMTU + 50 // for VXLAN
 	mtu, _ := strconv.Atoi(spec.DriverConfiguration.Options["com.docker.network.driver.mtu"])
 	if mtu > 0 && mtu < least {
-		return httpapi.InvalidArgumentf("network %s: IPv6 needs an MTU of at least %d", spec.Name, least)
+		return httpapi.InvalidArgumentf("network %s: IPv6 needs an MTU of at least %d: "+
+			"raise the option com.docker.network.driver.mtu, or leave it out", spec.Name, least)
 	}
 	if spec.IPAMOptions == nil {
 		return nil
