@@ -22,7 +22,7 @@ import (
 
 // boot starts the host's first process in new namespaces and plugs it in. When it fails nothing runs.
 func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, fmt.Errorf("not up after %s", bootTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, fmt.Errorf("the host is not up after %s", bootTimeout))
 	defer cancel()
 	if err := l.fabric().check(); err != nil {
 		return h, fmt.Errorf("boot host %s: %w", h.Name, err)

@@ -50,7 +50,8 @@ func (l *Lab) spawnWithClock(ctx context.Context, h hostRecord, log string, argv
 	if err != nil {
 		return p, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout, fmt.Errorf("not done within %s", clockTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout,
+		fmt.Errorf("not done within %s; this machine may be overloaded, so try again", clockTimeout))
 	defer cancel()
 	if err := atExec(ctx, p, func() error { return shiftClock(ctx, p, h.Ahead, false) }); err != nil {
 		// it would stay stopped for ever

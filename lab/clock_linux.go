@@ -102,7 +102,7 @@ func vdso(pid int) (start int64, size int, err error) {
 		}
 		return int64(from), int(to - from), nil
 	}
-	return 0, 0, fmt.Errorf("process %d has no vDSO", pid)
+	return 0, 0, fmt.Errorf("the lab cannot change clocks on this kernel: process %d has no vDSO", pid)
 }
 
 // clockEntry finds the function in the image.
@@ -150,7 +150,7 @@ func stopThreads(ctx context.Context, p process, entry int64) (resume func(), er
 func stopped(pid int, entry int64) (allStopped, inside bool, err error) {
 	threads, err := filepath.Glob(filepath.Join("/proc", strconv.Itoa(pid), "task", "*"))
 	if err != nil || len(threads) == 0 {
-		return false, false, fmt.Errorf("process %d has ended: %w", pid, err)
+		return false, false, fmt.Errorf("process %d has ended", pid)
 	}
 	for _, t := range threads {
 		status, err := os.ReadFile(filepath.Join(t, "stat"))

@@ -42,7 +42,7 @@ func (l *Lab) addHost(ctx context.Context, engineDir string) (name string, err e
 	return name, l.update(ctx, func(r *record) error {
 		n := len(r.Hosts) + 1
 		if n > maxNodes {
-			return fmt.Errorf("the lab already has %d hosts, the maximum", maxNodes)
+			return fmt.Errorf("the lab already has %d hosts, the maximum, so no copy was made", maxNodes)
 		}
 		addr, err := r.freeAddr(hostAddr(r.Subnet, n))
 		if err != nil {

@@ -203,7 +203,8 @@ func (l *Lab) StartDaemon(ctx context.Context, host string) error {
 			return err
 		}
 		if l.opts.MiniswarmBinary == "" {
-			return fmt.Errorf("start daemon on %s: lab %s was made without a miniswarm binary", host, l.name)
+			return fmt.Errorf("start daemon on %s: lab %s was made without a miniswarm binary; "+
+				"create a new lab with `miniswarm lab up`", host, l.name)
 		}
 		return l.startDaemon(ctx, h)
 	})

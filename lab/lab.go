@@ -331,7 +331,8 @@ func removeAll(ctx context.Context, dir string) error {
 	errs = append(errs, newFabric(dir, netip.Prefix{}).remove(ctx))
 	errs = append(errs, removeCgroups(ctx, labGroup(dir)))
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("lab %s could not be removed completely: %w", filepath.Base(dir), err)
+		return fmt.Errorf("lab %s could not be removed completely: %w; "+
+			"to try again, run `miniswarm lab down --name %[1]s`", filepath.Base(dir), err)
 	}
 	// Gone in one step, too. Deleting images and layers takes longer, and a later sweep finishes it if need be.
 	rest := filepath.Join(filepath.Dir(dir), temporaryPrefix+"gone-"+filepath.Base(dir))

@@ -113,7 +113,7 @@ func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(conte
 			return err
 		}
 		trying, cancel := context.WithTimeoutCause(ctx, cgroupMoveTimeout,
-			fmt.Errorf("not done within %s", cgroupMoveTimeout))
+			fmt.Errorf("not done within %s; run 'miniswarm lab resume' for the host, then try again", cgroupMoveTimeout))
 		defer cancel()
 		if err := do(trying, h); err != nil {
 			err = fmt.Errorf("set fault %q on host %s: %w", fault, host, err)

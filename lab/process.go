@@ -83,7 +83,7 @@ func (p process) end(ctx context.Context, sig syscall.Signal) error {
 		return fmt.Errorf("signal process %d: %w", p.PID, err)
 	}
 	return until(ctx, 5*time.Millisecond, func() (bool, error) { return !p.alive(), nil },
-		func() error { return fmt.Errorf("process %d did not end after the signal", p.PID) })
+		func() error { return fmt.Errorf("process %d did not end after the signal; it may be frozen", p.PID) })
 }
 
 // until calls done until it returns true or an error. When ctx ends first, the error is that of stuck.

@@ -230,7 +230,8 @@ func lock(ctx context.Context, path string) (unlock func(), err error) {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
 			f.Close()
-			return nil, fmt.Errorf("lock %s: another operation holds it: %w", path, context.Cause(ctx))
+			return nil, fmt.Errorf("lock %s: another lab command holds it: %w; try again when that has ended",
+				path, context.Cause(ctx))
 		}
 	}
 }

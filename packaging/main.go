@@ -44,7 +44,7 @@ func main() {
 // build writes the packages to a directory. Each of binaries is ARCH=PATH.
 func (r release) build(out string, formats, binaries []string) error {
 	if len(binaries) == 0 {
-		return errors.New("name the binaries as ARCH=PATH")
+		return errors.New("no binaries to package: name each as ARCH=PATH, such as amd64=bin/miniswarm")
 	}
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err

@@ -43,7 +43,7 @@ func startInBackground(executable, logPath string, exited func(error)) (int, err
 	}
 	logFile, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if err != nil {
-		return 0, fmt.Errorf("open the log file: %w", err)
+		return 0, fmt.Errorf("open the log file: %w; choose another one with --log-file", err)
 	}
 	defer logFile.Close()
 	cmd := exec.Command(executable, "daemon") // without a context: it outlives this command

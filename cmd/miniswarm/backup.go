@@ -198,16 +198,16 @@ func backupToFile(
 		return nil, size, err
 	}
 	if err := f.Sync(); err != nil {
-		return nil, size, fmt.Errorf("write the backup: %w", err)
+		return nil, size, fmt.Errorf("write the backup: %w; it was not saved", err)
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return nil, size, fmt.Errorf("verify the backup: %w", err)
+		return nil, size, fmt.Errorf("verify the backup: %w; it was not saved, so make it again", err)
 	}
 	if m, err = node.CheckBackup(f, secret); err != nil {
-		return nil, size, fmt.Errorf("verify the backup: %w", err)
+		return nil, size, fmt.Errorf("verify the backup: %w; it was not saved, so make it again", err)
 	}
 	if err := os.Rename(partial, name); err != nil {
-		return nil, size, fmt.Errorf("write the backup: %w", err)
+		return nil, size, fmt.Errorf("write the backup: %w; it was not saved", err)
 	}
 	return m, size, nil
 }

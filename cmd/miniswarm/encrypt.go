@@ -40,7 +40,8 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) e
 	for {
 		all, err := cl.NetworkList(ctx, network.ListOptions{})
 		if err != nil {
-			return fmt.Errorf("the cluster exists, but its encryption could not be checked: %w", err)
+			return fmt.Errorf("the cluster exists, but its encryption could not be checked: %w; "+
+				"if it is encrypted, 'miniswarm network inspect ingress' shows the option encrypted", err)
 		}
 		pending := false
 		for _, n := range all {

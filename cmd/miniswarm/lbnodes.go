@@ -123,7 +123,7 @@ func checkHosts(ctx context.Context, nodes []string) error {
 			_, err = net.DefaultResolver.LookupHost(ctx, host)
 		}
 		if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound {
-			errs = append(errs, fmt.Errorf("invalid --to %s: host not found: %w", node, err))
+			errs = append(errs, fmt.Errorf("invalid --to %s: host not found: %w; correct the name", node, err))
 		}
 	}
 	return errors.Join(errs...)
@@ -150,7 +150,8 @@ func (n *clusterNodes) Follow(ctx context.Context, set func([]string) error) err
 			return nil
 		case err != nil:
 			if !failing {
-				n.log.Warn("cannot refresh nodes; keeping previous list", "err", err)
+				n.log.Warn("cannot refresh nodes; keeping previous list", "err", err,
+					"todo", "if this lasts, run 'miniswarm doctor' on the manager of --host")
 			}
 		case len(nodes) == 0:
 			// Right after an election no node is Ready yet. A cluster without any node is unlikely.

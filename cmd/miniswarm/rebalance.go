@@ -84,7 +84,7 @@ func runRebalance(e *env, c *cli.Context) error {
 		Skipped []struct{ Service, Reason string }
 	}
 	if err := json.Unmarshal(body, &plan); err != nil {
-		return fmt.Errorf("read the daemon's answer to the rebalance: %w", err)
+		return daemonclient.AdviseVersions(fmt.Errorf("read the daemon's answer to the rebalance: %w", err))
 	}
 	for _, s := range plan.Skipped {
 		fmt.Fprintf(e.stdout, "Service %s is not rebalanced: %s.\n", s.Service, s.Reason)

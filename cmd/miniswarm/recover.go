@@ -166,9 +166,9 @@ func printReport(w io.Writer, r *backup.Report) {
 	)
 	line("Kept", "%s, certificates, join tokens", countObjects(r.Objects))
 	if n := r.Index - r.Committed; r.Backup == nil && n == 1 {
-		line("", "The last change may not have been confirmed by a majority (kept anyway).")
+		line("", "The last change may not have been confirmed by a majority of managers (kept anyway).")
 	} else if r.Backup == nil && n > 1 {
-		line("", "The last %d changes may not have been confirmed by a majority (kept anyway).", n)
+		line("", "The last %d changes may not have been confirmed by a majority of managers (kept anyway).", n)
 	}
 	line("Lost", "%s", cmp.Or(r.MayMiss, "nothing"))
 	for i, d := range r.Dropped {

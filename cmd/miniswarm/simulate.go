@@ -262,7 +262,7 @@ func runReplay(e *env, c *cli.Context) error {
 		return fmt.Errorf("%w\nThe recording may come from a leader with a different miniswarm version", differs)
 	case c.IsSet("format"):
 	case replay.Decisions == 0:
-		fmt.Fprintln(e.stdout, "\nThe recording has no decisions that can be replayed.")
+		fmt.Fprintln(e.stdout, "\nThe recording has no decisions that can be replayed, so nothing was compared.")
 	default:
 		fmt.Fprintf(e.stdout, "\nReplayed %s: all are the same as recorded.\n", count(replay.Decisions, "decision"))
 	}

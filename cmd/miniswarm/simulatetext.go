@@ -108,7 +108,7 @@ func (t simulationText) timeline(r *scenario.Result) {
 		}
 	}
 	if !r.Settled {
-		t.linef("The cluster had not settled at the end. A later --until plays more.")
+		t.linef("The cluster had not settled at the end. To simulate longer, set a later --until.")
 	}
 	t.linef("")
 }
@@ -123,7 +123,7 @@ func (t simulationText) waiting(snap *cluster.Snapshot) {
 	if len(lines) == 0 {
 		return
 	}
-	t.linef("Without a node at the end:")
+	t.linef("Tasks without a node at the end:")
 	for _, line := range lines[:min(len(lines), t.most)] {
 		t.linef("  %s", line)
 	}

@@ -63,7 +63,7 @@ func runUnlockKey(e *env, c *cli.Context) error {
 func fetchUnlockKey(ctx context.Context, cl *client.Client) (string, error) {
 	answer, err := cl.SwarmGetUnlockKey(ctx)
 	if err != nil {
-		return "", fmt.Errorf("fetch the unlock key: %w", err)
+		return "", fmt.Errorf("fetch the unlock key: %w; to try again, run 'miniswarm unlock-key'", err)
 	}
 	if answer.UnlockKey == "" {
 		return "", errors.New(

@@ -185,7 +185,8 @@ func (c *converter) healthCheck() *container.HealthConfig {
 	case len(h.Test) > 0 && !slices.Contains([]string{"CMD", "CMD-SHELL", "NONE"}, h.Test[0]):
 		c.stack.note(c.at("healthcheck", "test"), "Docker Engine does not run this test: begin the list with CMD")
 	case c.isMerged("healthcheck.test"):
-		c.stack.noteOnce(c.at("healthcheck", "test"), "replaces the earlier test; docker stack deploy joins the two")
+		c.stack.noteOnce(c.at("healthcheck", "test"), "replaces the test of an earlier declaration; "+
+			"docker stack deploy would join the two")
 	}
 	return &container.HealthConfig{
 		Test: h.Test, Retries: int(orZero(h.Retries)),
@@ -208,7 +209,8 @@ func (c *converter) attachments() (out []swarm.NetworkAttachmentConfig) {
 			n.Aliases = append(slices.Clip(n.Aliases), c.Name)
 		}
 		if key := "networks." + key + ".aliases"; c.isMerged(key) {
-			c.stack.noteOnce(c.at(key), "joined with the earlier aliases; docker stack deploy replaces them")
+			c.stack.noteOnce(c.at(key), "joined with the aliases of an earlier declaration; "+
+				"docker stack deploy would replace them")
 		}
 		out = append(out, swarm.NetworkAttachmentConfig{Target: name, Aliases: n.Aliases, DriverOpts: n.DriverOpts})
 	}

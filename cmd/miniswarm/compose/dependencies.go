@@ -67,9 +67,9 @@ func (s *Stack) checkDependency(name string, svc *service, condition Condition) 
 	switch {
 	case svc == nil && s.inactive[name] != nil:
 		profiles := strings.Join(s.inactive[name], " or ")
-		return fmt.Sprintf("service %s is deployed only with --profile %s", name, profiles)
+		return fmt.Sprintf("service %s is deployed only with --profile %s: add that option", name, profiles)
 	case svc == nil:
-		return "there is no such service in the Compose files"
+		return "there is no such service in the Compose files: correct the name, or remove the dependency"
 	case condition == Completed && !s.canComplete(svc):
 		return fmt.Sprintf("%s is restarted whenever it ends, so it never meets the condition %s: "+
 			"set its deploy.restart_policy.condition to none or on-failure, or its deploy.mode to replicated-job",
@@ -113,7 +113,8 @@ func (s *Stack) Waves() ([][]string, error) {
 		}
 		if len(wave) == 0 {
 			names := sortedKeys(remaining)
-			text := "the services depend on each other in a cycle: " + strings.Join(names, ", ")
+			text := "the services depend on each other in a cycle: " + strings.Join(names, ", ") +
+				"; remove one of the dependencies"
 			return nil, s.errorAt(text, "services", names[0], "depends_on")
 		}
 		slices.Sort(wave)

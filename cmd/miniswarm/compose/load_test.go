@@ -68,7 +68,8 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"stop_grace_period: soon", `f:4: services.web.stop_grace_period: invalid duration "soon"`},
 		{"deploy: {replicas: many}", `f:4: services.web.deploy.replicas: invalid number "many"`},
 		{"deploy: {replicas: -1}", "f:4: services.web.deploy.replicas: the number of replicas must not"},
-		{"scale: 1\n    deploy: {replicas: 2}", "f:4: services.web.scale: is 1, but deploy.replicas is 2"},
+		{"scale: 1\n    deploy: {replicas: 2}",
+			"f:4: services.web.scale: is 1, but deploy.replicas is 2: remove one of the two"},
 		{"deploy: {restart_policy: {condition: always}}", "f:4: services.web.deploy.restart_policy.condition: unknown"},
 		{"mem_limit: 1.5", "f:4: services.web.mem_limit: must be a whole number"},
 		{"oom_score_adj: 2000", "f:4: services.web.oom_score_adj: must be between -1000 and 1000"},
@@ -100,7 +101,8 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"extends: {file: base.yml, service: base}", "base.yml:3: services.base.mem_limit: invalid size"},
 		{"extends: nobody", "f:4: services.web.extends: there is no service nobody in f"},
 		{"\ninclude: [loop.yml]", "loop.yml:1: include.0: the files include each other"},
-		{"\nsecrets: {a: {environment: A}}", "f:5: secrets.a.environment: the variable A is not set"},
+		{"\nsecrets: {a: {environment: A}}",
+			"f:5: secrets.a.environment: the variable A is not set: export it, or add it to .env"},
 	} {
 		for range 5 { // compose-go visits keys in a random order
 			_, err := Load(fileWith(web + "    " + c[0] + "\n"))

@@ -74,7 +74,7 @@ func (s *Stack) normalizeObject(section, key string, raw map[string]any) error {
 		last := found[len(found)-1]
 		isEarlier := func(k string) bool { return s.find(section, key, k).file != last.file }
 		if slices.ContainsFunc(sortedKeys(raw), isEarlier) {
-			s.noteOnce(last, "merged with the earlier declaration; docker stack deploy replaces it")
+			s.noteOnce(last, "merged with its declaration in an earlier file; docker stack deploy would replace that")
 		}
 	}
 	externalName := func(name string) string { // an external object does not get the stack's prefix
@@ -150,7 +150,7 @@ func (s *Stack) findContent(section, key string, o *model.FileObjectConfig, raw 
 		content, ok := cmp.Or(raw[model.SecretConfigXValue], raw["content"]).(string)
 		delete(raw, "content")
 		if !ok {
-			return at.error("the variable " + o.Environment + " is not set")
+			return at.error("the variable " + o.Environment + " is not set: export it, or add it to .env")
 		}
 		o.File, o.Extensions[source], s.contents[[2]string{section, key}] = os.DevNull, o.Environment, content
 	default:

@@ -119,7 +119,7 @@ func (c *service) check() {
 	case c.Image == "" && c.raw["build"] != nil:
 		c.fail(c.at(), "no image specified: build the image, push it to a registry, and add the key image")
 	case c.Image == "":
-		c.fail(c.at("image"), "service %s: no image specified", c.Name)
+		c.fail(c.at("image"), "service %s: no image specified: add the key image", c.Name)
 	case err != nil:
 		c.fail(c.at("image"), "invalid image reference %q: %v", c.Image, err)
 	}
@@ -172,7 +172,8 @@ func fileReferences[T model.ServiceSecretConfig | model.ServiceConfigObjConfig](
 			in.Target = "" // Compose's default, which Swarm spells in another way
 		}
 		if seen[in.Source] && c.isMerged(key) {
-			c.stack.noteOnce(c.at(key), "merged by target; docker stack deploy keeps one item for each source")
+			c.stack.noteOnce(c.at(key), "merged with the earlier list, keeping one item for each target; "+
+				"docker stack deploy would keep one for each source")
 		}
 		seen[in.Source] = true
 		return T(in)
@@ -191,7 +192,8 @@ func (c *service) ports() (out []model.ServicePortConfig) {
 		}
 		first, last, err := nat.ParsePortRange(cmp.Or(p.Published, "0"))
 		if err != nil {
-			c.fail(c.item("ports", p.Published), "%q is neither a port nor a range of ports", p.Published)
+			c.fail(c.item("ports", p.Published), "%q is neither a port nor a range of ports: "+
+				"use 1 to 65535, as in 80 or 8000-8010", p.Published)
 		}
 		for n := first; n <= last; n++ {
 			p.Published = fmt.Sprint(n)
@@ -253,7 +255,8 @@ func (c *service) mounts() (out []model.ServiceVolumeConfig) {
 	}
 	if c.raw["shm_size"] != nil {
 		if c.ShmSize <= 0 {
-			c.stack.note(c.at("shm_size"), "read as a tmpfs without a size; for Docker's default, remove the key")
+			c.stack.note(c.at("shm_size"), "/dev/shm becomes a tmpfs without a size; "+
+				"for Docker's default, remove the key")
 		}
 		addTmpfs("shm_size", "/dev/shm", int64(c.ShmSize))
 	}
@@ -301,7 +304,7 @@ func either[T comparable](c *service, short string, a T, long string, b T) T {
 	}
 	x, y, all := c.at(short), c.at(long), c.stack.places["services."+c.Name]
 	if x.file == y.file {
-		c.fail(x, "is %s, but %s is %s", x.value, long, y.value)
+		c.fail(x, "is %s, but %s is %s: remove one of the two", x.value, long, y.value)
 	}
 	if slices.Index(all, x) > slices.Index(all, y) {
 		return a

@@ -119,7 +119,8 @@ func (d *document) scanAll() error {
 		slices.Reverse(include.Content)
 		d.changed = true
 		d.stack.note(place{file: d.name, line: include.Line, path: "include"},
-			"several files declare one service; the later file wins, in Compose the earlier one")
+			"several included files declare the same service; the later file wins, "+
+				"whereas Docker Compose prefers the earlier one")
 	}
 	d.isIncluding = false
 	return d.scan(entry{line: d.root.Line, value: d.root}, composeSchema(), nil, "")
@@ -162,12 +163,13 @@ func (d *document) scanIncluded(item entry) error {
 			return withPlace(err, at)
 		}
 		if filepath.Dir(d.path(file.value)) != filepath.Clean(dir) {
-			d.stack.note(at, "paths are relative to the project's directory; in older versions of miniswarm, to each file")
+			d.stack.note(at, "paths in these files are relative to the included project's directory; "+
+				"older versions of miniswarm read them relative to each file")
 		}
 		opened = append(opened, copiedFile{docs: docs})
 		for _, included := range docs {
 			if included.isIncluding {
-				return at.error("the files include each other in a cycle")
+				return at.error("the files include each other in a cycle: remove one include")
 			}
 			if err := included.scanAll(); err != nil {
 				return err
@@ -185,7 +187,7 @@ func (d *document) scanExtended(service *yaml.Node, r *rule, path []string) (err
 	}
 	at := place{file: d.name, line: extends.Line, path: strings.Join(path, ".") + ".extends"}
 	if slices.Contains(d.extending, service) {
-		return at.error("the services extend each other in a cycle")
+		return at.error("the services extend each other in a cycle: remove one extends")
 	}
 	d.extending = append(d.extending, service)
 	defer func() { d.extending = d.extending[:len(d.extending)-1] }()

@@ -82,7 +82,8 @@ func (s *Stack) chooseName() {
 	// In Compose the variable wins. That would deploy a stack of an earlier release a second time, with empty volumes.
 	s.Name = cmp.Or(s.opts.Name, inFile.value, s.env[projectName])
 	if other := s.env[projectName]; s.opts.Name == "" && other != "" && other != s.Name {
-		s.note(inFile, "names the stack, although "+projectName+" is "+other+"; an argument overrides both")
+		s.note(inFile, "names the stack, although "+projectName+" is "+other+
+			"; a stack name on the command line overrides both")
 	}
 	// A value that the user has given stays: the names of volumes may depend on it.
 	if s.namesProject = s.env[projectName] == ""; s.namesProject || s.fromDotEnv[projectName] {
@@ -127,7 +128,8 @@ func (d *document) interpolate(at place) (string, error) {
 	if value != at.raw {
 		s.noteUnset(at, unset)
 		if other, err := dockertemplate.Substitute(at.raw, model.Mapping(d.env).Resolve); err == nil && other != value {
-			s.noteOnce(at, "variables inside of ${...} are replaced; docker stack deploy reads another value")
+			s.noteOnce(at, "variables nested in ${...} are replaced, so docker stack deploy would get another value; "+
+				"'miniswarm stack config' shows the result")
 		}
 	}
 	return value, nil
@@ -227,7 +229,8 @@ func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup 
 			if !kept[word[1:]] || !unset[word[1:]] {
 				return word
 			}
-			s.note(line, "a $ before a word that is no variable is kept; Compose needs single quotes for that")
+			s.note(line, "$WORD is kept as written, because no such variable is set; "+
+				"to keep it in Docker Compose too, put the value in single quotes")
 			return ""
 		})
 		s.noteUnset(line, unset)
@@ -267,7 +270,7 @@ func (s *Stack) readServiceEnvFile(f model.EnvFile, vars map[string]string, look
 	lines, err := s.readEnvFile(f.Path, f.Format, vars, lookup)
 	cause, _ := errors.AsType[*FileError](err)
 	if i := slices.IndexFunc(lines, func(p place) bool { return strings.Contains(p.path, ":") }); i >= 0 && err == nil {
-		cause = lines[i].error("Compose ends the name at the colon")
+		cause = lines[i].error("the Compose format ends a variable's name at the colon")
 	}
 	if cause == nil || lines == nil || f.Format != "" {
 		return lines, err

@@ -143,6 +143,11 @@ func WithAdvice(err error, host string) error {
 		"To start it, run 'miniswarm start'.")
 }
 
+// AdviseVersions adds what to do to the error about an answer that cannot be decoded.
+func AdviseVersions(err error) error {
+	return advice.Add(err, "This command and the daemon may be of different versions; 'miniswarm version' shows both.")
+}
+
 func isNetError(err error) bool {
 	_, ok := errors.AsType[*net.OpError](err)
 	return ok

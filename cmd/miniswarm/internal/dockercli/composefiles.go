@@ -21,7 +21,7 @@ func addComposeFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringSliceP("compose-file", "c", nil, `Path to a Compose file, or "-" to read from stdin`)
 	f.StringSlice("profile", nil, `Also deploy services of this profile; "*" means all (default $COMPOSE_PROFILES)`)
-	f.StringSlice("env-file", nil, "Read variables from this file instead of .env; the environment wins")
+	f.StringSlice("env-file", nil, "Read variables from this file instead of .env; exported ones override them")
 }
 
 // stackConfig returns "stack config".

@@ -88,7 +88,7 @@ func printDryRun(ctx context.Context, rc *recordingCLI, path string, request any
 	}
 	var plan struct{ Text string }
 	if err := json.Unmarshal(answer, &plan); err != nil {
-		return fmt.Errorf("read the daemon's answer to the dry run: %w", err)
+		return daemonclient.AdviseVersions(fmt.Errorf("read the daemon's answer to the dry run: %w", err))
 	}
 	_, err = fmt.Fprintln(rc.Out(), strings.TrimRight(plan.Text, "\n"))
 	return err

@@ -99,7 +99,7 @@ func printExplanation(ctx context.Context, dc command.Cli, path, format string) 
 	}
 	var answer struct{ Text string }
 	if err := json.Unmarshal(body, &answer); err != nil {
-		return fmt.Errorf("read the daemon's answer: %w", err)
+		return daemonclient.AdviseVersions(fmt.Errorf("read the daemon's answer: %w", err))
 	}
 	_, err = fmt.Fprintln(dc.Out(), strings.TrimRight(answer.Text, "\n"))
 	return err

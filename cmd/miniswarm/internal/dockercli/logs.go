@@ -39,7 +39,7 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 		if _, _, err = cl.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{}); cerrdefs.IsNotFound(err) {
 			kind = "tasks"
 			if _, _, err = cl.TaskInspectWithRaw(ctx, ref); cerrdefs.IsNotFound(err) {
-				return fmt.Errorf("no such task or service: %s", ref)
+				return fmt.Errorf("no such task or service: %s; 'miniswarm service ls' lists the services", ref)
 			}
 		}
 		if err != nil {
@@ -62,7 +62,7 @@ func stackLogs(dc command.Cli) *cobra.Command {
 			"  miniswarm stack logs --since 10m shop web db",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.TrimSpace(args[0]) == "" {
-				return fmt.Errorf("invalid stack name: %q", args[0])
+				return fmt.Errorf("invalid stack name: %q: it must not be empty", args[0])
 			}
 			err := showLogs(dc, cmd, "stacks", args[0], args[1:])
 			if lacksMergedLogs(err) {
@@ -121,7 +121,7 @@ func showLogs(dc command.Cli, cmd *cobra.Command, kind, name string, services []
 	if since := value("since"); since != "" {
 		stamp, err := timetypes.GetTimestamp(since, time.Now())
 		if err != nil {
-			return fmt.Errorf(`invalid value for "since": %w`, err)
+			return fmt.Errorf(`invalid value for "since": %w; use a time such as 2026-01-02T13:23:37Z or 42m`, err)
 		}
 		query.Set("since", stamp)
 	}

@@ -38,7 +38,8 @@ func printPausedUpdates(ctx context.Context, dc command.Cli, list *cobra.Command
 	flag, ok := list.Flags().Lookup("filter").Value.(*opts.FilterOpt)
 	if !ok {
 		return fmt.Errorf(
-			"%s: --filter has the unexpected type %T", list.CommandPath(), list.Flags().Lookup("filter").Value,
+			"%s: --filter has the unexpected type %T; this is a bug in miniswarm",
+			list.CommandPath(), list.Flags().Lookup("filter").Value,
 		)
 	}
 	filter := flag.Value().Clone()

@@ -39,7 +39,7 @@ func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	d.noteOldEngine(d.specs.Services)
 	problems, err := d.askCluster(ctx, steps)
 	if err != nil {
-		return err
+		return advice.Add(err, "Nothing was created or changed.")
 	}
 	var errs []error
 	for _, p := range append(problems, d.missingImages(ctx, d.specs.Services)...) {

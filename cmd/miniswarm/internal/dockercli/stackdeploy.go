@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 )
 
 // stackDeploy returns "stack deploy".
@@ -109,7 +110,7 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 	}
 	for _, do := range []func(context.Context) error{d.prune, d.createNetworks, d.writeSecrets, d.writeConfigs} {
 		if err := do(ctx); err != nil {
-			return err
+			return advisePartialDeploy(err, dry)
 		}
 	}
 	for _, step := range steps {
@@ -122,7 +123,7 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 			}
 		}
 		if err := d.writeService(ctx, step); err != nil {
-			return err
+			return advisePartialDeploy(err, dry)
 		}
 	}
 	if dry {
@@ -132,6 +133,14 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 		return nil
 	}
 	return d.waitForAll(ctx, slices.Concat(waves...))
+}
+
+// advisePartialDeploy adds to the error of a failed write what has become of the stack.
+func advisePartialDeploy(err error, dry bool) error {
+	if dry {
+		return err
+	}
+	return advice.Add(err, "The deployment stopped here; changes made so far stay. Fix the cause and deploy again.")
 }
 
 func (d *deployment) waitForAll(ctx context.Context, keys []string) error {
