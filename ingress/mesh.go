@@ -211,7 +211,8 @@ func (m *Mesh) verify(
 	repaired, err = m.reconcile(ctx)
 	if repaired {
 		m.stats.repaired()
-		m.log.Warn("restored network settings changed outside miniswarm")
+		m.log.Warn("restored network settings changed outside miniswarm",
+			"todo", "if this repeats, find the program that changes them, such as a network manager")
 	}
 	return repaired, errors.Join(engineErr, firewallErr, err, m.hairpin())
 }
