@@ -3,6 +3,8 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 BUILD    = go build -ldflags "-s -w -X main.version=$(VERSION)"
 
 TESTRUN  = go run ./internal/testrun
+# These tests build miniswarm themselves. The go command does not see that, and would reuse an outdated result.
+LAB_TEST = go test -count=1
 # The end-to-end tests and the simulator run without the race detector: they would take ten times as long. So do
 # the packages that start no goroutine.
 RACE_PACKAGES = $(shell go list ./... | sed 's|^github.com/miniswarm/miniswarm|.|' | \
@@ -17,6 +19,9 @@ ENCRYPTED_SAMPLE = ^Test(PublishedPorts|Names|UnderLoad)$$
 # One way to compile everything: binaries, tests and clones in other folders share what is compiled already.
 export CGO_ENABLED ?= 0
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath
+# Fewer garbage collections shorten compilers, linters and tests. The daemons of labs keep Go's defaults.
+lint test test-all test-short: export GOGC ?= 400
+lint test test-all test-short: export GOMEMLIMIT ?= 2GiB
 
 .DEFAULT_GOAL := build
 .PHONY: build install uninstall packages test test-all test-short oracle sim fuzz demo lint vuln bench clean help
@@ -44,25 +49,25 @@ packages: build ## .deb, .rpm, tarball and checksums for ARCHS, in out/packages
 
 test: ## the tests of all packages, samples of the long ones, and the story on three real engines (root; installs what is missing)
 	scripts/setup.sh test
-	$(TESTRUN) -steps 2 "go test ./..." "go -C scheduler/swarmkit test -parallel 100 ." "MINISWARM_LAB=1 go test ./lab/e2e -run ^TestStory$$"
+	$(TESTRUN) -steps 2 "go test ./..." "go -C scheduler/swarmkit test -parallel 100 ." "MINISWARM_LAB=1 $(LAB_TEST) ./lab/e2e -run ^TestStory$$"
 
 test-all: ## adds the race detector, every end-to-end test, the page in Chromium, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
 	scripts/setup.sh test-all
-	$(TESTRUN) -steps 2 "$(ON_ENGINE) MINISWARM_TEST_ALL=1 go test -timeout 60m -parallel 3 ./lab/e2e" \
+	$(TESTRUN) -steps 2 "$(ON_ENGINE) MINISWARM_TEST_ALL=1 $(LAB_TEST) -timeout 60m -parallel 3 ./lab/e2e" \
 		"MINISWARM_TEST_ALL=1 go test -p 1 -timeout 40m ./sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
 		"go -C scheduler/swarmkit test -timeout 40m -parallel 100 -seeds 3000 ." "go -C packaging test ." wait \
 		"$(ON_OLDEST) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)" \
 		"MINISWARM_LAB=1 go test -tags browser ./ui -run TestPage" wait \
-		"$(ON_OLDEST) go test -timeout 20m ./lab/e2e -run $(OLDEST_SAMPLE)" \
-		"$(ON_OLDEST) go test -timeout 20m ./lab/oracle" \
-		"$(ON_ENGINE) MINISWARM_LAB_ENCRYPT=1 go test -timeout 20m ./lab/e2e -run $(ENCRYPTED_SAMPLE)"
+		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./lab/e2e -run $(OLDEST_SAMPLE)" \
+		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./lab/oracle" \
+		"$(ON_ENGINE) MINISWARM_LAB_ENCRYPT=1 $(LAB_TEST) -timeout 20m ./lab/e2e -run $(ENCRYPTED_SAMPLE)"
 
 test-short: ## what needs neither root nor engines
 	$(TESTRUN) "go test -short ./..."
 
 oracle: ## every script of lab/oracle against a real Docker Swarm, and the scheduler against swarmkit's (root; installs what is missing)
 	scripts/setup.sh test-all
-	$(ON_OLDEST) go test -timeout 60m -parallel 6 -v ./lab/oracle -run TestScripts -all
+	$(ON_OLDEST) $(LAB_TEST) -timeout 60m -parallel 6 -v ./lab/oracle -run TestScripts -all
 	go -C scheduler/swarmkit test -parallel 100 -seeds 10000 .
 
 SEEDS ?= 1000

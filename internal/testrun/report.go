@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -40,6 +41,9 @@ const timeoutOutput = " "
 
 // summaryLines is how much of a failed test's output the summary repeats.
 const summaryLines = 20
+
+// slowSeconds is the time from which a test gets a line of its own.
+const slowSeconds = 30
 
 // read reads the events of one step until they end. It returns the number of failures.
 func (r *report) read(in io.Reader, s step) (failed int, err error) {
@@ -88,6 +92,9 @@ func (r *report) handle(s step, e event, output map[[2]string][]string, failedTe
 		}
 		if !strings.Contains(e.Test, "/") {
 			r.count(e.Action)
+			if e.Elapsed >= slowSeconds {
+				r.print(fmt.Sprintf("slow %7.1f s  %s %s\n", e.Elapsed, path.Base(e.Package), e.Test))
+			}
 		}
 		if e.Action == "fail" {
 			failedTests[e.Package] = append(failedTests[e.Package], e.Test)
@@ -209,6 +216,7 @@ func again(s step, pkg, test string) string {
 		switch {
 		case arg == "test":
 			words = append(words, arg, "-count=1", "-v")
+		case arg == "-count=1": // it was added above
 		case arg == "-run" && test != "":
 			i++ // another pattern takes its place
 		case strings.HasPrefix(arg, "./") || arg == ".": // all packages of the step
