@@ -138,7 +138,7 @@ func (l *Lab) writeHostFiles(h hostRecord) error {
 // startEngine starts dockerd unless it runs, and waits until it answers.
 func (l *Lab) startEngine(ctx context.Context, h hostRecord) error {
 	if !h.Engine.alive() {
-		args := append(engineCommand(h.EngineDir),
+		args := append(engineCommand(h.EngineDir, l.opts.EngineEnv),
 			"--host", "unix://"+l.path(h.Name, engineSocket), "--host", "unix:///run/docker.sock",
 			"--data-root", l.path(h.Name, "docker"), "--exec-root", "/run/docker", "--pidfile", "/run/docker.pid",
 			"--insecure-registry", l.subnet.String(),

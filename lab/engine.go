@@ -35,11 +35,12 @@ func findEngine(name string) (string, error) {
 
 // engineCommand returns the beginning of dockerd's command line. dockerd finds containerd and runc by its PATH, so
 // the machine's programs stand in for those that the engine's directory lacks.
-func engineCommand(dir string) []string {
-	if dir == "" {
-		return []string{"dockerd"}
+func engineCommand(dir string, env []string) []string {
+	command := append([]string{"env"}, env...)
+	if dir != "" {
+		command = append(command, "PATH="+dir+":"+searchPath)
 	}
-	return []string{"env", "PATH=" + dir + ":" + searchPath, "dockerd"}
+	return append(command, "dockerd")
 }
 
 // StartWithEngine is Start with another engine, named like Options.Engine, which the host keeps from then on. On a

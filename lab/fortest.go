@@ -29,6 +29,10 @@ type TB interface {
 	Skipf(format string, args ...any)
 }
 
+// TestEngineEnv returns an Options.EngineEnv for many engines on few cores. They then spend less processor time on idle
+// threads and on garbage collection. Measurements must not use it.
+func TestEngineEnv() []string { return []string{"GOMAXPROCS=1", "GOGC=400"} }
+
 // testLabs numbers the labs of this process.
 var testLabs atomic.Int64
 
@@ -44,6 +48,7 @@ func ForTest(t TB, opts Options) *Lab {
 		opts.Name = fmt.Sprintf("t%d-%d", os.Getpid(), testLabs.Add(1))
 	}
 	opts.Ephemeral, opts.Engine = true, cmp.Or(opts.Engine, os.Getenv(EngineVariable))
+	opts.EngineEnv = append(TestEngineEnv(), opts.EngineEnv...)
 	var progress strings.Builder
 	start := time.Now()
 	l, err := Up(t.Context(), opts, &progress)

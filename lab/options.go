@@ -52,6 +52,8 @@ type Options struct {
 	DaemonArgs []string
 	// Env is added, as NAME=value, to the environment of engines and daemons.
 	Env []string
+	// EngineEnv is added to the environment of engines only.
+	EngineEnv []string
 
 	// Ephemeral ties the lab to this process: once the process is gone, the next Up on the machine removes
 	// what it left. ForTest sets it.

@@ -38,8 +38,8 @@ type testCluster struct {
 	hosts  []lab.Host
 	// managers and workers are hosts in the cluster; spare hosts belong to no cluster.
 	managers, workers, spare []string
-	// prime and witness are images that every engine has. Tags 1 and 2 are two versions for updates; h1 and h2 are the
-	// same versions with a health check.
+	// prime and witness are images. Tags 1 and 2 are two versions for updates; h1 and h2 are the same versions with a
+	// health check.
 	prime, witness string
 	// env is added to the environment of commands that run in the hosts; see withEnv.
 	env []string

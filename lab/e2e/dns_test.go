@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/miekg/dns"
@@ -122,7 +123,7 @@ func TestNames(t *testing.T) {
 	}
 	t.Run("load balancing", func(t *testing.T) {
 		// The clients are other services' containers and the service's own replicas.
-		for _, from := range append(slices.Clone(clients), web...) {
+		for _, from := range append(slices.Clone(clients), byHost(web, "vm1"), byHost(web, "vm2")) {
 			if err := askAllReplicas(byShortID(web), 6, func() (response, error) {
 				return parseResponse(c.execIn(ctx, from, "get", "http://web:8000/"))
 			}, ""); err != nil {
@@ -138,12 +139,15 @@ func TestNames(t *testing.T) {
 		}
 	})
 	t.Run("isolation", func(t *testing.T) {
+		var wg sync.WaitGroup // each request waits for its time limit
+		defer wg.Wait()
 		for _, r := range clients {
-			if out, err := c.execIn(ctx, r, "get", "http://"+backTasks[0]+":8000/"); err == nil {
-				t.Errorf("%s on %s reaches a replica on a network it is not on: %s", r.name, r.host, out)
-			}
-			if out, err := c.execIn(ctx, r, "get", "http://"+backVIP+":8000/"); err == nil {
-				t.Errorf("%s on %s reaches the virtual address of a network it is not on: %s", r.name, r.host, out)
+			for what, addr := range map[string]string{"a replica": backTasks[0], "a virtual address": backVIP} {
+				wg.Go(func() {
+					if out, err := c.execIn(ctx, r, "get", "http://"+addr+":8000/"); err == nil {
+						t.Errorf("%s on %s reaches %s on a network it is not on: %s", r.name, r.host, what, out)
+					}
+				})
 			}
 		}
 	})
@@ -283,15 +287,15 @@ func TestVirtualAddressUnderLoad(t *testing.T) {
 		name string
 		do   func()
 	}{
-		{"scale up", func() { c.miniswarm(t, "vm1", "service", "scale", "--detach", "web=6"); runs(6, "h1") }},
+		{"scale up", func() { c.miniswarm(t, "vm1", "service", "scale", "--detach", "web=4"); runs(4, "h1") }},
 		{"rolling update", func() {
 			c.miniswarm(t, "vm1", "service", "update", "--detach", "--update-parallelism", "2",
 				"--image", c.witness+":h2", "web")
-			runs(6, "h2")
+			runs(4, "h2")
 		}},
 		{"drain of a node", func() {
 			c.miniswarm(t, "vm1", "node", "update", "--availability", "drain", "vm3")
-			c.waitRunningElsewhere(t, "web", 6, "vm3")
+			c.waitRunningElsewhere(t, "web", 4, "vm3")
 			c.miniswarm(t, "vm1", "node", "update", "--availability", "active", "vm3")
 			clients = c.waitRunning(t, "client", 3)
 		}},

@@ -235,7 +235,7 @@ func newCFSSL(t *testing.T, c *testCluster, host string) *cfssl {
 	t.Cleanup(func() {
 		e.stop()
 		if t.Failed() {
-			t.Logf("output of cfssl:\n%s", &e.log)
+			t.Logf("==> output of cfssl:\n%s", &e.log)
 		}
 	})
 	return e

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/docker/docker/api/types/image"
@@ -16,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// images are built once a run and are on every host. The tags h1 and h2 have a health check. Its timeout is long,
+// images are built once a run. The tags h1 and h2 have a health check. Its timeout is long,
 // because a busy machine may take seconds to start the check.
 var images = []struct{ name, tag, health string }{
 	{"prime", "1", ""}, {"prime", "2", ""},
@@ -50,6 +51,7 @@ var builtOnce = sync.OnceValues(func() (string, error) {
 		const dockerfile = "FROM scratch\nCOPY %[1]s /%[1]s\nENV VERSION=%[2]s\nENTRYPOINT [\"/%[1]s\"]\n"
 		text := fmt.Sprintf(dockerfile, i.name, i.tag)
 		if i.health != "" {
+			text += "ENV GOMAXPROCS=1\n" // each check starts the program again, which costs less with one thread
 			text += "HEALTHCHECK --interval=2s --timeout=60s " + i.health + "\n"
 		}
 		errs = append(errs,
@@ -69,8 +71,8 @@ func goBuild(out, pkg, cgo string, flags ...string) error {
 	return nil
 }
 
-// provideImages puts the images into the lab's registry and on its hosts.
-func (c *testCluster) provideImages(ctx context.Context, dir string) error {
+// provideImages puts all images into the lab's registry, and those of the programs on its hosts.
+func (c *testCluster) provideImages(ctx context.Context, dir string, programs []string) error {
 	if err := c.fillRegistry(ctx, dir); err != nil {
 		return err
 	}
@@ -79,6 +81,9 @@ func (c *testCluster) provideImages(ctx context.Context, dir string) error {
 		g.Go(func() error {
 			engine := c.engine(h.Name)
 			for _, i := range images {
+				if !slices.Contains(programs, i.name) {
+					continue
+				}
 				ref := c.Registry() + "/" + i.name + ":" + i.tag
 				progress, err := engine.ImagePull(ctx, ref, image.PullOptions{})
 				if err == nil {

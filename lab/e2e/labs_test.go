@@ -41,7 +41,7 @@ func sharedCluster(t *testing.T) *testCluster {
 	if c == nil {
 		start := time.Now()
 		var err error
-		if c, err = up(t.Context(), name, lab.Options{Nodes: 4}); err != nil {
+		if c, err = up(t.Context(), name, lab.Options{Nodes: 4}, "witness", "prime", "jobs"); err != nil {
 			t.Fatal(err)
 		}
 		c.managers, c.workers, c.spare = []string{"vm1"}, []string{"vm2", "vm3"}, []string{"vm4"}
@@ -94,7 +94,7 @@ func ownCluster(t *testing.T, name string, opts lab.Options) *testCluster {
 	t.Helper()
 	needLab(t)
 	t.Parallel()
-	c, err := up(t.Context(), name, opts)
+	c, err := up(t.Context(), name, opts, "witness")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,14 +122,15 @@ func needLab(t *testing.T) {
 	}
 }
 
-// up starts a lab and puts the images on its hosts.
-func up(ctx context.Context, name string, opts lab.Options) (*testCluster, error) {
+// up starts a lab and puts the images of the programs on its hosts.
+func up(ctx context.Context, name string, opts lab.Options, programs ...string) (*testCluster, error) {
 	dir, err := builtOnce()
 	if err != nil {
 		return nil, err
 	}
 	opts.Name, opts.Ephemeral, opts.MiniswarmBinary = labPrefix(dir)+name, true, filepath.Join(dir, "miniswarm")
 	opts.Engine = cmp.Or(opts.Engine, os.Getenv(lab.EngineVariable))
+	opts.EngineEnv = lab.TestEngineEnv()
 	var progress strings.Builder
 	l, err := lab.Up(ctx, opts, &progress)
 	if err != nil {
@@ -140,7 +141,7 @@ func up(ctx context.Context, name string, opts lab.Options) (*testCluster, error
 	if c.hosts, err = l.Hosts(); err != nil {
 		return nil, errors.Join(err, l.Down(ctx))
 	}
-	if err := c.provideImages(ctx, dir); err != nil {
+	if err := c.provideImages(ctx, dir, programs); err != nil {
 		return nil, errors.Join(err, l.Down(ctx))
 	}
 	return c, nil

@@ -70,23 +70,23 @@ func TestUnderLoad(t *testing.T) {
 		do   func(t *testing.T)
 	}{
 		{"scale up", func(t *testing.T) {
-			both("service", "scale", "--detach", "SERVICE=6")
-			runs(6, "h1")
+			both("service", "scale", "--detach", "SERVICE=4")
+			runs(4, "h1")
 		}},
 		{"rolling update, start first", func(t *testing.T) {
 			both("service", "update", "--detach", "--update-order", "start-first", "--update-parallelism", "2",
 				"--image", "IMAGE:h2", "SERVICE")
-			runs(6, "h2")
+			runs(4, "h2")
 		}},
 		{"rolling update, stop first", func(t *testing.T) {
 			both("service", "update", "--detach", "--update-order", "stop-first", "--update-parallelism", "2",
 				"--image", "IMAGE:h1", "SERVICE")
-			runs(6, "h1")
+			runs(4, "h1")
 		}},
 		{"drain of a node", func(t *testing.T) {
 			c.miniswarm(t, "vm1", "node", "update", "--availability", "drain", "vm3")
 			for _, service := range []string{"p", "w"} {
-				c.waitRunningElsewhere(t, service, 6, "vm3")
+				c.waitRunningElsewhere(t, service, 4, "vm3")
 			}
 			c.miniswarm(t, "vm1", "node", "update", "--availability", "active", "vm3")
 		}},

@@ -60,9 +60,9 @@ func supervise() (code int, err error) {
 	} else {
 		defer func() { err = errors.Join(err, restore()) }()
 	}
-	// Ctrl-C reaches the child as well. This process only has to outlive the child.
+	// This process passes signals on to the child, and outlives it.
 	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
 	defer signal.Stop(signals)
 
 	cmd := exec.Command(os.Args[0], os.Args[1:]...)
@@ -71,7 +71,8 @@ func supervise() (code int, err error) {
 	// If this process is killed, the kernel kills the child too, and the next lab removes the labs that are left. The
 	// kernel watches the thread that starts the child, so this goroutine stays on its thread.
 	runtime.LockOSThread()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	// In a session of its own, the child does not share its part of the processor with compilers and other tests.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return 1, err
 	}

@@ -121,7 +121,7 @@ func startPrometheus(t *testing.T, c *testCluster, program string) *prometheus {
 		<-ended
 		<-ended
 		if t.Failed() {
-			t.Logf("output of prometheus:\n%s", p.log)
+			t.Logf("==> output of prometheus:\n%s", p.log)
 		}
 	})
 	return p

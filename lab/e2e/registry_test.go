@@ -220,7 +220,7 @@ func startPasswordRegistry(t *testing.T, c *testCluster) *privateRegistry {
 		cancel()
 		_ = cmd.Wait() // it was killed
 		if t.Failed() {
-			t.Logf("output of the registry:\n%s", said)
+			t.Logf("==> output of the registry:\n%s", said)
 		}
 	})
 	eventually(t, "the registry answers", stepTimeout, func() error {
