@@ -231,13 +231,24 @@ func TestAReplicaThatStandsStill(t *testing.T) {
 		t.Fatal(err)
 	}
 	pid := fmt.Sprint(d.State.Pid)
-	p := startProbeWithin(t, stepTimeout, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080))
+	for _, host := range []string{"vm1", "vm2", "vm3"} {
+		eventually(t, "the port answers on "+host, stepTimeout, func() error {
+			_, err := ask(t.Context(), c.addr(host, 8080))
+			return err
+		})
+	}
 	signal := func(name string) {
 		if _, err := c.Output(t.Context(), still.host, "kill", "-"+name, pid); err != nil {
 			t.Fatal(err)
 		}
 	}
 	signal("STOP")
+	// The requests begin only now. One that the replica had accepted would not be counted below.
+	eventually(t, "the replica hangs", stepTimeout, func() error {
+		_, err := c.Output(t.Context(), still.host, "grep", "^State:.T", "/proc/"+pid+"/status")
+		return err
+	})
+	p := startProbeWithin(t, stepTimeout, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080))
 	eventually(t, "requests wait for the hanging replica", stepTimeout, func() error {
 		listener, err := c.Output(t.Context(), still.host, "awk",
 			"$4 == \"0A\" && $5 ~ /:0000000[3-9A-F]$|:000000[1-9A-F][0-9A-F]$/",
