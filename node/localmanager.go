@@ -167,7 +167,8 @@ func (lm *localManager) serve(ctx context.Context, l net.Listener) error {
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
 	if err := server.ServeTLS(l, "", ""); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("serve the cluster port %s: %w", lm.membership.state.ListenAddr, err)
+		return fmt.Errorf("accept other nodes' connections on %s: %w; if this repeats, run 'miniswarm doctor'",
+			lm.membership.state.ListenAddr, err)
 	}
 	return nil
 }

@@ -29,7 +29,8 @@ type release struct {
 func main() {
 	version := flag.String("version", "dev", "output of git describe")
 	epoch := flag.Int64("time", 0, "time of all files, in seconds since 1970")
-	native := flag.String("native", "../bin/miniswarm", "miniswarm for this machine")
+	native := flag.String("native", "../bin/miniswarm",
+		"path of a miniswarm binary that runs here; it writes the systemd unit, completions and manual pages")
 	formats := flag.String("formats", "deb rpm tar.gz", "formats to make")
 	out := flag.String("out", "../out/packages", "directory for the packages")
 	flag.Parse()

@@ -41,7 +41,8 @@ type change struct {
 func readChange(r io.Reader, snap *cluster.Snapshot) (*change, error) {
 	var f form
 	if err := json.NewDecoder(io.LimitReader(r, maxFormBytes)).Decode(&f); err != nil {
-		return nil, fmt.Errorf("read the change (at most %d bytes): %w", maxFormBytes, err)
+		return nil, fmt.Errorf("the form is malformed or larger than %d bytes (%w); nothing was changed: "+
+			"shorten its values, or reload the page", maxFormBytes, err)
 	}
 	for name, value := range f {
 		f[name] = strings.TrimSpace(value)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
@@ -82,57 +81,4 @@ func plainNumbers(text string) string {
 		}
 		return m[2] + " must be " + expected[m[1]]
 	})
-}
-
-// nextSteps say what to do about refusals of the daemon that do not say it themselves. Refusal is a part of the
-// daemon's text.
-var nextSteps = []struct{ refusal, step string }{
-	{
-		"is not down and can't be removed",
-		"Run 'miniswarm leave' on that machine first. If the machine is gone, use --force.",
-	},
-	{"must be demoted to worker before removal", "Run 'miniswarm node demote' first."},
-	{
-		"The only way to restore a swarm that has lost consensus",
-		"To leave safely, run 'miniswarm node demote' for this node first.",
-	},
-	{"attempting to demote the last manager of the swarm", "Run 'miniswarm node promote' for another node first."},
-	{
-		"Worker nodes can't be used to view or modify cluster state",
-		"'miniswarm info' shows the addresses of the managers.",
-	},
-	{
-		"invalid key string",
-		"An unlock key begins with SWMKEY-1-. 'miniswarm unlock-key' on a running manager shows it.",
-	},
-	{"invalid key provided", "'miniswarm unlock-key' on a running manager shows the key.\n" +
-		"If the key was rotated while this manager was off, enter the old key."},
-	{
-		"A valid join token is necessary to join this cluster",
-		"'miniswarm token worker' on a manager shows the current token ('token manager' for managers).",
-	},
-	{"invalid Availability", "Use active, pause or drain."},
-	{"invalid Role", "Use worker or manager."},
-	{
-		"name must be valid as a DNS name component",
-		"Use up to 63 letters, digits, - and _, with a letter or digit at both ends.",
-	},
-	{
-		"constraint expected one operator from",
-		"Examples: --constraint node.labels.zone==a, --constraint node.hostname!=vm2.",
-	},
-}
-
-// withNextSteps adds the next step below each line of an error that has one. It adds the same step only once.
-func withNextSteps(text string) string {
-	var out []string
-	for line := range strings.SplitSeq(text, "\n") {
-		out = append(out, line)
-		for _, n := range nextSteps {
-			if strings.Contains(line, n.refusal) && !slices.Contains(out, n.step) {
-				out = append(out, n.step)
-			}
-		}
-	}
-	return strings.Join(out, "\n")
 }

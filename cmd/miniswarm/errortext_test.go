@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 )
 
 // The daemon still uses the texts for which there are next steps.
@@ -30,6 +32,9 @@ func TestNextSteps(t *testing.T) {
 		if !strings.Contains(source.String(), n.refusal) {
 			t.Errorf("no daemon says %q", n.refusal)
 		}
+		if got := withNextSteps(n.refusal); got != n.refusal+"\n"+n.step {
+			t.Errorf("want one next step, got %q", got)
+		}
 	}
 	got := withNextSteps("rpc error: node x is not down and can't be removed")
 	if !strings.Contains(got, "can't be removed\nRun 'miniswarm leave'") {
@@ -41,8 +46,14 @@ func TestNextSteps(t *testing.T) {
 		!strings.HasPrefix(got[1], "Run 'miniswarm leave'") {
 		t.Errorf("got %q", got)
 	}
-	if got := withNextSteps("something else"); got != "something else" {
-		t.Errorf("got %q", got)
+	for _, text := range []string{
+		"something else",
+		dockercli.OutputPrefix + "invalid Role",
+		`node ID was removed from swarm; to join again, run "docker swarm leave --force"`,
+	} {
+		if got := withNextSteps(text); got != text {
+			t.Errorf("got %q", got)
+		}
 	}
 }
 

@@ -160,9 +160,10 @@ func printReport(w io.Writer, r *backup.Report) {
 	} else {
 		line("Source", "disk of this manager, up to log index %d", r.Index)
 	}
+	// A backup does not record when objects were removed.
 	line(
-		"Newest", "change at %s (%s ago)%s", r.LastChange.Local().Format(time.RFC3339), age(r.LastChange),
-		choose(r.Backup != nil, ", not counting removals", ""),
+		"Newest", "%s at %s (%s ago)", choose(r.Backup != nil, "object created or updated", "change"),
+		r.LastChange.Local().Format(time.RFC3339), age(r.LastChange),
 	)
 	line("Kept", "%s, certificates, join tokens", countObjects(r.Objects))
 	if n := r.Index - r.Committed; r.Backup == nil && n == 1 {

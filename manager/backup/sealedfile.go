@@ -26,6 +26,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // ErrSecret means that the key or passphrase is not the one of the backup.
 var ErrSecret = errors.New("this is not the key or passphrase of this backup")
 
+// errNotBackup is the cause of a DamageError if the file does not begin like a backup.
+var errNotBackup = errors.New("the file is not a backup that this version of miniswarm can read")
+
 // DamageError tells where a backup is damaged.
 type DamageError struct {
 	// Offset is the position in the file, in bytes, of the part that cannot be read.
@@ -34,6 +37,9 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
+	if errors.Is(e.Err, errNotBackup) {
+		return e.Err.Error() + "; use a file that 'miniswarm backup' wrote, and upgrade if a newer version wrote it"
+	}
 	return fmt.Sprintf("the backup is damaged at offset %d: %v; use another copy or another backup", e.Offset, e.Err)
 }
 func (e *DamageError) Unwrap() error { return e.Err }
@@ -130,7 +136,7 @@ func newChunkReader(r io.Reader) (*chunkReader, error) {
 	f := &chunkReader{r: bufio.NewReaderSize(r, 128<<10)}
 	begin := make([]byte, len(magic))
 	if _, err := io.ReadFull(f.r, begin); err != nil || string(begin) != magic {
-		return nil, f.damage(errors.New("the file is not a backup that this version of miniswarm can read"))
+		return nil, f.damage(errNotBackup)
 	}
 	f.offset = int64(len(magic))
 	line, err := f.r.ReadSlice('\n')

@@ -65,7 +65,7 @@ func (s *Server) remotePage(c Control, w http.ResponseWriter, r *http.Request) e
 	case n.Status.State == swarm.NodeStateDown:
 		return httpapi.Errorf(http.StatusServiceUnavailable, "node %s is down", objects.NodeName(snap, n.ID))
 	}
-	proxy := s.nodeProxy(c, n.ID, "reach node "+objects.NodeName(snap, n.ID))
+	proxy := s.nodeProxy(c, n.ID, "cannot reach node "+objects.NodeName(snap, n.ID))
 	proxy.Rewrite = func(p *httputil.ProxyRequest) {
 		p.SetURL(&url.URL{Scheme: "http", Host: n.ID})
 		p.Out.URL.Path, p.Out.URL.RawPath = protocol.PathNode+"/"+page, ""
@@ -92,7 +92,8 @@ func (s *Server) nodeProxy(c Control, nodeID, operation string) *httputil.Revers
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			closeAfterAnswer(w.Header(), r)
 			if r.Context().Err() == nil {
-				httpapi.WriteError(w, httpapi.Errorf(http.StatusServiceUnavailable, "%s: %v", operation, err))
+				httpapi.WriteError(w, httpapi.Errorf(http.StatusServiceUnavailable,
+					"%s: %v; try again when 'miniswarm node ls' shows the node as Ready", operation, err))
 			}
 		},
 	}

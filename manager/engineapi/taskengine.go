@@ -61,9 +61,10 @@ func (s *Server) taskEngineOnLeader(c Control, w http.ResponseWriter, r *http.Re
 	}
 	node := objects.NodeName(snap, t.NodeID)
 	if n := snap.Node(t.NodeID); n != nil && n.Status.State == swarm.NodeStateDown {
-		return httpapi.Errorf(http.StatusServiceUnavailable, "node %s of task %s is down", node, t.ID)
+		return httpapi.Errorf(http.StatusServiceUnavailable,
+			"node %s of task %s is down; start that node, or choose a task on another node", node, t.ID)
 	}
-	proxy := s.nodeProxy(c, t.NodeID, fmt.Sprintf("reach task %s on node %s", t.ID, node))
+	proxy := s.nodeProxy(c, t.NodeID, fmt.Sprintf("cannot reach task %s on node %s", t.ID, node))
 	proxy.FlushInterval = -1 // the output of a command must not wait for a full buffer
 	proxy.Rewrite = func(p *httputil.ProxyRequest) {
 		p.SetURL(&url.URL{Scheme: "http", Host: t.NodeID})

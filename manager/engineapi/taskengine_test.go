@@ -138,11 +138,13 @@ func TestTaskEngineOnLostNode(t *testing.T) {
 	w.control.agents = nil
 	w.control.mu.Unlock()
 	w.refused("GET", path, nil, http.StatusServiceUnavailable,
-		"reach task task1 on node vm2: node node2 is not available")
+		"cannot reach task task1 on node vm2: node node2 is not available; "+
+			"try again when 'miniswarm node ls' shows the node as Ready")
 	n := *w.control.snapshot().Node("node2")
 	n.Status.State = swarm.NodeStateDown
 	w.control.put(t, &n)
-	w.refused("GET", path, nil, http.StatusServiceUnavailable, "node vm2 of task task1 is down")
+	w.refused("GET", path, nil, http.StatusServiceUnavailable,
+		"node vm2 of task task1 is down; start that node, or choose a task on another node")
 }
 
 // The body is not kept, so that a change of leader is an error.

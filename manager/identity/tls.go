@@ -132,7 +132,8 @@ func (s *Store) verifyServer(cs tls.ConnectionState, role Role, nodeID string) (
 // ServerIdentity returns the peer of a connection made with [ClientTLS], whose state is cs.
 func (s *Store) ServerIdentity(cs *tls.ConnectionState) (Identity, error) {
 	if cs == nil || len(cs.PeerCertificates) == 0 {
-		return Identity{}, errors.New("identify the server: the TLS handshake is not complete")
+		return Identity{}, errors.New("identify the server: its certificate was read before the TLS handshake " +
+			"was complete; this is a bug in miniswarm, please report it")
 	}
 	return fromCertificate(cs.PeerCertificates[0])
 }

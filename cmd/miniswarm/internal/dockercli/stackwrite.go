@@ -125,7 +125,8 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (err err
 	spec, c := step.spec, step.spec.TaskTemplate.ContainerSpec
 	old, exists := d.deployed[spec.Name]
 	if step.releasesPorts {
-		fmt.Fprintf(d.rc.Out(), "Releasing ports of service %s for another service\n", spec.Name)
+		fmt.Fprintf(d.rc.Out(), "Updating service %s first, to free published ports that move to another service\n",
+			spec.Name)
 		return d.updateService(ctx, old.ID, spec, swarm.ServiceUpdateOptions{})
 	}
 	d.setIDs(c)

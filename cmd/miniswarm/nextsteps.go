@@ -1,0 +1,186 @@
+package main
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+)
+
+// nextSteps say what to do about refusals of the daemon that do not say it themselves. Refusal is a part of the
+// daemon's text.
+var nextSteps = []struct{ refusal, step string }{
+	// Nodes and managers.
+	{
+		"is not down and can't be removed",
+		"Run 'miniswarm leave' on that machine first. If the machine is gone, use --force.",
+	},
+	{"must be demoted to worker before removal", "Run 'miniswarm node demote' first."},
+	{
+		"The only way to restore a swarm that has lost consensus",
+		"To leave safely, run 'miniswarm node demote' for this node first.\n" +
+			"With --force, this node leaves anyway and deletes its copy of the cluster's data.\n" +
+			"If the other managers then have no majority, run 'miniswarm recover' on one of them;\n" +
+			"it takes the place of --force-new-cluster.",
+	},
+	{
+		"Removing the last manager erases",
+		"With --force, all services, secrets and configs are lost; 'miniswarm backup' saves them.\n" +
+			"To keep the cluster, promote another node and demote this one first.",
+	},
+	{
+		"Swarm is encrypted and locked",
+		"Run 'miniswarm unlock'. With --force, this node leaves and deletes its copy of the cluster's data.",
+	},
+	{"attempting to demote the last manager of the swarm", "Run 'miniswarm node promote' for another node first."},
+	{
+		"this would result in a loss of quorum",
+		"Start or demote the managers that 'miniswarm node ls' shows as unreachable; wait for new ones.",
+	},
+	{
+		"Worker nodes can't be used to view or modify cluster state",
+		"'miniswarm info' shows the addresses of the managers.",
+	},
+	{"Manager is being prepared or has trouble", "Try again in a moment. If it still fails, run 'miniswarm doctor'."},
+	{
+		"node ID was removed from swarm",
+		"To join again, run 'miniswarm leave --force' on the removed machine, then 'miniswarm join'.",
+	},
+	{
+		"A valid join token is necessary to join this cluster",
+		"'miniswarm token worker' on a manager shows the current token ('token manager' for managers).",
+	},
+	{"could not parse listen address", "Example: --listen-addr 0.0.0.0:2377."},
+	{"invalid Availability", "Use active, pause or drain."},
+	{"invalid Role", "Use worker or manager."},
+
+	// Locks and certificates.
+	{
+		"invalid key string",
+		"An unlock key begins with SWMKEY-1-. 'miniswarm unlock-key' on a running manager shows it.",
+	},
+	{
+		"invalid key provided",
+		"'miniswarm unlock-key' on a running manager shows the key.\n" +
+			"If the key was rotated while this manager was off, enter the old key.",
+	},
+	{
+		"Cannot update to a cert with an identical key",
+		"A new root certificate needs a new key. 'miniswarm ca --rotate' without other flags creates both.",
+	},
+	{"certificate key mismatch", "--ca-key must be the private key of the certificate in --ca-cert."},
+	{"the signing CA cert must also be provided", "Add --ca-cert with the certificate of that key."},
+	{"error while validating Root CA Certificate", "Use a self-signed CA certificate that is valid now."},
+	{"cannot contain multiple certificates", "Use a file that has only the root certificate."},
+	{
+		"rotating from one external CA to a different external CA",
+		"Run 'miniswarm ca --rotate' without other flags first, then rotate to the new external CA.",
+	},
+	{
+		"there must be at least one valid, reachable external CA",
+		"--external-ca must name a running CA that signs with that root; see docs/certificates.md.",
+	},
+
+	// Services.
+	{
+		"name conflicts with an existing object: service",
+		"Choose another name, or change that service with 'miniswarm service update'.",
+	},
+	{
+		"service mode change is not allowed",
+		"Remove the service with 'miniswarm service rm', then create it in the new mode.",
+	},
+	{
+		"does not have a previous spec",
+		"There is nothing to roll back to: the service was never updated, or has already rolled back by itself.",
+	},
+	{"Jobs may not have an update config", "Leave out the --update-* flags (deploy.update_config in a Compose file)."},
+	{"unrecognized update failure action", "Use pause, continue or rollback."},
+	{"unrecognized update order", "Use stop-first or start-first."},
+	{"invalid RestartCondition", "Use none, on-failure or any."},
+	{"invalid resolution mode", "The endpoint mode must be vip or dnsrr."},
+	{"invalid publish mode", "Use ingress or host."},
+	{"is not a valid repository/tag", "Write the image as [REGISTRY/]NAME[:TAG], with the name in lowercase."},
+	{"Must be at least 4MiB", "A number without a unit means bytes. For 512 MiB, write 512M."},
+	{"duplicate mount point", "Give each mount its own target."},
+	{"have a conflicting target", "Give each secret and config its own target."},
+	{
+		"constraint expected one operator from",
+		"Examples: --constraint node.labels.zone==a, --constraint node.hostname!=vm2.",
+	},
+	{"warning: incomplete log stream", "'miniswarm node ls' shows which nodes are down."},
+	{"nothing found in stack", "'miniswarm stack ls' lists the stacks."},
+
+	// Ports and networks.
+	{
+		"is already in use by service",
+		"Publish another port, or free this one: 'miniswarm service update --publish-rm TARGET_PORT SERVICE'.",
+	},
+	{"duplicate published ports provided", "Publish each port only once per protocol."},
+	{"can't be used with dnsrr mode", "Publish the port with mode=host, or use the endpoint mode vip."},
+	{
+		"Service cannot be explicitly attached to the ingress network",
+		"Leave that network out. Published ports use it automatically.",
+	},
+	{
+		"but no ingress network is present",
+		"Published ports need it. Run 'miniswarm network create -d overlay --ingress ingress'.",
+	},
+	{
+		"ingress network cannot be removed because",
+		"Close that service's ports first: 'miniswarm service update --publish-rm TARGET_PORT SERVICE'.",
+	},
+	{
+		") is already present",
+		"A cluster has one ingress network. To replace it, run 'miniswarm network rm' for it first.",
+	},
+	{
+		"is in use by service",
+		"Run 'miniswarm service update --network-rm NETWORK SERVICE' first, or remove that service.",
+	},
+	{"is in use by task", "Try again when that task has stopped, or that container is stopped or disconnected."},
+	{"overlaps with network", "Choose another subnet, or leave it out to get a free one."},
+	{"error during lookup of plugin", "Only the default IPAM driver is supported. Leave the IPAM driver out."},
+	{"subnet size is out of range", "--default-addr-pool-mask-length must be 29 or less."},
+	{
+		"Subnet size is too small for pool",
+		"The pool is smaller than one subnet. Use a larger pool, or raise --default-addr-pool-mask-length.",
+	},
+	{"not a network in CIDR form", "Give the first address of the network, as in --default-addr-pool 10.20.0.0/16."},
+
+	// Any kind of object.
+	{
+		"is in use by the following",
+		"Run 'miniswarm service update' with --secret-rm or --config-rm for each of these services first.",
+	},
+	{
+		"name must be valid as a DNS name component",
+		"Use up to 63 letters, digits, - and _, with a letter or digit at both ends.",
+	},
+	{"matches found)", "Use an id that matches only one; the 'ls' and 'ps' commands list the candidates."},
+	{"update out of sequence", "Another change to the same object came first, so this one was not made. Try again."},
+	{"Invalid role filter", "Use worker or manager."},
+	{"Invalid membership filter", "Use accepted or pending."},
+	{"Invalid desired-state filter", "The usual values are running and shutdown."},
+}
+
+// hasOwnStep matches the messages that contain a refusal of nextSteps and already say what to do.
+var hasOwnStep = regexp.MustCompile(`; (to join again, run|create this network again)`)
+
+// withNextSteps adds the next step below each line of an error that has one. It adds the same step only once.
+func withNextSteps(text string) string {
+	var out []string
+	for line := range strings.SplitSeq(text, "\n") {
+		out = append(out, line)
+		if strings.HasPrefix(line, dockercli.OutputPrefix) || hasOwnStep.MatchString(line) {
+			continue
+		}
+		for _, n := range nextSteps {
+			if strings.Contains(line, n.refusal) && !slices.Contains(out, n.step) {
+				out = append(out, n.step)
+			}
+		}
+	}
+	return strings.Join(out, "\n")
+}
