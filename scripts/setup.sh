@@ -18,8 +18,9 @@ die() {
 # Programs and the Debian packages they come in. The engine may as well come from Docker's own repository: only the
 # programs count.
 need=(
-	dockerd:docker.io docker:docker.io containerd:containerd runc:runc docker-registry:docker-registry
+	dockerd:docker.io containerd:containerd runc:runc docker-registry:docker-registry
 	iptables:iptables nft:nftables ip:iproute2 nsenter:util-linux mount:mount mkfs.ext4:e2fsprogs modprobe:kmod
+	sysctl:procps
 )
 case $what in
 demo | test | engines) ;;
@@ -100,6 +101,8 @@ mount_cgroups() {
 }
 
 if [ ${#missing[@]} -gt 0 ]; then install_packages "${missing[@]}"; fi
+# Since Debian 13, the docker command is a package of its own.
+if [ "$what" != lint ] && ! command -v docker >/dev/null; then install_packages docker-cli; fi
 if [ "$what" != lint ]; then mount_cgroups; fi
 if [ "$what" = engines ] || [ "$what" = test-all ]; then "$(dirname "$0")/engines.sh"; fi
 

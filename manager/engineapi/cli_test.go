@@ -71,6 +71,16 @@ func (c *cli) fails(text string, args ...string) {
 	}
 }
 
+// lacks runs a command that must fail because an object does not exist. Version 20.10 says so in its own words.
+func (c *cli) lacks(kind, name string, args ...string) {
+	c.t.Helper()
+	text := kind + " " + name + " not found"
+	if strings.HasPrefix(c.ok("--version"), "Docker version 20.") {
+		text = "No such " + kind + ": " + name
+	}
+	c.fails(text, args...)
+}
+
 // shows checks that the output has all the texts. Any white space counts as one blank.
 func (c *cli) shows(out string, texts ...string) {
 	c.t.Helper()
@@ -94,7 +104,7 @@ func TestDockerCommandNodes(t *testing.T) {
 	c.shows(c.ok("node", "ls", "--filter", "node.label=zone=a", "--format", "{{.Hostname}}"), "vm2")
 	c.fails("is not down and can't be removed", "node", "rm", "vm2")
 	c.ok("node", "rm", "--force", "vm2")
-	c.fails("node vm2 not found", "node", "inspect", "vm2")
+	c.lacks("node", "vm2", "node", "inspect", "vm2")
 	c.shows(c.ok("node", "ps"), "ID NAME IMAGE NODE DESIRED STATE CURRENT STATE ERROR PORTS")
 	c.shows(
 		c.ok("info"), "Swarm: active", "NodeID: node1aaaaaaaaaaaaaaaaaaaa", "Is Manager: true", "ClusterID: cluster1",
@@ -191,7 +201,7 @@ func TestDockerCommandServices(t *testing.T) {
 	c.fails("name conflicts with an existing object: service web already exists", "service", "create", "-d", "--name",
 		"web", "--no-resolve-image", "app:1")
 	c.fails("no such service: nothing", "service", "inspect", "nothing")
-	c.fails("network nothing not found", "service", "create", "-d", "--network", "nothing", "--no-resolve-image",
+	c.lacks("network", "nothing", "service", "create", "-d", "--network", "nothing", "--no-resolve-image",
 		"app:1")
 	c.ok("service", "create", "-d", "--name", "onhost", "--network", "host", "--mode", "global", "--no-resolve-image",
 		"app:1")
@@ -241,7 +251,7 @@ func TestDockerCommandSecretsConfigsAndNetworks(t *testing.T) {
 	c.fails("network with name local already exists", "network", "create", "-d", "overlay", "local")
 	c.ok("service", "update", "-d", "--network-add", "back", "--no-resolve-image", "user")
 	c.fails("is in use by service", "network", "rm", "back")
-	c.fails("network local not found", "service", "create", "-d", "--network", "local", "--no-resolve-image", "app:1")
+	c.lacks("network", "local", "service", "create", "-d", "--network", "local", "--no-resolve-image", "app:1")
 	c.ok("service", "rm", "user")
 	c.shows(c.ok("network", "rm", "back", "local"), "back", "local")
 	c.shows(c.ok("secret", "rm", "pass"), "pass")
@@ -291,7 +301,7 @@ configs:
 	}
 	write("4")
 	c.shows(
-		c.ok("stack", "deploy", "--detach=true", "--resolve-image", "never", "-c", file, "shop"),
+		c.ok("stack", "deploy", "--resolve-image", "never", "-c", file, "shop"),
 		"Creating network shop_default", "Creating network shop_back", "Creating secret shop_pass",
 		"Creating config shop_conf", "Creating service shop_web", "Creating service shop_db",
 	)
@@ -301,7 +311,7 @@ configs:
 	c.control.put(t, aTask("task1aaaaaaaaaaaaaaaaaaaa", svc, 1, "node2aaaaaaaaaaaaaaaaaaaa", swarm.TaskStateRunning))
 	c.shows(c.ok("stack", "ps", "shop"), "shop_web.1 app:1 vm2 Running Running")
 	write("12")
-	c.shows(c.ok("stack", "deploy", "--detach=true", "--resolve-image", "never", "-c", file, "shop"),
+	c.shows(c.ok("stack", "deploy", "--resolve-image", "never", "-c", file, "shop"),
 		"Updating service shop_web (id: "+svc.ID+")")
 	if n := c.control.snapshot().Service(svc.ID).Spec.Mode.Replicated.Replicas; *n != 12 {
 		t.Errorf("replicas %d", *n)
@@ -325,7 +335,7 @@ func TestDockerCommandWithoutManager(t *testing.T) {
 	c.local.set(swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}, nil, errNever)
 	c.fails("This node is not a swarm manager. Use", "node", "ls")
 	file := filepath.Join(t.TempDir(), "compose.yml")
-	if err := os.WriteFile(file, []byte("services: {web: {image: app}}\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("version: '3.8'\nservices: {web: {image: app}}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c.fails("not a swarm manager", "stack", "deploy", "-c", file, "x")
