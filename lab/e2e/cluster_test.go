@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
@@ -367,6 +368,9 @@ func (c *testCluster) tryReplicas(ctx context.Context, service string) ([]replic
 		}
 		for _, one := range list {
 			d, err := c.engine(h.Name).ContainerInspect(ctx, one.ID)
+			if errdefs.IsNotFound(err) {
+				continue // removed since it was listed
+			}
 			if err != nil {
 				return nil, fmt.Errorf("containers of %s: %w", h.Name, err)
 			}

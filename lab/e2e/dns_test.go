@@ -260,7 +260,12 @@ func TestVirtualAddressUnderLoad(t *testing.T) {
 		t.Helper()
 		for _, r := range clients {
 			var one requestCounts
-			out, err := c.execIn(ctx, r, "get", "http://127.0.0.1:8000/")
+			var out string
+			// Without a health check or a published port, a new client is Running before it listens.
+			err := retryUntil(ctx, stepTimeout, func() (err error) {
+				out, err = c.execIn(ctx, r, "get", "http://127.0.0.1:8000/")
+				return err
+			})
 			if err == nil {
 				err = json.Unmarshal([]byte(out), &one)
 			}

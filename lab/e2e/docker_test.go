@@ -24,9 +24,9 @@ func TestStockDocker(t *testing.T) {
 		}
 		return out
 	}
-	// The last subtest looks for the events of all the others.
+	// The last subtest looks for the events of all the others. They may begin before this command has connected.
 	events := c.runInBackground(t, "vm1", "events", "--filter", "type=service", "--filter", "type=container",
-		"--filter", "type=node")
+		"--filter", "type=node", "--since", time.Now().UTC().Format(time.RFC3339Nano))
 
 	t.Run("info and version", func(t *testing.T) {
 		says(t, `Swarm: active\n  NodeID: \w{25}\n  Is Manager: true\n`, "info")
@@ -117,7 +117,9 @@ func TestStockDocker(t *testing.T) {
 			c.witness+":1")
 		here := replicasOn(c.waitRunning(t, "g", 3), "vm1")[0]
 		says(t, `(?m)^`+here.id[:12]+`\s.*\s`+regexp.QuoteMeta(here.name)+`$`, "ps")
-		says(t, `serving`, "logs", here.id)
+		eventually(t, "logs shows the replica's first line", stepTimeout, func() error {
+			return contains(c.docker(t, "vm1", "logs", here.id), "serving")
+		})
 		says(t, `^no tty\n$`, "exec", here.id, "/witness", "say", "no", "tty")
 		// docker exec -it needs a terminal, which script provides.
 		out, err := c.Output(t.Context(), "vm1", "script",

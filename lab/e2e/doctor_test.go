@@ -160,8 +160,15 @@ func TestDoctor(t *testing.T) {
 		})
 	}
 	healthy(t)
-	if out := c.miniswarm(t, "vm4", "doctor", "--all"); !strings.Contains(out, "this is a worker") ||
-		strings.Contains(out, "\x1b") {
+	var out string
+	// The exit code is not 0 while another lab keeps the disk busy; see diskIsSlow.
+	eventually(t, "doctor finds nothing wrong on a worker", stepTimeout, func() (err error) {
+		if out, err = c.tryMiniswarm(t, "vm4", "doctor", "--all"); err != nil {
+			return fmt.Errorf("%w\n%s", err, out)
+		}
+		return nil
+	})
+	if !strings.Contains(out, "this is a worker") || strings.Contains(out, "\x1b") {
 		t.Errorf("doctor on a worker:\n%s", out)
 	}
 

@@ -253,6 +253,7 @@ func TestReach(t *testing.T) {
 	})
 
 	t.Run("the daemon of the replica's node restarts", func(t *testing.T) {
+		c.allowSilence(t)
 		c.startHost(t, "vm4")
 		done := hold(t, follower, replicasOn(c.waitRunning(t, "w", 4), "vm4")[0].task)
 		if err := errors.Join(c.KillDaemon(ctx, "vm4"), c.StartDaemon(ctx, "vm4")); err != nil {
@@ -264,6 +265,8 @@ func TestReach(t *testing.T) {
 
 	t.Run("the leader's daemon is killed", func(t *testing.T) {
 		c.startHost(t, "vm4")
+		leader = c.currentLeader(t) // the load above may have caused an election
+		follower = c.others(leader)[0]
 		done := hold(t, follower, replicasOn(c.waitRunning(t, "w", 4), "vm4")[0].task)
 		if err := c.KillDaemon(ctx, leader); err != nil {
 			t.Fatal(err)
@@ -289,7 +292,7 @@ func TestReach(t *testing.T) {
 // startHost makes sure that a host has a replica of the service w.
 func (c *testCluster) startHost(t *testing.T, host string) {
 	t.Helper()
-	if all, err := c.checkConverged(t.Context(), "w", 4); err == nil && len(replicasOn(all, host)) > 0 {
+	if len(replicasOn(c.waitRunning(t, "w", 4), host)) > 0 {
 		return
 	}
 	c.miniswarm(t, c.leader(), "service", "update", "--detach", "--force", "--update-parallelism", "0", "w")
