@@ -31,7 +31,7 @@ func newFaultCluster(t *testing.T, name string, diskMiB int) *faultCluster {
 	c.waitAllReady(t)
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "8", "--publish", "8080:8000",
 		c.witness+":1")
-	c.waitRunning(t, "w", 8)
+	c.waitWitnessesRouted(t, 8, "vm1", "vm2", "vm3", "vm4")
 	return &faultCluster{testCluster: c, ledger: &writeLog{c: c}}
 }
 
@@ -146,8 +146,12 @@ func (f *faultCluster) waitHealthy(t *testing.T) []replica {
 	f.waitAllReady(t)
 	f.waitReachable(t, len(f.managers))
 	f.ledger.check(t, f.managers...)
-	now := f.waitRunning(t, "w", 8)
-	eventually(t, "every container has a task, and every node reaches every replica", stepTimeout, func() error {
+	var now []replica
+	eventually(t, "every container has a task, and every node reaches every replica", stepTimeout, func() (err error) {
+		// A node may be set Down just after its fault has ended, so the replicas may still change.
+		if now, err = f.checkConverged(t.Context(), "w", 8); err != nil {
+			return err
+		}
 		if err := f.checkContainers(t.Context()); err != nil {
 			return err
 		}
@@ -280,8 +284,9 @@ func (f *faultCluster) shortCut(t *testing.T) {
 	for what, host := range map[string]string{"a worker": "vm4", "a follower": follower} {
 		t.Run(what, func(t *testing.T) {
 			p := startProbe(t, f.publishedAddrs(host)...)
-			lost := time.Now()
+			var lost time.Time
 			f.expectNoEffect(t, f.others(follower), func() time.Duration {
+				lost = time.Now()
 				return applyFault(t, 1500*time.Millisecond, onHost(host, f.Cut), onHost(host, f.Heal))
 			})
 			p.expectRecovered(t, "clients of the other nodes", lost)
@@ -526,9 +531,10 @@ func (f *faultCluster) together(t *testing.T) {
 	p := startProbe(t, f.publishedAddrs("vm4")...)
 	f.miniswarm(t, leader, "service", "update", "--detach", "--update-order", "start-first",
 		"--update-parallelism", "2", "--update-monitor", "1s", "--image", f.witness+":2", "w")
+	updated := func(r replica) bool { return strings.Contains(r.image, "/witness:2") }
 	eventually(t, "the update has begun", stepTimeout, func() error {
 		all, err := f.tryReplicas(ctx, "w")
-		if err == nil && !slices.ContainsFunc(all, func(r replica) bool { return strings.Contains(r.image, ":2") }) {
+		if err == nil && !slices.ContainsFunc(all, updated) {
 			err = fmt.Errorf("no replica runs the new version")
 		}
 		return err
@@ -544,7 +550,7 @@ func (f *faultCluster) together(t *testing.T) {
 			return err
 		}
 		for _, r := range now {
-			if !strings.Contains(r.image, ":2") || r.host == "vm4" {
+			if !updated(r) || r.host == "vm4" {
 				return fmt.Errorf("%s on %s runs %s", r.name, r.host, r.image)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
@@ -188,6 +189,9 @@ func (c *testCluster) runs(t *testing.T, service string) []run {
 		}
 		for _, one := range list {
 			d, err := c.engine(h.Name).ContainerInspect(t.Context(), one.ID)
+			if cerrdefs.IsNotFound(err) {
+				continue // removed since it was listed
+			}
 			if err != nil {
 				t.Fatalf("containers of %s: %v", h.Name, err)
 			}

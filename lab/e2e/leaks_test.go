@@ -55,7 +55,8 @@ func (c *testCluster) count(t *testing.T, host, script string) int {
 // daemonPID returns the daemon's process id in its host's namespace.
 func (c *testCluster) daemonPID(t *testing.T, host string) string {
 	t.Helper()
-	out, err := c.Output(t.Context(), host, "pgrep", "-f", "^"+c.binary+" daemon ")
+	// Take the oldest: a child of the daemon has the same command line until it has started its own program.
+	out, err := c.Output(t.Context(), host, "pgrep", "-o", "-f", "^"+c.binary+" daemon ")
 	if err != nil || len(strings.Fields(out)) != 1 {
 		t.Fatalf("daemon of %s: %q %v", host, out, err)
 	}

@@ -144,7 +144,7 @@ func TestConnectionsAreFinished(t *testing.T) {
 	c := sharedCluster(t)
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "6", "--env", "DRAIN=8s",
 		"--stop-grace-period", "30s", "--publish", "8080:8000", "--publish", "8081:8001", c.witness+":1")
-	before := c.waitRunning(t, "w", 6)
+	before := c.waitWitnessesRouted(t, 6, "vm1", "vm2", "vm3")
 	var all []*openConnection
 	for _, entry := range []string{"vm1", "vm2", "vm3"} {
 		for range 6 {
