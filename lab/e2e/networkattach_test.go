@@ -18,6 +18,7 @@ func TestAttach(t *testing.T) {
 	c := ownCluster(t, "attach", lab.Options{Nodes: 2, Managers: 1, Cluster: true})
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
 	c.waitAllReady(t)
+	c.allowSilence(t)
 	ctx := t.Context()
 	image := c.witness + ":1"
 	hosts := []string{"vm1", "vm2"}

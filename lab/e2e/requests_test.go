@@ -38,6 +38,18 @@ func askAllReplicas(replicas map[string]string, n int, ask func() (response, err
 	return fmt.Errorf("of %d replicas only these answered: %v", len(replicas), seen)
 }
 
+// waitMeshLeadsTo waits until each of the replicas answers on a published port of each host. A task is Running before
+// the nodes have routes to it.
+func (c *testCluster) waitMeshLeadsTo(t *testing.T, all []replica, port int, hosts ...string) {
+	t.Helper()
+	for _, host := range hosts {
+		eventually(t, host+" reaches every replica", stepTimeout, func() error {
+			request := func() (response, error) { return ask(t.Context(), c.addr(host, port)) }
+			return askAllReplicas(byShortID(all), 2*len(all), request, "")
+		})
+	}
+}
+
 // primeReplica sends a request to the prime service over a connection of its own, and returns the replica that
 // answered.
 func primeReplica(ctx context.Context, addr string) (string, error) {

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -254,6 +255,17 @@ func TestSecretsExample(t *testing.T) {
 			_, err := requestPage(t.Context(), http.MethodPost, address, note, http.StatusSeeOther)
 			return err
 		})
+		shownBy := map[string]bool{}
+		eventually(t, "both replicas show the page", stepTimeout, func() error {
+			text, err := requestPage(t.Context(), http.MethodGet, address, "", http.StatusOK)
+			if err != nil {
+				return err
+			}
+			if shownBy[between(text, "shown by ", "</p>")] = true; len(shownBy) < 2 {
+				return fmt.Errorf("only %v answered", shownBy)
+			}
+			return nil
+		})
 		for range 10 { // every replica must find the store by its name
 			var err error
 			if page, err = requestPage(t.Context(), http.MethodGet, address, "", http.StatusOK); err != nil {
@@ -263,7 +275,7 @@ func TestSecretsExample(t *testing.T) {
 		return page
 	}
 	deploy("1")
-	c.waitRunning(t, "notes_web", 2)
+	oldWeb := c.waitRunning(t, "notes_web", 2)
 	store := c.waitRunning(t, "notes_store", 1)
 	if store[0].host != "vm2" {
 		t.Errorf("the store is on %s", store[0].host)
@@ -288,6 +300,9 @@ func TestSecretsExample(t *testing.T) {
 			return err
 		}
 		for _, r := range append(web, now...) {
+			if slices.Contains(oldWeb, r) {
+				return fmt.Errorf("the old container %s still runs", r.name)
+			}
 			out, err := c.Output(t.Context(), r.host, "docker", "inspect",
 				"--format", "{{range .Mounts}}{{.Source}} {{end}}", r.id)
 			if err != nil || !strings.Contains(out, r.task) {

@@ -51,6 +51,12 @@ func TestStory(t *testing.T) {
 	if ps := c.docker(t, old[0].host, "ps", "-a"); !strings.Contains(ps, old[0].name) {
 		t.Errorf("docker ps -a on %s:\n%s", old[0].host, ps)
 	}
+	for _, host := range slices.Concat(c.managers, c.workers) {
+		eventually(t, "the port answers on "+host, stepTimeout, func() error {
+			_, err := primeReplica(t.Context(), c.addr(host, 80))
+			return err
+		})
+	}
 	c.expectAllReplicasAnswer(t, service, 80, 4)
 
 	// Scaling up adds containers and never replaces any (I6).
@@ -196,6 +202,12 @@ func TestHostPort(t *testing.T) {
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "h", "--replicas", "2",
 		"--publish", "published=8085,target=8000,mode=host", c.witness+":1")
 	all := c.waitRunning(t, "h", 2)
+	for _, r := range all { // with a host-mode port, a task is Running before it listens
+		eventually(t, "the replica on "+r.host+" listens", stepTimeout, func() error {
+			_, err := ask(t.Context(), c.addr(r.host, 8085))
+			return err
+		})
+	}
 	for _, n := range []string{"vm1", "vm2", "vm3"} {
 		a, err := ask(t.Context(), c.addr(n, 8085))
 		at := slices.IndexFunc(all, func(r replica) bool { return r.host == n })
