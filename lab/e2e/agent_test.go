@@ -24,7 +24,7 @@ func TestDaemonRestart(t *testing.T) {
 	for _, n := range nodes {
 		requests, connections = append(requests, c.addr(n, 8080)), append(connections, c.addr(n, 8081))
 	}
-	c.waitEntriesReach(t, old, requests...)
+	c.waitRouted(t, old, 8080, "vm1", "vm2", "vm3")
 	// Six connections through each node reach replicas on all nodes: on the entry node itself and one hop away.
 	kept := dialOpenAll(t, 6, connections...)
 
@@ -72,18 +72,6 @@ func TestDaemonRestart(t *testing.T) {
 		}
 		return nil
 	})
-}
-
-// waitEntriesReach waits until all these witnesses answer through each address. A task is Running before every node
-// routes to it.
-func (c *testCluster) waitEntriesReach(t *testing.T, all []replica, addrs ...string) {
-	t.Helper()
-	for _, addr := range addrs {
-		eventually(t, "all replicas answer through "+addr, stepTimeout, func() error {
-			request := func() (response, error) { return ask(t.Context(), addr) }
-			return askAllReplicas(byShortID(all), len(all), request, c.MachineAddr().String())
-		})
-	}
 }
 
 // Somebody kills, stops or removes a service's container by hand, and the service gets its replicas back. Containers

@@ -49,7 +49,7 @@ func TestAutolock(t *testing.T) {
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--mode", "global", "--name", "g", "--publish", "8080:8000",
 		"--publish", "8081:8001", c.witness+":1")
 	before := c.waitRunning(t, "g", 3)
-	c.waitEntriesReach(t, before, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080))
+	c.waitRouted(t, before, 8080, "vm1", "vm2", "vm3")
 	kept := dialOpenAll(t, 3, c.addr("vm1", 8081), c.addr("vm2", 8081), c.addr("vm3", 8081))
 
 	t.Run("a killed manager restarts locked, its containers keep running", func(t *testing.T) {

@@ -93,7 +93,7 @@ func TestStockDocker(t *testing.T) {
 	t.Run("stack", func(t *testing.T) {
 		file := writeFile(t, "stack.yml", fmt.Sprintf("version: '3.8'\nservices:\n  web:\n    image: %s:1\n"+
 			"    deploy: {replicas: 2}\n    networks: [front]\nnetworks:\n  front: {}\n", c.witness))
-		says(t, `(?s)Creating network s_front\nCreating service s_web\n`, "stack", "deploy", "--detach=true",
+		says(t, `(?s)Creating network s_front\nCreating service s_web\n`, "stack", "deploy",
 			"-c", file, "s")
 		c.waitRunning(t, "s_web", 2)
 		says(t, `(?m)^s\s+1\b`, "stack", "ls")

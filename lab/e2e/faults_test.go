@@ -31,7 +31,7 @@ func newFaultCluster(t *testing.T, name string, diskMiB int) *faultCluster {
 	c.waitAllReady(t)
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "8", "--publish", "8080:8000",
 		c.witness+":1")
-	c.waitWitnessesRouted(t, 8, "vm1", "vm2", "vm3", "vm4")
+	c.waitRouted(t, c.waitRunning(t, "w", 8), 8080, "vm1", "vm2", "vm3", "vm4")
 	return &faultCluster{testCluster: c, ledger: &writeLog{c: c}}
 }
 

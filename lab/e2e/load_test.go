@@ -144,7 +144,8 @@ func TestConnectionsAreFinished(t *testing.T) {
 	c := sharedCluster(t)
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "6", "--env", "DRAIN=8s",
 		"--stop-grace-period", "30s", "--publish", "8080:8000", "--publish", "8081:8001", c.witness+":1")
-	before := c.waitWitnessesRouted(t, 6, "vm1", "vm2", "vm3")
+	before := c.waitRunning(t, "w", 6)
+	c.waitRouted(t, before, 8080, "vm1", "vm2", "vm3")
 	var all []*openConnection
 	for _, entry := range []string{"vm1", "vm2", "vm3"} {
 		for range 6 {
@@ -231,12 +232,7 @@ func TestAReplicaThatStandsStill(t *testing.T) {
 		t.Fatal(err)
 	}
 	pid := fmt.Sprint(d.State.Pid)
-	for _, host := range []string{"vm1", "vm2", "vm3"} {
-		eventually(t, "the port answers on "+host, stepTimeout, func() error {
-			_, err := ask(t.Context(), c.addr(host, 8080))
-			return err
-		})
-	}
+	c.waitRouted(t, c.replicas(t, "w"), 8080, "vm1", "vm2", "vm3")
 	signal := func(name string) {
 		if _, err := c.Output(t.Context(), still.host, "kill", "-"+name, pid); err != nil {
 			t.Fatal(err)

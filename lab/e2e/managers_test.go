@@ -27,7 +27,8 @@ func TestManagers(t *testing.T) {
 	c.waitAllReady(t)
 	c.miniswarm(t, "vm2", "service", "create", "--detach", "--name", "w", "--replicas", "6", "--publish", "8080:8000",
 		"--publish", "8081:8001", c.witness+":1")
-	old := c.waitWitnessesRouted(t, 6, c.managers...)
+	old := c.waitRunning(t, "w", 6)
+	c.waitRouted(t, old, 8080, c.managers...)
 	kept := dialOpenAll(t, 6, c.addr("vm1", 8081), c.addr("vm2", 8081), c.addr("vm3", 8081))
 	ledger := &writeLog{c: c}
 
@@ -185,26 +186,6 @@ func (c *testCluster) testIsolatedManager(t *testing.T, ledger *writeLog, host s
 	c.miniswarm(t, rest[0], "service", "update", "--force", "--update-parallelism", "0",
 		"--update-monitor", "1s", "w")
 	c.waitRunning(t, "w", 6)
-}
-
-// waitWitnessesRouted waits until service w runs n replicas and each answers on port 8080 of these hosts. A node learns
-// of a replica only after its task is Running.
-func (c *testCluster) waitWitnessesRouted(t *testing.T, n int, hosts ...string) []replica {
-	t.Helper()
-	var all []replica
-	eventually(t, fmt.Sprintf("%d replicas of w answer through %v", n, hosts), stepTimeout, func() (err error) {
-		if all, err = c.checkConverged(t.Context(), "w", n); err != nil {
-			return err
-		}
-		for _, host := range hosts {
-			get := func() (response, error) { return ask(t.Context(), c.addr(host, 8080)) }
-			if err := askAllReplicas(byShortID(all), n, get, ""); err != nil {
-				return fmt.Errorf("%s: %w", host, err)
-			}
-		}
-		return nil
-	})
-	return all
 }
 
 // onAll calls do for several hosts at the same time.

@@ -26,7 +26,8 @@ func TestMembership(t *testing.T) {
 	c.waitAllReady(t)
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "8", "--publish", "8080:8000",
 		"--publish", "8081:8001", c.witness+":1")
-	old := c.waitWitnessesRouted(t, 8, "vm1", "vm2", "vm3", "vm4")
+	old := c.waitRunning(t, "w", 8)
+	c.waitRouted(t, old, 8080, "vm1", "vm2", "vm3", "vm4")
 	everywhere := []string{c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080), c.addr("vm4", 8080)}
 	c.waitRole(t, "vm4", swarm.NodeRoleWorker)
 	kept := dialOpenAll(t, 6, c.addr("vm1", 8081), c.addr("vm4", 8081))

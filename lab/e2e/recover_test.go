@@ -42,7 +42,7 @@ func TestRecover(t *testing.T) {
 
 	// Two of three managers lose power, and one of them its disk. Requests to the two remaining nodes fail only until
 	// the lost nodes are noticed.
-	c.waitMeshLeadsTo(t, old, 8080, survivor, "vm4")
+	c.waitRouted(t, old, 8080, survivor, "vm4")
 	p := startProbe(t, c.addr(survivor, 8080), c.addr("vm4", 8080))
 	onAll(t, []string{wiped, kept}, func(host string) error { return c.Fail(ctx, host) })
 	lost := time.Now()

@@ -38,9 +38,9 @@ func askAllReplicas(replicas map[string]string, n int, ask func() (response, err
 	return fmt.Errorf("of %d replicas only these answered: %v", len(replicas), seen)
 }
 
-// waitMeshLeadsTo waits until each of the replicas answers on a published port of each host. A task is Running before
+// waitRouted waits until each of the replicas answers on a published port of each host. A task is Running before
 // the nodes have routes to it.
-func (c *testCluster) waitMeshLeadsTo(t *testing.T, all []replica, port int, hosts ...string) {
+func (c *testCluster) waitRouted(t *testing.T, all []replica, port int, hosts ...string) {
 	t.Helper()
 	for _, host := range hosts {
 		eventually(t, host+" reaches every replica", stepTimeout, func() error {

@@ -51,7 +51,7 @@ func TestRotateCA(t *testing.T) {
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "6",
 		"--constraint", "node.hostname!=vm4", "--publish", "8080:8000", "--publish", "8081:8001", c.witness+":1")
 	old := c.waitRunning(t, "w", 6)
-	c.waitMeshLeadsTo(t, old, 8080, "vm1", "vm2", "vm3")
+	c.waitRouted(t, old, 8080, "vm1", "vm2", "vm3")
 	kept := dialOpenAll(t, 2, c.addr("vm1", 8081), c.addr("vm2", 8081), c.addr("vm3", 8081))
 	token := strings.TrimSpace(c.miniswarm(t, "vm1", "token", "-q", "worker"))
 	first := c.docker(t, "vm1", "swarm", "ca")

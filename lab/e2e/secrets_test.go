@@ -242,7 +242,7 @@ func TestSecretsExample(t *testing.T) {
 	deploy := func(version string) {
 		t.Helper()
 		out, err := c.Output(t.Context(), "vm1", "env", "IMAGE="+image, "VERSION="+version,
-			"docker", "-H", "unix:///run/miniswarm.sock", "stack", "deploy", "--detach=true",
+			"docker", "-H", "unix:///run/miniswarm.sock", "stack", "deploy",
 			"--resolve-image", "never", "-c", compose, "notes")
 		if err != nil {
 			t.Fatalf("deploy version %s: %v\n%s", version, err, out)

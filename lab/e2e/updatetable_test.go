@@ -32,7 +32,7 @@ func TestChangesFailNoRequest(t *testing.T) {
 	c.both(t, "service create -d --name client-$S --constraint node.hostname==vm1 --network n1 --network n2 "+
 		"--publish 809$I:8000 "+c.witness+":1 load http://$S:8000/")
 	for i, s := range updateOrders {
-		c.waitMeshLeadsTo(t, c.replicas(t, s), 8080+i, "vm1", "vm2", "vm3")
+		c.waitRouted(t, c.replicas(t, s), 8080+i, "vm1", "vm2", "vm3")
 	}
 	update := func(flags string) func(*testing.T) {
 		return func(t *testing.T) {

@@ -27,7 +27,7 @@ func TestWorkerPowerFailure(t *testing.T) {
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "6", "--publish", "8080:8000",
 		c.witness+":1")
 	before := c.waitRunning(t, "w", 6)
-	c.waitMeshLeadsTo(t, before, 8080, "vm1", "vm3")
+	c.waitRouted(t, before, 8080, "vm1", "vm3")
 	p := startProbe(t, c.addr("vm1", 8080), c.addr("vm3", 8080))
 
 	if err := c.Fail(ctx, "vm2"); err != nil {
@@ -80,7 +80,7 @@ func TestWorkerCut(t *testing.T) {
 		c.witness+":1")
 	before := c.waitRunning(t, "w", 6)
 	old := replicasOn(before, "vm2")
-	c.waitMeshLeadsTo(t, before, 8080, "vm2")
+	c.waitRouted(t, before, 8080, "vm2")
 
 	if err := c.Cut(ctx, "vm2"); err != nil {
 		t.Fatal(err)
@@ -126,7 +126,7 @@ func TestWorkerStartsCutOff(t *testing.T) {
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "6", "--publish", "8080:8000",
 		c.witness+":1")
 	before := c.waitRunning(t, "w", 6)
-	c.waitMeshLeadsTo(t, before, 8080, "vm2")
+	c.waitRouted(t, before, 8080, "vm2")
 	for _, do := range []func(context.Context, string) error{c.StopDaemon, c.Cut, c.StartDaemon} {
 		if err := do(ctx, "vm2"); err != nil {
 			t.Fatal(err)
