@@ -244,6 +244,7 @@ func BenchmarkPageFrames(bench *testing.B) {
 		b.fill("#slider", fmt.Sprint(first))
 		b.see("#health", "All replicas run")
 		b.click("footer button", "Play")
+		b.see("footer button", "Pause") // the player may be drawn a frame after the map
 		page.measure(b, "const button = document.querySelector('[aria-label=Pause]')", "button.ariaLabel === 'Pause'")
 	}
 	b.do(chromedp.Navigate("data:text/html,<div style='width:12px;height:12px;background:blue'></div>"))
