@@ -50,6 +50,7 @@ fi
 policy=/usr/sbin/policy-rc.d
 kept=
 restore() {
+	trap - EXIT
 	rm -f "$policy"
 	if [ -n "$kept" ]; then mv "$kept" "$policy"; fi
 }
@@ -76,6 +77,7 @@ install_packages() {
 		die "apt-get could not install $*; the whole log is $log"
 	fi
 	rm -f "$log"
+	restore
 	# Installing also enables services for the next boot. Those that came with it just now stay off.
 	if command -v systemctl >/dev/null && [ -d /run/systemd/system ]; then
 		if [[ " $* " == *" openssh-server "* ]]; then systemctl -q disable ssh.service ssh.socket; fi
