@@ -8,8 +8,8 @@ import (
 )
 
 // DamageAdvice says what to do about a manager whose raft data cannot be used.
-const DamageAdvice = "remove this manager from the cluster and join it again; " +
-	"if it is the only manager, run 'miniswarm recover --from BACKUP' instead"
+const DamageAdvice = "if the others have a leader, remove this manager from the cluster and join it again; " +
+	"if not, run 'miniswarm recover' on another manager, or 'miniswarm recover --from BACKUP'"
 
 // WithAdvice adds the next step to an error from decrypting or decoding this manager's raft data. A
 // [codec.VersionError] has its own next step.
