@@ -11,16 +11,31 @@ import (
 // closedConnections has a socket and a lock of its own, so that containers that stop do not delay changes of routes.
 type closedConnections struct {
 	mu      sync.Mutex
-	tracked conntrack.Conn
+	tracked conntrack.Conn // guarded by mu
+
+	// Containers that stop together share one reading of the kernel's table, which is long on a busy node.
+	waitingMu sync.Mutex
+	waiting   []netip.Addr // guarded by waitingMu
 }
 
 // ForgetClosed removes the closed connections to the addresses of a drained container from conntrack. Call it before
-// the container stops. Otherwise the engine removes them, and names each by the client's address and port. If the client
-// uses that port again at this moment, the engine removes its new connection to another replica, which is then reset.
+// the container stops. Otherwise the engine removes them, and names each by the client's address and port. If the
+// client uses that port again at this moment, the engine removes its new connection to another replica instead.
 func (m *Mesh) ForgetClosed(ctx context.Context, addrs []netip.Addr) error {
-	m.closed.mu.Lock()
-	defer m.closed.mu.Unlock()
-	return m.closed.tracked.ForgetClosed(ctx, addrs)
+	c := &m.closed
+	c.waitingMu.Lock()
+	c.waiting = append(c.waiting, addrs...)
+	c.waitingMu.Unlock()
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.waitingMu.Lock()
+	addrs, c.waiting = c.waiting, nil
+	c.waitingMu.Unlock()
+	if len(addrs) == 0 {
+		return nil // another call has taken them
+	}
+	return c.tracked.ForgetClosed(context.WithoutCancel(ctx), addrs) // other callers depend on this one
 }
 
 func (c *closedConnections) close() error {
