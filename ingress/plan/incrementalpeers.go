@@ -97,8 +97,17 @@ func peersWith(all []Node, ids map[string]bool) (some []Node) {
 	return some
 }
 
-// copyPeers returns a copy of now that shares nothing with it. It takes the unchanged peers from old.
+// copyPeers returns a copy of now that shares nothing with it. It takes the unchanged peers from old, and may
+// overwrite old.
 func copyPeers(old, now []Node, changed map[string]bool) []Node {
+	if slices.EqualFunc(old, now, func(a, b Node) bool { return a.ID == b.ID }) {
+		for i := range now {
+			if changed[now[i].ID] {
+				old[i] = cloneNode(now[i])
+			}
+		}
+		return old
+	}
 	out := make([]Node, len(now))
 	for i := range now {
 		if changed[now[i].ID] {

@@ -17,9 +17,9 @@ import (
 )
 
 // planInput converts the leader's routing table to the input of the data plane. Parts that cannot be parsed are left
-// out and named in the error.
+// out and named in the error. peers are the other nodes, and self is this node's entry in the table, or nil.
 func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.Network,
-	services []protocol.MeshService, peers []plan.Node,
+	services []protocol.MeshService, peers []plan.Node, self *protocol.Peer,
 ) (plan.Input, error) {
 	var errs []error
 	in := plan.Input{Self: plan.Node{ID: nodeID, Alive: true, Gateways: map[string]netip.Addr{}}}
@@ -54,15 +54,11 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 			})
 		}
 	}
-	in.Peers = make([]plan.Node, 0, len(peers))
-	for _, p := range peers {
-		if p.ID != nodeID {
-			in.Peers = append(in.Peers, p)
-			continue
-		}
-		in.Self.WireGuard = p.WireGuard
+	in.Peers = peers
+	if self != nil {
+		in.Self.WireGuard = self.WireGuard
 		if !in.Self.Underlay.IsValid() {
-			in.Self.Underlay = p.Underlay
+			in.Self.Underlay, _ = netip.ParseAddr(self.Addr)
 		}
 	}
 	for _, s := range services {
@@ -76,6 +72,7 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 
 // parsedPeers keeps the peers of the last table in the form of the data plane. Most updates change no peer.
 type parsedPeers struct {
+	self  string // id of this node, which is left out
 	from  []protocol.Peer
 	nodes []plan.Node
 }
@@ -88,6 +85,9 @@ func (c *parsedPeers) of(peers []protocol.Peer) []plan.Node {
 	c.from, c.nodes = peers, make([]plan.Node, 0, len(peers))
 	for i := range peers {
 		p := &peers[i]
+		if p.NodeID == c.self {
+			continue
+		}
 		for len(from) > 0 && from[0].NodeID < p.NodeID {
 			from = from[1:]
 		}

@@ -4,15 +4,17 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
 func TestKeptPeersAgreeWithParsedOnes(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 0))
-	var kept parsedPeers
+	kept := parsedPeers{self: "3"}
 	table := &protocol.Mesh{}
 	for step := range 500 {
 		update := &protocol.Mesh{Peers: []protocol.Peer{{NodeID: fmt.Sprint(r.IntN(6)), Addr: "192.0.2.1"}}}
@@ -35,7 +37,8 @@ func TestKeptPeersAgreeWithParsedOnes(t *testing.T) {
 			update.RemovePeers = []string{p.NodeID}
 		}
 		table = table.Apply(update)
-		if got, want := kept.of(table.Peers), new(parsedPeers).of(table.Peers); !reflect.DeepEqual(got, want) {
+		want := slices.DeleteFunc(new(parsedPeers).of(table.Peers), func(n plan.Node) bool { return n.ID == kept.self })
+		if got := kept.of(table.Peers); !reflect.DeepEqual(got, want) {
 			t.Fatalf("step %d: got %v, want %v", step, got, want)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 // Mesh is the node's data plane; *ingress.Mesh implements it. Verify may be called at the same time as the other
 // methods. The other methods are called one at a time.
 type Mesh interface {
-	// Apply makes the node's network match in. The input is always complete.
+	// Apply makes the node's network match in. The input is always complete, and must not be modified.
 	Apply(ctx context.Context, in plan.Input) error
 	// Installed reports whether the kernel still has the routes of a former process.
 	Installed(ctx context.Context) (bool, error)
@@ -109,7 +109,9 @@ type Syncer struct {
 }
 
 // New returns a Syncer. It does nothing before Run.
-func New(cfg Config) *Syncer { return &Syncer{cfg: cfg, withdrawn: map[string]string{}} }
+func New(cfg Config) *Syncer {
+	return &Syncer{cfg: cfg, peers: parsedPeers{self: cfg.NodeID}, withdrawn: map[string]string{}}
+}
 
 // Status is the state of a node's data plane.
 type Status struct {
@@ -288,7 +290,7 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 	node, networks := s.cfg.Node()
 	// Without the node's own addresses the table would remove routes of a former process that are still in use.
 	if s.cfg.Mesh != nil && node != nil {
-		in, inErr := planInput(s.cfg.NodeID, s.cfg.DataAddr, node, networks, services, peers)
+		in, inErr := planInput(s.cfg.NodeID, s.cfg.DataAddr, node, networks, services, peers, table.Peer(s.cfg.NodeID))
 		in.VXLANPort, in.ProbeKey = table.DataPathPort, table.Key
 		if in.Self.Underlay.IsValid() {
 			err = s.cfg.Mesh.Apply(ctx, in)

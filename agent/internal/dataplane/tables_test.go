@@ -124,7 +124,7 @@ func TestNameTable(t *testing.T) {
 		t.Errorf("names (-want +got):\n%s", d)
 	}
 
-	in, err := planInput("n1", "", node, networks, services, nil)
+	in, err := planInput("n1", "", node, networks, services, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +180,7 @@ func TestReplicasKeepTheirOwnPortsAndAliases(t *testing.T) {
 			},
 		}, {TaskID: "t2", NodeID: "n1", Addr: "10.0.0.12"}},
 	}}
-	in, err := planInput("n1", "", node, networks, services, nil)
+	in, err := planInput("n1", "", node, networks, services, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
