@@ -66,7 +66,8 @@ func BenchmarkEndpointChange(b *testing.B) {
 }
 
 // BenchmarkLargeTable measures Apply for one changed replica among 10,000 on other nodes. The replica starts, is
-// drained and ends in turn. Then a node goes down or returns.
+// drained and ends in turn. Then a node goes down or returns. The search for connections to removed replicas, which
+// Run does in the background, is reported apart.
 func BenchmarkLargeTable(b *testing.B) {
 	const replicas = 10_000
 	ip := func(network byte, i int) netip.Addr {
@@ -103,11 +104,17 @@ func BenchmarkLargeTable(b *testing.B) {
 			}
 			first := apply(2)
 			var took [4]time.Duration
+			var searched time.Duration
+			h.mesh.stale.running.Store(true)
 			for b.Loop() {
 				for step := range took {
 					took[step] += apply(step)
 				}
+				began := time.Now()
+				h.must(func() error { return h.mesh.stale.dropLocked(b.Context()) })
+				searched += time.Since(began)
 			}
+			b.ReportMetric(searched.Seconds()*1000/float64(b.N), "ms/search")
 			for step, name := range []string{"start", "drain", "end", "peer"} {
 				b.ReportMetric(took[step].Seconds()*1000/float64(b.N), "ms/"+name)
 			}

@@ -25,6 +25,7 @@ import (
 // If a port has none, a proxy passes its clients on over IPv4. Failures are logged and retried, and never fail IPv4.
 type IPv6 struct {
 	firewall firewall
+	stale    *staleConnections
 	// ingress is nil while peers cannot reach this node's replicas over IPv6.
 	ingress atomic.Pointer[ingress6]
 	off     atomic.Bool // see Off
@@ -47,7 +48,6 @@ type IPv6 struct {
 	proxies   map[plan.PortKey]*proxy.Proxy
 	want      plan.State
 	known     bool  // the kernel has want
-	retained  bool  // no connection leads to a backend that want lacks
 	unusable  error // why the kernel cannot forward, since the last Verify
 	firewalld bool  // see firewalldChecksSources
 	failure   logthrottle.Failure
@@ -59,9 +59,10 @@ type ingress6 struct {
 	gateway netip.Addr
 }
 
-func newIPv6(stateDir string, kernel *overlay.Kernel, table *nft.Table) *IPv6 {
+func newIPv6(log *slog.Logger, stateDir string, kernel *overlay.Kernel, table *nft.Table) *IPv6 {
 	v := &IPv6{
 		firewall:   firewall{ipv6: true},
+		stale:      newStaleConnections(log, conntrack.IPv6()),
 		forwarding: overlay.NewForwarding6(stateDir),
 		kernel:     kernel.IPv6(),
 		table:      table.IPv6(),
@@ -198,6 +199,7 @@ func (v *IPv6) apply(ctx context.Context, want plan.State) (changed bool, err er
 	}
 	d := plan.Compare(have, withoutTable(want))
 	err = errors.Join(v.firewall.ensure(ctx, want.Table.Ingress), v.kernel.Add(ctx, d))
+	v.stale.keep(want.Backends)
 	var tableErr error
 	if v.known {
 		tableErr = v.table.Apply(ctx, want.Table)
@@ -207,11 +209,7 @@ func (v *IPv6) apply(ctx context.Context, want plan.State) (changed bool, err er
 	if tableErr == nil {
 		err = errors.Join(err, v.kernel.Delete(ctx, d))
 	}
-	if !v.retained || lacks(want.Backends, v.want.Backends) {
-		_, failed := v.tracked.Retain(ctx, want.Backends)
-		v.retained, err = failed == nil, errors.Join(err, failed)
-	}
-	err = errors.Join(err, tableErr)
+	err = errors.Join(err, v.stale.update(ctx, lacks(want.Backends, v.want.Backends)), tableErr)
 	v.want, v.known = want, err == nil
 	return v.known && (changed || !d.Empty()), err
 }
@@ -273,5 +271,5 @@ func (v *IPv6) remove(ctx context.Context) error {
 
 func (v *IPv6) close() error {
 	_, err := v.listen(nil)
-	return errors.Join(err, v.table.Close(), v.tracked.Close())
+	return errors.Join(err, v.table.Close(), v.tracked.Close(), v.stale.close())
 }

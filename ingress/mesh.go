@@ -56,6 +56,7 @@ type Mesh struct {
 	stats       stats
 	ipv6        *IPv6
 	closed      closedConnections
+	stale       *staleConnections
 	// verifyInterval is how often Run verifies everything without a reason.
 	verifyInterval time.Duration
 
@@ -77,7 +78,7 @@ type Mesh struct {
 	applied  bool                   // Apply was called in this process
 	direct   map[string]plan.Direct // peers on shared network segments, by node id
 	dead     map[netip.Addr]bool    // suspect peers whose machines do not answer
-	stale    bool                   // dropping connections has failed and must be repeated
+	retryUDP bool                   // dropping old UDP flows has failed and must be repeated
 }
 
 // dataPlane is the nftables table that translates connections. Apply changes what differs from the last Apply.
@@ -122,6 +123,7 @@ func New(c Config) (*Mesh, error) {
 		engine:         c.Engine,
 		unlock:         unlock,
 		alwaysVXLAN:    c.AlwaysVXLAN,
+		stale:          newStaleConnections(c.Logger, conntrack.IPv4()),
 		verifyInterval: defaultVerifyInterval,
 		reserved:       map[plan.PortKey]*ports.Reservation{},
 		inUse:          map[plan.PortKey]*ports.InUseError{},
@@ -147,7 +149,7 @@ func (m *Mesh) open(stateDir string) (err error) {
 		m.kernel.Close()
 		return errors.Join(err, m.tracked.Close())
 	}
-	m.table, m.ipv6 = table, newIPv6(stateDir, m.kernel, table)
+	m.table, m.ipv6 = table, newIPv6(m.log, stateDir, m.kernel, table)
 	if !table.KeepsARP() {
 		m.log.Warn("kernel lacks nftables for bridges", "module", "nf_tables_bridge",
 			"effect", "connections to virtual addresses may take a detour over another node")
@@ -287,6 +289,7 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 		d = plan.Compare(m.have, withoutTable(want))
 	}
 	kernelErr = errors.Join(kernelErr, m.kernel.Add(ctx, d))
+	m.stale.keep(want.Backends)
 	var tableErr error
 	tableChanged := false
 	if verify {
@@ -372,19 +375,10 @@ func (m *Mesh) reservePort(k plan.PortKey) (*ports.Reservation, error) {
 // dropConnections removes tracked connections to backends that no longer exist, and UDP flows that are older than
 // the backends of their port. After a failure the next call repeats it.
 func (m *Mesh) dropConnections(ctx context.Context, want plan.State) error {
-	var errs []error
-	if !m.applied || m.stale || lacks(want.Backends, m.want.Backends) {
-		n, err := m.tracked.Retain(ctx, want.Backends)
-		if err != nil {
-			errs = append(errs, err)
-		}
-		if n > 0 {
-			m.log.Info("dropped connections to removed backends", "connections", n)
-		}
-	}
+	staleErr := m.stale.update(ctx, !m.applied || lacks(want.Backends, m.want.Backends))
 	served := map[plan.PortKey]bool{}
 	for _, p := range m.want.Table.Ports {
-		served[p.PortKey] = len(p.Backends) > 0 && !m.stale
+		served[p.PortKey] = len(p.Backends) > 0 && !m.retryUDP
 	}
 	var fresh []uint16
 	for _, p := range want.Table.Ports {
@@ -392,13 +386,12 @@ func (m *Mesh) dropConnections(ctx context.Context, want plan.State) error {
 			fresh = append(fresh, p.Port)
 		}
 	}
+	var err error
 	if len(fresh) > 0 {
-		if _, err := m.tracked.ForgetUntranslated(ctx, fresh); err != nil {
-			errs = append(errs, err)
-		}
+		_, err = m.tracked.ForgetUntranslated(ctx, fresh)
 	}
-	m.stale = len(errs) > 0
-	return errors.Join(errs...)
+	m.retryUDP = err != nil
+	return errors.Join(staleErr, err)
 }
 
 // lacks reports whether some has an address that is not in all. Both are sorted and have no duplicates.
@@ -437,7 +430,7 @@ func (m *Mesh) Remove(ctx context.Context) error {
 		delete(m.reserved, k)
 	}
 	m.input, m.want, m.have = plan.Input{}, plan.State{}, plan.State{}
-	m.known, m.applied, m.stale = false, false, false
+	m.known, m.applied, m.retryUDP = false, false, false
 	m.bridges, m.direct, m.dead, m.hangErr = nil, nil, nil, nil
 	return errors.Join(errs...)
 }
@@ -450,7 +443,7 @@ func (m *Mesh) Close() error {
 	defer m.mu.Unlock()
 	m.applied = false
 	m.tunnel.Close()
-	errs := []error{m.table.Close(), m.tracked.Close(), m.closed.close(), m.ipv6.close()}
+	errs := []error{m.table.Close(), m.tracked.Close(), m.closed.close(), m.stale.close(), m.ipv6.close()}
 	m.kernel.Close()
 	for k, r := range m.reserved {
 		errs = append(errs, r.Close())

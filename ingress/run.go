@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"sync"
 	"time"
 
 	"github.com/mdlayher/netlink"
@@ -38,6 +39,12 @@ func (m *Mesh) Run(ctx context.Context) error {
 		return err
 	}
 	defer watcher.Close()
+	var dropping sync.WaitGroup
+	defer dropping.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	dropping.Go(func() { m.stale.run(ctx) })
+	dropping.Go(func() { m.ipv6.stale.run(ctx) })
 	direct := &directProbes{m: m}
 	defer direct.close()
 	verify := time.NewTicker(m.verifyInterval)

@@ -67,12 +67,15 @@ type Conn struct {
 	family byte
 }
 
+// IPv4 returns a Conn for IPv4 connections, which opens its socket when it is first used.
+func IPv4() *Conn { return &Conn{family: unix.AF_INET} }
+
 // IPv6 returns a Conn for IPv6 connections, which opens its socket when it is first used.
 func IPv6() *Conn { return &Conn{family: unix.AF_INET6} }
 
 // Open opens the kernel's interface for IPv4 connections.
 func Open() (*Conn, error) {
-	c := &Conn{family: unix.AF_INET}
+	c := IPv4()
 	return c, c.ready()
 }
 
@@ -115,10 +118,15 @@ func (c *Conn) Retain(ctx context.Context, backends []netip.Addr) (int, error) {
 	if !slices.IsSortedFunc(backends, netip.Addr.Compare) {
 		backends = slices.SortedFunc(slices.Values(backends), netip.Addr.Compare)
 	}
-	return c.forget(ctx, plan.MarkEntry, plan.MarkSideMask, func(f flow) bool {
-		_, keep := slices.BinarySearchFunc(backends, f.backend, netip.Addr.Compare)
-		return !keep
+	return c.RetainFunc(ctx, func(backend netip.Addr) bool {
+		_, found := slices.BinarySearchFunc(backends, backend, netip.Addr.Compare)
+		return found
 	})
+}
+
+// RetainFunc is like Retain for the backends that keep accepts. It calls keep after all connections were listed.
+func (c *Conn) RetainFunc(ctx context.Context, keep func(backend netip.Addr) bool) (int, error) {
+	return c.forget(ctx, plan.MarkEntry, plan.MarkSideMask, func(f flow) bool { return !keep(f.backend) })
 }
 
 // ForgetClosed removes the closed TCP connections that this node has translated to one of backends.
