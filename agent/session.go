@@ -143,6 +143,7 @@ func (a *Agent) heartbeatPeriod(w *protocol.Welcome) time.Duration {
 
 func (a *Agent) handleWelcome(w *protocol.Welcome) {
 	a.reconnectWindow.Store(int64(max(w.ReconnectWindow, 0)))
+	a.reporter.preparingDelay.Store(int64(w.PreparingDelay))
 	a.worker.drainLimit.Store(int64(w.DrainLimit))
 	if w.Managers != nil {
 		a.setManagers(w.Managers)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -23,7 +24,8 @@ const (
 // statusReporter keeps the latest status of every task. It sends all of them at the beginning of a session, and then
 // the changes. So a status that was sent but not acknowledged when a session ended is sent again in the next session.
 type statusReporter struct {
-	wake wakeup.Signal // a status has changed or was acknowledged
+	wake           wakeup.Signal // a status has changed or was acknowledged
+	preparingDelay atomic.Int64  // see protocol.Welcome
 
 	mu     sync.Mutex                  // guards all fields below
 	latest map[string]swarm.TaskStatus // by task id
@@ -97,6 +99,33 @@ func (r *statusReporter) awaited() bool {
 	return false
 }
 
+// onlyPreparing reports whether all unsent statuses say that a task is being prepared. No decision depends on that.
+// Starting is different: a job that has started may not run again.
+func (r *statusReporter) onlyPreparing() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id := range r.unsent {
+		if state := r.latest[id].State; state != swarm.TaskStateAccepted && state != swarm.TaskStatePreparing {
+			return false
+		}
+	}
+	return true
+}
+
+// waitWhile waits while a condition on the statuses holds, for limit at most. It returns false if ctx has ended.
+func (r *statusReporter) waitWhile(ctx context.Context, limit time.Duration, holds func() bool) bool {
+	for passed := time.After(limit); limit > 0 && holds(); {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-r.wake:
+		case <-passed:
+			return true
+		}
+	}
+	return true
+}
+
 // takeUnsent returns the statuses that were not sent, in the order of the task ids.
 func (r *statusReporter) takeUnsent() []protocol.TaskStatus {
 	r.mu.Lock()
@@ -113,8 +142,7 @@ func (r *statusReporter) takeUnsent() []protocol.TaskStatus {
 func (r *statusReporter) run(ctx context.Context, send sendFunc) error {
 	var seq uint64
 	for {
-		unsent, acked := r.pending()
-		if unsent == 0 {
+		if unsent, _ := r.pending(); unsent == 0 {
 			select {
 			case <-ctx.Done():
 				return context.Cause(ctx)
@@ -122,18 +150,14 @@ func (r *statusReporter) run(ctx context.Context, send sendFunc) error {
 			}
 			continue
 		}
+		if !r.waitWhile(ctx, time.Duration(r.preparingDelay.Load()), r.onlyPreparing) {
+			return context.Cause(ctx)
+		}
 		if !r.awaited() && !pauseFor(ctx, batchDelay) {
 			return context.Cause(ctx)
 		}
-		for limit := time.After(ackLimit); acked < seq; _, acked = r.pending() {
-			select {
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			case <-r.wake:
-				continue
-			case <-limit:
-			}
-			break
+		if !r.waitWhile(ctx, ackLimit, func() bool { _, acked := r.pending(); return acked < seq }) {
+			return context.Cause(ctx)
 		}
 		if batch := r.takeUnsent(); len(batch) > 0 {
 			seq++

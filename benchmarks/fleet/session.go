@@ -53,8 +53,10 @@ type session struct {
 	acking atomic.Bool
 	routed bool // a routing table has arrived
 
-	batch     uint64 // guarded by mu; number of the last report
-	reporting bool   // guarded by mu; a report is about to be sent
+	preparingDelay atomic.Int64
+
+	batch    uint64    // guarded by mu; number of the last report
+	reportAt time.Time // guarded by mu; when the next report is due, zero if there is none
 }
 
 // run holds one session after the other until ctx ends.
@@ -166,7 +168,7 @@ func (s *session) handle(ctx context.Context, line []byte) error {
 		return s.handleMesh(line)
 	}
 	var m struct {
-		Welcome     *struct{ HeartbeatPeriod, ReconnectWindow time.Duration }
+		Welcome     *struct{ HeartbeatPeriod, ReconnectWindow, PreparingDelay time.Duration }
 		Assignments *assignments
 		StatusAck   *protocol.StatusAck
 	}
@@ -175,6 +177,7 @@ func (s *session) handle(ctx context.Context, line []byte) error {
 		return err
 	case m.Welcome != nil:
 		s.window = m.Welcome.ReconnectWindow
+		s.preparingDelay.Store(int64(m.Welcome.PreparingDelay))
 		if s.period.Swap(int64(m.Welcome.HeartbeatPeriod)) == 0 {
 			_ = s.conn.SetReadDeadline(time.Time{})
 			s.setSession(s)

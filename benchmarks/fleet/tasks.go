@@ -118,23 +118,31 @@ func (a *agent) setStateLocked(t *task, state swarm.TaskState) {
 // reportLocked sends the status of a task with the next report.
 func (a *agent) reportLocked(t *task) {
 	t.batch = 0
-	if s := a.session; s != nil && !s.reporting {
-		s.reporting = true
-		delay := batchDelay
-		if t.status.State == swarm.TaskStateRunning || t.status.State == swarm.TaskStateShutdown {
-			delay = 0 // as in package agent
-		}
-		time.AfterFunc(delay, s.report)
+	s := a.session
+	if s == nil {
+		return
+	}
+	delay := batchDelay
+	switch t.status.State { // as in package agent
+	case swarm.TaskStateRunning, swarm.TaskStateShutdown:
+		delay = 0
+	case swarm.TaskStatePreparing:
+		delay += time.Duration(s.preparingDelay.Load())
+	}
+	if at := time.Now().Add(delay); s.reportAt.IsZero() || at.Before(s.reportAt) {
+		s.reportAt = at
+		time.AfterFunc(delay, func() { s.report(at) })
 	}
 }
 
-func (s *session) report() {
+// report sends the report that is due at a time, unless an earlier one has replaced it.
+func (s *session) report(at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.agent.session != s {
+	if s.agent.session != s || !at.Equal(s.reportAt) {
 		return
 	}
-	s.reporting = false
+	s.reportAt = time.Time{}
 	s.batch++
 	report := protocol.Status{Seq: s.batch}
 	for _, t := range s.tasks {

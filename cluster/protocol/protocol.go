@@ -176,6 +176,9 @@ type Welcome struct {
 	Managers        []ManagerAddr
 	// ReconnectWindow is the time over which the agents of a large cluster spread their requests for new sessions.
 	ReconnectWindow time.Duration `json:",omitempty"`
+	// PreparingDelay is how long an agent holds back the report that a task is preparing. The next state
+	// often follows within that time, so the leader of a large cluster stores fewer reports.
+	PreparingDelay time.Duration `json:",omitempty"`
 	// DrainLimit is the longest time that the leader takes to drain an unhealthy task, 0 if the leader drains none.
 	DrainLimit time.Duration `json:",omitempty"`
 }

@@ -139,3 +139,23 @@ func TestReplicasOfOneStepShareAnUpdate(t *testing.T) {
 		}
 	})
 }
+
+func TestCompleteStepIsSentAtOnce(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.connectMany(20)[0]
+		w.run("t0", "many0")
+		w.run("t1", "many0")
+		w.prepare("t0")
+		time.Sleep(3 * meshPause(20))
+		a.takeUpdates()
+		w.commit(cluster.PatchTask("next-t0", cluster.TaskPatch{DesiredState: swarm.TaskStateRunning}))
+		a.report("next-t0", swarm.TaskStateRunning)
+		if got := a.takeUpdates(); len(got) != 0 {
+			t.Fatalf("%d updates before the next step has begun, want none", len(got))
+		}
+		w.prepare("t1")
+		if got := a.takeUpdates(); len(got) != 1 {
+			t.Errorf("%d updates when the next step has begun, want one", len(got))
+		}
+	})
+}

@@ -52,16 +52,18 @@ func (d *Dispatcher) publishMeshes(ctx context.Context) error {
 // gatherChanges waits until changes stop arriving and no replacement is starting, for one pause at most. The changes of
 // a rolling update come in bursts. If the first one were sent alone, the others would wait for a whole pause.
 func (d *Dispatcher) gatherChanges(pause time.Duration) {
-	for limit := time.After(pause); ; {
+	for limit, quiet := time.After(pause), false; ; {
+		d.mu.Lock()
+		done := d.mesh.stepComplete() || quiet && len(d.mesh.starting) == 0
+		d.mu.Unlock()
+		if done {
+			return
+		}
 		select {
 		case <-d.meshChanged:
+			quiet = false
 		case <-time.After(pause / 10):
-			d.mu.Lock()
-			starting := len(d.mesh.starting)
-			d.mu.Unlock()
-			if starting == 0 {
-				return
-			}
+			quiet = true
 		case <-limit:
 			return
 		}

@@ -28,6 +28,8 @@ type meshTable struct {
 	urgent bool
 	// starting has the replacements that were told to start since the last update, and do not run yet.
 	starting map[string]bool
+	// started counts those of them that run by now, and assigned the replacements that were given to nodes since.
+	started, assigned int
 }
 
 func newMeshTable(snap *cluster.Snapshot) *meshTable {
@@ -60,7 +62,7 @@ func newMeshTable(snap *cluster.Snapshot) *meshTable {
 
 // forgetChanges makes new maps: a cleared map that once was large stays slow to iterate.
 func (m *meshTable) forgetChanges() {
-	m.urgent, m.starting = false, map[string]bool{}
+	m.urgent, m.starting, m.started, m.assigned = false, map[string]bool{}, 0, 0
 	m.changedNodes, m.changedServices, m.changedTasks = map[string]bool{}, map[string]bool{}, map[string]string{}
 }
 
@@ -78,11 +80,7 @@ func (m *meshTable) observe(ev cluster.Event) {
 		if preparing(before) && preparing(after) {
 			return // the steps of a preparation change no route
 		}
-		if after == nil || !cluster.Before(after.Status.State, swarm.TaskStateRunning) {
-			delete(m.starting, ev.ID())
-		} else if preparing(before) && len(before.NetworksAttachments) > 0 {
-			m.starting[after.ID] = true
-		}
+		m.countReplacement(ev.ID(), before, after)
 		if m.markTask(before) || m.markTask(after) {
 			m.urgent = m.urgent || !m.harmless(before, after)
 		}
@@ -94,6 +92,27 @@ func (m *meshTable) observe(ev cluster.Event) {
 	case cluster.KindNode:
 		m.markNode(ev.ID())
 	}
+}
+
+// countReplacement follows a task of a rolling update from its assignment until it runs or fails.
+func (m *meshTable) countReplacement(id string, before, after *cluster.Task) {
+	switch {
+	case after == nil || !cluster.Before(after.Status.State, swarm.TaskStateRunning):
+		if m.starting[id] {
+			m.started++
+		}
+		delete(m.starting, id)
+	case len(after.NetworksAttachments) == 0:
+	case preparing(before):
+		m.starting[id] = true
+	case preparing(after):
+		m.assigned++
+	}
+}
+
+// stepComplete reports whether one step of a rolling update has ended, and all replacements of the next have nodes.
+func (m *meshTable) stepComplete() bool {
+	return len(m.starting) == 0 && m.started > 0 && m.assigned >= m.started
 }
 
 // harmless reports whether the change of a task has no effect on new connections.

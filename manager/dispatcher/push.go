@@ -108,6 +108,7 @@ func (s *session) sendSettings(sent *sessionSettings) error {
 			Node:            snap.Node(s.nodeID),
 			HeartbeatPeriod: now.timing.heartbeat(),
 			ReconnectWindow: now.timing.reconnectWindow(),
+			PreparingDelay:  now.timing.preparingDelay(),
 			Managers:        now.managers,
 			DrainLimit:      s.d.cfg.AckTimeout + now.timing.ackDelay() + s.d.cfg.Linger,
 		}

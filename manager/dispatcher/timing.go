@@ -46,6 +46,9 @@ func (t timing) downAfter() time.Duration {
 // reconnectWindow returns the time over which agents spread their requests for new sessions.
 func (t timing) reconnectWindow() time.Duration { return time.Duration(t.nodes) * reconnectPerNode }
 
+// preparingDelay returns how long agents hold back reports that nothing waits for.
+func (t timing) preparingDelay() time.Duration { return min(t.reconnectWindow()/2, time.Second) }
+
 // ackDelay returns how much longer acknowledgements may take than in a small cluster.
 func (t timing) ackDelay() time.Duration { return 4 * meshPause(t.nodes) }
 
