@@ -56,7 +56,7 @@ func newApp(e *env) *cli.App {
 		return nil
 	}
 	app.CommandNotFound = func(_ *cli.Context, name string) {
-		fmt.Fprintf(e.stderr, "There is no command %q.\n", name)
+		fmt.Fprintf(e.stderr, "There is no command %q. 'miniswarm --help' lists the commands.\n", name)
 	}
 	app.Commands = append(
 		nounCommands(e), // Docker's first: most people look for these
@@ -168,7 +168,11 @@ var shortFlag = regexp.MustCompile(`(flag |not defined: |argument: )-(\w[\w-]+)`
 
 func flagErrors(path string) cli.OnUsageErrorFunc {
 	return func(_ *cli.Context, err error, _ bool) error {
-		return usageError("%s: %s\nSee '%[1]s --help'.", path, shortFlag.ReplaceAllString(err.Error(), "$1--$2"))
+		text := shortFlag.ReplaceAllString(err.Error(), "$1--$2")
+		if rest, ok := strings.CutSuffix(text, ": parse error"); ok { // Go says no more about numbers and durations
+			text = rest + ": the help shows the flag's type; a duration needs a unit, as in 90s, 5m or 48h"
+		}
+		return usageError("%s: %s\nSee '%[1]s --help'.", path, text)
 	}
 }
 

@@ -62,7 +62,10 @@ func startInBackground(executable, logPath string, exited func(error)) (int, err
 		_ = cmd.Wait() // the log says more than the exit code
 		exited(fmt.Errorf("the daemon ended at once: %s", lastLogLine(logPath)))
 	}()
-	return pid, os.WriteFile(pidPath, fmt.Appendln(nil, pid), 0o644)
+	if err := os.WriteFile(pidPath, fmt.Appendln(nil, pid), 0o644); err != nil {
+		return pid, fmt.Errorf("%w; the daemon was started anyway, but to stop it you must run 'kill %d'", err, pid)
+	}
+	return pid, nil
 }
 
 // lastLogLine returns the last line of a log of any size, or nothing if it cannot be read.
@@ -104,5 +107,8 @@ func stopInBackground(ctx context.Context, pid int) error {
 		case <-time.After(startPoll):
 		}
 	}
-	return os.Remove(pidPath)
+	if err := os.Remove(pidPath); err != nil {
+		return fmt.Errorf("%w; the daemon has stopped anyway", err)
+	}
+	return nil
 }

@@ -170,10 +170,13 @@ func fetchBackup(ctx context.Context, cl client.APIClient, secret backup.Secret,
 	}
 	defer answer.Close()
 	size, err := io.Copy(w, answer)
+	if file, ok := errors.AsType[*fs.PathError](err); ok && file.Op == "write" {
+		return size, fmt.Errorf("write the backup: %w; it was not saved", err)
+	}
 	if err != nil {
-		return size, fmt.Errorf(
-			"the backup is incomplete: it ended after %d bytes; the daemon's log has the reason: %w", size, err,
-		)
+		return size, fmt.Errorf("the backup ended after %d bytes and cannot be used: %w\n"+
+			"Make it again. For the reason, run 'journalctl -u miniswarm' on the manager that made it\n"+
+			"(without systemd, read /var/log/miniswarm.log)", size, err)
 	}
 	return size, nil
 }

@@ -67,7 +67,8 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 	if !c.Bool("rotate") {
 		for _, f := range []string{"ca-cert", "ca-key", "cert-expiry", "external-ca"} {
 			if c.IsSet(f) {
-				return usageError("--%s needs --rotate; to change only CA settings, see 'miniswarm update --help'", f)
+				return usageError("--%s needs --rotate, which replaces the root certificate; "+
+					"'miniswarm update' sets --cert-expiry and --external-ca without replacing it", f)
 			}
 		}
 		return printRoot(ctx, e, cl)
@@ -91,8 +92,12 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 			"    miniswarm node ls --format '{{.Hostname}} {{.TLSStatus}}'")
 		return context.Canceled
 	}
-	if err != nil || c.Bool("quiet") {
-		return err
+	if err != nil {
+		return fmt.Errorf("the rotation has begun, but its progress cannot be read: %w\n"+
+			"Do not repeat it; 'miniswarm info' shows whether it is still in progress", err)
+	}
+	if c.Bool("quiet") {
+		return nil
 	}
 	return printRoot(ctx, e, cl)
 }
@@ -101,11 +106,11 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 func requestRoot(c *cli.Context, to *swarm.CAConfig) error {
 	cert, err := readPEM(c.String("ca-cert"))
 	if err != nil {
-		return err
+		return fmt.Errorf("invalid --ca-cert: %w", err)
 	}
 	key, err := readPEM(c.String("ca-key"))
 	if err != nil {
-		return err
+		return fmt.Errorf("invalid --ca-key: %w", err)
 	}
 	external, err := parseExternalCAs(c, cert)
 	if err != nil {
@@ -165,7 +170,8 @@ func printRoot(ctx context.Context, e *env, cl *client.Client) error {
 		}
 	}
 	if sw.RootRotationInProgress {
-		fmt.Fprintln(e.stderr, "The root certificate is being replaced.")
+		fmt.Fprintln(e.stderr, "This root certificate is being replaced. To see the progress of each node, run:\n"+
+			"    miniswarm node ls --format '{{.Hostname}} {{.TLSStatus}}'")
 	}
 	return nil
 }

@@ -111,7 +111,8 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	case hangs:
 		result.Node = checkWithoutDaemon(ctx, c, doctor.Broken(
 			"daemon",
-			"Run 'systemctl restart miniswarm'. Containers keep running.",
+			"Run 'systemctl restart miniswarm' (without systemd: kill the process 'miniswarm daemon', "+
+				"then run 'miniswarm start'). Containers keep running.",
 			"the daemon at %s accepts connections but does not answer (waited %s); "+
 				"the checks that need it were skipped",
 			host, pingTimeout,
@@ -122,7 +123,8 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	case unreachable && isOtherMachine(c):
 		result.Node = newReport(doctor.Broken(
 			"daemon",
-			"Start the daemon there, or unset MINISWARM_HOST to check this machine.",
+			"Run 'miniswarm start' there (in a lab: 'miniswarm lab start HOST' here). "+
+				"To check this machine instead, leave out --host and unset MINISWARM_HOST.",
 			"the daemon at %s, on another machine, is not running; nothing was checked", host,
 		))
 		return result, nil
@@ -130,7 +132,7 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		result.Node = checkWithoutDaemon(ctx, c, doctor.Broken(
 			"daemon",
 			"1. Run 'miniswarm start'. "+
-				"2. If that fails, read the log: 'journalctl -u miniswarm'.",
+				"2. If that fails, read the log: 'journalctl -u miniswarm', or /var/log/miniswarm.log without systemd.",
 			"the daemon at %s is not running; the checks that need it were skipped", host,
 		))
 		return result, nil
@@ -163,7 +165,7 @@ func isHanging(ctx context.Context, cl *client.Client, timeout time.Duration) (b
 
 // clusterUnavailable returns the finding of a manager that cannot ask for the cluster's report.
 func clusterUnavailable(own doctor.Report, err error) doctor.Finding {
-	cure := "Start managers until more than half of them run. " +
+	cure := "Start managers until more than half of them run and reach each other, then check again. " +
 		"If they are lost for good, see 'miniswarm recover --help'."
 	failed := func(f doctor.Finding) bool { return f.Check == "swarm" && f.Level == doctor.Failure }
 	if slices.ContainsFunc(own.Findings, failed) {

@@ -50,8 +50,9 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) e
 			case len(n.Options) == 0: // the leader has yet to allocate the network
 				pending = true
 			case !cluster.AsksForEncryption(&swarm.Driver{Options: n.Options}):
-				return errors.New("the cluster is not encrypted, although it runs: it existed before, or its daemon is too " +
-					"old for --encrypt; upgrade and restart an old daemon, and create networks with --opt encrypted")
+				return errors.New("the cluster runs, but is not encrypted: it existed before, or its daemon is too " +
+					"old for --encrypt\nIf 'miniswarm version' shows an older daemon, upgrade and restart it. " +
+					"Create networks with --opt encrypted; for existing ones, see docs/encryption.md")
 			}
 		}
 		if !pending {

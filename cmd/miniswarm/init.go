@@ -131,7 +131,11 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	defer printHostWarnings(ctx, e, cl)
 	fmt.Fprintf(e.stdout, "Swarm initialized: current node (%s) is now a manager.\n\n", id)
 	if err := printJoinCommand(ctx, e, cl, swarm.NodeRoleWorker); err != nil {
-		return err
+		next := "To see it, run 'miniswarm token worker'."
+		if req.AutoLockManagers {
+			next += " Also run 'miniswarm unlock-key' now: a restart needs that key."
+		}
+		return fmt.Errorf("the cluster was created, but its join command cannot be read: %w\n%s", err, next)
 	}
 	fmt.Fprintln(e.stdout, "To add a manager to this cluster, run 'miniswarm token manager'.")
 	if req.AutoLockManagers {

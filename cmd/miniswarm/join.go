@@ -67,7 +67,8 @@ func runJoin(e *env, c *cli.Context) error {
 	}
 	info, err := cl.Info(c.Context)
 	if err != nil {
-		return err
+		return advice.Add(fmt.Errorf("this node joined the cluster, but its role cannot be read: %w", err),
+			"Do not join again. 'miniswarm doctor' checks this node.")
 	}
 	role := swarm.NodeRoleWorker
 	if info.Swarm.ControlAvailable {

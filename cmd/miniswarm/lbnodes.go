@@ -129,6 +129,8 @@ func checkHosts(ctx context.Context, nodes []string) error {
 	return errors.Join(errs...)
 }
 
+var errOnlyOwnNode = errors.New("the only node is this machine, and the load balancer would forward to itself")
+
 // clusterNodes is a lb.Source that asks a manager for the Ready nodes.
 type clusterNodes struct {
 	client client.NodeAPIClient
@@ -151,7 +153,9 @@ func (n *clusterNodes) Follow(ctx context.Context, set func([]string) error) err
 		case err != nil:
 			if !failing {
 				n.log.Warn("cannot refresh nodes; keeping previous list", "err", err,
-					"todo", "if this lasts, run 'miniswarm doctor' on the manager of --host")
+					"todo", choose(errors.Is(err, errOnlyOwnNode),
+						"set --port to the service's published port, and --listen to a different port",
+						"check that --host (default: this machine) is a manager, and run 'miniswarm doctor' there"))
 			}
 		case len(nodes) == 0:
 			// Right after an election no node is Ready yet. A cluster without any node is unlikely.
@@ -186,10 +190,7 @@ func (n *clusterNodes) ready(ctx context.Context) ([]string, error) {
 		if addr := net.JoinHostPort(node.Status.Addr, n.port); !n.own.matches(ctx, addr) {
 			out = append(out, addr)
 		} else if len(all) == 1 {
-			return nil, errors.New(
-				"the only node is this machine, and the load balancer would forward to itself; " +
-					"set --port to the service's published port, and --listen to a different port",
-			)
+			return nil, errOnlyOwnNode
 		}
 	}
 	slices.Sort(out)

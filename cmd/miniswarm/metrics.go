@@ -46,7 +46,7 @@ miniswarm metrics --listen 127.0.0.1:9323`,
 			}
 			defer cl.Close()
 			if addr := c.String("listen"); addr != "" {
-				return withAdvice(serveMetrics(c.Context, e, cl, addr), c)
+				return serveMetrics(c, e, cl, addr)
 			}
 			path := "/metrics"
 			if c.NArg() > 0 {
@@ -62,8 +62,8 @@ miniswarm metrics --listen 127.0.0.1:9323`,
 	}
 }
 
-// serveMetrics serves the metrics at a loopback address until ctx ends.
-func serveMetrics(ctx context.Context, e *env, cl *client.Client, addr string) error {
+// serveMetrics serves the metrics at a loopback address until the command is interrupted.
+func serveMetrics(c *cli.Context, e *env, cl *client.Client, addr string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
 		return usageError(
@@ -71,15 +71,15 @@ func serveMetrics(ctx context.Context, e *env, cl *client.Client, addr string) e
 			addr,
 		)
 	}
-	if _, err := cl.Ping(ctx); err != nil {
-		return err
+	if _, err := cl.Ping(c.Context); err != nil {
+		return withAdvice(err, c)
 	}
 	ln, err := net.Listen("tcp", addr)
 	if err != nil {
-		return fmt.Errorf("serve metrics: %w", err)
+		return fmt.Errorf("serve metrics: %w; choose another address or port with --listen", err)
 	}
 	server := &http.Server{Handler: metricsProxy(cl.HTTPClient().Transport), ReadHeaderTimeout: 10 * time.Second}
-	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
+	stop := context.AfterFunc(c.Context, func() { _ = server.Close() })
 	defer stop()
 	fmt.Fprintf(e.stderr, "Serving metrics at http://%s/metrics. Press Ctrl-C to stop.\n", ln.Addr())
 	if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {

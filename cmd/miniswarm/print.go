@@ -18,7 +18,7 @@ func printFormatted(w io.Writer, format string, v any) error {
 		return fmt.Errorf("invalid --format: %w", err)
 	}
 	if err := t.Execute(w, v); err != nil {
-		return fmt.Errorf("invalid --format: %w", err)
+		return fmt.Errorf("invalid --format: %w; --format json shows the fields", err)
 	}
 	_, err = fmt.Fprintln(w)
 	return err

@@ -90,7 +90,7 @@ func runRebalance(e *env, c *cli.Context) error {
 		fmt.Fprintf(e.stdout, "Service %s is not rebalanced: %s.\n", s.Service, s.Reason)
 	}
 	if len(plan.Moves) == 0 {
-		fmt.Fprintln(e.stdout, "Nothing to move: no move would make the cluster more even.")
+		fmt.Fprintln(e.stdout, "Nothing to move: no possible move would make the cluster more even.")
 		return nil
 	}
 	table := tabwriter.NewWriter(e.stdout, 0, 0, 3, ' ', 0)
@@ -139,8 +139,8 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 				fmt.Fprintf(out, "%s was replaced\n", m.Replica)
 			case old.Labels[cluster.LabelMoveError] != "":
 				failures = append(failures,
-					fmt.Errorf("the move of %s was canceled, so it stays on its node: %s",
-						m.Replica, old.Labels[cluster.LabelMoveError]))
+					fmt.Errorf("the move of %s was canceled, so it stays on %s: %s",
+						m.Replica, m.From, old.Labels[cluster.LabelMoveError]))
 			default:
 				return false
 			}

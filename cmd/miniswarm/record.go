@@ -78,7 +78,7 @@ func runRecord(e *env, c *cli.Context) (err error) {
 		case lost != nil && connected:
 			fmt.Fprintf(e.stderr, "The recording was interrupted: %v. Connecting again.\n", lost)
 		case lost == nil && !connected:
-			fmt.Fprintln(e.stderr, "Recording again.")
+			fmt.Fprintln(e.stderr, "Recording again. Decisions during the interruption may be missing.")
 		case file == nil: // only now, so that a command that fails leaves no file
 			if file, err = createRecording(c.Args().First(), c.Bool("force"), e.stdout); err != nil {
 				return err
@@ -98,10 +98,11 @@ func runRecord(e *env, c *cli.Context) (err error) {
 	if file == nil {
 		return ctx.Err()
 	}
-	if err = errors.Join(err, file.close()); err == nil {
-		fmt.Fprintf(e.stderr, "Recorded the cluster's state and %s of its leader.\n", count(decisions, "decision"))
+	if err = errors.Join(err, file.close()); err != nil {
+		return fmt.Errorf("%w; recording has stopped, and the file is incomplete", err)
 	}
-	return err
+	fmt.Fprintf(e.stderr, "Recorded the cluster's state and %s of its leader.\n", count(decisions, "decision"))
+	return nil
 }
 
 // recordingFile is a recording that can be read after every frame, also if the command is killed.

@@ -107,10 +107,15 @@ func runRecover(e *env, c *cli.Context) error {
 	defer answer.Close()
 	var report backup.Report
 	if err := json.NewDecoder(answer).Decode(&report); err != nil {
-		return fmt.Errorf("read the daemon's report: %w; 'miniswarm info' shows whether this is now the only manager", err)
+		return fmt.Errorf("the result of the recovery did not arrive: %w; "+
+			"run the command again, unless 'miniswarm info' shows this machine as the only manager", err)
 	}
 	if f := c.String("format"); f != "" {
-		return printFormatted(e.stdout, f, report)
+		err := printFormatted(e.stdout, f, report)
+		if err != nil && !report.DryRun {
+			return fmt.Errorf("the cluster is recovered, but the report cannot be shown: %w", err)
+		}
+		return err
 	}
 	printReport(e.stdout, &report)
 	return nil

@@ -89,7 +89,7 @@ func checkSimulateFlags(c *cli.Context) error {
 	case c.NArg() > 1 || c.NArg() > 0 && c.IsSet("replay"):
 		return simulateUsage("give one scenario or one recording")
 	case !ownNodes && !c.IsSet("compose-file") && !c.IsSet("replay"):
-		return simulateUsage("give a scenario, a Compose file (-c), --from-cluster or --replay")
+		return simulateUsage("give a scenario, a Compose file (-c), --from-cluster, --from-recording or --replay")
 	case c.IsSet("until") && c.Duration("until") <= 0:
 		return simulateUsage("--until must be later than 0s")
 	}
@@ -224,7 +224,7 @@ func readRecordedFrames(e *env, c *cli.Context, name string, each func(simulate.
 	frames := 0
 	for f, err := range recording.Read(file) {
 		if errors.Is(err, recording.ErrCutOff) && frames > 0 {
-			fmt.Fprintf(e.stderr, "Recording %s is incomplete; using what it has (%s).\n", name, count(frames, "frame"))
+			fmt.Fprintf(e.stderr, "Recording %s is incomplete: its end is cut off. Using the part before that.\n", name)
 			break
 		}
 		if err = cmp.Or(err, c.Context.Err()); err != nil {
@@ -259,7 +259,7 @@ func runReplay(e *env, c *cli.Context) error {
 	}
 	switch {
 	case differs != nil:
-		return fmt.Errorf("%w\nThe recording may come from a leader with a different miniswarm version", differs)
+		return differs
 	case c.IsSet("format"):
 	case replay.Decisions == 0:
 		fmt.Fprintln(e.stdout, "\nThe recording has no decisions that can be replayed, so nothing was compared.")

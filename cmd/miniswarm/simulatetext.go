@@ -128,7 +128,7 @@ func (t simulationText) waiting(snap *cluster.Snapshot) {
 		t.linef("  %s", line)
 	}
 	if slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, " on network ") }) {
-		t.linef("  Give the network a larger subnet in the Compose file, or try --subnet-size 16.")
+		t.linef("  Give the network a larger subnet in the Compose file, or, for a new cluster, try --subnet-size 16.")
 	}
 	t.endList(len(lines) - t.most)
 }

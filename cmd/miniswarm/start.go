@@ -146,5 +146,9 @@ func startDaemon(ctx context.Context, e *env, c *cli.Context, cl *client.Client)
 // itself.
 func isMember(ctx context.Context, cl *client.Client) (bool, error) {
 	info, err := cl.Info(ctx)
-	return err == nil && info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive, err
+	if err != nil {
+		return false, advice.Add(fmt.Errorf("ask the daemon whether this machine is part of a cluster: %w", err),
+			"Only the daemon was started. Run 'miniswarm doctor', then repeat the command.")
+	}
+	return info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive, nil
 }
