@@ -70,7 +70,7 @@ func (l *Live) apply(ctx context.Context, c *change) (err error) {
 		return fmt.Errorf("%s: this can only be simulated; the cluster was not changed", c.title)
 	}
 	if err != nil {
-		return fmt.Errorf("change the cluster: %w", err)
+		return fmt.Errorf("the cluster did not confirm the change (%s): %w", c.title, err)
 	}
 	return nil
 }

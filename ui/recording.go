@@ -22,11 +22,11 @@ func (s *Server) AddRecording(ctx context.Context, name string, r io.Reader) err
 	}
 	switch {
 	case len(src.steps) == 0 && damage == nil:
-		return fmt.Errorf("read %s: the recording is empty", name)
+		return fmt.Errorf("read %s: the recording is empty; make one with 'miniswarm record'", name)
 	case len(src.steps) == 0 || ctx.Err() != nil:
 		return fmt.Errorf("read %s: %w", name, damage)
 	case damage != nil:
-		src.status.Problem = fmt.Sprintf("The recording ends early: %v.", damage)
+		src.status.Problem = fmt.Sprintf("The time line ends early: %v.", damage)
 	case src.status.First > 0:
 		src.status.Problem = fmt.Sprintf("The page keeps %d steps, so the first %d of this recording are left out.",
 			maxSteps, src.status.First)

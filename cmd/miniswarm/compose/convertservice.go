@@ -101,7 +101,8 @@ func (c *service) addOptions(out *swarm.ContainerSpec) {
 // refer returns the name in the cluster of a network, volume, secret or config that the service uses.
 func (c *converter) refer(section, key string) string {
 	if _, ok := mapping(c.stack.model[section])[key]; !ok && (section != "networks" || key != defaultNetwork) {
-		c.fail(c.item(section, key), "service %s: undefined %s %q", c.Name, strings.TrimSuffix(section, "s"), key)
+		c.fail(c.item(section, key), "service %s: undefined %s %q\nDeclare it under the top-level key %s.",
+			c.Name, strings.TrimSuffix(section, "s"), key, section)
 	}
 	return c.stack.nameOf(c.stackName, section, key)
 }
@@ -286,7 +287,7 @@ func (c *converter) resources() *swarm.ResourceRequirements {
 	cpus := func(r *model.Resource) int64 {
 		n, err := opts.ParseCPUs(decimal(r.NanoCPUs))
 		if err != nil {
-			c.fail(c.at("deploy", "resources"), "invalid number of CPUs: %v", err)
+			c.fail(c.at("deploy", "resources"), "invalid number of CPUs: %v; write a number such as 0.5", err)
 		}
 		return n
 	}

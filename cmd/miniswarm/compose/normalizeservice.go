@@ -121,7 +121,7 @@ func (c *service) check() {
 	case c.Image == "":
 		c.fail(c.at("image"), "service %s: no image specified: add the key image", c.Name)
 	case err != nil:
-		c.fail(c.at("image"), "invalid image reference %q: %v", c.Image, err)
+		c.fail(c.at("image"), "invalid image reference %q: %v; write [REGISTRY/]NAME[:TAG]", c.Image, err)
 	}
 }
 
@@ -255,7 +255,7 @@ func (c *service) mounts() (out []model.ServiceVolumeConfig) {
 	}
 	if c.raw["shm_size"] != nil {
 		if c.ShmSize <= 0 {
-			c.stack.note(c.at("shm_size"), "/dev/shm becomes a tmpfs without a size; "+
+			c.stack.note(c.at("shm_size"), "/dev/shm becomes a tmpfs without a size limit; "+
 				"for Docker's default, remove the key")
 		}
 		addTmpfs("shm_size", "/dev/shm", int64(c.ShmSize))
@@ -268,7 +268,7 @@ func (c *service) tmpfsSize(options string) (size int64) {
 		var err error
 		if text, ok := strings.CutPrefix(option, "size="); ok {
 			if size, err = units.RAMInBytes(text); err != nil {
-				c.fail(c.at("tmpfs"), "invalid size %q", text)
+				c.fail(c.at("tmpfs"), "invalid size %q: write it as in size=64m", text)
 			}
 		} else if option != "" && option != "rw" {
 			c.stack.note(c.at("tmpfs"), "the option "+option+" is ignored: "+notForServices)

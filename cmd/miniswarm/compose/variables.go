@@ -229,8 +229,8 @@ func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup 
 			if !kept[word[1:]] || !unset[word[1:]] {
 				return word
 			}
-			s.note(line, "$WORD is kept as written, because no such variable is set; "+
-				"to keep it in Docker Compose too, put the value in single quotes")
+			s.note(line, "the $ and the word after it are kept, because no such variable is set; "+
+				"to keep them in Docker Compose too, put the value in single quotes")
 			return ""
 		})
 		s.noteUnset(line, unset)
@@ -285,7 +285,7 @@ func (s *Stack) readServiceEnvFile(f model.EnvFile, vars map[string]string, look
 	clear(vars)
 	maps.Copy(vars, before)
 	s.Notes = s.Notes[:notes]
-	s.noteOnce(at, cause.Text+"; the file is read as with format: raw")
+	s.noteOnce(at, cause.Text+"; the whole file is read literally (format: raw)")
 	return s.readEnvFile(f.Path, "raw", vars, lookup)
 }
 

@@ -47,7 +47,7 @@ func New(host, version string) (*client.Client, error) {
 func userAgent(version string) client.Opt { return client.WithUserAgent("miniswarm/" + version) }
 
 func connectError(host string, err error) error {
-	return fmt.Errorf("connect to the daemon at %s: %w", host, err)
+	return fmt.Errorf("connect to the daemon at %s: %w; --host takes a socket's path or ssh://USER@MACHINE", host, err)
 }
 
 // Get returns the body of a page that Docker's client has no method for.

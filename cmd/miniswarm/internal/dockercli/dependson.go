@@ -55,7 +55,9 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 		}
 		return false, monitor.check(ctx, d.rc.recorder(), svc, tasks)
 	})
-	return advice.Add(monitor.explain(ctx, cl, id, err), "The services that depend on it were not deployed.")
+	return advice.Add(monitor.explain(ctx, cl, id, err),
+		"The services that depend on %s, and others not yet begun, were not deployed.\n"+
+			"Changes made so far stay. Fix the cause and deploy again.", name)
 }
 
 // checkCondition returns how many tasks meet a condition and how many are needed. If the condition cannot be met any
@@ -79,7 +81,11 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 			state == swarm.TaskStateStarting && c == compose.Started:
 			met++
 		case hasEnded(state) && !restarts(t):
-			return met, needed, fmt.Sprintf("task %.12s is %s and will not be restarted: %s", t.ID, state, t.Status.Err)
+			failure = fmt.Sprintf("task %.12s is %s and will not be restarted", t.ID, state)
+			if t.Status.Err != "" {
+				failure += ": " + t.Status.Err
+			}
+			return met, needed, failure
 		}
 	}
 	return met, needed, ""

@@ -19,6 +19,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
@@ -43,7 +44,8 @@ func (m *serviceMonitor) outcome(ctx context.Context, rc *recordingCLI, id strin
 	cl := rc.recorder().APIClient
 	svc, tasks, readErr := readService(ctx, cl, id)
 	if readErr != nil {
-		return cmp.Or(err, readErr)
+		return advice.Add(cmp.Or(err, readErr),
+			"The cluster accepted the change, but its result is unknown; 'miniswarm service ls' shows it.")
 	}
 	if errors.Is(err, timeout.ErrExpired) && isStable(svc, tasks) {
 		err = nil // the time went by while the command waited for other services
@@ -130,8 +132,15 @@ func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc sw
 	if continues || errors.Is(err, errNoRestart) {
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
 	}
-	if continues {
+	switch {
+	case continues:
 		lines = append(lines, "The cluster keeps trying. To wait longer next time, set --timeout.")
+	case svc.JobStatus == nil && svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused:
+		lines = append(lines,
+			fmt.Sprintf("Fix the cause and update again, or go back with 'miniswarm service rollback %s'.", name))
+	case errors.Is(err, errNoRestart):
+		lines = append(lines,
+			fmt.Sprintf("Fix the cause; 'miniswarm service update --force %s' then starts all replicas anew.", name))
 	}
 	lines = append(lines, fmt.Sprintf("To see all tasks, run 'miniswarm service ps --no-trunc %s'.", name))
 	return timeout.Explained{Err: fmt.Errorf("%w\n%s", err, strings.Join(lines, "\n"))}

@@ -12,6 +12,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 )
 
 const flagWait = "wait"
@@ -44,7 +46,8 @@ func adaptRemove(
 		if !waits {
 			return err
 		}
-		return errors.Join(err, wait(ctx, rec.APIClient, removed))
+		return errors.Join(err, advice.Add(wait(ctx, rec.APIClient, removed),
+			"A removal that has begun continues; 'miniswarm task ls' shows the tasks that are left."))
 	}
 }
 

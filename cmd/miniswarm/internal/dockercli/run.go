@@ -102,7 +102,8 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	opts := flags.NewClientOptions()
 	opts.Hosts = []string{e.Host}
 	if err := base.Initialize(opts); err != nil {
-		return nil, fmt.Errorf("connect to the daemon at %s: %w", e.Host, err)
+		return nil, fmt.Errorf("connect to the daemon at %s: %w; --host takes a socket's path or ssh://USER@MACHINE",
+			e.Host, err)
 	}
 	rc := &recordingCLI{Cli: base, version: e.Version}
 	noun := n.new(rc)

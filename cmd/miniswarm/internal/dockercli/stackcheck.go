@@ -123,7 +123,7 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]obje
 	return problems, nil
 }
 
-const tooLarge = "the content is too large; put it into an image or a volume"
+const tooLarge = "the content is too large for the cluster to store; put it into an image or a volume"
 
 // missingImages returns the new images that neither their registry nor any node has, each with its first service.
 func (d *deployment) missingImages(ctx context.Context, services []swarm.ServiceSpec) []objectProblem {

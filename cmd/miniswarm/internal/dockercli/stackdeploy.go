@@ -94,7 +94,7 @@ func (d *deployment) load(cmd *cobra.Command) (err error) {
 
 func (d *deployment) run(ctx context.Context, dry bool) error {
 	if err := d.checkExternal(ctx); err != nil {
-		return err
+		return advice.Add(err, "Nothing was created or changed.")
 	}
 	waves, err := d.stack.Waves()
 	if err != nil {

@@ -57,7 +57,7 @@ var registryRefusal = regexp.MustCompile(`(?i)no basic auth credentials|pull acc
 func withTaskAdvice(service, text string) string {
 	text = strings.TrimSpace(text)
 	if registryRefusal.MatchString(text) {
-		return text + " (for a private image, run 'docker login' and add --with-registry-auth)"
+		return text + " (check the image's name; for a private image, run 'docker login' and add --with-registry-auth)"
 	}
 	for _, a := range taskAdvice {
 		if strings.Contains(text, a.text) {

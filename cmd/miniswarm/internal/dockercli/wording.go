@@ -47,7 +47,8 @@ func (w rewordingWriter) Write(p []byte) (int, error) {
 }
 
 // TwoManagersWarning is for a cluster that has exactly two managers.
-const TwoManagersWarning = "Warning: with two managers, the cluster cannot be changed if either fails. Use three."
+const TwoManagersWarning = "Warning: with two managers, the cluster cannot be changed if either fails. " +
+	"Add a third with 'miniswarm node promote'."
 
 // confirmRoleChange gives "node promote" and "node demote" our words, and warnings about the result.
 func confirmRoleChange(rc *recordingCLI, cmd *cobra.Command) {

@@ -57,7 +57,8 @@ func (l *Limit) Run(ctx context.Context, run func(context.Context) error) error 
 	if _, ok := errors.AsType[Explained](err); ok {
 		return err
 	}
-	return fmt.Errorf("%w; the operation may still complete in the daemon", expired)
+	return fmt.Errorf("%w; the operation may still complete: check its result before you repeat it "+
+		"with a longer --timeout", expired)
 }
 
 // Explained marks an error that says what a command was waiting for. [Limit.Run] keeps such an error. It replaces the
