@@ -79,11 +79,12 @@ func (n *Node) Unlock(_ context.Context, text string) error {
 			Text:   "swarm could not be unlocked: invalid key provided",
 		}
 	case err != nil:
-		return fmt.Errorf("unlock this manager: %w", err)
+		return fmt.Errorf("this manager stays locked, because its key file cannot be used: %w", err)
 	}
 	if _, err := n.credentials.Load(); err != nil {
 		n.keys.Unload()
-		return fmt.Errorf("unlock this manager: %w", err)
+		return fmt.Errorf("the key is correct, but this manager stays locked: %w; "+
+			"when that is fixed, run 'miniswarm unlock' again", err)
 	}
 	// The locked membership stays in place until the next one runs, so that clients keep hearing that it is locked.
 	m.stop(errUnlocked)
@@ -95,8 +96,8 @@ func (n *Node) Unlock(_ context.Context, text string) error {
 	}
 	if err != nil {
 		n.setFailed("start after unlock failed", err)
-		return fmt.Errorf("unlock this manager: swarm component could not be started: %w; "+
-			"the key was correct", err)
+		return fmt.Errorf("swarm component could not be started: %w; "+
+			"the key was correct, and the daemon keeps trying: see 'miniswarm doctor'", err)
 	}
 	n.cfg.Logger.Info("manager unlocked", "node", m.nodeID)
 	return nil

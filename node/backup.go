@@ -31,7 +31,7 @@ func (n *Node) Backup(ctx context.Context, secret string, w io.Writer) error {
 	defer cancel()
 	export, err := lm.store.Export(readCtx)
 	if err != nil {
-		return httperr.Unavailable("back up the cluster: %v; "+
+		return httperr.Unavailable("no backup was made: %v; try again when more than half of the managers run; "+
 			"if the other managers are lost, 'miniswarm recover' makes a cluster of this manager alone", err)
 	}
 	c := export.Snapshot.Cluster()

@@ -83,8 +83,8 @@ func (m *membership) followRootCA(ctx context.Context) error {
 			return context.Cause(ctx)
 		case t := <-m.trust:
 			if err := m.adoptRootCA(t); err != nil {
-				m.logger.Warn("saving the cluster's root certificate failed", "err", err,
-					"todo", "check that the state directory has space and is writable")
+				m.logger.Warn("adopting the cluster's root CA failed", "err", err,
+					"todo", "if this repeats, run 'miniswarm doctor' on this node")
 			}
 		}
 	}
@@ -107,7 +107,7 @@ func (m *membership) adoptRootCA(t protocol.Trust) error {
 	if err != nil {
 		// The root of this node's certificate is no longer trusted. A manager can still issue another certificate.
 		m.renewer.RenewNow()
-		return fmt.Errorf("this node's certificate has to be renewed first: %w", err)
+		return fmt.Errorf("%w; this node now requests a new certificate by itself", err)
 	}
 	if changed {
 		m.logger.Info("root CA changed", "trusted", 1+min(1, len(t.Next)), "digest", issuer.Digest())

@@ -68,11 +68,13 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 			m.otherManagerAddr()),
 			"%v; its tasks were stopped here and run on other nodes", removed)
 	case failed != nil:
-		return doctor.Broken(check, "Look up this message in docs/messages.md. The daemon tries again by itself.",
+		return doctor.Broken(check, "Fix the cause that the message names; docs/messages.md explains the harder ones. "+
+			"Containers keep running, and the daemon tries again by itself.",
 			"%v", failed)
 	case state == swarm.LocalNodeStateLocked:
-		return doctor.Broken(check, "1. Run 'miniswarm unlock-key' on another manager. 2. Run 'miniswarm unlock' here with "+
-			"that key. If the key was changed while this manager was off, it needs the former key.",
+		return doctor.Broken(check, "Run 'miniswarm unlock' here with the key that you saved; "+
+			"'miniswarm unlock-key' on an unlocked manager shows it too. "+
+			"If the key was changed while this manager was off, it needs the former key.",
 			"this manager is locked")
 	case state == swarm.LocalNodeStateInactive:
 		return doctor.Good(check, "this machine is part of no cluster")
@@ -127,7 +129,8 @@ func (m *membership) checkSession() []doctor.Finding {
 	st := m.agent.Status()
 	if st.Leader == "" {
 		return []doctor.Finding{doctor.Broken(check,
-			"First fix the manager problems listed above. Running containers are not affected.",
+			"Make sure that more than half of the managers run, and that this node reaches them. "+
+				"Running containers are not affected.",
 			"this node has no session with a leader%s", since(st.Heard))}
 	}
 	return []doctor.Finding{doctor.Good(check, "with the leader %s, last heard %s ago",

@@ -61,14 +61,14 @@ func (n *Node) joinCluster(ctx context.Context, state *statedir.State, req swarm
 		n.setBecomingManager(true)
 		defer n.setBecomingManager(false)
 		if peers, err = n.joinAsManager(ctx, state); err != nil {
-			return fmt.Errorf("join the cluster as a manager: %w", err)
+			return joinFailed(id, err)
 		}
 	}
 	if err := state.Save(n.cfg.StateDir); err != nil {
-		return fmt.Errorf("join the cluster: %w", err)
+		return joinFailed(id, err)
 	}
 	if err := n.start(state, nil, peers); err != nil {
-		return fmt.Errorf("join the cluster: %w", err)
+		return joinFailed(id, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -76,13 +76,23 @@ func (n *Node) joinCluster(ctx context.Context, state *statedir.State, req swarm
 	select {
 	case <-m.joined:
 	case <-m.done:
-		return fmt.Errorf("join the cluster: %w", m.endErr())
+		return joinFailed(id, m.endErr())
 	case <-ctx.Done():
 		// As in Swarm, the node keeps trying: the cluster may have no leader at the moment.
 		return nil
 	}
 	n.cfg.Logger.Info("joined cluster", "node", id.NodeID, "role", id.Role)
 	return nil
+}
+
+// joinFailed explains a join that has failed after the cluster admitted this node.
+func joinFailed(id identity.Identity, err error) error {
+	remove := "'miniswarm node rm --force " + id.NodeID + "'"
+	if id.Role == identity.Manager {
+		remove = "'miniswarm node demote " + id.NodeID + "' and " + remove
+	}
+	return fmt.Errorf("this machine has not joined the cluster: %w; fix the cause and join again. "+
+		"If 'miniswarm node ls' on a manager lists this attempt, run %s there", err, remove)
 }
 
 // joinAsManager makes this node a member of the raft group. It returns the members.

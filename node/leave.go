@@ -18,6 +18,14 @@ import (
 // leaveTimeout bounds how long leave stops containers.
 const leaveTimeout = 2 * time.Minute
 
+const (
+	// hintLeftovers says how to remove what membership.cleanUp has left.
+	hintLeftovers = "remove the cluster's containers and networks if 'docker ps -a' or 'docker network ls' " +
+		"still shows them; a reboot removes leftover routes, firewall rules and mounts"
+	// hintOldState says how to remove what deleteState has left.
+	hintOldState = "make the state directory writable, then delete these files by hand"
+)
+
 // errLeaving ends the membership at leave.
 var errLeaving = errors.New("the node leaves the cluster")
 
@@ -41,30 +49,32 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	// A client that disconnects does not stop the leave. The end of the daemon does.
 	ctx, cancel := context.WithTimeout(n.runContext(), leaveTimeout)
 	defer cancel()
-	var errs []error
+	var cleanErr error
 	if m != nil {
 		// A copy of another machine has nothing to demote: the other machine is the manager.
 		if lm := m.manager(); lm != nil && m.refusedReason() == "" {
 			if err := lm.demoteSelf(ctx); err != nil {
 				n.cfg.Logger.Warn("demotion before leaving failed", "node", m.nodeID, "err", err,
-					"todo", "run 'miniswarm node demote' and 'miniswarm node rm' on another manager")
+					"todo", "this node leaves anyway; on another manager, run 'miniswarm node demote' and "+
+						"'miniswarm node rm' for it, or 'miniswarm recover' if the majority is lost for good")
 			}
 		}
 		m.stop(errLeaving)
 		<-m.done
-		errs = append(errs, m.cleanUp(ctx))
+		cleanErr = m.cleanUp(ctx)
 	} else {
-		errs = append(errs, n.cleanUpFromDisk(ctx))
+		cleanErr = n.cleanUpFromDisk(ctx)
 	}
 	if n.ending() {
 		// The node must not forget what is left to clean up. It stays a member until the cleanup is complete.
-		return fmt.Errorf("leave the cluster: the daemon is stopping; leave again after its next start: %w",
-			errors.Join(errs...))
+		return errors.Join(errors.New("this node has not left the cluster, because its daemon is stopping: "+
+			"run 'miniswarm start', then leave again"), cleanErr)
 	}
-	errs = append(errs, n.abandon())
-	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("leave the cluster: the node left, but not everything was cleaned up: %w; "+
-			"look for leftovers with 'docker ps -a' and 'docker network ls', and remove them", err)
+	if cleanErr != nil {
+		cleanErr = fmt.Errorf("%w; %s", cleanErr, hintLeftovers)
+	}
+	if err := errors.Join(cleanErr, n.abandon()); err != nil {
+		return fmt.Errorf("the node left, but not everything was cleaned up: %w", err)
 	}
 	n.cfg.Logger.Info("left cluster")
 	return nil
@@ -113,7 +123,7 @@ func (n *Node) abandon() error {
 // from then on the machine is part of no cluster, wherever a crash interrupts.
 func (n *Node) deleteState() error {
 	if err := statedir.RemoveFile(filepath.Join(n.cfg.StateDir, statedir.StateFile)); err != nil {
-		return fmt.Errorf("delete this node's old state: %w", err)
+		return fmt.Errorf("delete this node's old state: %w; %s", err, hintOldState)
 	}
 	n.keys.Unload()
 	errs := []error{n.credentials.Clear()}
@@ -122,7 +132,7 @@ func (n *Node) deleteState() error {
 		errs = append(errs, os.RemoveAll(filepath.Join(n.cfg.StateDir, name)))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("delete this node's old state: %w", err)
+		return fmt.Errorf("delete this node's old state: %w; %s", err, hintOldState)
 	}
 	return nil
 }

@@ -273,7 +273,8 @@ func (m *membership) awaitRoot(ctx context.Context) {
 		case <-m.done:
 			return
 		case <-ctx.Done():
-			m.logger.Warn("root CA rotation still in progress", "note", "join tokens change when it ends")
+			m.logger.Warn("root CA rotation still in progress",
+				"todo", "join tokens change when it ends; 'miniswarm doctor' shows what it waits for")
 			return
 		case <-poll.C:
 		}

@@ -99,11 +99,11 @@ func New(cfg Config) (*Node, error) {
 	}
 	for _, a := range cfg.ManagerAddrs {
 		if _, err := identity.ParseAddr(a); err != nil {
-			return nil, fmt.Errorf("node: %w", err)
+			return nil, fmt.Errorf("--manager-addr: %w", err)
 		}
 	}
 	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {
-		return nil, fmt.Errorf("node: create the state directory: %w", err)
+		return nil, fmt.Errorf("create the state directory (--state-dir): %w", err)
 	}
 	keys := datakeys.New(cfg.StateDir)
 	// A certificate may have expired while the machine was off. The node renews it first.
@@ -114,7 +114,7 @@ func New(cfg Config) (*Node, error) {
 		Sealer:       keys,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("node: %w", err)
+		return nil, fmt.Errorf("the daemon cannot start: %w", err)
 	}
 	n := &Node{
 		cfg:         cfg,
@@ -137,7 +137,7 @@ func New(cfg Config) (*Node, error) {
 		ResolvConfDir: filepath.Join(cfg.StateDir, statedir.AgentDir, "dns"),
 	})
 	if err != nil {
-		return nil, fmt.Errorf("node: %w", err)
+		return nil, fmt.Errorf("the daemon cannot start: %w", err)
 	}
 	return n, nil
 }
@@ -311,8 +311,8 @@ func (n *Node) cleanUpRemoved(ctx context.Context, m *membership, err error) err
 	n.cfg.Logger.Error("node was removed from cluster", "err", err)
 	n.setState(swarm.LocalNodeStateError, err)
 	if cleanErr := m.cleanUp(ctx); cleanErr != nil && ctx.Err() == nil {
-		n.cfg.Logger.Error("removing leftover containers or networks failed", "err", cleanErr,
-			"todo", "find them with 'docker ps -a' and 'docker network ls', and remove them")
+		n.cfg.Logger.Error("cleanup after node removal failed", "err", cleanErr,
+			"todo", hintLeftovers)
 		n.setState(swarm.LocalNodeStateError, errors.Join(err, cleanErr))
 	}
 	return err
@@ -361,7 +361,8 @@ func (n *Node) endMembership(cause error) {
 func (n *Node) closeMembership(m *membership) {
 	<-m.done
 	if err := m.close(); err != nil {
-		n.cfg.Logger.Warn("closing network and engine connections failed", "err", err)
+		n.cfg.Logger.Warn("closing network and engine connections failed", "err", err,
+			"todo", "containers keep running; if 'miniswarm doctor' finds a problem here, restart this daemon")
 	}
 	n.mu.Lock()
 	n.membership = nil

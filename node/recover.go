@@ -12,6 +12,9 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
+// recoveryNotBegun begins the errors of a recovery that has written nothing.
+const recoveryNotBegun = "the recovery failed, and this machine's data is unchanged: "
+
 // errRecovering ends the membership of a cluster that is being recovered.
 var errRecovering = errors.New("the cluster is being recovered")
 
@@ -33,7 +36,7 @@ func (n *Node) Recover(ctx context.Context, req backup.RecoverRequest, body io.R
 			return nil, httperr.BadRequest("%v", err)
 		}
 		if from, err = recovery.ReadBackup(body, secret); err != nil {
-			return nil, httperr.BadRequest("%v", err)
+			return nil, httperr.BadRequest(recoveryNotBegun+"%v", err)
 		}
 	}
 	n.changing.Lock()
@@ -60,7 +63,7 @@ func (n *Node) recoveryRefusal(req backup.RecoverRequest) string {
 	if l.LeaderID == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the cluster still has a leader (node %s at %s). "+
+	return fmt.Sprintf("the cluster still has a leader (node %s at %s), so it needs no recovery. "+
 		"Use --force only if you want to drop its other managers", l.LeaderNodeID, l.LeaderAddr)
 }
 
@@ -72,7 +75,7 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	if refused, ok := errors.AsType[*httperr.Error](err); ok {
 		return nil, refused
 	} else if err != nil {
-		return nil, fmt.Errorf("recover: %w", err)
+		return nil, fmt.Errorf(recoveryNotBegun+"%w", err)
 	}
 	if req.DryRun {
 		return &plan.Report, nil
@@ -81,18 +84,19 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	if from == nil {
 		// The log has grown until the manager ended.
 		if plan, err = n.planRecovery(ctx, req, nil); err != nil {
-			return nil, fmt.Errorf("recover: %w", errors.Join(err, n.startAgain()))
+			return nil, fmt.Errorf(recoveryNotBegun+"%w", errors.Join(err, n.startAgain()))
 		}
 	}
 	if err := n.writeRecovery(plan); err != nil {
-		return nil, fmt.Errorf("recover: %w", errors.Join(err, n.startAgain()))
+		return nil, fmt.Errorf("the recovery did not finish: %w; the disk has either the old data or the recovered "+
+			"cluster, complete: fix the cause, then run the command again", errors.Join(err, n.startAgain()))
 	}
 	if err := n.startAgain(); err != nil {
-		return nil, fmt.Errorf("recover: the cluster is recovered on disk, but does not start: %w; "+
+		return nil, fmt.Errorf("the cluster is recovered on disk, but does not start: %w; "+
 			"the daemon keeps trying, see 'miniswarm doctor'", err)
 	}
 	if err := n.current().awaitCluster(ctx); err != nil {
-		return nil, fmt.Errorf("recover: the cluster is recovered on disk, but has no leader yet: %w; "+
+		return nil, fmt.Errorf("the cluster is recovered on disk, but is not ready: %w; "+
 			"wait a moment, then run 'miniswarm doctor'", err)
 	}
 	r := &plan.Report

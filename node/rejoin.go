@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"path/filepath"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/manager/identity"
+	"github.com/miniswarm/miniswarm/node/internal/checkup"
 	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
@@ -60,7 +62,7 @@ func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool
 	}
 	conn, err := m.dial(ctx, addr) // only to see whether a manager is there
 	if err != nil {
-		return httperr.Unavailable("no manager of this node's cluster answers at %s: %v", addr, explainUntrusted(err))
+		return httperr.Unavailable("no manager of this node's cluster answers at %s: %v", addr, explainNoAnswer(err))
 	}
 	_ = conn.Close()
 	// Whether the manager trusts this node shows only with a request.
@@ -71,11 +73,21 @@ func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool
 	case <-m.agent.Seek(addr):
 		return nil
 	case <-ctx.Done():
-		return httperr.Unavailable("the manager at %s answers, but this node could not open a session in time; "+
-			"the daemon's log says why", addr)
+		return httperr.Unavailable("the manager at %s answers, but this node has not reached a leader yet; "+
+			"run 'miniswarm doctor' on that manager, and read this node's log (%s)", addr, checkup.DaemonLog)
 	case <-m.done:
 		return errors.Join(errMembershipEnded, m.endErr())
 	}
+}
+
+// explainNoAnswer adds the next step to the error of a request to the address that rejoin was given.
+func explainNoAnswer(err error) error {
+	op, isNetwork := errors.AsType[*net.OpError](err)
+	if isNetwork && op.Op == "dial" || errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%w; check the address, that the manager there runs and is unlocked, "+
+			"and that no firewall blocks the port", err)
+	}
+	return explainUntrusted(err)
 }
 
 // rejoinManager compares the epoch of the cluster at addr with that of this manager's cluster. If it is the same
@@ -86,7 +98,7 @@ func (n *Node) rejoinManager(
 ) (*membership, error) {
 	epoch, err := n.askEpoch(ctx, "", addr)
 	if err != nil {
-		return nil, httperr.Unavailable("ask the manager at %s for its cluster: %v", addr, explainUntrusted(err))
+		return nil, httperr.Unavailable("ask the manager at %s for its cluster: %v", addr, explainNoAnswer(err))
 	}
 	own, known := lm.store.Epoch()
 	if known && epoch == own {
@@ -105,7 +117,7 @@ func (n *Node) rejoinManager(
 	m.stop(errRejoining)
 	<-m.done
 	n.cfg.Logger.Warn("cluster was recovered elsewhere; stepping down",
-		"addr", addr, "recovered", cluster.EpochTime(epoch))
+		"addr", addr, "recovered", cluster.EpochTime(epoch), "note", "this manager becomes a worker of that cluster")
 	if keep {
 		if err := recovery.KeepManager(n.cfg.StateDir); err != nil {
 			return nil, errors.Join(err, m.close(), n.startAgain())
@@ -129,7 +141,8 @@ func (n *Node) rejoinManager(
 	}
 	if err != nil {
 		n.setFailed("rejoin failed", err)
-		return nil, fmt.Errorf("rejoin: %w", err)
+		return nil, fmt.Errorf("this manager has stopped, but does not run as a worker of the recovered cluster "+
+			"yet: %w; containers keep running: fix the cause, then run 'miniswarm rejoin %s' again", err, addr)
 	}
 	return n.current(), nil
 }
@@ -140,7 +153,7 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 	m := lm.membership
 	id, err := m.managerAt(ctx, addr)
 	if err != nil {
-		return httperr.Unavailable("ask the manager at %s for its node ID: %v", addr, err)
+		return httperr.Unavailable("ask the manager at %s for its node ID: %v", addr, explainNoAnswer(err))
 	}
 	if id == m.nodeID {
 		return httperr.BadRequest("%s is this manager's own address. Use the address of another manager, "+

@@ -81,7 +81,13 @@ func (n *Node) setFailed(message string, err error) {
 		kind = identity.ErrClockBehind.Error() // the full text contains the time, so each one would count as new
 	}
 	if log, lasting := n.failing.Failed(time.Now(), kind); log {
-		n.cfg.Logger.Error(message, "err", err, "since", lasting.Round(time.Second), "retry", retryable(err))
+		todo := "fix the cause in err, which 'miniswarm doctor' on this node may explain; " +
+			"containers keep running, and the daemon tries again"
+		if !retryable(err) {
+			todo = "run 'miniswarm leave --force' here, then join again"
+		}
+		n.cfg.Logger.Error(message, "err", err, "since", lasting.Round(time.Second), "retry", retryable(err),
+			"todo", todo)
 	}
 	n.setState(swarm.LocalNodeStateError, err)
 	if retryable(err) {

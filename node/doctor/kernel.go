@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -19,7 +20,10 @@ func kernel() []Finding {
 		case f.Err != nil && f.Optional != "":
 			out = append(out, Bad(check,
 				"Use a kernel that has it. For bridges, loading nf_tables_bridge may be enough.",
-				"%s: %v: %s", f.Name, f.Err, f.Optional))
+				"%s: %v; without this feature, %s", f.Name, f.Err, f.Optional))
+		case errors.Is(f.Err, os.ErrPermission):
+			out = append(out, Broken(check, "Only root can check the kernel; a container must also be privileged.",
+				"%s: %v", f.Name, f.Err))
 		case f.Err != nil:
 			out = append(out, Broken(check,
 				"Load its module, or use a kernel that has it. Published ports and overlay networks need it.",

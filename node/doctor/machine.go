@@ -36,6 +36,7 @@ func (m Machine) damagedFiles() []Finding {
 	if len(damaged) == 0 {
 		return nil
 	}
-	return []Finding{Bad("state", "1. Check the disk. 2. Delete the file. The managers have sent the tasks again.",
+	return []Finding{Bad("state",
+		"1. Look for disk errors in 'dmesg'. 2. Delete the file. The managers have sent the tasks again.",
 		"the list of this node's tasks was damaged and was renamed to %s", strings.Join(damaged, ", "))}
 }

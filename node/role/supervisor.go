@@ -143,7 +143,7 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 			first = none
 			if err := s.cfg.Machine.Retire(); err != nil {
 				s.cfg.Logger.Warn("delete old raft data failed", "err", err,
-					"todo", "check that the state directory has space and is writable")
+					"todo", "this node is a worker anyway; check that its state directory has space and is writable")
 			}
 			s.awaitChange(ctx, 0)
 			continue
@@ -170,7 +170,8 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil || errors.Is(err, errDemoted):
 		case errors.Is(err, raftstore.ErrRemoved):
-			s.cfg.Logger.Warn("removed from raft group", "node", s.cfg.NodeID)
+			s.cfg.Logger.Warn("removed from raft group", "node", s.cfg.NodeID,
+				"note", "this manager was demoted, or the cluster was recovered without it; it becomes a worker")
 			s.cfg.Machine.Removed(parts)
 			s.cfg.Machine.RenewNow()
 			s.awaitChange(ctx, removedTimeout)
@@ -189,7 +190,8 @@ func (s *Supervisor[P]) closeUnused(first P) {
 	}
 	s.set(none)
 	if err := first.Close(); err != nil {
-		s.cfg.Logger.Warn("close unused manager failed", "err", err)
+		s.cfg.Logger.Warn("close unused manager failed", "err", err,
+			"todo", "check the disk with 'miniswarm doctor' on this node")
 	}
 }
 

@@ -24,7 +24,8 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 	voters, answer := 0, 0
 	for _, m := range st.Members {
 		if m.Learner {
-			out = append(out, doctor.Bad(check, "Wait. If this does not change within minutes, read the daemon's log there.",
+			out = append(out, doctor.Bad(check,
+				"Wait. If this does not change within minutes, read the log on that manager ("+DaemonLog+").",
 				"manager %s is still copying the cluster's data", m.Addr))
 			continue
 		}

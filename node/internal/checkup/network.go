@@ -27,7 +27,7 @@ func NoDataPlane(byFlag bool) []doctor.Finding {
 			"switched off by --no-data-plane: this node serves no published ports and no overlay networks")}
 	}
 	return []doctor.Finding{doctor.Bad(checkDataPlane,
-		"Stop the other daemon if this one should serve published ports.", "%v", ingress.ErrTaken)}
+		"If this daemon should serve them, stop the other one and restart this one.", "%v", ingress.ErrTaken)}
 }
 
 // DataPlane reads the kernel's rules back and compares them with the cluster's. Differences are repaired on the way.
@@ -75,7 +75,9 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 	}
 	answered, err := ping.Answering(ctx, addrs)
 	if err != nil {
-		return []doctor.Finding{doctor.Bad(checkPeers, "Run the daemon as root.", "%v", err)}
+		return []doctor.Finding{doctor.Bad(checkPeers,
+			"If permission was denied, run the daemon as root. Otherwise run 'miniswarm doctor' again.",
+			"could not check whether the other nodes answer: %v", err)}
 	}
 	var silent []string
 	for id, a := range stats.Gateways {

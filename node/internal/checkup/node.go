@@ -27,6 +27,9 @@ const (
 	overdueShare = 0.15
 )
 
+// DaemonLog says how to read the log of a node's daemon.
+const DaemonLog = "'journalctl -u miniswarm', or /var/log/miniswarm.log without systemd"
+
 // Certificates checks the node's certificate and the root certificate. c is nil on a node that has none.
 func Certificates(c *identity.Credentials, now time.Time) []doctor.Finding {
 	if c == nil {
@@ -47,7 +50,8 @@ func certificate(c *identity.Credentials, now time.Time) []doctor.Finding {
 			"this node's certificate expired on %s", day)}
 	case left < time.Duration(overdueShare*float64(until.Sub(from))):
 		return []doctor.Finding{doctor.Bad(check,
-			"Make sure that this node reaches a manager, then look for the reason in the daemon's log.",
+			"Make sure that this node reaches a manager, then look for the reason in this node's log ("+
+				DaemonLog+").",
 			"this node's certificate was not renewed and expires on %s, in %s", day, left.Round(time.Minute))}
 	}
 	return []doctor.Finding{doctor.Good(check, "valid until %s", day)}

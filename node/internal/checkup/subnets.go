@@ -16,7 +16,7 @@ const checkSubnets = "subnets"
 func moveNetwork(name string, isIngress bool) string {
 	if isIngress {
 		return fmt.Sprintf("Create the network again; published ports are closed meanwhile. "+
-			"1. Run 'miniswarm service update --publish-rm PORT SERVICE' for each published port. "+
+			"1. Run 'miniswarm service update --publish-rm TARGET_PORT SERVICE' for each published port. "+
 			"2. Run 'miniswarm network rm %[1]s' and 'miniswarm network create -d overlay --ingress %[1]s'. "+
 			"3. Publish the ports again.", name)
 	}
@@ -29,7 +29,8 @@ func moveNetwork(name string, isIngress bool) string {
 func LocalSubnets(mesh *ingress.Mesh) (out []doctor.Finding) {
 	overlaps, err := mesh.Overlaps()
 	if err != nil {
-		return []doctor.Finding{doctor.Bad(checkSubnets, "Run 'miniswarm doctor' again.", "%v", err)}
+		return []doctor.Finding{doctor.Bad(checkSubnets, "Run 'miniswarm doctor' again.",
+			"could not check whether networks overlap with this machine's routes: %v", err)}
 	}
 	for _, e := range overlaps {
 		finding := doctor.Bad

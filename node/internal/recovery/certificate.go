@@ -27,7 +27,8 @@ func (m *Machine) certify(ctx context.Context, c *cluster.Cluster, id identity.I
 	switch external := len(r.ExternalCAs) > 0; {
 	case err != nil && external && r.HasKey:
 		r.NotSigned = err.Error()
-		m.Logger.Warn("external CA failed, signing locally", "err", err)
+		m.Logger.Warn("external CA failed, signing locally", "err", err,
+			"todo", "the recovery continues; start the external CA again, or see docs/certificates.md, External CA")
 		certPEM, err = authority.SignHere(c, csrPEM, id)
 	case err != nil && external:
 		return nil, fmt.Errorf("%w; the data to recover from has no key of the root CA: start the external CA again "+

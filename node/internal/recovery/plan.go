@@ -88,7 +88,8 @@ func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Sou
 	}
 	if former != nil && own != nil && own.Identity.ClusterID != c.ID {
 		return nil, httperr.Unavailable("this machine is part of cluster %s, and the backup is of cluster %s: "+
-			"run 'miniswarm leave --force' first, or recover on another machine", own.Identity.ClusterID, c.ID)
+			"recover on another machine, or first run 'miniswarm leave --force', "+
+			"which deletes this node's tasks and cluster data", own.Identity.ClusterID, c.ID)
 	}
 	if former == nil {
 		own = nil // left over from a membership that has ended
@@ -114,7 +115,7 @@ func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Sou
 func (m *Machine) checkDiskSpace(p *Plan) (*Plan, error) {
 	missing, err := m.spaceMissing(p)
 	if missing != "" && !p.Report.DryRun {
-		return nil, &httperr.Error{Status: http.StatusInsufficientStorage, Text: "recover: " + missing}
+		return nil, &httperr.Error{Status: http.StatusInsufficientStorage, Text: "nothing was changed: " + missing}
 	}
 	p.Report.Refused = missing
 	return p, err
