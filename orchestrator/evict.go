@@ -41,7 +41,8 @@ func (x *pass) evict(n *node) {
 		if !x.meetsConstraints(s.obj, n) && !x.meetsOwnConstraints(t, n) {
 			why = "no longer meets the constraints"
 		} else if !x.hasDataPlaneFor(n, t.Spec.Networks, t.Endpoint) {
-			why, status = "no longer has a data plane", "assigned node no longer has a data plane"
+			why = "no longer serves published ports and overlay networks"
+			status = "assigned node " + why
 		} else if old := x.task(t.Replaces); old != nil && old.Wanted() && waitsFor(t, old) && inherits(t, old) {
 			continue // the task gets its resources when the old one stops
 		} else if known {

@@ -55,7 +55,7 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		x.stopOnNode(sl, fmt.Sprintf("node %s does not meet the constraints", hostname(n)))
 		return
 	case !x.hasDataPlaneFor(n, sl.obj.Spec.TaskTemplate.Networks, x.endpoint(sl.service)):
-		x.stopOnNode(sl, fmt.Sprintf("node %s has no data plane", hostname(n)))
+		x.stopOnNode(sl, fmt.Sprintf("node %s serves no published ports or overlay networks", hostname(n)))
 		return
 	case !cluster.Allowed(n.obj).Covers(cluster.Needs(sl.obj.Spec.TaskTemplate.ContainerSpec)):
 		x.stopUnstartedTasks(sl,

@@ -24,7 +24,7 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 		}
 	}
 	if next == nil && s.nothingStarted() {
-		return "no node can take the new tasks", false
+		return "no node can take the new tasks; 'miniswarm service explain' says why", false
 	}
 	if next == nil {
 		return "", false

@@ -156,7 +156,7 @@ func (d *requirements) trialFor(t *cluster.Task, nd *node) trial {
 	}
 	if r.dataPlane && n.NoDataPlane {
 		n.NoDataPlane = false
-		c.assume(1, "%s had a data plane", name)
+		c.assume(1, "%s served published ports and overlay networks", name)
 	}
 	if r.firstNotAllowed(&n) != filterNone {
 		c.setLabel(cluster.LabelAllow, r.needs.String())

@@ -153,7 +153,8 @@ func UnmatchableConstraints(exprs []string) []string {
 	var why []string
 	for _, c := range cs {
 		if !c.known() {
-			why = append(why, fmt.Sprintf("no node can match the constraint %s: %s", c, c.explain(&cluster.Node{})))
+			why = append(why, fmt.Sprintf("no node can match the constraint %s: %s; "+
+				"use a key such as node.hostname, node.role or node.labels.zone", c, c.explain(&cluster.Node{})))
 		}
 	}
 	return why

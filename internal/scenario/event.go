@@ -262,7 +262,11 @@ func findService(snap *cluster.Snapshot, ref string) (*cluster.Service, error) {
 			found = append(found, s)
 		}
 	}
-	if len(found) != 1 {
+	if len(found) > 1 {
+		return nil, fmt.Errorf("several stacks have a service %q: use its full name, such as %s",
+			ref, found[0].Spec.Name)
+	}
+	if len(found) == 0 {
 		return nil, fmt.Errorf("there is no service %q; the cluster has %s", ref, cmp.Or(simulate.List(names), "none"))
 	}
 	return found[0], nil

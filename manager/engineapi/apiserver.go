@@ -1,10 +1,12 @@
 package engineapi
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"os"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -91,10 +93,13 @@ func (s *Server) recoverPanics(next http.Handler) http.Handler {
 				panic(v)
 			default:
 				s.cfg.Logger.Error("request handler panicked",
-					"method", r.Method, "path", r.URL.Path, "panic", v, "stack", string(debug.Stack()))
+					"method", r.Method, "path", r.URL.Path, "panic", v, "stack", string(debug.Stack()),
+					"todo", "the daemon keeps running; report this bug with the stack")
+				host, _ := os.Hostname() // the request may have been forwarded from another machine
 				httpapi.WriteError(w, httpapi.Errorf(http.StatusInternalServerError,
-					"%s %s: internal error in miniswarm: %v; the daemon's log has the details",
-					r.Method, r.URL.Path, v))
+					"%s %s: internal error in miniswarm: %v; if you asked for a change, check whether it was made; "+
+						"report this bug with the log of %s ('journalctl -u miniswarm' or /var/log/miniswarm.log)",
+					r.Method, r.URL.Path, v, cmp.Or(host, "the node that answered")))
 			}
 		}()
 		next.ServeHTTP(w, r)

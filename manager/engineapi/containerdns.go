@@ -45,7 +45,7 @@ func (s *Server) mountResolvConf(ctx context.Context, c *containerRequest, attac
 		err = s.writeResolvConf(file, text)
 	}
 	if err != nil {
-		return fmt.Errorf("write the container's resolv.conf: %w", err)
+		return fmt.Errorf("the container was not created: cannot write its resolv.conf: %w", err)
 	}
 	c.host.set("Binds", append(binds, file+":"+resolvconf.Path+":ro,z")) // z is for SELinux
 	return nil

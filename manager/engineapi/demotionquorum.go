@@ -82,7 +82,7 @@ func checkDemotion(ctx context.Context, c Control, snap *cluster.Snapshot, n *cl
 	why := fmt.Sprintf("%d managers would remain, %d of them can be reached, and %d are needed", remain, reachable,
 		needed)
 	if learners > 0 {
-		why += fmt.Sprintf(" (%d more are still catching up)", learners)
+		why += fmt.Sprintf(" (%d more are still joining)", learners)
 	}
 	return quorumError{
 		httpapi.FailedPreconditionf("can't remove member from the raft: this would result in a loss of quorum: %s",

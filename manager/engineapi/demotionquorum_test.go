@@ -57,7 +57,7 @@ func TestCheckDemotion(t *testing.T) {
 			quorum + "4 managers would remain, 2 of them can be reached, and 3 are needed"},
 		{"one of seven with two dead", "abcdefg", "", "abcdefg", "", "fg", "b", ""},
 		{"the only voter", "ab", "", "a", "b", "", "a",
-			quorum + "0 managers would remain, 0 of them can be reached, and 1 are needed (1 more are still catching up)"},
+			quorum + "0 managers would remain, 0 of them can be reached, and 1 are needed (1 more are still joining)"},
 		{"a learner", "abc", "", "ab", "c", "b", "c", ""},
 		{"one that has not joined", "abc", "", "ab", "", "b", "c", ""},
 	} {

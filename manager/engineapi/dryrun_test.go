@@ -114,7 +114,7 @@ func TestDryRun(t *testing.T) {
 	w.refused("POST", "/miniswarm/plan", PlanRequest{Remove: []string{"nothing"}}, 404, "service nothing not found")
 	many := aService("", "many", specs.MaxReplicas).Spec
 	w.refused("POST", "/miniswarm/plan", PlanRequest{Services: []PlannedService{{Spec: many}}}, 503,
-		"a dry run is limited to 500000 tasks; this one would have 1000002")
+		"a dry run is limited to 500000 tasks in the whole cluster; this one would have 1000002")
 	if now := w.control.snapshot(); now.Index() != index || now.ServiceNamed("big") != nil ||
 		now.Len(cluster.KindService) != 1 {
 		t.Error("the dry run changed the cluster")

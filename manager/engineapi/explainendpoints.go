@@ -134,7 +134,8 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error
 
 func checkDryRunSize(tasks uint64) error {
 	if tasks > maxDryRunTasks {
-		return httpapi.Errorf(http.StatusServiceUnavailable, "a dry run is limited to %d tasks; this one would have %d",
+		return httpapi.Errorf(http.StatusServiceUnavailable,
+			"a dry run is limited to %d tasks in the whole cluster; this one would have %d",
 			maxDryRunTasks, tasks)
 	}
 	return nil

@@ -73,7 +73,8 @@ func TestLogsAreInTheOrderOfTime(t *testing.T) {
 		}
 	}
 	w.refused("GET", "/miniswarm/stacks/none/logs?stdout=1", nil, 404, "nothing found in stack: none")
-	w.refused("GET", "/miniswarm/stacks/shop/logs?stdout=1&service=app", nil, 404, "stack shop has no service app")
+	w.refused("GET", "/miniswarm/stacks/shop/logs?stdout=1&service=app", nil, 404,
+		"stack shop has no service app; 'miniswarm stack services shop' lists its services")
 }
 
 func TestFollowedStackLosesAndRepeatsNoLine(t *testing.T) {

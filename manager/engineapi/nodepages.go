@@ -63,7 +63,8 @@ func (s *Server) remotePage(c Control, w http.ResponseWriter, r *http.Request) e
 	case err != nil:
 		return err
 	case n.Status.State == swarm.NodeStateDown:
-		return httpapi.Errorf(http.StatusServiceUnavailable, "node %s is down", objects.NodeName(snap, n.ID))
+		return httpapi.Errorf(http.StatusServiceUnavailable,
+			"node %s is down; start that machine, or run 'miniswarm doctor' on it", objects.NodeName(snap, n.ID))
 	}
 	proxy := s.nodeProxy(c, n.ID, "cannot reach node "+objects.NodeName(snap, n.ID))
 	proxy.Rewrite = func(p *httputil.ProxyRequest) {

@@ -250,7 +250,7 @@ func refusedServices(refs refs) []refusal {
 		},
 		{"protocol", func(s *swarm.ServiceSpec) {
 			s.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{port(1, 1, "icmp", "")}}
-		}, 400, invalid + "invalid protocol value 'icmp'"},
+		}, 400, invalid + "invalid protocol value 'icmp': use tcp, udp or sctp"},
 		{"port out of range", func(s *swarm.ServiceSpec) {
 			s.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{port(70000, 1, "", "")}}
 		}, 400, invalid + "EndpointSpec: port 70000->1 is out of range: ports are 1 to 65535"},
@@ -418,7 +418,8 @@ func TestWarningAboutImpossibleConstraint(t *testing.T) {
 	spec.TaskTemplate.Placement = &swarm.Placement{
 		Constraints: []string{"node.labels.zone==a", "node.foo==1", "node.ip!=10.0.0.0/8", "engine.labels.x!=y"},
 	}
-	want := []string{"no node can match the constraint node.foo==1: unknown key node.foo"}
+	want := []string{"no node can match the constraint node.foo==1: unknown key node.foo; " +
+		"use a key such as node.hostname, node.role or node.labels.zone"}
 	if got := must[swarm.ServiceCreateResponse](w, 201, "POST", "/services/create", spec).Warnings; !slices.Equal(got,
 		want) {
 		t.Errorf("create warns %q", got)

@@ -44,7 +44,8 @@ func (s *Server) stackLogs(w http.ResponseWriter, r *http.Request) error {
 		}
 		for _, name := range subject.Services {
 			if len(logs.Subject{Stack: stack, Services: []string{name}}.Sources(snap)) == 0 {
-				return nil, subject, httpapi.Errorf(http.StatusNotFound, "stack %s has no service %s", stack, name)
+				return nil, subject, httpapi.Errorf(http.StatusNotFound,
+					"stack %s has no service %s; 'miniswarm stack services %[1]s' lists its services", stack, name)
 			}
 		}
 		return &swarm.ContainerSpec{}, subject, nil

@@ -32,7 +32,8 @@ func validateRunnable(c *swarm.ContainerSpec, current *cluster.Service) error {
 	case c.Dir != stored.Dir && c.Dir != "" && !path.IsAbs(c.Dir):
 		return httpapi.InvalidArgumentf("ContainerSpec: the working directory %q must be an absolute path", c.Dir)
 	case c.Hostname != stored.Hostname && len(c.Hostname) > maxHostname && !isTemplate(c.Hostname):
-		return httpapi.InvalidArgumentf("ContainerSpec: the host name must be %d bytes or fewer", maxHostname)
+		return httpapi.InvalidArgumentf("ContainerSpec: the host name must be %d bytes or fewer: %q",
+			maxHostname, c.Hostname)
 	case reflect.DeepEqual(c.Mounts, stored.Mounts):
 		return nil
 	}

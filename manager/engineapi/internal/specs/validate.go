@@ -206,7 +206,7 @@ func validateEndpoint(e *swarm.EndpointSpec) error {
 		switch p.Protocol {
 		case swarm.PortConfigProtocolTCP, swarm.PortConfigProtocolUDP, swarm.PortConfigProtocolSCTP:
 		default:
-			return httpapi.InvalidArgumentf("invalid protocol value '%s'", p.Protocol)
+			return httpapi.InvalidArgumentf("invalid protocol value '%s': use tcp, udp or sctp", p.Protocol)
 		}
 		if e.Mode == swarm.ResolutionModeDNSRR && p.PublishMode == swarm.PortConfigPublishModeIngress {
 			return httpapi.InvalidArgumentf(
