@@ -42,13 +42,14 @@ func (i *certIssuer) Issue(
 	self, leaderID, leaderAddr := i.m.Leader()
 	if !self {
 		if leaderAddr == "" {
-			return identity.IssueResponse{}, unavailable("the cluster has no leader at present; try again")
+			return identity.IssueResponse{}, unavailable("the cluster has no leader at present; try again, " +
+				"and if this lasts, run 'miniswarm doctor' on a manager")
 		}
 		return i.m.client.ForwardIssue(ctx, leaderAddr, leaderID, i.m.cfg.Credentials, req, peer, addr)
 	}
 	snap, err := i.m.cfg.Store.Read(ctx)
 	if err != nil {
-		return identity.IssueResponse{}, fmt.Errorf("read the cluster state: %w", err)
+		return identity.IssueResponse{}, err
 	}
 	c := snap.Cluster()
 	if c == nil {
@@ -123,7 +124,7 @@ func (i *certIssuer) recordNode(
 		return "", refusal // without a prefix: the node recognises identity.ErrRemoved by its text
 	}
 	if err != nil {
-		return "", fmt.Errorf("store the new node %s: %w", g.NodeID, err)
+		return "", fmt.Errorf("register node %s in the cluster: %w", g.NodeID, err)
 	}
 	return role, nil
 }

@@ -90,7 +90,8 @@ func requireOwnNodeID(next http.Handler) http.Handler {
 		caller, _ := identity.FromContext(r.Context())
 		if node := r.Header.Get(raftstore.HeaderNode); node != "" && node != caller.NodeID {
 			writeError(w, http.StatusForbidden, "node "+caller.NodeID+" cannot send raft messages as node "+node+
-				": its certificate and its raft data belong to different nodes")
+				": its certificate and its raft data belong to different nodes; "+
+				"run 'miniswarm leave --force' on the sender, then join again")
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -125,7 +126,8 @@ func (m *Manager) redirect(w http.ResponseWriter) {
 	_, _, addr := m.Leader()
 	w.Header().Set(protocol.HeaderLeader, addr)
 	if addr == "" {
-		writeError(w, http.StatusServiceUnavailable, "the cluster has no leader at present")
+		writeError(w, http.StatusServiceUnavailable, "the cluster has no leader at present; "+
+			"if this lasts, run 'miniswarm doctor' on a manager")
 		return
 	}
 	writeError(w, http.StatusMisdirectedRequest, "this manager is not the leader; the leader is at "+addr)

@@ -80,7 +80,8 @@ func (m *Manager) runTerm(ctx context.Context, l raftstore.Leadership) {
 			failure.Recovered(time.Now())
 		}
 		if log, lasting := failure.Failed(time.Now(), err.Error()); log {
-			m.cfg.Logger.Warn("leader's duties failed; retrying", "since", lasting.Round(time.Second), "err", err)
+			m.cfg.Logger.Warn("leader's duties failed; retrying", "since", lasting.Round(time.Second), "err", err,
+				"todo", "if this lasts, run 'miniswarm doctor' on this manager")
 		}
 		select {
 		case <-ctx.Done():

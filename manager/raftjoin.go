@@ -57,18 +57,20 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 	addr, err := netip.ParseAddrPort(req.Addr)
 	if err != nil || addr.Port() == 0 || addr.Addr().IsUnspecified() {
 		return refuse(http.StatusBadRequest,
-			"invalid address "+strconv.Quote(req.Addr)+": it must be an ip:port that other managers can reach")
+			"invalid address "+strconv.Quote(req.Addr)+": it must be an ip:port that other managers can reach; "+
+				"join with another --advertise-addr")
 	}
 	snap, err := m.cfg.Store.Read(ctx)
 	if err != nil {
-		return protocol.Member{}, fmt.Errorf("read the cluster state: %w", err)
+		return protocol.Member{}, err
 	}
 	switch n := snap.Node(nodeID); {
 	case n == nil:
 		return refuse(http.StatusNotFound, "the node is not part of this swarm; "+
 			"run 'miniswarm leave --force' on it, then join again")
 	case n.Spec.Role != swarm.NodeRoleManager:
-		return refuse(http.StatusForbidden, "the node is a worker; promote it first with 'miniswarm node promote'")
+		return refuse(http.StatusForbidden, "the node was demoted in the meantime and stays a worker; "+
+			"if that was not intended, run 'miniswarm node promote "+nodeID+"' on a manager")
 	case !req.WireGuard && slices.ContainsFunc(slices.Collect(snap.Networks()), (*cluster.Network).Encrypted):
 		return refuse(http.StatusForbidden, dispatcher.ErrCannotEncrypt.Error()) // as leader it would spread no keys
 	}
@@ -82,7 +84,8 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 	if req.Fresh && i >= 0 && !all[i].Learner {
 		// A voter that has lost its log does not know how it voted. It must leave and join again with a new raft id.
 		if err := m.cfg.Store.RemoveMember(ctx, all[i].RaftID); err != nil {
-			return protocol.Member{}, fmt.Errorf("remove this node's old raft member, which has lost its log: %w", err)
+			return protocol.Member{}, fmt.Errorf("the node has lost its copy of the cluster's data, "+
+				"and its old entry among the managers cannot be removed: %w; run 'miniswarm doctor' on the leader", err)
 		}
 	}
 	member, err := m.cfg.Store.AddMember(ctx, protocol.Member{NodeID: nodeID, Addr: req.Addr})

@@ -138,7 +138,8 @@ func (r *roleManager) pass(ctx context.Context) (ok bool) {
 		if len(changes) > 0 {
 			if _, err := r.store.Propose(ctx, &cluster.Txn{Time: r.now(), Changes: changes}); err != nil {
 				if log, lasting := r.logFailure(ctx, err); log {
-					r.logger.Warn("saving node roles failed; retrying", "since", lasting, "err", err)
+					r.logger.Warn("saving node roles failed; retrying", "since", lasting, "err", err,
+						"todo", "if this lasts, run 'miniswarm doctor' on this manager")
 				}
 				return false
 			}
@@ -171,7 +172,8 @@ func (r *roleManager) removeMember(ctx context.Context, s roleStep) error {
 		return err
 	}
 	if log, lasting := r.logFailure(ctx, err); log {
-		r.logger.Warn("remove manager failed; retrying", "node", s.node, "since", lasting, "err", err)
+		r.logger.Warn("remove manager failed; retrying", "node", s.node, "since", lasting, "err", err,
+			"todo", "if this lasts, start the managers that 'miniswarm node ls' shows as unreachable")
 	}
 	return err
 }

@@ -76,7 +76,7 @@ func (s *Store) staleSenderReason(from uint64, node string, since time.Time) str
 	if m, ok := s.view.membership().member(from); ok {
 		if m.NodeID != node {
 			return fmt.Sprintf("raft member %x does not belong to node %s: the node may use another manager's data; "+
-				"on that node, leave the cluster and join again", from, node)
+				"on that node, run 'miniswarm leave --force' and join again", from, node)
 		}
 		return ""
 	}

@@ -204,7 +204,8 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 		return proposalResult{err: fmt.Errorf("store change: %w", err)}
 	}
 	if len(p.data) > MaxTxnBytes {
-		return proposalResult{err: fmt.Errorf("store %d changes of %d bytes, the limit is %d: %w",
+		return proposalResult{err: fmt.Errorf("store %d changes of %d bytes, the limit is %d: %w; "+
+			"this change was not made: make it smaller, or split it",
 			len(txn.Changes), len(p.data), MaxTxnBytes, ErrTooLarge)}
 	}
 	if observe := s.cfg.Timings.Commit; observe != nil {
@@ -214,7 +215,8 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	size := int64(len(p.data))
 	if err := s.proposalBytes.Acquire(ctx, size); err != nil {
 		return proposalResult{err: fmt.Errorf("store change: too many writes are waiting for the raft log, "+
-			"so this one was not made: %w", context.Cause(ctx))}
+			"so this one was not made: %w; try again, and if this repeats, check the speed of the managers' disks",
+			context.Cause(ctx))}
 	}
 	defer s.proposalBytes.Release(size)
 	if !s.inbox.put(func(in *inboxItems) { in.proposals = append(in.proposals, p) }) {
@@ -224,7 +226,8 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	case r := <-p.done:
 		return r
 	case <-ctx.Done():
-		return proposalResult{err: fmt.Errorf("store change: no result yet, the change may still happen: %w",
+		return proposalResult{err: fmt.Errorf("store change: no result yet, the change may still happen: %w; "+
+			"if this repeats, run 'miniswarm doctor' on a manager",
 			context.Cause(ctx))}
 	case <-s.done:
 		select {

@@ -114,7 +114,8 @@ func salvage(dir string, sealer *disk.Sealer, log *slog.Logger) (*Salvaged, erro
 	for _, e := range l.Entries {
 		if err := s.apply(e, members, pool); err != nil {
 			return nil, fmt.Errorf("apply the write-ahead log in %s: entry %d of term %d: %w; "+
-				"another manager's data or a backup may still be usable", dir, e.GetIndex(), e.GetTerm(), err)
+				"to use other data, run 'miniswarm recover' on another manager, or 'miniswarm recover --from BACKUP'",
+				dir, e.GetIndex(), e.GetTerm(), err)
 		}
 	}
 	byRaftID := func(a, b protocol.Member) int { return cmp.Compare(a.RaftID, b.RaftID) }

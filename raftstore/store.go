@@ -142,8 +142,8 @@ func (s *Store) createDir(sealer *disk.Sealer) error {
 		id.RaftID = newRaftID()
 	}
 	if id.RaftID == 0 {
-		return fmt.Errorf("directory %s contains no store: bootstrap a new group, or join one and set the raft id",
-			s.cfg.Dir)
+		return fmt.Errorf("directory %s does not contain this manager's copy of the cluster's data; %s",
+			s.cfg.Dir, disk.DamageAdvice)
 	}
 	d, err := disk.Create(s.cfg.Dir, id, sealer, s.log)
 	if err != nil {

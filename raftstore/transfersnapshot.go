@@ -33,7 +33,8 @@ func (s *Store) SnapshotSent(raftID uint64, err error) {
 	if err == nil {
 		failure.Recovered(s.cfg.Now())
 	} else if log, since := failure.Failed(s.cfg.Now(), ""); log {
-		s.log.Warn("send snapshot failed", "member", hexID(raftID), "since", since, "err", err,
+		m, _ := s.view.membership().member(raftID)
+		s.log.Warn("send snapshot failed", "member", hexID(raftID), "node", m.NodeID, "since", since, "err", err,
 			"todo", "the leader tries again; if this lasts, run 'miniswarm doctor' on both managers")
 	}
 	status := raft.SnapshotFinish

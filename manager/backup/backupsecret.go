@@ -108,7 +108,7 @@ func (s Secret) derive(k kdf) ([]byte, error) {
 	case k.Name == kdfPassphrase:
 		if k.N < 2 || k.N > maxScryptN || k.N&(k.N-1) != 0 {
 			return nil, fmt.Errorf("the backup's header has an unsupported key-derivation cost %d: "+
-				"the file is damaged, or from a newer version of miniswarm", k.N)
+				"the file is damaged, or from a newer version of miniswarm; upgrade, or use another backup", k.N)
 		}
 		return scrypt.Key([]byte(s.passphrase), k.Salt, k.N, scryptR, scryptP, chacha20poly1305.KeySize)
 	}

@@ -251,7 +251,9 @@ func (b *Reader) Next() ([]byte, error) {
 	chunk, err := b.cipher.aead.Open(nil, b.cipher.nonce(b.f.ended), sealed, b.cipher.head)
 	switch {
 	case err != nil && b.cipher.n == 0:
-		return nil, fmt.Errorf("open backup: %w", ErrSecret) // the checksum is correct, so the key is wrong
+		// The checksum is correct, so the key is wrong.
+		return nil, fmt.Errorf("open backup: %w; use the key that 'miniswarm backup' printed for this file, "+
+			"or the --key-file that it was given", ErrSecret)
 	case err != nil:
 		return nil, b.f.damage(errors.New("the data was changed after it was written"))
 	}

@@ -54,7 +54,8 @@ func (c *Client) explainDial(err error) error {
 	var dns *net.DNSError
 	switch {
 	case errors.As(err, &dns):
-		return fmt.Errorf("%w: host name %q cannot be resolved: %w", ErrUnreachable, dns.Name, err)
+		return fmt.Errorf("%w: host name %q cannot be resolved: %w; check the name, or use the IP address",
+			ErrUnreachable, dns.Name, err)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Errorf("%w: connection refused: nothing listens there; "+
 			"check the address and port and that the manager is running", ErrUnreachable)
@@ -77,7 +78,8 @@ func (c *Client) explainHandshake(err error) error {
 			ErrNotManager)
 	case isTimeout(err):
 		return fmt.Errorf("%w: the server accepted the connection but did not answer the TLS handshake within %s; "+
-			"the manager is overloaded, or another program listens there", ErrUnreachable, c.cfg.DialTimeout)
+			"the manager is overloaded, or another program listens there; check the port and try again",
+			ErrUnreachable, c.cfg.DialTimeout)
 	case isAlert && alert == alertInternalError:
 		return fmt.Errorf("%w: the manager has no certificate of its own yet: %w; try again once it has started",
 			ErrUnreachable, err)
@@ -85,7 +87,8 @@ func (c *Client) explainHandshake(err error) error {
 		return fmt.Errorf("%w: the TLS handshake was refused: %w"+adviceAddress, ErrNotManager, err)
 	case isClosed(err):
 		return fmt.Errorf("%w: the server closed the connection during the TLS handshake; "+
-			"the manager is just starting, or another program listens there", ErrUnreachable)
+			"the manager is just starting, or another program listens there; check the port and try again",
+			ErrUnreachable)
 	}
 	return err // this side refused the peer's certificate
 }
@@ -112,7 +115,7 @@ func (c *Client) explainExchange(ctx context.Context, err error, addr string, co
 	case isAlert && (alert == alertBadCertificate || alert == alertUnknownCA || alert == alertCertificateUnknown):
 		return fmt.Errorf("%w: the manager does not accept this node's certificate: %w", ErrOtherCluster, err)
 	case isTimeout(err):
-		return fmt.Errorf("%w: no answer to the request within %s; check the manager's load and its log",
+		return fmt.Errorf("%w: no answer to the request within %s; if this lasts, run 'miniswarm doctor' there",
 			ErrUnreachable, c.cfg.Timeout)
 	}
 	return fmt.Errorf("%w: %w", ErrUnreachable, err)

@@ -250,8 +250,7 @@ func (s *Store) read(staged bool) (*Credentials, error) {
 	case len(missing) == len(files):
 		return nil, ErrNotJoined
 	case len(missing) > 0:
-		return nil, fmt.Errorf("missing files: %s: restore them from a copy of this directory, "+
-			"or leave the cluster and join again",
+		return nil, fmt.Errorf("missing files: %s: restore them from a copy of this directory"+adviceNoCopy,
 			strings.Join(missing, ", "))
 	}
 	key := content[keyFile]
@@ -263,8 +262,7 @@ func (s *Store) read(staged bool) (*Credentials, error) {
 	}
 	c, err := ParseCredentials(content[rootFile], content[certFile], key)
 	if err != nil {
-		return nil, fmt.Errorf("%w: restore %s, %s and %s from a copy of this directory, "+
-			"or leave the cluster and join again",
+		return nil, fmt.Errorf("%w: restore %s, %s and %s from a copy of this directory"+adviceNoCopy,
 			err, rootFile, certFile, keyFile)
 	}
 	return c, nil

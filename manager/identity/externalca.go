@@ -143,7 +143,8 @@ func (a *Authority) checkExternalCA(
 	var errs []error
 	for _, u := range urls {
 		if _, err := a.signExternally(ctx, []string{u}, root, csrPEM, own.Identity, expiry); err != nil {
-			a.cfg.Logger.Warn("external CA is unreachable or invalid", "url", u, "err", err)
+			a.cfg.Logger.Warn("external CA is unreachable or invalid", "url", u, "err", err,
+				"todo", "check that CA against the requirements in docs/certificates.md, External CA")
 			errs = append(errs, err)
 			continue
 		}
@@ -307,7 +308,7 @@ func askCFSSL(ctx context.Context, client *http.Client, target string, body []by
 	case !got.Success && len(got.Errors) > 0:
 		return nil, fmt.Errorf("the CA refused to sign: %s", got.Errors[0].Message)
 	case !got.Success:
-		return nil, errors.New("the CA refused to sign and gave no reason; see its log")
+		return nil, errors.New("the CA refused to sign and gave no reason; see the log of the CFSSL server")
 	}
 	chain, err := parseCertificates([]byte(got.Result.Certificate))
 	if err != nil {

@@ -101,7 +101,8 @@ func (g *Guard) identifyRenewing(r *http.Request) (Identity, error) {
 		manager := id.Role == Manager && !g.demoted(id.NodeID)
 		if err == nil && !manager && now.Sub(leaf.NotAfter) > maxExpired {
 			err = fmt.Errorf("the certificate of node %s expired at %s, more than %d days ago, and can no longer be renewed: "+
-				"leave the cluster and join again", id.NodeID, formatTime(leaf.NotAfter), maxExpired/(24*time.Hour))
+				"on that node, leave the cluster and join again ('miniswarm leave --force')",
+				id.NodeID, formatTime(leaf.NotAfter), maxExpired/(24*time.Hour))
 		}
 		return id, err
 	})

@@ -102,7 +102,9 @@ func (cfg *JoinConfig) joinAny(
 	ctx context.Context, addrs []string, token Token, keyPEM, csrPEM []byte,
 ) (*Credentials, error) {
 	failures := make(map[string]error, len(addrs))
-	limited, cancel := context.WithTimeout(ctx, unreachableLimit)
+	limited, cancel := context.WithTimeoutCause(ctx, unreachableLimit, fmt.Errorf(
+		"no answer within %s (%w); check the address, and that no firewall drops the port",
+		unreachableLimit, context.DeadlineExceeded))
 	defer cancel()
 	candidates := slices.Compact(slices.Sorted(slices.Values(addrs)))
 	for attempt := 1; ; attempt++ {

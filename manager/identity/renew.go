@@ -188,11 +188,12 @@ func (r *Renewer) logFailure(err error, retry time.Duration) {
 	if c := r.cfg.Store.Current(); c != nil {
 		if expired := c.CheckTime(r.cfg.Now()); expired != nil {
 			r.cfg.Logger.Error("unusable certificate not renewed; retrying", "err", errors.Join(expired, err),
-				"retry", retry)
+				"retry", retry, "todo", "if this lasts, run 'miniswarm doctor' on this node")
 			return
 		}
 	}
-	r.cfg.Logger.Warn("certificate not renewed; retrying", "err", err, "retry", retry)
+	r.cfg.Logger.Warn("certificate not renewed; retrying", "err", err, "retry", retry,
+		"todo", "if this lasts, run 'miniswarm doctor' on this node")
 }
 
 // renew makes one attempt. The old credentials stay in use if it fails.

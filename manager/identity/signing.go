@@ -127,7 +127,8 @@ func (a *Authority) signWith(
 func (a *Authority) SignOwn(c *cluster.Cluster, csrPEM []byte, own *Credentials) ([]byte, error) {
 	rootPEM, keyPEM, crossSigned := signingRoot(c)
 	if len(keyPEM) == 0 {
-		return nil, errors.New("renew this manager's own certificate: only an external CA has the key of the root CA")
+		return nil, errors.New("renew this manager's own certificate: only an external CA has the key " +
+			"of the root CA; see docs/certificates.md, External CA")
 	}
 	ca, err := LoadCA(rootPEM, keyPEM, a.ca)
 	if err != nil {

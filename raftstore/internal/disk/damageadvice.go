@@ -8,7 +8,8 @@ import (
 )
 
 // DamageAdvice says what to do about a manager whose raft data cannot be used.
-const DamageAdvice = "if the others have a leader, remove this manager from the cluster and join it again; " +
+const DamageAdvice = "if the other managers have a leader, remove this manager from the cluster and join it again " +
+	"('miniswarm leave --force' here, 'miniswarm node demote' and 'node rm' there, then 'miniswarm join' here); " +
 	"if not, run 'miniswarm recover' on another manager, or 'miniswarm recover --from BACKUP'"
 
 // WithAdvice adds the next step to an error from decrypting or decoding this manager's raft data. A

@@ -66,7 +66,8 @@ func Open(path string, sealer *Sealer, log *slog.Logger) (*Dir, *Log, error) {
 	}
 	l, err := d.replay(wal.Open)
 	if errors.Is(err, io.ErrUnexpectedEOF) && d.hasTornEnd() {
-		log.Warn("discarding interrupted last raft write", "dir", walDir(path), "err", err)
+		log.Warn("discarding interrupted last raft write", "dir", walDir(path), "err", err,
+			"todo", "nothing: this is normal after a crash or a power failure")
 		if !wal.Repair(walLogger(log), walDir(path)) {
 			return nil, nil, fmt.Errorf("repair write-ahead log: %w", d.locateDamage(err))
 		}
