@@ -620,7 +620,8 @@ func TestLogs(t *testing.T) {
 		for _, e := range m.heard().logEnds {
 			ends[e.ID] = e.Err
 		}
-		if d := cmp.Diff(ends, map[string]string{"r1": "", "r2": "task t9 is not on this node"}); d != "" {
+		const unknownTask = "task t9 has not reached its node yet, or was removed there"
+		if d := cmp.Diff(ends, map[string]string{"r1": "", "r2": unknownTask}); d != "" {
 			t.Error(d)
 		}
 		m.send(protocol.ToAgent{LogRequest: &protocol.LogRequest{ID: "r3", TaskID: "t1", Stdout: true, Follow: true}})

@@ -152,7 +152,8 @@ func (t *attachmentTask) Shutdown(ctx context.Context) error {
 	on, err := t.endpoints(ctx)
 	for _, e := range on {
 		t.all.log.Info("disconnecting attached container",
-			"task", t.task.ID, "container", e.ContainerID, "network", e.Network)
+			"task", t.task.ID, "container", e.ContainerID, "network", e.Network,
+			"reason", "the cluster takes its address back; the container keeps running")
 		err = errors.Join(err, t.all.engine.Disconnect(ctx, e.Network, e.ContainerID))
 	}
 	t.mu.Lock()

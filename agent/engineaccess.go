@@ -125,7 +125,8 @@ func (a *engineAccess) checkExec(r *http.Request) error {
 	}
 	if o.Privileged && !a.allowed().Privileged {
 		const text = "this node does not allow privileged commands; " +
-			"to allow them, run 'miniswarm node update --allow privileged NODE'"
+			"to allow them, run 'miniswarm node update --allow privileged NODE' " +
+			"(also list devices or gpus if the node is to keep them)"
 		return &accessError{http.StatusForbidden, text}
 	}
 	return nil
@@ -135,13 +136,16 @@ func (a *engineAccess) checkExec(r *http.Request) error {
 func (a *Agent) containerOf(taskID string) (string, error) {
 	r := a.worker.runnerOf(taskID)
 	if r == nil {
-		return "", &accessError{http.StatusNotFound, "task " + taskID + " is not on this node"}
+		return "", &accessError{
+			http.StatusNotFound,
+			"task " + taskID + " has not reached its node yet, or was removed there; see 'miniswarm service ps'",
+		}
 	}
 	_, st := r.current()
 	if st.ContainerStatus == nil || st.ContainerStatus.ContainerID == "" {
 		return "", &accessError{
 			http.StatusConflict,
-			fmt.Sprintf("task %s has no container: the task is %s", taskID, st.State),
+			fmt.Sprintf("task %s has no container: the task is %s; choose a running task", taskID, st.State),
 		}
 	}
 	return st.ContainerStatus.ContainerID, nil

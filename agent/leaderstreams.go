@@ -47,7 +47,8 @@ func (s *leaderStreams) open(ctx context.Context, a *Agent, leader, id string) {
 		defer func() { <-s.slots }()
 		conn, err := leaderconn.Open(ctx, a.cfg.Dial, leader, protocol.PathStreams+"/"+url.PathEscape(id))
 		if err != nil {
-			a.log.Info("cannot connect to answer leader's request", "err", err)
+			a.log.Info("cannot connect to answer leader's request", "err", err,
+				"todo", "if a command such as 'miniswarm service exec' failed, repeat it")
 			return
 		}
 		// The stream ends with the session. A TCP user timeout would also end it when its reader pauses.

@@ -167,7 +167,7 @@ func (w *worker) waitForAttachment(ctx context.Context, taskID string) (*runner,
 func (a *Agent) requestAttachment(ctx context.Context, req protocol.AttachRequest) error {
 	body, err := json.Marshal(req)
 	if err != nil {
-		return fmt.Errorf("attach to network %s: %w", req.Network, err)
+		return fmt.Errorf("encode the request: %w", err)
 	}
 	deadline := time.Now().Add(findLeaderLimit)
 	for {
@@ -185,7 +185,8 @@ func (a *Agent) requestAttachment(ctx context.Context, req protocol.AttachReques
 			lastErr = err
 		}
 		if !time.Now().Before(deadline) || !pauseFor(ctx, 2*minReconnect) {
-			return fmt.Errorf("attach to network %s: %w", req.Network, lastErr)
+			return fmt.Errorf("no leader answered: %w; "+
+				"if this repeats, run 'miniswarm doctor' on this node", lastErr)
 		}
 	}
 }

@@ -322,7 +322,8 @@ func (r *runner) discard() {
 		return
 	}
 	if err := r.ctl.Discard(); err != nil {
-		r.log.Warn("cannot remove task's secrets and configs", "err", err)
+		r.log.Warn("cannot remove task's secrets and configs", "err", err,
+			"effect", "the files stay on this node; it tries again when the task is removed")
 	}
 }
 

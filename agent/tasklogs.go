@@ -76,7 +76,7 @@ func (l *logRequests) cancel(id string) {
 func (a *Agent) readLog(ctx context.Context, req protocol.LogRequest, each func(protocol.LogMessage) error) error {
 	r := a.worker.runnerOf(req.TaskID)
 	if r == nil {
-		return fmt.Errorf("task %s is not on this node", req.TaskID)
+		return fmt.Errorf("task %s has not reached its node yet, or was removed there", req.TaskID)
 	}
 	if req.Follow && !r.waitForStart(ctx) {
 		return nil // the task ended without a container

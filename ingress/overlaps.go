@@ -79,7 +79,9 @@ func (m *Mesh) logOverlaps(logged []OverlapError) (now []OverlapError) {
 	for _, e := range all {
 		if now = append(now, *e); !slices.Contains(logged, *e) {
 			m.log.Warn("subnet overlaps with machine's network",
-				"network", e.Network, "subnet", e.Subnet, "with", e.With, "todo", "run 'miniswarm doctor'")
+				"network", e.Network, "subnet", e.Subnet, "with", e.With,
+				"effect", "addresses in both ranges may be unreachable",
+				"todo", "'miniswarm doctor' on this node says how to move the network")
 		}
 	}
 	return now

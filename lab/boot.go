@@ -211,8 +211,8 @@ func (l *Lab) awaitStateLock(ctx context.Context, h hostRecord) error {
 		return nil // there was none yet
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, endTimeout,
-		fmt.Errorf("the host's former daemon still locks %s after %s; "+
-			"turn the host off with 'miniswarm lab fail', and start it again", path, endTimeout))
+		fmt.Errorf("the host's former daemon has not ended after %s; "+
+			"turn the host off with 'miniswarm lab fail %s', and start it again", endTimeout, h.Name))
 	defer cancel()
 	unlock, err := lock(ctx, path)
 	if err != nil {
@@ -247,7 +247,8 @@ func (l *Lab) spawn(ctx context.Context, h hostRecord, log string, argv []string
 	}
 	p, err := processInNamespace(h.Init, pid)
 	if err != nil {
-		return process{}, fmt.Errorf("%w: %s", err, tail(l.path(h.Name, log), 5))
+		return process{}, fmt.Errorf("%w; the end of %s:\n%s", err, l.path(h.Name, log),
+			tail(l.path(h.Name, log), 5))
 	}
 	return p, nil
 }

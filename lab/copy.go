@@ -34,7 +34,11 @@ func (l *Lab) Copy(ctx context.Context, host string) (string, error) {
 	}); err != nil {
 		return "", fmt.Errorf("copy host %s: %w", host, err)
 	}
-	return name, l.Start(ctx, name)
+	if err := l.Start(ctx, name); err != nil {
+		return name, fmt.Errorf("host %s was copied to %s, which did not start "+
+			"(to try again, run `miniswarm lab start %s %s`): %w", host, name, name, flagsOf(l.dir), err)
+	}
+	return name, nil
 }
 
 // addHost adds a host to the record.

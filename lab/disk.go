@@ -2,6 +2,7 @@ package lab
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -55,7 +56,9 @@ func (l *Lab) FreeDisk(ctx context.Context, host string) error {
 		if err != nil {
 			return err
 		}
-		if err := os.Remove(innerPath(h, l.path(host, stateDir, fillerFile))); err != nil {
+		if err := os.Remove(innerPath(h, l.path(host, stateDir, fillerFile))); errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("nothing to free: 'miniswarm lab fill' has not filled the disk of %s: %w", host, err)
+		} else if err != nil {
 			return fmt.Errorf("free the space on the disk of %s: %w", host, err)
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
@@ -71,7 +74,8 @@ func (l *Lab) HangDisk(ctx context.Context, host string) error {
 
 func (l *Lab) injectDiskFault(ctx context.Context, host, fault string, do func(at string) error) error {
 	if l.opts.DiskMiB == 0 {
-		return fmt.Errorf("host %s has no disk of its own: create the lab with 'miniswarm lab up --disk 1024'", host)
+		return fmt.Errorf("host %s has no disk of its own: remove the lab, "+
+			"and create it again with 'miniswarm lab up --disk 1024'", host)
 	}
 	return l.injectFault(ctx, host, fault,
 		func(_ context.Context, h hostRecord) error { return do(innerPath(h, l.path(host, stateDir))) })

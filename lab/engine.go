@@ -63,7 +63,11 @@ func (l *Lab) StartWithEngine(ctx context.Context, host, engine string) error {
 	if err := l.updateHost(ctx, host, func(h *hostRecord) { h.EngineDir = dir }); err != nil {
 		return err
 	}
-	return l.Start(ctx, host)
+	if err := l.Start(ctx, host); err != nil {
+		return fmt.Errorf("host %s keeps engine %q until --engine names another, but its start failed: %w",
+			host, engine, err)
+	}
+	return nil
 }
 
 // findEngines replaces the names of engines in the options by their directories.

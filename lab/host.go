@@ -121,10 +121,10 @@ func (l *Lab) Fail(ctx context.Context, host string) error {
 			return err
 		}
 		if err := errors.Join(endFaults(ctx, l.dir, h), h.Init.kill(ctx)); err != nil {
-			return fmt.Errorf("switch off host %s: %w", host, err)
+			return fmt.Errorf("host %s is disconnected, but may still be running: %w; repeat the command", host, err)
 		}
 		if err := removeCgroups(ctx, hostGroup(l.dir, host)); err != nil {
-			return fmt.Errorf("switch off host %s: %w", host, err)
+			return fmt.Errorf("host %s is off, but not cleaned up: %w; repeat the command", host, err)
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
 			h.Init, h.Engine, h.Daemon, h.Cut = process{}, process{}, process{}, false

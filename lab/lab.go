@@ -149,6 +149,15 @@ func rootOr(root string) string {
 	return root
 }
 
+// flagsOf returns the flags that select the lab in dir, for commands in messages.
+func flagsOf(dir string) string {
+	flags := "--name " + filepath.Base(dir)
+	if root := filepath.Dir(dir); root != DefaultRoot {
+		flags += " --state-dir " + root
+	}
+	return flags
+}
+
 func opened(dir string, r *record) *Lab {
 	return &Lab{name: r.Name, dir: dir, subnet: r.Subnet, opts: r.Options, children: new(sync.WaitGroup)}
 }
@@ -158,7 +167,8 @@ func opened(dir string, r *record) *Lab {
 func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) {
 	dir := filepath.Join(opts.StateDir, opts.Name)
 	if _, err := os.Lstat(dir); err == nil && !isLab(dir) {
-		return nil, fmt.Errorf("lab %s: %s exists and is not a lab: choose another name or state directory", opts.Name, dir)
+		return nil, fmt.Errorf("lab %s: %s exists and is not a lab: choose another --name or --state-dir",
+			opts.Name, dir)
 	}
 	if err := os.MkdirAll(opts.StateDir, 0o755); err != nil {
 		return nil, fmt.Errorf("create lab %s: %w", opts.Name, err)
@@ -175,13 +185,13 @@ func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) 
 	defer unlock()
 
 	if r, err := readRecord(dir); err == nil && r.up() && (r.Owner.PID == 0 || r.Owner.alive()) {
-		return nil, fmt.Errorf("%w: %s, %d hosts; `miniswarm lab down --name %s` removes it", ErrExists, opts.Name,
-			len(r.Hosts), opts.Name)
+		return nil, fmt.Errorf("%w: %s, %d hosts; `miniswarm lab down %s` removes it", ErrExists, opts.Name,
+			len(r.Hosts), flagsOf(dir))
 	}
 	if isLab(dir) {
 		say("removing what is left of an earlier lab %s", opts.Name)
 		if err := removeAll(ctx, dir); err != nil {
-			return nil, fmt.Errorf("remove what is left of an earlier lab %s: %w", opts.Name, err)
+			return nil, fmt.Errorf("no new lab was created: %w", err)
 		}
 	}
 	taken, err := sweep(ctx, opts.StateDir, say)
@@ -244,7 +254,8 @@ func sweepRoot(ctx context.Context, root string, say progressFunc) (taken []neti
 		dir := filepath.Join(root, e.Name())
 		if e.IsDir() && strings.HasPrefix(e.Name(), temporaryPrefix) {
 			if err := os.RemoveAll(dir); err != nil {
-				return nil, fmt.Errorf("remove what is left of a lab: %w", err)
+				return nil, fmt.Errorf("no new lab was created: files of an earlier lab are left: %w; "+
+					"delete %s, then try again", err, dir)
 			}
 			continue
 		}
@@ -255,7 +266,7 @@ func sweepRoot(ctx context.Context, root string, say progressFunc) (taken []neti
 		if r.Owner.PID != 0 && !r.Owner.alive() {
 			say("removing lab %s: the process that created it has ended", r.Name)
 			if err := removeAll(ctx, dir); err != nil {
-				return nil, fmt.Errorf("remove what is left of lab %s: %w", r.Name, err)
+				return nil, fmt.Errorf("no new lab was created: %w", err)
 			}
 			continue
 		}
@@ -332,12 +343,13 @@ func removeAll(ctx context.Context, dir string) error {
 	errs = append(errs, removeCgroups(ctx, labGroup(dir)))
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("lab %s could not be removed completely: %w; "+
-			"to try again, run `miniswarm lab down --name %[1]s`", filepath.Base(dir), err)
+			"to try again, run `miniswarm lab down %s`", filepath.Base(dir), err, flagsOf(dir))
 	}
 	// Gone in one step, too. Deleting images and layers takes longer, and a later sweep finishes it if need be.
 	rest := filepath.Join(filepath.Dir(dir), temporaryPrefix+"gone-"+filepath.Base(dir))
 	if err := errors.Join(os.RemoveAll(rest), os.Rename(dir, rest), os.RemoveAll(rest)); err != nil {
-		return fmt.Errorf("lab %s could not be removed completely: %w", filepath.Base(dir), err)
+		return fmt.Errorf("lab %s is stopped, but some of its files are left: %w; delete %s and %s, if they exist",
+			filepath.Base(dir), err, dir, rest)
 	}
 	return nil
 }

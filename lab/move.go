@@ -37,7 +37,8 @@ func (l *Lab) Move(ctx context.Context, host string, to netip.Addr) (netip.Addr,
 		}
 		if h.Init.alive() {
 			if err := l.fabric().readdress(ctx, h, from); err != nil {
-				return err
+				return fmt.Errorf("%w; the host gets the address %s after 'miniswarm lab fail' and 'lab start'",
+					err, to)
 			}
 		}
 		return l.announceAddr(ctx, to)

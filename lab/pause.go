@@ -84,11 +84,11 @@ func (l *Lab) Resume(ctx context.Context, host string) error {
 		}
 		if err := errors.Join(endFaults(ctx, l.dir, h), signalProcess(h.Daemon, sigCont),
 			signalProcess(h.Engine, sigCont)); err != nil {
-			return fmt.Errorf("resume host %s: %w", host, err)
+			return fmt.Errorf("resume host %s: %w; some faults may remain, so repeat the command", host, err)
 		}
 		if h.Ahead != 0 {
 			if err := l.setClock(ctx, host, 0); err != nil {
-				return fmt.Errorf("resume host %s: %w", host, err)
+				return fmt.Errorf("resume host %s: %w; some faults may remain, so repeat the command", host, err)
 			}
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {

@@ -127,8 +127,8 @@ func readRecord(dir string) (*record, error) {
 	}
 	var r record
 	if err := json.Unmarshal(data, &r); err != nil {
-		return nil, fmt.Errorf("read lab %s: %s: %w; `miniswarm lab down --name %s` removes the lab",
-			filepath.Base(dir), filepath.Join(dir, recordFile), err, filepath.Base(dir))
+		return nil, fmt.Errorf("read lab %s: %s is damaged: %w; `miniswarm lab down %s` removes the lab",
+			filepath.Base(dir), filepath.Join(dir, recordFile), err, flagsOf(dir))
 	}
 	if r.BootID != bootID() {
 		r.Owner, r.Builder, r.Registry = staleProcess(r.Owner), process{}, process{}
@@ -230,8 +230,7 @@ func lock(ctx context.Context, path string) (unlock func(), err error) {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
 			f.Close()
-			return nil, fmt.Errorf("lock %s: another lab command holds it: %w; try again when that has ended",
-				path, context.Cause(ctx))
+			return nil, fmt.Errorf("wait for another process to unlock %s: %w", path, context.Cause(ctx))
 		}
 	}
 }

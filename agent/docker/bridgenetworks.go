@@ -276,13 +276,13 @@ func (ns *Networks) reuseOrRemove(
 		return "", nil
 	case was.ID != want.ID && overlaps:
 		// The cluster has removed that network and given its addresses to the wanted one.
-		reason = fmt.Sprintf("wait for the removal of network %s, which has addresses of network %s", have.Name,
-			want.Name)
+		reason = fmt.Sprintf("wait for the removal of the old network %s, whose subnet overlaps with network %s",
+			have.Name, want.Name)
 	case was.ID != want.ID:
 		return "", nil
 	case want.Ingress && ns.blocksOtherNodes(ctx, have):
 		reason = fmt.Sprintf("replace network %s, which an older engine has made and other nodes cannot reach "+
-			"(drain this node once)", have.Name)
+			"(drain this node, then make it active again)", have.Name)
 	case want.Bridge != "" && was.Same(want), want.Bridge == "" && have.Options[optionBridgeName] == "":
 		ns.noteIPv6(want.ID, want.Subnet6.IsValid() && was.Subnet6 == want.Subnet6)
 		return have.Name, nil

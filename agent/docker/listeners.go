@@ -92,7 +92,10 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 				return err
 			}
 		case <-limit.C:
-			c.log.Info("container does not listen on published ports", "ports", ports, "after", listenLimit)
+			c.log.Info("container does not listen on published ports", "ports", ports, "after", listenLimit,
+				"effect", "the task counts as running, but connections to these ports fail until it listens",
+				"todo", "check the target ports, and that the program listens on 0.0.0.0; "+
+					"give a slow program a health check")
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -126,7 +129,8 @@ func (c *Controller) waitForAccepts(ctx context.Context) {
 		select {
 		case <-time.After(pause):
 		case <-limit.C:
-			c.log.Info("stopping container with waiting connections", "waiting", waiting, "after", acceptLimit)
+			c.log.Info("stopping container with waiting connections", "waiting", waiting, "after", acceptLimit,
+				"effect", "connections that the program does not accept before it ends are reset")
 			return
 		case <-ctx.Done():
 			return

@@ -72,7 +72,7 @@ func open(path string) (*DB, error) {
 	b, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout})
 	if err != nil {
 		if errors.Is(err, berrors.ErrTimeout) {
-			return nil, fmt.Errorf("open %s: another agent uses it; give each agent its own state directory", path)
+			return nil, fmt.Errorf("open %s: another daemon uses it; give each daemon its own --state-dir", path)
 		}
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}

@@ -123,7 +123,8 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	if min(c.DialTimeout, c.Patience, c.PeerTimeout, c.FirstByteTimeout, c.Check.Interval, c.Check.Timeout) < 0 {
-		return c, errors.New("load balancer: a timeout or interval is negative")
+		return c, errors.New("load balancer: a timeout or interval is negative; " +
+			"check --check-interval and --first-byte-timeout")
 	}
 	if c.Check.Rise == 0 {
 		c.Check.Rise = 2

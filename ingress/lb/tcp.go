@@ -50,7 +50,7 @@ func (f *tcpFront) serve(ln net.Listener) error {
 		// The process has no free files, or the client has gone. Without a pause this loop would use a whole
 		// processor.
 		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-		f.balancer.cfg.Log.Warn("accept failed, retrying", "err", err, "pause", pause)
+		f.balancer.cfg.Log.Warn("cannot accept a client, retrying", "err", err, "pause", pause)
 		select {
 		case <-time.After(pause):
 		case <-f.stopping:

@@ -150,7 +150,9 @@ func (s *Server) listen(addr netip.Addr) (*listener, error) {
 		l.servers = append(l.servers, server)
 		l.done.Go(func() {
 			if err := server.ActivateAndServe(); err != nil {
-				s.log.Error("DNS server failed", "address", at, "err", err)
+				s.log.Error("DNS server failed", "address", at, "err", err,
+					"effect", "containers that use this address may not find names",
+					"todo", "restart the miniswarm daemon on this node")
 			}
 		})
 		<-started // only a server that has started can be shut down

@@ -30,7 +30,8 @@ func (k *Kernel) setBridge(o plan.Overlay) error {
 		return fmt.Errorf("the bridge that Docker Engine makes for this network is missing: %w", err)
 	}
 	if bridge.Type() != "bridge" {
-		return fmt.Errorf("the device of that name is a %s, not a bridge: remove it with 'ip link del'", bridge.Type())
+		return fmt.Errorf("the device of that name is a %s, not a bridge: remove it with 'ip link del %s'",
+			bridge.Type(), o.Bridge)
 	}
 	if bridge.Attrs().Flags&net.FlagUp == 0 {
 		return k.nl.LinkSetUp(bridge)
@@ -94,7 +95,8 @@ func (k *Kernel) createVXLAN(o plan.Overlay) (netlink.Link, error) {
 	switch err := k.addLink(link, o.Tunnel); {
 	case errors.Is(err, fs.ErrExist):
 		return nil, fmt.Errorf(
-			"VNI %d at UDP port %d is used by another device (see: ip -d link show type vxlan): %w",
+			"VNI %d at UDP port %d is used by another device (see: ip -d link show type vxlan): %w; "+
+				"remove that device, or create the cluster with another --data-path-port",
 			o.VNI,
 			o.Port,
 			err,

@@ -36,7 +36,8 @@ type InUseError struct {
 
 func (e *InUseError) Error() string {
 	if e.PID == 0 {
-		return fmt.Sprintf("port %s is in use by an unknown process: stop it or publish another port", e.Port)
+		return fmt.Sprintf("port %s is in use by an unknown process (the kernel, or one that the daemon cannot see): "+
+			"publish another port, or look for the process with 'ss -tulpn' on the node", e.Port)
 	}
 	return fmt.Sprintf("port %s is in use by %s (pid %d): stop it or publish another port", e.Port, e.Process, e.PID)
 }

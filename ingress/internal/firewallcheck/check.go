@@ -82,7 +82,8 @@ func try(ctx context.Context, f firewall, h host, flows []flow) ([]flow, error) 
 	if lost, err := s.send(flows, 5*time.Second); err != nil {
 		return nil, err
 	} else if len(lost) > 0 {
-		return nil, fmt.Errorf("cannot check here: a test packet is lost even without a firewall: %v", lost[0])
+		return nil, fmt.Errorf("this check does not work on this machine: "+
+			"a test packet is lost even without a firewall: %v", lost[0])
 	}
 	if err := s.load(ctx, f); err != nil {
 		return nil, err
