@@ -25,7 +25,7 @@ func TestUnderLoad(t *testing.T) {
 	c.waitRunning(t, "p", 3)
 	c.waitRunning(t, "w", 3)
 
-	both := func(args ...string) {
+	both := func(t *testing.T, args ...string) {
 		for service, image := range map[string]string{"p": c.prime, "w": c.witness} {
 			var line []string
 			for _, a := range args {
@@ -34,7 +34,7 @@ func TestUnderLoad(t *testing.T) {
 			c.miniswarm(t, "vm1", line...)
 		}
 	}
-	runs := func(n int, version string) {
+	runs := func(t *testing.T, n int, version string) {
 		t.Helper()
 		for _, service := range []string{"p", "w"} {
 			what := fmt.Sprintf("%d replicas of %s run version %s", n, service, version)
@@ -70,18 +70,18 @@ func TestUnderLoad(t *testing.T) {
 		do   func(t *testing.T)
 	}{
 		{"scale up", func(t *testing.T) {
-			both("service", "scale", "--detach", "SERVICE=4")
-			runs(4, "h1")
+			both(t, "service", "scale", "--detach", "SERVICE=4")
+			runs(t, 4, "h1")
 		}},
 		{"rolling update, start first", func(t *testing.T) {
-			both("service", "update", "--detach", "--update-order", "start-first", "--update-parallelism", "2",
+			both(t, "service", "update", "--detach", "--update-order", "start-first", "--update-parallelism", "2",
 				"--image", "IMAGE:h2", "SERVICE")
-			runs(4, "h2")
+			runs(t, 4, "h2")
 		}},
 		{"rolling update, stop first", func(t *testing.T) {
-			both("service", "update", "--detach", "--update-order", "stop-first", "--update-parallelism", "2",
+			both(t, "service", "update", "--detach", "--update-order", "stop-first", "--update-parallelism", "2",
 				"--image", "IMAGE:h1", "SERVICE")
-			runs(4, "h1")
+			runs(t, 4, "h1")
 		}},
 		{"drain of a node", func(t *testing.T) {
 			c.miniswarm(t, "vm1", "node", "update", "--availability", "drain", "vm3")
@@ -91,8 +91,8 @@ func TestUnderLoad(t *testing.T) {
 			c.miniswarm(t, "vm1", "node", "update", "--availability", "active", "vm3")
 		}},
 		{"scale down", func(t *testing.T) {
-			both("service", "scale", "--detach", "SERVICE=2")
-			runs(2, "h1")
+			both(t, "service", "scale", "--detach", "SERVICE=2")
+			runs(t, 2, "h1")
 		}},
 	} {
 		t.Run(step.name, func(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -61,7 +60,7 @@ func (r *recordingClient) NodeInspectWithRaw(ctx context.Context, id string) (sw
 func (r *recordingClient) NodeUpdate(ctx context.Context, id string, version swarm.Version, spec swarm.NodeSpec) error {
 	err := r.APIClient.NodeUpdate(ctx, id, version, spec)
 	for range nodeUpdateAttempts - 1 {
-		if err == nil || !cerrdefs.IsUnavailable(err) && !strings.Contains(err.Error(), "update out of sequence") {
+		if err == nil || !cerrdefs.IsUnavailable(err) && !outOfSequence(err) {
 			return err
 		}
 		node, _, inspectErr := r.APIClient.NodeInspectWithRaw(ctx, id)

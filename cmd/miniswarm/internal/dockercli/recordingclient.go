@@ -58,6 +58,8 @@ type recordingClient struct {
 	stopped     []stoppedTask
 	// nodeSpecs are the specs of the nodes that a command has read, by id. See NodeUpdate.
 	nodeSpecs map[string]json.RawMessage
+	// inspected has an inspectedService for each service that a command has read, by id.
+	inspected sync.Map
 }
 
 func (r *recordingClient) ServiceCreate(
@@ -82,7 +84,7 @@ func (r *recordingClient) ServiceUpdate(
 		r.planService(ctx, planned, opts.QueryRegistry, opts.EncodedRegistryAuth)
 		return swarm.ServiceUpdateResponse{}, nil
 	}
-	resp, err := r.APIClient.ServiceUpdate(ctx, id, version, spec, opts)
+	resp, err := r.updateService(ctx, id, version, spec, opts)
 	if err == nil {
 		r.written = append(r.written, id)
 	}

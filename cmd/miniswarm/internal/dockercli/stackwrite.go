@@ -188,7 +188,7 @@ func (d *deployment) updateService(
 			}
 			return nil
 		}
-		if attempt == maxAttempts || !strings.Contains(err.Error(), "update out of sequence") {
+		if attempt == maxAttempts || !outOfSequence(err) {
 			return fmt.Errorf("failed to update service %s: %w", spec.Name, err)
 		}
 	}

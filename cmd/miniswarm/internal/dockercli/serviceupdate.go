@@ -1,0 +1,63 @@
+package dockercli
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// serviceUpdateAttempts limits how often the update of a service is tried.
+const serviceUpdateAttempts = 4
+
+// inspectedService is a service as a command has read it.
+type inspectedService struct {
+	version swarm.Version
+	options swarm.ServiceInspectOptions
+	basis   string // see updateBasis
+}
+
+// updateBasis returns the parts of a service on which a command may have based its update, in a comparable form.
+func updateBasis(s swarm.Service) string {
+	paused := s.UpdateStatus != nil && s.UpdateStatus.State == swarm.UpdateStatePaused
+	text, _ := json.Marshal([]any{s.Spec, s.PreviousSpec, paused}) // cannot fail: the specs were read from JSON
+	return string(text)
+}
+
+// ServiceInspectWithRaw remembers the service for updateService.
+func (r *recordingClient) ServiceInspectWithRaw(
+	ctx context.Context, id string, opts swarm.ServiceInspectOptions,
+) (swarm.Service, []byte, error) {
+	s, raw, err := r.APIClient.ServiceInspectWithRaw(ctx, id, opts)
+	if err == nil {
+		r.inspected.Store(s.ID, inspectedService{s.Version, opts, updateBasis(s)})
+	}
+	return s, raw, err
+}
+
+// updateService tries again if only the leader has changed the service since the command read it, for example to mark
+// the last update as completed. It never overwrites the change of somebody else.
+func (r *recordingClient) updateService(
+	ctx context.Context, id string, version swarm.Version, spec swarm.ServiceSpec, opts swarm.ServiceUpdateOptions,
+) (swarm.ServiceUpdateResponse, error) {
+	stored, _ := r.inspected.Load(id)
+	read, known := stored.(inspectedService)
+	resp, err := r.APIClient.ServiceUpdate(ctx, id, version, spec, opts)
+	for range serviceUpdateAttempts - 1 {
+		if !outOfSequence(err) || !known || read.version != version {
+			break
+		}
+		now, _, inspectErr := r.APIClient.ServiceInspectWithRaw(ctx, id, read.options)
+		if inspectErr != nil || updateBasis(now) != read.basis {
+			break
+		}
+		resp, err = r.APIClient.ServiceUpdate(ctx, id, now.Version, spec, opts)
+	}
+	return resp, err
+}
+
+// outOfSequence reports whether the daemon has refused an update because its object has a newer version.
+func outOfSequence(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "update out of sequence")
+}

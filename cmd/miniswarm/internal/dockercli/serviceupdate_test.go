@@ -1,0 +1,60 @@
+package dockercli
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+)
+
+// changingService is a daemon with one service, which changes once after it was read.
+type changingService struct {
+	client.APIClient
+	service swarm.Service
+	change  func(*swarm.Service)
+}
+
+func (c *changingService) ServiceInspectWithRaw(
+	context.Context, string, swarm.ServiceInspectOptions,
+) (swarm.Service, []byte, error) {
+	read := c.service
+	if c.change != nil {
+		c.change(&c.service)
+		c.service.Version.Index++
+		c.change = nil
+	}
+	return read, nil, nil
+}
+
+func (c *changingService) ServiceUpdate(
+	_ context.Context, _ string, version swarm.Version, spec swarm.ServiceSpec, _ swarm.ServiceUpdateOptions,
+) (resp swarm.ServiceUpdateResponse, err error) {
+	if version != c.service.Version {
+		return resp, errors.New("rpc error: code = Unknown desc = update out of sequence")
+	}
+	c.service.Spec = spec
+	return resp, nil
+}
+
+func TestServiceChangesBetweenReadAndUpdate(t *testing.T) {
+	state := func(state swarm.UpdateState) func(*swarm.Service) {
+		return func(s *swarm.Service) { s.UpdateStatus = &swarm.UpdateStatus{State: state} }
+	}
+	for _, tc := range []struct {
+		name    string
+		change  func(*swarm.Service)
+		updated bool
+	}{
+		{"the last update completes", state(swarm.UpdateStateCompleted), true},
+		{"the last update fails", state(swarm.UpdateStatePaused), false},
+		{"somebody adds a label", func(s *swarm.Service) { s.Spec.Labels = map[string]string{"a": "b"} }, false},
+	} {
+		daemon := &changingService{service: swarm.Service{ID: "id"}, change: tc.change}
+		err := forceUpdate(t.Context(), &recordingClient{APIClient: daemon}, "web")
+		if got := daemon.service.Spec.TaskTemplate.ForceUpdate == 1; got != tc.updated || outOfSequence(err) == got {
+			t.Errorf("%s: updated = %t (%v), want %t", tc.name, got, err, tc.updated)
+		}
+	}
+}
