@@ -63,7 +63,7 @@ func Up(ctx context.Context, opts Options, w io.Writer) (*Lab, error) {
 			err = errors.Join(err, ctx.Err())
 			say("interrupted; removing the lab %s", l.name)
 		} else {
-			say("lab %s: %v; removing the lab", l.name, err)
+			say("failed; removing the lab %s", l.name)
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 		defer cancel()

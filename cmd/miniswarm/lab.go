@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"text/tabwriter"
@@ -318,7 +319,11 @@ func labExec(e *env) *cli.Command {
 			if err := os.Setenv("PATH", path); err != nil {
 				return fmt.Errorf("run %s on %s: %w", argv[0], host, err)
 			}
-			return l.Exec(c.Context, host, argv, lab.Stdio{In: e.stdin, Out: e.stdout, Err: e.stderr})
+			err = l.Exec(c.Context, host, argv, lab.Stdio{In: e.stdin, Out: e.stdout, Err: e.stderr})
+			if ended, ok := errors.AsType[*exec.ExitError](err); ok && !errors.Is(err, context.Canceled) {
+				return cli.Exit("", ended.ExitCode()) // the command has printed its own error
+			}
+			return err
 		},
 	}
 }

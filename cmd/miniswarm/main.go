@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
 	"runtime/debug"
 	"syscall"
@@ -83,22 +82,24 @@ func run(ctx context.Context, e *env) int {
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return exitInterrupted
 	}
-	if ended, ok := errors.AsType[*exec.ExitError](err); ok { // "lab exec": the command has printed its own error
-		return ended.ExitCode()
-	}
+	return printError(e.stderr, err)
+}
+
+// printError prints the error of a command and returns the exit code.
+func printError(stderr io.Writer, err error) int {
 	code := exitFailed
 	if status, ok := errors.AsType[docker.StatusError](err); ok {
 		if status.StatusCode != 0 {
 			code = status.StatusCode
 		}
-		if err.Error() == fmt.Sprintf("exit status %d", code) { // "service exec": likewise
+		if err.Error() == fmt.Sprintf("exit status %d", code) { // "service exec": the command has printed its own error
 			return code
 		}
 	} else if coder, ok := errors.AsType[cli.ExitCoder](err); ok {
 		code = coder.ExitCode()
 	}
 	if text := err.Error(); text != "" {
-		fmt.Fprintln(e.stderr, errorText(text))
+		fmt.Fprintln(stderr, errorText(text))
 	}
 	return code
 }
