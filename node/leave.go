@@ -46,6 +46,10 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 			return httperr.Unavailable("%s", lm.leaveWarning(ctx))
 		}
 	}
+	if !force && n.failedAsManager() {
+		return httperr.Unavailable("This manager has failed, and leaving would erase its copy of the cluster's state. " +
+			"To see the cause, run 'miniswarm doctor'. To leave anyway, use `--force`.")
+	}
 	// A client that disconnects does not stop the leave. The end of the daemon does.
 	ctx, cancel := context.WithTimeout(n.runContext(), leaveTimeout)
 	defer cancel()
@@ -78,6 +82,14 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	}
 	n.cfg.Logger.Info("left cluster")
 	return nil
+}
+
+// failedAsManager reports whether the node has failed and has a manager's data on its disk.
+func (n *Node) failedAsManager() bool {
+	_, err := os.Stat(filepath.Join(n.cfg.StateDir, statedir.RaftDir))
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.failed != nil && err == nil
 }
 
 // runContext returns the context of Run.

@@ -128,6 +128,10 @@ func TestNodeThatCannotStartShowsWhyAndCanLeave(t *testing.T) {
 			if _, err := n.Init(t.Context(), swarm.InitRequest{}); err == nil || err.Error() != httperr.AlreadyInSwarm {
 				t.Errorf("init of a failed node: %v", err)
 			}
+			must(t, os.Mkdir(filepath.Join(n.cfg.StateDir, statedir.RaftDir), 0o700))
+			if err := n.Leave(t.Context(), false); err == nil || !strings.Contains(err.Error(), "would erase") {
+				t.Errorf("leave of a failed manager without force: %v", err)
+			}
 			must(t, n.Leave(t.Context(), true))
 			if got := n.Info(); got.LocalNodeState != swarm.LocalNodeStateInactive || got.Error != "" {
 				t.Errorf("after leave: %+v", got)
