@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -75,7 +76,10 @@ func (s *Store) RemoveMember(ctx context.Context, raftID uint64) error {
 		if len(s.voters()) < 2 {
 			return fmt.Errorf("remove member %x: %w", raftID, ErrQuorum)
 		}
-		if err := s.TransferLeadership(ctx, 0); err != nil {
+		if err := s.TransferLeadership(ctx, 0); errors.Is(err, ErrNoMember) {
+			// No other voter is reachable. Callers would take ErrNoMember to mean that the member is removed.
+			return fmt.Errorf("remove member %x: %w", raftID, ErrQuorum)
+		} else if err != nil {
 			return err
 		}
 		if err := s.view.notLeader(); err != nil {

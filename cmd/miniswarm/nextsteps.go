@@ -159,6 +159,8 @@ var nextSteps = []struct{ refusal, step string }{
 		"Use up to 63 letters, digits, - and _, with a letter or digit at both ends.",
 	},
 	{"matches found)", "Use an id that matches only one; the 'ls' and 'ps' commands list the candidates."},
+	{"malformed secret reference", "Give each secret of the service a source and a target that are not empty."},
+	{"malformed config reference", "Give each config of the service a source and a target that are not empty."},
 	{"update out of sequence", "Another change to the same object came first, so this one was not made. Try again."},
 	{"Invalid role filter", "Use worker or manager."},
 	{"Invalid membership filter", "Use accepted or pending."},

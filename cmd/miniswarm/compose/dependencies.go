@@ -112,7 +112,14 @@ func (s *Stack) Waves() ([][]string, error) {
 			}
 		}
 		if len(wave) == 0 {
-			names := sortedKeys(remaining)
+			// Every remaining service waits for another one, so following them from any service leads into a cycle.
+			var path []string
+			name := sortedKeys(remaining)[0]
+			for !slices.Contains(path, name) {
+				path = append(path, name)
+				name = s.Depends[name][slices.IndexFunc(s.Depends[name], isBlocked)].Service
+			}
+			names := path[slices.Index(path, name):]
 			text := "the services depend on each other in a cycle: " + strings.Join(names, ", ") +
 				"; remove one of the dependencies"
 			return nil, s.errorAt(text, "services", names[0], "depends_on")

@@ -170,7 +170,7 @@ func (d *Dir) segments() ([]string, error) {
 func (d *Dir) locateDamage(err error) error {
 	names, _ := d.segments()
 	for _, name := range names {
-		if at, _, bad := firstBadRecord(name); bad != nil {
+		if at, _, bad := firstBadRecord(name); bad != nil && !errors.Is(bad, os.ErrPermission) {
 			return fmt.Errorf("read %s: record at offset %d: %w; %s", name, at, err, DamageAdvice)
 		}
 	}
