@@ -16,7 +16,7 @@ import (
 
 const (
 	// batchDelay is how long a changed status waits for others, to be sent together. ackLimit is how long a batch waits
-	// until the previous one was acknowledged. Together they limit the delay of a change.
+	// until the previous one was acknowledged. In a large cluster, "preparing" waits longer; see onlyPreparing.
 	batchDelay = 10 * time.Millisecond
 	ackLimit   = 40 * time.Millisecond
 )

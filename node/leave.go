@@ -47,8 +47,9 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 		}
 	}
 	if !force && n.failedAsManager() {
-		return httperr.Unavailable("This manager has failed, and leaving would erase its copy of the cluster's state. " +
-			"To see the cause, run 'miniswarm doctor'. To leave anyway, use `--force`.")
+		return httperr.Unavailable(
+			"This manager has failed, and leaving would erase its copy of the cluster's state. " +
+				"To see the cause, run 'miniswarm doctor'. To leave anyway, use `--force`.")
 	}
 	// A client that disconnects does not stop the leave. The end of the daemon does.
 	ctx, cancel := context.WithTimeout(n.runContext(), leaveTimeout)

@@ -191,7 +191,7 @@ func (x *pass) reportJobEnd(s *service) {
 			where = ""
 		}
 		if s.done.len() == total {
-			next := "'miniswarm service update --force' runs it again"
+			next := "update the service to run it again"
 			if s.scheduled() {
 				next = "it runs again by its schedule"
 			}

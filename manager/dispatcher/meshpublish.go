@@ -49,8 +49,9 @@ func (d *Dispatcher) publishMeshes(ctx context.Context) error {
 	}
 }
 
-// gatherChanges waits until changes stop arriving and no replacement is starting, for one pause at most. The changes of
-// a rolling update come in bursts. If the first one were sent alone, the others would wait for a whole pause.
+// gatherChanges waits until a step of a rolling update is complete, or until changes stop arriving and no replacement
+// is starting, for one pause at most. The changes of a rolling update come in bursts. If the first one were sent alone,
+// the others would wait for a whole pause.
 func (d *Dispatcher) gatherChanges(pause time.Duration) {
 	for limit, quiet := time.After(pause), false; ; {
 		d.mu.Lock()

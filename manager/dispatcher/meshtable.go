@@ -28,7 +28,7 @@ type meshTable struct {
 	urgent bool
 	// starting has the replacements that were told to start since the last update, and do not run yet.
 	starting map[string]bool
-	// started counts those of them that run by now, and assigned the replacements that were given to nodes since.
+	// Since the last update, started replacements have begun to run or have failed, and assigned ones have got a node.
 	started, assigned int
 }
 
