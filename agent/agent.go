@@ -267,7 +267,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	defer db.Close()
 	if err != nil {
-		a.log.Error("task database was damaged", "err", err)
+		a.log.Error("task database was damaged", "err", err,
+			"todo", "if this repeats, check the disk")
 	}
 	stored, err := db.Read()
 	if err != nil {

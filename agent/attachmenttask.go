@@ -153,7 +153,8 @@ func (t *attachmentTask) Shutdown(ctx context.Context) error {
 	for _, e := range on {
 		t.all.log.Info("disconnecting attached container",
 			"task", t.task.ID, "container", e.ContainerID, "network", e.Network,
-			"reason", "the cluster takes its address back; the container keeps running")
+			"reason", "the cluster takes its address back; the container keeps running",
+			"todo", "if the container still needs the network, run 'docker network connect' again")
 		err = errors.Join(err, t.all.engine.Disconnect(ctx, e.Network, e.ContainerID))
 	}
 	t.mu.Lock()

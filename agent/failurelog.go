@@ -40,6 +40,8 @@ func (l *failureLog) add(log *slog.Logger, serviceID string, err error) {
 	}
 	f.count, f.last = f.count+1, now
 	if due, lasting := f.Failed(now, err.Error()); due {
-		log.Info("task failed", "err", err, "failures", f.count, "since", lasting.Round(time.Second))
+		log.Info("task failed", "err", err, "failures", f.count, "since", lasting.Round(time.Second),
+			"effect", "the service's restart policy decides whether the task is replaced",
+			"todo", "if this repeats, see 'miniswarm service ps' and 'miniswarm service logs' on a manager")
 	}
 }

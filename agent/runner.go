@@ -323,7 +323,8 @@ func (r *runner) discard() {
 	}
 	if err := r.ctl.Discard(); err != nil {
 		r.log.Warn("cannot remove task's secrets and configs", "err", err,
-			"effect", "the files stay on this node; it tries again when the task is removed")
+			"effect", "the files stay on this node; it tries again when the task is removed",
+			"todo", "if this repeats, fix the cause in err")
 	}
 }
 
@@ -338,7 +339,8 @@ func (r *runner) removeContainer(ctx context.Context) bool {
 			err = r.ctl.Shutdown(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			r.log.Warn("stop container failed, removing it", "err", err)
+			r.log.Warn("stop container failed, removing it", "err", err,
+				"todo", "if this repeats, read the engine's log: 'journalctl -u docker'")
 		}
 	}
 	return r.retry(ctx, "remove", r.ctl.Remove)

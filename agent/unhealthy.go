@@ -31,7 +31,8 @@ func (w *worker) drainUnhealthy(ctx context.Context, r *runner) error {
 	case <-r.drained:
 	case <-time.After(time.Duration(w.drainLimit.Load()) + drainMargin):
 		r.log.Warn("stopping unhealthy container; requests may fail",
-			"reason", "the leader did not confirm in time that no node sends it connections")
+			"reason", "the leader did not confirm in time that no node sends it connections",
+			"todo", "if this repeats, run 'miniswarm doctor' on this node")
 	}
 	return nil
 }

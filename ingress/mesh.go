@@ -152,11 +152,13 @@ func (m *Mesh) open(stateDir string) (err error) {
 	m.table, m.ipv6 = table, newIPv6(m.log, stateDir, m.kernel, table)
 	if !table.KeepsARP() {
 		m.log.Warn("kernel lacks nftables for bridges", "module", "nf_tables_bridge",
-			"effect", "connections to virtual addresses may take a detour over another node")
+			"effect", "connections to virtual addresses may take a detour over another node",
+			"todo", "nothing; to avoid the detour, boot a kernel with CONFIG_NF_TABLES_BRIDGE")
 	}
 	if !table.KeepsEntriesApart() {
 		m.log.Warn("kernel lacks conntrack zones", "config", "CONFIG_NF_CONNTRACK_ZONES",
-			"effect", "two connections from the same client port through different nodes may collide")
+			"effect", "two connections from the same client port through different nodes may collide",
+			"todo", "if connections to published ports fail now and then, boot a kernel with this option")
 	}
 	return nil
 }

@@ -181,7 +181,8 @@ func (m *Manager) RenewAlone(csrPEM []byte) (identity.IssueResponse, error) {
 	if err != nil {
 		return identity.IssueResponse{}, err
 	}
-	m.cfg.Logger.Warn("manager renewed its own expired certificate", "node", m.cfg.NodeID)
+	m.cfg.Logger.Warn("manager renewed its own expired certificate", "node", m.cfg.NodeID,
+		"todo", "nothing if this manager was off for a long time; otherwise check its clock")
 	return identity.IssueResponse{Certificate: string(cert), NodeID: m.cfg.NodeID, Role: identity.Manager}, nil
 }
 

@@ -17,7 +17,11 @@ func hexID(id uint64) string { return strconv.FormatUint(id, 16) }
 type raftLogger struct{ log *slog.Logger }
 
 func (l raftLogger) at(level slog.Level, text string) {
-	l.log.Log(context.Background(), level, "raft message", "detail", text)
+	attrs := []any{"detail", text}
+	if level == slog.LevelWarn {
+		attrs = append(attrs, "todo", "if this repeats, run 'miniswarm doctor' on this manager")
+	}
+	l.log.Log(context.Background(), level, "raft message", attrs...)
 }
 
 func (l raftLogger) Debug(v ...any)              { l.at(slog.LevelDebug, fmt.Sprint(v...)) }

@@ -177,7 +177,8 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		return err
 	}
 	if warning != nil {
-		c.log.Warn("pull failed, using local image", "image", spec.Image, "err", warning)
+		c.log.Warn("pull failed, using local image", "image", spec.Image, "err", warning,
+			"todo", "if you need the registry's version, fix the cause in err, then 'miniswarm service update --force'")
 	}
 	want, err := Translate(c.task, node, names)
 	if err != nil {

@@ -130,7 +130,8 @@ func (c *Controller) waitForAccepts(ctx context.Context) {
 		case <-time.After(pause):
 		case <-limit.C:
 			c.log.Info("stopping container with waiting connections", "waiting", waiting, "after", acceptLimit,
-				"effect", "connections that the program does not accept before it ends are reset")
+				"effect", "connections that the program does not accept before it ends are reset",
+				"todo", "if this repeats, check whether the program hangs or the service needs more replicas")
 			return
 		case <-ctx.Done():
 			return

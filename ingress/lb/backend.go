@@ -125,7 +125,9 @@ func (be *backend) learn(change func(*health) bool) {
 		be.log.Info("backend is up")
 		return
 	}
-	be.log.Warn("backend is down", "err", err)
+	be.log.Warn("backend is down", "err", err,
+		"effect", "new connections go to the backends that are up",
+		"todo", "if this lasts, check that machine, and that a service with running replicas publishes the port")
 	be.closeIdle()
 	be.onDown()
 }

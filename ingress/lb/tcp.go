@@ -50,7 +50,8 @@ func (f *tcpFront) serve(ln net.Listener) error {
 		// The process has no free files, or the client has gone. Without a pause this loop would use a whole
 		// processor.
 		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-		f.balancer.cfg.Log.Warn("cannot accept a client, retrying", "err", err, "pause", pause)
+		f.balancer.cfg.Log.Warn("cannot accept a client, retrying", "err", err, "pause", pause,
+			"todo", "if this lasts, check the load balancer's limit of open files ('ulimit -n') and free memory")
 		select {
 		case <-time.After(pause):
 		case <-f.stopping:

@@ -125,7 +125,8 @@ func (u *upstreams) nodeServers() []netip.Addr {
 	c, err := dns.ClientConfigFromFile(u.file)
 	if err != nil {
 		u.log.Warn("read resolv.conf failed", "file", u.file, "err", err,
-			"effect", "names outside the cluster are looked up at the name servers read before, if any")
+			"effect", "names outside the cluster are looked up at the name servers read before, if any",
+			"todo", "make the file readable; no restart is needed")
 		return u.servers
 	}
 	u.read, u.servers = info.ModTime(), nil

@@ -95,7 +95,7 @@ func (k *Kernel) createVXLAN(o plan.Overlay) (netlink.Link, error) {
 	switch err := k.addLink(link, o.Tunnel); {
 	case errors.Is(err, fs.ErrExist):
 		return nil, fmt.Errorf(
-			"VNI %d at UDP port %d is used by another device (see: ip -d link show type vxlan): %w; "+
+			"VXLAN id %d at UDP port %d is used by another device (see: ip -d link show type vxlan): %w; "+
 				"remove that device, or create the cluster with another --data-path-port",
 			o.VNI,
 			o.Port,

@@ -58,11 +58,12 @@ func (b *builder) overlays() {
 	for _, n := range nets {
 		gw, ok := b.in.Self.Gateways[n.ID]
 		if err := checkNetwork(n, gw, ok); err != nil {
-			b.leaveOut("network %s (%s) left out: %w", n.Name, n.ID, err)
+			b.leaveOut("network %s (%s) does not work on this node: %w", n.Name, n.ID, err)
 			continue
 		}
 		if other, taken := vni[n.VNI]; taken {
-			b.leaveOut("network %s (%s) left out: VNI %d is already used by network %s", n.Name, n.ID, n.VNI, other)
+			b.leaveOut("network %s (%s) does not work on this node: VXLAN id %d is already used by network %s",
+				n.Name, n.ID, n.VNI, other)
 			continue
 		}
 		vni[n.VNI] = n.ID
@@ -96,7 +97,7 @@ func checkNetwork(n Network, gw netip.Addr, ok bool) error {
 	case n.ID == "":
 		return errors.New("the network has no id")
 	case n.VNI == 0 || n.VNI >= 1<<24:
-		return fmt.Errorf("VNI %d is outside 1..%d", n.VNI, 1<<24-1)
+		return fmt.Errorf("VXLAN id %d is outside 1..%d", n.VNI, 1<<24-1)
 	case !n.Subnet.Addr().Is4():
 		return fmt.Errorf("subnet %v: only IPv4 is supported", n.Subnet)
 	case !ok:
@@ -223,23 +224,25 @@ func (b *builder) published(prev *State) {
 		key := PortKey{Protocol: p.Protocol, Port: p.Published}
 		switch {
 		case b.ingress == nil:
-			b.leaveOut("port %s of service %s left out: this node has no ingress network", key, p.Name)
+			b.leaveOut("port %s of service %s does not work on this node: the node has no ingress network",
+				key, p.Name)
 			continue
 		case p.Protocol != TCP && p.Protocol != UDP, p.Published == 0, p.Target == 0:
-			b.leaveOut("port %s to %d of service %s left out: the routing mesh cannot publish this port; "+
-				"it needs tcp or udp, and port numbers above 0",
+			b.leaveOut("port %s to %d of service %s does not work on this node: "+
+				"the routing mesh cannot publish this port; it needs tcp or udp, and port numbers above 0",
 				key, p.Target, p.Name)
 			continue
 		case owner[key] != "":
-			b.leaveOut("port %s of service %s left out: service %s publishes it already", key, p.Name, owner[key])
+			b.leaveOut("port %s of service %s does not work on this node: service %s publishes it already",
+				key, p.Name, owner[key])
 			continue
 		}
 		owner[key] = cmp.Or(p.Name, p.ServiceID)
 		var serving []Backend
 		for _, e := range p.Backends {
 			if !b.ingress.Subnet.Contains(e.Addr) {
-				b.leaveOut("task %s of service %s left out: address %v is not on the ingress network %v", e.TaskID,
-					p.Name, e.Addr, b.ingress.Subnet)
+				b.leaveOut("replica %s of service %s gets no connections through this node: "+
+					"its address %v is not on the ingress network %v", e.TaskID, p.Name, e.Addr, b.ingress.Subnet)
 				continue
 			}
 			peer, isPeer := peers[e.NodeID]

@@ -391,15 +391,15 @@ func TestInvalidPartsAreLeftOutAndNamed(t *testing.T) {
 		{
 			"no address in a network",
 			func(in *Input) { delete(in.Self.Gateways, "app") },
-			"network app (app) left out: this node has no address in the network",
+			"network app (app) does not work on this node: this node has no address in the network",
 		},
 		{
 			"an address outside",
 			func(in *Input) { in.Self.Gateways["app"] = addr("10.9.9.9") },
 			"address 10.9.9.9 is outside subnet 10.0.1.0/24",
 		},
-		{"no VNI", func(in *Input) { in.Networks[1].VNI = 0 }, "VNI 0 is outside"},
-		{"the same VNI", func(in *Input) { in.Networks[1].VNI = 4096 }, "VNI 4096 is already used by network"},
+		{"no VNI", func(in *Input) { in.Networks[1].VNI = 0 }, "VXLAN id 0 is outside"},
+		{"the same VNI", func(in *Input) { in.Networks[1].VNI = 4096 }, "VXLAN id 4096 is already used by network"},
 		{"IPv6", func(in *Input) { in.Networks[1].Subnet = netip.MustParsePrefix("fd00::/64") }, "only IPv4"},
 		{"two ingress networks", func(in *Input) { in.Networks[1].Ingress = true }, "is the ingress network already"},
 		{
@@ -410,18 +410,18 @@ func TestInvalidPartsAreLeftOutAndNamed(t *testing.T) {
 		{
 			"no ingress network",
 			func(in *Input) { in.Networks[0].Ingress = false },
-			"port 80/tcp of service web left out: this node has no ingress network",
+			"port 80/tcp of service web does not work on this node: the node has no ingress network",
 		},
 		{"a protocol without ports", func(in *Input) { in.Ports[0].Protocol = 132 },
 			"the routing mesh cannot publish this port"},
 		{"one port for two services", func(in *Input) {
 			other := PublishedPort{ServiceID: "s2", Name: "other", Protocol: TCP, Published: 80, Target: 1}
 			in.Ports = append(in.Ports, other)
-		}, "port 80/tcp of service other left out: service web publishes it already"},
+		}, "port 80/tcp of service other does not work on this node: service web publishes it already"},
 		{
 			"a replica elsewhere",
 			func(in *Input) { in.Ports[0].Backends[0].Addr = addr("172.17.0.2") },
-			"task t1 of service web left out: address 172.17.0.2",
+			"replica t1 of service web gets no connections through this node: its address 172.17.0.2",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -186,7 +186,9 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 		}
 		if log, lasting := d.storeStatusFailure.Failed(now, ""); log {
 			d.cfg.Logger.Warn("cannot save node status; retrying",
-				"nodes", len(changes), "since", lasting.Round(time.Second), "err", err)
+				"nodes", len(changes), "since", lasting.Round(time.Second), "err", err,
+				"effect", "'miniswarm node ls' is out of date, and replicas of failed nodes do not move yet",
+				"todo", "if this lasts, run 'miniswarm doctor' on this manager")
 		}
 		return
 	}
@@ -194,7 +196,9 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 	d.cfg.Counters.Lost.Add(uint64(len(lost)))
 	for _, l := range lost {
 		d.cfg.Logger.Info("node is down",
-			"node", l.node.ID, "hostname", l.node.Description.Hostname, "silent", l.silent.Round(time.Millisecond))
+			"node", l.node.ID, "hostname", l.node.Description.Hostname, "silent", l.silent.Round(time.Millisecond),
+			"effect", "its replicas move to other nodes where possible",
+			"todo", "unless you stopped it, check that machine, its miniswarm daemon and its network")
 	}
 }
 

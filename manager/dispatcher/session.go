@@ -112,7 +112,8 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 
 	conn, buffered, err := upgrade(w)
 	if err != nil {
-		d.cfg.Logger.Info("cannot accept connection from node", "node", nodeID, "err", err)
+		d.cfg.Logger.Info("cannot accept connection from node", "node", nodeID, "err", err,
+			"todo", "the node tries again; if this repeats, run 'miniswarm doctor' on that node")
 		return
 	}
 	defer conn.Close()
@@ -121,7 +122,8 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 	err = s.serve(ctx)
 	// A duplicate node retries every other second; logDuplicate has logged it.
 	if _, duplicate := errors.AsType[*DuplicateNodeError](err); err != nil && !duplicate {
-		d.cfg.Logger.Info("session ended", "node", nodeID, "err", err)
+		d.cfg.Logger.Info("session ended", "node", nodeID, "err", err,
+			"todo", "a running node reconnects by itself; if this repeats, run 'miniswarm doctor' on that node")
 	}
 }
 

@@ -84,13 +84,15 @@ func (h *handler) issue(w http.ResponseWriter, r *http.Request) {
 	}
 	peer, addr, err := h.requester(r, &req)
 	if err != nil {
-		h.Logger.Warn("certificate refused", "addr", r.RemoteAddr, "err", err)
+		h.Logger.Warn("certificate refused", "addr", r.RemoteAddr, "err", err,
+			"todo", "if this repeats and that machine should be in the cluster, fix the cause in err")
 		writeError(w, err)
 		return
 	}
 	resp, err := h.Issuer.Issue(r.Context(), req, peer, addr)
 	if err != nil {
-		h.Logger.Warn("certificate refused", "addr", addr, "err", err)
+		h.Logger.Warn("certificate refused", "addr", addr, "err", err,
+			"todo", "if this repeats and that machine should be in the cluster, fix the cause in err")
 		writeError(w, err)
 		return
 	}

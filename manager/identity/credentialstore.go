@@ -262,10 +262,32 @@ func (s *Store) read(staged bool) (*Credentials, error) {
 	}
 	c, err := ParseCredentials(content[rootFile], content[certFile], key)
 	if err != nil {
-		return nil, fmt.Errorf("%w: restore %s, %s and %s from a copy of this directory"+adviceNoCopy,
-			err, rootFile, certFile, keyFile)
+		return nil, fmt.Errorf("%s: %w: restore %s, %s and %s from a copy of this directory"+adviceNoCopy,
+			faultyFile(content[rootFile], content[certFile], key), err, rootFile, certFile, keyFile)
 	}
 	return c, nil
+}
+
+// faultyFile names the file that made [ParseCredentials] fail, or the two files that do not belong together.
+func faultyFile(rootPEM, certPEM, keyPEM []byte) string {
+	if _, err := ParseRoot(rootPEM); err != nil {
+		return rootFile
+	}
+	chain, err := parseCertificates(certPEM)
+	if err != nil {
+		return certFile
+	}
+	key, err := parseKey(keyPEM)
+	if err != nil {
+		return keyFile
+	}
+	if _, err := fromCertificate(chain[0]); err != nil {
+		return certFile
+	}
+	if !certifies(chain[0], key) {
+		return keyFile + " or " + certFile
+	}
+	return certFile + " or " + rootFile
 }
 
 // Identity returns the node's identity according to the certificate on disk. The certificate can be read while the key
@@ -284,7 +306,11 @@ func (s *Store) Identity() (Identity, error) {
 	if err != nil {
 		return Identity{}, fmt.Errorf("read this node's certificate %s: %w", s.path(certFile), err)
 	}
-	return fromCertificate(chain[0])
+	id, err := fromCertificate(chain[0])
+	if err != nil {
+		return Identity{}, fmt.Errorf("read this node's certificate %s: %w", s.path(certFile), err)
+	}
+	return id, nil
 }
 
 // NeedsReseal reports whether the key on disk is unencrypted, or encrypted with a key that is lost because it changed

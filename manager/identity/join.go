@@ -128,7 +128,8 @@ func (cfg *JoinConfig) joinAny(
 			break
 		}
 		candidates = again
-		cfg.Logger.Info("join failed; retrying", "addrs", again, "attempt", attempt, "err", failures[again[0]])
+		cfg.Logger.Info("join failed; retrying", "addrs", again, "attempt", attempt, "err", failures[again[0]],
+			"todo", "nothing yet: the join reports an error if the last attempt fails")
 		select {
 		case <-time.After(cfg.Pause):
 		case <-ctx.Done():

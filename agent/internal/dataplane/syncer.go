@@ -336,7 +336,8 @@ func (s *Syncer) updateNames() {
 		s.namesErr = ""
 	case err.Error() != s.namesErr:
 		s.namesErr = err.Error()
-		s.cfg.Logger.Warn("containers cannot look up names", "err", err)
+		s.cfg.Logger.Warn("containers cannot look up names", "err", err,
+			"todo", "fix the cause in err; this node tries again when services or tasks change")
 	}
 }
 

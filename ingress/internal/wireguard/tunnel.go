@@ -120,7 +120,8 @@ func (t *Tunnel) rotate(now time.Time) (changed bool) {
 		t.announceAt = now.Add(announceDelay)
 	}
 	if err != nil {
-		t.cfg.Logger.Error("making a WireGuard key failed", "err", err)
+		t.cfg.Logger.Error("making a WireGuard key failed", "err", err,
+			"todo", "if this repeats, run 'miniswarm doctor' on this node")
 	}
 	if changed {
 		t.unsaved = t.state.save(t.statePath) != nil // Tick tries again, and reports the error

@@ -33,6 +33,7 @@ func (c *zapCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	for _, f := range fields {
 		f.AddTo(enc)
 	}
-	c.log.Warn("write-ahead log warning", "detail", e.Message, "fields", enc.Fields)
+	c.log.Warn("write-ahead log warning", "detail", e.Message, "fields", enc.Fields,
+		"todo", "if this repeats, check the load, free space and errors ('dmesg') of this manager's disk")
 	return nil
 }
