@@ -112,8 +112,8 @@ func (m *membership) checkAddress() []doctor.Finding {
 		return []doctor.Finding{doctor.Good(check, "this machine has the address that it advertises, %s", host)}
 	}
 	return []doctor.Finding{doctor.Bad(check,
-		"If a router forwards that address here, all is well. Otherwise restart the daemon with --advertise-addr and an "+
-			"address of this machine.",
+		"If a router forwards that address here, all is well. Otherwise set MINISWARM_ADVERTISE_ADDR in "+
+			"/etc/default/miniswarm to an address of this machine, and restart the daemon.",
 		"this machine does not have the address that it advertises, %s", host)}
 }
 

@@ -164,7 +164,8 @@ func (n *Node) newState(listen, advertise, data string) (*statedir.State, error)
 	s := &statedir.State{ListenAddr: l, AdvertiseAddr: a, DataAddr: d, Flags: n.cfg.addressFlags()}
 	if s.Interface = hostaddr.InterfaceWith(s.Host()); s.Interface == "" {
 		n.cfg.Logger.Warn("advertised address is not local", "addr", a,
-			"note", "other nodes reach this one only if a router forwards the address here")
+			"todo", "nothing if a router forwards the address here; otherwise other nodes cannot reach this one: "+
+				"set MINISWARM_ADVERTISE_ADDR in /etc/default/miniswarm and restart the daemon")
 	}
 	return s, nil
 }

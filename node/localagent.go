@@ -31,7 +31,8 @@ func (m *membership) prepareAgent() error {
 	}
 	engine, err := docker.Open(m.node.cfg.Engine)
 	if err != nil {
-		return fmt.Errorf("create the client for the Docker Engine at %s (--engine): %w", m.node.cfg.Engine, err)
+		return fmt.Errorf("create the client for the Docker Engine at %s: %w; "+
+			"check the daemon's --engine (MINISWARM_ENGINE in /etc/default/miniswarm)", m.node.cfg.Engine, err)
 	}
 	m.engine = engine
 	timed := m.node.metrics.Engine(engine)
@@ -78,7 +79,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 		ingress.Config{Logger: m.logger, StateDir: cfg.StateDir, RunDir: m.node.cfg.RunDir, Engine: networks})
 	if errors.Is(err, ingress.ErrTaken) {
 		m.logger.Warn("daemon runs without routing mesh", "err", err,
-			"todo", "if this daemon should serve them, stop the other one and restart this one")
+			"todo", "nothing if that is intended; otherwise stop the other daemon and restart this one")
 		return nil
 	}
 	if err != nil {

@@ -274,7 +274,8 @@ func (m *membership) awaitRoot(ctx context.Context) {
 			return
 		case <-ctx.Done():
 			m.logger.Warn("root CA rotation still in progress",
-				"todo", "join tokens change when it ends; 'miniswarm doctor' shows what it waits for")
+				"todo", "wait, then get the new join tokens with 'miniswarm token'; "+
+					"if this lasts, 'miniswarm doctor' shows what the rotation waits for")
 			return
 		case <-poll.C:
 		}

@@ -99,11 +99,12 @@ func New(cfg Config) (*Node, error) {
 	}
 	for _, a := range cfg.ManagerAddrs {
 		if _, err := identity.ParseAddr(a); err != nil {
-			return nil, fmt.Errorf("--manager-addr: %w", err)
+			return nil, fmt.Errorf("--manager-addr (MINISWARM_MANAGER_ADDR in /etc/default/miniswarm): %w", err)
 		}
 	}
 	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {
-		return nil, fmt.Errorf("create the state directory (--state-dir): %w", err)
+		return nil, fmt.Errorf("create the state directory: %w; "+
+			"run as root, or choose another one with --state-dir (MINISWARM_STATE_DIR in /etc/default/miniswarm)", err)
 	}
 	keys := datakeys.New(cfg.StateDir)
 	// A certificate may have expired while the machine was off. The node renews it first.
@@ -308,7 +309,8 @@ func (n *Node) launch(m *membership, local swarm.LocalNodeState) {
 // tasks on other nodes now.
 func (n *Node) cleanUpRemoved(ctx context.Context, m *membership, err error) error {
 	err = fmt.Errorf("%w; %s", err, m.howToJoinAgain())
-	n.cfg.Logger.Error("node was removed from cluster", "err", err)
+	n.cfg.Logger.Error("node was removed from cluster", "err", err,
+		"todo", "nothing if that was intended; the daemon now removes the containers of its tasks")
 	n.setState(swarm.LocalNodeStateError, err)
 	if cleanErr := m.cleanUp(ctx); cleanErr != nil && ctx.Err() == nil {
 		n.cfg.Logger.Error("cleanup after node removal failed", "err", cleanErr,

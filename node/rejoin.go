@@ -44,6 +44,9 @@ func (n *Node) Rejoin(ctx context.Context, addr string) error {
 // rejoin is Rejoin for the membership m. If keep is set, a manager that becomes a worker keeps a copy of its data.
 func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool) error {
 	switch {
+	case m == nil && n.inCluster():
+		return httperr.Unavailable("this node is part of a cluster, but is still starting or has failed to start: " +
+			"run 'miniswarm doctor' on it, fix what it finds, then try again")
 	case m == nil:
 		return httperr.Unavailable(httperr.NotInSwarm)
 	case m.locked:
@@ -117,7 +120,9 @@ func (n *Node) rejoinManager(
 	m.stop(errRejoining)
 	<-m.done
 	n.cfg.Logger.Warn("cluster was recovered elsewhere; stepping down",
-		"addr", addr, "recovered", cluster.EpochTime(epoch), "note", "this manager becomes a worker of that cluster")
+		"addr", addr, "recovered", cluster.EpochTime(epoch),
+		"todo", "nothing: this manager becomes a worker of that cluster; "+
+			"to make it a manager again, run 'miniswarm node promote' on a manager")
 	if keep {
 		if err := recovery.KeepManager(n.cfg.StateDir); err != nil {
 			return nil, errors.Join(err, m.close(), n.startAgain())
@@ -166,7 +171,8 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 		there := func() []protocol.ManagerAddr { return []protocol.ManagerAddr{{NodeID: id, Addr: addr}} }
 		_, err := m.node.joinRaft(announceCtx, there, m.joinRequest(false))
 		if err != nil && announceCtx.Err() == nil {
-			m.logger.Info("announce manager address failed", "addr", addr, "err", err)
+			m.logger.Info("announce manager address failed", "addr", addr, "err", err,
+				"todo", "nothing, unless 'miniswarm rejoin' reports an error")
 		}
 	})
 	defer announcing.Wait()

@@ -38,12 +38,13 @@ func listenSocket(path, group string) (net.Listener, error) {
 		return nil, fmt.Errorf("check socket %s: %w", path, err)
 	case info.Mode().Type() != fs.ModeSocket:
 		return nil, fmt.Errorf("socket %s: the path is not a socket; "+
-			"remove it or choose another path with --socket", path)
+			"remove it or choose another path with --socket (MINISWARM_SOCKET in /etc/default/miniswarm)", path)
 	default:
 		if conn, err := net.DialTimeout("unix", path, time.Second); err == nil {
 			conn.Close()
 			return nil, fmt.Errorf("socket %s: another daemon serves it; "+
-				"stop that daemon or choose another path with --socket", path)
+				"stop that daemon or choose another path with --socket (MINISWARM_SOCKET in /etc/default/miniswarm)",
+				path)
 		}
 		if err := os.Remove(path); err != nil {
 			return nil, fmt.Errorf("remove the stale socket %s: %w", path, err)
@@ -55,7 +56,8 @@ func listenSocket(path, group string) (net.Listener, error) {
 	}
 	if err := setGroup(path, group); err != nil {
 		l.Close()
-		return nil, fmt.Errorf("give socket %s to group %s (--socket-group): %w", path, group, err)
+		return nil, fmt.Errorf("give socket %s to group %s: %w; "+
+			"check --socket-group (MINISWARM_SOCKET_GROUP in /etc/default/miniswarm)", path, group, err)
 	}
 	if err := os.Chmod(path, 0o660); err != nil {
 		l.Close()

@@ -14,6 +14,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -119,6 +121,10 @@ func labUp(e *env) *cli.Command {
 				Engine:          engine,
 				HostEngines:     hostEngines,
 			}, e.stderr)
+			if cause := context.Cause(c.Context); err != nil && errors.Is(cause, timeout.ErrExpired) {
+				return timeout.Explained{Err: advice.Add(fmt.Errorf("%w: %w", cause, err),
+					"The lab was not created. Try again with a longer --timeout.")}
+			}
 			if err != nil {
 				return err
 			}

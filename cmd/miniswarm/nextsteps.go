@@ -52,6 +52,19 @@ var nextSteps = []struct{ refusal, step string }{
 		"'miniswarm token worker' on a manager shows the current token ('token manager' for managers).",
 	},
 	{"could not parse listen address", "Example: --listen-addr 0.0.0.0:2377."},
+	{"listen address must be an IP address", "Examples: --listen-addr 0.0.0.0:2377, --listen-addr eth0."},
+	{
+		"advertise address must be a non-zero IP address",
+		"Use an address or interface, not a host name: --advertise-addr 192.168.1.10 or --advertise-addr eth0:2377.",
+	},
+	{
+		"data path address must be a non-zero IP address",
+		"Use an address or interface, without a port: --data-path-addr 192.168.1.10 or --data-path-addr eth0.",
+	},
+	{
+		"could not find the system's IP address",
+		"Example: --advertise-addr 192.168.1.10. 'ip address' lists this machine's addresses.",
+	},
 	{"invalid Availability", "Use active, pause or drain."},
 	{"invalid Role", "Use worker or manager."},
 
@@ -109,6 +122,15 @@ var nextSteps = []struct{ refusal, step string }{
 		"constraint expected one operator from",
 		"Examples: --constraint node.labels.zone==a, --constraint node.hostname!=vm2.",
 	},
+	{
+		"' is invalid",
+		"Write a constraint as KEY==VALUE or KEY!=VALUE, as in node.labels.zone==a.\n" +
+			"KEY has only letters, digits, dots, - and _. VALUE cannot be empty or contain quotes, commas or = ! < >.",
+	},
+	{"invalid MountType", "Use type=volume, type=bind or type=tmpfs."},
+	{"invalid MountPropagation", "Use rprivate, private, rshared, shared, rslave or slave."},
+	{"renaming services is not supported", "Create a service with the new name, then remove the old one."},
+	{"negative tail values not supported", "Examples: --tail 100, --tail all."},
 	{"warning: incomplete log stream", "'miniswarm node ls' shows which nodes are down."},
 	{"nothing found in stack", "'miniswarm stack ls' lists the stacks."},
 
@@ -140,6 +162,13 @@ var nextSteps = []struct{ refusal, step string }{
 		"Run 'miniswarm service update --network-rm NETWORK SERVICE' first, or remove that service.",
 	},
 	{"is in use by task", "Try again when that task has stopped, or that container is stopped or disconnected."},
+	{"ipam configuration: invalid subnet", "Write the subnet as in 10.20.0.0/24."},
+	{"ipam configuration: invalid range", "Write the range as a part of the subnet, as in 10.20.0.128/25."},
+	{"ipam configuration: invalid gateway", "Use an address in the subnet, as in 10.20.0.1."},
+	{"ingress network cannot be attachable", "Leave out --attachable."},
+	{"Ingress network can only be global scope", "Use --driver overlay, and leave out --scope."},
+	{"cannot downgrade network scope", "Leave out --scope."},
+	{"of type NetworkDriver is not supported", "Use the driver overlay."},
 	{"overlaps with network", "Choose another subnet, or leave it out to get a free one."},
 	{"error during lookup of plugin", "Only the default IPAM driver is supported. Leave the IPAM driver out."},
 	{"subnet size is out of range", "--default-addr-pool-mask-length must be 29 or less."},
@@ -159,16 +188,24 @@ var nextSteps = []struct{ refusal, step string }{
 		"Use up to 63 letters, digits, - and _, with a letter or digit at both ends.",
 	},
 	{"matches found)", "Use an id that matches only one; the 'ls' and 'ps' commands list the candidates."},
+	{
+		"only updates to Labels are allowed",
+		"The name and content of a secret or config cannot change. Create one with a new name, then switch to it:\n" +
+			"'miniswarm service update --secret-rm OLD --secret-add NEW SERVICE' (or --config-rm and --config-add).",
+	},
 	{"malformed secret reference", "Give each secret of the service a source and a target that are not empty."},
 	{"malformed config reference", "Give each config of the service a source and a target that are not empty."},
 	{"update out of sequence", "Another change to the same object came first, so this one was not made. Try again."},
+	{"invalid filter: 'type'=", "Use type=builtin or type=custom."},
 	{"Invalid role filter", "Use worker or manager."},
 	{"Invalid membership filter", "Use accepted or pending."},
 	{"Invalid desired-state filter", "The usual values are running and shutdown."},
 }
 
 // hasOwnStep matches the messages that contain a refusal of nextSteps and already say what to do.
-var hasOwnStep = regexp.MustCompile(`; (to join again, run|create this network again)`)
+var hasOwnStep = regexp.MustCompile(
+	`; (to join again, run|create this network again)|failed to update (secret|config) .*only updates to Labels`,
+)
 
 // withNextSteps adds the next step below each line of an error that has one. It adds the same step only once.
 func withNextSteps(text string) string {

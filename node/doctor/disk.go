@@ -111,8 +111,9 @@ func (m Machine) latency(ctx context.Context) Finding {
 }
 
 func judgeLatency(check string, median time.Duration) Finding {
-	const advice = "Find out what keeps the disk busy, or put the state directory on a faster disk (--state-dir). " +
-		"Every change of the cluster waits for it."
+	const advice = "Find out what keeps the disk busy: every change of the cluster waits for it. " +
+		"Or, on that node: 1. Run 'miniswarm stop'. 2. Move the state directory to a faster disk. " +
+		"3. Set MINISWARM_STATE_DIR in /etc/default/miniswarm. 4. Run 'miniswarm start'."
 	const says = "a write of 4 KiB takes %s until the disk has it"
 	switch {
 	case median >= failureLatency:

@@ -49,7 +49,8 @@ func (m Machine) engine(ctx context.Context) []Finding {
 			"the engine is part of a Docker Swarm of its own, which uses the same ports and networks"))
 	}
 	if m.DataPlane && docker.Rootless(info) {
-		out = append(out, Broken(check, "Set --engine to the socket of an engine that runs as root.",
+		out = append(out, Broken(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to the socket "+
+			"of an engine that runs as root, then restart the daemon.",
 			"%v", docker.ErrRootless))
 	}
 	return slices.Concat(out, m.engineDisk(info.DockerRootDir), m.mounts())
@@ -78,7 +79,8 @@ func (m Machine) mounts() []Finding {
 	const check = "mounts"
 	path, ok := strings.CutPrefix(m.EngineHost, "unix://")
 	if !ok {
-		return []Finding{Bad(check, "Set --engine to a unix socket.",
+		return []Finding{Bad(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to a unix socket "+
+			"such as unix:///var/run/docker.sock, then restart the daemon.",
 			"the engine at %s may be on another machine, which does not see the secrets of containers", m.EngineHost)}
 	}
 	pid, err := socketServer(path)

@@ -53,21 +53,24 @@ var (
 func New(view func() *View) *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry()}
 	m.commit = m.histogram("Raft", "miniswarm_raft_commit_duration_seconds",
-		"Time from the proposal of a transaction on this manager until it is applied here or refused.", localBuckets)
+		"Time until a change that this manager requests is stored by a majority and in effect here, or refused.",
+		localBuckets)
 	m.sync = m.histogram("Raft", "miniswarm_raft_fsync_duration_seconds",
-		"Time to write log entries durably to disk.", localBuckets)
+		"Time to write changes of the cluster durably to this manager's disk.", localBuckets)
 	m.pass = m.histogram("Leader", "miniswarm_leader_pass_duration_seconds",
-		"Time of one pass of the leader's loop, which decides and stores. Its count is the number of passes.", localBuckets)
-	m.changes = m.histogram("Leader", "miniswarm_leader_pass_changes", "Changes that one pass has made.", countBuckets)
+		"Time of one scheduling round, in which the leader decides which tasks to start or stop and stores that.",
+		localBuckets)
+	m.changes = m.histogram("Leader", "miniswarm_leader_pass_changes",
+		"Changes to tasks, services and other objects per scheduling round of the leader.", countBuckets)
 	m.apply = m.histogram("Data plane", "miniswarm_mesh_apply_duration_seconds",
 		"Time to apply a change of routes to the kernel.", localBuckets)
 	m.verify = m.histogram("Data plane", "miniswarm_mesh_verify_duration_seconds",
-		"Time to compare the kernel's state with the cluster's.", localBuckets)
+		"Time to check that this node's network rules, routes and devices are as they should be.", localBuckets)
 	m.meshErrors = prometheus.NewCounter(m.counter("Data plane", "miniswarm_mesh_apply_errors_total",
 		"Changes of routes that failed, at least in part, and were retried."))
 	engine := prometheus.HistogramOpts{
 		Name:    "miniswarm_engine_request_duration_seconds",
-		Help:    "Time of the agent's requests to the Docker Engine, without pulls and streams.",
+		Help:    "Time of this node's requests to its Docker Engine, except image pulls and streams such as logs.",
 		Buckets: requestBuckets,
 	}
 	m.engine = prometheus.NewHistogramVec(engine, []string{"operation"})

@@ -58,7 +58,7 @@ var agentSeries = []series{
 	{
 		group: "Agent",
 		name:  "miniswarm_agent_session",
-		help:  "1 while the node has a session with a leader.",
+		help:  "1 while this node is connected to the leader.",
 		read: func(v *View, emit emit) {
 			if v.Agent != nil {
 				emit(indicator(v.Agent.Leader != ""))
@@ -68,7 +68,7 @@ var agentSeries = []series{
 	{
 		group:   "Agent",
 		name:    "miniswarm_agent_sessions_total",
-		help:    "Sessions since the daemon started.",
+		help:    "How often this node has connected to a leader since the daemon started.",
 		counter: true,
 		read: func(v *View, emit emit) {
 			if v.Agent != nil {
@@ -79,7 +79,7 @@ var agentSeries = []series{
 	{
 		group: "Agent",
 		name:  "miniswarm_agent_leader_heard_timestamp_seconds",
-		help:  "Time of the latest message from the leader, as Unix time. Missing before the first session.",
+		help:  "Time of the latest message from the leader, as Unix time. Missing before the first connection.",
 		read: func(v *View, emit emit) {
 			if v.Agent != nil && !v.Agent.Heard.IsZero() {
 				emit(unixTime(v.Agent.Heard))
@@ -105,7 +105,7 @@ var meshSeries = []series{
 	{
 		group: "Data plane",
 		name:  "miniswarm_mesh_applied",
-		help:  "1 while the kernel has the latest routes.",
+		help:  "1 while this node's routes for published ports and overlay networks are up to date.",
 		read: func(v *View, emit emit) {
 			if v.DataPlane != nil && v.Agent != nil {
 				emit(indicator(v.Agent.Routing.Applied))
@@ -198,7 +198,7 @@ var raftSeries = []series{
 	{
 		group: "Raft",
 		name:  "miniswarm_raft_term",
-		help:  "The raft term.",
+		help:  "Number of the latest leader election (the raft term).",
 		read:  raft(func(r *raftView, emit emit) { emit(float64(r.Term)) }),
 	},
 	{
@@ -210,7 +210,7 @@ var raftSeries = []series{
 	{
 		group:  "Raft",
 		name:   "miniswarm_raft_role",
-		help:   "1 for the present role of this manager: leader, follower or learner.",
+		help:   "1 for the present role of this manager: leader, follower, or learner (still copying the data).",
 		labels: []string{"role"},
 		read: raft(func(r *raftView, emit emit) {
 			for _, role := range []string{"leader", "follower", "learner"} {
@@ -221,31 +221,31 @@ var raftSeries = []series{
 	{
 		group: "Raft",
 		name:  "miniswarm_raft_committed_index",
-		help:  "Index of the latest log entry that is known to be committed.",
+		help:  "Sequence number of the latest change that this manager knows a majority has stored.",
 		read:  raft(func(r *raftView, emit emit) { emit(float64(r.Committed)) }),
 	},
 	{
 		group: "Raft",
 		name:  "miniswarm_raft_applied_index",
-		help:  "Index of the latest log entry that is applied.",
+		help:  "Sequence number of the latest change that is in effect on this manager.",
 		read:  raft(func(r *raftView, emit emit) { emit(float64(r.Applied)) }),
 	},
 	{
 		group: "Raft",
 		name:  "miniswarm_raft_snapshot_index",
-		help:  "Index of the latest log entry in the stored snapshot.",
+		help:  "Sequence number of the latest change in the snapshot, the full copy of the cluster's data on disk.",
 		read:  raft(func(r *raftView, emit emit) { emit(float64(r.SnapshotIndex)) }),
 	},
 	{
 		group: "Raft",
 		name:  "miniswarm_raft_log_entries",
-		help:  "Log entries in memory.",
+		help:  "Recent changes of the cluster that this manager keeps in memory.",
 		read:  raft(func(r *raftView, emit emit) { emit(float64(r.LogEntries)) }),
 	},
 	{
 		group:  "Raft",
 		name:   "miniswarm_raft_disk_bytes",
-		help:   "Disk space of the log and the snapshots.",
+		help:   "Disk space of the cluster's data: recent changes (the log) and full copies (snapshots).",
 		labels: []string{"what"},
 		read: raft(func(r *raftView, emit emit) {
 			emit(float64(r.LogBytes), "log")
@@ -255,7 +255,7 @@ var raftSeries = []series{
 	{
 		group:  "Raft",
 		name:   "miniswarm_raft_members",
-		help:   "Managers in the raft group: voters, and learners, which are still copying the data.",
+		help:   "Managers by kind: voters count toward the majority, learners are still copying the data.",
 		labels: []string{"kind"},
 		read: raft(func(r *raftView, emit emit) {
 			voters, learners, _ := r.count()
@@ -279,13 +279,13 @@ var leaderSeries = []series{
 	{
 		group: "Leader",
 		name:  "miniswarm_leader_pass_age_seconds",
-		help:  "Time that the present pass of the leader's loop has taken so far, 0 between passes.",
+		help:  "How long the leader's current scheduling round has taken so far, 0 while it is idle.",
 		read:  leader(func(l *Leader, emit emit) { emit(l.Passing.Seconds()) }),
 	},
 	{
 		group: "Leader",
 		name:  "miniswarm_leader_sessions",
-		help:  "Nodes with a session.",
+		help:  "Nodes that are connected to the leader.",
 		read:  leader(func(l *Leader, emit emit) { emit(float64(l.Sessions)) }),
 	},
 	{
@@ -311,8 +311,8 @@ var leaderSeries = []series{
 	{
 		group: "Leader",
 		name:  "miniswarm_dispatcher_messages_total",
-		help: "Messages between this manager and nodes: heartbeat and report (received), assignments and mesh " +
-			"(sent).",
+		help: "Messages between this manager and nodes: heartbeat and report (task states) are received, " +
+			"assignments (tasks to run) and mesh (routes) are sent.",
 		counter: true,
 		labels:  []string{"kind"},
 		read: func(v *View, emit emit) {
@@ -327,7 +327,7 @@ var leaderSeries = []series{
 	{
 		group:   "Leader",
 		name:    "miniswarm_dispatcher_sessions_total",
-		help:    "Sessions that nodes have opened with this manager.",
+		help:    "How often nodes have connected to this manager as their leader.",
 		counter: true,
 		read: func(v *View, emit emit) {
 			if v.Counters != nil {

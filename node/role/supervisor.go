@@ -171,7 +171,8 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 		case ctx.Err() != nil || errors.Is(err, errDemoted):
 		case errors.Is(err, raftstore.ErrRemoved):
 			s.cfg.Logger.Warn("removed from raft group", "node", s.cfg.NodeID,
-				"note", "this manager was demoted, or the cluster was recovered without it; it becomes a worker")
+				"todo", "nothing: this manager was demoted or left out of a recovery, and becomes a worker; "+
+					"to make it a manager again, run 'miniswarm node promote' on a manager")
 			s.cfg.Machine.Removed(parts)
 			s.cfg.Machine.RenewNow()
 			s.awaitChange(ctx, removedTimeout)

@@ -24,7 +24,8 @@ const checkDataPlane = "data plane"
 func NoDataPlane(byFlag bool) []doctor.Finding {
 	if byFlag {
 		return []doctor.Finding{doctor.Good(checkDataPlane,
-			"switched off by --no-data-plane: this node serves no published ports and no overlay networks")}
+			"switched off by --no-data-plane (MINISWARM_NO_DATA_PLANE in /etc/default/miniswarm): "+
+				"this node serves no published ports and no overlay networks")}
 	}
 	return []doctor.Finding{doctor.Bad(checkDataPlane,
 		"If this daemon should serve them, stop the other one and restart this one.", "%v", ingress.ErrTaken)}

@@ -274,7 +274,7 @@ func (m *Machine) chooseAddresses(req backup.RecoverRequest, former *statedir.St
 	}
 	state, err := m.NewState(listen, advertise, data)
 	if err == nil && !hostaddr.IsLocal(state.ListenAddr) {
-		return nil, httperr.BadRequest("recover: this machine does not have the address %s to listen on: "+
+		return nil, httperr.BadRequest("this machine does not have the address %s to listen on: "+
 			"choose one that it has with --listen-addr", state.ListenAddr)
 	}
 	return state, err

@@ -41,7 +41,8 @@ func (s *State) UpdateAddresses(flags Flags, before []netip.Addr, logger *slog.L
 			s.replaceAddr(lost, now)
 		} else {
 			logger.Warn("advertised address is gone", "addr", s.AdvertiseAddr, "interface", s.Interface, "err", err,
-				"todo", "if this machine has another address, start the daemon with --advertise-addr")
+				"todo", "if this machine has another address, set MINISWARM_ADVERTISE_ADDR to it "+
+					"in /etc/default/miniswarm and restart the daemon")
 		}
 	}
 	if all, err := hostaddr.All(); err == nil {

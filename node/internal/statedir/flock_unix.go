@@ -20,7 +20,8 @@ func Lock(dir string) (*os.File, error) {
 	case errors.Is(err, syscall.EWOULDBLOCK):
 		f.Close()
 		return nil, fmt.Errorf("lock the state directory: another daemon uses %s; "+
-			"stop that daemon or choose another directory with --state-dir", dir)
+			"stop that daemon or choose another directory with --state-dir "+
+			"(MINISWARM_STATE_DIR in /etc/default/miniswarm)", dir)
 	case err != nil:
 		f.Close()
 		return nil, fmt.Errorf("lock the state directory %s: %w", dir, err)

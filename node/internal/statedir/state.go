@@ -58,7 +58,7 @@ func Load(dir string) (*State, error) {
 	var s State
 	if err := json.Unmarshal(raw, &s); err != nil {
 		return nil, fmt.Errorf("read this node's state: %s is damaged (%w); "+
-			"restore it from a backup of this machine, or remove the daemon's state directory (--state-dir) "+
+			"restore it from a backup of this machine, or remove the state directory that contains it "+
 			"and join again. On the only manager, removing it deletes the cluster's data: see docs/recovery.md",
 			path, err)
 	}

@@ -131,13 +131,23 @@ func WithAdvice(err error, host string) error {
 	if err != nil && isSSH(host) {
 		return withSSHAdvice(err, host)
 	}
-	if err == nil || !client.IsErrConnectionFailed(err) && !isNetError(err) {
+	op, isNetwork := errors.AsType[*net.OpError](err)
+	interrupted := isNetwork && (op.Op == "read" || op.Op == "write")
+	unreachable := isNetwork && op.Op == "dial"
+	if err == nil || !client.IsErrConnectionFailed(err) && !interrupted && !unreachable {
 		return err
 	}
 	if errors.Is(err, fs.ErrPermission) {
 		return advice.Add(
 			err, "Only root and the socket's group (usually docker) may use the daemon. Run the command with sudo.",
 		)
+	}
+	if interrupted || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return advice.Add(err, "The connection to the daemon was lost; 'miniswarm doctor' shows whether it runs.\n"+
+			"If the command changes something, check its result before you repeat it.")
+	}
+	if strings.HasPrefix(host, "tcp://") {
+		return advice.Add(err, "Check the address (--host), the firewall, and that the daemon there runs.")
 	}
 	return advice.Add(err, "The miniswarm daemon is not running, or it uses another socket (--host).\n"+
 		"To start it, run 'miniswarm start'.")
@@ -146,9 +156,4 @@ func WithAdvice(err error, host string) error {
 // AdviseVersions adds what to do to the error about an answer that cannot be decoded.
 func AdviseVersions(err error) error {
 	return advice.Add(err, "This command and the daemon may be of different versions; 'miniswarm version' shows both.")
-}
-
-func isNetError(err error) bool {
-	_, ok := errors.AsType[*net.OpError](err)
-	return ok
 }

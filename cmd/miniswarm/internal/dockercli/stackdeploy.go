@@ -150,7 +150,11 @@ func (d *deployment) waitForAll(ctx context.Context, keys []string) error {
 			fmt.Fprintf(d.rc.Out(), "service %s_%s:\n", d.name, key)
 		}
 		if err := waitForService(ctx, d.rc, d.services[key], d.quiet); err != nil {
-			errs = append(errs, fmt.Errorf("%s_%s: %w", d.name, key, err))
+			name := d.name + "_" + key
+			if headline, _, _ := strings.Cut(err.Error(), "\n"); !strings.Contains(headline, "service "+name+" ") {
+				err = fmt.Errorf("%s: %w", name, err)
+			}
+			errs = append(errs, err)
 		}
 	}
 	return errors.Join(errs...)
