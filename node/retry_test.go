@@ -47,7 +47,7 @@ func TestClockThatIsBehindIsLoggedOnce(t *testing.T) {
 	n, _ = restarted(t, n, func(cfg *Config) {
 		cfg.Now = func() time.Time { return time.Now().Add(-time.Duration(behind.Load())) }
 	})
-	waitFor(t, "error", func() bool { return strings.Contains(n.Info().Error, "set the clock right") })
+	waitFor(t, "error", func() bool { return strings.Contains(n.Info().Error, "correct the clock") })
 	first := n.Info().Error // contains the time
 	waitFor(t, "another attempt", func() bool { return n.Info().Error != first })
 	behind.Store(0)

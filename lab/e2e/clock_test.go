@@ -95,14 +95,14 @@ func (f *faultCluster) startsBehind(t *testing.T) {
 	f.must(t, f.StartDaemon(t.Context(), host))
 	eventually(t, "the node says that its clock is behind", stepTimeout, func() error {
 		info, err := f.swarm(host).Info(t.Context())
-		if err == nil && !strings.Contains(info.Swarm.Error, "set the clock right") {
+		if err == nil && !strings.Contains(info.Swarm.Error, "correct the clock") {
 			err = fmt.Errorf("its Swarm error is %q", info.Swarm.Error)
 		}
 		return err
 	})
 	d, err := f.doctor(t, host)
 	f.must(t, err)
-	f.must(t, d.check(wantFinding{host, "swarm", "failure", "set the clock right"}))
+	f.must(t, d.check(wantFinding{host, "swarm", "failure", "correct the clock"}))
 	set := time.Now()
 	f.setClocks(t, 0, host)
 	f.waitNodeState(t, host, "Ready")

@@ -222,8 +222,8 @@ func TestLoadChecksTheValidity(t *testing.T) {
 		{"expired", DefaultValidity + time.Hour, false, ErrExpired.Error()},
 		{"expired but allowed", DefaultValidity + time.Hour, true, ""},
 		{"clock back an hour", -59 * time.Minute, false, ""},
-		{"clock back a year", -year, false, "set the clock right"},
-		{"clock back a year, expired allowed", -year, true, "set the clock right"},
+		{"clock back a year", -year, false, "correct the clock"},
+		{"clock back a year, expired allowed", -year, true, "correct the clock"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			later, err := NewStore(StoreConfig{Dir: s.cfg.Dir, Now: (&clock{offset: tc.shift}).now, AllowExpired: tc.allow})

@@ -40,7 +40,7 @@ var (
 	// ErrNotJoined means that the node has no certificate: it is not part of a cluster.
 	ErrNotJoined = errors.New("this node has no certificate: it is not in a cluster")
 	// ErrClockBehind means that the node's certificate is not valid yet, according to the machine's clock.
-	ErrClockBehind = errors.New("set the clock right away, for example with NTP")
+	ErrClockBehind = errors.New("correct the clock, for example with NTP")
 	// ErrUnreachable means that no manager answered at the address. A later attempt may succeed.
 	ErrUnreachable = errors.New("manager is unreachable")
 	// ErrNotManager means that something other than a miniswarm manager answers at the address.
