@@ -50,6 +50,7 @@ type Store struct {
 	disk    fileSystem
 	mu      sync.Mutex // serialises changes on disk
 	current atomic.Pointer[Credentials]
+	joining atomic.Pointer[joinKey] // of a join that has not succeeded yet
 }
 
 // NewStore returns an empty store. Call Load to read the credentials from disk.

@@ -82,19 +82,41 @@ func join(ctx context.Context, cfg JoinConfig) (Identity, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	// All attempts use the same key. If a response is lost, the next attempt gets the same node id.
-	keyPEM, csrPEM, err := NewRequest()
+	key, err := cfg.key(token)
 	if err != nil {
 		return Identity{}, err
 	}
-	creds, err := cfg.joinAny(ctx, addrs, token, keyPEM, csrPEM)
+	creds, err := cfg.joinAny(ctx, addrs, token, key.keyPEM, key.csrPEM)
 	if err != nil {
 		return Identity{}, err
 	}
 	if err := cfg.Store.Save(creds); err != nil {
 		return Identity{}, err
 	}
+	cfg.Store.joining.Store(nil)
 	return creds.Identity, nil
+}
+
+// joinKey is the key with which a machine asks to join, and what it asks for.
+type joinKey struct {
+	token          Token
+	availability   swarm.NodeAvailability
+	keyPEM, csrPEM []byte
+}
+
+// key returns the same key for all attempts, and when a failed join is repeated. The node's id follows from the key.
+// So a response that is lost after the leader has stored the node leaves no second node in the cluster.
+func (cfg *JoinConfig) key(token Token) (*joinKey, error) {
+	if k := cfg.Store.joining.Load(); k != nil && k.token == token && k.availability == cfg.Availability {
+		return k, nil
+	}
+	keyPEM, csrPEM, err := NewRequest()
+	if err != nil {
+		return nil, err
+	}
+	k := &joinKey{token, cfg.Availability, keyPEM, csrPEM}
+	cfg.Store.joining.Store(k)
+	return k, nil
 }
 
 // joinAny asks the managers one after the other until one admits this node, or until no manager is left that might.

@@ -206,6 +206,25 @@ func TestJoinAfterALostResponse(t *testing.T) {
 	}
 }
 
+func TestRepeatedJoinMakesOneNode(t *testing.T) {
+	tc := newTestCluster(t, 0)
+	addr := tc.serve(tc.store, &losing{Issuer: tc, left: 1})
+	cfg := JoinConfig{Addrs: []string{addr}, Token: tc.tokens.Worker, Store: newTestStore(t, tc.clock), Attempts: 1}
+	if _, err := Join(t.Context(), cfg); err == nil {
+		t.Fatal("the join succeeded without a response")
+	}
+	first, err := Join(t.Context(), cfg)
+	if err != nil || len(tc.nodes) != 2 {
+		t.Fatalf("the second join made the nodes %v (%v), want the manager and one worker", tc.nodes, err)
+	}
+	if err := cfg.Store.Clear(); err != nil {
+		t.Fatal(err)
+	}
+	if next, err := Join(t.Context(), cfg); err != nil || next.NodeID == first.NodeID {
+		t.Errorf("a join after leaving got the id %s (%v), want a new one", next.NodeID, err)
+	}
+}
+
 // losing handles requests and then loses the response, as a leader that crashes.
 type losing struct {
 	Issuer
