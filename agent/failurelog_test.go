@@ -16,8 +16,9 @@ func TestRepeatedFailuresAreCounted(t *testing.T) {
 		log, missing := slog.New(slog.NewTextHandler(&text, nil)), errors.New("no such path")
 		expect := func(lines int, last string) {
 			t.Helper()
-			if got := text.String(); strings.Count(got, "\n") != lines || !strings.HasSuffix(got, last+"\n") {
-				t.Fatalf("want %d lines that end with %s:\n%s", lines, last, got)
+			got := strings.Split(strings.TrimSpace(text.String()), "\n")
+			if len(got) != lines || !strings.Contains(got[lines-1], last+" ") {
+				t.Fatalf("want %d lines, the last with %s:\n%s", lines, last, &text)
 			}
 		}
 		for range 600 {
