@@ -125,7 +125,7 @@ func (a *engineAccess) checkExec(r *http.Request) error {
 	}
 	if o.Privileged && !a.allowed().Privileged {
 		const text = "this node does not allow privileged commands; " +
-			"to allow them, run 'miniswarm node update --allow privileged NODE' " +
+			"to allow them, run 'miniswarm node update --allow privileged NODE' on a manager " +
 			"(also list devices or gpus if the node is to keep them)"
 		return &accessError{http.StatusForbidden, text}
 	}

@@ -23,7 +23,7 @@ const (
 	describeLimit = 2 * time.Second
 )
 
-var errNoManager = errors.New("no manager is known; name one with 'miniswarm rejoin ADDRESS'")
+var errNoManager = errors.New("no manager is known; name one with 'miniswarm rejoin ADDRESS' on this node")
 
 // runSessions holds a session with the leader, and finds the next leader when it ends, until ctx ends or the cluster
 // removes the node.

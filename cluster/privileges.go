@@ -147,7 +147,7 @@ func parseDevice(text string) (container.DeviceMapping, error) {
 	case len(parts) > 3:
 		return d, errors.New("use PATH[:PATH-IN-CONTAINER[:rwm]]")
 	case !strings.HasPrefix(d.PathOnHost, "/"), !strings.HasPrefix(d.PathInContainer, "/"):
-		return d, errors.New("the device path must be absolute, such as /dev/ttyUSB0")
+		return d, errors.New("the device path must be absolute on the host and in the container, as in /dev/ttyUSB0")
 	case d.CgroupPermissions == "" || strings.Trim(d.CgroupPermissions, "rwm") != "":
 		return d, errors.New("device permissions are a combination of r, w and m")
 	}

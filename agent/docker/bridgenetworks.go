@@ -271,7 +271,8 @@ func (ns *Networks) reuseOrRemove(
 	case owner != ns.nodeID && overlaps:
 		// An engine has one data plane. So this machine was the other node before, for example before a recovery.
 		reason = fmt.Sprintf("network %s is left from when this machine was node %s, and has addresses of network %s; "+
-			"remove network %s and its containers", have.Name, owner, want.Name, have.Name)
+			"on that machine, remove the old network's containers and run 'docker network rm %s'",
+			have.Name, owner, want.Name, have.Name)
 	case owner != ns.nodeID:
 		return "", nil
 	case was.ID != want.ID && overlaps:
@@ -337,7 +338,7 @@ func (ns *Networks) explainOccupied(ctx context.Context, network string, err err
 			err = fmt.Errorf("%w; container %s was connected to the network without miniswarm: "+
 				"remove the container with docker rm -f %s", err, name, name)
 		} else {
-			err = fmt.Errorf("%w; if container %s does not end by itself, remove it with docker rm -f %s",
+			err = fmt.Errorf("%w; if container %s does not end by itself, remove it on its node with docker rm -f %s",
 				err, name, name)
 		}
 	}

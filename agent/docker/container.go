@@ -261,7 +261,7 @@ func specialRights(spec *swarm.ContainerSpec, allowed cluster.Allowance) (cluste
 		missing = append(missing, "GPUs")
 	}
 	return x, fmt.Errorf("this node does not allow %s; "+
-		"'miniswarm node update --allow' changes that", strings.Join(missing, ", "))
+		"'miniswarm node update --allow' on a manager changes that", strings.Join(missing, ", "))
 }
 
 func limits(t *cluster.Task, x cluster.Extras) container.Resources {

@@ -306,9 +306,9 @@ func TestSpecialRightsNeedPermission(t *testing.T) {
 		err     string
 	}{
 		{cluster.Allowance{}, "this node does not allow privileged containers, devices, GPUs; " +
-			"'miniswarm node update --allow' changes that"},
+			"'miniswarm node update --allow' on a manager changes that"},
 		{cluster.Allowance{Privileged: true, GPUs: true}, "this node does not allow devices; " +
-			"'miniswarm node update --allow' changes that"},
+			"'miniswarm node update --allow' on a manager changes that"},
 		{cluster.Allowance{Privileged: true, Devices: true, GPUs: true}, ""},
 	} {
 		n := vm1

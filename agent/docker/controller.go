@@ -178,7 +178,8 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	}
 	if warning != nil {
 		c.log.Warn("pull failed, using local image", "image", spec.Image, "err", warning,
-			"todo", "if you need the registry's version, fix the cause in err, then 'miniswarm service update --force'")
+			"todo", "if you need the registry's version, fix the cause in err, "+
+				"then run 'miniswarm service update --force SERVICE' on a manager")
 	}
 	want, err := Translate(c.task, node, names)
 	if err != nil {

@@ -239,7 +239,7 @@ func (r *renderer) byTarget(ctx context.Context, k cluster.Kind, target string) 
 }
 
 // errTemplate replaces a template's error that must not be shown.
-var errTemplate = errors.New("the template is invalid")
+var errTemplate = errors.New("the template is invalid or names a missing secret or config")
 
 var templateLine = regexp.MustCompile(`^template: expansion:(\d+)`)
 
@@ -280,7 +280,8 @@ func (c *Controller) explainMissingFiles(err error) error {
 	if err != nil && c.rt.Files != nil && strings.Contains(err.Error(), "does not exist: "+c.rt.Files.Dir()) &&
 		c.rt.Files.made(c.task.ID) {
 		return fmt.Errorf(
-			"%w: the engine does not see what this daemon mounts; run the daemon in the engine's mount namespace",
+			"%w: the engine does not see what the miniswarm daemon mounts; "+
+				"run the daemon in the engine's mount namespace ('miniswarm doctor' on the node says how)",
 			err,
 		)
 	}

@@ -110,7 +110,8 @@ func TestTemplatesInSecretsAndConfigs(t *testing.T) {
 		{"no such target", `golang!{{config "none"}}`, "", `failed to expand templated config c: template: ` +
 			`expansion:1:2: executing "expansion" at <config "none">: error calling config: config target none not found`},
 		{"errors do not tell secrets", "golang!{{config (secret \"pw\")}}", "",
-			"failed to expand templated config c: the template is invalid: error in line 1"},
+			"failed to expand templated config c: " +
+				"the template is invalid or names a missing secret or config: error in line 1"},
 	} {
 		task := webTask(swarm.ContainerSpec{
 			Env:     []string{"MODE=prod-{{.Task.Slot}}"},

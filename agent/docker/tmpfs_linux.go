@@ -32,7 +32,8 @@ func MountMemory(dir string) error {
 	if err == nil {
 		err = errors.New("the directory is not on a tmpfs")
 	}
-	return fmt.Errorf("%s: %w; run the daemon as root, or with a --run-dir on a tmpfs", dir, err)
+	return fmt.Errorf("%s: %w; run this node's miniswarm daemon as root, or with a --run-dir on a tmpfs "+
+		"(MINISWARM_RUN_DIR in /etc/default/miniswarm)", dir, err)
 }
 
 // unmount unmounts the file system on dir, if there is one.

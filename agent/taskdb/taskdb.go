@@ -72,7 +72,8 @@ func open(path string) (*DB, error) {
 	b, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout})
 	if err != nil {
 		if errors.Is(err, berrors.ErrTimeout) {
-			return nil, fmt.Errorf("open %s: another daemon uses it; give each daemon its own --state-dir", path)
+			return nil, fmt.Errorf("open %s: another daemon uses it; give each daemon its own --state-dir "+
+				"(MINISWARM_STATE_DIR in /etc/default/miniswarm)", path)
 		}
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
