@@ -140,14 +140,16 @@ var fullCommands = map[string]string{
 
 // otherTools answers words for which miniswarm has no command.
 var otherTools = map[string]string{
-	"swarm":   "Leave out the word swarm: 'miniswarm init', 'miniswarm join' and so on.",
-	"login":   "Run 'docker login', then deploy with --with-registry-auth.",
-	"volume":  "Each node has its own volumes: run 'docker volume' there.",
-	"build":   "Run 'docker build', then 'docker push' to a registry that all nodes reach.",
-	"push":    "Run 'docker push'.",
-	"pull":    "Nodes pull images by themselves. For a newer one, run 'miniswarm service update --image'.",
-	"images":  "Each node has its own images: run 'docker images' there.",
-	"upgrade": "Install the newer package on one node after the other. For a service, run 'miniswarm service update'.",
+	"swarm":  "Leave out the word swarm: 'miniswarm init', 'miniswarm join' and so on.",
+	"login":  "Run 'docker login', then deploy with --with-registry-auth.",
+	"volume": "Each node has its own volumes: run 'docker volume' there.",
+	"build":  "Run 'docker build', then 'docker push' to a registry that all nodes reach.",
+	"push":   "Run 'docker push'.",
+	"pull": "Nodes pull images by themselves. For a newer one, " +
+		"run 'miniswarm service update --image IMAGE SERVICE'.",
+	"images": "Each node has its own images: run 'docker images' there.",
+	"upgrade": "Run 'miniswarm backup FILE', then install the newer package on one node after the other.\n" +
+		"For a service, run 'miniswarm service update'.",
 }
 
 // unknownCommand returns the error for a word that is not one of the commands, with the one that was probably meant.

@@ -25,7 +25,8 @@ func caCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "ca", Usage: "Show or replace the cluster's root certificate", Category: groupCluster,
 		Description: `Nodes trust each other by certificates that this root certificate signs.
-Replacing it does not touch containers. The join tokens change.`,
+Replacing it does not touch containers. The join tokens change. Make a new
+backup afterward: after a recovery from an older one, nodes must join again.`,
 		UsageText: `miniswarm ca > root.pem
 miniswarm ca --rotate
 miniswarm ca --rotate --ca-cert root.pem --ca-key root.key

@@ -109,9 +109,10 @@ func nodesWithoutRoot(nodes []swarm.Node, root swarm.TLSInfo) (names, advice str
 	case len(all) == 0:
 		advice = ""
 	case manager:
-		advice = "start these machines, or remove them with 'miniswarm node rm' (managers: 'node demote' first)"
+		advice = "start the nodes that are down ('miniswarm start' there), or remove them with 'miniswarm node rm' " +
+			"(managers: 'node demote' first)"
 	case down:
-		advice = "start these machines, or remove them with 'miniswarm node rm'"
+		advice = "start the nodes that are down ('miniswarm start' there), or remove them with 'miniswarm node rm'"
 	}
 	return strings.Join(all, ", "), advice
 }

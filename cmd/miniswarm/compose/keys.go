@@ -52,7 +52,7 @@ const (
 	ownMACAddress      = "each task gets its own MAC address"
 	openOnAllAddresses = "a published port is open on every address of every node"
 	pulledIfMissing    = "a node pulls the image if it is missing, in the version that was current at deployment"
-	ifNodeAllows       = "only on nodes that allow it"
+	ifNodeAllows       = "only on nodes that allow it: `miniswarm node update --allow`"
 	fromEnvironment    = "content from an environment variable of the command"
 )
 

@@ -154,7 +154,7 @@ func (s *Stack) findContent(section, key string, o *model.FileObjectConfig, raw 
 		}
 		o.File, o.Extensions[source], s.contents[[2]string{section, key}] = os.DevNull, o.Environment, content
 	default:
-		return at.error("has no content: set file, environment or external")
+		return at.error("has no content: set the key file, environment or external (for a config, also content)")
 	}
 	return nil
 }

@@ -323,8 +323,8 @@ func (c *service) noteRestart() {
 	case c.Restart == "always" || c.Restart == "unless-stopped":
 		text = "read as deploy.restart_policy.condition any"
 	case c.Restart == "no":
-		text = "ignored: tasks are restarted when they end; " +
-			"to prevent that, set deploy.restart_policy.condition to none"
+		text = "ignored, unless another service waits until this one has completed; " +
+			"to keep ended tasks from being restarted, set deploy.restart_policy.condition to none"
 	}
 	c.stack.note(c.at("restart"), text)
 }
@@ -342,7 +342,8 @@ func (c *service) addHostAccess() {
 		if slices.Contains(d.Capabilities, "gpu") {
 			gpus = append(gpus, d)
 		} else {
-			c.stack.note(c.at("deploy.resources.reservations.devices"), "ignored: only the capability gpu is supported")
+			c.stack.note(c.at("deploy.resources.reservations.devices"),
+				"devices without the capability gpu are ignored")
 		}
 	}
 	for _, d := range gpus { // the last request counts
