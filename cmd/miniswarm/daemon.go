@@ -22,8 +22,9 @@ func daemonCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "daemon", Usage: "Run the daemon of this node in the foreground", Category: groupTools,
 		Description: `'miniswarm start', 'init' and 'join' run the daemon in the background, as the
-systemd service miniswarm if the machine has systemd. It then gets its variables
-from /etc/default/miniswarm.`,
+systemd service miniswarm if the machine has systemd. To set an option of that
+service, put its variable into /etc/default/miniswarm, as in
+MINISWARM_LOG_LEVEL=debug, and run 'systemctl restart miniswarm'.`,
 		UsageText: "miniswarm daemon\nminiswarm daemon --log-level debug",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{

@@ -123,9 +123,9 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	case unreachable && isOtherMachine(c):
 		result.Node = newReport(doctor.Broken(
 			"daemon",
-			"Run 'miniswarm start' there (in a lab: 'miniswarm lab start HOST' here). "+
+			"Check the address. Run 'miniswarm start' there (in a lab: 'miniswarm lab start HOST' here). "+
 				"To check this machine instead, leave out --host and unset MINISWARM_HOST.",
-			"the daemon at %s, on another machine, is not running; nothing was checked", host,
+			"the daemon at %s, on another machine, cannot be reached; nothing was checked", host,
 		))
 		return result, nil
 	case unreachable:

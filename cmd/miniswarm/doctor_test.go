@@ -167,7 +167,7 @@ func TestDoctorOfAnotherMachine(t *testing.T) {
 	code, out, _ := call(
 		t.Context(), "--host", "unix://"+os.Getenv(envLabRoot)+"/lab/vm1/miniswarm.sock", "doctor", "--all",
 	)
-	if code != 2 || !strings.Contains(out, "on another machine, is not running; nothing was checked") ||
+	if code != 2 || !strings.Contains(out, "on another machine, cannot be reached; nothing was checked") ||
 		!strings.Contains(out, "0 warnings, 0 ok") ||
 		strings.Contains(out, "kernel") {
 		t.Errorf("code %d:\n%s", code, out)

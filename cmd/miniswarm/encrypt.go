@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -50,9 +49,10 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) e
 			case len(n.Options) == 0: // the leader has yet to allocate the network
 				pending = true
 			case !cluster.AsksForEncryption(&swarm.Driver{Options: n.Options}):
-				return errors.New("the cluster runs, but is not encrypted: it existed before, or its daemon is too " +
-					"old for --encrypt\nIf 'miniswarm version' shows an older daemon, upgrade and restart it. " +
-					"Create networks with --opt encrypted; for existing ones, see docs/encryption.md")
+				return fmt.Errorf("the cluster runs, but its network %s is not encrypted: "+
+					"the cluster existed before, or its daemon is too old for --encrypt\n"+
+					"If 'miniswarm version' shows an older daemon, upgrade and restart it. "+
+					"Create networks with --opt encrypted; for existing ones, see docs/encryption.md", n.Name)
 			}
 		}
 		if !pending {

@@ -126,6 +126,9 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 		return err
 	}
 	if err := confirmEncryption(ctx, c, cl); err != nil {
+		if req.AutoLockManagers {
+			return fmt.Errorf("%w\nFirst run 'miniswarm unlock-key': a restart needs that key", err)
+		}
 		return err
 	}
 	defer printHostWarnings(ctx, e, cl)
@@ -150,7 +153,8 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 func printResumed(ctx context.Context, e *env, cl *client.Client) (bool, error) {
 	member, err := isMember(ctx, cl)
 	if member {
-		fmt.Fprintln(e.stdout, "This machine is part of a cluster already, and its daemon is running again.")
+		fmt.Fprintln(e.stdout, "This machine is part of a cluster already, and its daemon is running again.\n"+
+			"No new cluster was created, and no setting was changed; 'miniswarm info' shows the cluster.")
 	}
 	return member, err
 }

@@ -82,7 +82,7 @@ func (s *Stack) chooseName() {
 	// In Compose the variable wins. That would deploy a stack of an earlier release a second time, with empty volumes.
 	s.Name = cmp.Or(s.opts.Name, inFile.value, s.env[projectName])
 	if other := s.env[projectName]; s.opts.Name == "" && other != "" && other != s.Name {
-		s.note(inFile, "names the stack, although "+projectName+" is "+other+
+		s.note(inFile, "the stack is named "+s.Name+", although "+projectName+" is "+other+
 			"; a stack name on the command line overrides both")
 	}
 	// A value that the user has given stays: the names of volumes may depend on it.
@@ -153,7 +153,8 @@ func (d *document) noteOrigin(at place, name string) {
 
 func (s *Stack) noteEmpty(at place, name string) {
 	if s.opts.Environment[name] != "" {
-		s.note(at, "stays empty; docker stack deploy takes the value of "+name+" from the environment")
+		s.note(at, "stays empty; docker stack deploy takes the value of "+name+" from the environment; "+
+			"for that, write only the name")
 	}
 }
 

@@ -54,5 +54,6 @@ func withSSHAdvice(err error, host string) error {
 		err = fmt.Errorf("cannot connect to the miniswarm daemon at %s: %s", host, strings.TrimSpace(printed))
 	}
 	return advice.Add(err,
-		"Check that ssh logs in to that machine, and that 'miniswarm info' works there without sudo.")
+		"Check that ssh logs in to that machine, that the docker command is installed there,\n"+
+			"and that 'miniswarm info' works there without sudo.")
 }

@@ -20,8 +20,8 @@ const stdinFile = "-"
 func addComposeFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringSliceP("compose-file", "c", nil, `Path to a Compose file, or "-" to read from stdin`)
-	f.StringSlice("profile", nil, `Also deploy services of this profile; "*" means all (default $COMPOSE_PROFILES)`)
-	f.StringSlice("env-file", nil, "Read variables from this file instead of .env; exported ones override them")
+	f.StringSlice("profile", nil, `Include the services of this profile; "*" means all (default $COMPOSE_PROFILES)`)
+	f.StringSlice("env-file", nil, "Read variables from this file instead of .env; those of the shell override them")
 }
 
 // stackConfig returns "stack config".

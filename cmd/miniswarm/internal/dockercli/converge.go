@@ -171,7 +171,7 @@ func watchTasks(
 		}
 		for node := range shown {
 			if !now[node] {
-				out.message(message{ID: node, Status: "can take the task now"})
+				out.message(message{ID: node, Status: "the reason shown earlier may no longer apply"})
 			}
 		}
 		shown = now
