@@ -45,7 +45,7 @@ func (m *serviceMonitor) outcome(ctx context.Context, rc *recordingCLI, id strin
 	svc, tasks, readErr := readService(ctx, cl, id)
 	if readErr != nil {
 		return advice.Add(cmp.Or(err, readErr),
-			"The cluster accepted the change, but its result is unknown; 'miniswarm service ls' shows it.")
+			"The cluster accepted the change, but its result is unknown; check 'miniswarm service ps %s'.", id)
 	}
 	if errors.Is(err, timeout.ErrExpired) && isStable(svc, tasks) {
 		err = nil // the time went by while the command waited for other services

@@ -17,7 +17,8 @@ import (
 func addAllowFlag(update *cobra.Command) {
 	var allow string
 	update.Flags().StringVar(&allow, "allow", "",
-		`Host access for containers that ask for it: "privileged", "devices", "gpus" (comma separated), or "none"`)
+		`Host access for containers that ask for it: "privileged", "devices", "gpus" (comma separated), or "none"; `+
+			"replaces the earlier list")
 	runBefore(update, func(cmd *cobra.Command) error {
 		if !cmd.Flags().Changed("allow") {
 			return nil
@@ -45,11 +46,12 @@ func addHostAccessFlags(cmd *cobra.Command) {
 		gpus       string
 	)
 	f := cmd.Flags()
-	f.BoolVar(&privileged, "privileged", false, "Run privileged containers (on nodes with --allow privileged)")
+	f.BoolVar(&privileged, "privileged", false, "Run privileged containers (needs 'node update --allow privileged')")
 	f.StringArrayVar(
-		&devices, "device", nil, "Add a device, PATH[:PATH-IN-CONTAINER[:rwm]] (on nodes with --allow devices)",
+		&devices, "device", nil,
+		"Set the devices, PATH[:PATH-IN-CONTAINER[:rwm]] (needs 'node update --allow devices')",
 	)
-	f.StringVar(&gpus, "gpus", "", `Add GPUs: "all", a number, or ids (on nodes with --allow gpus)`)
+	f.StringVar(&gpus, "gpus", "", `Set the GPUs: "all", a number, or ids (needs 'node update --allow gpus')`)
 	runBefore(cmd, func(cmd *cobra.Command) error {
 		for _, flag := range []struct{ name, label, value string }{
 			{"privileged", cluster.LabelPrivileged, privilegedValue(privileged)},

@@ -89,7 +89,7 @@ func stackLogs(dc command.Cli) *cobra.Command {
 	f.BoolP("follow", "f", false, "Follow log output")
 	f.BoolP("timestamps", "t", false, "Show timestamps")
 	f.StringP("tail", "n", "all", tailUsage)
-	f.String("since", "", `Show logs since a time ("2026-01-02T13:23:37Z") or for a duration ("42m")`)
+	f.String("since", "", `Show logs since a time ("2026-01-02T13:23:37Z") or this long ago ("42m")`)
 	f.Bool("details", false, "Show extra details provided to logs")
 	f.Bool("raw", false, "Show the lines without the names of tasks")
 	f.Bool("no-color", false, noColorUsage)

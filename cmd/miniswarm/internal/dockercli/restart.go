@@ -44,6 +44,10 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string) error {
 	}
 	// Another update would replace the spec that a rollback returns to.
 	if svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused {
+		if svc.JobStatus != nil {
+			return fmt.Errorf("job %[1]s was not restarted, because its last run has failed; "+
+				"to run it again, use 'miniswarm service update --force %[1]s'", svc.Spec.Name)
+		}
 		return fmt.Errorf("service %[1]s was not restarted, because its last update has failed.\n"+
 			"To return to the version before it, run 'miniswarm service rollback %[1]s'.\n"+
 			"To try the new version again, run 'miniswarm service update --force %[1]s'; "+

@@ -70,6 +70,9 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 			"Stopped waiting. The cluster continues in the background; to follow it, run:\n    miniswarm %s ps %s\n",
 			n.Name, objectNames(ran),
 		)
+		if n.Name == "stack" {
+			fmt.Fprintln(e.Stderr, "If some services were not created or updated yet, deploy again.")
+		}
 		if err == nil { // Docker's progress display returns no error after Ctrl-C
 			err = context.Canceled
 		}

@@ -35,7 +35,8 @@ func stackDeploy(rc *recordingCLI) *cobra.Command {
 	addDryRunFlag(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&d.sendAuth, "with-registry-auth", false, "Send registry authentication details to Swarm agents")
-	f.BoolVar(&d.prunes, "prune", false, "Prune services that are no longer referenced")
+	f.BoolVar(&d.prunes, "prune", false,
+		"Remove services that the files no longer have, or whose profile is not active")
 	f.StringVar(&d.resolveImage, "resolve-image", "always",
 		`Query the registry to resolve image digest and supported platforms ("always", "changed", "never")`)
 	f.BoolVarP(&d.detach, "detach", "d", false,
