@@ -85,7 +85,8 @@ func labHang(e *env) *cli.Command {
 
 func labResume(e *env) *cli.Command {
 	return hostCommand(
-		e, "resume", "End 'pause', 'starve', 'clock' and 'hang'", "%s is running normally", (*lab.Lab).Resume,
+		e, "resume", "End 'pause', 'starve', 'clock' and 'hang'",
+		"%s is not paused, starved or hanging, and its clock is right", (*lab.Lab).Resume,
 	)
 }
 

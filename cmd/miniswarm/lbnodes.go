@@ -51,7 +51,7 @@ func newNodeSource(c *cli.Context, logger *slog.Logger) (lb.Source, error) {
 			if own.matches(c.Context, node) {
 				return nil, usageError(
 					"invalid --to %s: this is the address of the load balancer itself, which listens on %s\n"+
-						"Listen on another port, or name the port of the nodes with --port.",
+						"Leave this node out, or use different ports, as in --listen :80 --to vm1:8080.",
 					node,
 					listen,
 				)

@@ -16,7 +16,7 @@ func leaveCommand(e *env) *cli.Command {
 daemon keeps running.`,
 		UsageText: "miniswarm leave",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "Leave even if this machine is a manager"},
+			&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "Leave even as a manager, deleting its data"},
 		},
 		Action: func(c *cli.Context) error {
 			cl, err := newClient(c)

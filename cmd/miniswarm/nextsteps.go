@@ -14,9 +14,9 @@ var nextSteps = []struct{ refusal, step string }{
 	// Nodes and managers.
 	{
 		"is not down and can't be removed",
-		"Run 'miniswarm leave' on that machine first. If the machine is gone, use --force.",
+		"Run 'miniswarm leave' on that machine and try again when it is Down, or use 'miniswarm node rm --force'.",
 	},
-	{"must be demoted to worker before removal", "Run 'miniswarm node demote' first."},
+	{"must be demoted to worker before removal", "Run 'miniswarm node demote NODE' first."},
 	{
 		"The only way to restore a swarm that has lost consensus",
 		"To leave safely, run 'miniswarm node demote' for this node first.\n" +
@@ -36,7 +36,7 @@ var nextSteps = []struct{ refusal, step string }{
 	{"attempting to demote the last manager of the swarm", "Run 'miniswarm node promote' for another node first."},
 	{
 		"this would result in a loss of quorum",
-		"Start or demote the managers that 'miniswarm node ls' shows as unreachable; wait for new ones.",
+		"Start or demote the managers that 'miniswarm node ls' shows as unreachable; wait for any that are joining.",
 	},
 	{
 		"Worker nodes can't be used to view or modify cluster state",
@@ -71,11 +71,11 @@ var nextSteps = []struct{ refusal, step string }{
 	// Locks and certificates.
 	{
 		"invalid key string",
-		"An unlock key begins with SWMKEY-1-. 'miniswarm unlock-key' on a running manager shows it.",
+		"An unlock key begins with SWMKEY-1-. 'miniswarm unlock-key' on an unlocked manager shows it.",
 	},
 	{
 		"invalid key provided",
-		"'miniswarm unlock-key' on a running manager shows the key.\n" +
+		"'miniswarm unlock-key' on an unlocked manager shows the key.\n" +
 			"If the key was rotated while this manager was off, enter the old key.",
 	},
 	{
@@ -137,7 +137,8 @@ var nextSteps = []struct{ refusal, step string }{
 	// Ports and networks.
 	{
 		"is already in use by service",
-		"Publish another port, or free this one: 'miniswarm service update --publish-rm TARGET_PORT SERVICE'.",
+		"Publish another port, or free this one: 'miniswarm service update --publish-rm TARGET_PORT SERVICE'.\n" +
+			"TARGET_PORT is the container's port, as in 80, 53/udp or target=80,mode=host.",
 	},
 	{"duplicate published ports provided", "Publish each port only once per protocol."},
 	{"can't be used with dnsrr mode", "Publish the port with mode=host, or use the endpoint mode vip."},
@@ -151,7 +152,8 @@ var nextSteps = []struct{ refusal, step string }{
 	},
 	{
 		"ingress network cannot be removed because",
-		"Close that service's ports first: 'miniswarm service update --publish-rm TARGET_PORT SERVICE'.",
+		"Close that service's ports first: 'miniswarm service update --publish-rm TARGET_PORT SERVICE'.\n" +
+			"TARGET_PORT is the container's port, as in 80 or 53/udp.",
 	},
 	{
 		") is already present",
@@ -191,7 +193,8 @@ var nextSteps = []struct{ refusal, step string }{
 	{
 		"only updates to Labels are allowed",
 		"The name and content of a secret or config cannot change. Create one with a new name, then switch to it:\n" +
-			"'miniswarm service update --secret-rm OLD --secret-add NEW SERVICE' (or --config-rm and --config-add).",
+			"'miniswarm service update --secret-rm OLD --secret-add source=NEW,target=FILE SERVICE'\n" +
+			"(or --config-rm and --config-add). FILE is the file that the containers read, by default OLD.",
 	},
 	{"malformed secret reference", "Give each secret of the service a source and a target that are not empty."},
 	{"malformed config reference", "Give each config of the service a source and a target that are not empty."},
