@@ -22,8 +22,8 @@ import (
 
 func recoverCommand(e *env) *cli.Command {
 	return &cli.Command{
-		Name: "recover", Usage: "Restore a cluster that has lost most of its managers", Category: groupHealth,
-		Description: `Use it when more than half of the managers are lost for good. If their disks are
+		Name: "recover", Usage: "Restore a cluster that has lost its majority of managers", Category: groupHealth,
+		Description: `Use it when half or more of the managers are lost for good. If their disks are
 intact, start those machines instead: then nothing is lost.
 
   1. On a manager that is left, run 'miniswarm recover --dry-run' to see what
@@ -31,8 +31,8 @@ intact, start those machines instead: then nothing is lost.
   2. Run it without --dry-run. This machine becomes the only manager.
   3. Follow the steps that the command prints.
 
-Running containers are not touched. Services, networks, secrets, configs, nodes,
-join tokens and certificates are kept.`,
+Services, networks, secrets, configs, nodes, join tokens and certificates are
+kept. Containers keep running, unless they are newer than the recovered data.`,
 		UsageText: `miniswarm recover --dry-run
 miniswarm recover
 miniswarm recover --from cluster.backup --key-file backup.key`,
@@ -212,7 +212,8 @@ func recoverySteps(r *backup.Report) []string {
 	if len(r.Dropped) > 0 {
 		returning := "An old manager that returns joins as a worker, and deletes its own data.\nIf it stays Down"
 		if r.NewNode && !slices.Contains(r.Known, r.Addr) {
-			returning = "Old managers do not know this machine.\nWhen one is back"
+			returning = "Old managers do not know this machine. Rejoining deletes their copy of the cluster's data.\n" +
+				"When one is back"
 		}
 		steps = append(steps, returning+", run on that machine: miniswarm rejoin "+r.Addr,
 			"Remove old managers that will not come back: miniswarm node rm --force NODE")

@@ -33,7 +33,7 @@ miniswarm simulate --from-cluster --drain vm2 --add 1
 miniswarm simulate --replay update.jsonl.gz`,
 		Flags: []cli.Flag{
 			&cli.StringSliceFlag{Name: "compose-file", Aliases: []string{"c"}, Usage: "Deploy this Compose file"},
-			&cli.StringFlag{Name: "stack", Usage: "Name of the stack"},
+			&cli.StringFlag{Name: "stack", Usage: "Stack name for the Compose file"},
 			&cli.StringSliceFlag{Name: "profile", Usage: "Also deploy services of this profile"},
 			&cli.StringSliceFlag{Name: "env-file", Usage: "Read variables for the Compose file from this file"},
 			&cli.IntFlag{Name: "nodes", Value: 3, Usage: "Number of nodes, up to 10000"},
@@ -78,9 +78,11 @@ func checkSimulateFlags(c *cli.Context) error {
 		case c.Bool("from-cluster") && among("from-recording"):
 			return simulateUsage("use either --from-cluster or --from-recording")
 		case (c.Bool("from-cluster") || c.IsSet("from-recording")) && among("nodes", "subnet-size"):
-			return simulateUsage("--%s is for a new cluster; to add nodes, use --add", name)
+			return simulateUsage("--%s cannot be used with --from-cluster or --from-recording; %s", name,
+				choose(among("nodes"), "to add nodes, use --add", "leave it out"))
 		case ownNodes && !c.IsSet("add") && !c.IsSet("nodes") && among("cpus", "memory", "label"):
-			return simulateUsage("--%s describes new nodes; use it with --add or --nodes", name)
+			return simulateUsage("--%s describes new nodes; use it with --add%s", name,
+				choose(c.Bool("from-cluster") || c.IsSet("from-recording"), "", " or --nodes"))
 		case !c.IsSet("compose-file") && among("stack", "profile", "env-file"):
 			return simulateUsage("--%s needs a Compose file (-c)", name)
 		}
@@ -262,7 +264,8 @@ func runReplay(e *env, c *cli.Context) error {
 		return differs
 	case c.IsSet("format"):
 	case replay.Decisions == 0:
-		fmt.Fprintln(e.stdout, "\nThe recording has no decisions that can be replayed, so nothing was compared.")
+		fmt.Fprintln(e.stdout, "\nThe recording has no decisions that can be replayed, so nothing was compared.\n"+
+			"To get some, create or scale up a service while 'miniswarm record' runs.")
 	default:
 		fmt.Fprintf(e.stdout, "\nReplayed %s: all are the same as recorded.\n", count(replay.Decisions, "decision"))
 	}
