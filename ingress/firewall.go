@@ -163,8 +163,8 @@ func (f *firewall) remove(ctx context.Context) error {
 			}
 		}
 		if err := f.iptables(ctx, inChain("-C", chain)...); err == nil {
-			return fmt.Errorf("remove the routing mesh's rule from firewall chain %s: iptables left it there; "+
-				"find it with 'iptables -S' and delete it with 'iptables -D'", chain)
+			return fmt.Errorf("remove the routing mesh's rule from firewall chain %s: it is still there; "+
+				"run '%s %s' on this node", chain, f.command(), strings.Join(inChain("-D", chain), " "))
 		}
 	}
 	// This fails while Docker uses the chain, or while it has other rules. That is correct.

@@ -81,7 +81,7 @@ func (m *Mesh) IPv6() *IPv6 { return m.ipv6 }
 var (
 	errNoIPv6    = errors.New("IPv6 is disabled on this machine")
 	errFirewalld = errors.New("IPv6 clients are not sent to this node's replicas, because firewalld would drop their " +
-		"packets: set IPv6_rpfilter=no in /etc/firewalld/firewalld.conf and reload firewalld")
+		"packets: set IPv6_rpfilter=no in /etc/firewalld/firewalld.conf and run 'firewall-cmd --reload'")
 )
 
 // Prepare makes the machine forward IPv6 packets for containers. Call it before the engine makes a network with IPv6:

@@ -242,7 +242,7 @@ func (v *topView) problems(nodes []scheduler.NodeUsage, services []*cluster.Serv
 	}
 	for _, m := range v.frame.Managers {
 		if !m.Reachable {
-			found = append(found, m.Hostname+": manager unreachable; start it, or run 'miniswarm doctor' there")
+			found = append(found, m.Hostname+": manager unreachable; boot it, or run 'miniswarm doctor' there")
 		}
 	}
 	snap := v.frame.Snapshot

@@ -28,7 +28,7 @@ func uiCommand(e *env) *cli.Command {
 		ArgsUsage: "[RECORDING]",
 		Category:  groupTools,
 		Description: `The page shows where tasks run and why, previews changes, and has six lessons.
-It shows the cluster of this manager, a file of "miniswarm record", or a
+It shows the cluster of this manager, a file from "miniswarm record", or a
 sandbox. A sandbox needs neither root nor Docker.
 
 Only this machine can open the page, at the printed address.`,

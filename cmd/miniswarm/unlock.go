@@ -17,9 +17,10 @@ import (
 func unlockCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "unlock", Usage: "Unlock the manager on this machine after a restart", Category: groupCluster,
-		Description: `Asks for the unlock key, which 'miniswarm unlock-key' on another manager shows.`,
-		UsageText:   "miniswarm unlock\nminiswarm unlock < key-file",
-		Action:      func(c *cli.Context) error { return runUnlock(e, c) },
+		Description: `Asks for the unlock key, which was printed when autolock was turned on or the
+key was rotated. 'miniswarm unlock-key' on an unlocked manager shows it too.`,
+		UsageText: "miniswarm unlock\nminiswarm unlock < key-file",
+		Action:    func(c *cli.Context) error { return runUnlock(e, c) },
 	}
 }
 

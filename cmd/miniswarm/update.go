@@ -20,7 +20,7 @@ miniswarm update --autolock=true
 miniswarm update --external-ca protocol=cfssl,url=https://ca:8888
 miniswarm update --external-ca ''                  # managers sign again`,
 		Flags: append(withoutDefaults(append(settingsFlags(), rebalanceFlags()...)),
-			&cli.BoolFlag{Name: "autolock", Usage: "Lock managers at every restart (true or false)"},
+			&cli.BoolFlag{Name: "autolock", Usage: "Require the unlock key when a manager restarts (true or false)"},
 			externalCAFlag(),
 			&cli.BoolFlag{Name: "rotate-network-keys", Usage: "Make all nodes replace their WireGuard keys now"},
 		),
@@ -51,7 +51,7 @@ func settingsFlags() []cli.Flag {
 				return err
 			},
 		},
-		&cli.Int64Flag{Name: "task-history-limit", Value: 5, Usage: "Number of ended tasks to keep for each replica"},
+		&cli.Int64Flag{Name: "task-history-limit", Value: 5, Usage: "Tasks to keep per replica, counting the live one"},
 	}
 }
 

@@ -105,7 +105,7 @@ type Config struct {
 // withDefaults returns the configuration with all defaults, or an error if it is invalid.
 func (c Config) withDefaults() (Config, error) {
 	if c.Listen == "" && c.Listener == nil {
-		return c, errors.New("load balancer: no address to listen on: give one such as :80")
+		return c, errors.New("load balancer: no address to listen on: give one such as --listen :80")
 	}
 	for _, d := range []struct {
 		value    *time.Duration

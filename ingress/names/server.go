@@ -152,7 +152,7 @@ func (s *Server) listen(addr netip.Addr) (*listener, error) {
 			if err := server.ActivateAndServe(); err != nil {
 				s.log.Error("DNS server failed", "address", at, "err", err,
 					"effect", "containers that use this address may not find names",
-					"todo", "restart the miniswarm daemon on this node")
+					"todo", "run 'miniswarm stop && miniswarm start' on this node")
 			}
 		})
 		<-started // only a server that has started can be shut down
@@ -163,7 +163,8 @@ func (s *Server) listen(addr netip.Addr) (*listener, error) {
 func inUse(err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf(
-			"%w: another name server listens on all addresses of this node; bind it to the addresses that it needs",
+			"%w: another name server listens on all addresses of this node; "+
+				"find it with 'ss -tulpn' and bind it only to the addresses that it needs",
 			err,
 		)
 	}

@@ -21,7 +21,8 @@ func openDaemonDevice(n *namespace, log *slog.Logger) (device, error) {
 		tun, err = openTUN()
 		return err
 	}); err != nil {
-		return nil, fmt.Errorf("the kernel has neither WireGuard nor TUN; load the module wireguard or tun: %w", err)
+		return nil, fmt.Errorf("neither the kernel's WireGuard nor TUN is available: %w; "+
+			"run 'modprobe wireguard' or 'modprobe tun' on this node", err)
 	}
 	return daemonDevice{wgdevice.NewDevice(tun, conn.NewDefaultBind(), &wgdevice.Logger{
 		Verbosef: wgdevice.DiscardLogf,
