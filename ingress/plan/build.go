@@ -66,7 +66,7 @@ func (b *builder) overlays() {
 				n.Name, n.ID, n.VNI, other)
 			continue
 		}
-		vni[n.VNI] = n.ID
+		vni[n.VNI] = cmp.Or(n.Name, n.ID)
 		o := Overlay{
 			ID: n.ID, Name: n.Name, Bridge: BridgeName(n.ID), Device: VXLANName(n.ID),
 			VNI: n.VNI, Local: b.in.Self.Underlay, Port: b.port, Subnet: n.Subnet.Masked(), Gateway: gw,
@@ -105,7 +105,8 @@ func checkNetwork(n Network, gw netip.Addr, ok bool) error {
 	case !n.Subnet.Contains(gw):
 		return fmt.Errorf("this node's address %v is outside subnet %v", gw, n.Subnet)
 	case n.Ingress && n.Subnet.Bits() < 10:
-		return fmt.Errorf("subnet %v of the ingress network is larger than a /10: use a smaller subnet", n.Subnet)
+		return fmt.Errorf("subnet %v of the ingress network is larger than a /10: "+
+			"remove that network and create it with a smaller --subnet", n.Subnet)
 	}
 	return nil
 }

@@ -78,6 +78,9 @@ func normalize(n *yaml.Node, t reflect.Type) error {
 		return fmt.Errorf("line %d: a single value is expected here, not a list or pairs of KEY: VALUE", n.Line)
 	case kind != reflect.String && kind != reflect.Bool:
 		number, err := strconv.ParseUint(strings.ReplaceAll(n.Value, "_", ""), 10, t.Bits()-1)
+		if errors.Is(err, strconv.ErrRange) {
+			return fmt.Errorf("line %d: the number %s is too large", n.Line, n.Value)
+		}
 		if err != nil {
 			return fmt.Errorf("line %d: %q: a whole number, 0 or more, is expected here", n.Line, n.Value)
 		}

@@ -89,7 +89,7 @@ func (e *Event) prepare(dir string) error {
 	case e.Empty():
 		return errors.New(`no action: add one such as "fail: node2"`)
 	case e.Label != nil && len(e.Label.Nodes) == 0:
-		return errors.New(`the action "label" names no node: add a key such as "nodes: node2"`)
+		return errors.New(`the action "label" names no node: add a key such as "nodes: node2" below "label:"`)
 	}
 	return e.Deploy.load(dir)
 }

@@ -72,7 +72,7 @@ func (l NodeList) join(w *simulate.World) error {
 		}
 		switch len(open) {
 		case 0:
-			return errors.New("all nodes are workers: a cluster needs a manager")
+			return errors.New(`all nodes are workers: a cluster needs a manager; give one node "role: manager"`)
 		case 2:
 			open = open[:1]
 		}

@@ -167,7 +167,8 @@ func findTask(snap *cluster.Snapshot, ref string) (*cluster.Task, error) {
 	if found := snap.Matches(cluster.KindTask, ref); len(found) == 1 && len(ref) >= 12 {
 		return found[0].(*cluster.Task), nil
 	} else if !isName {
-		return nil, fmt.Errorf("there is no task %q: name a replica as SERVICE.NUMBER", ref)
+		return nil, fmt.Errorf("there is no task %q: name a replica as SERVICE.NUMBER, "+
+			"or SERVICE.NODE for a global service", ref)
 	}
 	s, err := findService(snap, service)
 	if err != nil {

@@ -189,7 +189,7 @@ func (s *Scenario) play(ctx context.Context, w *simulate.World, r *Result) error
 	stops := []time.Duration{s.Until}
 	for _, q := range s.Questions {
 		if stops = append(stops, q.AnswerAt); s.Until > 0 && q.AnswerAt > s.Until {
-			return fmt.Errorf("%q is answered at %s, after the end at %s: set a later \"until\"",
+			return fmt.Errorf("%q is answered at %s, after the end at %s: set a later \"until\" or --until",
 				q.Text(), q.AnswerAt, s.Until)
 		}
 	}

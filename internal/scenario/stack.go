@@ -80,7 +80,7 @@ func (s *Stack) load(dir string) (err error) {
 	}
 	if s.file != "" {
 		if dir == "" {
-			return fmt.Errorf("cannot read %s: this scenario cannot use files; put the content under \"stack\"", s.file)
+			return fmt.Errorf("cannot read %s: this scenario cannot use files; paste its content instead", s.file)
 		}
 		if !filepath.IsAbs(s.file) {
 			s.file = filepath.Join(dir, s.file)
