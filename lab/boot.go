@@ -25,7 +25,8 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, fmt.Errorf("the host is not up after %s", bootTimeout))
 	defer cancel()
 	if err := l.fabric().check(); err != nil {
-		return h, fmt.Errorf("boot host %s: %w", h.Name, err)
+		return h, fmt.Errorf("boot host %s: %w; `miniswarm lab up %s` replaces the lab with a new, empty one",
+			h.Name, err, flagsOf(l.dir))
 	}
 	if err := errors.Join(l.writeHostFiles(h), l.makeDisk(ctx, h)); err != nil {
 		return h, fmt.Errorf("boot host %s: %w", h.Name, err)
@@ -212,7 +213,8 @@ func (l *Lab) awaitStateLock(ctx context.Context, h hostRecord) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, endTimeout,
 		fmt.Errorf("the host's former daemon has not ended after %s; "+
-			"turn the host off with 'miniswarm lab fail %s', and start it again", endTimeout, h.Name))
+			"turn the host off with 'miniswarm lab fail %s %s', and start it again",
+			endTimeout, h.Name, flagsOf(l.dir)))
 	defer cancel()
 	unlock, err := lock(ctx, path)
 	if err != nil {

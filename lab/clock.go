@@ -28,7 +28,8 @@ func (l *Lab) setClock(ctx context.Context, host string, to time.Duration) error
 	}
 	if h.Daemon.alive() {
 		ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout,
-			fmt.Errorf("not done within %s; if the host is paused, resume it first", clockTimeout))
+			fmt.Errorf("not done within %s; if the host is paused, run 'miniswarm lab resume %s %s' first",
+				clockTimeout, host, flagsOf(l.dir)))
 		defer cancel()
 		if err := shiftClock(ctx, h.Daemon, to, true); err != nil {
 			return fmt.Errorf("set the clock of the daemon on %s: %w", host, err)

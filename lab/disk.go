@@ -74,8 +74,8 @@ func (l *Lab) HangDisk(ctx context.Context, host string) error {
 
 func (l *Lab) injectDiskFault(ctx context.Context, host, fault string, do func(at string) error) error {
 	if l.opts.DiskMiB == 0 {
-		return fmt.Errorf("host %s has no disk of its own: remove the lab, "+
-			"and create it again with 'miniswarm lab up --disk 1024'", host)
+		return fmt.Errorf("host %s has no disk of its own: remove the lab with 'miniswarm lab down %s', "+
+			"and create it again with 'miniswarm lab up --disk 1024 %[2]s'", host, flagsOf(l.dir))
 	}
 	return l.injectFault(ctx, host, fault,
 		func(_ context.Context, h hostRecord) error { return do(innerPath(h, l.path(host, stateDir))) })

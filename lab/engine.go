@@ -64,7 +64,7 @@ func (l *Lab) StartWithEngine(ctx context.Context, host, engine string) error {
 		return err
 	}
 	if err := l.Start(ctx, host); err != nil {
-		return fmt.Errorf("host %s keeps engine %q until --engine names another, but its start failed: %w",
+		return fmt.Errorf("host %s now has engine %q (--engine changes it), but did not start: %w",
 			host, engine, err)
 	}
 	return nil

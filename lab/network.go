@@ -103,8 +103,7 @@ func (f fabric) tune(ctx context.Context) error {
 // check reports whether the switch is there. It goes when the machine is switched off, and only then.
 func (f fabric) check() error {
 	if _, err := os.Stat(filepath.Join("/run/netns", f.space)); err != nil {
-		return errors.New("this machine was restarted and the lab's network is gone; run `miniswarm lab down`, then " +
-			"`miniswarm lab up`")
+		return errors.New("this machine was restarted and the lab's network is gone")
 	}
 	return nil
 }

@@ -77,7 +77,8 @@ func (o Options) complete() (Options, error) {
 		o.StateDir = DefaultRoot
 	}
 	if !validName.MatchString(o.Name) {
-		return o, fmt.Errorf("lab name %q: use lower-case letters, digits and dashes, at most 30 characters", o.Name)
+		return o, fmt.Errorf("lab name %q: use lower-case letters, digits and dashes, at most 30 characters, "+
+			"and no dash at the start", o.Name)
 	}
 	if o.Nodes < 1 || o.Nodes > maxNodes {
 		return o, fmt.Errorf("lab %s: cannot have %d nodes: use 1 to %d", o.Name, o.Nodes, maxNodes)
@@ -110,7 +111,7 @@ func (o Options) complete() (Options, error) {
 	longest := filepath.Join(o.StateDir, o.Name, hostName(o.Nodes), daemonSocket)
 	if len(longest) > maxSocketPath {
 		return o, fmt.Errorf("lab %s: %s is longer than the %d bytes a unix socket's path may have; use a shorter "+
-			"state directory", o.Name, longest, maxSocketPath)
+			"state directory (--state-dir)", o.Name, longest, maxSocketPath)
 	}
 	return o, nil
 }

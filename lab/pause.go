@@ -238,7 +238,7 @@ func limitCPU(at string, unified bool, quota time.Duration) error {
 	err := os.WriteFile(filepath.Join(at, "cpu.cfs_quota_us"), []byte(us), 0)
 	if errors.Is(err, syscall.EINVAL) {
 		return fmt.Errorf("a container on this host has a higher CPU limit, so this kernel refuses the lower one: "+
-			"remove its --limit-cpu, or starve another host: %w", err)
+			"raise --cpus, or remove its service's --limit-cpu: %w", err)
 	}
 	return err
 }

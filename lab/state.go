@@ -205,7 +205,8 @@ func (l *Lab) host(name string) (hostRecord, error) {
 func (l *Lab) running(name string) (hostRecord, error) {
 	h, err := l.host(name)
 	if err == nil && !h.Init.alive() {
-		err = fmt.Errorf("host %s of lab %s is off; `miniswarm lab start %s` boots it", name, l.name, name)
+		err = fmt.Errorf("host %s of lab %s is off; `miniswarm lab start %s %s` boots it",
+			name, l.name, name, flagsOf(l.dir))
 	}
 	return h, err
 }

@@ -255,7 +255,7 @@ func TestCopiedMachineIsRefused(t *testing.T) {
 		waitFor(t, "copy that knows that it is one", func() bool {
 			text := copied.Info().Error
 			return strings.Contains(text, "in session with another machine") &&
-				strings.Contains(text, `"docker swarm leave --force"`)
+				strings.Contains(text, `"miniswarm leave --force"`)
 		})
 		// A copied manager also has no quorum, but that is not the reason.
 		var info struct{ Swarm swarm.Info }

@@ -40,7 +40,7 @@ type RivalError = DuplicateNodeError
 
 func (e *DuplicateNodeError) Error() string {
 	return fmt.Sprintf("node %s is in session with another machine at %s, since %s. One machine is a copy of the other. "+
-		`On the copy, run "docker swarm leave --force" and join the swarm again`,
+		`On the copy, run "miniswarm leave --force" and join again`,
 		e.NodeID, e.Addr, e.Since.UTC().Format(time.RFC3339))
 }
 
@@ -115,7 +115,7 @@ func (d *Dispatcher) logDuplicate(err *DuplicateNodeError, refusedAddr string) e
 	if now := time.Now(); now.Sub(d.duplicatesLogged[err.NodeID]) > duplicateLogInterval {
 		d.duplicatesLogged[err.NodeID] = now
 		d.cfg.Logger.Error("duplicate node ID: session refused",
-			"node", err.NodeID, "addr", err.Addr, "refused", refusedAddr, "err", err)
+			"node", err.NodeID, "connected", err.Addr, "refused", refusedAddr, "err", err)
 	}
 	return err
 }

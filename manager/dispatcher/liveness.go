@@ -125,7 +125,7 @@ func (d *Dispatcher) countSilentLocked(snap *cluster.Snapshot, now time.Time) {
 	if d.overload.observeSilence(now, silent, ready, d.timing) {
 		d.cfg.Logger.Warn("many nodes silent; heartbeat timeout extended",
 			"silent", silent, "nodes", ready, "limit", massSilenceFactor*d.timing.downAfter(),
-			"todo", "check this manager's network and load")
+			"todo", "unless those nodes were stopped, check this manager's network and load")
 	}
 }
 

@@ -228,7 +228,8 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	if c := s.d.cfg.Store.Snapshot().Cluster(); c != nil && h.Epoch > c.Epoch {
 		// The node may be lying, so this manager does not step down. But the node cannot be used here.
 		return fmt.Errorf("node %s belongs to a later recovery of this cluster, made on another machine at %s; "+
-			"if the recovery was intended, run 'miniswarm leave --force' on this manager",
+			"if the recovery was intended, run 'miniswarm leave --force' on this manager, "+
+			"then join the recovered cluster",
 			s.nodeID, cluster.EpochTime(h.Epoch).Format(time.RFC3339))
 	}
 	if h.WireGuard == nil && s.d.cfg.Store.Snapshot().Cluster().EncryptsAll() {
