@@ -83,7 +83,7 @@ func missingSource(service string, m mount.Mount, lacking []string, nodes int) o
 	}
 	text := "exists on no node that may run the service (" + names + "); create it there"
 	if len(lacking) < nodes {
-		text = "is missing on " + names + ", so tasks fail there; create it, add a placement constraint"
+		text = "is missing on " + names + ", so tasks fail there; create it there, avoid those nodes with a constraint"
 	}
 	return objectProblem{
 		Kind: "service", Name: service, Warning: len(lacking) < nodes,

@@ -91,7 +91,8 @@ func (e *engine) unreachable(err error) error {
 		return httpapi.Errorf(http.StatusBadGateway, "the Docker Engine at %s does not answer: %v",
 			e.address, enginedial.ErrStopped)
 	}
-	return httpapi.Errorf(http.StatusBadGateway, "the Docker Engine at %s does not answer: %v; is it running?",
+	return httpapi.Errorf(http.StatusBadGateway,
+		"the Docker Engine at %s does not answer: %v; check it with 'systemctl status docker' on its machine",
 		e.address, err)
 }
 

@@ -61,7 +61,7 @@ func TestFollowedLogsIncludeNewTasksAndReturningNodes(t *testing.T) {
 	next, stop := w.following("/services/web/logs?stdout=1&stderr=1&follow=1&tail=3")
 	got := []string{next(), next()}
 	slices.Sort(got)
-	const continues = "; the log continues when the node can be reached again"
+	const continues = "; trying again to read the log unless the task has ended"
 	if want := []string{"miniswarm: node node2 is not available" + continues, "one"}; !slices.Equal(got, want) {
 		t.Fatalf("got %q", got)
 	}

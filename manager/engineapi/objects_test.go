@@ -307,8 +307,8 @@ func TestSecretsAndConfigs(t *testing.T) {
 		"/services/create",
 		spec,
 		501,
-		"rpc error: code = Unimplemented desc = credential specs from configs are not supported: use a file on the "+
-			"nodes instead (file://...)",
+		"rpc error: code = Unimplemented desc = credential specs from configs are not supported: remove the "+
+			"credential spec, which only Windows uses",
 	)
 	templated := map[string]any{"Name": "t", "Data": []byte("x"), "Templating": map[string]any{"Name": "golang"}}
 	w.refused("POST", "/v1.36/secrets/create", templated, 400,

@@ -22,7 +22,7 @@ const (
 	maxTail = 128 << 20
 )
 
-var errTailTooLong = fmt.Errorf("the requested log lines exceed %d MiB; ask for fewer with --tail, or use --since",
+var errTailTooLong = fmt.Errorf("the requested log lines exceed %d MiB; use a smaller --tail, or --tail all",
 	maxTail>>20)
 
 // history is what a task has logged so far.

@@ -56,7 +56,8 @@ func refuseMisspelledEncryption(spec swarm.NetworkSpec) error {
 // Networks cannot change their encryption, so the label would no longer be true.
 func KeepEncryption(c *cluster.Cluster, next map[string]string) error {
 	if value, set := next[cluster.LabelEncrypt]; set && value != c.Spec.Labels[cluster.LabelEncrypt] {
-		return httpapi.InvalidArgumentf("label %s cannot be changed after init; create networks with --opt encrypted",
+		return httpapi.InvalidArgumentf("label %s cannot be changed after init; "+
+			"to encrypt a single network, create it with --opt encrypted",
 			cluster.LabelEncrypt)
 	}
 	if c.EncryptsAll() {

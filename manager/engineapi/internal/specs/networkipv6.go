@@ -48,7 +48,7 @@ func validateIPv6(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 			bits4 = subnet.Bits()
 		case cfg.Range != "":
 			return httpapi.Unimplementedf("ipam configuration: range %s: IPv6 ranges are not supported, because "+
-				"IPv6 addresses follow the IPv4 addresses; give an IPv4 range or a smaller IPv6 subnet", cfg.Range)
+				"IPv6 addresses follow the IPv4 addresses; leave it out, or give an IPv4 range", cfg.Range)
 		default:
 			six = subnet
 		}

@@ -198,7 +198,7 @@ func normalizeContainer(c *swarm.ContainerSpec) error {
 	}
 	if p := c.Privileges; p != nil && p.CredentialSpec != nil && p.CredentialSpec.Config != "" {
 		return httpapi.Unimplementedf(
-			"credential specs from configs are not supported: use a file on the nodes instead (file://...)")
+			"credential specs from configs are not supported: remove the credential spec, which only Windows uses")
 	}
 	for _, ref := range c.Configs {
 		switch {

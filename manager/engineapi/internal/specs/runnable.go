@@ -94,7 +94,7 @@ func validateLabels(spec swarm.ServiceSpec) error {
 	for _, label := range []string{cluster.LabelSchedule, cluster.LabelStayWithVolumes} {
 		if spec.TaskTemplate.ContainerSpec.Labels[label] != "" && spec.Labels[label] == "" {
 			return httpapi.InvalidArgumentf("%s must be a label of the service, not of its containers: "+
-				"in a Compose file, put it into deploy.labels", label)
+				"use --label, or deploy.labels in a Compose file", label)
 		}
 	}
 	return nil
@@ -109,7 +109,8 @@ func Warnings(spec swarm.ServiceSpec) (warnings []string) {
 	if p.Condition != swarm.RestartPolicyConditionNone && p.Window != nil && *p.Window > 0 &&
 		float64(*p.MaxAttempts)*float64(*p.Delay) >= float64(*p.Window) {
 		warnings = append(warnings, fmt.Sprintf("the restart limit is never reached: with a delay of %s, a window of %s "+
-			"is too short for a limit of %d; use a longer --restart-window, or none",
+			"is too short for a limit of %d; use a longer --restart-window "+
+			"(deploy.restart_policy.window in a Compose file), or 0s for no window",
 			*p.Delay, *p.Window, *p.MaxAttempts))
 	}
 	return warnings
