@@ -245,7 +245,8 @@ func (s *Server) forwardError(ctx context.Context, r *http.Request, addr string,
 		return errMisdirected
 	case errors.Is(context.Cause(ctx), errLeaderLost):
 		return httpapi.Errorf(http.StatusServiceUnavailable,
-			"the leader failed before it answered, and no other manager leads: too few managers may be online; "+check)
+			"contact with the leader was lost before it answered: too few managers are online, "+
+				"or this one is cut off; "+check)
 	case errors.Is(context.Cause(ctx), errLeaderChanged):
 		return httpapi.Errorf(http.StatusServiceUnavailable, "the leader changed before it answered; "+check)
 	}

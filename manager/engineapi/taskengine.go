@@ -39,7 +39,7 @@ func (s *Server) taskEngine(w http.ResponseWriter, r *http.Request) error {
 	}
 	if err = s.forward(c, id, addr, w, fullDuplex(w, r)); mayRetry(err) {
 		return httpapi.Errorf(http.StatusServiceUnavailable,
-			"the leader changed before the request reached it; try again")
+			"the leader changed or is unreachable; try again")
 	}
 	return err
 }
@@ -62,7 +62,7 @@ func (s *Server) taskEngineOnLeader(c Control, w http.ResponseWriter, r *http.Re
 	node := objects.NodeName(snap, t.NodeID)
 	if n := snap.Node(t.NodeID); n != nil && n.Status.State == swarm.NodeStateDown {
 		return httpapi.Errorf(http.StatusServiceUnavailable,
-			"node %s of task %s is down; start that node, or choose a task on another node", node, t.ID)
+			"node %s of task %s is down; run 'miniswarm doctor' there, or choose a task on another node", node, t.ID)
 	}
 	proxy := s.nodeProxy(c, t.NodeID, fmt.Sprintf("cannot reach task %s on node %s", t.ID, node))
 	proxy.FlushInterval = -1 // the output of a command must not wait for a full buffer

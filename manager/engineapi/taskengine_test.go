@@ -144,7 +144,7 @@ func TestTaskEngineOnLostNode(t *testing.T) {
 	n.Status.State = swarm.NodeStateDown
 	w.control.put(t, &n)
 	w.refused("GET", path, nil, http.StatusServiceUnavailable,
-		"node vm2 of task task1 is down; start that node, or choose a task on another node")
+		"node vm2 of task task1 is down; run 'miniswarm doctor' there, or choose a task on another node")
 }
 
 // The body is not kept, so that a change of leader is an error.

@@ -89,7 +89,7 @@ func clockDifference(local, remote time.Time) string {
 const (
 	adviceAddress = "; check the address and the port"
 	adviceIssuer  = "; it was discarded; this is a bug in miniswarm, please report it"
-	adviceToken   = "; copy the whole token from 'miniswarm token' on a manager"
+	adviceToken   = "; copy the whole token from 'miniswarm token worker' (or 'token manager') on a manager"
 	adviceCFSSL   = "; the CA must keep the subject and the key of the request: check its configuration"
 	adviceNoCopy  = ", or leave the cluster and join again ('miniswarm leave --force'); " +
 		"on the only manager, leaving deletes the cluster's data: see docs/recovery.md instead"

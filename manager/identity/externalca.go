@@ -175,7 +175,8 @@ func (a *Authority) signExternally(
 		for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
 			switch got, err := verifyChain(chain, root, a.cfg.Now(), usage); {
 			case err != nil:
-				return fmt.Errorf("the issued certificate cannot be used: %w", err)
+				return fmt.Errorf("the issued certificate cannot be used: %w; "+
+					"compare the CA's setup with examples/external-ca", err)
 			case got != id:
 				return fmt.Errorf("the issued certificate is for %s instead of %s"+adviceCFSSL,
 					got.describe(), id.describe())
@@ -184,10 +185,11 @@ func (a *Authority) signExternally(
 		switch leaf := chain[0]; {
 		case a.cfg.Now().Sub(leaf.NotBefore) > maxBackdate:
 			return fmt.Errorf("the issued certificate is valid from %s, more than an hour ago: "+
-				"lower \"backdate\" in CFSSL's configuration", formatTime(leaf.NotBefore))
+				"set \"backdate\" to \"1h\" in CFSSL's configuration", formatTime(leaf.NotBefore))
 		case leaf.NotAfter.Sub(a.cfg.Now()) > RemovedFor(expiry):
 			return fmt.Errorf("the issued certificate is valid for too long, until %s: "+
-				"shorten \"expiry\" in CFSSL's configuration, or raise the cluster's --cert-expiry", formatTime(leaf.NotAfter))
+				"shorten \"expiry\" in CFSSL's configuration, or allow it with 'miniswarm update --cert-expiry'",
+				formatTime(leaf.NotAfter))
 		case leaf.IsCA:
 			return errors.New("the issued certificate is a CA certificate instead of a node certificate: " +
 				"remove \"is_ca\" from CFSSL's default profile")
@@ -239,7 +241,9 @@ func (a *Authority) crossSignExternally(ctx context.Context, urls []string, root
 			return fmt.Errorf("the issued certificate is not a certificate of the new root CA: "+
 				"the external CA needs a profile %q that signs CAs", crossSignProfile)
 		} else if _, err := signed.Verify(opts); err != nil {
-			return fmt.Errorf("the issued certificate of the new root CA cannot be used: %w", err)
+			return fmt.Errorf("the issued certificate of the new root CA cannot be used: %w; "+
+				"check the external CA's clock, and that its profile %q signs with the current root",
+				err, crossSignProfile)
 		}
 		return nil
 	})
