@@ -46,7 +46,7 @@ func (s *jobStarter) due(snap *cluster.Snapshot, now time.Time) (started []*clus
 		case j.schedule.Overlap == jobschedule.Skip:
 			s.logger.Warn("scheduled run skipped", "service", j.service.Spec.Name,
 				"reason", "the last run is still going",
-				"todo", "to skip no runs, schedule them less often or change --schedule-overlap")
+				"todo", "to start such runs late instead, use 'miniswarm service update --schedule-overlap queue'")
 			j.next = j.schedule.Next(now)
 		}
 	}

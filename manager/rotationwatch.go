@@ -83,7 +83,8 @@ func (m *Manager) checkRotation(ctx context.Context, d *dispatcher.Dispatcher, r
 	if !r.warned && now.Sub(r.began) >= rotationWarning {
 		r.warned = true
 		m.cfg.Logger.Warn("root CA rotation waits for nodes", "nodes", missing,
-			"todo", "they must renew their certificates: start them, or remove them with 'miniswarm node rm'")
+			"todo", "they must renew their certificates: run 'miniswarm doctor' on them, "+
+				"or remove lost ones with 'miniswarm node rm'")
 	}
 	return nil
 }

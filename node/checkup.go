@@ -64,9 +64,10 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 	switch {
 	case isRemoved && m != nil:
 		return doctor.Broken(check, fmt.Sprintf("1. Run 'miniswarm leave --force' here. To join again: "+
-			"2. Run 'miniswarm token worker' on a manager. 3. Run 'miniswarm join --token TOKEN %s' here.",
+			"2. Run 'miniswarm token worker' (or 'token manager') on a manager. "+
+			"3. Run 'miniswarm join --token TOKEN %s' here.",
 			m.otherManagerAddr()),
-			"%v; its tasks were stopped here and run on other nodes", removed)
+			"%v; its tasks were stopped here", removed)
 	case failed != nil:
 		return doctor.Broken(check, "Fix the cause that the message names; docs/messages.md explains the harder ones. "+
 			"Containers keep running, and the daemon tries again by itself.",
@@ -113,7 +114,7 @@ func (m *membership) checkAddress() []doctor.Finding {
 	}
 	return []doctor.Finding{doctor.Bad(check,
 		"If a router forwards that address here, all is well. Otherwise set MINISWARM_ADVERTISE_ADDR in "+
-			"/etc/default/miniswarm to an address of this machine, and restart the daemon.",
+			"/etc/default/miniswarm to an address of this machine, then run 'miniswarm stop && miniswarm start'.",
 		"this machine does not have the address that it advertises, %s", host)}
 }
 
@@ -130,7 +131,7 @@ func (m *membership) checkSession() []doctor.Finding {
 	if st.Leader == "" {
 		return []doctor.Finding{doctor.Broken(check,
 			"Make sure that more than half of the managers run, and that this node reaches them. "+
-				"Running containers are not affected.",
+				"Containers here keep running, but a leader that cannot hear this node replaces them elsewhere.",
 			"this node has no session with a leader%s", since(st.Heard))}
 	}
 	return []doctor.Finding{doctor.Good(check, "with the leader %s, last heard %s ago",

@@ -237,7 +237,7 @@ func (a *Authority) beginRotation(
 		current := normalisePEM(next.RootCA)
 		rotation.CrossSigned, err = a.crossSignExternally(ctx, externalURLs(want.ExternalCAs, current, current), old, ca)
 		if err != nil {
-			return fmt.Errorf("rotate root CA: sign the new root with the external CA of the current root: %w", err)
+			return fmt.Errorf("rotation not started: sign the new root with the current root's external CA: %w", err)
 		}
 	}
 	next.Rotation = rotation

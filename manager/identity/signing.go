@@ -86,7 +86,7 @@ func (a *Authority) Sign(ctx context.Context, c *cluster.Cluster, csrPEM []byte,
 	if len(keyPEM) == 0 {
 		return nil, &StatusError{http.StatusServiceUnavailable, "no certificate can be issued: " +
 			"the managers do not have the key of the root CA, and no external CA is set up for it; " +
-			"name one with 'miniswarm update --external-ca'"}
+			"name one with 'miniswarm update --external-ca protocol=cfssl,url=URL'"}
 	}
 	return a.signWith(c, rootPEM, keyPEM, crossSigned, csrPEM, id)
 }

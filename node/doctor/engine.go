@@ -45,12 +45,13 @@ func (m Machine) engine(ctx context.Context) []Finding {
 	}
 	if s := info.Swarm.LocalNodeState; s != "" && s != swarm.LocalNodeStateInactive {
 		out = append(out, Broken(check, "Run 'docker -H "+m.EngineHost+
-			" swarm leave', or do not use miniswarm on this machine.",
+			" swarm leave', or do not use miniswarm on this machine. "+
+			"Leaving stops that swarm's tasks here: read docs/from-docker-swarm.md first.",
 			"the engine is part of a Docker Swarm of its own, which uses the same ports and networks"))
 	}
 	if m.DataPlane && docker.Rootless(info) {
 		out = append(out, Broken(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to the socket "+
-			"of an engine that runs as root, then restart the daemon.",
+			"of an engine that runs as root, then run 'miniswarm stop && miniswarm start'.",
 			"%v", docker.ErrRootless))
 	}
 	return slices.Concat(out, m.engineDisk(info.DockerRootDir), m.mounts())
@@ -80,7 +81,7 @@ func (m Machine) mounts() []Finding {
 	path, ok := strings.CutPrefix(m.EngineHost, "unix://")
 	if !ok {
 		return []Finding{Bad(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to a unix socket "+
-			"such as unix:///var/run/docker.sock, then restart the daemon.",
+			"such as unix:///var/run/docker.sock, then run 'miniswarm stop && miniswarm start'.",
 			"the engine at %s may be on another machine, which does not see the secrets of containers", m.EngineHost)}
 	}
 	pid, err := socketServer(path)
@@ -93,8 +94,9 @@ func (m Machine) mounts() []Finding {
 	case err != nil || err2 != nil:
 		return nil
 	case theirs != ours:
-		return []Finding{Bad(check, "Run the daemon in the engine's mount namespace: remove PrivateTmp=, ProtectSystem=, "+
-			"PrivateMounts= and the like from its systemd unit.",
+		return []Finding{Bad(check, "Run miniswarm in the engine's mount namespace: remove PrivateTmp=, "+
+			"ProtectSystem=, PrivateMounts= and the like from the systemd units of miniswarm and docker, "+
+			"and restart those that changed.",
 			"the engine (process %d) has another mount namespace, and may not see the secrets of containers", pid)}
 	}
 	return []Finding{Good(check, "the engine can see the secrets that the daemon mounts")}

@@ -26,7 +26,8 @@ func kernel() []Finding {
 				"%s: %v", f.Name, f.Err))
 		case f.Err != nil:
 			out = append(out, Broken(check,
-				"Load its module, or use a kernel that has it. Published ports and overlay networks need it.",
+				"Load its module with modprobe (nf_tables, vxlan, bridge or nf_conntrack), "+
+					"or use a kernel that has it. Published ports and overlay networks need it.",
 				"%s: %v", f.Name, f.Err))
 		default:
 			names = append(names, f.Name)
