@@ -32,7 +32,7 @@ func (n *Node) healthChecks() []health.Check {
 	checks = append(checks, health.Check{Name: "agent", Ask: func(context.Context) error {
 		if d := m.agent.Status().Routing.Working; d > hangTime {
 			return fmt.Errorf("the kernel has not completed a change of the routing mesh for %s; "+
-				"see 'dmesg', then restart this daemon", d.Round(time.Second))
+				"see 'dmesg', then restart this daemon ('miniswarm stop && miniswarm start')", d.Round(time.Second))
 		}
 		return nil
 	}})
@@ -46,7 +46,7 @@ func (n *Node) healthChecks() []health.Check {
 		}
 		if d := lm.manager.Passing(); d > hangTime {
 			return fmt.Errorf("the leader's orchestrator has made no progress for %s; "+
-				"if this lasts, restart this daemon", d.Round(time.Second))
+				"if this lasts, restart this daemon ('miniswarm stop && miniswarm start')", d.Round(time.Second))
 		}
 		return nil
 	}
@@ -62,7 +62,7 @@ func (n *Node) readyChecks() []health.Check {
 		case err != nil:
 			return err
 		case state != swarm.LocalNodeStateActive || m == nil:
-			return fmt.Errorf("the state of this node is %s", state)
+			return fmt.Errorf("the state of this node is %s; run 'miniswarm doctor' on it", state)
 		}
 		return nil
 	}}}

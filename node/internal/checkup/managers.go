@@ -59,7 +59,8 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 			"If one more fails, nothing can be changed any more.", "%s", says))
 	case voters%2 == 0:
 		out = append(out, doctor.Bad(check,
-			"Add or demote one manager: an even number survives no more failures than the odd one below it.",
+			"Run 'miniswarm node promote' for a worker, or 'miniswarm node demote' for a manager: "+
+				"an even number survives no more failures than the odd one below it.",
 			"%s", says))
 	default:
 		out = append(out, doctor.Good(check, "%s", says))
@@ -71,7 +72,7 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 // manager itself knows.
 func startManager(snap *cluster.Snapshot) string {
 	if c := snap.Cluster(); c != nil && c.Spec.EncryptionConfig.AutoLockManagers {
-		return startMachine + " If it runs, the manager may be locked: run 'miniswarm unlock' there."
+		return startMachine + " If it already runs, the manager may be locked: run 'miniswarm unlock' there."
 	}
 	return startMachine
 }
@@ -84,7 +85,8 @@ func removeManager(ref string) string {
 // else continues without them, so nothing else shows the failure.
 func ExternalCAs(probes []identity.Probe, snap *cluster.Snapshot, members []protocol.Member) []doctor.Finding {
 	const check = "external CA"
-	const advice = "Start it again. If it is lost, see docs/certificates.md, External CA."
+	const advice = "Start the CA, and make sure that the managers reach it. " +
+		"If it is lost, see docs/certificates.md, External CA."
 	var out []doctor.Finding
 	answering := 0
 	for _, p := range probes {

@@ -47,7 +47,8 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 	case routing.Err != nil:
 		f = doctor.Broken(checkDataPlane, retried, "%v", routing.Err)
 	case !routing.Applied:
-		f = doctor.Broken(checkDataPlane, "Wait until this node has a session with a leader.",
+		f = doctor.Broken(checkDataPlane,
+			"Wait until this node reaches the leader, then run 'miniswarm doctor' again.",
 			"the cluster's routes are not applied yet")
 	case repaired:
 		f = doctor.Bad(checkDataPlane, others, "another program had changed networking rules; they were repaired just now")
@@ -89,7 +90,8 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 	if len(silent) > 0 {
 		slices.Sort(silent)
 		return []doctor.Finding{doctor.Bad(checkPeers,
-			"1. Start these machines. 2. Open the data path port between all nodes (4789/udp unless init set another one).",
+			"1. Start these machines, or run 'miniswarm start' on them. "+
+				"2. Open the data path port between all nodes (4789/udp unless init set another one).",
 			"%d of %d nodes do not answer on the ingress network: %s", len(silent), len(addrs), strings.Join(silent, ", "))}
 	}
 	direct := stats.Peers[ingress.WayPlain]

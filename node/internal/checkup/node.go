@@ -46,7 +46,8 @@ func certificate(c *identity.Credentials, now time.Time) []doctor.Finding {
 	case left <= 0:
 		return []doctor.Finding{doctor.Broken(check,
 			"1. Make sure that this node reaches a manager. 2. Wait a minute. "+
-				"If the certificate is not renewed, leave the cluster and join again.",
+				"If the certificate is not renewed, run 'miniswarm leave --force' on this node and join again. "+
+				"On the only manager, leaving deletes the cluster's data: see docs/recovery.md instead.",
 			"this node's certificate expired on %s", day)}
 	case left < time.Duration(overdueShare*float64(until.Sub(from))):
 		return []doctor.Finding{doctor.Bad(check,
@@ -97,7 +98,7 @@ func Clock(whose string, ahead time.Duration) doctor.Finding {
 	}
 	switch d := ahead.Abs().Round(100 * time.Millisecond); {
 	case d >= clockFailure:
-		return doctor.Broken(check, setClocks+" Certificates are refused until the clocks agree.",
+		return doctor.Broken(check, setClocks+" New certificates may be refused until the clocks agree.",
 			"%s clock is %s %s the leader's", whose, d, direction)
 	case d >= clockWarning:
 		return doctor.Bad(check, setClocks, "%s clock is %s %s the leader's", whose, d, direction)
@@ -131,7 +132,7 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 				"manager %s does not trust this node's certificate: %v", a.Addr, a.Err))
 		case a.Err != nil:
 			out = append(out, doctor.Broken(check,
-				fmt.Sprintf("1. Start the machine or its daemon. 2. Open %s (TCP) between the machines. "+
+				fmt.Sprintf("1. "+startMachine+" 2. Open %s (TCP) between the machines. "+
 					"If all managers have new addresses, run 'miniswarm rejoin ADDRESS' here with one of them.", a.Addr),
 				"manager %s does not answer: %v", a.Addr, a.Err))
 		default:

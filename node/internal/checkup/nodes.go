@@ -15,7 +15,7 @@ import (
 
 const (
 	// startMachine is the first step for a node that does not answer.
-	startMachine = "Start the machine or its daemon."
+	startMachine = "Start that machine, or run 'miniswarm start' on it."
 	// startupTime is how long a task or a rotation may take before it is worth a finding.
 	startupTime = 30 * time.Second
 )
@@ -53,7 +53,11 @@ func Nodes(snap *cluster.Snapshot) []doctor.Finding {
 		case n.Status.State == swarm.NodeStateReady:
 			ready++
 		case n.Spec.Availability == swarm.NodeAvailabilityDrain:
-			out = append(out, doctor.Bad(check, "If it will not come back: 'miniswarm node rm "+ref+"'.",
+			remove := "'miniswarm node rm " + ref + "'"
+			if n.Spec.Role == swarm.NodeRoleManager {
+				remove = removeManager(ref)
+			}
+			out = append(out, doctor.Bad(check, "If it will not come back: "+remove+".",
 				"%s is drained and %s: %s", Name(n), n.Status.State, n.Status.Message))
 		default:
 			start, remove := startMachine, removeNode(ref)
@@ -90,7 +94,8 @@ func RootRotation(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 			"in progress: %d nodes have yet to renew their certificates", len(waiting))}
 	}
 	return []doctor.Finding{doctor.Bad(check,
-		"Start these machines. If one is lost: 'miniswarm node rm --force NODE' "+
+		"Start those that are down; run 'miniswarm doctor' on the others. "+
+			"If one is lost: 'miniswarm node rm --force NODE' "+
 			"(for a manager, 'miniswarm node demote NODE' first).",
 		"the rotation of the root CA waits for %s", strings.Join(waiting, ", "))}
 }

@@ -15,14 +15,14 @@ const checkSubnets = "subnets"
 // moveNetwork says how a network gets another subnet.
 func moveNetwork(name string, isIngress bool) string {
 	if isIngress {
-		return fmt.Sprintf("Create the network again; published ports are closed meanwhile. "+
+		return fmt.Sprintf("Create the network again, on a manager; published ports are closed meanwhile. "+
 			"1. Run 'miniswarm service update --publish-rm TARGET_PORT SERVICE' for each published port. "+
 			"2. Run 'miniswarm network rm %[1]s' and 'miniswarm network create -d overlay --ingress %[1]s'. "+
 			"3. Publish the ports again.", name)
 	}
-	return fmt.Sprintf("1. Run 'miniswarm network create -d overlay NEW'. "+
-		"2. Run 'miniswarm service update --network-add NEW' for all services on the network, then the same with "+
-		"'--network-rm %[1]s'. 3. Run 'miniswarm network rm %[1]s'.", name)
+	return fmt.Sprintf("Replace the network, on a manager. 1. Run 'miniswarm network create -d overlay NEW'. "+
+		"2. Run 'miniswarm service update --network-add NEW SERVICE' for each service on the network, "+
+		"then the same with '--network-rm %[1]s'. 3. Run 'miniswarm network rm %[1]s'.", name)
 }
 
 // LocalSubnets compares the networks of this node with the routes, addresses and name servers that it has now.

@@ -51,7 +51,8 @@ func wireGuard(s ingress.TunnelStatus, now time.Time) []doctor.Finding {
 	}
 	if len(silent) > 0 {
 		out = append(out, doctor.Bad(checkWireGuard,
-			fmt.Sprintf("Open %d/udp between the nodes. A manager behind a router needs the port forwarded.", s.Port),
+			fmt.Sprintf("If these nodes are up, open %d/udp between the nodes. "+
+				"A manager behind a router needs the port forwarded.", s.Port),
 			"no answer from %s", listSome(silent)))
 	}
 	return out

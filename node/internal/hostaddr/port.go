@@ -18,7 +18,7 @@ func ProbePort(addr string) error {
 
 // ListenError adds advice to the error of a failed net.Listen on the cluster port.
 func ListenError(err error) error {
-	advice := "choose another one with --listen-addr"
+	advice := "choose another address or port with --listen-addr"
 	switch {
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		advice = "this machine does not have that address: choose one that it has with --listen-addr"
