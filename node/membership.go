@@ -74,7 +74,8 @@ func newMembership(n *Node, state *statedir.State, first func() *cluster.Txn, pe
 ) {
 	creds := n.credentials.Current()
 	if creds == nil {
-		return nil, errors.New("this node has no certificate: run 'miniswarm leave --force', then join again")
+		return nil, errors.New("this node has no certificate: run 'miniswarm leave --force', then join again; " +
+			"on the only manager, leaving deletes the cluster's data: see docs/recovery.md instead")
 	}
 	m := emptyMembership(n, state, creds.Identity.NodeID)
 	if err := m.prepareRenewer(); err != nil {
@@ -274,7 +275,7 @@ func (m *membership) awaitRoot(ctx context.Context) {
 			return
 		case <-ctx.Done():
 			m.logger.Warn("root CA rotation still in progress",
-				"todo", "wait, then get the new join tokens with 'miniswarm token'; "+
+				"todo", "wait, then get the new join tokens with 'miniswarm token worker' and 'token manager'; "+
 					"if this lasts, 'miniswarm doctor' shows what the rotation waits for")
 			return
 		case <-poll.C:

@@ -364,7 +364,8 @@ func (n *Node) closeMembership(m *membership) {
 	<-m.done
 	if err := m.close(); err != nil {
 		n.cfg.Logger.Warn("closing network and engine connections failed", "err", err,
-			"todo", "containers keep running; if 'miniswarm doctor' finds a problem here, restart this daemon")
+			"todo", "containers keep running; if 'miniswarm doctor' finds a problem here, "+
+				"run 'miniswarm stop && miniswarm start'")
 	}
 	n.mu.Lock()
 	n.membership = nil
@@ -406,7 +407,8 @@ func (m *membership) problem() string {
 		return why + "; " + hintUntrusted
 	}
 	if m.certificateExpired() {
-		return "this node's certificate has expired; it is renewed as soon as a manager answers"
+		return "this node's certificate has expired; the daemon asks the managers to renew it; " +
+			"if this lasts, run 'miniswarm doctor' on this node"
 	}
 	if why := m.refusedReason(); why != "" {
 		return why

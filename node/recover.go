@@ -64,7 +64,8 @@ func (n *Node) recoveryRefusal(req backup.RecoverRequest) string {
 		return ""
 	}
 	return fmt.Sprintf("the cluster still has a leader (node %s at %s), so it needs no recovery. "+
-		"Use --force only if you want to drop its other managers", l.LeaderNodeID, l.LeaderAddr)
+		"Use --force only if you want to drop its other managers or, with --from, replace its data with the backup",
+		l.LeaderNodeID, l.LeaderAddr)
 }
 
 // recoverLocked recovers from a backup, or from this machine's own disk if from is nil. The caller holds changing.

@@ -108,8 +108,8 @@ func (n *Node) rejoinManager(
 		return m, lm.connectTo(ctx, addr)
 	}
 	if known && epoch < own {
-		return nil, httperr.Conflict("the cluster at %s is not newer than the cluster of this manager: "+
-			"there is nothing to rejoin. To give up that cluster and its changes, "+
+		return nil, httperr.Conflict("this manager's cluster is a later recovery than the cluster at %s: "+
+			"there is nothing to rejoin. To give up that older cluster and its changes, "+
 			"run 'miniswarm rejoin' there with this manager's address", addr)
 	}
 	n.changing.Lock()
@@ -183,8 +183,8 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 		select {
 		case <-poll.C:
 		case <-ctx.Done():
-			return httperr.Unavailable("the manager at %s knows this manager's address now, but has no leader yet: "+
-				"run the same command on the other managers", addr)
+			return httperr.Unavailable("the manager at %[1]s answers, but this manager has found no leader yet: "+
+				"more than half of the managers must run; run 'miniswarm rejoin %[1]s' on the remaining ones", addr)
 		case <-m.done:
 			return errors.Join(errMembershipEnded, m.endErr())
 		}

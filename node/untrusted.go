@@ -19,7 +19,7 @@ const (
 	textUntrusted = "the managers do not trust this node's certificate: most likely this node was removed while the " +
 		"root CA was changed, or these managers belong to another cluster"
 	hintUntrusted = "run 'miniswarm node ls' on a manager; if this node is missing there, run 'miniswarm leave --force' " +
-		"here and then 'miniswarm join' with a new token"
+		"here and then 'miniswarm join' with a new token ('miniswarm token worker' on a manager)"
 )
 
 // onNoSession handles the errors of all known managers, by address, after none of them has given this node a session.

@@ -46,7 +46,9 @@ func (x *pass) evict(n *node) {
 		} else if old := x.task(t.Replaces); old != nil && old.Wanted() && waitsFor(t, old) && inherits(t, old) {
 			continue // the task gets its resources when the old one stops
 		} else if known {
-			why = takeResources(t, &cpu, &mem, generic)
+			if why = takeResources(t, &cpu, &mem, generic); why != "" {
+				status += ": it " + why
+			}
 		}
 		if why == "" {
 			continue

@@ -178,7 +178,7 @@ var meshSeries = []series{
 	{
 		group: "Data plane",
 		name:  "miniswarm_wireguard_key_timestamp_seconds",
-		help:  "When this node began to use its WireGuard key.",
+		help:  "When this node began to use its WireGuard key, as Unix time.",
 		read:  ofTunnel(tunnelKeyCreated),
 	},
 	{
