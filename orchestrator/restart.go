@@ -251,7 +251,7 @@ func (x *pass) release(sl *slot) {
 			}
 			why = fmt.Sprintf("the task it replaces has not stopped within %s", x.stopTimeout)
 		} else if t.Replaces != "" {
-			why = "the task it replaces has stopped"
+			why = "the task it replaces has stopped, or its node is down"
 		}
 		sl.tasks[i] = x.setDesiredState(t, sl.mode.goal())
 		x.recordFor(Release, sl.service, t.ID, why)

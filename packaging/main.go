@@ -27,11 +27,11 @@ type release struct {
 }
 
 func main() {
-	version := flag.String("version", "dev", "output of git describe")
+	version := flag.String("version", "dev", "version of the packages, as git describe prints it")
 	epoch := flag.Int64("time", 0, "time of all files, in seconds since 1970")
 	native := flag.String("native", "../bin/miniswarm",
 		"path of a miniswarm binary that runs here; it writes the systemd unit, completions and manual pages")
-	formats := flag.String("formats", "deb rpm tar.gz", "formats to make")
+	formats := flag.String("formats", "deb rpm tar.gz", "formats to make, separated by spaces")
 	out := flag.String("out", "../out/packages", "directory for the packages")
 	flag.Parse()
 	at := time.Unix(*epoch, 0).UTC()

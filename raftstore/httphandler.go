@@ -52,7 +52,7 @@ func (s *Store) serveStream(w http.ResponseWriter, r *http.Request) {
 	boot := r.Header.Get(transport.HeaderBoot)
 	if s.streams.refuses(from.RaftID, boot) {
 		http.Error(w, "another machine is connected as this manager: the disk of one is a copy of the other's; "+
-			"on the copy, leave the cluster and join again", http.StatusConflict)
+			"on the copy, run 'miniswarm leave --force' and join again", http.StatusConflict)
 		return
 	}
 	conn, rw, err := http.NewResponseController(w).Hijack()
@@ -66,8 +66,10 @@ func (s *Store) serveStream(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if duplicate {
-		s.log.Error("duplicate manager refused", "member", hexID(from.RaftID), "node", from.NodeID, "addr", from.Addr,
-			"todo", "one machine has a copy of another's disk; on the copy, leave the cluster and join again")
+		s.log.Error("duplicate manager refused", "member", hexID(from.RaftID), "node", from.NodeID,
+			"accepted", r.RemoteAddr,
+			"todo", "two machines run as this node, one from a copied disk; "+
+				"on the copy (probably not the accepted one), run 'miniswarm leave --force' and join again")
 	}
 	defer s.streams.remove(from.RaftID, conn)
 	s.addresses.noteSender(s, from)

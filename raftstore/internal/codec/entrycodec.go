@@ -164,7 +164,8 @@ func DecodeEntry(data []byte, pool *InternPool) (ProposalID, *cluster.Txn, error
 	}
 	if data[0] != txnVersion {
 		return ProposalID{}, nil, VersionErrorf(
-			"the entry has format %d, but this version of miniswarm reads format %d: upgrade miniswarm",
+			"the entry has format %d, but this version of miniswarm reads format %d: "+
+				"upgrade miniswarm on this machine",
 			data[0], txnVersion)
 	}
 	d := &decoder{data: data[entryOverhead:], pool: pool}

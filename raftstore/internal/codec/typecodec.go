@@ -215,7 +215,7 @@ func (c *structCodec) field(d *decoder, n uint64) (*structField, error) {
 			return &c.fields[at], nil
 		}
 		return nil, VersionErrorf("%s has no field %q: written by another version of miniswarm; "+
-			"install that version on this machine", c.name, name)
+			"on this machine, install the newest version that any manager has run", c.name, name)
 	}
 	if n >= uint64(len(c.byNumber)) {
 		return nil, VersionErrorf("%s: field number %d is unknown: written by a newer version of miniswarm; "+
@@ -225,7 +225,7 @@ func (c *structCodec) field(d *decoder, n uint64) (*structField, error) {
 		return &c.fields[at-1], nil
 	}
 	return nil, VersionErrorf("%s has no field %s: written by another version of miniswarm; "+
-		"install that version on this machine", c.name,
+		"on this machine, install the newest version that any manager has run", c.name,
 		fieldNames[n-firstNumber])
 }
 
