@@ -93,7 +93,8 @@ func (s *Store) Responds(ctx context.Context) error {
 	case <-s.done:
 		return ErrStopped
 	case <-ctx.Done():
-		return fmt.Errorf("raft loop is not responding: %w; if this lasts, restart this daemon", context.Cause(ctx))
+		return fmt.Errorf("raft loop is not responding: %w; if this lasts, restart this daemon "+
+			"('miniswarm stop && miniswarm start')", context.Cause(ctx))
 	}
 }
 

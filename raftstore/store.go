@@ -159,13 +159,15 @@ func (s *Store) load(d *disk.Dir, l *disk.Log) error {
 			"which deletes this data, and join again", s.cfg.Dir, d.ID.RaftID, s.cfg.RaftID)
 	}
 	if s.cfg.NodeID != d.ID.NodeID {
-		return fmt.Errorf("the data in %s belongs to node %s, not to %s: give each daemon its own --state-dir, "+
+		return fmt.Errorf("the data in %s belongs to node %s, not to %s: give each daemon its own --state-dir "+
+			"(MINISWARM_STATE_DIR in /etc/default/miniswarm), "+
 			"or run 'miniswarm leave --force' here, which deletes this data, and join again", s.cfg.Dir,
 			d.ID.NodeID, s.cfg.NodeID)
 	}
 	if s.cfg.ClusterID != "" && d.ID.ClusterID != "" && s.cfg.ClusterID != d.ID.ClusterID {
 		return fmt.Errorf("the data in %s belongs to cluster %s, not to %s: "+
-			"check --state-dir, or run 'miniswarm leave --force' here, which deletes this data, and join again",
+			"check --state-dir (MINISWARM_STATE_DIR in /etc/default/miniswarm), "+
+			"or run 'miniswarm leave --force' here, which deletes this data, and join again",
 			s.cfg.Dir, d.ID.ClusterID, s.cfg.ClusterID)
 	}
 	s.disk, s.self = d, d.ID.RaftID

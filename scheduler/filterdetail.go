@@ -122,7 +122,8 @@ func dataPlaneResult(n *cluster.Node) (Filter, bool, string) {
 
 // allowanceResults returns the results of the filters privileged, devices and gpus that the task enables.
 func (r *rules) allowanceResults(n *cluster.Node) []FilterResult {
-	allowed, detail := cluster.Allowed(n), "the node allows no privileged containers, devices or GPUs"
+	allowed := cluster.Allowed(n)
+	detail := "the node allows no privileged containers, devices or GPUs (node label miniswarm.allow)"
 	if allowed != (cluster.Allowance{}) {
 		detail = "the node allows " + allowed.String()
 	}

@@ -108,8 +108,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		secret, _, hasSlash := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 		switch {
 		case !strings.EqualFold(host, "localhost") && !net.ParseIP(host).IsLoopback():
-			http.Error(w, "This page is only served as localhost or 127.0.0.1. From elsewhere, use an SSH tunnel.",
-				http.StatusForbidden)
+			http.Error(w, "This page is only served as localhost or 127.0.0.1. From elsewhere, use an SSH tunnel: "+
+				"ssh -L PORT:127.0.0.1:PORT HOST", http.StatusForbidden)
 		case origin != "" && !strings.EqualFold(origin, "http://"+r.Host):
 			http.Error(w, "Requests from other sites are refused. Open the address that miniswarm ui printed.",
 				http.StatusForbidden)
