@@ -104,7 +104,10 @@ func parseCertificates(text []byte) ([]*x509.Certificate, error) {
 
 // parseKey reads a private key of the kinds that certificates of a cluster may have.
 func parseKey(text []byte) (crypto.Signer, error) {
-	block, _ := pem.Decode(text)
+	block, rest := pem.Decode(text)
+	if block != nil && block.Type == "EC PARAMETERS" { // 'openssl ecparam -genkey' writes them before the key
+		block, _ = pem.Decode(rest)
+	}
 	if block == nil {
 		return nil, errors.New("the private key is not in PEM format")
 	}

@@ -266,3 +266,14 @@ func TestFromCertificateRefusesForeignSubjects(t *testing.T) {
 		})
 	}
 }
+
+func TestKeyMayFollowItsCurve(t *testing.T) {
+	key, _, err := NewRequest()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const p256 = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n"
+	if _, err := parseKey(append([]byte(p256), key...)); err != nil {
+		t.Errorf("a key as 'openssl ecparam -genkey' writes it: %v", err)
+	}
+}
