@@ -109,7 +109,7 @@ func (i *certIssuer) recordNode(
 			role = n.Role
 			return &cluster.Txn{}, nil
 		}
-		if g.Renewal {
+		if g.Renewal || i.m.removed(g.NodeID) {
 			return nil, identity.ErrRemoved
 		}
 		// A rotation of the root CA waits for all recorded nodes. A rotation that has just ended did not wait for this

@@ -47,6 +47,10 @@ type JoinConfig struct {
 // address.
 func Join(ctx context.Context, cfg JoinConfig) (Identity, error) {
 	id, err := join(ctx, cfg)
+	if errors.Is(err, ErrRemoved) { // an earlier join has left a node with this key, and somebody has removed it
+		cfg.Store.joining.Store(nil)
+		id, err = join(ctx, cfg)
+	}
 	if err != nil {
 		return Identity{}, fmt.Errorf("join swarm: %w", err)
 	}
