@@ -85,6 +85,9 @@ func (l *Lab) startInit(h *hostRecord) (*os.File, error) {
 	keepDescriptors()
 	if err := cmd.Start(); err != nil {
 		ready.Close()
+		if errors.Is(err, fs.ErrPermission) {
+			err = fmt.Errorf("%w; use a virtual or real machine, or start this container with --privileged", err)
+		}
 		return nil, fmt.Errorf("create the namespaces of the host: %w", err)
 	}
 	// Identified before anyone waits for it: until then even a process that has ended keeps its pid.

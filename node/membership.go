@@ -75,7 +75,7 @@ func newMembership(n *Node, state *statedir.State, first func() *cluster.Txn, pe
 	creds := n.credentials.Current()
 	if creds == nil {
 		return nil, errors.New("this node has no certificate: run 'miniswarm leave --force', then join again; " +
-			"on the only manager, leaving deletes the cluster's data: see docs/recovery.md instead")
+			"a manager that leaves loses its data: unless the others have a leader, see docs/recovery.md instead")
 	}
 	m := emptyMembership(n, state, creds.Identity.NodeID)
 	if err := m.prepareRenewer(); err != nil {

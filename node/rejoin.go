@@ -122,7 +122,7 @@ func (n *Node) rejoinManager(
 	n.cfg.Logger.Warn("cluster was recovered elsewhere; stepping down",
 		"addr", addr, "recovered", cluster.EpochTime(epoch),
 		"todo", "nothing: this manager becomes a worker of that cluster; "+
-			"to make it a manager again, run 'miniswarm node promote' on a manager")
+			"to make it a manager again, run 'miniswarm node promote NODE' on a manager")
 	if keep {
 		if err := recovery.KeepManager(n.cfg.StateDir); err != nil {
 			return nil, errors.Join(err, m.close(), n.startAgain())

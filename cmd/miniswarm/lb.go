@@ -30,7 +30,7 @@ miniswarm lb --listen :443 --from-managers`,
 			&cli.DurationFlag{
 				Name:        "first-byte-timeout",
 				DefaultText: "no limit",
-				Usage:       "With --http: retry a read if its answer has not begun after this time",
+				Usage:       "With --http: retry a GET on another node if its answer has not begun after this time",
 			},
 			&cli.BoolFlag{
 				Name:  "from-managers",

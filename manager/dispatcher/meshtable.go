@@ -28,7 +28,7 @@ type meshTable struct {
 	urgent bool
 	// starting has the replacements that were told to start since the last update, and do not run yet.
 	starting map[string]bool
-	// Since the last update, started replacements have begun to run or have failed, and assigned ones have got a node.
+	// started counts the replacements that began to run or failed since the last update, assigned those that got a node.
 	started, assigned int
 }
 

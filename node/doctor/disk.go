@@ -70,7 +70,9 @@ func space(check, dir string, advice func() string, consequence string) (out []F
 		out = append(out, Good(check, "%s", says))
 	}
 	if st.Files > 0 && st.Ffree < 1000 {
-		out = append(out, Bad(check, advice(), "%d inodes free of %d at %s", st.Ffree, st.Files, dir))
+		out = append(out, Bad(check,
+			"Few more files can be created. Delete many small ones; 'du --inodes -x' finds them.",
+			"%d inodes free of %d at %s", st.Ffree, st.Files, dir))
 	}
 	return out, nil
 }

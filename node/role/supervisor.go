@@ -172,7 +172,7 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 		case errors.Is(err, raftstore.ErrRemoved):
 			s.cfg.Logger.Warn("removed from raft group", "node", s.cfg.NodeID,
 				"todo", "nothing: this manager was demoted or left out of a recovery, and becomes a worker; "+
-					"to make it a manager again, run 'miniswarm node promote' on a manager")
+					"to make it a manager again, run 'miniswarm node promote NODE' on a manager")
 			s.cfg.Machine.Removed(parts)
 			s.cfg.Machine.RenewNow()
 			s.awaitChange(ctx, removedTimeout)

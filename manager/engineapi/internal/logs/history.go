@@ -22,7 +22,8 @@ const (
 	maxTail = 128 << 20
 )
 
-var errTailTooLong = fmt.Errorf("the requested log lines exceed %d MiB; use a smaller --tail, or --tail all",
+var errTailTooLong = fmt.Errorf(
+	"the requested log lines exceed %d MiB; use a smaller --tail, or --tail all, which has no limit",
 	maxTail>>20)
 
 // history is what a task has logged so far.
