@@ -100,7 +100,7 @@ func (r *statusReporter) awaited() bool {
 }
 
 // onlyPreparing reports whether all unsent statuses say that a task is being prepared. No decision depends on that.
-// Starting is different: a job that has started may not run again.
+// Starting is different: a job with the restart condition "none" is not repeated once it has started.
 func (r *statusReporter) onlyPreparing() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

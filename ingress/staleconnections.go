@@ -13,8 +13,8 @@ import (
 
 // staleConnections drops the tracked connections of one address family whose backends were removed. The kernel lists
 // all connections for that, which takes long on a busy node. So while run is active, changes of routes do not wait.
-// If a new replica gets a removed address before the search ends, its connections stay. That needs a nearly full
-// subnet, because addresses are allocated in turn.
+// If a new replica gets a removed address before the search ends, the old connections stay. That needs a nearly
+// full subnet, because addresses are allocated in turn.
 type staleConnections struct {
 	log      *slog.Logger
 	backends atomic.Pointer[[]netip.Addr] // sorted
@@ -35,8 +35,8 @@ func newStaleConnections(log *slog.Logger, tracked *conntrack.Conn) *staleConnec
 // keep sets the backends whose connections stay. Call it before the kernel sends connections to a new backend.
 func (c *staleConnections) keep(backends []netip.Addr) { c.backends.Store(&backends) }
 
-// update has the stale connections dropped if backends were removed, or if the last search has failed. Call it after
-// the kernel has the new rules.
+// update drops the stale connections, or wakes run to do so, if backends were removed or the last search has failed.
+// Call it after the kernel has the new rules.
 func (c *staleConnections) update(ctx context.Context, removed bool) error {
 	if removed {
 		select {
