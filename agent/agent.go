@@ -148,13 +148,13 @@ type Agent struct {
 func New(cfg Config) (*Agent, error) {
 	switch {
 	case cfg.NodeID == "":
-		return nil, errors.New("agent: the configuration has no node id")
+		return nil, errors.New("agent: the configuration has no node ID; please report this as a bug")
 	case cfg.StateDir == "":
-		return nil, errors.New("agent: the configuration has no state directory")
+		return nil, errors.New("agent: the configuration has no state directory; please report this as a bug")
 	case cfg.Engine == nil:
-		return nil, errors.New("agent: the configuration has no engine")
+		return nil, errors.New("agent: the configuration has no engine; please report this as a bug")
 	case cfg.Dial == nil:
-		return nil, errors.New("agent: the configuration has no Dial function")
+		return nil, errors.New("agent: the configuration has no Dial function; please report this as a bug")
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -256,7 +256,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.mu.Lock()
 	if a.running {
 		a.mu.Unlock()
-		return errors.New("agent: Run called twice")
+		return errors.New("agent: Run called twice; please report this as a bug")
 	}
 	a.running = true
 	a.mu.Unlock()
@@ -272,8 +272,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	stored, err := db.Read()
 	if err != nil {
-		a.log.Error("skipping unreadable local task records", "err", err,
-			"todo", "the leader sends the tasks again; if this repeats, check the disk")
+		a.log.Error("skipping unreadable tasks saved on disk", "err", err,
+			"todo", "nothing, as the leader sends the tasks again; if this repeats, check the disk")
 	}
 
 	g, ctx := errgroup.WithContext(ctx)

@@ -63,7 +63,8 @@ func (t *attachmentTask) IPv6() protocol.IPv6 {
 // Prepare makes the engine's network.
 func (t *attachmentTask) Prepare(ctx context.Context) error {
 	if len(t.task.NetworksAttachments) != 1 || !t.address().IsValid() {
-		return fmt.Errorf("attachment %s has no network or no address", t.task.ID)
+		return fmt.Errorf("task %s, which connects a container to a network, has no network or no address; "+
+			"please report this as a bug", t.task.ID)
 	}
 	n := t.task.NetworksAttachments[0].Network
 	gateway, err := t.all.node.waitForAddress(ctx, n.ID)
@@ -90,7 +91,7 @@ func (t *attachmentTask) Wait(ctx context.Context) error {
 	for {
 		gone, err := t.containerGone(ctx)
 		if err != nil && !errors.Is(err, docker.ErrUnavailable) && ctx.Err() == nil {
-			t.all.log.Debug("find attached container failed", "task", t.task.ID, "err", err)
+			t.all.log.Debug("cannot look up attached container", "task", t.task.ID, "err", err)
 		}
 		next := recheckEvery
 		if grace := time.Until(t.all.started.Add(startupGrace)); gone && grace > 0 {
@@ -139,7 +140,7 @@ func (t *attachmentTask) endpoints(ctx context.Context) ([]docker.Endpoint, erro
 	}
 	on, err := t.all.on(ctx, t.task.NetworksAttachments[0].Network.ID)
 	if err != nil {
-		return nil, fmt.Errorf("find the container of attachment %s: %w", t.task.ID, err)
+		return nil, fmt.Errorf("look up the container that task %s connects to a network: %w", t.task.ID, err)
 	}
 	want := t.address().String()
 	return slices.DeleteFunc(on, func(e docker.Endpoint) bool { return e.Address != want }), nil

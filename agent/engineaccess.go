@@ -114,19 +114,19 @@ func withPath(r *http.Request, path string) *http.Request {
 func (a *engineAccess) checkExec(r *http.Request) error {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxExecRequest))
 	if err != nil {
-		return &accessError{http.StatusBadRequest, "read the body of the exec request: " + err.Error()}
+		return &accessError{http.StatusBadRequest, "cannot read the body of the exec request: " + err.Error()}
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	// This must decode the body as engines do: old ones ignore everything after the first JSON value, and all ignore
 	// fields that they do not know.
 	var o struct{ Privileged bool }
 	if err := json.NewDecoder(bytes.NewReader(body)).Decode(&o); err != nil {
-		return &accessError{http.StatusBadRequest, "read the body of the exec request: " + err.Error()}
+		return &accessError{http.StatusBadRequest, "cannot read the body of the exec request: " + err.Error()}
 	}
 	if o.Privileged && !a.allowed().Privileged {
 		const text = "this node does not allow privileged commands; " +
 			"to allow them, run 'miniswarm node update --allow privileged NODE' on a manager " +
-			"(also list devices or gpus if the node is to keep them)"
+			"(this replaces the node's list, so add devices or gpus if it allows them now)"
 		return &accessError{http.StatusForbidden, text}
 	}
 	return nil

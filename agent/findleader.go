@@ -53,7 +53,7 @@ func (a *Agent) runSessions(ctx context.Context) error {
 		if refused, ok := errors.AsType[*refusedError](err); ok {
 			if loggedRefusal != refused.reason {
 				loggedRefusal = refused.reason
-				a.log.Error("duplicate node ID, session refused", "err", err)
+				a.log.Error("leader refuses this node, retrying", "err", err)
 			}
 			if a.cfg.OnRefused != nil {
 				a.cfg.OnRefused(refused.Error())
@@ -64,7 +64,7 @@ func (a *Agent) runSessions(ctx context.Context) error {
 				a.cfg.OnAlone(all)
 			}
 			if log, lasting := a.noSession.Failed(time.Now(), ""); log {
-				a.log.Info("no session with a leader", "since", lasting.Round(time.Second), "err", err,
+				a.log.Info("not connected to a leader", "since", lasting.Round(time.Second), "err", err,
 					"todo", "if this lasts, run 'miniswarm doctor' on this node")
 			}
 		}
@@ -98,7 +98,7 @@ func (a *Agent) runSession(ctx context.Context, welcomed func()) error {
 		a.mu.Lock()
 		a.leader = conn.addr
 		a.mu.Unlock()
-		a.log.Info("session started", "leader", conn.addr)
+		a.log.Info("connected to the leader", "leader", conn.addr)
 		welcomed()
 	})
 }
@@ -189,7 +189,7 @@ func (a *Agent) checkEpoch(addr string, epoch uint64) error {
 	}
 	if a.cfg.OnEpoch != nil {
 		if err := a.cfg.OnEpoch(epoch); err != nil {
-			return fmt.Errorf("save the time of the cluster's recovery: %w", err)
+			return fmt.Errorf("cannot save the time of the cluster's recovery: %w", err)
 		}
 	}
 	a.mu.Lock()

@@ -36,7 +36,7 @@ func TestMissingLeaderIsLoggedRarely(t *testing.T) {
 		if err := a.runSessions(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("it ended with %v", err)
 		}
-		if n := strings.Count(log.String(), "no session with a leader"); n != 5 || tries < 1000 {
+		if n := strings.Count(log.String(), "not connected to a leader"); n != 5 || tries < 1000 {
 			t.Errorf("%d lines for %d attempts:\n%s", n, tries, log.String())
 		}
 	})

@@ -15,7 +15,7 @@ import (
 func serveMissingPaths(w http.ResponseWriter, r *http.Request) {
 	var paths []string
 	if err := json.NewDecoder(r.Body).Decode(&paths); err != nil {
-		http.Error(w, "read the paths: "+err.Error(), http.StatusBadRequest)
+		http.Error(w, "cannot read the list of bind mount sources: "+err.Error(), http.StatusBadRequest)
 		return
 	}
 	missing := make(chan []string, 1)

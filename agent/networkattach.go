@@ -64,8 +64,8 @@ func (e *AttachError) StatusCode() int { return e.Status }
 // that address. A refusal is an [*AttachError].
 func (a *Agent) Attach(ctx context.Context, req protocol.AttachRequest) (*Attached, error) {
 	if a.cfg.Mesh == nil {
-		const text = "this node has no data plane, so its containers cannot use the cluster's networks; " +
-			"'miniswarm doctor' says why"
+		const text = "this node runs without overlay networking, so its containers cannot use the cluster's " +
+			"networks; 'miniswarm doctor' on this node says why"
 		return nil, &AttachError{http.StatusNotImplemented, text}
 	}
 	ctx, cancel := context.WithTimeout(ctx, attachLimit)

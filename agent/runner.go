@@ -202,7 +202,7 @@ func (r *runner) take(ctx context.Context, s step) bool {
 		r.showError(err)
 		return false
 	case s == stepStop:
-		r.log.Error("stop container failed, retrying", "err", err,
+		r.log.Error("cannot stop container, retrying", "err", err,
 			"todo", "if this lasts, read the engine's log: 'journalctl -u docker'")
 		r.showError(err)
 		return false
@@ -323,8 +323,8 @@ func (r *runner) discard() {
 	}
 	if err := r.ctl.Discard(); err != nil {
 		r.log.Warn("cannot remove task's secrets and configs", "err", err,
-			"effect", "the files stay on this node; it tries again when the task is removed",
-			"todo", "if this repeats, fix the cause in err")
+			"effect", "the files stay on this node, which tries again when the task is removed",
+			"todo", "if this repeats, check the permissions and mounts of the daemon's --run-dir")
 	}
 }
 
@@ -339,7 +339,7 @@ func (r *runner) removeContainer(ctx context.Context) bool {
 			err = r.ctl.Shutdown(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			r.log.Warn("stop container failed, removing it", "err", err,
+			r.log.Warn("cannot stop container, removing it", "err", err,
 				"todo", "if this repeats, read the engine's log: 'journalctl -u docker'")
 		}
 	}

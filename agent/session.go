@@ -173,7 +173,7 @@ func (s *session) greet() (*protocol.Welcome, error) {
 	}
 	var m protocol.ToAgent
 	if err := s.dec.Decode(&m); err != nil {
-		return nil, fmt.Errorf("wait for the leader to accept the session: %w", err)
+		return nil, fmt.Errorf("connected to the leader, but got no valid answer: %w", err)
 	}
 	_ = s.conn.SetDeadline(time.Time{})
 	switch {
@@ -182,8 +182,8 @@ func (s *session) greet() (*protocol.Welcome, error) {
 	case m.Refused != nil:
 		return nil, &refusedError{m.Refused.Reason}
 	case m.Welcome == nil:
-		return nil, errors.New("the leader neither accepted nor refused the session; " +
-			"it may run another version of miniswarm")
+		return nil, errors.New("the leader neither accepted nor refused this node; " +
+			"the leader may run another version of miniswarm")
 	}
 	s.setHeard(false)
 	if err := s.a.checkEpoch(s.leader, m.Welcome.Epoch); err != nil {
@@ -216,13 +216,13 @@ func (s *session) sendHello() error {
 func (s *session) send(m protocol.FromAgent) error {
 	data, err := json.Marshal(m)
 	if err != nil {
-		return fmt.Errorf("encode a message to the leader: %w", err)
+		return fmt.Errorf("cannot encode a message to the leader: %w", err)
 	}
 	s.sending.Lock()
 	defer s.sending.Unlock()
 	_ = s.conn.SetWriteDeadline(time.Now().Add(writeLimit))
 	if _, err := s.conn.Write(append(data, '\n')); err != nil {
-		return fmt.Errorf("send a message to the leader: %w", err)
+		return fmt.Errorf("cannot send a message to the leader: %w", err)
 	}
 	return nil
 }
@@ -299,7 +299,7 @@ func (s *session) read(ctx context.Context) error {
 	for {
 		var m protocol.ToAgent
 		if err := s.dec.Decode(&m); err != nil {
-			return fmt.Errorf("read a message from the leader: %w", err)
+			return fmt.Errorf("cannot read a message from the leader: %w", err)
 		}
 		s.setHeard(m.Heartbeat != nil)
 		if err := s.handle(ctx, &m); err != nil {
@@ -366,7 +366,7 @@ func (s *session) handleAssignments(as *protocol.Assignments) error {
 func (s *session) handleMesh(m *protocol.Mesh) error {
 	if m.Resumed && (m.Digest == 0 || m.Digest != s.a.dataPlane.Digest()) {
 		return fmt.Errorf("the leader's routing update %d builds on earlier routes that this node does not have; "+
-			"it reconnects by itself", m.Seq)
+			"this node reconnects by itself", m.Seq)
 	}
 	if !m.Complete && !m.Resumed && (m.Seq <= s.meshSeq || s.meshSeq == 0) {
 		return fmt.Errorf("the leader's routing updates are out of order: got number %d after %d; "+

@@ -86,7 +86,7 @@ func (a *Agent) readLog(ctx context.Context, req protocol.LogRequest, each func(
 		return fmt.Errorf("task %s has not been started, so it has no log", req.TaskID)
 	}
 	if err := a.readContainerLog(ctx, req, st.ContainerStatus.ContainerID, each); err != nil {
-		return fmt.Errorf("read the log of task %s: %w", req.TaskID, err)
+		return fmt.Errorf("cannot read the log of task %s: %w", req.TaskID, err)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (r *directProbes) logFailure(ctx context.Context, err error) {
 		r.failure.Recovered(time.Now())
 		return
 	}
-	r.m.logFailure(ctx, &r.failure, slog.LevelWarn, "probe direct routes", err)
+	r.m.logFailure(ctx, &r.failure, slog.LevelWarn, "test direct routes to other nodes", err)
 }
 
 func (r *directProbes) close() {

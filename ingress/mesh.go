@@ -24,8 +24,8 @@ import (
 
 // ErrTaken means that another process has the data plane of this network namespace. The node works without one: its
 // control plane and its containers do not need it.
-var ErrTaken = errors.New("the data plane of this machine is taken by another miniswarm daemon, " +
-	"which alone serves published ports and overlay networks")
+var ErrTaken = errors.New("another miniswarm daemon on this machine serves published ports and overlay networks, " +
+	"so this daemon cannot")
 
 // lockName is the abstract socket address that a process with the data plane holds.
 const lockName = "miniswarm-dataplane"
@@ -106,7 +106,7 @@ var (
 // ErrTaken if another process has it.
 func New(c Config) (*Mesh, error) {
 	if c.Engine == nil {
-		return nil, errors.New("ingress: the configuration has no engine")
+		return nil, errors.New("ingress: the configuration has no engine; please report this as a bug")
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -116,7 +116,7 @@ func New(c Config) (*Mesh, error) {
 		return nil, ErrTaken
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reserve the data plane of this machine: %w", err)
+		return nil, fmt.Errorf("check that no other miniswarm daemon serves published ports: %w", err)
 	}
 	m := &Mesh{
 		log:            c.Logger,
@@ -215,8 +215,8 @@ func (m *Mesh) verify(
 	repaired, err = m.reconcile(ctx)
 	if repaired {
 		m.stats.repaired()
-		m.log.Warn("restored network settings changed outside miniswarm",
-			"todo", "if this repeats, find the program that changes them, such as a network manager")
+		m.log.Warn("undid another program's network changes",
+			"todo", "if this repeats, find that program, such as a network manager")
 	}
 	return repaired, errors.Join(engineErr, firewallErr, err, m.hairpin())
 }

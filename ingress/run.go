@@ -112,13 +112,13 @@ func (m *Mesh) Run(ctx context.Context) error {
 			if Waiting(err) {
 				err = nil
 			}
-			m.logFailure(ctx, &verifyFailure, slog.LevelError, "verify data plane", err)
+			m.logFailure(ctx, &verifyFailure, slog.LevelError, "check network settings", err)
 		case <-probing.C:
 			direct.logFailure(ctx, direct.probe(ctx))
 			probing.Reset(direct.pause())
 		case <-pinging.C:
 			pause, err := dead.check(ctx, time.Now())
-			m.logFailure(ctx, &pingFailure, slog.LevelWarn, "ping peers", err)
+			m.logFailure(ctx, &pingFailure, slog.LevelWarn, "ping other nodes", err)
 			pinging.Reset(pause)
 		case <-ctx.Done():
 			return nil
@@ -134,12 +134,12 @@ func (m *Mesh) logFailure(
 	case ctx.Err() != nil:
 	case err == nil:
 		if failed, lasted := f.Recovered(time.Now()); failed {
-			m.log.Info("data plane operation succeeds again",
+			m.log.Info("network maintenance succeeds again",
 				"operation", operation, "lasted", lasted.Round(time.Millisecond))
 		}
 	default:
 		if log, lasting := f.Failed(time.Now(), err.Error()); log {
-			m.log.Log(ctx, level, "data plane operation failed, retrying",
+			m.log.Log(ctx, level, "network maintenance failed, retrying",
 				"operation", operation, "since", lasting.Round(time.Second), "err", err,
 				"todo", "if this lasts, run 'miniswarm doctor' on this node")
 		}
@@ -184,8 +184,8 @@ func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err err
 	}
 	if repaired && wasComplete {
 		m.stats.repaired()
-		m.log.Warn("restored network settings changed outside miniswarm",
-			"todo", "if this repeats, find the program that changes them, such as a network manager")
+		m.log.Warn("undid another program's network changes",
+			"todo", "if this repeats, find that program, such as a network manager")
 	}
 	return err
 }
@@ -212,8 +212,8 @@ func (m *Mesh) verifyTable(ctx context.Context) (disturbed bool, err error) {
 	repaired, err := m.table.Verify(ctx, m.want.Table)
 	if m.verifyTableIPv6(ctx) || repaired {
 		m.stats.repaired()
-		m.log.Warn("restored nftables rules changed outside miniswarm",
-			"todo", "if this repeats, find the program that changes them, such as a firewall")
+		m.log.Warn("undid another program's nftables changes",
+			"todo", "if this repeats, find that program, such as a firewall")
 	}
 	return true, err
 }

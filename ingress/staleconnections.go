@@ -81,7 +81,7 @@ func (c *staleConnections) dropLocked(ctx context.Context) error {
 		return found
 	})
 	if n > 0 {
-		c.log.Info("dropped connections to removed backends", "connections", n,
+		c.log.Info("dropped connections to removed replicas", "connections", n,
 			"todo", "nothing: this is normal after a replica has stopped")
 	}
 	c.succeeded.Store(err == nil)

@@ -227,7 +227,8 @@ func (a *Adapter) create(ctx context.Context, cli *client.Client, c *Container) 
 	for _, n := range afterwards {
 		if err := cli.NetworkConnect(ctx, n.Network, made.ID, n.Endpoint.Copy()); err != nil {
 			err = &engineError{text: engineText(err), err: err}
-			return "", errors.Join(fmt.Errorf("connect to network %s: %w", n.Network, err), a.Remove(ctx, made.ID))
+			return "", errors.Join(fmt.Errorf("cannot connect the container to network %s: %w", n.Network, err),
+				a.Remove(ctx, made.ID))
 		}
 	}
 	return made.ID, nil

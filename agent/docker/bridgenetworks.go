@@ -178,7 +178,7 @@ func (ns *Networks) lock(ctx context.Context) (unlock func(), err error) {
 	case ns.busy <- struct{}{}:
 		return func() { <-ns.busy }, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("wait for the engine to finish an earlier network change: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("the Docker Engine is still busy with an earlier network change: %w", context.Cause(ctx))
 	}
 }
 
@@ -217,7 +217,7 @@ func (ns *Networks) Make(ctx context.Context, b ingress.BridgeNetwork) (name str
 	defer unlock()
 	list, err := ns.engine.Networks(ctx, LabelNetworkNode, "")
 	if err != nil {
-		return "", fmt.Errorf("look for network %s: %w", b.Name, err)
+		return "", fmt.Errorf("cannot look up network %s: %w", b.Name, err)
 	}
 	for _, have := range list {
 		if name, err := ns.reuseOrRemove(ctx, have, b); name != "" || err != nil {
@@ -234,7 +234,7 @@ func (ns *Networks) Make(ctx context.Context, b ingress.BridgeNetwork) (name str
 		err = ErrRootless
 	}
 	if err != nil {
-		return "", fmt.Errorf("create network %s: %w", b.Name, err)
+		return "", fmt.Errorf("cannot create network %s: %w", b.Name, err)
 	}
 	if b.Subnet6.IsValid() && (ns.IPv6 == nil || b.MTU < dualstack.MinMTU || ns.IPv6.Prepare(ctx) != nil) {
 		b.Subnet6 = netip.Prefix{} // on this machine, the network's containers work with IPv4 alone
@@ -252,7 +252,7 @@ func (ns *Networks) Make(ctx context.Context, b ingress.BridgeNetwork) (name str
 		_, err = ns.engine.CreateNetwork(ctx, name, want)
 	}
 	if err != nil {
-		return "", fmt.Errorf("create network %s: %w", name, err)
+		return "", fmt.Errorf("cannot create network %s: %w", name, err)
 	}
 	return name, nil
 }
@@ -270,25 +270,25 @@ func (ns *Networks) reuseOrRemove(
 	switch {
 	case owner != ns.nodeID && overlaps:
 		// An engine has one data plane. So this machine was the other node before, for example before a recovery.
-		reason = fmt.Sprintf("network %s is left from when this machine was node %s, and has addresses of network %s; "+
-			"on that machine, remove the old network's containers and run 'docker network rm %s'",
-			have.Name, owner, want.Name, have.Name)
+		reason = fmt.Sprintf("network %s overlaps with the old network %s, left from when this machine was node %s "+
+			"(on this machine, remove the old network's containers and run 'docker network rm %s')",
+			want.Name, have.Name, owner, have.Name)
 	case owner != ns.nodeID:
 		return "", nil
 	case was.ID != want.ID && overlaps:
 		// The cluster has removed that network and given its addresses to the wanted one.
-		reason = fmt.Sprintf("wait for the removal of the old network %s, whose subnet overlaps with network %s",
-			have.Name, want.Name)
+		reason = fmt.Sprintf("network %s overlaps with the old network %s, which cannot be removed yet",
+			want.Name, have.Name)
 	case was.ID != want.ID:
 		return "", nil
 	case want.Ingress && ns.blocksOtherNodes(ctx, have):
-		reason = fmt.Sprintf("replace network %s, which an older engine has made and other nodes cannot reach "+
+		reason = fmt.Sprintf("cannot replace network %s, which is from an older Docker Engine and blocks other nodes "+
 			"(drain this node, then make it active again)", have.Name)
 	case want.Bridge != "" && was.Same(want), want.Bridge == "" && have.Options[optionBridgeName] == "":
 		ns.noteIPv6(want.ID, want.Subnet6.IsValid() && was.Subnet6 == want.Subnet6)
 		return have.Name, nil
 	default:
-		reason = fmt.Sprintf("replace network %s, which has old addresses of this node", have.Name)
+		reason = fmt.Sprintf("cannot replace network %s, which still has this node's old addresses", have.Name)
 	}
 	if err := ns.engine.RemoveNetwork(ctx, have.ID); err != nil {
 		return "", fmt.Errorf("%s: %w", reason, ns.explainOccupied(ctx, have.Name, err))

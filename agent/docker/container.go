@@ -407,7 +407,7 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 			for _, text := range a.Addresses {
 				p, err := netip.ParsePrefix(text)
 				if err != nil {
-					return fmt.Errorf("parse address %q of task %s on network %s: %w",
+					return fmt.Errorf("invalid address %q of task %s on network %s: %w",
 						text, t.ID, a.Network.Spec.Name, err)
 				}
 				if p.Addr().Is4() {

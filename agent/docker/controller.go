@@ -178,7 +178,7 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	}
 	if warning != nil {
 		c.log.Warn("pull failed, using local image", "image", spec.Image, "err", warning,
-			"todo", "if you need the registry's version, fix the cause in err, "+
+			"todo", "if you need the registry's version, fix what made the pull fail, "+
 				"then run 'miniswarm service update --force SERVICE' on a manager")
 	}
 	want, err := Translate(c.task, node, names)

@@ -79,7 +79,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 	for pause := minCheckPause; ; pause = min(2*pause, maxCheckPause) {
 		open, err := c.rt.Listeners(have.State.Pid)
 		if err != nil {
-			c.log.Debug("read listeners of container failed", "err", err)
+			c.log.Debug("cannot read container's listening ports", "err", err)
 			return nil
 		}
 		if !slices.ContainsFunc(ports, func(p uint16) bool { _, ok := open[p]; return !ok }) {

@@ -31,7 +31,7 @@ func (ns *Networks) makeLocal(ctx context.Context, n swarm.Network) (name string
 	defer unlock()
 	list, err := ns.engine.Networks(ctx, labelLocalNode, ns.nodeID)
 	if err != nil {
-		return "", fmt.Errorf("look for network %s: %w", n.Spec.Name, err)
+		return "", fmt.Errorf("cannot look up network %s: %w", n.Spec.Name, err)
 	}
 	for _, have := range list {
 		if have.Labels[LabelNetworkID] == n.ID {
@@ -57,7 +57,7 @@ func (ns *Networks) makeLocal(ctx context.Context, n swarm.Network) (name string
 		_, err = ns.engine.CreateNetwork(ctx, name, want)
 	}
 	if err != nil {
-		return "", fmt.Errorf("create network %s: %w", name, err)
+		return "", fmt.Errorf("cannot create network %s: %w", name, err)
 	}
 	return name, nil
 }

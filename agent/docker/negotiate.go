@@ -27,7 +27,7 @@ func (a *Adapter) client(ctx context.Context) (*client.Client, error) {
 	case a.negotiating <- struct{}{}:
 		defer func() { <-a.negotiating }()
 	case <-ctx.Done():
-		return nil, fmt.Errorf("wait for the Docker Engine to answer: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("the Docker Engine has not answered yet: %w", context.Cause(ctx))
 	}
 	if c := a.negotiated.Load(); c != nil {
 		return c.Client, nil

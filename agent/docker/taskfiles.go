@@ -56,13 +56,14 @@ func (f *Files) make(taskID string, files []File) error {
 	final := filepath.Join(f.dir, taskID)
 	dir := final + unfinished
 	if err := errors.Join(os.RemoveAll(dir), os.RemoveAll(final)); err != nil {
-		return fmt.Errorf("replace the files of task %s: %w", taskID, err)
+		return fmt.Errorf("cannot replace the secrets and configs of task %s: %w", taskID, err)
 	}
 	if err := writeAll(dir, files); err != nil {
-		return errors.Join(fmt.Errorf("write the secrets and configs of task %s: %w", taskID, err), os.RemoveAll(dir))
+		return errors.Join(fmt.Errorf("cannot write the secrets and configs of task %s: %w", taskID, err),
+			os.RemoveAll(dir))
 	}
 	if err := os.Rename(dir, final); err != nil {
-		return fmt.Errorf("write the secrets and configs of task %s: %w", taskID, err)
+		return fmt.Errorf("cannot write the secrets and configs of task %s: %w", taskID, err)
 	}
 	return nil
 }
@@ -98,11 +99,11 @@ func (f *Files) open() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := os.MkdirAll(f.dir, 0o700); err != nil {
-		return fmt.Errorf("create the directory for secrets: %w", err)
+		return fmt.Errorf("cannot create the directory for secrets: %w", err)
 	}
 	if f.mount != nil {
 		if err := f.mount(f.dir); err != nil {
-			return fmt.Errorf("mount a tmpfs for secrets: %w", err)
+			return fmt.Errorf("cannot mount a tmpfs for secrets: %w", err)
 		}
 	}
 	return nil

@@ -104,8 +104,8 @@ func (r *Recorder) Run(ctx context.Context, db *DB) {
 			r.meshWritten(time.Now(), time.Since(began))
 		}
 		if err != nil {
-			r.log.Error("write task database failed, retrying", "err", err,
-				"todo", "check that the disk of the file in err has space and is writable")
+			r.log.Error("cannot write task database, retrying", "err", err,
+				"todo", "check that the daemon's --state-dir has free space and is writable")
 			r.putBack(c)
 			timer = time.After(writeRetry)
 		}

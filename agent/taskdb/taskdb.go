@@ -72,7 +72,7 @@ func open(path string) (*DB, error) {
 	b, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout})
 	if err != nil {
 		if errors.Is(err, berrors.ErrTimeout) {
-			return nil, fmt.Errorf("open %s: another daemon uses it; give each daemon its own --state-dir "+
+			return nil, fmt.Errorf("cannot open %s: another daemon uses it; give each daemon its own --state-dir "+
 				"(MINISWARM_STATE_DIR in /etc/default/miniswarm)", path)
 		}
 		return nil, fmt.Errorf("open %s: %w", path, err)
@@ -87,7 +87,7 @@ func open(path string) (*DB, error) {
 	})
 	if err != nil {
 		b.Close()
-		return nil, fmt.Errorf("initialize task database %s: %w", path, err)
+		return nil, fmt.Errorf("cannot initialize task database %s: %w", path, err)
 	}
 	return &DB{b}, nil
 }

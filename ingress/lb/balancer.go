@@ -93,7 +93,7 @@ func (b *Balancer) SetBackends(addresses []string) error {
 // if the Source fails. It may be called once.
 func (b *Balancer) Run(ctx context.Context) error {
 	if b.ran.Swap(true) {
-		return fmt.Errorf("load balancer: Run called twice")
+		return fmt.Errorf("load balancer: Run called twice; please report this as a bug")
 	}
 	ln := b.cfg.Listener
 	if ln == nil {
@@ -156,7 +156,7 @@ func (b *Balancer) follow(ctx context.Context) error {
 		return nil
 	}
 	if err := b.cfg.Source.Follow(ctx, b.SetBackends); err != nil && ctx.Err() == nil {
-		return fmt.Errorf("load balancer: follow the list of backends: %w", err)
+		return fmt.Errorf("load balancer: cannot follow the list of backends: %w", err)
 	}
 	return nil
 }

@@ -136,13 +136,13 @@ func (c Config) withDefaults() (Config, error) {
 		c.Reuse = 50
 	}
 	if c.Reuse < 0 {
-		return c, errors.New("load balancer: Config.Reuse must not be negative")
+		return c, errors.New("load balancer: Config.Reuse is negative; please report this as a bug")
 	}
 	if c.Check.Rise < 0 || c.Check.Fall < 0 {
-		return c, errors.New("load balancer: Config.Check.Rise and Config.Check.Fall must not be negative")
+		return c, errors.New("load balancer: Config.Check.Rise or Fall is negative; please report this as a bug")
 	}
 	if c.Check.Path != "" && !strings.HasPrefix(c.Check.Path, "/") {
-		return c, fmt.Errorf("load balancer: check path %q must begin with a slash", c.Check.Path)
+		return c, fmt.Errorf("load balancer: --check-path %q must begin with a slash", c.Check.Path)
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)

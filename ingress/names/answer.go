@@ -41,7 +41,7 @@ func (s *Server) answer(ctx context.Context, listen netip.Addr, w dns.ResponseWr
 	}
 	reply.Truncate(size) // compresses first
 	if err := w.WriteMsg(reply); err != nil {
-		s.log.Debug("send DNS answer failed", "client", w.RemoteAddr(), "err", err)
+		s.log.Debug("cannot send DNS answer", "client", w.RemoteAddr(), "err", err)
 	}
 }
 

@@ -124,8 +124,8 @@ func (u *upstreams) nodeServers() []netip.Addr {
 	}
 	c, err := dns.ClientConfigFromFile(u.file)
 	if err != nil {
-		u.log.Warn("read resolv.conf failed", "file", u.file, "err", err,
-			"effect", "names outside the cluster are looked up at the name servers read before, if any",
+		u.log.Warn("cannot read resolv.conf", "file", u.file, "err", err,
+			"effect", "names outside the cluster are looked up at the last known name servers, if any",
 			"todo", "make the file readable; no restart is needed")
 		return u.servers
 	}

@@ -326,7 +326,7 @@ func (t *Table) commit(d plan.TableDiff, want plan.Table) error {
 func explain(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%w (the data plane needs CAP_NET_ADMIN: run the daemon as root)", err)
+		return fmt.Errorf("%w (changing nftables rules needs CAP_NET_ADMIN: run the daemon as root)", err)
 	case errors.Is(err, unix.EMSGSIZE), errors.Is(err, unix.ENOBUFS):
 		return fmt.Errorf("%w (the change is larger than the netlink socket's buffers; please report this bug)", err)
 	}

@@ -21,7 +21,7 @@ func Build(in Input, prev *State) (State, error) {
 		b.port = DefaultVXLANPort
 	}
 	if !in.Self.Underlay.IsValid() {
-		return State{}, fmt.Errorf("node %s has no data path address", in.Self.ID)
+		return State{}, fmt.Errorf("node %s has no address for container traffic (--data-path-addr)", in.Self.ID)
 	}
 	b.in.Peers = slices.SortedFunc(slices.Values(in.Peers), func(x, y Node) int { return cmp.Compare(x.ID, y.ID) })
 	b.overlays()

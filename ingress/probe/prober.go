@@ -107,7 +107,7 @@ func (p *Prober) sendLocked(to netip.Addr, m message) {
 	packet := m.marshal(p.key, p.self, to)
 	if _, err := p.conn.WriteToUDPAddrPort(packet, netip.AddrPortFrom(to, plan.ProbePort)); err != nil {
 		// The direct route is then not proven.
-		p.log.Debug("send probe failed", "peer", to, "err", err)
+		p.log.Debug("cannot probe route to node", "peer", to, "err", err)
 	}
 }
 

@@ -337,7 +337,7 @@ func (s *Syncer) updateNames() {
 	case err.Error() != s.namesErr:
 		s.namesErr = err.Error()
 		s.cfg.Logger.Warn("containers cannot look up names", "err", err,
-			"todo", "fix the cause in err; this node tries again when services or tasks change")
+			"todo", "fix this error; the node tries again when services or tasks change")
 	}
 }
 

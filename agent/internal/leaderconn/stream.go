@@ -54,16 +54,16 @@ func Open(ctx context.Context, dial DialFunc, addr, path string) (*Stream, error
 	defer cancel()
 	conn, err := dial(ctx, addr)
 	if handshakequeue.Refused(err) {
-		err = &unavailableError{fmt.Errorf("probably busy with other nodes: %w", err), handshakequeue.RetryAfter}
+		err = &unavailableError{fmt.Errorf("it is probably busy with other nodes: %w", err), handshakequeue.RetryAfter}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reach manager %s: %w", addr, err)
+		return nil, fmt.Errorf("cannot reach manager %s: %w", addr, err)
 	}
 	unblock := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	s, err := upgrade(conn, addr, path)
 	if !unblock() && (err == nil || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)) {
 		// The connection was closed because ctx has ended, which is the reason to report.
-		err = fmt.Errorf("ask manager %s for a session: %w", addr, context.Cause(ctx))
+		err = fmt.Errorf("no answer from manager %s: %w", addr, context.Cause(ctx))
 	}
 	if err != nil {
 		_ = conn.Close()
@@ -75,12 +75,12 @@ func Open(ctx context.Context, dial DialFunc, addr, path string) (*Stream, error
 func upgrade(conn net.Conn, addr, path string) (*Stream, error) {
 	const request = "GET %s HTTP/1.1\r\nHost: %s\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n"
 	if _, err := fmt.Fprintf(conn, request, path, addr, protocol.UpgradeStream); err != nil {
-		return nil, fmt.Errorf("ask manager %s for a session: %w", addr, err)
+		return nil, fmt.Errorf("cannot send a request to manager %s: %w", addr, err)
 	}
 	r := bufio.NewReader(conn)
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil {
-		return nil, fmt.Errorf("ask manager %s for a session: %w", addr, err)
+		return nil, fmt.Errorf("cannot read the answer of manager %s: %w", addr, err)
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {
@@ -91,7 +91,7 @@ func upgrade(conn net.Conn, addr, path string) (*Stream, error) {
 	}
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, MaxErrorBody))
 	reason := cmp.Or(strings.TrimSpace(string(text)), resp.Status)
-	err = fmt.Errorf("manager %s refuses a session: %s", addr, reason)
+	err = fmt.Errorf("manager %s refuses the connection: %s", addr, reason)
 	if resp.StatusCode == http.StatusServiceUnavailable {
 		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
 		return nil, &unavailableError{err, time.Duration(min(max(seconds, 0), maxRetrySeconds)) * time.Second}

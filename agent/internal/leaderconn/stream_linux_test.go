@@ -90,9 +90,9 @@ func TestOpenOverTLS(t *testing.T) {
 		{func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusMisdirectedRequest) }, "knows no leader"},
 		{func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "this node was removed", http.StatusForbidden)
-		}, "refuses a session: this node was removed"},
+		}, "refuses the connection: this node was removed"},
 		{func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
-			"refuses a session: 503 Service Unavailable"},
+			"refuses the connection: 503 Service Unavailable"},
 	} {
 		answer <- tt.answer
 		if s, err := Open(t.Context(), dial, addr, protocol.PathSession); err == nil ||
@@ -102,7 +102,7 @@ func TestOpenOverTLS(t *testing.T) {
 	}
 	refuse := func(context.Context, string) (net.Conn, error) { return nil, unix.ECONNREFUSED }
 	if _, err := Open(t.Context(), refuse, addr, protocol.PathSession); err == nil ||
-		!strings.Contains(err.Error(), "reach manager "+addr) {
+		!strings.Contains(err.Error(), "cannot reach manager "+addr) {
 		t.Errorf("no manager at the address: %v", err)
 	}
 }

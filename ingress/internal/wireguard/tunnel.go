@@ -120,7 +120,7 @@ func (t *Tunnel) rotate(now time.Time) (changed bool) {
 		t.announceAt = now.Add(announceDelay)
 	}
 	if err != nil {
-		t.cfg.Logger.Error("making a WireGuard key failed", "err", err,
+		t.cfg.Logger.Error("cannot create a WireGuard key", "err", err,
 			"todo", "if this repeats, run 'miniswarm doctor' on this node")
 	}
 	if changed {
