@@ -26,7 +26,7 @@ const (
 func NewID(r io.Reader) string {
 	var p [idRandomBytes]byte
 	if _, err := io.ReadFull(r, p[:]); err != nil {
-		panic(fmt.Sprintf("create object id: read random bytes: %v", err))
+		panic(fmt.Sprintf("cannot create an object id: read random bytes: %v", err))
 	}
 	var mid, lo uint64
 	for _, b := range p[1:9] {

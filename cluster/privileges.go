@@ -149,7 +149,7 @@ func parseDevice(text string) (container.DeviceMapping, error) {
 	case !strings.HasPrefix(d.PathOnHost, "/"), !strings.HasPrefix(d.PathInContainer, "/"):
 		return d, errors.New("the device path must be absolute on the host and in the container, as in /dev/ttyUSB0")
 	case d.CgroupPermissions == "" || strings.Trim(d.CgroupPermissions, "rwm") != "":
-		return d, errors.New("device permissions are a combination of r, w and m")
+		return d, errors.New("device permissions are a combination of r, w and m (read, write, mknod)")
 	}
 	return d, nil
 }

@@ -124,7 +124,7 @@ func (i *certIssuer) recordNode(
 		return "", refusal // without a prefix: the node recognises identity.ErrRemoved by its text
 	}
 	if err != nil {
-		return "", fmt.Errorf("register node %s in the cluster: %w", g.NodeID, err)
+		return "", fmt.Errorf("cannot register node %s in the cluster: %w", g.NodeID, err)
 	}
 	return role, nil
 }
@@ -161,7 +161,7 @@ func (m *Manager) RenewHere(ctx context.Context, csrPEM []byte) (identity.IssueR
 func (m *Manager) RenewAlone(csrPEM []byte) (identity.IssueResponse, error) {
 	refuse := func(reason string) (identity.IssueResponse, error) {
 		return identity.IssueResponse{}, fmt.Errorf(
-			"renew certificate of manager %s without other managers: %s", m.cfg.NodeID, reason)
+			"manager %s cannot renew its own certificate: %s", m.cfg.NodeID, reason)
 	}
 	own := m.cfg.Credentials.Current()
 	snap := m.cfg.Store.Snapshot()

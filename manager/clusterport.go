@@ -77,7 +77,7 @@ const bodyTimeout = 10 * time.Second
 func limitBodyTime(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)); err != nil {
-			writeError(w, http.StatusInternalServerError, "set the read deadline of the request: "+err.Error())
+			writeError(w, http.StatusInternalServerError, "cannot set a time limit for the request: "+err.Error())
 			return
 		}
 		next.ServeHTTP(w, r)

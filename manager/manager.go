@@ -85,7 +85,7 @@ var ErrNotLeader = errors.New("this manager is not the leader")
 // New returns a manager that does nothing until Run is called.
 func New(cfg Config) (*Manager, error) {
 	if cfg.NodeID == "" || cfg.Store == nil || cfg.Credentials == nil || cfg.Logger == nil {
-		return nil, errors.New("create the manager: node id, store, credentials and logger are required")
+		return nil, errors.New("internal error in miniswarm: a manager needs a node id, store, credentials and logger")
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

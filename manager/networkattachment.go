@@ -59,7 +59,7 @@ func (m *Manager) serveAttach(w http.ResponseWriter, r *http.Request) {
 	// The deadline is for the body only. While the request waits for an address, there is nothing to read.
 	_ = rc.SetReadDeadline(time.Now().Add(bodyTimeout))
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAttachBody)).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, "attach a container of node "+caller.NodeID+": "+err.Error())
+		writeError(w, http.StatusBadRequest, "invalid attach request of node "+caller.NodeID+": "+err.Error())
 		return
 	}
 	_ = rc.SetReadDeadline(time.Time{})
@@ -76,7 +76,8 @@ func (m *Manager) serveAttach(w http.ResponseWriter, r *http.Request) {
 	case errors.As(err, &notLeader):
 		m.redirect(w)
 	default:
-		writeError(w, http.StatusServiceUnavailable, "attach a container of node "+caller.NodeID+": "+err.Error())
+		writeError(w, http.StatusServiceUnavailable,
+			"cannot attach a container of node "+caller.NodeID+": "+err.Error())
 	}
 }
 
@@ -113,7 +114,7 @@ func (m *Manager) attach(ctx context.Context, nodeID string, req protocol.Attach
 		case _, ok := <-watch.Events():
 			if !ok {
 				if err := watch.Err(); !errors.Is(err, raftstore.ErrLagged) {
-					return fmt.Errorf("wait for the container's address on network %s: %w", req.Network, err)
+					return fmt.Errorf("no address was assigned on network %s: %w", req.Network, err)
 				}
 				watch = m.cfg.Store.Watch(watchBuffer)
 			}
@@ -157,7 +158,8 @@ func (m *Manager) removeAttachment(ctx context.Context, id string) error {
 func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachRequest) (*cluster.Txn, error) {
 	if !attachmentID.MatchString(req.ID) {
 		return nil, refuseAttach(http.StatusBadRequest, "InvalidArgument",
-			"attachment id %q must have %d characters, each 0-9 or a-z", req.ID, cluster.IDLength)
+			"internal error in miniswarm: attachment id %q must have %d characters, each 0-9 or a-z",
+			req.ID, cluster.IDLength)
 	}
 	if _, err := netip.ParseAddr(req.Address); req.Address != "" && err != nil {
 		return nil, refuseAttach(http.StatusBadRequest, "InvalidArgument", "invalid address %q", req.Address)
@@ -167,7 +169,8 @@ func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachReq
 	}
 	if t := snap.Task(req.ID); t != nil {
 		if t.NodeID != nodeID || !t.Attachment() {
-			return nil, refuseAttach(http.StatusConflict, "AlreadyExists", "attachment id %s is in use", req.ID)
+			return nil, refuseAttach(http.StatusConflict, "AlreadyExists",
+				"internal error in miniswarm: attachment id %s is in use", req.ID)
 		}
 		return nil, nil
 	}
@@ -193,7 +196,7 @@ func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachReq
 	}
 	if attached >= maxAttachments {
 		return nil, refuseAttach(http.StatusTooManyRequests, "ResourceExhausted",
-			"node %s already has %d containers on networks of the swarm, which is the limit; "+
+			"node %s already has %d containers attached to cluster networks, which is the limit; "+
 				"stop one of them, or use another node", nodeID, attached)
 	}
 	now := time.Now()

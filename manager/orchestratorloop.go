@@ -98,7 +98,7 @@ func (l *orchestratorLoop) pass(ctx context.Context) (time.Duration, error) {
 		}
 		if !cluster.Retryable(err) { // after a retryable error, the planner is about to observe a newer state
 			if log, lasting := l.commitFailure.Failed(now, ""); log {
-				l.logger.Warn("saving orchestrator's changes failed; retrying",
+				l.logger.Warn("cannot save orchestrator's changes; retrying",
 					"changes", len(plan.Changes), "since", lasting.Round(time.Second), "err", err,
 					"todo", "if this lasts, run 'miniswarm doctor' on this manager")
 			}

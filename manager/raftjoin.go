@@ -95,7 +95,7 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 	patch := cluster.NodePatch{Role: swarm.NodeRoleManager, RaftID: member.RaftID, ManagerAddr: req.Addr}
 	txn := &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.PatchNode(nodeID, patch)}}
 	if _, err = m.cfg.Store.Propose(ctx, txn); err != nil {
-		return member, fmt.Errorf("store the manager's address and raft id: %w", err)
+		return member, fmt.Errorf("cannot save the node's manager role and address: %w", err)
 	}
 	if i < 0 || all[i].RaftID != member.RaftID {
 		m.cfg.Logger.Info("manager joined", "node", nodeID, "addr", req.Addr)

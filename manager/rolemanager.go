@@ -138,7 +138,7 @@ func (r *roleManager) pass(ctx context.Context) (ok bool) {
 		if len(changes) > 0 {
 			if _, err := r.store.Propose(ctx, &cluster.Txn{Time: r.now(), Changes: changes}); err != nil {
 				if log, lasting := r.logFailure(ctx, err); log {
-					r.logger.Warn("saving node roles failed; retrying", "since", lasting, "err", err,
+					r.logger.Warn("cannot save node roles; retrying", "since", lasting, "err", err,
 						"todo", "if this lasts, run 'miniswarm doctor' on this manager")
 				}
 				return false
@@ -163,7 +163,7 @@ func (r *roleManager) removeMember(ctx context.Context, s roleStep) error {
 	defer cancel()
 	err := r.store.RemoveMember(limited, s.remove)
 	if err == nil || errors.Is(err, raftstore.ErrNoMember) {
-		r.logger.Info("manager removed from raft group", "node", s.node)
+		r.logger.Info("node removed from the managers", "node", s.node)
 		return nil
 	}
 	if _, transferred := errors.AsType[*raftstore.ErrNotLeader](err); transferred {
@@ -172,7 +172,7 @@ func (r *roleManager) removeMember(ctx context.Context, s roleStep) error {
 		return err
 	}
 	if log, lasting := r.logFailure(ctx, err); log {
-		r.logger.Warn("remove manager failed; retrying", "node", s.node, "since", lasting, "err", err,
+		r.logger.Warn("cannot remove manager; retrying", "node", s.node, "since", lasting, "err", err,
 			"todo", "if this lasts, start the managers that 'miniswarm node ls' shows as unreachable")
 	}
 	return err

@@ -100,7 +100,7 @@ func TestRemovalThatTimesOutIsLogged(t *testing.T) {
 			logger: slog.New(slog.NewTextHandler(&log, nil)),
 			now:    time.Now,
 		}
-		if r.pass(t.Context()) || !strings.Contains(log.String(), "remove manager failed; retrying\" node=deleted") {
+		if r.pass(t.Context()) || !strings.Contains(log.String(), "cannot remove manager; retrying\" node=deleted") {
 			t.Errorf("the log after a removal that timed out: %q", log.String())
 		}
 	})

@@ -48,7 +48,8 @@ func (m *Manager) watchRotation(ctx context.Context, d *dispatcher.Dispatcher) e
 		if err := m.checkRotation(ctx, d, &r); err == nil {
 			failure.Recovered(time.Now())
 		} else if log, lasting := failure.Failed(time.Now(), ""); log && ctx.Err() == nil {
-			m.cfg.Logger.Warn("root CA rotation unfinished; retrying", "since", lasting.Round(time.Second), "err", err,
+			m.cfg.Logger.Warn("cannot finish root CA rotation; retrying",
+				"since", lasting.Round(time.Second), "err", err,
 				"todo", "if this lasts, run 'miniswarm doctor' on this manager")
 		}
 	}

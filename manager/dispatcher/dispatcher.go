@@ -114,7 +114,7 @@ type Dispatcher struct {
 }
 
 // ErrStopped is returned by a dispatcher whose manager no longer leads.
-var ErrStopped = errors.New("this manager accepts no sessions: it is not the leader")
+var ErrStopped = errors.New("this manager is not the leader, and nodes report only to the leader")
 
 // New returns a dispatcher that refuses sessions until Run is called.
 func New(cfg Config) *Dispatcher {

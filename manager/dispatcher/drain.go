@@ -109,6 +109,7 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 	if timedOut > 0 {
 		d.cfg.Logger.Warn("node may route to stopping tasks",
 			"tasks", timedOut, "node", slowest, "mesh", d.mesh.ackSeq, "acknowledged", acked,
+			"effect", "some requests through that node may fail",
 			"todo", "check that node's load: it is slow to update its routes")
 	}
 	return next

@@ -39,8 +39,8 @@ type DuplicateNodeError struct {
 type RivalError = DuplicateNodeError
 
 func (e *DuplicateNodeError) Error() string {
-	return fmt.Sprintf("node %s is in session with another machine at %s, since %s. One machine is a copy of the other. "+
-		`On the copy, run "miniswarm leave --force" and join again`,
+	return fmt.Sprintf("node %s is already connected from another machine at %s, since %s. "+
+		`One machine is a copy of the other. On the copy, run "miniswarm leave --force" and join again`,
 		e.NodeID, e.Addr, e.Since.UTC().Format(time.RFC3339))
 }
 
@@ -114,7 +114,7 @@ func (d *Dispatcher) logDuplicate(err *DuplicateNodeError, refusedAddr string) e
 	defer d.mu.Unlock()
 	if now := time.Now(); now.Sub(d.duplicatesLogged[err.NodeID]) > duplicateLogInterval {
 		d.duplicatesLogged[err.NodeID] = now
-		d.cfg.Logger.Error("duplicate node ID: session refused",
+		d.cfg.Logger.Error("duplicate node ID: second machine refused",
 			"node", err.NodeID, "connected", err.Addr, "refused", refusedAddr, "err", err)
 	}
 	return err

@@ -16,7 +16,7 @@ func TestDuplicateNodeIsRefused(t *testing.T) {
 			copied := w.connectAs("n1", "second")
 			time.Sleep(defaultPeriod)
 			copied.locked(func() {
-				if !strings.Contains(copied.refused, "in session with another machine at 192.0.2.9") ||
+				if !strings.Contains(copied.refused, "already connected from another machine at 192.0.2.9") ||
 					!strings.Contains(copied.refused, `"miniswarm leave --force"`) || copied.left != "" {
 					t.Errorf("refused with %q, told to leave with %q", copied.refused, copied.left)
 				}

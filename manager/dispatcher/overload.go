@@ -34,7 +34,7 @@ const (
 	startLimit = time.Second
 )
 
-var errBusy = errors.New("the leader is busy with the new sessions of other nodes; try again")
+var errBusy = errors.New("the leader is busy: many nodes are connecting at once; try again")
 
 // overload has the signs that silent nodes may be alive. Only watchLiveness uses it.
 type overload struct {

@@ -142,7 +142,7 @@ func (s *session) sendRequests() error {
 func (s *session) send(m protocol.ToAgent) error {
 	line, err := encode(m)
 	if err != nil {
-		return fmt.Errorf("send message to node %s: %w", s.nodeID, err)
+		return fmt.Errorf("cannot send to node %s: %w", s.nodeID, err)
 	}
 	return s.sendLine(line)
 }
@@ -158,7 +158,7 @@ func (s *session) sendLine(line []byte) error {
 	limit := writeTimeout + time.Duration(len(line))*time.Second/minWriteRate
 	_ = s.conn.SetWriteDeadline(time.Now().Add(limit))
 	if _, err := s.conn.Write(line); err != nil {
-		return fmt.Errorf("send message to node %s: %w", s.nodeID, err)
+		return fmt.Errorf("cannot send to node %s: %w", s.nodeID, err)
 	}
 	return nil
 }

@@ -122,7 +122,7 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 	err = s.serve(ctx)
 	// A duplicate node retries every other second; logDuplicate has logged it.
 	if _, duplicate := errors.AsType[*DuplicateNodeError](err); err != nil && !duplicate {
-		d.cfg.Logger.Info("session ended", "node", nodeID, "err", err,
+		d.cfg.Logger.Info("connection to node ended", "node", nodeID, "err", err,
 			"todo", "a running node reconnects by itself; if this repeats, run 'miniswarm doctor' on that node")
 	}
 }
@@ -167,7 +167,7 @@ func (l *limitedReader) Read(p []byte) (int, error) {
 func (s *session) receive() (m protocol.FromAgent, err error) {
 	s.in.left = s.d.maxMessage
 	if err := s.dec.Decode(&m); err != nil {
-		return m, fmt.Errorf("read message from node %s: %w", s.nodeID, err)
+		return m, fmt.Errorf("cannot read from node %s: %w", s.nodeID, err)
 	}
 	s.markHeard()
 	return m, nil
@@ -209,7 +209,7 @@ func (s *session) readHello(ctx context.Context) error {
 		return err
 	}
 	if first.Hello == nil {
-		return fmt.Errorf("node %s did not begin its session with a Hello message; "+
+		return fmt.Errorf("node %s sent an unexpected first message; "+
 			"check that it runs the same version of miniswarm as this manager", s.nodeID)
 	}
 	_ = s.conn.SetReadDeadline(time.Time{})
@@ -227,7 +227,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	}
 	if c := s.d.cfg.Store.Snapshot().Cluster(); c != nil && h.Epoch > c.Epoch {
 		// The node may be lying, so this manager does not step down. But the node cannot be used here.
-		return fmt.Errorf("node %s belongs to a later recovery of this cluster, made on another machine at %s; "+
+		return fmt.Errorf("node %s belongs to a copy of this cluster that was recovered at %s on another machine; "+
 			"if the recovery was intended, run 'miniswarm leave --force' on this manager, "+
 			"then join the recovered cluster",
 			s.nodeID, cluster.EpochTime(h.Epoch).Format(time.RFC3339))
@@ -256,7 +256,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	}
 	txn := &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.PatchNode(s.nodeID, patch)}}
 	if _, err := s.d.cfg.Store.Propose(ctx, txn); err != nil {
-		return fmt.Errorf("register node %s: %w", s.nodeID, err)
+		return fmt.Errorf("cannot mark node %s as Ready: %w", s.nodeID, err)
 	}
 	return nil
 }
@@ -269,7 +269,7 @@ func (s *session) isMember(ctx context.Context) (bool, error) {
 	}
 	snap, err := s.d.cfg.Store.Read(ctx)
 	if err != nil {
-		return false, fmt.Errorf("look up unknown node %s: %w", s.nodeID, err)
+		return false, fmt.Errorf("cannot check whether node %s belongs to the cluster: %w", s.nodeID, err)
 	}
 	return snap.Node(s.nodeID) != nil, nil
 }
@@ -292,7 +292,7 @@ func (s *session) activate() bool {
 		return false
 	}
 	if old := d.sessions[s.nodeID]; old != nil {
-		old.end(errors.New("replaced by a newer session of the node"))
+		old.end(errors.New("the node opened a new connection, which replaces this one"))
 	}
 	d.sessions[s.nodeID] = s
 	d.cfg.Counters.Sessions.Add(1)

@@ -16,7 +16,7 @@ func (s *session) storeDescription(ctx context.Context, h *protocol.Hello) error
 	change := cluster.PatchNode(s.nodeID, cluster.NodePatch{Description: s.description(h)})
 	_, err := s.d.cfg.Store.Propose(ctx, &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{change}})
 	if err != nil {
-		return fmt.Errorf("store description of node %s: %w", s.nodeID, err)
+		return fmt.Errorf("cannot save the description of node %s: %w", s.nodeID, err)
 	}
 	return nil
 }
@@ -61,7 +61,7 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 				continue
 			}
 			if stored.NodeID != s.nodeID {
-				return fmt.Errorf("node %s reported on task %s: cannot update a task not assigned this node", s.nodeID, t.ID)
+				return fmt.Errorf("node %s reported the state of task %s, which is not assigned to it", s.nodeID, t.ID)
 			}
 			if sameStatus(stored.Status, t.Status) {
 				continue
@@ -73,7 +73,7 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 		return nil
 	}
 	if _, err := s.d.cfg.Store.Propose(ctx, txn); err != nil {
-		return fmt.Errorf("store the states of %d tasks of node %s: %w", len(txn.Changes), s.nodeID, err)
+		return fmt.Errorf("cannot save the states of %d tasks of node %s: %w", len(txn.Changes), s.nodeID, err)
 	}
 	return nil
 }

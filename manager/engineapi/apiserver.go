@@ -46,7 +46,7 @@ type Server struct {
 // New returns a Server. It does not connect to anything yet.
 func New(cfg Config) (*Server, error) {
 	if cfg.Local == nil || cfg.Logger == nil {
-		return nil, errors.New("engineapi: Config needs Local and Logger")
+		return nil, errors.New("internal error in miniswarm: engineapi.Config needs Local and Logger")
 	}
 	e, err := newEngine(cfg.Engine, cfg.Logger)
 	if err != nil {

@@ -19,7 +19,7 @@ func (s *Server) backupCluster(w http.ResponseWriter, r *http.Request) error {
 	out := &backupWriter{w: w}
 	err := s.cfg.Local.Backup(r.Context(), req.Secret, out)
 	if err != nil && out.started {
-		s.cfg.Logger.Warn("backup failed", "err", err)
+		s.cfg.Logger.Warn("backup failed", "err", err, "todo", "the backup is incomplete; make a new one")
 		panic(http.ErrAbortHandler)
 	}
 	return err

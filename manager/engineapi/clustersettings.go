@@ -171,7 +171,7 @@ func rotateSecrets(next, cl *cluster.Cluster, rotate swarm.UpdateFlags) (err err
 	if rotate.RotateWorkerToken || rotate.RotateManagerToken {
 		tokens, err := identity.NewJoinTokens(cl.RootCA, rand.Reader)
 		if err != nil {
-			return fmt.Errorf("rotate the join tokens: %w", err)
+			return fmt.Errorf("cannot rotate the join tokens: %w", err)
 		}
 		if rotate.RotateWorkerToken {
 			next.JoinTokens.Worker = tokens.Worker

@@ -65,7 +65,7 @@ func (s *Server) createContainer(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		if body, err = c.encode(); err != nil {
-			return fmt.Errorf("create a container on a cluster network: %w", err)
+			return fmt.Errorf("cannot create a container on a cluster network: %w", err)
 		}
 		var end context.CancelFunc
 		r, end = ignoreClientCancel(r)
@@ -147,7 +147,7 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 	settings.setAddress(at)
 	req.set("EndpointConfig", settings)
 	if body, err = json.Marshal(req); err != nil {
-		return fmt.Errorf("connect a container to a cluster network: %w", err)
+		return fmt.Errorf("cannot connect a container to a cluster network: %w", err)
 	}
 	r, end := ignoreClientCancel(r)
 	defer end()
@@ -159,7 +159,7 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 func (s *Server) detach(r *http.Request, part, containerID string) error {
 	body, err := json.Marshal(network.DisconnectOptions{Container: containerID})
 	if err != nil {
-		return fmt.Errorf("disconnect container %s from network %s: %w", containerID, part, err)
+		return fmt.Errorf("cannot disconnect container %s from network %s: %w", containerID, part, err)
 	}
 	answer := newBufferedAnswer()
 	s.toEngineNetwork(answer, withBody(r, body), part, "/disconnect")

@@ -104,7 +104,7 @@ func isUnreachable(err error) bool {
 
 func unreadableAnswer(err error) error {
 	return httpapi.Errorf(http.StatusBadGateway,
-		"read the answer of the Docker Engine: %v; if this repeats, see 'journalctl -u docker'", err)
+		"cannot read the answer of the Docker Engine: %v; if this repeats, see 'journalctl -u docker'", err)
 }
 
 // ServeHTTP passes a request on to the engine, including streams and hijacked connections. The engine may answer before

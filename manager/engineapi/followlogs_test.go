@@ -61,8 +61,8 @@ func TestFollowedLogsIncludeNewTasksAndReturningNodes(t *testing.T) {
 	next, stop := w.following("/services/web/logs?stdout=1&stderr=1&follow=1&tail=3")
 	got := []string{next(), next()}
 	slices.Sort(got)
-	const continues = "; trying again to read the log unless the task has ended"
-	if want := []string{"miniswarm: node node2 is not available" + continues, "one"}; !slices.Equal(got, want) {
+	const begins, continues = "miniswarm: cannot read this task's log: ", "; retrying until the task ends"
+	if want := []string{begins + "node node2 is not available" + continues, "one"}; !slices.Equal(got, want) {
 		t.Fatalf("got %q", got)
 	}
 	// The log of a new task is read once the task has a node.
@@ -93,7 +93,7 @@ func TestFollowedLogsIncludeNewTasksAndReturningNodes(t *testing.T) {
 			return ctx.Err()
 		},
 	)
-	for _, want := range []string{"first", "miniswarm: node node2: gone again" + continues, "second"} {
+	for _, want := range []string{"first", begins + "node node2: gone again" + continues, "second"} {
 		if got := next(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}

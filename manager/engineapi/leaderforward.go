@@ -246,7 +246,7 @@ func (s *Server) forwardError(ctx context.Context, r *http.Request, addr string,
 	case errors.Is(context.Cause(ctx), errLeaderLost):
 		return httpapi.Errorf(http.StatusServiceUnavailable,
 			"contact with the leader was lost before it answered: too few managers are online, "+
-				"or this one is cut off; "+check)
+				"or this manager is cut off from them; "+check)
 	case errors.Is(context.Cause(ctx), errLeaderChanged):
 		return httpapi.Errorf(http.StatusServiceUnavailable, "the leader changed before it answered; "+check)
 	}

@@ -161,8 +161,8 @@ func TestInvalidNetworksAreRefused(t *testing.T) {
 			"Ingress network can only be global scope network"},
 		{"another driver", network.CreateRequest{Name: "n",
 			CreateOptions: network.CreateOptions{Scope: "swarm", Driver: "macvlan"}}, 501,
-			`rpc error: code = Unimplemented desc = network n: driver "macvlan" is not supported for networks of ` +
-				`the swarm; use overlay`},
+			`rpc error: code = Unimplemented desc = network n: driver "macvlan" is not supported for networks with ` +
+				`swarm scope; use --driver overlay`},
 		{"an encrypted bridge", network.CreateRequest{Name: "n", CreateOptions: network.CreateOptions{
 			Scope: "swarm", Driver: "bridge", Options: map[string]string{"encrypted": ""}}}, 400,
 			"rpc error: code = InvalidArgument desc = network n: only overlay networks can be encrypted; " +

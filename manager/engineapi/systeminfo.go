@@ -80,7 +80,7 @@ func (s *Server) info(w http.ResponseWriter, r *http.Request) error {
 		if answer == nil {
 			answer = machineInfo()
 		} else {
-			warning += fmt.Sprintf(" The information about the engine is %s old.", age.Round(time.Second))
+			warning += fmt.Sprintf(". The information about the engine is %s old.", age.Round(time.Second))
 		}
 		warnings = append(warnings, warning)
 	}

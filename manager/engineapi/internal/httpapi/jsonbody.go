@@ -100,7 +100,7 @@ func ReadBody(r *http.Request) ([]byte, error) {
 	case isTooLarge(err):
 		return nil, tooLarge(r)
 	case err != nil:
-		return nil, Errorf(http.StatusBadRequest, "read the request body: %v", err)
+		return nil, Errorf(http.StatusBadRequest, "cannot read the request body: %v", err)
 	}
 	return b, nil
 }

@@ -254,7 +254,7 @@ func (s *Stream) read(ctx context.Context, t *cluster.Task, tail string, last ti
 		electing := errors.Is(err, errLeaderGone)
 		if !reported && !electing && s.isWorthReport(t, err) && ctx.Err() == nil {
 			// Clients stop reading at an error, so it becomes a line of the task.
-			text := fmt.Sprintf("miniswarm: %v; trying again to read the log unless the task has ended\n", err)
+			text := fmt.Sprintf("miniswarm: cannot read this task's log: %v; retrying until the task ends\n", err)
 			note := protocol.LogMessage{Timestamp: time.Now(), Stream: "stderr", Data: []byte(text)}
 			reported = send(ctx, s.lines, line{task: t, LogMessage: note, order: last}) == nil
 		}

@@ -22,8 +22,8 @@ func validateIPv6(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 		return nil
 	}
 	if spec.DriverConfiguration.Name != DriverOverlay {
-		return httpapi.Unimplementedf("network %s: IPv6 is not supported on bridge networks of the swarm; use overlay",
-			spec.Name)
+		return httpapi.Unimplementedf("network %s: IPv6 is not supported on bridge networks with swarm scope; "+
+			"use --driver overlay", spec.Name)
 	}
 	const least = dualstack.MinMTU + 50 // for VXLAN
 	mtu, _ := strconv.Atoi(spec.DriverConfiguration.Options["com.docker.network.driver.mtu"])

@@ -78,10 +78,10 @@ func ValidateNetwork(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 	switch d := spec.DriverConfiguration; {
 	case d.Name == network.NetworkBridge && (spec.Attachable || spec.ConfigFrom != nil && spec.ConfigFrom.Network != ""):
 		return httpapi.Unimplementedf("network %s: --attachable and --config-from are not supported for bridge "+
-			"networks of the swarm; leave them out, or use overlay", spec.Name)
+			"networks with swarm scope; leave them out, or use --driver overlay", spec.Name)
 	case d.Name != DriverOverlay && d.Name != network.NetworkBridge:
-		return httpapi.Unimplementedf("network %s: driver %q is not supported for networks of the swarm; use overlay",
-			spec.Name, d.Name)
+		return httpapi.Unimplementedf("network %s: driver %q is not supported for networks with swarm scope; "+
+			"use --driver overlay", spec.Name, d.Name)
 	}
 	if err := validateEncryption(snap, spec); err != nil {
 		return err

@@ -108,10 +108,10 @@ func Warnings(spec swarm.ServiceSpec) (warnings []string) {
 	p := WithDefaults(spec).TaskTemplate.RestartPolicy
 	if p.Condition != swarm.RestartPolicyConditionNone && p.Window != nil && *p.Window > 0 &&
 		float64(*p.MaxAttempts)*float64(*p.Delay) >= float64(*p.Window) {
-		warnings = append(warnings, fmt.Sprintf("the restart limit is never reached: with a delay of %s, a window of %s "+
-			"is too short for a limit of %d; use a longer --restart-window "+
+		warnings = append(warnings, fmt.Sprintf("the restart limit of %d is never reached: restarts are %s apart, "+
+			"and only those of the last %s count; use a longer --restart-window "+
 			"(deploy.restart_policy.window in a Compose file), or 0s for no window",
-			*p.Delay, *p.Window, *p.MaxAttempts))
+			*p.MaxAttempts, *p.Delay, *p.Window))
 	}
 	return warnings
 }
