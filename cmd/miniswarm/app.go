@@ -43,7 +43,7 @@ func newApp(e *env) *cli.App {
 		},
 		&cli.BoolFlag{
 			Name:  flagStale,
-			Usage: "With ls, ps, inspect and explain: accept an outdated answer, which needs no leader",
+			Usage: "With ls, ps, inspect and explain: answer even without a leader; the answer may be outdated",
 		},
 	}
 	app.Before = func(c *cli.Context) error {
@@ -170,7 +170,7 @@ func flagErrors(path string) cli.OnUsageErrorFunc {
 	return func(_ *cli.Context, err error, _ bool) error {
 		text := shortFlag.ReplaceAllString(err.Error(), "$1--$2")
 		if rest, ok := strings.CutSuffix(text, ": parse error"); ok { // Go says no more about numbers and durations
-			text = rest + ": the help shows the flag's type; a duration needs a unit up to hours, as in 90s, 5m or 48h"
+			text = rest + ": wrong type of value for this flag; for a duration, use s, m or h, as in 90s, 5m or 48h"
 		}
 		return usageError("%s: %s\nSee '%[1]s --help'.", path, text)
 	}

@@ -60,7 +60,7 @@ func startInBackground(executable, logPath string, exited func(error)) (int, err
 	pid := cmd.Process.Pid
 	go func() { // ends with the daemon or with this command
 		_ = cmd.Wait() // the log says more than the exit code
-		exited(fmt.Errorf("the daemon ended at once: %s", lastLogLine(logPath)))
+		exited(fmt.Errorf("the daemon ended at once; the last line of its log is: %s", lastLogLine(logPath)))
 	}()
 	if err := os.WriteFile(pidPath, fmt.Appendln(nil, pid), 0o644); err != nil {
 		return pid, fmt.Errorf("%w; the daemon was started anyway, but to stop it you must run 'kill %d'", err, pid)

@@ -45,7 +45,7 @@ miniswarm backup --check --key-file /root/backup.key /srv/backup/monday`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{
 				Name:  "check",
-				Usage: "Check an existing backup: completely with --key-file, else only its checksums",
+				Usage: "Check the checksums of an existing backup; with --key-file, also its content",
 			},
 			&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "Replace FILE if it exists"},
 			&cli.StringFlag{
@@ -72,12 +72,12 @@ miniswarm backup --check --key-file /root/backup.key /srv/backup/monday`,
 func readKeyFile(path string) (backup.Secret, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return backup.Secret{}, fmt.Errorf("read the key file: %w", err)
+		return backup.Secret{}, fmt.Errorf("cannot read the key file: %w", err)
 	}
 	first, _, _ := strings.Cut(string(text), "\n")
 	secret, err := backup.ParseSecret(first)
 	if err != nil {
-		return backup.Secret{}, fmt.Errorf("key file %s: %w", path, err)
+		return backup.Secret{}, fmt.Errorf("cannot use the key file %s: %w", path, err)
 	}
 	return secret, nil
 }
@@ -171,7 +171,7 @@ func fetchBackup(ctx context.Context, cl client.APIClient, secret backup.Secret,
 	defer answer.Close()
 	size, err := io.Copy(w, answer)
 	if file, ok := errors.AsType[*fs.PathError](err); ok && file.Op == "write" {
-		return size, fmt.Errorf("write the backup: %w; it was not saved", err)
+		return size, fmt.Errorf("cannot save the backup: %w", err)
 	}
 	if err != nil {
 		return size, fmt.Errorf("the backup ended after %d bytes and cannot be used: %w\n"+
@@ -189,7 +189,7 @@ func backupToFile(
 	partial := name + ".partial"
 	f, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
-		return nil, 0, fmt.Errorf("create the backup: %w", err)
+		return nil, 0, fmt.Errorf("cannot save the backup: %w", err)
 	}
 	defer func() {
 		if err != nil {
@@ -201,16 +201,16 @@ func backupToFile(
 		return nil, size, err
 	}
 	if err := f.Sync(); err != nil {
-		return nil, size, fmt.Errorf("write the backup: %w; it was not saved", err)
+		return nil, size, fmt.Errorf("cannot save the backup: %w", err)
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return nil, size, fmt.Errorf("verify the backup: %w; it was not saved, so make it again", err)
+		return nil, size, fmt.Errorf("cannot verify the new backup: %w; it was not saved, so make it again", err)
 	}
 	if m, err = node.CheckBackup(f, secret); err != nil {
-		return nil, size, fmt.Errorf("verify the backup: %w; it was not saved, so make it again", err)
+		return nil, size, fmt.Errorf("cannot verify the new backup: %w; it was not saved, so make it again", err)
 	}
 	if err := os.Rename(partial, name); err != nil {
-		return nil, size, fmt.Errorf("write the backup: %w; it was not saved", err)
+		return nil, size, fmt.Errorf("cannot save the backup: %w", err)
 	}
 	return m, size, nil
 }
@@ -220,7 +220,7 @@ func checkBackup(e *env, c *cli.Context) error {
 	if name := c.Args().First(); name != "-" {
 		f, err := os.Open(name)
 		if err != nil {
-			return fmt.Errorf("check the backup: %w", err)
+			return fmt.Errorf("cannot check the backup: %w", err)
 		}
 		defer f.Close()
 		in = f
@@ -251,7 +251,8 @@ func checkBackup(e *env, c *cli.Context) error {
 
 // describeBackup returns lines that say what a backup has.
 func describeBackup(m *backup.Manifest) string {
-	return fmt.Sprintf("  Cluster   %s, at log index %d\n  Taken     %s on node %s (miniswarm %s)\n  Content   %s\n",
+	return fmt.Sprintf("  Cluster   %s, at log index %d (a counter of changes)\n"+
+		"  Taken     %s on node %s (miniswarm %s)\n  Content   %s\n",
 		m.ClusterID, m.Index, m.Taken.Local().Format(time.RFC3339), m.NodeID, m.Version, countObjects(m.Objects))
 }
 

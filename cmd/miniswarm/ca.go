@@ -24,9 +24,10 @@ import (
 func caCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "ca", Usage: "Show or replace the cluster's root certificate", Category: groupCluster,
-		Description: `Nodes trust each other by certificates that this root certificate signs.
-Replacing it does not touch containers. The join tokens change. Make a new
-backup afterward: after a recovery from an older one, nodes must join again.`,
+		Description: `Nodes trust each other through certificates that this root certificate signs.
+Replacing it (a rotation) changes the join tokens; containers keep running.
+Make a new backup afterward: if you recover from an older backup, the nodes
+must leave and join again.`,
 		UsageText: `miniswarm ca > root.pem
 miniswarm ca --rotate
 miniswarm ca --rotate --ca-cert root.pem --ca-key root.key
@@ -68,8 +69,8 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 	if !c.Bool("rotate") {
 		for _, f := range []string{"ca-cert", "ca-key", "cert-expiry", "external-ca"} {
 			if c.IsSet(f) {
-				return usageError("--%s needs --rotate, which replaces the root certificate; "+
-					"'miniswarm update' sets --cert-expiry and --external-ca without replacing it", f)
+				return usageError("--%s needs --rotate, which replaces the root certificate\n"+
+					"To keep that certificate, set --cert-expiry or --external-ca with 'miniswarm update'.", f)
 			}
 		}
 		return printRoot(ctx, e, cl)
@@ -95,7 +96,7 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 	}
 	if err != nil {
 		return fmt.Errorf("the rotation has begun, but its progress cannot be read: %w\n"+
-			"Do not repeat it; 'miniswarm info' shows whether it is still in progress", err)
+			"Do not repeat the command. 'miniswarm info' shows whether the rotation is still in progress", err)
 	}
 	if c.Bool("quiet") {
 		return nil

@@ -30,12 +30,12 @@ MINISWARM_LOG_LEVEL=debug, and run 'systemctl restart miniswarm'.`,
 			&cli.StringFlag{
 				Name:    "advertise-addr",
 				EnvVars: []string{"MINISWARM_ADVERTISE_ADDR"},
-				Usage: "Address at which other nodes reach this one, if init or join did not set it; " +
-					"may change at every start",
+				Usage: "Address at which other nodes reach this one; " +
+					"a changed value replaces the one from init or join",
 			},
 			&cli.StringFlag{
 				Name: "data-path-addr", EnvVars: []string{"MINISWARM_DATA_PATH_ADDR"}, DefaultText: "--advertise-addr",
-				Usage: "Address for traffic between containers, if init or join did not set it",
+				Usage: "Address for traffic between containers; a changed value replaces the one from init or join",
 			},
 			&cli.StringFlag{
 				Name:    "engine",
@@ -45,11 +45,11 @@ MINISWARM_LOG_LEVEL=debug, and run 'systemctl restart miniswarm'.`,
 			},
 			&cli.StringFlag{
 				Name: "listen-addr", EnvVars: []string{"MINISWARM_LISTEN_ADDR"}, DefaultText: "0.0.0.0:2377",
-				Usage: "Address on which to listen for other nodes, if init or join did not set it",
+				Usage: "Address on which to listen for other nodes; a changed value replaces the one from init or join",
 			},
 			&cli.StringSliceFlag{
 				Name: "manager-addr", EnvVars: []string{"MINISWARM_MANAGER_ADDR"},
-				Usage: "Address of a manager to try if no known manager answers",
+				Usage: "HOST[:PORT] of a manager to try, besides the managers that this node remembers",
 			},
 			&cli.BoolFlag{
 				Name: "no-data-plane", EnvVars: []string{"MINISWARM_NO_DATA_PLANE"},
@@ -120,7 +120,7 @@ func logFlags() []cli.Flag {
 		},
 		&cli.StringFlag{
 			Name: "log-level", EnvVars: []string{"MINISWARM_LOG_LEVEL"}, Value: "info",
-			Usage: `Least important messages to log: "debug", "info", "warn" or "error"`,
+			Usage: `Lowest level to log: "debug", "info", "warn" or "error"`,
 		},
 	}
 }

@@ -123,7 +123,8 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	case unreachable && isOtherMachine(c):
 		result.Node = newReport(doctor.Broken(
 			"daemon",
-			"Check the address. Run 'miniswarm start' there (in a lab: 'miniswarm lab start HOST' here). "+
+			"If the address is right, run 'miniswarm start' on that machine "+
+				"(for a lab host, run 'miniswarm lab start HOST' on this one). "+
 				"To check this machine instead, leave out --host and unset MINISWARM_HOST.",
 			"the daemon at %s, on another machine, cannot be reached; nothing was checked", host,
 		))

@@ -39,8 +39,8 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) e
 	for {
 		all, err := cl.NetworkList(ctx, network.ListOptions{})
 		if err != nil {
-			return fmt.Errorf("the cluster exists, but its encryption could not be checked: %w; "+
-				"if it is encrypted, 'miniswarm network inspect ingress' shows the option encrypted", err)
+			return fmt.Errorf("the cluster exists, but its encryption cannot be checked: %w\n"+
+				"To check it, look for the option \"encrypted\" in 'miniswarm network inspect ingress'", err)
 		}
 		pending := false
 		for _, n := range all {
@@ -50,9 +50,9 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) e
 				pending = true
 			case !cluster.AsksForEncryption(&swarm.Driver{Options: n.Options}):
 				return fmt.Errorf("the cluster runs, but its network %s is not encrypted: "+
-					"the cluster existed before, or its daemon is too old for --encrypt\n"+
+					"either the cluster already existed, or its daemon is too old for --encrypt\n"+
 					"If 'miniswarm version' shows an older daemon, upgrade and restart it. "+
-					"Create networks with --opt encrypted; for existing ones, see docs/encryption.md", n.Name)
+					"Create new networks with --opt encrypted; for existing ones, see docs/encryption.md", n.Name)
 			}
 		}
 		if !pending {

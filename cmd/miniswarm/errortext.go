@@ -49,7 +49,7 @@ var clusterWords = []struct {
 	{regexp.MustCompile(`\bSwarm is\b`), "The cluster is"},
 	{regexp.MustCompile(`\bswarm (is|could)\b`), "the cluster $1"},
 	{regexp.MustCompile(`\b([Aa]|[Tt]he|[Tt]his|[Yy]our|no|new) swarm\b`), "$1 cluster"},
-	{regexp.MustCompile(`\b(init|join|leave|unlock) swarm:`), "$1 cluster:"},
+	{regexp.MustCompile(`\b(init|join|leave|unlock) swarm:`), "cannot $1 the cluster:"},
 }
 
 // plainWords turns Docker's words in a message of the daemon into ours.

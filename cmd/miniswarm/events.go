@@ -25,8 +25,11 @@ func eventsCommand(e *env) *cli.Command {
 				Usage: `Only show events that match, such as "type=node" or "scope=swarm"`,
 			},
 			formatFlag(),
-			&cli.StringFlag{Name: "since", Usage: "Show events since this timestamp, or this long ago (10m)"},
-			&cli.StringFlag{Name: "until", Usage: "Show events until this timestamp, or this long ago (0s)"},
+			&cli.StringFlag{
+				Name:  "since",
+				Usage: `Show events since a time ("2026-01-02T13:23:37Z") or this long ago ("10m")`,
+			},
+			&cli.StringFlag{Name: "until", Usage: `Stop at this time, written as for --since; "0s" is now`},
 		},
 		Action: func(c *cli.Context) error { return runEvents(e, c) },
 	}

@@ -13,7 +13,7 @@ import (
 func externalCAFlag() cli.Flag {
 	return &cli.StringSliceFlag{
 		Name:  "external-ca",
-		Usage: "External CA that signs the certificates of nodes (see the examples)",
+		Usage: "External certificate authority that signs the certificates of nodes, as protocol=cfssl,url=URL",
 	}
 }
 
@@ -43,7 +43,7 @@ func initialExternalCAs(c *cli.Context, config *swarm.CAConfig) error {
 	for _, ca := range external {
 		if ca.CACert == "" || ca.CACert != external[0].CACert {
 			return usageError(
-				"--external-ca needs cacert=FILE, the new cluster's root certificate; all external CAs must share it",
+				"--external-ca needs cacert=FILE with the root certificate of the new cluster, the same for every CA",
 			)
 		}
 		config.SigningCACert = ca.CACert

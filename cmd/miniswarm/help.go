@@ -150,7 +150,7 @@ func describeFlag(f cli.Flag) *pflag.Flag {
 	case *cli.GenericFlag:
 		out.Value, out.Usage = flagType(f.Value.(pflag.Value).Type()), f.Usage
 	default:
-		panic(fmt.Sprintf("help: flag --%s has the type %T, which describeFlag lacks", out.Name, f))
+		panic(fmt.Sprintf("bug in miniswarm: the help cannot describe flag --%s of type %T", out.Name, f))
 	}
 	if len(env) > 0 {
 		out.Usage += " [$" + env[0] + "]"

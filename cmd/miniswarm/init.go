@@ -16,7 +16,8 @@ func initCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "init", Usage: "Start a cluster on this machine", Category: groupCluster,
 		Description: `Starts the miniswarm daemon if it does not run yet, and prints the command that
-adds other machines. After the loss of most managers, use 'miniswarm recover'.`,
+adds other machines. To restore a cluster that has lost half or more of its
+managers, use 'miniswarm recover' instead.`,
 		UsageText: `miniswarm init
 miniswarm init --advertise-addr 192.168.1.10
 miniswarm init --advertise-addr eth1 --autolock
@@ -26,7 +27,7 @@ miniswarm init --external-ca protocol=cfssl,url=https://ca:8888,cacert=ca.pem`,
 			availabilityFlag(),
 			&cli.BoolFlag{
 				Name:  "autolock",
-				Usage: "Lock managers at every restart until 'miniswarm unlock' gets the key",
+				Usage: "Require an unlock key when a manager restarts; enter it with 'miniswarm unlock'",
 			},
 			&cli.UintFlag{
 				Name:        "data-path-port",
@@ -41,7 +42,7 @@ miniswarm init --external-ca protocol=cfssl,url=https://ca:8888,cacert=ca.pem`,
 			&cli.UintFlag{
 				Name:  "default-addr-pool-mask-length",
 				Value: 24,
-				Usage: "Size of each network, as the length of its subnet mask",
+				Usage: "Size of each network, as a prefix length: 24 means /24",
 			},
 			&cli.BoolFlag{Name: "encrypt", Usage: "Encrypt all traffic between containers on different nodes"},
 			externalCAFlag(),
@@ -57,7 +58,11 @@ miniswarm init --external-ca protocol=cfssl,url=https://ca:8888,cacert=ca.pem`,
 // addressFlags are the flags for commands that make this machine a node.
 func addressFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "advertise-addr", Usage: "Address or interface at which other nodes reach this one"},
+		&cli.StringFlag{
+			Name:        "advertise-addr",
+			DefaultText: "found automatically",
+			Usage:       "Address or interface at which other nodes reach this one",
+		},
 		&cli.StringFlag{
 			Name:        "data-path-addr",
 			DefaultText: "--advertise-addr",
@@ -127,7 +132,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	}
 	if err := confirmEncryption(ctx, c, cl); err != nil {
 		if req.AutoLockManagers {
-			return fmt.Errorf("%w\nFirst run 'miniswarm unlock-key': a restart needs that key", err)
+			return fmt.Errorf("%w\nRun 'miniswarm unlock-key' now and keep the key: a restart needs it", err)
 		}
 		return err
 	}
@@ -136,7 +141,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	if err := printJoinCommand(ctx, e, cl, swarm.NodeRoleWorker); err != nil {
 		next := "To see it, run 'miniswarm token worker'."
 		if req.AutoLockManagers {
-			next += " Also run 'miniswarm unlock-key' now: a restart needs that key."
+			next += " Also run 'miniswarm unlock-key' now and keep the key: a restart needs it."
 		}
 		return fmt.Errorf("the cluster was created, but its join command cannot be read: %w\n%s", err, next)
 	}

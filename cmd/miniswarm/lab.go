@@ -82,13 +82,14 @@ func labUp(e *env) *cli.Command {
 		UsageText: "miniswarm lab up --nodes 5 --managers 3\nminiswarm lab up --no-cluster --name blank",
 		Flags: labFlags(
 			&cli.IntFlag{
-				Name:  "disk",
-				Usage: "Give the state of each daemon its own disk of this many MiB, for 'lab fill' and 'lab hang'",
+				Name: "disk",
+				Usage: "Size in MiB (160 or more) of a separate disk for each daemon's data; " +
+					"'lab fill' and 'lab hang' need it",
 			},
 			&cli.StringSliceFlag{
 				Name: "engine",
-				Usage: "Directory with the dockerd to run, or a version from 'scripts/setup.sh engines'; " +
-					"HOST=DIR for one host",
+				Usage: "Docker Engine to run: a directory with dockerd, or a version that " +
+					"'scripts/setup.sh engines' unpacked; HOST=VALUE sets it for one host",
 			},
 			&cli.IntFlag{
 				Name:    "managers",
@@ -184,7 +185,7 @@ func labDown(e *env) *cli.Command {
 func labList(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "ls", Usage: "List labs and their hosts", UsageText: "miniswarm lab ls\nminiswarm lab ls --format json",
-		Description: "It lists all labs, unless the command line has --name.",
+		Description: "Without --name, it lists all labs.",
 		Flags:       labFlags(&cli.StringFlag{Name: "format", Usage: `"json", or a Go template, for each host`}),
 		Action: func(c *cli.Context) error {
 			labs, err := lab.List(c.String("state-dir"))
@@ -323,7 +324,7 @@ func labExec(e *env) *cli.Command {
 			// On the host, "miniswarm" is to be this binary, like the daemon there.
 			path := filepath.Dir(e.executable) + string(os.PathListSeparator) + os.Getenv("PATH")
 			if err := os.Setenv("PATH", path); err != nil {
-				return fmt.Errorf("run %s on %s: %w", argv[0], host, err)
+				return fmt.Errorf("cannot run %s on %s: %w", argv[0], host, err)
 			}
 			err = l.Exec(c.Context, host, argv, lab.Stdio{In: e.stdin, Out: e.stdout, Err: e.stderr})
 			if ended, ok := errors.AsType[*exec.ExitError](err); ok && !errors.Is(err, context.Canceled) {
@@ -412,7 +413,7 @@ func labLogs(e *env) *cli.Command {
 					continue
 				}
 				if err != nil {
-					return fmt.Errorf("read the log: %w", err)
+					return fmt.Errorf("cannot read the log: %w", err)
 				}
 				fmt.Fprintf(e.stdout, "==> %s\n%s\n", path, lastLines(text, c.Int("lines")))
 			}

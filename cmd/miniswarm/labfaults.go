@@ -73,7 +73,10 @@ func labFill(e *env) *cli.Command {
 }
 
 func labFree(e *env) *cli.Command {
-	return hostCommand(e, "free", "End 'fill'", "The disk of %s has free space again", (*lab.Lab).FreeDisk)
+	return hostCommand(
+		e, "free", "Free the disk space that 'lab fill' took", "The disk of %s has free space again",
+		(*lab.Lab).FreeDisk,
+	)
 }
 
 func labHang(e *env) *cli.Command {
@@ -85,8 +88,8 @@ func labHang(e *env) *cli.Command {
 
 func labResume(e *env) *cli.Command {
 	return hostCommand(
-		e, "resume", "End 'pause', 'starve', 'clock' and 'hang'",
-		"%s is not paused, starved or hanging, and its clock is right", (*lab.Lab).Resume,
+		e, "resume", "Undo 'lab pause', 'lab starve', 'lab clock' and 'lab hang'",
+		"%s is resumed: no freeze, CPU limit, clock shift or hanging disk", (*lab.Lab).Resume,
 	)
 }
 
@@ -95,7 +98,7 @@ const allHosts = "all"
 
 func labCut(e *env) *cli.Command {
 	return &cli.Command{
-		Name: "cut", Usage: "Disconnect a host, or lose part of its packets", ArgsUsage: "HOST...",
+		Name: "cut", Usage: "Disconnect a host, or drop some of its packets", ArgsUsage: "HOST...",
 		Description: `Without options, the host is disconnected completely. 'miniswarm lab heal'
 repairs the network.`,
 		UsageText: `miniswarm lab cut vm2
@@ -103,9 +106,9 @@ miniswarm lab cut vm2 --to vm1              # packets from vm2 to vm1 are lost
 miniswarm lab cut vm2 --to vm3 --from vm3   # in both directions
 miniswarm lab cut vm2 --loss 30             # 30 % of all packets are lost`,
 		Flags: labFlags(
-			&cli.StringFlag{Name: "from", Usage: `Lose packets from this host, or from "all"`},
-			&cli.IntFlag{Name: "loss", Value: 100, Usage: "Percentage of the packets to lose"},
-			&cli.StringFlag{Name: "to", Usage: `Lose packets to this host, or to "all"`},
+			&cli.StringFlag{Name: "from", Usage: `Drop packets that HOST gets from this other host, or from "all"`},
+			&cli.IntFlag{Name: "loss", Value: 100, Usage: "Percentage of the packets to drop"},
+			&cli.StringFlag{Name: "to", Usage: `Drop packets that HOST sends to this other host, or to "all"`},
 		),
 		Action: func(c *cli.Context) error {
 			l, _, err := openLab(c)

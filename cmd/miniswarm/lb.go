@@ -25,7 +25,7 @@ miniswarm lb --listen :443 --from-managers`,
 			},
 			&cli.StringFlag{
 				Name:  "check-path",
-				Usage: "Path for health checks by HTTP; without it, a check only connects",
+				Usage: "URL path for health checks, such as /health; without it, a check only opens a TCP connection",
 			},
 			&cli.DurationFlag{
 				Name:        "first-byte-timeout",
@@ -34,7 +34,7 @@ miniswarm lb --listen :443 --from-managers`,
 			},
 			&cli.BoolFlag{
 				Name:  "from-managers",
-				Usage: "Use all Ready nodes of the cluster; needs a manager's daemon (--host)",
+				Usage: "Use all Ready nodes of the cluster; run it on a manager, or name one with 'miniswarm --host'",
 			},
 			&cli.DurationFlag{
 				Name:  "grace",

@@ -16,7 +16,11 @@ func leaveCommand(e *env) *cli.Command {
 daemon keeps running.`,
 		UsageText: "miniswarm leave",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "Leave even as a manager, deleting its data"},
+			&cli.BoolFlag{
+				Name:    "force",
+				Aliases: []string{"f"},
+				Usage:   "Leave even if this node is a manager; this deletes its copy of the cluster's state",
+			},
 		},
 		Action: func(c *cli.Context) error {
 			cl, err := newClient(c)
@@ -45,7 +49,7 @@ func infoBeforeLeaving(ctx context.Context, cl *client.Client) swarm.Info {
 
 // leftToRemove returns what remains of a node that has left, and how to remove it.
 func leftToRemove(was swarm.Info) string {
-	text := "\nWhat is left, and how to remove it:\n"
+	text := "\nWhat is left, and how to remove it if you no longer need it:\n"
 	if lastManager := was.ControlAvailable && was.Managers == 1; was.NodeID != "" && !lastManager {
 		text += fmt.Sprintf("  its entry in 'node ls'   on a manager: miniswarm node rm %.12s\n", was.NodeID)
 	}
