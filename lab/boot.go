@@ -25,18 +25,18 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, fmt.Errorf("the host is not up after %s", bootTimeout))
 	defer cancel()
 	if err := l.fabric().check(); err != nil {
-		return h, fmt.Errorf("boot host %s: %w; `miniswarm lab up %s` replaces the lab with a new, empty one",
+		return h, fmt.Errorf("host %s did not boot: %w; `miniswarm lab up %s` replaces the lab with a new, empty one",
 			h.Name, err, flagsOf(l.dir))
 	}
 	if err := errors.Join(l.writeHostFiles(h), l.makeDisk(ctx, h)); err != nil {
-		return h, fmt.Errorf("boot host %s: %w", h.Name, err)
+		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}
 	if err := l.fabric().unplug(ctx, h.Name); err != nil { // a cable that a killed run left
-		return h, fmt.Errorf("boot host %s: %w", h.Name, err)
+		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}
 	ready, err := l.startInit(&h)
 	if err != nil {
-		return h, fmt.Errorf("boot host %s: %w", h.Name, err)
+		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}
 	defer ready.Close()
 	defer func() {
@@ -54,11 +54,11 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	}
 	word := make([]byte, len("ready"))
 	if _, err := io.ReadFull(ready, word); err != nil {
-		return h, fmt.Errorf("boot host %s: its init process did not become ready; the end of %s:\n%s", h.Name,
+		return h, fmt.Errorf("host %s did not boot: its init process did not become ready; the end of %s:\n%s", h.Name,
 			l.path(h.Name, bootLog), tail(l.path(h.Name, bootLog), 5))
 	}
 	if err := l.fabric().plug(ctx, h, h.Init); err != nil {
-		return h, fmt.Errorf("boot host %s: %w", h.Name, err)
+		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}
 	return h, nil
 }
@@ -150,7 +150,7 @@ func (l *Lab) startEngine(ctx context.Context, h hostRecord) error {
 		)
 		p, err := l.spawn(ctx, h, engineLog, append(args, l.opts.EngineArgs...))
 		if err != nil {
-			return fmt.Errorf("start engine on %s: %w", h.Name, err)
+			return fmt.Errorf("cannot start the engine on %s: %w", h.Name, err)
 		}
 		h.Engine = p
 		if err := l.updateHost(ctx, h.Name, func(h *hostRecord) {
@@ -184,7 +184,7 @@ func (l *Lab) daemonUp(ctx context.Context, h hostRecord) error {
 			"--state-dir", l.path(h.Name, stateDir),
 		}
 		if err := l.awaitStateLock(ctx, h); err != nil {
-			return fmt.Errorf("start miniswarm daemon on %s: %w", h.Name, err)
+			return fmt.Errorf("cannot start the miniswarm daemon on %s: %w", h.Name, err)
 		}
 		if !h.Home.IsValid() { // a host that was moved has an address that the daemon must find by itself
 			args = append(args, "--listen-addr", netip.AddrPortFrom(h.Addr, clusterPort).String(), "--advertise-addr",
@@ -192,7 +192,7 @@ func (l *Lab) daemonUp(ctx context.Context, h hostRecord) error {
 		}
 		p, err := l.spawnWithClock(ctx, h, daemonLog, append(args, l.opts.DaemonArgs...))
 		if err != nil {
-			return fmt.Errorf("start miniswarm daemon on %s: %w", h.Name, err)
+			return fmt.Errorf("cannot start the miniswarm daemon on %s: %w", h.Name, err)
 		}
 		h.Daemon = p
 		if err := l.updateHost(ctx, h.Name, func(h *hostRecord) {

@@ -32,7 +32,7 @@ func (l *Lab) setClock(ctx context.Context, host string, to time.Duration) error
 				clockTimeout, host, flagsOf(l.dir)))
 		defer cancel()
 		if err := shiftClock(ctx, h.Daemon, to, true); err != nil {
-			return fmt.Errorf("set the clock of the daemon on %s: %w", host, err)
+			return fmt.Errorf("cannot set the clock of the daemon on %s: %w", host, err)
 		}
 	}
 	return l.updateHost(ctx, host, func(h *hostRecord) { h.Ahead = to })

@@ -32,7 +32,7 @@ func (l *Lab) Copy(ctx context.Context, host string) (string, error) {
 		}
 		return l.announceAddr(ctx, r.Addr)
 	}); err != nil {
-		return "", fmt.Errorf("copy host %s: %w", host, err)
+		return "", fmt.Errorf("cannot copy host %s: %w", host, err)
 	}
 	if err := l.Start(ctx, name); err != nil {
 		return name, fmt.Errorf("host %s was copied to %s, which did not start "+
@@ -46,7 +46,7 @@ func (l *Lab) addHost(ctx context.Context, engineDir string) (name string, err e
 	return name, l.update(ctx, func(r *record) error {
 		n := len(r.Hosts) + 1
 		if n > maxNodes {
-			return fmt.Errorf("the lab already has %d hosts, the maximum, so no copy was made", maxNodes)
+			return fmt.Errorf("the lab already has %d hosts, the maximum", maxNodes)
 		}
 		addr, err := r.freeAddr(hostAddr(r.Subnet, n))
 		if err != nil {

@@ -59,7 +59,7 @@ func (l *Lab) FreeDisk(ctx context.Context, host string) error {
 		if err := os.Remove(innerPath(h, l.path(host, stateDir, fillerFile))); errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("nothing to free: 'miniswarm lab fill' has not filled the disk of %s: %w", host, err)
 		} else if err != nil {
-			return fmt.Errorf("free the space on the disk of %s: %w", host, err)
+			return fmt.Errorf("cannot free the space on the disk of %s: %w", host, err)
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
 			h.Faults = slices.DeleteFunc(h.Faults, func(f string) bool { return f == diskFull })

@@ -29,8 +29,8 @@ func findEngine(name string) (string, error) {
 			return filepath.Abs(dir)
 		}
 	}
-	return "", fmt.Errorf("find engine %s: there is no dockerd in %s; `scripts/setup.sh engines` installs the engines "+
-		"20.10, 26.1 and 28.5", name, strings.Join(dirs, " or "))
+	return "", fmt.Errorf("cannot find engine %s: there is no dockerd in %s; `scripts/setup.sh engines` installs "+
+		"the engines 20.10, 26.1 and 28.5", name, strings.Join(dirs, " or "))
 }
 
 // engineCommand returns the beginning of dockerd's command line. dockerd finds containerd and runc by its PATH, so

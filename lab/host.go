@@ -241,7 +241,7 @@ func (l *Lab) locked(ctx context.Context, host string, op func() error) error {
 		return fmt.Errorf("%w: %s", ErrNotFound, l.name)
 	}
 	if err != nil {
-		return fmt.Errorf("lock host %s: %w", host, err)
+		return fmt.Errorf("cannot lock host %s: %w", host, err)
 	}
 	defer unlock()
 	return op()

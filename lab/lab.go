@@ -50,7 +50,7 @@ func Up(ctx context.Context, opts Options, w io.Writer) (*Lab, error) {
 	}
 	if opts.MiniswarmBinary != "" {
 		if _, err := os.Stat(opts.MiniswarmBinary); err != nil && !opts.NoDaemon {
-			return nil, fmt.Errorf("lab %s: find the miniswarm binary: %w", opts.Name, err)
+			return nil, fmt.Errorf("cannot find the miniswarm binary: %w", err)
 		}
 	}
 	say := newProgress(w)
@@ -61,13 +61,13 @@ func Up(ctx context.Context, opts Options, w io.Writer) (*Lab, error) {
 	if err := l.build(ctx, say); err != nil {
 		if ctx.Err() != nil { // what was killed for it says so in its own way
 			err = errors.Join(err, ctx.Err())
-			say("interrupted; removing the lab %s", l.name)
+			say("interrupted; removing the lab %q", l.name)
 		} else {
-			say("failed; removing the lab %s", l.name)
+			say("failed; removing the lab %q", l.name)
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 		defer cancel()
-		return nil, errors.Join(fmt.Errorf("create lab %s: %w", l.name, err), l.Down(ctx))
+		return nil, errors.Join(fmt.Errorf("cannot create lab %q: %w", l.name, err), l.Down(ctx))
 	}
 	return l, nil
 }
@@ -89,7 +89,7 @@ func List(root string) ([]*Lab, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list labs: %w", err)
+		return nil, fmt.Errorf("cannot list labs: %w", err)
 	}
 	var all []*Lab
 	for _, e := range entries {
@@ -113,7 +113,7 @@ func Remove(ctx context.Context, root, name string) error {
 	}
 	dir, err := filepath.Abs(filepath.Join(rootOr(root), name))
 	if err != nil {
-		return fmt.Errorf("remove lab %s: %w", name, err)
+		return fmt.Errorf("cannot remove lab %q: %w", name, err)
 	}
 	if !isLab(dir) {
 		return fmt.Errorf("%w: %s", ErrNotFound, name)
@@ -123,7 +123,7 @@ func Remove(ctx context.Context, root, name string) error {
 	}
 	unlock, err := lock(ctx, filepath.Join(dir, lockFile))
 	if err != nil {
-		return fmt.Errorf("remove lab %s: %w", name, err)
+		return fmt.Errorf("cannot remove lab %q: %w", name, err)
 	}
 	defer unlock()
 	return removeAll(ctx, dir)
@@ -167,20 +167,20 @@ func opened(dir string, r *record) *Lab {
 func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) {
 	dir := filepath.Join(opts.StateDir, opts.Name)
 	if _, err := os.Lstat(dir); err == nil && !isLab(dir) {
-		return nil, fmt.Errorf("lab %s: %s exists and is not a lab: choose another --name or --state-dir",
+		return nil, fmt.Errorf("cannot create lab %q: %s exists and is not a lab; choose another --name or --state-dir",
 			opts.Name, dir)
 	}
 	if err := os.MkdirAll(opts.StateDir, 0o755); err != nil {
-		return nil, fmt.Errorf("create lab %s: %w", opts.Name, err)
+		return nil, fmt.Errorf("cannot create lab %q: %w", opts.Name, err)
 	}
 	// Two labs that start together must not choose the same subnet. The lock is in the default root even if the lab is
 	// not.
 	if err := os.MkdirAll(DefaultRoot, 0o755); err != nil {
-		return nil, fmt.Errorf("create lab %s: %w", opts.Name, err)
+		return nil, fmt.Errorf("cannot create lab %q: %w", opts.Name, err)
 	}
 	unlock, err := lock(ctx, filepath.Join(DefaultRoot, ".lock"))
 	if err != nil {
-		return nil, fmt.Errorf("create lab %s: %w", opts.Name, err)
+		return nil, fmt.Errorf("cannot create lab %q: %w", opts.Name, err)
 	}
 	defer unlock()
 
@@ -189,7 +189,7 @@ func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) 
 			len(r.Hosts), flagsOf(dir))
 	}
 	if isLab(dir) {
-		say("removing what is left of an earlier lab %s", opts.Name)
+		say("removing what is left of an earlier lab %q", opts.Name)
 		if err := removeAll(ctx, dir); err != nil {
 			return nil, fmt.Errorf("no new lab was created: %w", err)
 		}
@@ -200,12 +200,12 @@ func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) 
 	}
 	subnet, err := freeSubnet(ctx, taken)
 	if err != nil {
-		return nil, fmt.Errorf("create lab %s: %w", opts.Name, err)
+		return nil, fmt.Errorf("cannot create lab %q: %w", opts.Name, err)
 	}
 
 	self, err := processByPID(os.Getpid())
 	if err != nil {
-		return nil, fmt.Errorf("create lab %s: %w", opts.Name, err)
+		return nil, fmt.Errorf("cannot create lab %q: %w", opts.Name, err)
 	}
 	r := &record{Name: opts.Name, Created: time.Now(), BootID: bootID(), Subnet: subnet, Options: opts, Builder: self}
 	if opts.Ephemeral {
@@ -226,7 +226,7 @@ func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) 
 		writeRecord(staging, r),
 		os.Rename(staging, dir),
 	); err != nil {
-		return nil, fmt.Errorf("create lab %s: %w", opts.Name, err)
+		return nil, fmt.Errorf("cannot create lab %q: %w", opts.Name, err)
 	}
 	return opened(dir, r), nil
 }
@@ -248,7 +248,7 @@ func sweep(ctx context.Context, root string, say progressFunc) ([]netip.Prefix, 
 func sweepRoot(ctx context.Context, root string, say progressFunc) (taken []netip.Prefix, err error) {
 	entries, err := os.ReadDir(root)
 	if err != nil {
-		return nil, fmt.Errorf("list labs: %w", err)
+		return nil, fmt.Errorf("cannot list labs: %w", err)
 	}
 	for _, e := range entries {
 		dir := filepath.Join(root, e.Name())

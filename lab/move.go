@@ -44,7 +44,7 @@ func (l *Lab) Move(ctx context.Context, host string, to netip.Addr) (netip.Addr,
 		return l.announceAddr(ctx, to)
 	})
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("move host %s: %w", host, err)
+		return netip.Addr{}, fmt.Errorf("cannot move host %s: %w", host, err)
 	}
 	return to, nil
 }

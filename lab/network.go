@@ -134,7 +134,7 @@ func (f fabric) unplug(ctx context.Context, host string) error {
 		return nil
 	}
 	if _, err := run(ctx, "", "ip", "-n", f.space, "link", "del", host); err != nil && !f.missing(ctx, host) {
-		return fmt.Errorf("unplug %s from the switch: %w", host, err)
+		return fmt.Errorf("cannot disconnect %s from the lab's network: %w", host, err)
 	}
 	return nil
 }
@@ -147,7 +147,7 @@ func (f fabric) missing(ctx context.Context, port string) bool {
 // link switches a host's port on or off.
 func (f fabric) link(ctx context.Context, host, state string) error {
 	if _, err := run(ctx, "", "ip", "-n", f.space, "link", "set", host, state); err != nil {
-		return fmt.Errorf("set the switch port of %s %s: %w", host, state, err)
+		return fmt.Errorf("cannot set the network link of host %s %s: %w", host, state, err)
 	}
 	return nil
 }

@@ -77,18 +77,18 @@ func (o Options) complete() (Options, error) {
 		o.StateDir = DefaultRoot
 	}
 	if !validName.MatchString(o.Name) {
-		return o, fmt.Errorf("lab name %q: use lower-case letters, digits and dashes, at most 30 characters, "+
+		return o, fmt.Errorf("invalid lab name %q: use lower-case letters, digits and dashes, at most 30 characters, "+
 			"and no dash at the start", o.Name)
 	}
 	if o.Nodes < 1 || o.Nodes > maxNodes {
-		return o, fmt.Errorf("lab %s: cannot have %d nodes: use 1 to %d", o.Name, o.Nodes, maxNodes)
+		return o, fmt.Errorf("a lab cannot have %d nodes: use 1 to %d", o.Nodes, maxNodes)
 	}
 	if o.Managers < 1 || o.Managers > o.Nodes {
-		return o, fmt.Errorf("lab %s: cannot have %d managers among %d nodes: use 1 to %d managers",
-			o.Name, o.Managers, o.Nodes, o.Nodes)
+		return o, fmt.Errorf("a lab cannot have %d managers among %d nodes: use 1 to %d managers",
+			o.Managers, o.Nodes, o.Nodes)
 	}
 	if o.DiskMiB != 0 && o.DiskMiB < minDiskMiB {
-		return o, fmt.Errorf("lab %s: a disk of %d MiB is too small: use at least %d", o.Name, o.DiskMiB, minDiskMiB)
+		return o, fmt.Errorf("a disk of %d MiB is too small: use at least %d MiB", o.DiskMiB, minDiskMiB)
 	}
 	if !o.NoDaemon && o.MiniswarmBinary == "" {
 		return o, fmt.Errorf("lab %s: no miniswarm binary is set; set one, or create hosts without a daemon", o.Name)
@@ -98,19 +98,19 @@ func (o Options) complete() (Options, error) {
 	}
 	err := o.findEngines()
 	if err != nil {
-		return o, fmt.Errorf("lab %s: %w", o.Name, err)
+		return o, fmt.Errorf("lab %q: %w", o.Name, err)
 	}
 	if o.StateDir, err = filepath.Abs(o.StateDir); err != nil {
-		return o, fmt.Errorf("lab %s: find the state directory: %w", o.Name, err)
+		return o, fmt.Errorf("cannot find the state directory: %w", err)
 	}
 	if o.MiniswarmBinary != "" {
 		if o.MiniswarmBinary, err = filepath.Abs(o.MiniswarmBinary); err != nil {
-			return o, fmt.Errorf("lab %s: find the miniswarm binary: %w", o.Name, err)
+			return o, fmt.Errorf("cannot find the miniswarm binary: %w", err)
 		}
 	}
 	longest := filepath.Join(o.StateDir, o.Name, hostName(o.Nodes), daemonSocket)
 	if len(longest) > maxSocketPath {
-		return o, fmt.Errorf("lab %s: %s is longer than the %d bytes a unix socket's path may have; use a shorter "+
+		return o, fmt.Errorf("lab %q: %s is longer than the %d bytes a unix socket's path may have; use a shorter "+
 			"state directory (--state-dir)", o.Name, longest, maxSocketPath)
 	}
 	return o, nil

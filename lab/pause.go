@@ -64,7 +64,7 @@ const cpuPeriod = 100 * time.Millisecond
 func (l *Lab) Starve(ctx context.Context, host string, cpus float64) error {
 	quota := time.Duration(cpus * float64(cpuPeriod))
 	if quota < time.Millisecond {
-		return fmt.Errorf("starve %s: a limit of %v CPUs is too low: use at least 0.01", host, cpus)
+		return fmt.Errorf("cannot starve %s: a limit of %v CPUs is too low: use at least 0.01", host, cpus)
 	}
 	return l.injectFault(ctx, host, fmt.Sprintf("%v cpus", cpus), func(ctx context.Context, h hostRecord) error {
 		at, unified, err := l.moveToCgroup(ctx, h, "cpu")
@@ -84,11 +84,11 @@ func (l *Lab) Resume(ctx context.Context, host string) error {
 		}
 		if err := errors.Join(endFaults(ctx, l.dir, h), signalProcess(h.Daemon, sigCont),
 			signalProcess(h.Engine, sigCont)); err != nil {
-			return fmt.Errorf("resume host %s: %w; some faults may remain, so repeat the command", host, err)
+			return fmt.Errorf("cannot resume host %s: %w; some faults may remain, so repeat the command", host, err)
 		}
 		if h.Ahead != 0 {
 			if err := l.setClock(ctx, host, 0); err != nil {
-				return fmt.Errorf("resume host %s: %w; some faults may remain, so repeat the command", host, err)
+				return fmt.Errorf("cannot resume host %s: %w; some faults may remain, so repeat the command", host, err)
 			}
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
@@ -116,7 +116,7 @@ func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(conte
 			fmt.Errorf("not done within %s; run 'miniswarm lab resume' for the host, then try again", cgroupMoveTimeout))
 		defer cancel()
 		if err := do(trying, h); err != nil {
-			err = fmt.Errorf("set fault %q on host %s: %w", fault, host, err)
+			err = fmt.Errorf("cannot simulate the fault %q on host %s: %w", fault, host, err)
 			if had || fault == diskHangs { // the fault may be there in part
 				return err
 			}

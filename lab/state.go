@@ -123,11 +123,11 @@ func readRecord(dir string) (*record, error) {
 		return nil, fmt.Errorf("%w: %s", ErrNotFound, filepath.Base(dir))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read lab %s: %w", filepath.Base(dir), err)
+		return nil, fmt.Errorf("cannot read lab %q: %w", filepath.Base(dir), err)
 	}
 	var r record
 	if err := json.Unmarshal(data, &r); err != nil {
-		return nil, fmt.Errorf("read lab %s: %s is damaged: %w; `miniswarm lab down %s` removes the lab",
+		return nil, fmt.Errorf("cannot read lab %q: %s is damaged: %w; `miniswarm lab down %s` removes the lab",
 			filepath.Base(dir), filepath.Join(dir, recordFile), err, flagsOf(dir))
 	}
 	if r.BootID != bootID() {
@@ -144,14 +144,14 @@ func readRecord(dir string) (*record, error) {
 func writeRecord(dir string, r *record) error {
 	data, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
-		return fmt.Errorf("write lab %s: %w", r.Name, err)
+		return fmt.Errorf("cannot save the state of lab %q: %w", r.Name, err)
 	}
 	path := filepath.Join(dir, recordFile)
 	if err := os.WriteFile(path+".new", append(data, '\n'), 0o644); err != nil {
-		return fmt.Errorf("write lab %s: %w", r.Name, err)
+		return fmt.Errorf("cannot save the state of lab %q: %w", r.Name, err)
 	}
 	if err := os.Rename(path+".new", path); err != nil {
-		return fmt.Errorf("write lab %s: %w", r.Name, err)
+		return fmt.Errorf("cannot save the state of lab %q: %w", r.Name, err)
 	}
 	return nil
 }
@@ -163,7 +163,7 @@ func (l *Lab) update(ctx context.Context, change func(*record) error) error {
 		return fmt.Errorf("%w: %s", ErrNotFound, l.name)
 	}
 	if err != nil {
-		return fmt.Errorf("lock lab %s: %w", l.name, err)
+		return fmt.Errorf("cannot lock lab %q: %w", l.name, err)
 	}
 	defer unlock()
 	r, err := readRecord(l.dir)
@@ -205,7 +205,7 @@ func (l *Lab) host(name string) (hostRecord, error) {
 func (l *Lab) running(name string) (hostRecord, error) {
 	h, err := l.host(name)
 	if err == nil && !h.Init.alive() {
-		err = fmt.Errorf("host %s of lab %s is off; `miniswarm lab start %s %s` boots it",
+		err = fmt.Errorf("host %s of lab %q is off; `miniswarm lab start %s %s` boots it",
 			name, l.name, name, flagsOf(l.dir))
 	}
 	return h, err

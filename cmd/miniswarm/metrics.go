@@ -76,14 +76,14 @@ func serveMetrics(c *cli.Context, e *env, cl *client.Client, addr string) error 
 	}
 	ln, err := net.Listen("tcp", addr)
 	if err != nil {
-		return fmt.Errorf("serve metrics: %w; choose another address or port with --listen", err)
+		return fmt.Errorf("cannot serve metrics: %w; choose another address or port with --listen", err)
 	}
 	server := &http.Server{Handler: metricsProxy(cl.HTTPClient().Transport), ReadHeaderTimeout: 10 * time.Second}
 	stop := context.AfterFunc(c.Context, func() { _ = server.Close() })
 	defer stop()
 	fmt.Fprintf(e.stderr, "Serving metrics at http://%s/metrics. Press Ctrl-C to stop.\n", ln.Addr())
 	if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("serve metrics: %w", err)
+		return fmt.Errorf("cannot serve metrics: %w", err)
 	}
 	return nil
 }

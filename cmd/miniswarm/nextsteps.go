@@ -26,7 +26,7 @@ var nextSteps = []struct{ refusal, step string }{
 	},
 	{
 		"Removing the last manager erases",
-		"With --force, all services, secrets and configs are lost; 'miniswarm backup' saves them.\n" +
+		"With --force, all services, secrets and configs are lost; to save them, run 'miniswarm backup' first.\n" +
 			"To keep the cluster, promote another node and demote this one first.",
 	},
 	{
@@ -163,7 +163,10 @@ var nextSteps = []struct{ refusal, step string }{
 		"is in use by service",
 		"Run 'miniswarm service update --network-rm NETWORK SERVICE' first, or remove that service.",
 	},
-	{"is in use by task", "Try again when that task has stopped, or that container is stopped or disconnected."},
+	{
+		"is in use by task",
+		"Try again when that task has stopped. If it is a container from 'docker run', stop or disconnect it.",
+	},
 	{"ipam configuration: invalid subnet", "Write the subnet as in 10.20.0.0/24."},
 	{"ipam configuration: invalid range", "Write the range as a part of the subnet, as in 10.20.0.128/25."},
 	{"ipam configuration: invalid gateway", "Use an address in the subnet, as in 10.20.0.1."},
@@ -189,7 +192,7 @@ var nextSteps = []struct{ refusal, step string }{
 		"name must be valid as a DNS name component",
 		"Use up to 63 letters, digits, - and _, with a letter or digit at both ends.",
 	},
-	{"matches found)", "Use an id that matches only one; the 'ls' and 'ps' commands list the candidates."},
+	{"matches found)", "Use an ID that matches only one object; the 'ls' and 'ps' commands list the candidates."},
 	{
 		"only updates to Labels are allowed",
 		"The name and content of a secret or config cannot change. Create one with a new name, then switch to it:\n" +

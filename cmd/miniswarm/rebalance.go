@@ -46,7 +46,7 @@ func rebalanceFlags() []cli.Flag {
 		&cli.StringFlag{Name: "rebalance", Usage: `Spread replicas again after nodes have changed: "auto" or "off"`},
 		&cli.DurationFlag{
 			Name:  "rebalance-after",
-			Usage: "Time without node changes before an automatic rebalance (5m in a new cluster)",
+			Usage: "How long nodes must stay unchanged before an automatic rebalance (5m in a new cluster)",
 		},
 	}
 }
@@ -84,7 +84,7 @@ func runRebalance(e *env, c *cli.Context) error {
 		Skipped []struct{ Service, Reason string }
 	}
 	if err := json.Unmarshal(body, &plan); err != nil {
-		return daemonclient.AdviseVersions(fmt.Errorf("read the daemon's answer to the rebalance: %w", err))
+		return daemonclient.AdviseVersions(fmt.Errorf("cannot read the daemon's answer to the rebalance: %w", err))
 	}
 	for _, s := range plan.Skipped {
 		fmt.Fprintf(e.stdout, "Service %s is not rebalanced: %s.\n", s.Service, s.Reason)
@@ -99,7 +99,7 @@ func runRebalance(e *env, c *cli.Context) error {
 		fmt.Fprintf(table, "%s\t%s\t%s\n", m.Replica, m.From, m.To)
 	}
 	if err := table.Flush(); err != nil {
-		return fmt.Errorf("print the moves: %w", err)
+		return fmt.Errorf("cannot print the moves: %w", err)
 	}
 	if c.Bool("dry-run") {
 		fmt.Fprintf(e.stdout, "%s would move. Nothing was changed.\n", count(len(plan.Moves), "replica"))
@@ -118,7 +118,7 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 	for len(moves) > 0 {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("wait for the moves, which continue in the background: %w", ctx.Err())
+			return fmt.Errorf("stopped waiting for the moves, which continue in the background: %w", ctx.Err())
 		case <-tick.C:
 		}
 		services := filters.NewArgs()
@@ -127,7 +127,7 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 		}
 		tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: services})
 		if err != nil {
-			return fmt.Errorf("check the progress of the moves, which continue in the background: %w", err)
+			return fmt.Errorf("cannot check the progress of the moves, which continue in the background: %w", err)
 		}
 		byID := make(map[string]swarm.Task, len(tasks))
 		for _, t := range tasks {

@@ -25,13 +25,14 @@ func recordCommand(e *env) *cli.Command {
 		Name: "record", Usage: "Record what the leader sees and decides", Category: groupTools, ArgsUsage: "FILE",
 		Description: `Records until Ctrl-C, also through a change of leader. A FILE that ends in .gz
 is compressed; - is standard output. Keys, tokens and the contents of secrets
-and configs are left out. Values of variables, commands and driver options are
-masked. Names, images, addresses, errors and most labels stay readable.`,
+and configs are left out. Commands and the values of environment variables and
+driver options are masked. Names, images, addresses, errors and most labels stay
+readable.`,
 		UsageText: `miniswarm record update.jsonl.gz
 miniswarm record --duration 0s now.jsonl         # only the present state
 miniswarm simulate --replay update.jsonl.gz`,
 		Flags: []cli.Flag{
-			&cli.DurationFlag{Name: "duration", Usage: "Stop after this time"},
+			&cli.DurationFlag{Name: "duration", Usage: "Stop after this time, such as 10m, instead of at Ctrl-C"},
 			&cli.BoolFlag{Name: "force", Usage: "Overwrite FILE if it exists"},
 		},
 		Action: func(c *cli.Context) error { return runRecord(e, c) },
@@ -122,7 +123,7 @@ func createRecording(name string, overwrite bool, out io.Writer) (r *recordingFi
 		if r.file, err = os.OpenFile(name, os.O_WRONLY|os.O_CREATE|mode, 0o644); errors.Is(err, fs.ErrExist) {
 			return nil, fmt.Errorf("%s exists already: choose another name, or add --force", name)
 		} else if err != nil {
-			return nil, fmt.Errorf("create the recording: %w", err)
+			return nil, fmt.Errorf("cannot create the recording: %w", err)
 		}
 		out = r.file
 	}

@@ -42,7 +42,7 @@ miniswarm recover --from cluster.backup --key-file backup.key`,
 			&cli.BoolFlag{
 				Name:    "force",
 				Aliases: []string{"f"},
-				Usage:   "Recover even if the cluster has a leader; its other managers are dropped",
+				Usage:   "Recover even if the cluster has a leader; this machine becomes the only manager",
 			},
 			&cli.StringFlag{Name: "format", Usage: `"json", or a Go template`},
 			&cli.StringFlag{
@@ -74,7 +74,7 @@ func runRecover(e *env, c *cli.Context) error {
 		if name := c.String("from"); name != "-" { // open it before asking for the key
 			f, err := os.Open(name)
 			if err != nil {
-				return fmt.Errorf("open the backup: %w", err)
+				return fmt.Errorf("cannot open the backup: %w", err)
 			}
 			defer f.Close()
 			body = f
@@ -129,12 +129,12 @@ func backupSecret(e *env, c *cli.Context) (backup.Secret, error) {
 	in, ok := e.stdin.(*os.File)
 	if !ok || c.String("from") == "-" || !term.IsTerminal(int(in.Fd())) {
 		return backup.Secret{}, usageError(
-			"miniswarm recover: --key-file is missing: the file with the recovery key or passphrase of the backup",
+			"miniswarm recover: add --key-file, with a file that holds the backup's recovery key or passphrase",
 		)
 	}
 	text, err := readPassword(c.Context, e, in, "Recovery key or passphrase of the backup: ")
 	if err != nil {
-		return backup.Secret{}, fmt.Errorf("read the recovery key: %w", err)
+		return backup.Secret{}, fmt.Errorf("cannot read the recovery key: %w", err)
 	}
 	return backup.ParseSecret(text)
 }
@@ -163,7 +163,7 @@ func printReport(w io.Writer, r *backup.Report) {
 			b.NodeID,
 		)
 	} else {
-		line("Source", "disk of this manager, up to log index %d", r.Index)
+		line("Source", "disk of this manager, up to log index %d (a counter of changes)", r.Index)
 	}
 	// A backup does not record when objects were removed.
 	line(
@@ -210,7 +210,8 @@ func recoverySteps(r *backup.Report) []string {
 		)
 	}
 	if len(r.Dropped) > 0 {
-		returning := "An old manager that returns joins as a worker, and deletes its own data.\nIf it stays Down"
+		returning := "An old manager that returns becomes a worker, and deletes its copy of the cluster's data.\n" +
+			"If it stays Down"
 		if r.NewNode && !slices.Contains(r.Known, r.Addr) {
 			returning = "Old managers do not know this machine. Rejoining deletes their copy of the cluster's data.\n" +
 				"When one is back"
@@ -234,13 +235,13 @@ func signerText(r *backup.Report) string {
 	external := "external CA " + strings.Join(r.ExternalCAs, ", ")
 	switch {
 	case r.NotSigned != "":
-		return "the cluster's own key, because the external CA did not sign: " + r.NotSigned
+		return "the cluster's own CA key, because the external CA did not sign: " + r.NotSigned
 	case !r.DryRun:
 		return external
 	case r.HasKey:
-		return external + ", or the cluster's own key if the external CA does not answer"
+		return external + ", or the cluster's own CA key if the external CA does not answer"
 	}
-	return external + ", which must answer: this machine does not have the cluster's own key"
+	return external + ", which must answer: this machine does not have the cluster's own CA key"
 }
 
 func age(t time.Time) time.Duration { return max(time.Since(t), 0).Round(time.Second) }

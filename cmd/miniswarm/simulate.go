@@ -22,11 +22,13 @@ func simulateCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "simulate", Usage: "Simulate a cluster in virtual time, with the real scheduler", Category: groupTools,
 		ArgsUsage: "[SCENARIO]",
-		Description: `Shows what happens when, where and why, and compares the strategies spread and
-pack. It changes no cluster, and only --from-cluster needs one. --add, --scale,
---drain and --fail happen when all has settled, or at --until, and are played to
-their end. A node is named by its hostname, as "leader", or by a label such as
-zone=a.`,
+		Description: `Shows where tasks go, when and why, and compares two strategies: "spread" over
+the nodes, and "pack" onto few. SCENARIO is a YAML file; see docs/simulation.md.
+No real cluster is changed, and only --from-cluster needs one.
+
+--add, --scale, --drain and --fail take effect once nothing changes anymore, or
+at --until. The simulation then goes on to show their results. Name a node by
+its hostname, by a label such as zone=a, or as "leader".`,
 		UsageText: `miniswarm simulate -c compose.yml --nodes 100 --fail node7
 miniswarm simulate examples/scenarios/zone-fails.yml --why web.3
 miniswarm simulate --from-cluster --drain vm2 --add 1
@@ -34,12 +36,12 @@ miniswarm simulate --replay update.jsonl.gz`,
 		Flags: []cli.Flag{
 			&cli.StringSliceFlag{Name: "compose-file", Aliases: []string{"c"}, Usage: "Deploy this Compose file"},
 			&cli.StringFlag{Name: "stack", Usage: "Stack name for the Compose file"},
-			&cli.StringSliceFlag{Name: "profile", Usage: "Also deploy services of this profile"},
+			&cli.StringSliceFlag{Name: "profile", Usage: "Also deploy services of this Compose profile"},
 			&cli.StringSliceFlag{Name: "env-file", Usage: "Read variables for the Compose file from this file"},
 			&cli.IntFlag{Name: "nodes", Value: 3, Usage: "Number of nodes, up to 10000"},
 			&cli.StringFlag{Name: "cpus", Usage: "CPUs of each new node (default 4, or as in the cluster)"},
 			&cli.StringFlag{Name: "memory", Usage: "Memory of each new node (default 8G, or as in the cluster)"},
-			&cli.StringSliceFlag{Name: "label", Usage: "Label of new nodes; zone=a,b gives them zones a and b in turn"},
+			&cli.StringSliceFlag{Name: "label", Usage: "Label of new nodes; zone=a,b alternates zone=a and zone=b"},
 			&cli.UintFlag{Name: "subnet-size", Usage: "Prefix length of the subnets of overlay networks (default 24)"},
 			&cli.BoolFlag{Name: "from-cluster", Usage: "Begin with a copy of the real cluster's current state"},
 			&cli.StringFlag{Name: "from-recording", Usage: "Begin with the last state in this 'miniswarm record' file"},
@@ -52,7 +54,10 @@ miniswarm simulate --replay update.jsonl.gz`,
 			&cli.StringSliceFlag{Name: "drain", Usage: "Drain this node in the simulation"},
 			&cli.StringSliceFlag{Name: "fail", Usage: "Turn this node off in the simulation"},
 			&cli.StringFlag{Name: "strategy", Usage: `Simulate only this strategy: "spread" or "pack"`},
-			&cli.DurationFlag{Name: "until", Usage: "End the scenario at this virtual time, not when all has settled"},
+			&cli.DurationFlag{
+				Name:  "until",
+				Usage: "End the scenario at this simulated time, such as 90s (default: once nothing changes)",
+			},
 			&cli.StringSliceFlag{Name: "why", Usage: "Show why this replica, such as web.3, runs on its node"},
 			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "Do not shorten long lists"},
 			formatFlag(),
@@ -219,7 +224,7 @@ func readRecordedFrames(e *env, c *cli.Context, name string, each func(simulate.
 	file := e.stdin
 	if name != "-" {
 		if file, err = os.Open(name); err != nil {
-			return fmt.Errorf("read the recording: %w", err)
+			return fmt.Errorf("cannot read the recording: %w", err)
 		}
 		defer file.Close()
 	}

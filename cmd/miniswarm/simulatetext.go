@@ -108,7 +108,7 @@ func (t simulationText) timeline(r *scenario.Result) {
 		}
 	}
 	if !r.Settled {
-		t.linef("The cluster had not settled at the end. To simulate longer, set a later --until.")
+		t.linef("The cluster was still changing at the end. To simulate longer, set a later --until.")
 	}
 	t.linef("")
 }
@@ -166,7 +166,7 @@ func (t simulationText) figures(results []*scenario.Result) {
 	fmt.Fprintln(table, strings.Join(rows, "\n"))
 	_ = table.Flush() // the caller's Flush reports errors
 	if len(results) > 1 && !slices.ContainsFunc(slices.Collect(results[0].Last.Snapshot.Tasks()), scheduler.Pack.Packs) {
-		t.linef("No task reserves CPUs or memory, so no node is ever full, and pack spreads too.")
+		t.linef("No task reserves CPUs or memory. Without reservations, the strategy pack spreads tasks too.")
 	}
 }
 

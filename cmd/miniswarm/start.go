@@ -29,8 +29,9 @@ var errNeedsRoot = errors.New("only root can do that; run the command with sudo"
 func startCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "start", Usage: "Start the daemon of this machine", Category: groupCluster,
-		Description: `A node returns to its cluster by itself. With systemd, the daemon also starts at
-every boot from now on. Its settings are in /etc/default/miniswarm.`,
+		Description: `If this machine is part of a cluster, it reconnects by itself. With systemd, the
+daemon also starts at every boot from now on. The daemon's settings are in
+/etc/default/miniswarm.`,
 		UsageText: "miniswarm start",
 		Flags:     []cli.Flag{logFileFlag()},
 		Action:    func(c *cli.Context) error { return runStart(e, c) },
@@ -100,7 +101,7 @@ func connectOrStart(ctx context.Context, e *env, c *cli.Context) (cl *client.Cli
 		if err = startDaemon(ctx, e, c, cl); err == nil {
 			return cl, true, nil
 		}
-		err = fmt.Errorf("start the daemon: %w", err)
+		err = fmt.Errorf("cannot start the daemon: %w", err)
 	}
 	cl.Close()
 	return nil, false, err
@@ -147,7 +148,7 @@ func startDaemon(ctx context.Context, e *env, c *cli.Context, cl *client.Client)
 func isMember(ctx context.Context, cl *client.Client) (bool, error) {
 	info, err := cl.Info(ctx)
 	if err != nil {
-		return false, advice.Add(fmt.Errorf("ask the daemon whether this machine is part of a cluster: %w", err),
+		return false, advice.Add(fmt.Errorf("cannot tell whether this machine is part of a cluster: %w", err),
 			"Only the daemon was started. Run 'miniswarm doctor', then repeat the command.")
 	}
 	return info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive, nil

@@ -21,7 +21,7 @@ cluster starts replacements for its tasks.`,
 			}
 			stopped, err := stopDaemon(c)
 			if err != nil {
-				return fmt.Errorf("stop the daemon: %w", err)
+				return fmt.Errorf("cannot stop the daemon: %w", err)
 			}
 			fmt.Fprintln(
 				e.stdout, choose(stopped, "Stopped the daemon. Containers keep running.", "The daemon is not running."),

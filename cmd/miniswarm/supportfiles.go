@@ -34,10 +34,10 @@ func supportFilesCommand() *cli.Command {
 			for name, text := range files {
 				path := filepath.Join(c.Args().First(), name)
 				if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-					return fmt.Errorf("install %s: %w", name, err)
+					return fmt.Errorf("cannot install %s: %w", name, err)
 				}
 				if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-					return fmt.Errorf("install %s: %w", name, err)
+					return fmt.Errorf("cannot install %s: %w", name, err)
 				}
 			}
 			return nil

@@ -17,7 +17,7 @@ var waitingCommands = []string{
 func addTimeout(c *cli.Command) {
 	var limit timeout.Limit
 	c.Flags = append(c.Flags, &cli.GenericFlag{
-		Name: timeout.Flag, Value: &limit, Usage: "Stop waiting and fail after this time",
+		Name: timeout.Flag, Value: &limit, Usage: "Stop waiting and fail after this time, such as 90s",
 	})
 	act := c.Action
 	c.Action = func(c *cli.Context) error {

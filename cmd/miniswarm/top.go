@@ -20,10 +20,11 @@ const topInterval = 250 * time.Millisecond
 func topCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "top", Usage: "Show nodes, their tasks and what fails, live", Category: groupHealth,
-		Description: `Each task is the letter of its service: a capital while it runs, a small letter
-while it starts, a dot while it stops, and ? on a node that is down. The bars
-show what is reserved. * marks the leader, + the other managers. Nodes that do
-not fit on the screen are shown in groups. Ctrl-C ends the command.`,
+		Description: `Each service gets a letter, and each of its tasks is shown as that letter:
+uppercase while it runs, lowercase while it starts. A dot is a task that is
+stopping, and ? is a task on a node that is down. The bars show the reserved
+CPUs and memory. * marks the leader, + the other managers. Nodes that do not fit
+on the screen are shown in groups. Ctrl-C ends the command.`,
 		UsageText: "miniswarm top\nminiswarm top --once",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "once", Usage: "Print once and exit (the default without a terminal)"},

@@ -61,7 +61,7 @@ func (v *topView) text(now time.Time, width, height int) string {
 	if v.lost != nil {
 		head = "OUT OF DATE: " + v.lost.Error()
 	}
-	problems := []string{"Nothing fails."}
+	problems := []string{"No problems."}
 	if found := v.problems(nodes, services, now); len(found) > 0 {
 		problems = []string{"PROBLEMS"}
 		for _, p := range found {

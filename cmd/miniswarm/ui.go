@@ -29,7 +29,7 @@ func uiCommand(e *env) *cli.Command {
 		Category:  groupTools,
 		Description: `The page shows where tasks run and why, previews changes, and has six lessons.
 It shows the cluster of this manager, a file from "miniswarm record", or a
-sandbox. A sandbox needs neither root nor Docker.
+sandbox: a simulated cluster that needs neither root nor Docker.
 
 Only this machine can open the page, at the printed address.`,
 		UsageText: `miniswarm ui --sandbox 5
@@ -88,7 +88,7 @@ func serveLiveUI(c *cli.Context, e *env, opts ui.Options) error {
 func serveUI(c *cli.Context, e *env, opts ui.Options) error {
 	ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", c.Uint("port")))
 	if err != nil {
-		return fmt.Errorf("serve the page: %w; choose another --port", err)
+		return fmt.Errorf("cannot serve the page: %w; choose another --port", err)
 	}
 	defer ln.Close()
 	server, err := ui.New(c.Context, opts)
@@ -98,7 +98,7 @@ func serveUI(c *cli.Context, e *env, opts ui.Options) error {
 	if c.NArg() > 0 {
 		file, err := os.Open(c.Args().First())
 		if err != nil {
-			return fmt.Errorf("read the recording: %w", err)
+			return fmt.Errorf("cannot read the recording: %w", err)
 		}
 		defer file.Close()
 		if err := server.AddRecording(c.Context, filepath.Base(file.Name()), file); err != nil {

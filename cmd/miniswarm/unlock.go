@@ -41,13 +41,13 @@ func runUnlock(e *env, c *cli.Context) error {
 	case state == swarm.LocalNodeStateActive && !info.Swarm.ControlAvailable:
 		return errors.New("nothing to unlock: this node is a worker, and only managers are locked")
 	case state == swarm.LocalNodeStateActive:
-		return errors.New("nothing to unlock: the manager on this machine is running")
+		return errors.New("nothing to unlock: the manager on this machine is not locked")
 	default:
 		return fmt.Errorf("nothing to unlock: this node is in the state %q; 'miniswarm info' shows more", state)
 	}
 	key, err := readUnlockKey(c.Context, e)
 	if err != nil {
-		return fmt.Errorf("read the unlock key: %w", err)
+		return fmt.Errorf("cannot read the unlock key: %w", err)
 	}
 	return withAdvice(cl.SwarmUnlock(c.Context, swarm.UnlockRequest{UnlockKey: key}), c)
 }

@@ -37,7 +37,7 @@ func TestUnlock(t *testing.T) {
 		{"", exitFailed, "the cluster could not be unlocked: invalid key provided"},
 		{"SWMKEY-1-other\n", exitFailed, "the cluster could not be unlocked: invalid key provided"},
 		{"  SWMKEY-1-first  \nmore\n", 0, ""},
-		{"SWMKEY-1-first", exitFailed, "nothing to unlock: the manager on this machine is running"},
+		{"SWMKEY-1-first", exitFailed, "nothing to unlock: the manager on this machine is not locked"},
 	} {
 		if code, text := unlock(c.stdin); code != c.code || !strings.Contains(text, c.text) || c.text == "" &&
 			text != "" {

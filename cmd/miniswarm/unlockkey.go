@@ -63,7 +63,7 @@ func runUnlockKey(e *env, c *cli.Context) error {
 func fetchUnlockKey(ctx context.Context, cl *client.Client) (string, error) {
 	answer, err := cl.SwarmGetUnlockKey(ctx)
 	if err != nil {
-		return "", fmt.Errorf("fetch the unlock key: %w\nRun 'miniswarm unlock-key' on a working manager", err)
+		return "", fmt.Errorf("cannot fetch the unlock key: %w\nRun 'miniswarm unlock-key' on a working manager", err)
 	}
 	if answer.UnlockKey == "" {
 		return "", errors.New(

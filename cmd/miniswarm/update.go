@@ -13,12 +13,12 @@ import (
 func updateCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "update", Usage: "Change the cluster's settings", Category: groupCluster,
-		Description: `Settings without a flag stay as they are. To update a service, run 'miniswarm
-service update'.`,
+		Description: `Settings that you do not name stay as they are. To update a service, run
+'miniswarm service update'.`,
 		UsageText: `miniswarm update --task-history-limit 10
 miniswarm update --autolock=true
 miniswarm update --external-ca protocol=cfssl,url=https://ca:8888
-miniswarm update --external-ca ''                  # managers sign again`,
+miniswarm update --external-ca ''                  # stop using an external CA`,
 		Flags: append(withoutDefaults(append(settingsFlags(), rebalanceFlags()...)),
 			&cli.BoolFlag{Name: "autolock", Usage: "Require the unlock key when a manager restarts (true or false)"},
 			externalCAFlag(),
@@ -34,15 +34,19 @@ func settingsFlags() []cli.Flag {
 		&cli.DurationFlag{
 			Name:  "cert-expiry",
 			Value: 90 * 24 * time.Hour,
-			Usage: "How long the certificates of nodes are valid",
+			Usage: "How long the certificates of nodes are valid, such as 720h",
 		},
 		&cli.DurationFlag{
 			Name:  "dispatcher-heartbeat",
 			Value: time.Second,
 			Usage: "Heartbeat period; a silent node is Down after three periods, later in a large or overloaded cluster",
 		},
-		&cli.Uint64Flag{Name: "max-snapshots", Usage: "Number of old Raft snapshots to keep"},
-		&cli.Uint64Flag{Name: "snapshot-interval", Value: 10000, Usage: "Number of log entries between Raft snapshots"},
+		&cli.Uint64Flag{Name: "max-snapshots", Usage: "Number of old snapshots of the cluster's data to keep"},
+		&cli.Uint64Flag{
+			Name:  "snapshot-interval",
+			Value: 10000,
+			Usage: "Number of changes between snapshots of the cluster's data",
+		},
 		&cli.StringFlag{
 			Name:  "strategy",
 			Usage: `Where new tasks go: "spread" over the nodes, or "pack" onto few`,
@@ -51,7 +55,11 @@ func settingsFlags() []cli.Flag {
 				return err
 			},
 		},
-		&cli.Int64Flag{Name: "task-history-limit", Value: 5, Usage: "Tasks to keep per replica, counting the live one"},
+		&cli.Int64Flag{
+			Name:  "task-history-limit",
+			Value: 5,
+			Usage: "Tasks to keep per replica, counting the current one; -1 keeps all",
+		},
 	}
 }
 
