@@ -44,7 +44,7 @@ func newKey(path string, support Support, explanation string) Key {
 
 // Explanations that several keys share.
 const (
-	notForServices     = "not supported for services"
+	notForServices     = "not supported in stacks"
 	useCPUs            = notForServices + "; use cpus or deploy.resources"
 	onlyDevelopment    = "only for development on one machine"
 	noModels           = "models are not supported"
@@ -62,7 +62,7 @@ var Keys = []Key{
 	newKey("name", Added, "name of the stack, if the command names none"),
 	newKey("include", Added, "other projects, each with its own directory and `.env`"),
 	newKey("models", Ignored, noModels),
-	newKey("jobs", Ignored, "declare a service with deploy.mode replicated-job"),
+	newKey("jobs", Ignored, "for a job, declare a service with deploy.mode replicated-job"),
 
 	newKey("services.*.image", Honoured, "required"),
 	newKey("services.*.command", Honoured, ""),
@@ -122,7 +122,7 @@ var Keys = []Key{
 	newKey("services.*.gpus", Added, ifNodeAllows),
 
 	newKey("services.*.build", Ignored, "build the image and push it to a registry first: docker compose build --push"),
-	newKey("services.*.container_name", Ignored, "containers of a service are named SERVICE.SLOT.TASK"),
+	newKey("services.*.container_name", Ignored, "containers get names such as STACK_SERVICE.1.TASK_ID"),
 	newKey("services.*.expose", Ignored, "services on the same network can connect to all ports of each other"),
 	newKey("services.*.links", Ignored, "services on the same network can connect to each other by name"),
 	newKey("services.*.external_links", Ignored, "connect both services to the same external network"),
@@ -173,7 +173,7 @@ var Keys = []Key{
 	newKey("services.*.ports.[].host_ip", Ignored, openOnAllAddresses),
 	newKey("services.*.ports.[].name", Ignored, "only a label, has no effect"),
 	newKey("services.*.ports.[].app_protocol", Ignored, "only a label, has no effect"),
-	newKey("services.*.volumes.[].bind.create_host_path", Ignored, "the source must exist on the node"),
+	newKey("services.*.volumes.[].bind.create_host_path", Ignored, "create the source path on each node yourself"),
 	newKey("services.*.volumes.[].bind.recursive", Ignored, notForServices),
 	newKey("services.*.volumes.[].bind.selinux", Ignored, notForServices),
 	newKey("services.*.volumes.[].tmpfs.mode", Ignored, notForServices),

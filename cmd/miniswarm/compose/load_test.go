@@ -97,7 +97,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"env_file: latin.env", "latin.env:2: the text is not UTF-8"},
 		{"env_file: brace.env", "brace.env:2: A: invalid variable"},
 		{"env_file: name.env", `name.env:1: unexpected character "$" in the name`},
-		{"env_file: [none.env]", "f:4: services.web.env_file.0: read variables: open none.env"},
+		{"env_file: [none.env]", "f:4: services.web.env_file.0: cannot read variables: open none.env"},
 		{"extends: {file: base.yml, service: base}", "base.yml:3: services.base.mem_limit: invalid size"},
 		{"extends: nobody", "f:4: services.web.extends: there is no service nobody in f"},
 		{"\ninclude: [loop.yml]", "loop.yml:1: include.0: the files include each other"},

@@ -129,8 +129,8 @@ func (c *service) check() {
 func (c *service) command(key string, words []string) []string {
 	if text, ok := c.raw[key].(string); ok {
 		if other, err := shlex.Split(text); err == nil && !slices.Equal(other, words) {
-			c.stack.note(c.at(key), "split as by docker stack deploy, not as by Compose: ; & | < and > are passed to "+
-				"the program, and # begins a comment; write a list, or use sh -c")
+			c.stack.note(c.at(key), "the characters ;&|<> are passed to the program and # begins a comment, "+
+				"as in docker stack deploy but not in Docker Compose; write a list, or use sh -c for a shell")
 			return other
 		}
 	}
@@ -323,8 +323,8 @@ func (c *service) noteRestart() {
 	case c.Restart == "always" || c.Restart == "unless-stopped":
 		text = "read as deploy.restart_policy.condition any"
 	case c.Restart == "no":
-		text = "ignored, unless another service waits until this one has completed; " +
-			"to keep ended tasks from being restarted, set deploy.restart_policy.condition to none"
+		text = `"no" is ignored unless another service waits for this one to complete; ` +
+			"to prevent restarts, set deploy.restart_policy.condition to none"
 	}
 	c.stack.note(c.at("restart"), text)
 }

@@ -41,7 +41,7 @@ func (s *Stack) parseFile(f File, dir string, env map[string]string) (docs []*do
 		}
 		if docs = append(docs, d); len(docs) == 2 {
 			s.note(place{file: f.Name, line: root.Line, path: "---"},
-				"the documents are merged; docker stack deploy reads only the first")
+				"the YAML documents in this file are merged; docker stack deploy reads only the first")
 		}
 	}
 	s.documents = append(s.documents, docs...)
@@ -65,7 +65,7 @@ func (s *Stack) scanFiles() (files []model.ConfigFile, err error) {
 	isChanged := func(d *document) bool { return d.changed }
 	if named := s.documents[len(slices.Concat(docs...)):]; s.copies.needed || slices.ContainsFunc(named, isChanged) {
 		if err := s.copies.write(); err != nil {
-			return nil, fmt.Errorf("write temporary copies of the included and extended files: %w", err)
+			return nil, fmt.Errorf("cannot write temporary copies of the included and extended files: %w", err)
 		}
 	}
 	for i, f := range s.opts.Files {

@@ -126,7 +126,7 @@ func (d *document) noteValue(e entry, at place, pattern string) {
 		var read any
 		if hasValue && at.raw != "" && e.value.Tag != "!!str" && e.value.Decode(&read) == nil &&
 			!strings.EqualFold(fmt.Sprint(read), at.raw) {
-			d.stack.note(at, fmt.Sprintf("read as %v; to keep the value as it is written, put it in quotes", read))
+			d.stack.note(at, fmt.Sprintf("YAML reads this as %v; to keep it as written, put it in quotes", read))
 		}
 	}
 	switch {

@@ -31,7 +31,7 @@ var anything = &rule{}
 var composeSchema = sync.OnceValue(func() *rule {
 	var root rule
 	if err := json.Unmarshal([]byte(schema.Schema), &root); err != nil {
-		panic("read the schema of compose-go: " + err.Error()) // the schema is part of the program
+		panic("bug in miniswarm: cannot read the built-in Compose schema: " + err.Error())
 	}
 	service := root.Defs["service"]
 	service.Type = "object"

@@ -46,7 +46,7 @@ func (s *Stack) checkDotEnv() error {
 	if s.dotEnvErr == nil || !s.lacksVariable && !hasProfiles {
 		return nil
 	}
-	return fmt.Errorf("%w; to do without this file, set --env-file (or env_file in include) to /dev/null", s.dotEnvErr)
+	return fmt.Errorf("%w; to skip this file, set --env-file (in an include: env_file) to /dev/null", s.dotEnvErr)
 }
 
 // orDotEnv returns files, or without files the file .env in dir, if it exists.
@@ -128,8 +128,8 @@ func (d *document) interpolate(at place) (string, error) {
 	if value != at.raw {
 		s.noteUnset(at, unset)
 		if other, err := dockertemplate.Substitute(at.raw, model.Mapping(d.env).Resolve); err == nil && other != value {
-			s.noteOnce(at, "variables nested in ${...} are replaced, so docker stack deploy would get another value; "+
-				"'miniswarm stack config' shows the result")
+			s.noteOnce(at, "has variables nested in ${...}, which docker stack deploy reads differently; "+
+				"'miniswarm stack config' shows the value that miniswarm uses")
 		}
 	}
 	return value, nil
@@ -143,7 +143,8 @@ func (d *document) noteOrigin(at place, name string) {
 	case !isSet:
 		s.lacksVariable = true
 	case !inMain:
-		s.noteOnce(at, "variables come from the .env or env_file of the include; older versions of miniswarm do not read it")
+		s.noteOnce(at, "uses variables from the included project's .env or env_file, "+
+			"which older versions of miniswarm do not read")
 	case name == projectName && s.namesProject:
 		s.noteOnce(at, projectName+" is "+s.env[name]+"; docker stack deploy leaves it unset")
 	case s.fromDotEnv[name]:
@@ -153,8 +154,8 @@ func (d *document) noteOrigin(at place, name string) {
 
 func (s *Stack) noteEmpty(at place, name string) {
 	if s.opts.Environment[name] != "" {
-		s.note(at, "stays empty; docker stack deploy takes the value of "+name+" from the environment; "+
-			"for that, write only the name")
+		s.note(at, "stays empty; to take the value from your shell, as docker stack deploy does, "+
+			"write only the name "+name)
 	}
 }
 
@@ -175,7 +176,7 @@ func (s *Stack) noteUnset(at place, unset map[string]bool) {
 func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup dotenv.LookupFn) ([]place, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("read variables: %w", err)
+		return nil, fmt.Errorf("cannot read variables: %w", err)
 	}
 	file := shortPath(path)
 	text, err := cleanText(File{Name: file, Text: data})
@@ -251,8 +252,8 @@ func (s *Stack) escapeDeployed(text string, lines []place) (_ string, escaped ma
 		isClear := composeLine.MatchString(variable) || strings.Contains(p.raw, "${") || strings.Contains(p.raw, " #")
 		if !isClear && plainVariable.MatchString(p.raw) && s.opts.IsDeployed(s.Name, variable) {
 			all[p.line-1], escaped[p.line] = strings.ReplaceAll(variable, "$", "$$"), true
-			s.note(p, "$ is kept, because the stack runs with this value; "+
-				"put it in single quotes to keep it in new stacks too, or in double quotes to replace $$ and $NAME")
+			s.note(p, "$ is kept as written, because the deployed stack already uses this value; "+
+				"put the value in single quotes to always keep $, or in double quotes to expand $$ and $NAME")
 		}
 	}
 	return strings.Join(all, "\n"), escaped
@@ -286,7 +287,7 @@ func (s *Stack) readServiceEnvFile(f model.EnvFile, vars map[string]string, look
 	clear(vars)
 	maps.Copy(vars, before)
 	s.Notes = s.Notes[:notes]
-	s.noteOnce(at, cause.Text+"; the whole file is read literally (format: raw)")
+	s.noteOnce(at, cause.Text+"; the whole file is therefore read literally, as with format: raw")
 	return s.readEnvFile(f.Path, "raw", vars, lookup)
 }
 

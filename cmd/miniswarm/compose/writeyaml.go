@@ -26,14 +26,14 @@ var controlCharacter = regexp.MustCompile(`[\x{7f}-\x{9f}\x{fffe}\x{ffff}]`)
 func (s *Stack) JSON() ([]byte, error) {
 	var value any
 	if err := s.output().Decode(&value); err != nil {
-		return nil, fmt.Errorf("encode the Compose files: %w", err)
+		return nil, fmt.Errorf("cannot print the merged Compose files: %w", err)
 	}
 	var buf bytes.Buffer
 	enc := json.NewEncoder(&buf)
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", "  ")
 	if err := enc.Encode(value); err != nil {
-		return nil, fmt.Errorf("encode the Compose files: %w", err)
+		return nil, fmt.Errorf("cannot print the merged Compose files: %w", err)
 	}
 	escape := func(c []byte) []byte { return fmt.Appendf(nil, `\u%04x`, bytes.Runes(c)[0]) }
 	return controlCharacter.ReplaceAllFunc(buf.Bytes(), escape), nil
@@ -133,7 +133,7 @@ func encode(roots ...*yaml.Node) ([]byte, error) {
 	for _, root := range roots {
 		prepare(root)
 		if err := enc.Encode(root); err != nil {
-			return nil, fmt.Errorf("encode the Compose files: %w", err)
+			return nil, fmt.Errorf("cannot print the merged Compose files: %w", err)
 		}
 	}
 	err := enc.Close()

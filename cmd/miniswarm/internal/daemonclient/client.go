@@ -47,7 +47,8 @@ func New(host, version string) (*client.Client, error) {
 func userAgent(version string) client.Opt { return client.WithUserAgent("miniswarm/" + version) }
 
 func connectError(host string, err error) error {
-	return fmt.Errorf("connect to the daemon at %s: %w; --host takes a socket's path or ssh://USER@MACHINE", host, err)
+	return fmt.Errorf("cannot connect to the daemon at %s: %w; --host takes a socket's path or ssh://USER@MACHINE",
+		host, err)
 }
 
 // Get returns the body of a page that Docker's client has no method for.
@@ -69,7 +70,7 @@ func Do(ctx context.Context, cl client.APIClient, method, path string, body io.R
 	defer answer.Close()
 	all, err := io.ReadAll(answer)
 	if err != nil {
-		return nil, fmt.Errorf("read %s from the daemon: %w", path, err)
+		return nil, fmt.Errorf("the daemon's answer to the request %s is incomplete: %w", path, err)
 	}
 	return all, nil
 }
@@ -100,7 +101,7 @@ func Open(
 	}
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+address+path, body)
 	if err != nil {
-		return nil, fmt.Errorf("request %s from the daemon: %w", path, err)
+		return nil, fmt.Errorf("invalid request %s: %w", path, err)
 	}
 	req.Header = header
 	resp, err := cl.HTTPClient().Do(req)
@@ -108,7 +109,7 @@ func Open(
 		return nil, fmt.Errorf("cannot connect to the miniswarm daemon at %s: %w", cl.DaemonHost(), dial)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("request %s from the daemon: %w", path, err)
+		return nil, fmt.Errorf("the daemon did not answer the request %s: %w", path, err)
 	}
 	if resp.StatusCode < 300 {
 		return resp.Body, nil
@@ -116,7 +117,7 @@ func Open(
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return nil, fmt.Errorf("read %s from the daemon: %w", path, err)
+		return nil, fmt.Errorf("the daemon's answer to the request %s is incomplete: %w", path, err)
 	}
 	var refusal struct{ Message string }
 	if json.Unmarshal(answer, &refusal) != nil || refusal.Message == "" {

@@ -46,14 +46,12 @@ func (s *Staleness) Print(w io.Writer) {
 		return
 	}
 	if age == "unknown" {
-		fmt.Fprintf(
-			w, "This may be out of date (log index %d): this manager has had no leader since it started.\n", index,
-		)
+		fmt.Fprintf(w, "This may be out of date (version %d of the cluster's data): "+
+			"this manager has had no leader since it started.\n", index)
 		return
 	}
-	fmt.Fprintf(
-		w, "This may be out of date (log index %d): this manager last heard from a leader %s s ago.\n", index, age,
-	)
+	fmt.Fprintf(w, "This may be out of date (version %d of the cluster's data): "+
+		"this manager last heard from a leader %s s ago.\n", index, age)
 }
 
 // NewStale returns a client that accepts stale answers from the daemon at host, and the transport that knows their age.

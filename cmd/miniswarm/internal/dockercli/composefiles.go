@@ -85,7 +85,7 @@ func loadStack(rc *recordingCLI, cmd *cobra.Command, opts compose.Options) (*com
 			file.Text, err = os.ReadFile(name)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read the Compose file: %w", err)
+			return nil, fmt.Errorf("cannot read the Compose file: %w", err)
 		}
 		opts.Files = append(opts.Files, file)
 	}

@@ -21,11 +21,11 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 	err := poll(ctx, func() (bool, error) {
 		svc, _, err := cl.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
 		if err != nil {
-			return false, fmt.Errorf("wait for service %s: %w", name, err)
+			return false, fmt.Errorf("cannot tell whether service %s is ready: %w", name, err)
 		}
 		tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", id, "_up-to-date", "true")})
 		if err != nil {
-			return false, fmt.Errorf("wait for service %s: %w", name, err)
+			return false, fmt.Errorf("cannot tell whether service %s is ready: %w", name, err)
 		}
 		current := newestBySlot(tasks)
 		met, needed, failure := checkCondition(dep.Condition, svc, current)
@@ -56,7 +56,7 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 		return false, monitor.check(ctx, d.rc.recorder(), svc, tasks)
 	})
 	return advice.Add(monitor.explain(ctx, cl, id, err),
-		"The services that depend on %s, and others not yet begun, were not deployed.\n"+
+		"The services that depend on %s, and perhaps others, were not deployed.\n"+
 			"Changes made so far stay. Fix the cause and deploy again.", name)
 }
 

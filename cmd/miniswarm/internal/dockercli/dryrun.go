@@ -80,7 +80,7 @@ func printDryRun(ctx context.Context, rc *recordingCLI, path string, request any
 	rec := rc.recorder()
 	body, err := json.Marshal(request)
 	if err != nil {
-		return fmt.Errorf("encode the request for a dry run: %w", err)
+		return fmt.Errorf("cannot encode the request for a dry run: %w", err)
 	}
 	answer, err := daemonclient.Do(ctx, rec.APIClient, http.MethodPost, path, bytes.NewReader(body))
 	if err != nil {
@@ -88,7 +88,7 @@ func printDryRun(ctx context.Context, rc *recordingCLI, path string, request any
 	}
 	var plan struct{ Text string }
 	if err := json.Unmarshal(answer, &plan); err != nil {
-		return daemonclient.AdviseVersions(fmt.Errorf("read the daemon's answer to the dry run: %w", err))
+		return daemonclient.AdviseVersions(fmt.Errorf("cannot read the daemon's answer to the dry run: %w", err))
 	}
 	_, err = fmt.Fprintln(rc.Out(), strings.TrimRight(plan.Text, "\n"))
 	return err

@@ -34,7 +34,7 @@ func explainService(dc command.Cli) *cobra.Command {
 		ValidArgsFunction: completeServices(dc),
 	}
 	format := addExplainFormat(cmd)
-	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "Show all nodes with the result of every filter")
+	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "Show all nodes, and why each can or cannot take a task")
 	cmd.Flags().UintVar(&limit, "tasks", 20, "Number of tasks to explain")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		query := make(url.Values)
@@ -99,7 +99,7 @@ func printExplanation(ctx context.Context, dc command.Cli, path, format string) 
 	}
 	var answer struct{ Text string }
 	if err := json.Unmarshal(body, &answer); err != nil {
-		return daemonclient.AdviseVersions(fmt.Errorf("read the daemon's answer: %w", err))
+		return daemonclient.AdviseVersions(fmt.Errorf("cannot read the daemon's answer: %w", err))
 	}
 	_, err = fmt.Fprintln(dc.Out(), strings.TrimRight(answer.Text, "\n"))
 	return err

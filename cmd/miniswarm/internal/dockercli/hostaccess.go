@@ -17,7 +17,7 @@ import (
 func addAllowFlag(update *cobra.Command) {
 	var allow string
 	update.Flags().StringVar(&allow, "allow", "",
-		`Host access for containers that ask for it: "privileged", "devices", "gpus" (comma separated), or "none"; `+
+		`What services may use on this node: "privileged", "devices", "gpus" (comma separated), or "none"; `+
 			"replaces the earlier list")
 	runBefore(update, func(cmd *cobra.Command) error {
 		if !cmd.Flags().Changed("allow") {
@@ -51,7 +51,8 @@ func addHostAccessFlags(cmd *cobra.Command) {
 		&devices, "device", nil,
 		"Set the devices, PATH[:PATH-IN-CONTAINER[:rwm]] (needs 'node update --allow devices')",
 	)
-	f.StringVar(&gpus, "gpus", "", `Set the GPUs: "all", a number, or ids (needs 'node update --allow gpus')`)
+	f.StringVar(&gpus, "gpus", "",
+		`Set the GPUs: "all", a count, or comma-separated IDs (needs 'node update --allow gpus')`)
 	runBefore(cmd, func(cmd *cobra.Command) error {
 		for _, flag := range []struct{ name, label, value string }{
 			{"privileged", cluster.LabelPrivileged, privilegedValue(privileged)},

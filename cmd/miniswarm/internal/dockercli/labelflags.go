@@ -21,7 +21,8 @@ func addLabelFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	schedule := f.String("schedule", "", `Run the job at the times of a cron expression, such as "0 3 * * *"`)
 	f.String("schedule-timezone", "", "Time zone of the schedule, such as Europe/Berlin (default UTC)")
-	f.String("schedule-overlap", "", `If the last run is still going: "skip" (default), "queue" or "replace"`)
+	f.String("schedule-overlap", "",
+		`If the last run is still going: "skip" the new run (default), "queue" it, or "replace" the last one`)
 	f.Bool("stay-with-volumes", true, "Keep each replica on the node that has its local volumes")
 	runBefore(cmd, func(cmd *cobra.Command) (err error) {
 		create := cmd.Name() == "create"

@@ -44,7 +44,7 @@ func copyFrames(stdout, stderr io.Writer, stream io.Reader) error {
 			_, err = io.CopyN(&frame, in, int64(binary.BigEndian.Uint32(header[4:])))
 		}
 		if err != nil {
-			return fmt.Errorf("the output is incomplete: read the logs from the daemon: %w", err)
+			return fmt.Errorf("the output is incomplete: cannot read the logs from the daemon: %w", err)
 		}
 		switch stdcopy.StdType(header[0]) {
 		case stdcopy.Stdout:

@@ -27,7 +27,7 @@ func adaptNetwork(rc *recordingCLI, noun *cobra.Command) {
 		return
 	}
 	driver, dockers := create.Flag("driver"), create.RunE
-	driver.Usage, driver.DefValue = "Driver of the network (default: an attachable overlay network)", ""
+	driver.Usage, driver.DefValue = "Driver of the network (default on a manager: an attachable overlay network)", ""
 	create.RunE = func(cmd *cobra.Command, args []string) error {
 		f := cmd.Flags()
 		if slices.ContainsFunc(bridgeFlags, f.Changed) ||
@@ -49,7 +49,7 @@ func adaptNetwork(rc *recordingCLI, noun *cobra.Command) {
 			err = f.Set("attachable", "true")
 		}
 		if err := errors.Join(err, f.Set("driver", "overlay")); err != nil {
-			return fmt.Errorf("create network %s: %w", args[0], err)
+			return fmt.Errorf("cannot create network %s: %w", args[0], err)
 		}
 		return dockers(cmd, args)
 	}

@@ -93,7 +93,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 		command.WithUserAgent("miniswarm/" + e.Version),
 	}, options...)...)
 	if err != nil {
-		return nil, fmt.Errorf("set up Docker's commands: %w", err)
+		return nil, fmt.Errorf("cannot set up Docker's commands: %w", err)
 	}
 	root := &cobra.Command{
 		Use: "miniswarm", SilenceErrors: true, SilenceUsage: true, TraverseChildren: true,
@@ -105,8 +105,8 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	opts := flags.NewClientOptions()
 	opts.Hosts = []string{e.Host}
 	if err := base.Initialize(opts); err != nil {
-		return nil, fmt.Errorf("connect to the daemon at %s: %w; --host takes a socket's path or ssh://USER@MACHINE",
-			e.Host, err)
+		return nil, fmt.Errorf("cannot connect to the daemon at %s: %w; "+
+			"--host takes a socket's path or ssh://USER@MACHINE", e.Host, err)
 	}
 	rc := &recordingCLI{Cli: base, version: e.Version}
 	noun := n.new(rc)

@@ -63,7 +63,7 @@ func listRuns(dc command.Cli) *cobra.Command {
 			}
 			tasks, err := dc.Client().TaskList(cmd.Context(), swarm.TaskListOptions{Filters: filterOf("service", svc.ID)})
 			if err != nil {
-				return fmt.Errorf("list the tasks of job %s: %w", args[0], err)
+				return fmt.Errorf("cannot list the tasks of job %s: %w", args[0], err)
 			}
 			fmt.Fprintln(dc.Out(), nextRun(svc, schedule, time.Now()))
 			return printRuns(dc.Out(), tasks, svc.Spec.Mode.GlobalJob != nil, time.Now().In(schedule.Zone))

@@ -101,7 +101,7 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]obje
 	for _, req := range requests {
 		body, err := json.Marshal(req)
 		if err != nil {
-			return nil, fmt.Errorf("check the stack: %w", err)
+			return nil, fmt.Errorf("cannot check the stack: %w", err)
 		}
 		if len(body) > maxCheckBytes {
 			return nil, fmt.Errorf("%s: services: the definitions have more than %d MiB together; split the stack",
@@ -116,7 +116,7 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]obje
 			err = json.Unmarshal(body, &answer)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("check the stack: %w", err)
+			return nil, fmt.Errorf("cannot check the stack: %w", err)
 		}
 		problems = append(problems, answer.Problems...)
 	}

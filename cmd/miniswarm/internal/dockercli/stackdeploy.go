@@ -179,7 +179,7 @@ func (d *deployment) listDeployed(ctx context.Context) error {
 	filter := filterOf("label", compose.LabelStack+"="+d.name)
 	services, err := d.rc.recorder().ServiceList(ctx, swarm.ServiceListOptions{Filters: filter})
 	if err != nil {
-		return fmt.Errorf("list the services of stack %s: %w", d.name, err)
+		return fmt.Errorf("cannot list the services of stack %s: %w", d.name, err)
 	}
 	d.deployed, d.variables = make(map[string]swarm.Service), make(map[string]bool)
 	for _, svc := range services {
@@ -211,7 +211,7 @@ func (d *deployment) prune(ctx context.Context) error {
 	for _, old := range d.pruned() {
 		fmt.Fprintln(d.rc.Out(), "Removing service", old.Spec.Name)
 		if err := rec.ServiceRemove(ctx, old.ID); err != nil {
-			return fmt.Errorf("remove service %s: %w", old.Spec.Name, err)
+			return fmt.Errorf("cannot remove service %s: %w", old.Spec.Name, err)
 		}
 	}
 	return nil

@@ -19,7 +19,7 @@ func (d *deployment) createNetworks(ctx context.Context) error {
 	cl := d.rc.Client()
 	list, err := cl.NetworkList(ctx, network.ListOptions{Filters: filterOf("label", compose.LabelStack+"="+d.name)})
 	if err != nil {
-		return fmt.Errorf("list the networks of stack %s: %w", d.name, err)
+		return fmt.Errorf("cannot list the networks of stack %s: %w", d.name, err)
 	}
 	existing, created := make(map[string]network.Summary), make(map[string]bool)
 	for _, n := range list {
@@ -110,7 +110,7 @@ func writeContent[Spec any, Response ~struct{ ID string }](
 		}
 		id = struct{ ID string }(created).ID
 	case err != nil:
-		return fmt.Errorf("look up %s %s: %w", kind, name, err)
+		return fmt.Errorf("cannot look up %s %s: %w", kind, name, err)
 	default:
 		if err := update(ctx, id, version, spec); err != nil {
 			return fmt.Errorf("failed to update %s %s: %w", kind, name, err)
@@ -133,7 +133,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (err err
 	var auth string
 	if d.sendAuth {
 		if auth, err = command.RetrieveAuthTokenFromImage(d.rc.ConfigFile(), c.Image); err != nil {
-			return fmt.Errorf("read the credentials for image %s: %w", c.Image, err)
+			return fmt.Errorf("cannot read the registry login for image %s: %w", c.Image, err)
 		}
 	}
 	resolve := d.resolveImage != "never"
@@ -178,7 +178,7 @@ func (d *deployment) updateService(
 	for attempt := 1; ; attempt++ {
 		current, _, err := d.rc.Client().ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
 		if err != nil {
-			return fmt.Errorf("look up service %s: %w", spec.Name, err)
+			return fmt.Errorf("cannot look up service %s: %w", spec.Name, err)
 		}
 		spec.TaskTemplate.ForceUpdate = current.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
 		answer, err := d.rc.Client().ServiceUpdate(ctx, id, current.Version, spec, opts)

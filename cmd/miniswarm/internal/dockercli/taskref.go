@@ -55,7 +55,7 @@ func findReplica(ctx context.Context, cl client.APIClient, ref string) (id, choi
 	}
 	if _, _, err := cl.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{}); err != nil {
 		if _, _, taskErr := cl.TaskInspectWithRaw(ctx, ref); taskErr != nil {
-			return "", "", fmt.Errorf("find service or task %s: %w", ref, err)
+			return "", "", fmt.Errorf("cannot find service or task %s: %w", ref, err)
 		}
 		return ref, "", nil
 	}
@@ -67,7 +67,7 @@ func findReplica(ctx context.Context, cl client.APIClient, ref string) (id, choi
 	tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool { return t.Status.State != swarm.TaskStateRunning })
 	if len(tasks) == 0 {
 		return "", "", fmt.Errorf("no replica of service %[1]s is running; to see why: miniswarm service ps %[1]s "+
-			"(for a job, name one of the tasks that it lists)", ref)
+			"(for a job, use a task ID from that list instead of the service name)", ref)
 	}
 	first := slices.MinFunc(tasks, func(a, b swarm.Task) int {
 		return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.NodeID, b.NodeID))

@@ -37,7 +37,7 @@ func addWatchFlags(dc *command.DockerCli, noun *cobra.Command, out io.Writer) {
 func watch(dc *command.DockerCli, cmd *cobra.Command, s *screen.Screen, list func() error) error {
 	var text bytes.Buffer
 	if err := command.WithCombinedStreams(&text)(dc); err != nil {
-		return fmt.Errorf("collect the output of %s: %w", cmd.CommandPath(), err)
+		return fmt.Errorf("cannot collect the output of %s: %w", cmd.CommandPath(), err)
 	}
 	for first := true; ; first = false {
 		text.Reset()
