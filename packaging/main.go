@@ -57,7 +57,7 @@ func (r release) build(out string, formats, binaries []string) error {
 			var b bytes.Buffer
 			name, err := r.write(&b, format, arch, binary)
 			if err != nil {
-				return fmt.Errorf("make the %s for %s: %w", format, arch, err)
+				return fmt.Errorf("cannot make the %s package for %s: %w", format, arch, err)
 			}
 			if err := os.WriteFile(filepath.Join(out, name), b.Bytes(), 0o644); err != nil {
 				return err

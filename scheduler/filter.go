@@ -98,7 +98,7 @@ func (f Filter) explanation(n int) string {
 	case FilterPlatform:
 		return "unsupported platform on " + nodes
 	case FilterDataPlane:
-		return "no data plane on " + nodes
+		return "published ports and overlay networks unavailable on " + nodes
 	case FilterPrivileged:
 		return "node does not allow privileged containers (" + nodes + ")"
 	case FilterDevices:

@@ -115,9 +115,10 @@ func orAny(s string) string {
 
 func dataPlaneResult(n *cluster.Node) (Filter, bool, string) {
 	if n.NoDataPlane {
-		return FilterDataPlane, false, "runs without a data plane: no published ports, no overlay networks"
+		return FilterDataPlane, false,
+			"serves no published ports or overlay networks; 'miniswarm doctor --all' says why"
 	}
-	return FilterDataPlane, true, "has a data plane"
+	return FilterDataPlane, true, "serves published ports and overlay networks"
 }
 
 // allowanceResults returns the results of the filters privileged, devices and gpus that the task enables.

@@ -45,7 +45,7 @@ func (gs *lineGroups) add(key lineKey, subject, taskID, nodeID string) {
 	}
 	topic := lineKey{kind: key.kind, service: key.service}
 	if key.kind == string(orchestrator.Restart) && gs.byKey[key] == nil && gs.lines[topic] >= maxNodeLines {
-		key.text = "replaced as well (reasons not listed)" // each lost node is a reason of its own
+		key.text = "also replaced (too many reasons to list)" // each lost node is a reason of its own
 	}
 	g := gs.byKey[key]
 	if g == nil {

@@ -97,8 +97,8 @@ func (w *World) setMembers(nodes []*cluster.Node) error {
 			w.managers = append(w.managers, Manager{NodeID: n.ID, Hostname: n.Description.Hostname, Leader: first})
 		case !manager && i >= 0:
 			if w.managers = slices.Delete(w.managers, i, i+1); !w.hasQuorum() {
-				return errors.New("demote " + n.Description.Hostname + ": too few reachable managers would remain " +
-					"to elect a leader; promote another node first")
+				return errors.New("cannot demote " + n.Description.Hostname + ": too few reachable managers " +
+					"would remain to elect a leader; promote another node first")
 			}
 		}
 	}

@@ -199,7 +199,7 @@ func (w *World) RemoveNodes(nodes ...*cluster.Node) error {
 	var changes []cluster.Change
 	for _, n := range nodes {
 		if n.Spec.Role == swarm.NodeRoleManager {
-			return fmt.Errorf("remove node %s: it is a manager; demote it first", n.Description.Hostname)
+			return fmt.Errorf("cannot remove node %s: it is a manager; demote it first", n.Description.Hostname)
 		}
 		changes = append(changes, NodeRemoval(w.Snapshot(), n, w.now)...)
 	}

@@ -52,7 +52,7 @@ func Why(frames []Frame, taskID string) (Explanation, error) {
 		}
 	}
 	if last == nil {
-		return e, fmt.Errorf("explain task %s: there is no such task", taskID)
+		return e, fmt.Errorf("cannot explain task %s: there is no such task", taskID)
 	}
 	if !e.AsDecided {
 		e.atPresent(last, last.Snapshot.Task(taskID))

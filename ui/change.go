@@ -250,7 +250,7 @@ func putService(w *simulate.World, id string, spec *swarm.ServiceSpec, edit func
 		err = json.Unmarshal(text, &planned.Spec)
 	}
 	if err != nil {
-		return fmt.Errorf("copy the spec of %s: %w", spec.Name, err)
+		return fmt.Errorf("cannot copy service %s: %w; this is an internal error in miniswarm", spec.Name, err)
 	}
 	edit(&planned.Spec)
 	return engineapi.ApplyPlan(w, &engineapi.PlanRequest{Services: []engineapi.PlannedService{planned}})

@@ -41,12 +41,13 @@ type lessonPart struct {
 func loadLessons() ([]*lesson, error) {
 	files, err := lessons.Files.ReadDir(".")
 	if err != nil {
-		return nil, fmt.Errorf("list the lessons: %w", err)
+		return nil, fmt.Errorf("cannot list the lessons: %w; this is an internal error in miniswarm", err)
 	}
 	all := make([]*lesson, len(files))
 	for i, file := range files {
 		if all[i], err = loadLesson(file.Name()); err != nil {
-			return nil, fmt.Errorf("load lesson %s: %w", file.Name(), err)
+			return nil, fmt.Errorf("cannot load lesson %s: %w; this is an internal error in miniswarm",
+				file.Name(), err)
 		}
 	}
 	return all, nil

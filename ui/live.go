@@ -86,7 +86,7 @@ func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, serviceID strin
 	path := fmt.Sprintf("/miniswarm/services/%s/logs?stdout=1&stderr=1&details=1&tail=%d", s.ID, maxLogLines)
 	stream, err := l.Open(ctx, path, http.Header{})
 	if err != nil {
-		return "", fmt.Errorf("read the logs of %s: %w", s.Spec.Name, err)
+		return "", fmt.Errorf("cannot read the logs of %s: %w", s.Spec.Name, err)
 	}
 	defer stream.Close()
 	log := logLines{snap: snap}

@@ -22,9 +22,9 @@ func (s *Server) AddRecording(ctx context.Context, name string, r io.Reader) err
 	}
 	switch {
 	case len(src.steps) == 0 && damage == nil:
-		return fmt.Errorf("read %s: the recording is empty; make one with 'miniswarm record'", name)
+		return fmt.Errorf("%s: the recording is empty; make one with 'miniswarm record'", name)
 	case len(src.steps) == 0 || ctx.Err() != nil:
-		return fmt.Errorf("read %s: %w", name, damage)
+		return fmt.Errorf("%s: %w", name, damage)
 	case damage != nil:
 		src.status.Problem = fmt.Sprintf("The time line ends early: %v.", damage)
 	case src.status.First > 0:

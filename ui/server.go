@@ -59,7 +59,7 @@ func New(ctx context.Context, opts Options) (*Server, error) {
 	}
 	sandbox, err := newSandbox(ctx, opts.SandboxNodes)
 	if err != nil {
-		return nil, fmt.Errorf("create the sandbox: %w", err)
+		return nil, fmt.Errorf("cannot create the sandbox: %w", err)
 	}
 	s.put(sandbox)
 	if s.live != nil {
@@ -89,7 +89,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		running.Go(func() { s.live.follow(ctx, s.source(kindLive)) })
 	}
 	if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("serve the page: %w", err)
+		return fmt.Errorf("cannot serve the page: %w", err)
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func run(args []string, getenv func(string) string, out io.Writer) error {
 	case len(args) == 1 && args[0] == "survey":
 		return survey(getenv("NODE"), out)
 	}
-	return errors.New("say what to do: count FROM TO, or survey")
+	return errors.New("the arguments must be 'count FROM TO' or 'survey'")
 }
 
 func count(from, to string, getenv func(string) string, out io.Writer) error {
@@ -39,7 +39,7 @@ func count(from, to string, getenv func(string) string, out io.Writer) error {
 		{"SHARES", getenv("SHARES")}} {
 		v, err := strconv.Atoi(n.text)
 		if err != nil || v < 0 {
-			return fmt.Errorf("%s must be a number, not %q", n.name, n.text)
+			return fmt.Errorf("%s must be a whole number, 0 or more, not %q", n.name, n.text)
 		}
 		numbers[i] = v
 	}
@@ -71,7 +71,7 @@ func isPrime(n int) bool {
 func survey(node string, out io.Writer) error {
 	kernel, err := os.ReadFile("/proc/sys/kernel/osrelease")
 	if err != nil {
-		return fmt.Errorf("kernel of this machine: %w", err)
+		return fmt.Errorf("cannot read the kernel version: %w", err)
 	}
 	fmt.Fprintf(out, "%s: Linux %s, %d processors, %s\n", node, strings.TrimSpace(string(kernel)), runtime.NumCPU(),
 		runtime.GOARCH)

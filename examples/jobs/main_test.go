@@ -14,12 +14,12 @@ func TestRun(t *testing.T) {
 		{"count 8 10", "SHARE=9 SHARES=12", `: 0 primes `, ""},
 		{"count 10 1", "SHARE=0 SHARES=1", `: 0 primes `, ""},
 		{"survey", "NODE=vm1", `^vm1: Linux \d+\.\S+, \d+ processors, \w+\n$`, ""},
-		{"count 1 10", "SHARE=n1 SHARES=2", "", `SHARE must be a number, not "n1"`},
-		{"count 1 10", "SHARE=1", "", `SHARES must be a number, not ""`},
-		{"count -1 10", "SHARE=1 SHARES=2", "", `FROM must be a number, not "-1"`},
+		{"count 1 10", "SHARE=n1 SHARES=2", "", `SHARE must be a whole number, 0 or more, not "n1"`},
+		{"count 1 10", "SHARE=1", "", `SHARES must be a whole number, 0 or more, not ""`},
+		{"count -1 10", "SHARE=1 SHARES=2", "", `FROM must be a whole number, 0 or more, not "-1"`},
 		{"count 1 10", "SHARE=2 SHARES=2", "", "there is no share 2 of 2"},
-		{"count 1", "", "", "say what to do"},
-		{"", "", "", "say what to do"},
+		{"count 1", "", "", "the arguments must be"},
+		{"", "", "", "the arguments must be"},
 	} {
 		var out strings.Builder
 		env := func(name string) string {

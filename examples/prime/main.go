@@ -46,7 +46,7 @@ func start(healthcheck bool) error {
 	context.AfterFunc(ctx, stop) // from the first signal on, a second one kills
 	ln, err := net.Listen("tcp", ":"+strconv.Itoa(set.port))
 	if err != nil {
-		return fmt.Errorf("listen (set PORT to use another port): %w", err)
+		return fmt.Errorf("cannot listen: %w; set PORT to use another port", err)
 	}
 	return serve(ctx, ln, set, slog.New(slog.NewTextHandler(os.Stdout, nil)))
 }
@@ -68,7 +68,7 @@ func readSettings(getenv func(string) string) (settings, error) {
 	}
 	host, err := os.Hostname()
 	if err != nil {
-		return set, fmt.Errorf("own host name: %w", err)
+		return set, fmt.Errorf("cannot read the host name: %w", err)
 	}
 	set.replica = host
 	return set, nil
@@ -104,7 +104,7 @@ func serve(ctx context.Context, ln net.Listener, set settings, log *slog.Logger)
 
 	select {
 	case err := <-ended:
-		return fmt.Errorf("serve on %s: %w", ln.Addr(), err)
+		return fmt.Errorf("cannot serve on %s: %w", ln.Addr(), err)
 	case <-ctx.Done():
 	}
 
@@ -114,7 +114,7 @@ func serve(ctx context.Context, ln net.Listener, set settings, log *slog.Logger)
 	defer drained.Stop()
 	select {
 	case err := <-ended:
-		return fmt.Errorf("serve on %s: %w", ln.Addr(), err)
+		return fmt.Errorf("cannot serve on %s: %w", ln.Addr(), err)
 	case <-drained.C:
 	}
 
@@ -136,15 +136,15 @@ func checkHealth(ctx context.Context, base string) error {
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/healthz", nil)
 	if err != nil {
-		return fmt.Errorf("health check: %w", err)
+		return fmt.Errorf("health check failed: %w", err)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return fmt.Errorf("health check: %w", err)
+		return fmt.Errorf("health check failed: %w", err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("health check: %s answered %s", base, resp.Status)
+		return fmt.Errorf("health check failed: %s answered %s", base, resp.Status)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) != 1 {
-		return errors.New("say what to be: web or store")
+		return errors.New("give exactly one argument: web or store")
 	}
 	password, err := readPassword(passwordFile)
 	if err != nil {
@@ -68,11 +68,11 @@ func run(ctx context.Context, args []string) error {
 func readPassword(path string) (string, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return "", fmt.Errorf("read the password: %w", err)
+		return "", fmt.Errorf("cannot read the password: %w", err)
 	}
 	password := strings.TrimRight(string(data), "\r\n")
 	if password == "" {
-		return "", fmt.Errorf("read the password: %s is empty", path)
+		return "", fmt.Errorf("cannot read the password: %s is empty", path)
 	}
 	return password, nil
 }

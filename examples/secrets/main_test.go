@@ -67,14 +67,14 @@ func TestSettings(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	for text, want := range map[string]string{
 		`{"Store":"http://store:9000","Title":"x"}`: "",
-		`{}`: path + " names no Store",
+		`{}`: path + " has no value for the key Store",
 		`{`:  "unexpected end of JSON input",
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		_, err := readSettings(path)
-		if want == "" && err != nil || want != "" && (err == nil || err.Error() != "read the settings: "+want) {
+		if want == "" && err != nil || want != "" && (err == nil || err.Error() != "cannot read the settings: "+want) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

@@ -30,10 +30,10 @@ func readSettings(path string) (Settings, error) {
 		err = json.Unmarshal(data, &set)
 	}
 	if err == nil && set.Store == "" {
-		err = fmt.Errorf("%s names no Store", path)
+		err = fmt.Errorf("%s has no value for the key Store", path)
 	}
 	if err != nil {
-		return set, fmt.Errorf("read the settings: %w", err)
+		return set, fmt.Errorf("cannot read the settings: %w", err)
 	}
 	return set, nil
 }
@@ -104,6 +104,6 @@ func (p *page) ask(ctx context.Context, method, body string, want int) (string, 
 }
 
 func (p *page) fail(w http.ResponseWriter, err error) {
-	slog.Error("the store", "err", err)
+	slog.Error("request to the store failed", "err", err)
 	http.Error(w, p.set.Replica+": "+err.Error(), http.StatusBadGateway)
 }

@@ -30,7 +30,7 @@ const (
 	shortQueue = 32
 )
 
-var errBusy = errors.New("too many nodes ask for a session at once; refused nodes try again by themselves")
+var errBusy = errors.New("too many nodes are connecting at once; refused nodes try again by themselves")
 
 type sessionKey struct{}
 

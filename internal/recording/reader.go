@@ -38,7 +38,7 @@ func Read(r io.Reader) iter.Seq2[simulate.Frame, error] {
 			}
 		}
 		if !errors.Is(err, io.EOF) {
-			yield(simulate.Frame{}, fmt.Errorf("read the recording: %w", err))
+			yield(simulate.Frame{}, fmt.Errorf("cannot read the recording: %w", err))
 		}
 	}
 }
@@ -107,7 +107,7 @@ func (r *reader) frame() (simulate.Frame, error) {
 	case err != nil:
 		return simulate.Frame{}, err
 	case l.Frame > formatVersion:
-		return simulate.Frame{}, fmt.Errorf("it has format %d: use a newer miniswarm", l.Frame)
+		return simulate.Frame{}, fmt.Errorf("its format (%d) is too new: use a newer miniswarm", l.Frame)
 	case l.Frame < 1 || r.state == nil && !l.Full:
 		return simulate.Frame{}, fmt.Errorf("line %d: %w", r.number, errNoRecording)
 	case l.Full:

@@ -28,7 +28,8 @@ func (r *Replay) Check(f simulate.Frame) (err error) {
 			err = fmt.Errorf("the recording has invalid objects; it may be edited or damaged: %v", p)
 		}
 		if err != nil {
-			r.planner, err = nil, fmt.Errorf("replay the step recorded at %s: %w", f.Time.Format(time.RFC3339Nano), err)
+			r.planner, err = nil, fmt.Errorf("the replay failed at the step of %s: %w",
+				f.Time.Format(time.RFC3339Nano), err)
 		}
 	}()
 	if f.Full {

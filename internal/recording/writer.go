@@ -43,7 +43,7 @@ func NewWriter(w io.Writer, key []byte) *Writer {
 // Write writes one frame completely.
 func (w *Writer) Write(f simulate.Frame) error {
 	if err := w.write(&f); err != nil {
-		return fmt.Errorf("write the recording: %w", err)
+		return fmt.Errorf("cannot write the recording: %w", err)
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func ParseEvent(text []byte) (Event, error) {
 		err = e.prepare("")
 	}
 	if err != nil {
-		return Event{}, fmt.Errorf("read the event: %w", err)
+		return Event{}, fmt.Errorf("invalid event: %w", err)
 	}
 	return e, nil
 }
@@ -194,7 +194,7 @@ func (e Event) changeServices(w *simulate.World) error {
 			case m.ReplicatedJob != nil:
 				m.ReplicatedJob.TotalCompletions = new(e.Scale[ref])
 			default:
-				return fmt.Errorf("scale %s: a global service has one task on each node and cannot be scaled", ref)
+				return fmt.Errorf("cannot scale %s: a global service has one task on each node", ref)
 			}
 			return nil
 		}))
@@ -245,7 +245,7 @@ func asSent(spec swarm.ServiceSpec) (c swarm.ServiceSpec, err error) {
 		err = json.Unmarshal(text, &c)
 	}
 	if err != nil {
-		return c, fmt.Errorf("copy the spec of service %s: %w", spec.Name, err)
+		return c, fmt.Errorf("cannot copy service %s: %w; this is an internal error in miniswarm", spec.Name, err)
 	}
 	return c, nil
 }

@@ -40,12 +40,12 @@ type Scenario struct {
 func Load(path string) (*Scenario, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("read the scenario: %w", err)
+		return nil, fmt.Errorf("cannot read the scenario: %w", err)
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
 	if err != nil {
-		return nil, fmt.Errorf("read the scenario: %w", err)
+		return nil, fmt.Errorf("cannot read the scenario: %w", err)
 	}
 	return parse(path, text, filepath.Dir(path))
 }
@@ -89,7 +89,7 @@ func (s *Scenario) prepare(dir string) error {
 func (s *Scenario) options() (opts simulate.Options, err error) {
 	opts = simulate.Options{Seed: s.Seed, SubnetSize: s.SubnetSize, Timing: s.Timing}
 	if s.SubnetSize != 0 && (s.SubnetSize < 10 || s.SubnetSize > 29) {
-		return opts, fmt.Errorf("the subnet size is %d: use a prefix length from 10 to 29", s.SubnetSize)
+		return opts, fmt.Errorf("invalid subnet size %d: use a prefix length from 10 to 29", s.SubnetSize)
 	}
 	if s.Strategy != "" {
 		opts.Strategy, err = scheduler.ParseStrategy(s.Strategy)

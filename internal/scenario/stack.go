@@ -86,7 +86,7 @@ func (s *Stack) load(dir string) (err error) {
 			s.file = filepath.Join(dir, s.file)
 		}
 		if s.text, err = os.ReadFile(s.file); err != nil {
-			return fmt.Errorf("read the Compose file: %w", err)
+			return fmt.Errorf("cannot read the Compose file: %w", err)
 		}
 		dir = filepath.Dir(s.file)
 	}
@@ -97,7 +97,7 @@ func (s *Stack) load(dir string) (err error) {
 	}
 	opts.Files = []compose.File{{Name: cmp.Or(s.file, inline), Text: s.text}}
 	if opts.Dir, err = filepath.Abs(dir); err != nil {
-		return fmt.Errorf("find the directory of the Compose file: %w", err)
+		return fmt.Errorf("cannot find the directory of the Compose file: %w", err)
 	}
 	files, err := compose.Load(opts)
 	if err == nil {

@@ -49,11 +49,11 @@ func (c *Client) Read(
 ) error {
 	body, err := json.Marshal(req)
 	if err != nil {
-		return fmt.Errorf("ask for the log of task %s: %w", req.TaskID, err)
+		return fmt.Errorf("cannot ask for the log of task %s: %w", req.TaskID, err)
 	}
 	post, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node"+Path, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("ask for the log of task %s: %w", req.TaskID, err)
+		return fmt.Errorf("cannot ask for the log of task %s: %w", req.TaskID, err)
 	}
 	s := c.acquire(ctx, dial)
 	defer c.release(s)

@@ -18,7 +18,7 @@ type Source func(ctx context.Context, req protocol.LogRequest, each func(protoco
 func (read Source) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var req protocol.LogRequest
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&req); err != nil {
-		http.Error(w, "read the request for a log: "+err.Error(), http.StatusBadRequest)
+		http.Error(w, "cannot read the request for a log: "+err.Error(), http.StatusBadRequest)
 		return
 	}
 	out := NewBatchWriter(w)

@@ -46,7 +46,7 @@ type settings struct {
 func run(ctx context.Context, args []string, out *os.File) (err error) {
 	var set settings
 	flags := flag.NewFlagSet("demo", flag.ContinueOnError)
-	flags.StringVar(&set.miniswarm, "miniswarm", "bin/miniswarm", "the `binary`, as `make build` leaves it")
+	flags.StringVar(&set.miniswarm, "miniswarm", "bin/miniswarm", "`path` of the miniswarm binary")
 	flags.StringVar(&set.prime, "prime", "examples/prime", "`directory` of the service")
 	flags.StringVar(&set.report, "report", "out/demo-report.json", "`file` for the results")
 	flags.StringVar(&set.stateDir, "state-dir", lab.DefaultRoot,

@@ -95,7 +95,7 @@ func (s *demo) startBalancer(ctx context.Context, listen string) (func(), error)
 	cmd.Stdout, cmd.Stderr = out, out
 	if err := cmd.Start(); err != nil {
 		kill()
-		return nil, fmt.Errorf("start miniswarm lb: %w", err)
+		return nil, fmt.Errorf("cannot start miniswarm lb: %w", err)
 	}
 	stop := func() {
 		kill()
@@ -208,7 +208,7 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 		s.report.phase(name, direct.Phases[i])
 	}
 	if err := expect(during.Targets[dead].Failures+after.Targets[dead].Failures > 0,
-		"no request to the failed node failed"); err != nil {
+		"the failed node still answered every request"); err != nil {
 		return err
 	}
 	for target, n := range after.Targets {

@@ -27,7 +27,7 @@ func (s *demo) oneContainer(ctx context.Context) error {
 
 	s.out.step("2. Load", "")
 	p, err := s.measureLoad(ctx, "1 container", func(p phase) error {
-		return expect(p.Failures > 0 || p.P95 > 2000, "one container handles %d users", s.set.users)
+		return expect(p.Failures > 0 || p.P95 > 2000, "%d users do not overload one container", s.set.users)
 	}, base)
 	if err != nil {
 		return err
@@ -176,8 +176,8 @@ func (s *demo) deployTwelve(ctx context.Context) error {
 	}
 	s.out.ok("every node runs 4")
 	for id, started := range s.firstContainers {
-		if err := expect(now[id] == started, "container %.12s, started %s, is now started %q", id, started,
-			now[id]); err != nil {
+		if err := expect(now[id] == started, "container %.12s did not keep running: start time was %s, is now %q",
+			id, started, now[id]); err != nil {
 			return err
 		}
 		s.report.KeptIDs = append(s.report.KeptIDs, id)
@@ -202,7 +202,7 @@ func (s *demo) loadTwelve(ctx context.Context) error {
 		return err
 	}
 	s.twelve = p
-	s.out.ok("at least about as many responses as with four replicas; %d requests failed, before %d", p.Failures,
+	s.out.ok("%d requests failed, compared to %d with four replicas; throughput is similar or higher", p.Failures,
 		s.four.Failures)
 	return nil
 }
@@ -286,7 +286,7 @@ func (s *demo) wantedTasks(ctx context.Context) ([]task, error) {
 	}
 	var tasks []task
 	if err := json.Unmarshal([]byte(text), &tasks); err != nil {
-		return nil, fmt.Errorf("read task inspect: %w", err)
+		return nil, fmt.Errorf("cannot read the details of the tasks: %w", err)
 	}
 	return tasks, nil
 }

@@ -56,17 +56,17 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, terminal 
 	var cfg loadgen.Config
 	flags.IntVar(&cfg.Users, "users", 2000, "`number` of users")
 	flags.Float64Var(&cfg.SpawnRate, "spawn-rate", 200, "users started per second, 0 for all at once")
-	flags.DurationVar(&cfg.ThinkMin, "think-min", time.Second, "least wait of a user between requests")
-	flags.DurationVar(&cfg.ThinkMax, "think-max", 5*time.Second, "greatest wait of a user between requests")
-	flags.DurationVar(&cfg.Timeout, "timeout", 10*time.Second, "a request without a whole answer by then has failed")
+	flags.DurationVar(&cfg.ThinkMin, "think-min", time.Second, "shortest pause between a user's requests")
+	flags.DurationVar(&cfg.ThinkMax, "think-max", 5*time.Second, "longest pause between a user's requests")
+	flags.DurationVar(&cfg.Timeout, "timeout", 10*time.Second, "a request that takes longer counts as failed")
 	flags.BoolVar(&cfg.NewConnections, "new-connections", false,
 		"a connection for each request instead of one for each user")
-	flags.Uint64Var(&cfg.Seed, "seed", 1, "seed of the random requests and waits")
+	flags.Uint64Var(&cfg.Seed, "seed", 1, "seed of the random requests and pauses")
 	balance := flags.String("balance", "sticky", "with several URLs: `sticky` (a user stays with one) or round-robin")
 	duration := flags.Duration("duration", time.Minute, "how long to run, 0 until Ctrl-C")
 	phases := flags.String("phases", "", "instead of -duration: `NAME=DURATION,...`, with separate results")
 	jsonFile := flags.String("json", "", "also write the results as JSON to this `file`")
-	maxFailures := flags.Int64("max-failures", -1, "exit 1 if more requests fail; -1 for any number")
+	maxFailures := flags.Int64("max-failures", -1, "exit with 1 if more requests than this fail; -1 for no limit")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -164,10 +164,10 @@ func parsePhases(s string) ([]phase, error) {
 func writeJSON(file string, result loadgen.Result) error {
 	data, err := json.MarshalIndent(result, "", "  ")
 	if err != nil {
-		return fmt.Errorf("marshal results: %w", err)
+		return fmt.Errorf("cannot encode the results: %w", err)
 	}
 	if err := os.WriteFile(file, append(data, '\n'), 0o644); err != nil {
-		return fmt.Errorf("write results: %w", err)
+		return fmt.Errorf("cannot write the results: %w", err)
 	}
 	return nil
 }

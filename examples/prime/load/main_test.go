@@ -78,7 +78,7 @@ func TestMistakes(t *testing.T) {
 		{"-balance x http://a", "balance must be sticky or round-robin"},
 		{"-phases a=1s,b http://a", `phase "b" is not NAME=DURATION`},
 		{"-phases a=0s http://a", `phase "a=0s"`},
-		{"-json /no/such/folder/x.json -users 1 -duration 1ms http://127.0.0.1:9", "write results"},
+		{"-json /no/such/folder/x.json -users 1 -duration 1ms http://127.0.0.1:9", "cannot write the results"},
 	} {
 		var out bytes.Buffer
 		err := run(t.Context(), strings.Fields(tc.args), &out, &out, false)

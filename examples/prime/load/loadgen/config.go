@@ -95,7 +95,8 @@ func (c Config) withDefaults() (Config, error) {
 		c.ThinkMin, c.ThinkMax = 0, 0
 	}
 	if c.ThinkMin < 0 || c.ThinkMin > c.ThinkMax {
-		return c, fmt.Errorf("load: think time from %s to %s is no range", c.ThinkMin, c.ThinkMax)
+		return c, fmt.Errorf("load: think time from %s to %s is not valid: the minimum must be between 0 and the "+
+			"maximum", c.ThinkMin, c.ThinkMax)
 	}
 	if c.Timeout == 0 {
 		c.Timeout = 10 * time.Second

@@ -49,7 +49,7 @@ var primesUpTo = sync.OnceValue(func() []int {
 func (q question) check(body io.Reader) error {
 	var seen listCounter
 	if _, err := io.Copy(&seen, body); err != nil {
-		return fmt.Errorf("read answer: %w", err)
+		return fmt.Errorf("cannot read the answer: %w", err)
 	}
 	want := primesUpTo()[q.end] - primesUpTo()[q.start-1]
 	if !seen.list() {

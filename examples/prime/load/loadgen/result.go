@@ -81,7 +81,7 @@ func (r Result) WriteTable(w io.Writer) error {
 			p.RequestsPerSecond, p.Failures, p.Latency.P50, p.Latency.P90, p.Latency.P95, p.Latency.P99, p.Latency.Max)
 	}
 	if err := tw.Flush(); err != nil {
-		return fmt.Errorf("write load result: %w", err)
+		return fmt.Errorf("cannot write the results: %w", err)
 	}
 	var tail strings.Builder
 	for _, p := range r.Phases {
@@ -102,7 +102,7 @@ func (r Result) WriteTable(w io.Writer) error {
 		fmt.Fprintf(&tail, "%d requests were under way at the end and are not counted\n", r.Unfinished)
 	}
 	if _, err := io.WriteString(w, tail.String()); err != nil {
-		return fmt.Errorf("write load result: %w", err)
+		return fmt.Errorf("cannot write the results: %w", err)
 	}
 	return nil
 }
