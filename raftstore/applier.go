@@ -262,9 +262,9 @@ func (a *applier) restore(at *raftpb.SnapshotMetadata) error {
 	a.mu.Unlock()
 	a.s.addresses.follow(a.s, a.membership(), true)
 	a.s.view.replace(a.index, a.term, a.membership())
-	a.s.log.Info("snapshot from leader installed", "index", a.index, "term", a.term)
+	a.s.log.Info("cluster data received from leader", "index", a.index, "term", a.term)
 	if err := a.s.disk.DeleteOld(a.index, 0); err != nil {
-		a.s.log.Warn("delete old raft files failed", "err", err,
+		a.s.log.Warn("cannot delete old raft files", "err", err,
 			"todo", "check that the state directory has space and is writable")
 	}
 	return nil
@@ -290,7 +290,7 @@ func (a *applier) applyConf(e *raftpb.Entry) error {
 		}
 	}
 	a.s.addresses.follow(a.s, a.membership(), true)
-	a.s.log.Info("membership changed", "change", change.Kind,
+	a.s.log.Info("list of managers changed", "change", change.Kind,
 		"member", hexID(change.Member.RaftID), "node", change.Member.NodeID, "addr", change.Member.Addr)
 	if change.Boot == a.s.boot { // other members have proposals with the same number
 		if p := a.s.pending.take(change.Seq); p != nil {

@@ -40,8 +40,8 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 		return refuse(http.StatusForbidden, reason)
 	}
 	if to != s.self {
-		return refuse(http.StatusMisdirectedRequest, fmt.Sprintf("this manager is raft member %x, not %x: "+
-			"the manager that was called no longer has this address, or has joined anew", s.self, to))
+		return refuse(http.StatusMisdirectedRequest, fmt.Sprintf("the manager at this address has raft id %x, not %x: "+
+			"the expected manager has moved, or has left and joined again", s.self, to))
 	}
 	return protocol.Member{RaftID: from, NodeID: node, Addr: r.Header.Get(transport.HeaderAddr)}, true
 }
@@ -75,8 +75,8 @@ func certifiedSince(r *http.Request) time.Time {
 func (s *Store) staleSenderReason(from uint64, node string, since time.Time) string {
 	if m, ok := s.view.membership().member(from); ok {
 		if m.NodeID != node {
-			return fmt.Sprintf("raft member %x does not belong to node %s: the node may use another manager's data; "+
-				"on that node, run 'miniswarm leave --force' and join again", from, node)
+			return fmt.Sprintf("node %s may be running on another manager's data: raft id %x is not its own; "+
+				"on that node, run 'miniswarm leave --force' and join again", node, from)
 		}
 		return ""
 	}

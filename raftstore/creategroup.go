@@ -29,10 +29,10 @@ func CreateGroup(dir string, key []byte, clusterID string, m protocol.Member, s 
 	}
 	sealer, err := disk.NewSealer(key)
 	if err != nil {
-		return fmt.Errorf("create raft group: %w", err)
+		return fmt.Errorf("write the recovered cluster data: %w", err)
 	}
 	if disk.Exists(dir) {
-		return fmt.Errorf("create raft group: %s already contains raft data", dir)
+		return fmt.Errorf("write the recovered cluster data: %s already contains raft data", dir)
 	}
 	snap := s.State.Snapshot()
 	meta := codec.SnapshotMeta{
@@ -47,7 +47,7 @@ func CreateGroup(dir string, key []byte, clusterID string, m protocol.Member, s 
 	}
 	d, err := disk.Create(dir, disk.Identity{RaftID: m.RaftID, NodeID: m.NodeID, ClusterID: clusterID}, sealer, log)
 	if err != nil {
-		return fmt.Errorf("create raft group: %w", err)
+		return fmt.Errorf("write the recovered cluster data: %w", err)
 	}
 	err = errors.Join(
 		d.Bootstrap(meta, confState(meta.Members), snap),
@@ -56,7 +56,7 @@ func CreateGroup(dir string, key []byte, clusterID string, m protocol.Member, s 
 		disk.SyncDir(filepath.Dir(dir)),
 	)
 	if err != nil {
-		return fmt.Errorf("create raft group: %w", err)
+		return fmt.Errorf("write the recovered cluster data: %w", err)
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func (s *Salvaged) Needs() (uint64, error) {
 		return nil
 	})
 	if err != nil {
-		return 0, fmt.Errorf("compute the size of the new store: %w", err)
+		return 0, fmt.Errorf("compute the size of the recovered cluster data: %w", err)
 	}
 	return n, nil
 }

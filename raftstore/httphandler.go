@@ -68,8 +68,8 @@ func (s *Store) serveStream(w http.ResponseWriter, r *http.Request) {
 	if duplicate {
 		s.log.Error("duplicate manager refused", "member", hexID(from.RaftID), "node", from.NodeID,
 			"accepted", r.RemoteAddr,
-			"todo", "two machines run as this node, one from a copied disk; "+
-				"on the copy (probably not the accepted one), run 'miniswarm leave --force' and join again")
+			"todo", "two machines run as that node, and the accepted one is probably the original; "+
+				"on the one with the copied disk, run 'miniswarm leave --force' and join again")
 	}
 	defer s.streams.remove(from.RaftID, conn)
 	s.addresses.noteSender(s, from)
@@ -110,7 +110,8 @@ func (s *Store) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err := s.receiveSnapshotBody(w, r); err != nil {
-		s.log.Warn("receive snapshot failed", "member", hexID(from.RaftID), "node", from.NodeID, "err", err,
+		s.log.Warn("cannot receive cluster data from leader",
+			"member", hexID(from.RaftID), "node", from.NodeID, "err", err,
 			"todo", "the leader tries again; if this lasts, run 'miniswarm doctor' on both managers")
 		http.Error(w, err.Error(), http.StatusUnprocessableEntity)
 		return

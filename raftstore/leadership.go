@@ -128,8 +128,8 @@ func (l *loop) resignIfDiskHangs() {
 		}
 		l.s.log.Error("disk is not responding",
 			"dir", l.s.cfg.Dir, "successor", successor, "since", since.Round(time.Second),
-			"todo", "look for disk errors with 'dmesg'; if this lasts, replace this manager: "+
-				"'miniswarm node demote' and 'node promote' on another manager, or see docs/recovery.md")
+			"todo", "look for disk errors with 'dmesg'; if this lasts, go to another manager, demote this node and "+
+				"promote a worker ('miniswarm node demote', 'node promote'), or see docs/recovery.md")
 	}
 	if to != 0 {
 		l.node.TransferLeader(to)

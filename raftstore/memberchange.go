@@ -118,7 +118,7 @@ func (s *Store) changeMember(ctx context.Context, kind confKind, m protocol.Memb
 	case r := <-p.done:
 		return r.err
 	case <-ctx.Done():
-		return fmt.Errorf("change the managers: no result yet, the change may still happen: %w", context.Cause(ctx))
+		return fmt.Errorf("the change is not confirmed yet, but may still happen: %w", context.Cause(ctx))
 	case <-s.done:
 		return ErrStopped
 	}
@@ -153,7 +153,7 @@ func (l *loop) proposeConf(c *confRequest) error {
 	}
 	cc, err := c.change.raftChange()
 	if err != nil {
-		return fmt.Errorf("change the managers: %w", err)
+		return fmt.Errorf("change the list of managers: %w", err)
 	}
 	l.s.pending.add([]*proposal{c.p})
 	if err := l.node.ProposeConfChange(cc); err != nil {

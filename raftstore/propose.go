@@ -155,7 +155,7 @@ func (s *Store) leaderSnapshot(ctx context.Context) (*cluster.Snapshot, error) {
 				return nil, err
 			}
 		case <-ctx.Done():
-			return nil, fmt.Errorf("wait for this manager to become the leader: %w", context.Cause(ctx))
+			return nil, fmt.Errorf("this manager was elected leader, but is not ready yet: %w", context.Cause(ctx))
 		}
 	}
 }
@@ -201,11 +201,11 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	p := &proposal{seq: s.seq.Add(1), txn: txn, done: make(chan proposalResult, 1)}
 	var err error
 	if p.data, err = codec.EncodeEntry(codec.ProposalID{Boot: s.boot, Seq: p.seq}, txn); err != nil {
-		return proposalResult{err: fmt.Errorf("store change: %w", err)}
+		return proposalResult{err: fmt.Errorf("cannot store the change: %w", err)}
 	}
 	if len(p.data) > MaxTxnBytes {
-		return proposalResult{err: fmt.Errorf("store %d changes of %d bytes, the limit is %d: %w; "+
-			"this change was not made: make it smaller, or split it",
+		return proposalResult{err: fmt.Errorf("cannot store %d changes of %d bytes, the limit is %d bytes: %w; "+
+			"make the request smaller, or split it",
 			len(txn.Changes), len(p.data), MaxTxnBytes, ErrTooLarge)}
 	}
 	if observe := s.cfg.Timings.Commit; observe != nil {
@@ -214,9 +214,9 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	}
 	size := int64(len(p.data))
 	if err := s.proposalBytes.Acquire(ctx, size); err != nil {
-		return proposalResult{err: fmt.Errorf("store change: too many writes are waiting for the raft log, "+
-			"so this one was not made: %w; try again, and if this repeats, check the speed of the managers' disks",
-			context.Cause(ctx))}
+		return proposalResult{err: fmt.Errorf("cannot store the change: "+
+			"too many writes are waiting for the raft log: %w; "+
+			"try again, and if this repeats, check the speed of the managers' disks", context.Cause(ctx))}
 	}
 	defer s.proposalBytes.Release(size)
 	if !s.inbox.put(func(in *inboxItems) { in.proposals = append(in.proposals, p) }) {
@@ -226,7 +226,7 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	case r := <-p.done:
 		return r
 	case <-ctx.Done():
-		return proposalResult{err: fmt.Errorf("store change: no result yet, the change may still happen: %w; "+
+		return proposalResult{err: fmt.Errorf("the change is not confirmed yet, but may still happen: %w; "+
 			"if this repeats, run 'miniswarm doctor' on a manager",
 			context.Cause(ctx))}
 	case <-s.done:

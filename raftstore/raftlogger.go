@@ -21,7 +21,7 @@ func (l raftLogger) at(level slog.Level, text string) {
 	if level == slog.LevelWarn {
 		attrs = append(attrs, "todo", "if this repeats, run 'miniswarm doctor' on this manager")
 	}
-	l.log.Log(context.Background(), level, "raft message", attrs...)
+	l.log.Log(context.Background(), level, "message from the raft library", attrs...)
 }
 
 func (l raftLogger) Debug(v ...any)              { l.at(slog.LevelDebug, fmt.Sprint(v...)) }

@@ -209,7 +209,7 @@ func (l *loop) noteRole(rd raft.Ready) {
 		l.failLeaderWork()
 	}
 	if r.leads != was.leads || r.leader != was.leader || r.term != was.term {
-		l.s.log.Info("raft role or term changed", "term", r.term, "leader", hexID(r.leader), "leads", r.leads)
+		l.s.log.Info("leader or election round changed", "term", r.term, "leader", hexID(r.leader), "leads", r.leads)
 	}
 	if r.leads && (!was.leads || r.term != was.term) {
 		l.caughtUp = false

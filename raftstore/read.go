@@ -27,11 +27,12 @@ func (s *Store) Read(ctx context.Context) (*cluster.Snapshot, error) {
 		}
 		snap, err := s.view.waitApplied(ctx, res.index)
 		if err != nil {
-			return nil, fmt.Errorf("read the cluster's state: %w", err)
+			return nil, fmt.Errorf("cannot read the cluster's state: %w", err)
 		}
 		return snap, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("read the cluster's state: no majority of the managers answers: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("cannot read the cluster's state: no majority of the managers answers: %w",
+			context.Cause(ctx))
 	}
 }
 

@@ -68,10 +68,10 @@ func Salvage(dir string, key []byte, log *slog.Logger, older ...[]byte) (*Salvag
 	}
 	sealer, err := disk.NewSealer(key, older...)
 	if err != nil {
-		return nil, fmt.Errorf("read the saved cluster state: %w", err)
+		return nil, fmt.Errorf("cannot read this manager's cluster data: %w", err)
 	}
 	if !disk.Exists(dir) {
-		return nil, fmt.Errorf("read the saved cluster state: directory %s contains no raft data", dir)
+		return nil, fmt.Errorf("cannot read this manager's cluster data: directory %s contains no raft data", dir)
 	}
 	s, err := salvage(dir, sealer, log)
 	// A running store can show torn records, and files that disappear, but hardly the same ones twice. Real damage does
@@ -81,7 +81,7 @@ func Salvage(dir string, key []byte, log *slog.Logger, older ...[]byte) (*Salvag
 		s, err = salvage(dir, sealer, log)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the saved cluster state: %w", err)
+		return nil, fmt.Errorf("cannot read this manager's cluster data: %w", err)
 	}
 	return s, nil
 }

@@ -78,11 +78,11 @@ type Store struct {
 func Open(cfg Config) (*Store, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
-		return nil, fmt.Errorf("open store: %w", err)
+		return nil, fmt.Errorf("load the cluster's data: %w", err)
 	}
 	sealer, err := disk.NewSealer(cfg.Key, cfg.OlderKeys...)
 	if err != nil {
-		return nil, fmt.Errorf("open store: %w", err)
+		return nil, fmt.Errorf("load the cluster's data: %w", err)
 	}
 	s := &Store{
 		cfg:           cfg,
@@ -99,10 +99,10 @@ func Open(cfg Config) (*Store, error) {
 		done:          make(chan struct{}),
 	}
 	if err := s.openDir(sealer); err != nil {
-		return nil, fmt.Errorf("open store: %w", err)
+		return nil, fmt.Errorf("load the cluster's data: %w", err)
 	}
 	if err := s.newRaftNode(); err != nil {
-		return nil, errors.Join(fmt.Errorf("open store: %w", err), s.disk.Close())
+		return nil, errors.Join(fmt.Errorf("load the cluster's data: %w", err), s.disk.Close())
 	}
 	return s, nil
 }
@@ -154,8 +154,8 @@ func (s *Store) createDir(sealer *disk.Sealer) error {
 
 func (s *Store) load(d *disk.Dir, l *disk.Log) error {
 	if s.cfg.RaftID != 0 && s.cfg.RaftID != d.ID.RaftID {
-		return fmt.Errorf("the data in %s belongs to member %x, not to %x: "+
-			"it is left from an earlier time as a manager; run 'miniswarm leave --force' here, "+
+		return fmt.Errorf("the data in %s is left over from when this node was a manager before "+
+			"(raft id %x, now %x); run 'miniswarm leave --force' here, "+
 			"which deletes this data, and join again", s.cfg.Dir, d.ID.RaftID, s.cfg.RaftID)
 	}
 	if s.cfg.NodeID != d.ID.NodeID {
@@ -239,7 +239,7 @@ func newRaftID() uint64 { return randomUint64()>>1 + 1 }
 // return [ErrStopped].
 func (s *Store) Run(ctx context.Context) error {
 	if !s.started.CompareAndSwap(false, true) {
-		return errors.New("run store: Run was called before")
+		return errors.New("the raft store was started twice; this is a bug in miniswarm, please report it")
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -283,10 +283,11 @@ func (s *Store) closeDir(ctx context.Context) error {
 	}
 	err := s.disk.Close()
 	if s.hasFailed() {
-		return fmt.Errorf("run store: %w", s.failure) // an error of Close is only a consequence
+		// An error of Close is only a consequence.
+		return fmt.Errorf("cannot keep this manager's copy of the cluster's data: %w", s.failure)
 	}
 	if err != nil {
-		return fmt.Errorf("run store: %w", err)
+		return fmt.Errorf("cannot close this manager's copy of the cluster's data: %w", err)
 	}
 	return nil
 }

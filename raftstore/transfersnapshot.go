@@ -34,7 +34,8 @@ func (s *Store) SnapshotSent(raftID uint64, err error) {
 		failure.Recovered(s.cfg.Now())
 	} else if log, since := failure.Failed(s.cfg.Now(), ""); log {
 		m, _ := s.view.membership().member(raftID)
-		s.log.Warn("send snapshot failed", "member", hexID(raftID), "node", m.NodeID, "since", since, "err", err,
+		s.log.Warn("cannot send cluster data to manager",
+			"member", hexID(raftID), "node", m.NodeID, "since", since, "err", err,
 			"todo", "the leader tries again; if this lasts, run 'miniswarm doctor' on both managers")
 	}
 	status := raft.SnapshotFinish

@@ -77,23 +77,23 @@ func NewWriter(w io.Writer, secret Secret, m Manifest) (*Writer, error) {
 	h := header{KDF: secret.kdf()}
 	key, err := secret.derive(h.KDF)
 	if err != nil {
-		return nil, fmt.Errorf("begin backup: %w", err)
+		return nil, fmt.Errorf("cannot write the backup: %w", err)
 	}
 	aead, err := chacha20poly1305.NewX(key)
 	if err != nil {
-		return nil, fmt.Errorf("begin backup: %w", err)
+		return nil, fmt.Errorf("cannot write the backup: %w", err)
 	}
 	head, err := json.Marshal(h)
 	if err != nil {
-		return nil, fmt.Errorf("begin backup: %w", err)
+		return nil, fmt.Errorf("cannot write the backup: %w", err)
 	}
 	manifest, err := json.Marshal(m)
 	if err != nil {
-		return nil, fmt.Errorf("begin backup: %w", err)
+		return nil, fmt.Errorf("cannot write the backup: %w", err)
 	}
 	b := &Writer{w: w, cipher: chunkCipher{aead: aead, head: head}}
 	if _, err := fmt.Fprintf(w, "%s%s %08x\n", magic, head, crc32.Checksum(head, castagnoli)); err != nil {
-		return nil, fmt.Errorf("write backup: %w", err)
+		return nil, fmt.Errorf("cannot write the backup: %w", err)
 	}
 	return b, b.Put(manifest, false)
 }
@@ -111,7 +111,7 @@ func (b *Writer) Put(chunk []byte, last bool) error {
 	binary.BigEndian.PutUint32(head[4:], checksum(head[:4], sealed))
 	for _, part := range [][]byte{head[:], sealed} {
 		if _, err := b.w.Write(part); err != nil {
-			return fmt.Errorf("write backup: %w", err)
+			return fmt.Errorf("cannot write the backup: %w", err)
 		}
 	}
 	return nil
@@ -217,11 +217,11 @@ func NewReader(r io.Reader, secret Secret) (*Reader, error) {
 	}
 	key, err := secret.derive(f.h.KDF)
 	if err != nil {
-		return nil, fmt.Errorf("open backup: %w", err)
+		return nil, fmt.Errorf("cannot open the backup: %w", err)
 	}
 	aead, err := chacha20poly1305.NewX(key)
 	if err != nil {
-		return nil, fmt.Errorf("open backup: %w", err)
+		return nil, fmt.Errorf("cannot open the backup: %w", err)
 	}
 	b := &Reader{f: f, cipher: chunkCipher{aead: aead, head: f.head}}
 	at := f.offset
@@ -252,8 +252,8 @@ func (b *Reader) Next() ([]byte, error) {
 	switch {
 	case err != nil && b.cipher.n == 0:
 		// The checksum is correct, so the key is wrong.
-		return nil, fmt.Errorf("open backup: %w; use the key that 'miniswarm backup' printed for this file, "+
-			"or the --key-file that it was given", ErrSecret)
+		return nil, fmt.Errorf("%w; use the recovery key that 'miniswarm backup' printed for this file, "+
+			"or the --key-file that the backup was made with", ErrSecret)
 	case err != nil:
 		return nil, b.f.damage(errors.New("the data was changed after it was written"))
 	}

@@ -10,10 +10,10 @@ import (
 func Bootstrap(ca *CA, store *Store, id Identity, validity time.Duration) (*Credentials, error) {
 	creds, err := issueCredentials(ca, id, validity)
 	if err != nil {
-		return nil, fmt.Errorf("create credentials for cluster %s: %w", id.ClusterID, err)
+		return nil, fmt.Errorf("cannot create this node's certificate for cluster %s: %w", id.ClusterID, err)
 	}
 	if err := store.Save(creds); err != nil {
-		return nil, fmt.Errorf("create credentials for cluster %s: %w", id.ClusterID, err)
+		return nil, fmt.Errorf("cannot create this node's certificate for cluster %s: %w", id.ClusterID, err)
 	}
 	return creds, nil
 }

@@ -38,7 +38,7 @@ type handler struct {
 // certificate, but a certificate that they present is checked. The caller's http.Server sets the time limits.
 func NewHandler(cfg HandlerConfig) (http.Handler, error) {
 	if cfg.Issuer == nil || cfg.Guard == nil {
-		return nil, errors.New("create the certificate handler: issuer and guard are required")
+		return nil, errors.New("create the certificate handler: issuer and guard are required" + adviceBug)
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -75,7 +75,7 @@ func (h *handler) root(w http.ResponseWriter) {
 func (h *handler) issue(w http.ResponseWriter, r *http.Request) {
 	var req IssueRequest
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(&req); err != nil {
-		refusal := &StatusError{http.StatusBadRequest, "read the certificate request: " + err.Error()}
+		refusal := &StatusError{http.StatusBadRequest, "invalid certificate request: " + err.Error()}
 		if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 			refusal.Status = http.StatusRequestEntityTooLarge
 		}
@@ -85,14 +85,14 @@ func (h *handler) issue(w http.ResponseWriter, r *http.Request) {
 	peer, addr, err := h.requester(r, &req)
 	if err != nil {
 		h.Logger.Warn("certificate refused", "addr", r.RemoteAddr, "err", err,
-			"todo", "if this repeats and that machine should be in the cluster, fix the cause in err")
+			"todo", "if this repeats and the machine at this address should be in the cluster, fix the reported error")
 		writeError(w, err)
 		return
 	}
 	resp, err := h.Issuer.Issue(r.Context(), req, peer, addr)
 	if err != nil {
 		h.Logger.Warn("certificate refused", "addr", addr, "err", err,
-			"todo", "if this repeats and that machine should be in the cluster, fix the cause in err")
+			"todo", "if this repeats and the machine at this address should be in the cluster, fix the reported error")
 		writeError(w, err)
 		return
 	}

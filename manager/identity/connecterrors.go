@@ -115,8 +115,8 @@ func (c *Client) explainExchange(ctx context.Context, err error, addr string, co
 	case isAlert && (alert == alertBadCertificate || alert == alertUnknownCA || alert == alertCertificateUnknown):
 		return fmt.Errorf("%w: the manager does not accept this node's certificate: %w", ErrOtherCluster, err)
 	case isTimeout(err):
-		return fmt.Errorf("%w: no answer to the request within %s; if this lasts, run 'miniswarm doctor' there",
-			ErrUnreachable, c.cfg.Timeout)
+		return fmt.Errorf("%w: no answer to the request within %s; "+
+			"if this lasts, run 'miniswarm doctor' on that manager", ErrUnreachable, c.cfg.Timeout)
 	}
 	return fmt.Errorf("%w: %w", ErrUnreachable, err)
 }

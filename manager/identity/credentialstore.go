@@ -76,20 +76,20 @@ func (s *Store) Load() (*Credentials, error) {
 	defer s.mu.Unlock()
 	live, err := s.read(false)
 	if errors.Is(err, ErrNotJoined) {
-		return nil, fmt.Errorf("load credentials from %s: %w", s.dir, err)
+		return nil, fmt.Errorf("cannot load this node's certificate from %s: %w", s.dir, err)
 	}
 	if err != nil {
 		var completed error
 		if live, completed = s.read(true); completed != nil {
-			return nil, fmt.Errorf("load credentials from %s: %w", s.dir, err)
+			return nil, fmt.Errorf("cannot load this node's certificate from %s: %w", s.dir, err)
 		}
 		if err := s.publish(); err != nil {
-			return nil, fmt.Errorf("load credentials from %s: complete an interrupted renewal: %w", s.dir, err)
+			return nil, fmt.Errorf("cannot complete an interrupted certificate renewal in %s: %w", s.dir, err)
 		}
 	}
 	s.unstage() // an interrupted Save may have left some of the new files
 	if err := live.CheckTime(s.cfg.Now()); err != nil && !(s.cfg.AllowExpired && errors.Is(err, ErrExpired)) {
-		return nil, fmt.Errorf("load credentials from %s: %w", s.dir, err)
+		return nil, fmt.Errorf("cannot load this node's certificate from %s: %w", s.dir, err)
 	}
 	s.current.Store(live)
 	return live, nil
@@ -110,7 +110,7 @@ func (s *Store) saveLocked(c *Credentials) error {
 		if errors.Is(before, ErrNotJoined) {
 			err = errors.Join(err, s.clear())
 		}
-		return fmt.Errorf("save credentials of node %s in %s: %w", c.Identity.NodeID, s.dir, err)
+		return fmt.Errorf("save the certificate of node %s in %s: %w", c.Identity.NodeID, s.dir, err)
 	}
 	s.current.Store(c)
 	return nil
@@ -141,7 +141,7 @@ func (s *Store) Trust(root *Root) (changed bool, err error) {
 		return ParseCredentials(root.pem, old.certPEM, old.keyPEM)
 	})
 	if err != nil {
-		return false, fmt.Errorf("trust the new root CA: %w", err)
+		return false, fmt.Errorf("cannot trust the new root CA: %w", err)
 	}
 	return true, nil
 }
@@ -152,7 +152,7 @@ func (s *Store) Clear() error {
 	defer s.mu.Unlock()
 	s.current.Store(nil)
 	if err := s.clear(); err != nil {
-		return fmt.Errorf("remove credentials in %s: %w", s.dir, err)
+		return fmt.Errorf("remove this node's certificate from %s: %w", s.dir, err)
 	}
 	return nil
 }
@@ -301,15 +301,15 @@ func (s *Store) Identity() (Identity, error) {
 		return Identity{}, ErrNotJoined
 	}
 	if err != nil {
-		return Identity{}, fmt.Errorf("read this node's certificate: %w", err)
+		return Identity{}, fmt.Errorf("cannot read this node's certificate: %w", err)
 	}
 	chain, err := parseCertificates(raw)
 	if err != nil {
-		return Identity{}, fmt.Errorf("read this node's certificate %s: %w", s.path(certFile), err)
+		return Identity{}, fmt.Errorf("cannot read this node's certificate %s: %w", s.path(certFile), err)
 	}
 	id, err := fromCertificate(chain[0])
 	if err != nil {
-		return Identity{}, fmt.Errorf("read this node's certificate %s: %w", s.path(certFile), err)
+		return Identity{}, fmt.Errorf("cannot read this node's certificate %s: %w", s.path(certFile), err)
 	}
 	return id, nil
 }

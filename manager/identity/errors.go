@@ -88,9 +88,10 @@ func clockDifference(local, remote time.Time) string {
 // These texts end errors that have the same next step.
 const (
 	adviceAddress = "; check the address and the port"
-	adviceIssuer  = "; it was discarded; this is a bug in miniswarm, please report it"
+	adviceBug     = "; this is a bug in miniswarm, please report it"
+	adviceIssuer  = ", so it was discarded" + adviceBug
 	adviceToken   = "; copy the whole token from 'miniswarm token worker' (or 'token manager') on a manager"
 	adviceCFSSL   = "; the CA must keep the subject and the key of the request: check its configuration"
 	adviceNoCopy  = ", or leave the cluster and join again ('miniswarm leave --force'); " +
-		"on the only manager, leaving deletes the cluster's data: see docs/recovery.md instead"
+		"if this is the only manager, leaving deletes the cluster's data: see docs/recovery.md instead"
 )

@@ -335,13 +335,12 @@ func explainExternal(err error) error {
 	var alert *net.OpError
 	switch {
 	case errors.As(err, &unknownCA):
-		return fmt.Errorf("the CA's HTTPS certificate is not signed by the root CA that it issues node certificates "+
-			"for; give its server one that is: %w", err)
+		return fmt.Errorf("the CA's HTTPS certificate must be signed by the same root CA as the node certificates "+
+			"that it issues: %w", err)
 	case errors.As(err, &alert) && alert.Op == "remote error": // crypto/tls uses this text for alerts of the peer
-		return fmt.Errorf("the CA does not accept this manager's certificate: "+
-			"configure it to trust clients of the cluster's "+
-			"current root CA (printed by \"miniswarm ca\"); in a recovery, a new machine has no certificate yet "+
-			"(see docs/certificates.md, External CA): %w", err)
+		return fmt.Errorf("the CA does not accept this manager's certificate (%w); "+
+			"make the CA trust the root certificate that 'miniswarm ca' prints; during 'miniswarm recover', "+
+			"a new machine has no certificate yet: see docs/certificates.md, External CA", err)
 	}
 	return err
 }

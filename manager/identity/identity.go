@@ -50,23 +50,23 @@ func (id Identity) describe() string {
 }
 
 // errNoCertificate is returned for encrypted connections without a client certificate.
-var errNoCertificate = errors.New("the peer presented no certificate")
+var errNoCertificate = errors.New("the other machine presented no certificate")
 
 // FromTLS returns the peer of a connection accepted with [ServerTLS]. It returns an error if the peer has no
 // certificate, if the certificate was not verified against the cluster's root, or if it is not a node's certificate.
 func FromTLS(cs *tls.ConnectionState) (Identity, error) {
 	if cs == nil {
-		return Identity{}, errors.New("identify peer: the connection is not TLS")
+		return Identity{}, errors.New("identify the caller: the connection is not TLS")
 	}
 	if len(cs.PeerCertificates) == 0 {
-		return Identity{}, fmt.Errorf("identify peer: %w", errNoCertificate)
+		return Identity{}, fmt.Errorf("identify the caller: %w", errNoCertificate)
 	}
 	if len(cs.VerifiedChains) == 0 {
-		return Identity{}, errors.New("identify peer: the peer's certificate was not verified")
+		return Identity{}, errors.New("identify the caller: its certificate was not verified")
 	}
 	id, err := fromCertificate(cs.VerifiedChains[0][0])
 	if err != nil {
-		return Identity{}, fmt.Errorf("identify peer: %w", err)
+		return Identity{}, fmt.Errorf("identify the caller: %w", err)
 	}
 	return id, nil
 }

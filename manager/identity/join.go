@@ -52,7 +52,7 @@ func Join(ctx context.Context, cfg JoinConfig) (Identity, error) {
 		id, err = join(ctx, cfg)
 	}
 	if err != nil {
-		return Identity{}, fmt.Errorf("join swarm: %w", err)
+		return Identity{}, fmt.Errorf("cannot join the cluster: %w", err)
 	}
 	return id, nil
 }
@@ -63,7 +63,7 @@ func join(ctx context.Context, cfg JoinConfig) (Identity, error) {
 		return Identity{}, err
 	}
 	if cfg.Store == nil {
-		return Identity{}, errors.New("no credential store given")
+		return Identity{}, errors.New("no credential store given" + adviceBug)
 	}
 	if len(cfg.Addrs) == 0 {
 		return Identity{}, errors.New("the address of at least one manager is required")

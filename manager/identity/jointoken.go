@@ -82,24 +82,20 @@ func ParseToken(s string) (Token, error) {
 	}
 	switch {
 	case len(parts) == 1:
-		return Token{}, fmt.Errorf("%w: it ends after its first part: version, root CA digest and secret are missing"+
-			adviceToken, ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: it has only 1 of its 4 parts"+adviceToken, ErrMalformedToken)
 	case len(parts) == 2:
-		return Token{}, fmt.Errorf("%w: it ends after its version: root CA digest and secret are missing"+adviceToken,
-			ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: it has only 2 of its 4 parts"+adviceToken, ErrMalformedToken)
 	case len(parts) > 4:
 		return Token{}, fmt.Errorf("%w: it has %d parts instead of 4"+adviceToken, ErrMalformedToken, len(parts))
 	}
-	if err := checkPart("root CA digest (third part)", parts[2], tokenDigestChars); err != nil {
+	if err := checkPart("third part", parts[2], tokenDigestChars); err != nil {
 		return Token{}, err
 	}
 	if n, _ := new(big.Int).SetString(parts[2], 36); n.BitLen() > 8*sha256.Size {
-		return Token{}, fmt.Errorf("%w: its root CA digest (third part) is larger than any SHA-256: it was mistyped"+
-			adviceToken, ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: its third part was mistyped"+adviceToken, ErrMalformedToken)
 	}
 	if len(parts) == 3 {
-		return Token{}, fmt.Errorf("%w: it ends after its root CA digest: the secret is missing"+adviceToken,
-			ErrMalformedToken)
+		return Token{}, fmt.Errorf("%w: it has only 3 of its 4 parts"+adviceToken, ErrMalformedToken)
 	}
 	if err := checkPart("secret (last part)", parts[3], tokenSecretChars); err != nil {
 		return Token{}, err

@@ -55,7 +55,7 @@ type Renewer struct {
 // NewRenewer returns a renewer that does nothing until Run.
 func NewRenewer(cfg RenewerConfig) (*Renewer, error) {
 	if cfg.Store == nil || cfg.Request == nil {
-		return nil, errors.New("create the certificate renewer: store and request function are required")
+		return nil, errors.New("create the certificate renewer: store and request function are required" + adviceBug)
 	}
 	if cfg.Renewed == nil {
 		cfg.Renewed = func(Identity, Identity) {}
@@ -96,7 +96,7 @@ func (r *Renewer) Run(ctx context.Context) error {
 	for {
 		c, err := r.cfg.Store.required()
 		if err != nil {
-			return fmt.Errorf("renew certificate: %w", err)
+			return fmt.Errorf("cannot renew this node's certificate: %w", err)
 		}
 		at := r.renewAt(c)
 		if at.Before(soonest) {
@@ -161,7 +161,7 @@ func (r *Renewer) renewUntilDone(ctx context.Context, urgent bool) error {
 			removed = 0
 		}
 		if removed >= removedLimit && r.expired() {
-			return fmt.Errorf("renew certificate: %w", err)
+			return fmt.Errorf("cannot renew this node's certificate: %w", err)
 		}
 		r.logFailure(err, backoff)
 		requested, err := r.waitUntil(ctx, r.cfg.Now().Add(backoff))

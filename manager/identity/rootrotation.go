@@ -210,7 +210,7 @@ func (a *Authority) beginRotation(
 ) error {
 	old, err := ParseRoot(next.RootCA)
 	if err != nil {
-		return fmt.Errorf("rotate root CA: %w", err)
+		return fmt.Errorf("cannot rotate the root CA: %w", err)
 	}
 	if bytes.Equal(old.certs[0].RawSubjectPublicKeyInfo, root.certs[0].RawSubjectPublicKeyInfo) {
 		return badRequest("Cannot update to a cert with an identical key")
@@ -225,11 +225,11 @@ func (a *Authority) beginRotation(
 	case len(next.RootCAKey) > 0:
 		signer, err := LoadCA(next.RootCA, next.RootCAKey, a.ca)
 		if err != nil {
-			return fmt.Errorf("rotate root CA: %w", err)
+			return fmt.Errorf("cannot rotate the root CA: %w", err)
 		}
 		rotation.CrossSigned, err = signer.CrossSign(root)
 		if err != nil {
-			return fmt.Errorf("rotate root CA: %w", err)
+			return fmt.Errorf("cannot rotate the root CA: %w", err)
 		}
 	case ca == nil:
 		return badRequest("rotating from one external CA to a different external CA is not supported")
@@ -237,7 +237,7 @@ func (a *Authority) beginRotation(
 		current := normalisePEM(next.RootCA)
 		rotation.CrossSigned, err = a.crossSignExternally(ctx, externalURLs(want.ExternalCAs, current, current), old, ca)
 		if err != nil {
-			return fmt.Errorf("rotation not started: sign the new root with the current root's external CA: %w", err)
+			return fmt.Errorf("rotation not started: the current external CA did not sign the new root CA: %w", err)
 		}
 	}
 	next.Rotation = rotation

@@ -167,7 +167,7 @@ func (d *Dir) OpenSnapshot(term, index uint64) (*SnapshotReader, error) {
 	if _, err := io.ReadFull(s.r, magic); err != nil || string(magic) != snapshotMagic {
 		f.Close()
 		return nil, fmt.Errorf("open snapshot: %s is not a snapshot of this version of miniswarm: "+
-			"it is damaged, or this machine needs a newer version; if upgrading does not help, %s", path, DamageAdvice)
+			"if a newer version wrote it, upgrade this machine; otherwise it is damaged: %s", path, DamageAdvice)
 	}
 	s.offset = int64(len(snapshotMagic))
 	return s, nil

@@ -136,7 +136,7 @@ func (p *httpPeer) run(ctx context.Context) {
 			p.local.Removed()
 			return
 		}
-		log.Debug("connect to manager failed", "node", p.member.NodeID, "addr", p.address(), "err", err)
+		log.Debug("cannot connect to manager", "node", p.member.NodeID, "addr", p.address(), "err", err)
 		p.switchAddr()
 		if wasConnected {
 			// The connection broke and cannot be opened again: the peer's process has probably ended.
