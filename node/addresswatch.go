@@ -103,7 +103,7 @@ func (m *membership) saveInterface(host netip.Addr) {
 		return // the address is gone again
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Interface = name }); err != nil {
-		m.logger.Warn("saving advertised address's interface failed", "err", err,
+		m.logger.Warn("cannot save the network interface's name", "err", err,
 			"todo", "check that the state directory has space and is writable")
 	}
 }

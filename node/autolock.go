@@ -53,7 +53,7 @@ func (n *Node) startLocked(state *statedir.State) error {
 		return err
 	}
 	n.launch(m, swarm.LocalNodeStateLocked)
-	n.cfg.Logger.Warn("manager is locked", "node", id.NodeID, "todo", "run 'miniswarm unlock'")
+	n.cfg.Logger.Warn("manager is locked", "node", id.NodeID, "todo", "run 'miniswarm unlock' on this machine")
 	return nil
 }
 
@@ -79,7 +79,7 @@ func (n *Node) Unlock(_ context.Context, text string) error {
 			Text:   "swarm could not be unlocked: invalid key provided",
 		}
 	case err != nil:
-		return fmt.Errorf("this manager stays locked, because its key file cannot be used: %w", err)
+		return fmt.Errorf("this manager stays locked: %w", err)
 	}
 	if _, err := n.credentials.Load(); err != nil {
 		n.keys.Unload()
@@ -95,7 +95,7 @@ func (n *Node) Unlock(_ context.Context, text string) error {
 		err = n.startHere(&state)
 	}
 	if err != nil {
-		n.setFailed("start after unlock failed", err)
+		n.setFailed("cannot start the unlocked manager", err)
 		return fmt.Errorf("swarm component could not be started: %w; "+
 			"the key was correct, and the daemon keeps trying: see 'miniswarm doctor'", err)
 	}
@@ -127,7 +127,7 @@ func (lm *localManager) followUnlockKey(ctx context.Context) error {
 			changed = true
 		case events, ok := <-watch.Events():
 			if !ok && !errors.Is(watch.Err(), raftstore.ErrLagged) {
-				return fmt.Errorf("watch for changes of the unlock key: %w", watch.Err())
+				return fmt.Errorf("stopped watching for changes of the unlock key: %w", watch.Err())
 			}
 			if !ok { // the store has everything that the watch has missed
 				watch.Close()
@@ -142,7 +142,7 @@ func (lm *localManager) followUnlockKey(ctx context.Context) error {
 		}
 		if err := lm.sealKeys(ctx); err != nil && ctx.Err() == nil {
 			if log, lasting := failing.Failed(time.Now(), ""); log {
-				lm.membership.logger.Warn("applying cluster's autolock setting failed",
+				lm.membership.logger.Warn("cannot apply the cluster's autolock setting",
 					"err", err, "since", lasting.Round(time.Second), "retry", sealRetry,
 					"todo", "if this lasts, run 'miniswarm doctor' on this node")
 			}

@@ -31,8 +31,8 @@ func (n *Node) Backup(ctx context.Context, secret string, w io.Writer) error {
 	defer cancel()
 	export, err := lm.store.Export(readCtx)
 	if err != nil {
-		return httperr.Unavailable("no backup was made: %v; try again when more than half of the managers run; "+
-			"if the other managers are lost, 'miniswarm recover' makes a cluster of this manager alone", err)
+		return httperr.Unavailable("no backup was made: %v. Try again when more than half of the managers run. "+
+			"If the others are lost for good, 'miniswarm recover' makes this one the cluster's only manager", err)
 	}
 	c := export.Snapshot.Cluster()
 	if c == nil {

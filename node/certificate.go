@@ -83,7 +83,7 @@ func (m *membership) followRootCA(ctx context.Context) error {
 			return context.Cause(ctx)
 		case t := <-m.trust:
 			if err := m.adoptRootCA(t); err != nil {
-				m.logger.Warn("adopting the cluster's root CA failed", "err", err,
+				m.logger.Warn("cannot adopt the cluster's root CA", "err", err,
 					"todo", "if this repeats, run 'miniswarm doctor' on this node")
 			}
 		}

@@ -71,7 +71,7 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 	case failed != nil:
 		return doctor.Broken(check, "Fix the cause that the message names; docs/messages.md explains the harder ones. "+
 			"Containers keep running, and the daemon tries again by itself.",
-			"%v", failed)
+			"this node is not working in its cluster: %v", failed)
 	case state == swarm.LocalNodeStateLocked:
 		return doctor.Broken(check, "Run 'miniswarm unlock' here with the key that you saved; "+
 			"'miniswarm unlock-key' on an unlocked manager shows it too. "+
@@ -122,7 +122,7 @@ func (m *membership) checkSession() []doctor.Finding {
 	const check = "session"
 	if why := m.refusedReason(); why != "" {
 		return []doctor.Finding{doctor.Broken(check,
-			"On the copy: 1. Run 'miniswarm leave --force'. 2. Join again.", "%s", why)}
+			"On the machine that is the copy: 1. Run 'miniswarm leave --force'. 2. Join again.", "%s", why)}
 	}
 	if why := m.untrustedReason(); why != "" {
 		return []doctor.Finding{doctor.Broken(check, hintUntrusted, "%s", why)}
@@ -132,9 +132,9 @@ func (m *membership) checkSession() []doctor.Finding {
 		return []doctor.Finding{doctor.Broken(check,
 			"Make sure that more than half of the managers run, and that this node reaches them. "+
 				"Containers here keep running, but a leader that cannot hear this node replaces them elsewhere.",
-			"this node has no session with a leader%s", since(st.Heard))}
+			"this node has not heard from a leader%s", since(st.Heard))}
 	}
-	return []doctor.Finding{doctor.Good(check, "with the leader %s, last heard %s ago",
+	return []doctor.Finding{doctor.Good(check, "connected to the leader %s, last heard %s ago",
 		st.Leader, time.Since(st.Heard).Round(time.Millisecond))}
 }
 
@@ -183,7 +183,7 @@ func (m *membership) askClock(ctx context.Context, a protocol.ManagerAddr) (ahea
 	resp.Body.Close()
 	date, err := http.ParseTime(resp.Header.Get("Date"))
 	if err != nil {
-		return 0, fmt.Errorf("read the manager's clock: its answer has no valid Date header: %w", err)
+		return 0, fmt.Errorf("the manager's answer has no valid Date header, so its clock is unknown: %w", err)
 	}
 	middle := began.Add(time.Since(began) / 2)
 	return middle.Sub(date.Add(500 * time.Millisecond)), nil // the header is cut to whole seconds

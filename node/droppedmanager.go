@@ -16,7 +16,7 @@ func (m *membership) saveRemovalEpoch(lm *localManager) {
 		return
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Managed = &epoch }); err != nil {
-		m.logger.Warn("recording loss of manager role failed", "err", err,
+		m.logger.Warn("cannot save this node's role change", "err", err,
 			"todo", "this node is a worker now; check that its state directory has space and is writable")
 	}
 }
@@ -31,7 +31,7 @@ func (m *membership) forgetDemotion() {
 		return
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Managed = nil }); err != nil {
-		m.logger.Warn("clearing this node's demotion record failed", "err", err,
+		m.logger.Warn("cannot update this node's state file", "err", err,
 			"todo", "check that the state directory has space and is writable")
 	}
 }

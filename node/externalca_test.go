@@ -91,7 +91,7 @@ func TestRecoveryWithAnExternalCA(t *testing.T) {
 	req.DryRun = false
 	_, err = fresh.Recover(t.Context(), req, bytes.NewReader(withoutKey))
 	if err == nil || !strings.Contains(err.Error(), "make a certificate for this manager") ||
-		!strings.Contains(err.Error(), "start the external CA again") {
+		!strings.Contains(err.Error(), "Start that CA and let it accept this machine") {
 		t.Errorf("recovering with an external CA that does not sign: %v", err)
 	}
 	if connections.Load() == 0 || fresh.Info().LocalNodeState != swarm.LocalNodeStateInactive {

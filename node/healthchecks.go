@@ -72,7 +72,7 @@ func (n *Node) readyChecks() []health.Check {
 	checks = append(checks,
 		health.Check{Name: "session", Ask: func(context.Context) error {
 			if st := m.agent.Status(); st.Leader == "" {
-				return errors.New("no session with a leader" + since(st.Heard))
+				return errors.New("no contact with a leader" + since(st.Heard))
 			}
 			return nil
 		}},
@@ -88,7 +88,7 @@ func (n *Node) readyChecks() []health.Check {
 			case r.Err != nil:
 				return r.Err
 			case !r.Applied:
-				return errors.New("the cluster's routes are not applied yet")
+				return errors.New("this node has not updated its published ports and overlay networks yet")
 			}
 			return nil
 		}})

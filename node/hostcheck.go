@@ -20,7 +20,7 @@ func (n *Node) hostRanges() []hostrange.Range {
 	}
 	ranges, err := ingress.HostRanges()
 	if err != nil {
-		n.cfg.Logger.Warn("reading this machine's IP routes failed", "err", err,
+		n.cfg.Logger.Warn("cannot read this machine's IP routes", "err", err,
 			"todo", "new networks may overlap with these routes: run 'miniswarm doctor' on this node")
 	}
 	return ranges

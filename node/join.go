@@ -92,7 +92,7 @@ func joinFailed(id identity.Identity, err error) error {
 		remove = "'miniswarm node demote " + id.NodeID + "' and " + remove
 	}
 	return fmt.Errorf("this machine has not joined the cluster: %w; fix the cause and join again. "+
-		"If 'miniswarm node ls' on a manager lists this attempt, run %s there", err, remove)
+		"If 'miniswarm node ls' on a manager lists the node that this attempt created, run %s there", err, remove)
 }
 
 // joinAsManager makes this node a member of the raft group. It returns the members.

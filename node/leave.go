@@ -59,7 +59,7 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 		// A copy of another machine has nothing to demote: the other machine is the manager.
 		if lm := m.manager(); lm != nil && m.refusedReason() == "" {
 			if err := lm.demoteSelf(ctx); err != nil {
-				n.cfg.Logger.Warn("demotion before leaving failed", "node", m.nodeID, "err", err,
+				n.cfg.Logger.Warn("cannot demote this manager before leaving", "node", m.nodeID, "err", err,
 					"todo", "this node leaves anyway; on another manager, run 'miniswarm node demote' and "+
 						"'miniswarm node rm' for it, or 'miniswarm recover' if the majority is lost for good")
 			}
@@ -136,7 +136,7 @@ func (n *Node) abandon() error {
 // from then on the machine is part of no cluster, wherever a crash interrupts.
 func (n *Node) deleteState() error {
 	if err := statedir.RemoveFile(filepath.Join(n.cfg.StateDir, statedir.StateFile)); err != nil {
-		return fmt.Errorf("delete this node's old state: %w; %s", err, hintOldState)
+		return fmt.Errorf("cannot delete this node's old state: %w; %s", err, hintOldState)
 	}
 	n.keys.Unload()
 	errs := []error{n.credentials.Clear()}
@@ -145,7 +145,7 @@ func (n *Node) deleteState() error {
 		errs = append(errs, os.RemoveAll(filepath.Join(n.cfg.StateDir, name)))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("delete this node's old state: %w; %s", err, hintOldState)
+		return fmt.Errorf("cannot delete this node's old state: %w; %s", err, hintOldState)
 	}
 	return nil
 }

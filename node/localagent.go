@@ -27,11 +27,11 @@ import (
 func (m *membership) prepareAgent() error {
 	dir := filepath.Join(m.node.cfg.StateDir, statedir.AgentDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("create the agent's directory: %w", err)
+		return fmt.Errorf("cannot create the agent's directory: %w", err)
 	}
 	engine, err := docker.Open(m.node.cfg.Engine)
 	if err != nil {
-		return fmt.Errorf("create the client for the Docker Engine at %s: %w; "+
+		return fmt.Errorf("cannot use the Docker Engine at %s: %w; "+
 			"check the daemon's --engine (MINISWARM_ENGINE in /etc/default/miniswarm)", m.node.cfg.Engine, err)
 	}
 	m.engine = engine
@@ -83,7 +83,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("set up the routing mesh: %w", err)
+		return fmt.Errorf("cannot set up the routing mesh: %w", err)
 	}
 	m.mesh, cfg.Mesh, cfg.Listeners = mesh, m.node.metrics.Mesh(mesh), docker.Listeners
 	m.names = names.New(names.Config{Logger: m.logger})

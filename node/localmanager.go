@@ -78,7 +78,7 @@ func (m *membership) openManager(raftID uint64, first func() *cluster.Txn, peers
 		Timings:   raftstore.Timings{Commit: m.node.metrics.Commit, Sync: m.node.metrics.Sync},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("start this node's manager: %w", err)
+		return nil, fmt.Errorf("cannot start this node's manager: %w", err)
 	}
 	mgr, err := manager.New(manager.Config{
 		NodeID:      m.nodeID,
@@ -103,7 +103,7 @@ func (m *membership) raftDir() string { return filepath.Join(m.node.cfg.StateDir
 // deleteReplica deletes this machine's replica once the raft group does not count on it any more.
 func (m *membership) deleteReplica() error {
 	if err := os.RemoveAll(m.raftDir()); err != nil {
-		return fmt.Errorf("delete this machine's old copy of the cluster's data: %w", err)
+		return fmt.Errorf("cannot delete this machine's old copy of the cluster's data: %w", err)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (lm *localManager) Run(ctx context.Context) error {
 		select {
 		case err := <-storeDone:
 			storeDone <- err
-			return fmt.Errorf("the manager's raft store stopped: %w", err)
+			return fmt.Errorf("this manager stopped storing the cluster's data: %w", err)
 		case <-pctx.Done():
 			return nil
 		}
@@ -167,7 +167,7 @@ func (lm *localManager) serve(ctx context.Context, l net.Listener) error {
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
 	if err := server.ServeTLS(l, "", ""); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("accept other nodes' connections on %s: %w; if this repeats, run 'miniswarm doctor'",
+		return fmt.Errorf("cannot accept other nodes' connections on %s: %w; if this repeats, run 'miniswarm doctor'",
 			lm.membership.state.ListenAddr, err)
 	}
 	return nil
@@ -189,8 +189,8 @@ func (lm *localManager) announceAddress(ctx context.Context) {
 				return
 			case err != nil:
 				if log, lasting := failing.Failed(time.Now(), ""); log {
-					m.logger.Warn("announce new manager address failed", "addr", m.state.AdvertiseAddr, "former", former,
-						"since", lasting.Round(time.Second), "err", err,
+					m.logger.Warn("cannot announce this manager's new address", "addr", m.state.AdvertiseAddr,
+						"former", former, "since", lasting.Round(time.Second), "err", err,
 						"todo", "if this lasts, run 'miniswarm rejoin ADDRESS' here with another manager's address")
 				}
 			default:
@@ -249,7 +249,7 @@ func (m *membership) managerAt(ctx context.Context, addr string) (nodeID string,
 	defer conn.Close()
 	tlsConn, ok := conn.(*tls.Conn)
 	if !ok {
-		return "", fmt.Errorf("the connection to %s is not TLS", addr)
+		return "", fmt.Errorf("the connection to %s does not use TLS; this is a bug in miniswarm", addr)
 	}
 	state := tlsConn.ConnectionState()
 	id, err := m.node.credentials.ServerIdentity(&state)

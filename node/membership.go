@@ -74,8 +74,8 @@ func newMembership(n *Node, state *statedir.State, first func() *cluster.Txn, pe
 ) {
 	creds := n.credentials.Current()
 	if creds == nil {
-		return nil, errors.New("this node has no certificate: run 'miniswarm leave --force', then join again; " +
-			"a manager that leaves loses its data: unless the others have a leader, see docs/recovery.md instead")
+		return nil, errors.New("this node has no certificate: run 'miniswarm leave --force', then join again. " +
+			"Leaving deletes a manager's data: if no other manager is the leader, see docs/recovery.md instead")
 	}
 	m := emptyMembership(n, state, creds.Identity.NodeID)
 	if err := m.prepareRenewer(); err != nil {
@@ -204,7 +204,7 @@ func (m *membership) saveManagers(all []protocol.ManagerAddr) {
 		return
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Managers = slices.Clone(all) }); err != nil {
-		m.logger.Warn("saving manager addresses failed", "err", err,
+		m.logger.Warn("cannot save the managers' addresses", "err", err,
 			"todo", "check that the state directory has space and is writable")
 	}
 }

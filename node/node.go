@@ -92,7 +92,8 @@ type Node struct {
 // New returns a node that is idle until Run. It creates the state directory.
 func New(cfg Config) (*Node, error) {
 	if cfg.Logger == nil || cfg.StateDir == "" || cfg.RunDir == "" || cfg.Socket == "" || cfg.Engine == "" {
-		return nil, errors.New("node: state directory, run directory, socket, engine and logger are required")
+		return nil, errors.New("the daemon cannot start: " +
+			"its state directory, run directory, socket, engine and logger must all be set")
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -103,7 +104,7 @@ func New(cfg Config) (*Node, error) {
 		}
 	}
 	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {
-		return nil, fmt.Errorf("create the state directory: %w; "+
+		return nil, fmt.Errorf("cannot create the state directory: %w; "+
 			"run as root, or choose another one with --state-dir (MINISWARM_STATE_DIR in /etc/default/miniswarm)", err)
 	}
 	keys := datakeys.New(cfg.StateDir)
@@ -175,7 +176,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			return fmt.Errorf("serve the API on socket %s: %w", n.cfg.Socket, err)
+			return fmt.Errorf("cannot serve the API on socket %s: %w", n.cfg.Socket, err)
 		}
 		return nil
 	})
@@ -313,7 +314,7 @@ func (n *Node) cleanUpRemoved(ctx context.Context, m *membership, err error) err
 		"todo", "nothing if that was intended; the daemon now removes the containers of its tasks")
 	n.setState(swarm.LocalNodeStateError, err)
 	if cleanErr := m.cleanUp(ctx); cleanErr != nil && ctx.Err() == nil {
-		n.cfg.Logger.Error("cleanup after node removal failed", "err", cleanErr,
+		n.cfg.Logger.Error("cannot clean up this removed node", "err", cleanErr,
 			"todo", hintLeftovers)
 		n.setState(swarm.LocalNodeStateError, errors.Join(err, cleanErr))
 	}
@@ -363,7 +364,7 @@ func (n *Node) endMembership(cause error) {
 func (n *Node) closeMembership(m *membership) {
 	<-m.done
 	if err := m.close(); err != nil {
-		n.cfg.Logger.Warn("closing network and engine connections failed", "err", err,
+		n.cfg.Logger.Warn("cannot close network and engine connections", "err", err,
 			"todo", "containers keep running; if 'miniswarm doctor' finds a problem here, "+
 				"run 'miniswarm stop && miniswarm start'")
 	}
@@ -407,7 +408,7 @@ func (m *membership) problem() string {
 		return why + "; " + hintUntrusted
 	}
 	if m.certificateExpired() {
-		return "this node's certificate has expired; the daemon asks the managers to renew it; " +
+		return "this node's certificate has expired, and the daemon is asking the managers to renew it; " +
 			"if this lasts, run 'miniswarm doctor' on this node"
 	}
 	if why := m.refusedReason(); why != "" {

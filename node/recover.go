@@ -89,8 +89,8 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 		}
 	}
 	if err := n.writeRecovery(plan); err != nil {
-		return nil, fmt.Errorf("the recovery did not finish: %w; the disk has either the old data or the recovered "+
-			"cluster, complete: fix the cause, then run the command again", errors.Join(err, n.startAgain()))
+		return nil, fmt.Errorf("the recovery did not finish: %w; fix the cause, then run the command again. "+
+			"The disk has either all of the old data or all of the recovered data", errors.Join(err, n.startAgain()))
 	}
 	if err := n.startAgain(); err != nil {
 		return nil, fmt.Errorf("the cluster is recovered on disk, but does not start: %w; "+
@@ -149,7 +149,7 @@ func (n *Node) startAgain() error {
 		err = n.startFromDisk()
 	}
 	if err != nil {
-		n.setFailed("start after recovery failed", err)
+		n.setFailed("cannot start after the recovery attempt", err)
 	}
 	return err
 }

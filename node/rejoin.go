@@ -101,15 +101,15 @@ func (n *Node) rejoinManager(
 ) (*membership, error) {
 	epoch, err := n.askEpoch(ctx, "", addr)
 	if err != nil {
-		return nil, httperr.Unavailable("ask the manager at %s for its cluster: %v", addr, explainNoAnswer(err))
+		return nil, httperr.Unavailable("cannot rejoin through the manager at %s: %v", addr, explainNoAnswer(err))
 	}
 	own, known := lm.store.Epoch()
 	if known && epoch == own {
 		return m, lm.connectTo(ctx, addr)
 	}
 	if known && epoch < own {
-		return nil, httperr.Conflict("this manager's cluster is a later recovery than the cluster at %s: "+
-			"there is nothing to rejoin. To give up that older cluster and its changes, "+
+		return nil, httperr.Conflict("there is nothing to rejoin: the manager at %s still runs the cluster "+
+			"from before the latest recovery. To give up that older cluster and its changes, "+
 			"run 'miniswarm rejoin' there with this manager's address", addr)
 	}
 	n.changing.Lock()
@@ -127,8 +127,10 @@ func (n *Node) rejoinManager(
 		if err := recovery.KeepManager(n.cfg.StateDir); err != nil {
 			return nil, errors.Join(err, m.close(), n.startAgain())
 		}
-		n.cfg.Logger.Warn("former manager's data kept", "dir", filepath.Join(n.cfg.StateDir, recovery.FormerManagerDir),
-			"todo", "it contains the cluster's secrets: remove it once you are sure that nothing is missing")
+		n.cfg.Logger.Warn("kept this former manager's data",
+			"dir", filepath.Join(n.cfg.StateDir, recovery.FormerManagerDir),
+			"todo", "the directory contains secrets: delete it once you are sure "+
+				"that the recovered cluster lacks nothing")
 	}
 	// The epoch is saved first: from now on this node does not follow the former managers. The present ones issue its
 	// certificate as a worker.
@@ -158,7 +160,7 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 	m := lm.membership
 	id, err := m.managerAt(ctx, addr)
 	if err != nil {
-		return httperr.Unavailable("ask the manager at %s for its node ID: %v", addr, explainNoAnswer(err))
+		return httperr.Unavailable("cannot rejoin through the manager at %s: %v", addr, explainNoAnswer(err))
 	}
 	if id == m.nodeID {
 		return httperr.BadRequest("%s is this manager's own address. Use the address of another manager, "+
@@ -171,7 +173,7 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 		there := func() []protocol.ManagerAddr { return []protocol.ManagerAddr{{NodeID: id, Addr: addr}} }
 		_, err := m.node.joinRaft(announceCtx, there, m.joinRequest(false))
 		if err != nil && announceCtx.Err() == nil {
-			m.logger.Info("announce manager address failed", "addr", addr, "err", err,
+			m.logger.Info("cannot announce this manager's address", "addr", addr, "err", err,
 				"todo", "nothing, unless 'miniswarm rejoin' reports an error")
 		}
 	})
@@ -184,7 +186,7 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 		case <-poll.C:
 		case <-ctx.Done():
 			return httperr.Unavailable("the manager at %[1]s answers, but this manager has found no leader yet: "+
-				"more than half of the managers must run; run 'miniswarm rejoin %[1]s' on the remaining ones", addr)
+				"more than half of the managers must run. Run 'miniswarm rejoin %[1]s' on the other managers too", addr)
 		case <-m.done:
 			return errors.Join(errMembershipEnded, m.endErr())
 		}
@@ -215,7 +217,8 @@ func (n *Node) askEpoch(ctx context.Context, nodeID, addr string) (uint64, error
 	}
 	var answer protocol.EpochAnswer
 	if err := json.Unmarshal(body, &answer); err != nil {
-		return 0, fmt.Errorf("decode the manager's answer: %w; check that both machines run the same version", err)
+		return 0, fmt.Errorf("the manager's answer is unreadable: %w; "+
+			"check that both machines run the same version", err)
 	}
 	return answer.Epoch, nil
 }

@@ -69,7 +69,7 @@ func (n *Node) restartAfterFailure(ctx context.Context) {
 	if m != nil {
 		n.closeMembership(m)
 	}
-	n.cfg.Logger.Debug("restarting cluster membership")
+	n.cfg.Logger.Debug("trying to return to the cluster")
 	n.resumeLocked()
 }
 
@@ -81,7 +81,7 @@ func (n *Node) setFailed(message string, err error) {
 		kind = identity.ErrClockBehind.Error() // the full text contains the time, so each one would count as new
 	}
 	if log, lasting := n.failing.Failed(time.Now(), kind); log {
-		todo := "fix the cause in err, which 'miniswarm doctor' on this node may explain; " +
+		todo := "fix this error ('miniswarm doctor' on this node may explain it); " +
 			"containers keep running, and the daemon tries again"
 		if !retryable(err) {
 			todo = "run 'miniswarm leave --force' here, then join again"

@@ -56,7 +56,7 @@ func (m machine) Join(ctx context.Context) (*protocol.JoinResponse, error) {
 	}
 	answer, err := m.node.joinRaft(ctx, m.otherManagers, m.joinRequest(true))
 	if err != nil {
-		return nil, fmt.Errorf("join the raft group of the managers: %w", err)
+		return nil, fmt.Errorf("cannot join the other managers: %w", err)
 	}
 	return answer, nil
 }

@@ -19,7 +19,7 @@ const maxLinks = 40
 // refuses to replace anything else.
 func listenSocket(path, group string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("create the directory of socket %s: %w", path, err)
+		return nil, fmt.Errorf("cannot create the directory of socket %s: %w", path, err)
 	}
 	// The socket is created where a symbolic link points to, which need not exist yet.
 	for range maxLinks {
@@ -35,7 +35,7 @@ func listenSocket(path, group string) (net.Listener, error) {
 	switch info, err := os.Lstat(path); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		return nil, fmt.Errorf("check socket %s: %w", path, err)
+		return nil, fmt.Errorf("cannot check socket %s: %w", path, err)
 	case info.Mode().Type() != fs.ModeSocket:
 		return nil, fmt.Errorf("socket %s: the path is not a socket; "+
 			"remove it or choose another path with --socket (MINISWARM_SOCKET in /etc/default/miniswarm)", path)
@@ -47,21 +47,21 @@ func listenSocket(path, group string) (net.Listener, error) {
 				path)
 		}
 		if err := os.Remove(path); err != nil {
-			return nil, fmt.Errorf("remove the stale socket %s: %w", path, err)
+			return nil, fmt.Errorf("cannot remove the stale socket %s: %w", path, err)
 		}
 	}
 	l, err := net.Listen("unix", path)
 	if err != nil {
-		return nil, fmt.Errorf("listen on socket %s: %w", path, err)
+		return nil, fmt.Errorf("cannot listen on socket %s: %w", path, err)
 	}
 	if err := setGroup(path, group); err != nil {
 		l.Close()
-		return nil, fmt.Errorf("give socket %s to group %s: %w; "+
+		return nil, fmt.Errorf("cannot give socket %s to group %s: %w; "+
 			"check --socket-group (MINISWARM_SOCKET_GROUP in /etc/default/miniswarm)", path, group, err)
 	}
 	if err := os.Chmod(path, 0o660); err != nil {
 		l.Close()
-		return nil, fmt.Errorf("set the mode of socket %s: %w", path, err)
+		return nil, fmt.Errorf("cannot set the mode of socket %s: %w", path, err)
 	}
 	return l, nil
 }

@@ -71,7 +71,7 @@ func space(check, dir string, advice func() string, consequence string) (out []F
 	}
 	if st.Files > 0 && st.Ffree < 1000 {
 		out = append(out, Bad(check,
-			"Few more files can be created. Delete many small ones; 'du --inodes -x' finds them.",
+			"Delete unneeded files, as each uses an inode; 'du --inodes -x DIR' shows where most of them are.",
 			"%d inodes free of %d at %s", st.Ffree, st.Files, dir))
 	}
 	return out, nil
@@ -116,10 +116,10 @@ func judgeLatency(check string, median time.Duration) Finding {
 	const advice = "Find out what keeps the disk busy: every change of the cluster waits for it. " +
 		"Or, on that node: 1. Run 'miniswarm stop'. 2. Move the state directory to a faster disk. " +
 		"3. Set MINISWARM_STATE_DIR in /etc/default/miniswarm. 4. Run 'miniswarm start'."
-	const says = "a write of 4 KiB takes %s until the disk has it"
+	const says = "writing 4 KiB to disk (with fsync) takes %s"
 	switch {
 	case median >= failureLatency:
-		return Broken(check, advice, says+", too long for a leader", median)
+		return Broken(check, advice, says+", too slow for a manager", median)
 	case median >= warningLatency:
 		return Bad(check, advice, says, median)
 	}

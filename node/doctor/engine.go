@@ -61,7 +61,7 @@ func liveRestore(info system.Info) string {
 	if info.LiveRestoreEnabled {
 		return "live-restore is on"
 	}
-	return "live-restore is off: its containers stop when it restarts"
+	return "live-restore is off: containers stop when the engine restarts"
 }
 
 // engineDir returns where the engine keeps images and containers. If the engine does not answer, that is the default
@@ -82,7 +82,7 @@ func (m Machine) mounts() []Finding {
 	if !ok {
 		return []Finding{Bad(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to a unix socket "+
 			"such as unix:///var/run/docker.sock, then run 'miniswarm stop && miniswarm start'.",
-			"the engine at %s may be on another machine, which does not see the secrets of containers", m.EngineHost)}
+			"the engine at %s may be on another machine, where containers cannot get their secrets", m.EngineHost)}
 	}
 	pid, err := socketServer(path)
 	if err != nil || pid == 0 {
@@ -97,7 +97,7 @@ func (m Machine) mounts() []Finding {
 		return []Finding{Bad(check, "Run miniswarm in the engine's mount namespace: remove PrivateTmp=, "+
 			"ProtectSystem=, PrivateMounts= and the like from the systemd units of miniswarm and docker, "+
 			"and restart those that changed.",
-			"the engine (process %d) has another mount namespace, and may not see the secrets of containers", pid)}
+			"the engine (process %d) is in another mount namespace, so containers may not get their secrets", pid)}
 	}
-	return []Finding{Good(check, "the engine can see the secrets that the daemon mounts")}
+	return []Finding{Good(check, "the engine shares miniswarm's mounts, so containers can get their secrets")}
 }

@@ -15,14 +15,14 @@ func FreeSpaceAdvice(stateDir, engineDir string) string {
 	var ways []string
 	// Package node keeps this log when it recovers a cluster.
 	if former := filepath.Join(stateDir, "raft.former"); dirSize(former) > 0 {
-		ways = append(ways, fmt.Sprintf("delete %s (%s), the log from before the latest recovery",
+		ways = append(ways, fmt.Sprintf("delete %s (%s), the cluster's data from before the latest recovery",
 			former, formatBytes(dirSize(former))))
 	}
 	if engineDir != "" && device(engineDir) == device(stateDir) {
 		ways = append(ways, "'docker system prune' removes unused images and containers")
 	}
 	if len(ways) == 0 {
-		ways = append(ways, "delete other files, or enlarge it")
+		ways = append(ways, "delete unneeded files, or enlarge the file system")
 	}
 	return "Free space on the file system of " + stateDir + ": " + strings.Join(ways, "; ")
 }

@@ -9,7 +9,7 @@ import (
 
 func TestFreeSpaceAdvice(t *testing.T) {
 	dir := t.TempDir()
-	if text := FreeSpaceAdvice(dir, ""); !strings.HasSuffix(text, "delete other files, or enlarge it") {
+	if text := FreeSpaceAdvice(dir, ""); !strings.HasSuffix(text, "delete unneeded files, or enlarge the file system") {
 		t.Error(text)
 	}
 	if text := FreeSpaceAdvice(dir, dir); !strings.Contains(text, "docker system prune") {
@@ -25,7 +25,7 @@ func TestFreeSpaceAdvice(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(former, "0.wal"), make([]byte, 1<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	want := "delete " + filepath.Dir(former) + " (1.0 MiB), the log from before the latest recovery"
+	want := "delete " + filepath.Dir(former) + " (1.0 MiB), the cluster's data from before the latest recovery"
 	if text := FreeSpaceAdvice(dir, ""); !strings.Contains(text, want) {
 		t.Error(text)
 	}

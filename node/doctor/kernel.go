@@ -19,14 +19,14 @@ func kernel() []Finding {
 		switch {
 		case f.Err != nil && f.Optional != "":
 			out = append(out, Bad(check,
-				"Use a kernel that has it. For bridges, loading nf_tables_bridge may be enough.",
+				"Use a kernel with this feature. For nftables on bridges, try 'modprobe nf_tables_bridge' first.",
 				"%s: %v; without this feature, %s", f.Name, f.Err, f.Optional))
 		case errors.Is(f.Err, os.ErrPermission):
-			out = append(out, Broken(check, "Only root can check the kernel; a container must also be privileged.",
+			out = append(out, Broken(check, "Run miniswarm as root. If it runs in a container, make that privileged.",
 				"%s: %v", f.Name, f.Err))
 		case f.Err != nil:
 			out = append(out, Broken(check,
-				"Load its module with modprobe (nf_tables, vxlan, bridge or nf_conntrack), "+
+				"Load this feature's module with modprobe (nf_tables, vxlan, bridge or nf_conntrack), "+
 					"or use a kernel that has it. Published ports and overlay networks need it.",
 				"%s: %v", f.Name, f.Err))
 		default:

@@ -79,14 +79,14 @@ func requestMembership(ctx context.Context, client *http.Client, addr string, bo
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := client.Do(req)
 	if err != nil {
-		return nil, "", fmt.Errorf("send the request to manager %s: %w", addr, err)
+		return nil, "", fmt.Errorf("the request to manager %s failed: %w", addr, err)
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusOK:
 		answer = new(protocol.JoinResponse)
 		if err := json.NewDecoder(resp.Body).Decode(answer); err != nil {
-			return nil, "", fmt.Errorf("read the answer of manager %s: %w", addr, err)
+			return nil, "", fmt.Errorf("unreadable answer from manager %s: %w", addr, err)
 		}
 		return answer, "", nil
 	case http.StatusMisdirectedRequest:

@@ -142,7 +142,7 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 			s.closeUnused(first)
 			first = none
 			if err := s.cfg.Machine.Retire(); err != nil {
-				s.cfg.Logger.Warn("delete old raft data failed", "err", err,
+				s.cfg.Logger.Warn("cannot delete this former manager's data", "err", err,
 					"todo", "this node is a worker anyway; check that its state directory has space and is writable")
 			}
 			s.awaitChange(ctx, 0)
@@ -170,7 +170,7 @@ func (s *Supervisor[P]) Run(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil || errors.Is(err, errDemoted):
 		case errors.Is(err, raftstore.ErrRemoved):
-			s.cfg.Logger.Warn("removed from raft group", "node", s.cfg.NodeID,
+			s.cfg.Logger.Warn("no longer one of the managers", "node", s.cfg.NodeID,
 				"todo", "nothing: this manager was demoted or left out of a recovery, and becomes a worker; "+
 					"to make it a manager again, run 'miniswarm node promote NODE' on a manager")
 			s.cfg.Machine.Removed(parts)
@@ -191,7 +191,7 @@ func (s *Supervisor[P]) closeUnused(first P) {
 	}
 	s.set(none)
 	if err := first.Close(); err != nil {
-		s.cfg.Logger.Warn("close unused manager failed", "err", err,
+		s.cfg.Logger.Warn("cannot close this manager's data files", "err", err,
 			"todo", "check the disk with 'miniswarm doctor' on this node")
 	}
 }

@@ -211,7 +211,7 @@ type scenario struct {
 
 const (
 	warnPromotion = "promotion to manager failed"
-	warnRemoved   = "removed from raft group"
+	warnRemoved   = "no longer one of the managers"
 )
 
 var startAndStop = []scenario{
@@ -226,7 +226,7 @@ var startAndStop = []scenario{
 		fails: map[string]error{"retire": errDisk},
 		play:  func(m *fakeMachine) { m.wait(time.Hour) },
 		want:  []string{"0s retire"},
-		warns: "delete old raft data failed",
+		warns: "cannot delete this former manager's data",
 	}, {
 		name:  "a manager starts with its replica",
 		role:  manager,
@@ -251,7 +251,7 @@ var startAndStop = []scenario{
 		fails: map[string]error{"close": errDisk},
 		play:  func(*fakeMachine) {},
 		want:  []string{"0s close 1", "0s retire"},
-		warns: "close unused manager failed",
+		warns: "cannot close this manager's data files",
 	}, {
 		name:  "a failure of the parts ends the supervisor",
 		role:  manager,

@@ -69,5 +69,5 @@ func lossText(n *cluster.Node, shortages []scheduler.Shortage, pinned bool) stri
 	if len(parts) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("if %s fails, replicas find no other node: %s", Name(n), strings.Join(parts, ", "))
+	return fmt.Sprintf("if %s fails, no other node can take these replicas: %s", Name(n), strings.Join(parts, ", "))
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestSpareCapacity(t *testing.T) {
-	const loss = "if node1 fails, replicas find no other node: 1 of db"
+	const loss = "if node1 fails, no other node can take these replicas: 1 of db"
 	machines := make([]simulate.Machine, 2)
 	machines[0].Description.Resources.NanoCPUs = 1e9
 	for want, spec := range map[string]swarm.TaskSpec{

@@ -90,7 +90,7 @@ func TestOneManagerIsTooFewForThreeNodes(t *testing.T) {
 	for i, level := range []doctor.Level{doctor.Ok, doctor.Ok, doctor.Warning} {
 		nodes = append(nodes, cluster.CreateOf(newNode(fmt.Sprint("n", i+1), "", "", "")))
 		fs := Quorum(st, snapshot(t, now, nodes...))
-		if !has(fs, "quorum", level, "while it is down, nothing can be changed") {
+		if !has(fs, "quorum", level, "while it is down, the cluster cannot be changed") {
 			t.Errorf("%d nodes: %+v, want %s", i+1, fs, level)
 		}
 	}
@@ -134,7 +134,8 @@ func TestExternalCAs(t *testing.T) {
 		t.Errorf("one that is down: %+v", fs)
 	}
 	fs = check(down, up)
-	if !has(fs, "external CA", doctor.Warning, "https://a/x does not answer: refused; another one signs") || len(fs) != 2 {
+	const otherSigns = "https://a/x does not answer: refused; another external CA still signs"
+	if !has(fs, "external CA", doctor.Warning, otherSigns) || len(fs) != 2 {
 		t.Errorf("one of two is down: %+v", fs)
 	}
 }

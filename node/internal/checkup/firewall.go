@@ -23,7 +23,7 @@ func Firewalls(ctx context.Context, mesh *ingress.Mesh, manager netip.AddrPort) 
 	switch {
 	case err != nil: // rules that use an ipset cannot be copied, and that is no fault of theirs
 		out = append(out, doctor.Good(check,
-			"not checked: %v; make sure yourself that the ports of docs/host-network.md are open", err))
+			"not checked: %v; make sure that the ports listed in docs/host-network.md are open", err))
 	case len(out) == 0:
 		out = append(out, doctor.Good(check, "no firewall on this machine blocks the cluster's traffic"))
 	}

@@ -50,17 +50,17 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 	switch nodes := snap.Len(cluster.KindNode); {
 	case voters == 1 && nodes >= nodesForThree:
 		out = append(out, doctor.Bad(check, "Promote two workers: 'miniswarm node promote NODE NODE'.",
-			"%d nodes have only one manager: while it is down, nothing can be changed", nodes))
+			"%d nodes have only one manager: while it is down, the cluster cannot be changed", nodes))
 	case voters == 1:
-		out = append(out, doctor.Good(check, "one manager: while it is down, nothing can be changed. "+
+		out = append(out, doctor.Good(check, "one manager: while it is down, the cluster cannot be changed. "+
 			"'miniswarm token manager' shows how to add two more"))
 	case answer < voters && spare <= 0:
 		out = append(out, doctor.Broken(check, "Bring the missing managers back first. "+
-			"If one more fails, nothing can be changed any more.", "%s", says))
+			"If one more fails, the cluster cannot be changed.", "%s", says))
 	case voters%2 == 0:
 		out = append(out, doctor.Bad(check,
 			"Run 'miniswarm node promote' for a worker, or 'miniswarm node demote' for a manager: "+
-				"an even number survives no more failures than the odd one below it.",
+				"use an odd number of managers, as 4 survive no more failures than 3.",
 			"%s", says))
 	default:
 		out = append(out, doctor.Good(check, "%s", says))
@@ -95,7 +95,7 @@ func ExternalCAs(probes []identity.Probe, snap *cluster.Snapshot, members []prot
 			out = append(out, doctor.Good(check, "%s answers", p.URL))
 		}
 	}
-	consequence := "another one signs certificates"
+	consequence := "another external CA still signs certificates"
 	if answering == 0 {
 		consequence = "no node can join, renew its certificate or change its role"
 		if waiting := waitingForPromotion(snap, members); len(waiting) > 0 {

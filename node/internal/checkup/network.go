@@ -28,7 +28,7 @@ func NoDataPlane(byFlag bool) []doctor.Finding {
 				"this node serves no published ports and no overlay networks")}
 	}
 	return []doctor.Finding{doctor.Bad(checkDataPlane,
-		"If this daemon should serve them, stop the other one and restart this one.", "%v", ingress.ErrTaken)}
+		"If that is not intended, stop the other daemon and restart this one.", "%v", ingress.ErrTaken)}
 }
 
 // DataPlane reads the kernel's rules back and compares them with the cluster's. Differences are repaired on the way.
@@ -43,13 +43,14 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 	var f doctor.Finding
 	switch {
 	case err != nil && !ingress.Waiting(err):
-		f = doctor.Broken(checkDataPlane, retried, "networking differs from the cluster's state and repair failed: %v", err)
+		f = doctor.Broken(checkDataPlane, retried,
+			"cannot check or repair this node's published ports and overlay networks: %v", err)
 	case routing.Err != nil:
 		f = doctor.Broken(checkDataPlane, retried, "%v", routing.Err)
 	case !routing.Applied:
 		f = doctor.Broken(checkDataPlane,
 			"Wait until this node reaches the leader, then run 'miniswarm doctor' again.",
-			"the cluster's routes are not applied yet")
+			"this node has not updated its published ports and overlay networks yet")
 	case repaired:
 		f = doctor.Bad(checkDataPlane, others, "another program had changed networking rules; they were repaired just now")
 	case before.Repairs > 0 && time.Since(before.RepairedAt) < repairRemembered:
@@ -57,7 +58,7 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 			"another program changed networking rules; they were repaired %d times since the daemon started, last %s ago",
 			stats.Repairs, time.Since(stats.RepairedAt).Round(time.Second))
 	default:
-		f = doctor.Good(checkDataPlane, "networking is up to date: %d published ports, %d endpoints, %d networks",
+		f = doctor.Good(checkDataPlane, "networking is up to date: %d published ports, %d replicas, %d networks",
 			stats.Ports, stats.Backends, stats.Networks)
 	}
 	return slices.Concat([]doctor.Finding{f}, peers(ctx, stats), wireGuard(stats.Tunnel, time.Now()))

@@ -47,7 +47,7 @@ func certificate(c *identity.Credentials, now time.Time) []doctor.Finding {
 		return []doctor.Finding{doctor.Broken(check,
 			"1. Make sure that this node reaches a manager. 2. Wait a minute. "+
 				"If the certificate is not renewed, run 'miniswarm leave --force' on this node and join again. "+
-				"A manager that leaves loses its data: unless the others have a leader, see docs/recovery.md instead.",
+				"Leaving deletes a manager's data: if no other manager is the leader, see docs/recovery.md instead.",
 			"this node's certificate expired on %s", day)}
 	case left < time.Duration(overdueShare*float64(until.Sub(from))):
 		return []doctor.Finding{doctor.Bad(check,

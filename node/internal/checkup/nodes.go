@@ -94,7 +94,7 @@ func RootRotation(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 			"in progress: %d nodes have yet to renew their certificates", len(waiting))}
 	}
 	return []doctor.Finding{doctor.Bad(check,
-		"Start those that are down; run 'miniswarm doctor' on the others. "+
+		"Start the listed nodes that are down; run 'miniswarm doctor' on the other listed nodes. "+
 			"If one is lost: 'miniswarm node rm --force NODE' "+
 			"(for a manager, 'miniswarm node demote NODE' first).",
 		"the rotation of the root CA waits for %s", strings.Join(waiting, ", "))}

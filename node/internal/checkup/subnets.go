@@ -16,7 +16,8 @@ const checkSubnets = "subnets"
 func moveNetwork(name string, isIngress bool) string {
 	if isIngress {
 		return fmt.Sprintf("Create the network again, on a manager; published ports are closed meanwhile. "+
-			"1. Run 'miniswarm service update --publish-rm TARGET_PORT SERVICE' for each port, as 80 or 53/udp. "+
+			"1. Run 'miniswarm service update --publish-rm TARGET_PORT SERVICE' for each published port "+
+			"(TARGET_PORT is the container's port, such as 80 or 53/udp). "+
 			"2. Run 'miniswarm network rm %[1]s' and 'miniswarm network create -d overlay --ingress %[1]s'. "+
 			"3. Publish the ports again.", name)
 	}

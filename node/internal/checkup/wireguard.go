@@ -31,7 +31,7 @@ func wireGuard(s ingress.TunnelStatus, now time.Time) []doctor.Finding {
 	out := []doctor.Finding{doctor.Good(checkWireGuard, "runs in the kernel on %d/udp; the key is %s old", s.Port, age)}
 	if !s.InKernel {
 		out[0] = doctor.Note(checkWireGuard, "runs in the daemon on %d/udp, because the kernel lacks the module: "+
-			"its traffic pauses while the daemon restarts; the key is %s old", s.Port, age)
+			"WireGuard traffic pauses while the daemon restarts; the key is %s old", s.Port, age)
 	}
 	var reached, silent []string
 	for _, id := range slices.Sorted(maps.Keys(s.Peers)) {

@@ -80,13 +80,13 @@ func (s *Store) Load(unlock identity.UnlockKey) error {
 	raw, err := os.ReadFile(s.Path())
 	if errors.Is(err, os.ErrNotExist) {
 		if raftstore.Exists(filepath.Join(s.dir, statedir.RaftDir)) {
-			return fmt.Errorf("read the encryption keys of the raft log: %s is missing; "+
+			return fmt.Errorf("cannot decrypt this manager's data: the key file %s is missing; "+
 				"restore it from a copy of this machine's state directory"+orReplaceManager, s.Path())
 		}
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("read the encryption keys of the raft log: %w", err)
+		return fmt.Errorf("cannot read the encryption keys of this manager's data: %w", err)
 	}
 	var f keyFile
 	if err := json.Unmarshal(raw, &f); err != nil {
@@ -125,7 +125,7 @@ const orReplaceManager = ", or run 'miniswarm leave --force' and join again. " +
 	"Leaving deletes this manager's data: if it is the only manager, you then need a backup (docs/recovery.md)"
 
 func (s *Store) damaged(err error) error {
-	return fmt.Errorf("read the encryption keys of the raft log: %s is damaged (%w); "+
+	return fmt.Errorf("cannot decrypt this manager's data: the key file %s is damaged (%w); "+
 		"restore it from a copy of this machine's state directory"+orReplaceManager, s.Path(), err)
 }
 
@@ -222,7 +222,7 @@ func (s *Store) replaceLocked(l lock, keys [][]byte) error {
 		err = statedir.WriteFile(s.Path(), raw)
 	}
 	if err != nil {
-		return fmt.Errorf("write the encryption keys of the raft log: %w", err)
+		return fmt.Errorf("cannot save the encryption keys of this manager's data: %w", err)
 	}
 	s.lock, s.keys = l, keys
 	return nil
@@ -242,7 +242,7 @@ func (s *Store) Unload() {
 func (s *Store) Delete() error {
 	s.Unload()
 	if err := statedir.RemoveFile(s.Path()); err != nil {
-		return fmt.Errorf("delete the encryption keys of the old raft log: %w", err)
+		return fmt.Errorf("cannot delete the encryption keys from this node's time as a manager: %w", err)
 	}
 	return nil
 }
@@ -275,8 +275,8 @@ func (s *Store) Open(sealed []byte) ([]byte, error) {
 			return plain, nil
 		}
 	}
-	return nil, fmt.Errorf("decrypt the private key of this manager's certificate: no key in %s fits; "+
-		"restore the state directory from one copy"+orReplaceManager, s.Path())
+	return nil, fmt.Errorf("cannot decrypt the private key of this manager's certificate: no key in %s fits; "+
+		"restore the whole state directory from a single backup"+orReplaceManager, s.Path())
 }
 
 func newDataKey() []byte {

@@ -25,6 +25,6 @@ func ListenError(err error) error {
 	case errors.Is(err, syscall.EADDRINUSE):
 		advice = "another process may use the port: choose another one with --listen-addr"
 	}
-	return fmt.Errorf("listen on the cluster port: %w; %s (if this node is already in a cluster, "+
+	return fmt.Errorf("cannot listen on the cluster port: %w; %s (if this node is already in a cluster, "+
 		"set MINISWARM_LISTEN_ADDR in /etc/default/miniswarm and restart the daemon)", err, advice)
 }

@@ -102,7 +102,7 @@ func parse(s string) (netip.Addr, error) {
 func only() (netip.Addr, error) {
 	interfaces, err := net.Interfaces()
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("list the network interfaces: %w", err)
+		return netip.Addr{}, fmt.Errorf("cannot list the network interfaces: %w", err)
 	}
 	var found []string
 	var first netip.Addr

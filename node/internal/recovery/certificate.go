@@ -31,8 +31,9 @@ func (m *Machine) certify(ctx context.Context, c *cluster.Cluster, id identity.I
 			"todo", "the recovery continues; start the external CA again, or see docs/certificates.md, External CA")
 		certPEM, err = authority.SignHere(c, csrPEM, id)
 	case err != nil && external:
-		return nil, fmt.Errorf("%w; the data to recover from has no key of the root CA: start the external CA again "+
-			"and let it accept this machine, or recover on a manager whose certificate is still valid", err)
+		return nil, fmt.Errorf("%w; only the external CA can sign, as the cluster's data lacks the root CA's key. "+
+			"Start that CA and let it accept this machine, or recover on a manager whose certificate is still valid",
+			err)
 	}
 	if err != nil {
 		return nil, err

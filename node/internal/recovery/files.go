@@ -104,7 +104,7 @@ func commit(stateDir string) error {
 // was interrupted before. A daemon calls it before it reads its state.
 func Finish(stateDir string) error {
 	if err := os.RemoveAll(filepath.Join(stateDir, newDir)); err != nil {
-		return fmt.Errorf("remove an unfinished recovery: %w", err)
+		return fmt.Errorf("cannot remove the files of an unfinished recovery: %w", err)
 	}
 	dir := filepath.Join(stateDir, readyDir)
 	if !statedir.Exists(dir) {
@@ -112,11 +112,11 @@ func Finish(stateDir string) error {
 	}
 	for _, name := range replacedNames {
 		if err := replace(stateDir, name); err != nil {
-			return fmt.Errorf("move the files of the recovered cluster into place: %w", err)
+			return fmt.Errorf("cannot move the files of the recovered cluster into place: %w", err)
 		}
 	}
 	if err := os.RemoveAll(dir); err != nil {
-		return fmt.Errorf("remove the directory of a finished recovery: %w", err)
+		return fmt.Errorf("cannot remove the directory of a finished recovery: %w", err)
 	}
 	return statedir.SyncParent(dir)
 }

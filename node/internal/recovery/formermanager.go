@@ -24,7 +24,7 @@ func KeepManager(stateDir string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("keep a copy of this manager's data: %w", err)
+		return fmt.Errorf("cannot keep a copy of this manager's data: %w", err)
 	}
 	return nil
 }

@@ -38,11 +38,11 @@ func ReadBackup(r io.Reader, secret backup.Secret) (*Source, error) {
 		if damage, ok := errors.AsType[*backup.DamageError](err); ok {
 			return nil, damage
 		}
-		return nil, fmt.Errorf("read backup before offset %d: %w", in.Offset(), err)
+		return nil, fmt.Errorf("cannot read the backup at or before offset %d: %w", in.Offset(), err)
 	}
 	snap := s.State.Snapshot()
 	if c := snap.Cluster(); c == nil || c.ID != m.ClusterID || !maps.Equal(backup.Count(snap), m.Objects) {
-		return nil, errors.New("read backup: it is damaged: its contents do not match its header; use another backup")
+		return nil, errors.New("the backup is damaged: its contents do not match its header; use another backup")
 	}
 	return &Source{Backup: &m, Salvaged: s}, nil
 }

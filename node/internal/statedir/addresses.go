@@ -31,7 +31,7 @@ func (s *State) UpdateAddresses(flags Flags, before []netip.Addr, logger *slog.L
 	former := *s
 	if flags != s.Flags {
 		if err := s.applyFlags(flags); err != nil {
-			return false, fmt.Errorf("apply the daemon's address flags: %w; "+
+			return false, fmt.Errorf("cannot apply the daemon's address flags: %w; "+
 				"correct the flag, or its variable in /etc/default/miniswarm, and restart the daemon", err)
 		}
 		s.Flags = flags

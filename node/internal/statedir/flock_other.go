@@ -12,7 +12,7 @@ import (
 func Lock(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, LockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("open the lock of the state directory: %w", err)
+		return nil, fmt.Errorf("cannot open the lock of the state directory: %w", err)
 	}
 	return f, nil
 }

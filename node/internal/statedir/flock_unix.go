@@ -14,17 +14,17 @@ import (
 func Lock(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, LockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("lock the state directory: %w", err)
+		return nil, fmt.Errorf("cannot lock the state directory: %w", err)
 	}
 	switch err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); {
 	case errors.Is(err, syscall.EWOULDBLOCK):
 		f.Close()
-		return nil, fmt.Errorf("lock the state directory: another daemon uses %s; "+
+		return nil, fmt.Errorf("cannot lock the state directory: another daemon uses %s; "+
 			"stop that daemon or choose another directory with --state-dir "+
 			"(MINISWARM_STATE_DIR in /etc/default/miniswarm)", dir)
 	case err != nil:
 		f.Close()
-		return nil, fmt.Errorf("lock the state directory %s: %w", dir, err)
+		return nil, fmt.Errorf("cannot lock the state directory %s: %w", dir, err)
 	}
 	return f, nil
 }

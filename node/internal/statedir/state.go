@@ -53,11 +53,11 @@ func Load(dir string) (*State, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read this node's state: %w", err)
+		return nil, fmt.Errorf("cannot read this node's state: %w", err)
 	}
 	var s State
 	if err := json.Unmarshal(raw, &s); err != nil {
-		return nil, fmt.Errorf("read this node's state: %s is damaged (%w); "+
+		return nil, fmt.Errorf("cannot read this node's state: %s is damaged (%w); "+
 			"restore it from a backup of this machine, or remove the state directory that contains it "+
 			"and join again. On the only manager, removing it deletes the cluster's data: see docs/recovery.md",
 			path, err)
