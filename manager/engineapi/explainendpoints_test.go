@@ -141,7 +141,7 @@ func TestExplainShowsFailedTask(t *testing.T) {
 	task.DesiredState, task.Status.Err = swarm.TaskStateReady, "No such image: nope:1"
 	w.control.put(t, aNode("node1", "vm1"), svc, task)
 	text := must[ServiceExplanation](w, 200, "GET", "/miniswarm/services/bad/explain?compact=1", nil).Text
-	contains(t, text, "service bad (replicated): 1 task\n", "bad.1  rejected on vm1; No such image: nope:1\n")
+	contains(t, text, "service bad (replicated): 1 task\n", "bad.1  rejected on vm1: No such image: nope:1\n")
 }
 
 // To read all tasks of the cluster takes long: a request may do it once, not once for each task that it explains.

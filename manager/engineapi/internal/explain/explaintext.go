@@ -22,6 +22,7 @@ func (e *Explainer) compactText(svc *cluster.Service, s *Service) string {
 	fmt.Fprintf(&b, "service %s (%s): %s\n", svc.Spec.Name, specs.ModeName(svc.Spec.Mode),
 		Count(len(s.Tasks)+s.Omitted, "task"))
 	e.writeJob(&b, svc)
+	writeUpdate(&b, svc)
 	width := 0
 	for i := range s.Tasks {
 		width = max(width, len(e.shortName(&s.Tasks[i])))
@@ -40,6 +41,9 @@ func (e *Explainer) fullText(svc *cluster.Service, s *Service) string {
 	var b strings.Builder
 	if jobs.Is(svc.Spec.Mode) {
 		e.writeJob(&b, svc)
+		b.WriteByte('\n')
+	}
+	if writeUpdate(&b, svc) {
 		b.WriteByte('\n')
 	}
 	for i := range s.Tasks {
@@ -136,11 +140,9 @@ func (e *Explainer) writeTaskLine(b *strings.Builder, shown *Task, width int) {
 		writeUnsuitable(b, &shown.Now, "    ")
 	} else {
 		b.WriteString(e.stateOnNode(t))
-		if why := e.whyThere(t, shown.Recorded); why != "" {
+		// After a state such as "rejected", the reason for the node would read like the cause of the failure.
+		if why := cmp.Or(t.Status.Err, e.whyThere(t, shown.Recorded)); why != "" {
 			fmt.Fprintf(b, ": %s", why)
-		}
-		if t.Status.Err != "" {
-			fmt.Fprintf(b, "; %s", t.Status.Err)
 		}
 		b.WriteByte('\n')
 	}
@@ -239,6 +241,29 @@ func (e *Explainer) decisionText(d *orchestrator.Decision, t *cluster.Task) stri
 		}
 	}
 	return fmt.Sprintf("%s: %s", d.Kind, d.Reason)
+}
+
+// writeUpdate says that an update or a rollback is running or paused, and reports whether it wrote a line.
+func writeUpdate(b *strings.Builder, svc *cluster.Service) bool {
+	if svc.UpdateStatus == nil || jobs.Is(svc.Spec.Mode) {
+		return false
+	}
+	var state string
+	switch svc.UpdateStatus.State {
+	case swarm.UpdateStateUpdating:
+		state = "An update is replacing the tasks"
+	case swarm.UpdateStateRollbackStarted:
+		state = "A rollback is replacing the tasks"
+	case swarm.UpdateStatePaused, swarm.UpdateStateRollbackPaused:
+		state = "No more tasks are replaced until the next 'miniswarm service update'"
+	default:
+		return false
+	}
+	if message := svc.UpdateStatus.Message; message != "" && !strings.HasSuffix(message, " in progress") {
+		state += ": " + message
+	}
+	fmt.Fprintln(b, state)
+	return true
 }
 
 // writeJob says how far a job has come, and which of its tasks have failed for good.

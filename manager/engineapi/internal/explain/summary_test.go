@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/orchestrator"
+	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 // runningCluster returns the objects of a cluster: nodes vm0, vm1 ..., then each service web0, web1 ... with its tasks.
@@ -70,6 +71,46 @@ func TestSummaryNamesTheFailedNode(t *testing.T) {
 		if got := e.Summary(svc, 1); !strings.Contains(got, want) || got != e.Service(svc, 1, true).Text {
 			t.Errorf("want %q in:\n%s", want, got)
 		}
+	}
+}
+
+func TestServiceTextsMentionAnUnfinishedUpdate(t *testing.T) {
+	for _, c := range []struct {
+		state         swarm.UpdateState
+		message, want string
+	}{
+		{swarm.UpdateStateUpdating, "update in progress", "An update is replacing the tasks\n"},
+		{swarm.UpdateStateUpdating, "update waits: no node", "An update is replacing the tasks: update waits: no node\n"},
+		{swarm.UpdateStateRollbackStarted, "requested", "A rollback is replacing the tasks: requested\n"},
+		{swarm.UpdateStatePaused, "update paused: no room", "next 'miniswarm service update': update paused: no room\n"},
+		{swarm.UpdateStateCompleted, "update completed", "1 task\n  web0.1 "},
+	} {
+		all := runningCluster(1, 1, 1)
+		all[1].(*cluster.Service).UpdateStatus = &swarm.UpdateStatus{State: c.state, Message: c.message}
+		snap := snapshotOf(t, all)
+		e := New(snap, func(string) []orchestrator.Decision { return nil }, time.Now())
+		svc := snap.ServiceNamed("web0")
+		if got := e.Summary(svc, 1); !strings.Contains(got, c.want) {
+			t.Errorf("%s: want %q in:\n%s", c.state, c.want, got)
+		}
+		got := e.Service(svc, 1, false).Text
+		if want := c.state != swarm.UpdateStateCompleted; strings.Contains(got, c.want) != want {
+			t.Errorf("%s, verbose: %q is there: want %v in:\n%s", c.state, c.want, want, got)
+		}
+	}
+}
+
+func TestSummaryGivesTheErrorAsTheCauseOfARejection(t *testing.T) {
+	all := runningCluster(1, 1, 1)
+	task := all[2].(*cluster.Task)
+	task.Status.State, task.Status.Err = swarm.TaskStateRejected, "No such image: web:2"
+	snap := snapshotOf(t, all)
+	placed := &scheduler.Decision{Nodes: 1, Winners: []scheduler.Choice{{NodeID: task.NodeID}}}
+	recorded := []orchestrator.Decision{{Kind: orchestrator.Place, Placement: placed}}
+	e := New(snap, func(string) []orchestrator.Decision { return recorded }, time.Now())
+	const want = "web0.1  rejected on vm0: No such image: web:2\n"
+	if got := e.Summary(snap.ServiceNamed("web0"), 1); !strings.Contains(got, want) {
+		t.Errorf("want %q in:\n%s", want, got)
 	}
 }
 
