@@ -176,10 +176,10 @@ func TestMakeTargetsExist(t *testing.T) {
 
 // TestDocumentedCommandsExist looks for every miniswarm command of the pages, with its flags, in docs/commands.md.
 func TestDocumentedCommandsExist(t *testing.T) {
-	help := map[string]string{}
-	for section := range strings.SplitSeq(read(t, "docs/commands.md"), "\n## miniswarm") {
-		name, text, _ := strings.Cut(section, "\n")
-		help[strings.TrimSpace(name)] = text
+	options := map[string]string{}
+	row := regexp.MustCompile("(?m)^\\| `(.+?)` \\|.*\\|(.*)\\|$")
+	for _, m := range row.FindAllStringSubmatch(read(t, "docs/commands.md"), -1) {
+		options[m[1]] = m[2]
 	}
 	command := regexp.MustCompile("(?m)(?:^(?: {4}|# )|`|\\| |&& |\\$\\()miniswarm ([a-z][^\n`|#&)]*)")
 	word := regexp.MustCompile(`^[a-z][a-z-]*$`)
@@ -193,11 +193,11 @@ func TestDocumentedCommandsExist(t *testing.T) {
 			words := strings.Fields(m[1])
 			name, ok := words[0], false
 			if len(words) > 1 && word.MatchString(words[1]) {
-				if _, ok = help[name+" "+words[1]]; ok {
+				if _, ok = options[name+" "+words[1]]; ok {
 					name += " " + words[1]
 				}
 			}
-			text, known := help[name]
+			text, known := options[name]
 			if !known {
 				t.Errorf("%s: there is no command %q: %s", page, name, m[0])
 				continue
@@ -205,7 +205,7 @@ func TestDocumentedCommandsExist(t *testing.T) {
 			found++
 			own, _, _ := strings.Cut(m[1], " -- ")
 			for _, f := range flag.FindAllStringSubmatch(own, -1) {
-				if f[1] != "--help" && !strings.Contains(text, f[1]) {
+				if f[1] != "--help" && !strings.Contains(text, "`"+f[1]+"`") {
 					t.Errorf("%s: miniswarm %s has no flag %s: %s", page, name, f[1], m[0])
 				}
 			}

@@ -5,22 +5,35 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
 
 var updateDocs = flag.Bool("update", false, "write docs/commands.md")
 
-// docs/commands.md is the help of every command.
-func TestDocsHaveTheHelpOfEveryCommand(t *testing.T) {
+const commandsIntro = "# Commands\n\n" +
+	"`miniswarm COMMAND --help` and `man miniswarm-COMMAND` explain each option, with defaults and examples.\n" +
+	"To update this page, run `go test ./cmd/miniswarm -run TestDocs -update`.\n\n" +
+	"`node`, `service`, `stack`, `network`, `secret` and `config` are Docker's commands with additions.\n" +
+	"The docker command has them too: `docker -H unix:///run/miniswarm.sock service ls`.\n\n" +
+	"| command | what it does | options |\n| --- | --- | --- |\n"
+
+var helpOption = regexp.MustCompile(`(?m)^  (?:-\w, |    )(--[\w-]+)`)
+
+// docs/commands.md has a row for every command, made from its help.
+func TestDocsListEveryCommand(t *testing.T) {
 	path := filepath.Join("..", "..", "docs", "commands.md")
 	var b strings.Builder
-	b.WriteString("# Commands\n\nThe help of every command, as `--help` prints it. To update this page, run\n" +
-		"`go test ./cmd/miniswarm -run TestDocs -update`.\n\n" +
-		"`node`, `service`, `stack`, `network`, `secret` and `config` are Docker's commands with additions.\n" +
-		"The docker command has them too: `docker -H unix:///run/miniswarm.sock service ls`.\n")
+	b.WriteString(commandsIntro)
 	for _, help := range allHelp(t) {
-		fmt.Fprintf(&b, "\n## %s\n\n```\n%s\n```\n", help.command, strings.TrimSpace(help.text))
+		summary := strings.ReplaceAll(strings.Split(help.text, "\n\n")[1], "\n", " ")
+		var options []string
+		for _, m := range helpOption.FindAllStringSubmatch(help.text, -1) {
+			options = append(options, "`"+m[1]+"`")
+		}
+		name := strings.TrimPrefix(help.command, "miniswarm ")
+		fmt.Fprintf(&b, "| `%s` | %s | %s|\n", name, summary, strings.Join(append(options, ""), " "))
 	}
 	if *updateDocs {
 		if err := os.WriteFile(path, []byte(b.String()), 0o644); err != nil {
