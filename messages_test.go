@@ -55,6 +55,26 @@ func TestDocumentedMessagesExist(t *testing.T) {
 	}
 }
 
+// TestLogMessagesAreShort keeps the rule of docs/architecture.md: a log message has at most six words.
+func TestLogMessagesAreShort(t *testing.T) {
+	logCall := regexp.MustCompile(`(?i:log|logger)\.(?:Debug|Info|Warn|Error)\(\s*"([^"]+)"`)
+	found := 0
+	for _, file := range filesNamed(t, ".go") {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		for _, m := range logCall.FindAllStringSubmatch(read(t, file), -1) {
+			found++
+			if words := len(strings.Fields(m[1])); words > 6 {
+				t.Errorf("%s: %q has %d words, want at most 6: move the rest to attributes", file, m[1], words)
+			}
+		}
+	}
+	if found < 100 {
+		t.Errorf("the code has only %d log messages", found)
+	}
+}
+
 // stringsOfCode returns all string literals outside tests, one a line. Literals joined with + count as one.
 func stringsOfCode(t *testing.T) string {
 	t.Helper()

@@ -43,7 +43,7 @@ func (l *Lab) Copy(ctx context.Context, host string) (string, error) {
 
 // addHost adds a host to the record.
 func (l *Lab) addHost(ctx context.Context, engineDir string) (name string, err error) {
-	return name, l.update(ctx, func(r *record) error {
+	err = l.update(ctx, func(r *record) error {
 		n := len(r.Hosts) + 1
 		if n > maxNodes {
 			return fmt.Errorf("the lab already has %d hosts, the maximum", maxNodes)
@@ -56,6 +56,7 @@ func (l *Lab) addHost(ctx context.Context, engineDir string) (name string, err e
 		r.Hosts = append(r.Hosts, hostRecord{Name: name, Addr: addr, EngineDir: engineDir})
 		return nil
 	})
+	return name, err
 }
 
 // dropHost removes a host that has not booted yet.

@@ -30,9 +30,11 @@ func (f loss) touches(host string) bool { return f.From == host || f.To == host 
 // Lose drops a percentage of the frames from one host to another. An empty name means all hosts, the machine and the
 // registry. A later call for the same direction replaces the percentage. 0, or Heal of either host, ends the loss.
 func (l *Lab) Lose(ctx context.Context, from, to string, percent int) error {
-	if percent < 0 || percent > 100 || from == to {
-		return fmt.Errorf("cannot drop %d%% of packets from %q to %q: use 0 to 100%% and two different hosts", percent,
-			from, to)
+	if percent < 0 || percent > 100 {
+		return fmt.Errorf("cannot drop %d%% of the packets: use 0 to 100%%", percent)
+	}
+	if from == to {
+		return fmt.Errorf("cannot drop packets from %q to %q: name two different hosts", from, to)
 	}
 	return l.changeLosses(ctx, func(r *record) error {
 		for _, name := range []string{from, to} {

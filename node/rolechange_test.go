@@ -254,7 +254,7 @@ func TestCopiedMachineIsRefused(t *testing.T) {
 		stop := run(t, copied)
 		waitFor(t, "copy that knows that it is one", func() bool {
 			text := copied.Info().Error
-			return strings.Contains(text, "in session with another machine") &&
+			return strings.Contains(text, "already connected from another machine") &&
 				strings.Contains(text, `"miniswarm leave --force"`)
 		})
 		// A copied manager also has no quorum, but that is not the reason.
@@ -264,7 +264,7 @@ func TestCopiedMachineIsRefused(t *testing.T) {
 			t.Errorf("info of the copy: %s", info.Swarm.Error)
 		}
 		findings := copied.checkup(t.Context()).Findings
-		if !has(findings, "session", doctor.Failure, "in session with another machine") {
+		if !has(findings, "session", doctor.Failure, "already connected from another machine") {
 			t.Errorf("doctor on the copy: %+v", findings)
 		}
 		c.awaitSession(original)

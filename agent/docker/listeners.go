@@ -92,7 +92,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 				return err
 			}
 		case <-limit.C:
-			c.log.Info("container does not listen on published ports", "ports", ports, "after", listenLimit,
+			c.log.Info("container is not listening", "ports", ports, "after", listenLimit,
 				"effect", "the task counts as running, but connections to at least one of these ports fail",
 				"todo", "check the target ports, and that the program listens on 0.0.0.0; "+
 					"give a slow program a health check")

@@ -107,8 +107,6 @@ func stopInBackground(ctx context.Context, pid int) error {
 		case <-time.After(startPoll):
 		}
 	}
-	if err := os.Remove(pidPath); err != nil {
-		return fmt.Errorf("%w; the daemon has stopped anyway", err)
-	}
+	_ = os.Remove(pidPath) // backgroundPID ignores a file that is left
 	return nil
 }

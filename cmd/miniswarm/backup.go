@@ -251,7 +251,7 @@ func checkBackup(e *env, c *cli.Context) error {
 
 // describeBackup returns lines that say what a backup has.
 func describeBackup(m *backup.Manifest) string {
-	return fmt.Sprintf("  Cluster   %s, at log index %d (a counter of changes)\n"+
+	return fmt.Sprintf("  Cluster   %s, version %d of its data\n"+
 		"  Taken     %s on node %s (miniswarm %s)\n  Content   %s\n",
 		m.ClusterID, m.Index, m.Taken.Local().Format(time.RFC3339), m.NodeID, m.Version, countObjects(m.Objects))
 }

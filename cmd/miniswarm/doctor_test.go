@@ -152,7 +152,7 @@ func TestDoctorWithoutADaemon(t *testing.T) {
 	}
 	for _, want := range []string{
 		"/none.sock is not running; the checks", "'miniswarm start'", "free of",
-		"a write of 4 KiB takes", "kernel",
+		"writing 4 KiB to disk", "kernel",
 		"the Docker Engine at unix://" + dir + "/engine.sock does not answer: Cannot connect to the Docker daemon",
 	} {
 		if !strings.Contains(out, want) {

@@ -152,7 +152,8 @@ func (n *clusterNodes) Follow(ctx context.Context, set func([]string) error) err
 			return nil
 		case err != nil:
 			if !failing {
-				n.log.Warn("cannot refresh nodes; keeping previous list", "err", err,
+				n.log.Warn("cannot list the cluster's nodes", "err", err,
+					"effect", "the load balancer uses the nodes that it knows, if any, and asks again",
 					"todo", choose(errors.Is(err, errOnlyOwnNode),
 						"set --port to the service's published port, and --listen to a different port",
 						"check that --host (default: this machine) is a manager, and run 'miniswarm doctor' there"))

@@ -163,7 +163,7 @@ func printReport(w io.Writer, r *backup.Report) {
 			b.NodeID,
 		)
 	} else {
-		line("Source", "disk of this manager, up to log index %d (a counter of changes)", r.Index)
+		line("Source", "disk of this manager, version %d of the cluster's data", r.Index)
 	}
 	// A backup does not record when objects were removed.
 	line(

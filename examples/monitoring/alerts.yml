@@ -25,7 +25,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.node }} has no session with a leader"
+          summary: "{{ $labels.node }} is not connected to a leader"
       - alert: RoutesNotApplied
         expr: miniswarm_mesh_applied == 0
         for: 1m

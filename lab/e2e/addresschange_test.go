@@ -161,7 +161,7 @@ func (f *faultCluster) copied(t *testing.T, host string) {
 	began := time.Now()
 	eventually(t, "the copy says that it is a duplicate", stepTimeout, func() error {
 		info, err := f.swarm(name).Info(ctx)
-		other := "in session with another machine at " + hostOf(f.addr(host, 1))
+		other := "already connected from another machine at " + hostOf(f.addr(host, 1))
 		if err == nil && (!strings.Contains(info.Swarm.Error, other) ||
 			!strings.Contains(info.Swarm.Error, "swarm leave --force")) {
 			err = fmt.Errorf("its Swarm error is %q", info.Swarm.Error)
@@ -171,9 +171,9 @@ func (f *faultCluster) copied(t *testing.T, host string) {
 	t.Logf("copy of %s started -> reports itself as a duplicate after %.1f s", host, time.Since(began).Seconds())
 	d, err := f.doctor(t, name)
 	f.must(t, err)
-	f.must(t, d.check(wantFinding{name, "session", "failure", "in session with another machine"}))
+	f.must(t, d.check(wantFinding{name, "session", "failure", "already connected from another machine"}))
 	log := readFile(t, f.hostNamed(t, f.currentLeader(t)).DaemonLog)
-	if !strings.Contains(log, "duplicate node ID: session refused") {
+	if !strings.Contains(log, "duplicate node ID: second machine refused") {
 		t.Error("the leader's log does not report the duplicate node")
 	}
 	now := f.waitHealthy(t)

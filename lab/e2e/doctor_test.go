@@ -113,7 +113,7 @@ func (c *testCluster) waitForFindings(t *testing.T, ask []string, code int, want
 // diskIsSlow reports whether a finding is about the latency of this machine's disk. The hosts of all labs share the
 // disk, so the finding says nothing about the cluster.
 func diskIsSlow(f finding) bool {
-	return f.Check == "disk latency" && strings.Contains(f.Says, "until the disk has it")
+	return f.Check == "disk latency" && strings.Contains(f.Says, "writing 4 KiB to disk")
 }
 
 // checkHealthy returns nil if doctor has checked this many nodes and found nothing wrong.
@@ -206,7 +206,7 @@ func TestDoctor(t *testing.T) {
 				{"cluster", "nodes", "failure", "vm3 ("},
 				{"vm1", "managers", "failure", "does not answer"},
 				{"cluster", "cluster", "failure", "cannot be checked"},
-				{"vm3", "session", "failure", "no session with a leader"},
+				{"vm3", "session", "failure", "has not heard from a leader"},
 				{"vm3", "managers", "failure", "does not answer"},
 			},
 		},

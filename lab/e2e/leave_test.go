@@ -208,7 +208,7 @@ func TestTwoDaemonsInOneNamespace(t *testing.T) {
 			return err
 		}
 		for line := range strings.Lines(string(data)) {
-			if strings.Contains(line, "data plane") {
+			if strings.Contains(line, "another miniswarm daemon on this machine") {
 				t.Log(strings.TrimSpace(line))
 				return nil
 			}
@@ -233,7 +233,7 @@ func TestTwoDaemonsInOneNamespace(t *testing.T) {
 	c.waitRunning(t, "on-its-host", 1)
 	eventually(t, "the service with a port in the mesh reports why it cannot run there", stepTimeout, func() error {
 		out, err := c.tryMiniswarm(t, "vm1", "service", "ps", "--no-trunc", "there-too")
-		if err == nil && !strings.Contains(out, "no data plane on 1 node") {
+		if err == nil && !strings.Contains(out, "published ports and overlay networks unavailable on 1 node") {
 			err = errors.New(out)
 		}
 		return err

@@ -39,7 +39,7 @@ func TestWhatIf(t *testing.T) {
 	expect(run("top"), `vm3.* ready .* 2 AB\n`)
 	expect(run("metrics"), `miniswarm_agent_memory_bytes{state="reserved"} 6.7108864e\+07`)
 	out, err := c.tryMiniswarm(t, "vm1", "doctor")
-	expect(fmt.Sprint(out, err), `if vm3 fails, replicas find no other node:\s+1\s+of\s+what_pinned`)
+	expect(fmt.Sprint(out, err), `if vm3 fails, no other node can take\s+these\s+replicas:\s+1\s+of\s+what_pinned`)
 	expect(run("simulate --from-cluster --stack what -c "+file), "No replica would move")
 	expect(run("simulate --from-cluster --add 1 --drain vm3"), "moves from vm3 to node4")
 

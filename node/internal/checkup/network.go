@@ -46,7 +46,7 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 		f = doctor.Broken(checkDataPlane, retried,
 			"cannot check or repair this node's published ports and overlay networks: %v", err)
 	case routing.Err != nil:
-		f = doctor.Broken(checkDataPlane, retried, "%v", routing.Err)
+		f = doctor.Broken(checkDataPlane, retried, "cannot set up container networking on this node: %v", routing.Err)
 	case !routing.Applied:
 		f = doctor.Broken(checkDataPlane,
 			"Wait until this node reaches the leader, then run 'miniswarm doctor' again.",
