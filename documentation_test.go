@@ -183,7 +183,7 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	}
 	command := regexp.MustCompile("(?m)(?:^(?: {4}|# )|`|\\| |&& |\\$\\()miniswarm ([a-z][^\n`|#&)]*)")
 	word := regexp.MustCompile(`^[a-z][a-z-]*$`)
-	flag := regexp.MustCompile(`(?:^| )(--[a-z][a-z-]*)`)
+	flag := regexp.MustCompile(`(?:^| )(--[a-z][a-z0-9-]*)`)
 	found := 0
 	for _, page := range filesNamed(t, ".md") {
 		if page == "docs/commands.md" || page == "CHANGELOG.md" {
