@@ -303,7 +303,7 @@ func TestManagerThatNeverRunsIsClosed(t *testing.T) {
 	if err := m.roles.Run(ctx); !errors.Is(err, context.Canceled) || m.manager() != nil {
 		t.Errorf("it ends with %v and manager %v", err, m.manager())
 	}
-	if err := first.store.Run(ctx); err == nil || !strings.Contains(err.Error(), "called before") {
+	if err := first.store.Run(ctx); err == nil || !strings.Contains(err.Error(), "started twice") {
 		t.Errorf("its replica is still open: %v", err)
 	}
 	must(t, m.close())
