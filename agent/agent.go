@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -263,7 +262,7 @@ func (a *Agent) Run(ctx context.Context) error {
 
 	db, err := taskdb.Open(filepath.Join(a.cfg.StateDir, databaseName))
 	if db == nil {
-		return fmt.Errorf("agent: %w", err)
+		return err
 	}
 	defer db.Close()
 	if err != nil {

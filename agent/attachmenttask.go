@@ -140,7 +140,7 @@ func (t *attachmentTask) endpoints(ctx context.Context) ([]docker.Endpoint, erro
 	}
 	on, err := t.all.on(ctx, t.task.NetworksAttachments[0].Network.ID)
 	if err != nil {
-		return nil, fmt.Errorf("look up the container that task %s connects to a network: %w", t.task.ID, err)
+		return nil, fmt.Errorf("task %s: %w", t.task.ID, err)
 	}
 	want := t.address().String()
 	return slices.DeleteFunc(on, func(e docker.Endpoint) bool { return e.Address != want }), nil
@@ -154,7 +154,7 @@ func (t *attachmentTask) Shutdown(ctx context.Context) error {
 	for _, e := range on {
 		t.all.log.Info("disconnecting attached container",
 			"task", t.task.ID, "container", e.ContainerID, "network", e.Network,
-			"reason", "the cluster takes its address back; the container keeps running",
+			"reason", "the managers released its address on this network; the container keeps running",
 			"todo", "if the container still needs the network, run 'docker network connect' again")
 		err = errors.Join(err, t.all.engine.Disconnect(ctx, e.Network, e.ContainerID))
 	}

@@ -126,7 +126,7 @@ func (a *engineAccess) checkExec(r *http.Request) error {
 	if o.Privileged && !a.allowed().Privileged {
 		const text = "this node does not allow privileged commands; " +
 			"to allow them, run 'miniswarm node update --allow privileged NODE' on a manager " +
-			"(this replaces the node's list, so add devices or gpus if it allows them now)"
+			"(--allow replaces the earlier value: to keep devices and GPUs allowed, use privileged,devices,gpus)"
 		return &accessError{http.StatusForbidden, text}
 	}
 	return nil

@@ -195,7 +195,7 @@ func (a *Agent) checkEpoch(addr string, epoch uint64) error {
 	a.mu.Lock()
 	a.epoch = epoch
 	a.mu.Unlock()
-	a.log.Info("following the recovered cluster", "recovered", cluster.EpochTime(epoch))
+	a.log.Info("switched to the recovered cluster", "recovered", cluster.EpochTime(epoch))
 	return nil
 }
 

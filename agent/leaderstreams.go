@@ -40,7 +40,7 @@ func (s *leaderStreams) open(ctx context.Context, a *Agent, leader, id string) {
 	case s.slots <- struct{}{}:
 	default: // the leader's request times out
 		a.log.Warn("too many concurrent requests from leader", "limit", maxStreams,
-			"todo", "this request times out; repeat it when fewer commands use this node")
+			"todo", "if a command such as 'miniswarm service exec' timed out, repeat it when fewer are running")
 		return
 	}
 	s.wg.Go(func() {

@@ -259,7 +259,7 @@ func TestErrorNamesTheContainerThatBlocksANetwork(t *testing.T) {
 		if err == nil ||
 			!strings.Contains(err.Error(),
 				"container stranger was connected to the network without miniswarm: "+
-					"remove the container with docker rm -f stranger") ||
+					"remove the container with 'docker rm -f stranger'") ||
 			strings.Contains(err.Error(), "manager") ||
 			errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the error is %v", err)

@@ -2,11 +2,9 @@ package ingress
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/conntrack"
 	"github.com/miniswarm/miniswarm/ingress/internal/command"
@@ -29,8 +27,8 @@ func Features() (all []Feature) {
 		all = []Feature{
 			{Name: "nftables", Err: tryTable()},
 			{Name: "nftables on bridges", Err: tryBridgeTable(),
-				Optional: "connections to virtual addresses may take a detour over another node"},
-			{Name: "zones of tracked connections", Err: tryZones(),
+				Optional: "connections to a service's virtual IP may take a detour through another node"},
+			{Name: "conntrack zones", Err: tryZones(),
 				Optional: "two connections from the same client port through different nodes may collide"},
 			{Name: "VXLAN devices", Err: tryLink(&netlink.Vxlan{
 				LinkAttrs: netlink.LinkAttrs{Name: "vx"}, VxlanId: 1, Port: 4789,
@@ -40,9 +38,6 @@ func Features() (all []Feature) {
 		}
 		return nil
 	})
-	if errors.Is(err, unix.EPERM) {
-		err = fmt.Errorf("%w: run the command as root", err)
-	}
 	if err != nil {
 		return []Feature{{Name: "network namespaces", Err: err}}
 	}

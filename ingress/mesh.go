@@ -152,8 +152,8 @@ func (m *Mesh) open(stateDir string) (err error) {
 	m.table, m.ipv6 = table, newIPv6(m.log, stateDir, m.kernel, table)
 	if !table.KeepsARP() {
 		m.log.Warn("kernel lacks nftables for bridges", "module", "nf_tables_bridge",
-			"effect", "connections to virtual addresses may take a detour over another node",
-			"todo", "nothing; to avoid the detour, boot a kernel with CONFIG_NF_TABLES_BRIDGE")
+			"effect", "connections to a service's virtual IP may take a detour through another node",
+			"todo", "if the detour matters, boot a kernel with CONFIG_NF_TABLES_BRIDGE")
 	}
 	if !table.KeepsEntriesApart() {
 		m.log.Warn("kernel lacks conntrack zones", "config", "CONFIG_NF_CONNTRACK_ZONES",

@@ -55,7 +55,7 @@ type Adapter struct {
 func Open(host string) (*Adapter, error) {
 	at, err := client.ParseHostURL(host)
 	if err != nil {
-		return nil, fmt.Errorf("invalid engine address %s: %w; use unix:///path or tcp://host:port", host, err)
+		return nil, errors.New("the address must have the form unix:///path or tcp://host:port")
 	}
 	protocol := "tcp"
 	if at.Scheme == "unix" {
@@ -73,7 +73,7 @@ func Open(host string) (*Adapter, error) {
 	base, err := client.NewClientWithOpts(client.WithHost(host),
 		client.WithHTTPClient(&http.Client{Transport: transport}))
 	if err != nil {
-		return nil, fmt.Errorf("invalid engine address %s: %w", host, err)
+		return nil, fmt.Errorf("the address must have the form unix:///path or tcp://host:port: %w", err)
 	}
 	return &Adapter{base: base, transport: transport, proxy: newProxy(base), negotiating: make(chan struct{}, 1)}, nil
 }

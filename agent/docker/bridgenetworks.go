@@ -178,7 +178,9 @@ func (ns *Networks) lock(ctx context.Context) (unlock func(), err error) {
 	case ns.busy <- struct{}{}:
 		return func() { <-ns.busy }, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("the Docker Engine is still busy with an earlier network change: %w", context.Cause(ctx))
+		return nil, &engineError{
+			text: "the Docker Engine is still busy with an earlier network change", err: context.Cause(ctx),
+		}
 	}
 }
 
@@ -188,7 +190,7 @@ func (ns *Networks) List(ctx context.Context) ([]ingress.BridgeNetwork, error) {
 	defer cancel()
 	list, err := ns.engine.Networks(ctx, LabelNetworkNode, ns.nodeID)
 	if err != nil {
-		return nil, fmt.Errorf("list networks of this node: %w", err)
+		return nil, err // the caller names the operation
 	}
 	var out []ingress.BridgeNetwork
 	for _, n := range list {
@@ -266,13 +268,14 @@ func (ns *Networks) reuseOrRemove(
 ) (string, error) {
 	was, owner := bridgeOf(have), have.Labels[LabelNetworkNode]
 	overlaps := want.Subnet.IsValid() && was.Subnet.Overlaps(want.Subnet) || was.Subnet6.Overlaps(want.Subnet6)
-	var reason string
+	var reason, advice string
 	switch {
 	case owner != ns.nodeID && overlaps:
 		// An engine has one data plane. So this machine was the other node before, for example before a recovery.
-		reason = fmt.Sprintf("network %s overlaps with the old network %s, left from when this machine was node %s "+
-			"(on this machine, remove the old network's containers and run 'docker network rm %s')",
-			want.Name, have.Name, owner, have.Name)
+		reason = fmt.Sprintf("network %s overlaps with the old network %s, left from when this machine was node %s",
+			want.Name, have.Name, owner)
+		advice = fmt.Sprintf("; on this machine, remove the old network's containers and run 'docker network rm %s'",
+			have.Name)
 	case owner != ns.nodeID:
 		return "", nil
 	case was.ID != want.ID && overlaps:
@@ -282,8 +285,9 @@ func (ns *Networks) reuseOrRemove(
 	case was.ID != want.ID:
 		return "", nil
 	case want.Ingress && ns.blocksOtherNodes(ctx, have):
-		reason = fmt.Sprintf("cannot replace network %s, which is from an older Docker Engine and blocks other nodes "+
-			"(drain this node, then make it active again)", have.Name)
+		reason = fmt.Sprintf("cannot replace network %s, which is from an older Docker Engine "+
+			"and blocks traffic from other nodes", have.Name)
+		advice = "; drain this node, then make it active again"
 	case want.Bridge != "" && was.Same(want), want.Bridge == "" && have.Options[optionBridgeName] == "":
 		ns.noteIPv6(want.ID, want.Subnet6.IsValid() && was.Subnet6 == want.Subnet6)
 		return have.Name, nil
@@ -291,7 +295,7 @@ func (ns *Networks) reuseOrRemove(
 		reason = fmt.Sprintf("cannot replace network %s, which still has this node's old addresses", have.Name)
 	}
 	if err := ns.engine.RemoveNetwork(ctx, have.ID); err != nil {
-		return "", fmt.Errorf("%s: %w", reason, ns.explainOccupied(ctx, have.Name, err))
+		return "", fmt.Errorf("%s: %w%s", reason, ns.explainOccupied(ctx, have.Name, err), advice)
 	}
 	return "", nil
 }
@@ -319,7 +323,8 @@ func (ns *Networks) explainOccupied(ctx context.Context, network string, err err
 	if !cerrdefs.IsPermissionDenied(err) {
 		return err
 	}
-	err = fmt.Errorf("%w: %w", ErrOccupied, err)
+	// The engine's text says the same in other words.
+	err = &engineError{text: ErrOccupied.Error(), err: errors.Join(ErrOccupied, err)}
 	all, listErr := ns.engine.Endpoints(ctx)
 	if listErr != nil {
 		return err // the next attempt asks again
@@ -336,9 +341,9 @@ func (ns *Networks) explainOccupied(ctx context.Context, network string, err err
 		name := strings.TrimPrefix(c.Name, "/")
 		if e.Address == "" { // the cluster gives every container an address
 			err = fmt.Errorf("%w; container %s was connected to the network without miniswarm: "+
-				"remove the container with docker rm -f %s", err, name, name)
+				"remove the container with 'docker rm -f %s'", err, name, name)
 		} else {
-			err = fmt.Errorf("%w; if container %s does not end by itself, remove it on its node with docker rm -f %s",
+			err = fmt.Errorf("%w; if container %s does not end by itself, run 'docker rm -f %s' on its node",
 				err, name, name)
 		}
 	}

@@ -261,7 +261,7 @@ func specialRights(spec *swarm.ContainerSpec, allowed cluster.Allowance) (cluste
 		missing = append(missing, "GPUs")
 	}
 	return x, fmt.Errorf("this node does not allow %s; "+
-		"'miniswarm node update --allow' on a manager changes that", strings.Join(missing, ", "))
+		"to change that, see --allow in 'miniswarm node update --help'", strings.Join(missing, ", "))
 }
 
 func limits(t *cluster.Task, x cluster.Extras) container.Resources {
@@ -407,8 +407,8 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 			for _, text := range a.Addresses {
 				p, err := netip.ParsePrefix(text)
 				if err != nil {
-					return fmt.Errorf("invalid address %q of task %s on network %s: %w",
-						text, t.ID, a.Network.Spec.Name, err)
+					return fmt.Errorf("task %s has the invalid address %q on network %s; please report this as a bug",
+						t.ID, text, a.Network.Spec.Name)
 				}
 				if p.Addr().Is4() {
 					e.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: p.Addr().String()}

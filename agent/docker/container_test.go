@@ -231,7 +231,7 @@ func TestTranslateRefuses(t *testing.T) {
 	err := Validate(
 		webTask(swarm.ContainerSpec{Secrets: []*swarm.SecretReference{{SecretID: "id", SecretName: "s", File: owner}}}),
 	)
-	if err == nil || err.Error() != `secret s: uid "app" and gid "0" must be numbers` {
+	if err == nil || err.Error() != `secret s: uid and gid must both be numbers, but are "app" and "0"` {
 		t.Errorf("an owner by name: %v", err)
 	}
 	plugin := webTask(swarm.ContainerSpec{})
@@ -306,9 +306,9 @@ func TestSpecialRightsNeedPermission(t *testing.T) {
 		err     string
 	}{
 		{cluster.Allowance{}, "this node does not allow privileged containers, devices, GPUs; " +
-			"'miniswarm node update --allow' on a manager changes that"},
+			"to change that, see --allow in 'miniswarm node update --help'"},
 		{cluster.Allowance{Privileged: true, GPUs: true}, "this node does not allow devices; " +
-			"'miniswarm node update --allow' on a manager changes that"},
+			"to change that, see --allow in 'miniswarm node update --help'"},
 		{cluster.Allowance{Privileged: true, Devices: true, GPUs: true}, ""},
 	} {
 		n := vm1

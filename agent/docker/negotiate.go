@@ -2,7 +2,6 @@ package docker
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"strings"
 
@@ -27,7 +26,7 @@ func (a *Adapter) client(ctx context.Context) (*client.Client, error) {
 	case a.negotiating <- struct{}{}:
 		defer func() { <-a.negotiating }()
 	case <-ctx.Done():
-		return nil, fmt.Errorf("the Docker Engine has not answered yet: %w", context.Cause(ctx))
+		return nil, &engineError{text: "the Docker Engine has not answered yet", err: context.Cause(ctx)}
 	}
 	if c := a.negotiated.Load(); c != nil {
 		return c.Client, nil

@@ -104,7 +104,8 @@ func (p *secretFile) owner() (uid, gid int, err error) {
 		gid, err = parseID(p.gid)
 	}
 	if err != nil {
-		return 0, 0, fmt.Errorf("%s %s: uid %q and gid %q must be numbers", p.kind, p.name, p.uid, p.gid)
+		return 0, 0, fmt.Errorf("%s %s: uid and gid must both be numbers, but are %q and %q",
+			p.kind, p.name, p.uid, p.gid)
 	}
 	return uid, gid, nil
 }

@@ -99,7 +99,8 @@ func (f *Files) open() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := os.MkdirAll(f.dir, 0o700); err != nil {
-		return fmt.Errorf("cannot create the directory for secrets: %w", err)
+		return fmt.Errorf("cannot create the directory for secrets: %w; "+
+			"check that this node's miniswarm daemon can write to its --run-dir", err)
 	}
 	if f.mount != nil {
 		if err := f.mount(f.dir); err != nil {
@@ -112,10 +113,7 @@ func (f *Files) open() error {
 // remove removes the files of a task, if it has any.
 func (f *Files) remove(taskID string) error {
 	dir := filepath.Join(f.dir, taskID)
-	if err := errors.Join(os.RemoveAll(dir+unfinished), os.RemoveAll(dir)); err != nil {
-		return fmt.Errorf("remove the secrets and configs of task %s: %w", taskID, err)
-	}
-	return nil
+	return errors.Join(os.RemoveAll(dir+unfinished), os.RemoveAll(dir)) // the path in the error names the task
 }
 
 // Tasks returns the ids of the tasks that have files.

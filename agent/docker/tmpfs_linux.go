@@ -30,7 +30,7 @@ func MountMemory(dir string) error {
 		return nil
 	}
 	if err == nil {
-		err = errors.New("the directory is not on a tmpfs")
+		err = errors.New("another kind of file system is mounted there")
 	}
 	return fmt.Errorf("%s: %w; run this node's miniswarm daemon as root, or with a --run-dir on a tmpfs "+
 		"(MINISWARM_RUN_DIR in /etc/default/miniswarm)", dir, err)

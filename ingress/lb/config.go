@@ -50,7 +50,7 @@ func ParsePolicy(s string) (Policy, error) {
 			return p, nil
 		}
 	}
-	return LeastOfTwo, fmt.Errorf("policy must be least-of-two or round-robin, not %q", s)
+	return LeastOfTwo, fmt.Errorf("use least-of-two or round-robin, not %q", s)
 }
 
 // Check configures the health checks. Zero values mean the defaults.

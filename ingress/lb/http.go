@@ -165,7 +165,7 @@ func (t *resender) RoundTrip(req *http.Request) (*http.Response, error) {
 			failed++
 		}
 		if !repeatable || failed == maxSends {
-			return nil, fmt.Errorf("send the request to %s (%d failed attempts): %w", be.address, failed, err)
+			return nil, fmt.Errorf("send the request to %s (attempt %d): %w", be.address, failed+givenUp, err)
 		}
 		b.resent.Add(1)
 	}

@@ -45,7 +45,7 @@ func (f *tcpFront) serve(ln net.Listener) error {
 		default:
 		}
 		if !isTemporary(err) {
-			return fmt.Errorf("accept a connection: %w", err)
+			return fmt.Errorf("stopped listening: %w", err)
 		}
 		// The process has no free files, or the client has gone. Without a pause this loop would use a whole
 		// processor.

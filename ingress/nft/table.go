@@ -328,7 +328,7 @@ func explain(err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w (changing nftables rules needs CAP_NET_ADMIN: run the daemon as root)", err)
 	case errors.Is(err, unix.EMSGSIZE), errors.Is(err, unix.ENOBUFS):
-		return fmt.Errorf("%w (the change is larger than the netlink socket's buffers; please report this bug)", err)
+		return fmt.Errorf("%w (the change does not fit the netlink socket's buffers); please report this as a bug", err)
 	}
 	return err
 }

@@ -95,11 +95,10 @@ func (k *Kernel) createVXLAN(o plan.Overlay) (netlink.Link, error) {
 	switch err := k.addLink(link, o.Tunnel); {
 	case errors.Is(err, fs.ErrExist):
 		return nil, fmt.Errorf(
-			"VXLAN id %d at UDP port %d is used by another device (see: ip -d link show type vxlan): %w; "+
+			"VXLAN id %d at UDP port %d is used by another device (see: ip -d link show type vxlan); "+
 				"remove that device, or create the cluster with another --data-path-port",
 			o.VNI,
 			o.Port,
-			err,
 		)
 	case err != nil:
 		return nil, fmt.Errorf("create the device: %w", err)

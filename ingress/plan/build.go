@@ -76,8 +76,8 @@ func (b *builder) overlays() {
 			o = o.throughTunnel()
 		}
 		if n.Ingress && b.ingress != nil {
-			b.leaveOut("network %s (%s) is not used for published ports: %s is the ingress network already", n.Name,
-				n.ID, b.ingress.Name)
+			b.leaveOut("network %s (%s) is not used for published ports: "+
+				"the cluster already has an ingress network, named %q", n.Name, n.ID, b.ingress.Name)
 			o.Ingress = false
 		}
 		if o.Ingress {
@@ -229,7 +229,7 @@ func (b *builder) published(prev *State) {
 				key, p.Name)
 			continue
 		case p.Protocol != TCP && p.Protocol != UDP, p.Published == 0, p.Target == 0:
-			b.leaveOut("port %s to %d of service %s does not work on this node: "+
+			b.leaveOut("port %s (target port %d) of service %s does not work on this node: "+
 				"the routing mesh cannot publish this port; it needs tcp or udp, and port numbers above 0",
 				key, p.Target, p.Name)
 			continue

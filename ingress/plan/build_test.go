@@ -401,7 +401,7 @@ func TestInvalidPartsAreLeftOutAndNamed(t *testing.T) {
 		{"no VNI", func(in *Input) { in.Networks[1].VNI = 0 }, "VXLAN id 0 is outside"},
 		{"the same VNI", func(in *Input) { in.Networks[1].VNI = 4096 }, "VXLAN id 4096 is already used by network"},
 		{"IPv6", func(in *Input) { in.Networks[1].Subnet = netip.MustParsePrefix("fd00::/64") }, "only IPv4"},
-		{"two ingress networks", func(in *Input) { in.Networks[1].Ingress = true }, "is the ingress network already"},
+		{"two ingress networks", func(in *Input) { in.Networks[1].Ingress = true }, "already has an ingress network"},
 		{
 			"an ingress network too large to number its nodes",
 			func(in *Input) { in.Networks[0].Subnet = netip.MustParsePrefix("10.0.0.0/8") },

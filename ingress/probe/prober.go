@@ -137,7 +137,7 @@ func (p *Prober) receive(b []byte, from netip.Addr, device int) {
 	m, err := unmarshal(b, p.key, from, p.self)
 	switch {
 	case err != nil:
-		p.log.Debug("datagram ignored", "peer", from, "err", err)
+		p.log.Debug("ignoring packet on route-probing port", "peer", from, "err", err)
 	case m.kind == question:
 		p.sendLocked(from, message{kind: answer, recognises: peer.Recognised, nonce: m.nonce})
 	default:

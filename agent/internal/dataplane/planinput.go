@@ -32,7 +32,8 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 		for id, text := range node.Attachments {
 			p, err := netip.ParsePrefix(text)
 			if err != nil {
-				errs = append(errs, fmt.Errorf("parse this node's address in network %s: %w", id, err))
+				errs = append(errs, fmt.Errorf("this node has the invalid address %q on network %s; "+
+					"please report this as a bug", text, id))
 				continue
 			}
 			in.Self.Gateways[id], subnets[id] = p.Addr(), p.Masked()
@@ -141,7 +142,8 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 		}
 		addr, err := netip.ParseAddr(b.Addr)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("parse the address of task %s of service %s: %w", b.TaskID, s.Name, err))
+			errs = append(errs, fmt.Errorf("task %s of service %s has the invalid address %q; "+
+				"please report this as a bug", b.TaskID, s.Name, b.Addr))
 			continue
 		}
 		if b.Own != nil {

@@ -15,9 +15,9 @@ type NotLeaderError struct {
 
 func (e *NotLeaderError) Error() string {
 	if e.Leader == "" {
-		return fmt.Sprintf("manager %s knows no leader", e.Addr)
+		return fmt.Sprintf("manager %s does not know of a leader", e.Addr)
 	}
-	return fmt.Sprintf("manager %s is not the leader; %s is", e.Addr, e.Leader)
+	return fmt.Sprintf("manager %s says that the leader is %s", e.Addr, e.Leader)
 }
 
 // unavailableError is the answer of a manager that cannot accept sessions at the moment.

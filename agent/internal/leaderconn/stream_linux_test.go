@@ -86,8 +86,9 @@ func TestOpenOverTLS(t *testing.T) {
 		{func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set(protocol.HeaderLeader, "10.0.0.9:2377")
 			w.WriteHeader(http.StatusMisdirectedRequest)
-		}, "is not the leader; 10.0.0.9:2377 is"},
-		{func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusMisdirectedRequest) }, "knows no leader"},
+		}, "says that the leader is 10.0.0.9:2377"},
+		{func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusMisdirectedRequest) },
+			"does not know of a leader"},
 		{func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "this node was removed", http.StatusForbidden)
 		}, "refuses the connection: this node was removed"},

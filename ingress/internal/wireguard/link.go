@@ -79,7 +79,8 @@ func (t *Tunnel) openLink() (netlink.Link, error) {
 		return nil, err
 	}
 	if err := errors.Join(d.configure(wgtypes.Config{ListenPort: new(int(t.port))}), nl.LinkSetUp(wg)); err != nil {
-		return nil, fmt.Errorf("listen on port %d/udp, which must be free: %w", t.port, err)
+		return nil, fmt.Errorf("listen on port %d/udp: %w; the port must be free ('ss -ulpn' shows what uses it)",
+			t.port, err)
 	}
 	lo, err := nl.LinkByName("lo")
 	if err != nil {
