@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/miniswarm/miniswarm/internal/logthrottle"
 )
 
 const (
@@ -31,6 +33,8 @@ type upstreams struct {
 	file  string
 	port  uint16
 	slots chan struct{}
+
+	unreadable logthrottle.Failure // of file, which is tried again for every question
 
 	mu      sync.Mutex
 	read    time.Time    // guarded by mu; modification time of the file that was read
@@ -124,11 +128,14 @@ func (u *upstreams) nodeServers() []netip.Addr {
 	}
 	c, err := dns.ClientConfigFromFile(u.file)
 	if err != nil {
-		u.log.Warn("cannot read resolv.conf", "file", u.file, "err", err,
-			"effect", "names outside the cluster are looked up at the last known name servers, if any",
-			"todo", "make the file readable; no restart is needed")
+		if log, _ := u.unreadable.Failed(time.Now(), err.Error()); log {
+			u.log.Warn("cannot read resolv.conf", "file", u.file, "err", err,
+				"effect", "names outside the cluster are looked up at the last known name servers, if any",
+				"todo", "make the file readable; no restart is needed")
+		}
 		return u.servers
 	}
+	u.unreadable.Recovered(time.Now())
 	u.read, u.servers = info.ModTime(), nil
 	for _, text := range c.Servers {
 		if a, err := netip.ParseAddr(text); err == nil {

@@ -2,7 +2,9 @@ package names
 
 import (
 	"fmt"
+	"log/slog"
 	"net"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -46,5 +48,21 @@ func TestLongAnswersArrive(t *testing.T) {
 		if err != nil || len(r.Answer) == 0 || r.Truncated == tc.whole || (len(r.Answer) == records) != tc.whole {
 			t.Errorf("%+v: %v, %v", tc, r, err)
 		}
+	}
+}
+
+func TestUnreadableFileIsLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	u := upstreams{log: slog.New(slog.NewTextHandler(&log, nil)), file: filepath.Join(t.TempDir(), "conf")}
+	socket, err := net.Listen("unix", u.file) // not even root can open a socket as a file
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer socket.Close()
+	for range 10 {
+		u.nodeServers()
+	}
+	if n := strings.Count(log.String(), "cannot read resolv.conf"); n != 1 {
+		t.Errorf("%d lines:\n%s", n, &log)
 	}
 }
