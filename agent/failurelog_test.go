@@ -1,12 +1,17 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 func TestRepeatedFailuresAreCounted(t *testing.T) {
@@ -34,4 +39,21 @@ func TestRepeatedFailuresAreCounted(t *testing.T) {
 		failures.add(log, "web", missing)
 		expect(6, "failures=1 since=0s")
 	})
+}
+
+// unstoppable is a container that the engine cannot stop.
+type unstoppable struct{ controller }
+
+func (unstoppable) Shutdown(context.Context) error { return errors.New("no exit event") }
+
+func TestFailedStopIsLoggedOnce(t *testing.T) {
+	var text strings.Builder
+	log := slog.New(slog.NewTextHandler(&text, nil))
+	r := newRunner(&cluster.Task{}, swarm.TaskStatus{State: swarm.TaskStateRunning}, unstoppable{}, log, nil)
+	for range 10 {
+		r.take(t.Context(), stepStop)
+	}
+	if n := strings.Count(text.String(), "cannot stop container"); n != 1 {
+		t.Errorf("%d lines:\n%s", n, &text)
+	}
 }

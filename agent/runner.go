@@ -46,6 +46,8 @@ type runner struct {
 	// stopFirst makes run stop the container before anything else. The task had ended before the agent's restart, but
 	// its container may run.
 	stopFirst bool
+	// cannotStop limits the log lines about a container that does not stop.
+	cannotStop logthrottle.Failure
 
 	changed wakeup.Signal // the desired state has changed, or the task was removed
 	drained wakeup.Signal // no node opens connections to the unhealthy task any more
@@ -202,8 +204,10 @@ func (r *runner) take(ctx context.Context, s step) bool {
 		r.showError(err)
 		return false
 	case s == stepStop:
-		r.log.Error("cannot stop container, retrying", "err", err,
-			"todo", "if this lasts, read the engine's log: 'journalctl -u docker'")
+		if log, _ := r.cannotStop.Failed(time.Now(), err.Error()); log {
+			r.log.Error("cannot stop container, retrying", "err", err,
+				"todo", "if this lasts, read the engine's log: 'journalctl -u docker'")
+		}
 		r.showError(err)
 		return false
 	default:
