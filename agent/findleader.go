@@ -63,7 +63,7 @@ func (a *Agent) runSessions(ctx context.Context) error {
 			if all := leaderconn.ManagerErrors(err); len(all) > 0 && a.cfg.OnAlone != nil {
 				a.cfg.OnAlone(all)
 			}
-			if log, lasting := a.noSession.Failed(time.Now(), ""); log {
+			if log, lasting := a.noSession.Failed(time.Now(), failureKind(err)); log {
 				a.log.Info("not connected to a leader", "since", lasting.Round(time.Second), "err", err,
 					"todo", "if this lasts, run 'miniswarm doctor' on this node")
 			}
@@ -82,6 +82,16 @@ func (a *Agent) runSessions(ctx context.Context) error {
 		}
 		pause = min(2*pause, maxReconnect)
 	}
+}
+
+// failureKind returns the kind of a failed session for the log's throttle. Causes on this node's side need a person,
+// and must not wait for the next reminder. All others count as one: their texts differ by ports and by the order of
+// the managers.
+func failureKind(err error) string {
+	if _, rejected := errors.AsType[*rejectedLeaderError](err); rejected || errors.Is(err, errNoManager) {
+		return err.Error()
+	}
+	return ""
 }
 
 // runSession connects to the leader and holds one session. It calls welcomed when the leader has accepted the session.

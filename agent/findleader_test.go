@@ -41,3 +41,23 @@ func TestMissingLeaderIsLoggedRarely(t *testing.T) {
 		}
 	})
 }
+
+// A cause that needs a person is logged at once, although the node has just logged that it has no leader.
+func TestRejectedLeaderIsLoggedAtOnce(t *testing.T) {
+	withWorld(t, func(w *world) {
+		_ = w.stop()
+		var log bytes.Buffer
+		w.config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		w.config.OnEpoch = func(uint64) error { return errors.New("disk full") }
+		w.start()
+		a := w.manager("a")
+		a.set(func() { a.epoch = 7 })
+		a.hangUp()
+		time.Sleep(30 * time.Second)
+		_ = w.stop()
+		if n := strings.Count(log.String(), "disk full"); n != 1 {
+			t.Errorf("%d lines with the cause:\n%s", n, &log)
+		}
+		w.start()
+	})
+}

@@ -48,6 +48,11 @@ type refusedError struct{ reason string }
 
 func (e *refusedError) Error() string { return e.reason }
 
+// rejectedLeaderError means that this node does not follow a leader that has accepted it. See Agent.checkEpoch.
+type rejectedLeaderError struct{ error }
+
+func (e *rejectedLeaderError) Unwrap() error { return e.error }
+
 // session is one connection to a leader.
 type session struct {
 	a       *Agent
@@ -187,7 +192,7 @@ func (s *session) greet() (*protocol.Welcome, error) {
 	}
 	s.setHeard(false)
 	if err := s.a.checkEpoch(s.leader, m.Welcome.Epoch); err != nil {
-		return nil, fmt.Errorf("this node does not accept %s as leader: %w", s.leader, err)
+		return nil, &rejectedLeaderError{fmt.Errorf("this node does not accept %s as leader: %w", s.leader, err)}
 	}
 	return m.Welcome, nil
 }
