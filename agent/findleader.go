@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/agent/internal/leaderconn"
@@ -64,7 +65,7 @@ func (a *Agent) runSessions(ctx context.Context) error {
 				a.cfg.OnAlone(all)
 			}
 			if log, lasting := a.noSession.Failed(time.Now(), failureKind(err)); log {
-				a.log.Info("not connected to a leader", "since", lasting.Round(time.Second), "err", err,
+				a.log.Info("not connected to a leader", "since", lasting.Round(time.Second), "err", plainText(err),
 					"todo", "if this lasts, run 'miniswarm doctor' on this node")
 			}
 		}
@@ -93,6 +94,16 @@ func failureKind(err error) string {
 	}
 	return ""
 }
+
+// plainWords replaces Go's names for the ways in which a connection to a manager fails.
+var plainWords = strings.NewReplacer(
+	"context deadline exceeded", "timed out",
+	": unexpected EOF", ": the connection was closed",
+	": EOF", ": the connection was closed",
+)
+
+// plainText returns the text of an error on a connection to a manager, for people.
+func plainText(err error) string { return plainWords.Replace(fmt.Sprint(err)) }
 
 // runSession connects to the leader and holds one session. It calls welcomed when the leader has accepted the session.
 func (a *Agent) runSession(ctx context.Context, welcomed func()) error {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"strings"
@@ -60,4 +62,16 @@ func TestRejectedLeaderIsLoggedAtOnce(t *testing.T) {
 		}
 		w.start()
 	})
+}
+
+func TestPlainText(t *testing.T) {
+	for cause, want := range map[error]string{
+		context.DeadlineExceeded: "read: timed out",
+		io.EOF:                   "read: the connection was closed",
+		io.ErrUnexpectedEOF:      "read: the connection was closed",
+	} {
+		if got := plainText(fmt.Errorf("read: %w", cause)); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }

@@ -47,7 +47,7 @@ func (s *leaderStreams) open(ctx context.Context, a *Agent, leader, id string) {
 		defer func() { <-s.slots }()
 		conn, err := leaderconn.Open(ctx, a.cfg.Dial, leader, protocol.PathStreams+"/"+url.PathEscape(id))
 		if err != nil {
-			a.log.Info("cannot answer the leader's request", "err", err,
+			a.log.Info("cannot answer the leader's request", "err", plainText(err),
 				"todo", "if a command such as 'miniswarm service exec' failed, repeat it")
 			return
 		}
