@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -90,7 +91,9 @@ func upgrade(conn net.Conn, addr, path string) (*Stream, error) {
 		return nil, &NotLeaderError{Addr: addr, Leader: resp.Header.Get(protocol.HeaderLeader)}
 	}
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, MaxErrorBody))
-	reason := cmp.Or(strings.TrimSpace(string(text)), resp.Status)
+	var body struct{ Message string }
+	_ = json.Unmarshal(text, &body) // some answers are plain text
+	reason := cmp.Or(body.Message, strings.TrimSpace(string(text)), resp.Status)
 	err = fmt.Errorf("manager %s refuses the connection: %s", addr, reason)
 	if resp.StatusCode == http.StatusServiceUnavailable {
 		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))

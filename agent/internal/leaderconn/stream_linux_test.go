@@ -92,6 +92,9 @@ func TestOpenOverTLS(t *testing.T) {
 		{func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "this node was removed", http.StatusForbidden)
 		}, "refuses the connection: this node was removed"},
+		{func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, `{"message":"not now"}`, http.StatusServiceUnavailable)
+		}, "refuses the connection: not now"},
 		{func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
 			"refuses the connection: 503 Service Unavailable"},
 	} {
