@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -11,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -108,8 +110,8 @@ func (a *Agent) attach(ctx context.Context, req protocol.AttachRequest) (*Attach
 		return nil, err
 	}
 	r, err := a.worker.waitForAttachment(ctx, req.ID)
-	if errors.Is(err, errNetworkNotMade) {
-		return nil, fmt.Errorf("attaching to network failed: %w", err) // the managers' logs say no more
+	if _, notMade := errors.AsType[networkNotMadeError](err); notMade || errors.Is(err, errAttachmentRemoved) {
+		return nil, err // the managers' logs say no more
 	}
 	if err != nil {
 		const text = "attaching to network failed, make sure your network options are correct and check manager logs"
@@ -128,8 +130,11 @@ func (a *Agent) attach(ctx context.Context, req protocol.AttachRequest) (*Attach
 var errAttachmentRemoved = errors.New("the managers released the container's address before the network was ready; " +
 	"try again")
 
-// errNetworkNotMade means that the managers accepted the attachment, but this node's engine could not make the network.
-var errNetworkNotMade = errors.New("this node could not create the network")
+// networkNotMadeError is the error of an attachment task: the managers accepted the attachment, but this node's engine
+// could not make the network.
+type networkNotMadeError string
+
+func (e networkNotMadeError) Error() string { return string(e) }
 
 // waitForAttachment returns the runner of an attachment task when its network is ready.
 func (w *worker) waitForAttachment(ctx context.Context, taskID string) (*runner, error) {
@@ -147,7 +152,7 @@ func (w *worker) waitForAttachment(ctx context.Context, taskID string) (*runner,
 			case removed:
 				return nil, errAttachmentRemoved
 			case cluster.Terminal(st.State):
-				return nil, fmt.Errorf("%w: %s", errNetworkNotMade, st.Err)
+				return nil, networkNotMadeError(st.Err)
 			case !cluster.Before(st.State, swarm.TaskStateReady):
 				return r, nil
 			}
@@ -158,7 +163,7 @@ func (w *worker) waitForAttachment(ctx context.Context, taskID string) (*runner,
 			if err := context.Cause(ctx); lastErr == "" || !errors.Is(err, context.DeadlineExceeded) {
 				return nil, err
 			}
-			return nil, fmt.Errorf("%w: %s", errNetworkNotMade, lastErr)
+			return nil, networkNotMadeError(lastErr)
 		}
 	}
 }
@@ -185,10 +190,17 @@ func (a *Agent) requestAttachment(ctx context.Context, req protocol.AttachReques
 			lastErr = err
 		}
 		if !time.Now().Before(deadline) || !pauseFor(ctx, 2*minReconnect) {
-			return fmt.Errorf("no leader answered: %w; "+
-				"if this repeats, run 'miniswarm doctor' on this node", lastErr)
+			return noLeaderError(lastErr)
 		}
 	}
+}
+
+// noLeaderError returns the error of a request that no leader has answered. It adds advice unless cause has some.
+func noLeaderError(cause error) error {
+	if strings.Contains(cause.Error(), "'miniswarm ") {
+		return cause
+	}
+	return fmt.Errorf("found no leader: %w; if this repeats, run 'miniswarm doctor' on this node", cause)
 }
 
 // postAttachment sends the request to one manager.
@@ -207,7 +219,8 @@ func (a *Agent) postAttachment(ctx context.Context, addr string, body []byte) er
 	post.Header.Set("Content-Type", "application/json")
 	resp, err := client.Do(post)
 	if err != nil {
-		return fmt.Errorf("send the request to manager %s: %w", addr, err)
+		// Do adds the method and the URL, which say nothing to a person.
+		return fmt.Errorf("cannot reach manager %s: %w", addr, cmp.Or(errors.Unwrap(err), err))
 	}
 	defer resp.Body.Close()
 	var answer struct{ Message string }

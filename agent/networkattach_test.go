@@ -260,7 +260,7 @@ func TestErrorNamesTheContainerThatBlocksANetwork(t *testing.T) {
 			!strings.Contains(err.Error(),
 				"container stranger was connected to the network without miniswarm: "+
 					"remove the container with 'docker rm -f stranger'") ||
-			strings.Contains(err.Error(), "manager") ||
+			strings.Contains(err.Error(), "manager") || strings.Contains(err.Error(), "attaching to network failed") ||
 			errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the error is %v", err)
 		}
@@ -461,4 +461,12 @@ func TestAttachmentsShareOneAnswerOfTheEngine(t *testing.T) {
 		cancel()
 		_ = g.Wait()
 	})
+}
+
+func TestNoLeaderAdvisesOnce(t *testing.T) {
+	for _, cause := range []string{"connection refused", "no leader; run 'miniswarm doctor' on a manager"} {
+		if err := noLeaderError(errors.New(cause)); strings.Count(err.Error(), "miniswarm doctor") != 1 {
+			t.Error(err)
+		}
+	}
 }
