@@ -254,9 +254,18 @@ func (ns *Networks) Make(ctx context.Context, b ingress.BridgeNetwork) (name str
 		_, err = ns.engine.CreateNetwork(ctx, name, want)
 	}
 	if err != nil {
-		return "", fmt.Errorf("cannot create network %s: %w", name, err)
+		return "", createNetworkError(name, err)
 	}
 	return name, nil
+}
+
+// createNetworkError explains the engine's refusal to create a network.
+func createNetworkError(name string, err error) error {
+	if strings.Contains(err.Error(), "Pool overlaps") {
+		return fmt.Errorf("cannot create network %s: %w; another network in this node's 'docker network ls' uses "+
+			"these addresses: remove that one, or recreate this one with another --subnet", name, err)
+	}
+	return fmt.Errorf("cannot create network %s: %w", name, err)
 }
 
 // reuseOrRemove returns the name of an existing network if it is the wanted one. It removes the network if that

@@ -57,7 +57,7 @@ func (ns *Networks) makeLocal(ctx context.Context, n swarm.Network) (name string
 		_, err = ns.engine.CreateNetwork(ctx, name, want)
 	}
 	if err != nil {
-		return "", fmt.Errorf("cannot create network %s: %w", name, err)
+		return "", createNetworkError(name, err)
 	}
 	return name, nil
 }
