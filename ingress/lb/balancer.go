@@ -79,7 +79,7 @@ func (b *Balancer) Addr() net.Addr {
 func (b *Balancer) SetBackends(addresses []string) error {
 	valid, err := validBackends(addresses)
 	if err != nil {
-		return fmt.Errorf("load balancer: %w", err)
+		return err
 	}
 	b.pool.set(valid)
 	select {

@@ -144,6 +144,11 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Check.Path != "" && !strings.HasPrefix(c.Check.Path, "/") {
 		return c, fmt.Errorf("load balancer: --check-path %q must begin with a slash", c.Check.Path)
 	}
+	if static, ok := c.Source.(Static); ok {
+		if _, err := validBackends(static); err != nil {
+			return c, fmt.Errorf("invalid --to: %w", err)
+		}
+	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}

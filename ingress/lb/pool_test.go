@@ -183,7 +183,7 @@ func TestConfigMistakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := b.SetBackends([]string{"vm1"}); err == nil ||
-		fmt.Sprint(err) != `load balancer: backend "vm1" is not an address such as vm1:80` {
+		fmt.Sprint(err) != `backend "vm1" is not an address such as vm1:80` {
 		t.Errorf("err = %v", err)
 	}
 	if b.Addr() != nil {

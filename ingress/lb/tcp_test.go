@@ -329,6 +329,10 @@ func (badSource) Follow(context.Context, func([]string) error) error {
 }
 
 func TestRunFails(t *testing.T) {
+	_, err := New(Config{Listen: "127.0.0.1:0", Source: Static{"vm1"}})
+	if fmt.Sprint(err) != `invalid --to: backend "vm1" is not an address such as vm1:80` {
+		t.Errorf("New = %v", err)
+	}
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -336,7 +340,6 @@ func TestRunFails(t *testing.T) {
 	defer taken.Close()
 	for want, cfg := range map[string]Config{
 		"address already in use":                              {Listen: taken.Addr().String()},
-		`backend "vm1" is not an address such as vm1:80`:      {Listen: "127.0.0.1:0", Source: Static{"vm1"}},
 		"follow the list of backends: not a manager any more": {Listen: "127.0.0.1:0", Source: badSource{}},
 	} {
 		for _, mode := range []Mode{TCP, HTTP} {
