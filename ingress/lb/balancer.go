@@ -2,9 +2,11 @@ package lb
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync/atomic"
+	"syscall"
 )
 
 // Balancer distributes connections or requests over backends. Use New.
@@ -99,7 +101,10 @@ func (b *Balancer) Run(ctx context.Context) error {
 	if ln == nil {
 		var lc net.ListenConfig
 		var err error
-		if ln, err = lc.Listen(ctx, "tcp", b.cfg.Listen); err != nil {
+		if ln, err = lc.Listen(ctx, "tcp", b.cfg.Listen); errors.Is(err, syscall.EADDRINUSE) {
+			return fmt.Errorf("load balancer: %w; stop the program that uses the port ('ss -tlpn' shows it), "+
+				"or choose another --listen", err)
+		} else if err != nil {
 			return fmt.Errorf("load balancer: %w", err)
 		}
 	}

@@ -2,6 +2,7 @@ package lb
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -93,7 +94,11 @@ func (b *Balancer) probe(ctx context.Context, address string) error {
 	if b.cfg.Check.Path == "" {
 		return closeAtOnce(conn)
 	}
-	return probeHTTP(ctx, conn, address, b.cfg.Check.Path)
+	err = probeHTTP(ctx, conn, address, b.cfg.Check.Path)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("health check %s: no answer within %s", b.cfg.Check.Path, b.cfg.Check.Timeout)
+	}
+	return err
 }
 
 // closeAtOnce closes a connection with a reset, so that frequent checks leave no closed connections in the kernel.

@@ -202,8 +202,9 @@ func TestProbe(t *testing.T) {
 	if err := probe("/healthz", address); err != nil {
 		t.Errorf("by path: %v", err)
 	}
-	if err := probeWithin(200*time.Millisecond, "/healthz", silent.Addr().String()); err == nil {
-		t.Error("by path, a server that says nothing passes")
+	if err := probeWithin(200*time.Millisecond, "/healthz", silent.Addr().String()); err == nil ||
+		strings.Contains(err.Error(), "context deadline") {
+		t.Errorf("by path, a server that says nothing: %v", err)
 	}
 	status = http.StatusServiceUnavailable
 	if err := probe("/healthz", address); err == nil || !strings.Contains(err.Error(), "503") {

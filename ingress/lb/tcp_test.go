@@ -339,7 +339,7 @@ func TestRunFails(t *testing.T) {
 	}
 	defer taken.Close()
 	for want, cfg := range map[string]Config{
-		"address already in use":                              {Listen: taken.Addr().String()},
+		"address already in use; stop the program":            {Listen: taken.Addr().String()},
 		"follow the list of backends: not a manager any more": {Listen: "127.0.0.1:0", Source: badSource{}},
 	} {
 		for _, mode := range []Mode{TCP, HTTP} {
