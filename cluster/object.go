@@ -81,7 +81,7 @@ func NewObject(k Kind) (Object, error) {
 	case KindConfig:
 		return new(Config), nil
 	}
-	return nil, fmt.Errorf("unknown object kind %d: the data is damaged or from a newer version of miniswarm", k)
+	return nil, fmt.Errorf("unknown object kind %d", k)
 }
 
 // ClusterName is the only name a cluster object may have, as in Docker Swarm.

@@ -19,7 +19,7 @@ var (
 	// ErrNameConflict means that another object of the kind has that name. The case of names does not matter.
 	ErrNameConflict = errors.New("name conflicts with an existing object")
 	// ErrGuard means that a guarded table has changed since the writer read it. Read again and retry.
-	ErrGuard = errors.New("the cluster state has changed since it was read")
+	ErrGuard = errors.New("another change came first, so this one was not made")
 )
 
 // TxnError says which change of a transaction was refused, and wraps one of the errors above.

@@ -175,7 +175,7 @@ func (m *Manager) RenewAlone(csrPEM []byte) (identity.IssueResponse, error) {
 	}
 	isSelf := func(mem protocol.Member) bool { return mem.NodeID == m.cfg.NodeID }
 	if !slices.ContainsFunc(m.cfg.Store.Members(), isSelf) {
-		return refuse("this machine is not one of the cluster's managers (raft group)")
+		return refuse("this machine is not one of the cluster's managers")
 	}
 	cert, err := m.authority.SignOwn(c, csrPEM, own)
 	if err != nil {

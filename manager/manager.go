@@ -80,7 +80,7 @@ type Manager struct {
 }
 
 // ErrNotLeader is returned by methods that only work on the leader.
-var ErrNotLeader = errors.New("this manager is not the leader")
+var ErrNotLeader = errors.New("the cluster is changing leaders")
 
 // New returns a manager that does nothing until Run is called.
 func New(cfg Config) (*Manager, error) {

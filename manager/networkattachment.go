@@ -31,7 +31,7 @@ const (
 	maxAttachments = 1000
 )
 
-// attachError refuses an attachment. Its text has the form of Swarm's errors.
+// attachError refuses an attachment.
 type attachError struct {
 	status int
 	text   string
@@ -39,6 +39,7 @@ type attachError struct {
 
 func (e *attachError) Error() string { return e.text }
 
+// refuseAttach returns an error that Swarm has too, in Swarm's form.
 func refuseAttach(status int, code, format string, args ...any) error {
 	return &attachError{status, "rpc error: code = " + code + " desc = " + fmt.Sprintf(format, args...)}
 }
@@ -59,7 +60,7 @@ func (m *Manager) serveAttach(w http.ResponseWriter, r *http.Request) {
 	// The deadline is for the body only. While the request waits for an address, there is nothing to read.
 	_ = rc.SetReadDeadline(time.Now().Add(bodyTimeout))
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAttachBody)).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, "invalid attach request of node "+caller.NodeID+": "+err.Error())
+		writeError(w, http.StatusBadRequest, "the leader cannot read the request: "+err.Error())
 		return
 	}
 	_ = rc.SetReadDeadline(time.Time{})
@@ -76,8 +77,7 @@ func (m *Manager) serveAttach(w http.ResponseWriter, r *http.Request) {
 	case errors.As(err, &notLeader):
 		m.redirect(w)
 	default:
-		writeError(w, http.StatusServiceUnavailable,
-			"cannot attach a container of node "+caller.NodeID+": "+err.Error())
+		writeError(w, http.StatusServiceUnavailable, err.Error())
 	}
 }
 
@@ -99,8 +99,8 @@ func (m *Manager) attach(ctx context.Context, nodeID string, req protocol.Attach
 			}
 			continue
 		case t == nil:
-			return refuseAttach(http.StatusConflict, "Aborted",
-				"the container's address on the network was released before it could be used; try again")
+			return &attachError{http.StatusConflict,
+				"the container's address on the network was released before it could be used; try again"}
 		case !cluster.Before(t.Status.State, swarm.TaskStateAssigned):
 			m.cfg.Logger.Info("container attached to network", "task", t.ID, "node", nodeID, "network", req.Network)
 			return nil
@@ -157,20 +157,20 @@ func (m *Manager) removeAttachment(ctx context.Context, id string) error {
 // attachmentTxn returns the transaction that creates the task of an attachment, or nil if the node's task exists.
 func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachRequest) (*cluster.Txn, error) {
 	if !attachmentID.MatchString(req.ID) {
-		return nil, refuseAttach(http.StatusBadRequest, "InvalidArgument",
-			"internal error in miniswarm: attachment id %q must have %d characters, each 0-9 or a-z",
-			req.ID, cluster.IDLength)
+		return nil, &attachError{http.StatusBadRequest, fmt.Sprintf(
+			"internal error in miniswarm: attachment id %q must have %d characters, each 0-9 or a-z; report this bug",
+			req.ID, cluster.IDLength)}
 	}
 	if _, err := netip.ParseAddr(req.Address); req.Address != "" && err != nil {
-		return nil, refuseAttach(http.StatusBadRequest, "InvalidArgument", "invalid address %q", req.Address)
+		return nil, &attachError{http.StatusBadRequest, fmt.Sprintf("invalid IP address %q", req.Address)}
 	}
 	if snap.Node(nodeID) == nil {
 		return nil, refuseAttach(http.StatusNotFound, "NotFound", "node %s is not part of this swarm", nodeID)
 	}
 	if t := snap.Task(req.ID); t != nil {
 		if t.NodeID != nodeID || !t.Attachment() {
-			return nil, refuseAttach(http.StatusConflict, "AlreadyExists",
-				"internal error in miniswarm: attachment id %s is in use", req.ID)
+			return nil, &attachError{http.StatusConflict,
+				"internal error in miniswarm: attachment id " + req.ID + " is in use; report this bug"}
 		}
 		return nil, nil
 	}
@@ -182,9 +182,9 @@ func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachReq
 		subnets := dualstack.Of(&n.Network)
 		four := subnets.To4(six)
 		if !four.IsValid() {
-			return nil, refuseAttach(http.StatusBadRequest, "InvalidArgument", "network %s does not have the address %s: "+
-				"it must be among the first %d addresses of the network's IPv6 subnet",
-				n.Spec.Name, six, int64(1)<<(32-subnets.V4.Bits()))
+			return nil, &attachError{http.StatusBadRequest, fmt.Sprintf(
+				"the address %s must be among the first %d addresses of the network's IPv6 subnet",
+				six, int64(1)<<(32-subnets.V4.Bits()))}
 		}
 		req.Address = four.String()
 	}
@@ -195,9 +195,9 @@ func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachReq
 		}
 	}
 	if attached >= maxAttachments {
-		return nil, refuseAttach(http.StatusTooManyRequests, "ResourceExhausted",
-			"node %s already has %d containers attached to cluster networks, which is the limit; "+
-				"stop one of them, or use another node", nodeID, attached)
+		return nil, &attachError{http.StatusTooManyRequests, fmt.Sprintf(
+			"this node already has %d containers attached to cluster networks, which is the limit; "+
+				"stop one of them, or use another node", attached)}
 	}
 	now := time.Now()
 	t := &cluster.Task{}

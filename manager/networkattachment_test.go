@@ -84,14 +84,14 @@ func TestAttach(t *testing.T) {
 			rpc(403, "PermissionDenied", "network back not manually attachable")},
 		{worker, protocol.AttachRequest{ID: id(), Network: "nosuch"}, rpc(404, "NotFound", "network nosuch not found")},
 		{worker, protocol.AttachRequest{ID: "web", Network: "front"},
-			rpc(400, "InvalidArgument",
-				`internal error in miniswarm: attachment id \"web\" must have 25 characters, each 0-9 or a-z`)},
+			`400 {"message":"internal error in miniswarm: attachment id \"web\" must have 25 characters, ` +
+				`each 0-9 or a-z; report this bug"}`},
 		{worker, protocol.AttachRequest{ID: id(), Network: "front", Address: "x"},
-			rpc(400, "InvalidArgument", `invalid address \"x\"`)},
+			`400 {"message":"invalid IP address \"x\""}`},
 		{worker, protocol.AttachRequest{ID: id(), Network: "front", Address: "10.9.0.5"},
 			rpc(500, "Unavailable", "address 10.9.0.5 is in use or not in network front")},
 		{s.creds, protocol.AttachRequest{ID: first, Network: "front"}, // the attachment of another node
-			rpc(409, "AlreadyExists", "internal error in miniswarm: attachment id "+first+" is in use")},
+			`409 {"message":"internal error in miniswarm: attachment id ` + first + ` is in use; report this bug"}`},
 	} {
 		if got := s.attach(c.as, c.req); got != c.want {
 			t.Errorf("%+v: %s, want %s", c.req, got, c.want)

@@ -29,7 +29,7 @@ func (m *Manager) serveRaftJoin(w http.ResponseWriter, r *http.Request) {
 	caller, _ := identity.FromContext(r.Context())
 	var req protocol.JoinRequest
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4096)).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, "join request of node "+caller.NodeID+": "+err.Error())
+		writeError(w, http.StatusBadRequest, "cannot read the join request: "+err.Error())
 		return
 	}
 	member, err := m.joinRaft(r.Context(), caller.NodeID, req)
@@ -38,7 +38,7 @@ func (m *Manager) serveRaftJoin(w http.ResponseWriter, r *http.Request) {
 		if refusal, ok := errors.AsType[*identity.StatusError](err); ok {
 			status = refusal.Status
 		}
-		writeError(w, status, fmt.Sprintf("join request of node %s: %v", caller.NodeID, err))
+		writeError(w, status, err.Error())
 		return
 	}
 	answer := protocol.JoinResponse{RaftID: member.RaftID, Members: m.cfg.Store.Members()}
@@ -57,8 +57,8 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 	addr, err := netip.ParseAddrPort(req.Addr)
 	if err != nil || addr.Port() == 0 || addr.Addr().IsUnspecified() {
 		return refuse(http.StatusBadRequest,
-			"invalid address "+strconv.Quote(req.Addr)+": it must be an ip:port that other managers can reach; "+
-				"join with another --advertise-addr")
+			"invalid address "+strconv.Quote(req.Addr)+": "+
+				"--advertise-addr must be an address that other managers can reach")
 	}
 	snap, err := m.cfg.Store.Read(ctx)
 	if err != nil {

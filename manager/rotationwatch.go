@@ -3,7 +3,6 @@ package manager
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -109,7 +108,7 @@ func (m *Manager) completeRotation(ctx context.Context, root []byte) error {
 		return &cluster.Txn{Time: time.Now(), Guards: guards, Changes: []cluster.Change{cluster.UpdateOf(next)}}, nil
 	})
 	if err != nil {
-		return fmt.Errorf("complete the rotation of the root CA: %w", err)
+		return err
 	}
 	if completed {
 		m.cfg.Logger.Info("root CA rotated; join tokens changed")

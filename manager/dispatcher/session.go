@@ -146,7 +146,7 @@ func (d *Dispatcher) endServing(s *session) {
 	d.serving.Done()
 }
 
-var errTooLarge = errors.New("message is too large for the leader to accept")
+var errTooLarge = errors.New("it sent a message that is too large for the leader to accept")
 
 // limitedReader returns errTooLarge when one message is too long.
 type limitedReader struct {

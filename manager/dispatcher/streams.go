@@ -53,7 +53,7 @@ func (s *nodeStream) Close() error {
 // Dial opens a stream to the agent of a node, which answers HTTP requests on it (see [protocol.StreamRequest]). The
 // caller closes the stream. The stream has a CloseWrite method, and fails when the node's session ends.
 func (d *Dispatcher) Dial(ctx context.Context, nodeID string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, dialTimeout, fmt.Errorf("timed out after %s", dialTimeout))
 	defer cancel()
 	id := d.cfg.IDs.Next()
 	d.mu.Lock()
@@ -97,7 +97,7 @@ func (d *Dispatcher) ServeStream(w http.ResponseWriter, _ *http.Request, nodeID,
 	d.mu.Unlock()
 	conn, buffered, err := upgrade(w)
 	if err != nil {
-		p.result <- streamResult{err: fmt.Errorf("open stream to node %s: %w", nodeID, err)}
+		p.result <- streamResult{err: err}
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})

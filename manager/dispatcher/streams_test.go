@@ -145,7 +145,7 @@ func TestDialTimesOut(t *testing.T) {
 		began := time.Now()
 		got := <-w.dial("n1")
 		took := time.Since(began)
-		if got.err == nil || !strings.Contains(got.err.Error(), "node n1 does not answer") || took != dialTimeout {
+		if got.err == nil || got.err.Error() != "node n1 does not answer: timed out after 5s" || took != dialTimeout {
 			t.Errorf("%v after %v", got.err, took)
 		}
 		if _, _, status := w.open("n1", a.requested()); status != http.StatusNotFound {

@@ -15,7 +15,7 @@ import (
 func upgrade(w http.ResponseWriter) (net.Conn, *bufio.Reader, error) {
 	conn, rw, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		err = fmt.Errorf("take over the HTTP connection: %w", err)
+		err = fmt.Errorf("cannot keep the HTTP connection open for the node: %w", err)
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return nil, nil, err
 	}
@@ -24,7 +24,7 @@ func upgrade(w http.ResponseWriter) (net.Conn, *bufio.Reader, error) {
 		"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", protocol.UpgradeStream)
 	if err != nil {
 		conn.Close()
-		return nil, nil, fmt.Errorf("answer the upgrade request: %w", err)
+		return nil, nil, fmt.Errorf("the connection broke while it was being set up: %w", err)
 	}
 	return conn, rw.Reader, nil
 }

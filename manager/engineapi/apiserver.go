@@ -3,7 +3,6 @@ package engineapi
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
@@ -50,7 +49,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	e, err := newEngine(cfg.Engine, cfg.Logger)
 	if err != nil {
-		return nil, fmt.Errorf("engineapi: %w", err)
+		return nil, err
 	}
 	s := &Server{
 		cfg:     cfg,

@@ -135,7 +135,7 @@ func validateSettings(spec swarm.Spec) error {
 	case heartbeat < 0:
 		return httpapi.InvalidArgumentf("heartbeat time period cannot be a negative duration")
 	case heartbeat != 0 && heartbeat < minHeartbeat:
-		return httpapi.InvalidArgumentf("minimum heartbeat time period is: %s", minHeartbeat)
+		return httpapi.InvalidArgumentf("the heartbeat period must be at least %s", minHeartbeat)
 	}
 	if _, err := scheduler.ParseStrategy(spec.Labels[scheduler.LabelStrategy]); err != nil {
 		return httpapi.InvalidArgumentf("label %s: %v", scheduler.LabelStrategy, err)

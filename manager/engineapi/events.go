@@ -38,7 +38,8 @@ func readEventRequest(r *http.Request) (eventRequest, error) {
 	for name, at := range map[string]*time.Time{"since": &req.since, "until": &req.until} {
 		sec, nano, err := timetypes.ParseTimestamps(q.Get(name), -1)
 		if err != nil {
-			return req, httpapi.Errorf(http.StatusBadRequest, "invalid value for %s: %v", name, err)
+			return req, httpapi.Errorf(http.StatusBadRequest, "invalid value for %s: %q is not a Unix timestamp",
+				name, q.Get(name))
 		}
 		if sec != -1 {
 			*at = time.Unix(sec, nano)

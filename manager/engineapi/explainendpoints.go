@@ -51,7 +51,7 @@ func (s *Server) explainService(c Control, w http.ResponseWriter, r *http.Reques
 	if raw := r.URL.Query().Get("limit"); raw != "" {
 		n, err := strconv.Atoi(raw)
 		if err != nil || n < 0 {
-			return httpapi.Errorf(http.StatusBadRequest, "invalid value for limit: %s: must be a number of tasks", raw)
+			return httpapi.Errorf(http.StatusBadRequest, "invalid value for limit: %q is not a number of tasks", raw)
 		}
 		limit = n
 	}

@@ -113,7 +113,7 @@ The next replica would go to vm2: it is the only node that passes all filters
 	w.refused("GET", "/miniswarm/tasks/x/explain", nil, 404, "task x not found")
 	w.refused("GET", "/miniswarm/services/x/explain", nil, 404, "service x not found")
 	w.refused("GET", "/miniswarm/services/web/explain?limit=few", nil, 400,
-		"invalid value for limit: few: must be a number of tasks")
+		`invalid value for limit: "few" is not a number of tasks`)
 }
 
 func TestExplainGlobalServiceNamesUnsuitableNodes(t *testing.T) {

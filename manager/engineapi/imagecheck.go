@@ -76,7 +76,7 @@ func (s *Server) refuseMissingImage(ctx context.Context, c Control, image, auth 
 		return nil
 	}
 	return httpapi.Errorf(http.StatusUnprocessableEntity,
-		"image %s is neither in its registry (%v) nor on any node; check its name and tag, or push it first", image, err)
+		"image %s is neither in its registry nor on any node; check its name and tag, or push it first", image)
 }
 
 // isUnknownManifest reports whether a registry has answered that it has no such image. Engines pass that on with

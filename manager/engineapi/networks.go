@@ -131,7 +131,7 @@ func (s *Server) listNetworks(w http.ResponseWriter, r *http.Request) error {
 	for _, raw := range local {
 		var n struct{ Labels map[string]string }
 		if err := json.Unmarshal(raw, &n); err != nil {
-			return httpapi.Errorf(http.StatusBadGateway, "cannot read the networks of the Docker Engine: %v", err)
+			return unreadableAnswer(err)
 		}
 		if _, isPart := n.Labels[labelNetworkID]; !isPart {
 			out = append(out, raw)

@@ -194,8 +194,8 @@ func TestInvalidNetworksAreRefused(t *testing.T) {
 		{"two subnets", network.CreateRequest{Name: "n",
 			CreateOptions: network.CreateOptions{IPAM: &network.IPAM{Config: []network.IPAMConfig{{Subnet: "10.9.0.0/24"},
 				{Subnet: "10.8.0.0/24"}}}}}, 501,
-			"rpc error: code = Unimplemented desc = ipam configuration: a network of several subnets is not " +
-				"supported; use one that is large enough"},
+			"rpc error: code = Unimplemented desc = ipam configuration: a network can have only one IPv4 and " +
+				"one IPv6 subnet; use a single, larger subnet"},
 		{"small IPv6 subnet", network.CreateRequest{Name: "n",
 			CreateOptions: network.CreateOptions{IPAM: ipam("fd00::/124", "", "")}}, 400,
 			invalid + "ipam configuration: subnet fd00::/124 has fewer addresses than the network's IPv4 subnet; " +

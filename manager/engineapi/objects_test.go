@@ -367,7 +367,7 @@ func TestSwarmInspectAndUpdate(t *testing.T) {
 	w.refused("POST", update(""), change(func(s *swarm.Spec) { s.Dispatcher.HeartbeatPeriod = -1 }), 400,
 		invalid+"heartbeat time period cannot be a negative duration")
 	w.refused("POST", update(""), change(func(s *swarm.Spec) { s.Dispatcher.HeartbeatPeriod = time.Millisecond }), 400,
-		invalid+"minimum heartbeat time period is: 100ms")
+		invalid+"the heartbeat period must be at least 100ms")
 	unlock := func() string {
 		return must[swarm.UnlockKeyResponse](w, 200, "GET", "/swarm/unlockkey", nil).UnlockKey
 	}

@@ -44,8 +44,8 @@ func (s *Simulation) RunNodes(more func() bool) NodesAnswer {
 	result := s.play(more)
 	was, _ := countManagers(s.before)
 	if all, ready := countManagers(result.Snapshot); all != was {
-		fmt.Fprintf(&b, "The cluster would have %s, %d of them ready, and could lose %d without losing its majority.\n",
-			explain.Count(all, "manager"), ready, max(0, ready-all/2-1))
+		fmt.Fprintf(&b, "The cluster would have %s (%d ready) and would tolerate %s.\n",
+			explain.Count(all, "manager"), ready, explain.Count(max(0, ready-all/2-1), "manager failure"))
 	}
 	moves := simulate.Moves(s.before, result.Snapshot)
 	fmt.Fprintf(&b, "\n%s\n", simulate.Summarize(moves))

@@ -28,7 +28,7 @@ func (e *Explainer) replacement(t *cluster.Task, recorded []orchestrator.Decisio
 	text := "replaces a task on " + objects.NodeName(e.snap, old.NodeID)
 	switch n := e.snap.Node(old.NodeID); {
 	case n == nil:
-		return text + ", which was removed"
+		return text + ", a node that was removed"
 	case n.Status.State == swarm.NodeStateDown:
 		return text + ", which is down"
 	case n.Spec.Availability == swarm.NodeAvailabilityDrain:

@@ -113,7 +113,7 @@ func bodyLimit(r *http.Request) int64 {
 }
 
 func tooLarge(r *http.Request) error {
-	return Errorf(http.StatusRequestEntityTooLarge, "the request body is larger than %d bytes", bodyLimit(r))
+	return Errorf(http.StatusRequestEntityTooLarge, "the request exceeds the size limit of %d MiB", bodyLimit(r)>>20)
 }
 
 func isTooLarge(err error) bool {

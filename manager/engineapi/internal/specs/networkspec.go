@@ -143,7 +143,7 @@ func validateIPAM(snap *cluster.Snapshot, ipam *swarm.IPAMOptions) error {
 	if c := ipam.Configs; len(c) > 2 || len(c) == 2 && isIPv6(c[0].Subnet) == isIPv6(c[1].Subnet) {
 		// A network is one bridge on each node, and a bridge of an engine has one subnet of each address family.
 		return httpapi.Unimplementedf(
-			"ipam configuration: a network of several subnets is not supported; use one that is large enough")
+			"ipam configuration: a network can have only one IPv4 and one IPv6 subnet; use a single, larger subnet")
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func mountFault(m mount.Mount) string {
 	case !mayBeAbsolute(m.Target):
 		return "invalid mount target, must be an absolute path: " + m.Target
 	case target == "/":
-		return "invalid mount target, must be a path below /: " + m.Target
+		return "invalid mount target, must not be the root directory: " + m.Target
 	case !bind && strings.HasPrefix(target+"/", "/proc/"), target == "/proc" && !strings.Contains(m.Source, "proc"):
 		// runc allows another proc file system there, and single files such as those of lxcfs.
 		return "invalid mount target, must not be in the kernel's /proc: " + m.Target

@@ -31,8 +31,8 @@ func TestWhatNoNodeCanStartIsRefused(t *testing.T) {
 		container swarm.ContainerSpec
 		want      string
 	}{
-		{mounts("volume::/"), "below /"},
-		{mounts("bind:/a:/x/.."), "below /"},
+		{mounts("volume::/"), "root directory"},
+		{mounts("bind:/a:/x/.."), "root directory"},
 		{mounts("tmpfs::relative"), "absolute path"},
 		{mounts("volume::/x", "tmpfs::/x/"), "duplicate mount point: /x"},
 		{mounts("volume::/proc"), "kernel"},
