@@ -54,7 +54,7 @@ func (s *Server) recoverCluster(w http.ResponseWriter, r *http.Request) error {
 	}
 	report, err := s.cfg.Local.Recover(r.Context(), req, r.Body)
 	if err != nil {
-		return err
+		return httpapi.OwnTimeout(err)
 	}
 	httpapi.WriteJSON(w, http.StatusOK, report)
 	return nil

@@ -135,6 +135,19 @@ func TestDryRunEndsWithItsRequest(t *testing.T) {
 	}
 }
 
+// A dry run that times out does not suggest that it has changed something.
+func TestDryRunTimesOut(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.control.mu.Lock()
+	w.control.readErr = context.DeadlineExceeded
+	w.control.mu.Unlock()
+	for _, path := range []string{"/miniswarm/plan", "/miniswarm/plan/nodes"} {
+		w.refused("POST", path, "{}", 500, "the dry run did not finish in time, and nothing was changed; "+
+			"try a smaller change, or check the managers with 'miniswarm doctor'")
+	}
+}
+
 // moves returns the starts and stops of a dry run, in order.
 func moves(a PlanAnswer) string {
 	var out []string

@@ -2,6 +2,7 @@ package engineapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -78,6 +79,19 @@ const (
 	// maxDryRunTasks limits the tasks of the cluster and of the change: a dry run reads them all.
 	maxDryRunTasks = 500_000
 )
+
+// asDryRun replaces the usual answer to a timeout, which warns that the change may have been made.
+func asDryRun(e endpoint) endpoint {
+	return func(c Control, w http.ResponseWriter, r *http.Request) error {
+		err := e(c, w, r)
+		if !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		status, _ := httpapi.StatusOf(err)
+		return httpapi.Errorf(status, "the dry run did not finish in time, and nothing was changed; "+
+			"try a smaller change, or check the managers with 'miniswarm doctor'")
+	}
+}
 
 // dryRun tells what a change of services would do. Nothing is stored.
 func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error {

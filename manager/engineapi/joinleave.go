@@ -26,7 +26,7 @@ func (s *Server) initSwarm(w http.ResponseWriter, r *http.Request) error {
 	}
 	id, err := s.cfg.Local.Init(r.Context(), req)
 	if err != nil {
-		return err
+		return httpapi.OwnTimeout(err)
 	}
 	httpapi.WriteJSON(w, http.StatusOK, id)
 	return nil
@@ -63,7 +63,7 @@ func (s *Server) joinSwarm(w http.ResponseWriter, r *http.Request) error {
 		return httpapi.Errorf(http.StatusBadRequest, "at least 1 RemoteAddr is required to join")
 	}
 	if err := s.cfg.Local.Join(r.Context(), req); err != nil {
-		return err
+		return httpapi.OwnTimeout(err)
 	}
 	w.WriteHeader(http.StatusOK)
 	return nil

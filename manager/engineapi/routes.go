@@ -20,7 +20,7 @@ func (s *Server) addRoutes() {
 		"POST /nodes/{id}/update": s.updateNode,
 
 		"GET /miniswarm/resources":   s.listResources,
-		"POST /miniswarm/plan/nodes": s.dryRunNodes,
+		"POST /miniswarm/plan/nodes": asDryRun(s.dryRunNodes),
 
 		"GET /services":              s.listServices,
 		"POST /services/create":      s.createService,
@@ -47,7 +47,7 @@ func (s *Server) addRoutes() {
 		"GET /miniswarm/services/{id}/explain": s.explainService,
 		"GET /miniswarm/images/check":          s.checkImage,
 		"POST /miniswarm/rebalance":            s.rebalance,
-		"POST /miniswarm/plan":                 s.dryRun,
+		"POST /miniswarm/plan":                 asDryRun(s.dryRun),
 		"POST /miniswarm/check":                s.checkObjects,
 	} {
 		s.handleBoth(pattern, s.onLeader(e))

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
 )
@@ -88,10 +89,28 @@ func StatusOf(err error) (int, string) {
 	case errors.Is(err, cluster.ErrNotExist):
 		return StatusOf(NotFoundf("%v", err))
 	case errors.Is(err, context.DeadlineExceeded):
-		return http.StatusInternalServerError, "the managers did not answer in time: " + err.Error() +
-			"; if you asked for a change, check whether it was made before you try again"
+		text := "the managers did not answer in time"
+		if err.Error() != context.DeadlineExceeded.Error() {
+			text += " (" + plainTimeout(err) + ")"
+		}
+		return http.StatusInternalServerError,
+			text + "; if you asked for a change, check whether it was made before you try again"
 	}
 	return http.StatusInternalServerError, err.Error()
+}
+
+// OwnTimeout keeps [StatusOf] from blaming the managers for a timeout. It is for operations whose errors state their
+// own outcome. Other errors are returned as they are.
+func OwnTimeout(err error) error {
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	status, _ := StatusOf(err)
+	return &Error{status, plainTimeout(err)}
+}
+
+func plainTimeout(err error) string {
+	return strings.ReplaceAll(err.Error(), context.DeadlineExceeded.Error(), "timed out")
 }
 
 // WriteError answers a request with an error.
