@@ -130,8 +130,12 @@ func TestDryRunEndsWithItsRequest(t *testing.T) {
 	leave()
 	r := httptest.NewRequestWithContext(ctx, "POST", "/miniswarm/plan", nil)
 	if err := w.api.dryRun(w.control, httptest.NewRecorder(), r); !errors.Is(err, context.Canceled) ||
-		!strings.Contains(err.Error(), "after 1 steps") {
+		!strings.Contains(err.Error(), "after 1 step:") {
 		t.Errorf("it ended with %v", err)
+	}
+	r = httptest.NewRequestWithContext(ctx, "POST", "/miniswarm/plan/nodes", nil)
+	if err := w.api.dryRunNodes(w.control, httptest.NewRecorder(), r); !errors.Is(err, context.Canceled) {
+		t.Errorf("the dry run of nodes ended with %v", err)
 	}
 }
 

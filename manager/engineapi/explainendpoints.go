@@ -140,10 +140,14 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error
 		return steps <= maxDryRunSteps && r.Context().Err() == nil
 	})
 	if err := r.Context().Err(); err != nil {
-		return fmt.Errorf("dry run interrupted after %d steps: %w; nothing was changed", steps, err)
+		return dryRunInterrupted(steps, err)
 	}
 	httpapi.WriteJSON(w, http.StatusOK, answer)
 	return nil
+}
+
+func dryRunInterrupted(steps int, err error) error {
+	return fmt.Errorf("dry run interrupted after %s: %w; nothing was changed", explain.Count(steps, "step"), err)
 }
 
 func checkDryRunSize(tasks uint64) error {

@@ -78,6 +78,9 @@ func (s *Server) dryRunNodes(c Control, w http.ResponseWriter, r *http.Request) 
 		steps++
 		return steps <= maxDryRunSteps && r.Context().Err() == nil
 	})
+	if err := r.Context().Err(); err != nil {
+		return dryRunInterrupted(steps, err)
+	}
 	httpapi.WriteJSON(w, http.StatusOK, answer)
 	return nil
 }
