@@ -79,10 +79,18 @@ func checkDemotion(ctx context.Context, c Control, snap *cluster.Snapshot, n *cl
 	if !votes || reachable >= needed {
 		return nil
 	}
-	why := fmt.Sprintf("%d managers would remain, %d of them can be reached, and %d are needed", remain, reachable,
-		needed)
+	var why string
+	switch remain {
+	case 0:
+		why = "no manager would remain"
+	case 1:
+		why = "1 manager would remain, and it cannot be reached"
+	default:
+		why = fmt.Sprintf("%d managers would remain, %d of them can be reached, and %d are needed", remain, reachable,
+			needed)
+	}
 	if learners > 0 {
-		why += fmt.Sprintf(" (%d more are still joining)", learners)
+		why += fmt.Sprintf(" (not counting %d still joining)", learners)
 	}
 	return quorumError{
 		httpapi.FailedPreconditionf("can't remove member from the raft: this would result in a loss of quorum: %s",

@@ -46,7 +46,7 @@ func TestCheckDemotion(t *testing.T) {
 			"attempting to demote the last manager of the swarm"},
 		{"one of two", "ab", "", "ab", "", "", "b", ""},
 		{"the living one of two", "ab", "", "ab", "", "b", "a",
-			quorum + "1 managers would remain, 0 of them can be reached, and 1 are needed"},
+			quorum + "1 manager would remain, and it cannot be reached"},
 		{"the dead one of two", "ab", "", "ab", "", "b", "b", ""},
 		{"one of three", "abc", "", "abc", "", "", "b", ""},
 		{"one of three while another is being demoted", "ab", "c", "abc", "", "", "b", ""},
@@ -57,7 +57,7 @@ func TestCheckDemotion(t *testing.T) {
 			quorum + "4 managers would remain, 2 of them can be reached, and 3 are needed"},
 		{"one of seven with two dead", "abcdefg", "", "abcdefg", "", "fg", "b", ""},
 		{"the only voter", "ab", "", "a", "b", "", "a",
-			quorum + "0 managers would remain, 0 of them can be reached, and 1 are needed (1 more are still joining)"},
+			quorum + "no manager would remain (not counting 1 still joining)"},
 		{"a learner", "abc", "", "ab", "c", "b", "c", ""},
 		{"one that has not joined", "abc", "", "ab", "", "b", "c", ""},
 	} {
