@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -93,8 +94,10 @@ func (s *Server) nodeProxy(c Control, nodeID, operation string) *httputil.Revers
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			closeAfterAnswer(w.Header(), r)
 			if r.Context().Err() == nil {
+				// The operation has the node's name. Its id would read like a second node.
+				cause := strings.ReplaceAll(err.Error(), "node "+nodeID, "the node")
 				httpapi.WriteError(w, httpapi.Errorf(http.StatusServiceUnavailable,
-					"%s: %v; try again when 'miniswarm node ls' shows the node as Ready", operation, err))
+					"%s: %s; try again when 'miniswarm node ls' shows the node as Ready", operation, cause))
 			}
 		},
 	}

@@ -138,7 +138,7 @@ func TestTaskEngineOnLostNode(t *testing.T) {
 	w.control.agents = nil
 	w.control.mu.Unlock()
 	w.refused("GET", path, nil, http.StatusServiceUnavailable,
-		"cannot reach task task1 on node vm2: node node2 is not available; "+
+		"cannot reach task task1 on node vm2: the node is not available; "+
 			"try again when 'miniswarm node ls' shows the node as Ready")
 	n := *w.control.snapshot().Node("node2")
 	n.Status.State = swarm.NodeStateDown
