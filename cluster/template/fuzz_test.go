@@ -53,6 +53,9 @@ func TestTemplatesAreBounded(t *testing.T) {
 			t.Errorf("%s: %v, want %q", in, err, want)
 		}
 	}
+	if _, err := c.Text("{{range 200000}}{{end}}", nil); err == nil || strings.Contains(err.Error(), roundName) {
+		t.Errorf("too many rounds: %v", err)
+	}
 	if got, err := c.Text(`{{printf "%s-%d" "a" 1}}{{print "b" 2}}{{html "<"}}`, nil); got != "a-1b2&lt;" || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}

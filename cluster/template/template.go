@@ -3,6 +3,7 @@
 package template
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -146,7 +147,9 @@ func (c *Context) Text(in string, more map[string]any) (string, error) {
 		countCalls(t)
 	}
 	var b bounded
-	if err := tmpl.Execute(&b, c); err != nil {
+	if err := tmpl.Execute(&b, c); errors.Is(err, errRounds) {
+		return "", errRounds // without the name of the counting function, which is not in the user's template
+	} else if err != nil {
 		return "", err
 	}
 	return b.String(), nil
