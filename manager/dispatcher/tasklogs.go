@@ -80,11 +80,16 @@ func (d *Dispatcher) TaskLogs(
 		return d.logsInSession(ctx, s, req, each)
 	}
 	err := s.logs.Read(ctx, func(ctx context.Context) (net.Conn, error) { return d.Dial(ctx, nodeID) }, req, each)
-	switch {
-	case errors.Is(err, tasklog.ErrInterrupted):
+	return s.logError(ctx, err)
+}
+
+// logError says why a log ended. A fault of the node, such as damaged data, is not a lost connection.
+func (s *session) logError(ctx context.Context, err error) error {
+	if fault, ok := errors.AsType[tasklog.SourceError](err); ok {
+		return fmt.Errorf("node %s: %w", s.nodeID, fault)
+	}
+	if errors.Is(err, tasklog.ErrInterrupted) {
 		return cmp.Or(ctx.Err(), s.errDisconnected())
-	case errors.As(err, new(tasklog.SourceError)):
-		return fmt.Errorf("node %s: %w", nodeID, err)
 	}
 	return err
 }

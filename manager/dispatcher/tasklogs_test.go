@@ -2,10 +2,13 @@ package dispatcher
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"testing"
 	"testing/synctest"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/tasklog"
 )
 
 func TestTaskLogsAreReadFromTheNode(t *testing.T) {
@@ -61,4 +64,16 @@ func TestTaskLogsEndWithTheirSession(t *testing.T) {
 		a.close()
 		b.close()
 	})
+}
+
+func TestDamagedLogIsNotALostConnection(t *testing.T) {
+	s := &session{nodeID: "n1"}
+	for want, cause := range map[string]error{
+		"node n1: damaged log data":         tasklog.SourceError("damaged log data"),
+		"node n1 disconnected unexpectedly": io.ErrUnexpectedEOF,
+	} {
+		if got := s.logError(t.Context(), fmt.Errorf("%w: %w", tasklog.ErrInterrupted, cause)); got.Error() != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }
