@@ -122,9 +122,27 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 	err = s.serve(ctx)
 	// A duplicate node retries every other second; logDuplicate has logged it.
 	if _, duplicate := errors.AsType[*DuplicateNodeError](err); err != nil && !duplicate {
-		d.cfg.Logger.Info("connection to node ended", "node", nodeID, "err", err,
-			"todo", "a running node reconnects by itself; if this repeats, run 'miniswarm doctor' on that node")
+		d.logEnd(nodeID, err)
 	}
+}
+
+// explainedError ends a session for a reason that needs no general advice.
+type explainedError struct{ error }
+
+// Unwrap returns the reason.
+func (e explainedError) Unwrap() error { return e.error }
+
+// logEnd logs why a session ended.
+func (d *Dispatcher) logEnd(nodeID string, err error) {
+	if _, explained := errors.AsType[explainedError](err); explained {
+		d.cfg.Logger.Info("connection to node ended", "node", nodeID, "err", err)
+		return
+	}
+	if errors.Is(err, io.EOF) {
+		err = errors.New("the node closed the connection")
+	}
+	d.cfg.Logger.Info("connection to node ended", "node", nodeID, "err", err,
+		"todo", "a running node reconnects by itself; if this repeats, run 'miniswarm doctor' on that node")
 }
 
 // beginServing makes Run wait for s. It returns false if the dispatcher is not running.
@@ -209,8 +227,8 @@ func (s *session) readHello(ctx context.Context) error {
 		return err
 	}
 	if first.Hello == nil {
-		return fmt.Errorf("node %s sent an unexpected first message; "+
-			"check that it runs the same version of miniswarm as this manager", s.nodeID)
+		return explainedError{fmt.Errorf("node %s sent an unexpected first message; "+
+			"check that it runs the same version of miniswarm as this manager", s.nodeID)}
 	}
 	_ = s.conn.SetReadDeadline(time.Time{})
 	return s.register(ctx, first.Hello)
@@ -227,14 +245,15 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	}
 	if c := s.d.cfg.Store.Snapshot().Cluster(); c != nil && h.Epoch > c.Epoch {
 		// The node may be lying, so this manager does not step down. But the node cannot be used here.
-		return fmt.Errorf("node %s belongs to a copy of this cluster that was recovered at %s on another machine; "+
+		return explainedError{fmt.Errorf("node %s belongs to a copy of this cluster "+
+			"that was recovered at %s on another machine; "+
 			"if the recovery was intended, run 'miniswarm leave --force' on this manager, "+
 			"then join the recovered cluster",
-			s.nodeID, cluster.EpochTime(h.Epoch).Format(time.RFC3339))
+			s.nodeID, cluster.EpochTime(h.Epoch).Format(time.RFC3339))}
 	}
 	if h.WireGuard == nil && s.d.cfg.Store.Snapshot().Cluster().EncryptsAll() {
 		refused := &protocol.Refused{Reason: ErrCannotEncrypt.Error()}
-		return errors.Join(ErrCannotEncrypt, s.send(protocol.ToAgent{Refused: refused}))
+		return errors.Join(explainedError{ErrCannotEncrypt}, s.send(protocol.ToAgent{Refused: refused}))
 	}
 	s.instance = h.Instance
 	if err := s.d.waitForDuplicate(ctx, s); err != nil {
@@ -280,7 +299,7 @@ func (s *session) sendRemoved() error {
 	if err := s.send(protocol.ToAgent{Leave: &protocol.LeaveRequired{Reason: reason}}); err != nil {
 		return err
 	}
-	return errors.New(reason)
+	return explainedError{errors.New(reason)}
 }
 
 // activate makes s the node's current session and ends the previous one. It returns false if the dispatcher is closing.

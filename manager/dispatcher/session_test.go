@@ -1,6 +1,8 @@
 package dispatcher
 
 import (
+	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -81,6 +83,19 @@ func TestReportAboutAnotherNodesTaskEndsSession(t *testing.T) {
 		}
 		a.close()
 	})
+}
+
+func TestEndOfSessionIsLoggedWithFittingAdvice(t *testing.T) {
+	var log strings.Builder
+	d := &Dispatcher{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
+	d.logEnd("n1", explainedError{ErrCannotEncrypt})
+	if strings.Contains(log.String(), "todo=") {
+		t.Errorf("a refused node is said to reconnect: %s", log.String())
+	}
+	d.logEnd("n1", io.EOF)
+	if !strings.Contains(log.String(), `err="the node closed the connection" todo=`) {
+		t.Errorf("a closed connection: %s", log.String())
+	}
 }
 
 func TestRemovedNodeIsToldToLeave(t *testing.T) {
