@@ -43,7 +43,7 @@ func newApp(e *env) *cli.App {
 		},
 		&cli.BoolFlag{
 			Name:  flagStale,
-			Usage: "With ls, ps, inspect and explain: answer even without a leader; the answer may be outdated",
+			Usage: "Let ls, ps, inspect and explain work while the cluster has no leader; they may show old data",
 		},
 	}
 	app.Before = func(c *cli.Context) error {

@@ -78,7 +78,7 @@ func skipFlags(flags []cli.Flag, args []string, i int) int {
 // arguments, but "lab down mine" must not remove another lab.
 var takeNoArguments = map[string]string{
 	"init":       "",
-	"leave":      "",
+	"leave":      " It removes this machine from its cluster. To make another node leave, run it there.",
 	"info":       "",
 	"version":    "",
 	"events":     "",
@@ -120,7 +120,7 @@ var fullCommands = map[string]string{
 	"deploy":     "stack deploy",
 	"promote":    "node promote",
 	"demote":     "node demote",
-	"drain":      "node update --availability drain",
+	"drain":      "node update --availability drain NODE",
 	"nodes":      "node ls",
 	"ls":         "service ls",
 	"services":   "service ls",
@@ -141,15 +141,15 @@ var fullCommands = map[string]string{
 // otherTools answers words for which miniswarm has no command.
 var otherTools = map[string]string{
 	"swarm":  "Leave out the word swarm: 'miniswarm init', 'miniswarm join' and so on.",
-	"login":  "Run 'docker login', then deploy with --with-registry-auth.",
+	"login":  "Run 'docker login', then add --with-registry-auth to 'miniswarm service create' or 'stack deploy'.",
 	"volume": "Each node has its own volumes: run 'docker volume' there.",
 	"build":  "Run 'docker build', then 'docker push' to a registry that all nodes reach.",
 	"push":   "Run 'docker push'.",
 	"pull": "Nodes pull images by themselves. For a newer one, " +
 		"run 'miniswarm service update --image IMAGE SERVICE'.",
 	"images": "Each node has its own images: run 'docker images' there.",
-	"upgrade": "Run 'miniswarm backup FILE', then install the newer package on one node after the other.\n" +
-		"For a service, run 'miniswarm service update'.",
+	"upgrade": "To upgrade miniswarm, run 'miniswarm backup FILE', then install the new package one node at a time.\n" +
+		"To upgrade a service, run 'miniswarm service update --image IMAGE SERVICE'.",
 }
 
 // unknownCommand returns the error for a word that is not one of the commands, with the one that was probably meant.

@@ -43,7 +43,7 @@ func startInBackground(executable, logPath string, exited func(error)) (int, err
 	}
 	logFile, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if err != nil {
-		return 0, fmt.Errorf("open the log file: %w; choose another one with --log-file", err)
+		return 0, fmt.Errorf("%w; choose another log file with --log-file", err)
 	}
 	defer logFile.Close()
 	cmd := exec.Command(executable, "daemon") // without a context: it outlives this command
@@ -60,10 +60,10 @@ func startInBackground(executable, logPath string, exited func(error)) (int, err
 	pid := cmd.Process.Pid
 	go func() { // ends with the daemon or with this command
 		_ = cmd.Wait() // the log says more than the exit code
-		exited(fmt.Errorf("the daemon ended at once; the last line of its log is: %s", lastLogLine(logPath)))
+		exited(fmt.Errorf("it ended at once after logging: %s", lastLogLine(logPath)))
 	}()
 	if err := os.WriteFile(pidPath, fmt.Appendln(nil, pid), 0o644); err != nil {
-		return pid, fmt.Errorf("%w; the daemon was started anyway, but to stop it you must run 'kill %d'", err, pid)
+		return pid, fmt.Errorf("%w; its process was left running: run 'kill %d' before you try again", err, pid)
 	}
 	return pid, nil
 }
@@ -98,7 +98,7 @@ func backgroundPID() int {
 // stopInBackground asks the daemon to stop and waits for its end.
 func stopInBackground(ctx context.Context, pid int) error {
 	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
-		return fmt.Errorf("signal process %d: %w", pid, err)
+		return fmt.Errorf("send SIGTERM to its process %d: %w", pid, err)
 	}
 	for backgroundPID() == pid {
 		select {

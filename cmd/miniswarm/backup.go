@@ -32,13 +32,13 @@ func backupCommand(e *env) *cli.Command {
 		Usage:     "Save the cluster's state to an encrypted file",
 		ArgsUsage: "FILE|-",
 		Category:  groupHealth,
-		Description: `Run it on any manager. The backup has services, tasks, networks, secrets,
-configs, nodes, join tokens and the cluster's certificates. It does not have the
-data in volumes. To restore it, run 'miniswarm recover --from FILE'.
+		Description: `Run it on any manager. The backup contains services, tasks, networks, secrets,
+configs, nodes, join tokens and the cluster's certificates, but not the data in
+volumes. To restore it, run 'miniswarm recover --from FILE'.
 
-Without --key-file, the command makes a recovery key and prints it once. A key
-file has a recovery key or a passphrase (8 characters or more) on its first
-line.`,
+Without --key-file, the command generates a recovery key and prints it once. The
+first line of a key file is a recovery key or a passphrase (8 characters or
+more).`,
 		UsageText: `miniswarm backup /srv/backup/cluster-$(date +%F)
 miniswarm backup --key-file /root/backup.key /srv/backup/monday
 miniswarm backup --check --key-file /root/backup.key /srv/backup/monday`,
@@ -174,8 +174,8 @@ func fetchBackup(ctx context.Context, cl client.APIClient, secret backup.Secret,
 		return size, fmt.Errorf("cannot save the backup: %w", err)
 	}
 	if err != nil {
-		return size, fmt.Errorf("the backup ended after %d bytes and cannot be used: %w\n"+
-			"Make it again. For the reason, run 'journalctl -u miniswarm' on the manager that made it\n"+
+		return size, fmt.Errorf("the backup was cut off after %d bytes and cannot be used: %w\n"+
+			"Run the command again. For the cause, see 'journalctl -u miniswarm' on the manager\n"+
 			"(without systemd, read /var/log/miniswarm.log)", size, err)
 	}
 	return size, nil
@@ -251,7 +251,7 @@ func checkBackup(e *env, c *cli.Context) error {
 
 // describeBackup returns lines that say what a backup has.
 func describeBackup(m *backup.Manifest) string {
-	return fmt.Sprintf("  Cluster   %s, version %d of its data\n"+
+	return fmt.Sprintf("  Cluster   %s, data version %d (higher is newer)\n"+
 		"  Taken     %s on node %s (miniswarm %s)\n  Content   %s\n",
 		m.ClusterID, m.Index, m.Taken.Local().Format(time.RFC3339), m.NodeID, m.Version, countObjects(m.Objects))
 }

@@ -105,9 +105,9 @@ func nodesWithoutRoot(nodes []swarm.Node, root swarm.TLSInfo) (names, advice str
 	if len(all) > maxRotationNodes {
 		all = append(all[:maxRotationNodes], fmt.Sprintf("%d more", len(all)-maxRotationNodes))
 	}
-	switch advice = "run 'miniswarm doctor'"; {
+	switch advice = "run 'miniswarm doctor' on a manager to look for the cause"; {
 	case len(all) == 0:
-		advice = ""
+		advice = "nothing"
 	case manager:
 		advice = "start the nodes that are down ('miniswarm start' there), or remove them with 'miniswarm node rm' " +
 			"(managers: 'node demote' first)"

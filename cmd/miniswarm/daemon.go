@@ -31,11 +31,12 @@ MINISWARM_LOG_LEVEL=debug, and run 'systemctl restart miniswarm'.`,
 				Name:    "advertise-addr",
 				EnvVars: []string{"MINISWARM_ADVERTISE_ADDR"},
 				Usage: "Address at which other nodes reach this one; " +
-					"a changed value replaces the one from init or join",
+					"set or change it to replace the address from init or join",
 			},
 			&cli.StringFlag{
 				Name: "data-path-addr", EnvVars: []string{"MINISWARM_DATA_PATH_ADDR"}, DefaultText: "--advertise-addr",
-				Usage: "Address for traffic between containers; a changed value replaces the one from init or join",
+				Usage: "Address for traffic between containers; " +
+					"set or change it to replace the address from init or join",
 			},
 			&cli.StringFlag{
 				Name:    "engine",
@@ -45,7 +46,8 @@ MINISWARM_LOG_LEVEL=debug, and run 'systemctl restart miniswarm'.`,
 			},
 			&cli.StringFlag{
 				Name: "listen-addr", EnvVars: []string{"MINISWARM_LISTEN_ADDR"}, DefaultText: "0.0.0.0:2377",
-				Usage: "Address on which to listen for other nodes; a changed value replaces the one from init or join",
+				Usage: "Address on which to listen for other nodes; " +
+					"set or change it to replace the address from init or join",
 			},
 			&cli.StringSliceFlag{
 				Name: "manager-addr", EnvVars: []string{"MINISWARM_MANAGER_ADDR"},

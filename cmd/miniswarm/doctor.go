@@ -170,7 +170,7 @@ func clusterUnavailable(own doctor.Report, err error) doctor.Finding {
 		"If they are lost for good, see 'miniswarm recover --help'."
 	failed := func(f doctor.Finding) bool { return f.Check == "swarm" && f.Level == doctor.Failure }
 	if slices.ContainsFunc(own.Findings, failed) {
-		cure = "Fix this manager first, or run 'miniswarm doctor' on another manager."
+		cure = "Fix this manager first (see its check \"swarm\"), or run 'miniswarm doctor' on another manager."
 	}
 	return doctor.Broken("cluster", cure, "the cluster cannot be checked: %v", err)
 }

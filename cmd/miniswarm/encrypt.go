@@ -49,7 +49,7 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) e
 			case len(n.Options) == 0: // the leader has yet to allocate the network
 				pending = true
 			case !cluster.AsksForEncryption(&swarm.Driver{Options: n.Options}):
-				return fmt.Errorf("the cluster runs, but its network %s is not encrypted: "+
+				return fmt.Errorf("the cluster runs, but its network %q is not encrypted: "+
 					"either the cluster already existed, or its daemon is too old for --encrypt\n"+
 					"If 'miniswarm version' shows an older daemon, upgrade and restart it. "+
 					"Create new networks with --opt encrypted; for existing ones, see docs/encryption.md", n.Name)

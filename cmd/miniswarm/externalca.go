@@ -43,7 +43,8 @@ func initialExternalCAs(c *cli.Context, config *swarm.CAConfig) error {
 	for _, ca := range external {
 		if ca.CACert == "" || ca.CACert != external[0].CACert {
 			return usageError(
-				"--external-ca needs cacert=FILE with the root certificate of the new cluster, the same for every CA",
+				"--external-ca needs cacert=FILE, the root certificate of the new cluster; " +
+					"if you name several CAs, give all the same certificate",
 			)
 		}
 		config.SigningCACert = ca.CACert

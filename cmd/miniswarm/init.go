@@ -158,7 +158,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 func printResumed(ctx context.Context, e *env, cl *client.Client) (bool, error) {
 	member, err := isMember(ctx, cl)
 	if member {
-		fmt.Fprintln(e.stdout, "This machine is part of a cluster already, and its daemon is running again.\n"+
+		fmt.Fprintln(e.stdout, "This machine is already part of a cluster; only its daemon had to be started.\n"+
 			"No new cluster was created, and no setting was changed; 'miniswarm info' shows the cluster.")
 	}
 	return member, err

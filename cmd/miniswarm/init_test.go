@@ -19,7 +19,7 @@ func TestInitAfterTheDaemonWasStopped(t *testing.T) {
 		f.member = member
 		var out strings.Builder
 		resumed, err := printResumed(t.Context(), &env{stdout: &out}, cl)
-		if err != nil || resumed != member || strings.Contains(out.String(), "part of a cluster already") != member {
+		if err != nil || resumed != member || strings.Contains(out.String(), "already part of a cluster") != member {
 			t.Errorf("part of a cluster: %v; resumed %v, %v, %q", member, resumed, err, out.String())
 		}
 	}

@@ -50,7 +50,7 @@ func runJoin(e *env, c *cli.Context) error {
 			return err
 		}
 		if member {
-			return advice.Add(errors.New("this machine is part of a cluster already, and its daemon is running again"),
+			return advice.Add(errors.New("cannot join: this machine is already part of a cluster"),
 				"'miniswarm info' shows that cluster. To join another one, run 'miniswarm leave' first.")
 		}
 	}

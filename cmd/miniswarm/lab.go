@@ -88,8 +88,8 @@ func labUp(e *env) *cli.Command {
 			},
 			&cli.StringSliceFlag{
 				Name: "engine",
-				Usage: "Docker Engine to run: a directory with dockerd, or a version that " +
-					"'scripts/setup.sh engines' unpacked; HOST=VALUE sets it for one host",
+				Usage: "Docker Engine to run: a directory with dockerd, or a version such as 28.5 (first run " +
+					"'scripts/setup.sh engines' in the source tree); HOST=VALUE sets it for one host",
 			},
 			&cli.IntFlag{
 				Name:    "managers",
@@ -264,7 +264,7 @@ func choose(b bool, yes, no string) string {
 	return no
 }
 
-// withExistingLabs adds the names of the labs that exist to the error that a lab was not found.
+// withExistingLabs replaces the error that a lab was not found with one that names the labs that exist.
 func withExistingLabs(c *cli.Context, err error) error {
 	if !errors.Is(err, lab.ErrNotFound) {
 		return err
@@ -274,13 +274,14 @@ func withExistingLabs(c *cli.Context, err error) error {
 	case listErr != nil:
 		return err
 	case len(labs) == 0:
-		return fmt.Errorf("%w (there are no labs in %s)", err, c.String("state-dir"))
+		return fmt.Errorf("there is no lab named %q in %s", c.String("name"), c.String("state-dir"))
 	}
 	names := make([]string, len(labs))
 	for i, l := range labs {
 		names[i] = l.Name()
 	}
-	return fmt.Errorf("%w (existing labs: %s; choose one with --name)", err, strings.Join(names, ", "))
+	return fmt.Errorf("there is no lab named %q (existing labs: %s; choose one with --name)",
+		c.String("name"), strings.Join(names, ", "))
 }
 
 // openLab opens the lab that the flags name, and checks that it has the host of the first argument.

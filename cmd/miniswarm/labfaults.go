@@ -89,7 +89,7 @@ func labHang(e *env) *cli.Command {
 func labResume(e *env) *cli.Command {
 	return hostCommand(
 		e, "resume", "Undo 'lab pause', 'lab starve', 'lab clock' and 'lab hang'",
-		"%s is resumed: no freeze, CPU limit, clock shift or hanging disk", (*lab.Lab).Resume,
+		"Resumed %s: any freeze, CPU limit, clock shift or disk hang is undone", (*lab.Lab).Resume,
 	)
 }
 
@@ -104,7 +104,7 @@ repairs the network.`,
 		UsageText: `miniswarm lab cut vm2
 miniswarm lab cut vm2 --to vm1              # packets from vm2 to vm1 are lost
 miniswarm lab cut vm2 --to vm3 --from vm3   # in both directions
-miniswarm lab cut vm2 --loss 30             # 30 % of all packets are lost`,
+miniswarm lab cut vm2 --loss 30             # 30% of all packets are lost`,
 		Flags: labFlags(
 			&cli.StringFlag{Name: "from", Usage: `Drop packets that HOST gets from this other host, or from "all"`},
 			&cli.IntFlag{Name: "loss", Value: 100, Usage: "Percentage of the packets to drop"},
@@ -227,7 +227,7 @@ func labMove(e *env) *cli.Command {
 			if s := c.String("to"); s != "" {
 				var err error
 				if to, err = netip.ParseAddr(s); err != nil || c.Args().Len() > 1 {
-					return "", usageError("invalid --to %s: use one IP address, for one host", s)
+					return "", usageError("invalid --to %s: give an IP address, and move only one host at a time", s)
 				}
 			}
 			addr, err := l.Move(c.Context, host, to)
@@ -277,7 +277,7 @@ func labClock(e *env) *cli.Command {
 			}
 			ahead := c.Duration("ahead")
 			return fmt.Sprintf(
-					"The clock of the daemon of %s is %s",
+					"The daemon's clock on %s is %s",
 					host,
 					clockText(ahead),
 				), l.SetClock(
@@ -291,9 +291,9 @@ func labClock(e *env) *cli.Command {
 func clockText(ahead time.Duration) string {
 	switch {
 	case ahead < 0:
-		return (-ahead).String() + " behind"
+		return durationText(-ahead) + " behind"
 	case ahead > 0:
-		return ahead.String() + " ahead"
+		return durationText(ahead) + " ahead"
 	}
-	return "right"
+	return "correct"
 }

@@ -123,7 +123,7 @@ func checkHosts(ctx context.Context, nodes []string) error {
 			_, err = net.DefaultResolver.LookupHost(ctx, host)
 		}
 		if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound {
-			errs = append(errs, fmt.Errorf("invalid --to %s: host not found: %w; correct the name", node, err))
+			errs = append(errs, fmt.Errorf("invalid --to %s: host not found; correct the name or use an address", node))
 		}
 	}
 	return errors.Join(errs...)
