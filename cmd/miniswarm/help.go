@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/pflag"
 	"github.com/urfave/cli/v2"
@@ -155,7 +156,10 @@ func describeFlag(f cli.Flag) *pflag.Flag {
 	if len(env) > 0 {
 		out.Usage += " [$" + env[0] + "]"
 	}
-	if value = cmp.Or(text, value); value != "" {
+	switch value = cmp.Or(text, value); {
+	case text != "" && !unicode.IsDigit(rune(text[0])): // words, not a value to type
+		out.Usage += " (default: " + text + ")"
+	case value != "":
 		out.Usage += " (default " + value + ")"
 	}
 	return out
