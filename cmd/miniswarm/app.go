@@ -55,9 +55,11 @@ func newApp(e *env) *cli.App {
 		}
 		return nil
 	}
-	app.CommandNotFound = func(_ *cli.Context, name string) {
-		fmt.Fprintf(e.stderr, "There is no command %q. 'miniswarm --help' lists the commands.\n", name)
+	var notFound error // of "lab help nosuch"; the library's hook cannot return it
+	app.CommandNotFound = func(c *cli.Context, name string) {
+		notFound = unknownCommand(c.Command.HelpName, name, c.Command.Subcommands)
 	}
+	app.After = func(*cli.Context) error { return notFound }
 	app.Commands = append(
 		nounCommands(e), // Docker's first: most people look for these
 		initCommand(e),

@@ -14,3 +14,16 @@ func TestHelpSetsOffDefaultsInWords(t *testing.T) {
 		}
 	}
 }
+
+func TestHelpForAnUnknownCommandFails(t *testing.T) {
+	for typed, want := range map[string]string{
+		"--help servce":  "Did you mean 'miniswarm service'?",
+		"lab dwn --help": "Did you mean 'miniswarm lab down'?",
+		"lab help dwn":   `unknown command "dwn"`,
+	} {
+		code, _, errs := call(t.Context(), strings.Fields(typed)...)
+		if code != exitUsage || !strings.Contains(errs, want) {
+			t.Errorf("%s: code %d, %q", typed, code, errs)
+		}
+	}
+}

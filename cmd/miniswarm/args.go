@@ -23,6 +23,10 @@ func flagsFirst(app *cli.App, args []string) []string {
 	args = subcommandFirst(app, args)
 	cmd, n := findCommand(app, args[1:])
 	n++
+	if n < len(args) && (cmd == nil || len(cmd.Subcommands) > 0) {
+		// args[n] is no command. With --help, the library would not fail.
+		return slices.DeleteFunc(slices.Clone(args), func(w string) bool { return w == "--help" || w == "-h" })
+	}
 	if cmd == nil || cmd.SkipFlagParsing {
 		return args
 	}
