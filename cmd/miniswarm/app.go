@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -166,13 +167,31 @@ func finishCommand(parent string, c *cli.Command) {
 }
 
 // shortFlag matches a flag in the library's errors, which have one dash where people type two.
-var shortFlag = regexp.MustCompile(`(flag |not defined: |argument: )-(\w[\w-]+)`)
+var shortFlag = regexp.MustCompile(`(flag |for |not defined: |argument: )-(\w[\w-]+)`)
+
+// unparsedFlag matches the end of Go's error for a value of the wrong type, which does not name the right type.
+var unparsedFlag = regexp.MustCompile(` --?([\w-]+): parse error$`)
+
+// expectedValues say what to type, by the type that the help shows for a flag.
+var expectedValues = map[string]string{
+	"bool":     "use true or false",
+	"int":      "use a whole number",
+	"uint":     "use a whole number, 0 or more",
+	"float":    "use a number such as 0.5",
+	"duration": "use a number with the unit s, m or h, such as 90s, 5m or 48h",
+}
 
 func flagErrors(path string) cli.OnUsageErrorFunc {
-	return func(_ *cli.Context, err error, _ bool) error {
+	return func(c *cli.Context, err error, _ bool) error {
 		text := shortFlag.ReplaceAllString(err.Error(), "$1--$2")
-		if rest, ok := strings.CutSuffix(text, ": parse error"); ok { // Go says no more about numbers and durations
-			text = rest + ": wrong type of value for this flag; for a duration, use s, m or h, as in 90s, 5m or 48h"
+		if m := unparsedFlag.FindStringSubmatch(text); m != nil {
+			expected := ""
+			for _, f := range c.Command.Flags {
+				if slices.Contains(f.Names(), m[1]) {
+					expected = expectedValues[describeFlag(f).Value.Type()]
+				}
+			}
+			text = strings.TrimSuffix(text, "parse error") + cmp.Or(expected, "wrong type of value")
 		}
 		return usageError("%s: %s\nSee '%[1]s --help'.", path, text)
 	}

@@ -27,3 +27,17 @@ func TestHelpForAnUnknownCommandFails(t *testing.T) {
 		}
 	}
 }
+
+func TestWrongValueOfAFlagNamesItsType(t *testing.T) {
+	for typed, want := range map[string]string{
+		"update --cert-expiry 90d": "--cert-expiry: use a number with the unit s, m or h",
+		"lab up --nodes three":     "--nodes: use a whole number\n",
+		"lab up -n three":          " -n: use a whole number\n",
+		"doctor --all=maybe":       "--all: use true or false\n",
+	} {
+		code, _, errs := call(t.Context(), strings.Fields(typed)...)
+		if code != exitUsage || !strings.Contains(errs, want) {
+			t.Errorf("%s: code %d, %q", typed, code, errs)
+		}
+	}
+}
