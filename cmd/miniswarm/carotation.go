@@ -118,12 +118,16 @@ func nodesWithoutRoot(nodes []swarm.Node, root swarm.TLSInfo) (names, advice str
 }
 
 // rotationWriter gets the messages of Docker's progress, one with each write. It drops the root's digest during the
-// rotation, because that is still the old one's.
+// rotation, because that is still the old one's. It also drops Docker's two lines after Ctrl-C, which name a tool that
+// miniswarm does not have; runCA prints its own.
 type rotationWriter struct{ client *rotationClient }
 
 // Write implements io.Writer.
 func (w rotationWriter) Write(message []byte) (int, error) {
 	if w.client.rotating && bytes.Contains(message, []byte(`"`+digestID+`"`)) {
+		return len(message), nil
+	}
+	if bytes.Contains(message, []byte("continuing in background")) || bytes.Contains(message, []byte("`swarmctl ")) {
 		return len(message), nil
 	}
 	return w.client.out.Write(message)

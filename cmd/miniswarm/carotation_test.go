@@ -74,3 +74,16 @@ rotated CA certificates: 1/1 nodes
 		t.Errorf("it says\n%s\nwant\n%s", out.String(), want)
 	}
 }
+
+func TestRotationDropsDockersAdviceAfterAnInterrupt(t *testing.T) {
+	reader, writer := io.Pipe()
+	reader.Close() // so a message that is passed on fails
+	for _, message := range []string{
+		`{"status":"Operation continuing in background."}`,
+		"{\"status\":\"Use `swarmctl cluster inspect default` to check progress.\"}",
+	} {
+		if _, err := (rotationWriter{&rotationClient{out: writer}}).Write([]byte(message)); err != nil {
+			t.Errorf("%s is shown", message)
+		}
+	}
+}
