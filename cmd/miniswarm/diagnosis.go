@@ -11,13 +11,16 @@ import (
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
-// diagnosis is everything that doctor shows. Its fields are the output of --format json.
+// diagnosis is everything that doctor shows. Its exported fields are the output of --format json.
 type diagnosis struct {
 	// Node is the report of this machine.
 	Node doctor.Report
 	// Cluster is the leader's report. If it is nil, Unasked says why.
 	Cluster *doctor.Cluster `json:",omitempty"`
 	Unasked *doctor.Finding `json:",omitempty"`
+
+	// unreached means that Node only says that the daemon of another machine does not answer.
+	unreached bool
 }
 
 // reports returns the reports of all nodes, this machine's first.
@@ -79,12 +82,17 @@ func (d *diagnosis) print(w io.Writer, all, colored bool) {
 			}
 			fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", level, where, f.Check, text)
 			if f.Cure != "" {
-				cures[f.Level] = append(cures[f.Level], cure{where + ", " + f.Check, f.Cure})
+				problem := choose(where == f.Check, where, where+", "+f.Check)
+				cures[f.Level] = append(cures[f.Level], cure{problem, f.Cure})
 			}
 		}
 	}
 	list("cluster", d.clusterFindings())
 	nodes := d.reports()
+	if d.unreached {
+		list("remote", d.Node.Findings)
+		nodes = nil
+	}
 	for _, r := range nodes {
 		list(r.Hostname, r.Findings)
 	}

@@ -108,6 +108,15 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	}
 	_, unreachable := errors.AsType[*net.OpError](err)
 	switch {
+	case hangs && isOtherMachine(c):
+		result.unreached = true
+		result.Node = newReport(doctor.Broken(
+			"daemon",
+			"If the address is right, run 'systemctl restart miniswarm' on that machine; its containers keep running. "+
+				"For a frozen lab host, run 'miniswarm lab resume HOST' on this machine.",
+			"the daemon at %s, on another machine, does not answer (waited %s); nothing was checked", host, pingTimeout,
+		))
+		return result, nil
 	case hangs:
 		result.Node = checkWithoutDaemon(ctx, c, doctor.Broken(
 			"daemon",
@@ -121,6 +130,7 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	case unreachable && errors.Is(err, fs.ErrPermission):
 		return nil, withAdvice(err, c)
 	case unreachable && isOtherMachine(c):
+		result.unreached = true
 		result.Node = newReport(doctor.Broken(
 			"daemon",
 			"If the address is right, run 'miniswarm start' on that machine "+
@@ -144,7 +154,9 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		return result, nil
 	}
 	if result.Node.Role == "worker" {
-		f := doctor.Good("cluster", "this is a worker; to check the whole cluster, run 'miniswarm doctor' on a manager")
+		f := doctor.Note(
+			"cluster", "this is a worker, so the cluster was not checked; run 'miniswarm doctor' on a manager too",
+		)
 		result.Unasked = &f
 		return result, nil
 	}
@@ -172,7 +184,8 @@ func clusterUnavailable(own doctor.Report, err error) doctor.Finding {
 	if slices.ContainsFunc(own.Findings, failed) {
 		cure = "Fix this manager first (see its check \"swarm\"), or run 'miniswarm doctor' on another manager."
 	}
-	return doctor.Broken("cluster", cure, "the cluster cannot be checked: %v", err)
+	reason := strings.TrimPrefix(err.Error(), "Error response from daemon: ")
+	return doctor.Broken("cluster", cure, "the cluster cannot be checked: %s", reason)
 }
 
 // checkWithoutDaemon checks this machine. The first finding is the one about the daemon.

@@ -95,6 +95,7 @@ func TestDoctorListsProblemsAndSteps(t *testing.T) {
 		{
 			name: "a manager without a leader", own: manager, code: 2,
 			shows: []string{"failure   cluster   cluster   the cluster cannot be checked", "does not have a leader"},
+			hides: []string{"Error response", "cluster, cluster"},
 		},
 		{
 			name: "a locked manager", own: locked, code: 2,
@@ -103,6 +104,10 @@ func TestDoctorListsProblemsAndSteps(t *testing.T) {
 		},
 		{
 			name: "a worker", own: worker, args: []string{"-a"}, code: 1, shows: []string{"this is a worker"},
+		},
+		{
+			name: "a worker says what it left out", own: doctor.Report{Role: "worker", Hostname: "vm2"},
+			shows: []string{"the cluster was not checked"},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -168,7 +173,7 @@ func TestDoctorOfAnotherMachine(t *testing.T) {
 		t.Context(), "--host", "unix://"+os.Getenv(envLabRoot)+"/lab/vm1/miniswarm.sock", "doctor", "--all",
 	)
 	if code != 2 || !strings.Contains(out, "on another machine, cannot be reached; nothing was checked") ||
-		!strings.Contains(out, "0 warnings, 0 ok") ||
+		!strings.Contains(out, "Checked 0 nodes: 1 failure, 0 warnings, 0 ok") ||
 		strings.Contains(out, "kernel") {
 		t.Errorf("code %d:\n%s", code, out)
 	}
@@ -197,5 +202,29 @@ func TestDoctorWithAHangingDaemon(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing:\n%s", want, out.String())
 		}
+	}
+}
+
+// The advice for a frozen daemon of another machine is not about this machine.
+func TestDoctorWithAHangingDaemonOfAnotherMachine(t *testing.T) {
+	dir, err := os.MkdirTemp("", "msw") // a unix socket's path must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	t.Setenv(envLabRoot, dir)
+	ln, err := net.Listen("unix", filepath.Join(dir, "d.sock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	var out bytes.Buffer
+	code := run(t.Context(), &env{
+		args:   []string{"miniswarm", "--host", "unix://" + dir + "/d.sock", "doctor", "--all"},
+		stdout: &out, stderr: &out, pingTimeout: 10 * time.Millisecond,
+	})
+	text := out.String()
+	if code != 2 || !strings.Contains(text, "on that machine") || !strings.Contains(text, "Checked 0 nodes") {
+		t.Errorf("code %d:\n%s", code, text)
 	}
 }
