@@ -204,15 +204,22 @@ func backupToFile(
 		return nil, size, fmt.Errorf("cannot save the backup: %w", err)
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return nil, size, fmt.Errorf("cannot verify the new backup: %w; it was not saved, so make it again", err)
+		return nil, size, unverifiedBackup(err)
 	}
 	if m, err = node.CheckBackup(f, secret); err != nil {
-		return nil, size, fmt.Errorf("cannot verify the new backup: %w; it was not saved, so make it again", err)
+		return nil, size, unverifiedBackup(err)
 	}
 	if err := os.Rename(partial, name); err != nil {
 		return nil, size, fmt.Errorf("cannot save the backup: %w", err)
 	}
 	return m, size, nil
+}
+
+// unverifiedBackup returns the error for a new backup that fails its check. It drops the advice after the cause, which
+// is meant for a backup that is being restored.
+func unverifiedBackup(err error) error {
+	cause, _, _ := strings.Cut(err.Error(), "; ")
+	return fmt.Errorf("the new backup failed its check and was not saved: %s; run the command again", cause)
 }
 
 func checkBackup(e *env, c *cli.Context) error {
