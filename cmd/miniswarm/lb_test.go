@@ -3,6 +3,7 @@ package main
 import (
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/docker/docker/client"
@@ -38,5 +39,18 @@ func TestLoadBalancerSkipsItself(t *testing.T) {
 	n := &clusterNodes{client: cl, port: "80", own: ownAddress{"", "80"}, log: slog.New(slog.DiscardHandler)}
 	if got, err := n.ready(t.Context()); err == nil {
 		t.Errorf("only itself: %v", got)
+	}
+}
+
+func TestLoadBalancerNamesTheDaemon(t *testing.T) {
+	cl, err := client.NewClientWithOpts(client.WithHost("unix://" + t.TempDir() + "/d.sock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	_, err = (&clusterNodes{client: cl}).ready(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "miniswarm daemon") ||
+		strings.Contains(err.Error(), "docker daemon") {
+		t.Errorf("the error is %v", err)
 	}
 }

@@ -152,8 +152,8 @@ func (n *clusterNodes) Follow(ctx context.Context, set func([]string) error) err
 			return nil
 		case err != nil:
 			if !failing {
-				n.log.Warn("cannot list the cluster's nodes", "err", err,
-					"effect", "the load balancer uses the nodes that it knows, if any, and asks again",
+				n.log.Warn("cannot find nodes to forward to", "err", err,
+					"effect", "the load balancer keeps the nodes that it knows, if any, and keeps trying",
 					"todo", choose(errors.Is(err, errOnlyOwnNode),
 						"set --port to the service's published port, and --listen to a different port",
 						"check that --host (default: this machine) is a manager, and run 'miniswarm doctor' there"))
@@ -181,7 +181,7 @@ func (n *clusterNodes) ready(ctx context.Context) ([]string, error) {
 	defer cancel()
 	all, err := n.client.NodeList(ctx, swarm.NodeListOptions{})
 	if err != nil {
-		return nil, fmt.Errorf("list the nodes: %w", err)
+		return nil, errors.New(plainWords(err.Error())) // Docker's client calls every daemon Docker's
 	}
 	var out []string
 	for _, node := range all {
