@@ -123,8 +123,8 @@ func labUp(e *env) *cli.Command {
 				HostEngines:     hostEngines,
 			}, e.stderr)
 			if cause := context.Cause(c.Context); err != nil && errors.Is(cause, timeout.ErrExpired) {
-				return timeout.Explained{Err: advice.Add(fmt.Errorf("%w: %w", cause, err),
-					"The lab was not created. Try again with a longer --timeout.")}
+				err = advice.Add(timedOutOnce(cause, err), "Try again with a longer --timeout.")
+				return timeout.Explained{Err: err}
 			}
 			if err != nil {
 				return err
@@ -141,6 +141,25 @@ func labUp(e *env) *cli.Command {
 			return nil
 		},
 	}
+}
+
+// timedOutOnce returns the timeout followed by err. Every step that it ended repeats it in err; that is left out.
+func timedOutOnce(expired, err error) error {
+	var lines []string
+	for line := range strings.SplitSeq(err.Error(), "\n") {
+		for _, repeated := range []string{expired.Error(), context.DeadlineExceeded.Error()} {
+			if rest, ok := strings.CutSuffix(line, repeated); ok {
+				line = strings.TrimSuffix(rest, ": ")
+			}
+		}
+		if line != "" {
+			lines = append(lines, line)
+		}
+	}
+	if len(lines) == 0 {
+		return expired
+	}
+	return fmt.Errorf("%w: %s", expired, strings.Join(lines, "\n"))
 }
 
 // parseEngines splits the values of --engine into the engine of all hosts and those of single hosts.
