@@ -14,3 +14,15 @@ func TestLabUpNamesItsTimeoutOnce(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestLabCutSaysWhichPacketsAreLost(t *testing.T) {
+	for want, got := range map[string]string{
+		"All packets from vm2 to vm1 are now dropped": lossText("vm2", "vm1", 100),
+		"30% of the packets from vm2 are now dropped": lossText("vm2", allHosts, 30),
+		"30% of the packets to vm2 are now dropped":   lossText(allHosts, "vm2", 30),
+	} {
+		if got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}

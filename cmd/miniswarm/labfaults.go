@@ -133,18 +133,30 @@ miniswarm lab cut vm2 --loss 30             # 30% of all packets are lost`,
 					if err := l.Lose(c.Context, host, labPeer(to), percent); err != nil {
 						return err
 					}
-					fmt.Fprintf(e.stdout, "%d %% of the packets from %s to %s are lost\n", percent, host, to)
+					fmt.Fprintln(e.stdout, lossText(host, to, percent))
 				}
 				if from != "" {
 					if err := l.Lose(c.Context, labPeer(from), host, percent); err != nil {
 						return err
 					}
-					fmt.Fprintf(e.stdout, "%d %% of the packets from %s to %s are lost\n", percent, from, host)
+					fmt.Fprintln(e.stdout, lossText(from, host, percent))
 				}
 			}
 			return nil
 		},
 	}
+}
+
+// lossText says which packets are lost.
+func lossText(from, to string, percent int) string {
+	text := choose(percent == 100, "All packets", fmt.Sprintf("%d%% of the packets", percent))
+	if from != allHosts {
+		text += " from " + from
+	}
+	if to != allHosts {
+		text += " to " + to
+	}
+	return text + " are now dropped"
 }
 
 // labPeer returns the lab's name for a host of --to or --from; "" means all.
