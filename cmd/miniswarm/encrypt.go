@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -38,6 +39,9 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) e
 	defer cancel()
 	for {
 		all, err := cl.NetworkList(ctx, network.ListOptions{})
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = errors.New("timed out waiting for its networks")
+		}
 		if err != nil {
 			return fmt.Errorf("the cluster exists, but its encryption cannot be checked: %w\n"+
 				"To check it, look for the option \"encrypted\" in 'miniswarm network inspect ingress'", err)
