@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/api/types/network"
 	"github.com/spf13/cobra"
 
@@ -20,12 +23,36 @@ var bridgeFlags = []string{
 	"driver", "scope", "config-only", "config-from", "ipv4", "ipam-driver", "aux-address",
 }
 
-// adaptNetwork makes "network create" on a manager create a network that services and containers can use.
 func adaptNetwork(rc *recordingCLI, noun *cobra.Command) {
-	create, _, err := noun.Find([]string{"create"})
-	if err != nil {
-		return
+	for _, sub := range noun.Commands() {
+		switch sub.Name() {
+		case "create":
+			defaultToOverlay(rc, sub)
+		case "rm":
+			returnNetworkErrors(rc, sub)
+		}
 	}
+}
+
+// returnNetworkErrors makes "network rm" return its errors. Docker's command prints them itself, without a next step.
+func returnNetworkErrors(rc *recordingCLI, remove *cobra.Command) {
+	dockers := remove.RunE
+	remove.RunE = func(cmd *cobra.Command, args []string) error {
+		rc.err = streams.NewOut(io.Discard)
+		err := dockers(cmd, args)
+		if _, onlyStatus := errors.AsType[cli.StatusError](err); onlyStatus {
+			err = nil
+		}
+		errs := rc.recorder().networkErrs
+		if cmd.Flag("force").Value.String() == "true" {
+			errs = slices.DeleteFunc(errs, cerrdefs.IsNotFound)
+		}
+		return errors.Join(append(errs, err)...)
+	}
+}
+
+// defaultToOverlay makes "network create" on a manager create a network that services and containers can use.
+func defaultToOverlay(rc *recordingCLI, create *cobra.Command) {
 	driver, dockers := create.Flag("driver"), create.RunE
 	driver.Usage, driver.DefValue = "Driver of the network (default on a manager: an attachable overlay network)", ""
 	create.RunE = func(cmd *cobra.Command, args []string) error {

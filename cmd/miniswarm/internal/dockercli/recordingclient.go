@@ -21,6 +21,8 @@ type recordingCLI struct {
 	mute bool
 	// out replaces standard output; nil leaves it.
 	out *streams.Out
+	// err replaces standard error; nil leaves it.
+	err *streams.Out
 	// rollback is set if the command asks for a rollback, which is then no failure.
 	rollback bool
 
@@ -40,6 +42,13 @@ func (c *recordingCLI) Out() *streams.Out {
 	return c.Cli.Out()
 }
 
+func (c *recordingCLI) Err() *streams.Out {
+	if c.err != nil {
+		return c.err
+	}
+	return c.Cli.Err()
+}
+
 // recorder returns the client. The first call connects to the daemon.
 func (c *recordingCLI) recorder() *recordingClient {
 	c.once.Do(func() { c.client = &recordingClient{APIClient: c.Cli.Client()} })
@@ -56,6 +65,8 @@ type recordingClient struct {
 	// showStopped makes ServiceRemove record the tasks that it stops.
 	showStopped bool
 	stopped     []stoppedTask
+	// networkErrs are the errors of NetworkRemove.
+	networkErrs []error
 	// nodeSpecs are the specs of the nodes that a command has read, by id. See NodeUpdate.
 	nodeSpecs map[string]json.RawMessage
 	// inspected has an inspectedService for each service that a command has read, by id.

@@ -65,7 +65,7 @@ func serviceIDs(ctx context.Context, cl client.APIClient, names []string) []stri
 // networkInUse matches the refusal to remove a network. It names the service by its id.
 var networkInUse = regexp.MustCompile(`is in use by service (\w+)$`)
 
-// NetworkRemove adds the name of the service that uses the network to the daemon's refusal.
+// NetworkRemove adds the name of the service that uses the network to the daemon's refusal, and records the error.
 func (r *recordingClient) NetworkRemove(ctx context.Context, id string) error {
 	err := r.APIClient.NetworkRemove(ctx, id)
 	if err == nil {
@@ -74,9 +74,10 @@ func (r *recordingClient) NetworkRemove(ctx context.Context, id string) error {
 	if m := networkInUse.FindStringSubmatch(err.Error()); m != nil {
 		svc, _, inspectErr := r.ServiceInspectWithRaw(ctx, m[1], swarm.ServiceInspectOptions{})
 		if inspectErr == nil {
-			return fmt.Errorf("%w (%s)", err, svc.Spec.Name)
+			err = fmt.Errorf("%w (%s)", err, svc.Spec.Name)
 		}
 	}
+	r.networkErrs = append(r.networkErrs, err)
 	return err
 }
 
