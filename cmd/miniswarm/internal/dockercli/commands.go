@@ -91,6 +91,7 @@ func adaptStack(rc *recordingCLI, cmd *cobra.Command) {
 		case "services":
 			listPausedUpdates(rc, sub)
 		case "rm":
+			describeFailedRemovals(rc, sub)
 			adaptRemove(rc, sub, waitForStacks)
 		}
 	}

@@ -17,6 +17,8 @@ import (
 type recordingCLI struct {
 	command.Cli
 	version string
+	// describe words an error that is printed instead of returned.
+	describe func(error) string
 	// mute discards what a command prints to standard output.
 	mute bool
 	// out replaces standard output; nil leaves it.

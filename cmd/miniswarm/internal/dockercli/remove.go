@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/docker/cli/cli/compose/convert"
+	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
@@ -49,6 +51,30 @@ func adaptRemove(
 		return errors.Join(err, advice.Add(wait(ctx, rec.APIClient, removed),
 			"A removal that has begun continues; 'miniswarm task ls' shows the tasks that are left."))
 	}
+}
+
+// describeFailedRemovals gives our words and next steps to the errors that Docker's "stack rm" prints itself.
+func describeFailedRemovals(rc *recordingCLI, cmd *cobra.Command) {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		rc.err = streams.NewOut(removalWriter{rc})
+		defer func() { rc.err = nil }()
+		return run(cmd, args)
+	}
+}
+
+// removalWriter is the standard error of "stack rm", which writes each error at once and without a line end.
+type removalWriter struct{ rc *recordingCLI }
+
+func (w removalWriter) Write(p []byte) (int, error) {
+	text := string(p)
+	if strings.HasPrefix(text, "Failed to remove ") {
+		text = w.rc.describe(errors.New(text)) + "\n"
+	}
+	if _, err := fmt.Fprint(w.rc.Cli.Err(), text); err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }
 
 // serviceIDs returns the ids of services. Once a service is removed, its tasks can only be found by its id.

@@ -31,8 +31,19 @@ type Env struct {
 	Version string
 	// Stale accepts outdated answers, which a manager without a leader can still give.
 	Stale bool
+	// ErrorText words the errors that a command prints instead of returning them; nil leaves them.
+	ErrorText func(string) string
 
 	completing bool // the command line is only completed, not executed
+}
+
+// describe returns an error as it would be printed if a command returned it.
+func (e Env) describe(err error) string {
+	text := daemonclient.WithAdvice(err, e.Host).Error()
+	if e.ErrorText == nil {
+		return text
+	}
+	return e.ErrorText(text)
 }
 
 const flagStale = "stale"
@@ -108,7 +119,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 		return nil, fmt.Errorf("cannot connect to the daemon at %s: %w; "+
 			"--host takes a socket's path or ssh://USER@MACHINE", e.Host, err)
 	}
-	rc := &recordingCLI{Cli: base, version: e.Version}
+	rc := &recordingCLI{Cli: base, version: e.Version, describe: e.describe}
 	noun := n.new(rc)
 	for _, extra := range n.extra {
 		noun.AddCommand(extra(rc))
@@ -117,7 +128,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 		n.adapt(rc, noun)
 	}
 	addTimeouts(noun)
-	addWatchFlags(base, noun, e.Stdout)
+	addWatchFlags(base, noun, e)
 	addExamples(noun)
 	adaptHelp(root, noun)
 	if e.completing {

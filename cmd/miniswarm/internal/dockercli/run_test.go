@@ -1,10 +1,16 @@
 package dockercli
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 )
@@ -40,5 +46,33 @@ func TestObjectNames(t *testing.T) {
 		if got := objectNames(cmd); got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
+	}
+}
+
+// Under --watch and in "stack rm", errors are printed and not returned. They get the same words.
+func TestPrintedErrorsAreReworded(t *testing.T) {
+	var out strings.Builder
+	e := Env{Stdout: &out, ErrorText: strings.ToUpper}
+	dc, err := command.NewDockerCli(command.WithErrorStream(&out))
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprint(removalWriter{&recordingCLI{Cli: dc, describe: e.describe}}, "Failed to remove network a: in use")
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	cmd, lists := &cobra.Command{}, 0
+	cmd.SetContext(ctx)
+	err = watch(dc, cmd, e, func() error {
+		switch lists++; lists {
+		case 2:
+			return errors.New("no leader")
+		case 3:
+			cancel()
+		}
+		return nil
+	})
+	if want := "FAILED TO REMOVE NETWORK A: IN USE\n\nNO LEADER\n\n"; err != nil || out.String() != want {
+		t.Errorf("got %q and %v, want %q", &out, err, want)
 	}
 }

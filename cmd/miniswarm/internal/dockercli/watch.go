@@ -3,7 +3,6 @@ package dockercli
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
@@ -17,7 +16,7 @@ import (
 const watchInterval = time.Second
 
 // addWatchFlags adds --watch to the subcommands that print lists.
-func addWatchFlags(dc *command.DockerCli, noun *cobra.Command, out io.Writer) {
+func addWatchFlags(dc *command.DockerCli, noun *cobra.Command, e Env) {
 	for _, sub := range noun.Commands() {
 		if !slices.Contains([]string{"ls", "ps", "services"}, sub.Name()) {
 			continue
@@ -27,14 +26,15 @@ func addWatchFlags(dc *command.DockerCli, noun *cobra.Command, out io.Writer) {
 			if !*watches {
 				return run(cmd, args)
 			}
-			return watch(dc, cmd, screen.New(out), func() error { return run(cmd, args) })
+			return watch(dc, cmd, e, func() error { return run(cmd, args) })
 		}
 	}
 }
 
 // watch shows what list prints, again and again. Only an error of the first list ends it: later ones, as during an
 // election, are shown in place of the list.
-func watch(dc *command.DockerCli, cmd *cobra.Command, s *screen.Screen, list func() error) error {
+func watch(dc *command.DockerCli, cmd *cobra.Command, e Env, list func() error) error {
+	s := screen.New(e.Stdout)
 	var text bytes.Buffer
 	if err := command.WithCombinedStreams(&text)(dc); err != nil {
 		return fmt.Errorf("cannot collect the output of %s: %w", cmd.CommandPath(), err)
@@ -48,7 +48,7 @@ func watch(dc *command.DockerCli, cmd *cobra.Command, s *screen.Screen, list fun
 		case err != nil && first:
 			return err
 		case err != nil:
-			fmt.Fprintln(&text, err)
+			fmt.Fprintln(&text, e.describe(err))
 		}
 		if err := s.Show(text.String()); err != nil {
 			return err
