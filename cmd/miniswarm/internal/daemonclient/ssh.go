@@ -3,6 +3,7 @@ package daemonclient
 import (
 	"fmt"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/docker/cli/cli/connhelper"
@@ -44,14 +45,17 @@ func withHost(host string) client.Opt {
 	}
 }
 
+// sshOutput finds what ssh printed in Docker's error. The URL before it has "stderr=" too in a request for logs.
+var sshOutput = regexp.MustCompile(`(?s)command \[ssh .*?: stderr=(.*)`)
+
 // withSSHAdvice shortens Docker's error about a failed ssh command to what that command printed.
 func withSSHAdvice(err error, host string) error {
-	_, printed, ok := strings.Cut(err.Error(), "stderr=")
-	if !ok && !client.IsErrConnectionFailed(err) {
+	printed := sshOutput.FindStringSubmatch(err.Error())
+	if printed == nil && !client.IsErrConnectionFailed(err) {
 		return err
 	}
-	if ok {
-		err = fmt.Errorf("cannot connect to the miniswarm daemon at %s: %s", host, strings.TrimSpace(printed))
+	if printed != nil {
+		err = fmt.Errorf("cannot connect to the miniswarm daemon at %s: %s", host, strings.TrimSpace(printed[1]))
 	}
 	return advice.Add(err,
 		"Check that ssh logs in to that machine, that the docker command is installed there,\n"+
