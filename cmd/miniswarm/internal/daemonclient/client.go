@@ -13,6 +13,8 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/docker/docker/client"
@@ -51,6 +53,12 @@ func connectError(host string, err error) error {
 		host, err)
 }
 
+// These errors tell the end of a connection from the end of a file.
+var (
+	errNoAnswer   = errors.New("the daemon did not answer")
+	errIncomplete = errors.New("the daemon did not finish its answer")
+)
+
 // Get returns the body of a page that Docker's client has no method for.
 func Get(ctx context.Context, cl client.APIClient, path string) ([]byte, error) {
 	return Do(ctx, cl, http.MethodGet, path, nil)
@@ -70,7 +78,7 @@ func Do(ctx context.Context, cl client.APIClient, method, path string, body io.R
 	defer answer.Close()
 	all, err := io.ReadAll(answer)
 	if err != nil {
-		return nil, fmt.Errorf("the daemon's answer to the request %s is incomplete: %w", path, err)
+		return nil, fmt.Errorf("%w to the request %s: %w", errIncomplete, path, err)
 	}
 	return all, nil
 }
@@ -109,7 +117,10 @@ func Open(
 		return nil, fmt.Errorf("cannot connect to the miniswarm daemon at %s: %w", cl.DaemonHost(), dial)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the daemon did not answer the request %s: %w", path, err)
+		if failed, ok := errors.AsType[*url.Error](err); ok {
+			err = failed.Err // without the URL, which repeats the path
+		}
+		return nil, fmt.Errorf("%w the request %s: %w", errNoAnswer, path, err)
 	}
 	if resp.StatusCode < 300 {
 		return resp.Body, nil
@@ -117,7 +128,7 @@ func Open(
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return nil, fmt.Errorf("the daemon's answer to the request %s is incomplete: %w", path, err)
+		return nil, fmt.Errorf("%w to the request %s: %w", errIncomplete, path, err)
 	}
 	var refusal struct{ Message string }
 	if json.Unmarshal(answer, &refusal) != nil || refusal.Message == "" {
@@ -129,29 +140,56 @@ func Open(
 // WithAdvice adds what to do to an error that says that the daemon at host cannot be reached. It returns other errors
 // as they are.
 func WithAdvice(err error, host string) error {
-	if err != nil && isSSH(host) {
+	if err == nil {
+		return nil
+	}
+	if isSSH(host) {
 		return withSSHAdvice(err, host)
 	}
 	op, isNetwork := errors.AsType[*net.OpError](err)
-	interrupted := isNetwork && (op.Op == "read" || op.Op == "write")
-	unreachable := isNetwork && op.Op == "dial"
-	if err == nil || !client.IsErrConnectionFailed(err) && !interrupted && !unreachable {
+	ended := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	interrupted := isNetwork && (op.Op == "read" || op.Op == "write") ||
+		ended && (errors.Is(err, errNoAnswer) || errors.Is(err, errIncomplete))
+	// Docker's inspect commands return only the text of an error.
+	denied := dockerDenied.MatchString(err.Error())
+	unreachable := isNetwork && op.Op == "dial" || denied ||
+		strings.HasPrefix(err.Error(), "Cannot connect to the Docker daemon at ")
+	if !client.IsErrConnectionFailed(err) && !interrupted && !unreachable {
 		return err
 	}
-	if errors.Is(err, fs.ErrPermission) {
+	err = withoutURL{err}
+	if denied || errors.Is(err, fs.ErrPermission) {
 		return advice.Add(
 			err, "Only root and the socket's group (usually docker) may use the daemon. Run the command with sudo.",
 		)
 	}
-	if interrupted || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+	if interrupted || ended {
 		return advice.Add(err, "The connection to the daemon was lost; 'miniswarm doctor' shows whether it runs.\n"+
 			"If the command changes something, check its result before you repeat it.")
 	}
-	if strings.HasPrefix(host, "tcp://") {
+	if !strings.HasPrefix(URL(host), "unix://") { // Docker's commands take a bare name for a TCP address
 		return advice.Add(err, "Check the address (--host), the firewall, and that the daemon there runs.")
 	}
 	return advice.Add(err, "The miniswarm daemon is not running, or it uses another socket (--host).\n"+
 		"To start it, run 'miniswarm start'.")
+}
+
+// Docker's client quotes the URL of a failed request, in which the socket's path is encoded.
+var (
+	dockerDenied = regexp.MustCompile(
+		`^permission denied while trying to connect to the Docker daemon socket at (\S+): \w+ "http://(?s:.*)`,
+	)
+	dockerFailed = regexp.MustCompile(`error during connect: \w+ "http://[^"]*"`)
+)
+
+// withoutURL shortens an error of Docker's client.
+type withoutURL struct{ err error }
+
+func (e withoutURL) Unwrap() error { return e.err }
+
+func (e withoutURL) Error() string {
+	text := dockerFailed.ReplaceAllString(e.err.Error(), errNoAnswer.Error())
+	return dockerDenied.ReplaceAllString(text, "cannot connect to the miniswarm daemon at $1: permission denied")
 }
 
 // AdviseVersions adds what to do to the error about an answer that cannot be decoded.

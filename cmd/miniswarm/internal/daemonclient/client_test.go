@@ -2,6 +2,8 @@ package daemonclient
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"strings"
 	"testing"
 )
@@ -17,9 +19,24 @@ func TestWithAdvice(t *testing.T) {
 			errors.New(`Get "http://miniswarm/logs?stderr=1": command [ssh vm1] has exited: stderr=Permission denied`),
 			"cannot connect to the miniswarm daemon at ssh://vm1: Permission denied\nCheck that ssh",
 		},
+		{DefaultHost, fmt.Errorf("%w: %w", errNoAnswer, io.EOF), "the daemon did not answer: EOF\nThe connection"},
+		{
+			DefaultHost,
+			errors.New("permission denied while trying to connect to the Docker daemon socket at unix:///a: " +
+				`Get "http://%2Fa/services/web": dial unix /a: connect: permission denied`),
+			"cannot connect to the miniswarm daemon at unix:///a: permission denied\nOnly root",
+		},
+		{
+			"vm1",
+			errors.New("Cannot connect to the Docker daemon at tcp://vm1:2375."),
+			"Cannot connect to the Docker daemon at tcp://vm1:2375.\nCheck the address",
+		},
 	} {
 		if got := WithAdvice(c.err, c.host).Error(); !strings.HasPrefix(got, c.want) {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
+	}
+	if got := WithAdvice(io.EOF, DefaultHost); got.Error() != "EOF" {
+		t.Errorf("the end of a file got advice: %q", got)
 	}
 }
