@@ -41,16 +41,21 @@ func URL(host string) string {
 func New(host, version string) (*client.Client, error) {
 	cl, err := client.NewClientWithOpts(withHost(host), client.WithAPIVersionNegotiation(), userAgent(version))
 	if err != nil {
-		return nil, connectError(host, err)
+		return nil, HostError(host, err)
 	}
 	return cl, nil
 }
 
 func userAgent(version string) client.Opt { return client.WithUserAgent("miniswarm/" + version) }
 
-func connectError(host string, err error) error {
-	return fmt.Errorf("cannot connect to the daemon at %s: %w; --host takes a socket's path or ssh://USER@MACHINE",
-		host, err)
+// HostError is the error for an address of the daemon that Docker's code refuses with err.
+func HostError(host string, err error) error {
+	const hint = "use a socket's path or ssh://USER@MACHINE"
+	cause := strings.TrimPrefix(err.Error(), "unable to resolve docker endpoint: ")
+	if strings.HasPrefix(cause, "unable to parse docker host") { // it only repeats the address
+		return fmt.Errorf("invalid --host %q: %s", host, hint)
+	}
+	return fmt.Errorf("invalid --host %q: %s; %s", host, cause, hint)
 }
 
 // These errors tell the end of a connection from the end of a file.

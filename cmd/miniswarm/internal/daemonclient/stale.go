@@ -68,7 +68,7 @@ func NewStale(host, version string) (*client.Client, *Staleness, error) {
 		userAgent(version),
 	)
 	if err != nil {
-		return nil, nil, connectError(host, err)
+		return nil, nil, HostError(host, err)
 	}
 	return cl, staleness, nil
 }

@@ -116,8 +116,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	opts := flags.NewClientOptions()
 	opts.Hosts = []string{e.Host}
 	if err := base.Initialize(opts); err != nil {
-		return nil, fmt.Errorf("cannot connect to the daemon at %s: %w; "+
-			"--host takes a socket's path or ssh://USER@MACHINE", e.Host, err)
+		return nil, daemonclient.HostError(e.Host, err)
 	}
 	rc := &recordingCLI{Cli: base, version: e.Version, describe: e.describe}
 	noun := n.new(rc)
@@ -129,6 +128,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	}
 	addTimeouts(noun)
 	addWatchFlags(base, noun, e)
+	checkHostFirst(base, noun, opts)
 	addExamples(noun)
 	adaptHelp(root, noun)
 	if e.completing {
@@ -138,6 +138,22 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	root.SetOut(e.Stdout)
 	root.SetErr(e.Stderr)
 	return root, nil
+}
+
+// checkHostFirst makes the subcommands refuse a malformed address. Docker's code would end the process, with no hint.
+func checkHostFirst(dc *command.DockerCli, noun *cobra.Command, opts *flags.ClientOptions) {
+	for _, sub := range noun.Commands() {
+		run := sub.RunE
+		if run == nil || sub.Name() == "config" { // "stack config" needs no daemon
+			continue
+		}
+		sub.RunE = func(cmd *cobra.Command, args []string) error {
+			if _, err := command.NewAPIClientFromFlags(opts, dc.ConfigFile()); err != nil { // it does not connect
+				return daemonclient.HostError(opts.Hosts[0], err)
+			}
+			return run(cmd, args)
+		}
+	}
 }
 
 // waitingCommands wait until the cluster has done what they asked for.
