@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 )
 
 // waitForDependency waits until a service fulfils the condition that another service has in depends_on. It returns an
@@ -55,7 +54,7 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 		}
 		return false, monitor.check(ctx, d.rc.recorder(), svc, tasks)
 	})
-	return advice.Add(monitor.explain(ctx, cl, id, err),
+	return adviseAfterWait(ctx, monitor.explain(ctx, cl, id, err),
 		"The services that depend on %s, and perhaps others, were not deployed.\n"+
 			"Changes made so far stay. Fix the cause and deploy again.", name)
 }

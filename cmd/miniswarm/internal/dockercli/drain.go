@@ -11,8 +11,6 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
-
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 )
 
 // addDrainWait adds --wait to "node update".
@@ -37,7 +35,7 @@ func addDrainWait(rc *recordingCLI, update *cobra.Command) {
 		if err := run(cmd, args); err != nil {
 			return err
 		}
-		return advice.Add(waitForDrain(ctx, rec, node.ID, tasks),
+		return adviseAfterWait(ctx, waitForDrain(ctx, rec, node.ID, tasks),
 			"Node %[1]s was updated, but tasks may still run on it; 'miniswarm node ps %[1]s' shows them.", args[0])
 	}
 }

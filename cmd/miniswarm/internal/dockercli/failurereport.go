@@ -44,6 +44,9 @@ func (m *serviceMonitor) outcome(ctx context.Context, rc *recordingCLI, id strin
 	cl := rc.recorder().APIClient
 	svc, tasks, readErr := readService(ctx, cl, id)
 	if readErr != nil {
+		if errors.Is(err, timeout.ErrExpired) {
+			err = timeout.Explained{Err: err}
+		}
 		return advice.Add(cmp.Or(err, readErr),
 			"The cluster accepted the change, but its result is unknown; check 'miniswarm service ps %s'.", id)
 	}
@@ -133,6 +136,8 @@ func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc sw
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
 	}
 	switch {
+	case errors.Is(err, timeout.ErrExpired):
+		lines = append(lines, "The cluster keeps trying. Next time, use a longer --timeout.")
 	case continues:
 		lines = append(lines, "The cluster keeps trying. To wait longer next time, set --timeout.")
 	case svc.JobStatus == nil && svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused:

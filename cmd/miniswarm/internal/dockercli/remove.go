@@ -14,8 +14,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
-
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 )
 
 const flagWait = "wait"
@@ -45,10 +43,10 @@ func adaptRemove(
 		for _, s := range rec.stopped {
 			fmt.Fprintln(rc.Err(), s.describe("Stopping"))
 		}
-		if !waits {
+		if !waits || err != nil && ctx.Err() != nil {
 			return err
 		}
-		return errors.Join(err, advice.Add(wait(ctx, rec.APIClient, removed),
+		return errors.Join(err, adviseAfterWait(ctx, wait(ctx, rec.APIClient, removed),
 			"A removal that has begun continues; 'miniswarm task ls' shows the tasks that are left."))
 	}
 }

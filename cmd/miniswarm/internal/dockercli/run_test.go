@@ -8,11 +8,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
 // After Ctrl-C, the advice how to follow a deployment names the services or the stack.
@@ -74,5 +76,16 @@ func TestPrintedErrorsAreReworded(t *testing.T) {
 	})
 	if want := "FAILED TO REMOVE NETWORK A: IN USE\n\nNO LEADER\n\n"; err != nil || out.String() != want {
 		t.Errorf("got %q and %v, want %q", &out, err, want)
+	}
+}
+
+func TestAdviceSurvivesTheTimeout(t *testing.T) {
+	limit := timeout.Limit(time.Millisecond)
+	err := limit.Run(t.Context(), func(ctx context.Context) error {
+		<-ctx.Done()
+		return adviseAfterWait(ctx, ctx.Err(), "The removal continues.")
+	})
+	if want := "timed out after 1ms\nThe removal continues."; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %q", err, want)
 	}
 }

@@ -2,10 +2,12 @@ package dockercli
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
@@ -43,4 +45,13 @@ func addTimeout(cmd *cobra.Command, usage string) {
 			return run(cmd, args)
 		})
 	}
+}
+
+// adviseAfterWait adds advice to the error of a wait, and keeps it if the wait has ended because of --timeout.
+func adviseAfterWait(ctx context.Context, err error, format string, args ...any) error {
+	_, explained := errors.AsType[timeout.Explained](err)
+	if cause := context.Cause(ctx); err != nil && !explained && errors.Is(cause, timeout.ErrExpired) {
+		err = timeout.Explained{Err: cause}
+	}
+	return advice.Add(err, format, args...)
 }
