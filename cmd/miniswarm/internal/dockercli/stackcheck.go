@@ -178,8 +178,9 @@ func (d *deployment) locate(p objectProblem) error {
 		return fmt.Errorf("%s: services.%s.image: %s", d.stack.Position("services", key, "image"), key, p.Message)
 	case strings.HasPrefix(p.Message, "name must be"):
 		p.Message += fmt.Sprintf(": %q", p.Name)
-	case strings.HasPrefix(p.Message, "only updates to Labels"): // explainChangedContent looks for this text
-		p.Message = fmt.Sprintf("failed to update %s %s: %s", p.Kind, p.Name, p.Message)
+	case strings.HasPrefix(p.Message, "only updates to Labels"): // explainChangedContent looks for the new text
+		return fmt.Errorf("%s: %ss.%s: %s %s exists with other content",
+			d.stack.Position(p.Kind+"s", key), p.Kind, key, p.Kind, p.Name)
 	}
 	return d.stack.Locate(p.Message, p.Kind+"s", key)
 }

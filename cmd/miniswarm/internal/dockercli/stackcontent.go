@@ -10,8 +10,10 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 )
 
-// changedContent matches the daemon's refusal to change the content of a secret or config.
-var changedContent = regexp.MustCompile(`failed to update (secret|config) (\S+): .*only updates to Labels are allowed`)
+// changedContent matches the refusal to change the content of a secret or config: by the daemon, or by the check.
+var changedContent = regexp.MustCompile(
+	`(secret|config) (\S+)(?:: .*only updates to Labels are allowed| exists with other content)`,
+)
 
 // explainChangedContent adds what to do to the error of a deployment that would change the content of a secret or
 // config.
@@ -32,8 +34,5 @@ func explainChangedContent(err error, stack *compose.Stack, stackName string) er
 	if strings.Contains(written, "$") {
 		step = fmt.Sprintf("Deploy with another value of the variable in its name, %q (%s).", written, where)
 	}
-	return advice.Add(
-		err, "The Compose files have new content for %[1]s %[2]s, but an existing %[1]s cannot be changed.\n%[3]s",
-		kind, name, step,
-	)
+	return advice.Add(err, "The cluster cannot store new content for %s %s under that name.\n%s", kind, name, step)
 }

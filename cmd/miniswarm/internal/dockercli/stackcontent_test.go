@@ -16,7 +16,7 @@ func TestChangedContentOfSecretsAndConfigsIsExplained(t *testing.T) {
 			Files: []compose.File{{Name: "shop.yml", Text: []byte(`
 services: {web: {image: web, secrets: [pw, key], configs: [conf]}}
 secrets:
-  pw: {environment: V}
+  pw: {environment: V, labels: {a: b}}
   key:
     name: key_${V:-1}
     environment: V
@@ -42,6 +42,12 @@ configs:
 			!strings.Contains(got.Error(), advice) {
 			t.Errorf("got %v", got)
 		}
+	}
+	d := &deployment{stack: stack, name: "shop"}
+	found := d.locate(objectProblem{Kind: "secret", Name: "shop_pw", Message: "only updates to Labels are allowed"})
+	if got := explainChangedContent(found, stack, "shop").Error(); !strings.Contains(got, "shop_pw_${VERSION}") ||
+		!strings.HasPrefix(got, "shop.yml:4: secrets.pw: secret shop_pw exists with other content\n") {
+		t.Errorf("got %v", got)
 	}
 	other := errors.New("something else")
 	if got := explainChangedContent(other, stack, "shop"); got != other {
