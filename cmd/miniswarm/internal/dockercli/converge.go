@@ -116,7 +116,7 @@ func waitForService(ctx context.Context, rc *recordingCLI, id string, quiet bool
 	}
 	if errors.Is(context.Cause(ctx), errAllComplete) {
 		err = nil
-		out.message(message{ID: "verify", Status: "Service " + id + ": all tasks are complete"})
+		out.message(message{ID: "verify", Status: "Service " + rc.recorder().serviceName(id) + ": all tasks are complete"})
 	}
 	stop(nil)
 	watchers.Wait()

@@ -49,7 +49,8 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 		}
 		for _, t := range current {
 			if t.Status.Err != "" {
-				out.line(message{ID: name, Status: fmt.Sprintf("task %d: %s", t.Slot, t.Status.Err)})
+				task := taskName(name, t) // the id for a global service
+				out.line(message{ID: name, Status: fmt.Sprintf("task %s: %s", task, t.Status.Err)})
 			}
 		}
 		return false, monitor.check(ctx, d.rc.recorder(), svc, tasks)

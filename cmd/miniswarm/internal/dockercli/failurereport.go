@@ -48,7 +48,8 @@ func (m *serviceMonitor) outcome(ctx context.Context, rc *recordingCLI, id strin
 			err = timeout.Explained{Err: err}
 		}
 		return advice.Add(cmp.Or(err, readErr),
-			"The cluster accepted the change, but its result is unknown; check 'miniswarm service ps %s'.", id)
+			"The cluster accepted the change, but its result is unknown; check 'miniswarm service ps %s'.",
+			rc.recorder().serviceName(id))
 	}
 	if errors.Is(err, timeout.ErrExpired) && isStable(svc, tasks) {
 		err = nil // the time went by while the command waited for other services

@@ -1,6 +1,7 @@
 package dockercli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -64,6 +65,8 @@ type recordingClient struct {
 	plan *planRequest
 	// written has the ids of the created and updated services, in that order.
 	written []string
+	// names has the names of the services that are written or removed, by id.
+	names map[string]string
 	// showStopped makes ServiceRemove record the tasks that it stops.
 	showStopped bool
 	stopped     []stoppedTask
@@ -75,6 +78,16 @@ type recordingClient struct {
 	inspected sync.Map
 }
 
+func (r *recordingClient) rememberName(id, name string) {
+	if r.names == nil {
+		r.names = make(map[string]string)
+	}
+	r.names[id] = name
+}
+
+// serviceName returns the name of a service, or its id if the name is not known.
+func (r *recordingClient) serviceName(id string) string { return cmp.Or(r.names[id], id) }
+
 func (r *recordingClient) ServiceCreate(
 	ctx context.Context, spec swarm.ServiceSpec, opts swarm.ServiceCreateOptions,
 ) (swarm.ServiceCreateResponse, error) {
@@ -85,6 +98,7 @@ func (r *recordingClient) ServiceCreate(
 	resp, err := r.APIClient.ServiceCreate(ctx, spec, opts)
 	if err == nil {
 		r.written = append(r.written, resp.ID)
+		r.rememberName(resp.ID, spec.Name)
 	}
 	return resp, err
 }
@@ -100,6 +114,7 @@ func (r *recordingClient) ServiceUpdate(
 	resp, err := r.updateService(ctx, id, version, spec, opts)
 	if err == nil {
 		r.written = append(r.written, id)
+		r.rememberName(id, spec.Name)
 	}
 	return resp, err
 }

@@ -21,7 +21,7 @@ const flagWait = "wait"
 // adaptRemove makes "service rm" and "stack rm" list on a terminal the tasks that they stop, and adds --wait. The
 // wait function gets the ids of services or the names of stacks.
 func adaptRemove(
-	rc *recordingCLI, cmd *cobra.Command, wait func(ctx context.Context, cl client.APIClient, removed []string) error,
+	rc *recordingCLI, cmd *cobra.Command, wait func(ctx context.Context, cl *recordingClient, removed []string) error,
 ) {
 	waitFlag := cmd.Flags().Bool(flagWait, false, "Wait until all containers have stopped")
 	run := cmd.RunE
@@ -36,7 +36,7 @@ func adaptRemove(
 		}
 		removed := args
 		if waits && cmd.Parent().Name() == "service" {
-			removed = serviceIDs(ctx, rec.APIClient, args)
+			removed = serviceIDs(ctx, rec, args)
 		}
 		rec.showStopped = rc.Err().IsTerminal()
 		err := run(cmd, args)
@@ -46,7 +46,7 @@ func adaptRemove(
 		if !waits || err != nil && ctx.Err() != nil {
 			return err
 		}
-		return errors.Join(err, adviseAfterWait(ctx, wait(ctx, rec.APIClient, removed),
+		return errors.Join(err, adviseAfterWait(ctx, wait(ctx, rec, removed),
 			"A removal that has begun continues; 'miniswarm task ls' shows the tasks that are left."))
 	}
 }
@@ -76,11 +76,12 @@ func (w removalWriter) Write(p []byte) (int, error) {
 }
 
 // serviceIDs returns the ids of services. Once a service is removed, its tasks can only be found by its id.
-func serviceIDs(ctx context.Context, cl client.APIClient, names []string) []string {
+func serviceIDs(ctx context.Context, cl *recordingClient, names []string) []string {
 	var ids []string
 	for _, name := range names {
 		if svc, _, err := cl.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{}); err == nil {
 			ids = append(ids, svc.ID)
+			cl.rememberName(svc.ID, svc.Spec.Name)
 		}
 	}
 	return ids
@@ -136,13 +137,14 @@ func allEnded(ctx context.Context, cl client.APIClient, filter ...string) (bool,
 }
 
 // waitForServices waits until the tasks of removed services have ended.
-func waitForServices(ctx context.Context, cl client.APIClient, ids []string) error {
+func waitForServices(ctx context.Context, cl *recordingClient, ids []string) error {
 	for _, id := range ids {
 		err := poll(ctx, func() (bool, error) {
 			// The daemon filters only by services that exist.
 			tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{})
 			if err != nil {
-				return false, fmt.Errorf("cannot tell whether the tasks of service %s have stopped yet: %w", id, err)
+				return false, fmt.Errorf("cannot tell whether the tasks of service %s have stopped yet: %w",
+					cl.serviceName(id), err)
 			}
 			for _, t := range tasks {
 				if t.ServiceID == id && !hasEnded(t.Status.State) {
@@ -159,7 +161,7 @@ func waitForServices(ctx context.Context, cl client.APIClient, ids []string) err
 }
 
 // waitForStacks waits until the tasks of removed stacks have ended and their networks are gone.
-func waitForStacks(ctx context.Context, cl client.APIClient, names []string) error {
+func waitForStacks(ctx context.Context, cl *recordingClient, names []string) error {
 	for _, name := range names {
 		label := convert.LabelNamespace + "=" + name
 		err := poll(ctx, func() (bool, error) {
