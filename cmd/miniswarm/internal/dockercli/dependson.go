@@ -1,6 +1,7 @@
 package dockercli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -72,7 +73,7 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 	}
 	if u := svc.UpdateStatus; u != nil &&
 		(u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused) {
-		return 0, needed, fmt.Sprintf("its update is %s: %s", u.State, u.Message)
+		return 0, needed, cmp.Or(u.Message, "its update is paused")
 	}
 	for _, t := range current {
 		switch state := t.Status.State; {
@@ -81,7 +82,11 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 			state == swarm.TaskStateStarting && c == compose.Started:
 			met++
 		case hasEnded(state) && !restarts(t):
-			failure = fmt.Sprintf("task %.12s is %s and will not be restarted", t.ID, state)
+			ended := "has ended"
+			if hasFailed(t) {
+				ended = "failed"
+			}
+			failure = fmt.Sprintf("task %.12s %s and will not be restarted", t.ID, ended)
 			if t.Status.Err != "" {
 				failure += ": " + t.Status.Err
 			}

@@ -119,6 +119,9 @@ func isStable(svc swarm.Service, tasks []swarm.Task) bool {
 	return stable >= needed
 }
 
+// pausedTwice matches the error of Docker's display, which repeats the beginning of the daemon's message.
+var pausedTwice = regexp.MustCompile(`(?s)^service \w+ paused: (\w+ paused.*)`)
+
 // report adds to err which task failed or waits and why, the end of its output, and what to do.
 func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc swarm.Service, err error) error {
 	name := svc.Spec.Name
@@ -135,6 +138,9 @@ func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc sw
 	continues := errors.Is(err, errKeepsFailing) || errors.Is(err, errBlocked) || errors.Is(err, timeout.ErrExpired)
 	if continues || errors.Is(err, errNoRestart) {
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
+	}
+	if m := pausedTwice.FindStringSubmatch(err.Error()); m != nil {
+		err = fmt.Errorf("service %s: %s", name, m[1])
 	}
 	switch {
 	case errors.Is(err, timeout.ErrExpired):

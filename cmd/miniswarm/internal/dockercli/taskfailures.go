@@ -82,6 +82,8 @@ func withTaskError(ctx context.Context, cl client.APIClient, text string) string
 		return text
 	case t.Status.Err != "":
 		return text + ": " + strings.TrimSpace(t.Status.Err)
+	case t.Status.State == swarm.TaskStateComplete:
+		return text + ", which exited with code 0"
 	}
 	return fmt.Sprintf("%s, which is %s", text, t.Status.State)
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 )
@@ -55,6 +56,11 @@ func findReplica(ctx context.Context, cl client.APIClient, ref string) (id, choi
 	}
 	if _, _, err := cl.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{}); err != nil {
 		if _, _, taskErr := cl.TaskInspectWithRaw(ctx, ref); taskErr != nil {
+			if cerrdefs.IsNotFound(err) && cerrdefs.IsNotFound(taskErr) {
+				return "", "", fmt.Errorf(
+					"cannot find service or task %s; 'miniswarm service ls' lists the services", ref,
+				)
+			}
 			return "", "", fmt.Errorf("cannot find service or task %s: %w", ref, err)
 		}
 		return ref, "", nil
