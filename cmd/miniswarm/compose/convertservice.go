@@ -101,8 +101,8 @@ func (c *service) addOptions(out *swarm.ContainerSpec) {
 // refer returns the name in the cluster of a network, volume, secret or config that the service uses.
 func (c *converter) refer(section, key string) string {
 	if _, ok := mapping(c.stack.model[section])[key]; !ok && (section != "networks" || key != defaultNetwork) {
-		c.fail(c.item(section, key), "service %s: undefined %s %q\nDeclare it under the top-level key %s.",
-			c.Name, strings.TrimSuffix(section, "s"), key, section)
+		c.fail(c.item(section, key), "undefined %s %q\nDeclare it under the top-level key %s.",
+			strings.TrimSuffix(section, "s"), key, section)
 	}
 	return c.stack.nameOf(c.stackName, section, key)
 }
@@ -147,7 +147,8 @@ func (c *converter) mount(v model.ServiceVolumeConfig) mount.Mount {
 	case v.Bind != nil && m.Type != mount.TypeBind, v.Volume != nil && m.Type != mount.TypeVolume,
 		v.Tmpfs != nil && m.Type != mount.TypeTmpfs, v.Image != nil && m.Type != mount.TypeImage:
 		c.fail(c.item("volumes", v.Target),
-			"a mount of type %s cannot have the options of another type: remove them, or change the type", v.Type)
+			"the type is %s, but there are options for another type (under bind, volume, tmpfs or image): "+
+				"remove them, or change the type", v.Type)
 	case v.Source != "" && m.Type == mount.TypeTmpfs:
 		c.fail(c.item("volumes", v.Target), "a mount of type tmpfs cannot have a source")
 	case v.Source == "" && m.Type != mount.TypeTmpfs && m.Type != mount.TypeVolume:
@@ -186,7 +187,7 @@ func (c *converter) healthCheck() *container.HealthConfig {
 	case len(h.Test) > 0 && !slices.Contains([]string{"CMD", "CMD-SHELL", "NONE"}, h.Test[0]):
 		c.stack.note(c.at("healthcheck", "test"), "Docker Engine does not run this test: begin the list with CMD")
 	case c.isMerged("healthcheck.test"):
-		c.stack.noteOnce(c.at("healthcheck", "test"), "replaces the test of an earlier declaration; "+
+		c.stack.noteOnce(c.at("healthcheck", "test"), "replaces the test set in an earlier file or extended service; "+
 			"docker stack deploy would join the two")
 	}
 	return &container.HealthConfig{
@@ -210,7 +211,7 @@ func (c *converter) attachments() (out []swarm.NetworkAttachmentConfig) {
 			n.Aliases = append(slices.Clip(n.Aliases), c.Name)
 		}
 		if key := "networks." + key + ".aliases"; c.isMerged(key) {
-			c.stack.noteOnce(c.at(key), "joined with the aliases of an earlier declaration; "+
+			c.stack.noteOnce(c.at(key), "added to the aliases of an earlier file or extended service; "+
 				"docker stack deploy would replace them")
 		}
 		out = append(out, swarm.NetworkAttachmentConfig{Target: name, Aliases: n.Aliases, DriverOpts: n.DriverOpts})
@@ -287,7 +288,8 @@ func (c *converter) resources() *swarm.ResourceRequirements {
 	cpus := func(r *model.Resource) int64 {
 		n, err := opts.ParseCPUs(decimal(r.NanoCPUs))
 		if err != nil {
-			c.fail(c.at("deploy", "resources"), "invalid number of CPUs: %v; write a number such as 0.5", err)
+			c.fail(c.at("deploy", "resources"), "invalid number of CPUs %s: write a number such as 0.5 or 1.25",
+				decimal(r.NanoCPUs))
 		}
 		return n
 	}

@@ -93,7 +93,7 @@ func (s *Stack) canComplete(svc *service) bool {
 	case "", "no":
 		svc.Deploy.RestartPolicy = &model.RestartPolicy{Condition: "none"}
 		s.note(s.find("services", svc.Name),
-			"is not restarted (deploy.restart_policy.condition: none), because other services wait for it to complete")
+			"gets the restart condition none, because other services wait for it to complete")
 	}
 	return true
 }

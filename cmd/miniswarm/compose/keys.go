@@ -51,7 +51,7 @@ const (
 	automaticAddresses = "the cluster assigns addresses"
 	ownMACAddress      = "each task gets its own MAC address"
 	openOnAllAddresses = "a published port is open on every address of every node"
-	pulledIfMissing    = "a node pulls the image if it is missing, in the version that was current at deployment"
+	pulledIfMissing    = "the tag is resolved at deployment, and a node pulls that image only if it lacks it"
 	ifNodeAllows       = "only on nodes that allow it: `miniswarm node update --allow`"
 	fromEnvironment    = "content from an environment variable of the command"
 )
@@ -69,7 +69,7 @@ var Keys = []Key{
 	newKey("services.*.entrypoint", Honoured, ""),
 	newKey("services.*.environment", Honoured, "variables without a value come from the command's environment"),
 	newKey("services.*.env_file", Honoured, "also as objects with `path`, `required` and `format: raw`"),
-	newKey("services.*.label_file", Added, "labels from files of the same form as `env_file`; they may be missing"),
+	newKey("services.*.label_file", Added, "labels from files in the format of `env_file`; missing ones are skipped"),
 	newKey("services.*.labels", Honoured, "labels of the containers"),
 	newKey("services.*.hostname", Honoured, ""),
 	newKey("services.*.extra_hosts", Honoured, "as a map, or as a list of `HOST:IP` or `HOST=IP`"),
@@ -121,9 +121,9 @@ var Keys = []Key{
 	newKey("services.*.devices", Added, ifNodeAllows),
 	newKey("services.*.gpus", Added, ifNodeAllows),
 
-	newKey("services.*.build", Ignored, "build the image and push it to a registry first: docker compose build --push"),
+	newKey("services.*.build", Ignored, "stacks do not build images; run 'docker compose build --push' first"),
 	newKey("services.*.container_name", Ignored, "containers get names such as STACK_SERVICE.1.TASK_ID"),
-	newKey("services.*.expose", Ignored, "services on the same network can connect to all ports of each other"),
+	newKey("services.*.expose", Ignored, "services on the same network can reach all of each other's ports"),
 	newKey("services.*.links", Ignored, "services on the same network can connect to each other by name"),
 	newKey("services.*.external_links", Ignored, "connect both services to the same external network"),
 	newKey("services.*.network_mode", Ignored, "to use the host's network, set networks: {host: {}} for the service, "+
@@ -171,8 +171,8 @@ var Keys = []Key{
 	newKey("services.*.volume_driver", Refused, "set the driver under the top-level volumes"),
 
 	newKey("services.*.ports.[].host_ip", Ignored, openOnAllAddresses),
-	newKey("services.*.ports.[].name", Ignored, "only a label, has no effect"),
-	newKey("services.*.ports.[].app_protocol", Ignored, "only a label, has no effect"),
+	newKey("services.*.ports.[].name", Ignored, "it only describes the port"),
+	newKey("services.*.ports.[].app_protocol", Ignored, "it only describes the port"),
 	newKey("services.*.volumes.[].bind.create_host_path", Ignored, "create the source path on each node yourself"),
 	newKey("services.*.volumes.[].bind.recursive", Ignored, notForServices),
 	newKey("services.*.volumes.[].bind.selinux", Ignored, notForServices),

@@ -167,6 +167,6 @@ func decode(value, target any) (err error) {
 // panicAsError ends a panic: compose-go panics at some values of unexpected types.
 func panicAsError(err *error) {
 	if p := recover(); p != nil {
-		*err = fmt.Errorf("invalid value: %v", p)
+		*err = fmt.Errorf("invalid value: check its type, such as a number where a string belongs (%v)", p)
 	}
 }

@@ -74,7 +74,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"mem_limit: 1.5", "f:4: services.web.mem_limit: must be a whole number"},
 		{"oom_score_adj: 2000", "f:4: services.web.oom_score_adj: must be between -1000 and 1000"},
 		{"ulimits: {nofile: {soft: 1}}", "f:4: services.web.ulimits.nofile: must be a number, or"},
-		{"volumes:\n    - /a:/a\n    - data:/b", `f:6: services.web.volumes.1: service web: undefined volume "data"`},
+		{"volumes:\n    - /a:/a\n    - data:/b", `f:6: services.web.volumes.1: undefined volume "data"`},
 		{"volumes: [/a:data]", `f:4: services.web.volumes.0: the target "data" must be an absolute path`},
 		{"x-a: &a {b: *a}", "f:4: anchor 'a' value contains itself"},
 		{"x-a: {80: b}", "f:4: services.web.x-a: the key 80 must be a string"},

@@ -74,7 +74,7 @@ func (s *Stack) normalizeObject(section, key string, raw map[string]any) error {
 		last := found[len(found)-1]
 		isEarlier := func(k string) bool { return s.find(section, key, k).file != last.file }
 		if slices.ContainsFunc(sortedKeys(raw), isEarlier) {
-			s.noteOnce(last, "merged with its declaration in an earlier file; docker stack deploy would replace that")
+			s.noteOnce(last, "merged with its settings in an earlier file; docker stack deploy would drop those")
 		}
 	}
 	externalName := func(name string) string { // an external object does not get the stack's prefix

@@ -99,7 +99,7 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 		}
 	}
 	if c.OomScoreAdj != 0 {
-		s.noteOnce(c.at("oom_score_adj"), "is applied; docker stack deploy and older versions of miniswarm ignore it")
+		s.noteOnce(c.at("oom_score_adj"), "takes effect; docker stack deploy and older versions of miniswarm ignore it")
 	}
 	c.moveToDeploy()
 	c.addHostAccess()
@@ -119,9 +119,9 @@ func (c *service) check() {
 	case c.Image == "" && c.raw["build"] != nil:
 		c.fail(c.at(), "no image specified: build the image, push it to a registry, and add the key image")
 	case c.Image == "":
-		c.fail(c.at("image"), "service %s: no image specified: add the key image", c.Name)
+		c.fail(c.at("image"), "no image specified: add the key image")
 	case err != nil:
-		c.fail(c.at("image"), "invalid image reference %q: %v; write [REGISTRY/]NAME[:TAG]", c.Image, err)
+		c.fail(c.at("image"), "%q: %v; write [REGISTRY/]NAME[:TAG]", c.Image, err)
 	}
 }
 
@@ -129,8 +129,8 @@ func (c *service) check() {
 func (c *service) command(key string, words []string) []string {
 	if text, ok := c.raw[key].(string); ok {
 		if other, err := shlex.Split(text); err == nil && !slices.Equal(other, words) {
-			c.stack.note(c.at(key), "the characters ;&|<> are passed to the program and # begins a comment, "+
-				"as in docker stack deploy but not in Docker Compose; write a list, or use sh -c for a shell")
+			c.stack.note(c.at(key), "unlike in Docker Compose, ;&|<> are passed to the program and # begins a comment; "+
+				"write the command as a list, or use sh -c if it needs a shell")
 			return other
 		}
 	}
@@ -208,7 +208,7 @@ func (c *service) ports() (out []model.ServicePortConfig) {
 			}
 			if seen[n] && len(c.stack.findAll("services", c.Name)) > 1 {
 				c.stack.noteOnce(c.at("ports"),
-					"all ports are kept; when it merges files, docker stack deploy keeps one for each published number")
+					"all entries are kept; docker stack deploy would merge those with the same published port")
 			}
 			index[key], seen[n], out = len(out), true, append(out, p)
 		}
@@ -314,14 +314,14 @@ func either[T comparable](c *service, short string, a T, long string, b T) T {
 
 // noteRestart says which restart policy the key restart becomes.
 func (c *service) noteRestart() {
-	text := "read as deploy.restart_policy.condition " + strings.Replace(c.Restart, ":", ", max_attempts ", 1)
+	text := "read as deploy.restart_policy with condition: " + strings.Replace(c.Restart, ":", ", max_attempts: ", 1)
 	switch {
 	case c.Restart == "":
 		return
 	case c.Deploy.RestartPolicy != nil:
 		text = "ignored: deploy.restart_policy is set"
 	case c.Restart == "always" || c.Restart == "unless-stopped":
-		text = "read as deploy.restart_policy.condition any"
+		text = "read as deploy.restart_policy with condition: any"
 	case c.Restart == "no":
 		text = `"no" is ignored unless another service waits for this one to complete; ` +
 			"to prevent restarts, set deploy.restart_policy.condition to none"

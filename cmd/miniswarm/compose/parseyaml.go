@@ -114,7 +114,7 @@ func syntaxError(file, text string, err error) error {
 	}
 	switch near := strings.Join(lines[max(e.Line-2, 0):min(e.Line, len(lines))], ""); {
 	case strings.Contains(near, "\u00a0"):
-		e.Text += ": replace the no-break space (U+00A0) in or above this line by a space"
+		e.Text += ": replace the no-break space (U+00A0) in or above this line with a normal space"
 	case strings.Contains(near, "\t"):
 		e.Text += ": indent with spaces, not with tabs"
 	}

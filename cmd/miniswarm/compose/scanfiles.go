@@ -65,7 +65,8 @@ func (s *Stack) scanFiles() (files []model.ConfigFile, err error) {
 	isChanged := func(d *document) bool { return d.changed }
 	if named := s.documents[len(slices.Concat(docs...)):]; s.copies.needed || slices.ContainsFunc(named, isChanged) {
 		if err := s.copies.write(); err != nil {
-			return nil, fmt.Errorf("cannot write temporary copies of the included and extended files: %w", err)
+			return nil, fmt.Errorf("cannot write temporary copies of the included and extended files: %w; "+
+				"set TMPDIR to a writable directory with free space", err)
 		}
 	}
 	for i, f := range s.opts.Files {
@@ -163,8 +164,8 @@ func (d *document) scanIncluded(item entry) error {
 			return withPlace(err, at)
 		}
 		if filepath.Dir(d.path(file.value)) != filepath.Clean(dir) {
-			d.stack.note(at, "paths in these files are relative to the included project's directory; "+
-				"older versions of miniswarm read them relative to each file")
+			d.stack.note(at, "paths in the included files are relative to the included project's directory; "+
+				"older versions of miniswarm used each file's own directory")
 		}
 		opened = append(opened, copiedFile{docs: docs})
 		for _, included := range docs {

@@ -45,7 +45,7 @@ var composeSchema = sync.OnceValue(func() *rule {
 // typeNames are the words for the types of the schema.
 var typeNames = map[any]string{
 	"object": "a mapping", "array": "a list", "string": "a string", "integer": "a whole number", "number": "a number",
-	"boolean": "true or false", "null": "empty",
+	"boolean": "a boolean (true or false)", "null": "empty",
 }
 
 func typeOf(n *yaml.Node) string {
@@ -110,7 +110,7 @@ func (r *rule) forKey(key string) (found *rule, pattern string) {
 // unknownKey returns the message about a key that the rule does not have.
 func (r *rule) unknownKey(key string) string {
 	if strings.Contains(key, "\u00a0") {
-		return "unknown key: replace the no-break space (U+00A0) by a space"
+		return "unknown key: replace the no-break space (U+00A0) with a normal space"
 	}
 	text := "unknown key: check its spelling and indentation; keys of your own begin with x-"
 	best := min(len(key)/2, 2) + 1

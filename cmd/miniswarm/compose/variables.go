@@ -46,7 +46,7 @@ func (s *Stack) checkDotEnv() error {
 	if s.dotEnvErr == nil || !s.lacksVariable && !hasProfiles {
 		return nil
 	}
-	return fmt.Errorf("%w; to skip this file, set --env-file (in an include: env_file) to /dev/null", s.dotEnvErr)
+	return fmt.Errorf("%w\nFix that file, or skip it with --env-file /dev/null (in an include: env_file)", s.dotEnvErr)
 }
 
 // orDotEnv returns files, or without files the file .env in dir, if it exists.
@@ -231,8 +231,8 @@ func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup 
 			if !kept[word[1:]] || !unset[word[1:]] {
 				return word
 			}
-			s.note(line, "the $ and the word after it are kept, because no such variable is set; "+
-				"to keep them in Docker Compose too, put the value in single quotes")
+			s.note(line, "a $NAME in this value stays as written, because that variable is not set; "+
+				"to keep it in Docker Compose too, put the value in single quotes")
 			return ""
 		})
 		s.noteUnset(line, unset)
@@ -272,7 +272,7 @@ func (s *Stack) readServiceEnvFile(f model.EnvFile, vars map[string]string, look
 	lines, err := s.readEnvFile(f.Path, f.Format, vars, lookup)
 	cause, _ := errors.AsType[*FileError](err)
 	if i := slices.IndexFunc(lines, func(p place) bool { return strings.Contains(p.path, ":") }); i >= 0 && err == nil {
-		cause = lines[i].error("the Compose format ends a variable's name at the colon")
+		cause = lines[i].error("in an env_file, a colon normally ends the variable's name")
 	}
 	if cause == nil || lines == nil || f.Format != "" {
 		return lines, err
@@ -346,7 +346,7 @@ func (s *Stack) resolveEnvironment(svc *model.ServiceConfig) error {
 		case err != nil:
 			return withPlace(err, at)
 		default:
-			s.noteOnce(at, "is applied; older versions of miniswarm ignore it")
+			s.noteOnce(at, "takes effect; older versions of miniswarm ignore it")
 		}
 	}
 	maps.Copy(labels, svc.Labels)

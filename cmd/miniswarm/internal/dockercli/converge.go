@@ -116,7 +116,8 @@ func waitForService(ctx context.Context, rc *recordingCLI, id string, quiet bool
 	}
 	if errors.Is(context.Cause(ctx), errAllComplete) {
 		err = nil
-		out.message(message{ID: "verify", Status: "Service " + rc.recorder().serviceName(id) + ": all tasks are complete"})
+		name := rc.recorder().serviceName(id)
+		out.message(message{ID: "verify", Status: "Service " + name + ": all tasks are complete"})
 	}
 	stop(nil)
 	watchers.Wait()
@@ -171,7 +172,7 @@ func watchTasks(
 		}
 		for node := range shown {
 			if !now[node] {
-				out.message(message{ID: node, Status: "the reason shown earlier may no longer apply"})
+				out.message(message{ID: node, Status: "no longer listed as unable to take the task"})
 			}
 		}
 		shown = now

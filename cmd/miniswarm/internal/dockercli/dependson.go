@@ -35,7 +35,8 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 			)
 		}
 		if (needed > 0 || svc.Spec.Mode.Replicated != nil) && met >= needed { // a service may have 0 replicas
-			out.line(message{ID: name, Status: fmt.Sprintf("%s, %d out of %d tasks", dep.Condition, met, needed)})
+			status := fmt.Sprintf("reached %s, %d out of %d tasks", dep.Condition, met, needed)
+			out.line(message{ID: name, Status: status})
 			return true, nil
 		}
 		status := fmt.Sprintf("waiting for %s, %d out of %d tasks", dep.Condition, met, needed)
@@ -57,8 +58,8 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 		return false, monitor.check(ctx, d.rc.recorder(), svc, tasks)
 	})
 	return adviseAfterWait(ctx, monitor.explain(ctx, cl, id, err),
-		"The services that depend on %s, and perhaps others, were not deployed.\n"+
-			"Changes made so far stay. Fix the cause and deploy again.", name)
+		"The services that depend on %[1]s, and any others still to come, were not deployed.\n"+
+			"Earlier changes are kept; once %[1]s works, deploy again.", name)
 }
 
 // checkCondition returns how many tasks meet a condition and how many are needed. If the condition cannot be met any

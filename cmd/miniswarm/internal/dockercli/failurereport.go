@@ -139,8 +139,8 @@ func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc sw
 	if continues || errors.Is(err, errNoRestart) {
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
 	}
-	if m := pausedTwice.FindStringSubmatch(err.Error()); m != nil {
-		err = fmt.Errorf("service %s: %s", name, m[1])
+	if found := pausedTwice.FindStringSubmatch(err.Error()); found != nil {
+		err = fmt.Errorf("service %s: %s", name, found[1])
 	}
 	switch {
 	case errors.Is(err, timeout.ErrExpired):
@@ -152,7 +152,7 @@ func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc sw
 			fmt.Sprintf("Fix the cause and update again, or go back with 'miniswarm service rollback %s'.", name))
 	case errors.Is(err, errNoRestart):
 		lines = append(lines,
-			fmt.Sprintf("Fix the cause; 'miniswarm service update --force %s' then starts all replicas anew.", name))
+			fmt.Sprintf("Fix the cause; 'miniswarm service update --force %s' then restarts all replicas.", name))
 	}
 	lines = append(lines, fmt.Sprintf("To see all tasks, run 'miniswarm service ps --no-trunc %s'.", name))
 	return timeout.Explained{Err: fmt.Errorf("%w\n%s", err, strings.Join(lines, "\n"))}
@@ -195,7 +195,8 @@ func describeTask(ctx context.Context, cl client.APIClient, service string, t sw
 	case hasFailed(t):
 		line = name + " failed: " + withTaskAdvice(service, t.Status.Err)
 	case endedEarly(t):
-		line = name + " exited with code 0 (for a program that ends, use a job or the restart condition on-failure)"
+		line = name + " exited with code 0 " +
+			"(if the program is meant to end, use the mode replicated-job or the restart condition on-failure)"
 	case t.Status.State == swarm.TaskStatePending:
 		line = name + " is pending: " + cmp.Or(t.Status.Err, t.Status.Message)
 		return append([]string{line}, reasonLines(pendingReasons(ctx, cl, t.ID))...)

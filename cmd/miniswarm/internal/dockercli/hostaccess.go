@@ -17,7 +17,7 @@ import (
 func addAllowFlag(update *cobra.Command) {
 	var allow string
 	update.Flags().StringVar(&allow, "allow", "",
-		`What services may use on this node: "privileged", "devices", "gpus" (comma separated), or "none"; `+
+		`Let services on this node use "privileged", "devices", "gpus" (comma separated), or "none"; `+
 			"replaces the earlier list")
 	runBefore(update, func(cmd *cobra.Command) error {
 		if !cmd.Flags().Changed("allow") {

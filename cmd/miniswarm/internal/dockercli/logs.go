@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	tailUsage    = "Number of lines to show from the end, of all tasks together"
+	tailUsage    = "Number of lines to show from the end, counted across all tasks"
 	noColorUsage = "Do not color the names of tasks"
 )
 
@@ -56,13 +56,13 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 func stackLogs(dc command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "logs [OPTIONS] STACK [SERVICE...]",
-		Short: "Show the logs of a stack's services, in the order of time",
+		Short: "Show the logs of a stack's services in chronological order",
 		Args:  cli.RequiresMinArgs(1),
 		Example: "  miniswarm stack logs -f --tail 20 shop\n" +
 			"  miniswarm stack logs --since 10m shop web db",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.TrimSpace(args[0]) == "" {
-				return fmt.Errorf("invalid stack name: %q: it must not be empty", args[0])
+				return fmt.Errorf("invalid stack name %q: it must not be empty", args[0])
 			}
 			err := showLogs(dc, cmd, "stacks", args[0], args[1:])
 			if lacksMergedLogs(err) {
@@ -121,7 +121,8 @@ func showLogs(dc command.Cli, cmd *cobra.Command, kind, name string, services []
 	if since := value("since"); since != "" {
 		stamp, err := timetypes.GetTimestamp(since, time.Now())
 		if err != nil {
-			return fmt.Errorf(`invalid value for "since": %w; use a time such as 2026-01-02T13:23:37Z or 42m`, err)
+			return fmt.Errorf("invalid --since %q: use a time such as 2026-01-02T13:23:37Z, or 42m for 42 minutes ago",
+				since)
 		}
 		query.Set("since", stamp)
 	}

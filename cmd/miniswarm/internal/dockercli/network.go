@@ -54,7 +54,7 @@ func returnNetworkErrors(rc *recordingCLI, remove *cobra.Command) {
 // defaultToOverlay makes "network create" on a manager create a network that services and containers can use.
 func defaultToOverlay(rc *recordingCLI, create *cobra.Command) {
 	driver, dockers := create.Flag("driver"), create.RunE
-	driver.Usage, driver.DefValue = "Driver of the network (default on a manager: an attachable overlay network)", ""
+	driver.Usage, driver.DefValue = "Driver of the network (default on a manager: overlay, with --attachable)", ""
 	create.RunE = func(cmd *cobra.Command, args []string) error {
 		f := cmd.Flags()
 		if slices.ContainsFunc(bridgeFlags, f.Changed) ||

@@ -10,6 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 )
 
 // restartService returns "service restart", which is "service update --force" for several services.
@@ -45,13 +47,13 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string) error {
 	// Another update would replace the spec that a rollback returns to.
 	if svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused {
 		if svc.JobStatus != nil {
-			return fmt.Errorf("job %[1]s was not restarted, because its last run has failed; "+
+			return fmt.Errorf("job %[1]s was not restarted, because its last run failed; "+
 				"to run it again, use 'miniswarm service update --force %[1]s'", svc.Spec.Name)
 		}
-		return fmt.Errorf("service %[1]s was not restarted, because its last update has failed.\n"+
-			"To return to the version before it, run 'miniswarm service rollback %[1]s'.\n"+
-			"To try the new version again, run 'miniswarm service update --force %[1]s'; "+
-			"after that, a rollback no longer returns to the old version",
+		return advice.Add(fmt.Errorf("service %s was not restarted, because its last update failed", svc.Spec.Name),
+			"To return to the previous version, run 'miniswarm service rollback %[1]s'.\n"+
+				"To try the new version again, run 'miniswarm service update --force %[1]s'; "+
+				"after that, a rollback no longer returns to the previous one.",
 			svc.Spec.Name)
 	}
 	svc.Spec.TaskTemplate.ForceUpdate++

@@ -122,7 +122,7 @@ func stackRemove(dc command.Cli) *cobra.Command {
 func validStackNames(_ *cobra.Command, names []string) error {
 	for _, name := range names {
 		if strings.Trim(name, "'\" \t\r\n") == "" {
-			return fmt.Errorf("invalid stack name: %q: it must not be empty", name)
+			return fmt.Errorf("invalid stack name %q: it must not be empty", name)
 		}
 	}
 	return nil

@@ -104,7 +104,7 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]obje
 			return nil, fmt.Errorf("cannot check the stack: %w", err)
 		}
 		if len(body) > maxCheckBytes {
-			return nil, fmt.Errorf("%s: services: the definitions have more than %d MiB together; split the stack",
+			return nil, fmt.Errorf("%s: services: the definitions total more than %d MiB; split the stack",
 				d.stack.Position("services"), maxCheckBytes>>20)
 		}
 		body, err = daemonclient.Do(ctx, d.rc.Client(), http.MethodPost, "/miniswarm/check", bytes.NewReader(body))

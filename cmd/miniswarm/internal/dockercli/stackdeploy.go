@@ -141,7 +141,7 @@ func advisePartialDeploy(err error, dry bool) error {
 	if dry {
 		return err
 	}
-	return advice.Add(err, "The deployment stopped here; changes made so far stay. Fix the cause and deploy again.")
+	return advice.Add(err, "The deployment stopped here; earlier changes are kept. Fix the cause and deploy again.")
 }
 
 func (d *deployment) waitForAll(ctx context.Context, keys []string) error {

@@ -43,8 +43,8 @@ func (d *deployment) createNetworks(ctx context.Context) error {
 func (d *deployment) noteUnchangedNetwork(n network.CreateRequest, old network.Summary) {
 	note := func(setting string) {
 		key := d.stack.KeyOf(d.name, "networks", n.Name)
-		fmt.Fprintf(d.rc.Err(), "%s: networks.%s.%s: ignored: network %s exists without it and cannot be changed; "+
-			"give the network a new name, or remove the stack first\n",
+		fmt.Fprintf(d.rc.Err(), "%s: networks.%s.%s: ignored: network %s exists without this setting "+
+			"and cannot be changed; give the network a new name, or remove the stack first\n",
 			d.stack.Position("networks", key, setting), key, setting, n.Name)
 	}
 	if n.EnableIPv6 != nil && *n.EnableIPv6 && !old.EnableIPv6 {

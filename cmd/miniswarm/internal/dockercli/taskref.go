@@ -72,8 +72,8 @@ func findReplica(ctx context.Context, cl client.APIClient, ref string) (id, choi
 	}
 	tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool { return t.Status.State != swarm.TaskStateRunning })
 	if len(tasks) == 0 {
-		return "", "", fmt.Errorf("no replica of service %[1]s is running; to see why: miniswarm service ps %[1]s "+
-			"(for a job, use a task ID from that list instead of the service name)", ref)
+		return "", "", fmt.Errorf("no replica of service %[1]s is running; 'miniswarm service ps %[1]s' shows why "+
+			"(for a job, name a task ID from that list instead of the service)", ref)
 	}
 	first := slices.MinFunc(tasks, func(a, b swarm.Task) int {
 		return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.NodeID, b.NodeID))

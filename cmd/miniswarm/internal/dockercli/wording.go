@@ -47,7 +47,7 @@ func (w rewordingWriter) Write(p []byte) (int, error) {
 }
 
 // TwoManagersWarning is for a cluster that has exactly two managers.
-const TwoManagersWarning = "Warning: with two managers, the cluster cannot be changed if either fails. " +
+const TwoManagersWarning = "Warning: with two managers, you cannot manage the cluster if either one fails. " +
 	"Add a third with 'miniswarm node promote'."
 
 // confirmRoleChange gives "node promote" and "node demote" our words, and warnings about the result.
