@@ -175,7 +175,8 @@ func (x *pass) scaleJob(s *service) {
 	total, concurrent := s.completions()
 	working := s.occupied.len() - s.done.len()
 	if n := min(concurrent-working-leaving, total-s.occupied.len()); n > 0 {
-		why := fmt.Sprintf("%d of %d completed or running, %d at a time", s.occupied.len(), total, concurrent)
+		why := fmt.Sprintf("the job needs more tasks (%d of %d completed or running, at most %d at a time)",
+			s.occupied.len(), total, concurrent)
 		x.fillFreeSlots(s, 0, n, why)
 	}
 }

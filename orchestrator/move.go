@@ -51,7 +51,7 @@ func (x *pass) cancelMoves(s *service, why string) {
 		}
 		p := x.patchOf(t)
 		p.task.Labels, p.whole = relabeled(t.Labels, cluster.LabelMoveTo, cluster.LabelMoveError, why), true
-		x.recordFor(Moving, s, t.ID, "is not moved: "+why)
+		x.recordFor(Moving, s, t.ID, "its move was canceled: "+why)
 		s.toMove.put(t.Slot, false)
 		s.dirty[t.Slot] = struct{}{}
 	}

@@ -164,7 +164,7 @@ func (x *pass) allocateVIPs(s *service, ep swarm.Endpoint) (swarm.Endpoint, stri
 	}
 	for _, n := range nets {
 		if !n.allocated() {
-			why := cmp.Or(n.unallocated, "the network was just created")
+			why := cmp.Or(n.unallocated, "it was just created and is still being set up")
 			return ep, fmt.Sprintf("network %s is not allocated: %s", n.obj.Spec.Name, why)
 		}
 		if ep.Spec.Mode == swarm.ResolutionModeDNSRR {

@@ -50,7 +50,7 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 	} else {
 		return "start-first needs room for the new task beside the old one: " + lack, false
 	}
-	reason = fmt.Sprintf("start-first and %s exclude each other: the old task holds the place that the new one needs; %s",
+	reason = fmt.Sprintf("start-first does not work with %s: the new task cannot start beside the old one; %s",
 		setting, advice)
 	return reason, !x.mayFindNode(s, next)
 }

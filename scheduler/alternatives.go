@@ -109,8 +109,9 @@ func (d *requirements) trialsAgainst(t *cluster.Task, nd *node) []trial {
 	}
 	for n := 1; n <= mostTasks; n++ {
 		here := slices.Repeat([]Placement{{NodeID: nd.id}}, n)
-		add(float64(n), "had "+tasks(n)+" more of another service").added = assigned(&cluster.Task{}, here)
-		add(float64(n), "had "+tasks(n)+" more of this service").added = assigned(t, here)
+		more := strings.Replace(tasks(n), " ", " more ", 1)
+		add(float64(n), "had "+more+" of another service").added = assigned(&cluster.Task{}, here)
+		add(float64(n), "had "+more+" of this service").added = assigned(t, here)
 	}
 	if free := nd.cpu - nd.usedCPU; d.cpu > 0 {
 		c := add(float64(free-d.cpu)/float64(d.cpu),
@@ -192,7 +193,7 @@ func (d *requirements) addResources(c *trial, nd *node) {
 				more.DiscreteResourceSpec.Value = q.n
 			}
 			has.GenericResources = append([]swarm.GenericResource{more}, has.GenericResources...)
-			c.assume(1, "%s had another %d %s free", nd.name(), short, q.kind)
+			c.assume(1, "%s had %d more %s free", nd.name(), short, q.kind)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func Example() {
 	// task6 on vm3
 	// no suitable node (insufficient resources on 3 nodes)
 	// no suitable node (insufficient resources on 3 nodes)
-	// no node passes all filters
+	// no node is suitable
 	//
 	// RANK   NODE   FAILURES   SERVICE TASKS   ALL TASKS
 	// -      vm1    0          2               2

@@ -176,7 +176,8 @@ func (d *requirements) filterResults(a *Accounts, nd *node) []FilterResult {
 	}
 	if d.max > 0 {
 		n := int64(d.service.count(nd.slot))
-		add(FilterMaxReplicas, n < d.max, fmt.Sprintf("%d of %d replicas per node", n, d.max))
+		add(FilterMaxReplicas, n < d.max,
+			fmt.Sprintf("has %s of this service, and the limit per node is %d", tasks(int(n)), d.max))
 	}
 	return vs
 }
@@ -218,9 +219,9 @@ func (d *Decision) why(branchTasks map[string]int) string {
 	case winner == nil && d.Nodes == 0:
 		return "the cluster has no nodes"
 	case winner == nil:
-		return "no node passes all filters"
+		return "no node is suitable"
 	case len(others) == 0:
-		return name(winner) + " is the only node that passes all filters"
+		return name(winner) + " is the only suitable node"
 	}
 	// Placement preferences come before the ranking. Find the first preference that decided between two branches.
 	for level, descriptor := range d.Spread {
@@ -245,7 +246,7 @@ func (d *Decision) whyInBranch(winner *NodeResult, others []*NodeResult, level i
 		return !slices.Equal(row.Branch[:level+1], winner.Branch[:level+1])
 	})
 	if len(others) == 0 {
-		return name(winner) + " is the only node that passes all filters"
+		return name(winner) + " is the only suitable node"
 	}
 	return d.whyFirst(winner, others)
 }
@@ -265,7 +266,7 @@ func (d *Decision) whyFirst(winner *NodeResult, others []*NodeResult) string {
 	case !pack && winner.ServiceTasks < next.ServiceTasks:
 		return fmt.Sprintf("%s has the fewest tasks of this service: %d, %s", w, winner.ServiceTasks, othersHave(others))
 	case !pack && winner.ServiceTasks == next.ServiceTasks && winner.ActiveTasks < next.ActiveTasks:
-		return fmt.Sprintf("%s and %s both have %s of this service; %s has fewer tasks in all: %d, %s has %d",
+		return fmt.Sprintf("%s and %s both have %s of this service; %s has fewer tasks in total: %d, %s has %d",
 			w, n, tasks(winner.ServiceTasks), w, winner.ActiveTasks, n, next.ActiveTasks)
 	case winner.NodeID < next.NodeID:
 		return fmt.Sprintf("%s and %s are equally suitable; the lower node id decides", w, n)

@@ -149,8 +149,8 @@ func nodeLoad(d *scheduler.Decision, nodeID string) string {
 		case d.Strategy == scheduler.Pack:
 			return fmt.Sprintf(", which was %.0f%% reserved", c.ReservedPercent)
 		default:
-			return fmt.Sprintf(", which had %s of %s and %d in all before this step",
-				count(c.ServiceTasks, "task"), d.Service, c.ActiveTasks)
+			return fmt.Sprintf(", which until then had %s of %s and %s in total",
+				count(c.ServiceTasks, "task"), d.Service, count(c.ActiveTasks, "task"))
 		}
 	}
 	return ""

@@ -43,9 +43,9 @@ func (m Move) String() string {
 	case m.Kind == KindStop:
 		return fmt.Sprintf("%s stops on %s", m.Name, m.From)
 	case m.From != "":
-		return fmt.Sprintf("%s from %s finds no node: %s", m.Name, m.From, m.Why)
+		return fmt.Sprintf("%s from %s must wait: %s", m.Name, m.From, m.Why)
 	}
-	return fmt.Sprintf("%s finds no node: %s", m.Name, m.Why)
+	return fmt.Sprintf("%s must wait: %s", m.Name, m.Why)
 }
 
 // currentTasks returns the newest task of each replica that runs or is to run.

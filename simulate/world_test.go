@@ -130,7 +130,7 @@ func TestWhyNamesTheSmallestChange(t *testing.T) {
 		want      string
 	}{
 		{replicas: 2, want: "web.2 went to node2: node2 has the fewest tasks of this service: 0, node1 has 1. " +
-			"If node2 had 1 task more of this service, the task would go to node1."},
+			"If node2 had 1 more task of this service, the task would go to node1."},
 		{replicas: 1, cpus: 3.5, want: "If node2 had another 0.5 CPU free, the task would go to node2."},
 		{replicas: 1, cpus: 2.9, want: "If node2 had less than 2.9 CPU free instead of 3, the task would find no node."},
 		{

@@ -170,7 +170,8 @@ func (c *change) readNewNodes(f form, snap *cluster.Snapshot) error {
 		m.Description.Engine.Plugins = other.Description.Engine.Plugins
 		break
 	}
-	c.title, c.machines = count(int(n), "new node"), slices.Repeat([]simulate.Machine{m}, int(n))
+	c.title = "the cluster gets " + count(int(n), "new node")
+	c.machines = slices.Repeat([]simulate.Machine{m}, int(n))
 	return cmp.Or(countErr, resourcesErr)
 }
 

@@ -61,7 +61,8 @@ func newSandbox(ctx context.Context, nodes int) (*source, error) {
 
 // copyToSandbox returns a sandbox that has the history up to the moment.
 func (m *moment) copyToSandbox() *source {
-	s := newSource(sourceInfo{ID: "copy", Kind: kindSandbox, Title: "Sandbox from " + m.source.Title, CanChange: true})
+	title := "Sandbox (copy of " + m.source.Title + ")"
+	s := newSource(sourceInfo{ID: "copy", Kind: kindSandbox, Title: title, CanChange: true})
 	s.status.First = m.number + 1 - len(m.frames)
 	for i := range m.frames {
 		s.add(m.frames[i])

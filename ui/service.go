@@ -162,7 +162,7 @@ func factsOf(s *cluster.Service) [][2]string {
 			}
 		}
 		if p.MaxReplicas > 0 {
-			add("On one node", "at most %d", p.MaxReplicas)
+			add("Tasks per node", "at most %d", p.MaxReplicas)
 		}
 	}
 	if u := s.Spec.UpdateConfig; u != nil && u.Parallelism > 0 {

@@ -35,8 +35,8 @@ func run(args []string, getenv func(string) string, out io.Writer) error {
 
 func count(from, to string, getenv func(string) string, out io.Writer) error {
 	var numbers [4]int
-	for i, n := range []struct{ name, text string }{{"FROM", from}, {"TO", to}, {"SHARE", getenv("SHARE")},
-		{"SHARES", getenv("SHARES")}} {
+	for i, n := range []struct{ name, text string }{{"FROM", from}, {"TO", to},
+		{"the environment variable SHARE", getenv("SHARE")}, {"the environment variable SHARES", getenv("SHARES")}} {
 		v, err := strconv.Atoi(n.text)
 		if err != nil || v < 0 {
 			return fmt.Errorf("%s must be a whole number, 0 or more, not %q", n.name, n.text)

@@ -22,7 +22,7 @@ import (
 
 var (
 	// ErrCutOff ends a recording whose last frame is incomplete. The frames before it are good.
-	ErrCutOff = errors.New("the recording ends in the middle of an entry; earlier entries are intact")
+	ErrCutOff = errors.New("it is cut off in the middle of an entry")
 
 	errNoRecording = errors.New("this is not a recording; 'miniswarm record' writes one")
 )

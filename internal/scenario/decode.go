@@ -15,7 +15,7 @@ import (
 // decode reads YAML or JSON into the struct that v points to, and refuses keys that it does not have.
 func decode(text []byte, v any) error {
 	if len(text) > maxFileSize {
-		return fmt.Errorf("it is larger than %d MiB", maxFileSize>>20)
+		return fmt.Errorf("it is larger than the limit of %d MiB", maxFileSize>>20)
 	}
 	var doc yaml.Node
 	if err := yaml.Unmarshal(text, &doc); err != nil {

@@ -104,7 +104,7 @@ func (r *Result) answer(at time.Duration) (err error) {
 			continue
 		}
 		if r.Answers[i], err = q.Answer(append(slices.Clip(r.decided), r.Last)); err != nil {
-			return fmt.Errorf("answer %q: %w", q.Text(), err)
+			return fmt.Errorf("cannot answer %q: %w", q.Text(), err)
 		}
 	}
 	return nil
@@ -235,8 +235,8 @@ func (r *Result) take(ctx context.Context, f simulate.Frame) error {
 	case f.Err != nil:
 		return fmt.Errorf("at %s: %w", at, f.Err)
 	case r.frames > maxFrames || r.changes > maxChanges:
-		return fmt.Errorf("at %s: a simulation has at most %d steps and %d changes: end it earlier with --until",
-			at, maxFrames, maxChanges)
+		return fmt.Errorf("at %s: a simulation has at most %d steps and %d changes to tasks, services and nodes: "+
+			"end it earlier with --until", at, maxFrames, maxChanges)
 	}
 	return context.Cause(ctx)
 }

@@ -54,7 +54,7 @@ func (s *demo) prepare(ctx context.Context, dir string) error {
 	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(dir, "prime"), ".")
 	build.Dir, build.Env = s.set.prime, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("cannot build the service: %w: %s", err, out)
+		return fmt.Errorf("cannot build the service: %w\n%s", err, out)
 	}
 	for _, name := range []string{"Dockerfile", "compose.yml"} {
 		text, err := os.ReadFile(filepath.Join(s.set.prime, name))

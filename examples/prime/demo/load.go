@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
@@ -23,7 +24,7 @@ func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (pha
 	if err != nil {
 		return phase{}, err
 	}
-	s.out.note("%d users request primes from %v, with pauses", s.set.users, targets)
+	s.out.note("%d users request primes from %s, with pauses", s.set.users, strings.Join(targets, ", "))
 	ctx, stop := context.WithTimeout(ctx, spawnTime+s.set.steady)
 	defer stop()
 	arrived := time.AfterFunc(spawnTime, func() { g.Phase(name) })

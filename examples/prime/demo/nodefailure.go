@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os/exec"
 	"slices"
@@ -185,14 +186,15 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 	if err != nil {
 		return err
 	}
-	if err := expect(counts["vm1"]+counts["vm2"] == 12, "the nodes run %v", counts); err != nil {
+	if err := expect(counts["vm1"]+counts["vm2"] == 12, "vm1 and vm2 run %d and %d replicas, not 12 in total",
+		counts["vm1"], counts["vm2"]); err != nil {
 		return err
 	}
 	s.out.ok("all 12 replicas run on the other nodes, the last %.1f s after the failure", s.report.Seconds.Replace)
 
 	s.report.Seconds.Recover = round(p.recovered().Seconds())
-	if err := expect(p.recovered() < maxRecoverTime, "new connections through %v failed for %s", others,
-		p.recovered()); err != nil {
+	if err := expect(p.recovered() < maxRecoverTime, "new connections through %s failed for %.1f s; the limit is %s",
+		strings.Join(others, " and "), p.recovered().Seconds(), maxRecoverTime); err != nil {
 		return err
 	}
 	s.out.ok("new connections through the other nodes: %d of %d failed, the last %.2f s after the failure", p.failed,
@@ -216,8 +218,8 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 			continue
 		}
 		if err := expect(n.Requests > 0 && targetFailureRate(n) <= targetFailureRate(before.Targets[target])+0.01,
-			"after the recovery, %d of %d requests to %s failed: %v", n.Failures, n.Requests, target,
-			after.Examples); err != nil {
+			"after the recovery, %d of %d requests to %s failed: %s", n.Failures, n.Requests, target,
+			errorList(after.Examples)); err != nil {
 			return err
 		}
 		failedAfter += n.Failures
@@ -238,8 +240,8 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 	}
 	t := balanced.Total
 	s.report.Balancer = &balancerResult{Requests: t.Requests, Failures: t.Failures, MaxMS: t.Latency.Max}
-	if err := expect(t.Requests > 0 && t.Failures == 0, "through the load balancer %d of %d requests failed: %v",
-		t.Failures, t.Requests, t.Examples); err != nil {
+	if err := expect(t.Requests > 0 && t.Failures == 0, "through the load balancer %d of %d requests failed: %s",
+		t.Failures, t.Requests, errorList(t.Examples)); err != nil {
 		return err
 	}
 	s.out.ok("clients of miniswarm lb: 0 of %d requests failed, the slowest took %.0f ms", t.Requests, t.Latency.Max)
@@ -265,4 +267,9 @@ func (s *demo) summary() {
 	s.out.note("   Times: 4 replicas %.1f s, 12 replicas %.1f s; replacing a failed node's replicas %.1f s; last "+
 		"failed connection through other nodes %.2f s", sec.Converge4, sec.Converge12, sec.Replace, sec.Recover)
 	s.out.note("   Total: %.0f s. Report: %s", since(s.report.Began), s.set.report)
+}
+
+// errorList returns one error of each kind of failure.
+func errorList(examples map[loadgen.Class]string) string {
+	return strings.Join(slices.Sorted(maps.Values(examples)), "; ")
 }

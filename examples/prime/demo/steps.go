@@ -50,7 +50,8 @@ func (s *demo) formCluster(ctx context.Context) error {
 		return err
 	}
 	line := joinLine.FindStringSubmatch(text)
-	if err := expect(initialized.MatchString(text) && line != nil, "init prints %q", text); err != nil {
+	if err := expect(initialized.MatchString(text) && line != nil,
+		"init printed %q, not its confirmation and a join command", text); err != nil {
 		return err
 	}
 	for _, host := range []string{"vm2", "vm3"} {
@@ -58,8 +59,8 @@ func (s *demo) formCluster(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := expect(strings.TrimSpace(text) == "This node joined a swarm as a worker.", "join prints %q",
-			text); err != nil {
+		if err := expect(strings.TrimSpace(text) == "This node joined a swarm as a worker.",
+			"%s did not join as a worker: join printed %q", host, text); err != nil {
 			return err
 		}
 	}
@@ -74,7 +75,7 @@ func (s *demo) formCluster(ctx context.Context) error {
 		return err
 	}
 	if err := expect(text == "vm1 Ready Active Leader true\nvm2 Ready Active  false\nvm3 Ready Active  false",
-		"node ls: %q", text); err != nil {
+		"node ls does not show three ready nodes with vm1 as the leader: %q", text); err != nil {
 		return err
 	}
 	s.out.ok("three nodes are Ready, vm1 leads")
@@ -108,12 +109,12 @@ func (s *demo) deployFour(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := expect(slices.Equal(slices.Sorted(maps.Values(counts)), []int{1, 1, 2}), "the nodes run %v",
-		counts); err != nil {
+	if err := expect(slices.Equal(slices.Sorted(maps.Values(counts)), []int{1, 1, 2}),
+		"the nodes run %d, %d and %d replicas, not 1, 1 and 2", counts["vm1"], counts["vm2"], counts["vm3"]); err != nil {
 		return err
 	}
 	s.firstContainers = containers
-	s.out.ok("the nodes run 1, 1 and 2")
+	s.out.ok("the nodes run 1, 1 and 2 replicas")
 	s.out.note("Why do they run there?")
 	if err := s.run(ctx, "vm1", "miniswarm", "service", "explain", "--tasks", "1", serviceName); err != nil {
 		return err
@@ -148,7 +149,7 @@ func (s *demo) loadFour(ctx context.Context) error {
 
 // deployTwelve is step 9: scaling up keeps the running containers.
 func (s *demo) deployTwelve(ctx context.Context) error {
-	s.out.step("9. Twelve", "compose.yml now has 12 replicas, and the same command runs again.")
+	s.out.step("9. Twelve replicas", "compose.yml now has 12 replicas, and the same command runs again.")
 	if err := s.run(ctx, "vm1", "sed", "-i", "s/replicas: 4/replicas: 12/", "compose.yml"); err != nil {
 		return err
 	}
@@ -170,14 +171,13 @@ func (s *demo) deployTwelve(ctx context.Context) error {
 		return err
 	}
 	for host, n := range counts {
-		if err := expect(n == 4, "%s runs %d of 12", host, n); err != nil {
+		if err := expect(n == 4, "%s runs %d of the 12 replicas, not 4", host, n); err != nil {
 			return err
 		}
 	}
-	s.out.ok("every node runs 4")
+	s.out.ok("every node runs 4 replicas")
 	for id, started := range s.firstContainers {
-		if err := expect(now[id] == started, "container %.12s did not keep running: start time was %s, is now %q",
-			id, started, now[id]); err != nil {
+		if err := expect(now[id] == started, "scaling up stopped or restarted container %.12s", id); err != nil {
 			return err
 		}
 		s.report.KeptIDs = append(s.report.KeptIDs, id)
@@ -252,7 +252,8 @@ func (s *demo) checkPlacement(ctx context.Context, after string) (map[string]int
 		}
 		for line := range strings.Lines(text) {
 			f := strings.Fields(line)
-			if err := expect(len(f) == 3 && containerName.MatchString(f[2]), "container %q on %s", line, h.Name); err != nil {
+			if err := expect(len(f) == 3 && containerName.MatchString(f[2]),
+				"a container on %s is not named like a replica: %q", h.Name, strings.TrimSpace(line)); err != nil {
 				return nil, nil, err
 			}
 			containers[f[0]] = f[1]
@@ -300,12 +301,13 @@ func (s *demo) timeToConverge(ctx context.Context, began time.Time, n int) (floa
 	}
 	last := began
 	for _, t := range tasks {
-		if err := expect(t.Status.State == "running", "task %s is %s", t.ID, t.Status.State); err != nil {
+		if err := expect(t.Status.State == "running", "task %s is %s, not running", t.ID,
+			t.Status.State); err != nil {
 			return 0, err
 		}
 		if t.Status.Timestamp.After(last) {
 			last = t.Status.Timestamp
 		}
 	}
-	return round(last.Sub(began).Seconds()), expect(len(tasks) == n, "%d tasks should run, want %d", len(tasks), n)
+	return round(last.Sub(began).Seconds()), expect(len(tasks) == n, "the service has %d tasks, not %d", len(tasks), n)
 }

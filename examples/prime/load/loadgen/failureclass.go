@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"syscall"
 )
@@ -34,7 +35,7 @@ func (e *wrongAnswerError) Error() string {
 // statusError is an answer with a status other than 200.
 type statusError int
 
-func (e statusError) Error() string { return fmt.Sprintf("http status %d", int(e)) }
+func (e statusError) Error() string { return fmt.Sprintf("%d %s", int(e), http.StatusText(int(e))) }
 
 // classify finds the kind of a request's error.
 func classify(err error) Class {

@@ -230,8 +230,8 @@ func TestPhases(t *testing.T) {
 		if err := result.WriteTable(&table); err != nil {
 			t.Fatal(err)
 		}
-		for _, part := range []string{"before", "during", "after", "total", "10  http 503, such as: http status 503",
-			"31  r"} {
+		for _, part := range []string{"before", "during", "after", "total",
+			"10  http 503, such as: 503 Service Unavailable", "31  r"} {
 			if !strings.Contains(table.String(), part) {
 				t.Errorf("the table lacks %q:\n%s", part, table.String())
 			}
