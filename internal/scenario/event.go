@@ -68,19 +68,6 @@ type Tasks struct {
 	After   time.Duration `yaml:"after"`
 }
 
-// ParseEvent reads one event as YAML or JSON. Its stack must be inline.
-func ParseEvent(text []byte) (Event, error) {
-	var e Event
-	err := decode(text, &e)
-	if err == nil {
-		err = e.prepare("")
-	}
-	if err != nil {
-		return Event{}, fmt.Errorf("invalid event: %w", err)
-	}
-	return e, nil
-}
-
 // Empty reports whether the event does nothing.
 func (e Event) Empty() bool { return reflect.DeepEqual(e, Event{At: e.At}) }
 
