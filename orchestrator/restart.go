@@ -3,6 +3,7 @@ package orchestrator
 import (
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -133,7 +134,7 @@ func endReason(t *cluster.Task) string {
 		reason = "task ended with exit code 0"
 	}
 	if t.Status.Err != "" {
-		reason += ": " + t.Status.Err
+		reason += ": " + strings.TrimPrefix(t.Status.Err, "task: ")
 	}
 	return reason
 }
