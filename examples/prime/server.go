@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	_ "embed" // for the page below
 	"encoding/json"
 	"log/slog"
@@ -131,13 +132,15 @@ func writeError(w http.ResponseWriter, status int, message string) {
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {
-	body, err := json.Marshal(v)
-	if err != nil { // lists of numbers and maps of strings always marshal
+	var body bytes.Buffer
+	enc := json.NewEncoder(&body)
+	enc.SetEscapeHTML(false) // people copy addresses with & from the errors
+
+	if err := enc.Encode(v); err != nil { // lists of numbers and maps of strings always marshal
 		panic("prime: marshal answer: " + err.Error())
 	}
-	body = append(body, '\n')
 	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	w.Header().Set("Content-Length", strconv.Itoa(body.Len()))
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // a client that went away is no concern of ours
+	_, _ = w.Write(body.Bytes()) // a client that went away is no concern of ours
 }
