@@ -37,6 +37,10 @@ func TestNotesAreKept(t *testing.T) {
 			!strings.Contains(body, "shown by web.1") {
 			t.Errorf("%d\n%s", code, body)
 		}
+		resp, err = http.PostForm(web.URL, url.Values{"note": {" "}})
+		if code, body := get(t, resp, err); code != 400 || !strings.HasPrefix(body, "the note was not saved: a note") {
+			t.Errorf("an empty note: %d %s", code, body)
+		}
 	}
 	if data, err := os.ReadFile(notes); err != nil || strings.Count(string(data), "\n") != 2 {
 		t.Errorf("%q, %v", data, err)

@@ -56,7 +56,7 @@ func (s *store) add(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxNote))
 	note := strings.Join(strings.Fields(string(body)), " ")
 	if err != nil || note == "" {
-		http.Error(w, fmt.Sprintf("a note is 1 to %d bytes of text", maxNote), http.StatusBadRequest)
+		http.Error(w, fmt.Sprintf("a note must have 1 to %d bytes of text", maxNote), http.StatusBadRequest)
 		return
 	}
 	if err := s.write(note + "\n"); err != nil {

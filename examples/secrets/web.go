@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"html/template"
 	"io"
@@ -77,12 +78,19 @@ func (p *page) show(w http.ResponseWriter, r *http.Request) {
 }
 
 func (p *page) add(w http.ResponseWriter, r *http.Request) {
-	if _, err := p.ask(r.Context(), http.MethodPost, r.FormValue("note"), http.StatusCreated); err != nil {
+	text, err := p.ask(r.Context(), http.MethodPost, r.FormValue("note"), http.StatusCreated)
+	if errors.Is(err, errBadNote) {
+		http.Error(w, "the note was not saved: "+strings.TrimSpace(text), http.StatusBadRequest)
+		return
+	} else if err != nil {
 		p.fail(w, err)
 		return
 	}
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
+
+// errBadNote is the visitor's mistake, not a failure of the store.
+var errBadNote = errors.New("the store refused the note")
 
 // ask speaks with the store.
 func (p *page) ask(ctx context.Context, method, body string, want int) (string, error) {
@@ -97,7 +105,9 @@ func (p *page) ask(ctx context.Context, method, body string, want int) (string, 
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != want {
+	if err == nil && method == http.MethodPost && resp.StatusCode == http.StatusBadRequest {
+		err = errBadNote
+	} else if err == nil && resp.StatusCode != want {
 		err = fmt.Errorf("the store says %s: %s", resp.Status, strings.TrimSpace(string(text)))
 	}
 	return string(text), err
