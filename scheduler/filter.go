@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -77,8 +78,17 @@ func (f *Filter) UnmarshalText(text []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("unknown scheduler filter %q: it may be from a newer version; upgrade miniswarm here", text)
+	return unknownFilterError(text)
 }
+
+// unknownFilterError is an [errors.ErrUnsupported], so that readers can tell a newer version from damaged data.
+type unknownFilterError string
+
+func (e unknownFilterError) Error() string {
+	return fmt.Sprintf("unknown scheduler filter %q: it may be from a newer version; upgrade miniswarm here", string(e))
+}
+
+func (unknownFilterError) Unwrap() error { return errors.ErrUnsupported }
 
 // explanation says that n nodes failed the filter. The texts of Swarm's filters are Swarm's.
 func (f Filter) explanation(n int) string {

@@ -37,7 +37,9 @@ func Read(r io.Reader) iter.Seq2[simulate.Frame, error] {
 				return
 			}
 		}
-		if !errors.Is(err, io.EOF) {
+		if errors.Is(err, errNoRecording) {
+			yield(simulate.Frame{}, err)
+		} else if !errors.Is(err, io.EOF) {
 			yield(simulate.Frame{}, fmt.Errorf("cannot read the recording: %w", err))
 		}
 	}
@@ -85,6 +87,8 @@ func (r *reader) decode(v any) error {
 		switch err := json.Unmarshal(r.lines.Bytes(), v); {
 		case err == nil:
 			return nil
+		case errors.Is(err, errors.ErrUnsupported): // a value of a newer version
+			return fmt.Errorf("line %d: %w", r.number, err)
 		case r.state == nil:
 			return errNoRecording
 		case r.unfinished:

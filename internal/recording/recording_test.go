@@ -148,6 +148,7 @@ func TestFramesAreReadAsWritten(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"": "empty", "nodes: 3\n": "not a recording", "{}\n": "not a recording", `{"Frame":2}`: "newer miniswarm",
+		`{"Decisions":[{"Placement":{"rejected":[{"filter":"new"}]}}]}`: "line 1: unknown scheduler filter",
 	} {
 		if _, err := decode(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
