@@ -20,6 +20,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -153,6 +154,14 @@ func TestFramesAreReadAsWritten(t *testing.T) {
 		if _, err := decode(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
 		}
+	}
+}
+
+func TestDifferentDecisionsAreShownInWords(t *testing.T) {
+	d := orchestrator.Decision{Kind: orchestrator.ScaleUp, ServiceID: "s", Tasks: []string{"t"}, Reason: "scaled"}
+	const want = "recorded: scale-up: scaled (service: s; tasks: t)\n  replayed: nothing"
+	if err := differenceError([]orchestrator.Decision{d}, nil, 0); !strings.HasSuffix(err.Error(), want) {
+		t.Errorf("got %v, want %s", err, want)
 	}
 }
 

@@ -2,8 +2,10 @@ package recording
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -46,8 +48,7 @@ func (r *Replay) Check(f simulate.Frame) (err error) {
 		plan.Decisions = maskReasons(plan.Decisions)
 		for i := range max(len(plan.Decisions), len(f.Decisions)) {
 			if was, is := decisionText(f.Decisions, i), decisionText(plan.Decisions, i); !bytes.Equal(was, is) {
-				return fmt.Errorf("the decisions differ; the recording may be edited or from another version "+
-					"of miniswarm:\n  recorded: %.600s\n  replayed: %.600s", was, is)
+				return differenceError(f.Decisions, plan.Decisions, i)
 			}
 			r.Decisions++
 		}
@@ -57,6 +58,25 @@ func (r *Replay) Check(f simulate.Frame) (err error) {
 		r.planner.Observe(ev)
 	}
 	return nil
+}
+
+// differenceError shows decision i of both lists in words, or as JSON if only the details differ.
+func differenceError(recorded, replayed []orchestrator.Decision, i int) error {
+	was, is := decisionWords(recorded, i), decisionWords(replayed, i)
+	if was == is {
+		was, is = string(decisionText(recorded, i)), string(decisionText(replayed, i))
+	}
+	return fmt.Errorf("the decisions differ; the recording may be edited or from another version "+
+		"of miniswarm:\n  recorded: %.600s\n  replayed: %.600s", was, is)
+}
+
+func decisionWords(all []orchestrator.Decision, i int) string {
+	if i >= len(all) {
+		return "nothing"
+	}
+	d := all[i]
+	return fmt.Sprintf("%s: %s (service: %s; tasks: %s)", d.Kind, d.Reason, cmp.Or(d.ServiceID, "none"),
+		cmp.Or(strings.Join(d.Tasks, ", "), "none"))
 }
 
 func decisionText(all []orchestrator.Decision, i int) []byte {
