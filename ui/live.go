@@ -41,9 +41,23 @@ func (l *Live) follow(ctx context.Context, src *source) {
 			continue
 		}
 		src.update(func() {
-			src.status.Problem = fmt.Sprintf("The map may be outdated. Trying to reach the leader again: %v", err)
+			src.status.Problem = "The map may be outdated. Trying to reach the leader again: " + plainText(err)
 		})
 	}
+}
+
+// dockerPrefix matches what Docker's API and client put before the cause of an error.
+var dockerPrefix = regexp.MustCompile(`Error response from daemon: |rpc error: code = \w+ desc = |` +
+	`error from daemon in stream: |Error grabbing logs: |` +
+	`warning: incomplete log stream\. some logs could not be retrieved for the following reasons: `)
+
+var plainWords = strings.NewReplacer(
+	"update out of sequence", "another change came first; try again",
+	context.DeadlineExceeded.Error(), "no answer in time")
+
+// plainText returns an error as the page shows it.
+func plainText(err error) string {
+	return strings.TrimSpace(plainWords.Replace(dockerPrefix.ReplaceAllString(err.Error(), "")))
 }
 
 // apply makes a change in the cluster. It edits specs as the leader has them, because those in frames are masked.
@@ -91,7 +105,7 @@ func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, serviceID strin
 	defer stream.Close()
 	log := logLines{snap: snap}
 	if _, err := stdcopy.StdCopy(&log, &log, io.LimitReader(stream, maxLogBytes)); err != nil {
-		log.lines = append(log.lines, fmt.Sprintf("(Some lines are missing: %s)", strings.TrimSpace(err.Error())))
+		log.lines = append(log.lines, fmt.Sprintf("(Some lines are missing: %s)", plainText(err)))
 	}
 	return strings.Join(log.lines, "\n"), nil
 }

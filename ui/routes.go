@@ -77,7 +77,7 @@ func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case errors.Is(err, errReadOnly):
 		http.Error(w, err.Error(), http.StatusForbidden)
 	case err != nil:
-		http.Error(w, err.Error(), http.StatusBadRequest)
+		http.Error(w, plainText(err), http.StatusBadRequest)
 	default:
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(answer) // fails if the browser has gone

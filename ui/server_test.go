@@ -3,6 +3,7 @@ package ui
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -277,6 +278,14 @@ func TestLiveClusterChangesOnlyIfAllowed(t *testing.T) {
 	expectError(t, err, "only be simulated")
 	call[string](s, "sources/live/apply"+atEnd, drain)
 	expectEqual(t, "node5", state(), "drained")
+}
+
+func TestErrorsOfTheDaemonArePlain(t *testing.T) {
+	w := httptest.NewRecorder()
+	endpoint(func(*http.Request) (any, error) {
+		return nil, errors.New("Error response from daemon: rpc error: code = Unknown desc = update out of sequence")
+	}).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
+	expectEqual(t, "the error", w.Body.String(), "another change came first; try again\n")
 }
 
 func TestLogLinesAreNamed(t *testing.T) {
