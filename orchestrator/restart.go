@@ -251,8 +251,10 @@ func (x *pass) release(sl *slot) {
 				continue
 			}
 			why = fmt.Sprintf("the task it replaces has not stopped within %s", x.stopTimeout)
-		} else if t.Replaces != "" {
-			why = "the task it replaces has stopped, or its node is down"
+		} else if before != nil && before.Live() {
+			why = "the node of the task it replaces is down or was removed"
+		} else if t.Replaces != "" && !t.StartAfter.After(t.CreatedAt) { // it had no restart delay
+			why = "the task it replaces has stopped"
 		}
 		sl.tasks[i] = x.setDesiredState(t, sl.mode.goal())
 		x.recordFor(Release, sl.service, t.ID, why)

@@ -208,6 +208,23 @@ func TestPreviewOfACrashLoopEnds(t *testing.T) {
 	}
 }
 
+func TestRestartAfterACrashNamesItsDelay(t *testing.T) {
+	p := newPlayed(t, "", 1)
+	p.play(func(w *World) error { return w.SetBehavior(Behavior{Do: Crash}) })
+	p.play(create("web", 1, 0, swarm.Placement{}))
+	var reasons []string
+	for _, f := range p.frames {
+		for _, d := range f.Decisions {
+			if d.Kind == orchestrator.Release {
+				reasons = append(reasons, d.Reason)
+			}
+		}
+	}
+	if !slices.Equal(slices.Compact(reasons), []string{"the restart delay has passed"}) {
+		t.Errorf("the tasks may start because: %q", reasons)
+	}
+}
+
 func TestRestartThatIsDueAnywayIsNoMove(t *testing.T) {
 	p := newPlayed(t, "", 1)
 	p.play(func(w *World) error { return w.SetBehavior(Behavior{Do: Reject}) })
