@@ -153,7 +153,11 @@ func (d *requirements) trialFor(t *cluster.Task, nd *node) trial {
 	c.meetConstraints(r.constraints, name)
 	if _, ok, _ := r.platformResult(&n); !ok && len(r.platforms) > 0 {
 		task.Spec.Placement.Platforms = nil
-		c.assume(1, "the image supported %s", platformName(n.Description.Platform))
+		if have := n.Description.Platform; have == (swarm.Platform{}) {
+			c.assume(1, "%s reported a platform that the image supports", name)
+		} else {
+			c.assume(1, "the image supported %s", platformName(have))
+		}
 	}
 	if r.dataPlane && n.NoDataPlane {
 		n.NoDataPlane = false

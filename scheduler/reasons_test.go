@@ -3,6 +3,11 @@ package scheduler
 import (
 	"slices"
 	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 func TestReasonsAreReadBackFromExplanations(t *testing.T) {
@@ -24,5 +29,17 @@ func TestReasonsAreReadBackFromExplanations(t *testing.T) {
 		if got := Reasons(text); len(got) > 0 {
 			t.Errorf("%q: %v", text, got)
 		}
+	}
+}
+
+func TestAlternativeForANodeOfUnknownPlatform(t *testing.T) {
+	a, n, task := New(), &cluster.Node{}, &cluster.Task{}
+	n.ID, n.Status.State = "vm1", swarm.NodeStateReady
+	a.SetNode(n)
+	task.ServiceID = "web"
+	task.Spec.Placement = &swarm.Placement{Platforms: []swarm.Platform{{OS: "linux", Architecture: "amd64"}}}
+	const want = "If vm1 reported a platform that the image supports, the task would go to vm1."
+	if got := a.Alternatives(Group{Task: task, N: 1}, 0, time.Unix(1, 0)); len(got) != 1 || got[0].Text != want {
+		t.Errorf("got %v, want %s", got, want)
 	}
 }
