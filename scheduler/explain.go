@@ -151,8 +151,7 @@ func (a *Accounts) explainResult(t *cluster.Task, res Result, now time.Time) Dec
 
 // filterResults returns the results of all filters that the task enables.
 func (d *requirements) filterResults(a *Accounts, nd *node) []FilterResult {
-	vs := []FilterResult{{FilterReady, nd.ready, fmt.Sprintf("state %s, availability %s",
-		cmp.Or(nd.obj.Status.State, swarm.NodeStateUnknown), availability(nd.obj))}}
+	vs := []FilterResult{{FilterReady, nd.ready, readyDetail(nd.obj)}}
 	add := func(f Filter, passed bool, detail string) { vs = append(vs, FilterResult{f, passed, detail}) }
 	if d.resources {
 		add(d.resourceResult(nd))
@@ -180,6 +179,22 @@ func (d *requirements) filterResults(a *Accounts, nd *node) []FilterResult {
 			fmt.Sprintf("has %s of this service, and the limit per node is %d", tasks(int(n)), d.max))
 	}
 	return vs
+}
+
+// readyDetail returns what keeps new tasks off a node, or both of its values if nothing does.
+func readyDetail(n *cluster.Node) string {
+	state := cmp.Or(n.Status.State, swarm.NodeStateUnknown)
+	switch {
+	case state == swarm.NodeStateUnknown:
+		return "the node's state is unknown"
+	case state != swarm.NodeStateReady:
+		return "the node is " + string(state)
+	case availability(n) == swarm.NodeAvailabilityDrain:
+		return "the node is drained"
+	case availability(n) == swarm.NodeAvailabilityPause:
+		return "the node is paused"
+	}
+	return fmt.Sprintf("state %s, availability %s", state, availability(n))
 }
 
 // branchTasks returns the number of the service's tasks in every branch, by branchKey.

@@ -124,20 +124,21 @@ func dataPlaneResult(n *cluster.Node) (Filter, bool, string) {
 // allowanceResults returns the results of the filters privileged, devices and gpus that the task enables.
 func (r *rules) allowanceResults(n *cluster.Node) []FilterResult {
 	allowed := cluster.Allowed(n)
-	detail := "the node allows no privileged containers, devices or GPUs (node label miniswarm.allow)"
-	if allowed != (cluster.Allowance{}) {
-		detail = "the node allows " + allowed.String()
-	}
 	var vs []FilterResult
 	for _, q := range []struct {
 		filter       Filter
+		what         string
 		needed, have bool
 	}{
-		{FilterPrivileged, r.needs.Privileged, allowed.Privileged},
-		{FilterDevices, r.needs.Devices, allowed.Devices},
-		{FilterGPUs, r.needs.GPUs, allowed.GPUs},
+		{FilterPrivileged, "privileged containers", r.needs.Privileged, allowed.Privileged},
+		{FilterDevices, "devices", r.needs.Devices, allowed.Devices},
+		{FilterGPUs, "GPUs", r.needs.GPUs, allowed.GPUs},
 	} {
 		if q.needed {
+			detail := "the node allows " + q.what
+			if !q.have {
+				detail = "the node does not allow " + q.what + " (node label miniswarm.allow)"
+			}
 			vs = append(vs, FilterResult{q.filter, q.have, detail})
 		}
 	}
