@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"syscall"
 )
 
@@ -36,6 +37,11 @@ func (e *wrongAnswerError) Error() string {
 type statusError int
 
 func (e statusError) Error() string { return fmt.Sprintf("%d %s", int(e), http.StatusText(int(e))) }
+
+// example returns an error as the results show it.
+func example(err error) string {
+	return strings.ReplaceAll(err.Error(), context.DeadlineExceeded.Error(), "no answer in time")
+}
 
 // classify finds the kind of a request's error.
 func classify(err error) Class {

@@ -303,6 +303,9 @@ func TestClasses(t *testing.T) {
 		if done.err == nil || classify(done.err) != tc.want {
 			t.Errorf("%s: %v is %q; want %q", tc.target, done.err, classify(done.err), tc.want)
 		}
+		if done.err != nil && strings.Contains(example(done.err), "context deadline") {
+			t.Errorf("%s: the results would show %q", tc.target, example(done.err))
+		}
 		// A connection that is made after the timeout is kept for the next request, and its server would wait forever.
 		(&http.Client{Transport: transport}).CloseIdleConnections()
 	}

@@ -77,7 +77,7 @@ func (t *tally) add(o outcome, now time.Time) {
 		class := classify(o.err)
 		t.classes[class]++
 		if _, known := t.examples[class]; !known {
-			t.examples[class] = o.err.Error()
+			t.examples[class] = example(o.err)
 		}
 	}
 	t.targets[o.target] = target
