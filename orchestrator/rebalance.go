@@ -158,7 +158,7 @@ func (r *rebalancer) skipReason(s *cluster.Service) (reason string, busy bool) {
 	case scheduler.StrategyOf(r.snap.Cluster()).Packs(&cluster.Task{Task: swarm.Task{Spec: s.Spec.TaskTemplate}}):
 		return "the cluster's strategy is pack, which keeps services with reservations on few nodes", false
 	case paused(s):
-		return "its update is paused; fix that first with 'miniswarm service update'", false
+		return "its update is paused; 'miniswarm service ls' shows what to do", false
 	case updating(s):
 		return "it is being updated", true
 	}

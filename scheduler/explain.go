@@ -247,8 +247,9 @@ func (d *Decision) why(branchTasks map[string]int) string {
 			mine := branchTasks[branchKey(winner.Branch[:level+1])]
 			theirs := branchTasks[branchKey(row.Branch[:level+1])]
 			if mine < theirs {
-				return fmt.Sprintf("%s %q has %s of this service, %q has %d; in %[2]q, %[6]s", descriptor,
-					winner.Branch[level], tasks(mine), row.Branch[level], theirs, d.whyInBranch(winner, others, level))
+				return fmt.Sprintf("nodes with %s %q have %s of this service, those with %q have %d; in %[2]q, %[6]s",
+					descriptor, winner.Branch[level], tasks(mine), row.Branch[level], theirs,
+					d.whyInBranch(winner, others, level))
 			}
 		}
 	}
