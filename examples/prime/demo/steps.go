@@ -110,7 +110,8 @@ func (s *demo) deployFour(ctx context.Context) error {
 		return err
 	}
 	if err := expect(slices.Equal(slices.Sorted(maps.Values(counts)), []int{1, 1, 2}),
-		"the nodes run %d, %d and %d replicas, not 1, 1 and 2", counts["vm1"], counts["vm2"], counts["vm3"]); err != nil {
+		"the nodes run %d, %d and %d replicas, not 1, 1 and 2",
+		counts["vm1"], counts["vm2"], counts["vm3"]); err != nil {
 		return err
 	}
 	s.firstContainers = containers
