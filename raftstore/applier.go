@@ -182,8 +182,7 @@ func (a *applier) apply(m *raftpb.Message) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("apply entry %d of term %d of the raft log in %s: %w",
-				e.GetIndex(), e.GetTerm(), a.s.cfg.Dir, disk.WithAdvice(err))
+			return fmt.Errorf("apply entry %d of the log in %s: %w", e.GetIndex(), a.s.cfg.Dir, disk.WithAdvice(err))
 		}
 		a.index, a.term = e.GetIndex(), e.GetTerm()
 		a.snapshots.applied(len(e.Data))

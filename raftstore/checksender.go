@@ -31,7 +31,7 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 	}
 	if slices.Contains(s.view.membership().removed, from) {
 		return refuse(http.StatusGone,
-			"this manager is no longer a member: it was removed, or the cluster was recovered without it")
+			"this manager was demoted or removed, or the cluster was recovered without it")
 	}
 	if status, reason := s.compareEpoch(r.Header.Get(transport.HeaderEpoch)); reason != "" {
 		return refuse(status, reason)
@@ -40,8 +40,8 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 		return refuse(http.StatusForbidden, reason)
 	}
 	if to != s.self {
-		return refuse(http.StatusMisdirectedRequest, fmt.Sprintf("the manager at this address has raft id %x, not %x: "+
-			"the expected manager has moved, or has left and joined again", s.self, to))
+		return refuse(http.StatusMisdirectedRequest,
+			"another manager has this address now: the expected one has moved, or has left and joined again")
 	}
 	return protocol.Member{RaftID: from, NodeID: node, Addr: r.Header.Get(transport.HeaderAddr)}, true
 }
@@ -75,8 +75,8 @@ func certifiedSince(r *http.Request) time.Time {
 func (s *Store) staleSenderReason(from uint64, node string, since time.Time) string {
 	if m, ok := s.view.membership().member(from); ok {
 		if m.NodeID != node {
-			return fmt.Sprintf("node %s may be running on another manager's data: raft id %x is not its own; "+
-				"on that node, run 'miniswarm leave --force' and join again", node, from)
+			return fmt.Sprintf("node %s may be running on another manager's data; "+
+				"on that node, run 'miniswarm leave --force' and join again", node)
 		}
 		return ""
 	}
@@ -94,7 +94,7 @@ func (s *Store) staleSenderReason(from uint64, node string, since time.Time) str
 		}
 	case n.Role == swarm.NodeRoleWorker:
 		if upToDate || certifiedBefore(n.UpdatedAt) {
-			return "node " + node + " is a worker, and only managers may send raft messages; " +
+			return "node " + node + " is a worker, but acts as a manager; " +
 				"to make it a manager, use 'miniswarm node promote'"
 		}
 	}
@@ -118,7 +118,7 @@ func (s *Store) compareEpoch(header string) (status int, reason string) {
 			cluster.EpochTime(own).Format(time.RFC3339))
 	case epoch > own:
 		return http.StatusConflict, fmt.Sprintf(
-			"the manager that was called belongs to the cluster as it was before its recovery at %s; "+
+			"the refusing manager has missed the cluster's recovery at %s; "+
 				"on that manager, run 'miniswarm rejoin' with the address of a recovered manager",
 			cluster.EpochTime(epoch).Format(time.RFC3339))
 	}

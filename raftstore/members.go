@@ -74,11 +74,11 @@ func (s *Store) RemoveMember(ctx context.Context, raftID uint64) error {
 			return err
 		}
 		if len(s.voters()) < 2 {
-			return fmt.Errorf("remove the manager with raft id %x: %w", raftID, ErrQuorum)
+			return fmt.Errorf("remove the manager: %w", ErrQuorum)
 		}
 		if err := s.TransferLeadership(ctx, 0); errors.Is(err, ErrNoMember) {
 			// No other voter is reachable. Callers would take ErrNoMember to mean that the member is removed.
-			return fmt.Errorf("remove the manager with raft id %x: %w", raftID, ErrQuorum)
+			return fmt.Errorf("remove the manager: %w", ErrQuorum)
 		} else if err != nil {
 			return err
 		}
@@ -88,13 +88,13 @@ func (s *Store) RemoveMember(ctx context.Context, raftID uint64) error {
 		return &ErrNotLeader{}
 	}
 	if err := s.RollCall(ctx); err != nil {
-		return fmt.Errorf("remove the manager with raft id %x: %w", raftID, err)
+		return fmt.Errorf("remove the manager: %w", err)
 	}
 	check := func(l *loop) error { return l.checkRemoval(raftID) }
 	m, _ := s.view.membership().member(raftID)
 	m.RaftID = raftID
 	if err := s.changeMember(ctx, confRemove, m, check); err != nil {
-		return fmt.Errorf("remove the manager with raft id %x: %w", raftID, err)
+		return fmt.Errorf("remove the manager: %w", err)
 	}
 	return nil
 }
@@ -135,7 +135,7 @@ func (s *Store) voters() (ids []uint64) {
 func (s *Store) UpdateMemberAddr(ctx context.Context, raftID uint64, addr string) error {
 	m, ok := s.view.membership().member(raftID)
 	if !ok {
-		return fmt.Errorf("change the address of the manager with raft id %x: %w", raftID, ErrNoMember)
+		return fmt.Errorf("change the manager's address: %w", ErrNoMember)
 	}
 	m.Addr = addr
 	check := func(l *loop) error {
@@ -145,7 +145,7 @@ func (s *Store) UpdateMemberAddr(ctx context.Context, raftID uint64, addr string
 		return nil
 	}
 	if err := s.changeMember(ctx, confAddress, m, check); err != nil {
-		return fmt.Errorf("change the address of the manager with raft id %x: %w", raftID, err)
+		return fmt.Errorf("change the manager's address: %w", err)
 	}
 	return nil
 }

@@ -201,12 +201,13 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	p := &proposal{seq: s.seq.Add(1), txn: txn, done: make(chan proposalResult, 1)}
 	var err error
 	if p.data, err = codec.EncodeEntry(codec.ProposalID{Boot: s.boot, Seq: p.seq}, txn); err != nil {
-		return proposalResult{err: fmt.Errorf("cannot store the change: %w", err)}
+		return proposalResult{err: fmt.Errorf("cannot store the change: %w; "+
+			"this is a bug in miniswarm, please report it", err)}
 	}
 	if len(p.data) > MaxTxnBytes {
-		return proposalResult{err: fmt.Errorf("cannot store %d changes of %d bytes, the limit is %d bytes: %w; "+
+		return proposalResult{err: fmt.Errorf("cannot store a change of %d bytes, the limit is %d bytes (%w); "+
 			"make the request smaller, or split it",
-			len(txn.Changes), len(p.data), MaxTxnBytes, ErrTooLarge)}
+			len(p.data), MaxTxnBytes, ErrTooLarge)}
 	}
 	if observe := s.cfg.Timings.Commit; observe != nil {
 		begin := time.Now()
@@ -215,8 +216,8 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	size := int64(len(p.data))
 	if err := s.proposalBytes.Acquire(ctx, size); err != nil {
 		return proposalResult{err: fmt.Errorf("cannot store the change: "+
-			"too many writes are waiting for the raft log: %w; "+
-			"try again, and if this repeats, check the speed of the managers' disks", context.Cause(ctx))}
+			"too many writes are waiting for the disk: %w; "+
+			"if this repeats, check the speed of the managers' disks", context.Cause(ctx))}
 	}
 	defer s.proposalBytes.Release(size)
 	if !s.inbox.put(func(in *inboxItems) { in.proposals = append(in.proposals, p) }) {

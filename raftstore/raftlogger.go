@@ -51,6 +51,6 @@ func (l raftLogger) Panicf(f string, v ...any) { panic(inconsistentLog(fmt.Sprin
 type inconsistentLog string
 
 func (e inconsistentLog) Error() string {
-	return "the raft log of this manager is inconsistent: " + string(e) +
-		"; the disk may have lost writes, or was restored from an older copy; " + disk.DamageAdvice
+	return "the raft log of this manager is inconsistent (" + string(e) +
+		"): the disk may have lost writes, or was restored from an older copy. " + disk.DamageAdvice
 }

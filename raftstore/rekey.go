@@ -10,7 +10,7 @@ import (
 // succeeded once, opening the store needs the older keys too. It works only while Run runs.
 func (s *Store) Rekey(ctx context.Context, key []byte) error {
 	if err := s.rekey(ctx, key); err != nil {
-		return fmt.Errorf("change the encryption key of the store: %w", err)
+		return fmt.Errorf("change the encryption key of this manager's data: %w", err)
 	}
 	return nil
 }

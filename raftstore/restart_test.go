@@ -116,7 +116,8 @@ func TestAnOlderCopyOfTheDiskIsDetected(t *testing.T) {
 		m.dir = old
 		m = m.restart()
 		err := m.waitEnded()
-		if err == nil || !strings.Contains(err.Error(), "join it again") || !strings.Contains(err.Error(), old) {
+		if err == nil || !strings.Contains(err.Error(), "(3) 'miniswarm join' here") ||
+			!strings.Contains(err.Error(), old) {
 			t.Errorf("the member ended with %v, want an error that names the directory and says what to do", err)
 		}
 		g.leader().mustPut("c")

@@ -142,7 +142,7 @@ func (s *Store) createDir(sealer *disk.Sealer) error {
 		id.RaftID = newRaftID()
 	}
 	if id.RaftID == 0 {
-		return fmt.Errorf("directory %s does not contain this manager's copy of the cluster's data; %s",
+		return fmt.Errorf("directory %s does not contain this manager's copy of the cluster's data. %s",
 			s.cfg.Dir, disk.DamageAdvice)
 	}
 	d, err := disk.Create(s.cfg.Dir, id, sealer, s.log)
@@ -154,9 +154,8 @@ func (s *Store) createDir(sealer *disk.Sealer) error {
 
 func (s *Store) load(d *disk.Dir, l *disk.Log) error {
 	if s.cfg.RaftID != 0 && s.cfg.RaftID != d.ID.RaftID {
-		return fmt.Errorf("the data in %s is left over from when this node was a manager before "+
-			"(raft id %x, now %x); run 'miniswarm leave --force' here, "+
-			"which deletes this data, and join again", s.cfg.Dir, d.ID.RaftID, s.cfg.RaftID)
+		return fmt.Errorf("the data in %s is left over from when this node was a manager before; "+
+			"run 'miniswarm leave --force' here, which deletes this data, and join again", s.cfg.Dir)
 	}
 	if s.cfg.NodeID != d.ID.NodeID {
 		return fmt.Errorf("the data in %s belongs to node %s, not to %s: give each daemon its own --state-dir "+
@@ -283,8 +282,8 @@ func (s *Store) closeDir(ctx context.Context) error {
 	}
 	err := s.disk.Close()
 	if s.hasFailed() {
-		// An error of Close is only a consequence.
-		return fmt.Errorf("cannot keep this manager's copy of the cluster's data: %w", s.failure)
+		// An error of Close is only a consequence. The caller says that the store has stopped.
+		return s.failure
 	}
 	if err != nil {
 		return fmt.Errorf("cannot close this manager's copy of the cluster's data: %w", err)

@@ -19,7 +19,7 @@ func (s *Store) OpenSnapshot(index uint64) (SnapshotSource, error) {
 		return nil, fmt.Errorf("read the last snapshot: %w", err)
 	}
 	if have := snap.GetMetadata().GetIndex(); have != index {
-		return nil, fmt.Errorf("open snapshot: the snapshot at index %d was replaced by a newer one at index %d",
+		return nil, fmt.Errorf("the snapshot at index %d was replaced by a newer one at index %d",
 			index, have)
 	}
 	return s.disk.OpenSnapshot(snap.GetMetadata().GetTerm(), index)

@@ -38,7 +38,7 @@ type DamageError struct {
 
 func (e *DamageError) Error() string {
 	if errors.Is(e.Err, errNotBackup) {
-		return e.Err.Error() + ", or it is damaged at offset 0; " +
+		return e.Err.Error() + ", or its beginning is damaged; " +
 			"use a file that 'miniswarm backup' wrote, and upgrade if a newer version wrote it"
 	}
 	return fmt.Sprintf("the backup is damaged at offset %d: %v; use another copy or another backup", e.Offset, e.Err)
@@ -150,7 +150,7 @@ func newChunkReader(r io.Reader) (*chunkReader, error) {
 	}
 	f.head = bytes.Clone(line[:at])
 	if err := json.Unmarshal(f.head, &f.h); err != nil {
-		return nil, f.damage(fmt.Errorf("parse the header: %w", err))
+		return nil, f.damage(fmt.Errorf("its header is unreadable (%w)", err))
 	}
 	f.offset += int64(len(line))
 	return f, nil
@@ -199,7 +199,7 @@ func (f *chunkReader) readError(err error) error {
 	return err
 }
 
-var errCutOff = errors.New("the file is incomplete: it ends here")
+var errCutOff = errors.New("the rest of the file is missing")
 
 // Reader reads a backup. It must not be used concurrently.
 type Reader struct {
@@ -230,7 +230,7 @@ func NewReader(r io.Reader, secret Secret) (*Reader, error) {
 		return nil, err
 	}
 	if err := json.Unmarshal(manifest, &b.manifest); err != nil {
-		return nil, &DamageError{at, fmt.Errorf("parse the manifest: %w", err)}
+		return nil, &DamageError{at, fmt.Errorf("its description is unreadable (%w)", err)}
 	}
 	return b, nil
 }

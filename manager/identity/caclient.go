@@ -155,14 +155,14 @@ func (c *Client) issue(ctx context.Context, addr string, conf *tls.Config,
 	}
 	chain, err := parseCertificates([]byte(resp.Certificate))
 	if err != nil {
-		return IssueResponse{}, fmt.Errorf("check the issued certificate: %w", err)
+		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w", err)
 	}
 	id, err := verifyChain(chain, root, c.cfg.Now(), x509.ExtKeyUsageClientAuth)
 	if clock, ok := errors.AsType[*ClockError](err); ok {
 		clock.Addr, clock.Remote = addr, answer.date
 	}
 	if err != nil {
-		return IssueResponse{}, fmt.Errorf("check the issued certificate: %w", err)
+		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w", err)
 	}
 	if want := (Identity{resp.NodeID, issuer.ClusterID, resp.Role}); id != want {
 		return IssueResponse{}, fmt.Errorf(

@@ -84,21 +84,22 @@ func (h *handler) issue(w http.ResponseWriter, r *http.Request) {
 	}
 	peer, addr, err := h.requester(r, &req)
 	if err != nil {
-		h.Logger.Warn("certificate refused", "addr", r.RemoteAddr, "err", err,
-			"todo", "if this repeats and the machine at this address should be in the cluster, fix the reported error")
+		h.Logger.Warn("certificate refused", "addr", r.RemoteAddr, "err", err, "todo", todoRefused)
 		writeError(w, err)
 		return
 	}
 	resp, err := h.Issuer.Issue(r.Context(), req, peer, addr)
 	if err != nil {
-		h.Logger.Warn("certificate refused", "addr", addr, "err", err,
-			"todo", "if this repeats and the machine at this address should be in the cluster, fix the reported error")
+		h.Logger.Warn("certificate refused", "addr", addr, "err", err, "todo", todoRefused)
 		writeError(w, err)
 		return
 	}
 	h.Logger.Info("certificate issued", "addr", addr, "node", resp.NodeID, "role", resp.Role, "renewal", peer != nil)
 	writeJSON(w, http.StatusOK, resp)
 }
+
+const todoRefused = "if this repeats and that machine belongs in the cluster: if it is joining, check its token " +
+	"('miniswarm token worker'); if it has joined before, run 'miniswarm doctor' on it"
 
 // requester returns the node that requests a certificate, or nil for a new node, and the address that the request came
 // from. For a forwarded request this is not the peer of the connection.

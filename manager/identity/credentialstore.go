@@ -348,7 +348,7 @@ func (s *Store) Reseal() error {
 		return ErrNotJoined
 	}
 	if err := s.writeFiles(c); err != nil {
-		return fmt.Errorf("encrypt the key of node %s in %s again: %w", c.Identity.NodeID, s.dir, err)
+		return fmt.Errorf("re-encrypt the key of node %s in %s: %w", c.Identity.NodeID, s.dir, err)
 	}
 	return nil
 }

@@ -316,7 +316,7 @@ func askCFSSL(ctx context.Context, client *http.Client, target string, body []by
 	}
 	chain, err := parseCertificates([]byte(got.Result.Certificate))
 	if err != nil {
-		return nil, fmt.Errorf("read the issued certificate: %w", err)
+		return nil, fmt.Errorf("the issued certificate is unreadable: %w", err)
 	}
 	return chain, nil
 }

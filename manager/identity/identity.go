@@ -59,14 +59,14 @@ func FromTLS(cs *tls.ConnectionState) (Identity, error) {
 		return Identity{}, errors.New("identify the caller: the connection is not TLS")
 	}
 	if len(cs.PeerCertificates) == 0 {
-		return Identity{}, fmt.Errorf("identify the caller: %w", errNoCertificate)
+		return Identity{}, fmt.Errorf("unknown caller: %w", errNoCertificate)
 	}
 	if len(cs.VerifiedChains) == 0 {
-		return Identity{}, errors.New("identify the caller: its certificate was not verified")
+		return Identity{}, errors.New("unknown caller: its certificate was not verified")
 	}
 	id, err := fromCertificate(cs.VerifiedChains[0][0])
 	if err != nil {
-		return Identity{}, fmt.Errorf("identify the caller: %w", err)
+		return Identity{}, fmt.Errorf("unknown caller: %w", err)
 	}
 	return id, nil
 }

@@ -122,8 +122,8 @@ func parseKey(text []byte) (crypto.Signer, error) {
 		parsed, err = x509.ParsePKCS8PrivateKey(block.Bytes)
 	}
 	if err != nil {
-		// The parsers' errors name the kind of key and never a part of the key.
-		return nil, fmt.Errorf("the private key is encrypted or damaged: %w", err)
+		// The parsers' errors are dumps of ASN.1 tags, which help nobody.
+		return nil, errors.New("the private key is encrypted or damaged (it must be in PEM, without a passphrase)")
 	}
 	switch key := parsed.(type) {
 	case *ecdsa.PrivateKey:
@@ -131,7 +131,7 @@ func parseKey(text []byte) (crypto.Signer, error) {
 	case *rsa.PrivateKey:
 		return key, nil
 	}
-	return nil, fmt.Errorf("unsupported private key of type %T: use an ECDSA or RSA key", parsed)
+	return nil, errors.New("unsupported type of private key: use an ECDSA or RSA key")
 }
 
 // certifies reports whether cert is for key.

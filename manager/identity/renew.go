@@ -187,7 +187,7 @@ func (r *Renewer) expired() bool {
 func (r *Renewer) logFailure(err error, retry time.Duration) {
 	if c := r.cfg.Store.Current(); c != nil {
 		if expired := c.CheckTime(r.cfg.Now()); expired != nil {
-			r.cfg.Logger.Error("unusable certificate not renewed; retrying", "err", errors.Join(expired, err),
+			r.cfg.Logger.Error("unusable certificate not renewed; retrying", "err", fmt.Errorf("%w; %w", expired, err),
 				"retry", retry, "todo", "if this lasts, run 'miniswarm doctor' on this node")
 			return
 		}

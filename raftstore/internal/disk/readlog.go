@@ -66,7 +66,7 @@ func Open(path string, sealer *Sealer, log *slog.Logger) (*Dir, *Log, error) {
 	}
 	l, err := d.replay(wal.Open)
 	if errors.Is(err, io.ErrUnexpectedEOF) && d.hasTornEnd() {
-		log.Warn("discarding interrupted last raft write", "dir", walDir(path), "err", err,
+		log.Warn("discarding unfinished write of cluster data", "dir", walDir(path), "err", err,
 			"todo", "nothing: this is normal after a crash or a power failure")
 		if !wal.Repair(walLogger(log), walDir(path)) {
 			return nil, nil, fmt.Errorf("repair write-ahead log: %w", d.locateDamage(err))
@@ -126,7 +126,7 @@ func (d *Dir) replay(open func(*zap.Logger, string, *walpb.Snapshot) (*wal.WAL, 
 		return nil, errors.Join(err, w.Close())
 	}
 	if err := json.Unmarshal(meta, &d.ID); err != nil {
-		return nil, errors.Join(fmt.Errorf("decode this manager's identity in the write-ahead log: %w", err), w.Close())
+		return nil, errors.Join(fmt.Errorf("decode this manager's identity: %w", WithAdvice(err)), w.Close())
 	}
 	d.wal = w
 	return l, nil
@@ -153,7 +153,7 @@ func (d *Dir) openEntries(l *Log) error {
 		e.Data = plain
 	}
 	if commit := l.State.GetCommit(); commit > last {
-		return fmt.Errorf("write-ahead log %s ends at index %d, but index %d was committed: the log is damaged; %s",
+		return fmt.Errorf("write-ahead log %s ends at index %d, but index %d was committed: the log is damaged. %s",
 			walDir(d.path), last, commit, DamageAdvice)
 	}
 	return nil
@@ -171,7 +171,7 @@ func (d *Dir) locateDamage(err error) error {
 	names, _ := d.segments()
 	for _, name := range names {
 		if at, _, bad := firstBadRecord(name); bad != nil && !errors.Is(bad, os.ErrPermission) {
-			return fmt.Errorf("read %s: record at offset %d: %w; %s", name, at, err, DamageAdvice)
+			return fmt.Errorf("%s is unreadable at offset %d: %w. %s", name, at, err, DamageAdvice)
 		}
 	}
 	return fmt.Errorf("%s: %w", walDir(d.path), err)
@@ -216,7 +216,7 @@ func (d *Dir) checkEnd() error {
 		return nil // a running store has appended a record since the end was found
 	}
 	if recordsFollow(segment, int(at)) {
-		return fmt.Errorf("open write-ahead log: %s: record at offset %d is damaged, and more records follow; %s",
+		return fmt.Errorf("open write-ahead log: %s: record at offset %d is damaged, and more records follow. %s",
 			last, at, DamageAdvice)
 	}
 	return nil
@@ -242,7 +242,7 @@ func (d *Dir) checkSegments() error {
 			}
 		}
 		if bad != nil {
-			return fmt.Errorf("read %s: record at offset %d: %w; %s", name, at, bad, DamageAdvice)
+			return fmt.Errorf("%s is unreadable at offset %d: %w. %s", name, at, bad, DamageAdvice)
 		}
 	}
 	return d.checkEnd()

@@ -79,7 +79,7 @@ func (s *SnapshotWriter) Put(chunk []byte, last bool) error {
 	s.chunks++
 	s.size += int64(chunkHeader + len(sealed))
 	if err := codec.WriteChunk(s.w, sealed); err != nil {
-		return fmt.Errorf("write snapshot %s: %w", s.path, err)
+		return fmt.Errorf("save snapshot: %w", err)
 	}
 	return nil
 }
@@ -115,13 +115,13 @@ func (s *SnapshotWriter) Commit() error {
 		err = s.f.Sync()
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("write snapshot %s: %w", s.path, err), s.Abort())
+		return errors.Join(fmt.Errorf("save snapshot: %w", err), s.Abort())
 	}
 	if err := s.f.Close(); err != nil {
-		return errors.Join(fmt.Errorf("write snapshot %s: %w", s.path, err), os.Remove(s.f.Name()))
+		return errors.Join(fmt.Errorf("save snapshot: %w", err), os.Remove(s.f.Name()))
 	}
 	if err := os.Rename(s.f.Name(), s.path); err != nil {
-		return errors.Join(fmt.Errorf("write snapshot: %w", err), os.Remove(s.f.Name()))
+		return errors.Join(fmt.Errorf("save snapshot: %w", err), os.Remove(s.f.Name()))
 	}
 	return SyncDir(filepath.Dir(s.path))
 }
@@ -133,11 +133,11 @@ func (s *SnapshotWriter) Abort() error { return errors.Join(s.f.Close(), os.Remo
 func SyncDir(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
-		return fmt.Errorf("sync directory: %w", err)
+		return fmt.Errorf("flush directory to disk: %w", err)
 	}
 	defer f.Close()
 	if err := f.Sync(); err != nil {
-		return fmt.Errorf("sync directory %s: %w", dir, err)
+		return fmt.Errorf("flush directory to disk: %w", err)
 	}
 	return nil
 }
@@ -160,14 +160,14 @@ func (d *Dir) OpenSnapshot(term, index uint64) (*SnapshotReader, error) {
 	path := d.snapshotPath(term, index)
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("open snapshot: %w", err)
+		return nil, fmt.Errorf("read snapshot: %w", err)
 	}
 	s := &SnapshotReader{f: f, r: bufio.NewReaderSize(f, 128<<10), sealer: d.sealer, path: path, index: index}
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(s.r, magic); err != nil || string(magic) != snapshotMagic {
 		f.Close()
-		return nil, fmt.Errorf("open snapshot: %s is not a snapshot of this version of miniswarm: "+
-			"if a newer version wrote it, upgrade this machine; otherwise it is damaged: %s", path, DamageAdvice)
+		return nil, fmt.Errorf("%s is not a snapshot of this version of miniswarm: "+
+			"if a newer version wrote it, upgrade this machine; otherwise it is damaged. %s", path, DamageAdvice)
 	}
 	s.offset = int64(len(snapshotMagic))
 	return s, nil
@@ -214,7 +214,7 @@ func (s *SnapshotReader) Close() error { return s.f.Close() }
 func (d *Dir) LoadSnapshot(term, index uint64) (codec.SnapshotMeta, *cluster.State, error) {
 	r, err := d.OpenSnapshot(term, index)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w: the log in %s refers to this snapshot, so one of the two is damaged; %s",
+		err = fmt.Errorf("%w; the log in %s needs this snapshot, so the data is damaged. %s",
 			err, walDir(d.path), DamageAdvice)
 	}
 	if err != nil {

@@ -19,7 +19,7 @@ var (
 	// ErrRemoved means that a member is not part of the group any more. The text is Swarm's.
 	ErrRemoved = errors.New("raft: member was removed from the cluster")
 	// ErrNoMember means that there is no member with that raft id.
-	ErrNoMember = errors.New("raft: there is no such member")
+	ErrNoMember = errors.New("there is no such manager")
 )
 
 // Transport carries messages to other members. Raft tolerates messages that are lost, late, duplicated or out of order.
