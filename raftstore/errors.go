@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -40,4 +41,19 @@ func (e *ErrNotLeader) Error() string {
 		return "this manager is not the leader, and there is no leader at the moment"
 	}
 	return fmt.Sprintf("this manager is not the leader; the leader is %s at %s", e.NodeID, e.Addr)
+}
+
+// timeoutError is [context.DeadlineExceeded] in plain words.
+type timeoutError struct{}
+
+func (timeoutError) Error() string { return "timed out" }
+func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
+
+// causeOf is [context.Cause] for errors that people read.
+func causeOf(ctx context.Context) error {
+	err := context.Cause(ctx)
+	if err == context.DeadlineExceeded { // a cause that wraps it has its own words
+		return timeoutError{}
+	}
+	return err
 }

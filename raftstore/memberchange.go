@@ -118,7 +118,7 @@ func (s *Store) changeMember(ctx context.Context, kind confKind, m protocol.Memb
 	case r := <-p.done:
 		return r.err
 	case <-ctx.Done():
-		return fmt.Errorf("the change is not confirmed yet, but may still happen: %w", context.Cause(ctx))
+		return fmt.Errorf("the change is not confirmed yet, but may still happen: %w", causeOf(ctx))
 	case <-s.done:
 		return ErrStopped
 	}

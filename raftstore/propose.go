@@ -155,7 +155,7 @@ func (s *Store) leaderSnapshot(ctx context.Context) (*cluster.Snapshot, error) {
 				return nil, err
 			}
 		case <-ctx.Done():
-			return nil, fmt.Errorf("this manager was elected leader, but is not ready yet: %w", context.Cause(ctx))
+			return nil, fmt.Errorf("this manager was elected leader, but is not ready yet: %w", causeOf(ctx))
 		}
 	}
 }
@@ -184,7 +184,7 @@ func (s *Store) latestFromMajority(ctx context.Context) (*cluster.Snapshot, erro
 				return nil, err
 			}
 		case <-ctx.Done():
-			return nil, fmt.Errorf("no majority of the managers answers: %w", context.Cause(ctx))
+			return nil, fmt.Errorf("no majority of the managers answers: %w", causeOf(ctx))
 		}
 	}
 }
@@ -217,7 +217,7 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	if err := s.proposalBytes.Acquire(ctx, size); err != nil {
 		return proposalResult{err: fmt.Errorf("cannot store the change: "+
 			"too many writes are waiting for the disk: %w; "+
-			"if this repeats, check the speed of the managers' disks", context.Cause(ctx))}
+			"if this repeats, check the speed of the managers' disks", causeOf(ctx))}
 	}
 	defer s.proposalBytes.Release(size)
 	if !s.inbox.put(func(in *inboxItems) { in.proposals = append(in.proposals, p) }) {
@@ -229,7 +229,7 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	case <-ctx.Done():
 		return proposalResult{err: fmt.Errorf("the change is not confirmed yet, but may still happen: %w; "+
 			"if this repeats, run 'miniswarm doctor' on a manager",
-			context.Cause(ctx))}
+			causeOf(ctx))}
 	case <-s.done:
 		select {
 		case r := <-p.done:

@@ -32,7 +32,7 @@ func (s *Store) Read(ctx context.Context) (*cluster.Snapshot, error) {
 		return snap, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("cannot read the cluster's state: no majority of the managers answers: %w",
-			context.Cause(ctx))
+			causeOf(ctx))
 	}
 }
 

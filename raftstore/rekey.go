@@ -28,7 +28,7 @@ func (s *Store) rekey(ctx context.Context, key []byte) error {
 	case <-s.appendsDone:
 		return ErrStopped
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return causeOf(ctx)
 	}
 	s.applies.push(applyWork{snapshotWaiter: waiter})
 	select {
@@ -39,7 +39,7 @@ func (s *Store) rekey(ctx context.Context, key []byte) error {
 	case <-s.appliesDone:
 		return ErrStopped
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return causeOf(ctx)
 	}
 	s.snapshotMu.Lock()
 	defer s.snapshotMu.Unlock()

@@ -30,7 +30,7 @@ func (s *Store) RollCall(ctx context.Context) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("cannot check which managers respond: %w", context.Cause(ctx))
+		return fmt.Errorf("cannot check which managers respond: %w", causeOf(ctx))
 	case <-s.loopDone:
 		return ErrStopped
 	}

@@ -94,7 +94,7 @@ func (s *Store) Responds(ctx context.Context) error {
 		return ErrStopped
 	case <-ctx.Done():
 		return fmt.Errorf("raft loop is not responding: %w; if this lasts, restart this daemon "+
-			"('miniswarm stop && miniswarm start')", context.Cause(ctx))
+			"('miniswarm stop && miniswarm start')", causeOf(ctx))
 	}
 }
 

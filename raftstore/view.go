@@ -170,7 +170,7 @@ func (v *view) waitApplied(ctx context.Context, index uint64) (*cluster.Snapshot
 		v.mu.Lock()
 		v.waiters = slices.DeleteFunc(v.waiters, func(o indexWaiter) bool { return o.done == w.done })
 		v.mu.Unlock()
-		return nil, context.Cause(ctx)
+		return nil, causeOf(ctx)
 	}
 	return v.snapshot(), v.stoppedErr()
 }

@@ -54,8 +54,8 @@ func (c *Client) explainDial(err error) error {
 	var dns *net.DNSError
 	switch {
 	case errors.As(err, &dns):
-		return fmt.Errorf("%w: host name %q cannot be resolved: %w; check the name, or use the IP address",
-			ErrUnreachable, dns.Name, err)
+		return fmt.Errorf("%w: host name %q cannot be resolved (%w); check the name, or use the IP address",
+			ErrUnreachable, dns.Name, &rewordedError{dns.Err, err})
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Errorf("%w: connection refused: nothing listens there; "+
 			"check the address and port and that the manager is running", ErrUnreachable)
@@ -81,8 +81,8 @@ func (c *Client) explainHandshake(err error) error {
 			"the manager is overloaded, or another program listens there; check the port and try again",
 			ErrUnreachable, c.cfg.DialTimeout)
 	case isAlert && alert == alertInternalError:
-		return fmt.Errorf("%w: the manager has no certificate of its own yet: %w; try again once it has started",
-			ErrUnreachable, err)
+		return fmt.Errorf("%w: %w; try again once it has started",
+			ErrUnreachable, &rewordedError{"it has no certificate of its own yet", err})
 	case isAlert:
 		return fmt.Errorf("%w: the TLS handshake was refused: %w"+adviceAddress, ErrNotManager, err)
 	case isClosed(err):

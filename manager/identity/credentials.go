@@ -51,7 +51,11 @@ func ParseCredentials(rootPEM, certPEM, keyPEM []byte) (*Credentials, error) {
 	// error is ignored.
 	_, err = verifyChain(chain, root, leaf.NotAfter, x509.ExtKeyUsageClientAuth)
 	if _, ok := errors.AsType[*ClockError](err); err != nil && !ok {
-		return nil, fmt.Errorf("the node certificate is not signed by the root CA that this node trusts: %w", err)
+		const text = "the node certificate is not signed by the root CA that this node trusts"
+		if errors.Is(err, ErrOtherCluster) { // its text says the same
+			return nil, &rewordedError{text, err}
+		}
+		return nil, fmt.Errorf(text+": %w", err)
 	}
 	c := &Credentials{
 		Identity: id,

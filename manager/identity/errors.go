@@ -49,6 +49,15 @@ var (
 	ErrOtherCluster = errors.New("wrong cluster")
 )
 
+// rewordedError hides the text of a cause that would tell a person nothing new. errors.Is and errors.As still find it.
+type rewordedError struct {
+	text  string
+	cause error
+}
+
+func (e *rewordedError) Error() string { return e.text }
+func (e *rewordedError) Unwrap() error { return e.cause }
+
 // ClockError means that a new certificate is not valid according to the clock of this machine or of the peer: the
 // clocks differ.
 type ClockError struct {

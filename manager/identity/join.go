@@ -129,8 +129,8 @@ func (cfg *JoinConfig) joinAny(
 ) (*Credentials, error) {
 	failures := make(map[string]error, len(addrs))
 	limited, cancel := context.WithTimeoutCause(ctx, unreachableLimit, fmt.Errorf(
-		"no answer within %s (%w); check the address, and that no firewall drops the port",
-		unreachableLimit, context.DeadlineExceeded))
+		"%w within %s; check the address, and that no firewall drops the port",
+		&rewordedError{"no answer", context.DeadlineExceeded}, unreachableLimit))
 	defer cancel()
 	candidates := slices.Compact(slices.Sorted(slices.Values(addrs)))
 	for attempt := 1; ; attempt++ {
