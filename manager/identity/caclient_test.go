@@ -120,7 +120,8 @@ func TestIssuedCertificateIsChecked(t *testing.T) {
 		{"another cluster", IssueResponse{sign(tc.ca, csr, Identity{"node", "else", Worker}), "node", Worker},
 			"issued certificate is for"},
 		{"another root", IssueResponse{sign(stranger.ca, csr, id), "node", Worker}, "not signed by this cluster's root CA"},
-		{"expired", IssueResponse{sign(yearsAgo, csr, id), "node", Worker}, "clocks disagree"},
+		{"expired", IssueResponse{sign(yearsAgo, csr, id), "node", Worker},
+			"by the clocks of both machines; run 'miniswarm doctor' on the manager at"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			addr := tc.serve(tc.store, fixedIssuer{tc.RootPEM(), c.resp})

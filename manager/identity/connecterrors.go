@@ -108,6 +108,7 @@ func (c *Client) explainExchange(ctx context.Context, err error, addr string, co
 				Remote:    theirs,
 				NotBefore: own.Leaf.NotBefore,
 				NotAfter:  own.Leaf.NotAfter,
+				own:       true,
 			}
 		}
 	}

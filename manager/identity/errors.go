@@ -58,23 +58,42 @@ type rewordedError struct {
 func (e *rewordedError) Error() string { return e.text }
 func (e *rewordedError) Unwrap() error { return e.cause }
 
-// ClockError means that a new certificate is not valid according to the clock of this machine or of the peer: the
-// clocks differ.
+// ClockError means that a certificate is not valid according to the clock of this machine or of the peer. Usually the
+// clocks differ. If both refuse it, the certificate itself is at fault.
 type ClockError struct {
 	Addr                string    // the peer
 	Local               time.Time // this machine's clock
 	Remote              time.Time // the peer's clock; zero if unknown
 	NotBefore, NotAfter time.Time // validity of the certificate that was refused
+
+	own bool // the certificate is this node's, not one that the peer sent
 }
 
 func (e *ClockError) Error() string {
-	remote := "the other machine's clock is unknown"
-	if !e.Remote.IsZero() {
-		remote = fmt.Sprintf("the clock of %s says %s (%s)", e.Addr, formatTime(e.Remote), clockDifference(e.Local, e.Remote))
+	from, to, local := formatTime(e.NotBefore), formatTime(e.NotAfter), formatTime(e.Local)
+	early, late := e.Local.Before(e.NotBefore), e.Local.After(e.NotAfter)
+	whose, where := "the certificate", "the manager at "+e.Addr
+	if e.own {
+		whose, where = "this node's certificate", "this node"
 	}
-	return fmt.Sprintf("clocks disagree: the certificate is valid from %s to %s, this machine's clock says %s, %s: "+
-		"correct both clocks, for example with NTP, and try again",
-		formatTime(e.NotBefore), formatTime(e.NotAfter), formatTime(e.Local), remote)
+	remote := "but the other machine refuses it as expired or not valid yet"
+	switch known := !e.Remote.IsZero(); {
+	case !known && (early || late):
+		return fmt.Sprintf("%s is valid from %s to %s, but this machine's clock says %s; if that is wrong, "+
+			"correct it, for example with NTP; otherwise check the other machine's clock and certificate",
+			whose, from, to, local)
+	case known && late && e.Remote.After(e.NotAfter):
+		return fmt.Sprintf("%s expired at %s, by the clocks of both machines; run 'miniswarm doctor' on %s",
+			whose, to, where)
+	case known && early && e.Remote.Before(e.NotBefore):
+		return fmt.Sprintf("%s is valid only from %s, which is in the future by the clocks of both machines; "+
+			"run 'miniswarm doctor' on %s", whose, from, where)
+	case known:
+		remote = fmt.Sprintf("the clock of %s says %s (%s)",
+			e.Addr, formatTime(e.Remote), clockDifference(e.Local, e.Remote))
+	}
+	return fmt.Sprintf("clocks disagree: %s is valid from %s to %s, this machine's clock says %s, %s; "+
+		"correct the wrong clock, for example with NTP, and try again", whose, from, to, local, remote)
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -395,7 +395,7 @@ func TestExternalCASignsAndIsChecked(t *testing.T) {
 		"set back": {func(c *x509.Certificate) { c.NotBefore = time.Now().Add(-3 * time.Hour) }, nil,
 			"more than an hour ago"},
 		"expired": {func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }, nil,
-			"cannot be used: clocks disagree"},
+			"cannot be used: the certificate is valid from"},
 		"for servers": {func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }, nil, "cannot be used"},
 		"another root": {nil, says(string(must(json.Marshal(map[string]any{"success": true,
 			"result": map[string]any{"certificate": string(must(strange.Issue(csr, testIdentity, 0)))}})))),
