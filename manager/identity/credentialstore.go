@@ -76,7 +76,7 @@ func (s *Store) Load() (*Credentials, error) {
 	defer s.mu.Unlock()
 	live, err := s.read(false)
 	if errors.Is(err, ErrNotJoined) {
-		return nil, fmt.Errorf("cannot load this node's certificate from %s: %w", s.dir, err)
+		return nil, fmt.Errorf("%w in %s"+adviceRestore, err, s.dir)
 	}
 	if err != nil {
 		var completed error
@@ -251,8 +251,7 @@ func (s *Store) read(staged bool) (*Credentials, error) {
 	case len(missing) == len(files):
 		return nil, ErrNotJoined
 	case len(missing) > 0:
-		return nil, fmt.Errorf("missing files: %s: restore them from a copy of this directory"+adviceNoCopy,
-			strings.Join(missing, ", "))
+		return nil, fmt.Errorf("missing files: %s"+adviceRestore, strings.Join(missing, ", "))
 	}
 	key := content[keyFile]
 	if s.cfg.Sealer != nil {
@@ -263,8 +262,7 @@ func (s *Store) read(staged bool) (*Credentials, error) {
 	}
 	c, err := ParseCredentials(content[rootFile], content[certFile], key)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w: restore %s, %s and %s from a copy of this directory"+adviceNoCopy,
-			faultyFile(content[rootFile], content[certFile], key), err, rootFile, certFile, keyFile)
+		return nil, fmt.Errorf("%s: %w"+adviceRestore, faultyFile(content[rootFile], content[certFile], key), err)
 	}
 	return c, nil
 }
@@ -292,24 +290,24 @@ func faultyFile(rootPEM, certPEM, keyPEM []byte) string {
 }
 
 // Identity returns the node's identity according to the certificate on disk. The certificate can be read while the key
-// is sealed and cannot be opened.
+// is sealed and cannot be opened. A node that starts calls it before Load, so its errors have the same advice.
 func (s *Store) Identity() (Identity, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	raw, err := os.ReadFile(s.path(certFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return Identity{}, ErrNotJoined
+		return Identity{}, fmt.Errorf("%w: %s is missing"+adviceRestore, ErrNotJoined, s.path(certFile))
 	}
 	if err != nil {
 		return Identity{}, fmt.Errorf("cannot read this node's certificate: %w", err)
 	}
 	chain, err := parseCertificates(raw)
 	if err != nil {
-		return Identity{}, fmt.Errorf("cannot read this node's certificate %s: %w", s.path(certFile), err)
+		return Identity{}, fmt.Errorf("cannot read this node's certificate %s: %w"+adviceRestore, s.path(certFile), err)
 	}
 	id, err := fromCertificate(chain[0])
 	if err != nil {
-		return Identity{}, fmt.Errorf("cannot read this node's certificate %s: %w", s.path(certFile), err)
+		return Identity{}, fmt.Errorf("cannot read this node's certificate %s: %w"+adviceRestore, s.path(certFile), err)
 	}
 	return id, nil
 }

@@ -156,15 +156,15 @@ func TestLoadNamesTheFaultyFile(t *testing.T) {
 		text  []byte // nil removes the file
 		words string
 	}{
-		{"root missing", rootFile, nil, "missing files: swarm-root-ca.crt: "},
-		{"certificate missing", certFile, nil, "missing files: swarm-node.crt: "},
-		{"key missing", keyFile, nil, "missing files: swarm-node.key: "},
+		{"root missing", rootFile, nil, "missing files: swarm-root-ca.crt. Restore"},
+		{"certificate missing", certFile, nil, "missing files: swarm-node.crt. Restore"},
+		{"key missing", keyFile, nil, "missing files: swarm-node.key. Restore"},
 		{"root empty", rootFile, []byte{}, "swarm-root-ca.crt: invalid root CA certificate: no PEM block"},
 		{"root is a key", rootFile, sibling.keyPEM,
 			`invalid root CA certificate: found a PEM block of type "EC PRIVATE KEY"`},
 		{"root is a leaf", rootFile, sibling.certPEM, "is not the certificate of a CA"},
 		{"root of another cluster", rootFile, other.Root.pem,
-			"is not signed by the root CA that this node trusts: restore"},
+			"is not signed by the root CA that this node trusts. Restore"},
 		{"certificate garbage", certFile, []byte("garbage"), "swarm-node.crt: invalid node certificate: no PEM block"},
 		{"certificate damaged", certFile, bytes.Replace(sibling.certPEM, []byte("MII"), []byte("MIX"), 1),
 			"swarm-node.crt: invalid node certificate: x509"},
@@ -201,6 +201,11 @@ func TestLoadNamesTheFaultyFile(t *testing.T) {
 			}
 			if got != nil || fresh.Current() != nil {
 				t.Error("Load made faulty credentials current")
+			}
+			_, err = fresh.Identity()
+			if tc.file == certFile && tc.text == nil && !errors.Is(err, ErrNotJoined) ||
+				err != nil && !strings.Contains(err.Error(), adviceRestore) {
+				t.Errorf("Identity = %v, want the advice of Load", err)
 			}
 		})
 	}

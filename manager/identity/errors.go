@@ -37,8 +37,8 @@ var (
 	// ErrExpired means that the node's certificate has expired. Other nodes accept it only to renew it. In Docker
 	// Swarm, such a node has to leave and join again.
 	ErrExpired = errors.New("this node's certificate has expired")
-	// ErrNotJoined means that the node has no certificate: it is not part of a cluster.
-	ErrNotJoined = errors.New("this node has no certificate: it is not in a cluster")
+	// ErrNotJoined means that the node has no certificate: it is not part of a cluster, or has lost the files.
+	ErrNotJoined = errors.New("this node has no certificate")
 	// ErrClockBehind means that the node's certificate is not valid yet, according to the machine's clock.
 	ErrClockBehind = errors.New("correct the clock, for example with NTP")
 	// ErrUnreachable means that no manager answered at the address. A later attempt may succeed.
@@ -120,6 +120,7 @@ const (
 	adviceIssuer  = ", so it was discarded" + adviceBug
 	adviceToken   = "; copy the whole token from 'miniswarm token worker' (or 'token manager') on a manager"
 	adviceCFSSL   = "; the CA must keep the subject and the key of the request: check its configuration"
-	adviceNoCopy  = ", or leave the cluster and join again ('miniswarm leave --force'); " +
-		"if this is the only manager, leaving deletes the cluster's data: see docs/recovery.md instead"
+	adviceRestore = ". Restore the certificates directory from a copy. If you have none: " +
+		"on the only manager, see docs/recovery.md; " +
+		"on any other node, leave the cluster and join again ('miniswarm leave --force')"
 )

@@ -186,8 +186,9 @@ func TestHandshakes(t *testing.T) {
 			"but this machine's clock says", nil},
 		{"server's clock is late", ServerTLS(late), careless(worker), "has expired or is not yet valid", nil},
 		{"client has no certificate yet", ServerTLS(manager), ClientTLS(empty, Manager, ""),
-			"it is not in a cluster", ErrNotJoined},
-		{"server has no certificate yet", ServerTLS(empty), ClientTLS(worker, Manager, ""), "it is not in a cluster", nil},
+			"this node has no certificate", ErrNotJoined},
+		{"server has no certificate yet", ServerTLS(empty), ClientTLS(worker, Manager, ""),
+			"this node has no certificate", nil},
 		{"TLS 1.1", ServerTLS(manager), atMost(ClientTLS(worker, Manager, ""), tls.VersionTLS11), "protocol version", nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
