@@ -303,14 +303,14 @@ func askCFSSL(ctx context.Context, client *http.Client, target string, body []by
 	}
 	var got cfsslAnswer
 	switch err := json.Unmarshal(raw, &got); {
+	case err == nil && !got.Success && len(got.Errors) > 0: // CFSSL refuses with status 400
+		return nil, fmt.Errorf("the CA refused to sign: %s", got.Errors[0].Message)
 	case resp.StatusCode != http.StatusOK:
 		text := strings.Join(strings.Fields(string(raw)), " ")
 		return nil, fmt.Errorf("the server answered %s: %.200s", resp.Status, text)
 	case err != nil:
 		return nil, fmt.Errorf("the answer is not in CFSSL's JSON format: %w; "+
 			"check the URL, which usually ends in /api/v1/cfssl/sign", err)
-	case !got.Success && len(got.Errors) > 0:
-		return nil, fmt.Errorf("the CA refused to sign: %s", got.Errors[0].Message)
 	case !got.Success:
 		return nil, errors.New("the CA refused to sign and gave no reason; see the log of the CFSSL server")
 	}

@@ -444,3 +444,14 @@ func TestExternalCASignsAndIsChecked(t *testing.T) {
 		t.Errorf("with nobody to sign: %v", err)
 	}
 }
+
+func TestRefusalOfCFSSLIsNotShownAsJSON(t *testing.T) {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"success":false,"errors":[{"code":5300,"message":"policy"}]}`, http.StatusBadRequest)
+	}))
+	defer server.Close()
+	_, err := askCFSSL(t.Context(), server.Client(), server.URL, nil)
+	if err == nil || err.Error() != "the CA refused to sign: policy" {
+		t.Errorf("error = %v, want the CA's reason", err)
+	}
+}
