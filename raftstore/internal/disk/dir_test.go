@@ -251,6 +251,9 @@ func TestDamageIsNamed(t *testing.T) {
 			t.Errorf("%s was not noticed", name)
 			continue
 		}
+		if strings.Count(err.Error(), filepath.Base(file)) > 1 {
+			t.Errorf("%s: the error %q repeats the file", name, err)
+		}
 		for _, want := range c.want {
 			if !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: the error %q does not have %q", name, err, want)

@@ -152,6 +152,7 @@ type SnapshotReader struct {
 	chunks uint64
 	offset int64
 	ended  bool // the last chunk was read
+	failed bool // Next has returned an error
 	oldKey bool // the chunk that was read last is not sealed with the newest key
 }
 
@@ -180,6 +181,7 @@ func (s *SnapshotReader) Next() ([]byte, error) {
 	}
 	chunk, size, err := s.read()
 	if err != nil {
+		s.failed = true
 		return nil, fmt.Errorf("read snapshot %s: chunk %d at offset %d: %w", s.path, s.chunks, s.offset, err)
 	}
 	s.chunks++
@@ -224,6 +226,9 @@ func (d *Dir) LoadSnapshot(term, index uint64) (codec.SnapshotMeta, *cluster.Sta
 	meta, state, err := codec.DecodeSnapshot(r.Next)
 	if err == nil && (meta.Index != index || meta.Term != term) {
 		err = fmt.Errorf("the file contains another snapshot, at index %d of term %d", meta.Index, meta.Term)
+	}
+	if r.failed { // the error names the file and the offset already
+		return meta, nil, WithAdvice(err)
 	}
 	if err != nil {
 		return meta, nil, fmt.Errorf("read snapshot %s before offset %d: %w", r.path, r.offset, WithAdvice(err))
