@@ -284,6 +284,14 @@ func TestALogWithoutItsEndIsNamed(t *testing.T) {
 	}
 }
 
+func TestADirectoryInUseIsExplained(t *testing.T) {
+	path, d := create(t)
+	defer d.Close()
+	if _, err := open(path, testKey); err == nil || !strings.Contains(err.Error(), "another process uses") {
+		t.Errorf("the error is %v, want one about another process", err)
+	}
+}
+
 func TestAMissingSnapshotIsNamed(t *testing.T) {
 	path := sample(t)
 	lost := newest(t, path, "snap/*.snap")

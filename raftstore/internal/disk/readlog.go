@@ -73,6 +73,10 @@ func Open(path string, sealer *Sealer, log *slog.Logger) (*Dir, *Log, error) {
 		}
 		l, err = d.replay(wal.Open)
 	}
+	if errors.Is(err, fileutil.ErrLocked) {
+		return nil, nil, fmt.Errorf("another process uses %s (%w); stop it, or give each daemon its own --state-dir",
+			path, fileutil.ErrLocked) // err has the names of etcd's functions, too
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("open write-ahead log: %w", d.locateDamage(err))
 	}
