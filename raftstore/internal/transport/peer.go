@@ -2,11 +2,9 @@ package transport
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -114,11 +112,12 @@ func (p *httpPeer) run(ctx context.Context) {
 	log := p.t.cfg.Logger
 	backoff := minBackoff
 	wasConnected := false // before this attempt
+	refused := &refusals{}
 	for ctx.Err() == nil {
 		conn, err := p.connect(ctx)
 		if err == nil {
 			log.Debug("connected to manager", "node", p.member.NodeID, "addr", p.address())
-			backoff, wasConnected = minBackoff, true
+			backoff, wasConnected, refused = minBackoff, true, &refusals{}
 			p.setConnected(true)
 			err = p.serve(ctx, conn)
 			p.setConnected(false)
@@ -136,7 +135,13 @@ func (p *httpPeer) run(ctx context.Context) {
 			p.local.Removed()
 			return
 		}
-		log.Debug("cannot connect to manager", "node", p.member.NodeID, "addr", p.address(), "err", err)
+		if warn, lasting := refused.note(time.Now(), err); warn {
+			log.Warn("another manager refuses this manager", "node", p.member.NodeID, "addr", p.address(),
+				"since", lasting.Round(time.Second), "err", err,
+				"todo", "follow the advice in the error; if it has none, run 'miniswarm doctor' on both managers")
+		} else {
+			log.Debug("cannot connect to manager", "node", p.member.NodeID, "addr", p.address(), "err", err)
+		}
 		p.switchAddr()
 		if wasConnected {
 			// The connection broke and cannot be opened again: the peer's process has probably ended.
@@ -224,15 +229,6 @@ func readUpgrade(conn net.Conn, req *http.Request) error {
 		return nil
 	}
 	return responseError(resp)
-}
-
-// responseError returns the error that a response without success means.
-func responseError(resp *http.Response) error {
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1024))
-	if resp.StatusCode == http.StatusGone {
-		return fmt.Errorf("%w: %s", ErrRemoved, bytes.TrimSpace(text))
-	}
-	return fmt.Errorf("the manager responded %s: %s", resp.Status, bytes.TrimSpace(text))
 }
 
 // serve writes messages to the connection. It returns an error when the connection breaks, and nil when ctx is done or

@@ -1,0 +1,64 @@
+package transport
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/logthrottle"
+)
+
+// refusalGrace is how long a refusal must last to be worth a warning. Short ones are normal while a role changes.
+const refusalGrace = 10 * time.Second
+
+// answerError is a response without success.
+type answerError struct {
+	status int
+	reason string
+}
+
+func (e *answerError) Error() string { return "the manager answered: " + e.reason }
+
+// responseError returns the error that a response without success means.
+func responseError(resp *http.Response) error {
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1024))
+	var body struct{ Message string }
+	_ = json.Unmarshal(text, &body) // the check of certificates answers in JSON, the store in plain text
+	reason := cmp.Or(body.Message, strings.TrimSpace(string(text)), resp.Status)
+	if resp.StatusCode == http.StatusGone {
+		return fmt.Errorf("%w: %s", ErrRemoved, reason)
+	}
+	return &answerError{resp.StatusCode, reason}
+}
+
+// refusals decides which failed attempts to connect to one peer a person must hear of.
+type refusals struct {
+	began    time.Time // of the first refusal; zero if there was none
+	throttle logthrottle.Failure
+}
+
+// note records a failed attempt. It reports whether to warn, and for how long the peer has refused. A peer that is down
+// or starting does not refuse.
+func (r *refusals) note(now time.Time, err error) (warn bool, lasting time.Duration) {
+	answer, ok := errors.AsType[*answerError](err)
+	if !ok {
+		return false, 0
+	}
+	switch answer.status {
+	case http.StatusForbidden, http.StatusConflict, http.StatusMisdirectedRequest:
+	default:
+		return false, 0
+	}
+	if r.began.IsZero() {
+		r.began = now
+	}
+	if lasting = now.Sub(r.began); lasting >= refusalGrace {
+		warn, _ = r.throttle.Failed(now, answer.reason)
+	}
+	return warn, lasting
+}
