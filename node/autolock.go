@@ -173,7 +173,7 @@ func (lm *localManager) sealKeys(ctx context.Context) error {
 		return err
 	}
 	if changed {
-		lm.membership.logger.Info("unlock key changed", "locked", len(c.UnlockKeys) > 0)
+		lm.membership.logger.Info("autolock or unlock key changed", "locked", len(c.UnlockKeys) > 0)
 	}
 	newest, older, err := n.keys.Keys()
 	if err != nil {

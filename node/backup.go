@@ -27,7 +27,7 @@ func (n *Node) Backup(ctx context.Context, secret string, w io.Writer) error {
 	if err != nil {
 		return httperr.BadRequest("%v", err)
 	}
-	readCtx, cancel := context.WithTimeout(ctx, backupTimeout)
+	readCtx, cancel := withTimeout(ctx, backupTimeout)
 	defer cancel()
 	export, err := lm.store.Export(readCtx)
 	if err != nil {

@@ -63,13 +63,13 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 	removed, isRemoved := errors.AsType[*agent.RemovedError](failed)
 	switch {
 	case isRemoved && m != nil:
-		return doctor.Broken(check, fmt.Sprintf("1. Run 'miniswarm leave --force' here. To join again: "+
-			"2. Run 'miniswarm token worker' (or 'token manager') on a manager. "+
+		return doctor.Broken(check, fmt.Sprintf("1. Run 'miniswarm leave --force' here. "+
+			"2. To join again, run 'miniswarm token worker' (or 'token manager') on a manager. "+
 			"3. Run 'miniswarm join --token TOKEN %s' here.",
 			m.otherManagerAddr()),
-			"%v; its tasks were stopped here", removed)
+			"%s; its tasks were stopped here", removed.Reason)
 	case failed != nil:
-		return doctor.Broken(check, "Fix the cause that the message names; docs/messages.md explains the harder ones. "+
+		return doctor.Broken(check, "Fix the cause named above; docs/messages.md has help for some errors. "+
 			"Containers keep running, and the daemon tries again by itself.",
 			"this node is not working in its cluster: %v", failed)
 	case state == swarm.LocalNodeStateLocked:
@@ -78,7 +78,7 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 			"If the key was changed while this manager was off, it needs the former key.",
 			"this manager is locked")
 	case state == swarm.LocalNodeStateInactive:
-		return doctor.Good(check, "this machine is part of no cluster")
+		return doctor.Good(check, "this machine is not part of a cluster")
 	case state == swarm.LocalNodeStatePending, m == nil:
 		return doctor.Bad(check, "Run 'miniswarm doctor' again in a moment.", "the daemon is still starting")
 	}
@@ -94,7 +94,7 @@ func (m *membership) checkup(ctx context.Context, state swarm.LocalNodeState, fa
 	var out []doctor.Finding
 	if _, isRemoved := errors.AsType[*agent.RemovedError](failed); !isRemoved {
 		out = slices.Concat(checkup.Certificates(m.node.credentials.Current(), time.Now()), m.checkAddress(),
-			checkup.Managers(m.askManagers(ctx), hintUntrusted))
+			checkup.Managers(m.askManagers(ctx), cureUntrusted))
 	}
 	if failed == nil {
 		out = slices.Concat(out, m.checkSession(), m.checkDataPlane(ctx))
@@ -125,7 +125,7 @@ func (m *membership) checkSession() []doctor.Finding {
 			"On the machine that is the copy: 1. Run 'miniswarm leave --force'. 2. Join again.", "%s", why)}
 	}
 	if why := m.untrustedReason(); why != "" {
-		return []doctor.Finding{doctor.Broken(check, hintUntrusted, "%s", why)}
+		return []doctor.Finding{doctor.Broken(check, cureUntrusted, "%s", why)}
 	}
 	st := m.agent.Status()
 	if st.Leader == "" {
@@ -169,7 +169,7 @@ func (m *membership) askManagers(ctx context.Context) []checkup.ManagerAnswer {
 
 // askClock asks a manager for its time. It returns how far this machine's clock is ahead.
 func (m *membership) askClock(ctx context.Context, a protocol.ManagerAddr) (ahead time.Duration, err error) {
-	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
+	ctx, cancel := withTimeout(ctx, managerTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+a.Addr+"/healthz", nil)
 	if err != nil {
@@ -183,7 +183,7 @@ func (m *membership) askClock(ctx context.Context, a protocol.ManagerAddr) (ahea
 	resp.Body.Close()
 	date, err := http.ParseTime(resp.Header.Get("Date"))
 	if err != nil {
-		return 0, fmt.Errorf("the manager's answer has no valid Date header, so its clock is unknown: %w", err)
+		return 0, errors.New("a server responds there, but without a valid Date header")
 	}
 	middle := began.Add(time.Since(began) / 2)
 	return middle.Sub(date.Add(500 * time.Millisecond)), nil // the header is cut to whole seconds

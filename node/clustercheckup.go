@@ -80,7 +80,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 
 // nodeReport lets a node check itself, through a stream that the node has opened.
 func (lm *localManager) nodeReport(ctx context.Context, nodeID string) (r doctor.Report, err error) {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	ctx, cancel := withTimeout(ctx, reportTimeout)
 	defer cancel()
 	transport := &http.Transport{
 		DisableKeepAlives: true,

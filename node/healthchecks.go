@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/node/health"
 )
 
@@ -78,7 +80,8 @@ func (n *Node) readyChecks() []health.Check {
 		}},
 		health.Check{Name: "engine", Ask: func(ctx context.Context) error {
 			if err := m.engine.Ping(ctx); err != nil {
-				return fmt.Errorf("the Docker Engine at %s does not answer: %w", n.cfg.Engine, err)
+				reason := strings.TrimPrefix(err.Error(), docker.ErrUnavailable.Error()+": ")
+				return fmt.Errorf("the Docker Engine at %s does not answer: %s", n.cfg.Engine, reason)
 			}
 			return nil
 		}})

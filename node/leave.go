@@ -23,11 +23,11 @@ const (
 	hintLeftovers = "remove the cluster's containers and networks if 'docker ps -a' or 'docker network ls' " +
 		"still shows them; a reboot removes leftover routes, firewall rules and mounts"
 	// hintOldState says how to remove what deleteState has left.
-	hintOldState = "make the state directory writable, then delete these files by hand"
+	hintOldState = "make the state directory writable, then delete the named files by hand"
 )
 
 // errLeaving ends the membership at leave.
-var errLeaving = errors.New("the node leaves the cluster")
+var errLeaving = errors.New("this node is leaving the cluster")
 
 // Leave implements engineapi.Local.
 func (n *Node) Leave(ctx context.Context, force bool) error {

@@ -31,8 +31,8 @@ func (m *membership) prepareAgent() error {
 	}
 	engine, err := docker.Open(m.node.cfg.Engine)
 	if err != nil {
-		return fmt.Errorf("cannot use the Docker Engine at %s: %w; "+
-			"check the daemon's --engine (MINISWARM_ENGINE in /etc/default/miniswarm)", m.node.cfg.Engine, err)
+		return fmt.Errorf("cannot use the Docker Engine: %w; "+
+			"check the daemon's --engine (MINISWARM_ENGINE in /etc/default/miniswarm)", err)
 	}
 	m.engine = engine
 	timed := m.node.metrics.Engine(engine)

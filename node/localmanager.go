@@ -167,8 +167,7 @@ func (lm *localManager) serve(ctx context.Context, l net.Listener) error {
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
 	if err := server.ServeTLS(l, "", ""); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("cannot accept other nodes' connections on %s: %w; if this repeats, run 'miniswarm doctor'",
-			lm.membership.state.ListenAddr, err)
+		return fmt.Errorf("cannot accept other nodes' connections on %s: %w", lm.membership.state.ListenAddr, err)
 	}
 	return nil
 }

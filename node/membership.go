@@ -240,7 +240,7 @@ func (m *membership) endErr() error {
 
 // awaitCluster waits until the first objects of a cluster are committed and this manager leads.
 func (m *membership) awaitCluster(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	ctx, cancel := withTimeout(ctx, readyTimeout)
 	defer cancel()
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
@@ -253,7 +253,7 @@ func (m *membership) awaitCluster(ctx context.Context) error {
 		case <-m.done:
 			return m.endErr()
 		case <-ctx.Done():
-			return fmt.Errorf("the new cluster has no leader yet: %w", ctx.Err())
+			return fmt.Errorf("the new cluster has no leader yet: %w", context.Cause(ctx))
 		case <-poll.C:
 		}
 	}

@@ -24,13 +24,13 @@ import (
 // rejoinTimeout is how long a node looks for managers at the address that a user gave.
 const rejoinTimeout = 15 * time.Second
 
-var (
-	// errRejoining ends the membership of a manager whose cluster was recovered on another machine.
-	errRejoining = errors.New("the cluster was recovered on another machine")
-	// errMembershipEnded answers a request during which this node's membership has ended.
-	errMembershipEnded = errors.New("this node stopped taking part in the cluster during the request; " +
-		"'miniswarm info' shows its state")
-)
+// errRejoining ends the membership of a manager whose cluster was recovered on another machine.
+var errRejoining = errors.New("the cluster was recovered on another machine")
+
+// interrupted answers a rejoin during which this membership has ended.
+func (m *membership) interrupted() error {
+	return fmt.Errorf("the rejoin was interrupted: %w; 'miniswarm info' shows this node's state", m.endErr())
+}
 
 // Rejoin implements engineapi.Local. It tells this node an address of its cluster's managers that the node could not
 // know: the cluster was recovered on another machine, or all managers have moved. Node and managers prove their
@@ -79,7 +79,7 @@ func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool
 		return httperr.Unavailable("the manager at %s answers, but this node has not reached a leader yet; "+
 			"run 'miniswarm doctor' on that manager, and read this node's log (%s)", addr, checkup.DaemonLog)
 	case <-m.done:
-		return errors.Join(errMembershipEnded, m.endErr())
+		return m.interrupted()
 	}
 }
 
@@ -188,7 +188,7 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 			return httperr.Unavailable("the manager at %[1]s answers, but this manager has found no leader yet: "+
 				"more than half of the managers must run. Run 'miniswarm rejoin %[1]s' on the other managers too", addr)
 		case <-m.done:
-			return errors.Join(errMembershipEnded, m.endErr())
+			return m.interrupted()
 		}
 	}
 	return nil

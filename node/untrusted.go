@@ -20,6 +20,10 @@ const (
 		"root CA was changed, or these managers belong to another cluster"
 	hintUntrusted = "run 'miniswarm node ls' on a manager; if this node is missing there, run 'miniswarm leave --force' " +
 		"here and then 'miniswarm join' with a new token ('miniswarm token worker' on a manager)"
+	// cureUntrusted is hintUntrusted in the form of doctor's advice.
+	cureUntrusted = "1. Run 'miniswarm node ls' on a manager. " +
+		"2. If this node is missing there, run 'miniswarm leave --force' here. " +
+		"3. Then run 'miniswarm join' here with a new token ('miniswarm token worker' on a manager)."
 )
 
 // onNoSession handles the errors of all known managers, by address, after none of them has given this node a session.

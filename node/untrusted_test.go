@@ -42,7 +42,7 @@ func TestNodeRemovedDuringARootRotationSaysSo(t *testing.T) {
 			advice[f.Check] = f.Cure
 		}
 	}
-	if advice["managers"] != hintUntrusted || advice["session"] != hintUntrusted {
+	if advice["managers"] != cureUntrusted || advice["session"] != cureUntrusted {
 		t.Errorf("doctor advises %v", advice)
 	}
 	err := n.Rejoin(t.Context(), addr)

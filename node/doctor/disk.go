@@ -29,7 +29,7 @@ func (m Machine) disk(ctx context.Context) []Finding {
 	if _, err := os.Stat(m.StateDir); errors.Is(err, fs.ErrNotExist) {
 		return []Finding{Good(check, "there is no state directory %s yet", m.StateDir)}
 	}
-	advice := func() string { return FreeSpaceAdvice(m.StateDir, m.engineDir(ctx)) }
+	advice := func() string { return FreeSpaceAdvice(m.StateDir, m.engineDir(ctx)) + "." }
 	out, err := space(check, m.StateDir, advice, "a manager stops when its disk is full")
 	if err != nil {
 		return []Finding{Broken(check, "Check the owner and permissions of the state directory, "+
@@ -45,7 +45,8 @@ func (m Machine) engineDisk(root string) []Finding {
 		return nil
 	}
 	advice := func() string {
-		return "Free space on the file system of " + root + ": 'docker system prune' removes unused images and containers"
+		return "Free space on the file system of " + root +
+			": 'docker system prune' removes unused images and containers."
 	}
 	out, err := space(check, root, advice, "this node rejects tasks when the engine's disk is full")
 	if err != nil {

@@ -51,8 +51,9 @@ func (m Machine) engine(ctx context.Context) []Finding {
 	}
 	if m.DataPlane && docker.Rootless(info) {
 		out = append(out, Broken(check, "In /etc/default/miniswarm on that node, set MINISWARM_ENGINE to the socket "+
-			"of an engine that runs as root, then run 'miniswarm stop && miniswarm start'.",
-			"%v", docker.ErrRootless))
+			"of an engine that runs as root, or do without published ports and overlay networks: "+
+			"set MINISWARM_NO_DATA_PLANE=true. Then run 'miniswarm stop && miniswarm start'.",
+			"the engine is rootless, so published ports and overlay networks cannot reach its containers"))
 	}
 	return slices.Concat(out, m.engineDisk(info.DockerRootDir), m.mounts())
 }

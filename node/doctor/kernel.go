@@ -20,15 +20,15 @@ func kernel() []Finding {
 		case f.Err != nil && f.Optional != "":
 			out = append(out, Bad(check,
 				"Use a kernel with this feature. For nftables on bridges, try 'modprobe nf_tables_bridge' first.",
-				"%s: %v; without this feature, %s", f.Name, f.Err, f.Optional))
+				"cannot use %s (%v), so %s", f.Name, f.Err, f.Optional))
 		case errors.Is(f.Err, os.ErrPermission):
 			out = append(out, Broken(check, "Run miniswarm as root. If it runs in a container, make that privileged.",
-				"%s: %v", f.Name, f.Err))
+				"no permission to use %s", f.Name))
 		case f.Err != nil:
 			out = append(out, Broken(check,
 				"Load this feature's module with modprobe (nf_tables, vxlan, bridge or nf_conntrack), "+
 					"or use a kernel that has it. Published ports and overlay networks need it.",
-				"%s: %v", f.Name, f.Err))
+				"cannot use %s: %v", f.Name, f.Err))
 		default:
 			names = append(names, f.Name)
 		}

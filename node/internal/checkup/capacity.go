@@ -29,7 +29,7 @@ func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 			notes = append(notes, doctor.Note(check, "%s", text))
 		case len(notes) == maxLosses:
 			notes = append(notes, doctor.Note(check,
-				"more nodes, not listed here, have replicas that can run nowhere else"))
+				"other nodes, not listed here, also have replicas that can run nowhere else"))
 		}
 		text := lossText(n, shortages, false)
 		if text == "" {

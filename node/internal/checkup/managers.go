@@ -40,7 +40,8 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 		}
 		out = append(out, doctor.Broken(check,
 			fmt.Sprintf("1. %s 2. Open %s (TCP) between the managers. "+
-				"If the machine is lost: %s, then join another manager.", startManager(snap), m.Addr, removeManager(ref)),
+				"3. If the machine is lost, run %s, then add another manager.",
+				startManager(snap), m.Addr, removeManager(ref)),
 			"the leader does not hear from manager %s (%s)", name, m.Addr))
 	}
 	majority := voters/2 + 1

@@ -33,7 +33,7 @@ func NoDataPlane(byFlag bool) []doctor.Finding {
 
 // DataPlane reads the kernel's rules back and compares them with the cluster's. Differences are repaired on the way.
 func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor.Finding {
-	const retried = "Fix the cause that the message names; 'dmesg' may explain an error of the kernel. " +
+	const retried = "Fix the cause named above; 'dmesg' may explain a kernel error. " +
 		"The daemon tries again by itself."
 	const others = "Find the program that changes nftables rules, devices or routes, for example a firewall that runs " +
 		"'flush ruleset'. It must leave the tables named miniswarm alone."

@@ -46,7 +46,7 @@ func certificate(c *identity.Credentials, now time.Time) []doctor.Finding {
 	case left <= 0:
 		return []doctor.Finding{doctor.Broken(check,
 			"1. Make sure that this node reaches a manager. 2. Wait a minute. "+
-				"If the certificate is not renewed, run 'miniswarm leave --force' on this node and join again. "+
+				"3. If the certificate is not renewed, run 'miniswarm leave --force' on this node and join again. "+
 				"Leaving deletes a manager's data: if no other manager is the leader, see docs/recovery.md instead.",
 			"this node's certificate expired on %s", day)}
 	case left < time.Duration(overdueShare*float64(until.Sub(from))):
@@ -133,7 +133,8 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 		case a.Err != nil:
 			out = append(out, doctor.Broken(check,
 				fmt.Sprintf("1. "+startMachine+" 2. Open %s (TCP) between the machines. "+
-					"If all managers have new addresses, run 'miniswarm rejoin ADDRESS' here with one of them.", a.Addr),
+					"3. If all managers have new addresses, run 'miniswarm rejoin ADDRESS' here with one of them.",
+					a.Addr),
 				"manager %s does not answer: %v", a.Addr, a.Err))
 		default:
 			reached++

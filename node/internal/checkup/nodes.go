@@ -57,7 +57,7 @@ func Nodes(snap *cluster.Snapshot) []doctor.Finding {
 			if n.Spec.Role == swarm.NodeRoleManager {
 				remove = removeManager(ref)
 			}
-			out = append(out, doctor.Bad(check, "If it will not come back: "+remove+".",
+			out = append(out, doctor.Bad(check, "If it will not come back, run "+remove+".",
 				"%s is drained and %s: %s", Name(n), n.Status.State, n.Status.Message))
 		default:
 			start, remove := startMachine, removeNode(ref)
@@ -65,7 +65,8 @@ func Nodes(snap *cluster.Snapshot) []doctor.Finding {
 				start, remove = startManager(snap), removeManager(ref)
 			}
 			out = append(out, doctor.Broken(check,
-				fmt.Sprintf("1. %s 2. Make sure that it reaches the managers. If the machine is lost: %s.", start, remove),
+				fmt.Sprintf("1. %s 2. Make sure that it reaches the managers. 3. If the machine is lost, run %s.",
+					start, remove),
 				"%s (%s) is %s: %s", Name(n), n.Status.Addr, n.Status.State, n.Status.Message))
 		}
 		if n.Spec.Availability != swarm.NodeAvailabilityActive {

@@ -275,7 +275,7 @@ func (s *Store) Open(sealed []byte) ([]byte, error) {
 			return plain, nil
 		}
 	}
-	return nil, fmt.Errorf("cannot decrypt the private key of this manager's certificate: no key in %s fits; "+
+	return nil, fmt.Errorf("no key in %s can decrypt this manager's private key; "+
 		"restore the whole state directory from a single backup"+orReplaceManager, s.Path())
 }
 
