@@ -21,7 +21,10 @@ func (n *Node) statusPages() http.Handler {
 	mux.HandleFunc("GET /doctor/cluster", func(w http.ResponseWriter, r *http.Request) {
 		lm := n.manager()
 		if lm == nil || lm.manager.Dispatcher() == nil {
-			http.Error(w, "this node is not the leader", http.StatusMisdirectedRequest)
+			// Clients show the text of a refusal only if it is JSON.
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(http.StatusMisdirectedRequest)
+			writeJSON(w, map[string]string{"message": "this node is not the leader; try again in a moment"})
 			return
 		}
 		writeJSON(w, lm.clusterCheckup(r.Context()))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -63,6 +64,12 @@ func TestStatusOfANodeWithoutCluster(t *testing.T) {
 	checkPage(t, n, "/metrics", http.StatusOK, `miniswarm_node_state{state="inactive"} 1`)
 	if _, body := page(t, n, "/metrics"); strings.Contains(body, "miniswarm_raft_term") {
 		t.Errorf("metrics of a manager: %s", body)
+	}
+	rec := httptest.NewRecorder()
+	n.pages.ServeHTTP(rec, httptest.NewRequest(http.MethodGet, "/doctor/cluster", nil))
+	if rec.Code != http.StatusMisdirectedRequest ||
+		!strings.HasPrefix(rec.Body.String(), `{"message":"this node is not the leader`) {
+		t.Errorf("the cluster's report: %d %s", rec.Code, rec.Body)
 	}
 	n.setState(swarm.LocalNodeStateLocked, nil)
 	checkPage(t, n, "/readyz", http.StatusServiceUnavailable, "the state of this node is locked")
