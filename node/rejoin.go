@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"sync"
 	"time"
@@ -85,10 +86,12 @@ func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool
 
 // explainNoAnswer adds the next step to the error of a request to the address that rejoin was given.
 func explainNoAnswer(err error) error {
-	op, isNetwork := errors.AsType[*net.OpError](err)
-	if isNetwork && op.Op == "dial" || errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w; check the address, that the manager there runs and is unlocked, "+
-			"and that no firewall blocks the port", err)
+	const hint = "check the address, that the manager there runs and is unlocked, and that no firewall blocks the port"
+	switch op, isNetwork := errors.AsType[*net.OpError](err); {
+	case isNetwork && op.Op == "dial":
+		return fmt.Errorf("%w; %s", err, hint)
+	case errors.Is(err, context.DeadlineExceeded):
+		return errors.New("timed out; " + hint)
 	}
 	return explainUntrusted(err)
 }
@@ -204,6 +207,9 @@ func (n *Node) askEpoch(ctx context.Context, nodeID, addr string) (uint64, error
 		return 0, err
 	}
 	resp, err := client.Do(req)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		err = failed.Err // callers name the address, and the path means nothing to a user
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -213,7 +219,7 @@ func (n *Node) askEpoch(ctx context.Context, nodeID, addr string) (uint64, error
 		return 0, err
 	}
 	if resp.StatusCode != http.StatusOK {
-		return 0, fmt.Errorf("the manager answered %s: %s", resp.Status, body)
+		return 0, fmt.Errorf("the manager answered: %s", refusalText(resp.Status, body))
 	}
 	var answer protocol.EpochAnswer
 	if err := json.Unmarshal(body, &answer); err != nil {
