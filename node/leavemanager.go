@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -113,7 +114,7 @@ func (lm *localManager) demoteSelf(ctx context.Context) error {
 	if len(lm.store.Members()) < 2 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, demoteTimeout)
+	ctx, cancel := withTimeout(ctx, demoteTimeout)
 	defer cancel()
 	id := lm.membership.nodeID
 	var last error
@@ -129,10 +130,12 @@ func (lm *localManager) demoteSelf(ctx context.Context) error {
 		if isFinalRefusal(err, asked) {
 			return err
 		}
-		last = err
+		if ctx.Err() == nil { // at the end, err only says that the time is over
+			last = err
+		}
 		select {
 		case <-ctx.Done():
-			return errors.Join(ctx.Err(), last)
+			return cmp.Or(last, context.Cause(ctx))
 		case <-time.After(demoteInterval):
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
@@ -58,7 +59,10 @@ func Join(
 		}
 		select {
 		case <-ctx.Done():
-			return nil, errors.Join(ctx.Err(), last)
+			if errors.Is(ctx.Err(), context.Canceled) {
+				return nil, ctx.Err()
+			}
+			return nil, last
 		case <-time.After(joinInterval):
 		}
 	}
@@ -71,13 +75,19 @@ func requestMembership(ctx context.Context, client *http.Client, addr string, bo
 ) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	url := "https://" + addr + protocol.PathMembers
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
+	target := "https://" + addr + protocol.PathMembers
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, bytes.NewReader(body))
 	if err != nil {
 		return nil, "", err
 	}
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := client.Do(req)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		err = failed.Err // the URL only repeats the address
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, "", fmt.Errorf("manager %s did not answer in time", addr)
+	}
 	if err != nil {
 		return nil, "", fmt.Errorf("the request to manager %s failed: %w", addr, err)
 	}
@@ -92,7 +102,7 @@ func requestMembership(ctx context.Context, client *http.Client, addr string, bo
 	case http.StatusMisdirectedRequest:
 		return nil, resp.Header.Get(protocol.HeaderLeader), fmt.Errorf(
 			"found no leader: manager %s is not the leader; more than half of the managers must run "+
-				"and reach each other, see 'miniswarm doctor' on a manager", addr)
+				"and reach each other; see 'miniswarm doctor' on a manager", addr)
 	}
 	var refusal struct{ Message string }
 	raw, _ := io.ReadAll(io.LimitReader(resp.Body, 4096))

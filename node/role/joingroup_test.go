@@ -114,6 +114,7 @@ func TestJoinFindsTheLeader(t *testing.T) {
 		{"an answer is not JSON", []string{"garbled", "leader"}, "", 0},
 		{"a refusal is final", []string{"refusing", "leader"}, "the node was removed", 0},
 		{"nobody leads", []string{"leaderless"}, "no leader at present", joinTimeout},
+		{"all managers are down", []string{"dead"}, "manager dead failed: connection refused", joinTimeout},
 		{"no manager is known", nil, "no other manager is known", joinTimeout},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -144,7 +145,8 @@ func TestJoinFindsTheLeader(t *testing.T) {
 				}
 				switch {
 				case c.err != "":
-					if err == nil || !strings.Contains(err.Error(), c.err) {
+					if err == nil || !strings.Contains(err.Error(), c.err) ||
+						strings.Contains(err.Error(), "deadline") {
 						t.Errorf("joined with %v, want %q", err, c.err)
 					}
 				case err != nil:
