@@ -12,6 +12,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -157,4 +158,11 @@ func checkReports(t *testing.T, leader, worker *Node) error {
 		return fmt.Errorf("the cluster's report: %s", body)
 	}
 	return nil
+}
+
+func TestStepsForACopiedMachineAreOnlyInTheAdvice(t *testing.T) {
+	m := &membership{refused: (&dispatcher.DuplicateNodeError{NodeID: "n1"}).Error()}
+	if f := m.checkSession()[0]; strings.Contains(f.Says, "leave") || !strings.Contains(f.Cure, "leave --force") {
+		t.Errorf("%+v", f)
+	}
 }

@@ -231,6 +231,13 @@ func TestClock(t *testing.T) {
 	}
 }
 
+func TestAdviceForClocksIsNotInTheFinding(t *testing.T) {
+	f := Managers([]ManagerAnswer{{Err: &identity.ClockError{}}}, "")[0]
+	if strings.Contains(f.Says, "NTP") || !strings.Contains(f.Cure, "NTP") {
+		t.Errorf("%+v", f)
+	}
+}
+
 func TestPeersAreNamed(t *testing.T) {
 	const id1, id2 = "node000000000000000000001", "node000000000000000000002"
 	snap := snapshot(t, now, cluster.CreateOf(newNode(id1, "vm1", "", "")), cluster.CreateOf(newNode(id2, "", "", "")))

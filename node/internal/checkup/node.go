@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -89,6 +90,9 @@ func RootExpiry(bundle []byte) (first time.Time) {
 // setClocks is the advice for clocks that differ.
 const setClocks = "Let NTP set the clocks of both machines (chrony or systemd-timesyncd)."
 
+// clockAdvice matches the end of an identity.ClockError, which says the same as setClocks.
+var clockAdvice = regexp.MustCompile(`[:;] correct .*`)
+
 // Clock checks how far a machine's clock is ahead of the leader's. whose names the machine: "this machine's".
 func Clock(whose string, ahead time.Duration) doctor.Finding {
 	const check = "clock"
@@ -145,7 +149,7 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 	}
 	if clocks != nil {
 		out = append(out, doctor.Broken("clock", setClocks+" Certificates are refused until the clocks agree.",
-			"%v", clocks))
+			"%s", clockAdvice.ReplaceAllString(clocks.Error(), "")))
 	}
 	if reached > 0 {
 		out = append(out, doctor.Good(check, "%d of %d other managers answer", reached, len(answers)))
