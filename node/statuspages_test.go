@@ -146,7 +146,8 @@ func checkReports(t *testing.T, leader, worker *Node) error {
 	fs := report.Findings
 	if report.NodeID != worker.Info().NodeID || report.Role != "worker" || fs[0].Level != doctor.Failure ||
 		!has(fs, "engine", doctor.Failure, "does not answer") ||
-		!has(fs, "session", doctor.Ok, leader.current().state.AdvertiseAddr) || !has(fs, "managers", doctor.Ok, "1 of 1") ||
+		!has(fs, "session", doctor.Ok, leader.current().state.AdvertiseAddr) ||
+		!has(fs, "managers", doctor.Ok, "the other manager answers") ||
 		!has(fs, "clock", doctor.Ok, "") || !has(fs, "certificate", doctor.Ok, "") {
 		return fmt.Errorf("the worker's report: %s", body)
 	}
@@ -154,7 +155,7 @@ func checkReports(t *testing.T, leader, worker *Node) error {
 	_, body = page(t, leader, "/miniswarm/doctor/cluster")
 	must(t, json.Unmarshal([]byte(body), &all))
 	if len(all.Nodes) != 2 || !has(all.Findings, "quorum", doctor.Ok, "one manager") ||
-		!has(all.Findings, "nodes", doctor.Ok, "2 of 2 are ready") {
+		!has(all.Findings, "nodes", doctor.Ok, "2 of 2 nodes ready") {
 		return fmt.Errorf("the cluster's report: %s", body)
 	}
 	return nil

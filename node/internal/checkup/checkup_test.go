@@ -57,12 +57,12 @@ func TestQuorum(t *testing.T) {
 		says                     string
 	}{
 		{1, 0, 1, doctor.Ok, "one manager"},
-		{2, 0, 2, doctor.Warning, "2 of 2 managers answer, 2 are needed, 0 more may be lost"},
-		{3, 0, 3, doctor.Ok, "3 of 3 managers answer, 2 are needed, 1 more may be lost"},
-		{3, 0, 2, doctor.Failure, "2 of 3 managers answer, 2 are needed, 0 more may be lost"},
+		{2, 0, 2, doctor.Warning, "2 of 2 managers answer; the cluster needs 2 and has none to spare"},
+		{3, 0, 3, doctor.Ok, "3 of 3 managers answer; the cluster needs 2 and has 1 to spare"},
+		{3, 0, 2, doctor.Failure, "2 of 3 managers answer; the cluster needs 2 and has none to spare"},
 		{3, 0, 2, doctor.Failure, "the leader does not hear from manager n2 (10.0.0.2:2377)"},
-		{5, 0, 4, doctor.Ok, "4 of 5 managers answer, 3 are needed, 1 more may be lost"},
-		{5, 0, 3, doctor.Failure, "3 of 5 managers answer, 3 are needed, 0 more may be lost"},
+		{5, 0, 4, doctor.Ok, "4 of 5 managers answer; the cluster needs 3 and has 1 to spare"},
+		{5, 0, 3, doctor.Failure, "3 of 5 managers answer; the cluster needs 3 and has none to spare"},
 		{3, 1, 3, doctor.Warning, "manager 10.0.0.3:2377 is still copying"},
 	} {
 		st := raftstore.Status{Reachable: map[uint64]bool{}}
@@ -106,7 +106,7 @@ func TestRootRotationWaitsForNodes(t *testing.T) {
 	renewed.Description.TLSInfo = c.TLSInfo
 	snap := snapshot(t, now, cluster.CreateOf(c), cluster.CreateOf(renewed), cluster.CreateOf(down))
 	fs := RootRotation(snap, now.Add(time.Second))
-	if !has(fs, "root rotation", doctor.Ok, "1 nodes have yet to renew") {
+	if !has(fs, "root rotation", doctor.Ok, "1 node yet to get a new certificate") {
 		t.Errorf("after a second: %+v", fs)
 	}
 	fs = RootRotation(snap, now.Add(time.Minute))
@@ -202,13 +202,14 @@ func TestServices(t *testing.T) {
 		level   doctor.Level
 		says    string
 	}{
-		{"complete", web(nil, running), time.Hour, doctor.Ok, "all 1 run as declared"},
+		{"none", []cluster.Change{cluster.CreateOf(newNode("n1", "", "", ""))}, 0, doctor.Ok, "there are no services"},
+		{"complete", web(nil, running), time.Hour, doctor.Ok, "the only service runs as declared"},
 		{"no suitable node", web(nil, swarm.TaskStatus{State: swarm.TaskStatePending, Err: noNode}), time.Hour,
 			doctor.Warning, "web: 1 of 2 tasks run; " + noNode},
-		{"starting", web(nil, preparing), time.Second, doctor.Ok, "all 1"},
+		{"starting", web(nil, preparing), time.Second, doctor.Ok, "the only service runs"},
 		{"starting for too long", web(nil, preparing), time.Hour, doctor.Warning, "web: 1 of 2 tasks run"},
 		{"paused", web(paused, running), time.Hour,
-			doctor.Warning, "the update of web is paused: update paused due to failure"},
+			doctor.Warning, "the update of web is paused due to failure"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if fs := Services(snapshot(t, now.Add(-c.age), c.changes...), now); !has(fs, "services", c.level, c.says) {
@@ -235,6 +236,18 @@ func TestAdviceForClocksIsNotInTheFinding(t *testing.T) {
 	f := Managers([]ManagerAnswer{{Err: &identity.ClockError{}}}, "")[0]
 	if strings.Contains(f.Says, "NTP") || !strings.Contains(f.Cure, "NTP") {
 		t.Errorf("%+v", f)
+	}
+}
+
+func TestCounts(t *testing.T) {
+	for _, c := range [][2]string{
+		{allAnswer(1, 0, 1, 0), "the other node answers through VXLAN"},
+		{allAnswer(3, 2, 0, 1), "all 3 other nodes answer (2 directly, 1 through WireGuard)"},
+		{roughly(214 * time.Hour), "8 days"},
+	} {
+		if c[0] != c[1] {
+			t.Errorf("%q, want %q", c[0], c[1])
+		}
 	}
 }
 

@@ -46,8 +46,12 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 	}
 	majority := voters/2 + 1
 	spare := answer - majority
-	says := fmt.Sprintf("%d of %d managers answer, %d are needed, %d more may be lost",
-		answer, voters, majority, max(spare, 0))
+	toSpare := "none"
+	if spare > 0 {
+		toSpare = fmt.Sprint(spare)
+	}
+	says := fmt.Sprintf("%d of %d managers answer; the cluster needs %d and has %s to spare",
+		answer, voters, majority, toSpare)
 	switch nodes := snap.Len(cluster.KindNode); {
 	case voters == 1 && nodes >= nodesForThree:
 		out = append(out, doctor.Bad(check, "Promote two workers: 'miniswarm node promote NODE NODE'.",

@@ -2,6 +2,7 @@ package checkup
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -55,11 +56,11 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 		f = doctor.Bad(checkDataPlane, others, "another program had changed networking rules; they were repaired just now")
 	case before.Repairs > 0 && time.Since(before.RepairedAt) < repairRemembered:
 		f = doctor.Bad(checkDataPlane, others,
-			"another program changed networking rules; they were repaired %d times since the daemon started, last %s ago",
-			stats.Repairs, time.Since(stats.RepairedAt).Round(time.Second))
+			"another program changed networking rules; they were repaired %s ago (%s since the daemon started)",
+			time.Since(stats.RepairedAt).Round(time.Second), count(int(stats.Repairs), "repair"))
 	default:
-		f = doctor.Good(checkDataPlane, "networking is up to date: %d published ports, %d replicas, %d networks",
-			stats.Ports, stats.Backends, stats.Networks)
+		f = doctor.Good(checkDataPlane, "networking is up to date: %s, %s, %s",
+			count(stats.Ports, "published port"), count(stats.Backends, "replica"), count(stats.Networks, "network"))
 	}
 	return slices.Concat([]doctor.Finding{f}, peers(ctx, stats), wireGuard(stats.Tunnel, time.Now()))
 }
@@ -91,18 +92,31 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 	if len(silent) > 0 {
 		slices.Sort(silent)
 		return []doctor.Finding{doctor.Bad(checkPeers,
-			"1. Start these machines, or run 'miniswarm start' on them. "+
+			"1. Start the listed machines, or run 'miniswarm start' on them. "+
 				"2. Open the data path port between all nodes (4789/udp unless init set another one).",
-			"%d of %d nodes do not answer on the ingress network: %s", len(silent), len(addrs), strings.Join(silent, ", "))}
+			"no answer on the ingress network from %s: %s", count(len(silent), "node"), strings.Join(silent, ", "))}
 	}
-	direct := stats.Peers[ingress.WayPlain]
-	if tunneled := stats.Peers[ingress.WayWireGuard]; tunneled > 0 {
-		return []doctor.Finding{doctor.Good(checkPeers,
-			"all %d other nodes answer (%d directly, %d through VXLAN, %d through WireGuard)",
-			len(addrs), direct, stats.Peers[ingress.WayVXLAN], tunneled)}
+	direct, tunneled := stats.Peers[ingress.WayPlain], stats.Peers[ingress.WayWireGuard]
+	vxlan := len(addrs) - direct
+	if tunneled > 0 {
+		vxlan = stats.Peers[ingress.WayVXLAN]
 	}
-	return []doctor.Finding{doctor.Good(checkPeers, "all %d other nodes answer (%d directly, %d through VXLAN)",
-		len(addrs), direct, len(addrs)-direct)}
+	return []doctor.Finding{doctor.Good(checkPeers, "%s", allAnswer(len(addrs), direct, vxlan, tunneled))}
+}
+
+// allAnswer says that all other nodes answer, and how many of them on each way that is in use.
+func allAnswer(total, direct, vxlan, tunneled int) string {
+	names := []string{"directly", "through VXLAN", "through WireGuard"}
+	var ways []string
+	for i, n := range []int{direct, vxlan, tunneled} {
+		if n > 0 && total == 1 {
+			return "the other node answers " + names[i]
+		}
+		if n > 0 {
+			ways = append(ways, fmt.Sprintf("%d %s", n, names[i]))
+		}
+	}
+	return fmt.Sprintf("all %d other nodes answer (%s)", total, strings.Join(ways, ", "))
 }
 
 // NamePeers replaces node ids by names in findings about peers. A worker knows only the ids.

@@ -54,7 +54,7 @@ func certificate(c *identity.Credentials, now time.Time) []doctor.Finding {
 		return []doctor.Finding{doctor.Bad(check,
 			"Make sure that this node reaches a manager, then look for the reason in this node's log ("+
 				DaemonLog+").",
-			"this node's certificate was not renewed and expires on %s, in %s", day, left.Round(time.Minute))}
+			"this node's certificate was not renewed and expires on %s, in %s", day, roughly(left))}
 	}
 	return []doctor.Finding{doctor.Good(check, "valid until %s", day)}
 }
@@ -151,7 +151,13 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 		out = append(out, doctor.Broken("clock", setClocks+" Certificates are refused until the clocks agree.",
 			"%s", clockAdvice.ReplaceAllString(clocks.Error(), "")))
 	}
-	if reached > 0 {
+	switch {
+	case reached == 0:
+	case len(answers) == 1:
+		out = append(out, doctor.Good(check, "the other manager answers"))
+	case reached == 1:
+		out = append(out, doctor.Good(check, "1 of %d other managers answers", len(answers)))
+	default:
 		out = append(out, doctor.Good(check, "%d of %d other managers answer", reached, len(answers)))
 	}
 	return out

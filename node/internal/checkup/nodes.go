@@ -73,8 +73,11 @@ func Nodes(snap *cluster.Snapshot) []doctor.Finding {
 			unavailable++
 		}
 	}
-	return append(out, doctor.Good(check, "%d of %d are ready, %d are paused or drained",
-		ready, snap.Len(cluster.KindNode), unavailable))
+	says := fmt.Sprintf("%d of %s ready", ready, count(snap.Len(cluster.KindNode), "node"))
+	if unavailable > 0 {
+		says += fmt.Sprintf(", %d paused or drained", unavailable)
+	}
+	return append(out, doctor.Good(check, "%s", says))
 }
 
 // RootRotation names the nodes that a rotation of the root CA waits for.
@@ -90,9 +93,12 @@ func RootRotation(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		waiting = append(waiting, fmt.Sprintf("%s (%s)", reference(snap, n), n.Status.State))
 	}
 	slices.Sort(waiting)
-	if len(waiting) == 0 || now.Sub(c.UpdatedAt) < startupTime {
+	if len(waiting) == 0 {
+		return []doctor.Finding{doctor.Good(check, "in progress: all nodes have renewed their certificates")}
+	}
+	if now.Sub(c.UpdatedAt) < startupTime {
 		return []doctor.Finding{doctor.Good(check,
-			"in progress: %d nodes have yet to renew their certificates", len(waiting))}
+			"in progress: %s yet to get a new certificate", count(len(waiting), "node"))}
 	}
 	return []doctor.Finding{doctor.Bad(check,
 		"Start the listed nodes that are down; run 'miniswarm doctor' on the other listed nodes. "+
@@ -103,16 +109,16 @@ func RootRotation(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 
 // Versions checks whether all nodes run the same version.
 func Versions(reports []doctor.Report) []doctor.Finding {
-	count := map[string]int{}
+	nodes := map[string]int{}
 	for _, r := range reports {
-		count[r.Version]++
+		nodes[r.Version]++
 	}
-	if len(count) < 2 {
+	if len(nodes) < 2 {
 		return nil
 	}
 	var parts []string
-	for v, n := range count {
-		parts = append(parts, fmt.Sprintf("%s on %d", v, n))
+	for v, n := range nodes {
+		parts = append(parts, v+" on "+count(n, "node"))
 	}
 	slices.Sort(parts)
 	return []doctor.Finding{doctor.Bad("versions", "Upgrade all nodes to one version: see docs/operations.md, Upgrading.",

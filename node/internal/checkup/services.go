@@ -3,6 +3,7 @@ package checkup
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -27,9 +28,10 @@ func Services(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 			switch u.State {
 			case swarm.UpdateStatePaused:
 				paused = append(paused, doctor.Bad(check, advice+", or undo the update: 'miniswarm service rollback "+name+"'.",
-					"the update of %s is paused: %s", name, u.Message))
+					"the update of %s is paused%s", name, whyPaused("update", u.Message)))
 			case swarm.UpdateStateRollbackPaused:
-				paused = append(paused, doctor.Bad(check, advice+".", "the rollback of %s is paused: %s", name, u.Message))
+				paused = append(paused, doctor.Bad(check, advice+".",
+					"the rollback of %s is paused%s", name, whyPaused("rollback", u.Message)))
 			}
 		}
 		if f, ok := service(snap, s, now); !ok {
@@ -37,10 +39,23 @@ func Services(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		}
 	}
 	out := slices.Concat(limit(paused), limit(incomplete))
-	if len(out) == 0 {
-		return []doctor.Finding{doctor.Good(check, "all %d run as declared", total)}
+	switch {
+	case len(out) > 0:
+		return out
+	case total == 0:
+		return []doctor.Finding{doctor.Good(check, "there are no services")}
+	case total == 1:
+		return []doctor.Finding{doctor.Good(check, "the only service runs as declared")}
 	}
-	return out
+	return []doctor.Finding{doctor.Good(check, "all %d services run as declared", total)}
+}
+
+// whyPaused continues "is paused" with Docker's message, which begins with the same words. kind is update or rollback.
+func whyPaused(kind, message string) string {
+	if why, ok := strings.CutPrefix(message, kind+" paused "); ok {
+		return " " + why
+	}
+	return ": " + message
 }
 
 // service compares a service's working replicas with the declared number. It returns ok for a job, which may end.
@@ -88,5 +103,5 @@ func limit(all []doctor.Finding) []doctor.Finding {
 	}
 	rest := len(all) - maxServices
 	return append(all[:maxServices:maxServices],
-		doctor.Bad(all[0].Check, "See 'miniswarm service ls'.", "and %d more", rest))
+		doctor.Bad(all[0].Check, "See 'miniswarm service ls'.", "and %s, not listed here", count(rest, "more service")))
 }
