@@ -309,9 +309,12 @@ func (n *Node) launch(m *membership, local swarm.LocalNodeState) {
 // cleanUpRemoved shows that the cluster has removed this node, and removes its containers: the cluster runs these
 // tasks on other nodes now.
 func (n *Node) cleanUpRemoved(ctx context.Context, m *membership, err error) error {
-	err = fmt.Errorf("%w; %s", err, m.howToJoinAgain())
+	// The log names our commands: typed as they are, Docker's would go to the Docker Engine.
 	n.cfg.Logger.Error("node was removed from cluster", "err", err,
-		"todo", "nothing if that was intended; the daemon now removes the containers of its tasks")
+		"todo", "nothing if that was intended: the daemon now removes the containers of its tasks; "+
+			"to join again, run 'miniswarm leave --force' here, then 'miniswarm join --token TOKEN "+
+			m.otherManagerAddr()+"' ('miniswarm token worker' on a manager prints the token)")
+	err = fmt.Errorf("%w; %s", err, m.howToJoinAgain())
 	n.setState(swarm.LocalNodeStateError, err)
 	if cleanErr := m.cleanUp(ctx); cleanErr != nil && ctx.Err() == nil {
 		n.cfg.Logger.Error("cannot clean up this removed node", "err", cleanErr,

@@ -217,6 +217,10 @@ func TestFailedManagerIsReplaced(t *testing.T) {
 			}
 		}
 	}
+	if logged(back, "node was removed from cluster", "'miniswarm leave --force'") == 0 ||
+		logged(back, "docker swarm leave") > 0 {
+		t.Error("the log does not name miniswarm's commands")
+	}
 	findings := back.checkup(t.Context()).Findings
 	if !has(findings, "swarm", doctor.Failure, "it was removed") {
 		t.Errorf("doctor: %+v", findings)
