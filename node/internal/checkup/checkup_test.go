@@ -251,6 +251,12 @@ func TestCounts(t *testing.T) {
 	}
 }
 
+func TestUncheckedFirewallIsShownButIsNoWarning(t *testing.T) {
+	if fs := firewalls(nil, errors.New("refused")); !has(fs, "firewall", doctor.Ok, "not checked") || !fs[0].Notable {
+		t.Errorf("%+v", fs)
+	}
+}
+
 func TestPeersAreNamed(t *testing.T) {
 	const id1, id2 = "node000000000000000000001", "node000000000000000000002"
 	snap := snapshot(t, now, cluster.CreateOf(newNode(id1, "vm1", "", "")), cluster.CreateOf(newNode(id2, "", "", "")))

@@ -10,9 +10,12 @@ import (
 )
 
 // Firewalls checks whether this machine's firewalls allow the cluster's traffic. manager is invalid on a worker.
-func Firewalls(ctx context.Context, mesh *ingress.Mesh, manager netip.AddrPort) (out []doctor.Finding) {
+func Firewalls(ctx context.Context, mesh *ingress.Mesh, manager netip.AddrPort) []doctor.Finding {
+	return firewalls(mesh.CheckFirewalls(ctx, manager))
+}
+
+func firewalls(blocked []ingress.Blocked, err error) (out []doctor.Finding) {
 	const check = "firewall"
-	blocked, err := mesh.CheckFirewalls(ctx, manager)
 	for _, b := range blocked {
 		cure := "Run '" + b.Command + "'."
 		if strings.Contains(b.Traffic, " from ") {
@@ -22,7 +25,7 @@ func Firewalls(ctx context.Context, mesh *ingress.Mesh, manager netip.AddrPort) 
 	}
 	switch {
 	case err != nil: // rules that use an ipset cannot be copied, and that is no fault of theirs
-		out = append(out, doctor.Good(check,
+		out = append(out, doctor.Note(check,
 			"not checked: %v; make sure that the ports listed in docs/host-network.md are open", err))
 	case len(out) == 0:
 		out = append(out, doctor.Good(check, "no firewall on this machine blocks the cluster's traffic"))
