@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/api/types/versions"
+	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 )
@@ -28,6 +29,11 @@ func (m Machine) engine(ctx context.Context) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
 	defer cancel()
 	info, err := m.Engine(ctx)
+	if err != nil && !validAddress(m.EngineHost) {
+		return []Finding{Broken(check,
+			"Set --engine (MINISWARM_ENGINE in /etc/default/miniswarm) to unix:///PATH or tcp://HOST:PORT.",
+			"%q is not a valid address of a Docker Engine", m.EngineHost)}
+	}
 	if err != nil {
 		reason := strings.TrimPrefix(err.Error(), docker.ErrUnavailable.Error()+": ") // which repeats the message
 		return []Finding{Broken(check, "1. Start it: 'systemctl start docker'. 2. If that fails, read its log: "+
@@ -56,6 +62,12 @@ func (m Machine) engine(ctx context.Context) []Finding {
 			"the engine is rootless, so published ports and overlay networks cannot reach its containers"))
 	}
 	return slices.Concat(out, m.engineDisk(info.DockerRootDir), m.mounts())
+}
+
+// validAddress reports whether the daemon accepts host as the address of its engine.
+func validAddress(host string) bool {
+	at, err := client.ParseHostURL(host)
+	return err == nil && slices.Contains([]string{"unix", "tcp", "http"}, at.Scheme)
 }
 
 func liveRestore(info system.Info) string {

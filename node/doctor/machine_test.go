@@ -56,6 +56,16 @@ func TestEngine(t *testing.T) {
 	}
 }
 
+func TestInvalidEngineAddress(t *testing.T) {
+	fail := func(context.Context) (system.Info, error) { return system.Info{}, errors.New("failed") }
+	for _, host := range []string{"/nowhere", "tcp://localhost:237S", "ssh://nowhere"} {
+		fs := Machine{EngineHost: host, Engine: fail}.engine(t.Context())
+		if !has(fs, "engine", Failure, "not a valid address") || !strings.Contains(fs[0].Cure, "--engine") {
+			t.Errorf("%s: %+v", host, fs)
+		}
+	}
+}
+
 func TestKernelSettings(t *testing.T) {
 	const forward, filter = "net/ipv4/ip_forward", "net/ipv4/conf/all/rp_filter"
 	const tracked, trackedMax = "net/netfilter/nf_conntrack_count", "net/netfilter/nf_conntrack_max"
