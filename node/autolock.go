@@ -111,7 +111,8 @@ const (
 	rekeyTimeout = 10 * time.Second
 )
 
-// followUnlockKey seals this manager's data keys with the cluster's unlock key whenever that changes, until ctx ends.
+// followUnlockKey seals this manager's data keys with the cluster's unlock key whenever that changes, until ctx or
+// the store ends.
 func (lm *localManager) followUnlockKey(ctx context.Context) error {
 	watch := lm.store.Watch(64)
 	defer func() { watch.Close() }()
@@ -127,7 +128,7 @@ func (lm *localManager) followUnlockKey(ctx context.Context) error {
 			changed = true
 		case events, ok := <-watch.Events():
 			if !ok && !errors.Is(watch.Err(), raftstore.ErrLagged) {
-				return fmt.Errorf("stopped watching for changes of the unlock key: %w", watch.Err())
+				return nil // the store has stopped, and Run reports why
 			}
 			if !ok { // the store has everything that the watch has missed
 				watch.Close()

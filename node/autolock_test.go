@@ -384,3 +384,15 @@ func TestNodeWithDamagedKeysLeavesNothing(t *testing.T) {
 		t.Error("secrets are left")
 	}
 }
+
+// A store that stops, as on a full disk, must not look like a problem with the unlock key.
+func TestStoppedStoreIsNoErrorOfTheUnlockKey(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	stop := run(t, n)
+	_, err := n.Init(t.Context(), swarm.InitRequest{ListenAddr: freePort(t)})
+	must(t, err)
+	lm := n.manager()
+	must(t, stop())
+	must(t, lm.followUnlockKey(t.Context()))
+}
