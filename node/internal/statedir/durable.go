@@ -13,7 +13,7 @@ func WriteFile(path string, content []byte) error {
 	tmp := path + ".new"
 	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return err
 	}
 	_, err = f.Write(content)
 	if err == nil {
@@ -26,7 +26,7 @@ func WriteFile(path string, content []byte) error {
 		err = os.Rename(tmp, path)
 	}
 	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return err // it names the operation and the file
 	}
 	return SyncParent(path)
 }

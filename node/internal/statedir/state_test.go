@@ -72,3 +72,10 @@ func TestStateIsPrivate(t *testing.T) {
 		t.Errorf("mode %v, want 0600", info.Mode().Perm())
 	}
 }
+
+func TestFailedWriteNamesTheFileOnce(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "missing", StateFile)
+	if err := WriteFile(path, nil); err == nil || strings.Count(err.Error(), path) != 1 {
+		t.Errorf("error %v", err)
+	}
+}
