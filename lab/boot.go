@@ -160,7 +160,7 @@ func (l *Lab) startEngine(ctx context.Context, h hostRecord) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, fmt.Errorf("no answer after %s", engineTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, gaveUp(engineTimeout))
 	defer cancel()
 	return l.waitForAPI(ctx, h.Engine, "engine", h.Name, engineSocket, engineLog)
 }
@@ -202,7 +202,7 @@ func (l *Lab) daemonUp(ctx context.Context, h hostRecord) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, daemonTimeout, fmt.Errorf("no answer after %s", daemonTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, daemonTimeout, gaveUp(daemonTimeout))
 	defer cancel()
 	return l.waitForAPI(ctx, h.Daemon, "miniswarm daemon", h.Name, daemonSocket, daemonLog)
 }
@@ -215,8 +215,8 @@ func (l *Lab) awaitStateLock(ctx context.Context, h hostRecord) error {
 		return nil // there was none yet
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, endTimeout,
-		fmt.Errorf("the host's former daemon has not ended after %s; "+
-			"turn the host off with 'miniswarm lab fail %s %s', and start it again",
+		fmt.Errorf("the host's previous daemon is still running after %s; "+
+			"turn the host off with 'miniswarm lab fail %s %s', then start it again",
 			endTimeout, h.Name, flagsOf(l.dir)))
 	defer cancel()
 	unlock, err := lock(ctx, path)

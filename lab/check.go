@@ -30,10 +30,10 @@ var tools = []struct{ name, pkg string }{
 // Check reports what keeps a lab from running on this machine, all of it at once, and what to do about it.
 func Check() error {
 	if !linux {
-		return fmt.Errorf("%w: a lab needs Linux", ErrUnsupported)
+		return fmt.Errorf("%w: labs work only on Linux", ErrUnsupported)
 	}
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("%w: a lab needs root; run the command with sudo", ErrUnsupported)
+		return fmt.Errorf("%w without root; run the command with sudo", ErrUnsupported)
 	}
 	var missing, pkgs []string
 	for _, t := range tools {

@@ -28,8 +28,8 @@ func (l *Lab) setClock(ctx context.Context, host string, to time.Duration) error
 	}
 	if h.Daemon.alive() {
 		ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout,
-			fmt.Errorf("not done within %s; if the host is paused, run 'miniswarm lab resume %s %s' first",
-				clockTimeout, host, flagsOf(l.dir)))
+			fmt.Errorf("%w; if the host is paused, run 'miniswarm lab resume %s %s' first",
+				gaveUp(clockTimeout), host, flagsOf(l.dir)))
 		defer cancel()
 		if err := shiftClock(ctx, h.Daemon, to, true); err != nil {
 			return fmt.Errorf("cannot set the clock of the daemon on %s: %w", host, err)
@@ -52,7 +52,7 @@ func (l *Lab) spawnWithClock(ctx context.Context, h hostRecord, log string, argv
 		return p, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout,
-		fmt.Errorf("not done within %s; this machine may be overloaded, so try again", clockTimeout))
+		fmt.Errorf("%w; this machine may be overloaded, so try again", gaveUp(clockTimeout)))
 	defer cancel()
 	if err := atExec(ctx, p, func() error { return shiftClock(ctx, p, h.Ahead, false) }); err != nil {
 		// it would stay stopped for ever

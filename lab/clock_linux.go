@@ -57,7 +57,7 @@ func shiftClock(ctx context.Context, p process, ahead time.Duration, running boo
 	defer mem.Close()
 	image := make([]byte, size)
 	if _, err := mem.ReadAt(image, start); err != nil {
-		return fmt.Errorf("read the vDSO of process %d: %w", p.PID, err)
+		return fmt.Errorf("read the clock code (vDSO) of process %d: %w", p.PID, err)
 	}
 	entry, err := clockEntry(image)
 	if err != nil {
@@ -68,7 +68,7 @@ func shiftClock(ctx context.Context, p process, ahead time.Duration, running boo
 	at := size - 64
 	jump := binary.LittleEndian.AppendUint32([]byte{0xe9}, uint32(int32(at-entry-jumpSize)))
 	if !bytes.Equal(image[entry:entry+jumpSize], jump) && len(bytes.Trim(image[at:], "\x00")) > 0 {
-		return errors.New("the lab cannot change clocks on this kernel: its vDSO has no free space")
+		return errors.New("the lab cannot change clocks on this kernel: its clock code (vDSO) has no free space")
 	}
 	if running {
 		resume, err := stopThreads(ctx, p, start+int64(entry))
@@ -78,10 +78,10 @@ func shiftClock(ctx context.Context, p process, ahead time.Duration, running boo
 		defer resume()
 	}
 	if _, err := mem.WriteAt(code, start+int64(at)); err != nil {
-		return fmt.Errorf("write the vDSO of process %d: %w", p.PID, err)
+		return fmt.Errorf("change the clock code (vDSO) of process %d: %w", p.PID, err)
 	}
 	if _, err := mem.WriteAt(jump, start+int64(entry)); err != nil {
-		return fmt.Errorf("write the vDSO of process %d: %w", p.PID, err)
+		return fmt.Errorf("change the clock code (vDSO) of process %d: %w", p.PID, err)
 	}
 	return nil
 }
@@ -102,22 +102,22 @@ func vdso(pid int) (start int64, size int, err error) {
 		}
 		return int64(from), int(to - from), nil
 	}
-	return 0, 0, fmt.Errorf("the lab cannot change clocks on this kernel: process %d has no vDSO", pid)
+	return 0, 0, fmt.Errorf("the lab cannot change clocks on this kernel: process %d has no clock code (vDSO)", pid)
 }
 
 // clockEntry finds the function in the image.
 func clockEntry(image []byte) (int, error) {
 	f, err := elf.NewFile(bytes.NewReader(image))
 	if err != nil {
-		return 0, fmt.Errorf("read the symbols of the kernel's vDSO: %w", err)
+		return 0, fmt.Errorf("the lab cannot read this kernel's clock code (vDSO): %w", err)
 	}
 	symbols, err := f.DynamicSymbols()
 	if err != nil {
-		return 0, fmt.Errorf("read the symbols of the kernel's vDSO: %w", err)
+		return 0, fmt.Errorf("the lab cannot read this kernel's clock code (vDSO): %w", err)
 	}
 	i := slices.IndexFunc(symbols, func(s elf.Symbol) bool { return s.Name == clockSymbol })
 	if i < 0 || symbols[i].Size < jumpSize || symbols[i].Value+symbols[i].Size > uint64(len(image)) {
-		return 0, fmt.Errorf("the lab cannot change clocks on this kernel: its vDSO has no %s", clockSymbol)
+		return 0, fmt.Errorf("the lab cannot change clocks on this kernel: its clock code (vDSO) has no %s", clockSymbol)
 	}
 	return int(symbols[i].Value), nil
 }

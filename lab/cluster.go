@@ -63,7 +63,7 @@ func (l *Lab) miniswarm(ctx context.Context, host string, args ...string) (strin
 	out, err := l.Output(ctx, host,
 		append([]string{l.opts.MiniswarmBinary, "--host", "unix://" + l.path(host, daemonSocket)}, args...)...)
 	if err != nil {
-		return out, fmt.Errorf("run miniswarm %s: %w", args[0], err)
+		return out, fmt.Errorf("'miniswarm %s' failed: %w", args[0], err)
 	}
 	return out, nil
 }

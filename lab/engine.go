@@ -64,7 +64,7 @@ func (l *Lab) StartWithEngine(ctx context.Context, host, engine string) error {
 		return err
 	}
 	if err := l.Start(ctx, host); err != nil {
-		return fmt.Errorf("host %s now has engine %q (--engine changes it), but did not start: %w",
+		return fmt.Errorf("host %s did not start with engine %q, which it keeps until you give another --engine: %w",
 			host, engine, err)
 	}
 	return nil

@@ -219,7 +219,7 @@ func (l *Lab) endOne(
 			return err
 		}
 		if err := end(*which(&h), ctx); err != nil {
-			return fmt.Errorf("end a process on host %s: %w", host, err)
+			return fmt.Errorf("cannot stop a process on host %s: %w", host, err)
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
 			*which(h) = process{}

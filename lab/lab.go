@@ -63,9 +63,9 @@ func Up(ctx context.Context, opts Options, w io.Writer) (*Lab, error) {
 			err = errors.Join(err, ctx.Err())
 			say("interrupted; removing the lab %q", l.name)
 		} else {
-			say("failed; removing the lab %q", l.name)
+			say("a step failed; removing the lab %q", l.name)
 		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
+		ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), removeTimeout, gaveUp(removeTimeout))
 		defer cancel()
 		return nil, errors.Join(fmt.Errorf("cannot create lab %q: %w", l.name, err), l.Down(ctx))
 	}
@@ -185,8 +185,8 @@ func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) 
 	defer unlock()
 
 	if r, err := readRecord(dir); err == nil && r.up() && (r.Owner.PID == 0 || r.Owner.alive()) {
-		return nil, fmt.Errorf("%w: %s, %d hosts; `miniswarm lab down %s` removes it", ErrExists, opts.Name,
-			len(r.Hosts), flagsOf(dir))
+		return nil, fmt.Errorf("cannot create lab %q: %w; choose another --name, "+
+			"or remove it with 'miniswarm lab down %s'", opts.Name, ErrExists, flagsOf(dir))
 	}
 	if isLab(dir) {
 		say("removing what is left of an earlier lab %q", opts.Name)
@@ -264,7 +264,7 @@ func sweepRoot(ctx context.Context, root string, say progressFunc) (taken []neti
 			continue // not a lab, or one whose record is beyond reading: `lab down` is for that
 		}
 		if r.Owner.PID != 0 && !r.Owner.alive() {
-			say("removing lab %s: the process that created it has ended", r.Name)
+			say("removing lab %q: the process that created it has ended", r.Name)
 			if err := removeAll(ctx, dir); err != nil {
 				return nil, fmt.Errorf("no new lab was created: %w", err)
 			}
@@ -342,13 +342,13 @@ func removeAll(ctx context.Context, dir string) error {
 	errs = append(errs, newFabric(dir, netip.Prefix{}).remove(ctx))
 	errs = append(errs, removeCgroups(ctx, labGroup(dir)))
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("lab %s could not be removed completely: %w; "+
+		return fmt.Errorf("lab %q could not be removed completely: %w; "+
 			"to try again, run `miniswarm lab down %s`", filepath.Base(dir), err, flagsOf(dir))
 	}
 	// Gone in one step, too. Deleting images and layers takes longer, and a later sweep finishes it if need be.
 	rest := filepath.Join(filepath.Dir(dir), temporaryPrefix+"gone-"+filepath.Base(dir))
 	if err := errors.Join(os.RemoveAll(rest), os.Rename(dir, rest), os.RemoveAll(rest)); err != nil {
-		return fmt.Errorf("lab %s is stopped, but some of its files are left: %w; delete %s and %s, if they exist",
+		return fmt.Errorf("lab %q is stopped, but some of its files are left: %w; delete %s and %s, if they exist",
 			filepath.Base(dir), err, dir, rest)
 	}
 	return nil

@@ -37,8 +37,8 @@ func (l *Lab) Move(ctx context.Context, host string, to netip.Addr) (netip.Addr,
 		}
 		if h.Init.alive() {
 			if err := l.fabric().readdress(ctx, h, from); err != nil {
-				return fmt.Errorf("%w; the host gets the address %s after 'miniswarm lab fail' and 'lab start'",
-					err, to)
+				return fmt.Errorf("%w\nto finish the move to %s, restart the host: "+
+					"'miniswarm lab fail %s %s', then 'miniswarm lab start %[3]s %[4]s'", err, to, host, flagsOf(l.dir))
 			}
 		}
 		return l.announceAddr(ctx, to)

@@ -110,7 +110,7 @@ func (o Options) complete() (Options, error) {
 	}
 	longest := filepath.Join(o.StateDir, o.Name, hostName(o.Nodes), daemonSocket)
 	if len(longest) > maxSocketPath {
-		return o, fmt.Errorf("lab %q: %s is longer than the %d bytes a unix socket's path may have; use a shorter "+
+		return o, fmt.Errorf("lab %q: the socket path %s is too long (the limit is %d bytes); use a shorter "+
 			"state directory (--state-dir)", o.Name, longest, maxSocketPath)
 	}
 	return o, nil

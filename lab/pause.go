@@ -88,7 +88,7 @@ func (l *Lab) Resume(ctx context.Context, host string) error {
 		}
 		if h.Ahead != 0 {
 			if err := l.setClock(ctx, host, 0); err != nil {
-				return fmt.Errorf("cannot resume host %s: %w; some faults may remain, so repeat the command", host, err)
+				return fmt.Errorf("host %s is resumed, except for its clock: %w; repeat the command", host, err)
 			}
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
@@ -113,7 +113,8 @@ func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(conte
 			return err
 		}
 		trying, cancel := context.WithTimeoutCause(ctx, cgroupMoveTimeout,
-			fmt.Errorf("not done within %s; run 'miniswarm lab resume' for the host, then try again", cgroupMoveTimeout))
+			fmt.Errorf("%w; run 'miniswarm lab resume %s %s', then try again",
+				gaveUp(cgroupMoveTimeout), host, flagsOf(l.dir)))
 		defer cancel()
 		if err := do(trying, h); err != nil {
 			err = fmt.Errorf("cannot simulate the fault %q on host %s: %w", fault, host, err)
@@ -202,8 +203,9 @@ func (l *Lab) moveToCgroup(ctx context.Context, h hostRecord, controller string)
 // freeze freezes or thaws all processes of a group, and waits until the kernel has done so.
 func freeze(ctx context.Context, at string, unified, frozen bool) error {
 	file, word, state, want := "freezer.state", "THAWED", "freezer.state", "THAWED"
+	verb := "resume"
 	if frozen {
-		word, want = "FROZEN", "FROZEN"
+		word, want, verb = "FROZEN", "FROZEN", "pause"
 	}
 	if unified {
 		file, word, state, want = "cgroup.freeze", "0", "cgroup.events", "frozen 0"
@@ -217,7 +219,7 @@ func freeze(ctx context.Context, at string, unified, frozen bool) error {
 	return until(ctx, 5*time.Millisecond, func() (bool, error) {
 		now, err := os.ReadFile(filepath.Join(at, state))
 		return slices.Contains(strings.Split(strings.TrimSpace(string(now)), "\n"), want), err
-	}, func() error { return fmt.Errorf("control group %s did not become %q", at, want) })
+	}, func() error { return fmt.Errorf("the processes in control group %s did not %s", at, verb) })
 }
 
 // limitCPU limits the processor time of a group in each cpuPeriod; 0 is no limit.
@@ -237,8 +239,8 @@ func limitCPU(at string, unified bool, quota time.Duration) error {
 	}
 	err := os.WriteFile(filepath.Join(at, "cpu.cfs_quota_us"), []byte(us), 0)
 	if errors.Is(err, syscall.EINVAL) {
-		return fmt.Errorf("a container on this host has a higher CPU limit, so this kernel refuses the lower one: "+
-			"raise --cpus, or remove its service's --limit-cpu: %w", err)
+		return fmt.Errorf("%w; this kernel refuses a limit below that of a container on the host: "+
+			"raise --cpus, or remove the CPU limit of the container's service", err)
 	}
 	return err
 }

@@ -83,7 +83,7 @@ func (p process) end(ctx context.Context, sig syscall.Signal) error {
 		return fmt.Errorf("signal process %d: %w", p.PID, err)
 	}
 	return until(ctx, 5*time.Millisecond, func() (bool, error) { return !p.alive(), nil },
-		func() error { return fmt.Errorf("process %d did not end after the signal; it may be frozen", p.PID) })
+		func() error { return fmt.Errorf("process %d did not exit and may be frozen", p.PID) })
 }
 
 // until calls done until it returns true or an error. When ctx ends first, the error is that of stuck.
@@ -100,6 +100,9 @@ func until(ctx context.Context, every time.Duration, done func() (bool, error), 
 		}
 	}
 }
+
+// gaveUp is the cause of a context whose time limit has passed.
+func gaveUp(limit time.Duration) error { return fmt.Errorf("gave up after %s", limit) }
 
 // processesOfLab lists the processes that have the directory of a lab in their environment.
 func processesOfLab(dir string) []process {
@@ -140,7 +143,7 @@ func processInNamespace(init process, pid int) (process, error) {
 			}
 		}
 	}
-	return process{}, fmt.Errorf("process %d has ended already", pid)
+	return process{}, fmt.Errorf("process %d exited right away", pid)
 }
 
 func pids() []int {

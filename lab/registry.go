@@ -15,7 +15,7 @@ const registryTimeout = 30 * time.Second
 // directory. It stands in the switch's namespace: no firewall of the machine is between it and the hosts, and
 // its port is free whatever else the machine runs.
 func (l *Lab) startRegistry(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, registryTimeout, fmt.Errorf("no answer after %s", registryTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, registryTimeout, gaveUp(registryTimeout))
 	defer cancel()
 	config := fmt.Sprintf(`version: 0.1
 log:

@@ -19,7 +19,7 @@ import (
 var ErrNotFound = errors.New("no such lab")
 
 // ErrExists is returned by Up when a lab of that name is up.
-var ErrExists = errors.New("lab is up already")
+var ErrExists = errors.New("a lab with this name is already running")
 
 // Files of a lab's directory and of a host's directory in it.
 const (
@@ -231,7 +231,7 @@ func lock(ctx context.Context, path string) (unlock func(), err error) {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
 			f.Close()
-			return nil, fmt.Errorf("wait for another process to unlock %s: %w", path, context.Cause(ctx))
+			return nil, fmt.Errorf("another process holds the lock %s: %w", path, context.Cause(ctx))
 		}
 	}
 }

@@ -88,7 +88,7 @@ var nextSteps = []struct{ refusal, step string }{
 	{"cannot contain multiple certificates", "Use a file that has only the root certificate."},
 	{
 		"rotating from one external CA to a different external CA",
-		"Run 'miniswarm ca --rotate' without other flags first, then rotate to the new external CA.",
+		"First switch to the cluster's own CA with 'miniswarm ca --rotate' (no other flags), then repeat this command.",
 	},
 	{
 		"there must be at least one valid, reachable external CA",

@@ -34,7 +34,7 @@ the cluster do this by itself, run 'miniswarm update --rebalance auto'.`,
 miniswarm rebalance web api`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "dry-run", Usage: "Show the moves, but change nothing"},
-			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "Do not wait for the moves"},
+			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "Do not wait until the moves are done"},
 		},
 		Action: func(c *cli.Context) error { return withAdvice(runRebalance(e, c), c) },
 	}
@@ -136,10 +136,10 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 		moves = slices.DeleteFunc(moves, func(m replicaMove) bool {
 			switch old := byID[m.TaskID]; {
 			case old.DesiredState != swarm.TaskStateRunning:
-				fmt.Fprintf(out, "%s was replaced\n", m.Replica)
+				fmt.Fprintf(out, "%s: the task on %s was replaced\n", m.Replica, m.From)
 			case old.Labels[cluster.LabelMoveError] != "":
 				failures = append(failures,
-					fmt.Errorf("the move of %s was canceled, so it stays on %s: %s",
+					fmt.Errorf("%s stays on %s, because its move was canceled: %s",
 						m.Replica, m.From, old.Labels[cluster.LabelMoveError]))
 			default:
 				return false

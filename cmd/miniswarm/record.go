@@ -23,7 +23,7 @@ import (
 func recordCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "record", Usage: "Record what the leader sees and decides", Category: groupTools, ArgsUsage: "FILE",
-		Description: `Records until Ctrl-C, also through a change of leader. A FILE that ends in .gz
+		Description: `Records until Ctrl-C, even if the leader changes. A FILE that ends in .gz
 is compressed; - is standard output. Keys, tokens and the contents of secrets
 and configs are left out. Commands and the values of environment variables and
 driver options are masked. Names, images, addresses, errors and most labels stay
@@ -121,7 +121,7 @@ func createRecording(name string, overwrite bool, out io.Writer) (r *recordingFi
 			mode = os.O_TRUNC
 		}
 		if r.file, err = os.OpenFile(name, os.O_WRONLY|os.O_CREATE|mode, 0o644); errors.Is(err, fs.ErrExist) {
-			return nil, fmt.Errorf("%s exists already: choose another name, or add --force", name)
+			return nil, fmt.Errorf("%s already exists: choose another name, or add --force", name)
 		} else if err != nil {
 			return nil, fmt.Errorf("cannot create the recording: %w", err)
 		}

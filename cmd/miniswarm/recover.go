@@ -27,7 +27,8 @@ func recoverCommand(e *env) *cli.Command {
 intact, start those machines instead: then nothing is lost.
 
   1. On a manager that is left, run 'miniswarm recover --dry-run' to see what
-     would be kept. If none is left, take any machine and add --from BACKUP.
+     would be kept. If none is left, run it on the machine that is to be the
+     new manager, and add --from with a file from 'miniswarm backup'.
   2. Run it without --dry-run. This machine becomes the only manager.
   3. Follow the steps that the command prints.
 
@@ -46,9 +47,8 @@ miniswarm recover --from cluster.backup --key-file backup.key`,
 			},
 			&cli.StringFlag{Name: "format", Usage: `"json", or a Go template`},
 			&cli.StringFlag{
-				Name:        "from",
-				DefaultText: "the disk of this manager",
-				Usage:       "Backup to restore; - reads standard input",
+				Name:  "from",
+				Usage: "Restore this backup instead of the data on this manager's disk; - reads standard input",
 			},
 			&cli.StringFlag{
 				Name:  flagKeyFile,
@@ -108,7 +108,7 @@ func runRecover(e *env, c *cli.Context) error {
 	var report backup.Report
 	if err := json.NewDecoder(answer).Decode(&report); err != nil {
 		return fmt.Errorf("the result of the recovery did not arrive: %w; "+
-			"run the command again, unless 'miniswarm info' shows this machine as the only manager", err)
+			"check whether 'miniswarm info' shows this machine as the only manager; if not, try again", err)
 	}
 	if f := c.String("format"); f != "" {
 		err := printFormatted(e.stdout, f, report)
@@ -129,7 +129,8 @@ func backupSecret(e *env, c *cli.Context) (backup.Secret, error) {
 	in, ok := e.stdin.(*os.File)
 	if !ok || c.String("from") == "-" || !term.IsTerminal(int(in.Fd())) {
 		return backup.Secret{}, usageError(
-			"miniswarm recover: add --key-file, with a file that holds the backup's recovery key or passphrase",
+			"miniswarm recover: cannot ask for the backup's recovery key or passphrase, because standard input " +
+				"is not a terminal or holds the backup; put it in a file and add --key-file FILE",
 		)
 	}
 	text, err := readPassword(c.Context, e, in, "Recovery key or passphrase of the backup: ")
@@ -167,7 +168,7 @@ func printReport(w io.Writer, r *backup.Report) {
 	}
 	// A backup does not record when objects were removed.
 	line(
-		"Newest", "%s at %s (%s ago)", choose(r.Backup != nil, "object created or updated", "change"),
+		"Data", "%s at %s (%s ago)", choose(r.Backup != nil, "an object was last created or updated", "last changed"),
 		r.LastChange.Local().Format(time.RFC3339), age(r.LastChange),
 	)
 	line("Kept", "%s, certificates, join tokens", countObjects(r.Objects))
@@ -182,7 +183,7 @@ func printReport(w io.Writer, r *backup.Report) {
 		if i == 0 {
 			label = "Dropped"
 		}
-		line(label, "manager %s %s", strings.TrimSpace(d.Hostname+" "+d.NodeID), d.Addr)
+		line(label, "manager %s at %s", strings.TrimSpace(d.Hostname+" "+d.NodeID), d.Addr)
 	}
 	if len(r.ExternalCAs) > 0 {
 		line("Signed by", "%s", signerText(r))
@@ -213,7 +214,7 @@ func recoverySteps(r *backup.Report) []string {
 		returning := "An old manager that returns becomes a worker, and deletes its copy of the cluster's data.\n" +
 			"If it stays Down"
 		if r.NewNode && !slices.Contains(r.Known, r.Addr) {
-			returning = "Old managers do not know this machine. Rejoining deletes their copy of the cluster's data.\n" +
+			returning = "An old manager can rejoin as a worker, which deletes its copy of the cluster's data.\n" +
 				"When one is back"
 		}
 		steps = append(steps, returning+", run on that machine: miniswarm rejoin "+r.Addr,

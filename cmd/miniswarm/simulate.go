@@ -26,9 +26,9 @@ func simulateCommand(e *env) *cli.Command {
 the nodes, and "pack" onto few. SCENARIO is a YAML file; see docs/simulation.md.
 No real cluster is changed, and only --from-cluster needs one.
 
---add, --scale, --drain and --fail take effect once nothing changes anymore, or
-at --until. The simulation then goes on to show their results. Name a node by
-its hostname, by a label such as zone=a, or as "leader".`,
+--add, --scale, --drain and --fail take effect once the simulated cluster has
+settled, or at --until. The simulation then continues to show their results.
+Name a node by its hostname, by a label such as zone=a, or as "leader".`,
 		UsageText: `miniswarm simulate -c compose.yml --nodes 100 --fail node7
 miniswarm simulate examples/scenarios/zone-fails.yml --why web.3
 miniswarm simulate --from-cluster --drain vm2 --add 1

@@ -151,7 +151,7 @@ func (t simulationText) figures(results []*scenario.Result) {
 	for _, r := range results {
 		f, repair := r.Figures, "-"
 		if f.Unrepaired > 0 {
-			repair = fmt.Sprintf("%d not repaired", f.Unrepaired)
+			repair = count(f.Unrepaired, "replica") + " still down"
 		} else if f.MostLost > 0 {
 			repair = fmt.Sprintf("%.1f", f.RepairSeconds)
 		}

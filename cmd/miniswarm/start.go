@@ -55,7 +55,7 @@ func runStart(e *env, c *cli.Context) error {
 	}
 	defer cl.Close()
 	if !started {
-		fmt.Fprintln(e.stdout, "The daemon is running already.")
+		fmt.Fprintln(e.stdout, "The daemon is already running.")
 	}
 	switch info, err := cl.Info(c.Context); {
 	case err != nil || info.Swarm.LocalNodeState == swarm.LocalNodeStateError:

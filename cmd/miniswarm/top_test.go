@@ -36,7 +36,8 @@ events: [tasks: {image: c, do: crash}, {at: 5s, fail: node4}]`, nodes))
 		}
 		text := view.text(w.Now(), 80, 23)
 		for _, want := range []string{
-			row, fmt.Sprintf("A api %d/%[1]d", nodes), "node4: down", "big: no node for 1 task", `crash.1: failed .*exit \(1\)`,
+			row, fmt.Sprintf("A api %d/%[1]d", nodes), "node4: down", "big: 1 task waiting",
+			`crash.1: failed .*exit \(1\)`,
 		} {
 			if !regexp.MustCompile(want).MatchString(text) {
 				t.Errorf("no %s in\n%s", want, text)

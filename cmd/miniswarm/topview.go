@@ -94,7 +94,8 @@ func firstLines(lines []string, most int) []string {
 	if most = max(most, 2); len(lines) <= most {
 		return lines
 	}
-	return append(lines[:most-1], fmt.Sprintf("... %d more lines: miniswarm top --once", len(lines)-most+1))
+	more := fmt.Sprintf("... %d more lines; 'miniswarm top --once' shows them", len(lines)-most+1)
+	return append(lines[:most-1], more)
 }
 
 // fillLines joins items into lines of a width. The lines after the first begin with indent.
@@ -248,7 +249,7 @@ func (v *topView) problems(nodes []scheduler.NodeUsage, services []*cluster.Serv
 	snap := v.frame.Snapshot
 	for _, s := range services {
 		if n, reason := waitingTasks(snap, s); n > 0 {
-			found = append(found, fmt.Sprintf("%s: no node for %s: %s", s.Spec.Name, count(n, "task"), reason))
+			found = append(found, fmt.Sprintf("%s: %s waiting: %s", s.Spec.Name, count(n, "task"), reason))
 		}
 		if updatePaused(s) {
 			found = append(found, s.Spec.Name+": "+s.UpdateStatus.Message)

@@ -49,7 +49,7 @@ miniswarm ui monday.jsonl.gz`,
 			case c.NArg() > 1:
 				return usageError("miniswarm ui: name one recording at most")
 			case opts.SandboxNodes < 1 || opts.SandboxNodes > simulate.MaxNodes:
-				return usageError("miniswarm ui: --sandbox takes from 1 to %d nodes", simulate.MaxNodes)
+				return usageError("miniswarm ui: --sandbox must be from 1 to %d nodes", simulate.MaxNodes)
 			case c.Uint("port") > math.MaxUint16:
 				return usageError("miniswarm ui: --port takes a number up to %d", math.MaxUint16)
 			case live:
@@ -74,7 +74,7 @@ func serveLiveUI(c *cli.Context, e *env, opts ui.Options) error {
 		return fmt.Errorf("%w\n%s", withAdvice(err, c), trySandbox)
 	}
 	if !info.Swarm.ControlAvailable {
-		return fmt.Errorf("only an unlocked manager can show its cluster, and this node is not one; "+
+		return fmt.Errorf("cannot show the cluster: this node is not a manager, or is locked or not ready; "+
 			"'miniswarm info' shows its state\n%s", trySandbox)
 	}
 	var open recording.Opener = func(ctx context.Context, path string, h http.Header) (io.ReadCloser, error) {

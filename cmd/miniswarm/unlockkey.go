@@ -8,6 +8,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 )
 
 func unlockKeyCommand(e *env) *cli.Command {
@@ -18,7 +20,7 @@ func unlockKeyCommand(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "Only print the key"},
 			&cli.BoolFlag{
 				Name:  "rotate",
-				Usage: "Make a new key. Keep the old key: managers that are off now still need it once",
+				Usage: "Make a new key. Keep the old one: managers that are off now need it at their next start",
 			},
 		},
 		Action: func(c *cli.Context) error { return withAdvice(runUnlockKey(e, c), c) },
@@ -63,11 +65,12 @@ func runUnlockKey(e *env, c *cli.Context) error {
 func fetchUnlockKey(ctx context.Context, cl *client.Client) (string, error) {
 	answer, err := cl.SwarmGetUnlockKey(ctx)
 	if err != nil {
-		return "", fmt.Errorf("cannot fetch the unlock key: %w\nRun 'miniswarm unlock-key' on a working manager", err)
+		return "", advice.Add(fmt.Errorf("cannot fetch the unlock key: %w", err),
+			"To see the key, run 'miniswarm unlock-key' on a working manager.")
 	}
 	if answer.UnlockKey == "" {
 		return "", errors.New(
-			"no unlock key is set: autolock is not turned on; run 'miniswarm update --autolock=true'",
+			"no unlock key is set, because autolock is off; to turn it on, run 'miniswarm update --autolock=true'",
 		)
 	}
 	return answer.UnlockKey, nil
