@@ -54,8 +54,8 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	}
 	word := make([]byte, len("ready"))
 	if _, err := io.ReadFull(ready, word); err != nil {
-		return h, fmt.Errorf("host %s did not boot: its init process did not become ready; the end of %s:\n%s", h.Name,
-			l.path(h.Name, bootLog), tail(l.path(h.Name, bootLog), 5))
+		return h, withLog(fmt.Errorf("host %s did not boot: its init process did not become ready", h.Name),
+			l.path(h.Name, bootLog))
 	}
 	if err := l.fabric().plug(ctx, h, h.Init); err != nil {
 		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
@@ -252,8 +252,7 @@ func (l *Lab) spawn(ctx context.Context, h hostRecord, log string, argv []string
 	}
 	p, err := processInNamespace(h.Init, pid)
 	if err != nil {
-		return process{}, fmt.Errorf("%w; the end of %s:\n%s", err, l.path(h.Name, log),
-			tail(l.path(h.Name, log), 5))
+		return process{}, withLog(err, l.path(h.Name, log))
 	}
 	return p, nil
 }
@@ -267,16 +266,21 @@ func (l *Lab) waitForAPI(ctx context.Context, p process, what, host, socket, log
 			return d.DialContext(ctx, "unix", l.path(host, socket))
 		},
 	}}
-	return until(ctx, 25*time.Millisecond, func() (bool, error) {
+	err := until(ctx, 25*time.Millisecond, func() (bool, error) {
 		if !p.alive() {
-			return false, fmt.Errorf("%s on %s has ended; the end of %s:\n%s", what, host, l.path(host, log),
-				tail(l.path(host, log), 10))
+			return false, fmt.Errorf("the %s on %s has exited", what, host)
 		}
 		return ping(ctx, client, "http://lab/_ping") == nil, nil
-	}, func() error {
-		return fmt.Errorf("%s on %s does not answer; the end of %s:\n%s", what, host, l.path(host, log),
-			tail(l.path(host, log), 10))
-	})
+	}, func() error { return fmt.Errorf("the %s on %s does not answer", what, host) })
+	return withLog(err, l.path(host, log))
+}
+
+// withLog adds the last lines of a log to err, unless err is nil.
+func withLog(err error, path string) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w; the last lines of %s:\n%s", err, path, tail(path, 10))
 }
 
 // ping requests a page and accepts any successful status.

@@ -1,10 +1,13 @@
 package lab
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestOptions(t *testing.T) {
@@ -85,5 +88,15 @@ func TestRecordOfAnEarlierBoot(t *testing.T) {
 		if got.Owner.PID == 0 {
 			t.Error("the lab no longer belongs to anybody, and nobody would sweep it")
 		}
+	}
+}
+
+func TestTimeoutIsExplainedInOneLine(t *testing.T) {
+	ctx, cancel := context.WithTimeoutCause(t.Context(), 0, gaveUp(time.Second))
+	defer cancel()
+	never := func() (bool, error) { return false, nil }
+	err := until(ctx, time.Hour, never, func() error { return errors.New("stuck") })
+	if want := "stuck: gave up after 1s"; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
 	}
 }

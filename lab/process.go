@@ -3,7 +3,6 @@ package lab
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -96,7 +95,7 @@ func until(ctx context.Context, every time.Duration, done func() (bool, error), 
 		select {
 		case <-time.After(every):
 		case <-ctx.Done():
-			return errors.Join(stuck(), context.Cause(ctx))
+			return fmt.Errorf("%w: %w", stuck(), context.Cause(ctx))
 		}
 	}
 }

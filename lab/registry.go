@@ -58,14 +58,11 @@ http:
 		return err
 	}
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	return until(ctx, 25*time.Millisecond, func() (bool, error) {
+	failure := until(ctx, 25*time.Millisecond, func() (bool, error) {
 		if !p.alive() {
-			return false, fmt.Errorf("registry has ended; the end of %s:\n%s", l.path(registryLog),
-				tail(l.path(registryLog), 10))
+			return false, fmt.Errorf("the registry at %s has exited", l.Registry())
 		}
 		return ping(ctx, client, "http://"+l.Registry()+"/v2/") == nil, nil
-	}, func() error {
-		return fmt.Errorf("registry at %s does not answer; the end of %s:\n%s", l.Registry(), l.path(registryLog),
-			tail(l.path(registryLog), 10))
-	})
+	}, func() error { return fmt.Errorf("the registry at %s does not answer", l.Registry()) })
+	return withLog(failure, l.path(registryLog))
 }
