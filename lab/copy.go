@@ -48,9 +48,10 @@ func (l *Lab) addHost(ctx context.Context, engineDir string) (name string, err e
 		if n > maxNodes {
 			return fmt.Errorf("the lab already has %d hosts, the maximum", maxNodes)
 		}
-		addr, err := r.freeAddr(hostAddr(r.Subnet, n))
-		if err != nil {
-			return err
+		addr := hostAddr(r.Subnet, n)
+		if i := slices.IndexFunc(r.Hosts, func(h hostRecord) bool { return h.Addr == addr }); i >= 0 {
+			return fmt.Errorf("the copy needs the address %s, which %s has; free it with 'miniswarm lab move %[2]s %s'",
+				addr, r.Hosts[i].Name, flagsOf(l.dir))
 		}
 		name = hostName(n)
 		r.Hosts = append(r.Hosts, hostRecord{Name: name, Addr: addr, EngineDir: engineDir})

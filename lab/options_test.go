@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -98,5 +99,17 @@ func TestTimeoutIsExplainedInOneLine(t *testing.T) {
 	err := until(ctx, time.Hour, never, func() error { return errors.New("stuck") })
 	if want := "stuck: gave up after 1s"; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
+func TestAddressOfACopyIsTaken(t *testing.T) {
+	dir, subnet := t.TempDir(), netip.MustParsePrefix("10.213.0.0/24")
+	r := &record{Name: "x", Subnet: subnet, Hosts: []hostRecord{{Name: "vm1", Addr: hostAddr(subnet, 2)}}}
+	if err := writeRecord(dir, r); err != nil {
+		t.Fatal(err)
+	}
+	_, err := opened(dir, r).addHost(t.Context(), "")
+	if err == nil || !strings.Contains(err.Error(), "'miniswarm lab move vm1 --name ") {
+		t.Errorf("got %v", err)
 	}
 }
