@@ -65,9 +65,13 @@ func Up(ctx context.Context, opts Options, w io.Writer) (*Lab, error) {
 		} else {
 			say("a step failed; removing the lab %q", l.name)
 		}
-		ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), removeTimeout, gaveUp(removeTimeout))
+		removal, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), removeTimeout, gaveUp(removeTimeout))
 		defer cancel()
-		return nil, errors.Join(fmt.Errorf("cannot create lab %q: %w", l.name, err), l.Down(ctx))
+		downErr := l.Down(removal)
+		if downErr != nil && errors.Is(err, context.Canceled) { // after Ctrl-C, commands print no error
+			say("%v", downErr)
+		}
+		return nil, errors.Join(fmt.Errorf("cannot create lab %q: %w", l.name, err), downErr)
 	}
 	return l, nil
 }

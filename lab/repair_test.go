@@ -93,6 +93,41 @@ func TestUpThatIsCancelled(t *testing.T) {
 	}
 }
 
+// progressHook is a writer that hands each line of progress to a function.
+type progressHook func(line string)
+
+func (h progressHook) Write(p []byte) (int, error) {
+	h(string(p))
+	return len(p), nil
+}
+
+func TestInterruptedUpReportsFailedRemoval(t *testing.T) {
+	needLab(t)
+	name := fmt.Sprintf("r%d", os.Getpid())
+	lock := filepath.Join(lab.DefaultRoot, name, "lock")
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	last := ""
+	_, err := lab.Up(ctx, lab.Options{Name: name, Nodes: 1, NoDaemon: true, Ephemeral: true},
+		progressHook(func(line string) {
+			last = line
+			switch {
+			case strings.HasPrefix(line, "network "):
+				interrupt()
+			case strings.HasPrefix(line, "interrupted"): // a directory cannot be locked, so the removal fails
+				if err := errors.Join(os.RemoveAll(lock), os.Mkdir(lock, 0o755)); err != nil {
+					t.Error(err)
+				}
+			}
+		}))
+	if !errors.Is(err, context.Canceled) || !strings.HasPrefix(last, "cannot remove lab") {
+		t.Errorf("got %v, and the progress ends with %q", err, last)
+	}
+	if err := errors.Join(os.RemoveAll(lock), lab.Remove(t.Context(), "", name)); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestUpThatFails(t *testing.T) {
 	needLab(t)
 	name := fmt.Sprintf("f%d", os.Getpid())
