@@ -20,7 +20,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
 func rebalanceCommand(e *env) *cli.Command {
@@ -90,7 +92,11 @@ func runRebalance(e *env, c *cli.Context) error {
 		fmt.Fprintf(e.stdout, "Service %s is not rebalanced: %s.\n", s.Service, s.Reason)
 	}
 	if len(plan.Moves) == 0 {
-		fmt.Fprintln(e.stdout, "Nothing to move: no possible move would make the cluster more even.")
+		if len(plan.Skipped) > 0 { // those services may well be uneven
+			fmt.Fprintln(e.stdout, "Nothing was moved.")
+		} else {
+			fmt.Fprintln(e.stdout, "Nothing to move: no move would spread the replicas more evenly.")
+		}
 		return nil
 	}
 	table := tabwriter.NewWriter(e.stdout, 0, 0, 3, ' ', 0)
@@ -107,7 +113,15 @@ func runRebalance(e *env, c *cli.Context) error {
 	if c.Bool("dry-run") || c.Bool("detach") {
 		return nil
 	}
-	return waitForMoves(c.Context, e.stdout, cl, plan.Moves)
+	if err := waitForMoves(c.Context, e.stdout, cl, plan.Moves); err == nil || c.Context.Err() == nil {
+		return err
+	}
+	const continues = "The moves continue in the background; 'miniswarm task ls' shows where the replicas run."
+	if cause := context.Cause(c.Context); errors.Is(cause, timeout.ErrExpired) {
+		return timeout.Explained{Err: advice.Add(cause, continues)}
+	}
+	fmt.Fprintln(e.stderr, "Stopped waiting.", continues) // after Ctrl-C, no error is printed
+	return c.Context.Err()
 }
 
 // waitForMoves prints each move when it has ended. It returns an error if a replica was not moved.
@@ -118,7 +132,7 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 	for len(moves) > 0 {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("stopped waiting for the moves, which continue in the background: %w", ctx.Err())
+			return ctx.Err()
 		case <-tick.C:
 		}
 		services := filters.NewArgs()

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// serveRebalance serves a daemon that answers a rebalance with plan. It calls onTasks when it is asked for the tasks,
+// and never lists them.
+func serveRebalance(t *testing.T, plan string, onTasks func()) (host string) {
+	t.Helper()
+	socket := filepath.Join(t.TempDir(), "d.sock")
+	ln, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/rebalance"):
+			fmt.Fprint(w, plan)
+		case strings.HasSuffix(r.URL.Path, "/tasks"):
+			onTasks()
+			<-r.Context().Done()
+		}
+	})}
+	go func() { _ = server.Serve(ln) }()
+	t.Cleanup(func() { _ = server.Close() })
+	return "unix://" + socket
+}
+
+func TestRebalanceStopsWaiting(t *testing.T) {
+	const plan = `{"Moves": [{"Replica": "web.1", "From": "vm1", "To": "vm2", "ServiceID": "s", "TaskID": "t"}]}`
+	const want = "The moves continue in the background"
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	code, _, errs := call(ctx, "--host", serveRebalance(t, plan, interrupt), "rebalance")
+	if code != exitInterrupted || !strings.Contains(errs, want) {
+		t.Errorf("Ctrl-C: code %d, %q", code, errs)
+	}
+	code, _, errs = callAt(t, serveRebalance(t, plan, func() {}), "rebalance", "--timeout", "1s")
+	if code != exitFailed || !strings.HasPrefix(errs, "timed out after 1s\n"+want) {
+		t.Errorf("--timeout: code %d, %q", code, errs)
+	}
+}
+
+func TestRebalanceOnlySkips(t *testing.T) {
+	host := serveRebalance(t, `{"Skipped": [{"Service": "db", "Reason": "it is a job"}]}`, func() {})
+	code, out, errs := callAt(t, host, "rebalance")
+	if code != 0 || out != "Service db is not rebalanced: it is a job.\nNothing was moved.\n" {
+		t.Errorf("code %d, %q, %q", code, out, errs)
+	}
+}
