@@ -2,6 +2,7 @@ package main
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
@@ -39,6 +40,62 @@ var commandNames = strings.NewReplacer(
 	"Cannot connect to the Docker daemon at", "Cannot connect to the miniswarm daemon at",
 )
 
+// plainPhrases replaces Docker's phrases that name its internals. It drops advice that nextSteps gives better.
+var plainPhrases = strings.NewReplacer(
+	"swarm component could not be started", "the manager could not be started",
+	"This node is not a manager. Manager is being prepared or has trouble connecting to the cluster.",
+	"The manager on this node is not ready yet, or cannot connect to the cluster.",
+	"is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal",
+	"is a manager and must be demoted before it can be removed",
+	"can't remove member from the raft: this would result in a loss of quorum",
+	"the managers would lose their majority",
+	"Doing so may lose the consensus of your cluster.", "The other managers may be left without a majority.",
+	"Without a Raft quorum your swarm will be inaccessible.", "Without a majority, the cluster cannot be managed.",
+	" The only way to restore a swarm that has lost consensus is to reinitialize it with `--force-new-cluster`.", "",
+	" Use `--force` to suppress this message.", "",
+	" Use `--force` to ignore this message.", "",
+	" Please unlock it first or use `--force` to ignore this message.", "",
+	"minimum certificate expiry time is: ", "--cert-expiry must be at least ",
+	"is a swarm predefined network", "is a built-in network",
+	"meta: name must be provided", "name must be provided",
+	"invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]",
+	"invalid name: use up to 64 letters, digits, dots, - and _, with a letter or digit at both ends",
+	"TaskSpec: update-delay", "the delay of an update or rollback",
+	"TaskSpec: update-monitor", "the monitoring time of an update or rollback",
+	"TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1",
+	"the maximum failure ratio of an update or rollback must be from 0 to 1",
+	"StartInterval in HealthConfig", "the health check's start interval",
+	"StartPeriod in HealthConfig", "the health check's start period",
+	"Interval in HealthConfig", "the health check's interval",
+	"Timeout in HealthConfig", "the health check's timeout",
+	"Retries in HealthConfig", "the health check's number of retries",
+	"context deadline exceeded", "timed out",
+)
+
+// plainPatterns are like plainPhrases, for phrases with parts that vary.
+var plainPatterns = []struct {
+	phrase *regexp.Regexp
+	plain  string
+}{
+	{regexp.MustCompile(`(^|: )(?:Container|Task|Endpoint)Spec: `), "$1"},
+	{
+		regexp.MustCompile(`Removing this node leaves (\d+) managers out of (\d+)\.`),
+		"That would leave $1 of $2 managers reachable.",
+	},
+	{
+		regexp.MustCompile(`Datapath port number is not in valid range \((\d+)-(\d+)\) : `),
+		"--data-path-port must be from $1 to $2, not ",
+	},
+	{
+		regexp.MustCompile("`since` time \\(\\S+\\) cannot be after `until` time \\(\\S+\\)"),
+		"--since cannot be later than --until",
+	},
+	{
+		regexp.MustCompile(`template: :\d+:\d+: executing "" at <[^>]*>: can't evaluate field (\w+) in type [\w.*]+`),
+		"there is no field $1",
+	},
+}
+
 // clusterWords turn Docker's word "swarm" into "cluster", in the phrases that the daemon uses. Names of objects stay.
 var clusterWords = []struct {
 	phrase *regexp.Regexp
@@ -54,8 +111,8 @@ var clusterWords = []struct {
 
 // plainWords turns Docker's words in a message of the daemon into ours.
 func plainWords(text string) string {
-	text = commandNames.Replace(rpcCode.ReplaceAllString(text, ""))
-	for _, w := range clusterWords {
+	text = commandNames.Replace(plainPhrases.Replace(rpcCode.ReplaceAllString(text, "")))
+	for _, w := range slices.Concat(plainPatterns, clusterWords) {
 		text = w.phrase.ReplaceAllString(text, w.plain)
 	}
 	return longTaskID.ReplaceAllString(text, "$1")

@@ -65,6 +65,17 @@ func TestErrorText(t *testing.T) {
 		{notManager, `This node is not a manager. ` +
 			`Use "miniswarm init" or "miniswarm join" to connect this node to a cluster and try again.`},
 		{"The swarm does not have a leader.", "The cluster does not have a leader."},
+		{"swarm component could not be started: x", "the manager could not be started: x"},
+		{"Removing this node leaves 1 managers out of 2. Without a Raft quorum your swarm will be inaccessible. " +
+			"Use `--force` to suppress this message.",
+			"That would leave 1 of 2 managers reachable. Without a majority, the cluster cannot be managed."},
+		{"web: ContainerSpec: StartInterval in HealthConfig cannot be less than 1ms",
+			"web: the health check's start interval cannot be less than 1ms"},
+		{"Datapath port number is not in valid range (1024-49151) : 80",
+			"--data-path-port must be from 1024 to 49151, not 80"},
+		{"`since` time (20) cannot be after `until` time (10)", "--since cannot be later than --until"},
+		{`template: :1:2: executing "" at <.Name>: can't evaluate field Name in type main.labRow; see`,
+			"there is no field Name; see"},
 		{"network swarm not found", "network swarm not found"},
 		{"update paused due to failure or early termination of task ww006g5p0za8w5r9qcj2hjjv9",
 			"update paused due to failure or early termination of task ww006g5p0za8"},

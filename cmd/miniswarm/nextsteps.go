@@ -21,8 +21,7 @@ var nextSteps = []struct{ refusal, step string }{
 		"The only way to restore a swarm that has lost consensus",
 		"To leave safely, run 'miniswarm node demote' for this node first.\n" +
 			"With --force, this node leaves anyway and deletes its copy of the cluster's data.\n" +
-			"If the other managers then have no majority, run 'miniswarm recover' on one of them;\n" +
-			"it takes the place of --force-new-cluster.",
+			"If the other managers then have no majority, run 'miniswarm recover' on one of them.",
 	},
 	{
 		"Removing the last manager erases",
@@ -41,6 +40,10 @@ var nextSteps = []struct{ refusal, step string }{
 	{
 		"Worker nodes can't be used to view or modify cluster state",
 		"'miniswarm info' shows the addresses of the managers.",
+	},
+	{
+		"Make sure more than half of the managers are online",
+		"'miniswarm doctor' names the missing ones. If they are lost for good, see 'miniswarm recover --help'.",
 	},
 	{"Manager is being prepared or has trouble", "Try again in a moment. If it still fails, run 'miniswarm doctor'."},
 	{
@@ -132,6 +135,10 @@ var nextSteps = []struct{ refusal, step string }{
 	{"renaming services is not supported", "Create a service with the new name, then remove the old one."},
 	{"negative tail values not supported", "Examples: --tail 100, --tail all."},
 	{"warning: incomplete log stream", "'miniswarm node ls' shows which nodes are down."},
+	{
+		"logs only supported on container tasks",
+		"That task only connects a container to a network. Run 'docker logs' for that container on its node.",
+	},
 	{"nothing found in stack", "'miniswarm stack ls' lists the stacks."},
 
 	// Ports and networks.
@@ -170,6 +177,7 @@ var nextSteps = []struct{ refusal, step string }{
 	{"ipam configuration: invalid subnet", "Write the subnet as in 10.20.0.0/24."},
 	{"ipam configuration: invalid range", "Write the range as a part of the subnet, as in 10.20.0.128/25."},
 	{"ipam configuration: invalid gateway", "Use an address in the subnet, as in 10.20.0.1."},
+	{"operation is not permitted on predefined", "That name is reserved for a built-in network. Choose another."},
 	{"ingress network cannot be attachable", "Leave out --attachable."},
 	{"Ingress network can only be global scope", "Use --driver overlay, and leave out --scope."},
 	{"cannot downgrade network scope", "Leave out --scope."},
