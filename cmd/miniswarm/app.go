@@ -127,7 +127,10 @@ func nounCommands(e *env) []*cli.Command {
 
 // docker returns the environment for one of Docker's commands.
 func (e *env) docker(host string, stale bool) dockercli.Env {
-	return dockercli.Env{Stdin: e.stdin, Stdout: e.stdout, Stderr: e.stderr, Host: host, Version: version, Stale: stale}
+	return dockercli.Env{
+		Stdin: e.stdin, Stdout: e.stdout, Stderr: e.stderr, Host: host, Version: version, Stale: stale,
+		ErrorText: errorText,
+	}
 }
 
 // newClient returns a client of the daemon that the command line names.

@@ -51,8 +51,8 @@ func readFrame(r io.Reader) (kind byte, m protocol.LogMessage, err error) {
 	details := int64(binary.BigEndian.Uint32(header[9:]))
 	size := details + int64(binary.BigEndian.Uint32(header[13:]))
 	if kind = header[0]; kind > kindStderr || size > 2*MaxLine {
-		return 0, m, fmt.Errorf("the node sent damaged log data (type %d, %d bytes); "+
-			"check that it runs the same version of miniswarm as the managers", kind, size)
+		return 0, m, SourceError(fmt.Sprintf("the node sent damaged log data (type %d, %d bytes); "+
+			"check that it runs the same version of miniswarm as the managers", kind, size))
 	}
 	body := make([]byte, size)
 	if _, err := io.ReadFull(r, body); err != nil {

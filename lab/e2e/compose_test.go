@@ -49,8 +49,8 @@ services:
 
 	out := c.miniswarm(t, "vm1", "stack", "deploy", "-c", file)
 	for _, says := range []string{
-		`shop_db: service_healthy, 1 out of 1 tasks`,
-		`shop_migrate: service_completed_successfully, 1 out of 1 tasks`,
+		`shop_db: reached service_healthy, 1 out of 1 tasks`,
+		`shop_migrate: reached service_completed_successfully, 1 out of 1 tasks`,
 	} {
 		if !strings.Contains(out, says) {
 			t.Errorf("stack deploy does not print %q:\n%s", says, out)

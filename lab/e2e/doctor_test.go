@@ -202,7 +202,7 @@ func TestDoctor(t *testing.T) {
 			ask:  []string{"vm1", "vm3"},
 			wants: []wantFinding{
 				{"cluster", "quorum", "failure", "does not hear from manager vm3"},
-				{"cluster", "quorum", "failure", "0 more may be lost"},
+				{"cluster", "quorum", "failure", "has none to spare"},
 				{"cluster", "nodes", "failure", "vm3 ("},
 				{"vm1", "managers", "failure", "does not answer"},
 				{"cluster", "cluster", "failure", "cannot be checked"},

@@ -95,7 +95,7 @@ func TestPackage(t *testing.T) {
 	}
 	expectParts(t, run("stat -c '%G %a' /run/miniswarm.sock"), "docker 660")
 	expectParts(t, run("miniswarm start; ! miniswarm --host /run/other.sock stop"),
-		"running already", "only for this machine's daemon")
+		"already running", "only for this machine's daemon")
 
 	t.Run("ssh", func(t *testing.T) { testSSH(t, c) })
 

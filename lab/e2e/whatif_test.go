@@ -44,7 +44,7 @@ func TestWhatIf(t *testing.T) {
 	expect(run("simulate --from-cluster --add 1 --drain vm3"), "moves from vm3 to node4")
 
 	out = run("node update --availability drain --wait --dry-run vm3")
-	expect(out, "what_pinned.1 from vm3 finds no node")
+	expect(out, "what_pinned.1 from vm3 must wait")
 	move := expect(out, `(what_web.\d) moves from vm3 to (vm\d)`)
 	expect(run("simulate --from-cluster --fail vm3"), move[0])
 	if out, err := c.tryMiniswarm(t, "vm1", "node", "rm", "--dry-run", "vm3"); err == nil {

@@ -99,7 +99,7 @@ func TestExplain(t *testing.T) {
   web.3  pending, waiting for a node: no suitable node (insufficient resources on 3 nodes)
     not on vm1: needs 1 GiB, 0 B free
     not on vm3: needs 1 GiB, 256 MiB free
-The next replica would go to vm2: it is the only node that passes all filters
+The next replica would go to vm2: it is the only suitable node
   not on vm1: needs 1 GiB, 0 B free
   not on vm3: needs 1 GiB, 256 MiB free
 `

@@ -116,7 +116,7 @@ func TestNextNode(t *testing.T) {
 	for _, c := range []struct{ why, want string }{
 		{"vm1 has the fewest tasks of this service: 1, others have 2",
 			"vm1: it has the fewest tasks of this service: 1, others have 2"},
-		{"vm1 is the only node that passes all filters", "vm1: it is the only node that passes all filters"},
+		{"vm1 is the only suitable node", "vm1: it is the only suitable node"},
 		{"vm1 and vm2 are equally suitable; the lower node id decides",
 			"vm1: vm1 and vm2 are equally suitable; the lower node id decides"},
 	} {
