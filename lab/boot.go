@@ -34,7 +34,7 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	if err := l.fabric().unplug(ctx, h.Name); err != nil { // a cable that a killed run left
 		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}
-	ready, err := l.startInit(&h)
+	ready, err := l.startInit(ctx, &h)
 	if err != nil {
 		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}
@@ -46,9 +46,6 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 			err = errors.Join(err, h.Init.kill(ctx))
 		}
 	}()
-	if err := l.updateHost(ctx, h.Name, func(stored *hostRecord) { *stored = h }); err != nil {
-		return h, err
-	}
 	if deadline, ok := ctx.Deadline(); ok {
 		_ = ready.SetReadDeadline(deadline)
 	}
@@ -63,9 +60,9 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	return h, nil
 }
 
-// startInit starts boot.sh in new namespaces and enters it into h. The pipe it returns says "ready" when the
-// host is furnished, and ends without it when that failed.
-func (l *Lab) startInit(h *hostRecord) (*os.File, error) {
+// startInit starts boot.sh in new namespaces and enters it into h and the record. The pipe it returns says "ready"
+// when the host is set up, and ends without it when that failed.
+func (l *Lab) startInit(ctx context.Context, h *hostRecord) (*os.File, error) {
 	log, err := os.OpenFile(l.path(h.Name, bootLog), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, err
@@ -82,21 +79,15 @@ func (l *Lab) startInit(h *hostRecord) (*os.File, error) {
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.ExtraFiles = []*os.File{signal}
 	cmd.SysProcAttr = hostAttr()
-	keepDescriptors()
-	if err := cmd.Start(); err != nil {
+	if _, err := l.startRecorded(cmd, func(p process) error {
+		h.Init, h.Engine, h.Daemon, h.Cut = p, process{}, process{}, false
+		return l.updateHost(ctx, h.Name, func(stored *hostRecord) { *stored = *h })
+	}); err != nil {
 		ready.Close()
 		if errors.Is(err, fs.ErrPermission) {
 			err = fmt.Errorf("%w; use a virtual or real machine, or start this container with --privileged", err)
 		}
-		return nil, fmt.Errorf("create the namespaces of the host: %w", err)
-	}
-	// Identified before anyone waits for it: until then even a process that has ended keeps its pid.
-	h.Init, err = processByPID(cmd.Process.Pid)
-	h.Engine, h.Daemon, h.Cut = process{}, process{}, false
-	l.reap(cmd)
-	if err != nil {
-		ready.Close()
-		return nil, err
+		return nil, fmt.Errorf("start the host's first process in new namespaces: %w", err)
 	}
 	return ready, nil
 }

@@ -322,18 +322,17 @@ func (l *Lab) build(ctx context.Context, say progressFunc) error {
 // repeated.
 func removeAll(ctx context.Context, dir string) error {
 	var errs []error
-	// Processes that are frozen or wait for a blocked disk cannot end.
+	var recorded []process // processesOfLab can miss them while they start
 	if r, err := readRecord(dir); err == nil {
+		recorded = append(recorded, r.Registry)
 		for _, h := range r.Hosts {
+			// Processes that are frozen or wait for a blocked disk cannot end.
 			errs = append(errs, endFaults(ctx, dir, h))
+			recorded = append(recorded, h.Init)
 		}
 	}
 	// Killing in rounds catches processes that were being started.
-	for {
-		found := processesOfLab(dir)
-		if len(found) == 0 {
-			break
-		}
+	for found := append(recorded, processesOfLab(dir)...); len(found) > 0; found = processesOfLab(dir) {
 		g, gctx := errgroup.WithContext(ctx)
 		for _, p := range found {
 			g.Go(func() error { return p.kill(gctx) })

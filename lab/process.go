@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -85,6 +86,33 @@ func (p process) end(ctx context.Context, sig syscall.Signal) error {
 		func() error { return fmt.Errorf("process %d did not exit and may be frozen", p.PID) })
 }
 
+// startRecorded starts a process that outlives its caller. The program runs only after save has stored the process: a
+// shell waits for a line until then, and exits if the caller is killed first.
+func (l *Lab) startRecorded(cmd *exec.Cmd, save func(process) error) (process, error) {
+	cmd.Args = append([]string{"/bin/sh", "-c", `read -r _ && exec "$@" </dev/null`, "sh", cmd.Path}, cmd.Args[1:]...)
+	cmd.Path = "/bin/sh"
+	stdin, err := cmd.StdinPipe()
+	if err != nil {
+		return process{}, err
+	}
+	defer stdin.Close()
+	keepDescriptors()
+	if err := cmd.Start(); err != nil {
+		return process{}, err
+	}
+	// Until somebody waits for it, even a process that has ended keeps its pid.
+	p, err := processByPID(cmd.Process.Pid)
+	l.reap(cmd)
+	if err != nil {
+		return process{}, err
+	}
+	if err := save(p); err != nil {
+		return process{}, err
+	}
+	_, err = io.WriteString(stdin, "\n")
+	return p, err
+}
+
 // until calls done until it returns true or an error. When ctx ends first, the error is that of stuck.
 func until(ctx context.Context, every time.Duration, done func() (bool, error), stuck func() error) error {
 	for {
@@ -103,7 +131,8 @@ func until(ctx context.Context, every time.Duration, done func() (bool, error), 
 // gaveUp is the cause of a context whose time limit has passed.
 func gaveUp(limit time.Duration) error { return fmt.Errorf("gave up after %s", limit) }
 
-// processesOfLab lists the processes that have the directory of a lab in their environment.
+// processesOfLab lists the processes that have the directory of a lab in their environment. It misses a process that
+// is in execve(2), whose environment reads as empty.
 func processesOfLab(dir string) []process {
 	want := []byte(dirVariable + "=" + dir + "\x00")
 	var found []process

@@ -45,17 +45,11 @@ http:
 	cmd.Env = l.environment()
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = detachedAttr()
-	keepDescriptors()
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("start registry: %w", err)
-	}
-	p, err := processByPID(cmd.Process.Pid)
-	l.reap(cmd)
+	p, err := l.startRecorded(cmd, func(p process) error {
+		return l.update(ctx, func(r *record) error { r.Registry = p; return nil })
+	})
 	if err != nil {
 		return fmt.Errorf("start registry: %w", err)
-	}
-	if err := l.update(ctx, func(r *record) error { r.Registry = p; return nil }); err != nil {
-		return err
 	}
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	failure := until(ctx, 25*time.Millisecond, func() (bool, error) {
