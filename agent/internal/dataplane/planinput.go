@@ -157,8 +157,7 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 		}
 		proto, err := plan.ParseProtocol(string(p.Protocol))
 		if err != nil {
-			errs = append(errs, fmt.Errorf("service %s: %w", s.Name, err))
-			continue
+			continue // the API has warned of an SCTP port; an error would fail every update of the routes
 		}
 		ports = append(ports, plan.PublishedPort{
 			ServiceID: s.ServiceID,

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/plan"
@@ -41,5 +43,16 @@ func TestKeptPeersAgreeWithParsedOnes(t *testing.T) {
 		if got := kept.of(table.Peers); !reflect.DeepEqual(got, want) {
 			t.Fatalf("step %d: got %v, want %v", step, got, want)
 		}
+	}
+}
+
+func TestSCTPPortDoesNotFailTheRoutes(t *testing.T) {
+	var s protocol.MeshService
+	s.Ports = []swarm.PortConfig{
+		{Protocol: swarm.PortConfigProtocolSCTP, PublishedPort: 3868, TargetPort: 3868},
+		{Protocol: swarm.PortConfigProtocolTCP, PublishedPort: 80, TargetPort: 8000},
+	}
+	if ports, err := publishedPorts(s); err != nil || len(ports) != 1 || ports[0].Published != 80 {
+		t.Errorf("got %v, %v; want port 80 alone", ports, err)
 	}
 }

@@ -105,6 +105,14 @@ func Warnings(spec swarm.ServiceSpec) (warnings []string) {
 	if p := spec.TaskTemplate.Placement; p != nil {
 		warnings = scheduler.UnmatchableConstraints(p.Constraints)
 	}
+	if e := spec.EndpointSpec; e != nil {
+		for _, p := range e.Ports {
+			if p.Protocol == swarm.PortConfigProtocolSCTP && p.PublishMode != swarm.PortConfigPublishModeHost {
+				warnings = append(warnings, fmt.Sprintf("port %d/sctp is not reachable: "+
+					"the routing mesh forwards only TCP and UDP; publish the port with mode=host", p.TargetPort))
+			}
+		}
+	}
 	p := WithDefaults(spec).TaskTemplate.RestartPolicy
 	if p.Condition != swarm.RestartPolicyConditionNone && p.Window != nil && *p.Window > 0 &&
 		float64(*p.MaxAttempts)*float64(*p.Delay) >= float64(*p.Window) {
