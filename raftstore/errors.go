@@ -11,8 +11,8 @@ import (
 var (
 	// ErrLeadershipLost ends a write with unknown outcome: this member was the leader when it proposed the change, and
 	// lost leadership before it knew the result. Read the object before you repeat the write.
-	ErrLeadershipLost = errors.New("leadership was lost while the change was being stored: " +
-		"it may or may not have happened; check with 'ls' or 'inspect' before you try again")
+	ErrLeadershipLost = errors.New("leadership was lost while the change was being stored, " +
+		"so the change may or may not have been made")
 	// ErrStopped ends all waiting calls when the store stops, and all later calls. The outcome of a write in progress
 	// is unknown.
 	ErrStopped = transport.ErrStopped

@@ -77,6 +77,7 @@ var plainPatterns = []struct {
 	phrase *regexp.Regexp
 	plain  string
 }{
+	{regexp.MustCompile(`miniswarm daemon at (\S*/docker\.sock)`), "Docker Engine at $1"}, // the daemon's own error
 	{regexp.MustCompile(`(^|: )(?:Container|Task|Endpoint)Spec: `), "$1"},
 	{
 		regexp.MustCompile(`Removing this node leaves (\d+) managers out of (\d+)\.`),

@@ -76,6 +76,8 @@ func TestErrorText(t *testing.T) {
 		{"`since` time (20) cannot be after `until` time (10)", "--since cannot be later than --until"},
 		{`template: :1:2: executing "" at <.Name>: can't evaluate field Name in type main.labRow; see`,
 			"there is no field Name; see"},
+		{"list containers: Cannot connect to the Docker daemon at unix:///run/docker.sock. Is the docker daemon running?",
+			"list containers: Cannot connect to the Docker Engine at unix:///run/docker.sock."},
 		{"network swarm not found", "network swarm not found"},
 		{"update paused due to failure or early termination of task ww006g5p0za8w5r9qcj2hjjv9",
 			"update paused due to failure or early termination of task ww006g5p0za8"},

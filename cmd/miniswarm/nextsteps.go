@@ -16,6 +16,7 @@ var nextSteps = []struct{ refusal, step string }{
 		"is not down and can't be removed",
 		"Run 'miniswarm leave' on that machine and try again when it is Down, or use 'miniswarm node rm --force'.",
 	},
+	{"the change may or may not have been made", "Check with 'ls' or 'inspect' before you try again."},
 	{"must be demoted to worker before removal", "Run 'miniswarm node demote NODE' first."},
 	{
 		"The only way to restore a swarm that has lost consensus",

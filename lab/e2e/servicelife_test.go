@@ -58,7 +58,8 @@ func TestUpdatesThatCannotWork(t *testing.T) {
 	c.waitUpdateState(t, "w", swarm.UpdateStatePaused)
 	c.typed(t, "service update -d --mount-rm /x --update-order start-first --secret-rm "+secret+" --config-rm "+config+
 		" --secret-add source=s2,target=k --config-add source=c2,target=/k w")
-	if why := c.waitUpdateState(t, "w", swarm.UpdateStatePaused); !strings.Contains(why, "start-first and port 9099") {
+	const conflict = "start-first does not work with port 9099"
+	if why := c.waitUpdateState(t, "w", swarm.UpdateStatePaused); !strings.Contains(why, conflict) {
 		t.Errorf("the update's status: %s", why)
 	}
 	expectSameContainers(t, before, c.replicas(t, "w"))

@@ -19,7 +19,7 @@ func kernel() []Finding {
 		switch {
 		case f.Err != nil && f.Optional != "":
 			out = append(out, Bad(check,
-				"Use a kernel with this feature. For nftables on bridges, try 'modprobe nf_tables_bridge' first.",
+				"Use a kernel with this feature. If it is built as a module, load it with modprobe.",
 				"cannot use %s (%v), so %s", f.Name, f.Err, f.Optional))
 		case errors.Is(f.Err, os.ErrPermission):
 			out = append(out, Broken(check, "Run miniswarm as root. If it runs in a container, make that privileged.",

@@ -239,6 +239,15 @@ func TestAdviceForClocksIsNotInTheFinding(t *testing.T) {
 	}
 }
 
+func TestExpiredCertificateIsNotBlamedOnTheClocks(t *testing.T) {
+	now := time.Date(2030, 1, 2, 0, 0, 0, 0, time.UTC)
+	expired := &identity.ClockError{Local: now, Remote: now, NotAfter: now.Add(-24 * time.Hour)}
+	f := Managers([]ManagerAnswer{{Err: expired}}, "")[0]
+	if !strings.Contains(f.Says, "expired at 2030-01-01") || strings.Contains(f.Cure, "NTP") {
+		t.Errorf("%+v", f)
+	}
+}
+
 func TestCounts(t *testing.T) {
 	for _, c := range [][2]string{
 		{allAnswer(1, 0, 1, 0), "the other node answers through VXLAN"},

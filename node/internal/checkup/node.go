@@ -147,7 +147,14 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 			}
 		}
 	}
-	if clocks != nil {
+	switch {
+	case clocks == nil:
+	case clocks.Local.After(clocks.NotAfter) && clocks.Remote.After(clocks.NotAfter):
+		out = append(out, doctor.Broken(check, "A daemon renews its certificate once it reaches the leader. "+
+			"If this lasts, see docs/certificates.md.",
+			"manager %s cannot be used: its certificate or this node's expired at %s",
+			clocks.Addr, clocks.NotAfter.UTC().Format(time.RFC3339)))
+	default:
 		out = append(out, doctor.Broken("clock", setClocks+" Certificates are refused until the clocks agree.",
 			"%s", clockAdvice.ReplaceAllString(clocks.Error(), "")))
 	}

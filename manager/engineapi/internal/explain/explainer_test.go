@@ -31,6 +31,7 @@ func TestEqualDecisionsAreWrittenOnce(t *testing.T) {
 		{Kind: orchestrator.ScaleUp, Reason: "slot 1 of web is empty"},
 		wait(1, "too little memory"), wait(4, "too little memory"), wait(9, "too little memory"),
 		wait(10, "no node"), wait(12, "too little memory"),
+		{Kind: orchestrator.Release, Reason: "the restart delay has passed"},
 	}
 	var b strings.Builder
 	(&Explainer{}).writeRecorded(&b, &cluster.Task{}, decisions)
@@ -38,6 +39,7 @@ func TestEqualDecisionsAreWrittenOnce(t *testing.T) {
   wait: too little memory (3 times since 2026-11-26T01:02:04Z)
   wait: no node
   wait: too little memory
+  allowed to start: the restart delay has passed
 `
 	if b.String() != want {
 		t.Errorf("got\n%swant\n%s", b.String(), want)

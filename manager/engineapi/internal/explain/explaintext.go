@@ -240,7 +240,13 @@ func (e *Explainer) decisionText(d *orchestrator.Decision, t *cluster.Task) stri
 			return fmt.Sprintf("scheduled on %s: %s", objects.NodeName(e.snap, t.NodeID), why)
 		}
 	}
-	return fmt.Sprintf("%s: %s", d.Kind, d.Reason)
+	return fmt.Sprintf("%s: %s", cmp.Or(kindWords[d.Kind], string(d.Kind)), d.Reason)
+}
+
+// kindWords replace the kinds of decisions that only the orchestrator's authors would understand.
+var kindWords = map[orchestrator.Kind]string{
+	orchestrator.GiveUp: "not replaced", orchestrator.Release: "allowed to start", orchestrator.Place: "scheduled",
+	orchestrator.Reject: "evicted", orchestrator.Forget: "removed from the history",
 }
 
 // writeUpdate says that an update or a rollback is running or paused, and reports whether it wrote a line.
