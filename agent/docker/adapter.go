@@ -50,6 +50,12 @@ type Adapter struct {
 	negotiating chan struct{}
 }
 
+// ValidAddress reports whether host is an address at which [Open] can reach an engine: unix, tcp or http.
+func ValidAddress(host string) bool {
+	at, err := client.ParseHostURL(host)
+	return err == nil && (at.Scheme == "unix" || at.Scheme == "tcp" || at.Scheme == "http")
+}
+
 // Open returns an adapter for the engine at host, such as unix:///var/run/docker.sock or tcp://10.0.0.1:2375. It
 // does not connect, so the engine need not run yet.
 func Open(host string) (*Adapter, error) {

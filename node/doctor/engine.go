@@ -12,7 +12,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/api/types/versions"
-	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 )
@@ -29,7 +28,7 @@ func (m Machine) engine(ctx context.Context) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
 	defer cancel()
 	info, err := m.Engine(ctx)
-	if err != nil && !validAddress(m.EngineHost) {
+	if err != nil && !docker.ValidAddress(m.EngineHost) {
 		return []Finding{Broken(check,
 			"Set --engine (MINISWARM_ENGINE in /etc/default/miniswarm) to unix:///PATH or tcp://HOST:PORT.",
 			"%q is not a valid address of a Docker Engine", m.EngineHost)}
@@ -62,12 +61,6 @@ func (m Machine) engine(ctx context.Context) []Finding {
 			"the engine is rootless, so published ports and overlay networks cannot reach its containers"))
 	}
 	return slices.Concat(out, m.engineDisk(info.DockerRootDir), m.mounts())
-}
-
-// validAddress reports whether the daemon accepts host as the address of its engine.
-func validAddress(host string) bool {
-	at, err := client.ParseHostURL(host)
-	return err == nil && slices.Contains([]string{"unix", "tcp", "http"}, at.Scheme)
 }
 
 func liveRestore(info system.Info) string {

@@ -232,19 +232,14 @@ func TestClock(t *testing.T) {
 	}
 }
 
-func TestAdviceForClocksIsNotInTheFinding(t *testing.T) {
-	f := Managers([]ManagerAnswer{{Err: &identity.ClockError{}}}, "")[0]
-	if strings.Contains(f.Says, "NTP") || !strings.Contains(f.Cure, "NTP") {
-		t.Errorf("%+v", f)
-	}
-}
-
-func TestExpiredCertificateIsNotBlamedOnTheClocks(t *testing.T) {
-	now := time.Date(2030, 1, 2, 0, 0, 0, 0, time.UTC)
-	expired := &identity.ClockError{Local: now, Remote: now, NotAfter: now.Add(-24 * time.Hour)}
-	f := Managers([]ManagerAnswer{{Err: expired}}, "")[0]
-	if !strings.Contains(f.Says, "expired at 2030-01-01") || strings.Contains(f.Cure, "NTP") {
-		t.Errorf("%+v", f)
+func TestCertificateThatIsNotValidNow(t *testing.T) {
+	now := time.Date(2030, 1, 3, 0, 0, 0, 0, time.UTC)
+	expired := &identity.ClockError{Local: now, NotBefore: now.AddDate(0, 0, -2), NotAfter: now.AddDate(0, 0, -1)}
+	f := Managers([]ManagerAnswer{{Addr: "vm2:2377", Err: expired}}, "")[0]
+	const want = "the certificate of manager vm2:2377 is valid from 2030-01-01T00:00:00Z to 2030-01-02T00:00:00Z, " +
+		"but this machine's clock says 2030-01-03T00:00:00Z"
+	if f.Says != want || !strings.Contains(f.Cure, "NTP") || !strings.Contains(f.Cure, "on that manager") {
+		t.Errorf("got %+v, want %q with advice for both machines", f, want)
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
@@ -90,9 +89,6 @@ func RootExpiry(bundle []byte) (first time.Time) {
 // setClocks is the advice for clocks that differ.
 const setClocks = "Let NTP set the clocks of both machines (chrony or systemd-timesyncd)."
 
-// clockAdvice matches the end of an identity.ClockError, which says the same as setClocks.
-var clockAdvice = regexp.MustCompile(`[:;] correct .*`)
-
 // Clock checks how far a machine's clock is ahead of the leader's. whose names the machine: "this machine's".
 func Clock(whose string, ahead time.Duration) doctor.Finding {
 	const check = "clock"
@@ -108,6 +104,17 @@ func Clock(whose string, ahead time.Duration) doctor.Finding {
 		return doctor.Bad(check, setClocks, "%s clock is %s %s the leader's", whose, d, direction)
 	}
 	return doctor.Good(check, "within %s of the leader's", clockWarning)
+}
+
+// invalidCertificate reports a manager whose certificate is not valid by this machine's clock. The manager's own clock
+// is unknown, because the connection failed.
+func invalidCertificate(addr string, e *identity.ClockError) doctor.Finding {
+	format := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+	return doctor.Broken("clock",
+		"If this machine's clock is wrong, let NTP set it (chrony or systemd-timesyncd). "+
+			"Otherwise run 'miniswarm doctor' on that manager.",
+		"the certificate of manager %s is valid from %s to %s, but this machine's clock says %s",
+		addr, format(e.NotBefore), format(e.NotAfter), format(e.Local))
 }
 
 // ManagerAnswer is what came of asking a manager's cluster port.
@@ -126,11 +133,11 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 	}
 	const check = "managers"
 	reached := 0
-	var clocks *identity.ClockError // of any manager: the cause is the same for all
+	var invalid *doctor.Finding // for one manager only: the cause is usually the same for all
 	for _, a := range answers {
 		switch clockErr, ok := errors.AsType[*identity.ClockError](a.Err); {
 		case ok:
-			clocks = clockErr
+			invalid = new(invalidCertificate(a.Addr, clockErr))
 		case identity.Untrusted(a.Err):
 			out = append(out, doctor.Broken(check, untrustedAdvice,
 				"manager %s does not trust this node's certificate: %v", a.Addr, a.Err))
@@ -147,16 +154,8 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 			}
 		}
 	}
-	switch {
-	case clocks == nil:
-	case clocks.Local.After(clocks.NotAfter) && clocks.Remote.After(clocks.NotAfter):
-		out = append(out, doctor.Broken(check, "A daemon renews its certificate once it reaches the leader. "+
-			"If this lasts, see docs/certificates.md.",
-			"manager %s cannot be used: its certificate or this node's expired at %s",
-			clocks.Addr, clocks.NotAfter.UTC().Format(time.RFC3339)))
-	default:
-		out = append(out, doctor.Broken("clock", setClocks+" Certificates are refused until the clocks agree.",
-			"%s", clockAdvice.ReplaceAllString(clocks.Error(), "")))
+	if invalid != nil {
+		out = append(out, *invalid)
 	}
 	switch {
 	case reached == 0:
