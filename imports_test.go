@@ -25,6 +25,7 @@ var mayImport = map[string][]string{
 	"internal/dualstack":     {},
 	"internal/enginedial":    {},
 	"internal/enginemock":    {},
+	"internal/httpreason":    {},
 	"internal/logthrottle":   {},
 	"internal/tasklog":       {"cluster/protocol"},
 	"internal/hostrange":     {"cluster"},
@@ -47,9 +48,9 @@ var mayImport = map[string][]string{
 		"internal/dualstack",
 	},
 	"ingress/lb": {},
-	"raftstore":  {"cluster", "cluster/protocol", "internal/logthrottle"},
+	"raftstore":  {"cluster", "cluster/protocol", "internal/httpreason", "internal/logthrottle"},
 	"agent": {
-		"internal/handshakequeue",
+		"internal/handshakequeue", "internal/httpreason",
 		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
 		"internal/tasklog",
@@ -69,7 +70,7 @@ var mayImport = map[string][]string{
 	},
 	"node/role": {"cluster/protocol", "raftstore", "manager/identity", "internal/logthrottle"},
 	"node": {
-		"internal/handshakequeue",
+		"internal/handshakequeue", "internal/httpreason",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "manager/identity",
 		"manager/dispatcher", "manager/engineapi", "manager/backup", "agent", "ingress", "ingress/plan",
 		"internal/logthrottle", "internal/hostrange", "node/role", "simulate",

@@ -2,20 +2,18 @@ package leaderconn
 
 import (
 	"bufio"
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/handshakequeue"
+	"github.com/miniswarm/miniswarm/internal/httpreason"
 )
 
 const (
@@ -91,10 +89,7 @@ func upgrade(conn net.Conn, addr, path string) (*Stream, error) {
 		return nil, &NotLeaderError{Addr: addr, Leader: resp.Header.Get(protocol.HeaderLeader)}
 	}
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, MaxErrorBody))
-	var body struct{ Message string }
-	_ = json.Unmarshal(text, &body) // some answers are plain text
-	reason := cmp.Or(body.Message, strings.TrimSpace(string(text)), resp.Status)
-	err = fmt.Errorf("manager %s refuses the connection: %s", addr, reason)
+	err = fmt.Errorf("manager %s refuses the connection: %s", addr, httpreason.Of(resp.Status, text))
 	if resp.StatusCode == http.StatusServiceUnavailable {
 		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
 		return nil, &unavailableError{err, time.Duration(min(max(seconds, 0), maxRetrySeconds)) * time.Second}

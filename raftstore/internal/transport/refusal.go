@@ -1,15 +1,13 @@
 package transport
 
 import (
-	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/httpreason"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 )
 
@@ -27,9 +25,7 @@ func (e *answerError) Error() string { return "the manager answered: " + e.reaso
 // responseError returns the error that a response without success means.
 func responseError(resp *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1024))
-	var body struct{ Message string }
-	_ = json.Unmarshal(text, &body) // the check of certificates answers in JSON, the store in plain text
-	reason := cmp.Or(body.Message, strings.TrimSpace(string(text)), resp.Status)
+	reason := httpreason.Of(resp.Status, text)
 	if resp.StatusCode == http.StatusGone {
 		return fmt.Errorf("%w: %s", ErrRemoved, reason)
 	}
