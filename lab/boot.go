@@ -79,11 +79,16 @@ func (l *Lab) startInit(ctx context.Context, h *hostRecord) (*os.File, error) {
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.ExtraFiles = []*os.File{signal}
 	cmd.SysProcAttr = hostAttr()
+	var saveErr error
 	if _, err := l.startRecorded(cmd, func(p process) error {
 		h.Init, h.Engine, h.Daemon, h.Cut = p, process{}, process{}, false
-		return l.updateHost(ctx, h.Name, func(stored *hostRecord) { *stored = *h })
+		saveErr = l.updateHost(ctx, h.Name, func(stored *hostRecord) { *stored = *h })
+		return saveErr
 	}); err != nil {
 		ready.Close()
+		if saveErr != nil {
+			return nil, saveErr
+		}
 		if errors.Is(err, fs.ErrPermission) {
 			err = fmt.Errorf("%w; use a virtual or real machine, or start this container with --privileged", err)
 		}

@@ -117,7 +117,8 @@ func clockEntry(image []byte) (int, error) {
 	}
 	i := slices.IndexFunc(symbols, func(s elf.Symbol) bool { return s.Name == clockSymbol })
 	if i < 0 || symbols[i].Size < jumpSize || symbols[i].Value+symbols[i].Size > uint64(len(image)) {
-		return 0, fmt.Errorf("the lab cannot change clocks on this kernel: its clock code (vDSO) has no %s", clockSymbol)
+		return 0, fmt.Errorf("the lab cannot change clocks on this kernel: its clock code (vDSO) has no %s",
+			clockSymbol)
 	}
 	return int(symbols[i].Value), nil
 }

@@ -57,7 +57,8 @@ func (l *Lab) FreeDisk(ctx context.Context, host string) error {
 			return err
 		}
 		if err := os.Remove(innerPath(h, l.path(host, stateDir, fillerFile))); errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("nothing to free: 'miniswarm lab fill' has not filled the disk of %s", host)
+			return fmt.Errorf("nothing to free: 'miniswarm lab fill' has not filled the disk of %s (%w)",
+				host, os.ErrNotExist)
 		} else if err != nil {
 			return fmt.Errorf("cannot free the space on the disk of %s: %w", host, err)
 		}

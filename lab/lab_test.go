@@ -268,16 +268,8 @@ func nothingLeft(t *testing.T, dir string) {
 	for _, pattern := range []string{"/proc/[0-9]*/environ", "/proc/[0-9]*/cmdline", "/proc/[0-9]*/mountinfo"} {
 		files, _ := filepath.Glob(pattern)
 		for _, f := range files {
-			// A process that was not yet in the record when its run was killed exits by itself.
-			for limit := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-				data, err := os.ReadFile(f)
-				if err != nil || !bytes.Contains(data, []byte(dir+"/")) {
-					break
-				}
-				if time.Now().After(limit) {
-					t.Errorf("a process of the lab is left: %s has %.200q", f, data)
-					break
-				}
+			if data, err := os.ReadFile(f); err == nil && bytes.Contains(data, []byte(dir+"/")) {
+				t.Errorf("a process of the lab is left: %s has %.200q", f, data)
 			}
 		}
 	}

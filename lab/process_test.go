@@ -48,6 +48,7 @@ func TestRemovalEndsRecordedProcessesWithoutEnvironment(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r.Registry.alive() || r.Hosts[0].Init.alive() {
-		t.Errorf("want both ended; the registry runs: %v, the host runs: %v", r.Registry.alive(), r.Hosts[0].Init.alive())
+		t.Errorf("want both ended; the registry runs: %v, the host runs: %v",
+			r.Registry.alive(), r.Hosts[0].Init.alive())
 	}
 }

@@ -67,11 +67,26 @@ func TestRunsThatWereKilled(t *testing.T) {
 		}
 	}
 	for _, dir := range removed {
+		waitForUnrecorded(dir)
 		nothingLeft(t, dir)
 	}
 	lab.ForTest(t, lab.Options{Nodes: 1, NoDaemon: true})
 	for _, dir := range swept {
+		waitForUnrecorded(dir)
 		nothingLeft(t, dir)
+	}
+}
+
+// waitForUnrecorded gives a process time to exit that was not yet in the lab's record when its run was killed.
+func waitForUnrecorded(dir string) {
+	limit := time.Now().Add(30 * time.Second)
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	for _, f := range files {
+		for ; time.Now().Before(limit); time.Sleep(20 * time.Millisecond) {
+			if data, _ := os.ReadFile(f); !strings.Contains(string(data), dir+"/") {
+				break
+			}
+		}
 	}
 }
 

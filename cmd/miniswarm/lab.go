@@ -145,21 +145,12 @@ func labUp(e *env) *cli.Command {
 
 // timedOutOnce returns the timeout followed by err. Every step that it ended repeats it in err; that is left out.
 func timedOutOnce(expired, err error) error {
-	var lines []string
-	for line := range strings.SplitSeq(err.Error(), "\n") {
-		for _, repeated := range []string{expired.Error(), context.DeadlineExceeded.Error()} {
-			if rest, ok := strings.CutSuffix(line, repeated); ok {
-				line = strings.TrimSuffix(rest, ": ")
-			}
-		}
-		if line != "" {
-			lines = append(lines, line)
-		}
-	}
-	if len(lines) == 0 {
+	if err.Error() == expired.Error() {
 		return expired
 	}
-	return fmt.Errorf("%w: %s", expired, strings.Join(lines, "\n"))
+	text := strings.TrimSuffix(err.Error(), "\n"+context.DeadlineExceeded.Error())
+	text = strings.NewReplacer(": "+expired.Error(), "", "\n"+expired.Error(), "").Replace(text)
+	return fmt.Errorf("%w: %s", expired, text)
 }
 
 // parseEngines splits the values of --engine into the engine of all hosts and those of single hosts.

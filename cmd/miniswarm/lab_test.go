@@ -9,8 +9,9 @@ import (
 
 func TestLabUpNamesItsTimeoutOnce(t *testing.T) {
 	expired := errors.New("timed out after 3s")
-	err := errors.Join(fmt.Errorf("start vm1: %w", expired), expired, context.DeadlineExceeded)
-	if got := timedOutOnce(expired, err).Error(); got != "timed out after 3s: start vm1" {
+	const log = "; the last lines of its log:\ndial: context deadline exceeded"
+	err := errors.Join(fmt.Errorf("start vm1: %w%s", expired, log), expired, context.DeadlineExceeded)
+	if got := timedOutOnce(expired, err).Error(); got != "timed out after 3s: start vm1"+log {
 		t.Error(got)
 	}
 }
