@@ -149,7 +149,7 @@ func (w *worker) waitForAttachment(ctx context.Context, taskID string) (*runner,
 			changed, lastErr = r.moved, st.Err
 			r.mu.Unlock()
 			switch {
-			case removed:
+			case removed, cluster.Terminal(st.State) && st.Err == "":
 				return nil, errAttachmentRemoved
 			case cluster.Terminal(st.State):
 				return nil, networkNotMadeError(st.Err)

@@ -65,7 +65,8 @@ func TestPublishedServicesRunOnNodesWithADataPlane(t *testing.T) {
 	create("there", 81, swarm.PortConfigPublishModeIngress, "node.role==worker")
 	s.await("the reason why the service is not scheduled", func(snap *cluster.Snapshot) bool {
 		for task := range snap.TasksOfService("there") {
-			if task.Status.Err == "no suitable node (scheduling constraints not satisfied on 1 node; published ports and overlay networks unavailable on 1 node)" {
+			if task.Status.Err == "no suitable node (scheduling constraints not satisfied on 1 node; "+
+				"published ports and overlay networks unavailable on 1 node)" {
 				return true
 			}
 		}

@@ -111,7 +111,8 @@ func (s *Server) withMoment(answer func(*http.Request, *moment) (any, error)) en
 func intParameter(r *http.Request, name string) (int, error) {
 	n, err := strconv.ParseInt(r.URL.Query().Get(name), 10, 32)
 	if err != nil {
-		return 0, fmt.Errorf("the page sent the invalid parameter %s=%q: reload the page", name, r.URL.Query().Get(name))
+		return 0, fmt.Errorf("the page sent the invalid parameter %s=%q: reload the page",
+			name, r.URL.Query().Get(name))
 	}
 	return int(n), nil
 }

@@ -43,7 +43,7 @@ var commandNames = strings.NewReplacer(
 // plainPhrases replaces Docker's phrases that name its internals. It drops advice that nextSteps gives better.
 var plainPhrases = strings.NewReplacer(
 	"swarm component could not be started", "the manager could not be started",
-	"This node is not a manager. Manager is being prepared or has trouble connecting to the cluster.",
+	"This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.",
 	"The manager on this node is not ready yet, or cannot connect to the cluster.",
 	"is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal",
 	"is a manager and must be demoted before it can be removed",

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
 // serveRebalance serves a daemon that answers a rebalance with plan. It calls onTasks when it is asked for the tasks,
@@ -42,8 +44,10 @@ func TestRebalanceStopsWaiting(t *testing.T) {
 	if code != exitInterrupted || !strings.Contains(errs, want) {
 		t.Errorf("Ctrl-C: code %d, %q", code, errs)
 	}
-	code, _, errs = callAt(t, serveRebalance(t, plan, func() {}), "rebalance", "--timeout", "1s")
-	if code != exitFailed || !strings.HasPrefix(errs, "timed out after 1s\n"+want) {
+	ctx, expire := context.WithCancelCause(t.Context())
+	defer expire(nil)
+	code, _, errs = call(ctx, "--host", serveRebalance(t, plan, func() { expire(timeout.ErrExpired) }), "rebalance")
+	if code != exitFailed || !strings.HasPrefix(errs, "timed out\n"+want) {
 		t.Errorf("--timeout: code %d, %q", code, errs)
 	}
 }

@@ -38,7 +38,8 @@ func TestStaleReads(t *testing.T) {
 	for _, words := range [][]string{{"--stale", "node", "ls"}, {"node", "ls", "--stale"}, {"node", "--stale", "ls"}} {
 		code, out, errs := call(t.Context(), append([]string{"--host", "unix://" + socket}, words...)...)
 		if code != 0 || !strings.Contains(out, "vm1") ||
-			!strings.Contains(errs, "(version 42 of the cluster's data): this manager last heard from a leader 7.5 s ago") ||
+			!strings.Contains(errs, "(version 42 of the cluster's data): "+
+				"this manager last heard from a leader 7.5 s ago") ||
 			plain != 0 {
 			t.Errorf("%v: code %d, %q, %q; %d requests without the header", words, code, out, errs, plain)
 		}

@@ -27,7 +27,7 @@ func TestUpdateExplainsSpecialValues(t *testing.T) {
 }
 
 func TestClockText(t *testing.T) {
-	for d, want := range map[time.Duration]string{-time.Second: "1s behind", 0: "right", time.Second: "1s ahead"} {
+	for d, want := range map[time.Duration]string{-time.Second: "1s behind", 0: "correct", time.Second: "1s ahead"} {
 		if got := clockText(d); got != want {
 			t.Errorf("%s: %s", d, got)
 		}

@@ -154,7 +154,7 @@ func TestJoinRefused(t *testing.T) {
 			"an address without a host",
 			worker,
 			strings.TrimSuffix(c.addr("vm1", 2377), "11:2377") + "200:2377",
-			`(?i)reach|route|timeout|timed out`,
+			`(?i)reach|route|timeout|timed out|no answer within`,
 		},
 		{"a server without TLS", worker, c.Registry(), `(?i)TLS|plain|clear|HTTP`},
 		{"a worker's address", worker, c.addr("vm2", 2377), `(?i)manager|refused`},

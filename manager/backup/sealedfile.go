@@ -38,7 +38,7 @@ type DamageError struct {
 
 func (e *DamageError) Error() string {
 	if errors.Is(e.Err, errNotBackup) {
-		return e.Err.Error() + ", or its beginning is damaged; " +
+		return e.Err.Error() + ", or its beginning (offset 0) is damaged; " +
 			"use a file that 'miniswarm backup' wrote, and upgrade if a newer version wrote it"
 	}
 	return fmt.Sprintf("the backup is damaged at offset %d: %v; use another copy or another backup", e.Offset, e.Err)

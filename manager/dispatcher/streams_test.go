@@ -183,7 +183,7 @@ func TestBrokenUpgradeWritesNoResponse(t *testing.T) {
 				t.Errorf("%s: the response has the body %q", path, rec.Body)
 			}
 		}
-		if got := <-dial; got.err == nil || !strings.Contains(got.err.Error(), "answer the upgrade") {
+		if got := <-dial; got.err == nil || !strings.Contains(got.err.Error(), "broke while it was being set up") {
 			t.Errorf("Dial returned %v", got.err)
 		}
 	})

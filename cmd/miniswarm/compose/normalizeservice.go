@@ -129,8 +129,8 @@ func (c *service) check() {
 func (c *service) command(key string, words []string) []string {
 	if text, ok := c.raw[key].(string); ok {
 		if other, err := shlex.Split(text); err == nil && !slices.Equal(other, words) {
-			c.stack.note(c.at(key), "unlike in Docker Compose, ;&|<> are passed to the program and # begins a comment; "+
-				"write the command as a list, or use sh -c if it needs a shell")
+			c.stack.note(c.at(key), "unlike in Docker Compose, ;&|<> are passed to the program and # begins "+
+				"a comment; write the command as a list, or use sh -c if it needs a shell")
 			return other
 		}
 	}

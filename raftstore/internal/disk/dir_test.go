@@ -251,7 +251,7 @@ func TestDamageIsNamed(t *testing.T) {
 			t.Errorf("%s was not noticed", name)
 			continue
 		}
-		if strings.Count(err.Error(), filepath.Base(file)) > 1 {
+		if strings.Count(err.Error(), "/"+filepath.Base(file)) > 1 { // etcd's own error has the bare name
 			t.Errorf("%s: the error %q repeats the file", name, err)
 		}
 		for _, want := range c.want {

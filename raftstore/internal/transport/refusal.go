@@ -34,8 +34,8 @@ func responseError(resp *http.Response) error {
 
 // refusals decides which failed attempts to connect to one peer a person must hear of.
 type refusals struct {
-	began    time.Time // of the first refusal; zero if there was none
-	throttle logthrottle.Failure
+	began, last time.Time // of the first and the latest refusal in a row
+	throttle    logthrottle.Failure
 }
 
 // note records a failed attempt. It reports whether to warn, and for how long the peer has refused. A peer that is down
@@ -50,9 +50,10 @@ func (r *refusals) note(now time.Time, err error) (warn bool, lasting time.Durat
 	default:
 		return false, 0
 	}
-	if r.began.IsZero() {
+	if now.Sub(r.last) > refusalGrace { // the peer was down in between
 		r.began = now
 	}
+	r.last = now
 	if lasting = now.Sub(r.began); lasting >= refusalGrace {
 		warn, _ = r.throttle.Failed(now, answer.reason)
 	}

@@ -53,9 +53,9 @@ func HostError(host string, err error) error {
 	const hint = "use a socket's path or ssh://USER@MACHINE"
 	cause := strings.TrimPrefix(err.Error(), "unable to resolve docker endpoint: ")
 	if strings.HasPrefix(cause, "unable to parse docker host") { // it only repeats the address
-		return fmt.Errorf("invalid --host %q: %s", host, hint)
+		return fmt.Errorf("invalid --host (or MINISWARM_HOST) %q: %s", host, hint)
 	}
-	return fmt.Errorf("invalid --host %q: %s; %s", host, cause, hint)
+	return fmt.Errorf("invalid --host (or MINISWARM_HOST) %q: %s; %s", host, cause, hint)
 }
 
 // These errors tell the end of a connection from the end of a file.

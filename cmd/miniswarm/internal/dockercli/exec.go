@@ -108,7 +108,7 @@ func copyService(dc command.Cli) *cobra.Command {
 	cmd := container.NewCopyCommand(r)
 	run := cmd.RunE
 	cmd.Use = "cp [OPTIONS] SERVICE[.SLOT]|TASK:SRC_PATH DEST_PATH|-\n" +
-		"       miniswarm service cp [OPTIONS] SRC_PATH|- SERVICE[.SLOT]|TASK:DEST_PATH"
+		"        miniswarm service cp [OPTIONS] SRC_PATH|- SERVICE[.SLOT]|TASK:DEST_PATH"
 	cmd.Short, cmd.Long = "Copy files between a replica on any node and this machine", ""
 	cmd.Annotations = nil
 	cmd.ValidArgsFunction = completeReplicaPath(dc)

@@ -152,7 +152,8 @@ func (d *deployment) waitForAll(ctx context.Context, keys []string) error {
 		}
 		if err := waitForService(ctx, d.rc, d.services[key], d.quiet); err != nil {
 			name := d.name + "_" + key
-			if headline, _, _ := strings.Cut(err.Error(), "\n"); !strings.Contains(headline, "service "+name+" ") {
+			headline, _, _ := strings.Cut(err.Error(), "\n")
+			if !strings.Contains(headline, "service "+name+" ") && !strings.Contains(headline, "service "+name+":") {
 				err = fmt.Errorf("%s: %w", name, err)
 			}
 			errs = append(errs, err)

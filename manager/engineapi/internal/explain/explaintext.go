@@ -261,7 +261,7 @@ func writeUpdate(b *strings.Builder, svc *cluster.Service) bool {
 	case swarm.UpdateStateRollbackStarted:
 		state = "A rollback is replacing the tasks"
 	case swarm.UpdateStatePaused, swarm.UpdateStateRollbackPaused:
-		state = "No more tasks are replaced until the next 'miniswarm service update'"
+		state = "No more tasks are updated until the next update or rollback"
 	default:
 		return false
 	}

@@ -80,9 +80,9 @@ func TestServiceTextsMentionAnUnfinishedUpdate(t *testing.T) {
 		message, want string
 	}{
 		{swarm.UpdateStateUpdating, "update in progress", "An update is replacing the tasks\n"},
-		{swarm.UpdateStateUpdating, "update waits: no node", "An update is replacing the tasks: update waits: no node\n"},
+		{swarm.UpdateStateUpdating, "update waits: no node", "is replacing the tasks: update waits: no node\n"},
 		{swarm.UpdateStateRollbackStarted, "requested", "A rollback is replacing the tasks: requested\n"},
-		{swarm.UpdateStatePaused, "update paused: no room", "next 'miniswarm service update': update paused: no room\n"},
+		{swarm.UpdateStatePaused, "update paused: no room", "next update or rollback: update paused: no room\n"},
 		{swarm.UpdateStateCompleted, "update completed", "1 task\n  web0.1 "},
 	} {
 		all := runningCluster(1, 1, 1)

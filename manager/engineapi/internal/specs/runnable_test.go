@@ -82,7 +82,8 @@ func TestSCTPPortInTheRoutingMesh(t *testing.T) {
 	for mode, want := range map[swarm.PortConfigPublishMode]int{"ingress": 1, "host": 0} {
 		spec := aSpec(swarm.ContainerSpec{})
 		spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{
-			{Protocol: "sctp", TargetPort: 3868, PublishMode: mode}, {Protocol: "udp", TargetPort: 53, PublishMode: mode},
+			{Protocol: "sctp", TargetPort: 3868, PublishMode: mode},
+			{Protocol: "udp", TargetPort: 53, PublishMode: mode},
 		}}
 		if got := Warnings(spec); len(got) != want {
 			t.Errorf("mode %s: got %q, want %d warnings", mode, got, want)
