@@ -202,15 +202,16 @@ func (a *Agent) checkEpoch(addr string, epoch uint64) error {
 			a.leader = "" // do not ask it first the next time
 		}
 		a.mu.Unlock()
-		return fmt.Errorf("the leader's cluster was replaced by the recovery of %s; "+
+		return fmt.Errorf("this node does not accept %s as leader: "+
+			"the leader's cluster was replaced by the recovery of %s; "+
 			"on that leader's machine, run 'miniswarm rejoin ADDRESS' with the recovered manager's address",
-			cluster.EpochTime(seen).Format(time.RFC3339))
+			addr, cluster.EpochTime(seen).Format(time.RFC3339))
 	case epoch == seen:
 		return nil
 	}
 	if a.cfg.OnEpoch != nil {
 		if err := a.cfg.OnEpoch(epoch); err != nil {
-			return fmt.Errorf("cannot save the time of the cluster's recovery: %w", err)
+			return fmt.Errorf("this node cannot save the time of the cluster's recovery on its own disk: %w", err)
 		}
 	}
 	a.mu.Lock()

@@ -172,7 +172,7 @@ func (w *worker) waitForAttachment(ctx context.Context, taskID string) (*runner,
 func (a *Agent) requestAttachment(ctx context.Context, req protocol.AttachRequest) error {
 	body, err := json.Marshal(req)
 	if err != nil {
-		return fmt.Errorf("encode the request: %w", err)
+		return fmt.Errorf("encode the request: %w; this is a bug in miniswarm, please report it", err)
 	}
 	deadline := time.Now().Add(findLeaderLimit)
 	for {
@@ -214,7 +214,8 @@ func (a *Agent) postAttachment(ctx context.Context, addr string, body []byte) er
 	url := "http://" + addr + protocol.PathAttach // Dial encrypts the connection
 	post, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("send the request to manager %s: %w", addr, err)
+		return fmt.Errorf("this node knows a manager by the invalid address %q: %w; "+
+			"name a valid one with 'miniswarm rejoin ADDRESS' on this node", addr, err)
 	}
 	post.Header.Set("Content-Type", "application/json")
 	resp, err := client.Do(post)

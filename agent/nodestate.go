@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -126,7 +127,8 @@ func (s *nodeState) waitForAddress(ctx context.Context, networkID string) (netip
 		select {
 		case <-changed:
 		case <-limit.C:
-			return netip.Prefix{}, errNoAddress
+			return netip.Prefix{}, fmt.Errorf("%w: the managers gave this node no address in network %s within %v; "+
+				"if that network is full, recreate it with a larger --subnet", errNoAddress, networkID, addressLimit)
 		case <-ctx.Done():
 			return netip.Prefix{}, context.Cause(ctx)
 		}

@@ -82,7 +82,8 @@ func waitForObject[T any](
 		case object != nil:
 			return object, nil
 		case complete:
-			return nil, fmt.Errorf("%s %s not found", k, id)
+			return nil, fmt.Errorf("%s %s not found: the managers did not send it to this node; if new tasks fail "+
+				"too, check that 'miniswarm %s ls' lists this ID, or give the service another %s", k, id, k, k)
 		}
 		select {
 		case <-changed:

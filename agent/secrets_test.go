@@ -110,7 +110,9 @@ func TestSecretsAndConfigsReachTheContainer(t *testing.T) {
 		})
 		m.assign(protocol.Assignments{Tasks: []*cluster.Task{secretTask(w, "t2")}})
 		if got := m.heard().state["t2"]; got.State != swarm.TaskStateRejected ||
-			got.Err != "unable to get secret from secret store: secret s1 not found" {
+			got.Err != "unable to get secret from secret store: secret s1 not found: "+
+				"the managers did not send it to this node; if new tasks fail too, "+
+				"check that 'miniswarm secret ls' lists this ID, or give the service another secret" {
 			t.Errorf("a task whose secret is gone: %+v", got)
 		}
 	})

@@ -40,7 +40,7 @@ var errLeaderTimeout = errors.New("the leader does not answer heartbeats")
 // RemovedError means that this node is no longer part of the cluster. The agent has ended; call Leave next.
 type RemovedError struct{ Reason string }
 
-func (e *RemovedError) Error() string { return "this node must leave the cluster: " + e.Reason }
+func (e *RemovedError) Error() string { return "this node's membership has ended: " + e.Reason }
 
 // refusedError means that the leader has a session with another machine that has the same node id. Only a person can
 // tell which machine is the copy. So the agent keeps its containers and asks again.
@@ -192,7 +192,7 @@ func (s *session) greet() (*protocol.Welcome, error) {
 	}
 	s.setHeard(false)
 	if err := s.a.checkEpoch(s.leader, m.Welcome.Epoch); err != nil {
-		return nil, &rejectedLeaderError{fmt.Errorf("this node does not accept %s as leader: %w", s.leader, err)}
+		return nil, &rejectedLeaderError{err}
 	}
 	return m.Welcome, nil
 }
@@ -221,7 +221,7 @@ func (s *session) sendHello() error {
 func (s *session) send(m protocol.FromAgent) error {
 	data, err := json.Marshal(m)
 	if err != nil {
-		return fmt.Errorf("cannot encode a message to the leader: %w", err)
+		return fmt.Errorf("cannot encode a message to the leader: %w; this is a bug in miniswarm, please report it", err)
 	}
 	s.sending.Lock()
 	defer s.sending.Unlock()

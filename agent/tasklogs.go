@@ -83,7 +83,8 @@ func (a *Agent) readLog(ctx context.Context, req protocol.LogRequest, each func(
 	}
 	_, st := r.current()
 	if st.ContainerStatus == nil || st.ContainerStatus.ContainerID == "" {
-		return fmt.Errorf("task %s has not been started, so it has no log", req.TaskID)
+		return fmt.Errorf("task %s has not been started, so it has no log; 'miniswarm service ps' shows its state",
+			req.TaskID)
 	}
 	if err := a.readContainerLog(ctx, req, st.ContainerStatus.ContainerID, each); err != nil {
 		return fmt.Errorf("cannot read the log of task %s: %w", req.TaskID, err)

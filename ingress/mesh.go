@@ -116,7 +116,7 @@ func New(c Config) (*Mesh, error) {
 		return nil, ErrTaken
 	}
 	if err != nil {
-		return nil, fmt.Errorf("check that no other miniswarm daemon serves published ports: %w", err)
+		return nil, fmt.Errorf("this machine's daemon cannot open the socket that it uses as a lock: %w", err)
 	}
 	m := &Mesh{
 		log:            c.Logger,
@@ -139,6 +139,10 @@ func New(c Config) (*Mesh, error) {
 // open opens the kernel's interfaces.
 func (m *Mesh) open(stateDir string) (err error) {
 	if m.tracked, err = conntrack.Open(); err != nil {
+		if errors.Is(err, syscall.EPROTONOSUPPORT) { // nftables needs the same kind of socket
+			return fmt.Errorf("%w; this machine's kernel lacks the module nfnetlink: "+
+				"run 'modprobe nfnetlink', or boot a kernel that has it", err)
+		}
 		return err
 	}
 	if m.kernel, err = overlay.Open(stateDir); err != nil {

@@ -222,11 +222,11 @@ func (m *Mesh) verifyTable(ctx context.Context) (disturbed bool, err error) {
 // stop ends that and waits.
 func watchRules() (changes <-chan struct{}, stop func(), err error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
-	if err == nil {
-		err = conn.JoinGroup(unix.NFNLGRP_NFTABLES)
-	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("watch firewall rules: %w", err)
+	}
+	if err := conn.JoinGroup(unix.NFNLGRP_NFTABLES); err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("watch firewall rules: %w", err), conn.Close())
 	}
 	signal, done := make(chan struct{}, 1), make(chan struct{})
 	go func() {

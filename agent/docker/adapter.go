@@ -233,8 +233,10 @@ func (a *Adapter) create(ctx context.Context, cli *client.Client, c *Container) 
 	for _, n := range afterwards {
 		if err := cli.NetworkConnect(ctx, n.Network, made.ID, n.Endpoint.Copy()); err != nil {
 			err = &engineError{text: engineText(err), err: err}
-			return "", errors.Join(fmt.Errorf("cannot connect the container to network %s: %w", n.Network, err),
-				a.Remove(ctx, made.ID))
+			err = fmt.Errorf("cannot connect the container to network %s in this node's Docker Engine: %w; "+
+				"each new task creates missing cluster networks there; "+
+				"if this repeats, run 'miniswarm doctor' on this node", n.Network, err)
+			return "", errors.Join(err, a.Remove(ctx, made.ID))
 		}
 	}
 	return made.ID, nil

@@ -265,6 +265,10 @@ func createNetworkError(name string, err error) error {
 		return fmt.Errorf("cannot create network %s: %w; another network in this node's 'docker network ls' uses "+
 			"these addresses: remove that one, or recreate this one with another --subnet", name, err)
 	}
+	if strings.Contains(err.Error(), "iptables failed") {
+		return fmt.Errorf("cannot create network %s: %w; Docker cannot add its firewall rules on this node: "+
+			"restart Docker there, or reboot if the kernel was upgraded", name, err)
+	}
 	return fmt.Errorf("cannot create network %s: %w", name, err)
 }
 
@@ -304,7 +308,12 @@ func (ns *Networks) reuseOrRemove(
 		reason = fmt.Sprintf("cannot replace network %s, which still has this node's old addresses", have.Name)
 	}
 	if err := ns.engine.RemoveNetwork(ctx, have.ID); err != nil {
-		return "", fmt.Errorf("%s: %w%s", reason, ns.explainOccupied(ctx, have.Name, err), advice)
+		err = ns.explainOccupied(ctx, have.Name, err)
+		if advice == "" && errors.Is(err, ErrOccupied) {
+			advice = fmt.Sprintf("; this clears by itself once 'docker network inspect %s' on this node "+
+				"lists no containers", have.Name)
+		}
+		return "", fmt.Errorf("%s: %w%s", reason, err, advice)
 	}
 	return "", nil
 }
@@ -373,7 +382,7 @@ func (ns *Networks) Remove(ctx context.Context, b ingress.BridgeNetwork) error {
 		}
 		if needed := ns.needed.Load(); needed != nil && (*needed)(id) {
 			neededErr = &ingress.HasContainersError{
-				Err: fmt.Errorf("network %s was not removed: this node needs it again", b.Name),
+				Err: fmt.Errorf("network %s was not removed: the cluster has assigned it to this node again", b.Name),
 			}
 			return true
 		}

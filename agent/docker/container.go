@@ -199,10 +199,11 @@ func validateMount(m mount.Mount) error {
 		}
 	case mount.TypeNamedPipe:
 		if m.Source == "" {
-			return errors.New("invalid npipe source, source must not be empty")
+			return errors.New("invalid npipe source, source must not be empty; named pipes exist only on Windows: " +
+				"remove the service's mount with type=npipe")
 		}
 	default:
-		return fmt.Errorf("invalid mount type: %s", m.Type)
+		return fmt.Errorf("invalid mount type: %s; miniswarm supports the types volume, bind and tmpfs", m.Type)
 	}
 	return nil
 }

@@ -25,7 +25,8 @@ const callLimit = 2 * time.Minute
 
 // errUnseen means that a container ended with exit code 0 at about the time when the engine went away. The engine has
 // probably stopped it, so a service's task does not count as complete.
-var errUnseen = errors.New("the container stopped while the Docker Engine was not running")
+var errUnseen = errors.New("the container stopped while the Docker Engine was not running; " +
+	"it was probably cut short, so the task counts as failed")
 
 // ExitError means that a container ended in a way that fails its task.
 type ExitError struct {
@@ -121,9 +122,8 @@ func NewController(rt *Runtime, t *cluster.Task) (*Controller, error) {
 		return nil, err
 	}
 	if rt.Files == nil && len(secretFilesOf(t.Spec.ContainerSpec)) > 0 {
-		return nil, errors.New(
-			"this node cannot provide secrets and configs: its agent has no directory for them",
-		)
+		return nil, errors.New("this node cannot provide secrets and configs: its agent has no directory for them; " +
+			"this is a bug in miniswarm, please report it")
 	}
 	c := &Controller{rt: rt, task: t, log: rt.Logger.With("task", t.ID, "service", t.ServiceAnnotations.Name)}
 	if s := t.Status.ContainerStatus; s != nil {
@@ -437,7 +437,8 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	}
 	if id == "" || cerrdefs.IsNotFound(err) {
 		//lint:ignore ST1005 the engine's words, which clients match on
-		return have, fmt.Errorf("No such container: %s", c.task.FullName())
+		return have, fmt.Errorf("No such container: %s; something on its node removed it, such as 'docker rm'; "+
+			"the service's restart policy decides whether the task is replaced", c.task.FullName())
 	}
 	if err != nil {
 		return have, err

@@ -123,7 +123,8 @@ func TestExitCodes(t *testing.T) {
 		{name: "removed behind its back", do: func(e *fake.Engine, id string) {
 			_ = e.Remove(context.Background(),
 				id)
-		}, want: "No such container: web.1.task1"},
+		}, want: "No such container: web.1.task1; something on its node removed it, such as 'docker rm'; " +
+			"the service's restart policy decides whether the task is replaced"},
 		{name: "unhealthy", do: func(e *fake.Engine, id string) { e.Sicken(id) },
 			want: "task: non-zero exit (143): dockerexec: unhealthy container"},
 	} {
@@ -174,7 +175,8 @@ func TestExitDuringAnEngineOutageFailsAServiceButNotAJob(t *testing.T) {
 				if tt.job {
 					b.must(err)
 				} else {
-					b.wantErr(err, "task: exit (0): the container stopped while the Docker Engine was not running")
+					b.wantErr(err, "task: exit (0): the container stopped while the Docker Engine was not running; "+
+						"it was probably cut short, so the task counts as failed")
 				}
 			})
 		})

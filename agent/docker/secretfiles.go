@@ -173,7 +173,9 @@ func (r *renderer) content(ctx context.Context, p secretFile) ([]byte, error) {
 		return data, err
 	}
 	if templating.Name != "golang" {
-		return nil, fmt.Errorf("failed to expand templated %s %s: unrecognized template type", p.kind, p.name)
+		return nil, fmt.Errorf("failed to expand templated %s %s: unrecognized template type %q; "+
+			"use a %s created with --template-driver golang, or without that flag",
+			p.kind, p.name, templating.Name, p.kind)
 	}
 	r.revealed = p.kind == cluster.KindSecret
 	out, err := r.expand(ctx, data)

@@ -102,7 +102,8 @@ func TestTemplatesInSecretsAndConfigs(t *testing.T) {
 			"web 3 vm1 front", ""},
 		{"functions", `golang!{{secret "pw"}} {{config "/etc/other"}} {{env "MODE"}} [{{env "NONE"}}] {{join ` +
 			`"," "a" "b"}}`, "hunter2 {{.Task.ID}} prod-3 [] a,b", ""},
-		{"another language", "jinja!{{x}}", "", "failed to expand templated config c: unrecognized template type"},
+		{"another language", "jinja!{{x}}", "", "failed to expand templated config c: unrecognized template type " +
+			`"jinja"; use a config created with --template-driver golang, or without that flag`},
 		{"a mistake", "golang!\n{{.Nope}}", "", `failed to expand templated config c: template: expansion:2:2: ` +
 			`executing "expansion" at <.Nope>: can't evaluate field Nope in type *template.Context`},
 		{"a missing label", `golang!{{.Service.Labels.nope}}`, "", `failed to expand templated config c: template: ` +

@@ -56,7 +56,8 @@ func (f *Files) make(taskID string, files []File) error {
 	final := filepath.Join(f.dir, taskID)
 	dir := final + unfinished
 	if err := errors.Join(os.RemoveAll(dir), os.RemoveAll(final)); err != nil {
-		return fmt.Errorf("cannot replace the secrets and configs of task %s: %w", taskID, err)
+		return fmt.Errorf("cannot delete the secrets and configs from an earlier attempt to start task %s: %w; "+
+			"a new task gets a new directory; if it fails too, check this node's --run-dir", taskID, err)
 	}
 	if err := writeAll(dir, files); err != nil {
 		return errors.Join(fmt.Errorf("cannot write the secrets and configs of task %s: %w", taskID, err),

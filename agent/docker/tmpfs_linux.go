@@ -30,7 +30,8 @@ func MountMemory(dir string) error {
 		return nil
 	}
 	if err == nil {
-		err = errors.New("another kind of file system is mounted there")
+		return fmt.Errorf("%s: another kind of file system is mounted there; unmount it on this node, or give the "+
+			"miniswarm daemon another --run-dir (MINISWARM_RUN_DIR in /etc/default/miniswarm)", dir)
 	}
 	return fmt.Errorf("%s: %w; run this node's miniswarm daemon as root, or with a --run-dir on a tmpfs "+
 		"(MINISWARM_RUN_DIR in /etc/default/miniswarm)", dir, err)

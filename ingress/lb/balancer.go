@@ -127,7 +127,7 @@ func (b *Balancer) Run(ctx context.Context) error {
 	front := b.newFront(lives)
 	accepting := startWatcher(serving, func(context.Context) {
 		if err := front.serve(ln); err != nil {
-			stop(fmt.Errorf("load balancer: %w", err))
+			stop(fmt.Errorf("load balancer: %w; its socket has failed: a restart opens a new one", err))
 		}
 	})
 
@@ -161,7 +161,7 @@ func (b *Balancer) follow(ctx context.Context) error {
 		return nil
 	}
 	if err := b.cfg.Source.Follow(ctx, b.SetBackends); err != nil && ctx.Err() == nil {
-		return fmt.Errorf("load balancer: cannot follow the list of backends: %w", err)
+		return fmt.Errorf("load balancer: cannot follow the list of backends: %w; check --to and --port", err)
 	}
 	return nil
 }

@@ -14,6 +14,10 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
+// adviceBadEntry follows the error about an element that this version does not write.
+const adviceBadEntry = "; this malformed entry keeps miniswarm from checking its rules; " +
+	"unless another program wrote it, this is a bug in miniswarm, please report it"
+
 // read returns the kernel's table. intact is false if there is no table, or if its rules differ from those that this
 // version writes.
 func (t *Table) read(ctx context.Context, base plan.Base) (_ plan.Table, intact bool, err error) {
@@ -109,7 +113,7 @@ func readSet[T any](t *Table, set string, into *[]T, parse func(nftables.SetElem
 	for _, e := range elements {
 		v, err := parse(e)
 		if err != nil {
-			return fmt.Errorf("read nftables set %s: %w", set, err)
+			return fmt.Errorf("read nftables set %s: %w%s", set, err, adviceBadEntry)
 		}
 		*into = append(*into, v)
 	}
@@ -172,7 +176,7 @@ func (t *Table) readSlots(k plan.PortKey) (slots []netip.AddrPort, ok bool, err 
 	for _, e := range elements {
 		i, a, err := parseSlot(e)
 		if err != nil {
-			return nil, false, fmt.Errorf("read the nftables map of port %s: %w", k, err)
+			return nil, false, fmt.Errorf("read the nftables map of port %s: %w%s", k, err, adviceBadEntry)
 		}
 		if i >= len(slots) {
 			return nil, false, nil

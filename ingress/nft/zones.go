@@ -101,18 +101,18 @@ func (f *family) zoneRule(c *nftables.Chain, base plan.Base) (netlink.Message, e
 	for _, e := range f.fromPeers(base) {
 		b, err := expr.Marshal(byte(f.table.Family), e)
 		if err != nil {
-			return netlink.Message{}, fmt.Errorf("encode nftables rule %q: %w", zoneComment, err)
+			return netlink.Message{}, zoneEncodingError(err)
 		}
 		elements = append(elements, netlink.Attribute{Type: unix.NLA_F_NESTED | unix.NFTA_LIST_ELEM, Data: b})
 	}
 	zone, err := intoZone(original)
 	if err != nil {
-		return netlink.Message{}, fmt.Errorf("encode nftables rule %q: %w", zoneComment, err)
+		return netlink.Message{}, zoneEncodingError(err)
 	}
 	elements = append(elements, netlink.Attribute{Type: unix.NLA_F_NESTED | unix.NFTA_LIST_ELEM, Data: zone})
 	list, err := netlink.MarshalAttributes(elements)
 	if err != nil {
-		return netlink.Message{}, fmt.Errorf("encode nftables rule %q: %w", zoneComment, err)
+		return netlink.Message{}, zoneEncodingError(err)
 	}
 	whole, err := netlink.MarshalAttributes(
 		append(
@@ -125,7 +125,7 @@ func (f *family) zoneRule(c *nftables.Chain, base plan.Base) (netlink.Message, e
 		),
 	)
 	if err != nil {
-		return netlink.Message{}, fmt.Errorf("encode nftables rule %q: %w", zoneComment, err)
+		return netlink.Message{}, zoneEncodingError(err)
 	}
 	return netlink.Message{
 		Header: netlink.Header{
@@ -134,6 +134,11 @@ func (f *family) zoneRule(c *nftables.Chain, base plan.Base) (netlink.Message, e
 		},
 		Data: append([]byte{byte(c.Table.Family), unix.NFNETLINK_V0, 0, 0}, whole...),
 	}, nil
+}
+
+// zoneEncodingError explains a failure to encode the rule, whose parts are all fixed.
+func zoneEncodingError(err error) error {
+	return fmt.Errorf("encode nftables rule %q: %w; this is a bug in miniswarm, please report it", zoneComment, err)
 }
 
 // hasZones tests whether the kernel supports conntrack zones, with a temporary table. Without zones, two connections

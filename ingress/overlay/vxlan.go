@@ -66,6 +66,10 @@ func (k *Kernel) setVXLAN(o plan.Overlay) error {
 	}
 	if master := masterOf(o, bridge); link.Attrs().MasterIndex != master {
 		if err := k.nl.LinkSetMasterByIndex(link, master); err != nil {
+			if strings.Contains(err.Error(), "exchange full") { // EXFULL, which only Linux defines
+				return fmt.Errorf("add to bridge %s: %w: a bridge holds at most 1023 devices, "+
+					"so this node has too many containers in this network", o.Bridge, err)
+			}
 			return fmt.Errorf("add to bridge %s: %w", o.Bridge, err)
 		}
 	}

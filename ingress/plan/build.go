@@ -103,7 +103,8 @@ func checkNetwork(n Network, gw netip.Addr, ok bool) error {
 	case !ok:
 		return errors.New("this node has no address in the network")
 	case !n.Subnet.Contains(gw):
-		return fmt.Errorf("this node's address %v is outside subnet %v", gw, n.Subnet)
+		return fmt.Errorf("this node's address %v is outside subnet %v; the managers assign that address, "+
+			"so this is a bug in miniswarm, please report it", gw, n.Subnet)
 	case n.Ingress && n.Subnet.Bits() < 10:
 		return fmt.Errorf("subnet %v of the ingress network is larger than a /10: "+
 			"remove that network and create it with a smaller --subnet", n.Subnet)

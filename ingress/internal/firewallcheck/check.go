@@ -60,7 +60,8 @@ func Check(ctx context.Context, n Node) (blocked []Blocked, err error) {
 			return err
 		})
 		if tryErr != nil {
-			err = errors.Join(err, fmt.Errorf("send test packets through a copy of %s: %w", f.name, tryErr))
+			err = errors.Join(err, fmt.Errorf("cannot test the rules of %s in a temporary network namespace "+
+				"(the real firewall and devices were not touched): %w", f.name, tryErr))
 		}
 		for _, l := range lost {
 			b := Blocked{Firewall: f.name, Traffic: l.String(), Command: f.allow(l)}
@@ -83,7 +84,7 @@ func try(ctx context.Context, f firewall, h host, flows []flow) ([]flow, error) 
 		return nil, err
 	} else if len(lost) > 0 {
 		return nil, fmt.Errorf("this check does not work on this machine: "+
-			"a test packet is lost even without a firewall: %v", lost[0])
+			"a test packet (%v) is lost even without a firewall, which says nothing about real traffic", lost[0])
 	}
 	if err := s.load(ctx, f); err != nil {
 		return nil, err

@@ -103,7 +103,7 @@ func (s *sandbox) build(ctx context.Context, h host, flows []flow) (err error) {
 			err = s.connect(f.network.Bridge, near, f.to.Addr())
 		}
 		if err := errors.Join(err, s.connect(f.device, near, f.from)); err != nil {
-			return fmt.Errorf("copy device %s: %w", f.device, err)
+			return fmt.Errorf("create a stand-in for device %s: %w", f.device, err)
 		}
 	}
 	table, err := nft.Open()
@@ -162,7 +162,7 @@ func (s *sandbox) load(ctx context.Context, f firewall) error {
 		}
 		err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}})
 		if err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("copy device %s: %w", name, err)
+			return fmt.Errorf("create a stand-in for device %s: %w", name, err)
 		}
 	}
 	_, err := command.Output(ctx, f.rules, f.load[0], f.load[1:]...)
