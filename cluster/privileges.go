@@ -109,18 +109,24 @@ func ParseExtras(labels map[string]string) (x Extras, err error) {
 	for _, text := range list(labels[LabelDevices]) {
 		d, err := parseDevice(text)
 		if err != nil {
-			return x, fmt.Errorf("label %s has the invalid value %q: %w", LabelDevices, text, err)
+			return x, invalidLabel(LabelDevices, text, err)
 		}
 		x.Devices = append(x.Devices, d)
 	}
 	if text := labels[LabelGPUs]; text != "" {
 		r, err := parseGPUs(text)
 		if err != nil {
-			return x, fmt.Errorf("label %s has the invalid value %q: %w", LabelGPUs, text, err)
+			return x, invalidLabel(LabelGPUs, text, err)
 		}
 		x.GPUs = []container.DeviceRequest{r}
 	}
 	return x, nil
+}
+
+// invalidLabel refuses the value of a label. The error that it wraps has the value and the reason but not the label,
+// for callers whose user gave the value with a flag.
+func invalidLabel(label, value string, reason error) error {
+	return fmt.Errorf("label %s has the invalid value %w", label, fmt.Errorf("%q: %w", value, reason))
 }
 
 // list splits a list at its commas; an empty string is an empty list.

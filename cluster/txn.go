@@ -31,6 +31,12 @@ type TxnError struct {
 }
 
 func (e *TxnError) Error() string {
+	if errors.Is(e.Err, ErrGuard) {
+		return fmt.Sprintf("%v: a %s was created, changed or removed at the same time; try again", e.Err, e.Kind)
+	}
+	if errors.Is(e.Err, ErrNotExist) && e.Name == "" && e.Kind > 0 && e.Kind < kindEnd {
+		return fmt.Sprintf("%s %s: %v; the %s with this ID has already been removed", e.Kind, e.ID, e.Err, e.Kind)
+	}
 	if e.ID == "" {
 		return fmt.Sprintf("%s: %v", e.Kind, e.Err)
 	}

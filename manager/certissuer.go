@@ -123,6 +123,11 @@ func (i *certIssuer) recordNode(
 	if refusal, ok := errors.AsType[*identity.StatusError](err); ok {
 		return "", refusal // without a prefix: the node recognises identity.ErrRemoved by its text
 	}
+	if err != nil && !g.Renewal {
+		return "", fmt.Errorf("cannot register node %s in the cluster: %w; to join again, run the same command; "+
+			"a failed join may leave an unused entry in 'miniswarm node ls' on a manager, which you can remove later",
+			g.NodeID, err)
+	}
 	if err != nil {
 		return "", fmt.Errorf("cannot register node %s in the cluster: %w", g.NodeID, err)
 	}
@@ -161,21 +166,25 @@ func (m *Manager) RenewHere(ctx context.Context, csrPEM []byte) (identity.IssueR
 func (m *Manager) RenewAlone(csrPEM []byte) (identity.IssueResponse, error) {
 	refuse := func(reason string) (identity.IssueResponse, error) {
 		return identity.IssueResponse{}, fmt.Errorf(
-			"manager %s cannot renew its own certificate: %s", m.cfg.NodeID, reason)
+			"node %s needs another manager to renew its expired certificate, because %s; "+
+				"it keeps asking the other managers, so make sure that they run and can be reached",
+			m.cfg.NodeID, reason)
 	}
+	const notManager = "its copy of the cluster state does not list it as a manager " +
+		"(it was demoted or removed, or its promotion is not complete)"
 	own := m.cfg.Credentials.Current()
 	snap := m.cfg.Store.Snapshot()
 	c := snap.Cluster()
 	if own == nil || c == nil || c.ID != own.Identity.ClusterID {
-		return refuse("this machine has not received the cluster state yet")
+		return refuse("it has not received the cluster state yet")
 	}
 	n := snap.Node(m.cfg.NodeID)
 	if n == nil || n.Role != swarm.NodeRoleManager || own.Identity.Role != identity.Manager {
-		return refuse("the cluster state on this machine does not list this node as a manager")
+		return refuse(notManager)
 	}
 	isSelf := func(mem protocol.Member) bool { return mem.NodeID == m.cfg.NodeID }
 	if !slices.ContainsFunc(m.cfg.Store.Members(), isSelf) {
-		return refuse("this machine is not one of the cluster's managers")
+		return refuse(notManager)
 	}
 	cert, err := m.authority.SignOwn(c, csrPEM, own)
 	if err != nil {

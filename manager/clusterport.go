@@ -77,7 +77,8 @@ const bodyTimeout = 10 * time.Second
 func limitBodyTime(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)); err != nil {
-			writeError(w, http.StatusInternalServerError, "cannot set a time limit for the request: "+err.Error())
+			writeError(w, http.StatusInternalServerError, "the manager cannot set a time limit for the request: "+
+				err.Error()+"; this is a bug in miniswarm, please report it")
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -127,7 +128,7 @@ func (m *Manager) redirect(w http.ResponseWriter) {
 	w.Header().Set(protocol.HeaderLeader, addr)
 	if addr == "" {
 		writeError(w, http.StatusServiceUnavailable, "the cluster has no leader at present; "+
-			"if this lasts, run 'miniswarm doctor' on a manager")
+			"it elects one when more than half of the managers run and reach each other")
 		return
 	}
 	writeError(w, http.StatusMisdirectedRequest, "this manager is not the leader; the leader is at "+addr)

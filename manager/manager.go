@@ -85,7 +85,8 @@ var ErrNotLeader = errors.New("the cluster is changing leaders")
 // New returns a manager that does nothing until Run is called.
 func New(cfg Config) (*Manager, error) {
 	if cfg.NodeID == "" || cfg.Store == nil || cfg.Credentials == nil || cfg.Logger == nil {
-		return nil, errors.New("internal error in miniswarm: a manager needs a node id, store, credentials and logger")
+		return nil, errors.New("cannot start: a manager needs a node id, store, credentials and logger; " +
+			"this is a bug in miniswarm, please report it")
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

@@ -60,7 +60,8 @@ func (m *Manager) serveAttach(w http.ResponseWriter, r *http.Request) {
 	// The deadline is for the body only. While the request waits for an address, there is nothing to read.
 	_ = rc.SetReadDeadline(time.Now().Add(bodyTimeout))
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAttachBody)).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, "the leader cannot read the request: "+err.Error())
+		writeError(w, http.StatusBadRequest, "the leader cannot read the request: "+err.Error()+
+			"; try again, and if this repeats, check that all nodes run the same version of miniswarm")
 		return
 	}
 	_ = rc.SetReadDeadline(time.Time{})
@@ -114,7 +115,8 @@ func (m *Manager) attach(ctx context.Context, nodeID string, req protocol.Attach
 		case _, ok := <-watch.Events():
 			if !ok {
 				if err := watch.Err(); !errors.Is(err, raftstore.ErrLagged) {
-					return fmt.Errorf("no address was assigned on network %s: %w", req.Network, err)
+					return fmt.Errorf("no address was assigned on network %s: %w; "+
+						"try again once it is back or another manager has become the leader", req.Network, err)
 				}
 				watch = m.cfg.Store.Watch(watchBuffer)
 			}

@@ -22,8 +22,9 @@ const (
 	maxIdle = time.Minute
 )
 
-// errWatchEnded ends a loop whose events stopped because the watch lagged or the store closed.
-var errWatchEnded = errors.New("stopped receiving cluster changes: the leader fell behind or is stopping")
+// errWatchEnded ends a loop whose events stopped because the watch lagged or the store closed. A loop that
+// lagged is restarted, so the text is only seen when the store has closed.
+var errWatchEnded = errors.New("this manager is stopping, so it no longer schedules tasks or changes node roles")
 
 // events is a stream of committed changes without gaps.
 type events interface {

@@ -58,7 +58,8 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 	if err != nil || addr.Port() == 0 || addr.Addr().IsUnspecified() {
 		return refuse(http.StatusBadRequest,
 			"invalid address "+strconv.Quote(req.Addr)+": "+
-				"--advertise-addr must be an address that other managers can reach")
+				"--advertise-addr must be an address that other managers can reach; "+
+				"on the node that is to be a manager, restart 'miniswarm daemon' with that flag")
 	}
 	snap, err := m.cfg.Store.Read(ctx)
 	if err != nil {
@@ -70,7 +71,8 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 			"run 'miniswarm leave --force' on it, then join again")
 	case n.Spec.Role != swarm.NodeRoleManager:
 		return refuse(http.StatusForbidden, "the node was demoted in the meantime and stays a worker; "+
-			"if that was not intended, run 'miniswarm node promote "+nodeID+"' on a manager")
+			"it stops retrying once it has a worker's certificate; "+
+			"if the demotion was not intended, run 'miniswarm node promote "+nodeID+"' on a manager")
 	case !req.WireGuard && slices.ContainsFunc(slices.Collect(snap.Networks()), (*cluster.Network).Encrypted):
 		return refuse(http.StatusForbidden, dispatcher.ErrCannotEncrypt.Error()) // as leader it would spread no keys
 	}
@@ -84,8 +86,9 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 	if req.Fresh && i >= 0 && !all[i].Learner {
 		// A voter that has lost its log does not know how it voted. It must leave and join again with a new raft id.
 		if err := m.cfg.Store.RemoveMember(ctx, all[i].RaftID); err != nil {
-			return protocol.Member{}, fmt.Errorf("the node has lost its copy of the cluster's data, "+
-				"and its old entry among the managers cannot be removed: %w; run 'miniswarm doctor' on the leader", err)
+			return protocol.Member{}, fmt.Errorf("the node was a manager before and has lost its copy of the "+
+				"cluster's data, so its old entry among the managers must be removed first, which failed: %w; "+
+				"make sure that the other managers run and reach each other", err)
 		}
 	}
 	member, err := m.cfg.Store.AddMember(ctx, protocol.Member{NodeID: nodeID, Addr: req.Addr})

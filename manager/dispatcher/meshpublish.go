@@ -122,7 +122,7 @@ func (s *session) sendMesh(ctx context.Context) error {
 	for _, m := range messages {
 		line, err := m.encode()
 		if err != nil {
-			return fmt.Errorf("cannot send to node %s: %w", s.nodeID, err)
+			return fmt.Errorf("cannot send to node %s: %w; this is a bug in miniswarm, please report it", s.nodeID, err)
 		}
 		if err := s.reserveInFlight(ctx, m.Seq, len(line)); err != nil {
 			return err

@@ -142,7 +142,7 @@ func (s *session) sendRequests() error {
 func (s *session) send(m protocol.ToAgent) error {
 	line, err := encode(m)
 	if err != nil {
-		return fmt.Errorf("cannot send to node %s: %w", s.nodeID, err)
+		return fmt.Errorf("cannot send to node %s: %w; this is a bug in miniswarm, please report it", s.nodeID, err)
 	}
 	return s.sendLine(line)
 }

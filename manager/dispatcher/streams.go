@@ -90,7 +90,8 @@ func (d *Dispatcher) ServeStream(w http.ResponseWriter, _ *http.Request, nodeID,
 	p := d.pending[id]
 	if p == nil || p.session.nodeID != nodeID {
 		d.mu.Unlock()
-		http.Error(w, "stream "+id+" was not requested from node "+nodeID+", or the request has ended", http.StatusNotFound)
+		http.Error(w, "this manager is not waiting for connection "+id+" from node "+nodeID+
+			"; usually the command that needed it was canceled or timed out first", http.StatusNotFound)
 		return
 	}
 	delete(d.pending, id)

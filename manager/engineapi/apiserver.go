@@ -45,7 +45,7 @@ type Server struct {
 // New returns a Server. It does not connect to anything yet.
 func New(cfg Config) (*Server, error) {
 	if cfg.Local == nil || cfg.Logger == nil {
-		return nil, errors.New("internal error in miniswarm: engineapi.Config needs Local and Logger")
+		return nil, errors.New("engineapi.Config needs Local and Logger; this is a bug in miniswarm, please report it")
 	}
 	e, err := newEngine(cfg.Engine, cfg.Logger)
 	if err != nil {

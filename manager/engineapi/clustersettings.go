@@ -112,7 +112,8 @@ func (s *Server) updateSwarm(c Control, w http.ResponseWriter, r *http.Request) 
 	keep := spec.Raft.LogEntriesForSlowFollowers
 	if keep != before.Raft.LogEntriesForSlowFollowers && keep < raftstore.MinKeepEntries {
 		s.cfg.Logger.Warn("LogEntriesForSlowFollowers too low; using minimum", "value", keep, "minimum",
-			raftstore.MinKeepEntries)
+			raftstore.MinKeepEntries, "todo", "nothing; an API client chose this value for the cluster setting "+
+				"Raft.LogEntriesForSlowFollowers, the number of changes kept for managers that lag behind")
 	}
 	w.WriteHeader(http.StatusOK)
 	return nil

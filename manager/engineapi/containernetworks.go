@@ -65,7 +65,8 @@ func (s *Server) createContainer(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		if body, err = c.encode(); err != nil {
-			return fmt.Errorf("cannot create a container on a cluster network: %w", err)
+			return fmt.Errorf("cannot create a container on a cluster network: %w; "+
+				"this is a bug in miniswarm, please report it", err)
 		}
 		var end context.CancelFunc
 		r, end = ignoreClientCancel(r)
@@ -147,7 +148,8 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 	settings.setAddress(at)
 	req.set("EndpointConfig", settings)
 	if body, err = json.Marshal(req); err != nil {
-		return fmt.Errorf("cannot connect a container to a cluster network: %w", err)
+		return fmt.Errorf("cannot connect a container to a cluster network: %w; "+
+			"this is a bug in miniswarm, please report it", err)
 	}
 	r, end := ignoreClientCancel(r)
 	defer end()

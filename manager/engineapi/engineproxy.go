@@ -150,7 +150,7 @@ func (e *engine) get(ctx context.Context, path string, query url.Values, v any) 
 
 func decodeAnswer(resp *http.Response, v any) error {
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		return httpapi.ReadError(resp, "the Docker Engine")
+		return httpapi.ReadError(resp, "the Docker Engine of the node that handled this request")
 	}
 	err := json.NewDecoder(io.LimitReader(resp.Body, maxEngineAnswer)).Decode(v)
 	if err != nil && !errors.Is(err, io.EOF) {

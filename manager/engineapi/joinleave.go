@@ -63,7 +63,12 @@ func (s *Server) joinSwarm(w http.ResponseWriter, r *http.Request) error {
 		return httpapi.Errorf(http.StatusBadRequest, "at least 1 RemoteAddr is required to join")
 	}
 	if err := s.cfg.Local.Join(r.Context(), req); err != nil {
-		return httpapi.OwnTimeout(err)
+		err = httpapi.OwnTimeout(err)
+		if status, text := httpapi.StatusOf(err); strings.HasSuffix(text, "timed out") { // no next step follows
+			return httpapi.Errorf(status, "%s; this machine has not joined: check that the manager runs "+
+				"and that no firewall blocks its port, then join again", text)
+		}
+		return err
 	}
 	w.WriteHeader(http.StatusOK)
 	return nil

@@ -123,7 +123,7 @@ func WriteError(w http.ResponseWriter, err error) {
 func ReadError(resp *http.Response, server string) error {
 	var answer struct{ Message string }
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxError)).Decode(&answer); err != nil || answer.Message == "" {
-		answer.Message = server + " answered " + resp.Status
+		answer.Message = server + " answered " + resp.Status + " and gave no reason; see its log"
 	}
 	return Errorf(resp.StatusCode, "%s", answer.Message)
 }

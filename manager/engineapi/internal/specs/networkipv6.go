@@ -48,7 +48,8 @@ func validateIPv6(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 			bits4 = subnet.Bits()
 		case cfg.Range != "":
 			return httpapi.Unimplementedf("ipam configuration: range %s: IPv6 ranges are not supported, because "+
-				"IPv6 addresses follow the IPv4 addresses; leave it out, or give an IPv4 range", cfg.Range)
+				"each IPv6 address is derived from the IPv4 address (10.0.1.5 gets fd00::5); "+
+				"leave the range out, or give an IPv4 range", cfg.Range)
 		default:
 			six = subnet
 		}
