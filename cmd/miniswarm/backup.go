@@ -210,7 +210,9 @@ func backupToFile(
 		return nil, size, unverifiedBackup(err)
 	}
 	if err := os.Rename(partial, name); err != nil {
-		return nil, size, fmt.Errorf("cannot save the backup: %w", err)
+		return nil, size, fmt.Errorf("cannot save the backup: %w\n"+
+			"The new backup (the .partial file) is discarded; if %s existed, it is unchanged.\n"+
+			"Run the command again with another file name", err, name)
 	}
 	return m, size, nil
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/jsonmessage"
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
 func caCommand(e *env) *cli.Command {
@@ -73,7 +75,7 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 					"To keep that certificate, set --cert-expiry or --external-ca with 'miniswarm update'.", f)
 			}
 		}
-		return printRoot(ctx, e, cl)
+		return printRoot(ctx, e, cl, false)
 	}
 	sw, err := cl.SwarmInspect(ctx)
 	if err != nil {
@@ -83,7 +85,8 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 		return err
 	}
 	if err := cl.SwarmUpdate(ctx, sw.Version, sw.Spec, swarm.UpdateFlags{}); err != nil {
-		return err
+		return explainTimeout(ctx, err, "the rotation may have begun.\n"+
+			"Repeat the command only if 'miniswarm ca' shows the old certificate and no replacement in progress.")
 	}
 	if c.Bool("detach") {
 		return nil
@@ -92,7 +95,7 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 	if ctx.Err() != nil {
 		fmt.Fprintln(e.stderr, "Stopped waiting. The rotation continues in the background; to follow it, run:\n"+
 			"    miniswarm node ls --format '{{.Hostname}} {{.TLSStatus}}'")
-		return context.Canceled
+		return explainTimeout(ctx, context.Canceled, "do not repeat the command: that would start a second rotation")
 	}
 	if err != nil {
 		return fmt.Errorf("the rotation has begun, but its progress cannot be read: %w\n"+
@@ -101,7 +104,17 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 	if c.Bool("quiet") {
 		return nil
 	}
-	return printRoot(ctx, e, cl)
+	err = printRoot(ctx, e, cl, true)
+	return explainTimeout(ctx, err, "the rotation is complete, and 'miniswarm ca' shows the new root certificate")
+}
+
+// explainTimeout replaces err with the timeout and a text if --timeout has expired. The usual advice, to repeat the
+// command, would start a second rotation.
+func explainTimeout(ctx context.Context, err error, text string) error {
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, timeout.ErrExpired) {
+		return timeout.Explained{Err: fmt.Errorf("%w; %s", cause, text)}
+	}
+	return err
 }
 
 // requestRoot sets in the CA's settings the root certificate that the flags describe.
@@ -152,8 +165,9 @@ func readPEM(path string) (string, error) {
 	return string(text), nil
 }
 
-// printRoot prints the root certificate as Docker does. To standard error it prints how long the certificate is valid.
-func printRoot(ctx context.Context, e *env, cl *client.Client) error {
+// printRoot prints the root certificate as Docker does. To standard error it prints how long the certificate is valid
+// and, after the wait for a rotation, that the rotation is complete.
+func printRoot(ctx context.Context, e *env, cl *client.Client, rotated bool) error {
 	sw, err := cl.SwarmInspect(ctx)
 	if err != nil {
 		return err
@@ -163,6 +177,9 @@ func printRoot(ctx context.Context, e *env, cl *client.Client) error {
 		return errors.New("the daemon returned no root certificate; 'miniswarm doctor' checks this manager")
 	}
 	fmt.Fprintln(e.stdout, text)
+	if rotated && !sw.RootRotationInProgress {
+		fmt.Fprintln(e.stderr, "The rotation is complete: the cluster now uses this root certificate.")
+	}
 	if block, _ := pem.Decode([]byte(text)); block != nil {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
 			fmt.Fprintf(

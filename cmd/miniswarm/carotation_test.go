@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -10,6 +11,8 @@ import (
 	"github.com/docker/cli/cli/command/swarm/progress"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
 // rotatingDaemon is a cluster whose root rotates while a node is down, until it is removed.
@@ -72,6 +75,32 @@ rotated CA certificates: 1/1 nodes
 `
 	if out.String() != want {
 		t.Errorf("it says\n%s\nwant\n%s", out.String(), want)
+	}
+}
+
+// expiringWriter lets the time limit expire at the first output.
+type expiringWriter context.CancelCauseFunc
+
+func (expire expiringWriter) Write(p []byte) (int, error) {
+	expire(timeout.ErrExpired)
+	return len(p), nil
+}
+
+func TestRotationThatTimesOutMustNotBeRepeated(t *testing.T) {
+	f := startFake(t, t.TempDir())
+	f.member = true
+	ctx, expire := context.WithCancelCause(t.Context())
+	defer expire(nil)
+	var errs strings.Builder
+	code := run(ctx, &env{
+		args:   []string{"miniswarm", "--host", f.host(), "ca", "--rotate"},
+		stdout: expiringWriter(expire), stderr: &errs,
+	})
+	if code != exitFailed || !strings.Contains(errs.String(), "timed out; do not repeat the command") {
+		t.Errorf("code %d, %q", code, errs.String())
+	}
+	if _, ok := errors.AsType[timeout.Explained](explainTimeout(ctx, ctx.Err(), "wait")); !ok {
+		t.Error("--timeout would replace the advice with its own")
 	}
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -92,8 +93,25 @@ func parseAvailability(c *cli.Context) (swarm.NodeAvailability, error) {
 	}
 }
 
+// parseUint32 returns the value of a flag that the API carries in 32 bits. The daemon checks the values that fit.
+func parseUint32(c *cli.Context, flag, hint string) (uint32, error) {
+	n := uint64(c.Uint(flag))
+	if n > math.MaxUint32 {
+		return 0, usageError("invalid --%s %d: %s", flag, n, hint)
+	}
+	return uint32(n), nil
+}
+
 func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	availability, err := parseAvailability(c)
+	if err != nil {
+		return err
+	}
+	port, err := parseUint32(c, "data-path-port", "use a port from 1024 to 49151")
+	if err != nil {
+		return err
+	}
+	subnetSize, err := parseUint32(c, "default-addr-pool-mask-length", "use a prefix length of at most 29")
 	if err != nil {
 		return err
 	}
@@ -118,9 +136,9 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 		ListenAddr:      c.String("listen-addr"),
 		AdvertiseAddr:   c.String("advertise-addr"),
 		DataPathAddr:    c.String("data-path-addr"),
-		DataPathPort:    uint32(c.Uint("data-path-port")),
+		DataPathPort:    port,
 		DefaultAddrPool: c.StringSlice("default-addr-pool"),
-		SubnetSize:      uint32(c.Uint("default-addr-pool-mask-length")),
+		SubnetSize:      subnetSize,
 		Availability:    availability,
 		ForceNewCluster: c.Bool("force-new-cluster"),
 	}

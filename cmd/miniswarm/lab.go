@@ -313,6 +313,14 @@ func openLab(c *cli.Context) (*lab.Lab, string, error) {
 	return l, host, err
 }
 
+// warnOfExtraArguments names the arguments that a command for one host ignores.
+func warnOfExtraArguments(e *env, c *cli.Context) {
+	if c.NArg() > 1 {
+		fmt.Fprintf(e.stderr, "Warning: 'miniswarm lab %s' takes only one host; ignoring %s.\n",
+			c.Command.Name, strings.Join(c.Args().Tail(), " "))
+	}
+}
+
 func labExec(e *env) *cli.Command {
 	return &cli.Command{
 		Name: execCommandName, Usage: "Run a command on a host", ArgsUsage: "HOST [--] COMMAND [ARG...]",
@@ -335,7 +343,10 @@ func labExec(e *env) *cli.Command {
 			// On the host, "miniswarm" is to be this binary, like the daemon there.
 			path := filepath.Dir(e.executable) + string(os.PathListSeparator) + os.Getenv("PATH")
 			if err := os.Setenv("PATH", path); err != nil {
-				return fmt.Errorf("cannot run %s on %s: %w", argv[0], host, err)
+				return fmt.Errorf(
+					"cannot run %s on %s: cannot set PATH: %w; this is a bug in miniswarm, please report it",
+					argv[0], host, err,
+				)
 			}
 			err = l.Exec(c.Context, host, argv, lab.Stdio{In: e.stdin, Out: e.stdout, Err: e.stderr})
 			if ended, ok := errors.AsType[*exec.ExitError](err); ok && !errors.Is(err, context.Canceled) {
@@ -356,6 +367,7 @@ func labEnv(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "unset", Aliases: []string{"u"}, Usage: "Print commands that unset the variables"},
 		),
 		Action: func(c *cli.Context) error {
+			warnOfExtraArguments(e, c)
 			if c.Bool("unset") {
 				fmt.Fprintln(e.stdout, "unset DOCKER_HOST MINISWARM_HOST LAB_REGISTRY "+envLabName+" "+envLabRoot)
 				return nil
@@ -402,6 +414,10 @@ func labLogs(e *env) *cli.Command {
 		UsageText: "miniswarm lab logs\nminiswarm lab logs --lines 200 vm2",
 		Flags:     labFlags(&cli.IntFlag{Name: "lines", Value: 40, Usage: "Number of lines of each log"}),
 		Action: func(c *cli.Context) error {
+			if n := c.Int("lines"); n < 0 {
+				return usageError("invalid --lines %d: use a whole number, 0 or more", n)
+			}
+			warnOfExtraArguments(e, c)
 			if !c.Args().Present() {
 				l, err := lab.Open(c.String("state-dir"), c.String("name"))
 				if err != nil {

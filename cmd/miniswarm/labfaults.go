@@ -256,6 +256,7 @@ same daemon state.`,
 		UsageText: "miniswarm lab copy vm3",
 		Flags:     labFlags(),
 		Action: func(c *cli.Context) error {
+			warnOfExtraArguments(e, c)
 			l, host, err := openLab(c)
 			if err != nil {
 				return err
