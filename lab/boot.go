@@ -25,14 +25,14 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, fmt.Errorf("the host is not up after %s", bootTimeout))
 	defer cancel()
 	if err := l.fabric().check(); err != nil {
-		return h, fmt.Errorf("host %s did not boot: %w; `miniswarm lab up %s` replaces the lab with a new, empty one",
-			h.Name, err, flagsOf(l.dir))
+		return h, advisedError{fmt.Errorf("host %s did not boot: %w; "+
+			"`miniswarm lab up %s` replaces the lab with a new, empty one", h.Name, err, flagsOf(l.dir))}
 	}
 	if err := errors.Join(l.writeHostFiles(h), l.makeDisk(ctx, h)); err != nil {
 		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}
 	if err := l.fabric().unplug(ctx, h.Name); err != nil { // a cable that a killed run left
-		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
+		return h, fmt.Errorf("host %s did not boot: its old network link is in the way: %w", h.Name, err)
 	}
 	ready, err := l.startInit(ctx, &h)
 	if err != nil {
@@ -51,8 +51,12 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 	}
 	word := make([]byte, len("ready"))
 	if _, err := io.ReadFull(ready, word); err != nil {
-		return h, withLog(fmt.Errorf("host %s did not boot: its init process did not become ready", h.Name),
-			l.path(h.Name, bootLog))
+		log := l.path(h.Name, bootLog)
+		failure := withLog(fmt.Errorf("host %s did not boot: its init process did not become ready", h.Name), log)
+		if strings.Contains(tail(log, 2), "overlay") {
+			failure = withStep(failure, needsOverlay)
+		}
+		return h, failure
 	}
 	if err := l.fabric().plug(ctx, h, h.Init); err != nil {
 		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
@@ -90,7 +94,7 @@ func (l *Lab) startInit(ctx context.Context, h *hostRecord) (*os.File, error) {
 			return nil, saveErr
 		}
 		if errors.Is(err, fs.ErrPermission) {
-			err = fmt.Errorf("%w; use a virtual or real machine, or start this container with --privileged", err)
+			err = withStep(err, needsRights)
 		}
 		return nil, fmt.Errorf("start the host's first process in new namespaces: %w", err)
 	}
@@ -211,9 +215,9 @@ func (l *Lab) awaitStateLock(ctx context.Context, h hostRecord) error {
 		return nil // there was none yet
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, endTimeout,
-		fmt.Errorf("the host's previous daemon is still running after %s; "+
+		advisedError{fmt.Errorf("the host's previous daemon is still running after %s; "+
 			"turn the host off with 'miniswarm lab fail %s %s', then start it again",
-			endTimeout, h.Name, flagsOf(l.dir)))
+			endTimeout, h.Name, flagsOf(l.dir))})
 	defer cancel()
 	unlock, err := lock(ctx, path)
 	if err != nil {
@@ -240,11 +244,12 @@ func (l *Lab) spawn(ctx context.Context, h hostRecord, log string, argv []string
 	cmd.Stderr = &complaint
 	out, err := cmd.Output()
 	if err != nil {
-		return process{}, fmt.Errorf("%w: %s", err, strings.TrimSpace(complaint.String()))
+		return process{}, fmt.Errorf("cannot run a program inside the host (process %d): %w: %s",
+			h.Init.PID, err, strings.TrimSpace(complaint.String()))
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(out)))
 	if err != nil {
-		return process{}, fmt.Errorf("read the process id of %s: %w", argv[0], err)
+		return process{}, fmt.Errorf("cannot tell whether %s has started: read its process id: %w", argv[0], err)
 	}
 	p, err := processInNamespace(h.Init, pid)
 	if err != nil {
@@ -271,12 +276,15 @@ func (l *Lab) waitForAPI(ctx context.Context, p process, what, host, socket, log
 	return withLog(err, l.path(host, log))
 }
 
+// logIntro separates an error from the lines of a log.
+const logIntro = "; the last lines of "
+
 // withLog adds the last lines of a log to err, unless err is nil.
 func withLog(err error, path string) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%w; the last lines of %s:\n%s", err, path, tail(path, 10))
+	return fmt.Errorf("%w%s%s:\n%s", err, logIntro, path, tail(path, 10))
 }
 
 // ping requests a page and accepts any successful status.

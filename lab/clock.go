@@ -28,11 +28,13 @@ func (l *Lab) setClock(ctx context.Context, host string, to time.Duration) error
 	}
 	if h.Daemon.alive() {
 		ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout,
-			fmt.Errorf("%w; if the host is paused, run 'miniswarm lab resume %s %s' first",
-				gaveUp(clockTimeout), host, flagsOf(l.dir)))
+			advisedError{fmt.Errorf("%w; if the host is paused, run 'miniswarm lab resume %s %s' first",
+				gaveUp(clockTimeout), host, flagsOf(l.dir))})
 		defer cancel()
 		if err := shiftClock(ctx, h.Daemon, to, true); err != nil {
-			return fmt.Errorf("cannot set the clock of the daemon on %s: %w", host, err)
+			return withStep(fmt.Errorf("cannot set the clock of the daemon on %s: %w", host, err),
+				"If this error repeats, 'miniswarm lab clock' does not work with this machine's kernel or processor. "+
+					"The rest of the lab does not need it.")
 		}
 	}
 	return l.updateHost(ctx, host, func(h *hostRecord) { h.Ahead = to })
@@ -52,11 +54,13 @@ func (l *Lab) spawnWithClock(ctx context.Context, h hostRecord, log string, argv
 		return p, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout,
-		fmt.Errorf("%w; this machine may be overloaded, so try again", gaveUp(clockTimeout)))
+		advisedError{fmt.Errorf("%w; this machine may be overloaded, so try again", gaveUp(clockTimeout))})
 	defer cancel()
 	if err := atExec(ctx, p, func() error { return shiftClock(ctx, p, h.Ahead, false) }); err != nil {
-		// it would stay stopped for ever
-		return p, errors.Join(fmt.Errorf("set the clock of the new process: %w", err), signalProcess(p, sigKill))
+		err = withStep(fmt.Errorf("give it the time that 'miniswarm lab clock' has set: %w", err),
+			fmt.Sprintf("To start it with the real time, first run 'miniswarm lab clock %s --ahead 0s %s'.",
+				h.Name, flagsOf(l.dir)))
+		return p, errors.Join(err, signalProcess(p, sigKill)) // it would stay stopped for ever
 	}
 	return p, nil
 }

@@ -34,7 +34,7 @@ func (l *Lab) Copy(ctx context.Context, host string) (string, error) {
 	}); err != nil {
 		return "", fmt.Errorf("cannot copy host %s: %w", host, err)
 	}
-	if err := l.Start(ctx, name); err != nil {
+	if err := l.startHost(ctx, name); err != nil {
 		return name, fmt.Errorf("host %s was copied to %s, which did not start "+
 			"(to try again, run `miniswarm lab start %s %s`): %w", host, name, name, flagsOf(l.dir), err)
 	}
@@ -50,7 +50,8 @@ func (l *Lab) addHost(ctx context.Context, engineDir string) (name string, err e
 		}
 		addr := hostAddr(r.Subnet, n)
 		if i := slices.IndexFunc(r.Hosts, func(h hostRecord) bool { return h.Addr == addr }); i >= 0 {
-			return fmt.Errorf("the copy needs the address %s, which %s has; free it with 'miniswarm lab move %[2]s %s'",
+			return fmt.Errorf("a new host always gets the next address, %s, but %s was moved there; "+
+				"'miniswarm lab move %[2]s %s' gives %[2]s another address, which breaks its open connections",
 				addr, r.Hosts[i].Name, flagsOf(l.dir))
 		}
 		name = hostName(n)

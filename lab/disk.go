@@ -60,7 +60,8 @@ func (l *Lab) FreeDisk(ctx context.Context, host string) error {
 			return fmt.Errorf("nothing to free: 'miniswarm lab fill' has not filled the disk of %s (%w)",
 				host, os.ErrNotExist)
 		} else if err != nil {
-			return fmt.Errorf("cannot free the space on the disk of %s: %w", host, err)
+			return withStep(fmt.Errorf("cannot free the space on the disk of %s: %w", host, err),
+				l.restartStep(host)+" That mounts its disk again; then repeat this command.")
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
 			h.Faults = slices.DeleteFunc(h.Faults, func(f string) bool { return f == diskFull })

@@ -88,6 +88,15 @@ func (l *Lab) path(elem ...string) string { return filepath.Join(append([]string
 // Start boots a host with the disk and address that it had. On a host that runs it starts the engine and the daemon if
 // they do not run. Start returns when both answer.
 func (l *Lab) Start(ctx context.Context, host string) error {
+	err := l.startHost(ctx, host)
+	if _, unknown := l.host(host); unknown != nil || errors.Is(err, ErrUnsupported) {
+		return err // a restart cannot help
+	}
+	return withStep(err, l.restartStep(host))
+}
+
+// startHost is Start for callers that have their own next step.
+func (l *Lab) startHost(ctx context.Context, host string) error {
 	return l.locked(ctx, host, func() error {
 		h, err := l.host(host)
 		if err != nil {
@@ -121,7 +130,8 @@ func (l *Lab) Fail(ctx context.Context, host string) error {
 			return err
 		}
 		if err := errors.Join(endFaults(ctx, l.dir, h), h.Init.kill(ctx)); err != nil {
-			return fmt.Errorf("host %s is disconnected, but may still be running: %w; repeat the command", host, err)
+			return withStep(fmt.Errorf("host %s is disconnected, but may still be running: %w", host, err),
+				"Repeat the command.")
 		}
 		if err := removeCgroups(ctx, hostGroup(l.dir, host)); err != nil {
 			return fmt.Errorf("host %s is off, but not cleaned up: %w; repeat the command", host, err)
@@ -157,7 +167,7 @@ func (l *Lab) setLink(ctx context.Context, host string, cut bool) error {
 			state = "down"
 		}
 		if err := l.fabric().link(ctx, host, state); err != nil {
-			return err
+			return withStep(err, l.restartStep(host))
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) { h.Cut = cut })
 	})

@@ -50,7 +50,8 @@ func Up(ctx context.Context, opts Options, w io.Writer) (*Lab, error) {
 	}
 	if opts.MiniswarmBinary != "" {
 		if _, err := os.Stat(opts.MiniswarmBinary); err != nil && !opts.NoDaemon {
-			return nil, fmt.Errorf("cannot find the miniswarm binary: %w", err)
+			return nil, fmt.Errorf("cannot find the miniswarm binary, which the hosts run too: %w; "+
+				"it may have been moved or deleted, so run it again by its full path", err)
 		}
 	}
 	say := newProgress(w)
@@ -71,14 +72,22 @@ func Up(ctx context.Context, opts Options, w io.Writer) (*Lab, error) {
 		if downErr != nil && errors.Is(err, context.Canceled) { // after Ctrl-C, commands print no error
 			say("%v", downErr)
 		}
-		return nil, errors.Join(fmt.Errorf("cannot create lab %q: %w", l.name, err), downErr)
+		err = errors.Join(fmt.Errorf("cannot create lab %q: %w", l.name, err), downErr)
+		if ctx.Err() != nil {
+			return nil, err
+		}
+		return nil, withStep(err, "Try again. If a process was killed or too slow, "+
+			"this machine may be short of memory or CPUs: use fewer --nodes.")
 	}
 	return l, nil
 }
 
 // Open returns an existing lab, running or not. An empty root means DefaultRoot.
 func Open(root, name string) (*Lab, error) {
-	dir := filepath.Join(rootOr(root), name)
+	dir, err := absolute(filepath.Join(rootOr(root), name))
+	if err != nil {
+		return nil, fmt.Errorf("cannot read lab %q: %w", name, err)
+	}
 	r, err := readRecord(dir)
 	if err != nil {
 		return nil, err
@@ -115,7 +124,7 @@ func Remove(ctx context.Context, root, name string) error {
 	if !validName.MatchString(name) {
 		return fmt.Errorf("%w: %q", ErrNotFound, name)
 	}
-	dir, err := filepath.Abs(filepath.Join(rootOr(root), name))
+	dir, err := absolute(filepath.Join(rootOr(root), name))
 	if err != nil {
 		return fmt.Errorf("cannot remove lab %q: %w", name, err)
 	}
@@ -127,7 +136,8 @@ func Remove(ctx context.Context, root, name string) error {
 	}
 	unlock, err := lock(ctx, filepath.Join(dir, lockFile))
 	if err != nil {
-		return fmt.Errorf("cannot remove lab %q: %w", name, err)
+		return withStep(fmt.Errorf("cannot remove lab %q: %w", name, err),
+			"If another 'miniswarm lab' command is working on this lab, wait for it or stop it. Then try again.")
 	}
 	defer unlock()
 	return removeAll(ctx, dir)
@@ -151,6 +161,16 @@ func rootOr(root string) string {
 		return DefaultRoot
 	}
 	return root
+}
+
+// absolute is [filepath.Abs] with an error for users.
+func absolute(path string) (string, error) {
+	abs, err := filepath.Abs(path)
+	if err != nil {
+		return "", fmt.Errorf("%s is relative to the current directory, which cannot be found: %w; "+
+			"change to a directory that exists", path, err)
+	}
+	return abs, nil
 }
 
 // flagsOf returns the flags that select the lab in dir, for commands in messages.
@@ -209,7 +229,8 @@ func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) 
 
 	self, err := processByPID(os.Getpid())
 	if err != nil {
-		return nil, fmt.Errorf("cannot create lab %q: %w", opts.Name, err)
+		return nil, fmt.Errorf("cannot create lab %q: this command cannot look up its own process: %w; "+
+			"the lab needs Linux's proc file system on /proc", opts.Name, err)
 	}
 	r := &record{Name: opts.Name, Created: time.Now(), BootID: bootID(), Subnet: subnet, Options: opts, Builder: self}
 	if opts.Ephemeral {
@@ -259,7 +280,8 @@ func sweepRoot(ctx context.Context, root string, say progressFunc) (taken []neti
 		if e.IsDir() && strings.HasPrefix(e.Name(), temporaryPrefix) {
 			if err := os.RemoveAll(dir); err != nil {
 				return nil, fmt.Errorf("no new lab was created: files of an earlier lab are left: %w; "+
-					"delete %s, then try again", err, dir)
+					"unmount what 'findmnt' shows below %s, if anything, delete that directory, then try again",
+					err, dir)
 			}
 			continue
 		}
@@ -300,7 +322,7 @@ func (l *Lab) build(ctx context.Context, say progressFunc) error {
 	})
 	for _, h := range hosts {
 		g.Go(func() error {
-			if err := l.Start(gctx, h.Name); err != nil {
+			if err := l.startHost(gctx, h.Name); err != nil {
 				return err
 			}
 			say("%s %s is up (%.1f s)", h.Name, h.Addr, time.Since(start).Seconds())
@@ -345,8 +367,8 @@ func removeAll(ctx context.Context, dir string) error {
 	errs = append(errs, newFabric(dir, netip.Prefix{}).remove(ctx))
 	errs = append(errs, removeCgroups(ctx, labGroup(dir)))
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("lab %q could not be removed completely: %w; "+
-			"to try again, run `miniswarm lab down %s`", filepath.Base(dir), err, flagsOf(dir))
+		return withStep(fmt.Errorf("lab %q could not be removed completely: %w", filepath.Base(dir), err),
+			fmt.Sprintf("To try again, run 'miniswarm lab down %s'.", flagsOf(dir)))
 	}
 	// Gone in one step, too. Deleting images and layers takes longer, and a later sweep finishes it if need be.
 	rest := filepath.Join(filepath.Dir(dir), temporaryPrefix+"gone-"+filepath.Base(dir))

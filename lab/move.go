@@ -73,7 +73,8 @@ func (r *record) freeAddr(want netip.Addr) (netip.Addr, error) {
 			return a, nil
 		}
 	}
-	return netip.Addr{}, fmt.Errorf("the lab's network %s has no free address", r.Subnet)
+	return netip.Addr{}, fmt.Errorf("the lab's network %s has no free address; "+
+		"this is a bug in miniswarm, please report it", r.Subnet)
 }
 
 // readdress replaces the address of a host's interface and the routes, which the kernel removes with the old address.

@@ -66,11 +66,11 @@ addr add %s/%d dev br0
 link set br0 up
 `, mac(f.switchIP()), f.switchIP(), f.subnet.Bits())
 	if _, err := run(ctx, script, "ip", "-n", f.space, "-batch", "-"); err != nil {
-		return fmt.Errorf("configure the switch: %w", err)
+		return withStep(fmt.Errorf("configure the switch: %w", err), needsModules)
 	}
 	if _, err := run(ctx, "", "ip", "link", "add", f.uplink, "address", mac(f.machine()), "type", "veth",
 		"peer", "name", "machine", "netns", f.space); err != nil {
-		return fmt.Errorf("connect this machine to the switch: %w", err)
+		return withStep(fmt.Errorf("connect this machine to the switch: %w", err), needsModules)
 	}
 	if _, err := run(ctx, "", "ip", "-n", f.space, "link", "set", "machine", "master", "br0", "up"); err != nil {
 		return fmt.Errorf("connect this machine to the switch: %w", err)
@@ -78,7 +78,8 @@ link set br0 up
 	script = fmt.Sprintf("addr add %s/%d dev %s\nlink set %s up\n", f.machine(), f.subnet.Bits(), f.uplink, f.uplink)
 	script += ifIPv6("addr add %s/64 dev %s nodad\n", ipv6Of(f.machine()), f.uplink)
 	if _, err := run(ctx, script, "ip", "-batch", "-"); err != nil {
-		return fmt.Errorf("connect this machine to the switch: %w", err)
+		return withStep(fmt.Errorf("give this machine an address in the lab's network: %w", err),
+			fmt.Sprintf("Check with 'ip address' that nothing else uses %s, then try again.", f.subnet))
 	}
 	return f.tune(ctx)
 }
@@ -91,10 +92,10 @@ func (f fabric) tune(ctx context.Context) error {
 		// Without the module there is nothing to switch off, and the engines say so if they miss it.
 		_, _ = run(ctx, "", "modprobe", "-q", "br_netfilter")
 	}
-	_, err := run(ctx, "", "nsenter", "--net=/run/netns/"+f.space, "sh", "-c", `
-		for f in /proc/sys/net/bridge/bridge-nf-call-*; do if [ -e "$f" ]; then echo 0 >"$f"; fi; done
-		echo 0 >/proc/sys/net/ipv4/icmp_ratelimit`)
-	if err != nil {
+	const script = `for f in /proc/sys/net/bridge/bridge-nf-call-*; do if [ -e "$f" ]; then echo 0 >"$f"; fi; done
+echo 0 >/proc/sys/net/ipv4/icmp_ratelimit
+`
+	if _, err := run(ctx, script, "nsenter", "--net=/run/netns/"+f.space, "sh"); err != nil {
 		return fmt.Errorf("configure the switch: %w", err)
 	}
 	return nil
@@ -171,7 +172,8 @@ func (f fabric) remove(ctx context.Context) error {
 func freeSubnet(ctx context.Context, taken []netip.Prefix) (netip.Prefix, error) {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		return netip.Prefix{}, fmt.Errorf("list the addresses of this machine: %w", err)
+		return netip.Prefix{}, withStep(fmt.Errorf("list the addresses of this machine: %w", err),
+			"Check that 'ip address' works, then try again.")
 	}
 	for _, a := range addrs {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {

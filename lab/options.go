@@ -100,11 +100,11 @@ func (o Options) complete() (Options, error) {
 	if err != nil {
 		return o, fmt.Errorf("lab %q: %w", o.Name, err)
 	}
-	if o.StateDir, err = filepath.Abs(o.StateDir); err != nil {
+	if o.StateDir, err = absolute(o.StateDir); err != nil {
 		return o, fmt.Errorf("cannot find the state directory: %w", err)
 	}
 	if o.MiniswarmBinary != "" {
-		if o.MiniswarmBinary, err = filepath.Abs(o.MiniswarmBinary); err != nil {
+		if o.MiniswarmBinary, err = absolute(o.MiniswarmBinary); err != nil {
 			return o, fmt.Errorf("cannot find the miniswarm binary: %w", err)
 		}
 	}

@@ -113,3 +113,38 @@ func TestAddressOfACopyIsTaken(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// The names of a lab's namespace and control groups follow from its directory, so it must be the one that Up used.
+func TestOpenMakesTheDirectoryAbsolute(t *testing.T) {
+	root := t.TempDir()
+	t.Chdir(root)
+	dir := filepath.Join(root, "labs", "x")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := writeRecord(dir, &record{Name: "x"}); err != nil {
+		t.Fatal(err)
+	}
+	l, err := Open("labs", "x")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if l.Dir() != dir {
+		t.Errorf("got %s, want %s", l.Dir(), dir)
+	}
+}
+
+func TestAnErrorGetsOneStep(t *testing.T) {
+	for text, step := range map[string]string{
+		"File exists": "first",
+		"RTNETLINK answers: Operation not permitted":            needsRights,
+		"open /sys/fs/cgroup/x: read-only file system":          needsRights,
+		"has exited" + logIntro + "x.log: y: permission denied": "first",
+	} {
+		cause := errors.New(text)
+		err := withStep(withStep(cause, "first"), "second")
+		if !errors.Is(err, cause) || err.Error() != text+"\n"+step {
+			t.Errorf("got %q, want the step %q", err, step)
+		}
+	}
+}

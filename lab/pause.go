@@ -84,11 +84,12 @@ func (l *Lab) Resume(ctx context.Context, host string) error {
 		}
 		if err := errors.Join(endFaults(ctx, l.dir, h), signalProcess(h.Daemon, sigCont),
 			signalProcess(h.Engine, sigCont)); err != nil {
-			return fmt.Errorf("cannot resume host %s: %w; some faults may remain, so repeat the command", host, err)
+			return withStep(fmt.Errorf("cannot resume host %s: %w; some faults may remain", host, err),
+				"Repeat the command.")
 		}
 		if h.Ahead != 0 {
 			if err := l.setClock(ctx, host, 0); err != nil {
-				return fmt.Errorf("host %s is resumed, except for its clock: %w; repeat the command", host, err)
+				return fmt.Errorf("host %s is resumed, except for its clock: %w", host, err)
 			}
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
@@ -113,8 +114,8 @@ func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(conte
 			return err
 		}
 		trying, cancel := context.WithTimeoutCause(ctx, cgroupMoveTimeout,
-			fmt.Errorf("%w; run 'miniswarm lab resume %s %s', then try again",
-				gaveUp(cgroupMoveTimeout), host, flagsOf(l.dir)))
+			advisedError{fmt.Errorf("%w; run 'miniswarm lab resume %s %s', then try again",
+				gaveUp(cgroupMoveTimeout), host, flagsOf(l.dir))})
 		defer cancel()
 		if err := do(trying, h); err != nil {
 			err = fmt.Errorf("cannot simulate the fault %q on host %s: %w", fault, host, err)
@@ -174,7 +175,8 @@ func (l *Lab) moveToCgroup(ctx context.Context, h hostRecord, controller string)
 	if unified && controller == "cpu" { // the freezer is always there
 		for _, parent := range []string{root, filepath.Join(root, groupsRoot), filepath.Dir(at)} {
 			if err := os.WriteFile(filepath.Join(parent, "cgroup.subtree_control"), []byte("+cpu"), 0); err != nil {
-				return "", false, fmt.Errorf("enable the CPU controller of control groups: %w", err)
+				return "", false, withStep(fmt.Errorf("enable the CPU controller of control groups: %w", err),
+					"Containers often do not allow that; 'miniswarm lab starve' then needs a virtual or real machine.")
 			}
 		}
 	}

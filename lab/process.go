@@ -63,7 +63,7 @@ func stat(pid int) (state byte, start uint64, err error) {
 	// The command name, in parentheses, may hold anything; the fields after the last one are plain.
 	fields := strings.Fields(string(data[bytes.LastIndexByte(data, ')')+1:]))
 	if len(fields) < 20 {
-		return 0, 0, fmt.Errorf("read /proc/%d/stat: only %d fields", pid, len(fields))
+		return 0, 0, fmt.Errorf("read /proc/%d/stat: only %d fields, fewer than Linux writes", pid, len(fields))
 	}
 	start, err = strconv.ParseUint(fields[19], 10, 64)
 	return fields[0][0], start, err
@@ -80,7 +80,7 @@ func (p process) end(ctx context.Context, sig syscall.Signal) error {
 		return nil
 	}
 	if err := signalProcess(p, sig); err != nil {
-		return fmt.Errorf("signal process %d: %w", p.PID, err)
+		return fmt.Errorf("signal the lab's process %d: %w", p.PID, err)
 	}
 	return until(ctx, 5*time.Millisecond, func() (bool, error) { return !p.alive(), nil },
 		func() error { return fmt.Errorf("process %d did not exit and may be frozen", p.PID) })

@@ -58,5 +58,10 @@ http:
 		}
 		return ping(ctx, client, "http://"+l.Registry()+"/v2/") == nil, nil
 	}, func() error { return fmt.Errorf("the registry at %s does not answer", l.Registry()) })
-	return withLog(failure, l.path(registryLog))
+	failure = withLog(failure, l.path(registryLog))
+	if p.alive() {
+		return withStep(failure, fmt.Sprintf("The lab's image registry was still running. Check that this machine "+
+			"is not overloaded and that its firewall allows %s, then try again.", l.subnet))
+	}
+	return failure
 }

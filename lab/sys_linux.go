@@ -75,7 +75,7 @@ func tryLock(f *os.File) (bool, error) {
 // hideLower marks a directory of an overlay's upper layer as replacing the one below it instead of joining it.
 func hideLower(dir string) error {
 	if err := unix.Setxattr(dir, "trusted.overlay.opaque", []byte("y"), 0); err != nil {
-		return fmt.Errorf("mark %s as opaque for overlayfs: %w", dir, err)
+		return withStep(fmt.Errorf("mark %s as opaque for overlayfs: %w", dir, err), needsOverlay)
 	}
 	return nil
 }
@@ -118,7 +118,8 @@ func holdWrites(dir string, hold bool) error {
 		req, already = fiFreeze, unix.EBUSY
 	}
 	if err := unix.IoctlSetInt(int(f.Fd()), req, 0); err != nil && !errors.Is(err, already) {
-		return fmt.Errorf("block or allow writes on %s: %w", dir, err)
+		return withStep(fmt.Errorf("block or allow writes on %s: %w", dir, err),
+			"Try again; this needs a kernel that can freeze file systems, as 'fsfreeze' does.")
 	}
 	return nil
 }

@@ -21,6 +21,12 @@ func errorText(text string) string {
 	return strings.Join(lines, "\n")
 }
 
+// errorLine returns the first line of errorText, for commands that go on after the error.
+func errorLine(err error) string {
+	line, _, _ := strings.Cut(errorText(err.Error()), "\n")
+	return strings.TrimSuffix(line, ".")
+}
+
 // rpcCode is Docker's prefix for errors that came over gRPC.
 var rpcCode = regexp.MustCompile(`rpc error: code = \w+ desc = `)
 
@@ -60,6 +66,7 @@ var plainPhrases = strings.NewReplacer(
 	"meta: name must be provided", "name must be provided",
 	"invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]",
 	"invalid name: use up to 64 letters, digits, dots, - and _, with a letter or digit at both ends",
+	"Number of replicas must be non-negative", "Number of replicas must be from 0 to 1000000", // also if too large
 	"TaskSpec: update-delay", "the delay of an update or rollback",
 	"TaskSpec: update-monitor", "the monitoring time of an update or rollback",
 	"TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1",

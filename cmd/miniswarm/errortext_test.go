@@ -57,6 +57,28 @@ func TestNextSteps(t *testing.T) {
 	}
 }
 
+func TestStepsThatDependOnTheCause(t *testing.T) {
+	const (
+		noCA = "there must be at least one valid, reachable external CA corresponding to the desired CA certificate"
+		logs = "warning: incomplete log stream. some logs could not be retrieved for the following reasons: "
+	)
+	for _, c := range []struct{ text, step string }{ // a part of the step; empty for no step
+		{"Error response from daemon: context deadline exceeded", "'miniswarm doctor'"},
+		{"cannot join the cluster: Permission denied: node ID was removed from swarm", "machine that is joining"},
+		{noCA, "add --ca-key"},
+		{noCA + ": connection refused", "must name a running CA"},
+		{"certificate key mismatch", "--ca-key must be"},
+		{"load root CA: certificate key mismatch: the key does not belong to the root certificate", ""},
+		{logs + "node n1 is not available", "which nodes are down"},
+		{logs + "configured logging driver does not support reading", ""},
+	} {
+		_, got, _ := strings.Cut(withNextSteps(c.text), "\n")
+		if !strings.Contains(got, c.step) || c.step == "" && got != "" {
+			t.Errorf("%s: got the step %q, want %q", c.text, got, c.step)
+		}
+	}
+}
+
 func TestErrorText(t *testing.T) {
 	for _, c := range []struct{ daemon, want string }{
 		{"rpc error: code = AlreadyExists desc = secret key already exists", "secret key already exists"},
@@ -78,6 +100,7 @@ func TestErrorText(t *testing.T) {
 			"there is no field Name; see"},
 		{"list: Cannot connect to the Docker daemon at unix:///run/docker.sock. Is the docker daemon running?",
 			"list: Cannot connect to the Docker Engine at unix:///run/docker.sock."},
+		{"Number of replicas must be non-negative", "Number of replicas must be from 0 to 1000000"},
 		{"network swarm not found", "network swarm not found"},
 		{"update paused due to failure or early termination of task ww006g5p0za8w5r9qcj2hjjv9",
 			"update paused due to failure or early termination of task ww006g5p0za8"},

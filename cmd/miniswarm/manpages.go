@@ -47,7 +47,8 @@ func helpTexts(ctx context.Context) ([]commandHelpText, error) {
 		out.Reset()
 		e.args = strings.Fields("miniswarm --host " + host + " " + path + " --help")
 		if run(ctx, e) != 0 {
-			return nil, fmt.Errorf("run miniswarm %s --help: %s", path, &out)
+			return nil, fmt.Errorf("cannot write the manual pages, because 'miniswarm %s --help' failed: %s; "+
+				"this is a bug in miniswarm, please report it", path, strings.TrimSpace(out.String()))
 		}
 		all = append(all, commandHelpText{strings.TrimSpace("miniswarm " + path), out.String()})
 	}

@@ -135,7 +135,6 @@ var nextSteps = []struct{ refusal, step string }{
 	{"invalid MountPropagation", "Use rprivate, private, rshared, shared, rslave or slave."},
 	{"renaming services is not supported", "Create a service with the new name, then remove the old one."},
 	{"negative tail values not supported", "Examples: --tail 100, --tail all."},
-	{"warning: incomplete log stream", "'miniswarm node ls' shows which nodes are down."},
 	{
 		"logs only supported on container tasks",
 		"That task only connects a container to a network. Run 'docker logs' for that container on its node.",
@@ -174,6 +173,10 @@ var nextSteps = []struct{ refusal, step string }{
 	{
 		"is in use by task",
 		"Try again when that task has stopped. If it is a container from 'docker run', stop or disconnect it.",
+	},
+	{
+		"could not find the corresponding predefined swarm network",
+		"Services cannot use the network none. Leave it out, or use an overlay network created with --internal.",
 	},
 	{"ipam configuration: invalid subnet", "Write the subnet as in 10.20.0.0/24."},
 	{"ipam configuration: invalid range", "Write the range as a part of the subnet, as in 10.20.0.128/25."},
@@ -217,6 +220,33 @@ var nextSteps = []struct{ refusal, step string }{
 	{"Invalid desired-state filter", "The usual values are running and shutdown."},
 }
 
+// patternSteps are for refusals whose step depends on the rest of the line. They replace the steps of nextSteps.
+var patternSteps = []struct {
+	refusal *regexp.Regexp
+	step    string // empty for none
+}{
+	{
+		regexp.MustCompile(`Error response from daemon: (context deadline exceeded|timed out)$`),
+		"The daemon gave up waiting for a manager or for Docker Engine; 'miniswarm doctor' checks both.\n" +
+			"Before you repeat a change, check whether it was made.",
+	},
+	{
+		regexp.MustCompile(`join (swarm|the cluster): .*node ID was removed from swarm`),
+		"The machine that is joining was removed from this cluster earlier.\n" +
+			"On that machine, run 'miniswarm leave --force', then 'miniswarm join' again.",
+	},
+	{
+		regexp.MustCompile(`external CA corresponding to the desired CA certificate$`), // none was named
+		"To sign with that root, the cluster needs its private key: add --ca-key to 'miniswarm ca --rotate'.\n" +
+			"If an external CA keeps the key, add --external-ca instead; see docs/certificates.md.",
+	},
+	{regexp.MustCompile(`certificate key mismatch: `), ""}, // a stored key, not that of --ca-key
+	{
+		regexp.MustCompile(`incomplete log stream.*node \S+ (is not available|disconnected|(has|does) not answer)`),
+		"'miniswarm node ls' shows which nodes are down.",
+	},
+}
+
 // hasOwnStep matches the messages that contain a refusal of nextSteps and already say what to do.
 var hasOwnStep = regexp.MustCompile(
 	`; (to join again, run|create this network again)|failed to update (secret|config) .*only updates to Labels`,
@@ -230,11 +260,26 @@ func withNextSteps(text string) string {
 		if strings.HasPrefix(line, dockercli.OutputPrefix) || hasOwnStep.MatchString(line) {
 			continue
 		}
-		for _, n := range nextSteps {
-			if strings.Contains(line, n.refusal) && !slices.Contains(out, n.step) {
-				out = append(out, n.step)
+		for _, step := range stepsFor(line) {
+			if step != "" && !slices.Contains(out, step) {
+				out = append(out, step)
 			}
 		}
 	}
 	return strings.Join(out, "\n")
+}
+
+// stepsFor returns the next steps for one line of an error.
+func stepsFor(line string) (steps []string) {
+	for _, p := range patternSteps {
+		if p.refusal.MatchString(line) {
+			return []string{p.step}
+		}
+	}
+	for _, n := range nextSteps {
+		if strings.Contains(line, n.refusal) {
+			steps = append(steps, n.step)
+		}
+	}
+	return steps
 }

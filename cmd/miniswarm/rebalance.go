@@ -150,7 +150,8 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 		moves = slices.DeleteFunc(moves, func(m replicaMove) bool {
 			switch old := byID[m.TaskID]; {
 			case old.DesiredState != swarm.TaskStateRunning:
-				fmt.Fprintf(out, "%s: the task on %s was replaced\n", m.Replica, m.From)
+				fmt.Fprintf(out, "%s: the task on %s was replaced; 'miniswarm task ls' shows its replacement\n",
+					m.Replica, m.From)
 			case old.Labels[cluster.LabelMoveError] != "":
 				failures = append(failures,
 					fmt.Errorf("%s stays on %s, because its move was canceled: %s",

@@ -77,7 +77,7 @@ func runRecord(e *env, c *cli.Context) (err error) {
 		case lost != nil && file == nil:
 			return withAdvice(lost, c)
 		case lost != nil && connected:
-			fmt.Fprintf(e.stderr, "The recording was interrupted: %v. Connecting again.\n", lost)
+			fmt.Fprintf(e.stderr, "The recording was interrupted: %s. Connecting again.\n", errorLine(lost))
 		case lost == nil && !connected:
 			fmt.Fprintln(e.stderr, "Recording again. Decisions during the interruption may be missing.")
 		case file == nil: // only now, so that a command that fails leaves no file

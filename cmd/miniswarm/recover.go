@@ -135,7 +135,8 @@ func backupSecret(e *env, c *cli.Context) (backup.Secret, error) {
 	}
 	text, err := readPassword(c.Context, e, in, "Recovery key or passphrase of the backup: ")
 	if err != nil {
-		return backup.Secret{}, fmt.Errorf("cannot read the recovery key: %w", err)
+		return backup.Secret{}, fmt.Errorf("cannot read the backup's recovery key or passphrase from the terminal: "+
+			"%w; try again, or put it in a file and add --key-file FILE", err)
 	}
 	return backup.ParseSecret(text)
 }
@@ -174,8 +175,10 @@ func printReport(w io.Writer, r *backup.Report) {
 	line("Kept", "%s, certificates, join tokens", countObjects(r.Objects))
 	if n := r.Index - r.Committed; r.Backup == nil && n == 1 {
 		line("", "The last change may not have been confirmed by a majority of managers (kept anyway).")
+		line("", "It applies even if its command failed; check your most recent change to the cluster.")
 	} else if r.Backup == nil && n > 1 {
 		line("", "The last %d changes may not have been confirmed by a majority of managers (kept anyway).", n)
+		line("", "They apply even if their commands failed; check your most recent changes to the cluster.")
 	}
 	line("Lost", "%s", cmp.Or(r.MayMiss, "nothing"))
 	for i, d := range r.Dropped {
@@ -186,7 +189,7 @@ func printReport(w io.Writer, r *backup.Report) {
 		line(label, "manager %s at %s", strings.TrimSpace(d.Hostname+" "+d.NodeID), d.Addr)
 	}
 	if len(r.ExternalCAs) > 0 {
-		line("Signed by", "%s", signerText(r))
+		line("CA", "this manager's certificate %s signed by %s", choose(r.DryRun, "would be", "is"), signerText(r))
 	}
 	for _, text := range r.Warnings {
 		line("Warning", "%s", text)
@@ -236,11 +239,11 @@ func signerText(r *backup.Report) string {
 	external := "external CA " + strings.Join(r.ExternalCAs, ", ")
 	switch {
 	case r.NotSigned != "":
-		return "the cluster's own CA key, because the external CA did not sign: " + r.NotSigned
+		return "the cluster's own CA key and need not be replaced; the external CA did not sign: " + r.NotSigned
 	case !r.DryRun:
 		return external
 	case r.HasKey:
-		return external + ", or the cluster's own CA key if the external CA does not answer"
+		return external + ", or the cluster's own CA key if the external CA does not answer (not tried yet)"
 	}
 	return external + ", which must answer: this machine does not have the cluster's own CA key"
 }

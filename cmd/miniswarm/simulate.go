@@ -131,7 +131,8 @@ func runSimulate(e *env, c *cli.Context) error {
 		s.Questions = nil // they are about the first strategy
 		second, err := s.Run(c.Context, opts)
 		if err != nil {
-			return fmt.Errorf("with the strategy %s: %w", opts.Strategy, err)
+			return fmt.Errorf("cannot repeat the simulation to compare it with the placement strategy %s: %w; "+
+				"to skip the comparison, add --strategy %s", opts.Strategy, err, first.Strategy)
 		}
 		results = append(results, second)
 	}

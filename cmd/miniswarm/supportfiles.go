@@ -12,10 +12,13 @@ import (
 func supportFilesCommand() *cli.Command {
 	return &cli.Command{
 		Name: "__files", Hidden: true, ArgsUsage: "DIR PREFIX",
-		Usage: "Write the unit, completions and manual pages for PREFIX to DIR",
+		Usage: "Write the systemd unit, shell completions and manual pages below DIR",
+		Description: `'make install' runs this command. PREFIX is where miniswarm is installed, such
+as /usr/local: the unit starts PREFIX/bin/miniswarm.`,
 		Action: func(c *cli.Context) error {
 			if c.NArg() != 2 {
-				return usageError("miniswarm __files: name DIR and PREFIX")
+				return usageError("miniswarm __files: name DIR and PREFIX. It writes the systemd unit, completions " +
+					"and manual pages\nbelow DIR, for a binary in PREFIX/bin. 'make install' runs it for you.")
 			}
 			binary := filepath.Join(c.Args().Get(1), "bin", "miniswarm")
 			files := map[string]string{

@@ -25,6 +25,8 @@ const (
 	// topRow has the columns of a node. topRowWidth is their width without the name and the tasks.
 	topRow      = "%s %-9s %-11s %-11s %5s %s"
 	topRowWidth = 41
+	// topKey explains the table of nodes.
+	topKey = "(bars: reserved; letters: tasks of the services below; * leader, + manager)"
 )
 
 // topView is the picture of "miniswarm top".
@@ -59,7 +61,7 @@ func (v *topView) text(now time.Time, width, height int) string {
 		count(len(nodes), "node"), count(len(services), "service"), cmp.Or(v.frame.Leader(), "none"),
 		scheduler.StrategyOf(snap.Cluster()))
 	if v.lost != nil {
-		head = "OUT OF DATE: " + v.lost.Error()
+		head = "OUT OF DATE: " + errorLine(v.lost)
 	}
 	problems := []string{"No problems."}
 	if found := v.problems(nodes, services, now); len(found) > 0 {
@@ -68,7 +70,7 @@ func (v *topView) text(now time.Time, width, height int) string {
 			problems = append(problems, fillLines(strings.Fields(cutMiddle(p, 7*width/4)), " ", "  ", width)...)
 		}
 	}
-	below := slices.Concat([]string{""}, firstLines(v.legend(services, letters, width), height/6),
+	below := slices.Concat([]string{topKey, ""}, firstLines(v.legend(services, letters, width), height/6),
 		[]string{""}, firstLines(problems, height/3))
 	lines := slices.Concat([]string{head, ""}, v.nodeRows(nodes, letters, width, max(1, height-len(below)-3)), below)
 	if room := min(height-len(lines)-2, len(v.recent)); room > 0 {
@@ -149,8 +151,7 @@ func (v *topView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte,
 		names[i] = v.groupName(g)
 		nameWidth = max(nameWidth, min(len(names[i]), width/4))
 	}
-	rows := []string{fmt.Sprintf(topRow, screen.Fit("NODE", nameWidth), "STATE", "CPUS", "MEMORY", "TASKS",
-		"(bars: reserved)")}
+	rows := []string{fmt.Sprintf(topRow, screen.Fit("NODE", nameWidth), "STATE", "CPUS", "MEMORY", "TASKS", "")}
 	for i, g := range groups {
 		var total, reserved scheduler.Resources
 		var marks []byte

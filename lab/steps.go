@@ -1,0 +1,44 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// Next steps that several errors share.
+const (
+	needsRights = "The lab needs root without restrictions: a virtual or real machine, " +
+		"or a container started with --privileged."
+	needsOverlay = "The lab needs the kernel module overlay, and a --state-dir on a file system such as ext4 or XFS."
+	needsModules = "The lab's switch is a virtual network that needs two kernel modules: " +
+		"run 'modprobe -a bridge veth', then try again."
+)
+
+// advisedError is an error that says what to do.
+type advisedError struct{ error }
+
+func (e advisedError) Unwrap() error { return e.error }
+
+// refusal matches what the kernel says to a process without enough rights. Tools pass it on only as text.
+var refusal = regexp.MustCompile(`(?i)operation not permitted|permission denied|/sys/\S*: read-only file system`)
+
+// withStep adds a line that says what to do, unless err is nil or has one. If rights are missing, no other step helps,
+// so the line says that instead.
+func withStep(err error, step string) error {
+	if _, ok := errors.AsType[advisedError](err); ok || err == nil || errors.Is(err, context.Canceled) {
+		return err
+	}
+	if own, _, _ := strings.Cut(err.Error(), logIntro); refusal.MatchString(own) {
+		step = needsRights
+	}
+	return advisedError{fmt.Errorf("%w\n%s", err, step)}
+}
+
+// restartStep is the next step for a host that is in an unexpected state.
+func (l *Lab) restartStep(host string) string {
+	return fmt.Sprintf("Restart the host: 'miniswarm lab fail %s %s', then 'miniswarm lab start %[1]s %[2]s'.",
+		host, flagsOf(l.dir))
+}
