@@ -288,8 +288,8 @@ func (c *converter) resources() *swarm.ResourceRequirements {
 	cpus := func(r *model.Resource) int64 {
 		n, err := opts.ParseCPUs(decimal(r.NanoCPUs))
 		if err != nil {
-			c.fail(c.at("deploy", "resources"), "invalid number of CPUs %s: write a number such as 0.5 or 1.25",
-				decimal(r.NanoCPUs))
+			c.fail(c.at("deploy", "resources"), "invalid number of CPUs %s: %v; write a number such as 0.5 or 1.25",
+				decimal(r.NanoCPUs), err)
 		}
 		return n
 	}

@@ -53,12 +53,12 @@ const (
 	openOnAllAddresses = "a published port is open on every address of every node"
 	pulledIfMissing    = "the tag is resolved at deployment, and a node pulls that image only if it lacks it"
 	ifNodeAllows       = "only on nodes that allow it: `miniswarm node update --allow`"
-	fromEnvironment    = "content from an environment variable of the command"
+	fromEnvironment    = "content from an environment variable of the shell that runs `stack deploy`"
 )
 
 // Keys says how the keys of Compose files are supported. The table in docs/compose.md is made from it.
 var Keys = []Key{
-	newKey("version", Honoured, "has no effect"),
+	newKey("version", Honoured, "accepted with any value, but has no effect"),
 	newKey("name", Added, "name of the stack, if the command names none"),
 	newKey("include", Added, "other projects, each with its own directory and `.env`"),
 	newKey("models", Ignored, noModels),
@@ -69,7 +69,8 @@ var Keys = []Key{
 	newKey("services.*.entrypoint", Honoured, ""),
 	newKey("services.*.environment", Honoured, "variables without a value come from the command's environment"),
 	newKey("services.*.env_file", Honoured, "also as objects with `path`, `required` and `format: raw`"),
-	newKey("services.*.label_file", Added, "labels from files in the format of `env_file`; missing ones are skipped"),
+	newKey("services.*.label_file", Added, "labels from files in the format of `env_file`; "+
+		"missing files are skipped"),
 	newKey("services.*.labels", Honoured, "labels of the containers"),
 	newKey("services.*.hostname", Honoured, ""),
 	newKey("services.*.extra_hosts", Honoured, "as a map, or as a list of `HOST:IP` or `HOST=IP`"),
@@ -110,7 +111,8 @@ var Keys = []Key{
 	newKey("services.*.profiles", Added, "deployed only with `--profile` or `COMPOSE_PROFILES`"),
 	newKey("services.*.extends", Added, "takes the settings of another service, of this or another file"),
 	newKey("services.*.restart", Honoured, "used if `deploy.restart_policy` is not set: `always` and `unless-stopped` "+
-		"mean the condition `any`; `no` means `none`, but only if another service waits until this one has completed"),
+		"mean the condition `any`, and `on-failure` means `on-failure`; `no` means `none` only if another service "+
+		"waits until this one has completed, and otherwise the service is restarted anyway"),
 	newKey("services.*.tmpfs", Added, "mounts of type tmpfs, with the option `size=`"),
 	newKey("services.*.shm_size", Added, "a tmpfs of this size on `/dev/shm`"),
 	newKey("services.*.group_add", Added, "additional groups of the container's process"),

@@ -59,13 +59,15 @@ func keysTable() string {
 			keys[r] = append(keys[r], name)
 		}
 	}
+	words := strings.NewReplacer(string(Honoured), "honored", string(Added), "honored, unlike in Docker Swarm")
 	var b strings.Builder
 	b.WriteString("\n| key | support | explanation |\n| --- | --- | --- |\n")
 	for _, r := range rows {
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(keys[r], " "), r.support, r.explanation)
+		support := words.Replace(string(r.support))
+		fmt.Fprintf(&b, "| %s | %s | %s |\n", strings.Join(keys[r], " "), support, r.explanation)
 	}
 	b.WriteByte('\n')
-	return strings.ReplaceAll(b.String(), string(Honoured), "honored")
+	return b.String()
 }
 
 // A key that a new version of compose-go brings must not be dropped without a word.

@@ -255,8 +255,8 @@ func (c *service) mounts() (out []model.ServiceVolumeConfig) {
 	}
 	if c.raw["shm_size"] != nil {
 		if c.ShmSize <= 0 {
-			c.stack.note(c.at("shm_size"), "/dev/shm becomes a tmpfs without a size limit; "+
-				"for Docker's default, remove the key")
+			c.stack.note(c.at("shm_size"), "with a size of 0 or less, /dev/shm becomes a tmpfs "+
+				"without a size limit; write a size such as 256m, or remove the key for Docker's default")
 		}
 		addTmpfs("shm_size", "/dev/shm", int64(c.ShmSize))
 	}

@@ -101,27 +101,32 @@ func (d *document) scanAll() error {
 	if err := d.scan(own, composeSchema().Properties["include"], []string{"include"}, "include"); err != nil {
 		return err
 	}
-	declaredBy, overlap := make(map[string]string), false // the item, by service
+	type origin struct{ item, file string }
+	declaredBy := make(map[string]origin) // by service
+	var overlaps []string
 	for _, item := range entries(include) {
 		before := len(d.stack.documents)
 		if err := d.scanIncluded(item); err != nil {
 			return err
 		}
 		for _, included := range d.stack.documents[before:] {
-			for name := range included.services {
-				if included.isScanned { // not just extended
-					overlap = overlap || cmp.Or(declaredBy[name], item.key) != item.key
-					declaredBy[name] = item.key
+			if !included.isScanned { // just extended
+				continue
+			}
+			for _, name := range sortedKeys(included.services) {
+				if earlier, ok := declaredBy[name]; ok && earlier.item != item.key {
+					overlaps = append(overlaps, name+" in "+earlier.file+" and "+included.name)
 				}
+				declaredBy[name] = origin{item.key, included.name}
 			}
 		}
 	}
-	if overlap { // compose-go lets the earlier item win
+	if len(overlaps) > 0 { // compose-go lets the earlier item win
 		slices.Reverse(include.Content)
 		d.changed = true
 		d.stack.note(place{file: d.name, line: include.Line, path: "include"},
-			"several included files declare the same service; the later file wins, "+
-				"whereas Docker Compose prefers the earlier one")
+			"several included files declare the same service ("+strings.Join(overlaps, ", ")+"); "+
+				"the later file wins, whereas Docker Compose prefers the earlier one")
 	}
 	d.isIncluding = false
 	return d.scan(entry{line: d.root.Line, value: d.root}, composeSchema(), nil, "")

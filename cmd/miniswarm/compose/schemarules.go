@@ -31,7 +31,7 @@ var anything = &rule{}
 var composeSchema = sync.OnceValue(func() *rule {
 	var root rule
 	if err := json.Unmarshal([]byte(schema.Schema), &root); err != nil {
-		panic("bug in miniswarm: cannot read the built-in Compose schema: " + err.Error())
+		panic("cannot read the built-in Compose schema, so nothing was deployed: " + err.Error() + "; " + reportBug)
 	}
 	service := root.Defs["service"]
 	service.Type = "object"

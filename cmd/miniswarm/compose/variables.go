@@ -144,9 +144,11 @@ func (d *document) noteOrigin(at place, name string) {
 		s.lacksVariable = true
 	case !inMain:
 		s.noteOnce(at, "uses variables from the included project's .env or env_file, "+
-			"which older versions of miniswarm do not read")
+			"which older versions of miniswarm do not read; this version does, "+
+			"so check the value only if an older one last deployed this stack")
 	case name == projectName && s.namesProject:
-		s.noteOnce(at, projectName+" is "+s.env[name]+"; docker stack deploy leaves it unset")
+		s.noteOnce(at, projectName+" is "+s.env[name]+" in this value; docker stack deploy leaves it unset, "+
+			"which matters only if you switch between the two commands")
 	case s.fromDotEnv[name]:
 		s.noteUnless(Note{File: ".env"}, at, name+" comes from the file .env, which docker stack deploy does not read")
 	}
@@ -253,6 +255,7 @@ func (s *Stack) escapeDeployed(text string, lines []place) (_ string, escaped ma
 		if !isClear && plainVariable.MatchString(p.raw) && s.opts.IsDeployed(s.Name, variable) {
 			all[p.line-1], escaped[p.line] = strings.ReplaceAll(variable, "$", "$$"), true
 			s.note(p, "$ is kept as written, because the deployed stack already uses this value; "+
+				"that lasts only until you change the value or remove the stack; "+
 				"put the value in single quotes to always keep $, or in double quotes to expand $$ and $NAME")
 		}
 	}
@@ -280,14 +283,19 @@ func (s *Stack) readServiceEnvFile(f model.EnvFile, vars map[string]string, look
 	at := place{file: cause.File, line: cause.Line, path: cmp.Or(cause.Path, "env_file")}
 	if slices.ContainsFunc(lines, func(p place) bool { return composeLine.MatchString(p.path + "=" + p.raw) }) {
 		if !strings.Contains(at.path, ": ") {
-			s.noteOnce(at, cause.Text+"; to prevent that, set format: raw in env_file")
+			text := cause.Text
+			if err == nil { // the cause is a colon
+				text += ", and it does so in this file"
+			}
+			s.noteOnce(at, text+"; to prevent that, set format: raw in env_file")
 		}
 		return lines, err
 	}
 	clear(vars)
 	maps.Copy(vars, before)
 	s.Notes = s.Notes[:notes]
-	s.noteOnce(at, cause.Text+"; the whole file is therefore read literally, as with format: raw")
+	s.noteOnce(at, cause.Text+"; the file seems written for docker stack deploy, so it is read literally: "+
+		"all names and values stay as written; if that is right, set format: raw in env_file to end this note")
 	return s.readEnvFile(f.Path, "raw", vars, lookup)
 }
 
@@ -346,7 +354,8 @@ func (s *Stack) resolveEnvironment(svc *model.ServiceConfig) error {
 		case err != nil:
 			return withPlace(err, at)
 		default:
-			s.noteOnce(at, "takes effect; older versions of miniswarm ignore it")
+			s.noteOnce(at, "takes effect; older versions of miniswarm ignore it, so if one of them last deployed "+
+				"this stack, the containers now get these labels; you need not do anything")
 		}
 	}
 	maps.Copy(labels, svc.Labels)

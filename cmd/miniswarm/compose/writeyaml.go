@@ -11,10 +11,14 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/docker/cli/cli/compose/types"
 	"go.yaml.in/yaml/v4"
 )
+
+// reportBug ends the errors that no Compose file can cause.
+const reportBug = "this is a bug in miniswarm, please report it"
 
 // YAML returns the stack as a single Compose file that reads back the same. "stack config" prints this file.
 func (s *Stack) YAML() ([]byte, error) { return encode(s.output()) }
@@ -26,14 +30,14 @@ var controlCharacter = regexp.MustCompile(`[\x{7f}-\x{9f}\x{fffe}\x{ffff}]`)
 func (s *Stack) JSON() ([]byte, error) {
 	var value any
 	if err := s.output().Decode(&value); err != nil {
-		return nil, fmt.Errorf("cannot print the merged Compose files: %w", err)
+		return nil, fmt.Errorf("cannot print the merged Compose files: %w; %s", err, reportBug)
 	}
 	var buf bytes.Buffer
 	enc := json.NewEncoder(&buf)
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", "  ")
 	if err := enc.Encode(value); err != nil {
-		return nil, fmt.Errorf("cannot print the merged Compose files: %w", err)
+		return nil, fmt.Errorf("cannot print the merged Compose files: %w; %s", err, reportBug)
 	}
 	escape := func(c []byte) []byte { return fmt.Appendf(nil, `\u%04x`, bytes.Runes(c)[0]) }
 	return controlCharacter.ReplaceAllFunc(buf.Bytes(), escape), nil
@@ -133,11 +137,28 @@ func encode(roots ...*yaml.Node) ([]byte, error) {
 	for _, root := range roots {
 		prepare(root)
 		if err := enc.Encode(root); err != nil {
+			if path := findInvalidText(root); path != nil {
+				err = fmt.Errorf("%s: %w; use only UTF-8 in this value, and in the variables and paths it is made of",
+					strings.Join(path, "."), err)
+			}
 			return nil, fmt.Errorf("cannot print the merged Compose files: %w", err)
 		}
 	}
 	err := enc.Close()
 	return buf.Bytes(), err
+}
+
+// findInvalidText returns the path of the first key or value that is not UTF-8, or nil.
+func findInvalidText(n *yaml.Node) []string {
+	for _, e := range entries(n) {
+		if !utf8.ValidString(e.key) || !utf8.ValidString(e.value.Value) {
+			return []string{e.key}
+		}
+		if path := findInvalidText(e.value); path != nil {
+			return append([]string{e.key}, path...)
+		}
+	}
+	return nil
 }
 
 // ambiguous matches texts that the encoder changes without quotes, or that readers of YAML 1.1 take for another type.

@@ -163,8 +163,9 @@ func watchTasks(
 				out.message(r)
 			}
 		}
-		now := make(map[string]bool)
+		now, status := make(map[string]bool), "the task is no longer waiting for a node"
 		if i := slices.IndexFunc(current, lacksNode); i >= 0 {
+			status = "the earlier reason may no longer apply; a task is still waiting for a node"
 			for _, r := range pendingReasons(ctx, cl, current[i].ID) {
 				now[r.ID] = true
 				out.message(r)
@@ -172,7 +173,7 @@ func watchTasks(
 		}
 		for node := range shown {
 			if !now[node] {
-				out.message(message{ID: node, Status: "no longer listed as unable to take the task"})
+				out.message(message{ID: node, Status: status})
 			}
 		}
 		shown = now

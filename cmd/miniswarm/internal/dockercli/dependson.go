@@ -3,9 +3,11 @@ package dockercli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
@@ -20,6 +22,9 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 	monitor := newServiceMonitor(ctx)
 	err := poll(ctx, func() (bool, error) {
 		svc, _, err := cl.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
+		if errdefs.IsNotFound(err) {
+			return false, fmt.Errorf("cannot wait for service %s: %w", name, errServiceRemoved)
+		}
 		if err != nil {
 			return false, fmt.Errorf("cannot tell whether service %s is ready: %w", name, err)
 		}
@@ -57,9 +62,13 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 		}
 		return false, monitor.check(ctx, d.rc.recorder(), svc, tasks)
 	})
+	step := "once " + name + " works, deploy again"
+	if errors.Is(err, errServiceRemoved) {
+		step = "to recreate " + name + ", deploy again"
+	}
 	return adviseAfterWait(ctx, monitor.explain(ctx, cl, id, err),
-		"The services that depend on %[1]s, and any others still to come, were not deployed.\n"+
-			"Earlier changes are kept; once %[1]s works, deploy again.", name)
+		"The services that depend on %s, and any others still to come, were not deployed.\n"+
+			"Earlier changes are kept; %s.", name, step)
 }
 
 // checkCondition returns how many tasks meet a condition and how many are needed. If the condition cannot be met any

@@ -50,7 +50,7 @@ func (r *replicaCLI) connect(ctx context.Context, ref string) error {
 		client.WithUserAgent("miniswarm/"+r.version),
 	)
 	if err != nil {
-		return fmt.Errorf("cannot connect to the Docker Engine of task %s: %w", task, err)
+		return fmt.Errorf("cannot connect to the Docker Engine of task %s: %w; %s", task, err, reportBug)
 	}
 	r.engine = execClient{engine}
 	return nil

@@ -54,7 +54,7 @@ func returnNetworkErrors(rc *recordingCLI, remove *cobra.Command) {
 // defaultToOverlay makes "network create" on a manager create a network that services and containers can use.
 func defaultToOverlay(rc *recordingCLI, create *cobra.Command) {
 	driver, dockers := create.Flag("driver"), create.RunE
-	driver.Usage, driver.DefValue = "Driver of the network (default on a manager: overlay, with --attachable)", ""
+	driver.Usage, driver.DefValue = "Driver of the network (default on a manager: an attachable overlay)", ""
 	create.RunE = func(cmd *cobra.Command, args []string) error {
 		f := cmd.Flags()
 		if slices.ContainsFunc(bridgeFlags, f.Changed) ||
@@ -76,7 +76,7 @@ func defaultToOverlay(rc *recordingCLI, create *cobra.Command) {
 			err = f.Set("attachable", "true")
 		}
 		if err := errors.Join(err, f.Set("driver", "overlay")); err != nil {
-			return fmt.Errorf("cannot create network %s: %w", args[0], err)
+			return fmt.Errorf("cannot create network %s with the default settings: %w; %s", args[0], err, reportBug)
 		}
 		return dockers(cmd, args)
 	}

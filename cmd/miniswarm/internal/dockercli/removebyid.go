@@ -32,7 +32,7 @@ func acceptIDsForRemoval(dc command.Cli, update *cobra.Command) {
 		for _, kind := range []string{"secret", "config"} {
 			list, ok := f.Lookup(kind + "-rm").Value.(*opts.ListOpts)
 			if !ok {
-				return fmt.Errorf("--%s-rm has an unexpected type; this is a bug in miniswarm", kind)
+				return fmt.Errorf("the service was not changed: --%s-rm has an unexpected type; %s", kind, reportBug)
 			}
 			for _, ref := range list.GetSlice() {
 				if name := nameByRef(ids[kind], ref); name == "" {

@@ -21,6 +21,9 @@ import (
 // ExitUsage is Docker's exit code for a command line that makes no sense.
 const ExitUsage = 125
 
+// reportBug ends the errors that no user can cause.
+const reportBug = "this is a bug in miniswarm, please report it"
+
 // Env is what a command gets from outside.
 type Env struct {
 	Stdin          io.ReadCloser

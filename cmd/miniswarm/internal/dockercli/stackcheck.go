@@ -38,6 +38,9 @@ type objectProblem struct {
 func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	d.noteOldEngine(d.specs.Services)
 	problems, err := d.askCluster(ctx, steps)
+	if managersTimedOut(err) {
+		return advice.Add(err, "Nothing was created or changed. Run 'miniswarm doctor', then deploy again.")
+	}
 	if err != nil {
 		return advice.Add(err, "Nothing was created or changed.")
 	}
@@ -100,8 +103,9 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]obje
 	requests, problems := d.checkRequests(steps)
 	for _, req := range requests {
 		body, err := json.Marshal(req)
-		if err != nil {
-			return nil, fmt.Errorf("cannot check the stack: %w", err)
+		if err != nil { // the specifications have no other floating-point number
+			return nil, fmt.Errorf("cannot check the stack: %w; "+
+				"set each max_failure_ratio in the Compose files to a number from 0 to 1", err)
 		}
 		if len(body) > maxCheckBytes {
 			return nil, fmt.Errorf("%s: services: the definitions total more than %d MiB; split the stack",

@@ -141,7 +141,22 @@ func advisePartialDeploy(err error, dry bool) error {
 	if dry {
 		return err
 	}
-	return advice.Add(err, "The deployment stopped here; earlier changes are kept. Fix the cause and deploy again.")
+	step := "Fix the cause and deploy again."
+	switch {
+	case errors.Is(err, errServiceRemoved):
+		step = "To recreate the service, deploy again."
+	case managersTimedOut(err):
+		step = "Run 'miniswarm doctor', then deploy again:\nthe command checks what already exists and does the rest."
+	}
+	return advice.Add(err, "The deployment stopped here; earlier changes are kept. %s", step)
+}
+
+// errServiceRemoved replaces the daemon's error for a service that is gone, which names only its id.
+var errServiceRemoved = errors.New("it was removed during the deployment")
+
+// managersTimedOut reports whether the daemon has given up waiting for the managers.
+func managersTimedOut(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "the managers did not answer in time")
 }
 
 func (d *deployment) waitForAll(ctx context.Context, keys []string) error {

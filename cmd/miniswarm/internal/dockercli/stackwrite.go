@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 )
 
 // createNetworks creates the networks that the stack does not have yet.
@@ -32,11 +33,20 @@ func (d *deployment) createNetworks(ctx context.Context) error {
 			created[n.Name] = true
 			fmt.Fprintln(d.rc.Out(), "Creating network", n.Name)
 			if _, err := cl.NetworkCreate(ctx, n.Name, n.CreateOptions); err != nil {
-				return fmt.Errorf("failed to create network %s: %w", n.Name, err)
+				return adviseIfNameTaken(fmt.Errorf("failed to create network %s: %w", n.Name, err), "network")
 			}
 		}
 	}
 	return nil
+}
+
+// adviseIfNameTaken says why a deployment does not use the existing network or service of the same name.
+func adviseIfNameTaken(err error, kind string) error {
+	if !strings.Contains(err.Error(), "already exists") {
+		return err
+	}
+	return advice.Add(err, "Unless another deployment of this stack has just created it, that %s is not part of "+
+		"the stack:\nremove it, or use another name in the Compose file.", kind)
 }
 
 // noteUnchangedNetwork says so if the files ask for IPv6 or encryption on a network that exists without it.
@@ -142,7 +152,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (err err
 		opts := swarm.ServiceCreateOptions{EncodedRegistryAuth: auth, QueryRegistry: resolve}
 		created, err := d.rc.Client().ServiceCreate(ctx, spec, opts)
 		if err != nil {
-			return fmt.Errorf("failed to create service %s: %w", spec.Name, err)
+			return adviseIfNameTaken(fmt.Errorf("failed to create service %s: %w", spec.Name, err), "service")
 		}
 		d.services[d.key(spec.Name)] = created.ID
 		return nil
@@ -177,6 +187,9 @@ func (d *deployment) updateService(
 	const maxAttempts = 10
 	for attempt := 1; ; attempt++ {
 		current, _, err := d.rc.Client().ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
+		if errdefs.IsNotFound(err) {
+			err = errServiceRemoved
+		}
 		if err != nil {
 			return fmt.Errorf("cannot look up service %s: %w", spec.Name, err)
 		}

@@ -37,7 +37,7 @@ func watch(dc *command.DockerCli, cmd *cobra.Command, e Env, list func() error) 
 	s := screen.New(e.Stdout)
 	var text bytes.Buffer
 	if err := command.WithCombinedStreams(&text)(dc); err != nil {
-		return fmt.Errorf("cannot collect the output of %s: %w", cmd.CommandPath(), err)
+		return fmt.Errorf("cannot set up --watch for %s: %w; %s", cmd.CommandPath(), err, reportBug)
 	}
 	for first := true; ; first = false {
 		text.Reset()
