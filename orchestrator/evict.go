@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -41,7 +43,8 @@ func (x *pass) evict(n *node) {
 		if !x.meetsConstraints(s.obj, n) && !x.meetsOwnConstraints(t, n) {
 			why = "no longer meets the constraints"
 		} else if !x.hasDataPlaneFor(n, t.Spec.Networks, t.Endpoint) {
-			why = "no longer serves published ports and overlay networks"
+			why = "no longer serves published ports and overlay networks, which the task needs; " +
+				"'miniswarm doctor --all' says why"
 			status = "assigned node " + why
 		} else if old := x.task(t.Replaces); old != nil && old.Wanted() && waitsFor(t, old) && inherits(t, old) {
 			continue // the task gets its resources when the old one stops
@@ -101,10 +104,16 @@ func takeResources(t *cluster.Task, cpu, mem *int64, generic map[swarm.NamedGene
 	case want.MemoryBytes > *mem:
 		return "no longer has enough memory"
 	}
+	var missing []string
 	for r, n := range need {
 		if generic[r] < n {
-			return "no longer has the generic resources"
+			missing = append(missing, r.Kind+"="+cmp.Or(r.Value, strconv.FormatInt(n, 10)))
 		}
+	}
+	if len(missing) > 0 {
+		slices.Sort(missing)
+		return "no longer has the generic resources that the task reserved (" + strings.Join(missing, ", ") +
+			"); the service needs a node that offers them"
 	}
 	*cpu -= want.NanoCPUs
 	*mem -= want.MemoryBytes

@@ -36,7 +36,7 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 	if n.obj == nil {
 		for _, t := range sl.tasks {
 			x.remove(t)
-			x.recordFor(ScaleDown, sl.service, t.ID, "its node was removed")
+			x.recordFor(ScaleDown, sl.service, t.ID, givenUp(t, "its node was removed"))
 		}
 		sl.tasks = sl.tasks[:0]
 		return
@@ -52,10 +52,11 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		x.stopOnNode(sl, fmt.Sprintf("node %s is drained", hostname(n)))
 		return
 	case !x.meetsConstraints(sl.obj, n):
-		x.stopOnNode(sl, fmt.Sprintf("node %s does not meet the constraints", hostname(n)))
+		x.stopOnNode(sl, fmt.Sprintf("node %s does not meet the service's constraints", hostname(n)))
 		return
 	case !x.hasDataPlaneFor(n, sl.obj.Spec.TaskTemplate.Networks, x.endpoint(sl.service)):
-		x.stopOnNode(sl, fmt.Sprintf("node %s serves no published ports or overlay networks", hostname(n)))
+		x.stopOnNode(sl, fmt.Sprintf("node %s lacks the published ports and overlay networks that the service needs "+
+			"('miniswarm doctor --all' says why)", hostname(n)))
 		return
 	case !cluster.Allowed(n.obj).Covers(cluster.Needs(sl.obj.Spec.TaskTemplate.ContainerSpec)):
 		x.stopUnstartedTasks(sl,
@@ -66,7 +67,9 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		for i, t := range sl.tasks {
 			if t.Wanted() && cluster.Terminal(t.Status.State) {
 				sl.tasks[i] = x.shutdown(t)
-				x.recordFor(GiveUp, sl.service, t.ID, fmt.Sprintf("%s; node %s is paused", endReason(t), hostname(n)))
+				x.recordFor(GiveUp, sl.service, t.ID,
+					fmt.Sprintf("%s; node %s is paused, so service %s gets no new task there until it is active",
+						endReason(t), hostname(n), t.ServiceAnnotations.Name))
 			}
 		}
 		return
@@ -89,12 +92,17 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 	sl.tasks = slices.Insert(sl.tasks, 0, t)
 }
 
+// givenUp adds to the reason for stopping a task that it is one of a service. Its name does not show that.
+func givenUp(t *cluster.Task, why string) string {
+	return why + ", so service " + t.ServiceAnnotations.Name + " gives up its task there"
+}
+
 // stopOnNode stops the service's tasks on a node that must not run them. Their records stay.
 func (x *pass) stopOnNode(sl *slot, why string) {
 	for i, t := range sl.tasks {
 		if t.Wanted() {
 			sl.tasks[i] = x.shutdown(t)
-			x.recordFor(ScaleDown, sl.service, t.ID, why)
+			x.recordFor(ScaleDown, sl.service, t.ID, givenUp(t, why))
 		}
 	}
 }
@@ -106,7 +114,7 @@ func (x *pass) stopUnstartedTasks(sl *slot, why string) {
 		runs := t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting
 		if t.Wanted() && (!runs || x.outdated(sl.service, t)) {
 			sl.tasks[i] = x.shutdown(t)
-			x.recordFor(ScaleDown, sl.service, t.ID, why)
+			x.recordFor(ScaleDown, sl.service, t.ID, givenUp(t, why))
 		}
 	}
 }

@@ -51,7 +51,8 @@ func (x *pass) cancelMoves(s *service, why string) {
 		}
 		p := x.patchOf(t)
 		p.task.Labels, p.whole = relabeled(t.Labels, cluster.LabelMoveTo, cluster.LabelMoveError, why), true
-		x.recordFor(Moving, s, t.ID, "its move was canceled: "+why)
+		x.recordFor(Moving, s, t.ID,
+			"stays on its node: all remaining moves of the service were canceled because "+why)
 		s.toMove.put(t.Slot, false)
 		s.dirty[t.Slot] = struct{}{}
 	}

@@ -24,8 +24,11 @@ const (
 
 	errNoAddress = "could not find an available IP"
 	errNoVIP     = "could not find an available IP while allocating VIP"
-	errNoIngress = "ingress network is missing"
-	errNoSubnet  = "could not find an available, non-overlapping IPv4 address pool among the defaults " +
+	errNoIngress = "ingress network is missing; published ports need it: " +
+		"run 'miniswarm network create --driver overlay --ingress ingress'"
+	// fullNetwork follows the name of a network without a free address.
+	fullNetwork = " is full: remove services or replicas from it, or create it again with a larger --subnet"
+	errNoSubnet = "could not find an available, non-overlapping IPv4 address pool among the defaults " +
 		"to assign to the network"
 )
 

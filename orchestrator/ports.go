@@ -178,7 +178,7 @@ func (x *pass) allocateVIPs(s *service, ep swarm.Endpoint) (swarm.Endpoint, stri
 		}
 		if _, _, ours := n.find(addr); !ours {
 			if addr = x.bookAddress(n); addr == "" {
-				return ep, errNoVIP
+				return ep, errNoVIP + " (the service's virtual IP); network " + n.obj.Spec.Name + fullNetwork
 			}
 		}
 		ep.VirtualIPs = append(ep.VirtualIPs, swarm.EndpointVirtualIP{NetworkID: n.obj.ID, Addr: addr})

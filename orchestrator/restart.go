@@ -172,7 +172,7 @@ func (x *pass) restartSlot(sl *slot) {
 	}
 	ended := cluster.Terminal(broken.Status.State) && broken.Status.State != swarm.TaskStateOrphaned
 	if healthy {
-		why += "; another task of this replica continues"
+		why += "; this replica has a second task (as during an update or a move), which takes its place"
 	}
 	for i, t := range sl.tasks {
 		if t.Wanted() && x.stopReason(t) != "" {
@@ -188,8 +188,26 @@ func (x *pass) restartSlot(sl *slot) {
 		if !healthy && sl.mode.job() {
 			x.addFinalError(sl, broken)
 		}
+		if !healthy {
+			why += "; " + whyNoRestart(broken)
+		}
 		x.recordFor(GiveUp, sl.service, broken.ID, why)
 	}
+}
+
+// whyNoRestart returns why mayRestart refused a task.
+func whyNoRestart(t *cluster.Task) string {
+	policy := t.Spec.RestartPolicy
+	switch {
+	case t.JobIteration != nil && hasCompleted(t):
+		return "its work is done"
+	case policy != nil && policy.Condition == swarm.RestartPolicyConditionNone:
+		return "the restart condition is none"
+	case policy != nil && policy.Condition == swarm.RestartPolicyConditionOnFailure &&
+		t.Status.State == swarm.TaskStateComplete:
+		return "the restart condition is on-failure"
+	}
+	return "the restart policy allows no more attempts"
 }
 
 // restart creates a task that replaces old, if the policy of old allows it. The task waits for old if old was told to

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -137,7 +138,7 @@ func (x *pass) recordScheduling(s *service, placed, waiting []string, short stri
 	if len(placed) > 0 {
 		reason := assignedTo(d)
 		if short != "" {
-			reason = "assigned to nodes" // not to all that the scheduler chose
+			reason = "assigned to one of the nodes chosen for a batch of tasks" // not to all that the scheduler chose
 		}
 		x.record(Decision{Kind: Place, ServiceID: s.id, Tasks: placed, Reason: reason, Placement: d})
 	}
@@ -152,7 +153,7 @@ func (x *pass) recordScheduling(s *service, placed, waiting []string, short stri
 // assignedTo returns which nodes the scheduler chose.
 func assignedTo(d *scheduler.Decision) string {
 	if d.WinnerNodes != 1 {
-		return fmt.Sprintf("assigned to %d nodes", d.WinnerNodes)
+		return fmt.Sprintf("assigned to one of the %d nodes chosen for a batch of tasks", d.WinnerNodes)
 	}
 	return "assigned to " + cmp.Or(d.Winners[0].Hostname, d.Winners[0].NodeID)
 }
@@ -180,7 +181,8 @@ func (x *pass) schedulePreassigned(s *service, tasks []*cluster.Task) {
 		placed = append(placed, t.ID)
 	}
 	if len(placed) > 0 {
-		x.record(Decision{Kind: Place, ServiceID: s.id, Tasks: placed, Reason: "each node can run its task"})
+		x.record(Decision{Kind: Place, ServiceID: s.id, Tasks: placed,
+			Reason: "assigned to the node that each task was created for"})
 	}
 }
 
@@ -226,7 +228,8 @@ func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, 
 				continue
 			}
 			if !x.attachNode(n, net) {
-				return errNoAddress + " for node " + hostname(n) + " on network " + net.obj.Spec.Name
+				return errNoAddress + " for node " + hostname(n) + " on network " + net.obj.Spec.Name +
+					"; each node with tasks on a network needs an address there, and this network" + fullNetwork
 			}
 			var addr string
 			if requested := requestedAddr(t, i); requested != "" {
@@ -265,9 +268,24 @@ func (x *pass) keepPending(s *service, t *cluster.Task, state swarm.TaskState, m
 	if cluster.Before(state, t.Status.State) {
 		state, message = t.Status.State, t.Status.Message
 	}
-	if t.Status.State == state && t.Status.Message == message && t.Status.Err == err {
+	advised := err + nextStep(t, err)
+	if t.Status.State == state && t.Status.Message == message && t.Status.Err == advised {
 		return
 	}
-	x.setStatus(t, state, message, err)
+	x.setStatus(t, state, message, advised)
 	x.recordFor(Wait, s, t.ID, err)
+}
+
+// nextStep returns advice to append to the scheduler's explanation of why t waits, "" if that says enough.
+func nextStep(t *cluster.Task, explanation string) string {
+	switch {
+	case strings.Contains(explanation, "node does not allow"):
+		return "; to allow what the task needs, run 'miniswarm node update --allow " +
+			cluster.Needs(t.Spec.ContainerSpec).String() + " NODE' (this replaces the node's earlier list)"
+	case strings.Contains(explanation, "overlay networks unavailable"):
+		return "; 'miniswarm doctor --all' says why they are unavailable"
+	case strings.Contains(explanation, "missing plugin"):
+		return "; 'miniswarm service explain " + t.ServiceAnnotations.Name + "' names the plugin"
+	}
+	return ""
 }

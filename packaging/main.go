@@ -81,7 +81,8 @@ func (r release) write(w io.Writer, format, arch, binary string) (string, error)
 		prefix = "/usr/local"
 	}
 	if out, err := exec.Command(r.native, "__files", dir, prefix).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("cannot run %s (-native): %w\n%s", r.native, err, out)
+		return "", fmt.Errorf("cannot run %s to write the systemd unit, completions and manual pages: %w; "+
+			"set -native to the path of a miniswarm binary that runs on this machine\n%s", r.native, err, out)
 	}
 	files, err := listFiles(dir, binary)
 	if err != nil {

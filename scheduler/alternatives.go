@@ -15,7 +15,7 @@ import (
 
 // Alternative is a change with which a task would get another node.
 type Alternative struct {
-	// Text names the change and its result: "If node2 were paused, the task would go to node3."
+	// Text names the change and its result: "If node2 were active, the task would go to node2."
 	Text string `json:"text"`
 	// NodeID is the node that the task would get, "" for none.
 	NodeID string `json:"node_id,omitempty"`
@@ -104,7 +104,8 @@ func (d *requirements) trialsAgainst(t *cluster.Task, nd *node) []trial {
 	var all []trial
 	add := func(size float64, condition string) *trial {
 		n := *nd.obj
-		all = append(all, trial{conditions: []string{nd.name() + " " + condition}, size: size, node: &n, task: t})
+		condition = "the chosen node, " + nd.name() + ", " + condition
+		all = append(all, trial{conditions: []string{condition}, size: size, node: &n, task: t})
 		return &all[len(all)-1]
 	}
 	for n := 1; n <= mostTasks; n++ {
@@ -161,7 +162,8 @@ func (d *requirements) trialFor(t *cluster.Task, nd *node) trial {
 	}
 	if r.dataPlane && n.NoDataPlane {
 		n.NoDataPlane = false
-		c.assume(1, "%s served published ports and overlay networks", name)
+		c.assume(1, "%s served published ports and overlay networks "+
+			"(in the real cluster, 'miniswarm doctor --all' says why it does not)", name)
 	}
 	if r.firstNotAllowed(&n) != filterNone {
 		c.setLabel(cluster.LabelAllow, r.needs.String())

@@ -51,11 +51,11 @@ func Example() {
 	// -      vm2    0          2               2
 	// -      vm3    0          2               2
 	//
-	// NODE   FILTER             DETAIL
-	// vm1    ready      ok      state ready, availability active
-	//        resource   FAILS   needs 512 MiB, 0 B free
-	// vm2    ready      ok      state ready, availability active
-	//        resource   FAILS   needs 512 MiB, 0 B free
-	// vm3    ready      ok      state ready, availability active
-	//        resource   FAILS   needs 512 MiB, 0 B free
+	// NODE   FILTER     RESULT   DETAIL
+	// vm1    ready      ok       state ready, availability active
+	//        resource   FAILS    needs 512 MiB, 0 B free
+	// vm2    ready      ok       state ready, availability active
+	//        resource   FAILS    needs 512 MiB, 0 B free
+	// vm3    ready      ok       state ready, availability active
+	//        resource   FAILS    needs 512 MiB, 0 B free
 }

@@ -36,18 +36,20 @@ func (a *Accounts) ExplainInGroup(g Group, i int, now time.Time) Decision {
 	if chosen == alone || chosen == "" || alone == "" {
 		return a.explainResult(g.Task, res, now)
 	}
-	nd := a.byID[chosen]
+	nd, whyAlone := a.byID[chosen], a.explainResult(g.Task, res, now).Why
 	res.Placements = placements[i : i+1]
 	res.Decision.Winners = []Choice{choiceOf(&candidate{
 		node: nd, placed: 1, service: a.services[g.Task.ServiceID].count(nd.slot) + 1, total: nd.active + 1,
 	})}
 	d := a.explainResult(g.Task, res, now)
-	turns := "nodes take turns"
+	turns, next := "nodes take turns", nd.name()
 	if len(d.Spread) > 0 {
 		turns = "each value of " + d.Spread[0] + " gets its share in turn"
+		value, _ := label(d.Spread[0], nd.obj)
+		next = fmt.Sprintf("%q, the value of %s", value, next)
 	}
 	d.Why = fmt.Sprintf("%d tasks were placed at once, so %s, and it was the turn of %s; "+
-		"a single task would have gone to %s", g.N, turns, nd.name(), a.byID[alone].name())
+		"a single task would have gone to %s (%s)", g.N, turns, next, a.byID[alone].name(), whyAlone)
 	return d
 }
 
@@ -232,7 +234,7 @@ func (d *Decision) why(branchTasks map[string]int) string {
 	}
 	switch {
 	case winner == nil && d.Nodes == 0:
-		return "the cluster has no nodes"
+		return "the scheduler knows of no nodes yet, so one has to join first"
 	case winner == nil:
 		return "no node is suitable"
 	case len(others) == 0:
@@ -272,8 +274,8 @@ func (d *Decision) whyFirst(winner *NodeResult, others []*NodeResult) string {
 	next := others[0]
 	w, n := name(winner), name(next)
 	if countedFailures(winner) < countedFailures(next) {
-		return fmt.Sprintf("the service failed %d times on %s in the last 5 minutes, %d times on %s",
-			winner.RecentFailures, w, next.RecentFailures, n)
+		return fmt.Sprintf("the service failed %s on %s in the last 5 minutes, %s on %s",
+			timesText(winner.RecentFailures), w, timesText(next.RecentFailures), n)
 	}
 	switch pack := d.Strategy == Pack; {
 	case pack && winner.ReservedPercent > next.ReservedPercent:
@@ -324,4 +326,11 @@ func tasks(n int) string {
 		return "1 task"
 	}
 	return fmt.Sprintf("%d tasks", n)
+}
+
+func timesText(n int) string {
+	if n == 1 {
+		return "once"
+	}
+	return fmt.Sprintf("%d times", n)
 }

@@ -124,7 +124,7 @@ func (d *Decision) writeRanking(b *strings.Builder) {
 // writeFilters writes a table of the filters' results for each node.
 func (d *Decision) writeFilters(b *strings.Builder) {
 	t := tabwriter.NewWriter(b, 0, 8, 3, ' ', 0)
-	fmt.Fprintln(t, "NODE\tFILTER\t\tDETAIL")
+	fmt.Fprintln(t, "NODE\tFILTER\tRESULT\tDETAIL")
 	for i := range d.Table {
 		row := &d.Table[i]
 		for k, f := range row.Filters {

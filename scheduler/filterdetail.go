@@ -96,6 +96,10 @@ func (r *rules) platformResult(n *cluster.Node) (Filter, bool, string) {
 		}
 		names[i] = platformName(p)
 	}
+	if have == (swarm.Platform{}) {
+		return FilterPlatform, false, "has not reported its platform (a node does so when it connects to a manager), " +
+			"the image is for " + strings.Join(names, ", ")
+	}
 	return FilterPlatform, false, fmt.Sprintf("is %s, the image is for %s", platformName(have), strings.Join(names, ", "))
 }
 

@@ -147,7 +147,8 @@ func nodeLoad(d *scheduler.Decision, nodeID string) string {
 		switch {
 		case c.NodeID != nodeID:
 		case d.Strategy == scheduler.Pack:
-			return fmt.Sprintf(", which was %.0f%% reserved", c.ReservedPercent)
+			return fmt.Sprintf(", which had %.0f%% of its CPUs or memory reserved (pack fills the fullest node first)",
+				c.ReservedPercent)
 		default:
 			return fmt.Sprintf(", which until then had %s of %s and %s in total",
 				count(c.ServiceTasks, "task"), d.Service, count(c.ActiveTasks, "task"))

@@ -224,7 +224,8 @@ func (e *Explanation) atPresent(f *Frame, t *cluster.Task) {
 	case perNode(t):
 		e.Summary = fmt.Sprintf("%s is on %s because %s.", e.Task, node, globalReason)
 	case len(winners) == 0:
-		e.Summary = fmt.Sprintf("%s was placed on %s earlier. Now %s.", e.Task, node, e.Decision.Why)
+		e.Summary = fmt.Sprintf("%s was placed on %s earlier. A new task like it would now have to wait: %s. "+
+			"That alone does not stop %[1]s.", e.Task, node, cmp.Or(e.Decision.Explanation, e.Decision.Why))
 	default:
 		e.Summary = fmt.Sprintf("%s was placed on %s earlier. Now it would go to %s: %s.", e.Task, node,
 			NodeName(f.Snapshot, winners[0].NodeID), e.Decision.Why)

@@ -250,7 +250,8 @@ func (w *World) Commit(changes ...cluster.Change) error {
 // store commits changes that the world has made for its present state.
 func (w *World) store(changes ...cluster.Change) {
 	if err := w.apply(changes); err != nil {
-		w.frame.Err = fmt.Errorf("cannot store simulated changes: %w; this is an internal error in miniswarm", err)
+		w.frame.Err = fmt.Errorf("cannot store simulated changes: %w; "+
+			"this is a bug in miniswarm, please report it", err)
 	}
 }
 

@@ -130,9 +130,10 @@ func TestWhyNamesTheSmallestChange(t *testing.T) {
 		want      string
 	}{
 		{replicas: 2, want: "web.2 went to node2: node2 has the fewest tasks of this service: 0, node1 has 1. " +
-			"If node2 had 1 more task of this service, the task would go to node1."},
+			"If the chosen node, node2, had 1 more task of this service, the task would go to node1."},
 		{replicas: 1, cpus: 3.5, want: "If node2 had another 0.5 CPU free, the task would go to node2."},
-		{replicas: 1, cpus: 2.9, want: "If node2 had less than 2.9 CPU free instead of 3, the task would find no node."},
+		{replicas: 1, cpus: 2.9,
+			want: "If the chosen node, node2, had less than 2.9 CPU free instead of 3, the task would find no node."},
 		{
 			replicas: 1, placement: swarm.Placement{Constraints: []string{"node.labels.zone==b", "node.labels.disk==ssd"}},
 			want: "If node2 had the label disk=ssd, the task would go to node2.",

@@ -125,7 +125,8 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 		return err
 	case "update":
 		if s.Spec.TaskTemplate.ContainerSpec == nil {
-			return fmt.Errorf("%s has no image: it runs no containers", s.Spec.Name)
+			return fmt.Errorf("service %s has no image to change, because its tasks are not containers; "+
+				"choose another service", s.Spec.Name)
 		}
 		c.title += " gets the image " + f["image"]
 		c.editService = func(spec *swarm.ServiceSpec) { spec.TaskTemplate.ContainerSpec.Image = f["image"] }

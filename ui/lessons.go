@@ -46,8 +46,8 @@ func loadLessons() ([]*lesson, error) {
 	all := make([]*lesson, len(files))
 	for i, file := range files {
 		if all[i], err = loadLesson(file.Name()); err != nil {
-			return nil, fmt.Errorf("cannot load lesson %s: %w; this is an internal error in miniswarm",
-				file.Name(), err)
+			return nil, fmt.Errorf("this build of miniswarm has a faulty lesson (report it, unless you wrote it): "+
+				"examples/lessons/%s: %w", file.Name(), err)
 		}
 	}
 	return all, nil

@@ -84,7 +84,8 @@ func (l *Live) apply(ctx context.Context, c *change) (err error) {
 		return fmt.Errorf("this change (%s) can only be simulated; the cluster was not changed", c.title)
 	}
 	if err != nil {
-		return fmt.Errorf("the cluster did not confirm the change (%s): %w", c.title, err)
+		return fmt.Errorf("you asked for %q, but the cluster did not confirm the change: %w; "+
+			"check on the map what the cluster has now", c.title, err)
 	}
 	return nil
 }

@@ -49,7 +49,8 @@ func (m *moment) preview(c *change, query url.Values) (preview, error) {
 	p := preview{Title: c.title, Answer: outcome.Summary, Map: after.clusterMap(query)}
 	switch failing := c.behavior.Do != "" && !outcome.Settled; {
 	case failing:
-		p.Answer += " The new tasks would fail again and again, and the service would not recover by itself."
+		p.Answer += " The new tasks would fail again and again, and the service would not recover by itself." +
+			` That follows from your choice under "Its tasks"; choose "run" to see tasks that work.`
 	case outcome.Settled && len(outcome.Moves) > 0 && outcome.Seconds >= 1:
 		p.Answer += fmt.Sprintf(" Simulated time: %.0f\u00a0s.", outcome.Seconds)
 	}

@@ -88,7 +88,8 @@ func (s *Server) withSource(answer func(*http.Request, *source) (any, error)) en
 	return func(r *http.Request) (any, error) {
 		src := s.source(r.PathValue("source"))
 		if src == nil {
-			return nil, fmt.Errorf("there is no cluster, sandbox or recording %q: reload the page", r.PathValue("source"))
+			return nil, fmt.Errorf("'miniswarm ui' does not have the cluster, sandbox or recording that this page "+
+				"shows (id %q), and sandboxes are not saved: reload the page to start over", r.PathValue("source"))
 		}
 		return answer(r, src)
 	}

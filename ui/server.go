@@ -89,7 +89,8 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		running.Go(func() { s.live.follow(ctx, s.source(kindLive)) })
 	}
 	if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("cannot serve the page: %w", err)
+		return fmt.Errorf("cannot serve the page, because this machine stopped accepting its connections: %w; "+
+			"run 'miniswarm ui' again", err)
 	}
 	return nil
 }

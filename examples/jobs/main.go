@@ -45,7 +45,8 @@ func count(from, to string, getenv func(string) string, out io.Writer) error {
 	}
 	first, last, share, shares := numbers[0], numbers[1], numbers[2], numbers[3]
 	if share >= shares {
-		return fmt.Errorf("SHARE must be less than SHARES: there is no share %d of %d", share, shares)
+		return fmt.Errorf("there is no share %d of %d: the environment variable SHARE, which counts from 0, must be "+
+			"less than the variable SHARES; correct them under 'environment' in the Compose file", share, shares)
 	}
 	size := max(0, last-first+1)
 	begin, end := first+size*share/shares, first+size*(share+1)/shares

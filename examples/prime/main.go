@@ -104,7 +104,7 @@ func serve(ctx context.Context, ln net.Listener, set settings, log *slog.Logger)
 
 	select {
 	case err := <-ended:
-		return fmt.Errorf("cannot serve on %s: %w", ln.Addr(), err)
+		return acceptError(ln, err)
 	case <-ctx.Done():
 	}
 
@@ -114,7 +114,7 @@ func serve(ctx context.Context, ln net.Listener, set settings, log *slog.Logger)
 	defer drained.Stop()
 	select {
 	case err := <-ended:
-		return fmt.Errorf("cannot serve on %s: %w", ln.Addr(), err)
+		return acceptError(ln, err)
 	case <-drained.C:
 	}
 
@@ -147,4 +147,10 @@ func checkHealth(ctx context.Context, base string) error {
 		return fmt.Errorf("health check failed: %s answered %s", base, resp.Status)
 	}
 	return nil
+}
+
+// acceptError describes why the server ended without being told to.
+func acceptError(ln net.Listener, err error) error {
+	return fmt.Errorf("exiting, because the system no longer accepts connections on %s: %w; start prime again, "+
+		"unless a restart policy does so", ln.Addr(), err)
 }

@@ -61,7 +61,7 @@ func run(ctx context.Context, args []string) error {
 	case "store":
 		return serve(ctx, ":9000", newStore(notesFile, password))
 	}
-	return fmt.Errorf("%q is neither web nor store", args[0])
+	return fmt.Errorf("the argument must be web or store, not %q: correct the service's command", args[0])
 }
 
 // readPassword reads a secret. Files that people make end with a newline that is not meant.

@@ -79,7 +79,7 @@ func stream(ctx context.Context, open Opener, path, key string, yield func(simul
 	}
 	defer body.Close()
 	for f, err := range Read(body) {
-		if errors.Is(err, ErrCutOff) {
+		if errors.Is(err, ErrCutOff) || errors.Is(err, errEmpty) {
 			break
 		} else if err != nil {
 			return err

@@ -24,6 +24,7 @@ var (
 	// ErrCutOff ends a recording whose last frame is incomplete. The frames before it are good.
 	ErrCutOff = errors.New("it is cut off in the middle of an entry")
 
+	errEmpty       = errors.New("it is empty")
 	errNoRecording = errors.New("this is not a recording; 'miniswarm record' writes one")
 )
 
@@ -107,7 +108,7 @@ func (r *reader) frame() (simulate.Frame, error) {
 	var l frameLine
 	switch err := r.decode(&l); {
 	case errors.Is(err, io.EOF) && r.state == nil:
-		return simulate.Frame{}, errors.New("it is empty")
+		return simulate.Frame{}, errEmpty
 	case err != nil:
 		return simulate.Frame{}, err
 	case l.Frame > formatVersion:

@@ -80,7 +80,8 @@ func (s *Stack) load(dir string) (err error) {
 	}
 	if s.file != "" {
 		if dir == "" {
-			return fmt.Errorf("cannot read %s: this scenario cannot use files; paste its content instead", s.file)
+			return fmt.Errorf("cannot read %s: this scenario cannot use files; "+
+				"put the file's content under the scenario's key \"stack\" instead", s.file)
 		}
 		if !filepath.IsAbs(s.file) {
 			s.file = filepath.Join(dir, s.file)
@@ -97,7 +98,8 @@ func (s *Stack) load(dir string) (err error) {
 	}
 	opts.Files = []compose.File{{Name: cmp.Or(s.file, inline), Text: s.text}}
 	if opts.Dir, err = filepath.Abs(dir); err != nil {
-		return fmt.Errorf("cannot find the directory of the Compose file: %w", err)
+		return fmt.Errorf("cannot find the working directory, which the stack's paths need: %w; "+
+			"change to a directory that exists", err)
 	}
 	files, err := compose.Load(opts)
 	if err == nil {

@@ -42,6 +42,8 @@ type stream struct {
 	readers int // guarded by the client's mu
 }
 
+const cannotAsk = "cannot ask for the log of task %s: %w; this is a bug in miniswarm, please report it"
+
 // Read calls each for every line of a log. It returns nil at the end of the log. Errors of dial and each are returned
 // as they are.
 func (c *Client) Read(
@@ -49,11 +51,11 @@ func (c *Client) Read(
 ) error {
 	body, err := json.Marshal(req)
 	if err != nil {
-		return fmt.Errorf("cannot ask for the log of task %s: %w", req.TaskID, err)
+		return fmt.Errorf(cannotAsk, req.TaskID, err)
 	}
 	post, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node"+Path, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("cannot ask for the log of task %s: %w", req.TaskID, err)
+		return fmt.Errorf(cannotAsk, req.TaskID, err)
 	}
 	s := c.acquire(ctx, dial)
 	defer c.release(s)
@@ -67,7 +69,7 @@ func (c *Client) Read(
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		return SourceError("the task's node did not send the log: it answered " + resp.Status +
-			"; use 'docker logs' on that node")
+			"; it is up, but may run another version of miniswarm; use 'docker logs' on that node")
 	}
 	for in := bufio.NewReader(resp.Body); ; {
 		kind, m, err := readFrame(in)

@@ -260,12 +260,13 @@ func (s *demo) summary() {
 		s.out.note("   %-12s %6.0f requests/s answered, %5.1f %% failed, p95 %5.0f ms", p.Name, p.RequestsPerSecond,
 			100*p.failureRate(), p.P95)
 	}
-	s.out.note("   %d users with an average pause of %.0f s send at most %.0f requests a second. More replicas "+
-		"could serve more users",
+	s.out.note("   %d users with an average pause of %.0f s send at most %.0f requests a second. A result near "+
+		"that means that the replicas kept up",
 		s.set.users, userPause.Seconds(), float64(s.set.users)/userPause.Seconds())
 	sec := s.report.Seconds
-	s.out.note("   Times: 4 replicas %.1f s, 12 replicas %.1f s; replacing a failed node's replicas %.1f s; last "+
-		"failed connection through other nodes %.2f s", sec.Converge4, sec.Converge12, sec.Replace, sec.Recover)
+	s.out.note("   Deploying took %.1f s for 4 replicas and %.1f s for 12", sec.Converge4, sec.Converge12)
+	s.out.note("   After the node failed, its replicas were replaced within %.1f s, and connections through the "+
+		"other nodes stopped failing within %.2f s", sec.Replace, sec.Recover)
 	s.out.note("   Total: %.0f s. Report: %s", since(s.report.Began), s.set.report)
 }
 

@@ -123,6 +123,9 @@ func (s *demo) deployFour(ctx context.Context) error {
 	return nil
 }
 
+// cpuHint follows a measurement that is worse than expected.
+const cpuHint = " (all hosts share this machine's CPUs, so a small or busy machine can cause this)"
+
 // loadFour is step 8: load on the published port of every node.
 func (s *demo) loadFour(ctx context.Context) error {
 	s.out.step("8. Load again", "Port 80 of every node leads to all replicas, on any node.")
@@ -135,16 +138,19 @@ func (s *demo) loadFour(ctx context.Context) error {
 		return cmp.Or(
 			expect(p.Replicas == 4, "%d replicas answered, not 4", p.Replicas),
 			expect(p.RequestsPerSecond >= 2*s.one.RequestsPerSecond, "four replicas handle %.0f requests/s, "+
-				"one handled %.0f", p.RequestsPerSecond, s.one.RequestsPerSecond),
-			expect(p.failureRate() < s.one.failureRate(), "%.1f %% of the requests fail, with one container %.1f %%",
+				"one handled %.0f; expected at least twice as many"+cpuHint,
+				p.RequestsPerSecond, s.one.RequestsPerSecond),
+			expect(p.failureRate() < s.one.failureRate(), "%.1f %% of the requests fail with four replicas; "+
+				"expected less than the %.1f %% with one container"+cpuHint,
 				100*p.failureRate(), 100*s.one.failureRate()))
 	}, s.urls()...)
 	if err != nil {
 		return err
 	}
 	s.four = p
-	s.out.ok("%.1f times the responses of one container, %.1f %% of the requests fail",
-		p.RequestsPerSecond/max(1, s.one.RequestsPerSecond), 100*p.failureRate())
+	s.out.ok("%.1f times the responses of one container; failed requests fell from %.1f %% to %.1f %% "+
+		"(this load may still be too much for four replicas)",
+		p.RequestsPerSecond/max(1, s.one.RequestsPerSecond), 100*s.one.failureRate(), 100*p.failureRate())
 	return nil
 }
 
@@ -195,9 +201,11 @@ func (s *demo) loadTwelve(ctx context.Context) error {
 		return cmp.Or(
 			expect(p.Replicas == 12, "%d replicas answered, not 12", p.Replicas),
 			expect(p.RequestsPerSecond >= 0.8*s.four.RequestsPerSecond,
-				"twelve replicas handle %.0f requests/s, four handled %.0f", p.RequestsPerSecond, s.four.RequestsPerSecond),
-			expect(p.failureRate() <= max(s.four.failureRate(), 0.01), "%d requests fail, with four replicas %d",
-				p.Failures, s.four.Failures))
+				"twelve replicas handle %.0f requests/s, four handled %.0f; expected at least 80 %% of that"+cpuHint,
+				p.RequestsPerSecond, s.four.RequestsPerSecond),
+			expect(p.failureRate() <= max(s.four.failureRate(), 0.01),
+				"%.1f %% of the requests fail with twelve replicas; expected at most 1 %%, or the %.1f %% that "+
+					"failed with four"+cpuHint, 100*p.failureRate(), 100*s.four.failureRate()))
 	}, s.urls()...)
 	if err != nil {
 		return err

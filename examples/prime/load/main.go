@@ -164,7 +164,7 @@ func parsePhases(s string) ([]phase, error) {
 func writeJSON(file string, result loadgen.Result) error {
 	data, err := json.MarshalIndent(result, "", "  ")
 	if err != nil {
-		return fmt.Errorf("cannot encode the results: %w", err)
+		return fmt.Errorf("cannot encode the results as JSON: %w; this is a bug in load, please report it", err)
 	}
 	if err := os.WriteFile(file, append(data, '\n'), 0o644); err != nil {
 		return fmt.Errorf("cannot write the results: %w", err)

@@ -231,7 +231,7 @@ func TestPhases(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, part := range []string{"before", "during", "after", "total",
-			"10  http 503, such as: 503 Service Unavailable", "31  r"} {
+			"10  of the requests: http 503, such as: 503 Service Unavailable", "31  r"} {
 			if !strings.Contains(table.String(), part) {
 				t.Errorf("the table lacks %q:\n%s", part, table.String())
 			}

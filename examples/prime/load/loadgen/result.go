@@ -89,7 +89,7 @@ func (r Result) WriteTable(w io.Writer) error {
 			fmt.Fprintf(&tail, "%s: failures from %.1f s to %.1f s\n", p.Name, p.FailingFrom, p.FailingTo)
 		}
 		for _, class := range slices.Sorted(maps.Keys(p.Classes)) {
-			fmt.Fprintf(&tail, "  %6d  %s, such as: %s\n", p.Classes[class], class, p.Examples[class])
+			fmt.Fprintf(&tail, "  %6d  of the requests: %s, such as: %s\n", p.Classes[class], class, p.Examples[class])
 		}
 	}
 	if len(r.Total.Replicas) > 0 {
