@@ -128,7 +128,7 @@ func (s *Store) write(batch []*raftpb.Message) error {
 	}
 	if state != nil {
 		if err := s.storage.SetHardState(state); err != nil {
-			return fmt.Errorf("save the raft state: %w", err)
+			return fmt.Errorf("save the raft state: %w; %w", err, errBug)
 		}
 	}
 	return s.respond(batch, writes)
@@ -140,7 +140,7 @@ func (s *Store) respond(batch []*raftpb.Message, writes int) error {
 	var toSelf, toPeers []*raftpb.Message
 	for _, m := range batch {
 		if err := s.storage.Append(m.Entries); err != nil {
-			return fmt.Errorf("append raft entries: %w", err)
+			return fmt.Errorf("append raft entries: %w; %w", err, errBug)
 		}
 		for _, r := range m.Responses {
 			if r.GetTo() == s.self {
@@ -199,7 +199,7 @@ func (s *Store) install(snap *raftpb.Snapshot, state *raftpb.HardState, entries 
 		return err
 	}
 	if err := s.storage.ApplySnapshot(snap); err != nil && !errors.Is(err, raft.ErrSnapOutOfDate) {
-		return fmt.Errorf("apply the leader's snapshot: %w", err)
+		return fmt.Errorf("apply the leader's snapshot: %w; %w", err, errBug)
 	}
 	// The tables must be replaced before raft gets the response: then raft counts the snapshot as applied.
 	restored := make(chan struct{})

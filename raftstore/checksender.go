@@ -41,7 +41,9 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 	}
 	if to != s.self {
 		return refuse(http.StatusMisdirectedRequest,
-			"another manager has this address now: the expected one has moved, or has left and joined again")
+			"another manager has this address now: the expected one has moved, or has left and joined again; "+
+				"if 'miniswarm node ls' keeps showing it as unreachable, run 'miniswarm doctor' on its machine, "+
+				"or demote and remove it if it is gone")
 	}
 	return protocol.Member{RaftID: from, NodeID: node, Addr: r.Header.Get(transport.HeaderAddr)}, true
 }
@@ -75,8 +77,8 @@ func certifiedSince(r *http.Request) time.Time {
 func (s *Store) staleSenderReason(from uint64, node string, since time.Time) string {
 	if m, ok := s.view.membership().member(from); ok {
 		if m.NodeID != node {
-			return fmt.Sprintf("node %s may be running on another manager's data; "+
-				"on that node, run 'miniswarm leave --force' and join again", node)
+			return fmt.Sprintf("the refused node %s may be running on another manager's data, such as a copy of "+
+				"its state directory; on the refused node, run 'miniswarm leave --force' and join again", node)
 		}
 		return ""
 	}
@@ -90,12 +92,14 @@ func (s *Store) staleSenderReason(from uint64, node string, since time.Time) str
 	switch n := snap.Node(node); {
 	case n == nil:
 		if c := snap.Cluster(); c != nil && certifiedBefore(c.UpdatedAt) {
-			return "node " + node + " was removed from the cluster; run 'miniswarm leave --force' on it, then join again"
+			return "the refused node " + node + " was removed from the cluster; " +
+				"run 'miniswarm leave --force' on it, then join again"
 		}
 	case n.Role == swarm.NodeRoleWorker:
 		if upToDate || certifiedBefore(n.UpdatedAt) {
-			return "node " + node + " is a worker, but acts as a manager; " +
-				"to make it a manager, use 'miniswarm node promote'"
+			return "the refused node " + node + " is a worker, but acts as a manager, " +
+				"probably because it has missed its demotion; " +
+				"to make it a manager, run 'miniswarm node promote " + node + "' on a manager"
 		}
 	}
 	return ""

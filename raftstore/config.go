@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -104,13 +103,14 @@ func (c *Config) withDefaults() (Config, error) {
 	}
 	switch {
 	case d.Dir == "":
-		return d, errors.New("the configuration has no directory")
+		return d, fmt.Errorf("the configuration has no directory; %w", errBug)
 	case d.NodeID == "":
-		return d, errors.New("the configuration has no node id")
+		return d, fmt.Errorf("the configuration has no node id; %w", errBug)
 	case d.Addr == "":
-		return d, errors.New("the configuration has no address")
+		return d, fmt.Errorf("the configuration has no address for this manager; "+
+			"if state.json in the state directory was edited, undo that; otherwise %w", errBug)
 	case d.Transport == nil:
-		return d, errors.New("the configuration has no transport")
+		return d, fmt.Errorf("the configuration has no transport; %w", errBug)
 	case d.Tick < 0 || d.HeartbeatTicks < 1 || d.ElectionTicks <= d.HeartbeatTicks:
 		return d, fmt.Errorf("invalid timing: tick %v, heartbeat every %d ticks, election after %d ticks; "+
 			"an election must take more ticks than a heartbeat", d.Tick, d.HeartbeatTicks, d.ElectionTicks)

@@ -32,7 +32,7 @@ func CreateGroup(dir string, key []byte, clusterID string, m protocol.Member, s 
 		return fmt.Errorf("write the recovered cluster data: %w", err)
 	}
 	if disk.Exists(dir) {
-		return fmt.Errorf("write the recovered cluster data: %s already contains raft data", dir)
+		return fmt.Errorf("write the recovered cluster data: %s already contains raft data; %w", dir, errBug)
 	}
 	snap := s.State.Snapshot()
 	meta := codec.SnapshotMeta{
@@ -79,7 +79,7 @@ func (s *Salvaged) Needs() (uint64, error) {
 		return nil
 	})
 	if err != nil {
-		return 0, fmt.Errorf("compute the size of the recovered cluster data: %w", err)
+		return 0, fmt.Errorf("compute the size of the recovered cluster data: %w; %w", err, errBug)
 	}
 	return n, nil
 }

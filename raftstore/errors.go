@@ -28,6 +28,9 @@ var (
 	ErrNoMember = transport.ErrNoMember
 )
 
+// errBug ends errors that only a bug can cause.
+var errBug = errors.New("this is a bug in miniswarm, please report it")
+
 // ErrNotLeader means that this member is not the leader. Nothing was changed.
 type ErrNotLeader struct {
 	// Leader is the leader's raft id, 0 if there is no leader at the moment.
@@ -48,6 +51,14 @@ type timeoutError struct{}
 
 func (timeoutError) Error() string { return "timed out" }
 func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
+
+// joinedMeanwhileError is [ErrNoMember] for a learner that became a voter while its address was being changed.
+type joinedMeanwhileError struct{}
+
+func (joinedMeanwhileError) Error() string {
+	return "the manager finished joining at the same moment; the next attempt should succeed"
+}
+func (joinedMeanwhileError) Unwrap() error { return ErrNoMember }
 
 // causeOf is [context.Cause] for errors that people read.
 func causeOf(ctx context.Context) error {

@@ -95,7 +95,8 @@ func (s *Store) receiveMessages(buffered *bufio.Reader, from uint64) error {
 			return err
 		}
 		if m.GetFrom() != from {
-			return fmt.Errorf("received a message of member %x on the stream of member %x", m.GetFrom(), from)
+			return fmt.Errorf("the other manager sent a message with the wrong sender (raft id %x instead of %x); %w",
+				m.GetFrom(), from, errBug)
 		}
 		// An error closes the stream. Then the peer connects again and is told that it was removed.
 		if err := s.Receive(m); err != nil {

@@ -153,7 +153,7 @@ func (l *loop) proposeConf(c *confRequest) error {
 	}
 	cc, err := c.change.raftChange()
 	if err != nil {
-		return fmt.Errorf("change the list of managers: %w", err)
+		return fmt.Errorf("change the list of managers: %w; %w", err, errBug)
 	}
 	l.s.pending.add([]*proposal{c.p})
 	if err := l.node.ProposeConfChange(cc); err != nil {

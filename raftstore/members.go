@@ -34,7 +34,7 @@ func (m *membership) member(id uint64) (protocol.Member, bool) {
 // that is a member already keeps its raft id and gets the new address.
 func (s *Store) AddMember(ctx context.Context, m protocol.Member) (protocol.Member, error) {
 	if m.NodeID == "" || m.Addr == "" {
-		return m, fmt.Errorf("add member: node id %q and address %q must both be set", m.NodeID, m.Addr)
+		return m, fmt.Errorf("add member: node id %q and address %q must both be set; %w", m.NodeID, m.Addr, errBug)
 	}
 	members := s.view.membership().members
 	if i := slices.IndexFunc(members, func(o protocol.Member) bool { return o.NodeID == m.NodeID }); i >= 0 {
@@ -51,7 +51,8 @@ func (s *Store) AddMember(ctx context.Context, m protocol.Member) (protocol.Memb
 	check := func(l *loop) error {
 		for _, o := range l.s.view.membership().members {
 			if o.NodeID == m.NodeID || o.RaftID == m.RaftID {
-				return fmt.Errorf("node %s is already becoming a manager; wait for that to finish", m.NodeID)
+				return fmt.Errorf("node %s is already becoming a manager: two of its requests overlapped, "+
+					"which is unlikely to happen again", m.NodeID)
 			}
 		}
 		return nil
@@ -139,8 +140,11 @@ func (s *Store) UpdateMemberAddr(ctx context.Context, raftID uint64, addr string
 	}
 	m.Addr = addr
 	check := func(l *loop) error {
-		if now, ok := l.s.view.membership().member(raftID); !ok || now.Learner != m.Learner {
-			return fmt.Errorf("the manager was removed or finished joining during its address change: %w", ErrNoMember)
+		switch now, ok := l.s.view.membership().member(raftID); {
+		case !ok:
+			return fmt.Errorf("%w anymore: it was just demoted or removed, and needs no new address", ErrNoMember)
+		case now.Learner != m.Learner:
+			return joinedMeanwhileError{}
 		}
 		return nil
 	}

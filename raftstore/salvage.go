@@ -71,7 +71,8 @@ func Salvage(dir string, key []byte, log *slog.Logger, older ...[]byte) (*Salvag
 		return nil, fmt.Errorf("cannot read this manager's cluster data: %w", err)
 	}
 	if !disk.Exists(dir) {
-		return nil, fmt.Errorf("cannot read this manager's cluster data: directory %s contains no raft data", dir)
+		return nil, fmt.Errorf("cannot read this manager's cluster data: directory %s contains no raft data; "+
+			"recover on another manager, or from a backup with 'miniswarm recover --from FILE'", dir)
 	}
 	s, err := salvage(dir, sealer, log)
 	// A running store can show torn records, and files that disappear, but hardly the same ones twice. Real damage does

@@ -214,7 +214,7 @@ func (s *Store) newRaftNode() error {
 		Logger:                    raftLogger{s.log},
 	})
 	if err != nil {
-		return err
+		return fmt.Errorf("start raft: %w; %w", err, errBug)
 	}
 	s.node = node
 	return nil
@@ -247,7 +247,7 @@ func (s *Store) Run(ctx context.Context) error {
 	var transport, workers sync.WaitGroup
 	transport.Go(func() {
 		if err := s.cfg.Transport.Run(background); err != nil {
-			s.fail(fmt.Errorf("run the transport between managers: %w", err))
+			s.fail(fmt.Errorf("run the transport between managers: %w; %w", err, errBug))
 		}
 	})
 	workers.Go(s.runAppender)

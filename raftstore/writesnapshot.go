@@ -107,8 +107,11 @@ func (a *applier) noteSnapshot(r *snapshotResult) {
 	if r.err != nil {
 		// The log still has all entries. The next snapshot is due after the usual number of them.
 		a.s.storage.requested.Store(0)
-		a.s.log.Error("cannot save snapshot of cluster data", "index", r.index, "err", r.err,
-			"todo", "check that the state directory has space and is writable")
+		todo := "check that the state directory has space and is writable"
+		if errors.Is(r.err, errBug) {
+			todo = "nothing else: the disk is not the cause, and no data is lost"
+		}
+		a.s.log.Error("cannot save snapshot of cluster data", "index", r.index, "err", r.err, "todo", todo)
 		for _, w := range a.snapshotWaiters {
 			w.done <- fmt.Errorf("take a snapshot at index %d: %w", r.index, r.err)
 		}
@@ -150,7 +153,7 @@ func (s *Store) writeSnapshot(meta codec.SnapshotMeta, conf *raftpb.ConfState, s
 		return size, nil // the leader sent a newer snapshot meanwhile; the next DeleteOld deletes this file
 	}
 	if _, err := s.storage.CreateSnapshot(meta.Index, conf, nil); err != nil {
-		return size, fmt.Errorf("record the snapshot: %w", err)
+		return size, fmt.Errorf("record the snapshot: %w; %w", err, errBug)
 	}
 	s.log.Debug("snapshot written", "index", meta.Index, "bytes", size)
 	if err := s.compact(meta.Index); err != nil {
@@ -185,7 +188,7 @@ func (s *Store) compact(index uint64) error {
 	}
 	first, err := s.storage.FirstIndex()
 	if err != nil {
-		return fmt.Errorf("find the first entry of the raft log: %w", err)
+		return fmt.Errorf("find the first entry of the raft log: %w; %w", err, errBug)
 	}
 	keep := s.keepEntries.Load()
 	if index <= keep || index-keep < first {
@@ -198,7 +201,7 @@ func (s *Store) compact(index uint64) error {
 func (s *Store) compactBytes(first, index uint64) error {
 	oldest, err := s.storage.FirstIndex()
 	if err != nil {
-		return fmt.Errorf("find the first entry of the raft log: %w", err)
+		return fmt.Errorf("find the first entry of the raft log: %w; %w", err, errBug)
 	}
 	if index < oldest {
 		return nil
@@ -206,7 +209,7 @@ func (s *Store) compactBytes(first, index uint64) error {
 	first = max(first, oldest)
 	entries, err := s.storage.Entries(first, index+1, noLimit)
 	if err != nil {
-		return fmt.Errorf("read entries of the raft log: %w", err)
+		return fmt.Errorf("read entries of the raft log: %w; %w", err, errBug)
 	}
 	kept := 0
 	last := first - 1 // of the entries to remove
@@ -217,7 +220,7 @@ func (s *Store) compactBytes(first, index uint64) error {
 		}
 	}
 	if err := s.storage.Compact(last); err != nil && !errors.Is(err, raft.ErrCompacted) {
-		return fmt.Errorf("compact the raft log: %w", err)
+		return fmt.Errorf("compact the raft log: %w; %w", err, errBug)
 	}
 	return nil
 }

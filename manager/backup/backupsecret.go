@@ -102,7 +102,8 @@ func (s Secret) derive(k kdf) ([]byte, error) {
 	case k.Name == kdfKey && s.key == nil:
 		return nil, fmt.Errorf("%w; it needs its recovery key (%s...), not a passphrase", ErrSecret, keyPrefix)
 	case k.Name == kdfPassphrase && s.passphrase == "":
-		return nil, fmt.Errorf("%w; it needs its passphrase, not a recovery key", ErrSecret)
+		return nil, fmt.Errorf("%w; it needs its passphrase, not a recovery key: "+
+			"put the passphrase in a file and name that file with --key-file", ErrSecret)
 	case k.Name == kdfKey:
 		return hkdf.Key(sha256.New, s.key, k.Salt, "miniswarm backup", chacha20poly1305.KeySize)
 	case k.Name == kdfPassphrase:

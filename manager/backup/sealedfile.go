@@ -45,6 +45,19 @@ func (e *DamageError) Error() string {
 }
 func (e *DamageError) Unwrap() error { return e.Err }
 
+// adviceBug ends errors that only a bug can cause.
+const adviceBug = "; this is a bug in miniswarm, please report it"
+
+// newAEAD returns the cipher of a derived key. Its length is fixed, so only Go's FIPS mode can refuse it.
+func newAEAD(key []byte) (cipher.AEAD, error) {
+	aead, err := chacha20poly1305.NewX(key)
+	if err != nil {
+		return nil, fmt.Errorf("%w; miniswarm needs this cipher: remove fips140=only from GODEBUG, "+
+			"for this command and for the daemon (then restart it)", err)
+	}
+	return aead, nil
+}
+
 // header is the unencrypted part of the file.
 type header struct{ KDF kdf }
 
@@ -77,19 +90,19 @@ func NewWriter(w io.Writer, secret Secret, m Manifest) (*Writer, error) {
 	h := header{KDF: secret.kdf()}
 	key, err := secret.derive(h.KDF)
 	if err != nil {
-		return nil, fmt.Errorf("cannot write the backup: %w", err)
+		return nil, fmt.Errorf("cannot write the backup: %w"+adviceBug, err)
 	}
-	aead, err := chacha20poly1305.NewX(key)
+	aead, err := newAEAD(key)
 	if err != nil {
 		return nil, fmt.Errorf("cannot write the backup: %w", err)
 	}
 	head, err := json.Marshal(h)
 	if err != nil {
-		return nil, fmt.Errorf("cannot write the backup: %w", err)
+		return nil, fmt.Errorf("cannot write the backup: %w"+adviceBug, err)
 	}
 	manifest, err := json.Marshal(m)
 	if err != nil {
-		return nil, fmt.Errorf("cannot write the backup: %w", err)
+		return nil, fmt.Errorf("cannot write the backup: %w"+adviceBug, err)
 	}
 	b := &Writer{w: w, cipher: chunkCipher{aead: aead, head: head}}
 	if _, err := fmt.Fprintf(w, "%s%s %08x\n", magic, head, crc32.Checksum(head, castagnoli)); err != nil {
@@ -219,7 +232,7 @@ func NewReader(r io.Reader, secret Secret) (*Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot open the backup: %w", err)
 	}
-	aead, err := chacha20poly1305.NewX(key)
+	aead, err := newAEAD(key)
 	if err != nil {
 		return nil, fmt.Errorf("cannot open the backup: %w", err)
 	}

@@ -84,11 +84,15 @@ func (c *Client) RequestCertificate(ctx context.Context, addr string, root *Root
 	conf := c.anonymousTLS()
 	conf.VerifyConnection = func(cs tls.ConnectionState) (err error) {
 		server, err = verifyChain(cs.PeerCertificates, root, c.cfg.Now(), x509.ExtKeyUsageServerAuth)
-		if err == nil && server.Role != Manager {
-			err = fmt.Errorf("%w: the server is node %s, a %s; use the address of a manager",
+		if err != nil {
+			return fmt.Errorf("the certificate of the machine at that address cannot be used: %w; "+
+				"check that it is a manager, and run 'miniswarm doctor' on it", err)
+		}
+		if server.Role != Manager {
+			return fmt.Errorf("%w: the server is node %s, a %s; use the address of a manager",
 				ErrNotManager, server.NodeID, server.Role)
 		}
-		return err
+		return nil
 	}
 	req := IssueRequest{CSR: string(csrPEM), Token: token.String(), Availability: availability}
 	resp, err := c.issue(ctx, addr, conf, req, root, &server)
@@ -155,14 +159,15 @@ func (c *Client) issue(ctx context.Context, addr string, conf *tls.Config,
 	}
 	chain, err := parseCertificates([]byte(resp.Certificate))
 	if err != nil {
-		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w", err)
+		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w"+adviceBadIssue, err)
 	}
 	id, err := verifyChain(chain, root, c.cfg.Now(), x509.ExtKeyUsageClientAuth)
 	if clock, ok := errors.AsType[*ClockError](err); ok {
 		clock.Addr, clock.Remote = addr, answer.date
+		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w", err)
 	}
 	if err != nil {
-		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w", err)
+		return IssueResponse{}, fmt.Errorf("the issued certificate cannot be used: %w"+adviceBadIssue, err)
 	}
 	if want := (Identity{resp.NodeID, issuer.ClusterID, resp.Role}); id != want {
 		return IssueResponse{}, fmt.Errorf(

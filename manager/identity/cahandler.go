@@ -82,9 +82,13 @@ func (h *handler) issue(w http.ResponseWriter, r *http.Request) {
 		writeError(w, refusal)
 		return
 	}
+	todo := todoRefused
+	if req.Forwarded != nil {
+		todo = todoForwardRefused
+	}
 	peer, addr, err := h.requester(r, &req)
 	if err != nil {
-		h.Logger.Warn("certificate refused", "addr", r.RemoteAddr, "err", err, "todo", todoRefused)
+		h.Logger.Warn("certificate refused", "addr", r.RemoteAddr, "err", err, "todo", todo)
 		writeError(w, err)
 		return
 	}
@@ -100,6 +104,9 @@ func (h *handler) issue(w http.ResponseWriter, r *http.Request) {
 
 const todoRefused = "if this repeats and that machine belongs in the cluster: if it is joining, check its token " +
 	"('miniswarm token worker'); if it has joined before, run 'miniswarm doctor' on it"
+
+const todoForwardRefused = "that machine passed on another node's request: nothing if one of them was just demoted " +
+	"or removed; if this repeats, run 'miniswarm doctor' on the node that the error names, or else on that machine"
 
 // requester returns the node that requests a certificate, or nil for a new node, and the address that the request came
 // from. For a forwarded request this is not the peer of the connection.

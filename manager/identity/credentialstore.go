@@ -56,7 +56,7 @@ type Store struct {
 // NewStore returns an empty store. Call Load to read the credentials from disk.
 func NewStore(cfg StoreConfig) (*Store, error) {
 	if cfg.Dir == "" {
-		return nil, errors.New("create the credential store: no directory given")
+		return nil, errors.New("create the credential store: no directory given" + adviceBug)
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

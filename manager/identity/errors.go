@@ -58,6 +58,14 @@ type rewordedError struct {
 func (e *rewordedError) Error() string { return e.text }
 func (e *rewordedError) Unwrap() error { return e.cause }
 
+// storedRootError explains why the root CA in the cluster object cannot be loaded. It was checked before it was stored.
+func storedRootError(err error) error {
+	if errors.Is(err, errKeyMismatch) { // Docker's words would blame a key that the user supplied
+		err = &rewordedError{"its key does not belong to its certificate", err}
+	}
+	return fmt.Errorf("the root CA that the managers store is damaged: %w"+adviceBug, err)
+}
+
 // ClockError means that a certificate is not valid according to the clock of this machine or of the peer. Usually the
 // clocks differ. If both refuse it, the certificate itself is at fault.
 type ClockError struct {
@@ -87,7 +95,12 @@ func (e *ClockError) Error() string {
 			whose, to, where)
 	case known && early && e.Remote.Before(e.NotBefore):
 		return fmt.Sprintf("%s is valid only from %s, which is in the future by the clocks of both machines; "+
-			"run 'miniswarm doctor' on %s", whose, from, where)
+			"if they are wrong, correct them; if not, a clock was ahead when it was issued, "+
+			"and it cannot be used until then", whose, from)
+	case known && !early && !late && !e.Remote.Before(e.NotBefore) && !e.Remote.After(e.NotAfter):
+		return fmt.Sprintf("%s was refused as expired or not valid yet, although it is valid (from %s to %s) "+
+			"by the clocks of both machines; a clock was just corrected, or the root CA's certificate is not valid "+
+			"now; if this repeats, run 'miniswarm doctor' on the manager at %s", whose, from, to, e.Addr)
 	case known:
 		remote = fmt.Sprintf("the clock of %s says %s (%s)",
 			e.Addr, formatTime(e.Remote), clockDifference(e.Local, e.Remote))
@@ -123,4 +136,7 @@ const (
 	adviceRestore = ". Restore the certificates directory from a copy. If you have none: " +
 		"on the only manager, see docs/recovery.md; " +
 		"on any other node, leave the cluster and join again ('miniswarm leave --force')"
+	adviceBadIssue = "; the address is right, but the manager sent a bad certificate: try again, " +
+		"and if this repeats, run 'miniswarm doctor' on that manager"
+	adviceSigning = "; try again, and if this repeats, please report it as a bug in miniswarm"
 )

@@ -76,7 +76,7 @@ func CheckExternalCAs(all []*swarm.ExternalCA) error {
 	for _, e := range all {
 		switch {
 		case e == nil:
-			return badRequest("invalid protocol: %q", "")
+			return badRequest("invalid protocol: %q: an entry of ExternalCAs is null; remove it", "")
 		case !strings.EqualFold(string(e.Protocol), string(swarm.ExternalCAProtocolCFSSL)):
 			return badRequest("invalid protocol: %q", e.Protocol)
 		}
@@ -184,7 +184,7 @@ func (a *Authority) signExternally(
 		}
 		switch leaf := chain[0]; {
 		case a.cfg.Now().Sub(leaf.NotBefore) > maxBackdate:
-			return fmt.Errorf("the issued certificate is valid from %s, more than an hour ago: "+
+			return fmt.Errorf("the issued certificate is valid from %s, more than two hours ago: "+
 				"set \"backdate\" to \"1h\" in CFSSL's configuration", formatTime(leaf.NotBefore))
 		case leaf.NotAfter.Sub(a.cfg.Now()) > RemovedFor(expiry):
 			return fmt.Errorf("the issued certificate is valid for too long, until %s: "+

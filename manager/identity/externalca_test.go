@@ -393,7 +393,7 @@ func TestExternalCASignsAndIsChecked(t *testing.T) {
 		"too long": {func(c *x509.Certificate) { c.NotAfter = time.Now().Add(DefaultValidity + 8*24*time.Hour) }, nil,
 			"valid for too long"},
 		"set back": {func(c *x509.Certificate) { c.NotBefore = time.Now().Add(-3 * time.Hour) }, nil,
-			"more than an hour ago"},
+			"more than two hours ago"},
 		"expired": {func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }, nil,
 			"cannot be used: the certificate is valid from"},
 		"for servers": {func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }, nil, "cannot be used"},

@@ -135,7 +135,7 @@ func (ca *CA) Root() *Root { return ca.root }
 func (ca *CA) KeyPEM() ([]byte, error) {
 	b, err := marshalKey(ca.key)
 	if err != nil {
-		return nil, fmt.Errorf("encode root CA key: %w", err)
+		return nil, fmt.Errorf("encode root CA key: %w"+adviceBug, err)
 	}
 	return b, nil
 }
@@ -160,7 +160,8 @@ func (ca *CA) issue(csrPEM []byte, id Identity, notBefore time.Time, validity ti
 		return nil, fmt.Errorf("issue certificate for node %s: %w", id.NodeID, err)
 	}
 	if id.NodeID == "" || id.ClusterID == "" {
-		return nil, fmt.Errorf("issue certificate for node %q of cluster %q: both ids are required", id.NodeID, id.ClusterID)
+		return nil, fmt.Errorf("issue certificate for node %q of cluster %q: both ids are required"+adviceBug,
+			id.NodeID, id.ClusterID)
 	}
 	serial, err := newSerial(ca.cfg.Rand)
 	if err != nil {
@@ -189,7 +190,8 @@ func (ca *CA) issue(csrPEM []byte, id Identity, notBefore time.Time, validity ti
 	}
 	der, err := x509.CreateCertificate(ca.cfg.Rand, template, ca.cert, csr.PublicKey, ca.key)
 	if err != nil {
-		return nil, fmt.Errorf("issue certificate for node %s: sign: %w", id.NodeID, err)
+		return nil, fmt.Errorf("issue certificate for node %s: the issuing manager cannot sign: %w"+adviceSigning,
+			id.NodeID, err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: der}), nil
 }

@@ -210,7 +210,7 @@ func (a *Authority) beginRotation(
 ) error {
 	old, err := ParseRoot(next.RootCA)
 	if err != nil {
-		return fmt.Errorf("cannot rotate the root CA: %w", err)
+		return fmt.Errorf("cannot rotate the root CA: %w", storedRootError(err))
 	}
 	if bytes.Equal(old.certs[0].RawSubjectPublicKeyInfo, root.certs[0].RawSubjectPublicKeyInfo) {
 		return badRequest("Cannot update to a cert with an identical key")
@@ -225,7 +225,7 @@ func (a *Authority) beginRotation(
 	case len(next.RootCAKey) > 0:
 		signer, err := LoadCA(next.RootCA, next.RootCAKey, a.ca)
 		if err != nil {
-			return fmt.Errorf("cannot rotate the root CA: %w", err)
+			return fmt.Errorf("cannot rotate the root CA: %w", storedRootError(err))
 		}
 		rotation.CrossSigned, err = signer.CrossSign(root)
 		if err != nil {
@@ -261,14 +261,14 @@ func (a *Authority) Complete(c *cluster.Cluster) (*cluster.Cluster, error) {
 func describeRoot(c *cluster.Cluster) error {
 	root, err := ParseRoot(c.RootCA)
 	if err != nil {
-		return fmt.Errorf("read the cluster's current root CA: %w", err)
+		return fmt.Errorf("nothing was changed: read the cluster's current root CA: %w"+adviceBug, err)
 	}
 	c.TLSInfo, c.RootRotationInProgress = root.TLSInfo(), c.Rotation != nil
 	if c.Rotation == nil {
 		return nil
 	}
 	if root, err = ParseRoot(c.Rotation.RootCA); err != nil {
-		return fmt.Errorf("read the cluster's new root CA: %w", err)
+		return fmt.Errorf("nothing was changed: read the cluster's new root CA: %w"+adviceBug, err)
 	}
 	issuer := root.TLSInfo()
 	c.TLSInfo.CertIssuerSubject, c.TLSInfo.CertIssuerPublicKey = issuer.CertIssuerSubject, issuer.CertIssuerPublicKey

@@ -75,7 +75,7 @@ func (a *Authority) Sign(ctx context.Context, c *cluster.Cluster, csrPEM []byte,
 	if urls := externalURLs(c.Spec.CAConfig.ExternalCAs, c.RootCA, rootPEM); len(urls) > 0 {
 		root, err := ParseRoot(rootPEM)
 		if err != nil {
-			return nil, fmt.Errorf("issue certificate for node %s: %w", id.NodeID, err)
+			return nil, fmt.Errorf("issue certificate for node %s: %w", id.NodeID, storedRootError(err))
 		}
 		cert, err := a.signExternally(ctx, urls, root, csrPEM, id, c.Spec.CAConfig.NodeCertExpiry)
 		if err != nil {
@@ -107,7 +107,7 @@ func (a *Authority) signWith(
 ) ([]byte, error) {
 	ca, err := LoadCA(rootPEM, keyPEM, a.ca)
 	if err != nil {
-		return nil, fmt.Errorf("issue certificate for node %s: %w", id.NodeID, err)
+		return nil, fmt.Errorf("issue certificate for node %s: %w", id.NodeID, storedRootError(err))
 	}
 	cert, err := ca.Issue(csrPEM, id, c.Spec.CAConfig.NodeCertExpiry)
 	if err != nil {
@@ -132,12 +132,12 @@ func (a *Authority) SignOwn(c *cluster.Cluster, csrPEM []byte, own *Credentials)
 	}
 	ca, err := LoadCA(rootPEM, keyPEM, a.ca)
 	if err != nil {
-		return nil, fmt.Errorf("renew this manager's own certificate: %w", err)
+		return nil, fmt.Errorf("this manager cannot renew its own certificate either: %w", storedRootError(err))
 	}
 	notBefore, _ := own.Validity()
 	cert, err := ca.issue(csrPEM, own.Identity, notBefore, c.Spec.CAConfig.NodeCertExpiry)
 	if err != nil {
-		return nil, fmt.Errorf("renew this manager's own certificate: %w", err)
+		return nil, fmt.Errorf("this manager cannot renew its own certificate either: %w", err)
 	}
 	return append(cert, crossSigned...), nil
 }

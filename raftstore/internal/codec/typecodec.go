@@ -94,7 +94,8 @@ func newCodec(t reflect.Type) typeCodec {
 		}
 		return newStructCodec(t)
 	}
-	panic(fmt.Sprintf("codec: type %s cannot be written to the log", t))
+	panic(fmt.Sprintf("codec: type %s cannot be written to the log of the cluster's data; "+
+		"this is a bug in miniswarm, please report it", t))
 }
 
 func newStructCodec(t reflect.Type) typeCodec {

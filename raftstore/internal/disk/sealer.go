@@ -49,9 +49,14 @@ func (s *Sealer) use(key []byte) error {
 	if len(before) > 0 && bytes.Equal(before[0].key, key) {
 		return nil
 	}
+	if len(key) != KeySize {
+		return fmt.Errorf("the encryption key has %d bytes, want %d; this is a bug in miniswarm, please report it",
+			len(key), KeySize)
+	}
 	aead, err := chacha20poly1305.NewX(key)
-	if err != nil {
-		return fmt.Errorf("the encryption key has %d bytes, want %d: the key is damaged", len(key), KeySize)
+	if err != nil { // with a key of the right length, only Go's FIPS mode refuses
+		return fmt.Errorf("%w; miniswarm needs this cipher: remove fips140=only from the daemon's GODEBUG "+
+			"and restart it", err)
 	}
 	after := append([]sealKey{{bytes.Clone(key), aead}}, before...)
 	s.keys.Store(&after)

@@ -130,7 +130,7 @@ func (p *httpPeer) run(ctx context.Context) {
 			continue // without a pause: the peer may be back already
 		}
 		if errors.Is(err, ErrRemoved) {
-			log.Warn("this manager was removed", "peer", p.member.NodeID, "addr", p.member.Addr, "err", err,
+			log.Warn("node is no longer a manager", "peer", p.member.NodeID, "addr", p.member.Addr, "err", err,
 				"todo", "nothing if it was demoted; otherwise run 'miniswarm doctor' on this node")
 			p.local.Removed()
 			return
@@ -138,7 +138,8 @@ func (p *httpPeer) run(ctx context.Context) {
 		if warn, lasting := refused.note(time.Now(), err); warn {
 			log.Warn("another manager refuses this manager", "node", p.member.NodeID, "addr", p.address(),
 				"since", lasting.Round(time.Second), "err", err,
-				"todo", "follow the advice in the error; if it has none, run 'miniswarm doctor' on both managers")
+				"todo", "the refused node is this machine, and node= is the manager that it expects at addr=; "+
+					"follow the advice in the error; if it has none, run 'miniswarm doctor' on both managers")
 		} else {
 			log.Debug("cannot connect to manager", "node", p.member.NodeID, "addr", p.address(), "err", err)
 		}

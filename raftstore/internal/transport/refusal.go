@@ -2,7 +2,6 @@ package transport
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"time"
@@ -22,14 +21,15 @@ type answerError struct {
 
 func (e *answerError) Error() string { return "the manager answered: " + e.reason }
 
+// Is matches [ErrRemoved] for status 410. Its text is left out: a demoted node is still in the cluster.
+func (e *answerError) Is(target error) bool {
+	return target == ErrRemoved && e.status == http.StatusGone
+}
+
 // responseError returns the error that a response without success means.
 func responseError(resp *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1024))
-	reason := httpreason.Of(resp.Status, text)
-	if resp.StatusCode == http.StatusGone {
-		return fmt.Errorf("%w: %s", ErrRemoved, reason)
-	}
-	return &answerError{resp.StatusCode, reason}
+	return &answerError{resp.StatusCode, httpreason.Of(resp.Status, text)}
 }
 
 // refusals decides which failed attempts to connect to one peer a person must hear of.

@@ -15,7 +15,7 @@ import (
 
 var (
 	// ErrStopped means that the store has stopped.
-	ErrStopped = errors.New("this manager has stopped")
+	ErrStopped = errors.New("this manager has stopped (for example after a demotion, a failure or a shutdown)")
 	// ErrRemoved means that a member is not part of the group any more. The text is Swarm's.
 	ErrRemoved = errors.New("raft: member was removed from the cluster")
 	// ErrNoMember means that there is no member with that raft id.
