@@ -23,7 +23,7 @@ const (
 )
 
 // errMoved ends a membership because the machine has another address.
-var errMoved = errors.New("the address of this machine has changed")
+var errMoved = errors.New("the address of this machine has changed, so this node is reconnecting")
 
 // watchAddress restarts the membership at the machine's new address when the address changes while the daemon runs,
 // until ctx ends. Containers and kernel state are not affected.

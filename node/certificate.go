@@ -110,7 +110,11 @@ func (m *membership) adoptRootCA(t protocol.Trust) error {
 		return fmt.Errorf("%w; this node now requests a new certificate by itself", err)
 	}
 	if changed {
-		m.logger.Info("root CA changed", "trusted", 1+min(1, len(t.Next)), "digest", issuer.Digest())
+		effect := "this node trusts only the cluster's current root CA"
+		if t.Next != "" {
+			effect = "this node trusts both the old and the new root CA until the rotation ends"
+		}
+		m.logger.Info("root CA changed", "trusted", 1+min(1, len(t.Next)), "digest", issuer.Digest(), "effect", effect)
 		m.agent.Redescribe()
 	}
 	if own := m.node.credentials.Current(); own != nil && !sameIssuer(own.TLSInfo(), issuer.TLSInfo()) {

@@ -70,8 +70,10 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 			m.otherManagerAddr()),
 			"%s; its tasks were stopped here", removed.Reason)
 	case failed != nil:
-		return doctor.Broken(check, "Fix the cause named above; docs/messages.md has help for some errors. "+
-			"Containers keep running, and the daemon tries again by itself.",
+		return doctor.Broken(check, "Containers keep running, and the daemon tries again by itself. If this lasts: "+
+			"1. Follow any advice in the error; docs/messages.md has help for some errors. "+
+			"2. Fix any other failure of this node. "+
+			"3. If nothing helps, report the error with this node's log ("+checkup.DaemonLog+").",
 			"this node is not working in its cluster: %v", failed)
 	case state == swarm.LocalNodeStateLocked:
 		return doctor.Broken(check, "Run 'miniswarm unlock' here with the key that you saved; "+
@@ -185,7 +187,7 @@ func (m *membership) askClock(ctx context.Context, a protocol.ManagerAddr) (ahea
 	resp.Body.Close()
 	date, err := http.ParseTime(resp.Header.Get("Date"))
 	if err != nil {
-		return 0, errors.New("a server responds there, but without a valid Date header")
+		return 0, fmt.Errorf("its answer has no valid Date header: %w", err)
 	}
 	middle := began.Add(time.Since(began) / 2)
 	return middle.Sub(date.Add(500 * time.Millisecond)), nil // the header is cut to whole seconds

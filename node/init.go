@@ -123,7 +123,7 @@ func (n *Node) createCluster(ctx context.Context, state *statedir.State, req swa
 		return "", err
 	}
 	if err := n.current().awaitCluster(ctx); err != nil {
-		return "", err
+		return "", fmt.Errorf("%w; check this machine and its disk with 'miniswarm doctor', then try again", err)
 	}
 	n.current().awaitRoot(ctx)
 	// The membership is saved last. A crash before leaves a machine that is part of no cluster.

@@ -91,7 +91,8 @@ func joinFailed(id identity.Identity, err error) error {
 	if id.Role == identity.Manager {
 		remove = "'miniswarm node demote " + id.NodeID + "' and " + remove
 	}
-	return fmt.Errorf("this machine has not joined the cluster: %w; fix the cause and join again. "+
+	return fmt.Errorf("this machine has not joined the cluster: %w. Follow any advice in this error, then join "+
+		"again; if that fails too, run 'miniswarm doctor' here and on a manager. "+
 		"If 'miniswarm node ls' on a manager lists the node that this attempt created, run %s there", err, remove)
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -81,6 +82,10 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 		m.logger.Warn("daemon runs without routing mesh", "err", err,
 			"todo", "nothing if that is intended; otherwise stop the other daemon and restart this one")
 		return nil
+	}
+	if errors.Is(err, os.ErrPermission) && !strings.Contains(err.Error(), "as root") { // some causes say so themselves
+		return fmt.Errorf("cannot set up the routing mesh: %w; the daemon must run as root to change this machine's "+
+			"networking, and if it runs in a container, that must be privileged", err)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot set up the routing mesh: %w", err)

@@ -253,7 +253,7 @@ func (m *membership) awaitCluster(ctx context.Context) error {
 		case <-m.done:
 			return m.endErr()
 		case <-ctx.Done():
-			return fmt.Errorf("the new cluster has no leader yet: %w", context.Cause(ctx))
+			return fmt.Errorf("this manager has not finished starting: %w", context.Cause(ctx))
 		case <-poll.C:
 		}
 	}

@@ -91,7 +91,8 @@ func (nc *newCluster) clusterObject() (*cluster.Cluster, error) {
 		UnlockKeys: nc.unlock,
 	}
 	if _, err := io.ReadFull(nc.random, c.MeshKey); err != nil {
-		return nil, fmt.Errorf("create the key of the routing mesh: %w", err)
+		return nil, fmt.Errorf("cannot get random bytes from this machine for the key of the routing mesh: %w; "+
+			"try again, and see 'dmesg' if that fails too", err)
 	}
 	c.ID = nc.clusterID
 	c.Spec = withDefaults(nc.req.Spec)

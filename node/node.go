@@ -91,9 +91,17 @@ type Node struct {
 
 // New returns a node that is idle until Run. It creates the state directory.
 func New(cfg Config) (*Node, error) {
-	if cfg.Logger == nil || cfg.StateDir == "" || cfg.RunDir == "" || cfg.Socket == "" || cfg.Engine == "" {
-		return nil, errors.New("the daemon cannot start: " +
-			"its state directory, run directory, socket, engine and logger must all be set")
+	if cfg.Logger == nil {
+		return nil, errors.New("the daemon cannot start: it has no logger; " +
+			"this is a bug in miniswarm, please report it")
+	}
+	for _, s := range []struct{ flag, value string }{
+		{"--state-dir", cfg.StateDir}, {"--run-dir", cfg.RunDir}, {"--socket", cfg.Socket}, {"--engine", cfg.Engine},
+	} {
+		if s.value == "" {
+			return nil, fmt.Errorf("the daemon cannot start: %s must not be empty; "+
+				"see 'miniswarm daemon --help'", s.flag)
+		}
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

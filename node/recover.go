@@ -89,7 +89,8 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 		}
 	}
 	if err := n.writeRecovery(plan); err != nil {
-		return nil, fmt.Errorf("the recovery did not finish: %w; fix the cause, then run the command again. "+
+		return nil, fmt.Errorf("the recovery did not finish: %w. Follow any advice in this error, or else check "+
+			"this machine's disk with 'miniswarm doctor'; then run the command again. "+
 			"The disk has either all of the old data or all of the recovered data", errors.Join(err, n.startAgain()))
 	}
 	if err := n.startAgain(); err != nil {
@@ -102,7 +103,8 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	}
 	r := &plan.Report
 	n.cfg.Logger.Info("cluster recovered",
-		"node", r.NodeID, "addr", r.Addr, "index", r.Index, "epoch", r.Epoch, "dropped", len(r.Dropped))
+		"node", r.NodeID, "addr", r.Addr, "index", r.Index, "epoch", r.Epoch, "dropped", len(r.Dropped),
+		"effect", "this node is the only manager now; 'dropped' counts the former managers")
 	return r, nil
 }
 

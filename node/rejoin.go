@@ -26,11 +26,14 @@ import (
 const rejoinTimeout = 15 * time.Second
 
 // errRejoining ends the membership of a manager whose cluster was recovered on another machine.
-var errRejoining = errors.New("the cluster was recovered on another machine")
+var errRejoining = errors.New("this node is already switching to the recovered cluster")
+
+// rejoinIfNeeded is the advice after something else has ended the membership during a rejoin.
+const rejoinIfNeeded = "run 'miniswarm doctor' here, and rejoin again only if this node has not heard from a leader"
 
 // interrupted answers a rejoin during which this membership has ended.
 func (m *membership) interrupted() error {
-	return fmt.Errorf("the rejoin was interrupted: %w; 'miniswarm info' shows this node's state", m.endErr())
+	return fmt.Errorf("the rejoin was interrupted: %w; %s", m.endErr(), rejoinIfNeeded)
 }
 
 // Rejoin implements engineapi.Local. It tells this node an address of its cluster's managers that the node could not
@@ -118,7 +121,8 @@ func (n *Node) rejoinManager(
 	n.changing.Lock()
 	defer n.changing.Unlock()
 	if n.current() != m {
-		return nil, httperr.Unavailable("this node has joined or left a cluster in the meantime: try again")
+		return nil, httperr.Unavailable("the rejoin was interrupted: another command, a new address or an error "+
+			"has made this node reconnect or leave in the meantime; %s", rejoinIfNeeded)
 	}
 	m.stop(errRejoining)
 	<-m.done
@@ -217,6 +221,10 @@ func (n *Node) askEpoch(ctx context.Context, nodeID, addr string) (uint64, error
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 4096))
 	if err != nil {
 		return 0, err
+	}
+	if resp.StatusCode == http.StatusNotFound {
+		return 0, fmt.Errorf("the manager answered: %s; it does not know this request: "+
+			"check that both machines run the same version", refusalText(resp.Status, body))
 	}
 	if resp.StatusCode != http.StatusOK {
 		return 0, fmt.Errorf("the manager answered: %s", refusalText(resp.Status, body))

@@ -23,7 +23,9 @@ const (
 	// cureUntrusted is hintUntrusted in the form of doctor's advice.
 	cureUntrusted = "1. Run 'miniswarm node ls' on a manager. " +
 		"2. If this node is missing there, run 'miniswarm leave --force' here. " +
-		"3. Then run 'miniswarm join' here with a new token ('miniswarm token worker' on a manager)."
+		"3. Then run 'miniswarm join' here with a new token ('miniswarm token worker' on a manager). " +
+		"4. If this node is listed, do not leave yet: run 'miniswarm doctor' on the manager that refuses it, " +
+		"which may belong to another cluster or lack the new root CA."
 )
 
 // onNoSession handles the errors of all known managers, by address, after none of them has given this node a session.

@@ -50,7 +50,10 @@ func settings(root string) []Finding {
 		return strings.TrimSpace(string(b))
 	}
 	var out []Finding
-	if v := read("net/ipv4/ip_forward"); v != "1" {
+	if b, err := os.ReadFile(filepath.Join(root, "net/ipv4/ip_forward")); err != nil {
+		out = append(out, Broken(check, "Make sure that /proc/sys is mounted and that miniswarm may read it.",
+			"cannot read net.ipv4.ip_forward, which must be 1 for containers to be reached: %v", err))
+	} else if v := strings.TrimSpace(string(b)); v != "1" {
 		out = append(out, Broken(check, "1. Run 'sysctl -w net.ipv4.ip_forward=1'. 2. Find out which program resets it.",
 			"net.ipv4.ip_forward is %q: containers cannot be reached through this machine", v))
 	}

@@ -77,6 +77,7 @@ func TestKernelSettings(t *testing.T) {
 	}{
 		{"good", map[string]string{forward: "1\n", filter: "2\n"}, Ok, "ip_forward 1, rp_filter 2"},
 		{"no forwarding", map[string]string{forward: "0\n"}, Failure, `net.ipv4.ip_forward is "0"`},
+		{"unreadable", nil, Failure, "cannot read net.ipv4.ip_forward"},
 		{"many connections", map[string]string{forward: "1", tracked: "95", trackedMax: "100"},
 			Warning, "tracks 95 connections, and its limit is 100"},
 	} {

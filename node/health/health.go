@@ -18,6 +18,10 @@ const (
 	extraTime = timeout / 20
 )
 
+// hanging follows the error of a check that does not return.
+const hanging = " from this part of this node's daemon; " +
+	"if this lasts, restart the daemon ('miniswarm stop && miniswarm start')"
+
 // Check is one named check.
 type Check struct {
 	Name string
@@ -61,7 +65,7 @@ func (p *Page) ask(ctx context.Context, c Check) error {
 	v, _ := p.asked.LoadOrStore(c.Name, new(atomic.Int64))
 	asked := v.(*atomic.Int64)
 	if since := asked.Load(); since != 0 && time.Since(time.Unix(0, since)) > timeout {
-		return fmt.Errorf("no answer since %s", time.Unix(0, since).UTC().Format(time.RFC3339))
+		return fmt.Errorf("no answer since %s%s", time.Unix(0, since).UTC().Format(time.RFC3339), hanging)
 	}
 	isFirst := asked.CompareAndSwap(0, time.Now().UnixNano())
 	answer := make(chan error, 1)
@@ -80,7 +84,7 @@ func (p *Page) ask(ctx context.Context, c Check) error {
 	case err := <-answer:
 		return err
 	case <-time.After(extraTime):
-		return fmt.Errorf("no answer within %s", timeout)
+		return fmt.Errorf("no answer within %s%s", timeout, hanging)
 	}
 }
 

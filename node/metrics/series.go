@@ -421,8 +421,9 @@ var clusterSeries = []series{
 		group: "Cluster",
 		name:  "miniswarm_cluster_tasks_pending",
 		help: "Tasks without a node, by the reason why nodes are not suitable: ready, resource, plugin, " +
-			"constraint, platform, privileged, devices, gpus, host-port, max-replicas, other. A task counts " +
-			"for each of its reasons.",
+			"constraint, platform, data-plane, privileged, devices, gpus, host-port, max-replicas, other. " +
+			"A task counts for each of its reasons. " +
+			"Each names the test that nodes fail: ready means not ready or not active.",
 		labels: []string{"reason"},
 		read:   leader(pending),
 	},

@@ -96,7 +96,8 @@ func requestMembership(ctx context.Context, client *http.Client, addr string, bo
 	case http.StatusOK:
 		answer = new(protocol.JoinResponse)
 		if err := json.NewDecoder(resp.Body).Decode(answer); err != nil {
-			return nil, "", fmt.Errorf("unreadable answer from manager %s: %w", addr, err)
+			return nil, "", fmt.Errorf("unreadable answer from manager %s: %w "+
+				"(the connection broke, or the machines run different versions)", addr, err)
 		}
 		return answer, "", nil
 	case http.StatusMisdirectedRequest:

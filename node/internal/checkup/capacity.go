@@ -18,6 +18,9 @@ const maxLosses = 5
 // node, whose owner knows that. Pinned replicas get a note instead of a warning, because their owner has chosen that.
 func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	const check = "spare capacity"
+	const intended = "; no action is needed unless they must survive that failure"
+	const checkAny = "'miniswarm simulate --from-cluster --fail NODE'"
+	const makeRoom = "2. Add a node, or change the reservations or the placement of the services."
 	if snap.Len(cluster.KindNode) < 2 {
 		return nil
 	}
@@ -26,10 +29,11 @@ func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		switch text := lossText(n, shortages, true); {
 		case text == "":
 		case len(notes) < maxLosses:
-			notes = append(notes, doctor.Note(check, "%s", text))
+			notes = append(notes, doctor.Note(check, "%s%s", text, intended))
 		case len(notes) == maxLosses:
 			notes = append(notes, doctor.Note(check,
-				"other nodes, not listed here, also have replicas that can run nowhere else"))
+				"more nodes than these %d have pinned replicas, which needs no action if it is intended; "+
+					"to check a node, run %s", maxLosses, checkAny))
 		}
 		text := lossText(n, shortages, false)
 		if text == "" {
@@ -37,13 +41,13 @@ func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		}
 		if len(warnings) == maxLosses {
 			warnings = append(warnings,
-				doctor.Bad(check, "See 'miniswarm node ls --resources'.",
-					"the failure of other nodes, not listed here, would also leave replicas without a node"))
+				doctor.Bad(check, "1. Check each of the other nodes: "+checkAny+". "+makeRoom,
+					"only the first %d nodes whose failure would leave replicas without a node are listed; "+
+						"there are more", maxLosses))
 			break
 		}
 		warnings = append(warnings, doctor.Bad(check,
-			"1. See why: 'miniswarm simulate --from-cluster --fail "+reference(snap, n)+"'. "+
-				"2. Add a node, or change the reservations or the placement of the services.", "%s", text))
+			"1. See why: 'miniswarm simulate --from-cluster --fail "+reference(snap, n)+"'. "+makeRoom, "%s", text))
 	}
 	if len(warnings)+len(notes) == 0 {
 		return []doctor.Finding{doctor.Good(check, "the replicas of any one node would fit on the others")}
@@ -55,7 +59,7 @@ func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 func lossText(n *cluster.Node, shortages []scheduler.Shortage, pinned bool) string {
 	var parts []string
 	for _, s := range shortages {
-		if s.Pinned != pinned || len(parts) == maxServices {
+		if s.Pinned != pinned {
 			continue
 		}
 		part := fmt.Sprintf("%d of %s", s.Replicas, s.Service)
@@ -68,6 +72,9 @@ func lossText(n *cluster.Node, shortages []scheduler.Shortage, pinned bool) stri
 	}
 	if len(parts) == 0 {
 		return ""
+	}
+	if rest := len(parts) - maxServices; rest > 0 {
+		parts = append(parts[:maxServices], "and those of "+count(rest, "more service"))
 	}
 	return fmt.Sprintf("if %s fails, no other node can take these replicas: %s", Name(n), strings.Join(parts, ", "))
 }

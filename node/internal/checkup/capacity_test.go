@@ -13,6 +13,7 @@ import (
 
 func TestSpareCapacity(t *testing.T) {
 	const loss = "if node1 fails, no other node can take these replicas: 1 of db"
+	const intended = "; no action is needed unless they must survive that failure"
 	machines := make([]simulate.Machine, 2)
 	machines[0].Description.Resources.NanoCPUs = 1e9
 	for want, spec := range map[string]swarm.TaskSpec{
@@ -22,10 +23,10 @@ func TestSpareCapacity(t *testing.T) {
 			Placement: &swarm.Placement{Constraints: []string{"node.role==worker"}},
 			Resources: &swarm.ResourceRequirements{Reservations: &swarm.Resources{NanoCPUs: 1e9}},
 		},
-		"ok: " + loss + " (pinned by a constraint)": {
+		"ok: " + loss + " (pinned by a constraint)" + intended: {
 			Placement: &swarm.Placement{Constraints: []string{"node.role==worker", "node.hostname==node1"}},
 		},
-		"ok: " + loss + " (pinned by its volume data)": {
+		"ok: " + loss + " (pinned by its volume data)" + intended: {
 			ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data"}}},
 		},
 	} {

@@ -65,7 +65,7 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 	case voters%2 == 0:
 		out = append(out, doctor.Bad(check,
 			"Run 'miniswarm node promote' for a worker, or 'miniswarm node demote' for a manager: "+
-				"use an odd number of managers, as 4 survive no more failures than 3.",
+				fmt.Sprintf("use an odd number of managers, as %d survive no more failures than %d.", voters, voters-1),
 			"%s", says))
 	default:
 		out = append(out, doctor.Good(check, "%s", says))

@@ -132,15 +132,19 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 		return nil
 	}
 	const check = "managers"
-	reached := 0
+	var reached []string
 	var invalid *doctor.Finding // for one manager only: the cause is usually the same for all
 	for _, a := range answers {
+		_, noTime := errors.AsType[*time.ParseError](a.Err)
 		switch clockErr, ok := errors.AsType[*identity.ClockError](a.Err); {
 		case ok:
 			invalid = new(invalidCertificate(a.Addr, clockErr))
 		case identity.Untrusted(a.Err):
 			out = append(out, doctor.Broken(check, untrustedAdvice,
 				"manager %s does not trust this node's certificate: %v", a.Addr, a.Err))
+		case noTime:
+			out = append(out, doctor.Broken(check, "This is a bug in miniswarm, please report it.",
+				"cannot read the clock of manager %s: %v", a.Addr, a.Err))
 		case a.Err != nil:
 			out = append(out, doctor.Broken(check,
 				fmt.Sprintf("1. "+startMachine+" 2. Open %s (TCP) between the machines. "+
@@ -148,7 +152,7 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 					a.Addr),
 				"manager %s does not answer: %v", a.Addr, a.Err))
 		default:
-			reached++
+			reached = append(reached, a.Addr)
 			if a.IsLeader {
 				out = append(out, Clock("this machine's", a.Ahead))
 			}
@@ -158,13 +162,17 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 		out = append(out, *invalid)
 	}
 	switch {
-	case reached == 0:
+	case len(reached) == 0:
 	case len(answers) == 1:
 		out = append(out, doctor.Good(check, "the other manager answers"))
-	case reached == 1:
-		out = append(out, doctor.Good(check, "1 of %d other managers answers", len(answers)))
+	case len(reached) == 1:
+		out = append(out, doctor.Good(check,
+			"1 of %d other managers answers (%s); for the rest, see this node's failures", len(answers), reached[0]))
+	case len(reached) < len(answers):
+		out = append(out, doctor.Good(check,
+			"%d of %d other managers answer; for the rest, see this node's failures", len(reached), len(answers)))
 	default:
-		out = append(out, doctor.Good(check, "%d of %d other managers answer", reached, len(answers)))
+		out = append(out, doctor.Good(check, "%d of %d other managers answer", len(reached), len(answers)))
 	}
 	return out
 }

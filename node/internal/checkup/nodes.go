@@ -94,7 +94,8 @@ func RootRotation(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	}
 	slices.Sort(waiting)
 	if len(waiting) == 0 {
-		return []doctor.Finding{doctor.Good(check, "in progress: all nodes have renewed their certificates")}
+		return []doctor.Finding{doctor.Good(check,
+			"in progress: all nodes have renewed their certificates; the leader now completes the rotation by itself")}
 	}
 	if now.Sub(c.UpdatedAt) < startupTime {
 		return []doctor.Finding{doctor.Good(check,

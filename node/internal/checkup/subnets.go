@@ -12,6 +12,9 @@ import (
 
 const checkSubnets = "subnets"
 
+// avoidsRoutes is the note of moveNetwork for a network that overlaps.
+const avoidsRoutes = "Without --subnet, the new network gets a subnet that no node uses. "
+
 // moveNetwork says how a network gets another subnet. note is "", or a sentence and a space to put before the steps.
 func moveNetwork(name string, isIngress bool, note string) string {
 	if isIngress {
@@ -30,7 +33,9 @@ func moveNetwork(name string, isIngress bool, note string) string {
 func LocalSubnets(mesh *ingress.Mesh) (out []doctor.Finding) {
 	overlaps, err := mesh.Overlaps()
 	if err != nil {
-		return []doctor.Finding{doctor.Bad(checkSubnets, "Run 'miniswarm doctor' again.",
+		return []doctor.Finding{doctor.Bad(checkSubnets,
+			"Make sure that the daemon runs as root. If this lasts, compare 'ip route' on this machine with the "+
+				"subnets that 'miniswarm network inspect NETWORK' shows on a manager.",
 			"could not check whether networks overlap with this machine's routes: %v", err)}
 	}
 	for _, e := range overlaps {
@@ -38,7 +43,7 @@ func LocalSubnets(mesh *ingress.Mesh) (out []doctor.Finding) {
 		if e.With.Essential() {
 			finding = doctor.Broken
 		}
-		out = append(out, finding(checkSubnets, moveNetwork(e.Network, e.Ingress, ""), "%v", e))
+		out = append(out, finding(checkSubnets, moveNetwork(e.Network, e.Ingress, avoidsRoutes), "%v", e))
 	}
 	if len(out) == 0 {
 		out = append(out, doctor.Good(checkSubnets, "no network overlaps with this machine's routes or name servers"))
@@ -62,7 +67,7 @@ func Subnets(snap *cluster.Snapshot) (out []doctor.Finding) {
 		if err != nil || !subnet.Addr().Is4() {
 			continue
 		}
-		cure := moveNetwork(net.Spec.Name, net.Spec.Ingress, "")
+		cure := moveNetwork(net.Spec.Name, net.Spec.Ingress, avoidsRoutes)
 		for n := range snap.Nodes() {
 			found := hostrange.Overlapping(ranges[n], subnet)
 			if len(found) > 0 && (n.Attachments[net.ID] == "" || !hostrange.Reported(n)) {

@@ -112,7 +112,10 @@ func (s *Store) Load(unlock identity.UnlockKey) error {
 		}
 		f.Keys = plain
 	}
-	if len(f.Keys) == 0 || len(f.Keys)%raftstore.KeySize != 0 {
+	if len(f.Keys) == 0 {
+		return s.damaged(errors.New("the file has no keys"))
+	}
+	if len(f.Keys)%raftstore.KeySize != 0 {
 		return s.damaged(fmt.Errorf("the file has %d bytes of keys, not a multiple of %d",
 			len(f.Keys), raftstore.KeySize))
 	}
@@ -159,8 +162,11 @@ func (s *Store) ensureKeyLocked() error {
 		return s.replaceLocked(s.lock, s.keys)
 	case missing:
 		return s.replaceLocked(s.lock, [][]byte{newDataKey()})
+	case err != nil:
+		return fmt.Errorf("cannot read the encryption keys of this manager's data: %w; "+
+			"check the disk and the permissions of the state directory", err)
 	}
-	return errors.Join(ErrLocked, err)
+	return ErrLocked
 }
 
 // LockFirst sets the unlock key for the first data key of a new cluster.

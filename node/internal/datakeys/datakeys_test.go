@@ -148,7 +148,7 @@ func TestErrorsNameTheDamage(t *testing.T) {
 		"":                           "is damaged",
 		"{":                          "is damaged",
 		`{"Format":2,"Keys":"AAAA"}`: "format 1: upgrade miniswarm",
-		`{"Format":1}`:               "0 bytes of keys",
+		`{"Format":1}`:               "has no keys",
 		`{"Format":1,"Keys":"AAAA"}`: "3 bytes of keys",
 		`{"Format":1,"Locked":true,"Keys":"AAAA"}`:                  "wrong unlock key",
 		strings.Replace(string(good), `"Locked":false`, `"x":1`, 1): "",

@@ -24,7 +24,9 @@ func Lock(dir string) (*os.File, error) {
 			"(MINISWARM_STATE_DIR in /etc/default/miniswarm)", dir)
 	case err != nil:
 		f.Close()
-		return nil, fmt.Errorf("cannot lock the state directory %s: %w", dir, err)
+		return nil, fmt.Errorf("cannot lock the state directory %s: %w; its file system must support file locks: "+
+			"choose a directory on a local disk with --state-dir "+
+			"(MINISWARM_STATE_DIR in /etc/default/miniswarm)", dir, err)
 	}
 	return f, nil
 }

@@ -69,7 +69,7 @@ func Load(dir string) (*State, error) {
 func (s *State) Save(dir string) error {
 	raw, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
-		return fmt.Errorf("write this node's state: %w", err)
+		return fmt.Errorf("write this node's state: %w; this is a bug in miniswarm, please report it", err)
 	}
 	return WriteFile(filepath.Join(dir, StateFile), raw)
 }
