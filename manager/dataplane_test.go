@@ -66,7 +66,8 @@ func TestPublishedServicesRunOnNodesWithADataPlane(t *testing.T) {
 	s.await("the reason why the service is not scheduled", func(snap *cluster.Snapshot) bool {
 		for task := range snap.TasksOfService("there") {
 			if task.Status.Err == "no suitable node (scheduling constraints not satisfied on 1 node; "+
-				"published ports and overlay networks unavailable on 1 node)" {
+				"published ports and overlay networks unavailable on 1 node); "+
+				"'miniswarm doctor --all' says why they are unavailable" {
 				return true
 			}
 		}

@@ -36,7 +36,7 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 	if n.obj == nil {
 		for _, t := range sl.tasks {
 			x.remove(t)
-			x.recordFor(ScaleDown, sl.service, t.ID, givenUp(t, "its node was removed"))
+			x.recordFor(ScaleDown, sl.service, t.ID, "its node was removed")
 		}
 		sl.tasks = sl.tasks[:0]
 		return
@@ -92,17 +92,12 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 	sl.tasks = slices.Insert(sl.tasks, 0, t)
 }
 
-// givenUp adds to the reason for stopping a task that it is one of a service. Its name does not show that.
-func givenUp(t *cluster.Task, why string) string {
-	return why + ", so service " + t.ServiceAnnotations.Name + " gives up its task there"
-}
-
 // stopOnNode stops the service's tasks on a node that must not run them. Their records stay.
 func (x *pass) stopOnNode(sl *slot, why string) {
 	for i, t := range sl.tasks {
 		if t.Wanted() {
 			sl.tasks[i] = x.shutdown(t)
-			x.recordFor(ScaleDown, sl.service, t.ID, givenUp(t, why))
+			x.recordFor(ScaleDown, sl.service, t.ID, why)
 		}
 	}
 }
@@ -114,7 +109,7 @@ func (x *pass) stopUnstartedTasks(sl *slot, why string) {
 		runs := t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting
 		if t.Wanted() && (!runs || x.outdated(sl.service, t)) {
 			sl.tasks[i] = x.shutdown(t)
-			x.recordFor(ScaleDown, sl.service, t.ID, givenUp(t, why))
+			x.recordFor(ScaleDown, sl.service, t.ID, why)
 		}
 	}
 }

@@ -71,6 +71,11 @@ var nextSteps = []struct{ refusal, step string }{
 	},
 	{"invalid Availability", "Use active, pause or drain."},
 	{"invalid Role", "Use worker or manager."},
+	{
+		"this manager has stopped (",
+		"'miniswarm doctor' shows this node's state.\n" +
+			"Before you repeat a change, check on a working manager whether it was made.",
+	},
 
 	// Locks and certificates.
 	{
@@ -249,7 +254,9 @@ var patternSteps = []struct {
 
 // hasOwnStep matches the messages that contain a refusal of nextSteps and already say what to do.
 var hasOwnStep = regexp.MustCompile(
-	`; (to join again, run|create this network again)|failed to update (secret|config) .*only updates to Labels`,
+	`failed to create service .*already exists|` +
+		`; (to join again, run|create this network again)|failed to update (secret|config) .*only updates to Labels` +
+		`|the client reads the log too slowly`,
 )
 
 // withNextSteps adds the next step below each line of an error that has one. It adds the same step only once.
@@ -257,7 +264,8 @@ func withNextSteps(text string) string {
 	var out []string
 	for line := range strings.SplitSeq(text, "\n") {
 		out = append(out, line)
-		if strings.HasPrefix(line, dockercli.OutputPrefix) || hasOwnStep.MatchString(line) {
+		if strings.HasPrefix(line, dockercli.OutputPrefix) || strings.Contains(line, "a bug in miniswarm") ||
+			hasOwnStep.MatchString(line) {
 			continue
 		}
 		for _, step := range stepsFor(line) {

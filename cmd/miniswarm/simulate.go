@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strconv"
@@ -184,7 +185,7 @@ func loadScenario(e *env, c *cli.Context, nodes scenario.Nodes) (s *scenario.Sce
 		}
 	}
 	s.Strategy, s.Until = cmp.Or(c.String("strategy"), s.Strategy), cmp.Or(c.Duration("until"), s.Until)
-	s.SubnetSize = cmp.Or(uint32(c.Uint("subnet-size")), s.SubnetSize)
+	s.SubnetSize = cmp.Or(uint32(min(c.Uint("subnet-size"), math.MaxUint32)), s.SubnetSize)
 	s.Questions = append(s.Questions, whyQuestions(c)...)
 	switch {
 	case c.Bool("from-cluster"):

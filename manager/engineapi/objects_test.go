@@ -449,7 +449,10 @@ func TestRotateCA(t *testing.T) {
 			c.SigningCACert = string(ca.Root().PEM())
 		},
 		`invalid protocol: "x"`: func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{{Protocol: "x"}} },
-		`invalid protocol: ""`:  func(c *swarm.CAConfig) { c.ExternalCAs = []*swarm.ExternalCA{nil} },
+
+		`invalid protocol: "": an entry of ExternalCAs is null; remove it`: func(c *swarm.CAConfig) {
+			c.ExternalCAs = []*swarm.ExternalCA{nil}
+		},
 	} {
 		w.refused("POST", update(), with(f), 400, want)
 	}

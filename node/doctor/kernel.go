@@ -24,6 +24,10 @@ func kernel() []Finding {
 		case errors.Is(f.Err, os.ErrPermission):
 			out = append(out, Broken(check, "Run miniswarm as root. If it runs in a container, make that privileged.",
 				"no permission to use %s", f.Name))
+		case f.Err != nil && f.Name == "network namespaces": // they are never a module
+			out = append(out, Broken(check,
+				"Use a kernel with CONFIG_NET_NS, and check that the sysctl user.max_net_namespaces is not 0.",
+				"cannot use %s: %v", f.Name, f.Err))
 		case f.Err != nil:
 			out = append(out, Broken(check,
 				"Load this feature's module with modprobe (nf_tables, vxlan, bridge or nf_conntrack), "+

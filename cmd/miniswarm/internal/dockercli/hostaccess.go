@@ -81,6 +81,9 @@ func privilegedValue(privileged bool) string {
 // setContainerLabel sets a label of the containers, or removes it if the value is empty, through Docker's own flags.
 func setContainerLabel(cmd *cobra.Command, label, value string) error {
 	if _, err := cluster.ParseExtras(map[string]string{label: value}); err != nil {
+		if reason := errors.Unwrap(err); reason != nil {
+			return reason // without the label, which the user did not type
+		}
 		return err
 	}
 	switch update := cmd.Name() == "update"; {

@@ -239,6 +239,7 @@ func (e *Explainer) decisionText(d *orchestrator.Decision, t *cluster.Task) stri
 		if why := Choice(d.Placement, t.NodeID, t.Spec.Placement); why != "" {
 			return fmt.Sprintf("scheduled on %s: %s", objects.NodeName(e.snap, t.NodeID), why)
 		}
+		return fmt.Sprintf("scheduled on %s: %s", objects.NodeName(e.snap, t.NodeID), d.Reason)
 	}
 	return fmt.Sprintf("%s: %s", cmp.Or(kindWords[d.Kind], string(d.Kind)), d.Reason)
 }
