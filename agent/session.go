@@ -221,7 +221,8 @@ func (s *session) sendHello() error {
 func (s *session) send(m protocol.FromAgent) error {
 	data, err := json.Marshal(m)
 	if err != nil {
-		return fmt.Errorf("cannot encode a message to the leader: %w; this is a bug in miniswarm, please report it", err)
+		return fmt.Errorf("cannot encode a message to the leader: %w; "+
+			"this is a bug in miniswarm, please report it", err)
 	}
 	s.sending.Lock()
 	defer s.sending.Unlock()

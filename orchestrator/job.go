@@ -104,12 +104,8 @@ func (x *pass) addFinalError(sl *slot, t *cluster.Task) {
 	if !hasFailed(t) {
 		return
 	}
-	why := "restart condition is none"
-	if n := maxAttempts(t); n > 0 && t.Spec.RestartPolicy.Condition != swarm.RestartPolicyConditionNone {
-		why = fmt.Sprintf("restart limit reached (%d)", n)
-	}
 	i := slices.Index(sl.tasks, t)
-	err := fmt.Sprintf("%s; not restarted: %s", t.Status.Err, why)
+	err := fmt.Sprintf("%s; not restarted: %s", t.Status.Err, whyNoRestart(t))
 	sl.tasks[i] = x.setStatus(t, t.Status.State, t.Status.Message, err)
 }
 

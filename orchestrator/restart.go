@@ -202,12 +202,12 @@ func whyNoRestart(t *cluster.Task) string {
 	case t.JobIteration != nil && hasCompleted(t):
 		return "its work is done"
 	case policy != nil && policy.Condition == swarm.RestartPolicyConditionNone:
-		return "the restart condition is none"
+		return "restart condition is none"
 	case policy != nil && policy.Condition == swarm.RestartPolicyConditionOnFailure &&
 		t.Status.State == swarm.TaskStateComplete:
-		return "the restart condition is on-failure"
+		return "restart condition is on-failure"
 	}
-	return "the restart policy allows no more attempts"
+	return fmt.Sprintf("restart limit reached (%d)", maxAttempts(t))
 }
 
 // restart creates a task that replaces old, if the policy of old allows it. The task waits for old if old was told to

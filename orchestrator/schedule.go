@@ -138,7 +138,7 @@ func (x *pass) recordScheduling(s *service, placed, waiting []string, short stri
 	if len(placed) > 0 {
 		reason := assignedTo(d)
 		if short != "" {
-			reason = "assigned to one of the nodes chosen for a batch of tasks" // not to all that the scheduler chose
+			reason = "assigned to nodes together with other new tasks" // not to all that the scheduler chose
 		}
 		x.record(Decision{Kind: Place, ServiceID: s.id, Tasks: placed, Reason: reason, Placement: d})
 	}
@@ -153,7 +153,7 @@ func (x *pass) recordScheduling(s *service, placed, waiting []string, short stri
 // assignedTo returns which nodes the scheduler chose.
 func assignedTo(d *scheduler.Decision) string {
 	if d.WinnerNodes != 1 {
-		return fmt.Sprintf("assigned to one of the %d nodes chosen for a batch of tasks", d.WinnerNodes)
+		return fmt.Sprintf("the new tasks were divided among the %d best-ranked nodes", d.WinnerNodes)
 	}
 	return "assigned to " + cmp.Or(d.Winners[0].Hostname, d.Winners[0].NodeID)
 }
@@ -261,14 +261,14 @@ func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, 
 
 // keepPending writes into a task why it has no node yet. A stored task is written only if the reason has changed.
 func (x *pass) keepPending(s *service, t *cluster.Task, state swarm.TaskState, message, err string) {
+	advised := err + nextStep(t, err)
 	if t.CreatedAt.IsZero() {
-		t.Status = swarm.TaskStatus{Timestamp: x.now, State: state, Message: message, Err: err}
+		t.Status = swarm.TaskStatus{Timestamp: x.now, State: state, Message: message, Err: advised}
 		return
 	}
 	if cluster.Before(state, t.Status.State) {
 		state, message = t.Status.State, t.Status.Message
 	}
-	advised := err + nextStep(t, err)
 	if t.Status.State == state && t.Status.Message == message && t.Status.Err == advised {
 		return
 	}
@@ -284,8 +284,6 @@ func nextStep(t *cluster.Task, explanation string) string {
 			cluster.Needs(t.Spec.ContainerSpec).String() + " NODE' (this replaces the node's earlier list)"
 	case strings.Contains(explanation, "overlay networks unavailable"):
 		return "; 'miniswarm doctor --all' says why they are unavailable"
-	case strings.Contains(explanation, "missing plugin"):
-		return "; 'miniswarm service explain " + t.ServiceAnnotations.Name + "' names the plugin"
 	}
 	return ""
 }

@@ -285,9 +285,9 @@ func (ns *Networks) reuseOrRemove(
 	switch {
 	case owner != ns.nodeID && overlaps:
 		// An engine has one data plane. So this machine was the other node before, for example before a recovery.
-		reason = fmt.Sprintf("network %s overlaps with the old network %s, left from when this machine was node %s",
+		reason = fmt.Sprintf("network %s overlaps with the old network %s, left from when the node had the id %s",
 			want.Name, have.Name, owner)
-		advice = fmt.Sprintf("; on this machine, remove the old network's containers and run 'docker network rm %s'",
+		advice = fmt.Sprintf("; on that node, remove the old network's containers and run 'docker network rm %s'",
 			have.Name)
 	case owner != ns.nodeID:
 		return "", nil

@@ -437,8 +437,7 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	}
 	if id == "" || cerrdefs.IsNotFound(err) {
 		//lint:ignore ST1005 the engine's words, which clients match on
-		return have, fmt.Errorf("No such container: %s; something on its node removed it, such as 'docker rm'; "+
-			"the service's restart policy decides whether the task is replaced", c.task.FullName())
+		return have, fmt.Errorf("No such container: %s", c.task.FullName())
 	}
 	if err != nil {
 		return have, err

@@ -123,8 +123,7 @@ func TestExitCodes(t *testing.T) {
 		{name: "removed behind its back", do: func(e *fake.Engine, id string) {
 			_ = e.Remove(context.Background(),
 				id)
-		}, want: "No such container: web.1.task1; something on its node removed it, such as 'docker rm'; " +
-			"the service's restart policy decides whether the task is replaced"},
+		}, want: "No such container: web.1.task1"},
 		{name: "unhealthy", do: func(e *fake.Engine, id string) { e.Sicken(id) },
 			want: "task: non-zero exit (143): dockerexec: unhealthy container"},
 	} {
@@ -420,7 +419,7 @@ func TestNetworksOfAFormerNodeGiveWay(t *testing.T) {
 		b.must(b.e.Start(ctx, id))
 		now := docker.Bridge(lived, netip.MustParsePrefix("10.0.1.7/24"))
 		if _, err := b.rt.Networks.Make(ctx, now); !errors.Is(err, docker.ErrOccupied) ||
-			!strings.Contains(err.Error(), "node former") {
+			!strings.Contains(err.Error(), "the id former") {
 			b.Errorf("with a container on the former network: %v", err)
 		}
 		b.must(b.e.Remove(ctx, id))

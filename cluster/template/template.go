@@ -67,8 +67,7 @@ func (c *Context) Expand(spec *swarm.ContainerSpec) (out Fields, err error) {
 	for _, m := range spec.Mounts {
 		x, err := c.mount(m)
 		if err != nil {
-			return out, fmt.Errorf("expanding mounts failed: expanding %w; placeholders look like {{.Task.Slot}} "+
-				"(the replica's number) or {{.Service.Name}}; docs/swarm-semantics.md lists them in 6.10", err)
+			return out, fmt.Errorf("expanding mounts failed: expanding %w", err)
 		}
 		out.Mounts = append(out.Mounts, x)
 	}

@@ -150,6 +150,9 @@ func timedOutOnce(expired, err error) error {
 	}
 	text := strings.TrimSuffix(err.Error(), "\n"+context.DeadlineExceeded.Error())
 	text = strings.NewReplacer(": "+expired.Error(), "", "\n"+expired.Error(), "").Replace(text)
+	if !strings.Contains(text, "; the last lines of ") { // a quoted log stays as it is
+		text = strings.ReplaceAll(text, ": "+context.DeadlineExceeded.Error(), "")
+	}
 	return fmt.Errorf("%w: %s", expired, text)
 }
 

@@ -113,7 +113,8 @@ func runRecover(e *env, c *cli.Context) error {
 	if f := c.String("format"); f != "" {
 		err := printFormatted(e.stdout, f, report)
 		if err != nil && !report.DryRun {
-			return fmt.Errorf("the cluster is recovered, but the report cannot be shown: %w", err)
+			return fmt.Errorf("the cluster is recovered, but the report cannot be shown: %w; "+
+				"do not repeat the command", err)
 		}
 		return err
 	}

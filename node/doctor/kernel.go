@@ -19,14 +19,15 @@ func kernel() []Finding {
 		switch {
 		case f.Err != nil && f.Optional != "":
 			out = append(out, Bad(check,
-				"Use a kernel with this feature. If it is built as a module, load it with modprobe.",
+				"Use a kernel with this feature "+
+					"(CONFIG_NF_TABLES_BRIDGE for bridges, CONFIG_NF_CONNTRACK_ZONES for zones).",
 				"cannot use %s (%v), so %s", f.Name, f.Err, f.Optional))
 		case errors.Is(f.Err, os.ErrPermission):
 			out = append(out, Broken(check, "Run miniswarm as root. If it runs in a container, make that privileged.",
 				"no permission to use %s", f.Name))
 		case f.Err != nil && f.Name == "network namespaces": // they are never a module
 			out = append(out, Broken(check,
-				"Use a kernel with CONFIG_NET_NS, and check that the sysctl user.max_net_namespaces is not 0.",
+				"Use a kernel with CONFIG_NET_NS, and check that the sysctl user.max_net_namespaces allows one more.",
 				"cannot use %s: %v", f.Name, f.Err))
 		case f.Err != nil:
 			out = append(out, Broken(check,

@@ -27,7 +27,8 @@ func (s *demo) oneContainer(ctx context.Context) error {
 
 	s.out.step("2. Load", "")
 	p, err := s.measureLoad(ctx, "1 container", func(p phase) error {
-		return expect(p.Failures > 0 || p.P95 > 2000, "%d users do not overload one container", s.set.users)
+		return expect(p.Failures > 0 || p.P95 > 2000,
+			"this step needs an overloaded container, but one served all %d users; raise -users", s.set.users)
 	}, base)
 	if err != nil {
 		return err
