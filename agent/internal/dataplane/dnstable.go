@@ -55,6 +55,26 @@ func nameTable(node *cluster.Node, networks []*cluster.Network, services []proto
 	return t
 }
 
+// holdMovingServices returns next, but with the old entry of each service that is changing its networks. The name of
+// such a service leads to the network with the most replicas, so the kernel must know a new replica first. held reports
+// whether there is such a service.
+func holdMovingServices(old, next []protocol.MeshService) (services []protocol.MeshService, held bool) {
+	services, before := next, protocol.Mesh{Services: old}
+	for i, s := range next {
+		lacksNetwork := func(b protocol.Backend) bool { return len(b.Networks) < len(s.Networks) }
+		if len(s.Networks) < 2 || !slices.ContainsFunc(s.Backends, lacksNetwork) {
+			continue
+		}
+		if entry := before.Service(s.ServiceID); entry != nil {
+			if !held {
+				services, held = slices.Clone(next), true
+			}
+			services[i] = *entry
+		}
+	}
+	return services, held
+}
+
 // encryptedFirst returns the clients with their encrypted networks before their others. A name that exists on both
 // kinds then leads through encryption.
 func encryptedFirst(clients map[netip.Addr]names.Client, networks []*cluster.Network) map[netip.Addr]names.Client {

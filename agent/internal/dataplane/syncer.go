@@ -102,17 +102,13 @@ type Syncer struct {
 	ackDue   bool
 	failed   bool
 	sessions uint64 // that have ended; the number of a table means nothing to the next leader
-	// named has the services that the DNS server may name: those of the last table that went to the kernel. A name must
-	// not lead to a virtual address before the kernel has replicas behind it. hasNamed is set after the first table.
+	status   Status
+	// named has the services with which the DNS server answers. hasNamed is set once there was a table.
 	named    []protocol.MeshService
 	hasNamed bool
-	status   Status
 	began    time.Time // of the present attempt to apply the table; zero between attempts
 
-	// Only Run uses these fields: the node and its networks in the DNS server's table, and its last logged error.
-	namedNode     *cluster.Node
-	namedNetworks []*cluster.Network
-	namesErr      string
+	namesErr string // last logged error of the DNS server; only Run uses it
 }
 
 // New returns a Syncer. It does nothing before Run.
@@ -222,9 +218,6 @@ func (s *Syncer) Run(ctx context.Context) error {
 		case <-s.cfg.Triggers.Routes:
 		case <-retry:
 		}
-		if s.hasNewClients() {
-			s.updateNames() // a container that starts does not wait for the kernel
-		}
 		err := s.Sync(ctx)
 		if err == nil {
 			retry, pause, logged, attempts = nil, minRetry, "", 0
@@ -290,11 +283,9 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 			peers[i].Suspect = true
 		}
 	}
-	first := !s.hasNamed
+	early, held := holdMovingServices(s.named, services)
 	s.mu.Unlock()
-	if first || fromDisk {
-		s.nameServices(services) // after a restart, containers have no names until now
-	}
+	s.nameServices(early) // containers that start do not wait for the kernel
 	if fromDisk && s.cfg.Mesh != nil {
 		if there, err := s.cfg.Mesh.Installed(ctx); there || err != nil {
 			return err // see KernelFirst
@@ -311,7 +302,9 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 		}
 		err = errors.Join(inErr, err)
 	}
-	s.nameServices(services)
+	if held {
+		s.nameServices(services) // also after a failure, which may concern another service and last long
+	}
 	switch {
 	case !answerable:
 	case ingress.Waiting(err):
@@ -334,17 +327,6 @@ func (s *Syncer) finish(applied bool, err error) {
 	s.status.Applied = err == nil && (applied || s.status.Applied)
 }
 
-// hasNewClients reports whether the node's containers or networks have changed since the DNS server got its table.
-func (s *Syncer) hasNewClients() bool {
-	select {
-	case <-s.cfg.Triggers.Clients:
-		return true
-	default:
-	}
-	node, networks := s.cfg.Node()
-	return node != s.namedNode || !slices.Equal(networks, s.namedNetworks)
-}
-
 // nameServices makes the DNS server answer with these services from now on.
 func (s *Syncer) nameServices(services []protocol.MeshService) {
 	s.mu.Lock()
@@ -363,7 +345,6 @@ func (s *Syncer) updateNames() {
 	if s.cfg.Names == nil || !known || node == nil {
 		return
 	}
-	s.namedNode, s.namedNetworks = node, networks
 	err := s.cfg.Names.Set(nameTable(node, networks, services, s.cfg.Clients()))
 	switch {
 	case err == nil:

@@ -31,36 +31,47 @@ func (c *replicaCounts) Set(t names.Table) error {
 	return nil
 }
 
-// The number of replicas on a network decides to which virtual address a name leads.
-func TestNamesFollowTheKernel(t *testing.T) {
-	c := &replicaCounts{}
-	node := &cluster.Node{DataAddr: "192.0.2.1", Attachments: map[string]string{"n": "10.0.2.3/24"}}
-	s := New(Config{
-		NodeID: "n1", Mesh: c, Names: c, Triggers: NewTriggers(), Logger: slog.New(slog.DiscardHandler),
-		Node: func() (*cluster.Node, []*cluster.Network) {
-			return node, []*cluster.Network{overlayNetwork("n", "net", 4097, nil)}
-		},
-		Clients: func() map[netip.Addr]names.Client { return nil },
-		Record:  func(*protocol.Mesh) {},
-	})
-	var got [][2]int // routed and named replicas
-	note := func() { got = append(got, [2]int{c.routed, c.named}) }
-	c.applying = func() {
-		s.updateNames() // as for a new container
-		note()
-	}
-	web := protocol.MeshService{ServiceID: "s", Networks: []protocol.MeshNetwork{{NetworkID: "n", VIP: "10.0.2.7"}}}
-	for _, backends := range [][]protocol.Backend{
-		nil,
-		{{TaskID: "t", NodeID: "n1", Networks: []protocol.BackendAddr{{NetworkID: "n", Addr: "10.0.2.8"}}}},
+// The number of replicas on each network decides to which virtual address a name leads. Only for a service with
+// replicas on different networks does the DNS server wait for the kernel.
+func TestNamesOfAMovingServiceFollowTheKernel(t *testing.T) {
+	for _, tc := range []struct {
+		name     string
+		networks []protocol.MeshNetwork
+		early    int // replicas that are named before the kernel has the new one
+	}{
+		{"one network", []protocol.MeshNetwork{{NetworkID: "n", VIP: "10.0.2.7"}}, 1},
+		{"moving", []protocol.MeshNetwork{{NetworkID: "n", VIP: "10.0.2.7"}, {NetworkID: "old"}}, 0},
 	} {
-		web.Backends = backends
-		s.Update(&protocol.Mesh{Services: []protocol.MeshService{web}}, func(protocol.MeshAck) { note() })
-		if err := s.Sync(t.Context()); err != nil {
-			t.Fatal(err)
+		c := &replicaCounts{}
+		node := &cluster.Node{DataAddr: "192.0.2.1", Attachments: map[string]string{"n": "10.0.2.3/24"}}
+		s := New(Config{
+			NodeID: "n1", Mesh: c, Names: c, Triggers: NewTriggers(), Logger: slog.New(slog.DiscardHandler),
+			Node: func() (*cluster.Node, []*cluster.Network) {
+				return node, []*cluster.Network{overlayNetwork("n", "net", 4097, nil)}
+			},
+			Clients: func() map[netip.Addr]names.Client { return nil },
+			Record:  func(*protocol.Mesh) {},
+		})
+		var got [][2]int // routed and named replicas
+		note := func() { got = append(got, [2]int{c.routed, c.named}) }
+		c.applying = func() {
+			s.updateNames() // as for a new container
+			note()
 		}
-	}
-	if want := [][2]int{{0, 0}, {0, 0}, {0, 0}, {1, 1}}; !slices.Equal(got, want) {
-		t.Errorf("routed and named replicas before the kernel's change and at the answer: got %v, want %v", got, want)
+		web := protocol.MeshService{ServiceID: "s", Networks: tc.networks}
+		for _, backends := range [][]protocol.Backend{
+			nil,
+			{{TaskID: "t", NodeID: "n1", Networks: []protocol.BackendAddr{{NetworkID: "n", Addr: "10.0.2.8"}}}},
+		} {
+			web.Backends = backends
+			s.Update(&protocol.Mesh{Services: []protocol.MeshService{web}}, func(protocol.MeshAck) { note() })
+			if err := s.Sync(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if want := [][2]int{{0, 0}, {0, 0}, {0, tc.early}, {1, 1}}; !slices.Equal(got, want) {
+			t.Errorf("%s: routed and named replicas before each change of the kernel and at its answer: "+
+				"got %v, want %v", tc.name, got, want)
+		}
 	}
 }
