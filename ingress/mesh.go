@@ -79,6 +79,8 @@ type Mesh struct {
 	direct   map[string]plan.Direct // peers on shared network segments, by node id
 	dead     map[netip.Addr]bool    // suspect peers whose machines do not answer
 	retryUDP bool                   // dropping old UDP flows has failed and must be repeated
+
+	disturbances uint64 // the table's Disturbances at the last verifyRules
 }
 
 // dataPlane is the nftables table that translates connections. Apply changes what differs from the last Apply.
@@ -89,6 +91,8 @@ type dataPlane interface {
 	// Disturbed reports whether another program may have changed nftables rules since the table was last read. It is
 	// cheap.
 	Disturbed() (bool, error)
+	// Disturbances counts the changes of other programs that Apply and Verify have already noticed.
+	Disturbances() uint64
 	// Installed reports whether the table exists, made by this process or a former one.
 	Installed(ctx context.Context) (bool, error)
 	// Recall returns the peers in the table, also those from a former process.

@@ -57,7 +57,8 @@ func (m *Mesh) Run(ctx context.Context) error {
 	legacy := &legacyWatch{m: m}
 	comparing := time.NewTimer(0)
 	defer comparing.Stop()
-	var settle, settleRoutes <-chan time.Time
+	settle := time.After(quietDelay) // rules may have changed before watchRules
+	var settleRoutes <-chan time.Time
 	var overlaps []OverlapError
 	wait := quietDelay
 	var rulesFailure, legacyFailure, routesFailure, verifyFailure, pingFailure logthrottle.Failure
@@ -206,10 +207,13 @@ func (m *Mesh) verifyTable(ctx context.Context) (disturbed bool, err error) {
 		return false, nil
 	}
 	disturbed, err = m.table.Disturbed()
+	// Apply or a repair of routes may have noticed the change first. They repair the table, but no iptables rule.
+	disturbed = disturbed || m.table.Disturbances() != m.disturbances
 	if err != nil || !disturbed {
 		return disturbed, err
 	}
 	repaired, err := m.table.Verify(ctx, m.want.Table)
+	m.disturbances = m.table.Disturbances()
 	if m.verifyTableIPv6(ctx) || repaired {
 		m.stats.repaired()
 		m.log.Warn("undid another program's nftables changes",

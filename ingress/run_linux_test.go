@@ -94,3 +94,42 @@ func TestRunRepairsRulesOfIptablesLegacy(t *testing.T) {
 		t.Logf("%s: repaired after %v", chain, time.Since(began))
 	}
 }
+
+// "nft flush ruleset" deletes the mesh's table and its iptables rules. A repair of routes may restore the table before
+// Run handles the notification. The iptables rules must come back all the same.
+func TestIptablesRulesAreRepairedWhenTheTableWasRepairedFirst(t *testing.T) {
+	c := newCluster(t, options{hosts: 1})
+	c.replicas(ingressID, 1)
+	h := c.hosts[0]
+	verifyRules := func() (disturbed bool) {
+		h.must(func() (err error) {
+			disturbed, err = h.mesh.verifyRules(t.Context())
+			return err
+		})
+		return disturbed
+	}
+	verifyRules()
+	h.run("sh", "-c", "nft flush ruleset; iptables -F DOCKER-USER 2>/dev/null; true")
+	h.mesh.known = false // as after a damaged route
+	c.applyTo(h)
+	h.run("nft", "list", "table", "ip", "miniswarm")
+
+	verifyRules()
+	h.run("iptables", append([]string{"-w"}, inChain("-C", dockerUser)...)...)
+	verifyRules() // iptables has changed rules for the repair
+	if verifyRules() {
+		t.Error("the rules are checked again although no program has changed them")
+	}
+}
+
+func TestRunRepairsRulesThatChangedBeforeItStarted(t *testing.T) {
+	c := newCluster(t, options{hosts: 1, verifyInterval: time.Hour})
+	c.replicas(ingressID, 1)
+	h := c.hosts[0]
+	h.run("iptables", "-w", "-F", dockerUser)
+	h.stop = h.background(h.mesh.Run)
+	eventually(t, "the rule is back", func() bool {
+		_, err := h.output("iptables", append([]string{"-w"}, inChain("-C", dockerUser)...)...)
+		return err == nil
+	})
+}

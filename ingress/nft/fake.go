@@ -61,6 +61,9 @@ func (f *Fake) Installed(ctx context.Context) (bool, error) { return f.table != 
 // Disturbed returns false: no other program can change the table.
 func (f *Fake) Disturbed() (bool, error) { return false, nil }
 
+// Disturbances returns 0, for the same reason.
+func (f *Fake) Disturbances() uint64 { return 0 }
+
 // Recall returns the peers of the table.
 func (f *Fake) Recall(ctx context.Context) ([]plan.PeerMark, error) {
 	if f.table == nil {

@@ -37,6 +37,8 @@ type Table struct {
 	known bool
 	// generation is the kernel's generation number of the ruleset for which have was read.
 	generation uint32
+	// disturbances is the result of Disturbances.
+	disturbances uint64
 }
 
 // Open opens the kernel's interface. It changes nothing.
@@ -211,6 +213,7 @@ func (t *Table) Verify(ctx context.Context, want plan.Table) (repaired bool, err
 	}
 	if !t.known || t.generation != before {
 		t.known = false
+		t.disturbances++
 		have, intact, err := t.read(ctx, want.Base)
 		if err != nil {
 			// The rest of the answer may still arrive on the old socket.
@@ -235,6 +238,10 @@ func (t *Table) Disturbed() (bool, error) {
 	now, err := t.currentGeneration()
 	return !t.known || t.generation != now, err
 }
+
+// Disturbances counts how often Apply or Verify found that another program may have changed nftables rules. Disturbed
+// no longer reports such a change, although the change may have affected other tables too.
+func (t *Table) Disturbances() uint64 { return t.disturbances }
 
 // Recall returns the peers in the kernel's table, whichever process has written it.
 func (t *Table) Recall(ctx context.Context) ([]plan.PeerMark, error) {
@@ -296,6 +303,9 @@ func (t *Table) commit(d plan.TableDiff, want plan.Table) error {
 		var err error
 		if before, err = t.currentGeneration(); err != nil {
 			return err
+		}
+		if before != t.generation {
+			t.disturbances++
 		}
 		write = func(c *nftables.Conn) error { return t.rebuild(c, want) }
 		if t.zones {
