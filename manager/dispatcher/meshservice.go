@@ -1,11 +1,8 @@
 package dispatcher
 
 import (
-	"cmp"
 	"maps"
 	"slices"
-
-	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
@@ -31,55 +28,6 @@ type meshService struct {
 type replicaGroup struct {
 	endpoints protocol.Endpoints
 	replicas  int
-}
-
-// replica is a running task with an address. A replica that is stopping gets no new connections, but keeps those it
-// has until it ends, so that requests complete.
-type replica struct {
-	backend           protocol.Backend // without Draining and Own
-	group             *replicaGroup
-	stopping, suspect bool
-}
-
-// stopping reports whether a task is about to be stopped, by the leader or by its agent.
-func stopping(t *cluster.Task) bool { return !t.Wanted() || protocol.Unhealthy(t.Status) }
-
-// readTask adds, changes or removes the replica of a task.
-func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[string]bool) {
-	if old := s.replicas[id]; old != nil {
-		s.count(old, -1)
-		delete(s.replicas, id)
-	}
-	t := snap.Task(id)
-	s.readReplacement(id, t)
-	if t == nil || t.Status.State != swarm.TaskStateRunning {
-		return
-	}
-	n := snap.Node(t.NodeID)
-	if n == nil || n.Status.State == swarm.NodeStateDown || n.NoDataPlane {
-		return
-	}
-	b := protocol.Backend{TaskID: t.ID, NodeID: t.NodeID}
-	_, b.IPv6 = protocol.CutIPv6(t.Status.Message)
-	if b.Addr, b.Networks = taskAddresses(t); len(b.Networks) > 0 {
-		b.Names = taskNames(t) // the ingress network has no names
-	} else if b.Addr == "" {
-		return
-	}
-	s.replicas[id] = &replica{
-		backend:  b,
-		group:    s.groupOf(taskEndpoints(t, s.obj)),
-		stopping: stopping(t),
-		suspect:  suspects[n.ID] && n.Status.State == swarm.NodeStateReady,
-	}
-	s.count(s.replicas[id], 1)
-}
-
-func (s *meshService) count(r *replica, by int) {
-	r.group.replicas += by
-	if !r.stopping && !r.suspect {
-		s.serving += by
-	}
 }
 
 func (s *meshService) groupOf(e protocol.Endpoints) *replicaGroup {
@@ -156,50 +104,4 @@ func (s *meshService) addChanges(u *meshUpdate, all protocol.Endpoints, changed 
 		entry.Backends = append(entry.Backends, *s.backend(taskID, &all))
 	}
 	u.setService(id, entry)
-}
-
-// backend returns the entry of a replica in a service with the given endpoints, or nil if the task is no replica.
-func (s *meshService) backend(taskID string, all *protocol.Endpoints) *protocol.Backend {
-	r := s.replicas[taskID]
-	if r == nil {
-		return nil
-	}
-	b := r.backend
-	b.Draining = r.stopping || s.early[taskID] || r.suspect && !s.lastResort
-	if !r.group.endpoints.Equal(all) {
-		b.Own = &r.group.endpoints
-	}
-	return &b
-}
-
-func (s *meshService) releasePorts(claims portClaims) {
-	for _, key := range s.kept {
-		delete(claims.kept, key)
-	}
-	s.kept = nil
-}
-
-// portClaims decides whether old replicas keep a published port that their service has given up. They keep the port
-// until a spec asks for it. That includes host mode: no container can bind a port that the mesh holds.
-type portClaims struct {
-	specs map[publishedPort]int    // how many specs have the port
-	kept  map[publishedPort]string // id of the service whose old replicas keep the port
-}
-
-func (c portClaims) count(s *cluster.Service, by int) {
-	for _, p := range s.Endpoint.Ports {
-		key := publishedPortOf(p)
-		if c.specs[key] += by; c.specs[key] == 0 {
-			delete(c.specs, key)
-		}
-	}
-}
-
-type publishedPort struct {
-	protocol swarm.PortConfigProtocol
-	number   uint32
-}
-
-func publishedPortOf(p swarm.PortConfig) publishedPort {
-	return publishedPort{cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP), p.PublishedPort}
 }

@@ -71,7 +71,9 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 			addLabelFlags(sub)
 			acceptIDsForRemoval(rc, sub)
 			waitForConvergence(rc, sub)
-		case "scale", "rollback", "restart":
+		case "scale":
+			adaptScale(rc, sub)
+		case "rollback", "restart":
 			waitForConvergence(rc, sub)
 		case "logs":
 			adaptLogs(rc, sub)

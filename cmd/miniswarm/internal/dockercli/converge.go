@@ -58,13 +58,6 @@ func waitForConvergence(rc *recordingCLI, cmd *cobra.Command) {
 			}
 			return printPlan(cmd.Context(), rc)
 		}
-		var before []stoppedTask
-		if cmd.Name() == "scale" && rc.Cli.Err().IsTerminal() {
-			for _, arg := range args {
-				name, _, _ := strings.Cut(arg, "=")
-				before = append(before, runningTasks(cmd.Context(), rec.APIClient, name)...)
-			}
-		}
 		errs := []error{run(cmd, args)}
 		if detach {
 			return errs[0]
@@ -73,9 +66,6 @@ func waitForConvergence(rc *recordingCLI, cmd *cobra.Command) {
 			if err := waitForService(cmd.Context(), rc, id, quiet); err != nil {
 				errs = append(errs, err)
 			}
-		}
-		if len(before) > 0 {
-			printStopped(cmd.Context(), rc, before)
 		}
 		return errors.Join(errs...)
 	}

@@ -75,22 +75,3 @@ func hostnames(ctx context.Context, cl client.APIClient) func(id string) string 
 		return id
 	}
 }
-
-// printStopped prints those of the tasks that no longer run or are to run.
-func printStopped(ctx context.Context, rc *recordingCLI, before []stoppedTask) {
-	running := make(map[string]bool) // ids of tasks, and of the services that were asked for
-	for _, s := range before {
-		if running[s.service] {
-			continue
-		}
-		running[s.service] = true
-		for _, t := range runningTasks(ctx, rc.recorder().APIClient, s.service) {
-			running[t.id] = true
-		}
-	}
-	for _, s := range before {
-		if !running[s.id] {
-			fmt.Fprintln(rc.Err(), s.describe("Stopped"))
-		}
-	}
-}
