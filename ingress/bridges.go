@@ -61,16 +61,10 @@ func (e *HasContainersError) Unwrap() error { return e.Err }
 // Waiting reports whether err contains nothing but networks that wait for their last containers to stop. Everything
 // else was then applied.
 func Waiting(err error) bool {
-	switch e := err.(type) {
-	case *HasContainersError:
-		return true
-	case interface{ Unwrap() error }:
-		return Waiting(e.Unwrap())
-	case interface{ Unwrap() []error }:
-		all := e.Unwrap()
-		return len(all) > 0 && !slices.ContainsFunc(all, func(err error) bool { return !Waiting(err) })
-	}
-	return false
+	return onlyCauses(err, func(cause error) bool {
+		_, ok := cause.(*HasContainersError)
+		return ok
+	})
 }
 
 // gatewayModeSince is the first version of the engine (28) that drops packets for a container's address from outside

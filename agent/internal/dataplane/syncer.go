@@ -307,8 +307,8 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 	}
 	switch {
 	case !answerable:
-	case ingress.Waiting(err):
-		s.answer(session, table.Seq, nil) // no route depends on it, and replicas on other nodes must not wait for it
+	case ingress.RoutesApplied(err):
+		s.answer(session, table.Seq, nil) // stopping replicas on other nodes must not wait for the rest
 	default:
 		s.answer(session, table.Seq, err)
 	}

@@ -2,6 +2,8 @@ package dataplane
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -11,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/ingress/ports"
 )
 
 // replicaCounts is a kernel and a DNS server that note how many replicas they have.
@@ -72,6 +75,40 @@ func TestNamesOfAMovingServiceFollowTheKernel(t *testing.T) {
 		if want := [][2]int{{0, 0}, {0, 0}, {0, tc.early}, {1, 1}}; !slices.Equal(got, want) {
 			t.Errorf("%s: routed and named replicas before each change of the kernel and at its answer: "+
 				"got %v, want %v", tc.name, got, want)
+		}
+	}
+}
+
+// failingMesh is a kernel whose Apply returns err.
+type failingMesh struct {
+	Mesh
+	err error
+}
+
+func (m failingMesh) Apply(context.Context, plan.Input) error { return m.err }
+
+// Every stopping replica of the cluster waits for the answer. One occupied port must not delay them all.
+func TestRoutesAreAcknowledgedAlthoughAPortIsInUse(t *testing.T) {
+	inUse := fmt.Errorf("service web: %w", &ports.InUseError{Process: "nginx"})
+	for _, tc := range []struct {
+		err          error
+		acknowledged bool
+	}{
+		{inUse, true},
+		{errors.Join(inUse, inUse), true},
+		{errors.Join(inUse, errors.New("no buffer space available")), false},
+	} {
+		s := New(Config{
+			NodeID: "n1", Mesh: failingMesh{err: tc.err}, Triggers: NewTriggers(), Record: func(*protocol.Mesh) {},
+			Node: func() (*cluster.Node, []*cluster.Network) { return &cluster.Node{DataAddr: "192.0.2.1"}, nil },
+		})
+		var answers []protocol.MeshAck
+		s.Update(&protocol.Mesh{}, func(a protocol.MeshAck) { answers = append(answers, a) })
+		if err := s.Sync(t.Context()); !errors.Is(err, tc.err) || !errors.Is(s.Status().Err, tc.err) {
+			t.Errorf("%v: Sync returned %v with the status %v, want the error in both", tc.err, err, s.Status().Err)
+		}
+		if len(answers) != 1 || (answers[0].Err == "") != tc.acknowledged {
+			t.Errorf("%v: answers %+v, want one with acknowledged = %v", tc.err, answers, tc.acknowledged)
 		}
 	}
 }
