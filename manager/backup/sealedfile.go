@@ -29,7 +29,10 @@ var ErrSecret = errors.New("this is not the key or passphrase of this backup")
 // errNotBackup is the cause of a DamageError if the file does not begin like a backup.
 var errNotBackup = errors.New("the file is not a backup that this version of miniswarm can read")
 
-// DamageError tells where a backup is damaged.
+// errRead is the cause of a DamageError if the reader has failed. The file itself may be intact.
+var errRead = errors.New("cannot read the backup")
+
+// DamageError tells where a backup is damaged or cannot be read.
 type DamageError struct {
 	// Offset is the position in the file, in bytes, of the part that cannot be read.
 	Offset int64
@@ -37,6 +40,9 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
+	if errors.Is(e.Err, errRead) {
+		return fmt.Sprintf("%v (at offset %d); try again, or use another copy", e.Err, e.Offset)
+	}
 	if errors.Is(e.Err, errNotBackup) {
 		return e.Err.Error() + ", or its beginning (offset 0) is damaged; " +
 			"use a file that 'miniswarm backup' wrote, and upgrade if a newer version wrote it"
@@ -150,12 +156,12 @@ func newChunkReader(r io.Reader) (*chunkReader, error) {
 	f := &chunkReader{r: bufio.NewReaderSize(r, 128<<10)}
 	begin := make([]byte, len(magic))
 	if _, err := io.ReadFull(f.r, begin); err != nil || string(begin) != magic {
-		return nil, f.damage(errNotBackup)
+		return nil, f.damage(readError(err, errNotBackup))
 	}
 	f.offset = int64(len(magic))
 	line, err := f.r.ReadSlice('\n')
 	if err != nil || len(line) > maxHeader {
-		return nil, f.damage(errors.New("the end of the header is missing"))
+		return nil, f.damage(readError(err, errors.New("the end of the header is missing")))
 	}
 	at := bytes.LastIndexByte(line, ' ')
 	if at < 0 || string(line[at:]) != fmt.Sprintf(" %08x\n", crc32.Checksum(line[:at], castagnoli)) {
@@ -180,7 +186,7 @@ func (f *chunkReader) next() ([]byte, error) {
 	case f.ended && n > 0:
 		return nil, f.damage(errors.New("there is more data after the end of the backup"))
 	case err != nil:
-		return nil, f.damage(f.readError(err))
+		return nil, f.damage(readError(err, errCutOff))
 	}
 	length := binary.BigEndian.Uint32(head[:])
 	size := int64(length &^ lastChunk)
@@ -190,7 +196,7 @@ func (f *chunkReader) next() ([]byte, error) {
 	// Memory is allocated as the bytes arrive, because a damaged length may be huge.
 	var sealed bytes.Buffer
 	if _, err := io.CopyN(&sealed, f.r, size); err != nil {
-		return nil, f.damage(f.readError(err))
+		return nil, f.damage(readError(err, errCutOff))
 	}
 	if sum := checksum(head[:4], sealed.Bytes()); sum != binary.BigEndian.Uint32(head[4:]) {
 		return nil, f.damage(fmt.Errorf("the data has the checksum %08x instead of %08x",
@@ -204,12 +210,12 @@ func (f *chunkReader) skip(sealed []byte) { f.offset += int64(8 + len(sealed)) }
 
 func (f *chunkReader) damage(err error) error { return &DamageError{f.offset, err} }
 
-// readError returns errCutOff at the end of the file, and other errors as they are.
-func (f *chunkReader) readError(err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return errCutOff
+// readError returns err as an errRead if the reader has failed. Otherwise the file is at fault, and it returns damage.
+func readError(err, damage error) error {
+	if err == nil || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, bufio.ErrBufferFull) {
+		return damage
 	}
-	return err
+	return fmt.Errorf("%w: %w", errRead, err)
 }
 
 var errCutOff = errors.New("the rest of the file is missing")

@@ -8,7 +8,9 @@ import (
 	"io"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/iotest"
 	"time"
 )
 
@@ -173,4 +175,14 @@ func FuzzReader(f *testing.F) {
 			t.Errorf("read, but a check says %v", cerr)
 		}
 	})
+}
+
+func TestAFailingReaderIsNotCalledDamage(t *testing.T) {
+	data := write(t, key, "hello ", "world")
+	for n := range len(data) {
+		_, err := Check(io.MultiReader(bytes.NewReader(data[:n]), iotest.ErrReader(syscall.EIO)))
+		if !errors.Is(err, syscall.EIO) || strings.Contains(err.Error(), "damaged") {
+			t.Fatalf("after %d bytes: %v, want the reader's error and no word of damage", n, err)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package codec
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -37,8 +38,10 @@ func ReadChunk(r io.Reader) ([]byte, error) {
 		return nil, fmt.Errorf("damaged data: chunk length %d exceeds the limit of %d", size, maxChunk)
 	}
 	chunk := make([]byte, size)
-	if _, err := io.ReadFull(r, chunk); err != nil {
+	if _, err := io.ReadFull(r, chunk); errors.Is(err, io.EOF) {
 		return nil, io.ErrUnexpectedEOF
+	} else if err != nil {
+		return nil, err
 	}
 	if sum := crc32.Checksum(chunk, Castagnoli); sum != binary.BigEndian.Uint32(head[4:]) {
 		return nil, fmt.Errorf("damaged data: checksum is %08x, want %08x", sum, binary.BigEndian.Uint32(head[4:]))

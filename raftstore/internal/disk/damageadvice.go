@@ -3,6 +3,7 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
@@ -17,6 +18,9 @@ const DamageAdvice = "If the other managers have a leader: (1) run 'miniswarm le
 func WithAdvice(err error) error {
 	if _, ok := errors.AsType[*codec.VersionError](err); ok {
 		return err
+	}
+	if _, ok := errors.AsType[*fs.PathError](err); ok { // the data may be intact, and DamageAdvice deletes it
+		return fmt.Errorf("%w. The data may be intact: check the file, and look for disk errors in 'dmesg'", err)
 	}
 	if errors.Is(err, ErrCannotOpen) {
 		return fmt.Errorf("%w. If you replaced raft.key in the state directory, "+

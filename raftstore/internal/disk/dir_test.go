@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -300,6 +301,18 @@ func TestAMissingSnapshotIsNamed(t *testing.T) {
 	}
 	if _, err := open(path, testKey); err == nil || !strings.Contains(err.Error(), lost) {
 		t.Errorf("the error is %v, want one that names %s", err, lost)
+	}
+}
+
+// The advice for damaged data deletes the data, so a failure to read must not get that advice.
+func TestAnUnreadableSnapshotIsNotCalledDamaged(t *testing.T) {
+	path := sample(t)
+	snapshot := newest(t, path, "snap/*.snap")
+	if err := errors.Join(os.Remove(snapshot), os.Mkdir(snapshot, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := open(path, testKey); !errors.Is(err, syscall.EISDIR) || strings.Contains(err.Error(), DamageAdvice) {
+		t.Errorf("got %v, want the system's error without the advice to leave", err)
 	}
 }
 
