@@ -102,7 +102,7 @@ func TestFailures(t *testing.T) {
 			task := w.task("t1", running)
 			task.Spec.ContainerSpec = nil
 			w.manager("a").complete(task)
-			w.manager("a").wantTasks("t1 rejected resolving controller failed " +
+			w.manager("a").wantTasks("t1 rejected resolving controller failed: this node cannot run the task " +
 				`(unsupported runtime "": nodes run tasks of type container)`)
 			w.manager("a").complete()
 			w.wantEngine("")
@@ -223,7 +223,7 @@ func TestContainersSurviveALostDatabase(t *testing.T) {
 			t.Errorf("started %d times", n)
 		}
 		if got := m.heard().state["t3"]; got.State != swarm.TaskStateFailed ||
-			got.Err != "No such container: web.1.t3" {
+			got.Err != "No such container: web.1.t3; it was removed on its node, for example by 'docker rm'" {
 			t.Errorf("a container that is gone: %+v", got)
 		}
 		w.wantEngine("container web.1.t1 web:1 running\ncontainer web.1.t2 web:1 exited (0)")

@@ -97,7 +97,7 @@ func (c *attachedContainers) on(ctx context.Context, networkID string) ([]docker
 	if !known {
 		networks, err := c.engine.Networks(ctx, docker.LabelNetworkID, networkID)
 		if err != nil {
-			return nil, fmt.Errorf("find the engine's network %s: %w", networkID, err)
+			return nil, fmt.Errorf("look up network %s in Docker Engine: %w", networkID, err)
 		}
 		for _, n := range networks {
 			names = append(names, n.Name)
@@ -211,7 +211,7 @@ func (c *attachedContainers) tasksWithoutContainer(ctx context.Context) (ids []s
 func (c *attachedContainers) disconnectAll(ctx context.Context, nodeID string) error {
 	networks, err := c.engine.Networks(ctx, docker.LabelNetworkNode, nodeID)
 	if err != nil {
-		return fmt.Errorf("list networks of this node: %w", err)
+		return fmt.Errorf("list Docker Engine's networks: %w", err)
 	}
 	all, err := c.engine.Endpoints(ctx)
 	if err != nil {

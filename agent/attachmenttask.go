@@ -91,7 +91,8 @@ func (t *attachmentTask) Wait(ctx context.Context) error {
 	for {
 		gone, err := t.containerGone(ctx)
 		if err != nil && !errors.Is(err, docker.ErrUnavailable) && ctx.Err() == nil {
-			t.all.log.Debug("cannot look up attached container", "task", t.task.ID, "err", err)
+			t.all.log.Debug("cannot check attached container, retrying", "task", t.task.ID, "err", err,
+				"effect", "the container keeps its address")
 		}
 		next := recheckEvery
 		if grace := time.Until(t.all.started.Add(startupGrace)); gone && grace > 0 {

@@ -55,7 +55,7 @@ func (c *cleaner) run(ctx context.Context) error {
 			continue
 		}
 		if ctx.Err() == nil && !errors.Is(err, docker.ErrUnavailable) {
-			c.log.Debug("cleanup failed, retrying", "err", err)
+			c.log.Debug("cannot remove task leftovers, retrying", "err", err)
 		}
 		retry = time.After(pause)
 		pause = min(2*pause, maxCleanupRetry)

@@ -113,6 +113,12 @@ func withPath(r *http.Request, path string) *http.Request {
 // checkExec refuses a privileged command on a node that does not allow privileged containers.
 func (a *engineAccess) checkExec(r *http.Request) error {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxExecRequest))
+	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
+		return &accessError{
+			http.StatusBadRequest,
+			fmt.Sprintf("the command and its environment variables exceed %d MiB; shorten them", maxExecRequest>>20),
+		}
+	}
 	if err != nil {
 		return &accessError{http.StatusBadRequest, "cannot read the body of the exec request: " + err.Error()}
 	}

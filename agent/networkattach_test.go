@@ -258,13 +258,12 @@ func TestErrorNamesTheContainerThatBlocksANetwork(t *testing.T) {
 		_, err = w.agent.Attach(t.Context(), protocol.AttachRequest{Network: "front"})
 		if err == nil ||
 			!strings.Contains(err.Error(),
-				"container stranger was connected to the network without miniswarm: "+
-					"remove the container with 'docker rm -f stranger'") ||
+				"containers still use the old network; on this node, run 'docker network disconnect front stranger'") ||
 			strings.Contains(err.Error(), "manager") || strings.Contains(err.Error(), "attaching to network failed") ||
 			errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the error is %v", err)
 		}
-		if st := w.manager("a").heard().state[task().ID]; !strings.Contains(st.Err, "docker rm -f stranger") {
+		if st := w.manager("a").heard().state[task().ID]; !strings.Contains(st.Err, "disconnect front stranger") {
 			t.Errorf("the task says: %s", st.Err)
 		}
 		if err := w.engine.Remove(t.Context(), stranger); err != nil {

@@ -187,8 +187,8 @@ func (s *session) greet() (*protocol.Welcome, error) {
 	case m.Refused != nil:
 		return nil, &refusedError{m.Refused.Reason}
 	case m.Welcome == nil:
-		return nil, errors.New("the leader neither accepted nor refused this node; " +
-			"the leader may run another version of miniswarm")
+		return nil, errors.New("this node does not understand the leader's first message; " +
+			"check that both run the same version of miniswarm")
 	}
 	s.setHeard(false)
 	if err := s.a.checkEpoch(s.leader, m.Welcome.Epoch); err != nil {

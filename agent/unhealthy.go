@@ -30,8 +30,9 @@ func (w *worker) drainUnhealthy(ctx context.Context, r *runner) error {
 		return context.Cause(ctx)
 	case <-r.drained:
 	case <-time.After(time.Duration(w.drainLimit.Load()) + drainMargin):
-		r.log.Warn("stopping unhealthy container; requests may fail",
-			"reason", "the leader did not confirm in time that no node sends it connections",
+		r.log.Warn("stopping unhealthy container before it drained",
+			"reason", "the leader did not confirm in time that all nodes have stopped routing to the container",
+			"effect", "connections that nodes still send to the container fail",
 			"todo", "if this repeats, run 'miniswarm doctor' on this node")
 	}
 	return nil

@@ -162,7 +162,7 @@ func (w *worker) runLocked(t *cluster.Task, st swarm.TaskStatus) {
 	go func() {
 		defer w.runners.Done()
 		if err != nil && !cluster.Terminal(st.State) {
-			r.advance(st.State, "resolving controller failed")
+			r.advance(st.State, "resolving controller failed: this node cannot run the task")
 			r.fail(err)
 		}
 		if r.run(w.ctx) {

@@ -223,10 +223,16 @@ func (m *Mesh) verify(
 	repaired, err = m.reconcile(ctx)
 	if repaired {
 		m.stats.repaired()
-		m.log.Warn("undid another program's network changes",
-			"todo", "if this repeats, find that program, such as a network manager")
+		m.logRepair("miniswarm's routes, devices, kernel settings or firewall rules")
 	}
 	return repaired, errors.Join(engineErr, firewallErr, err, m.hairpin())
+}
+
+// logRepair logs that another program's changes were undone.
+func (m *Mesh) logRepair(changed string) {
+	m.log.Warn("undid another program's network changes", "changed", changed,
+		"todo", "if this repeats, find that program, such as a network manager; "+
+			"'ip monitor' shows changes of routes and devices as they happen")
 }
 
 // isApplied reports whether Apply was called.

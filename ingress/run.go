@@ -171,7 +171,7 @@ func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err err
 	if !m.applied {
 		return nil
 	}
-	wasComplete, repaired := m.known, false
+	wasComplete, repaired, what := m.known, false, "kernel settings (sysctl)"
 	if events.Settings() {
 		repaired, err = m.kernel.RepairSettings(m.want.Sysctls)
 	}
@@ -181,12 +181,13 @@ func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err err
 		if !m.known { // other errors, such as a port in use, are those of the last Apply
 			return errors.Join(err, reconcileErr)
 		}
-		repaired = repaired || changed
+		if changed {
+			repaired, what = true, "miniswarm's routes or devices"
+		}
 	}
 	if repaired && wasComplete {
 		m.stats.repaired()
-		m.log.Warn("undid another program's network changes",
-			"todo", "if this repeats, find that program, such as a network manager")
+		m.logRepair(what)
 	}
 	return err
 }

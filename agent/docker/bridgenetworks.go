@@ -219,7 +219,7 @@ func (ns *Networks) Make(ctx context.Context, b ingress.BridgeNetwork) (name str
 	defer unlock()
 	list, err := ns.engine.Networks(ctx, LabelNetworkNode, "")
 	if err != nil {
-		return "", fmt.Errorf("cannot look up network %s: %w", b.Name, err)
+		return "", fmt.Errorf("cannot look up network %s in this node's Docker Engine: %w", b.Name, err)
 	}
 	for _, have := range list {
 		if name, err := ns.reuseOrRemove(ctx, have, b); name != "" || err != nil {
@@ -269,7 +269,7 @@ func createNetworkError(name string, err error) error {
 		return fmt.Errorf("cannot create network %s: %w; Docker cannot add its firewall rules on this node: "+
 			"restart Docker there, or reboot if the kernel was upgraded", name, err)
 	}
-	return fmt.Errorf("cannot create network %s: %w", name, err)
+	return fmt.Errorf("this node's Docker Engine cannot create network %s: %w", name, err)
 }
 
 // reuseOrRemove returns the name of an existing network if it is the wanted one. It removes the network if that
@@ -281,14 +281,14 @@ func (ns *Networks) reuseOrRemove(
 ) (string, error) {
 	was, owner := bridgeOf(have), have.Labels[LabelNetworkNode]
 	overlaps := want.Subnet.IsValid() && was.Subnet.Overlaps(want.Subnet) || was.Subnet6.Overlaps(want.Subnet6)
-	var reason, advice string
+	var reason string
+	advice := "miniswarm waits for their tasks to end"
 	switch {
 	case owner != ns.nodeID && overlaps:
 		// An engine has one data plane. So this machine was the other node before, for example before a recovery.
 		reason = fmt.Sprintf("network %s overlaps with the old network %s, left from when the node had the id %s",
 			want.Name, have.Name, owner)
-		advice = fmt.Sprintf("; on that node, remove the old network's containers and run 'docker network rm %s'",
-			have.Name)
+		advice = fmt.Sprintf("remove them on this node; 'docker network inspect %s' lists them", have.Name)
 	case owner != ns.nodeID:
 		return "", nil
 	case was.ID != want.ID && overlaps:
@@ -300,7 +300,7 @@ func (ns *Networks) reuseOrRemove(
 	case want.Ingress && ns.blocksOtherNodes(ctx, have):
 		reason = fmt.Sprintf("cannot replace network %s, which is from an older Docker Engine "+
 			"and blocks traffic from other nodes", have.Name)
-		advice = "; drain this node, then make it active again"
+		advice = "drain this node, then make it active again"
 	case want.Bridge != "" && was.Same(want), want.Bridge == "" && have.Options[optionBridgeName] == "":
 		ns.noteIPv6(want.ID, want.Subnet6.IsValid() && was.Subnet6 == want.Subnet6)
 		return have.Name, nil
@@ -308,12 +308,7 @@ func (ns *Networks) reuseOrRemove(
 		reason = fmt.Sprintf("cannot replace network %s, which still has this node's old addresses", have.Name)
 	}
 	if err := ns.engine.RemoveNetwork(ctx, have.ID); err != nil {
-		err = ns.explainOccupied(ctx, have.Name, err)
-		if advice == "" && errors.Is(err, ErrOccupied) {
-			advice = fmt.Sprintf("; this clears by itself once 'docker network inspect %s' on this node "+
-				"lists no containers", have.Name)
-		}
-		return "", fmt.Errorf("%s: %w%s", reason, err, advice)
+		return "", fmt.Errorf("%s: %w", reason, ns.explainOccupied(ctx, have.Name, advice, err))
 	}
 	return "", nil
 }
@@ -335,9 +330,9 @@ func (ns *Networks) blocksOtherNodes(ctx context.Context, n network.Inspect) boo
 var ErrOccupied = errors.New("containers still use the old network")
 
 // explainOccupied adds [ErrOccupied] to an engine's refusal to remove a network, with the names of the containers that
-// a person must remove. The agent itself removes only containers of tasks. The engine's own error has no names in some
-// versions.
-func (ns *Networks) explainOccupied(ctx context.Context, network string, err error) error {
+// a person must disconnect, or else with advice. The agent itself removes only containers of tasks. The engine's own
+// error has no names in some versions.
+func (ns *Networks) explainOccupied(ctx context.Context, network, advice string, err error) error {
 	if !cerrdefs.IsPermissionDenied(err) {
 		return err
 	}
@@ -347,6 +342,7 @@ func (ns *Networks) explainOccupied(ctx context.Context, network string, err err
 	if listErr != nil {
 		return err // the next attempt asks again
 	}
+	var commands []string
 	for _, e := range all {
 		if e.Network != network {
 			continue
@@ -357,15 +353,12 @@ func (ns *Networks) explainOccupied(ctx context.Context, network string, err err
 			continue // the container has ended, or will end with its task
 		}
 		name := strings.TrimPrefix(c.Name, "/")
-		if e.Address == "" { // the cluster gives every container an address
-			err = fmt.Errorf("%w; container %s was connected to the network without miniswarm: "+
-				"remove the container with 'docker rm -f %s'", err, name, name)
-		} else {
-			err = fmt.Errorf("%w; if container %s does not end by itself, run 'docker rm -f %s' on its node",
-				err, name, name)
-		}
+		commands = append(commands, fmt.Sprintf("'docker network disconnect %s %s'", network, name))
 	}
-	return err
+	if len(commands) > 0 {
+		advice = "on this node, run " + strings.Join(commands, " and ")
+	}
+	return fmt.Errorf("%w; %s", err, advice)
 }
 
 func distinctName(b ingress.BridgeNetwork) string { return b.Name + "-" + b.ID[:min(len(b.ID), 10)] }
@@ -382,7 +375,7 @@ func (ns *Networks) Remove(ctx context.Context, b ingress.BridgeNetwork) error {
 		}
 		if needed := ns.needed.Load(); needed != nil && (*needed)(id) {
 			neededErr = &ingress.HasContainersError{
-				Err: fmt.Errorf("network %s was not removed: the cluster has assigned it to this node again", b.Name),
+				Err: fmt.Errorf("this node needs network %s again, so it stays, which needs no action", b.Name),
 			}
 			return true
 		}
@@ -401,7 +394,7 @@ func (ns *Networks) Keep(ctx context.Context, keep func(networkID string) bool) 
 	defer unlock()
 	list, err := ns.engine.Networks(ctx, LabelNetworkNode, ns.nodeID)
 	if err != nil {
-		return fmt.Errorf("list networks of this node: %w", err)
+		return fmt.Errorf("list Docker Engine's networks: %w", err)
 	}
 	var errs []error
 	for _, n := range list {

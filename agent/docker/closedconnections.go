@@ -22,6 +22,7 @@ func (c *Controller) forgetClosed(ctx context.Context) {
 		return
 	}
 	if err := c.rt.ForgetClosed(ctx, addrs); err != nil {
-		c.log.Debug("closed connections stay in conntrack", "err", err)
+		c.log.Debug("cannot forget stopping container's closed connections", "err", err,
+			"effect", "Docker Engine removes them from conntrack instead")
 	}
 }

@@ -408,8 +408,8 @@ func (c *Container) connect(t *cluster.Task, n Node, networks map[string]string)
 			for _, text := range a.Addresses {
 				p, err := netip.ParsePrefix(text)
 				if err != nil {
-					return fmt.Errorf("task %s has the invalid address %q on network %s; please report this as a bug",
-						t.ID, text, a.Network.Spec.Name)
+					return fmt.Errorf("the address %q of task %s on network %s is not in the form ADDRESS/BITS; "+
+						"this is a bug in miniswarm, please report it", text, t.ID, a.Network.Spec.Name)
 				}
 				if p.Addr().Is4() {
 					e.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: p.Addr().String()}

@@ -437,7 +437,8 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	}
 	if id == "" || cerrdefs.IsNotFound(err) {
 		//lint:ignore ST1005 the engine's words, which clients match on
-		return have, fmt.Errorf("No such container: %s", c.task.FullName())
+		return have, fmt.Errorf("No such container: %s; it was removed on its node, for example by 'docker rm'",
+			c.task.FullName())
 	}
 	if err != nil {
 		return have, err

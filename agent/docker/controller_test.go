@@ -123,7 +123,7 @@ func TestExitCodes(t *testing.T) {
 		{name: "removed behind its back", do: func(e *fake.Engine, id string) {
 			_ = e.Remove(context.Background(),
 				id)
-		}, want: "No such container: web.1.task1"},
+		}, want: "No such container: web.1.task1; it was removed on its node, for example by 'docker rm'"},
 		{name: "unhealthy", do: func(e *fake.Engine, id string) { e.Sicken(id) },
 			want: "task: non-zero exit (143): dockerexec: unhealthy container"},
 	} {

@@ -123,7 +123,7 @@ func (c *Controller) checkIPv6() (changed bool) {
 	if !c.rt.Networks.IPv6.Off() {
 		var err error
 		if now, err = c.withIPv6Ports(c.IPv6(), st.PID); err != nil {
-			c.log.Debug("replica gets no IPv6 clients yet", "err", err)
+			c.log.Debug("cannot give replica IPv6, retrying", "err", err)
 		}
 	}
 	c.mu.Lock()

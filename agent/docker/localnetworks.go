@@ -31,7 +31,7 @@ func (ns *Networks) makeLocal(ctx context.Context, n swarm.Network) (name string
 	defer unlock()
 	list, err := ns.engine.Networks(ctx, labelLocalNode, ns.nodeID)
 	if err != nil {
-		return "", fmt.Errorf("cannot look up network %s: %w", n.Spec.Name, err)
+		return "", fmt.Errorf("cannot look up network %s in this node's Docker Engine: %w", n.Spec.Name, err)
 	}
 	for _, have := range list {
 		if have.Labels[LabelNetworkID] == n.ID {
@@ -67,7 +67,7 @@ func (ns *Networks) makeLocal(ctx context.Context, n swarm.Network) (name string
 func (ns *Networks) PruneLocal(ctx context.Context) error {
 	list, err := ns.engine.Networks(ctx, labelLocalNode, ns.nodeID)
 	if err != nil {
-		return fmt.Errorf("list networks of this node: %w", err)
+		return fmt.Errorf("list Docker Engine's networks: %w", err)
 	}
 	if len(list) == 0 {
 		return nil

@@ -95,7 +95,7 @@ func (b *Balancer) SetBackends(addresses []string) error {
 // if the Source fails. It may be called once.
 func (b *Balancer) Run(ctx context.Context) error {
 	if b.ran.Swap(true) {
-		return fmt.Errorf("load balancer: Run called twice; please report this as a bug")
+		return fmt.Errorf("load balancer: Run called twice%s", adviceBug)
 	}
 	ln := b.cfg.Listener
 	if ln == nil {
@@ -104,6 +104,8 @@ func (b *Balancer) Run(ctx context.Context) error {
 		if ln, err = lc.Listen(ctx, "tcp", b.cfg.Listen); errors.Is(err, syscall.EADDRINUSE) {
 			return fmt.Errorf("load balancer: %w; stop the program that uses the port ('ss -tlpn' shows it), "+
 				"or choose another --listen", err)
+		} else if errors.Is(err, syscall.EACCES) {
+			return fmt.Errorf("load balancer: %w; run it as root, or give --listen a port above 1023", err)
 		} else if err != nil {
 			return fmt.Errorf("load balancer: %w", err)
 		}

@@ -119,7 +119,7 @@ func probeHTTP(ctx context.Context, conn net.Conn, address, path string) error {
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+path, nil)
 	if err != nil {
-		return fmt.Errorf("health check: invalid --check-path: %w", err)
+		return fmt.Errorf("health check %s: %w", path, err)
 	}
 	req.Header.Set("User-Agent", "miniswarm-lb-check")
 	resp, err := once.RoundTrip(req)

@@ -6,9 +6,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/url"
 	"strings"
 	"time"
 )
+
+// adviceBug follows an error that no user can cause.
+const adviceBug = "; this is a bug in miniswarm, please report it"
 
 // Mode selects what is balanced.
 type Mode int
@@ -136,13 +140,17 @@ func (c Config) withDefaults() (Config, error) {
 		c.Reuse = 50
 	}
 	if c.Reuse < 0 {
-		return c, errors.New("load balancer: Config.Reuse is negative; please report this as a bug")
+		return c, errors.New("load balancer: the internal setting Reuse is negative" + adviceBug)
 	}
 	if c.Check.Rise < 0 || c.Check.Fall < 0 {
-		return c, errors.New("load balancer: Config.Check.Rise or Fall is negative; please report this as a bug")
+		return c, errors.New("load balancer: the internal setting Rise or Fall is negative" + adviceBug)
 	}
 	if c.Check.Path != "" && !strings.HasPrefix(c.Check.Path, "/") {
 		return c, fmt.Errorf("load balancer: --check-path %q must begin with a slash", c.Check.Path)
+	}
+	if _, err := url.Parse("http://backend" + c.Check.Path); err != nil {
+		return c, fmt.Errorf("load balancer: --check-path %q is not a valid URL path: %w",
+			c.Check.Path, errors.Unwrap(err))
 	}
 	if static, ok := c.Source.(Static); ok {
 		if _, err := validBackends(static); err != nil {

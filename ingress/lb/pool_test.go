@@ -170,6 +170,7 @@ func TestConfigMistakes(t *testing.T) {
 	for i, cfg := range []Config{
 		{},
 		{Listen: ":0", Check: Check{Path: "healthz"}},
+		{Listen: ":0", Check: Check{Path: "/health%zz"}},
 		{Listen: ":0", Check: Check{Rise: -1}},
 		{Listen: ":0", DialTimeout: -1},
 		{Listen: ":0", Reuse: -1},

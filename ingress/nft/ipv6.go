@@ -125,7 +125,7 @@ func entryElement(e plan.Entry) nftables.SetElement {
 func parseEntry(e nftables.SetElement) (plan.Entry, error) {
 	addr, ok := netip.AddrFromSlice(e.Val)
 	if !ok || len(e.Key) != 4 {
-		return plan.Entry{}, fmt.Errorf("entry node has a key of %d bytes and a value of %d bytes", len(e.Key), len(e.Val))
+		return plan.Entry{}, fmt.Errorf("element has a key of %d bytes and a value of %d bytes", len(e.Key), len(e.Val))
 	}
 	return plan.Entry{Mark: binary.NativeEndian.Uint32(e.Key), Addr: addr}, nil
 }

@@ -15,8 +15,8 @@ import (
 )
 
 // adviceBadEntry follows the error about an element that this version does not write.
-const adviceBadEntry = "; this malformed entry keeps miniswarm from checking its rules; " +
-	"unless another program wrote it, this is a bug in miniswarm, please report it"
+const adviceBadEntry = "; delete the tables named " + TableName + " that 'nft list tables' shows, " +
+	"and miniswarm creates them again"
 
 // read returns the kernel's table. intact is false if there is no table, or if its rules differ from those that this
 // version writes.
@@ -97,10 +97,12 @@ func (t *Table) readShared(have *plan.Table) error {
 		func() error {
 			elements, err := t.conn.GetSetElements(t.sharedSet(setInside))
 			if err != nil {
-				return err
+				return fmt.Errorf("read nftables set %s: %w", setInside, err)
 			}
-			have.Inside, err = parsePrefixes(elements)
-			return err
+			if have.Inside, err = parsePrefixes(elements); err != nil {
+				return fmt.Errorf("read nftables set %s: %w%s", setInside, err, adviceBadEntry)
+			}
+			return nil
 		}(),
 	)
 }

@@ -152,6 +152,9 @@ func (r Replica) AddIPv6() error {
 // configure moves the calling thread into the container's namespace.
 func (r Replica) configure() error {
 	inside, err := netns.GetFromPid(r.PID)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("the process has ended, or the daemon cannot see it in /proc: %w", err)
+	}
 	if err != nil {
 		return err
 	}
@@ -167,7 +170,8 @@ func (r Replica) configure() error {
 	addrs, err := k.nl.AddrList(nil, unix.AF_INET)
 	i := slices.IndexFunc(addrs, func(a netlink.Addr) bool { return a.IP.Equal(r.Addr4.AsSlice()) })
 	if i < 0 {
-		return errors.Join(fmt.Errorf("no device has the address %v", r.Addr4), err)
+		return errors.Join(
+			fmt.Errorf("cannot find the container's device on the ingress network by its address %v", r.Addr4), err)
 	}
 	link, err := k.nl.LinkByIndex(addrs[i].LinkIndex)
 	if err != nil {

@@ -71,10 +71,10 @@ func (k *Kernel) deviceNames() (map[int]string, error) {
 func listComplete[T any](list func() ([]T, error)) (all []T, err error) {
 	for range 20 {
 		if all, err = list(); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
+			return all, err
 		}
 	}
-	return all, err
+	return all, fmt.Errorf("the kernel's list kept changing while it was read: %w", err)
 }
 
 // listNeighbors returns the kernel's neighbour table of a family.

@@ -77,6 +77,7 @@ func (s *settings) set(want plan.Sysctl) error {
 	if _, ok := s.former[want.Key]; !ok && restorable(want.Key) {
 		s.former[want.Key] = have
 		if err := s.save(); err != nil {
+			delete(s.former, want.Key) // the next attempt must save it too
 			return fmt.Errorf("save the original value of kernel setting %s: %w", want.Key, err)
 		}
 	}

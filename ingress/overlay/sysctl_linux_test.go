@@ -66,6 +66,20 @@ func TestReversePathFilterIsNeverStrict(t *testing.T) {
 	}
 }
 
+func TestSettingStaysUntilItsValueIsSaved(t *testing.T) {
+	namespace(t)
+	write(t, device, "1")
+	s := newSettings(t.TempDir() + "/missing")
+	for range 2 {
+		if err := s.set(plan.Sysctl{Key: device, Value: "0"}); err == nil {
+			t.Error("no error although the original value cannot be saved")
+		}
+	}
+	if got, _ := current(device); got != "1" {
+		t.Errorf("changed to %s", got)
+	}
+}
+
 func TestAnotherProcessRestoresSettings(t *testing.T) {
 	namespace(t)
 	dir := t.TempDir()

@@ -158,11 +158,11 @@ func (k *Kernel) deleteOverlay(o plan.Overlay) error {
 func (k *Kernel) Hairpin(bridge string) error {
 	b, err := k.nl.LinkByName(bridge)
 	if err != nil {
-		return fmt.Errorf("enable hairpin mode on %s: %w", bridge, err)
+		return fmt.Errorf("let containers on bridge %s reach their own service: %w", bridge, err)
 	}
 	links, err := listComplete(k.nl.LinkList)
 	if err != nil {
-		return fmt.Errorf("enable hairpin mode on %s: %w", bridge, err)
+		return fmt.Errorf("let containers on bridge %s reach their own service: %w", bridge, err)
 	}
 	var errs []error
 	for _, l := range links {
@@ -173,7 +173,8 @@ func (k *Kernel) Hairpin(bridge string) error {
 			continue
 		}
 		if err := ignoreMissing(k.nl.LinkSetHairpin(l, true)); err != nil {
-			errs = append(errs, fmt.Errorf("enable hairpin mode on port %s of %s: %w", l.Attrs().Name, bridge, err))
+			errs = append(errs, fmt.Errorf("let the container on port %s of bridge %s reach its own service: %w",
+				l.Attrs().Name, bridge, err))
 		}
 	}
 	return errors.Join(errs...)

@@ -10,6 +10,13 @@ import (
 	"slices"
 )
 
+const (
+	// adviceBug follows an error about input that the managers never send.
+	adviceBug = "; this is a bug in miniswarm, please report it"
+	// adviceConflict follows an error about two objects that have what only one may have.
+	adviceConflict = "; the managers should prevent that, so if it lasts, this is a bug in miniswarm, please report it"
+)
+
 // Build computes the State for in. prev is the previous State, or nil. It affects only two things: the order of a
 // port's backends, so that one changed backend changes one or two slots, and the choice of the node for a
 // neighbour's MAC address that several nodes may have.
@@ -21,7 +28,7 @@ func Build(in Input, prev *State) (State, error) {
 		b.port = DefaultVXLANPort
 	}
 	if !in.Self.Underlay.IsValid() {
-		return State{}, fmt.Errorf("node %s has no address for container traffic (--data-path-addr)", in.Self.ID)
+		return State{}, errors.New("the routes were planned without this node's own address" + adviceBug)
 	}
 	b.in.Peers = slices.SortedFunc(slices.Values(in.Peers), func(x, y Node) int { return cmp.Compare(x.ID, y.ID) })
 	b.overlays()
@@ -62,8 +69,8 @@ func (b *builder) overlays() {
 			continue
 		}
 		if other, taken := vni[n.VNI]; taken {
-			b.leaveOut("network %s (%s) does not work on this node: VXLAN id %d is already used by network %s",
-				n.Name, n.ID, n.VNI, other)
+			b.leaveOut("network %s (%s) does not work on this node: VXLAN id %d is already used by network %s%s",
+				n.Name, n.ID, n.VNI, other, adviceConflict)
 			continue
 		}
 		vni[n.VNI] = cmp.Or(n.Name, n.ID)
@@ -77,7 +84,7 @@ func (b *builder) overlays() {
 		}
 		if n.Ingress && b.ingress != nil {
 			b.leaveOut("network %s (%s) is not used for published ports: "+
-				"the cluster already has an ingress network, named %q", n.Name, n.ID, b.ingress.Name)
+				"the cluster already has an ingress network, named %q%s", n.Name, n.ID, b.ingress.Name, adviceConflict)
 			o.Ingress = false
 		}
 		if o.Ingress {
@@ -95,16 +102,15 @@ func (b *builder) overlays() {
 func checkNetwork(n Network, gw netip.Addr, ok bool) error {
 	switch {
 	case n.ID == "":
-		return errors.New("the network has no id")
+		return errors.New("the network has no id" + adviceBug)
 	case n.VNI == 0 || n.VNI >= 1<<24:
-		return fmt.Errorf("VXLAN id %d is outside 1..%d", n.VNI, 1<<24-1)
+		return fmt.Errorf("VXLAN id %d is outside 1..%d%s", n.VNI, 1<<24-1, adviceBug)
 	case !n.Subnet.Addr().Is4():
-		return fmt.Errorf("subnet %v: only IPv4 is supported", n.Subnet)
+		return fmt.Errorf("the managers sent %v as its IPv4 subnet%s", n.Subnet, adviceBug)
 	case !ok:
 		return errors.New("this node has no address in the network")
 	case !n.Subnet.Contains(gw):
-		return fmt.Errorf("this node's address %v is outside subnet %v; the managers assign that address, "+
-			"so this is a bug in miniswarm, please report it", gw, n.Subnet)
+		return fmt.Errorf("this node's address %v is outside subnet %v%s", gw, n.Subnet, adviceBug)
 	case n.Ingress && n.Subnet.Bits() < 10:
 		return fmt.Errorf("subnet %v of the ingress network is larger than a /10: "+
 			"remove that network and create it with a smaller --subnet", n.Subnet)
@@ -231,12 +237,11 @@ func (b *builder) published(prev *State) {
 			continue
 		case p.Protocol != TCP && p.Protocol != UDP, p.Published == 0, p.Target == 0:
 			b.leaveOut("port %s (target port %d) of service %s does not work on this node: "+
-				"the routing mesh cannot publish this port; it needs tcp or udp, and port numbers above 0",
-				key, p.Target, p.Name)
+				"the managers sent a port that the routing mesh cannot publish%s", key, p.Target, p.Name, adviceBug)
 			continue
 		case owner[key] != "":
-			b.leaveOut("port %s of service %s does not work on this node: service %s publishes it already",
-				key, p.Name, owner[key])
+			b.leaveOut("port %s of service %s does not work on this node: service %s publishes it already%s",
+				key, p.Name, owner[key], adviceConflict)
 			continue
 		}
 		owner[key] = cmp.Or(p.Name, p.ServiceID)

@@ -400,7 +400,7 @@ func TestInvalidPartsAreLeftOutAndNamed(t *testing.T) {
 		},
 		{"no VNI", func(in *Input) { in.Networks[1].VNI = 0 }, "VXLAN id 0 is outside"},
 		{"the same VNI", func(in *Input) { in.Networks[1].VNI = 4096 }, "VXLAN id 4096 is already used by network"},
-		{"IPv6", func(in *Input) { in.Networks[1].Subnet = netip.MustParsePrefix("fd00::/64") }, "only IPv4"},
+		{"IPv6", func(in *Input) { in.Networks[1].Subnet = netip.MustParsePrefix("fd00::/64") }, "as its IPv4"},
 		{"two ingress networks", func(in *Input) { in.Networks[1].Ingress = true }, "already has an ingress network"},
 		{
 			"an ingress network too large to number its nodes",
@@ -413,7 +413,7 @@ func TestInvalidPartsAreLeftOutAndNamed(t *testing.T) {
 			"port 80/tcp of service web does not work on this node: the node has no ingress network",
 		},
 		{"a protocol without ports", func(in *Input) { in.Ports[0].Protocol = 132 },
-			"the routing mesh cannot publish this port"},
+			"a port that the routing mesh cannot publish"},
 		{"one port for two services", func(in *Input) {
 			other := PublishedPort{ServiceID: "s2", Name: "other", Protocol: TCP, Published: 80, Target: 1}
 			in.Ports = append(in.Ports, other)

@@ -60,8 +60,7 @@ func Check(ctx context.Context, n Node) (blocked []Blocked, err error) {
 			return err
 		})
 		if tryErr != nil {
-			err = errors.Join(err, fmt.Errorf("cannot test the rules of %s in a temporary network namespace "+
-				"(the real firewall and devices were not touched): %w", f.name, tryErr))
+			err = errors.Join(err, fmt.Errorf("test a copy of %s in a simulated network: %w", f.name, tryErr))
 		}
 		for _, l := range lost {
 			b := Blocked{Firewall: f.name, Traffic: l.String(), Command: f.allow(l)}
@@ -83,8 +82,7 @@ func try(ctx context.Context, f firewall, h host, flows []flow) ([]flow, error) 
 	if lost, err := s.send(flows, 5*time.Second); err != nil {
 		return nil, err
 	} else if len(lost) > 0 {
-		return nil, fmt.Errorf("this check does not work on this machine: "+
-			"a test packet (%v) is lost even without a firewall, which says nothing about real traffic", lost[0])
+		return nil, fmt.Errorf("the simulation of traffic to %s does not work on this machine", lost[0].port())
 	}
 	if err := s.load(ctx, f); err != nil {
 		return nil, err

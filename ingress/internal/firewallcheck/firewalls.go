@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -59,6 +60,9 @@ func mayBlock(line string) bool {
 // readNftables returns the tables that filter arriving packets, without those of iptables, Docker and the mesh.
 func readNftables(ctx context.Context) (all []firewall, err error) {
 	chains, err := new(nftables.Conn).ListChains()
+	if errors.Is(err, os.ErrPermission) {
+		return nil, fmt.Errorf("the daemon needs root's capability CAP_NET_ADMIN to list nftables chains: %w", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list nftables chains: %w", err)
 	}

@@ -35,7 +35,7 @@ func readHost() (host, error) {
 	h := host{addresses: map[netip.Addr]deviceAddress{}}
 	devices, err := net.Interfaces()
 	if err != nil {
-		return h, fmt.Errorf("list network devices: %w", err)
+		return h, fmt.Errorf("the daemon cannot list network devices: %w", err)
 	}
 	names := map[int]string{}
 	for _, d := range devices {
@@ -45,7 +45,7 @@ func readHost() (host, error) {
 	}
 	addresses, err := netlink.AddrList(nil, unix.AF_INET)
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
-		return h, fmt.Errorf("list addresses: %w", err)
+		return h, fmt.Errorf("the daemon cannot list network addresses: %w", err)
 	}
 	for _, a := range addresses {
 		if p, err := netip.ParsePrefix(a.IPNet.String()); err == nil && names[a.LinkIndex] != "" {
@@ -77,6 +77,9 @@ func (s *sandbox) close() {
 
 func (s *sandbox) newNamespace() (netns.NsHandle, error) {
 	ns, err := netns.New()
+	if errors.Is(err, unix.ENOSPC) { // its text would point to the disk
+		return ns, errors.New("this machine's limit on network namespaces is reached (sysctl user.max_net_namespaces)")
+	}
 	if err != nil {
 		return ns, fmt.Errorf("create a network namespace: %w", err)
 	}
@@ -103,7 +106,7 @@ func (s *sandbox) build(ctx context.Context, h host, flows []flow) (err error) {
 			err = s.connect(f.network.Bridge, near, f.to.Addr())
 		}
 		if err := errors.Join(err, s.connect(f.device, near, f.from)); err != nil {
-			return fmt.Errorf("create a stand-in for device %s: %w", f.device, err)
+			return fmt.Errorf("simulate device %s: %w", f.device, err)
 		}
 	}
 	table, err := nft.Open()
@@ -162,7 +165,7 @@ func (s *sandbox) load(ctx context.Context, f firewall) error {
 		}
 		err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}})
 		if err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("create a stand-in for device %s: %w", name, err)
+			return fmt.Errorf("simulate device %s: %w", name, err)
 		}
 	}
 	_, err := command.Output(ctx, f.rules, f.load[0], f.load[1:]...)

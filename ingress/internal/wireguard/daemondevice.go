@@ -26,7 +26,10 @@ func openDaemonDevice(n *namespace, log *slog.Logger) (device, error) {
 	}
 	return daemonDevice{wgdevice.NewDevice(tun, conn.NewDefaultBind(), &wgdevice.Logger{
 		Verbosef: wgdevice.DiscardLogf,
-		Errorf:   func(format string, args ...any) { log.Debug("WireGuard failed", "err", fmt.Sprintf(format, args...)) },
+		Errorf: func(format string, args ...any) {
+			log.Debug("WireGuard library reported a problem", "err", fmt.Sprintf(format, args...),
+				"todo", "nothing, unless 'miniswarm doctor' on this node names a node that is unreachable")
+		},
 	})}, nil
 }
 
