@@ -19,6 +19,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/node"
@@ -86,7 +87,12 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 	name := c.Args().First()
 	secret, isNew := backup.NewRecoveryKey(), true
 	if path := c.String(flagKeyFile); path != "" {
-		if secret, err = readKeyFile(path); err != nil {
+		secret, err = readKeyFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return advice.Add(err, "Create the file with a passphrase (8 characters or more) on its first line,\n"+
+				"or leave out --key-file to have a recovery key generated.")
+		}
+		if err != nil {
 			return err
 		}
 		isNew = false
@@ -210,9 +216,11 @@ func backupToFile(
 		return nil, size, unverifiedBackup(err)
 	}
 	if err := os.Rename(partial, name); err != nil {
-		return nil, size, fmt.Errorf("cannot save the backup: %w\n"+
-			"The new backup (the .partial file) is discarded; if %s existed, it is unchanged.\n"+
-			"Run the command again with another file name", err, name)
+		if errors.Is(err, fs.ErrPermission) {
+			err = advice.Add(err, "%s may be immutable or belong to another user. Name a file that does not exist yet.",
+				name)
+		}
+		return nil, size, fmt.Errorf("the new backup was not saved: %w", err)
 	}
 	return m, size, nil
 }

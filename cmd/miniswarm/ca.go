@@ -105,7 +105,8 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 		return nil
 	}
 	err = printRoot(ctx, e, cl, true)
-	return explainTimeout(ctx, err, "the rotation is complete, and 'miniswarm ca' shows the new root certificate")
+	return explainTimeout(ctx, err, "only printing the new root certificate failed.\n"+
+		"The rotation is complete, so do not repeat it. To see the certificate, run 'miniswarm ca'.")
 }
 
 // explainTimeout replaces err with the timeout and a text if --timeout has expired. The usual advice, to repeat the

@@ -24,6 +24,8 @@ const (
 	maxRotationNodes = 8
 	// digestID is the ID of the line with the root's digest in Docker's progress.
 	digestID = "desired root digest"
+	// digestLabel is shown instead of digestID.
+	digestLabel = "checksum of the new root certificate"
 )
 
 // rotationClient is the client of Docker's progress display for a rotation of the root certificate. It adds the nodes
@@ -68,7 +70,7 @@ func (c *rotationClient) showWaiting(nodes []swarm.Node) {
 	case waiting == c.printed:
 		return
 	case waiting == "":
-		waiting = "no node"
+		waiting = "the last step (every node has its new certificate)"
 	case c.now().Sub(c.since) < rotationGrace:
 		return
 	}
@@ -130,7 +132,10 @@ func (w rotationWriter) Write(message []byte) (int, error) {
 	if bytes.Contains(message, []byte("continuing in background")) || bytes.Contains(message, []byte("`swarmctl ")) {
 		return len(message), nil
 	}
-	return w.client.out.Write(message)
+	if _, err := w.client.out.Write(bytes.ReplaceAll(message, []byte(digestID), []byte(digestLabel))); err != nil {
+		return 0, err
+	}
+	return len(message), nil
 }
 
 // Close implements io.Closer.

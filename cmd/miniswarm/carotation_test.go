@@ -67,9 +67,9 @@ func TestRotationNamesTheNodesThatItWaitsFor(t *testing.T) {
 rotated CA certificates: 0/2 nodes
 waiting for: vm2 (down)
 what to do: start the nodes that are down ('miniswarm start' there), or remove them with 'miniswarm node rm'
-waiting for: no node
+waiting for: the last step (every node has its new certificate)
 what to do: nothing
-desired root digest: sha256:11507a0e2f5e69d5dfa40a62a1bd7b6ee57e6bcd85c67c9b8431b36fff21c437
+checksum of the new root certificate: sha256:11507a0e2f5e69d5dfa40a62a1bd7b6ee57e6bcd85c67c9b8431b36fff21c437
 rotated TLS certificates: 1/1 nodes
 rotated CA certificates: 1/1 nodes
 `

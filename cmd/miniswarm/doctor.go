@@ -109,12 +109,16 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	_, unreachable := errors.AsType[*net.OpError](err)
 	switch {
 	case hangs && isOtherMachine(c):
+		where := "at " + host + ", on another machine,"
+		cure := "If the address is right, run 'systemctl restart miniswarm' on that machine; " +
+			"its containers keep running."
+		if name := labHostOf(host); name != "" {
+			where = "of the lab host " + name
+			cure = "If the host is paused or slowed down, run 'miniswarm lab resume " + name + "'."
+		}
 		result.unreached = true
 		result.Node = newReport(doctor.Broken(
-			"daemon",
-			"If the address is right, run 'systemctl restart miniswarm' on that machine; its containers keep running. "+
-				"For a frozen lab host, run 'miniswarm lab resume HOST' on this machine.",
-			"the daemon at %s, on another machine, does not answer (waited %s); nothing was checked", host, pingTimeout,
+			"daemon", cure, "the daemon %s does not answer (waited %s); nothing was checked", where, pingTimeout,
 		))
 		return result, nil
 	case hangs:
@@ -130,13 +134,15 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 	case unreachable && errors.Is(err, fs.ErrPermission):
 		return nil, withAdvice(err, c)
 	case unreachable && isOtherMachine(c):
+		where := "at " + host + ", on another machine,"
+		cure := "If the address is right, run 'miniswarm start' on that machine."
+		if name := labHostOf(host); name != "" {
+			where, cure = "of the lab host "+name, "Run 'miniswarm lab start "+name+"'."
+		}
 		result.unreached = true
 		result.Node = newReport(doctor.Broken(
-			"daemon",
-			"If the address is right, run 'miniswarm start' on that machine "+
-				"(for a lab host, run 'miniswarm lab start HOST' on this one). "+
-				"To check this machine instead, leave out --host and unset MINISWARM_HOST.",
-			"the daemon at %s, on another machine, cannot be reached; nothing was checked", host,
+			"daemon", cure+" To check this machine instead, leave out --host and unset MINISWARM_HOST.",
+			"the daemon %s cannot be reached; nothing was checked", where,
 		))
 		return result, nil
 	case unreachable:
@@ -205,11 +211,19 @@ func newReport(findings ...doctor.Finding) doctor.Report {
 // isOtherMachine reports whether --host is the daemon of another machine or of a lab's host. With --state-dir, the
 // command line says that it is this machine.
 func isOtherMachine(c *cli.Context) bool {
-	path, isSocket := strings.CutPrefix(c.String(flagHost), "unix://")
+	host := c.String(flagHost)
+	return !c.IsSet("state-dir") && (!strings.HasPrefix(host, "unix://") || labHostOf(host) != "")
+}
+
+// labHostOf returns the name of the lab's host that a daemon's address belongs to. It returns "" for other addresses,
+// and on that host itself.
+func labHostOf(address string) string {
 	labRoot := cmp.Or(os.Getenv(envLabRoot), lab.DefaultRoot)
-	own, _ := os.Hostname() // a lab's host has its name in the path of its socket
-	inLab := strings.HasPrefix(path, labRoot+"/") && filepath.Base(filepath.Dir(path)) != own
-	return !c.IsSet("state-dir") && (!isSocket || inLab)
+	name := filepath.Base(filepath.Dir(address)) // a lab's host has its name in the path of its socket
+	if own, _ := os.Hostname(); name == own || !strings.HasPrefix(address, "unix://"+labRoot+"/") {
+		return ""
+	}
+	return name
 }
 
 func getJSON(ctx context.Context, cl *client.Client, path string, v any) error {

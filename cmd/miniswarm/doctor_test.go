@@ -172,7 +172,8 @@ func TestDoctorOfAnotherMachine(t *testing.T) {
 	code, out, _ := call(
 		t.Context(), "--host", "unix://"+os.Getenv(envLabRoot)+"/lab/vm1/miniswarm.sock", "doctor", "--all",
 	)
-	if code != 2 || !strings.Contains(out, "on another machine, cannot be reached; nothing was checked") ||
+	if code != 2 || !strings.Contains(out, "of the lab host vm1 cannot be reached; nothing was checked") ||
+		!strings.Contains(out, "'miniswarm lab start vm1'") ||
 		!strings.Contains(out, "Checked 0 nodes: 1 failure, 0 warnings, 0 ok") ||
 		strings.Contains(out, "kernel") {
 		t.Errorf("code %d:\n%s", code, out)
@@ -213,18 +214,25 @@ func TestDoctorWithAHangingDaemonOfAnotherMachine(t *testing.T) {
 	}
 	defer os.RemoveAll(dir)
 	t.Setenv(envLabRoot, dir)
-	ln, err := net.Listen("unix", filepath.Join(dir, "d.sock"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	var out bytes.Buffer
-	code := run(t.Context(), &env{
-		args:   []string{"miniswarm", "--host", "unix://" + dir + "/d.sock", "doctor", "--all"},
-		stdout: &out, stderr: &out, pingTimeout: 10 * time.Millisecond,
-	})
-	text := out.String()
-	if code != 2 || !strings.Contains(text, "on that machine") || !strings.Contains(text, "Checked 0 nodes") {
-		t.Errorf("code %d:\n%s", code, text)
+	for _, c := range []struct{ network, address, want string }{
+		{"tcp", "127.0.0.1:0", "on that machine"},
+		{"unix", filepath.Join(dir, "d.sock"), "'miniswarm lab resume " + filepath.Base(dir) + "'"},
+	} {
+		t.Run(c.network, func(t *testing.T) {
+			ln, err := net.Listen(c.network, c.address)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer ln.Close()
+			var out bytes.Buffer
+			code := run(t.Context(), &env{
+				args:   []string{"miniswarm", "--host", c.network + "://" + ln.Addr().String(), "doctor", "--all"},
+				stdout: &out, stderr: &out, pingTimeout: 10 * time.Millisecond,
+			})
+			text := out.String()
+			if code != 2 || !strings.Contains(text, c.want) || !strings.Contains(text, "Checked 0 nodes") {
+				t.Errorf("code %d:\n%s", code, text)
+			}
+		})
 	}
 }

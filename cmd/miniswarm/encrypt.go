@@ -31,7 +31,7 @@ func applyEncryptionFlags(c *cli.Context, spec *swarm.Spec) {
 
 // confirmEncryption returns an error if init was asked to encrypt and the cluster does not. The cluster may have
 // existed before, and the daemon may be of a version that ignores the label.
-func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) error {
+func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client, existed bool) error {
 	if !c.Bool("encrypt") {
 		return nil
 	}
@@ -53,10 +53,7 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) e
 			case len(n.Options) == 0: // the leader has yet to allocate the network
 				pending = true
 			case !cluster.AsksForEncryption(&swarm.Driver{Options: n.Options}):
-				return fmt.Errorf("the cluster runs, but its network %q is not encrypted: "+
-					"either the cluster already existed, or its daemon is too old for --encrypt\n"+
-					"If 'miniswarm version' shows an older daemon, upgrade and restart it. "+
-					"Create new networks with --opt encrypted; for existing ones, see docs/encryption.md", n.Name)
+				return notEncrypted(n.Name, existed)
 			}
 		}
 		if !pending {
@@ -64,4 +61,15 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client) e
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
+}
+
+// notEncrypted returns the error for a network that 'init --encrypt' has not encrypted.
+func notEncrypted(name string, clusterExisted bool) error {
+	if clusterExisted {
+		return fmt.Errorf("the network %q is not encrypted: the cluster already existed, "+
+			"and --encrypt applies only to a new one\n"+
+			"To replace the network with an encrypted one, see docs/encryption.md", name)
+	}
+	return errors.New("the cluster was created without encryption: the running daemon is too old for --encrypt\n" +
+		"To start over, run 'miniswarm leave --force', upgrade and restart the daemon, then repeat this command")
 }

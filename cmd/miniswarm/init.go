@@ -128,7 +128,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 		if resumed, err := printResumed(ctx, e, cl); err != nil {
 			return err
 		} else if resumed {
-			return confirmEncryption(ctx, c, cl)
+			return confirmEncryption(ctx, c, cl, true)
 		}
 	}
 	req := swarm.InitRequest{
@@ -146,9 +146,9 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	req.AutoLockManagers = c.Bool("autolock")
 	id, err := cl.SwarmInit(ctx, req)
 	if err != nil {
-		return err
+		return withAdvice(err, c)
 	}
-	if err := confirmEncryption(ctx, c, cl); err != nil {
+	if err := confirmEncryption(ctx, c, cl, req.ForceNewCluster); err != nil {
 		if req.AutoLockManagers {
 			return fmt.Errorf("%w\nRun 'miniswarm unlock-key' now and keep the key: a restart needs it", err)
 		}
@@ -158,6 +158,9 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	fmt.Fprintf(e.stdout, "Swarm initialized: current node (%s) is now a manager.\n\n", id)
 	if err := printJoinCommand(ctx, e, cl, swarm.NodeRoleWorker); err != nil {
 		next := "To see it, run 'miniswarm token worker'."
+		if client.IsErrConnectionFailed(err) {
+			next = "The daemon no longer answers. Run 'miniswarm start', then 'miniswarm token worker'."
+		}
 		if req.AutoLockManagers {
 			next += " Also run 'miniswarm unlock-key' now and keep the key: a restart needs it."
 		}

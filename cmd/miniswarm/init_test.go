@@ -1,6 +1,8 @@
 package main
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -22,5 +24,18 @@ func TestInitAfterTheDaemonWasStopped(t *testing.T) {
 		if err != nil || resumed != member || strings.Contains(out.String(), "already part of a cluster") != member {
 			t.Errorf("part of a cluster: %v; resumed %v, %v, %q", member, resumed, err, out.String())
 		}
+	}
+}
+
+func TestInitSaysWhatToDoAfterALostConnection(t *testing.T) {
+	daemon := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			panic(http.ErrAbortHandler) // closes the connection without an answer
+		}
+	}))
+	defer daemon.Close()
+	code, _, errs := callAt(t, "tcp://"+daemon.Listener.Addr().String(), "init")
+	if code != exitFailed || !strings.Contains(errs, "'miniswarm doctor'") || strings.Contains(errs, "http://") {
+		t.Errorf("code %d, %q", code, errs)
 	}
 }

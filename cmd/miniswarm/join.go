@@ -63,7 +63,7 @@ func runJoin(e *env, c *cli.Context) error {
 		Availability:  availability,
 	})
 	if err != nil {
-		return err
+		return withAdvice(err, c)
 	}
 	info, err := cl.Info(c.Context)
 	if err != nil {

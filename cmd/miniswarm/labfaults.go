@@ -40,8 +40,16 @@ func hostCommand(e *env, name, usage, done string, do func(*lab.Lab, context.Con
 	}
 }
 
+// undoneBy adds to the help of a fault the lab command that ends it.
+func undoneBy(undo string, c *cli.Command) *cli.Command {
+	c.Description = "To undo this, run 'miniswarm lab " + undo + " HOST'."
+	return c
+}
+
 func labFail(e *env) *cli.Command {
-	return hostCommand(e, "fail", "Switch a host off, as by a power failure", "%s is off", (*lab.Lab).Fail)
+	return undoneBy("start", hostCommand(
+		e, "fail", "Switch a host off, as by a power failure", "%s is off", (*lab.Lab).Fail,
+	))
 }
 
 func labStart(e *env) *cli.Command {
@@ -66,10 +74,10 @@ func labHeal(e *env) *cli.Command {
 }
 
 func labFill(e *env) *cli.Command {
-	return hostCommand(
+	return undoneBy("free", hostCommand(
 		e, "fill", "Fill the disk of a host's daemon (needs 'lab up --disk')", "The disk of %s is full",
 		(*lab.Lab).FillDisk,
-	)
+	))
 }
 
 func labFree(e *env) *cli.Command {
@@ -80,10 +88,10 @@ func labFree(e *env) *cli.Command {
 }
 
 func labHang(e *env) *cli.Command {
-	return hostCommand(
+	return undoneBy("resume", hostCommand(
 		e, "hang", "Make disk writes of a host's daemon hang (needs 'lab up --disk')", "The disk of %s hangs",
 		(*lab.Lab).HangDisk,
-	)
+	))
 }
 
 func labResume(e *env) *cli.Command {
@@ -238,12 +246,16 @@ func labMove(e *env) *cli.Command {
 			var to netip.Addr
 			if s := c.String("to"); s != "" {
 				var err error
-				if to, err = netip.ParseAddr(s); err != nil || c.Args().Len() > 1 {
-					return "", usageError("invalid --to %s: give an IP address, and move only one host at a time", s)
+				if to, err = netip.ParseAddr(s); err != nil {
+					return "", usageError("invalid --to %s: give an unused IP address of the lab's network, "+
+						"or leave out --to to get one", s)
+				}
+				if c.Args().Len() > 1 {
+					return "", usageError("--to gives its address to one host: name only one, or leave out --to")
 				}
 			}
 			addr, err := l.Move(c.Context, host, to)
-			return fmt.Sprintf("%s has the address %s", host, addr), err
+			return fmt.Sprintf("Moved %s to the new address %s", host, addr), err
 		}),
 	}
 }
@@ -280,7 +292,8 @@ func labClock(e *env) *cli.Command {
 		Name:      "clock",
 		Usage:     "Shift the clock of a host's daemon",
 		ArgsUsage: "HOST...",
-		UsageText: "miniswarm lab clock vm2 --ahead 26h\nminiswarm lab clock vm2 --ahead=-10m",
+		UsageText: "miniswarm lab clock vm2 --ahead 26h\nminiswarm lab clock vm2 --ahead=-10m\n" +
+			"miniswarm lab resume vm2",
 		Flags: labFlags(
 			&cli.DurationFlag{Name: "ahead", Usage: "How far the clock is ahead; negative values set it back"},
 		),
