@@ -183,6 +183,10 @@ func (l *Lab) daemonUp(ctx context.Context, h hostRecord) error {
 			"--engine", "unix://" + l.path(h.Name, engineSocket), "--socket", l.path(h.Name, daemonSocket),
 			"--state-dir", l.path(h.Name, stateDir),
 		}
+		if _, err := os.Stat(l.opts.MiniswarmBinary); err != nil {
+			return withStep(fmt.Errorf("cannot start the miniswarm daemon on %s: %w", h.Name, err),
+				"The lab was created with the miniswarm binary at that path. Put it back, then try again.")
+		}
 		if err := l.awaitStateLock(ctx, h); err != nil {
 			return fmt.Errorf("cannot start the miniswarm daemon on %s: %w", h.Name, err)
 		}
@@ -284,7 +288,11 @@ func withLog(err error, path string) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%w%s%s:\n%s", err, logIntro, path, tail(path, 10))
+	lines := tail(path, 10)
+	if lines == "" {
+		return fmt.Errorf("%w; the log %s is empty", err, path)
+	}
+	return fmt.Errorf("%w%s%s:\n%s", err, logIntro, path, lines)
 }
 
 // ping requests a page and accepts any successful status.

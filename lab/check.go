@@ -64,5 +64,5 @@ func lookTool(name string) (string, error) {
 			return path, nil
 		}
 	}
-	return "", fmt.Errorf("%s not found in %s; run scripts/setup.sh", name, searchPath)
+	return "", advisedError{fmt.Errorf("%s not found in %s; run scripts/setup.sh", name, searchPath)}
 }

@@ -31,7 +31,8 @@ func (l *Lab) setClock(ctx context.Context, host string, to time.Duration) error
 			advisedError{fmt.Errorf("%w; if the host is paused, run 'miniswarm lab resume %s %s' first",
 				gaveUp(clockTimeout), host, flagsOf(l.dir))})
 		defer cancel()
-		if err := shiftClock(ctx, h.Daemon, to, true); err != nil {
+		// A daemon that has ended meanwhile gets the clock at its next start.
+		if err := shiftClock(ctx, h.Daemon, to, true); err != nil && h.Daemon.alive() {
 			return withStep(fmt.Errorf("cannot set the clock of the daemon on %s: %w", host, err),
 				"If this error repeats, 'miniswarm lab clock' does not work with this machine's kernel or processor. "+
 					"The rest of the lab does not need it.")
@@ -57,7 +58,8 @@ func (l *Lab) spawnWithClock(ctx context.Context, h hostRecord, log string, argv
 		advisedError{fmt.Errorf("%w; this machine may be overloaded, so try again", gaveUp(clockTimeout))})
 	defer cancel()
 	if err := atExec(ctx, p, func() error { return shiftClock(ctx, p, h.Ahead, false) }); err != nil {
-		err = withStep(fmt.Errorf("give it the time that 'miniswarm lab clock' has set: %w", err),
+		err = withStep(fmt.Errorf("shifting its clock by %s (set with 'miniswarm lab clock') failed: %w",
+			ahead(h.Ahead), err),
 			fmt.Sprintf("To start it with the real time, first run 'miniswarm lab clock %s --ahead 0s %s'.",
 				h.Name, flagsOf(l.dir)))
 		return p, errors.Join(err, signalProcess(p, sigKill)) // it would stay stopped for ever

@@ -24,8 +24,11 @@ const clockSymbol = "__vdso_clock_gettime"
 // jumpSize is the size of the jump that is put where it begins.
 const jumpSize = 5
 
-// clockCode is what it jumps to: it asks the kernel by a system call, and adds to the seconds if CLOCK_REALTIME was
-// asked for. Registers that it changes are those that a function may change.
+// errNotReady says that a process did not stop at the point where its clock can be changed.
+var errNotReady = errors.New("the daemon did not get ready for the change")
+
+// clockCode is what the function jumps to: it asks the kernel by a system call, and adds to the seconds if
+// CLOCK_REALTIME was asked for. Registers that it changes are those that a function may change.
 func clockCode(ahead time.Duration) []byte {
 	code := []byte{
 		0xb8, unix.SYS_CLOCK_GETTIME & 0xff, 0, 0, 0, // mov eax, SYS_clock_gettime
@@ -143,7 +146,7 @@ func stopThreads(ctx context.Context, p process, entry int64) (resume func(), er
 			resume()
 		}
 		return allStopped && !inside, err
-	}, func() error { resume(); return fmt.Errorf("process %d did not pause in time", p.PID) })
+	}, func() error { resume(); return errNotReady })
 }
 
 // stopped reports whether all threads of a process are stopped, and whether one of them has begun the function at
@@ -151,7 +154,7 @@ func stopThreads(ctx context.Context, p process, entry int64) (resume func(), er
 func stopped(pid int, entry int64) (allStopped, inside bool, err error) {
 	threads, err := filepath.Glob(filepath.Join("/proc", strconv.Itoa(pid), "task", "*"))
 	if err != nil || len(threads) == 0 {
-		return false, false, fmt.Errorf("process %d has ended", pid)
+		return false, false, errors.New("the daemon has exited")
 	}
 	for _, t := range threads {
 		status, err := os.ReadFile(filepath.Join(t, "stat"))
@@ -182,7 +185,7 @@ func atExec(ctx context.Context, p process, do func() error) error {
 	if err := until(ctx, time.Millisecond, func() (bool, error) {
 		state, _, err := stat(p.PID)
 		return state == 'T', err
-	}, func() error { return fmt.Errorf("process %d did not pause in time", p.PID) }); err != nil {
+	}, func() error { return errNotReady }); err != nil {
 		return err
 	}
 	runtime.LockOSThread() // a process is traced by one thread
@@ -202,7 +205,7 @@ func atExec(ctx context.Context, p process, do func() error) error {
 		case err != nil:
 			return false, fmt.Errorf("trace process %d: %w", p.PID, err)
 		case status.Exited() || status.Signaled():
-			return false, fmt.Errorf("process %d has ended", p.PID)
+			return false, errors.New("the daemon was killed or could not be executed")
 		case int(status)>>8 == int(unix.SIGTRAP)|unix.PTRACE_EVENT_EXEC<<8:
 			return true, errors.Join(do(), unix.PtraceDetach(p.PID))
 		}
@@ -216,5 +219,5 @@ func atExec(ctx context.Context, p process, do func() error) error {
 			}
 		}
 		return false, unix.PtraceCont(p.PID, 0)
-	}, func() error { return fmt.Errorf("process %d did not start its program in time", p.PID) })
+	}, func() error { return errNotReady })
 }

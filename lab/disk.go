@@ -38,7 +38,9 @@ func (l *Lab) makeDisk(ctx context.Context, h hostRecord) error {
 	}
 	// No blocks are reserved for root: the daemon is root.
 	if _, err := run(ctx, "", "mkfs.ext4", "-q", "-F", "-m", "0", path+".new"); err != nil {
-		return fmt.Errorf("create the disk of the state directory: %w", err)
+		return withStep(fmt.Errorf("cannot format its disk of %d MiB: %w", l.opts.DiskMiB, err),
+			fmt.Sprintf("Check that %s has that much free space for each host, or use a smaller --disk.",
+				filepath.Dir(l.dir)))
 	}
 	return os.Rename(path+".new", path)
 }

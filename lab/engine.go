@@ -2,9 +2,11 @@ package lab
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -30,7 +32,7 @@ func findEngine(name string) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("cannot find engine %s: there is no dockerd in %s; `scripts/setup.sh engines` installs "+
-		"the engines 20.10, 26.1 and 28.5", name, strings.Join(dirs, " or "))
+		"the engines 20.10, 26.1 and 28.5", name, dirs[len(dirs)-1])
 }
 
 // engineCommand returns the beginning of dockerd's command line. dockerd finds containerd and runc by its PATH, so
@@ -56,6 +58,10 @@ func (l *Lab) StartWithEngine(ctx context.Context, host, engine string) error {
 		return err
 	}
 	if h.EngineDir != dir && h.Engine.alive() {
+		if slices.Contains(h.Faults, hostPaused) { // its engine could not exit
+			return fmt.Errorf("cannot replace the engine of %s while the host is paused; "+
+				"run 'miniswarm lab resume %[1]s %[2]s' first", host, flagsOf(l.dir))
+		}
 		if err := l.StopEngine(ctx, host); err != nil {
 			return err
 		}
@@ -63,11 +69,15 @@ func (l *Lab) StartWithEngine(ctx context.Context, host, engine string) error {
 	if err := l.updateHost(ctx, host, func(h *hostRecord) { h.EngineDir = dir }); err != nil {
 		return err
 	}
-	if err := l.Start(ctx, host); err != nil {
-		return fmt.Errorf("host %s did not start with engine %q, which it keeps until you give another --engine: %w",
-			host, engine, err)
+	if err = l.startHost(ctx, host); err == nil || errors.Is(err, ErrUnsupported) {
+		return err
 	}
-	return nil
+	step := l.restartStep(host)
+	if h, err := l.running(host); err == nil && !h.Engine.alive() {
+		step = fmt.Sprintf("To switch to another engine, run 'miniswarm lab start %s --engine VERSION %s'.",
+			host, flagsOf(l.dir))
+	}
+	return withStep(fmt.Errorf("host %s now has engine %q, but did not start: %w", host, engine, err), step)
 }
 
 // findEngines replaces the names of engines in the options by their directories.

@@ -120,6 +120,7 @@ func TestFaults(t *testing.T) {
 		must(l.Resume(ctx, "vm1"))
 		eventually(t, func() bool { return spent("vm1", "yes", 100*time.Millisecond) > 0 })
 
+		must(l.Starve(ctx, "vm1", 0.5)) // the next limit replaces it
 		must(l.Starve(ctx, "vm1", 0.05))
 		began := time.Now()
 		n := spent("vm1", "yes", time.Second)
@@ -148,6 +149,9 @@ func TestFaults(t *testing.T) {
 		if e, d := state("dockerd"), state("fakeswarm"); e == "T" || d == "T" {
 			t.Errorf("after resume engine is %q, daemon %q", e, d)
 		}
+		must(l.PauseEngine(ctx, "vm2"))
+		must(l.StopEngine(ctx, "vm2")) // does not wait for a Resume
+		must(l.StartEngine(ctx, "vm2"))
 		must(l.PauseDaemon(ctx, "vm2")) // a fault of the process, and gone with it
 		if got := faults("vm2"); !slices.Equal(got, []string{"daemon paused"}) {
 			t.Errorf("faults: %v", got)

@@ -127,7 +127,7 @@ func (l *Lab) Fail(ctx context.Context, host string) error {
 		}
 		// The network port goes first: the kernel would close the sockets of dying processes, and peers would notice.
 		if err := l.fabric().unplug(ctx, host); err != nil {
-			return err
+			return withStep(fmt.Errorf("host %s was not turned off: %w", host, err), "Repeat the command.")
 		}
 		if err := errors.Join(endFaults(ctx, l.dir, h), h.Init.kill(ctx)); err != nil {
 			return withStep(fmt.Errorf("host %s is disconnected, but may still be running: %w", host, err),
@@ -169,7 +169,11 @@ func (l *Lab) setLink(ctx context.Context, host string, cut bool) error {
 		if err := l.fabric().link(ctx, host, state); err != nil {
 			return withStep(err, l.restartStep(host))
 		}
-		return l.updateHost(ctx, host, func(h *hostRecord) { h.Cut = cut })
+		if err := l.updateHost(ctx, host, func(h *hostRecord) { h.Cut = cut }); err != nil {
+			return withStep(fmt.Errorf("the network link of %s is now %s, but the lab has not recorded that: %w",
+				host, state, err), "Repeat the command.")
+		}
+		return nil
 	})
 }
 

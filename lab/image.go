@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
@@ -17,7 +16,7 @@ import (
 // registry may be in reach, so FROM scratch with a static binary is the usual content.
 func (l *Lab) BuildImage(ctx context.Context, host, dir, tag string) (string, error) {
 	ref := l.Registry() + "/" + tag
-	dir, err := filepath.Abs(dir)
+	dir, err := absolute(dir)
 	if err != nil {
 		return "", fmt.Errorf("build image %s: %w", tag, err)
 	}
@@ -26,7 +25,9 @@ func (l *Lab) BuildImage(ctx context.Context, host, dir, tag string) (string, er
 		return "", fmt.Errorf("build image %s: %w", tag, err)
 	}
 	if err := l.docker(ctx, host, nil, "push", "--quiet", ref); err != nil {
-		return "", fmt.Errorf("push image %s: %w", tag, err)
+		return "", withStep(fmt.Errorf("cannot push image %s to the lab's own registry: %w", tag, err),
+			fmt.Sprintf("The registry starts only with the lab. If it has exited (see %s), create the lab again.",
+				l.path(registryLog)))
 	}
 	return ref, nil
 }

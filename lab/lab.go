@@ -244,13 +244,16 @@ func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) 
 	}
 	// The directory appears in one step, with lab.json: without it, no later run would recognise a lab.
 	staging := filepath.Join(opts.StateDir, temporaryPrefix+"new")
-	if err := errors.Join(
+	err = errors.Join(
 		os.RemoveAll(staging),
 		os.Mkdir(staging, 0o755),
 		os.WriteFile(filepath.Join(staging, bootFile), bootScript, 0o755),
 		writeRecord(staging, r),
-		os.Rename(staging, dir),
-	); err != nil {
+	)
+	if err == nil {
+		err = os.Rename(staging, dir)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("cannot create lab %q: %w", opts.Name, err)
 	}
 	return opened(dir, r), nil

@@ -172,8 +172,7 @@ func (f fabric) remove(ctx context.Context) error {
 func freeSubnet(ctx context.Context, taken []netip.Prefix) (netip.Prefix, error) {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		return netip.Prefix{}, withStep(fmt.Errorf("list the addresses of this machine: %w", err),
-			"Check that 'ip address' works, then try again.")
+		return netip.Prefix{}, withStep(fmt.Errorf("list the addresses of this machine: %w", err), needsNetlink)
 	}
 	for _, a := range addrs {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {
@@ -182,7 +181,7 @@ func freeSubnet(ctx context.Context, taken []netip.Prefix) (netip.Prefix, error)
 	}
 	routes, err := run(ctx, "", "ip", "-4", "route", "show", "table", "all")
 	if err != nil {
-		return netip.Prefix{}, fmt.Errorf("list the routes of this machine: %w", err)
+		return netip.Prefix{}, withStep(fmt.Errorf("list the routes of this machine: %w", err), needsNetlink)
 	}
 	for line := range strings.Lines(routes) {
 		for _, word := range strings.Fields(line) {

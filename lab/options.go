@@ -91,7 +91,7 @@ func (o Options) complete() (Options, error) {
 		return o, fmt.Errorf("a disk of %d MiB is too small: use at least %d MiB", o.DiskMiB, minDiskMiB)
 	}
 	if !o.NoDaemon && o.MiniswarmBinary == "" {
-		return o, fmt.Errorf("lab %s: no miniswarm binary is set; set one, or create hosts without a daemon", o.Name)
+		return o, fmt.Errorf("lab %s: no miniswarm binary; set Options.MiniswarmBinary or Options.NoDaemon", o.Name)
 	}
 	if o.NoDaemon && o.Cluster {
 		return o, fmt.Errorf("lab %s: the options Cluster and NoDaemon exclude each other", o.Name)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -131,6 +132,14 @@ func TestOpenMakesTheDirectoryAbsolute(t *testing.T) {
 	}
 	if l.Dir() != dir {
 		t.Errorf("got %s, want %s", l.Dir(), dir)
+	}
+}
+
+func TestAShortageChoosesTheStep(t *testing.T) {
+	for cause, step := range map[syscall.Errno]string{syscall.ENOSPC: needsSpace, syscall.EMFILE: needsFiles} {
+		if err := withStep(cause, "other"); err.Error() != cause.Error()+"\n"+step {
+			t.Errorf("got %q, want the step %q", err, step)
+		}
 	}
 }
 

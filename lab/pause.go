@@ -66,12 +66,18 @@ func (l *Lab) Starve(ctx context.Context, host string, cpus float64) error {
 	if quota < time.Millisecond {
 		return fmt.Errorf("cannot starve %s: a limit of %v CPUs is too low: use at least 0.01", host, cpus)
 	}
-	return l.injectFault(ctx, host, fmt.Sprintf("%v cpus", cpus), func(ctx context.Context, h hostRecord) error {
+	const unit = " cpus"
+	fault := fmt.Sprintf("%v%s", cpus, unit)
+	return l.injectFault(ctx, host, fault, func(ctx context.Context, h hostRecord) error {
 		at, unified, err := l.moveToCgroup(ctx, h, "cpu")
 		if err != nil {
 			return err
 		}
-		return limitCPU(at, unified, quota)
+		if err := limitCPU(at, unified, quota); err != nil {
+			return err
+		}
+		earlierLimit := func(f string) bool { return f != fault && strings.HasSuffix(f, unit) }
+		return l.updateHost(ctx, host, func(h *hostRecord) { h.Faults = slices.DeleteFunc(h.Faults, earlierLimit) })
 	})
 }
 
@@ -89,7 +95,7 @@ func (l *Lab) Resume(ctx context.Context, host string) error {
 		}
 		if h.Ahead != 0 {
 			if err := l.setClock(ctx, host, 0); err != nil {
-				return fmt.Errorf("host %s is resumed, except for its clock: %w", host, err)
+				return fmt.Errorf("host %s is resumed, but keeps the shift from 'miniswarm lab clock': %w", host, err)
 			}
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
@@ -170,7 +176,8 @@ func (l *Lab) moveToCgroup(ctx context.Context, h hostRecord, controller string)
 	at = filepath.Join(root, hostGroup(l.dir, h.Name))
 	own := filepath.Join(at, "host")
 	if err := os.MkdirAll(own, 0o755); err != nil {
-		return "", false, fmt.Errorf("create the control group of the host: %w", err)
+		return "", false, withStep(fmt.Errorf("create the control group of the host: %w", err),
+			"This fault needs writable control groups in "+cgroupRoot+".")
 	}
 	if unified && controller == "cpu" { // the freezer is always there
 		for _, parent := range []string{root, filepath.Join(root, groupsRoot), filepath.Dir(at)} {

@@ -3,6 +3,7 @@ package lab
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -82,6 +83,7 @@ func (p process) end(ctx context.Context, sig syscall.Signal) error {
 	if err := signalProcess(p, sig); err != nil {
 		return fmt.Errorf("signal the lab's process %d: %w", p.PID, err)
 	}
+	_ = signalProcess(p, sigCont) // a paused process cannot handle the signal
 	return until(ctx, 5*time.Millisecond, func() (bool, error) { return !p.alive(), nil },
 		func() error { return fmt.Errorf("process %d did not exit and may be frozen", p.PID) })
 }
@@ -171,7 +173,7 @@ func processInNamespace(init process, pid int) (process, error) {
 			}
 		}
 	}
-	return process{}, fmt.Errorf("process %d exited right away", pid)
+	return process{}, errors.New("the program exited right away")
 }
 
 func pids() []int {

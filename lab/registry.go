@@ -57,11 +57,12 @@ http:
 			return false, fmt.Errorf("the registry at %s has exited", l.Registry())
 		}
 		return ping(ctx, client, "http://"+l.Registry()+"/v2/") == nil, nil
-	}, func() error { return fmt.Errorf("the registry at %s does not answer", l.Registry()) })
+	}, func() error {
+		return fmt.Errorf("the lab's image registry runs, but does not answer at %s", l.Registry())
+	})
 	failure = withLog(failure, l.path(registryLog))
 	if p.alive() {
-		return withStep(failure, fmt.Sprintf("The lab's image registry was still running. Check that this machine "+
-			"is not overloaded and that its firewall allows %s, then try again.", l.subnet))
+		return withStep(failure, fmt.Sprintf("Check that this machine's firewall allows %s, then try again.", l.subnet))
 	}
 	return failure
 }

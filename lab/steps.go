@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"syscall"
 )
 
 // Next steps that several errors share.
@@ -15,6 +16,10 @@ const (
 	needsOverlay = "The lab needs the kernel module overlay, and a --state-dir on a file system such as ext4 or XFS."
 	needsModules = "The lab's switch is a virtual network that needs two kernel modules: " +
 		"run 'modprobe -a bridge veth', then try again."
+	needsNetlink = "If 'ip route' fails too, this kernel or sandbox lacks the networking that the lab needs: " +
+		"use a virtual or real machine."
+	needsSpace = "Free some disk space for the lab's directory, then try again."
+	needsFiles = "Raise the limit of open files with 'ulimit -n', then try again."
 )
 
 // advisedError is an error that says what to do.
@@ -25,14 +30,19 @@ func (e advisedError) Unwrap() error { return e.error }
 // refusal matches what the kernel says to a process without enough rights. Tools pass it on only as text.
 var refusal = regexp.MustCompile(`(?i)operation not permitted|permission denied|/sys/\S*: read-only file system`)
 
-// withStep adds a line that says what to do, unless err is nil or has one. If rights are missing, no other step helps,
-// so the line says that instead.
+// withStep adds a line that says what to do, unless err is nil or has one. If rights, disk space or file
+// descriptors are missing, no other step helps, so the line says that instead.
 func withStep(err error, step string) error {
 	if _, ok := errors.AsType[advisedError](err); ok || err == nil || errors.Is(err, context.Canceled) {
 		return err
 	}
-	if own, _, _ := strings.Cut(err.Error(), logIntro); refusal.MatchString(own) {
+	switch own, _, _ := strings.Cut(err.Error(), logIntro); {
+	case refusal.MatchString(own):
 		step = needsRights
+	case errors.Is(err, syscall.ENOSPC):
+		step = needsSpace
+	case errors.Is(err, syscall.EMFILE):
+		step = needsFiles
 	}
 	return advisedError{fmt.Errorf("%w\n%s", err, step)}
 }

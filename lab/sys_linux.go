@@ -118,8 +118,8 @@ func holdWrites(dir string, hold bool) error {
 		req, already = fiFreeze, unix.EBUSY
 	}
 	if err := unix.IoctlSetInt(int(f.Fd()), req, 0); err != nil && !errors.Is(err, already) {
-		return withStep(fmt.Errorf("block or allow writes on %s: %w", dir, err),
-			"Try again; this needs a kernel that can freeze file systems, as 'fsfreeze' does.")
+		return withStep(fmt.Errorf("freeze or thaw the host's disk: %w", err),
+			"'miniswarm lab hang' works only on a machine whose kernel can freeze ext4 file systems.")
 	}
 	return nil
 }

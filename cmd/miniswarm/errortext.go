@@ -67,6 +67,8 @@ var plainPhrases = strings.NewReplacer(
 	"invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]",
 	"invalid name: use up to 64 letters, digits, dots, - and _, with a letter or digit at both ends",
 	"Number of replicas must be non-negative", "Number of replicas must be from 0 to 1000000", // also if too large
+	"Maximum concurrent jobs must not be negative", "a job can run at most 1000000 tasks at once (--max-concurrent)",
+	"Total completed jobs must not be negative", "a job can have at most 1000000 replicas",
 	"TaskSpec: update-delay", "the delay of an update or rollback",
 	"TaskSpec: update-monitor", "the monitoring time of an update or rollback",
 	"TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1",
@@ -84,7 +86,10 @@ var plainPatterns = []struct {
 	phrase *regexp.Regexp
 	plain  string
 }{
-	{regexp.MustCompile(`miniswarm daemon at (\S*/docker\.sock)`), "Docker Engine at $1"}, // the daemon's own error
+	{ // the daemon's own error; without a prefix, it is this command's, about --host
+		regexp.MustCompile(`(: Cannot connect to the) miniswarm daemon at (\S*/docker\.sock)`),
+		"$1 Docker Engine at $2",
+	},
 	{regexp.MustCompile(`(^|: )(?:Container|Task|Endpoint)Spec: `), "$1"},
 	{
 		regexp.MustCompile(`Removing this node leaves (\d+) managers out of (\d+)\.`),
@@ -114,7 +119,6 @@ var clusterWords = []struct {
 	{regexp.MustCompile(`\bSwarm is\b`), "The cluster is"},
 	{regexp.MustCompile(`\bswarm (is|could)\b`), "the cluster $1"},
 	{regexp.MustCompile(`\b([Aa]|[Tt]he|[Tt]his|[Yy]our|no|new) swarm\b`), "$1 cluster"},
-	{regexp.MustCompile(`\b(init|join|leave|unlock) swarm:`), "cannot $1 the cluster:"},
 }
 
 // plainWords turns Docker's words in a message of the daemon into ours.

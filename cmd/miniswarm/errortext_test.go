@@ -65,6 +65,8 @@ func TestStepsThatDependOnTheCause(t *testing.T) {
 	for _, c := range []struct{ text, step string }{ // a part of the step; empty for no step
 		{"Error response from daemon: context deadline exceeded", "'miniswarm doctor'"},
 		{"cannot join the cluster: Permission denied: node ID was removed from swarm", "machine that is joining"},
+		{"network n1 is in use by service s1 (web)", "--network-rm n1 web'"},
+		{"port '8080' is already in use by service 'api' (s1) as a host-published port", "mode=host api'"},
 		{noCA, "add --ca-key"},
 		{noCA + ": connection refused", "must name a running CA"},
 		{"certificate key mismatch", "--ca-key must be"},
@@ -101,6 +103,9 @@ func TestErrorText(t *testing.T) {
 		{"list: Cannot connect to the Docker daemon at unix:///run/docker.sock. Is the docker daemon running?",
 			"list: Cannot connect to the Docker Engine at unix:///run/docker.sock."},
 		{"Number of replicas must be non-negative", "Number of replicas must be from 0 to 1000000"},
+		{"Total completed jobs must not be negative", "a job can have at most 1000000 replicas"},
+		{"Cannot connect to the Docker daemon at unix:///run/docker.sock.",
+			"Cannot connect to the miniswarm daemon at unix:///run/docker.sock."},
 		{"network swarm not found", "network swarm not found"},
 		{"update paused due to failure or early termination of task ww006g5p0za8w5r9qcj2hjjv9",
 			"update paused due to failure or early termination of task ww006g5p0za8"},

@@ -150,7 +150,7 @@ var nextSteps = []struct{ refusal, step string }{
 	{
 		"is already in use by service",
 		"Publish another port, or free this one: 'miniswarm service update --publish-rm TARGET_PORT SERVICE'.\n" +
-			"TARGET_PORT is the container's port, as in 80, 53/udp or target=80,mode=host.",
+			"TARGET_PORT is the container's port, as in 80 or 53/udp; 'miniswarm service ls' shows it after the arrow.",
 	},
 	{"duplicate published ports provided", "Publish each port only once per protocol."},
 	{"can't be used with dnsrr mode", "Publish the port with mode=host, or use the endpoint mode vip."},
@@ -228,7 +228,7 @@ var nextSteps = []struct{ refusal, step string }{
 // patternSteps are for refusals whose step depends on the rest of the line. They replace the steps of nextSteps.
 var patternSteps = []struct {
 	refusal *regexp.Regexp
-	step    string // empty for none
+	step    string // empty for none; ${1} is the first group of refusal
 }{
 	{
 		regexp.MustCompile(`Error response from daemon: (context deadline exceeded|timed out)$`),
@@ -236,7 +236,7 @@ var patternSteps = []struct {
 			"Before you repeat a change, check whether it was made.",
 	},
 	{
-		regexp.MustCompile(`join (swarm|the cluster): .*node ID was removed from swarm`),
+		regexp.MustCompile(`join the cluster: .*node ID was removed from swarm`),
 		"The machine that is joining was removed from this cluster earlier.\n" +
 			"On that machine, run 'miniswarm leave --force', then 'miniswarm join' again.",
 	},
@@ -244,6 +244,15 @@ var patternSteps = []struct {
 		regexp.MustCompile(`external CA corresponding to the desired CA certificate$`), // none was named
 		"To sign with that root, the cluster needs its private key: add --ca-key to 'miniswarm ca --rotate'.\n" +
 			"If an external CA keeps the key, add --external-ca instead; see docs/certificates.md.",
+	},
+	{
+		regexp.MustCompile(`port '(\d+)' is already in use by service '([^']+)' \S+ as a host-published port`),
+		"Publish another port, or free ${1}: 'miniswarm service update --publish-rm target=PORT,mode=host ${2}'.\n" +
+			"PORT is the TargetPort for ${1} in 'miniswarm service inspect ${2}'. For UDP, add protocol=udp.",
+	},
+	{
+		regexp.MustCompile(`network (\S+) is in use by service \w+ \((\S+)\)`),
+		"Run 'miniswarm service update --network-rm ${1} ${2}' first, or remove the service ${2}.",
 	},
 	{regexp.MustCompile(`certificate key mismatch: `), ""}, // a stored key, not that of --ca-key
 	{
@@ -280,8 +289,8 @@ func withNextSteps(text string) string {
 // stepsFor returns the next steps for one line of an error.
 func stepsFor(line string) (steps []string) {
 	for _, p := range patternSteps {
-		if p.refusal.MatchString(line) {
-			return []string{p.step}
+		if match := p.refusal.FindStringSubmatchIndex(line); match != nil {
+			return []string{string(p.refusal.ExpandString(nil, p.step, line, match))}
 		}
 	}
 	for _, n := range nextSteps {

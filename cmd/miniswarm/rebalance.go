@@ -70,6 +70,12 @@ func applyRebalanceFlags(c *cli.Context, spec *swarm.Spec) {
 // replicaMove is one move in the answer of POST /miniswarm/rebalance.
 type replicaMove struct{ Replica, From, To, ServiceID, TaskID string }
 
+// created reports whether t is the replica's current task, and a rebalance created it.
+func (m replicaMove) created(t swarm.Task) bool {
+	return t.ServiceID == m.ServiceID && strings.HasSuffix(m.Replica, "."+strconv.Itoa(t.Slot)) &&
+		t.DesiredState == swarm.TaskStateRunning && t.Labels[cluster.LabelMovedTo] != ""
+}
+
 func runRebalance(e *env, c *cli.Context) error {
 	cl, err := newClient(c)
 	if err != nil {
@@ -149,9 +155,11 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 		}
 		moves = slices.DeleteFunc(moves, func(m replicaMove) bool {
 			switch old := byID[m.TaskID]; {
+			case old.DesiredState != swarm.TaskStateRunning && slices.ContainsFunc(tasks, m.created):
+				fmt.Fprintf(out, "%s moved from %s to %s\n", m.Replica, m.From, m.To)
 			case old.DesiredState != swarm.TaskStateRunning:
-				fmt.Fprintf(out, "%s: the task on %s was replaced; 'miniswarm task ls' shows its replacement\n",
-					m.Replica, m.From)
+				fmt.Fprintf(out, "%s: another change ended its move; 'miniswarm task ls' shows where it runs\n",
+					m.Replica)
 			case old.Labels[cluster.LabelMoveError] != "":
 				failures = append(failures,
 					fmt.Errorf("%s stays on %s, because its move was canceled: %s",

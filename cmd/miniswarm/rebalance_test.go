@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
@@ -49,6 +52,21 @@ func TestRebalanceStopsWaiting(t *testing.T) {
 	code, _, errs = call(ctx, "--host", serveRebalance(t, plan, func() { expire(timeout.ErrExpired) }), "rebalance")
 	if code != exitFailed || !strings.HasPrefix(errs, "timed out\n"+want) {
 		t.Errorf("--timeout: code %d, %q", code, errs)
+	}
+}
+
+func TestAMoveKnowsItsTask(t *testing.T) {
+	m := replicaMove{Replica: "web.12", ServiceID: "s"}
+	task := swarm.Task{ServiceID: "s", Slot: 12, DesiredState: swarm.TaskStateRunning}
+	if m.created(task) {
+		t.Error("an ordinary replacement counts as moved")
+	}
+	task.Labels = map[string]string{cluster.LabelMovedTo: "n2"}
+	if !m.created(task) {
+		t.Error("the moved task does not count")
+	}
+	if task.Slot = 2; m.created(task) {
+		t.Error("the task of another replica counts")
 	}
 }
 

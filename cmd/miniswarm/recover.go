@@ -16,6 +16,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
@@ -113,8 +114,9 @@ func runRecover(e *env, c *cli.Context) error {
 	if f := c.String("format"); f != "" {
 		err := printFormatted(e.stdout, f, report)
 		if err != nil && !report.DryRun {
-			return fmt.Errorf("the cluster is recovered, but the report cannot be shown: %w; "+
-				"do not repeat the command", err)
+			printReport(e.stderr, &report)
+			return advice.Add(fmt.Errorf("the cluster is recovered (see above), but --format failed: %w", err),
+				"To try another format without a second recovery, add --dry-run.")
 		}
 		return err
 	}
@@ -174,12 +176,10 @@ func printReport(w io.Writer, r *backup.Report) {
 		r.LastChange.Local().Format(time.RFC3339), age(r.LastChange),
 	)
 	line("Kept", "%s, certificates, join tokens", countObjects(r.Objects))
-	if n := r.Index - r.Committed; r.Backup == nil && n == 1 {
-		line("", "The last change may not have been confirmed by a majority of managers (kept anyway).")
-		line("", "It applies even if its command failed; check your most recent change to the cluster.")
-	} else if r.Backup == nil && n > 1 {
-		line("", "The last %d changes may not have been confirmed by a majority of managers (kept anyway).", n)
-		line("", "They apply even if their commands failed; check your most recent changes to the cluster.")
+	if r.Backup == nil && r.Index > r.Committed {
+		line("", "also %s that this manager had saved, but not seen confirmed by a majority",
+			count(int(r.Index-r.Committed), "change"))
+		line("", "If a command failed when the majority was lost, check whether it took effect after all.")
 	}
 	line("Lost", "%s", cmp.Or(r.MayMiss, "nothing"))
 	for i, d := range r.Dropped {
@@ -206,7 +206,8 @@ func recoverySteps(r *backup.Report) []string {
 	var steps []string
 	if r.NotSigned != "" {
 		steps = append(steps, "Start the external CA again: until then no node can join or renew its certificate.\n"+
-			"If it is lost, let the managers sign: miniswarm update --external-ca ''")
+			"This manager's new certificate is valid and need not be replaced.\n"+
+			"If the CA is lost, let the managers sign: miniswarm update --external-ca ''")
 	}
 	if !slices.Contains(r.Known, r.Addr) {
 		steps = append(
@@ -240,7 +241,7 @@ func signerText(r *backup.Report) string {
 	external := "external CA " + strings.Join(r.ExternalCAs, ", ")
 	switch {
 	case r.NotSigned != "":
-		return "the cluster's own CA key and need not be replaced; the external CA did not sign: " + r.NotSigned
+		return "the cluster's own CA key, because the external CA failed (see step 1): " + r.NotSigned
 	case !r.DryRun:
 		return external
 	case r.HasKey:

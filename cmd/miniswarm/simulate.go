@@ -40,8 +40,14 @@ miniswarm simulate --replay update.jsonl.gz`,
 			&cli.StringSliceFlag{Name: "profile", Usage: "Also deploy services of this Compose profile"},
 			&cli.StringSliceFlag{Name: "env-file", Usage: "Read variables for the Compose file from this file"},
 			&cli.IntFlag{Name: "nodes", Value: 3, Usage: "Number of nodes, up to 10000"},
-			&cli.StringFlag{Name: "cpus", Usage: "CPUs of each new node (default 4, or as in the cluster)"},
-			&cli.StringFlag{Name: "memory", Usage: "Memory of each new node (default 8G, or as in the cluster)"},
+			&cli.StringFlag{
+				Name:  "cpus",
+				Usage: "CPUs of each new node (default: same as the cluster's first node; 4 in a new cluster)",
+			},
+			&cli.StringFlag{
+				Name:  "memory",
+				Usage: "Memory of each new node (default: same as the cluster's first node; 8G in a new cluster)",
+			},
 			&cli.StringSliceFlag{Name: "label", Usage: "Label of new nodes; zone=a,b alternates zone=a and zone=b"},
 			&cli.UintFlag{Name: "subnet-size", Usage: "Prefix length of the subnets of overlay networks (default 24)"},
 			&cli.BoolFlag{Name: "from-cluster", Usage: "Begin with a copy of the real cluster's current state"},
@@ -132,8 +138,8 @@ func runSimulate(e *env, c *cli.Context) error {
 		s.Questions = nil // they are about the first strategy
 		second, err := s.Run(c.Context, opts)
 		if err != nil {
-			return fmt.Errorf("cannot repeat the simulation to compare it with the placement strategy %s: %w; "+
-				"to skip the comparison, add --strategy %s", opts.Strategy, err, first.Strategy)
+			return fmt.Errorf("no result: simulate compares two strategies by default, and the run with %q failed: "+
+				"%w; to run only %[3]q, add --strategy %[3]s", opts.Strategy, err, first.Strategy)
 		}
 		results = append(results, second)
 	}

@@ -128,7 +128,8 @@ func (t simulationText) waiting(snap *cluster.Snapshot) {
 		t.linef("  %s", line)
 	}
 	if slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, " on network ") }) {
-		t.linef("  Give the network a larger subnet in the Compose file, or, for a new cluster, try --subnet-size 16.")
+		t.linef("  Give the network a larger subnet in the Compose file. To simulate a new cluster")
+		t.linef("  whose networks are /16 by default, add --subnet-size 16 to this command.")
 	}
 	t.endList(len(lines) - t.most)
 }
@@ -145,7 +146,7 @@ func waitingTasks(snap *cluster.Snapshot, s *cluster.Service) (n int, reason str
 
 func (t simulationText) figures(results []*scenario.Result) {
 	rows := []string{
-		"STRATEGY", "tasks running", "tasks without a node", "nodes in use", "nodes needed for this load",
+		"STRATEGY", "tasks running", "tasks without a node", "nodes in use", "nodes needed for placed tasks",
 		"tasks per node", "evenness (1 is even)", "tasks moved", "most replicas lost at once", "seconds to repair",
 	}
 	for _, r := range results {
@@ -166,7 +167,11 @@ func (t simulationText) figures(results []*scenario.Result) {
 	fmt.Fprintln(table, strings.Join(rows, "\n"))
 	_ = table.Flush() // the caller's Flush reports errors
 	if len(results) > 1 && !slices.ContainsFunc(slices.Collect(results[0].Last.Snapshot.Tasks()), scheduler.Pack.Packs) {
-		t.linef("No task reserves CPUs or memory. Without reservations, the strategy pack spreads tasks too.")
+		t.linef(`The columns compare two placement strategies. "pack" fills few nodes only with tasks that`)
+		t.linef(`reserve CPUs or memory; no task here does, so it places them as "spread" does.`)
+	}
+	if len(results) > 1 && results[1].Figures.Waiting > 0 {
+		t.linef("To see why tasks have no node with %q, add --strategy %[1]s.", results[1].Strategy)
 	}
 }
 

@@ -148,8 +148,8 @@ func startDaemon(ctx context.Context, e *env, c *cli.Context, cl *client.Client)
 func isMember(ctx context.Context, cl *client.Client) (bool, error) {
 	info, err := cl.Info(ctx)
 	if err != nil {
-		return false, advice.Add(fmt.Errorf("cannot tell whether this machine is part of a cluster: %w", err),
-			"Only the daemon was started. Run 'miniswarm doctor', then repeat the command.")
+		return false, advice.Add(fmt.Errorf("the daemon started, but then did not report its state: %w", err),
+			"Run 'miniswarm doctor' to see whether it still runs, then repeat the command.")
 	}
 	return info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive, nil
 }

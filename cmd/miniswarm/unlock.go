@@ -42,6 +42,9 @@ func runUnlock(e *env, c *cli.Context) error {
 		return errors.New("nothing to unlock: this node is a worker, and only managers are locked")
 	case state == swarm.LocalNodeStateActive:
 		return errors.New("nothing to unlock: the manager on this machine is not locked")
+	case state == swarm.LocalNodeStatePending:
+		return errors.New("nothing to unlock yet: this node is still starting or joining; " +
+			"try again if 'miniswarm info' later shows it as locked")
 	default:
 		return fmt.Errorf("nothing to unlock: this node is in the state %q; 'miniswarm info' shows more", state)
 	}

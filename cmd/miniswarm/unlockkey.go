@@ -51,12 +51,14 @@ func runUnlockKey(e *env, c *cli.Context) error {
 			fmt.Fprintln(e.stdout, "Successfully rotated manager unlock key.")
 		}
 	}
-	if !c.Bool("quiet") {
-		return printUnlockKey(c.Context, e, cl)
-	}
 	key, err := fetchUnlockKey(c.Context, cl)
-	if err != nil {
+	switch {
+	case err != nil && c.Bool("rotate"):
+		return advice.Add(err, "The key was rotated. To see the new key, repeat the command without --rotate.")
+	case err != nil:
 		return err
+	case !c.Bool("quiet"):
+		return explainUnlockKey(e, key)
 	}
 	fmt.Fprintln(e.stdout, key)
 	return nil
@@ -65,8 +67,7 @@ func runUnlockKey(e *env, c *cli.Context) error {
 func fetchUnlockKey(ctx context.Context, cl *client.Client) (string, error) {
 	answer, err := cl.SwarmGetUnlockKey(ctx)
 	if err != nil {
-		return "", advice.Add(fmt.Errorf("cannot fetch the unlock key: %w", err),
-			"To see the key, run 'miniswarm unlock-key' on a working manager.")
+		return "", fmt.Errorf("cannot fetch the unlock key: %w", err)
 	}
 	if answer.UnlockKey == "" {
 		return "", errors.New(
@@ -76,12 +77,17 @@ func fetchUnlockKey(ctx context.Context, cl *client.Client) (string, error) {
 	return answer.UnlockKey, nil
 }
 
-// printUnlockKey prints the key with Docker's explanation.
+// printUnlockKey prints the key after a command has turned autolock on.
 func printUnlockKey(ctx context.Context, e *env, cl *client.Client) error {
 	key, err := fetchUnlockKey(ctx, cl)
 	if err != nil {
-		return err
+		return advice.Add(err, "Get the key with 'miniswarm unlock-key' before a manager restarts.")
 	}
+	return explainUnlockKey(e, key)
+}
+
+// explainUnlockKey prints the key with Docker's explanation.
+func explainUnlockKey(e *env, key string) error {
 	fmt.Fprintf(e.stdout, "To unlock a manager after it restarts, run the `miniswarm unlock`\n"+
 		"command and provide the following key:\n\n    %s\n\n"+
 		"Remember to store this key in a password manager, since without it you\n"+
