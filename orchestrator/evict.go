@@ -100,9 +100,9 @@ func takeResources(t *cluster.Task, cpu, mem *int64, generic map[swarm.NamedGene
 	need := countGeneric(t.GenericResources)
 	switch {
 	case want.NanoCPUs > *cpu:
-		return "no longer has enough CPUs"
+		return "now reports fewer CPUs than its tasks have reserved"
 	case want.MemoryBytes > *mem:
-		return "no longer has enough memory"
+		return "now reports less memory than its tasks have reserved"
 	}
 	var missing []string
 	for r, n := range need {

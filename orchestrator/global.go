@@ -46,7 +46,7 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		// No other node can do this node's work. The task may still run, and its result counts when the node is back.
 		return
 	case n.lost():
-		x.stopOnNode(sl, fmt.Sprintf("node %s is down", hostname(n)))
+		x.stopOnNode(sl, fmt.Sprintf("node %s is down; the task stops if the node returns", hostname(n)))
 		return
 	case !n.keepsTasks():
 		x.stopOnNode(sl, fmt.Sprintf("node %s is drained", hostname(n)))
@@ -55,12 +55,12 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		x.stopOnNode(sl, fmt.Sprintf("node %s does not meet the service's constraints", hostname(n)))
 		return
 	case !x.hasDataPlaneFor(n, sl.obj.Spec.TaskTemplate.Networks, x.endpoint(sl.service)):
-		x.stopOnNode(sl, fmt.Sprintf("node %s lacks the published ports and overlay networks that the service needs "+
-			"('miniswarm doctor --all' says why)", hostname(n)))
+		x.stopOnNode(sl, fmt.Sprintf("the task needs published ports or overlay networks, which node %s "+
+			"does not serve; 'miniswarm doctor --all' says why", hostname(n)))
 		return
 	case !cluster.Allowed(n.obj).Covers(cluster.Needs(sl.obj.Spec.TaskTemplate.ContainerSpec)):
 		x.stopUnstartedTasks(sl,
-			fmt.Sprintf("node %s does not allow the privileges, devices or GPUs that the service needs", hostname(n)))
+			fmt.Sprintf("the task needs privileges, devices or GPUs that node %s does not allow", hostname(n)))
 		return
 	case n.paused():
 		// Running tasks stay. Tasks that end are not restarted before the node is active again.

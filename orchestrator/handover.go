@@ -93,7 +93,7 @@ func (x *pass) takesOver(sl *slot, next, old *cluster.Task) bool {
 // lacksAddressOf reports whether next waits for an address of a full network on which old has one.
 func lacksAddressOf(next, old *cluster.Task) bool {
 	return slices.ContainsFunc(old.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
-		return next.Status.Err == errNoAddress+" on network "+a.Network.Spec.Name
+		return next.Status.Err == noAddressOn(a.Network.Spec.Name)
 	})
 }
 

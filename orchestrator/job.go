@@ -53,7 +53,8 @@ func (x *pass) reconcileJobSlot(sl *slot) {
 		for i, t := range sl.tasks {
 			if t.Wanted() && !hasCompleted(t) {
 				sl.tasks[i] = x.shutdown(t)
-				x.recordFor(ScaleDown, sl.service, t.ID, "another task has completed the work")
+				x.recordFor(ScaleDown, sl.service, t.ID,
+					"the task is a duplicate: another attempt at the same part of the job has completed")
 			}
 		}
 	case sl.node != nil:

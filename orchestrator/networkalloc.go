@@ -32,6 +32,11 @@ const (
 		"to assign to the network"
 )
 
+// noAddressOn returns the error of a task for which the network has no free address.
+func noAddressOn(network string) string {
+	return errNoAddress + " on network " + network + ", which" + fullNetwork
+}
+
 // defaultPool is the range of the subnets unless the cluster was created with other ranges.
 var defaultPool = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
 
@@ -354,8 +359,8 @@ func (p *Planner) freeVNI(n *cluster.Network) (uint32, string) {
 				first, lastVNI)
 		}
 		if other, taken := p.vnis[uint32(v)]; taken && other != n.ID {
-			return 0, fmt.Sprintf("VXLAN id %d is already used by network %s; create this network again with another id",
-				v, p.networkName(other))
+			return 0, fmt.Sprintf("VXLAN id %d is already used by network %s; to get a free id, "+
+				"create this network again without --opt %s", v, p.networkName(other), vniOption)
 		}
 		return uint32(v), ""
 	}

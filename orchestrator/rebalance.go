@@ -156,7 +156,8 @@ func (r *rebalancer) skipReason(s *cluster.Service) (reason string, busy bool) {
 	case BindingVolume(s) != "":
 		return "its replicas stay with their volume " + BindingVolume(s), false
 	case scheduler.StrategyOf(r.snap.Cluster()).Packs(&cluster.Task{Task: swarm.Task{Spec: s.Spec.TaskTemplate}}):
-		return "the cluster's strategy is pack, which keeps services with reservations on few nodes", false
+		return "the cluster's strategy is pack, which keeps services with reservations on few nodes; " +
+			"to change that, run 'miniswarm update --strategy spread'", false
 	case paused(s):
 		return "its update is paused; 'miniswarm service ls' shows what to do", false
 	case updating(s):

@@ -268,7 +268,8 @@ func (x *pass) release(sl *slot) {
 				sl.wakeAt(timeout)
 				continue
 			}
-			why = fmt.Sprintf("the task it replaces has not stopped within %s", x.stopTimeout)
+			why = fmt.Sprintf("gave up waiting for the task it replaces to stop after %s, so both may run for now",
+				x.stopTimeout)
 		} else if before != nil && before.Live() {
 			why = "the node of the task it replaces is down or was removed"
 		} else if t.Replaces != "" && !t.StartAfter.After(t.CreatedAt) { // it had no restart delay

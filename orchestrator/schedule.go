@@ -138,7 +138,7 @@ func (x *pass) recordScheduling(s *service, placed, waiting []string, short stri
 	if len(placed) > 0 {
 		reason := assignedTo(d)
 		if short != "" {
-			reason = "assigned to nodes together with other new tasks" // not to all that the scheduler chose
+			reason = "the scheduler gave each new task a best-ranked node" // not all of them got addresses
 		}
 		x.record(Decision{Kind: Place, ServiceID: s.id, Tasks: placed, Reason: reason, Placement: d})
 	}
@@ -182,7 +182,7 @@ func (x *pass) schedulePreassigned(s *service, tasks []*cluster.Task) {
 	}
 	if len(placed) > 0 {
 		x.record(Decision{Kind: Place, ServiceID: s.id, Tasks: placed,
-			Reason: "assigned to the node that each task was created for"})
+			Reason: "a global service or job gets one task on each suitable node"})
 	}
 }
 
@@ -237,7 +237,7 @@ func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, 
 					return "address " + requested + " is in use or not in network " + net.obj.Spec.Name
 				}
 			} else if addr = x.bookAddress(net); addr == "" {
-				return errNoAddress + " on network " + net.obj.Spec.Name
+				return noAddressOn(net.obj.Spec.Name)
 			}
 			attachments[i].Addresses = []string{addr}
 		}
@@ -281,7 +281,7 @@ func nextStep(t *cluster.Task, explanation string) string {
 	switch {
 	case strings.Contains(explanation, "node does not allow"):
 		return "; to allow what the task needs, run 'miniswarm node update --allow " +
-			cluster.Needs(t.Spec.ContainerSpec).String() + " NODE' (this replaces the node's earlier list)"
+			cluster.Needs(t.Spec.ContainerSpec).String() + " NODE', adding to the list anything that NODE allows now"
 	case strings.Contains(explanation, "overlay networks unavailable"):
 		return "; 'miniswarm doctor --all' says why they are unavailable"
 	}

@@ -219,7 +219,8 @@ func (c *trial) meetConstraints(constraints []Constraint, name string) {
 			c.assume(1, "%s had the label %s=%s", name, k.Key[len(nodeLabelPrefix):], k.Value)
 		default:
 			c.setLabel(k.Key[len(nodeLabelPrefix):], "")
-			c.assume(1, "%s did not have the label %s", name, k.Key[len(nodeLabelPrefix):])
+			c.assume(1, "%s did not have the label %s=%s (a constraint excludes it)",
+				name, k.Key[len(nodeLabelPrefix):], k.Value)
 		}
 		p.Constraints = append(p.Constraints, k.String())
 	}

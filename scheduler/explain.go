@@ -36,20 +36,19 @@ func (a *Accounts) ExplainInGroup(g Group, i int, now time.Time) Decision {
 	if chosen == alone || chosen == "" || alone == "" {
 		return a.explainResult(g.Task, res, now)
 	}
-	nd, whyAlone := a.byID[chosen], a.explainResult(g.Task, res, now).Why
+	nd := a.byID[chosen]
 	res.Placements = placements[i : i+1]
 	res.Decision.Winners = []Choice{choiceOf(&candidate{
 		node: nd, placed: 1, service: a.services[g.Task.ServiceID].count(nd.slot) + 1, total: nd.active + 1,
 	})}
 	d := a.explainResult(g.Task, res, now)
-	turns, next := "nodes take turns", nd.name()
+	among := "the suitable nodes"
 	if len(d.Spread) > 0 {
-		turns = "each value of " + d.Spread[0] + " gets its share in turn"
 		value, _ := label(d.Spread[0], nd.obj)
-		next = fmt.Sprintf("%q, the value of %s", value, next)
+		among = fmt.Sprintf("the values of %s (%s has %q)", d.Spread[0], nd.name(), value)
 	}
-	d.Why = fmt.Sprintf("%d tasks were placed at once, so %s, and it was the turn of %s; "+
-		"a single task would have gone to %s (%s)", g.N, turns, next, a.byID[alone].name(), whyAlone)
+	d.Why = fmt.Sprintf("it is one of %d tasks that were placed together and divided among %s; "+
+		"the ranking is for a single task, which would have gone to %s", g.N, among, a.byID[alone].name())
 	return d
 }
 
@@ -188,7 +187,7 @@ func readyDetail(n *cluster.Node) string {
 	state := cmp.Or(n.Status.State, swarm.NodeStateUnknown)
 	switch {
 	case state == swarm.NodeStateUnknown:
-		return "the node's state is unknown"
+		return "the node has not connected to the leader yet"
 	case state != swarm.NodeStateReady:
 		return "the node is " + string(state)
 	case availability(n) == swarm.NodeAvailabilityDrain:

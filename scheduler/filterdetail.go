@@ -36,7 +36,8 @@ func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
 		parts = append(parts, fmt.Sprintf("needs %d %s, %d of %d free", q.n, q.kind, left, g.total()))
 	}
 	if d.bad {
-		parts = append(parts, "generic resources can only be reserved by number, such as gpu=2")
+		parts = append(parts, "the service reserves a generic resource by name, which no node accepts; "+
+			"reserve a number instead, such as gpu=2")
 	}
 	return FilterResource, passed, strings.Join(parts, "; ")
 }
@@ -97,16 +98,12 @@ func (r *rules) platformResult(n *cluster.Node) (Filter, bool, string) {
 		names[i] = platformName(p)
 	}
 	if have == (swarm.Platform{}) {
-		return FilterPlatform, false, "has not reported its platform (a node does so when it connects to a manager), " +
-			"the image is for " + strings.Join(names, ", ")
+		return FilterPlatform, false, "has not reported its platform (a node does so when it connects to a manager)"
 	}
 	return FilterPlatform, false, fmt.Sprintf("is %s, the image is for %s", platformName(have), strings.Join(names, ", "))
 }
 
 func platformName(p swarm.Platform) string {
-	if p == (swarm.Platform{}) {
-		return "of unknown platform"
-	}
 	return orAny(p.OS) + "/" + orAny(architecture(p.Architecture))
 }
 
@@ -141,7 +138,8 @@ func (r *rules) allowanceResults(n *cluster.Node) []FilterResult {
 		if q.needed {
 			detail := "the node allows " + q.what
 			if !q.have {
-				detail = "the node does not allow " + q.what + " (node label miniswarm.allow)"
+				detail = fmt.Sprintf("the node does not allow %s; add %s to its list with "+
+					"'miniswarm node update --allow'", q.what, q.filter)
 			}
 			vs = append(vs, FilterResult{q.filter, q.have, detail})
 		}

@@ -75,7 +75,11 @@ func FindNodes(f Frame, refs ...string) ([]*cluster.Node, error) {
 		case len(found) == 1:
 			all = append(all, found[0].(*cluster.Node))
 		case len(found) > 1:
-			return nil, fmt.Errorf("%q matches %d nodes: use the whole id", ref, len(found))
+			var ids []string
+			for _, n := range found {
+				ids = append(ids, n.(*cluster.Node).ID)
+			}
+			return nil, fmt.Errorf("%q matches %d nodes; use one of their ids: %s", ref, len(found), List(ids))
 		case ref == "leader" && leader < 0:
 			return nil, ErrNoLeader
 		case ref == "leader":
@@ -125,7 +129,7 @@ func (w *World) Fail(nodes ...*cluster.Node) {
 
 // Disconnect cuts each of the machines off from all others. Their containers go on running.
 func (w *World) Disconnect(nodes ...*cluster.Node) {
-	w.Notef("the network fails on %s", nodeNames(nodes))
+	w.Notef("a network failure cuts %s off from all other nodes", nodeNames(nodes))
 	w.silence(nodes)
 }
 

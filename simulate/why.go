@@ -80,8 +80,11 @@ func (e *Explanation) asDecided(f *Frame, k int, t *cluster.Task) {
 	// The task's node was given, or the recording is of a version that ranks otherwise.
 	d := accountsAt(f, k, e.Time).Explain(&bare, e.Time)
 	d.Why, d.Explanation, d.Winners = "it was "+f.Decisions[k].Reason, "", nil
-	if perNode(t) {
+	switch {
+	case perNode(t):
 		d.Why = globalReason
+	case f.Decisions[k].Placement != nil:
+		d.Why = "the scheduler chose that node, but its ranking at the time cannot be reconstructed"
 	}
 	for i := range d.Table {
 		d.Table[i].Winner = d.Table[i].NodeID == t.NodeID
@@ -220,7 +223,7 @@ func (e *Explanation) atPresent(f *Frame, t *cluster.Task) {
 	case Waiting(t):
 		e.Summary = fmt.Sprintf("%s waits: %s.", e.Task, cmp.Or(t.Status.Err, e.Decision.Why))
 	case t.NodeID == "":
-		e.Summary = e.Task + " ended before it got a node."
+		e.Summary = e.Task + " never ran: it was removed or replaced while it waited for a node."
 	case perNode(t):
 		e.Summary = fmt.Sprintf("%s is on %s because %s.", e.Task, node, globalReason)
 	case len(winners) == 0:

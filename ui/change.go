@@ -64,7 +64,7 @@ func (f form) change(snap *cluster.Snapshot) (c *change, err error) {
 	case string(scheduler.Spread), string(scheduler.Pack):
 		c.title, c.strategy = "new tasks are placed with the strategy "+c.kind, scheduler.Strategy(c.kind)
 	case "continue":
-		c.title = "the simulation continues"
+		c.title = "more time passes, with no new change"
 	default:
 		err = fmt.Errorf("unknown kind of change %q: reload the page", c.kind)
 	}
@@ -125,8 +125,7 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 		return err
 	case "update":
 		if s.Spec.TaskTemplate.ContainerSpec == nil {
-			return fmt.Errorf("service %s has no image to change, because its tasks are not containers; "+
-				"choose another service", s.Spec.Name)
+			return fmt.Errorf("service %s has no image to change; choose another service", s.Spec.Name)
 		}
 		c.title += " gets the image " + f["image"]
 		c.editService = func(spec *swarm.ServiceSpec) { spec.TaskTemplate.ContainerSpec.Image = f["image"] }
@@ -136,7 +135,7 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 
 func (c *change) readNewService(f form) error {
 	if f["name"] == "" {
-		return errors.New("the name of the service is missing")
+		return errors.New(`enter a name for the new service in the field "Name"`)
 	}
 	replicas, replicasErr := f.number("replicas", 0, simulate.MaxTasks)
 	reservations, resourcesErr := f.resources()
@@ -252,7 +251,7 @@ func putService(w *simulate.World, id string, spec *swarm.ServiceSpec, edit func
 		err = json.Unmarshal(text, &planned.Spec)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot copy service %s: %w; this is an internal error in miniswarm", spec.Name, err)
+		return fmt.Errorf("cannot copy service %s: %w; this is a bug in miniswarm, please report it", spec.Name, err)
 	}
 	edit(&planned.Spec)
 	return engineapi.ApplyPlan(w, &engineapi.PlanRequest{Services: []engineapi.PlannedService{planned}})

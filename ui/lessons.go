@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -41,7 +42,7 @@ type lessonPart struct {
 func loadLessons() ([]*lesson, error) {
 	files, err := lessons.Files.ReadDir(".")
 	if err != nil {
-		return nil, fmt.Errorf("cannot list the lessons: %w; this is an internal error in miniswarm", err)
+		return nil, fmt.Errorf("cannot list the lessons: %w; this is a bug in miniswarm, please report it", err)
 	}
 	all := make([]*lesson, len(files))
 	for i, file := range files {
@@ -60,7 +61,7 @@ func loadLesson(name string) (*lesson, error) {
 	}
 	s, err := scenario.Parse(name, text)
 	if err != nil {
-		return nil, err
+		return nil, errors.Unwrap(err) // without the file's name, which the caller adds
 	}
 	world, err := s.World()
 	if err != nil {

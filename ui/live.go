@@ -52,7 +52,7 @@ var dockerPrefix = regexp.MustCompile(`Error response from daemon: |rpc error: c
 	`warning: incomplete log stream\. some logs could not be retrieved for the following reasons: `)
 
 var plainWords = strings.NewReplacer(
-	"update out of sequence", "another change came first; try again",
+	"update out of sequence", "another change came first, so this one was not made; try again",
 	context.DeadlineExceeded.Error(), "no answer in time")
 
 // plainText returns an error as the page shows it.
@@ -84,8 +84,7 @@ func (l *Live) apply(ctx context.Context, c *change) (err error) {
 		return fmt.Errorf("this change (%s) can only be simulated; the cluster was not changed", c.title)
 	}
 	if err != nil {
-		return fmt.Errorf("you asked for %q, but the cluster did not confirm the change: %w; "+
-			"check on the map what the cluster has now", c.title, err)
+		return fmt.Errorf("the cluster did not confirm the change (%s): %w", c.title, err)
 	}
 	return nil
 }

@@ -88,8 +88,8 @@ func (s *Server) withSource(answer func(*http.Request, *source) (any, error)) en
 	return func(r *http.Request) (any, error) {
 		src := s.source(r.PathValue("source"))
 		if src == nil {
-			return nil, fmt.Errorf("'miniswarm ui' does not have the cluster, sandbox or recording that this page "+
-				"shows (id %q), and sandboxes are not saved: reload the page to start over", r.PathValue("source"))
+			return nil, errors.New("'miniswarm ui' no longer has what this page shows, as happens when it is " +
+				"restarted; reload the page to start over")
 		}
 		return answer(r, src)
 	}

@@ -136,7 +136,7 @@ func checkHealth(ctx context.Context, base string) error {
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/healthz", nil)
 	if err != nil {
-		return fmt.Errorf("health check failed: %w", err)
+		return fmt.Errorf("invalid address for the health check: %w", err)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {

@@ -58,7 +58,7 @@ func TestWithoutThePasswordThereIsNothing(t *testing.T) {
 	defer web.Close()
 	resp, err = http.Get(web.URL)
 	if code, body := get(t, resp, err); code != 502 ||
-		!strings.Contains(body, "web.1: the store says 401 Unauthorized: wrong password") {
+		!strings.Contains(body, "web.1: service store refused the password; give services web and store the same") {
 		t.Errorf("wrong password: %d %s", code, body)
 	}
 	resp, err = http.PostForm(web.URL, url.Values{"note": {strings.Repeat("x", 2*maxNote)}})

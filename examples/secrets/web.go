@@ -107,6 +107,8 @@ func (p *page) ask(ctx context.Context, method, body string, want int) (string, 
 	text, err := io.ReadAll(resp.Body)
 	if err == nil && method == http.MethodPost && resp.StatusCode == http.StatusBadRequest {
 		err = errBadNote
+	} else if err == nil && resp.StatusCode == http.StatusUnauthorized {
+		err = errors.New("service store refused the password; give services web and store the same secret")
 	} else if err == nil && resp.StatusCode != want {
 		err = fmt.Errorf("the store says %s: %s", resp.Status, strings.TrimSpace(string(text)))
 	}

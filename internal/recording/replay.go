@@ -27,7 +27,8 @@ func (r *Replay) Check(f simulate.Frame) (err error) {
 	defer func() {
 		// The orchestrator relies on the checks of the API, which the objects of an edited file have not passed.
 		if p := recover(); p != nil {
-			err = fmt.Errorf("the recording has invalid objects; it may be edited or damaged: %v", p)
+			err = fmt.Errorf("the orchestrator crashed: %v; unless the recording was edited or damaged, "+
+				"this is a bug in miniswarm, please report it", p)
 		}
 		if err != nil {
 			r.planner, err = nil, fmt.Errorf("the replay failed at the step of %s: %w",

@@ -232,7 +232,7 @@ func asSent(spec swarm.ServiceSpec) (c swarm.ServiceSpec, err error) {
 		err = json.Unmarshal(text, &c)
 	}
 	if err != nil {
-		return c, fmt.Errorf("cannot copy service %s: %w; this is an internal error in miniswarm", spec.Name, err)
+		return c, fmt.Errorf("cannot copy service %s: %w; this is a bug in miniswarm, please report it", spec.Name, err)
 	}
 	return c, nil
 }

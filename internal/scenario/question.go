@@ -154,11 +154,13 @@ func (q Question) countRunning(f simulate.Frame, s *cluster.Service) (_ Answer, 
 	if q.Running != "" {
 		return Answer{Value: strconv.Itoa(sum)}, nil
 	}
-	var numbers []string
+	var numbers, named []string
 	for _, group := range slices.SortedFunc(maps.Keys(counts), scheduler.CompareNames) {
 		numbers = append(numbers, strconv.Itoa(counts[group]))
+		named = append(named, fmt.Sprintf("%s has %d", cmp.Or(group, "(none)"), counts[group]))
 	}
-	return Answer{Value: strings.Join(numbers, ", ")}, nil
+	why := fmt.Sprintf("Running tasks by %s: %s.", cmp.Or(q.By, "node"), strings.Join(named, ", "))
+	return Answer{Value: strings.Join(numbers, ", "), Why: why}, nil
 }
 
 // findTask returns the task with that id, or the newest task of a replica such as web.3.

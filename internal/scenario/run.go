@@ -103,7 +103,11 @@ func (r *Result) answer(at time.Duration) (err error) {
 		if q.AnswerAt != at {
 			continue
 		}
-		if r.Answers[i], err = q.Answer(append(slices.Clip(r.decided), r.Last)); err != nil {
+		r.Answers[i], err = q.Answer(append(slices.Clip(r.decided), r.Last))
+		switch {
+		case err != nil && q.Where != "": // also asked by --why
+			return fmt.Errorf("cannot explain the placement of %s: %w", q.Where, err)
+		case err != nil:
 			return fmt.Errorf("cannot answer %q: %w", q.Text(), err)
 		}
 	}

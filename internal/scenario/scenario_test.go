@@ -129,12 +129,23 @@ var mistakes = map[string]string{
 	"nodes: 1\nevents: {demote: node1}":   "too few reachable managers",
 	"nodes: 1\nevents: {tasks: {do: x}}":  "use obey",
 	"nodes: 1\nquestions: {ask: why}":     "exactly one of",
+	"nodes: 1\nquestions: {where: web}":   "cannot explain the placement of web",
 	"nodes: 1\nstack: compose.yml":        "cannot read compose.yml",
 
 	"nodes: 1\nstack: {services: {a: {imag: a}}}":            "the stack from line 2",
 	"nodes: 2\nevents: [fail: leader, drain: node2]":         "has no leader",
 	sixReplicas + "nodes: 1\nevents: {scale: {web: 600000}}": "at most 500000 tasks",
 	sixReplicas + "nodes: 1\nevents: {rollback: web}":        "does not have a previous spec",
+}
+
+func TestSpreadNamesTheNodes(t *testing.T) {
+	r, err := run(t, sixReplicas+"nodes: 2\nquestions: {spread: web}", RunOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := r.Answers[0].Why, "Running tasks by node: node1 has 3, node2 has 3."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 func TestMistakesAreNamed(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"sync"
@@ -68,8 +69,9 @@ func (c *Client) Read(
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return SourceError("the task's node did not send the log: it answered " + resp.Status +
-			"; it is up, but may run another version of miniswarm; use 'docker logs' on that node")
+		reason, _ := io.ReadAll(io.LimitReader(resp.Body, 200)) // the status alone will do
+		return SourceError(fmt.Sprintf("the task's node did not send the log: it answered %s (%q); "+
+			"use 'docker logs' on that node", resp.Status, bytes.TrimSpace(reason)))
 	}
 	for in := bufio.NewReader(resp.Body); ; {
 		kind, m, err := readFrame(in)

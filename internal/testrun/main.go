@@ -40,8 +40,11 @@ func main() {
 
 // run executes the steps and writes their results and the summary to w. It reports whether all tests passed.
 func run(ctx context.Context, w io.Writer, limit int, args []string) (ok bool, err error) {
-	if len(args) == 0 || limit < 1 {
-		return false, errors.New("give at least one step, such as 'go test ./...', and a limit of at least 1")
+	if len(args) == 0 {
+		return false, errors.New("give at least one command to run, such as 'go test ./...'")
+	}
+	if limit < 1 {
+		return false, errors.New("-steps, the number of commands that run at the same time, must be at least 1")
 	}
 	began := time.Now()
 	r := &report{w: w}

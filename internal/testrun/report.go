@@ -64,7 +64,7 @@ func (r *report) read(in io.Reader, s step) (failed int, err error) {
 			return failed, nil
 		}
 		if err != nil {
-			return failed, fmt.Errorf("read the events of go test: %w", err)
+			return failed, fmt.Errorf("the results are incomplete: %w; run the tests again", err)
 		}
 	}
 }

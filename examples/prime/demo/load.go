@@ -35,7 +35,8 @@ func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (pha
 		return phase{}, err
 	}
 	if n := len(result.Phases); n < 2 {
-		return phase{}, fmt.Errorf("the measurement %q ended early", name)
+		return phase{}, fmt.Errorf("the measurement %q ended before all users had started; "+
+			"run the demo again when this machine is less busy", name)
 	}
 	p := s.report.phase(name, result.Phases[1])
 	s.out.note("   %.0f responses/s from %d replicas, %d requests failed, p50 %.0f ms, p95 %.0f ms",

@@ -197,8 +197,8 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 		strings.Join(others, " and "), p.recovered().Seconds(), maxRecoverTime); err != nil {
 		return err
 	}
-	s.out.ok("new connections through the other nodes: %d of %d failed, the last %.2f s after the failure", p.failed,
-		p.attempts, s.report.Seconds.Recover)
+	s.out.ok("the other nodes stopped sending new connections to %s after %.2f s; until then %d of %d failed",
+		failedNode, s.report.Seconds.Recover, p.failed, p.attempts)
 	if p.refused > 0 {
 		s.out.note("       (%d more were refused by new replicas that did not listen yet)", p.refused)
 	}
@@ -229,11 +229,11 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 			asked, failed = asked+n.Requests, failed+n.Failures
 		}
 	}
-	s.out.ok("clients of the other nodes: %d of %d requests failed during the failure of %s, %d after it", failed,
-		asked, failedNode, failedAfter)
+	s.out.ok("clients of the other nodes recovered: %d of %d requests failed during the failure of %s, %d after it",
+		failed, asked, failedNode, failedAfter)
 	wound := during.Targets[dead].Failures + after.Targets[dead].Failures
-	s.out.ok("clients of %s itself: %d requests failed. A load balancer in front of the nodes avoids this", failedNode,
-		wound)
+	s.out.ok("as expected, clients of %s itself lost %d requests; a load balancer in front of the nodes avoids this",
+		failedNode, wound)
 
 	for i, name := range []string{"lb: before", "lb: " + failedNode + " dies", "lb: after"} {
 		s.report.phase(name, balanced.Phases[i])

@@ -85,7 +85,7 @@ func (r *report) finish(path string, failed error) error {
 	}
 	text, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
-		return fmt.Errorf("cannot write the report: %w", err)
+		return fmt.Errorf("cannot encode the report: %w; this is a bug in the demo, please report it", err)
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return fmt.Errorf("cannot write the report: %w", err)

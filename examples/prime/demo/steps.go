@@ -137,7 +137,7 @@ func (s *demo) loadFour(ctx context.Context) error {
 	}
 	p, err := s.measureLoad(ctx, "4 replicas", func(p phase) error {
 		return cmp.Or(
-			expect(p.Replicas == 4, "%d replicas answered, not 4", p.Replicas),
+			expect(p.Replicas == 4, "%d replicas answered, not 4"+cpuHint, p.Replicas),
 			expect(p.RequestsPerSecond >= 2*s.one.RequestsPerSecond, "four replicas handle %.0f requests/s, "+
 				"one handled %.0f; expected at least twice as many"+cpuHint,
 				p.RequestsPerSecond, s.one.RequestsPerSecond),
@@ -200,7 +200,7 @@ func (s *demo) loadTwelve(ctx context.Context) error {
 	s.out.step("10. Load again", "")
 	p, err := s.measureLoad(ctx, "12 replicas", func(p phase) error {
 		return cmp.Or(
-			expect(p.Replicas == 12, "%d replicas answered, not 12", p.Replicas),
+			expect(p.Replicas == 12, "%d replicas answered, not 12"+cpuHint, p.Replicas),
 			expect(p.RequestsPerSecond >= 0.8*s.four.RequestsPerSecond,
 				"twelve replicas handle %.0f requests/s, four handled %.0f; expected at least 80 %% of that"+cpuHint,
 				p.RequestsPerSecond, s.four.RequestsPerSecond),
@@ -212,7 +212,7 @@ func (s *demo) loadTwelve(ctx context.Context) error {
 		return err
 	}
 	s.twelve = p
-	s.out.ok("%d requests failed, compared to %d with four replicas; throughput is similar or higher", p.Failures,
+	s.out.ok("throughput is similar or higher; %d requests failed, compared to %d with four replicas", p.Failures,
 		s.four.Failures)
 	return nil
 }

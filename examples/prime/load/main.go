@@ -62,9 +62,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, terminal 
 	flags.BoolVar(&cfg.NewConnections, "new-connections", false,
 		"a connection for each request instead of one for each user")
 	flags.Uint64Var(&cfg.Seed, "seed", 1, "seed of the random requests and pauses")
-	balance := flags.String("balance", "sticky", "with several URLs: `sticky` (a user stays with one) or round-robin")
+	balance := flags.String("balance", "sticky",
+		"`mode` for several URLs: sticky (a user stays with one)\nor round-robin")
 	duration := flags.Duration("duration", time.Minute, "how long to run, 0 until Ctrl-C")
-	phases := flags.String("phases", "", "instead of -duration: `NAME=DURATION,...`, with separate results")
+	phases := flags.String("phases", "", "instead of -duration, split the run into periods `NAME=DURATION,...`;\n"+
+		"the load stays the same, and NAME only labels a period's results")
 	jsonFile := flags.String("json", "", "also write the results as JSON to this `file`")
 	maxFailures := flags.Int64("max-failures", -1, "exit with 1 if more requests than this fail; -1 for no limit")
 	if err := flags.Parse(args); err != nil {
