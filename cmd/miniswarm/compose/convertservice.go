@@ -143,16 +143,21 @@ func (c *converter) mount(v model.ServiceVolumeConfig) mount.Mount {
 		Type: mount.Type(v.Type), Source: v.Source, Target: v.Target,
 		ReadOnly: v.ReadOnly, Consistency: mount.Consistency(v.Consistency),
 	}
+	at := func() place {
+		p := c.item("volumes", v.Target)
+		p.path = strings.TrimSuffix(p.path, ".target") // the target only finds the item
+		return p
+	}
 	switch {
 	case v.Bind != nil && m.Type != mount.TypeBind, v.Volume != nil && m.Type != mount.TypeVolume,
 		v.Tmpfs != nil && m.Type != mount.TypeTmpfs, v.Image != nil && m.Type != mount.TypeImage:
-		c.fail(c.item("volumes", v.Target),
+		c.fail(at(),
 			"the type is %s, but there are options for another type (under bind, volume, tmpfs or image): "+
 				"remove them, or change the type", v.Type)
 	case v.Source != "" && m.Type == mount.TypeTmpfs:
-		c.fail(c.item("volumes", v.Target), "a mount of type tmpfs cannot have a source")
+		c.fail(at(), "a mount of type tmpfs cannot have a source: remove the key source")
 	case v.Source == "" && m.Type != mount.TypeTmpfs && m.Type != mount.TypeVolume:
-		c.fail(c.item("volumes", v.Target), "a mount of type %s needs a source", v.Type)
+		c.fail(at(), "a mount of type %s needs a source: add the key source", v.Type)
 	case v.Bind != nil:
 		m.BindOptions = &mount.BindOptions{Propagation: mount.Propagation(v.Bind.Propagation)}
 	case v.Tmpfs != nil:

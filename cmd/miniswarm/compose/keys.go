@@ -58,7 +58,7 @@ const (
 
 // Keys says how the keys of Compose files are supported. The table in docs/compose.md is made from it.
 var Keys = []Key{
-	newKey("version", Honoured, "accepted with any value, but has no effect"),
+	newKey("version", Honoured, "optional; files of all versions are read the same way"),
 	newKey("name", Added, "name of the stack, if the command names none"),
 	newKey("include", Added, "other projects, each with its own directory and `.env`"),
 	newKey("models", Ignored, noModels),
@@ -111,8 +111,8 @@ var Keys = []Key{
 	newKey("services.*.profiles", Added, "deployed only with `--profile` or `COMPOSE_PROFILES`"),
 	newKey("services.*.extends", Added, "takes the settings of another service, of this or another file"),
 	newKey("services.*.restart", Honoured, "used if `deploy.restart_policy` is not set: `always` and `unless-stopped` "+
-		"mean the condition `any`, and `on-failure` means `on-failure`; `no` means `none` only if another service "+
-		"waits until this one has completed, and otherwise the service is restarted anyway"),
+		"mean the condition `any`, and `on-failure` means `on-failure`; `no` is ignored unless another service "+
+		"waits for this one to complete, so to prevent restarts, set `deploy.restart_policy.condition` to `none`"),
 	newKey("services.*.tmpfs", Added, "mounts of type tmpfs, with the option `size=`"),
 	newKey("services.*.shm_size", Added, "a tmpfs of this size on `/dev/shm`"),
 	newKey("services.*.group_add", Added, "additional groups of the container's process"),

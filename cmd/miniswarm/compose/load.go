@@ -166,7 +166,7 @@ func decode(value, target any) (err error) {
 
 // panicAsError ends a panic: compose-go panics at some values of unexpected types.
 func panicAsError(err *error) {
-	if p := recover(); p != nil {
-		*err = fmt.Errorf("invalid value: check its type, such as a number where a string belongs (%v)", p)
+	if recover() != nil {
+		*err = errors.New("a value has the wrong type; if it is meant as text, put it in quotes")
 	}
 }

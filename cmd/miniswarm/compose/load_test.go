@@ -84,7 +84,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"restart: never", `f:4: services.web.restart: unknown restart policy "never"`},
 		{"deploy: {mode: all}", `f:4: services.web.deploy.mode: unknown mode "all"`},
 		{"deploy: {mode: global, replicas: 1}", "f:4: services.web.deploy.replicas: replicas can only"},
-		{"volumes: [{type: tmpfs, source: a, target: /a}]", "f:4: services.web.volumes.0.target: a mount of type"},
+		{"volumes: [{type: tmpfs, source: a, target: /a}]", "f:4: services.web.volumes.0: a mount of type"},
 		{"x-a: {b: c}\n---\nservices: {web: {x-a: [b]}}", "f:6: services.web.x-a: cannot override"},
 		{"environment:\n    - A: b", `f:5: services.web.environment.0: must be a string; a text with ": "`},
 		{"user: !root", "f:4: services.web.user: unknown tag"},

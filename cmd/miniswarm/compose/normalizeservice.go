@@ -99,7 +99,8 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 		}
 	}
 	if c.OomScoreAdj != 0 {
-		s.noteOnce(c.at("oom_score_adj"), "takes effect; docker stack deploy and older versions of miniswarm ignore it")
+		s.noteOnce(c.at("oom_score_adj"), differs("is applied to the containers",
+			"docker stack deploy and older versions of miniswarm would ignore it"))
 	}
 	c.moveToDeploy()
 	c.addHostAccess()
@@ -129,8 +130,8 @@ func (c *service) check() {
 func (c *service) command(key string, words []string) []string {
 	if text, ok := c.raw[key].(string); ok {
 		if other, err := shlex.Split(text); err == nil && !slices.Equal(other, words) {
-			c.stack.note(c.at(key), "unlike in Docker Compose, ;&|<> are passed to the program and # begins "+
-				"a comment; write the command as a list, or use sh -c if it needs a shell")
+			c.stack.note(c.at(key), "runs without a shell: the program gets any ; & | < > as plain text, and # begins "+
+				"a comment; if you meant that, write the command as a list; if not, use sh -c")
 			return other
 		}
 	}
@@ -202,13 +203,15 @@ func (c *service) ports() (out []model.ServicePortConfig) {
 				key += fmt.Sprint(p.Target)
 			}
 			// A cluster publishes a port once, on all addresses, so the later item wins.
-			if i, ok := index[key]; ok && (out[i].Target == p.Target || c.isMerged("ports")) {
+			i, ok := index[key]
+			if ok && (out[i].Target == p.Target || c.isMerged("ports")) {
 				out[i] = p
 				continue
 			}
-			if seen[n] && len(c.stack.findAll("services", c.Name)) > 1 {
-				c.stack.noteOnce(c.at("ports"),
-					"all entries are kept; docker stack deploy would merge those with the same published port")
+			if !ok && seen[n] && len(c.stack.findAll("services", c.Name)) > 1 {
+				c.stack.noteOnce(c.at("ports"), differs(
+					"entries that differ in protocol or have no published port are all kept",
+					"docker stack deploy would merge them"))
 			}
 			index[key], seen[n], out = len(out), true, append(out, p)
 		}

@@ -19,6 +19,11 @@ func (p place) error(text string) *FileError {
 	return &FileError{File: p.file, Line: p.line, Path: p.path, Text: text}
 }
 
+// differs returns a note that only tells how another program differs.
+func differs(here, elsewhere string) string {
+	return here + "; no action is needed (" + elsewhere + ")"
+}
+
 // note adds a note, once for a line that several services use through an alias or through extends.
 func (s *Stack) note(at place, text string) {
 	key := at.path[strings.LastIndexByte(at.path, '.')+1:]

@@ -169,8 +169,9 @@ func (d *document) scanIncluded(item entry) error {
 			return withPlace(err, at)
 		}
 		if filepath.Dir(d.path(file.value)) != filepath.Clean(dir) {
-			d.stack.note(at, "paths in the included files are relative to the included project's directory; "+
-				"older versions of miniswarm used each file's own directory")
+			d.stack.note(at, "paths in "+shortPath(d.path(file.value))+" are relative to the directory "+
+				shortPath(dir)+"; change them if you wrote them relative to the file itself, "+
+				"as older versions of miniswarm expected")
 		}
 		opened = append(opened, copiedFile{docs: docs})
 		for _, included := range docs {

@@ -21,7 +21,7 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	}
 	switch {
 	case n.Tag == "!reset" || n.Tag == "!override":
-		s.noteOnce(at, "!reset and !override are applied; docker stack deploy ignores them")
+		s.noteOnce(at, differs("miniswarm applies !reset and !override", "docker stack deploy would ignore them"))
 	case strings.HasPrefix(n.Tag, "!") && !strings.HasPrefix(n.Tag, "!!") && n.Tag != "!":
 		return at.error("unknown tag: use !reset or !override; a text that begins with ! needs quotes")
 	}
@@ -61,6 +61,11 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	case r == nil && n.Kind == yaml.MappingNode && slices.Equal(allowed, []string{"a string"}):
 		return at.error(`must be a string; a text with ": " or braces needs quotes`)
 	case r == nil:
+		// For a plain number or boolean, the schema allows a string only so that it can be a variable.
+		i, t := slices.Index(allowed, "a string"), numberTypes()[pattern]
+		if i >= 0 && len(allowed) > 1 && t != nil && t.PkgPath() == "" {
+			allowed = slices.Delete(allowed, i, i+1)
+		}
 		return at.error("must be " + alternatives(allowed))
 	case typeOf(n) == "number" && slices.Contains(sizeKeys, pattern): // compose-go would read 0
 		return at.error("must be a whole number of bytes, or have a unit, as in 1.5g")

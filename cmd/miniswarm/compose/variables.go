@@ -22,12 +22,16 @@ import (
 const (
 	projectName     = "COMPOSE_PROJECT_NAME"
 	invalidVariable = "invalid variable: write ${NAME} or ${NAME:-default}, or $$ for a dollar sign"
+	setRawFormat    = "add format: raw to this file's env_file entry in the Compose file"
 )
 
 // readVariables joins the environment with the files of variables.
 func (s *Stack) readVariables() (err error) {
 	if s.env, err = s.projectVariables(s.opts.Dir, s.opts.EnvFiles, s.opts.Environment); err != nil {
 		return err
+	}
+	if s.dotEnvErr != nil { // the option does not skip the .env of an included project
+		s.dotEnvErr = fmt.Errorf("%w\nFix that file, or skip it with --env-file /dev/null", s.dotEnvErr)
 	}
 	for name := range s.env {
 		_, isSet := s.opts.Environment[name]
@@ -46,7 +50,7 @@ func (s *Stack) checkDotEnv() error {
 	if s.dotEnvErr == nil || !s.lacksVariable && !hasProfiles {
 		return nil
 	}
-	return fmt.Errorf("%w\nFix that file, or skip it with --env-file /dev/null (in an include: env_file)", s.dotEnvErr)
+	return s.dotEnvErr
 }
 
 // orDotEnv returns files, or without files the file .env in dir, if it exists.
@@ -143,14 +147,15 @@ func (d *document) noteOrigin(at place, name string) {
 	case !isSet:
 		s.lacksVariable = true
 	case !inMain:
-		s.noteOnce(at, "uses variables from the included project's .env or env_file, "+
-			"which older versions of miniswarm do not read; this version does, "+
-			"so check the value only if an older one last deployed this stack")
+		s.noteUnless(Note{File: at.file, Text: "included variable"}, at,
+			name+" is taken from the included project's .env or env_file; older versions of miniswarm "+
+				"left it unset, so this value may change if one of them last deployed the stack")
 	case name == projectName && s.namesProject:
-		s.noteOnce(at, projectName+" is "+s.env[name]+" in this value; docker stack deploy leaves it unset, "+
-			"which matters only if you switch between the two commands")
+		s.noteOnce(at, differs("the variable "+projectName+" is replaced with "+s.env[name],
+			"docker stack deploy would leave it unset"))
 	case s.fromDotEnv[name]:
-		s.noteUnless(Note{File: ".env"}, at, name+" comes from the file .env, which docker stack deploy does not read")
+		s.noteUnless(Note{File: ".env"}, at, differs(name+" is replaced with its value from the file .env",
+			"docker stack deploy would not read that file"))
 	}
 }
 
@@ -233,8 +238,8 @@ func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup 
 			if !kept[word[1:]] || !unset[word[1:]] {
 				return word
 			}
-			s.note(line, "a $NAME in this value stays as written, because that variable is not set; "+
-				"to keep it in Docker Compose too, put the value in single quotes")
+			s.note(line, differs("the value keeps its $ and the word after it, because no variable has that name",
+				"Docker Compose would drop both unless the value is in single quotes"))
 			return ""
 		})
 		s.noteUnset(line, unset)
@@ -254,9 +259,9 @@ func (s *Stack) escapeDeployed(text string, lines []place) (_ string, escaped ma
 		isClear := composeLine.MatchString(variable) || strings.Contains(p.raw, "${") || strings.Contains(p.raw, " #")
 		if !isClear && plainVariable.MatchString(p.raw) && s.opts.IsDeployed(s.Name, variable) {
 			all[p.line-1], escaped[p.line] = strings.ReplaceAll(variable, "$", "$$"), true
-			s.note(p, "$ is kept as written, because the deployed stack already uses this value; "+
-				"that lasts only until you change the value or remove the stack; "+
-				"put the value in single quotes to always keep $, or in double quotes to expand $$ and $NAME")
+			s.note(p, "$ is kept as written, because the deployed stack already uses this value, "+
+				"so the containers see no change; once you edit the value or remove the stack, $$ becomes $ and "+
+				"a word after $ may be read as a variable; to prevent that, put the value in single quotes")
 		}
 	}
 	return strings.Join(all, "\n"), escaped
@@ -275,7 +280,7 @@ func (s *Stack) readServiceEnvFile(f model.EnvFile, vars map[string]string, look
 	lines, err := s.readEnvFile(f.Path, f.Format, vars, lookup)
 	cause, _ := errors.AsType[*FileError](err)
 	if i := slices.IndexFunc(lines, func(p place) bool { return strings.Contains(p.path, ":") }); i >= 0 && err == nil {
-		cause = lines[i].error("in an env_file, a colon normally ends the variable's name")
+		cause = lines[i].error("the name contains a colon")
 	}
 	if cause == nil || lines == nil || f.Format != "" {
 		return lines, err
@@ -285,17 +290,17 @@ func (s *Stack) readServiceEnvFile(f model.EnvFile, vars map[string]string, look
 		if !strings.Contains(at.path, ": ") {
 			text := cause.Text
 			if err == nil { // the cause is a colon
-				text += ", and it does so in this file"
+				text = "the name ends at the first colon, and the rest of the line becomes the value"
 			}
-			s.noteOnce(at, text+"; to prevent that, set format: raw in env_file")
+			s.noteOnce(at, text+"; to use names and values exactly as written, "+setRawFormat)
 		}
 		return lines, err
 	}
 	clear(vars)
 	maps.Copy(vars, before)
 	s.Notes = s.Notes[:notes]
-	s.noteOnce(at, cause.Text+"; the file seems written for docker stack deploy, so it is read literally: "+
-		"all names and values stay as written; if that is right, set format: raw in env_file to end this note")
+	s.noteOnce(at, cause.Text+"; because of this line, all names and values in the file are used exactly as written; "+
+		"if you want that, "+setRawFormat+"; if not, change this line")
 	return s.readEnvFile(f.Path, "raw", vars, lookup)
 }
 
@@ -342,7 +347,7 @@ func (s *Stack) resolveEnvironment(svc *model.ServiceConfig) error {
 		for _, line := range lines {
 			if value, ok := vars[line.path]; ok && value != literal[line.path] {
 				s.noteOnce(line, "quotes, comments and variables are interpreted in this file; "+
-					"to keep them in the values, as docker stack deploy does, set format: raw in env_file")
+					"to keep them in the values, as docker stack deploy does, "+setRawFormat)
 			}
 		}
 	}

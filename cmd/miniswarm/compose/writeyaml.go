@@ -141,7 +141,7 @@ func encode(roots ...*yaml.Node) ([]byte, error) {
 				err = fmt.Errorf("%s: %w; use only UTF-8 in this value, and in the variables and paths it is made of",
 					strings.Join(path, "."), err)
 			}
-			return nil, fmt.Errorf("cannot print the merged Compose files: %w", err)
+			return nil, fmt.Errorf("cannot process the Compose files: %w", err)
 		}
 	}
 	err := enc.Close()

@@ -149,13 +149,15 @@ func watchTasks(
 			return errAllComplete
 		}
 		if len(current) == 0 && time.Since(began) > pendingGrace {
-			for _, r := range globalServiceReasons(ctx, cl, id) {
+			for _, r := range globalServiceReasons(ctx, cl, svc) {
 				out.message(r)
 			}
 		}
-		now, status := make(map[string]bool), "the task is no longer waiting for a node"
+		now, status := make(map[string]bool), "no longer matters: every task now has a node"
+		if len(current) == 0 || slices.ContainsFunc(current, func(t swarm.Task) bool { return t.NodeID == "" }) {
+			status = "for the current status, run 'miniswarm service explain -v " + svc.Spec.Name + "'"
+		}
 		if i := slices.IndexFunc(current, lacksNode); i >= 0 {
-			status = "the earlier reason may no longer apply; a task is still waiting for a node"
 			for _, r := range pendingReasons(ctx, cl, current[i].ID) {
 				now[r.ID] = true
 				out.message(r)
@@ -243,14 +245,15 @@ func pendingReasons(ctx context.Context, cl client.APIClient, taskID string) []m
 		out = append(out, message{ID: cmp.Or(row.Hostname, row.NodeID), Status: strings.Join(reasons, "; ")})
 	}
 	if more > 0 {
-		out = append(out, message{ID: "other nodes", Status: fmt.Sprintf("%d more cannot take the task", more)})
+		status := fmt.Sprintf("%d more cannot take the task; 'miniswarm task explain %.12s' shows why", more, taskID)
+		out = append(out, message{ID: "other nodes", Status: status})
 	}
 	return out
 }
 
 // globalServiceReasons returns for each node why it has no task of a global service.
-func globalServiceReasons(ctx context.Context, cl client.APIClient, serviceID string) []message {
-	body, err := daemonclient.Get(ctx, cl, "/miniswarm/services/"+url.PathEscape(serviceID)+"/explain?limit=0")
+func globalServiceReasons(ctx context.Context, cl client.APIClient, svc swarm.Service) []message {
+	body, err := daemonclient.Get(ctx, cl, "/miniswarm/services/"+url.PathEscape(svc.ID)+"/explain?limit=0")
 	if err != nil {
 		return nil
 	}
@@ -263,7 +266,8 @@ func globalServiceReasons(ctx context.Context, cl client.APIClient, serviceID st
 	var out []message
 	for i, n := range answer.Without {
 		if i == maxReasons {
-			more := fmt.Sprintf("%d more cannot take a task", len(answer.Without)-i)
+			more := fmt.Sprintf("%d more cannot take a task; 'miniswarm service explain -v %s' shows why",
+				len(answer.Without)-i, svc.Spec.Name)
 			return append(out, message{ID: "other nodes", Status: more})
 		}
 		out = append(out, message{ID: cmp.Or(n.Hostname, n.ID), Status: n.Lacks})

@@ -30,7 +30,8 @@ func addDrainWait(rc *recordingCLI, update *cobra.Command) {
 		// After the update, the node's tasks cannot be told from those that ended earlier.
 		tasks, err := rec.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("node", node.ID)})
 		if err != nil {
-			return fmt.Errorf("node %s was not changed: cannot list its tasks: %w", args[0], err)
+			return adviseDoctor(fmt.Errorf("node %s was not changed: cannot list its tasks: %w",
+				args[0], failedRead(err)))
 		}
 		if err := run(cmd, args); err != nil {
 			return err

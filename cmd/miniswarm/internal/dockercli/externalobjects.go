@@ -56,7 +56,8 @@ func (d *deployment) findExternal(ctx context.Context, kind, name string) (err e
 		n, err = d.rc.Client().NetworkInspect(ctx, name, network.InspectOptions{})
 		if err == nil && n.Scope != "swarm" {
 			return fmt.Errorf("the external network %s exists on this node only, so services cannot use it; "+
-				"replace it: 'miniswarm network rm %[1]s', then 'miniswarm network create %[1]s'", name)
+				"replace it: 'miniswarm network rm %[1]s', "+
+				"then 'miniswarm network create -d overlay --attachable %[1]s'", name)
 		}
 	} else {
 		d.ids[[2]string{kind, name}], _, err = d.findContent(ctx, kind, name)

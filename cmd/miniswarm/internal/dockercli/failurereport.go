@@ -47,8 +47,8 @@ func (m *serviceMonitor) outcome(ctx context.Context, rc *recordingCLI, id strin
 		if errors.Is(err, timeout.ErrExpired) {
 			err = timeout.Explained{Err: err}
 		}
-		return advice.Add(cmp.Or(err, readErr),
-			"The cluster accepted the change, but its result is unknown; check 'miniswarm service ps %s'.",
+		return advice.Add(failedRead(cmp.Or(err, readErr)),
+			"The cluster accepted the change, so you need not repeat it; 'miniswarm service ps %s' shows the result.",
 			rc.recorder().serviceName(id))
 	}
 	if errors.Is(err, timeout.ErrExpired) && isStable(svc, tasks) {
@@ -133,7 +133,7 @@ func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc sw
 	if t := m.taskToShow(svc, tasks); t != nil {
 		lines = append(lines, describeTask(ctx, cl, name, *t)...)
 	} else if svc.Spec.Mode.Global != nil {
-		lines = append(lines, reasonLines(globalServiceReasons(ctx, cl, svc.ID))...)
+		lines = append(lines, reasonLines(globalServiceReasons(ctx, cl, svc))...)
 	}
 	continues := errors.Is(err, errKeepsFailing) || errors.Is(err, errBlocked) || errors.Is(err, timeout.ErrExpired)
 	if continues || errors.Is(err, errNoRestart) {

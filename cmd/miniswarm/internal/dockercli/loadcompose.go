@@ -14,7 +14,7 @@ import (
 func LoadCompose(e Env, args []string) (*compose.Stack, error) {
 	base, err := command.NewDockerCli(command.WithInputStream(e.Stdin), command.WithErrorStream(e.Stderr))
 	if err != nil {
-		return nil, fmt.Errorf("cannot set up Docker's commands: %w", err)
+		return nil, fmt.Errorf("cannot set up the command: %w; %s", err, reportBug)
 	}
 	cmd := &cobra.Command{Use: "deploy"}
 	addComposeFlags(cmd)

@@ -66,7 +66,9 @@ func stackLogs(dc command.Cli) *cobra.Command {
 			}
 			err := showLogs(dc, cmd, "stacks", args[0], args[1:])
 			if lacksMergedLogs(err) {
-				return advice.Add(err, "The daemon is older than this command. Use 'miniswarm service logs'.")
+				return advice.Add(
+					fmt.Errorf("the daemon at %s is too old to have 'stack logs': %w", dc.DockerEndpoint().Host, err),
+					"Run 'miniswarm service logs SERVICE' for each service of the stack instead.")
 			}
 			return err
 		},

@@ -54,7 +54,9 @@ func returnNetworkErrors(rc *recordingCLI, remove *cobra.Command) {
 // defaultToOverlay makes "network create" on a manager create a network that services and containers can use.
 func defaultToOverlay(rc *recordingCLI, create *cobra.Command) {
 	driver, dockers := create.Flag("driver"), create.RunE
-	driver.Usage, driver.DefValue = "Driver of the network (default on a manager: an attachable overlay)", ""
+	driver.DefValue = ""
+	driver.Usage = "Driver of the network; without this option, a manager uses overlay and adds --attachable, " +
+		"and other nodes use bridge"
 	create.RunE = func(cmd *cobra.Command, args []string) error {
 		f := cmd.Flags()
 		if slices.ContainsFunc(bridgeFlags, f.Changed) ||
@@ -96,5 +98,6 @@ func (r *recordingClient) NetworkInspect(
 		return n, err
 	}
 	return n, advice.Add(fmt.Errorf("network %s cannot be used with services: it exists on this node only", ref),
-		"Replace it: 'miniswarm network rm %[1]s', then 'miniswarm network create %[1]s'.", local.Name)
+		"Replace it: 'miniswarm network rm %[1]s', then 'miniswarm network create -d overlay --attachable %[1]s'.",
+		local.Name)
 }

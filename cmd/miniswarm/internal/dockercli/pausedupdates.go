@@ -62,18 +62,18 @@ func printPausedUpdate(w io.Writer, svc swarm.Service) {
 	}
 	name, reason := svc.Spec.Name, svc.UpdateStatus.Message
 	if svc.JobStatus != nil { // a job has no update to undo or to continue
-		fmt.Fprintf(w, "%s: %s\n  To see why:         miniswarm service ps %[1]s\n", name, reason)
+		fmt.Fprintf(w, "%s: %s\n  To see why:               miniswarm service ps %[1]s\n", name, reason)
 		return
 	}
 	what, steps := "", ""
 	switch svc.UpdateStatus.State {
 	case swarm.UpdateStatePaused:
 		what = "update paused"
-		steps = fmt.Sprintf("  To undo the update: miniswarm service rollback %[1]s\n"+
-			"  To continue it:     miniswarm service update %[1]s\n", name)
+		steps = fmt.Sprintf("  To undo the update:       miniswarm service rollback %[1]s\n"+
+			"  To continue the update:   miniswarm service update %[1]s\n", name)
 	case swarm.UpdateStateRollbackPaused:
 		what = "rollback paused"
-		steps = fmt.Sprintf("  To continue it:     miniswarm service update %s\n", name)
+		steps = fmt.Sprintf("  To continue the rollback: miniswarm service update %s\n", name)
 	default:
 		return
 	}
@@ -82,5 +82,6 @@ func printPausedUpdate(w io.Writer, svc swarm.Service) {
 	} else if reason != "" {
 		reason = ": " + reason
 	}
-	fmt.Fprintf(w, "%s: %s%s\n  To see why:         miniswarm service ps %s\n%s", name, what, reason, name, steps)
+	fmt.Fprintf(w, "%s: %s%s\n  To see why:               miniswarm service ps %s\n%s",
+		name, what, reason, name, steps)
 }

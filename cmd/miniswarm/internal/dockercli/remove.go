@@ -46,8 +46,12 @@ func adaptRemove(
 		if !waits || err != nil && ctx.Err() != nil {
 			return err
 		}
+		step := "'miniswarm task ls' shows the tasks that are left"
+		if cmd.Parent().Name() == "stack" {
+			step = "'miniswarm task ls' and 'miniswarm network ls' show what is left"
+		}
 		return errors.Join(err, adviseAfterWait(ctx, wait(ctx, rec, removed),
-			"A removal that has begun continues; 'miniswarm task ls' shows the tasks that are left."))
+			"A removal that has begun continues on its own; %s.", step))
 	}
 }
 
@@ -126,7 +130,7 @@ func poll(ctx context.Context, done func() (bool, error)) error {
 func allEnded(ctx context.Context, cl client.APIClient, filter ...string) (bool, error) {
 	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf(filter...)})
 	if err != nil {
-		return false, fmt.Errorf("cannot tell whether the tasks have stopped yet: %w", err)
+		return false, fmt.Errorf("cannot tell whether the tasks have stopped yet: %w", failedRead(err))
 	}
 	for _, t := range tasks {
 		if !hasEnded(t.Status.State) {
@@ -144,7 +148,7 @@ func waitForServices(ctx context.Context, cl *recordingClient, ids []string) err
 			tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{})
 			if err != nil {
 				return false, fmt.Errorf("cannot tell whether the tasks of service %s have stopped yet: %w",
-					cl.serviceName(id), err)
+					cl.serviceName(id), failedRead(err))
 			}
 			for _, t := range tasks {
 				if t.ServiceID == id && !hasEnded(t.Status.State) {
@@ -170,7 +174,8 @@ func waitForStacks(ctx context.Context, cl *recordingClient, names []string) err
 			}
 			networks, err := cl.NetworkList(ctx, network.ListOptions{Filters: filterOf("label", label)})
 			if err != nil {
-				return false, fmt.Errorf("cannot tell whether the networks of stack %s are gone yet: %w", name, err)
+				return false, fmt.Errorf("cannot tell whether the networks of stack %s are gone yet: %w",
+					name, failedRead(err))
 			}
 			return len(networks) == 0, nil
 		})

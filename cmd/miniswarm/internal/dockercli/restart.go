@@ -47,8 +47,9 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string) error {
 	// Another update would replace the spec that a rollback returns to.
 	if svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused {
 		if svc.JobStatus != nil {
-			return fmt.Errorf("job %[1]s was not restarted, because its last run failed; "+
-				"to run it again, use 'miniswarm service update --force %[1]s'", svc.Spec.Name)
+			return advice.Add(fmt.Errorf("job %s was not restarted: its last run failed, "+
+				"and after a restart you could no longer roll back to an earlier version", svc.Spec.Name),
+				"To restart it anyway, run 'miniswarm service update --force %s'.", svc.Spec.Name)
 		}
 		return advice.Add(fmt.Errorf("service %s was not restarted, because its last update failed", svc.Spec.Name),
 			"To return to the previous version, run 'miniswarm service rollback %[1]s'.\n"+

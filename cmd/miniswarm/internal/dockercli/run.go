@@ -1,7 +1,6 @@
 package dockercli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,13 +78,8 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 	root.SetArgs(append([]string{n.Name}, args...))
 	ran, err := root.ExecuteContextC(ctx)
 	if waits && interrupted.Err() != nil {
-		fmt.Fprintf(
-			e.Stderr,
-			"Stopped waiting. The cluster continues in the background; to follow it, run:\n    miniswarm %s ps %s\n",
-			n.Name, objectNames(ran),
-		)
-		if n.Name == "stack" {
-			fmt.Fprintln(e.Stderr, "If some services were not created or updated yet, deploy again.")
+		if dryRun, _ := ran.Flags().GetBool(flagDryRun); !dryRun { // not every command has the flag
+			n.printInterrupted(e.Stderr, objectNames(ran))
 		}
 		if err == nil { // Docker's progress display returns no error after Ctrl-C
 			err = context.Canceled
@@ -95,6 +89,19 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 		return fmt.Errorf("%s: %w", n.Name, context.Canceled)
 	}
 	return daemonclient.WithAdvice(suggestCommand(err, ran, firstWord(args)), e.Host)
+}
+
+// printInterrupted says what becomes of a change after Ctrl-C. names are those of its services or its stack, or "".
+func (n Noun) printInterrupted(w io.Writer, names string) {
+	follow := "ps " + names
+	if names == "" {
+		follow = "ls"
+	}
+	fmt.Fprintf(w, "Stopped waiting. Any changes already sent continue; to follow them, run:\n    miniswarm %s %s\n",
+		n.Name, follow)
+	if n.Name == "stack" {
+		fmt.Fprintln(w, "If some services were not created or updated yet, deploy again.")
+	}
 }
 
 // Root returns a root command that has Docker's help and error texts and this noun as its only subcommand.
@@ -107,7 +114,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 		command.WithUserAgent("miniswarm/" + e.Version),
 	}, options...)...)
 	if err != nil {
-		return nil, fmt.Errorf("cannot set up Docker's commands: %w", err)
+		return nil, fmt.Errorf("cannot set up the command: %w; %s", err, reportBug)
 	}
 	root := &cobra.Command{
 		Use: "miniswarm", SilenceErrors: true, SilenceUsage: true, TraverseChildren: true,
@@ -179,18 +186,17 @@ func cancelLater(parent context.Context, after time.Duration) (context.Context, 
 	}
 }
 
-// objectNames returns the names of the services or the stack that a command line is about, or NAME if the daemon
-// chose one.
+// objectNames returns the names of the services or the stack that a command line is about, or "" if it names none.
 func objectNames(cmd *cobra.Command) string {
 	if f := cmd.Flags().Lookup("name"); f != nil { // service create, whose arguments are an image and a command
-		return cmp.Or(f.Value.String(), "NAME")
+		return f.Value.String()
 	}
 	var names []string
 	for _, arg := range cmd.Flags().Args() {
 		name, _, _ := strings.Cut(arg, "=") // service scale web=3
 		names = append(names, name)
 	}
-	return cmp.Or(strings.Join(names, " "), "NAME")
+	return strings.Join(names, " ")
 }
 
 // readingCommands are the subcommands that accept --stale among their own flags, because they change nothing.

@@ -21,7 +21,7 @@ import (
 func TestObjectNames(t *testing.T) {
 	for line, want := range map[string]string{
 		"service create --replicas 2 --name web image sleep 9": "web",
-		"service create image":                                 "NAME",
+		"service create image":                                 "",
 		"service scale web=2 worker=3":                         "web worker",
 		"service update --image a=b web":                       "web",
 		"stack deploy -c file.yml shop":                        "shop",
@@ -76,6 +76,18 @@ func TestPrintedErrorsAreReworded(t *testing.T) {
 	})
 	if want := "FAILED TO REMOVE NETWORK A: IN USE\n\nNO LEADER\n\n"; err != nil || out.String() != want {
 		t.Errorf("got %q and %v, want %q", &out, err, want)
+	}
+}
+
+func TestFailedReadsLeaveNoChangeToCheck(t *testing.T) {
+	for text, want := range map[string]string{
+		"the managers did not answer in time; check the change": "the managers did not answer in time\n" +
+			"Run 'miniswarm doctor', then try again.",
+		"no leader": "no leader",
+	} {
+		if got := adviseDoctor(failedRead(errors.New(text))).Error(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }
 

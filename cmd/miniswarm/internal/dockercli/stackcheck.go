@@ -39,7 +39,8 @@ func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	d.noteOldEngine(d.specs.Services)
 	problems, err := d.askCluster(ctx, steps)
 	if managersTimedOut(err) {
-		return advice.Add(err, "Nothing was created or changed. Run 'miniswarm doctor', then deploy again.")
+		return advice.Add(fmt.Errorf("cannot check the stack: %w", failedRead(err)),
+			"Nothing was created or changed. Run 'miniswarm doctor', then deploy again.")
 	}
 	if err != nil {
 		return advice.Add(err, "Nothing was created or changed.")
@@ -127,7 +128,10 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]obje
 	return problems, nil
 }
 
-const tooLarge = "the content is too large for the cluster to store; put it into an image or a volume"
+const tooLarge = "the content is too large"
+
+// sizeLimits are the daemon's limits, by kind of object.
+var sizeLimits = map[string]string{"secret": "500 KiB", "config": "1000 KiB", "service": "4 MiB"}
 
 // missingImages returns the new images that neither their registry nor any node has, each with its first service.
 func (d *deployment) missingImages(ctx context.Context, services []swarm.ServiceSpec) []objectProblem {
@@ -177,7 +181,8 @@ func (d *deployment) locate(p objectProblem) error {
 	}
 	switch {
 	case p.Message == tooLarge:
-		return fmt.Errorf("%s: %ss.%s: %s", d.stack.Position(p.Kind+"s", key), p.Kind, key, p.Message)
+		return fmt.Errorf("%s: %ss.%s: %s: a %s must be smaller than %s; put large data into an image or a volume",
+			d.stack.Position(p.Kind+"s", key), p.Kind, key, p.Message, p.Kind, sizeLimits[p.Kind])
 	case p.Kind == "image":
 		return fmt.Errorf("%s: services.%s.image: %s", d.stack.Position("services", key, "image"), key, p.Message)
 	case strings.HasPrefix(p.Message, "name must be"):

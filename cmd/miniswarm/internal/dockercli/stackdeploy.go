@@ -154,9 +154,28 @@ func advisePartialDeploy(err error, dry bool) error {
 // errServiceRemoved replaces the daemon's error for a service that is gone, which names only its id.
 var errServiceRemoved = errors.New("it was removed during the deployment")
 
+// errManagersTimedOut is the daemon's error without its advice, which is about changes.
+var errManagersTimedOut = errors.New("the managers did not answer in time")
+
+// failedRead returns the error of a request that changes nothing, and so leaves no change to check.
+func failedRead(err error) error {
+	if managersTimedOut(err) {
+		return errManagersTimedOut
+	}
+	return err
+}
+
+// adviseDoctor adds a next step to err if the managers have timed out.
+func adviseDoctor(err error) error {
+	if managersTimedOut(err) {
+		return advice.Add(err, "Run 'miniswarm doctor', then try again.")
+	}
+	return err
+}
+
 // managersTimedOut reports whether the daemon has given up waiting for the managers.
 func managersTimedOut(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "the managers did not answer in time")
+	return err != nil && strings.Contains(err.Error(), errManagersTimedOut.Error())
 }
 
 func (d *deployment) waitForAll(ctx context.Context, keys []string) error {

@@ -45,7 +45,7 @@ func runningTasks(ctx context.Context, cl client.APIClient, service string) []st
 	var out []stoppedTask
 	for _, t := range tasks {
 		s := stoppedTask{id: t.ID, service: svc.ID, name: fmt.Sprintf("%s.%d", svc.Spec.Name, t.Slot)}
-		if t.Slot == 0 {
+		if t.Slot == 0 && t.NodeID != "" { // the slots of a replicated job begin at 0
 			s.name = svc.Spec.Name + "." + t.NodeID
 		}
 		if t.NodeID != "" {

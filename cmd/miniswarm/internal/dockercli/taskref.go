@@ -61,7 +61,10 @@ func findReplica(ctx context.Context, cl client.APIClient, ref string) (id, choi
 					"cannot find service or task %s; 'miniswarm service ls' lists the services", ref,
 				)
 			}
-			return "", "", fmt.Errorf("cannot find service or task %s: %w", ref, err)
+			if cerrdefs.IsNotFound(err) {
+				err = taskErr
+			}
+			return "", "", adviseDoctor(fmt.Errorf("cannot look up service or task %s: %w", ref, failedRead(err)))
 		}
 		return ref, "", nil
 	}
