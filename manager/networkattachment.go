@@ -115,8 +115,7 @@ func (m *Manager) attach(ctx context.Context, nodeID string, req protocol.Attach
 		case _, ok := <-watch.Events():
 			if !ok {
 				if err := watch.Err(); !errors.Is(err, raftstore.ErrLagged) {
-					return fmt.Errorf("no address was assigned on network %s: %w; "+
-						"try again once it is back or another manager has become the leader", req.Network, err)
+					return fmt.Errorf("no address was assigned on network %s: %w", req.Network, err)
 				}
 				watch = m.cfg.Store.Watch(watchBuffer)
 			}

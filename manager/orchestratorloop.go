@@ -23,7 +23,7 @@ const (
 )
 
 // errWatchEnded ends a loop whose events stopped because the watch lagged or the store closed. A loop that
-// lagged is restarted, so the text is only seen when the store has closed.
+// lagged is restarted, so runTerm gets this error only when the store has closed.
 var errWatchEnded = errors.New("this manager is stopping, so it no longer schedules tasks or changes node roles")
 
 // events is a stream of committed changes without gaps.

@@ -67,12 +67,11 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 	}
 	switch n := snap.Node(nodeID); {
 	case n == nil:
-		return refuse(http.StatusNotFound, "the node is not part of this swarm; "+
-			"run 'miniswarm leave --force' on it, then join again")
+		return refuse(http.StatusNotFound, "the requesting node is not part of this swarm, so retrying will not help; "+
+			"on the requesting node, run 'miniswarm leave --force' and join again")
 	case n.Spec.Role != swarm.NodeRoleManager:
-		return refuse(http.StatusForbidden, "the node was demoted in the meantime and stays a worker; "+
-			"it stops retrying once it has a worker's certificate; "+
-			"if the demotion was not intended, run 'miniswarm node promote "+nodeID+"' on a manager")
+		return refuse(http.StatusForbidden, "the requesting node was demoted in the meantime; "+
+			"it will stop trying and continue as a worker by itself")
 	case !req.WireGuard && slices.ContainsFunc(slices.Collect(snap.Networks()), (*cluster.Network).Encrypted):
 		return refuse(http.StatusForbidden, dispatcher.ErrCannotEncrypt.Error()) // as leader it would spread no keys
 	}

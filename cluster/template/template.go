@@ -52,6 +52,9 @@ func (c *Context) Expand(spec *swarm.ContainerSpec) (out Fields, err error) {
 	for _, e := range spec.Env {
 		if name, value, ok := strings.Cut(e, "="); ok {
 			v, err := c.plain(value)
+			if errors.Is(err, errText) || errors.Is(err, errRounds) {
+				return out, fmt.Errorf("expanding env failed: expanding env %q: %w", name, err)
+			}
 			if err != nil {
 				// The value may be a password that contains braces by chance.
 				return out, fmt.Errorf(`expanding env failed: expanding env %q: %w; to keep {{ as text, write {{"{{"}}`,

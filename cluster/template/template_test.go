@@ -55,6 +55,19 @@ func TestExpand(t *testing.T) {
 	}
 }
 
+func TestLimitsHaveOnlyTheirOwnAdvice(t *testing.T) {
+	for value, limit := range map[string]error{
+		`{{range 200000}}{{end}}`:                    errRounds,
+		`{{range 9}}{{printf "%200000s" ""}}{{end}}`: errText,
+	} {
+		s := web()
+		_, err := s.Expand(&swarm.ContainerSpec{Env: []string{"A=" + value}})
+		if err == nil || !strings.HasSuffix(err.Error(), limit.Error()) {
+			t.Errorf("%s: %v, want it to end with %v", value, err, limit)
+		}
+	}
+}
+
 func TestMistakesAreNamed(t *testing.T) {
 	for _, tt := range []struct {
 		spec swarm.ContainerSpec

@@ -2,6 +2,8 @@ package dispatcher
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -76,6 +78,7 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 		}
 	}
 	acked, slowest, timedOut := uint64(0), "", 0
+	services := map[string]bool{} // of the tasks that timed out
 	if needed != 0 {
 		acked, slowest = d.ackedByAllLocked(now, needed)
 	}
@@ -87,6 +90,7 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 			case !dr.early() && !now.Before(dr.deadline):
 				dr.release = now
 				timedOut++
+				services[dr.serviceID] = true
 			}
 		}
 		at := dr.release
@@ -109,8 +113,10 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 	if timedOut > 0 {
 		d.cfg.Logger.Warn("node may route to stopping tasks",
 			"tasks", timedOut, "node", slowest, "mesh", d.mesh.ackSeq, "acknowledged", acked,
+			"services", slices.Sorted(maps.Keys(services)),
 			"effect", "some requests through that node may fail",
-			"todo", "check that node's load: it is slow to update its routes")
+			"todo", "check that node's load: it is slow to update its routes "+
+				"(mesh= is the newest version of the routes, acknowledged= the version that the node has)")
 	}
 	return next
 }

@@ -40,7 +40,8 @@ type RivalError = DuplicateNodeError
 
 func (e *DuplicateNodeError) Error() string {
 	return fmt.Sprintf("node %s is already connected from another machine at %s, since %s. "+
-		`One machine is a copy of the other. On the copy, run "miniswarm leave --force" and join again`,
+		"One machine was cloned from the other. The connected one runs the node's tasks, "+
+		`so treat the refused one as the copy. On the copy, run "miniswarm leave --force" and join again`,
 		e.NodeID, e.Addr, e.Since.UTC().Format(time.RFC3339))
 }
 

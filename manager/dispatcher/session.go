@@ -112,8 +112,7 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 
 	conn, buffered, err := upgrade(w)
 	if err != nil {
-		d.cfg.Logger.Info("cannot accept connection from node", "node", nodeID, "err", err,
-			"todo", "the node tries again; if this repeats, run 'miniswarm doctor' on that node")
+		d.logEnd(nodeID, err)
 		return
 	}
 	defer conn.Close()
@@ -246,9 +245,8 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	if c := s.d.cfg.Store.Snapshot().Cluster(); c != nil && h.Epoch > c.Epoch {
 		// The node may be lying, so this manager does not step down. But the node cannot be used here.
 		return explainedError{fmt.Errorf("node %s belongs to a copy of this cluster "+
-			"that was recovered at %s on another machine; "+
-			"if the recovery was intended, run 'miniswarm leave --force' on this manager, "+
-			"then join the recovered cluster",
+			"that was recovered at %s, so this manager cannot use it; "+
+			"decide which of the two clusters to keep: docs/recovery.md has the steps for either choice",
 			s.nodeID, cluster.EpochTime(h.Epoch).Format(time.RFC3339))}
 	}
 	if h.WireGuard == nil && s.d.cfg.Store.Snapshot().Cluster().EncryptsAll() {

@@ -15,7 +15,8 @@ import (
 func upgrade(w http.ResponseWriter) (net.Conn, *bufio.Reader, error) {
 	conn, rw, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		err = fmt.Errorf("cannot keep the HTTP connection open for the node: %w", err)
+		err = explainedError{fmt.Errorf("the leader cannot take over the connection from its HTTP server: %w; "+
+			"this is a bug in miniswarm, please report it", err)}
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return nil, nil, err
 	}

@@ -112,8 +112,8 @@ func (s *Server) updateSwarm(c Control, w http.ResponseWriter, r *http.Request) 
 	keep := spec.Raft.LogEntriesForSlowFollowers
 	if keep != before.Raft.LogEntriesForSlowFollowers && keep < raftstore.MinKeepEntries {
 		s.cfg.Logger.Warn("LogEntriesForSlowFollowers too low; using minimum", "value", keep, "minimum",
-			raftstore.MinKeepEntries, "todo", "nothing; an API client chose this value for the cluster setting "+
-				"Raft.LogEntriesForSlowFollowers, the number of changes kept for managers that lag behind")
+			raftstore.MinKeepEntries, "todo", "nothing: managers keep the minimum number of changes "+
+				"for those that lag; this is logged only once, when an API client sets the value")
 	}
 	w.WriteHeader(http.StatusOK)
 	return nil

@@ -94,11 +94,12 @@ func newerFieldWarnings(body []byte) (warnings []string) {
 	var spec jsonObject
 	_ = json.Unmarshal(body, &spec) // the endpoint refuses invalid JSON
 	resources := spec.object("TaskTemplate").object("Resources")
-	for _, field := range []string{"SwapBytes", "MemorySwappiness"} {
+	for _, field := range []struct{ name, flag string }{
+		{"SwapBytes", "--memory-swap"}, {"MemorySwappiness", "--memory-swappiness"},
+	} {
 		var value any
-		if resources.read(field, &value) == nil && value != nil {
-			warnings = append(warnings,
-				field+" is ignored: it needs API version 1.52, and the cluster supports "+maxAPIVersion)
+		if resources.read(field.name, &value) == nil && value != nil {
+			warnings = append(warnings, field.name+" is ignored: miniswarm does not support "+field.flag+" for services")
 		}
 	}
 	return warnings

@@ -65,7 +65,7 @@ func TestExplain(t *testing.T) {
 		"task task1 (web.1): running on vm1\n",
 		"1 task failed before, the last one ", "ago: task: non-zero exit (1)\n",
 		"scale-up: slot 1 of web is empty\n",
-		"scheduled on vm1: it had the fewest tasks of this service (4)\n",
+		"scheduled on vm1: chosen because that node had the fewest tasks of this service (4)\n",
 		"If this task were scheduled again:\n"+
 			"  it would go to vm2 now: vm2 has the fewest tasks of this service: 0, vm1 has 1\n"+
 			"  the table does not count this task itself\n",
@@ -93,7 +93,7 @@ func TestExplain(t *testing.T) {
 
 	got := must[ServiceExplanation](w, 200, "GET", "/miniswarm/services/web/explain?compact=1", nil).Text
 	const want = `service web (replicated): 3 tasks
-  web.1  running on vm1: it had the fewest tasks of this service (4)
+  web.1  running on vm1: chosen because that node had the fewest tasks of this service (4)
     1 task failed before, the last one TIME ago: task: non-zero exit (1)
   web.2  running on vm1
   web.3  pending, waiting for a node: no suitable node (insufficient resources on 3 nodes)

@@ -82,11 +82,11 @@ func TestChoice(t *testing.T) {
 	}{
 		{"an empty node", scheduler.Decision{Placed: 1, Nodes: 2, Winners: []scheduler.Choice{choice("a", 0)},
 			WinnerNodes: 1}, nil,
-			"it had no task of this service"},
+			"chosen because that node had no active task of this service"},
 		{"the fewest tasks", scheduler.Decision{Placed: 1, Nodes: 2, Winners: []scheduler.Choice{choice("a", 1)},
 			WinnerNodes: 1,
 			RunnersUp:   []scheduler.Choice{choice("b", 2)}}, nil,
-			"it had the fewest tasks of this service (1)"},
+			"chosen because that node had the fewest tasks of this service (1)"},
 		{"one suitable node", scheduler.Decision{Placed: 3, Nodes: 3, Winners: []scheduler.Choice{choice("a", 1)},
 			WinnerNodes: 1,
 			Rejected:    []scheduler.Rejection{{Filter: scheduler.FilterReady, Nodes: 2}}}, nil,

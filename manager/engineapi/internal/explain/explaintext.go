@@ -262,7 +262,10 @@ func writeUpdate(b *strings.Builder, svc *cluster.Service) bool {
 	case swarm.UpdateStateRollbackStarted:
 		state = "A rollback is replacing the tasks"
 	case swarm.UpdateStatePaused, swarm.UpdateStateRollbackPaused:
-		state = "No more tasks are updated until the next update or rollback"
+		state = "No more tasks are updated until you run 'miniswarm service update " + svc.Spec.Name + "'"
+		if svc.UpdateStatus.State == swarm.UpdateStatePaused {
+			state += " or roll back"
+		}
 	default:
 		return false
 	}

@@ -11,14 +11,13 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// Choice says why the scheduler has chosen a node for a task: "it had no task of this service". It returns "" if the
+// Choice says why the scheduler has chosen a node for a task: "no other node was suitable". It returns "" if the
 // decision does not say so.
 func Choice(d *scheduler.Decision, nodeID string, p *swarm.Placement) string {
 	return choice(d, nodeID, p, "had")
 }
 
-// SimulatedChoice is Choice in the present tense, for a decision that was only simulated: "it has no task of this
-// service".
+// SimulatedChoice is Choice in the present tense, for a decision that was only simulated.
 func SimulatedChoice(d *scheduler.Decision, nodeID string, p *swarm.Placement) string {
 	return choice(d, nodeID, p, "has")
 }
@@ -52,9 +51,9 @@ func choice(d *scheduler.Decision, nodeID string, p *swarm.Placement, has string
 	case slices.ContainsFunc(d.RunnersUp, fewer):
 		return "the service failed less often there than on other nodes"
 	case chosen.ServiceTasks == 0:
-		return "it " + has + " no task of this service"
+		return "chosen because that node " + has + " no active task of this service"
 	}
-	return fmt.Sprintf("it %s the fewest tasks of this service (%d)", has, chosen.ServiceTasks)
+	return fmt.Sprintf("chosen because that node %s the fewest tasks of this service (%d)", has, chosen.ServiceTasks)
 }
 
 // spreadLabels returns the node labels over which the tasks of a service are to be spread.

@@ -82,7 +82,8 @@ func TestServiceTextsMentionAnUnfinishedUpdate(t *testing.T) {
 		{swarm.UpdateStateUpdating, "update in progress", "An update is replacing the tasks\n"},
 		{swarm.UpdateStateUpdating, "update waits: no node", "is replacing the tasks: update waits: no node\n"},
 		{swarm.UpdateStateRollbackStarted, "requested", "A rollback is replacing the tasks: requested\n"},
-		{swarm.UpdateStatePaused, "update paused: no room", "next update or rollback: update paused: no room\n"},
+		{swarm.UpdateStatePaused, "update paused: no room",
+			"'miniswarm service update web0' or roll back: update paused: no room\n"},
 		{swarm.UpdateStateCompleted, "update completed", "1 task\n  web0.1 "},
 	} {
 		all := runningCluster(1, 1, 1)

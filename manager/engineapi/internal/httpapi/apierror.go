@@ -90,8 +90,8 @@ func StatusOf(err error) (int, string) {
 		return StatusOf(NotFoundf("%v", err))
 	case errors.Is(err, context.DeadlineExceeded):
 		text := "the managers did not answer in time"
-		if err.Error() != context.DeadlineExceeded.Error() {
-			text += " (" + plainTimeout(err) + ")"
+		if detail := plainTimeout(err); detail != plainTimeout(context.DeadlineExceeded) {
+			text += " (" + detail + ")"
 		}
 		return http.StatusInternalServerError,
 			text + "; if you asked for a change, check whether it was made before you try again"

@@ -23,7 +23,8 @@ const (
 )
 
 var errTailTooLong = fmt.Errorf(
-	"the requested log lines exceed %d MiB; use a smaller --tail, or --tail all, which has no limit",
+	"the lines for this --tail exceed the %d MiB that a manager collects in memory; "+
+		"use a smaller number, or --tail all, which streams the lines instead",
 	maxTail>>20)
 
 // history is what a task has logged so far.
