@@ -70,10 +70,8 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 			m.otherManagerAddr()),
 			"%s; its tasks were stopped here", removed.Reason)
 	case failed != nil:
-		return doctor.Broken(check, "Containers keep running, and the daemon tries again by itself. If this lasts: "+
-			"1. Follow any advice in the error; docs/messages.md has help for some errors. "+
-			"2. Fix any other failure of this node. "+
-			"3. If nothing helps, report the error with this node's log ("+checkup.DaemonLog+").",
+		return doctor.Broken(check, "Fix the cause named above; docs/messages.md has help for some errors. "+
+			"Containers keep running, and the daemon tries again by itself.",
 			"this node is not working in its cluster: %v", failed)
 	case state == swarm.LocalNodeStateLocked:
 		return doctor.Broken(check, "Run 'miniswarm unlock' here with the key that you saved; "+

@@ -123,6 +123,9 @@ func (n *Node) createCluster(ctx context.Context, state *statedir.State, req swa
 		return "", err
 	}
 	if err := n.current().awaitCluster(ctx); err != nil {
+		if n.current().endErr() != nil { // not a timeout: the error names the cause
+			return "", err
+		}
 		return "", fmt.Errorf("%w; check this machine and its disk with 'miniswarm doctor', then try again", err)
 	}
 	n.current().awaitRoot(ctx)
@@ -181,4 +184,14 @@ func (n *Node) setBecomingManager(soon bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.becomingManager = soon
+}
+
+// listenSetting names what changes the address of the cluster port, for advice.
+func (n *Node) listenSetting() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.becomingManager {
+		return "--listen-addr"
+	}
+	return "MINISWARM_LISTEN_ADDR in /etc/default/miniswarm, then restart the daemon"
 }

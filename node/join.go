@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -87,19 +88,25 @@ func (n *Node) joinCluster(ctx context.Context, state *statedir.State, req swarm
 
 // joinFailed explains a join that has failed after the cluster admitted this node.
 func joinFailed(id identity.Identity, err error) error {
+	if refusal, ok := errors.AsType[*identity.StatusError](err); ok && refusal.Status == http.StatusNotFound {
+		return &identity.StatusError{
+			Status: refusal.Status,
+			Message: "this machine has not joined the cluster: its new node " + id.NodeID +
+				" was removed from the cluster during the join; run the command again",
+		}
+	}
 	remove := "'miniswarm node rm --force " + id.NodeID + "'"
 	if id.Role == identity.Manager {
 		remove = "'miniswarm node demote " + id.NodeID + "' and " + remove
 	}
-	return fmt.Errorf("this machine has not joined the cluster: %w. Follow any advice in this error, then join "+
-		"again; if that fails too, run 'miniswarm doctor' here and on a manager. "+
-		"If 'miniswarm node ls' on a manager lists the node that this attempt created, run %s there", err, remove)
+	return fmt.Errorf("this machine has not joined the cluster: %w\n"+
+		"Remove the node that this attempt created: on a manager, run %s. Then join again", err, remove)
 }
 
 // joinAsManager makes this node a member of the raft group. It returns the members.
 func (n *Node) joinAsManager(ctx context.Context, state *statedir.State) ([]protocol.Member, error) {
 	// A manager that cannot serve the cluster port must not become a member first.
-	if err := hostaddr.ProbePort(state.ListenAddr); err != nil {
+	if err := hostaddr.ProbePort(state.ListenAddr, n.listenSetting()); err != nil {
 		return nil, err
 	}
 	managers := func() []protocol.ManagerAddr { return state.Managers }

@@ -27,7 +27,7 @@ const (
 )
 
 // errLeaving ends the membership at leave.
-var errLeaving = errors.New("this node is leaving the cluster")
+var errLeaving = errors.New("another command made this node leave the cluster")
 
 // Leave implements engineapi.Local.
 func (n *Node) Leave(ctx context.Context, force bool) error {

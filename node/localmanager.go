@@ -121,7 +121,7 @@ func (lm *localManager) Close() error {
 func (lm *localManager) Run(ctx context.Context) error {
 	listener, err := net.Listen("tcp", lm.membership.state.ListenAddr)
 	if err != nil {
-		return errors.Join(hostaddr.ListenError(err), lm.store.Close())
+		return errors.Join(hostaddr.ListenError(err, lm.membership.node.listenSetting()), lm.store.Close())
 	}
 	storeCtx, stopStore := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopStore()

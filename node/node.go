@@ -184,7 +184,8 @@ func (n *Node) Run(ctx context.Context) error {
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			return fmt.Errorf("cannot serve the API on socket %s: %w", n.cfg.Socket, err)
+			return fmt.Errorf("the daemon stopped, because its socket no longer accepts connections: %w; "+
+				"run 'miniswarm start', which creates a new socket", err)
 		}
 		return nil
 	})

@@ -233,7 +233,7 @@ func TestFailedInitLeavesNothing(t *testing.T) {
 	run(t, n)
 	for range 2 { // the second attempt must fail for the same reason, not because of the first one's remains
 		_, err := n.Init(t.Context(), swarm.InitRequest{ListenAddr: addr})
-		if err == nil || !strings.Contains(err.Error(), "another process may use the port") {
+		if err == nil || !strings.HasSuffix(err.Error(), "may use the port: choose another one with --listen-addr") {
 			t.Fatalf("init on a port that is taken: %v", err)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 const recoveryNotBegun = "the recovery failed, and this machine's data is unchanged: "
 
 // errRecovering ends the membership of a cluster that is being recovered.
-var errRecovering = errors.New("the cluster is being recovered")
+var errRecovering = errors.New("another command is recovering the cluster on this node")
 
 // Recover implements engineapi.Local. It makes a cluster whose only manager is this machine, from a backup in body or
 // from this machine's own disk. Services, tasks, networks, secrets, nodes, join tokens and the CA stay. Agents that
@@ -89,9 +89,9 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 		}
 	}
 	if err := n.writeRecovery(plan); err != nil {
-		return nil, fmt.Errorf("the recovery did not finish: %w. Follow any advice in this error, or else check "+
-			"this machine's disk with 'miniswarm doctor'; then run the command again. "+
-			"The disk has either all of the old data or all of the recovered data", errors.Join(err, n.startAgain()))
+		return nil, fmt.Errorf("the recovery did not finish: %w\n"+
+			"The disk has either all of the old data or all of the recovered data. "+
+			"When the cause is fixed, run the command again", errors.Join(err, n.startAgain()))
 	}
 	if err := n.startAgain(); err != nil {
 		return nil, fmt.Errorf("the cluster is recovered on disk, but does not start: %w; "+

@@ -202,7 +202,7 @@ func TestRecoverFromBackupOnNewMachine(t *testing.T) {
 
 	// An old manager becomes a worker of the recovered cluster when it is told to rejoin, and not the other way round.
 	err = again.Rejoin(t.Context(), old.current().state.AdvertiseAddr)
-	if err == nil || !strings.Contains(err.Error(), "nothing to rejoin") {
+	if err == nil || !strings.Contains(err.Error(), "must run on the other machine") {
 		t.Errorf("rejoin of the recovered manager: %v", err)
 	}
 	must(t, old.Rejoin(t.Context(), r.Addr))

@@ -26,14 +26,21 @@ import (
 const rejoinTimeout = 15 * time.Second
 
 // errRejoining ends the membership of a manager whose cluster was recovered on another machine.
-var errRejoining = errors.New("this node is already switching to the recovered cluster")
+var errRejoining = errors.New("this node is already becoming a worker of the recovered cluster")
 
 // rejoinIfNeeded is the advice after something else has ended the membership during a rejoin.
-const rejoinIfNeeded = "run 'miniswarm doctor' here, and rejoin again only if this node has not heard from a leader"
+const rejoinIfNeeded = "run 'miniswarm doctor' here, and rejoin again only if its check \"session\" fails"
 
 // interrupted answers a rejoin during which this membership has ended.
 func (m *membership) interrupted() error {
-	return fmt.Errorf("the rejoin was interrupted: %w; %s", m.endErr(), rejoinIfNeeded)
+	err, advice := m.endErr(), rejoinIfNeeded
+	switch {
+	case errors.Is(err, errLeaving):
+		advice = "to return to the cluster, use 'miniswarm join'"
+	case errors.Is(err, errRecovering):
+		advice = "once that has succeeded, this node is the only manager and needs no rejoin"
+	}
+	return fmt.Errorf("the rejoin was interrupted: %w; %s", err, advice)
 }
 
 // Rejoin implements engineapi.Local. It tells this node an address of its cluster's managers that the node could not
@@ -114,9 +121,9 @@ func (n *Node) rejoinManager(
 		return m, lm.connectTo(ctx, addr)
 	}
 	if known && epoch < own {
-		return nil, httperr.Conflict("there is nothing to rejoin: the manager at %s still runs the cluster "+
-			"from before the latest recovery. To give up that older cluster and its changes, "+
-			"run 'miniswarm rejoin' there with this manager's address", addr)
+		return nil, httperr.Conflict("rejoin must run on the other machine: this node has the recovered cluster, "+
+			"and %[1]s still has the one from before the recovery. On %[1]s, run 'miniswarm rejoin %[2]s'; "+
+			"that discards the changes made there since the recovery", addr, m.state.AdvertiseAddr)
 	}
 	n.changing.Lock()
 	defer n.changing.Unlock()
@@ -180,8 +187,8 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 		there := func() []protocol.ManagerAddr { return []protocol.ManagerAddr{{NodeID: id, Addr: addr}} }
 		_, err := m.node.joinRaft(announceCtx, there, m.joinRequest(false))
 		if err != nil && announceCtx.Err() == nil {
-			m.logger.Info("cannot announce this manager's address", "addr", addr, "err", err,
-				"todo", "nothing, unless 'miniswarm rejoin' reports an error")
+			m.logger.Debug("rejoin request to other manager failed", "addr", addr, "err", err,
+				"effect", "the rejoin keeps waiting for a leader")
 		}
 	})
 	defer announcing.Wait()
@@ -192,8 +199,9 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 		select {
 		case <-poll.C:
 		case <-ctx.Done():
-			return httperr.Unavailable("the manager at %[1]s answers, but this manager has found no leader yet: "+
-				"more than half of the managers must run. Run 'miniswarm rejoin %[1]s' on the other managers too", addr)
+			return httperr.Unavailable("this node has reached the manager at %[1]s, but there is no leader yet: "+
+				"more than half of the managers must reach each other. "+
+				"Run 'miniswarm rejoin %[1]s' on the remaining managers too", addr)
 		case <-m.done:
 			return m.interrupted()
 		}

@@ -81,8 +81,7 @@ func (n *Node) setFailed(message string, err error) {
 		kind = identity.ErrClockBehind.Error() // the full text contains the time, so each one would count as new
 	}
 	if log, lasting := n.failing.Failed(time.Now(), kind); log {
-		todo := "containers keep running, and the daemon tries again; if this lasts, follow the advice in the " +
-			"error, or run 'miniswarm doctor' on this node if it has none"
+		todo := "if this lasts, fix the cause in err; containers keep running, and the daemon tries again by itself"
 		if !retryable(err) {
 			todo = "run 'miniswarm leave --force' here, then join again"
 		}

@@ -24,6 +24,9 @@ func TestNodeStartsByItselfOnceItsPortIsFree(t *testing.T) {
 	defer taken.Close()
 	n, _ = restarted(t, n)
 	waitFor(t, "error", func() bool { return strings.Contains(n.Info().Error, "another process may use the port") })
+	if got := n.Info().Error; strings.Contains(got, "--listen-addr") {
+		t.Errorf("a member is told to use a flag of init and join: %s", got)
+	}
 	first := n.current()
 	waitFor(t, "another attempt", func() bool { return n.current() != first })
 	taken.Close()

@@ -51,7 +51,7 @@ func (m machine) RenewNow() { m.renewer.RenewNow() }
 
 // Join asks to become a member of the raft group. It fails if this machine cannot serve the cluster port.
 func (m machine) Join(ctx context.Context) (*protocol.JoinResponse, error) {
-	if err := hostaddr.ProbePort(m.state.ListenAddr); err != nil {
+	if err := hostaddr.ProbePort(m.state.ListenAddr, m.node.listenSetting()); err != nil {
 		return nil, err
 	}
 	answer, err := m.node.joinRaft(ctx, m.otherManagers, m.joinRequest(true))

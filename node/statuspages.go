@@ -24,8 +24,7 @@ func (n *Node) statusPages() http.Handler {
 			// Clients show the text of a refusal only if it is JSON.
 			w.Header().Set("Content-Type", "application/json")
 			w.WriteHeader(http.StatusMisdirectedRequest)
-			writeJSON(w, map[string]string{"message": "this node is not the leader right now, and only the leader " +
-				"checks the cluster; try again in a moment, and start other managers only if this lasts"})
+			writeJSON(w, map[string]string{"message": "the cluster's leader is changing right now"})
 			return
 		}
 		writeJSON(w, lm.clusterCheckup(r.Context()))

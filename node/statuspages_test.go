@@ -147,7 +147,7 @@ func checkReports(t *testing.T, leader, worker *Node) error {
 	if report.NodeID != worker.Info().NodeID || report.Role != "worker" || fs[0].Level != doctor.Failure ||
 		!has(fs, "engine", doctor.Failure, "does not answer") ||
 		!has(fs, "session", doctor.Ok, leader.current().state.AdvertiseAddr) ||
-		!has(fs, "managers", doctor.Ok, "the other manager answers") ||
+		!has(fs, "managers", doctor.Ok, "manager "+leader.current().state.AdvertiseAddr+" answers") ||
 		!has(fs, "clock", doctor.Ok, "") || !has(fs, "certificate", doctor.Ok, "") {
 		return fmt.Errorf("the worker's report: %s", body)
 	}

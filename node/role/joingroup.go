@@ -55,7 +55,7 @@ func Join(
 			}
 		}
 		if last == nil {
-			last = errors.New("no other manager is known")
+			last = errors.New("no other manager is known yet: this node learns their addresses from the leader")
 		}
 		select {
 		case <-ctx.Done():
@@ -86,7 +86,7 @@ func requestMembership(ctx context.Context, client *http.Client, addr string, bo
 		err = failed.Err // the URL only repeats the address
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return nil, "", fmt.Errorf("manager %s did not answer in time", addr)
+		return nil, "", fmt.Errorf("manager %s did not answer in time (it is busy, down or unreachable)", addr)
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("the request to manager %s failed: %w", addr, err)
@@ -103,7 +103,7 @@ func requestMembership(ctx context.Context, client *http.Client, addr string, bo
 	case http.StatusMisdirectedRequest:
 		return nil, resp.Header.Get(protocol.HeaderLeader), fmt.Errorf(
 			"found no leader: manager %s is not the leader; more than half of the managers must run "+
-				"and reach each other; see 'miniswarm doctor' on a manager", addr)
+				"and reach each other", addr)
 	}
 	var refusal struct{ Message string }
 	raw, _ := io.ReadAll(io.LimitReader(resp.Body, 4096))

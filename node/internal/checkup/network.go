@@ -34,9 +34,9 @@ func NoDataPlane(byFlag bool) []doctor.Finding {
 
 // DataPlane reads the kernel's rules back and compares them with the cluster's. Differences are repaired on the way.
 func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor.Finding {
-	const retried = "The daemon tries again by itself. If this lasts: 1. Follow any advice in the error. " +
-		"2. Fix any failure of this node's check \"kernel\", which names missing features and modules. " +
-		"3. Look for kernel errors in 'dmesg'."
+	const retried = "The daemon tries again by itself. If this lasts: " +
+		"1. Fix any failure of this node's check \"kernel\", which names missing features and modules. " +
+		"2. Look for kernel errors in 'dmesg'."
 	const others = "Find the program that changes nftables rules, devices or routes, for example a firewall that runs " +
 		"'flush ruleset'. It must leave the tables named miniswarm alone."
 	before := mesh.Stats()

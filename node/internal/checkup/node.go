@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -44,11 +45,13 @@ func certificate(c *identity.Credentials, now time.Time) []doctor.Finding {
 	day := until.UTC().Format(time.DateOnly)
 	switch left := until.Sub(now); {
 	case left <= 0:
-		return []doctor.Finding{doctor.Broken(check,
-			"1. Make sure that this node reaches a manager. 2. Wait a minute. "+
-				"3. If the certificate is not renewed, run 'miniswarm leave --force' on this node and join again. "+
-				"Leaving deletes a manager's data: if no other manager is the leader, see docs/recovery.md instead.",
-			"this node's certificate expired on %s", day)}
+		advice := "Make sure that this node reaches a manager; it then renews the certificate by itself. " +
+			"If the certificate expired more than a year ago, run 'miniswarm leave --force' here and join again."
+		if c.Identity.Role == identity.Manager {
+			advice = "A manager renews an expired certificate by itself. " +
+				"If this lasts, look for the reason in this node's log (" + DaemonLog + ")."
+		}
+		return []doctor.Finding{doctor.Broken(check, advice, "this node's certificate expired on %s", day)}
 	case left < time.Duration(overdueShare*float64(until.Sub(from))):
 		return []doctor.Finding{doctor.Bad(check,
 			"Make sure that this node reaches a manager, then look for the reason in this node's log ("+
@@ -161,18 +164,12 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 	if invalid != nil {
 		out = append(out, *invalid)
 	}
+	slices.Sort(reached)
 	switch {
-	case len(reached) == 0:
-	case len(answers) == 1:
-		out = append(out, doctor.Good(check, "the other manager answers"))
 	case len(reached) == 1:
-		out = append(out, doctor.Good(check,
-			"1 of %d other managers answers (%s); for the rest, see this node's failures", len(answers), reached[0]))
-	case len(reached) < len(answers):
-		out = append(out, doctor.Good(check,
-			"%d of %d other managers answer; for the rest, see this node's failures", len(reached), len(answers)))
-	default:
-		out = append(out, doctor.Good(check, "%d of %d other managers answer", len(reached), len(answers)))
+		out = append(out, doctor.Good(check, "manager %s answers", reached[0]))
+	case len(reached) > 1:
+		out = append(out, doctor.Good(check, "managers %s answer", strings.Join(reached, ", ")))
 	}
 	return out
 }

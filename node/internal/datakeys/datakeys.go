@@ -86,7 +86,8 @@ func (s *Store) Load(unlock identity.UnlockKey) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("cannot read the encryption keys of this manager's data: %w", err)
+		return fmt.Errorf("cannot read the encryption keys of this manager's data: %w; "+
+			"repair the disk (see 'dmesg') or the file's permissions, then try again", err)
 	}
 	var f keyFile
 	if err := json.Unmarshal(raw, &f); err != nil {

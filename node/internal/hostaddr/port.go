@@ -7,24 +7,26 @@ import (
 	"syscall"
 )
 
-// ProbePort returns an error if this machine cannot listen on an address now.
-func ProbePort(addr string) error {
+// ProbePort returns an error if this machine cannot listen on an address now. For setting, see [ListenError].
+func ProbePort(addr, setting string) error {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
-		return ListenError(err)
+		return ListenError(err, setting)
 	}
 	return l.Close()
 }
 
-// ListenError adds advice to the error of a failed net.Listen on the cluster port.
-func ListenError(err error) error {
-	advice := "choose another address or port with --listen-addr"
+// ListenError adds advice to the error of a failed net.Listen on the cluster port. setting names what changes the
+// address.
+func ListenError(err error, setting string) error {
+	advice := "choose another address or port"
 	switch {
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		advice = "this machine does not have that address: choose one that it has with --listen-addr"
+		advice = "this machine does not have that address: choose one that it has"
 	case errors.Is(err, syscall.EADDRINUSE):
-		advice = "another process may use the port: choose another one with --listen-addr"
+		advice = "another process may use the port: choose another one"
+	case errors.Is(err, syscall.EACCES):
+		advice = "ports below 1024 need a daemon that runs as root: choose another port"
 	}
-	return fmt.Errorf("cannot listen on the cluster port: %w; %s (if this node is already in a cluster, "+
-		"set MINISWARM_LISTEN_ADDR in /etc/default/miniswarm and restart the daemon)", err, advice)
+	return fmt.Errorf("cannot listen on the cluster port: %w; %s with %s", err, advice, setting)
 }

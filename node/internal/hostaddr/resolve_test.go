@@ -101,7 +101,7 @@ func TestPortErrorsSayWhatToDo(t *testing.T) {
 		taken.Addr().String(): "another process may use the port: choose another one",
 		"192.0.2.1:2377":      "this machine does not have that address: choose one that it has",
 	} {
-		if err := ProbePort(addr); err == nil || !strings.Contains(err.Error(), want) {
+		if err := ProbePort(addr, "--flag"); err == nil || !strings.HasSuffix(err.Error(), want+" with --flag") {
 			t.Errorf("%s: %v, want %q", addr, err, want)
 		}
 	}

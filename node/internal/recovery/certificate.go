@@ -27,8 +27,9 @@ func (m *Machine) certify(ctx context.Context, c *cluster.Cluster, id identity.I
 	switch external := len(r.ExternalCAs) > 0; {
 	case err != nil && external && r.HasKey:
 		r.NotSigned = err.Error()
-		m.Logger.Warn("external CA failed, signing locally", "err", err,
-			"todo", "the recovery continues; start the external CA again, or see docs/certificates.md, External CA")
+		m.Logger.Warn("recovery signs certificate without external CA", "err", err,
+			"effect", "the cluster's own CA key signs this manager's certificate, which need not be replaced",
+			"todo", "start the external CA again: until then no node can join or renew its certificate")
 		certPEM, err = authority.SignHere(c, csrPEM, id)
 	case err != nil && external:
 		return nil, fmt.Errorf("%w; only the external CA can sign, as the cluster's data lacks the root CA's key. "+

@@ -25,7 +25,8 @@ func (m *Machine) spaceMissing(p *Plan) (string, error) {
 	needed += spaceMargin
 	var st unix.Statfs_t
 	if err := unix.Statfs(m.StateDir, &st); err != nil {
-		return "", fmt.Errorf("read the free space of %s: %w", m.StateDir, err)
+		return "", fmt.Errorf("cannot read the free space of %s: %w; "+
+			"repair that disk ('dmesg' shows its errors), then run the command again", m.StateDir, err)
 	}
 	free := st.Bavail * uint64(st.Bsize)
 	if m.ManagerRuns { // it frees its preallocated file when it ends

@@ -38,7 +38,12 @@ func ReadBackup(r io.Reader, secret backup.Secret) (*Source, error) {
 		if damage, ok := errors.AsType[*backup.DamageError](err); ok {
 			return nil, damage
 		}
-		return nil, fmt.Errorf("cannot read the backup at or before offset %d: %w", in.Offset(), err)
+		err = fmt.Errorf("cannot read the backup at or before offset %d: %w", in.Offset(), err)
+		if errors.Is(err, backup.ErrSecret) {
+			return nil, err
+		}
+		return nil, fmt.Errorf("%w; the file was not damaged in transfer, so use another backup, "+
+			"or the version of miniswarm that wrote this one", err)
 	}
 	snap := s.State.Snapshot()
 	if c := snap.Cluster(); c == nil || c.ID != m.ClusterID || !maps.Equal(backup.Count(snap), m.Objects) {
