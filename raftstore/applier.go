@@ -263,8 +263,7 @@ func (a *applier) restore(at *raftpb.SnapshotMetadata) error {
 	a.s.view.replace(a.index, a.term, a.membership())
 	a.s.log.Info("cluster data received from leader", "index", a.index, "term", a.term)
 	if err := a.s.disk.DeleteOld(a.index, 0); err != nil {
-		a.s.log.Warn("cannot delete old raft files", "err", err,
-			"todo", "check that the state directory has space and is writable")
+		a.s.log.Warn("cannot delete old raft files", "err", err, "todo", diskAdvice(err))
 	}
 	return nil
 }

@@ -35,10 +35,7 @@ func TestNothingIsAppliedAfterAMembershipChangeThatHasToWait(t *testing.T) {
 	}
 	before := write("before")
 	added := protocol.Member{RaftID: 7, NodeID: "n7", Addr: "n7:1", Learner: true}
-	cc, err := confChange{Kind: confAdd, Member: added}.raftChange()
-	if err != nil {
-		t.Fatal(err)
-	}
+	cc := confChange{Kind: confAdd, Member: added}.raftChange()
 	data, err := proto.Marshal(cc)
 	change := entry(raftpb.EntryConfChange, data, err)
 	if err := s.applier.run([]applyWork{

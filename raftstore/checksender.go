@@ -26,8 +26,8 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 	node := r.Header.Get(HeaderNode)
 	if err != nil || terr != nil || from == 0 || node == "" {
 		return refuse(http.StatusBadRequest, fmt.Sprintf(
-			"the headers %s and %s must be raft ids, and %s must be a node id",
-			transport.HeaderFrom, transport.HeaderTo, HeaderNode))
+			"the headers %s and %s must be raft ids, and %s must be a node id; %v",
+			transport.HeaderFrom, transport.HeaderTo, HeaderNode, errBug))
 	}
 	if slices.Contains(s.view.membership().removed, from) {
 		return refuse(http.StatusGone,
@@ -40,10 +40,9 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 		return refuse(http.StatusForbidden, reason)
 	}
 	if to != s.self {
-		return refuse(http.StatusMisdirectedRequest,
-			"another manager has this address now: the expected one has moved, or has left and joined again; "+
-				"if 'miniswarm node ls' keeps showing it as unreachable, run 'miniswarm doctor' on its machine, "+
-				"or demote and remove it if it is gone")
+		return refuse(http.StatusMisdirectedRequest, fmt.Sprintf(
+			"node %s has an outdated list of managers: node %s has become a manager anew, under another raft id",
+			node, s.cfg.NodeID))
 	}
 	return protocol.Member{RaftID: from, NodeID: node, Addr: r.Header.Get(transport.HeaderAddr)}, true
 }
@@ -77,8 +76,8 @@ func certifiedSince(r *http.Request) time.Time {
 func (s *Store) staleSenderReason(from uint64, node string, since time.Time) string {
 	if m, ok := s.view.membership().member(from); ok {
 		if m.NodeID != node {
-			return fmt.Sprintf("the refused node %s may be running on another manager's data, such as a copy of "+
-				"its state directory; on the refused node, run 'miniswarm leave --force' and join again", node)
+			return fmt.Sprintf("node %s runs on the data of manager %s, such as a copy of its state directory; "+
+				"run 'miniswarm leave --force' on node %[1]s and join again", node, m.NodeID)
 		}
 		return ""
 	}
@@ -92,12 +91,12 @@ func (s *Store) staleSenderReason(from uint64, node string, since time.Time) str
 	switch n := snap.Node(node); {
 	case n == nil:
 		if c := snap.Cluster(); c != nil && certifiedBefore(c.UpdatedAt) {
-			return "the refused node " + node + " was removed from the cluster; " +
+			return "node " + node + " was removed from the cluster; " +
 				"run 'miniswarm leave --force' on it, then join again"
 		}
 	case n.Role == swarm.NodeRoleWorker:
 		if upToDate || certifiedBefore(n.UpdatedAt) {
-			return "the refused node " + node + " is a worker, but acts as a manager, " +
+			return "node " + node + " is a worker, but acts as a manager, " +
 				"probably because it has missed its demotion; " +
 				"to make it a manager, run 'miniswarm node promote " + node + "' on a manager"
 		}
@@ -115,16 +114,15 @@ func (s *Store) compareEpoch(header string) (status int, reason string) {
 	epoch, err := strconv.ParseUint(header, 16, 64)
 	switch {
 	case err != nil:
-		return http.StatusBadRequest, "the header " + transport.HeaderEpoch + " must be a number: " +
-			"the time of the cluster's last recovery"
+		return http.StatusBadRequest, fmt.Sprintf("the header %s is not a number; %v", transport.HeaderEpoch, errBug)
 	case epoch < own:
 		return http.StatusGone, fmt.Sprintf("the cluster was recovered without this manager at %s",
 			cluster.EpochTime(own).Format(time.RFC3339))
 	case epoch > own:
 		return http.StatusConflict, fmt.Sprintf(
-			"the refusing manager has missed the cluster's recovery at %s; "+
-				"on that manager, run 'miniswarm rejoin' with the address of a recovered manager",
-			cluster.EpochTime(epoch).Format(time.RFC3339))
+			"manager %s has missed the cluster's recovery at %s; "+
+				"on node %[1]s, run 'miniswarm rejoin' with the address of a recovered manager",
+			s.cfg.NodeID, cluster.EpochTime(epoch).Format(time.RFC3339))
 	}
 	return 0, ""
 }

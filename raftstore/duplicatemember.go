@@ -23,6 +23,7 @@ type incomingStream struct {
 	boot string   // the run of the member that opened the latest connection
 	// replaced is the run that was connected before boot. refused is the run that counts as a copy.
 	replaced, refused string
+	refusedAddr       string // where refused had connected from
 }
 
 // refuses reports whether a run of a member counts as a copy of the run that is connected.
@@ -56,11 +57,19 @@ func (s *incomingStreams) add(from uint64, boot string, conn net.Conn) (stopped,
 	if boot != p.boot {
 		if p.conn != nil && boot != "" && boot == p.replaced {
 			p.refused, duplicate = p.boot, p.boot != ""
+			p.refusedAddr = p.conn.RemoteAddr().String()
 		}
 		p.replaced = p.boot
 	}
 	p.conn, p.boot = conn, boot
 	return false, duplicate
+}
+
+// refusedAddr returns the address of the copy, after add has reported a duplicate of that member.
+func (s *incomingStreams) refusedAddr(from uint64) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.peers[from].refusedAddr
 }
 
 func (s *incomingStreams) remove(from uint64, conn net.Conn) {

@@ -44,6 +44,9 @@ func TestACopiedMemberIsDetected(t *testing.T) {
 				if stopped, duplicate := s.add(1, step.boot, conn); stopped || duplicate != step.duplicate {
 					t.Fatalf("connection %d of run %s: stopped %v, duplicate %v", i, step.boot, stopped, duplicate)
 				}
+				if step.duplicate && s.refusedAddr(1) == "" {
+					t.Errorf("connection %d of run %s: the copy's address is unknown", i, step.boot)
+				}
 				last = conn
 			}
 		})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 
 	"github.com/miniswarm/miniswarm/raftstore/internal/transport"
 )
@@ -30,6 +31,22 @@ var (
 
 // errBug ends errors that only a bug can cause.
 var errBug = errors.New("this is a bug in miniswarm, please report it")
+
+// errJustRemoved is [ErrNoMember] for a member that was removed while its address was being changed.
+var errJustRemoved = fmt.Errorf("%w anymore: the node with the new address was just demoted or removed", ErrNoMember)
+
+// diskAdvice returns the next step after a failed change in the store's directory.
+func diskAdvice(err error) string {
+	switch {
+	case errors.Is(err, errBug):
+		return "nothing else: the disk is not the cause, and no data is lost"
+	case errors.Is(err, syscall.EIO):
+		return "the disk may be failing: look for its errors with 'dmesg'"
+	case errors.Is(err, syscall.EMFILE):
+		return "raise the daemon's limit of open files (LimitNOFILE in systemd) and restart it"
+	}
+	return "check that the state directory has space and is writable"
+}
 
 // ErrNotLeader means that this member is not the leader. Nothing was changed.
 type ErrNotLeader struct {

@@ -23,7 +23,7 @@ type Export struct {
 func (s *Store) Export(ctx context.Context) (*Export, error) {
 	snap, err := s.Read(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("export: %w", err)
+		return nil, err
 	}
 	m := s.view.membership()
 	return &Export{
@@ -46,7 +46,7 @@ func (e *Export) Write(put func(chunk []byte, last bool) error) error {
 		Modified: modifiedIndexes(e.Snapshot),
 	}
 	if err := codec.EncodeSnapshot(meta, e.Snapshot, put); err != nil {
-		return fmt.Errorf("export: %w", err)
+		return fmt.Errorf("write the cluster's data: %w", err)
 	}
 	return nil
 }
@@ -55,7 +55,7 @@ func (e *Export) Write(put func(chunk []byte, last bool) error) error {
 func ReadExport(next func() ([]byte, error)) (*Salvaged, error) {
 	meta, state, err := codec.DecodeSnapshot(next)
 	if err != nil {
-		return nil, fmt.Errorf("read export: %w", err)
+		return nil, err
 	}
 	return &Salvaged{
 		State:     state,

@@ -57,7 +57,8 @@ func (s *Store) serveStream(w http.ResponseWriter, r *http.Request) {
 	}
 	conn, rw, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		http.Error(w, "the connection cannot be upgraded: HTTP/1.1 is required", http.StatusHTTPVersionNotSupported)
+		http.Error(w, fmt.Sprintf("cannot use the connection for raft messages: %v; %v", err, errBug),
+			http.StatusHTTPVersionNotSupported)
 		return
 	}
 	defer conn.Close()
@@ -67,9 +68,9 @@ func (s *Store) serveStream(w http.ResponseWriter, r *http.Request) {
 	}
 	if duplicate {
 		s.log.Error("duplicate manager refused", "member", hexID(from.RaftID), "node", from.NodeID,
-			"accepted", r.RemoteAddr,
-			"todo", "two machines run as that node, and the accepted one is probably the original; "+
-				"on the one with the copied disk, run 'miniswarm leave --force' and join again")
+			"accepted", r.RemoteAddr, "refused", s.streams.refusedAddr(from.RaftID),
+			"todo", "two machines run as that node; if the one at refused= has the copied disk, as is likely, "+
+				"run 'miniswarm leave --force' there and join again")
 	}
 	defer s.streams.remove(from.RaftID, conn)
 	s.addresses.noteSender(s, from)
@@ -113,7 +114,7 @@ func (s *Store) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 	if err := s.receiveSnapshotBody(w, r); err != nil {
 		s.log.Warn("cannot receive cluster data from leader",
 			"member", hexID(from.RaftID), "node", from.NodeID, "err", err,
-			"todo", "the leader tries again; if this lasts, run 'miniswarm doctor' on both managers")
+			"todo", "the leader tries again; if this lasts, run 'miniswarm doctor' on this node and the leader")
 		http.Error(w, err.Error(), http.StatusUnprocessableEntity)
 		return
 	}

@@ -122,14 +122,10 @@ func (l *loop) resignIfDiskHangs() {
 	l.diskProgress = l.ticks
 	to := l.successor()
 	if log, since := l.diskHangs.Failed(l.s.cfg.Now(), hexID(to)); log {
-		successor := "none"
-		if to != 0 {
-			successor = hexID(to)
-		}
 		l.s.log.Error("disk is not responding",
-			"dir", l.s.cfg.Dir, "successor", successor, "since", since.Round(time.Second),
-			"todo", "look for disk errors with 'dmesg'; if this lasts, go to another manager, demote this node and "+
-				"promote a worker ('miniswarm node demote', 'node promote'), or see docs/recovery.md")
+			"dir", l.s.cfg.Dir, "successor", l.s.view.membership().name(to), "since", since.Round(time.Second),
+			"todo", "successor= is the manager that is asked to take over as leader; look for disk errors with "+
+				"'dmesg', and if this lasts, run 'miniswarm node demote' for this node on another manager")
 	}
 	if to != 0 {
 		l.node.TransferLeader(to)

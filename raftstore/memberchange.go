@@ -33,18 +33,15 @@ type confChange struct {
 }
 
 // raftChange returns the change as raft describes it, with c inside.
-func (c confChange) raftChange() (*raftpb.ConfChange, error) {
-	context, err := json.Marshal(c)
-	if err != nil {
-		return nil, err
-	}
+func (c confChange) raftChange() *raftpb.ConfChange {
+	context, _ := json.Marshal(c) // strings, numbers and booleans cannot fail
 	typ := map[confKind]raftpb.ConfChangeType{
 		confAdd:     raftpb.ConfChangeAddLearnerNode,
 		confPromote: raftpb.ConfChangeAddNode,
 		confRemove:  raftpb.ConfChangeRemoveNode,
 		confAddress: raftpb.ConfChangeUpdateNode,
 	}[c.Kind]
-	return &raftpb.ConfChange{Type: typ.Enum(), NodeId: proto.Uint64(c.Member.RaftID), Context: context}, nil
+	return &raftpb.ConfChange{Type: typ.Enum(), NodeId: proto.Uint64(c.Member.RaftID), Context: context}
 }
 
 func decodeConf(e *raftpb.Entry) (*raftpb.ConfChange, confChange, error) {
@@ -151,10 +148,7 @@ func (l *loop) proposeConf(c *confRequest) error {
 	if err := c.check(l); err != nil {
 		return err
 	}
-	cc, err := c.change.raftChange()
-	if err != nil {
-		return fmt.Errorf("change the list of managers: %w; %w", err, errBug)
-	}
+	cc := c.change.raftChange()
 	l.s.pending.add([]*proposal{c.p})
 	if err := l.node.ProposeConfChange(cc); err != nil {
 		l.s.pending.take(c.p.seq)

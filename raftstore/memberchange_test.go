@@ -12,11 +12,8 @@ import (
 // FuzzMembershipChanges decodes membership changes, which come from the log or from a leader.
 func FuzzMembershipChanges(f *testing.F) {
 	for _, kind := range []confKind{confAdd, confPromote, confRemove, confAddress} {
-		cc, err := confChange{Boot: 1, Seq: 2, Kind: kind,
+		cc := confChange{Boot: 1, Seq: 2, Kind: kind,
 			Member: protocol.Member{RaftID: 3, NodeID: "n", Addr: "a:1"}}.raftChange()
-		if err != nil {
-			f.Fatal(err)
-		}
 		data, err := proto.Marshal(cc)
 		if err != nil {
 			f.Fatal(err)

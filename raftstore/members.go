@@ -27,6 +27,17 @@ func (m *membership) member(id uint64) (protocol.Member, bool) {
 	return protocol.Member{}, false
 }
 
+// name returns the node id of a member for the log, or its raft id if the member is unknown.
+func (m *membership) name(id uint64) string {
+	if id == 0 {
+		return "none"
+	}
+	if o, ok := m.member(id); ok {
+		return o.NodeID
+	}
+	return hexID(id)
+}
+
 // AddMember adds a member to the group; m needs NodeID and Addr. It works on the leader only. The result has the raft
 // id with which the new member must open its store.
 //
@@ -136,13 +147,13 @@ func (s *Store) voters() (ids []uint64) {
 func (s *Store) UpdateMemberAddr(ctx context.Context, raftID uint64, addr string) error {
 	m, ok := s.view.membership().member(raftID)
 	if !ok {
-		return fmt.Errorf("change the manager's address: %w", ErrNoMember)
+		return fmt.Errorf("change the manager's address: %w", errJustRemoved)
 	}
 	m.Addr = addr
 	check := func(l *loop) error {
 		switch now, ok := l.s.view.membership().member(raftID); {
 		case !ok:
-			return fmt.Errorf("%w anymore: it was just demoted or removed, and needs no new address", ErrNoMember)
+			return errJustRemoved
 		case now.Learner != m.Learner:
 			return joinedMeanwhileError{}
 		}

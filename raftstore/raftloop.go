@@ -208,8 +208,11 @@ func (l *loop) noteRole(rd raft.Ready) {
 	if was.leads && (!r.leads || r.term != was.term) {
 		l.failLeaderWork()
 	}
-	if r.leads != was.leads || r.leader != was.leader || r.term != was.term {
-		l.s.log.Info("leader or election round changed", "term", r.term, "leader", hexID(r.leader), "leads", r.leads)
+	switch leader := l.s.view.membership().name(r.leader); {
+	case r.leads != was.leads || r.leader != was.leader:
+		l.s.log.Info("leader changed", "term", r.term, "leader", leader, "leads", r.leads)
+	case r.term != was.term:
+		l.s.log.Info("new election round", "term", r.term, "leader", leader, "leads", r.leads)
 	}
 	if r.leads && (!was.leads || r.term != was.term) {
 		l.caughtUp = false

@@ -33,10 +33,13 @@ func (s *Store) SnapshotSent(raftID uint64, err error) {
 	if err == nil {
 		failure.Recovered(s.cfg.Now())
 	} else if log, since := failure.Failed(s.cfg.Now(), ""); log {
-		m, _ := s.view.membership().member(raftID)
+		todo := "this leader tries again; if this lasts, run 'miniswarm doctor' here and on the manager in node="
+		m, ok := s.view.membership().member(raftID)
+		if !ok {
+			todo = "nothing: that manager was just demoted or removed"
+		}
 		s.log.Warn("cannot send cluster data to manager",
-			"member", hexID(raftID), "node", m.NodeID, "since", since, "err", err,
-			"todo", "the leader tries again; if this lasts, run 'miniswarm doctor' on both managers")
+			"member", hexID(raftID), "node", m.NodeID, "since", since, "err", err, "todo", todo)
 	}
 	status := raft.SnapshotFinish
 	if err != nil {

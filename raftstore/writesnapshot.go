@@ -107,11 +107,8 @@ func (a *applier) noteSnapshot(r *snapshotResult) {
 	if r.err != nil {
 		// The log still has all entries. The next snapshot is due after the usual number of them.
 		a.s.storage.requested.Store(0)
-		todo := "check that the state directory has space and is writable"
-		if errors.Is(r.err, errBug) {
-			todo = "nothing else: the disk is not the cause, and no data is lost"
-		}
-		a.s.log.Error("cannot save snapshot of cluster data", "index", r.index, "err", r.err, "todo", todo)
+		a.s.log.Error("cannot save snapshot of cluster data", "index", r.index, "err", r.err,
+			"todo", diskAdvice(r.err))
 		for _, w := range a.snapshotWaiters {
 			w.done <- fmt.Errorf("take a snapshot at index %d: %w", r.index, r.err)
 		}

@@ -84,9 +84,12 @@ func (c *Client) RequestCertificate(ctx context.Context, addr string, root *Root
 	conf := c.anonymousTLS()
 	conf.VerifyConnection = func(cs tls.ConnectionState) (err error) {
 		server, err = verifyChain(cs.PeerCertificates, root, c.cfg.Now(), x509.ExtKeyUsageServerAuth)
+		if errors.Is(err, ErrOtherCluster) { // the token is right: the server has just shown its root
+			err = &rewordedError{"it is not signed by the root CA that the server itself sent", err}
+		}
 		if err != nil {
-			return fmt.Errorf("the certificate of the machine at that address cannot be used: %w; "+
-				"check that it is a manager, and run 'miniswarm doctor' on it", err)
+			return fmt.Errorf("the server's certificate cannot be used: %w; "+
+				"run 'miniswarm doctor' on the machine at %s", err, addr)
 		}
 		if server.Role != Manager {
 			return fmt.Errorf("%w: the server is node %s, a %s; use the address of a manager",
@@ -137,6 +140,10 @@ func (c *Client) ForwardIssue(ctx context.Context, addr, leaderID string, store 
 	}
 	if refusal, ok := errors.AsType[*StatusError](err); ok {
 		return IssueResponse{}, refusal // without a prefix: the text is the same from every manager
+	}
+	if errors.Is(err, ErrUnreachable) { // its advice is for an address that the user has typed
+		err = &rewordedError{"the leader does not answer; try again, " +
+			"and if this lasts, run 'miniswarm doctor' on a manager", err}
 	}
 	if err != nil {
 		return IssueResponse{}, fmt.Errorf("forward certificate request to leader %s: %w", addr, err)
@@ -228,6 +235,10 @@ func (c *Client) exchange(
 	case err == nil:
 		return got, nil
 	case ctx.Err() != nil: // the caller cancelled the request, which caused err
+		if _, ok := errors.AsType[*handshakeError](err); ok && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			const text = "the server accepted the connection but did not answer the TLS handshake in time"
+			return response{}, &rewordedError{text + adviceMute, context.Cause(ctx)}
+		}
 		return response{}, context.Cause(ctx)
 	}
 	return response{}, c.explain(ctx, err, addr, conf)

@@ -82,13 +82,15 @@ func (h *handler) issue(w http.ResponseWriter, r *http.Request) {
 		writeError(w, refusal)
 		return
 	}
-	todo := todoRefused
-	if req.Forwarded != nil {
-		todo = todoForwardRefused
-	}
+	forwarded := req.Forwarded != nil
 	peer, addr, err := h.requester(r, &req)
 	if err != nil {
-		h.Logger.Warn("certificate refused", "addr", r.RemoteAddr, "err", err, "todo", todo)
+		if forwarded {
+			h.Logger.Warn("forwarded certificate request refused", "addr", r.RemoteAddr, "err", err,
+				"todo", "if this repeats, run 'miniswarm doctor' on the node at addr=, which forwarded the request")
+		} else {
+			h.Logger.Warn("certificate refused", "addr", r.RemoteAddr, "err", err, "todo", todoRefused)
+		}
 		writeError(w, err)
 		return
 	}
@@ -102,11 +104,8 @@ func (h *handler) issue(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, resp)
 }
 
-const todoRefused = "if this repeats and that machine belongs in the cluster: if it is joining, check its token " +
-	"('miniswarm token worker'); if it has joined before, run 'miniswarm doctor' on it"
-
-const todoForwardRefused = "that machine passed on another node's request: nothing if one of them was just demoted " +
-	"or removed; if this repeats, run 'miniswarm doctor' on the node that the error names, or else on that machine"
+const todoRefused = "if this repeats and the machine at addr= belongs in the cluster: if it is joining, " +
+	"check its token ('miniswarm token worker'); if it has joined before, run 'miniswarm doctor' on it"
 
 // requester returns the node that requests a certificate, or nil for a new node, and the address that the request came
 // from. For a forwarded request this is not the peer of the connection.

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -36,6 +37,7 @@ const (
 func (c *Client) explain(ctx context.Context, err error, addr string, conf *tls.Config) error {
 	if clock, ok := errors.AsType[*ClockError](err); ok {
 		clock.Addr, clock.Remote = addr, c.clockOf(ctx, addr)
+		clock.whose = cmp.Or(clock.whose, "the manager's certificate")
 		return clock
 	}
 	if e, ok := errors.AsType[*dialError](err); ok {
@@ -77,9 +79,8 @@ func (c *Client) explainHandshake(err error) error {
 		return fmt.Errorf("%w: it does not speak TLS; check the port (a manager's is 2377 unless it was changed)",
 			ErrNotManager)
 	case isTimeout(err):
-		return fmt.Errorf("%w: the server accepted the connection but did not answer the TLS handshake within %s; "+
-			"the manager is overloaded, or another program listens there; check the port and try again",
-			ErrUnreachable, c.cfg.DialTimeout)
+		return fmt.Errorf("%w: the server accepted the connection but did not answer the TLS handshake within %s"+
+			adviceMute, ErrUnreachable, c.cfg.DialTimeout)
 	case isAlert && alert == alertInternalError:
 		return fmt.Errorf("%w: %w; try again once it has started",
 			ErrUnreachable, &rewordedError{"it has no certificate of its own yet", err})

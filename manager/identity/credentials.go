@@ -128,7 +128,11 @@ func verifyChain(chain []*x509.Certificate, root *Root, at time.Time, usage x509
 	if _, err := chain[0].Verify(opts); err != nil {
 		if expired, ok := errors.AsType[x509.CertificateInvalidError](err); ok && expired.Reason == x509.Expired {
 			c := expired.Cert
-			return Identity{}, &ClockError{Local: at, NotBefore: c.NotBefore, NotAfter: c.NotAfter}
+			clock := &ClockError{Local: at, NotBefore: c.NotBefore, NotAfter: c.NotAfter}
+			if c.IsCA {
+				clock.whose = "the root CA's certificate"
+			}
+			return Identity{}, clock
 		}
 		if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 			return Identity{}, fmt.Errorf("%w: the certificate is not signed by this cluster's root CA", ErrOtherCluster)

@@ -140,6 +140,9 @@ func (s *Store) Trust(root *Root) (changed bool, err error) {
 	_, _, err = s.replace(func(old *Credentials) (*Credentials, error) {
 		return ParseCredentials(root.pem, old.certPEM, old.keyPEM)
 	})
+	if errors.Is(err, ErrOtherCluster) {
+		return false, &rewordedError{"this node keeps the old root CA until it has a certificate from the new one", err}
+	}
 	if err != nil {
 		return false, fmt.Errorf("cannot trust the new root CA: %w", err)
 	}

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -63,7 +64,8 @@ func storedRootError(err error) error {
 	if errors.Is(err, errKeyMismatch) { // Docker's words would blame a key that the user supplied
 		err = &rewordedError{"its key does not belong to its certificate", err}
 	}
-	return fmt.Errorf("the root CA that the managers store is damaged: %w"+adviceBug, err)
+	return fmt.Errorf("the root CA that the managers store is damaged: %w"+adviceBug+
+		". To repair the cluster, restore an earlier backup (see docs/recovery.md)", err)
 }
 
 // ClockError means that a certificate is not valid according to the clock of this machine or of the peer. Usually the
@@ -74,39 +76,42 @@ type ClockError struct {
 	Remote              time.Time // the peer's clock; zero if unknown
 	NotBefore, NotAfter time.Time // validity of the certificate that was refused
 
-	own bool // the certificate is this node's, not one that the peer sent
+	own   bool   // the certificate is this node's, not one that the peer sent
+	whose string // names the certificate; empty if the caller's text does
 }
 
 func (e *ClockError) Error() string {
 	from, to, local := formatTime(e.NotBefore), formatTime(e.NotAfter), formatTime(e.Local)
 	early, late := e.Local.Before(e.NotBefore), e.Local.After(e.NotAfter)
-	whose, where := "the certificate", "the manager at "+e.Addr
+	whose, where := cmp.Or(e.whose, "the certificate"), "the manager at "+e.Addr
 	if e.own {
 		whose, where = "this node's certificate", "this node"
 	}
-	remote := "but the other machine refuses it as expired or not valid yet"
 	switch known := !e.Remote.IsZero(); {
 	case !known && (early || late):
 		return fmt.Sprintf("%s is valid from %s to %s, but this machine's clock says %s; if that is wrong, "+
 			"correct it, for example with NTP; otherwise check the other machine's clock and certificate",
 			whose, from, to, local)
-	case known && late && e.Remote.After(e.NotAfter):
+	case !known:
+		return fmt.Sprintf("the manager at %s refuses %s as expired or not valid yet, but this machine's clock (%s) "+
+			"is within its validity (%s to %s); set the clocks of both machines with NTP",
+			e.Addr, whose, local, from, to)
+	case late && e.Remote.After(e.NotAfter):
 		return fmt.Sprintf("%s expired at %s, by the clocks of both machines; run 'miniswarm doctor' on %s",
 			whose, to, where)
-	case known && early && e.Remote.Before(e.NotBefore):
-		return fmt.Sprintf("%s is valid only from %s, which is in the future by the clocks of both machines; "+
-			"if they are wrong, correct them; if not, a clock was ahead when it was issued, "+
-			"and it cannot be used until then", whose, from)
-	case known && !early && !late && !e.Remote.Before(e.NotBefore) && !e.Remote.After(e.NotAfter):
-		return fmt.Sprintf("%s was refused as expired or not valid yet, although it is valid (from %s to %s) "+
-			"by the clocks of both machines; a clock was just corrected, or the root CA's certificate is not valid "+
-			"now; if this repeats, run 'miniswarm doctor' on the manager at %s", whose, from, to, e.Addr)
-	case known:
-		remote = fmt.Sprintf("the clock of %s says %s (%s)",
-			e.Addr, formatTime(e.Remote), clockDifference(e.Local, e.Remote))
+	case early && e.Remote.Before(e.NotBefore):
+		return fmt.Sprintf("%s is valid only from %s, which is in the future by the clocks of both machines "+
+			"(%s here); set both clocks with NTP, or wait until then if they are right", whose, from, local)
+	case !early && !late && !e.Remote.Before(e.NotBefore) && !e.Remote.After(e.NotAfter):
+		return fmt.Sprintf("%s was refused as expired or not valid yet, but is valid by the clocks of both "+
+			"machines now; if the next attempt fails too, run 'miniswarm doctor' on the manager at %s", whose, e.Addr)
+	case e.Remote.Sub(e.Local).Abs() < 2*time.Second:
+		return fmt.Sprintf("the validity of %s (%s to %s) begins or ends at this very moment; "+
+			"try again in a few seconds", whose, from, to)
 	}
-	return fmt.Sprintf("clocks disagree: %s is valid from %s to %s, this machine's clock says %s, %s; "+
-		"correct the wrong clock, for example with NTP, and try again", whose, from, to, local, remote)
+	return fmt.Sprintf("clocks disagree: %s is valid from %s to %s, this machine's clock says %s, "+
+		"the clock of %s says %s (%s); set the clocks of both machines with NTP",
+		whose, from, to, local, e.Addr, formatTime(e.Remote), clockDifference(e.Local, e.Remote))
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
@@ -117,10 +122,7 @@ func clockDifference(local, remote time.Time) string {
 	if d < 0 {
 		d, way = -d, "behind"
 	}
-	switch {
-	case d < 2*time.Second:
-		return "the same"
-	case d < 48*time.Hour:
+	if d < 48*time.Hour {
 		return d.Round(time.Second).String() + " " + way
 	}
 	return fmt.Sprintf("%d days %s", int((d.Hours()+12)/24), way)
@@ -138,5 +140,6 @@ const (
 		"on any other node, leave the cluster and join again ('miniswarm leave --force')"
 	adviceBadIssue = "; the address is right, but the manager sent a bad certificate: try again, " +
 		"and if this repeats, run 'miniswarm doctor' on that manager"
+	adviceMute    = "; the manager is overloaded, or another program listens there; check the port and try again"
 	adviceSigning = "; try again, and if this repeats, please report it as a bug in miniswarm"
 )

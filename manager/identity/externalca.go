@@ -36,6 +36,12 @@ const (
 	crossSignProfile = "CA"
 )
 
+// These are the refusals of an external CA whose advice depends on the request.
+var (
+	errClientRefused = errors.New("the CA does not accept this manager's certificate")
+	errSignRefused   = errors.New("the CA refused to sign")
+)
+
 // These types are the JSON of CFSSL's signing endpoint, the only supported protocol of external CAs. Docker Swarm sends
 // the same requests.
 type (
@@ -269,8 +275,14 @@ func (a *Authority) askExternal(
 		if err == nil {
 			err = check(chain)
 		}
-		if err == nil {
+		switch {
+		case err == nil:
 			return chain, nil
+		case errors.Is(err, errClientRefused) && a.cfg.Store.Current() == nil:
+			err = &rewordedError{"the CA requires a client certificate, but a new machine has no certificate yet; " +
+				"let the CA accept this machine without one during the recovery", err}
+		case errors.Is(err, errSignRefused) && req.Profile != "":
+			err = fmt.Errorf("%w; check that CFSSL's configuration has a profile %q that signs CAs", err, req.Profile)
 		}
 		errs = append(errs, fmt.Errorf("external CA %s: %w", u, err))
 	}
@@ -304,7 +316,7 @@ func askCFSSL(ctx context.Context, client *http.Client, target string, body []by
 	var got cfsslAnswer
 	switch err := json.Unmarshal(raw, &got); {
 	case err == nil && !got.Success && len(got.Errors) > 0: // CFSSL refuses with status 400
-		return nil, fmt.Errorf("the CA refused to sign: %s", got.Errors[0].Message)
+		return nil, fmt.Errorf("%w: %s", errSignRefused, got.Errors[0].Message)
 	case resp.StatusCode != http.StatusOK:
 		text := strings.Join(strings.Fields(string(raw)), " ")
 		return nil, fmt.Errorf("the server answered %s: %.200s", resp.Status, text)
@@ -338,9 +350,8 @@ func explainExternal(err error) error {
 		return fmt.Errorf("the CA's HTTPS certificate must be signed by the same root CA as the node certificates "+
 			"that it issues: %w", err)
 	case errors.As(err, &alert) && alert.Op == "remote error": // crypto/tls uses this text for alerts of the peer
-		return fmt.Errorf("the CA does not accept this manager's certificate (%w); "+
-			"make the CA trust the root certificate that 'miniswarm ca' prints; during 'miniswarm recover', "+
-			"a new machine has no certificate yet: see docs/certificates.md, External CA", err)
+		return fmt.Errorf("%w (%w); make the CA trust clients of the root certificate that 'miniswarm ca' prints",
+			errClientRefused, err)
 	}
 	return err
 }

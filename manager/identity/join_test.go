@@ -41,6 +41,20 @@ func TestJoin(t *testing.T) {
 	}
 }
 
+// The caller's time limit may end before that of the handshake. A firewall is not the cause then.
+func TestAMuteServerIsNamedWhenTheCallerGivesUpFirst(t *testing.T) {
+	conn, mute := net.Pipe()
+	defer mute.Close()
+	dial := func(context.Context, string, string) (net.Conn, error) { return conn, nil }
+	client := NewClient(ClientConfig{Dial: dial})
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	defer cancel()
+	_, err := client.FetchRoot(ctx, "manager:2377", Token{})
+	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "did not answer the TLS handshake") {
+		t.Errorf("error = %v, want a handshake that timed out", err)
+	}
+}
+
 const year = 365 * 24 * time.Hour
 
 // Each failure must have a useful text and leave nothing on disk.

@@ -127,8 +127,9 @@ func (a *Authority) signWith(
 func (a *Authority) SignOwn(c *cluster.Cluster, csrPEM []byte, own *Credentials) ([]byte, error) {
 	rootPEM, keyPEM, crossSigned := signingRoot(c)
 	if len(keyPEM) == 0 {
-		return nil, errors.New("renew this manager's own certificate: only an external CA has the key " +
-			"of the root CA; see docs/certificates.md, External CA")
+		return nil, errors.New("this manager cannot renew its own certificate either: only the external CA has " +
+			"the key of the root CA, and managers ask it only through a leader; start the other managers, " +
+			"or run 'miniswarm recover' here if their certificates have expired too")
 	}
 	ca, err := LoadCA(rootPEM, keyPEM, a.ca)
 	if err != nil {

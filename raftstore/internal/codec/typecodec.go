@@ -107,7 +107,8 @@ func newStructCodec(t reflect.Type) typeCodec {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		if !f.IsExported() {
-			panic(fmt.Sprintf("codec: type %s has the unexported field %s", t, f.Name))
+			panic(fmt.Sprintf("codec: type %s has the unexported field %s; "+
+				"this is a bug in miniswarm, please report it", t, f.Name))
 		}
 		fc := lockedCodecOf(f.Type)
 		if id := sharedField(t, f); id != 0 {

@@ -53,10 +53,7 @@ func Create(path string, id Identity, sealer *Sealer, log *slog.Logger) (*Dir, e
 	if err := os.MkdirAll(snapDir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("create store: %w", err)
 	}
-	meta, err := json.Marshal(id)
-	if err != nil {
-		return nil, fmt.Errorf("create store: %w", err)
-	}
+	meta, _ := json.Marshal(id) // strings and numbers cannot fail
 	w, err := wal.Create(walLogger(log), walDir(path), meta)
 	if err != nil {
 		return nil, fmt.Errorf("create write-ahead log %s: %w", walDir(path), err)

@@ -138,8 +138,7 @@ func (p *httpPeer) run(ctx context.Context) {
 		if warn, lasting := refused.note(time.Now(), err); warn {
 			log.Warn("another manager refuses this manager", "node", p.member.NodeID, "addr", p.address(),
 				"since", lasting.Round(time.Second), "err", err,
-				"todo", "the refused node is this machine, and node= is the manager that it expects at addr=; "+
-					"follow the advice in the error; if it has none, run 'miniswarm doctor' on both managers")
+				"todo", "if this lasts, run 'miniswarm doctor' on this node")
 		} else {
 			log.Debug("cannot connect to manager", "node", p.member.NodeID, "addr", p.address(), "err", err)
 		}
