@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"strings"
 
-	"golang.zx2c4.com/wireguard/conn"
 	wgdevice "golang.zx2c4.com/wireguard/device"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
@@ -24,7 +23,7 @@ func openDaemonDevice(n *namespace, log *slog.Logger) (device, error) {
 		return nil, fmt.Errorf("neither the kernel's WireGuard nor TUN is available: %w; "+
 			"run 'modprobe wireguard' or 'modprobe tun' on this node", err)
 	}
-	return daemonDevice{wgdevice.NewDevice(tun, conn.NewDefaultBind(), &wgdevice.Logger{
+	return daemonDevice{wgdevice.NewDevice(tun, newDualStackBind(), &wgdevice.Logger{
 		Verbosef: wgdevice.DiscardLogf,
 		Errorf: func(format string, args ...any) {
 			log.Debug("WireGuard library reported a problem", "err", fmt.Sprintf(format, args...),
