@@ -106,7 +106,8 @@ func TestAttach(t *testing.T) {
 			t.Fatalf("attach: %s", got)
 		}
 	}
-	want := rpc(500, "Unavailable", "could not find an available IP on network front")
+	want := rpc(500, "Unavailable", "could not find an available IP on network front, which is full: "+
+		"remove services or replicas from it, or create it again with a larger --subnet")
 	if got := s.attach(worker, protocol.AttachRequest{ID: id(), Network: "front"}); got != want {
 		t.Errorf("a full network: %s, want %s", got, want)
 	}

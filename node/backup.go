@@ -2,12 +2,14 @@ package node
 
 import (
 	"context"
+	"errors"
 	"io"
 	"time"
 
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
+	"github.com/miniswarm/miniswarm/raftstore"
 )
 
 // backupTimeout is how long a backup waits for a leader.
@@ -30,6 +32,10 @@ func (n *Node) Backup(ctx context.Context, secret string, w io.Writer) error {
 	readCtx, cancel := withTimeout(ctx, backupTimeout)
 	defer cancel()
 	export, err := lm.store.Export(readCtx)
+	if errors.Is(err, raftstore.ErrStopped) {
+		return httperr.Unavailable("no backup was made: this node has just stopped acting as a manager; " +
+			"run the command on a running manager")
+	}
 	if err != nil {
 		return httperr.Unavailable("no backup was made: %v. Try again when more than half of the managers run. "+
 			"If the others are lost for good, 'miniswarm recover' makes this one the cluster's only manager", err)

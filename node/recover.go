@@ -64,7 +64,7 @@ func (n *Node) recoveryRefusal(req backup.RecoverRequest) string {
 		return ""
 	}
 	return fmt.Sprintf("the cluster still has a leader (node %s at %s), so it needs no recovery. "+
-		"Use --force only if you want to drop its other managers or, with --from, replace its data with the backup",
+		"--force makes this machine the only manager anyway; with --from, the backup replaces the cluster's data",
 		l.LeaderNodeID, l.LeaderAddr)
 }
 

@@ -69,7 +69,7 @@ func TestStatusOfANodeWithoutCluster(t *testing.T) {
 	rec := httptest.NewRecorder()
 	n.pages.ServeHTTP(rec, httptest.NewRequest(http.MethodGet, "/doctor/cluster", nil))
 	if rec.Code != http.StatusMisdirectedRequest ||
-		!strings.HasPrefix(rec.Body.String(), `{"message":"this node is not the leader`) {
+		!strings.HasPrefix(rec.Body.String(), `{"message":"the cluster's leader is changing`) {
 		t.Errorf("the cluster's report: %d %s", rec.Code, rec.Body)
 	}
 	n.setState(swarm.LocalNodeStateLocked, nil)

@@ -189,7 +189,7 @@ func (x *pass) reportJobEnd(s *service) {
 			where = ""
 		}
 		if s.done.len() == total {
-			next := "update the service to run it again"
+			next := "to run it again, use 'miniswarm service update --force " + s.obj.Spec.Name + "'"
 			if s.scheduled() {
 				next = "it runs again by its schedule"
 			}

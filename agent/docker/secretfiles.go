@@ -189,7 +189,7 @@ func (r *renderer) content(ctx context.Context, p secretFile) ([]byte, error) {
 		return nil, fmt.Errorf("failed to expand templated %s %s: %s", p.kind, p.name, withoutQuotes(err))
 	}
 	if at := templateLine.FindStringSubmatch(err.Error()); at != nil {
-		err = fmt.Errorf("%w; check line %s of the %s against 'Templates' in docs/swarm-semantics.md",
+		err = fmt.Errorf("%w; check line %s of the %s against the templates in docs/swarm-semantics.md, 6.10",
 			err, at[1], p.kind)
 	}
 	return nil, fmt.Errorf("failed to expand templated %s %s: %w", p.kind, p.name, err)

@@ -184,7 +184,8 @@ func isHanging(ctx context.Context, cl *client.Client, timeout time.Duration) (b
 
 // clusterUnavailable returns the finding of a manager that cannot ask for the cluster's report.
 func clusterUnavailable(own doctor.Report, err error) doctor.Finding {
-	cure := "Start managers until more than half of them run and reach each other, then check again. " +
+	cure := "Check again in a moment. " +
+		"If this lasts, start managers until more than half of them run and reach each other. " +
 		"If they are lost for good, see 'miniswarm recover --help'."
 	failed := func(f doctor.Finding) bool { return f.Check == "swarm" && f.Level == doctor.Failure }
 	if slices.ContainsFunc(own.Findings, failed) {

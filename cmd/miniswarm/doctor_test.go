@@ -100,7 +100,7 @@ func TestDoctorListsProblemsAndSteps(t *testing.T) {
 		{
 			name: "a locked manager", own: locked, code: 2,
 			shows: []string{"the cluster cannot be checked", "Fix this manager first"},
-			hides: []string{"Start managers"},
+			hides: []string{"start managers"},
 		},
 		{
 			name: "a worker", own: worker, args: []string{"-a"}, code: 1, shows: []string{"this is a worker"},

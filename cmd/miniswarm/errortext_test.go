@@ -68,7 +68,7 @@ func TestStepsThatDependOnTheCause(t *testing.T) {
 		{"network n1 is in use by service s1 (web)", "--network-rm n1 web'"},
 		{"port '8080' is already in use by service 'api' (s1) as a host-published port", "mode=host api'"},
 		{noCA, "add --ca-key"},
-		{noCA + ": connection refused", "must name a running CA"},
+		{noCA + ": connection refused", "what --external-ca needs"},
 		{"certificate key mismatch", "--ca-key must be"},
 		{"load root CA: certificate key mismatch: the key does not belong to the root certificate", ""},
 		{logs + "node n1 is not available", "which nodes are down"},

@@ -53,8 +53,7 @@ func runInfo(e *env, c *cli.Context) error {
 	return nil
 }
 
-// printSwarmInfo prints what "docker info" prints about the swarm, in the same format. It adds what some
-// numbers mean.
+// printSwarmInfo prints what "docker info" prints about the swarm, in the same format.
 func printSwarmInfo(w io.Writer, s swarm.Info) {
 	fmt.Fprintf(w, "Swarm: %s\n", s.LocalNodeState)
 	if s.LocalNodeState == swarm.LocalNodeStateInactive || s.LocalNodeState == swarm.LocalNodeStateLocked {
@@ -94,15 +93,16 @@ func printSettings(w io.Writer, cl *swarm.ClusterInfo) {
 	}
 	fmt.Fprintf(w, " Orchestration:\n  Task History Retention Limit: %d\n", historyLimit)
 	fmt.Fprintf(
-		w, " Raft:\n  Snapshot Interval: %d changes\n  Number of Old Snapshots to Retain: %d\n",
+		w, " Raft:\n  Snapshot Interval: %d\n  Number of Old Snapshots to Retain: %d\n",
 		cl.Spec.Raft.SnapshotInterval, oldSnapshots,
 	)
-	fmt.Fprintf(w, "  Heartbeat Tick: %d (has no effect)\n", cl.Spec.Raft.HeartbeatTick)
-	fmt.Fprintf(w, "  Election Tick: %d (has no effect)\n", cl.Spec.Raft.ElectionTick)
+	fmt.Fprintf(w, "  Heartbeat Tick: %d\n  Election Tick: %d\n", cl.Spec.Raft.HeartbeatTick, cl.Spec.Raft.ElectionTick)
 	fmt.Fprintf(w, " Dispatcher:\n  Heartbeat Period: %s\n", units.HumanDuration(cl.Spec.Dispatcher.HeartbeatPeriod))
 	ca := cl.Spec.CAConfig
-	fmt.Fprintf(w, " CA Configuration:\n  Expiry Duration: %s\n", units.HumanDuration(ca.NodeCertExpiry))
-	fmt.Fprintf(w, "  Force Rotate: %d (times a new root certificate was generated on request)\n", ca.ForceRotate)
+	fmt.Fprintf(
+		w, " CA Configuration:\n  Expiry Duration: %s\n  Force Rotate: %d\n", units.HumanDuration(ca.NodeCertExpiry),
+		ca.ForceRotate,
+	)
 	if len(ca.ExternalCAs) > 0 {
 		fmt.Fprintln(w, "  External CAs:")
 		for _, external := range ca.ExternalCAs {

@@ -31,7 +31,7 @@ var nextSteps = []struct{ refusal, step string }{
 	},
 	{
 		"Swarm is encrypted and locked",
-		"Run 'miniswarm unlock'. With --force, this node leaves and deletes its copy of the cluster's data.",
+		"To leave without unlocking, run 'miniswarm leave --force'. It deletes this manager's copy of the data.",
 	},
 	{"attempting to demote the last manager of the swarm", "Run 'miniswarm node promote' for another node first."},
 	{
@@ -46,7 +46,10 @@ var nextSteps = []struct{ refusal, step string }{
 		"Make sure more than half of the managers are online",
 		"'miniswarm doctor' names the missing ones. If they are lost for good, see 'miniswarm recover --help'.",
 	},
-	{"Manager is being prepared or has trouble", "Try again in a moment. If it still fails, run 'miniswarm doctor'."},
+	{
+		"Manager is being prepared or has trouble",
+		"This manager is starting or has failed. Try again in a moment; if it still fails, run 'miniswarm doctor'.",
+	},
 	{
 		"node ID was removed from swarm",
 		"To join again, run 'miniswarm leave --force' on the removed machine, then 'miniswarm join'.",
@@ -101,7 +104,7 @@ var nextSteps = []struct{ refusal, step string }{
 	},
 	{
 		"there must be at least one valid, reachable external CA",
-		"--external-ca must name a running CA that signs with that root; see docs/certificates.md.",
+		"For what --external-ca needs, see docs/certificates.md, External CA.",
 	},
 
 	// Services.
@@ -144,6 +147,7 @@ var nextSteps = []struct{ refusal, step string }{
 		"logs only supported on container tasks",
 		"That task only connects a container to a network. Run 'docker logs' for that container on its node.",
 	},
+	{"No such exec instance", "The container for the command has probably stopped or been replaced. Try again."},
 	{"nothing found in stack", "'miniswarm stack ls' lists the stacks."},
 
 	// Ports and networks.
@@ -230,6 +234,12 @@ var patternSteps = []struct {
 	refusal *regexp.Regexp
 	step    string // empty for none; ${1} is the first group of refusal
 }{
+	{
+		regexp.MustCompile(`expanding (mounts|hostname) failed: .*function "\w+" not defined`),
+		"The placeholders are {{.Task.Slot}}, {{.Task.ID}}, {{.Task.Name}}, {{.Service.ID}}, {{.Service.Name}},\n" +
+			"{{.Service.Labels.KEY}}, {{.Node.ID}}, {{.Node.Hostname}}, {{.Node.Platform.OS}}\n" +
+			"and {{.Node.Platform.Architecture}}.",
+	},
 	{
 		regexp.MustCompile(`Error response from daemon: (context deadline exceeded|timed out)$`),
 		"The daemon gave up waiting for a manager or for Docker Engine; 'miniswarm doctor' checks both.\n" +

@@ -30,12 +30,12 @@ func TestServiceListNamesPausedUpdates(t *testing.T) {
 
 	code, table, said := callAt(t, host, "service", "ls")
 	want := "web: update paused due to failure or early termination of task abc\n" +
-		"  To see why:         miniswarm service ps web\n" +
-		"  To undo the update: miniswarm service rollback web\n" +
-		"  To continue it:     miniswarm service update web\n" +
+		"  To see why:               miniswarm service ps web\n" +
+		"  To undo the update:       miniswarm service rollback web\n" +
+		"  To continue the update:   miniswarm service update web\n" +
 		"back: rollback paused: no previous specification\n" +
-		"  To see why:         miniswarm service ps back\n" +
-		"  To continue it:     miniswarm service update back\n"
+		"  To see why:               miniswarm service ps back\n" +
+		"  To continue the rollback: miniswarm service update back\n"
 	if code != 0 || said != want || strings.Count(table, "\n") != 4 || strings.Contains(table, "paused") {
 		t.Errorf("code %d, table:\n%s\nstderr:\n%s\nwant:\n%s", code, table, said, want)
 	}

@@ -150,7 +150,7 @@ func TestBackupAndRecover(t *testing.T) {
 		t.Errorf("recover says\n%s", out)
 	}
 	t.Log(out)
-	if _, errs := do(1, "rejoin", addr); !strings.Contains(errs, "nothing to rejoin") {
+	if _, errs := do(1, "rejoin", addr); !strings.Contains(errs, "must run on the other machine") {
 		t.Errorf("rejoin on a manager says %s", errs)
 	}
 	do(exitUsage, "rejoin")

@@ -62,7 +62,7 @@ func TestRotateCA(t *testing.T) {
 	t.Logf("rotated in %.1f s", time.Since(began).Seconds())
 	second := c.docker(t, "vm1", "swarm", "ca")
 	for _, words := range []string{
-		"desired root digest: sha256:",
+		"checksum of the new root certificate: sha256:",
 		"rotated TLS certificates: 4/4 nodes",
 		"rotated CA certificates: 4/4 nodes",
 		strings.TrimSpace(second),

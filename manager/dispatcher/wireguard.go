@@ -11,8 +11,8 @@ import (
 )
 
 // ErrCannotEncrypt refuses a node of a version without WireGuard.
-var ErrCannotEncrypt = errors.New("this cluster encrypts traffic between nodes, and the connecting node's version of " +
-	"miniswarm cannot; upgrade miniswarm on that node")
+var ErrCannotEncrypt = errors.New("this cluster encrypts traffic between nodes, and the refused node's version of " +
+	"miniswarm cannot; upgrade miniswarm on the refused node")
 
 // description returns the description to store for a hello. It includes the node's keys, and the address that the
 // leader sees if a router has translated the node's data path address.

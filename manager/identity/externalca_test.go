@@ -56,7 +56,7 @@ func newCFSSL(t *testing.T, cert, key []byte) *cfssl {
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := &x509.Certificate{SerialNumber: newSerial(), Subject: pkix.Name{CommonName: "ca"},
+	template := &x509.Certificate{SerialNumber: must(newSerial(rand.Reader)), Subject: pkix.Name{CommonName: "ca"},
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		NotBefore:   time.Now().Add(-time.Minute), NotAfter: time.Now().Add(time.Hour)}
 	own := e.issue(template, must(parseRequest(csrPEM)).PublicKey)
@@ -106,7 +106,7 @@ func (e *cfssl) sign(w http.ResponseWriter, r *http.Request) {
 	}
 	block, _ := pem.Decode([]byte(req.Request))
 	csr := must(x509.ParseCertificateRequest(block.Bytes))
-	template := &x509.Certificate{SerialNumber: newSerial(),
+	template := &x509.Certificate{SerialNumber: must(newSerial(rand.Reader)),
 		Subject: pkix.Name{CommonName: req.Subject.CN}, DNSNames: req.Hosts,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(DefaultValidity),
 		KeyUsage:    x509.KeyUsageDigitalSignature,

@@ -50,7 +50,7 @@ func RemovedFor(expiry time.Duration) time.Duration {
 // CAConfig has a CA's sources of time and randomness.
 type CAConfig struct {
 	Now  func() time.Time // nil: time.Now
-	Rand io.Reader        // nil: crypto/rand.Reader; not for serial numbers, and Go may ignore it for the root key
+	Rand io.Reader        // nil: crypto/rand.Reader; Go may ignore it for the root key
 }
 
 func (c CAConfig) withDefaults() CAConfig {
@@ -79,9 +79,13 @@ func NewCA(cfg CAConfig) (*CA, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create root CA: generate key: %w", err)
 	}
+	serial, err := newSerial(cfg.Rand)
+	if err != nil {
+		return nil, fmt.Errorf("create root CA: %w", err)
+	}
 	now := cfg.Now()
 	template := &x509.Certificate{
-		SerialNumber:          newSerial(),
+		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: caName},
 		NotBefore:             now.Add(-backdate),
 		NotAfter:              now.Add(rootValidity),
@@ -159,6 +163,10 @@ func (ca *CA) issue(csrPEM []byte, id Identity, notBefore time.Time, validity ti
 		return nil, fmt.Errorf("issue certificate for node %q of cluster %q: both ids are required"+adviceBug,
 			id.NodeID, id.ClusterID)
 	}
+	serial, err := newSerial(ca.cfg.Rand)
+	if err != nil {
+		return nil, fmt.Errorf("issue certificate for node %s: %w", id.NodeID, err)
+	}
 	if validity <= 0 {
 		validity = DefaultValidity
 	}
@@ -167,7 +175,7 @@ func (ca *CA) issue(csrPEM []byte, id Identity, notBefore time.Time, validity ti
 		notAfter = ca.cert.NotAfter
 	}
 	template := &x509.Certificate{
-		SerialNumber: newSerial(),
+		SerialNumber: serial,
 		Subject: pkix.Name{
 			CommonName:         id.NodeID,
 			OrganizationalUnit: []string{unit},
@@ -200,9 +208,13 @@ func dnsNames(unit string, id Identity) []string {
 // CrossSign signs the first certificate of other with this CA's key and returns the result in PEM. With it, a node that
 // only trusts this CA's root can verify certificates signed by other.
 func (ca *CA) CrossSign(other *Root) ([]byte, error) {
+	serial, err := newSerial(ca.cfg.Rand)
+	if err != nil {
+		return nil, fmt.Errorf("cross-sign root CA: %w", err)
+	}
 	target := other.certs[0]
 	template := &x509.Certificate{
-		SerialNumber:          newSerial(),
+		SerialNumber:          serial,
 		RawSubject:            target.RawSubject,
 		SubjectKeyId:          target.SubjectKeyId,
 		NotBefore:             target.NotBefore,
@@ -219,10 +231,12 @@ func (ca *CA) CrossSign(other *Root) ([]byte, error) {
 }
 
 // newSerial returns 128 random bits. They are unique without a counter that the managers would have to share.
-func newSerial() *big.Int {
+func newSerial(random io.Reader) (*big.Int, error) {
 	b := make([]byte, 16)
-	rand.Read(b)
+	if _, err := io.ReadFull(random, b); err != nil {
+		return nil, fmt.Errorf("create serial number: read random bytes: %w", err)
+	}
 	b[0] &= 0x7f // keeps the DER integer at 16 bytes
 	b[15] |= 1   // a serial number must not be zero
-	return new(big.Int).SetBytes(b)
+	return new(big.Int).SetBytes(b), nil
 }

@@ -26,8 +26,8 @@ func firewalls(blocked []ingress.Blocked, err error) (out []doctor.Finding) {
 	switch {
 	case err != nil: // rules that use an ipset cannot be copied, and that is no fault of theirs
 		out = append(out, doctor.Note(check,
-			"not checked: miniswarm cannot test this machine's firewall rules (%v), which does not mean that they "+
-				"are wrong; make sure that the ports listed in docs/host-network.md are open", err))
+			"not checked, so make sure yourself that the ports in docs/host-network.md are open; "+
+				"only miniswarm's test failed, which does not affect the cluster's traffic: %v", err))
 	case len(out) == 0:
 		out = append(out, doctor.Good(check, "no firewall on this machine blocks the cluster's traffic"))
 	}

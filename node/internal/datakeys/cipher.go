@@ -23,7 +23,8 @@ func newCipher(secret []byte, purpose string) cipher.AEAD {
 	}
 	aead, err := chacha20poly1305.NewX(k)
 	if err != nil {
-		panic(err) // only for a key of another length
+		// With a key of the right length, only Go's FIPS mode refuses.
+		panic(err.Error() + "; miniswarm needs this cipher: remove fips140=only from the daemon's GODEBUG variable")
 	}
 	return aead
 }
