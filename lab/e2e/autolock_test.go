@@ -59,7 +59,7 @@ func TestAutolock(t *testing.T) {
 			t.Errorf("service ls on a locked manager: %v %s", err, out)
 		}
 		if out, err := c.tryMiniswarm(t, "vm3", "leave"); err == nil ||
-			!strings.Contains(err.Error(), "Run 'miniswarm unlock'. With --force") {
+			!strings.Contains(err.Error(), "run 'miniswarm leave --force'") {
 			t.Errorf("leave on a locked manager: %v %s", err, out)
 		}
 		for _, wrong := range []string{"SWMKEY-1-" + strings.Repeat("A", 43), "nonsense"} {
