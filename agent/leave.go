@@ -14,9 +14,9 @@ import (
 // Leave removes everything that this node has from the cluster: containers, their files, networks and the task
 // database. Run must have ended.
 //
-// Leave needs the engine, and waits for it until ctx ends. The error names what could not be removed, except for the
-// task database: the caller deletes StateDir and reports that failure. Leave may be called again. The files of secrets
-// are removed in any case. Containers that still run keep the files that they have open.
+// Leave needs the engine, and waits for it until ctx ends. The error names what could not be removed; Leave may be
+// called again. The files of secrets are removed in any case. Containers that still run keep the files that they have
+// open.
 func (a *Agent) Leave(ctx context.Context) error {
 	var err error
 	for {
@@ -30,7 +30,7 @@ func (a *Agent) Leave(ctx context.Context) error {
 	}
 	rmErr := os.Remove(filepath.Join(a.cfg.StateDir, databaseName))
 	if rmErr != nil && !errors.Is(rmErr, fs.ErrNotExist) {
-		a.log.Debug("cannot remove task database", "err", rmErr, "effect", "it is deleted with the node's state")
+		err = errors.Join(err, fmt.Errorf("remove the task database: %w", rmErr))
 	}
 	return err
 }
