@@ -25,6 +25,8 @@ type engineAccess struct {
 	container func(taskID string) (id string, err error)
 	// allowed returns which special rights this node's containers may have.
 	allowed func() cluster.Allowance
+	// nodeName returns the name by which commands know this node.
+	nodeName func() string
 }
 
 var taskPath = regexp.MustCompile(`^/tasks/([^/]+)(/v[0-9]+\.[0-9]+)?(/.*)$`)
@@ -129,13 +131,21 @@ func (a *engineAccess) checkExec(r *http.Request) error {
 	if err := json.NewDecoder(bytes.NewReader(body)).Decode(&o); err != nil {
 		return &accessError{http.StatusBadRequest, "cannot read the body of the exec request: " + err.Error()}
 	}
-	if o.Privileged && !a.allowed().Privileged {
-		const text = "this node does not allow privileged commands; " +
-			"to allow them, run 'miniswarm node update --allow privileged NODE' on a manager " +
-			"(--allow replaces the earlier value: to keep devices and GPUs allowed, use privileged,devices,gpus)"
+	if allow := a.allowed(); o.Privileged && !allow.Privileged {
+		allow.Privileged = true // --allow replaces the whole list
+		text := fmt.Sprintf("node %[1]s does not allow privileged commands; "+
+			"to allow them, run 'miniswarm node update --allow %[2]s %[1]s' on a manager", a.nodeName(), allow)
 		return &accessError{http.StatusForbidden, text}
 	}
 	return nil
+}
+
+// nodeName returns this node's hostname, or its id while the hostname is not known.
+func (a *Agent) nodeName() string {
+	if node, _ := a.node.get(); node != nil && node.Description.Hostname != "" {
+		return node.Description.Hostname
+	}
+	return a.cfg.NodeID
 }
 
 // containerOf returns the container of a task of this node.

@@ -57,8 +57,9 @@ func newAccessTest(t *testing.T) *accessTest {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	h := &engineAccess{
-		engine:  g.engine,
-		allowed: func() cluster.Allowance { return g.allowed },
+		engine:   g.engine,
+		allowed:  func() cluster.Allowance { return g.allowed },
+		nodeName: func() string { return "vm2" },
 		container: func(task string) (string, error) {
 			if task != "t1" {
 				return "", &accessError{http.StatusNotFound, "task " + task + " is not on this node"}
@@ -201,7 +202,8 @@ func TestOnlyTheTasksContainerIsAccessible(t *testing.T) {
 		{"GET", "/tasks/t1/exec/" + foreign.ID + "/json", "", 404, "No such exec instance"},
 		{"GET", "/tasks/t1/exec/nothing/json", "", 404, "No such exec instance"},
 		{"POST", "/tasks/t1/containers/x/exec", `{"Cmd":["echo"],"Privileged":true}`, 403,
-			"does not allow privileged commands"},
+			"node vm2 does not allow privileged commands; " +
+				"to allow them, run 'miniswarm node update --allow privileged vm2' on a manager"},
 		{"POST", "/tasks/t1/containers/x/exec", `{"Cmd":["echo"],"Privileged":true} {}`, 403,
 			"does not allow privileged commands"},
 		{"POST", "/tasks/t1/containers/x/exec", `{"Cmd":["echo"],"ConsoleSize":"new","Privileged":true}`, 403,

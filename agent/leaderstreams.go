@@ -67,7 +67,9 @@ func (a *Agent) streamHandler() http.Handler {
 	}
 	mux.HandleFunc("GET /image", a.serveImageQuery)
 	mux.HandleFunc("POST /missing-paths", serveMissingPaths)
-	mux.Handle("/", &engineAccess{engine: a.cfg.Engine, container: a.containerOf, allowed: a.node.allowed})
+	mux.Handle("/", &engineAccess{
+		engine: a.cfg.Engine, container: a.containerOf, allowed: a.node.allowed, nodeName: a.nodeName,
+	})
 	return mux
 }
 

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strings"
 	"time"
 
@@ -211,8 +212,8 @@ func (a *Agent) postAttachment(ctx context.Context, addr string, body []byte) er
 		return a.cfg.Dial(ctx, addr)
 	}
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
-	url := "http://" + addr + protocol.PathAttach // Dial encrypts the connection
-	post, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
+	target := url.URL{Scheme: "http", Host: addr, Path: protocol.PathAttach} // Dial encrypts the connection
+	post, err := http.NewRequestWithContext(ctx, http.MethodPost, target.String(), bytes.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("this node knows a manager by the invalid address %q: %w; "+
 			"name a valid one with 'miniswarm rejoin ADDRESS' on this node", addr, err)

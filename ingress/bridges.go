@@ -231,7 +231,7 @@ func (m *Mesh) removeBridges(ctx context.Context, want []plan.Network) error {
 			continue
 		}
 		if err := m.ask(func() error { return m.engine.Remove(ctx, n) }); err != nil {
-			errs = append(errs, fmt.Errorf("clean up network %s: %w", id, err))
+			errs = append(errs, fmt.Errorf("clean up network %s: %w", n.Name, err))
 			continue
 		}
 		delete(m.bridges, id)

@@ -114,8 +114,12 @@ func (v *IPv6) Off() bool { return v.off.Load() }
 // for a new network, and would change the routes of all containers on it.
 func (v *IPv6) Attach(pid int, addr netip.Addr, ports []plan.PortKey) error {
 	in := v.ingress.Load()
-	if in == nil || !in.subnets.V4.Contains(addr) {
-		return errors.New("the ingress network has no IPv6 on this node")
+	if in == nil {
+		return errors.New("this node does not forward IPv6 to replicas at the moment; " +
+			`no action is needed unless a warning says that "set up IPv6" failed`)
+	}
+	if !in.subnets.V4.Contains(addr) {
+		return fmt.Errorf("the replica's address %v is outside this node's ingress network %v", addr, in.subnets.V4)
 	}
 	return overlay.Replica{PID: pid, Addr4: addr, Addr6: in.subnets.To6(addr), Via: in.gateway, Ports: ports}.AddIPv6()
 }

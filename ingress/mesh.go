@@ -223,16 +223,16 @@ func (m *Mesh) verify(
 	repaired, err = m.reconcile(ctx)
 	if repaired {
 		m.stats.repaired()
-		m.logRepair("miniswarm's routes, devices, kernel settings or firewall rules")
+		m.logRepair("miniswarm's routes, devices, kernel settings or firewall rules",
+			"a network manager or a firewall")
 	}
 	return repaired, errors.Join(engineErr, firewallErr, err, m.hairpin())
 }
 
-// logRepair logs that another program's changes were undone.
-func (m *Mesh) logRepair(changed string) {
+// logRepair logs that another program's changes were undone. suspect is a program that makes such changes.
+func (m *Mesh) logRepair(changed, suspect string) {
 	m.log.Warn("undid another program's network changes", "changed", changed,
-		"todo", "if this repeats, find that program, such as a network manager; "+
-			"'ip monitor' shows changes of routes and devices as they happen")
+		"todo", "if this repeats, find that program, such as "+suspect)
 }
 
 // isApplied reports whether Apply was called.
@@ -263,7 +263,10 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 	changedAgain, tableApplied, err := m.converge(ctx, in)
 	errs = append(errs, err)
 	if tableApplied {
-		errs = append(errs, m.removeBridges(ctx, m.input.Networks))
+		// A network that waits for its containers is no failure, and would only distract from one.
+		if err := m.removeBridges(ctx, m.input.Networks); !Waiting(err) || errors.Join(errs...) == nil {
+			errs = append(errs, err)
+		}
 	}
 	return changed || changedAgain, errors.Join(errs...)
 }

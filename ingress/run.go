@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -171,9 +173,9 @@ func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err err
 	if !m.applied {
 		return nil
 	}
-	wasComplete, repaired, what := m.known, false, "kernel settings (sysctl)"
+	wasComplete, what, suspect := m.known, "", "a network manager or a script that runs sysctl"
 	if events.Settings() {
-		repaired, err = m.kernel.RepairSettings(m.want.Sysctls)
+		what, err = m.repairSettings()
 	}
 	if events.Damage(m.want) || events.Damage(m.ipv6.want) {
 		m.known = false
@@ -182,14 +184,27 @@ func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err err
 			return errors.Join(err, reconcileErr)
 		}
 		if changed {
-			repaired, what = true, "miniswarm's routes or devices"
+			what, suspect = "miniswarm's routes or devices", "a network manager; 'ip monitor' shows when they change"
 		}
 	}
-	if repaired && wasComplete {
+	if what != "" && wasComplete {
 		m.stats.repaired()
-		m.logRepair(what)
+		m.logRepair(what, suspect)
 	}
 	return err
+}
+
+// repairSettings repairs the kernel settings, and names those that another program has changed, if any.
+func (m *Mesh) repairSettings() (changed string, err error) {
+	var names []string
+	for one := range slices.Chunk(m.want.Sysctls, 1) {
+		foreign, repairErr := m.kernel.RepairSettings(one)
+		if foreign {
+			names = append(names, "sysctl "+one[0].Key)
+		}
+		err = errors.Join(err, repairErr)
+	}
+	return strings.Join(names, ", "), err
 }
 
 // verifyRules is the part of Verify for firewall rules. disturbed reports whether another program has changed any
@@ -231,6 +246,9 @@ func watchRules() (changes <-chan struct{}, stop func(), err error) {
 		return nil, nil, fmt.Errorf("watch firewall rules: %w", err)
 	}
 	if err := conn.JoinGroup(unix.NFNLGRP_NFTABLES); err != nil {
+		if errors.Is(err, unix.EPERM) {
+			err = fmt.Errorf("%w (this needs CAP_NET_ADMIN: run the daemon as root)", err)
+		}
 		return nil, nil, errors.Join(fmt.Errorf("watch firewall rules: %w", err), conn.Close())
 	}
 	signal, done := make(chan struct{}, 1), make(chan struct{})

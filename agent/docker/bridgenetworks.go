@@ -269,6 +269,10 @@ func createNetworkError(name string, err error) error {
 		return fmt.Errorf("cannot create network %s: %w; Docker cannot add its firewall rules on this node: "+
 			"restart Docker there, or reboot if the kernel was upgraded", name, err)
 	}
+	if strings.Contains(err.Error(), "fully subnetted") {
+		return fmt.Errorf("cannot create network %s: %w; these are the pools of this node's Docker Engine: "+
+			"remove unused networks on this node with 'docker network prune'", name, err)
+	}
 	return fmt.Errorf("this node's Docker Engine cannot create network %s: %w", name, err)
 }
 
@@ -375,7 +379,7 @@ func (ns *Networks) Remove(ctx context.Context, b ingress.BridgeNetwork) error {
 		}
 		if needed := ns.needed.Load(); needed != nil && (*needed)(id) {
 			neededErr = &ingress.HasContainersError{
-				Err: fmt.Errorf("this node needs network %s again, so it stays, which needs no action", b.Name),
+				Err: fmt.Errorf("this node needs network %s again", b.Name),
 			}
 			return true
 		}

@@ -242,20 +242,33 @@ func (r *renderer) byTarget(ctx context.Context, k cluster.Kind, target string) 
 			return string(data), err
 		}
 	}
-	return "", fmt.Errorf("%s target %s not found", k, target)
+	return "", &missingTargetError{k, target}
 }
 
-// errTemplate replaces a template's error that must not be shown.
-var errTemplate = errors.New("the template is invalid or names a missing secret or config")
+// missingTargetError means that a template asks for a secret or config that the task does not have.
+type missingTargetError struct {
+	kind   cluster.Kind
+	target string
+}
+
+func (e *missingTargetError) Error() string {
+	return fmt.Sprintf("%s target %s not found", e.kind, e.target)
+}
 
 var templateLine = regexp.MustCompile(`^template: expansion:(\d+)`)
 
-// withoutQuotes returns an error that has only the line number of a template's error.
+// withoutQuotes describes a template's error by its line number and its kind alone.
 func withoutQuotes(err error) string {
+	where := "the template"
 	if at := templateLine.FindStringSubmatch(err.Error()); at != nil {
-		return errTemplate.Error() + ": error in line " + at[1]
+		where = "line " + at[1]
 	}
-	return errTemplate.Error()
+	if missing, ok := errors.AsType[*missingTargetError](err); ok {
+		return fmt.Sprintf("%s names a %s target that the service does not have (not shown, as it may be secret); "+
+			"compare it with the targets in 'miniswarm service inspect'", where, missing.kind)
+	}
+	return where + " has an error (not shown, as it may quote a secret); " +
+		"check it against the templates in docs/swarm-semantics.md, 6.10"
 }
 
 // makeFiles writes the files of the task's secrets and configs, unless they exist. It waits for those that the

@@ -116,7 +116,11 @@ func TestTemplatesInSecretsAndConfigs(t *testing.T) {
 			"; check line 1 of the config against the templates in docs/swarm-semantics.md, 6.10"},
 		{"errors do not tell secrets", "golang!{{config (secret \"pw\")}}", "",
 			"failed to expand templated config c: " +
-				"the template is invalid or names a missing secret or config: error in line 1"},
+				"line 1 names a config target that the service does not have (not shown, as it may be secret); " +
+				"compare it with the targets in 'miniswarm service inspect'"},
+		{"a mistake after a secret", "golang!{{secret \"pw\"}}\n{{.Nope}}", "",
+			"failed to expand templated config c: line 2 has an error (not shown, as it may quote a secret); " +
+				"check it against the templates in docs/swarm-semantics.md, 6.10"},
 	} {
 		task := webTask(swarm.ContainerSpec{
 			Env:     []string{"MODE=prod-{{.Task.Slot}}"},

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"time"
 )
 
@@ -117,7 +118,8 @@ func probeHTTP(ctx context.Context, conn net.Conn, address, path string) error {
 		DialContext:       func(context.Context, string, string) (net.Conn, error) { return conn, nil },
 		DisableKeepAlives: true,
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+path, nil)
+	base := url.URL{Scheme: "http", Host: address} // escapes the zone of an IPv6 address
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base.String()+path, nil)
 	if err != nil {
 		return fmt.Errorf("health check %s: %w", path, err)
 	}

@@ -211,3 +211,15 @@ func TestProbe(t *testing.T) {
 		t.Errorf("by path, status 503: err = %v", err)
 	}
 }
+
+func TestHTTPCheckOfAnAddressWithAZone(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer server.Close()
+	conn, err := net.Dial("tcp", server.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := probeHTTP(t.Context(), conn, "[fe80::1%eth0]:80", "/health"); err != nil {
+		t.Error(err)
+	}
+}

@@ -216,8 +216,9 @@ func (t *Table) Verify(ctx context.Context, want plan.Table) (repaired bool, err
 		t.disturbances++
 		have, intact, err := t.read(ctx, want.Base)
 		if err != nil {
+			err = fmt.Errorf("cannot check nftables table %s, so its rules stay as they are: %w", TableName, err)
 			// The rest of the answer may still arrive on the old socket.
-			return false, errors.Join(fmt.Errorf("read nftables table %s: %w", TableName, err), t.connect())
+			return false, errors.Join(err, t.connect())
 		}
 		if !intact {
 			return true, t.commit(plan.TableDiff{Rebuild: true}, want)
@@ -349,6 +350,9 @@ func (t *Table) currentGeneration() (uint32, error) {
 		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
 		Data:   []byte{unix.AF_UNSPEC, unix.NFNETLINK_V0, 0, 0},
 	})
+	if errors.Is(err, fs.ErrPermission) { // this is the first request of Apply
+		return 0, fmt.Errorf("read nftables rules: %w", explain(err))
+	}
 	if err != nil {
 		return 0, fmt.Errorf("read the change counter of the nftables rules: %w", err)
 	}

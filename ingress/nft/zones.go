@@ -69,14 +69,14 @@ func (t *Table) hasZoneRule() (bool, error) {
 		Data: append([]byte{byte(t.table.Family), unix.NFNETLINK_V0, 0, 0}, data...),
 	})
 	if err != nil {
-		return false, fmt.Errorf("read nftables rule %q: %w", zoneComment, err)
+		return false, fmt.Errorf("read chain %s: %w", t.zoneChain().Name, err)
 	}
 	if len(rules) != 1 {
 		return false, nil
 	}
 	ad, err := netlink.NewAttributeDecoder(rules[0].Data[4:])
 	if err != nil {
-		return false, fmt.Errorf("read nftables rule %q: %w", zoneComment, err)
+		return false, fmt.Errorf("read chain %s: %w", t.zoneChain().Name, err)
 	}
 	comment := ""
 	for ad.Next() {

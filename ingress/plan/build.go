@@ -14,7 +14,7 @@ const (
 	// adviceBug follows an error about input that the managers never send.
 	adviceBug = "; this is a bug in miniswarm, please report it"
 	// adviceConflict follows an error about two objects that have what only one may have.
-	adviceConflict = "; the managers should prevent that, so if it lasts, this is a bug in miniswarm, please report it"
+	adviceConflict = "; if this lasts, it is a bug in miniswarm: please report it with the output of 'miniswarm doctor'"
 )
 
 // Build computes the State for in. prev is the previous State, or nil. It affects only two things: the order of a
@@ -84,7 +84,8 @@ func (b *builder) overlays() {
 		}
 		if n.Ingress && b.ingress != nil {
 			b.leaveOut("network %s (%s) is not used for published ports: "+
-				"the cluster already has an ingress network, named %q%s", n.Name, n.ID, b.ingress.Name, adviceConflict)
+				"the cluster already has an ingress network, named %q, which keeps serving them%s",
+				n.Name, n.ID, b.ingress.Name, adviceConflict)
 			o.Ingress = false
 		}
 		if o.Ingress {

@@ -65,7 +65,7 @@ func sign(key, body []byte, from, to netip.Addr) []byte {
 	return h.Sum(nil)
 }
 
-var errNotOurs = errors.New("not a probe of this cluster")
+var errNotOurs = errors.New("not a test packet signed with this cluster's key")
 
 func unmarshal(b, key []byte, from, to netip.Addr) (message, error) {
 	if len(b) != size || string(b[:len(magic)]) != magic || !hmac.Equal(b[bodyLen:], sign(key, b[:bodyLen], from, to)) {

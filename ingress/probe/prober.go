@@ -137,7 +137,8 @@ func (p *Prober) receive(b []byte, from netip.Addr, device int) {
 	m, err := unmarshal(b, p.key, from, p.self)
 	switch {
 	case err != nil:
-		p.log.Debug("ignoring packet on route-probing port", "peer", from, "err", err)
+		p.log.Debug("ignoring invalid connectivity test packet", "peer", from, "err", err,
+			"effect", "harmless: at worst, traffic to this peer uses VXLAN instead of a direct route")
 	case m.kind == question:
 		p.sendLocked(from, message{kind: answer, recognises: peer.Recognised, nonce: m.nonce})
 	default:

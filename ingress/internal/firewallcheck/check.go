@@ -60,7 +60,7 @@ func Check(ctx context.Context, n Node) (blocked []Blocked, err error) {
 			return err
 		})
 		if tryErr != nil {
-			err = errors.Join(err, fmt.Errorf("test a copy of %s in a simulated network: %w", f.name, tryErr))
+			err = errors.Join(err, fmt.Errorf("cannot test the rules of %s: %w", f.name, tryErr))
 		}
 		for _, l := range lost {
 			b := Blocked{Firewall: f.name, Traffic: l.String(), Command: f.allow(l)}
@@ -82,7 +82,7 @@ func try(ctx context.Context, f firewall, h host, flows []flow) ([]flow, error) 
 	if lost, err := s.send(flows, 5*time.Second); err != nil {
 		return nil, err
 	} else if len(lost) > 0 {
-		return nil, fmt.Errorf("the simulation of traffic to %s does not work on this machine", lost[0].port())
+		return nil, fmt.Errorf("miniswarm's test packets to %s get lost even without these rules", lost[0].port())
 	}
 	if err := s.load(ctx, f); err != nil {
 		return nil, err

@@ -64,7 +64,7 @@ func readNftables(ctx context.Context) (all []firewall, err error) {
 		return nil, fmt.Errorf("the daemon needs root's capability CAP_NET_ADMIN to list nftables chains: %w", err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list nftables chains: %w", err)
+		return nil, fmt.Errorf("the daemon cannot read the firewall's rules: %w", err)
 	}
 	families := map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "ip", nftables.TableFamilyINet: "inet"}
 	var tables []string

@@ -78,10 +78,10 @@ func (s *sandbox) close() {
 func (s *sandbox) newNamespace() (netns.NsHandle, error) {
 	ns, err := netns.New()
 	if errors.Is(err, unix.ENOSPC) { // its text would point to the disk
-		return ns, errors.New("this machine's limit on network namespaces is reached (sysctl user.max_net_namespaces)")
+		return ns, errors.New("the test needs more network namespaces than sysctl user.max_net_namespaces allows")
 	}
 	if err != nil {
-		return ns, fmt.Errorf("create a network namespace: %w", err)
+		return ns, fmt.Errorf("the kernel refused a network namespace for the test: %w", err)
 	}
 	s.files = append(s.files, int(ns))
 	return ns, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0)
@@ -106,7 +106,7 @@ func (s *sandbox) build(ctx context.Context, h host, flows []flow) (err error) {
 			err = s.connect(f.network.Bridge, near, f.to.Addr())
 		}
 		if err := errors.Join(err, s.connect(f.device, near, f.from)); err != nil {
-			return fmt.Errorf("simulate device %s: %w", f.device, err)
+			return fmt.Errorf("the daemon cannot create a test copy of device %s: %w", f.device, err)
 		}
 	}
 	table, err := nft.Open()
@@ -165,7 +165,7 @@ func (s *sandbox) load(ctx context.Context, f firewall) error {
 		}
 		err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}})
 		if err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("simulate device %s: %w", name, err)
+			return fmt.Errorf("the daemon cannot create a test copy of device %s: %w", name, err)
 		}
 	}
 	_, err := command.Output(ctx, f.rules, f.load[0], f.load[1:]...)
@@ -181,7 +181,7 @@ func (s *sandbox) send(flows []flow, limit time.Duration) (lost []flow, err erro
 		}
 		arrived, err := s.arrives(f, limit)
 		if err != nil {
-			return nil, fmt.Errorf("send a packet to %v: %w", f.to, err)
+			return nil, fmt.Errorf("the daemon cannot send a test packet to %v: %w", f.to, err)
 		}
 		if !arrived {
 			lost = append(lost, f)
