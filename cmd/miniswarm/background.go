@@ -97,7 +97,8 @@ func backgroundPID() int {
 
 // stopInBackground asks the daemon to stop and waits for its end.
 func stopInBackground(ctx context.Context, pid int) error {
-	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
+	// ESRCH means that the daemon has just ended by itself.
+	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return fmt.Errorf("send SIGTERM to its process %d: %w", pid, err)
 	}
 	for backgroundPID() == pid {

@@ -37,9 +37,10 @@ func backupCommand(e *env) *cli.Command {
 configs, nodes, join tokens and the cluster's certificates, but not the data in
 volumes. To restore it, run 'miniswarm recover --from FILE'.
 
-Without --key-file, the command generates a recovery key and prints it once. The
-first line of a key file is a recovery key or a passphrase (8 characters or
-more).`,
+Without --key-file, the command encrypts the backup with a random password, the
+recovery key, and prints that key once. Keep it: you need it to restore. The
+first line of a key file is a recovery key or a passphrase of your own
+(8 characters or more).`,
 		UsageText: `miniswarm backup /srv/backup/cluster-$(date +%F)
 miniswarm backup --key-file /root/backup.key /srv/backup/monday
 miniswarm backup --check --key-file /root/backup.key /srv/backup/monday`,
@@ -51,8 +52,8 @@ miniswarm backup --check --key-file /root/backup.key /srv/backup/monday`,
 			&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "Replace FILE if it exists"},
 			&cli.StringFlag{
 				Name:        flagKeyFile,
-				DefaultText: "a new recovery key",
-				Usage:       "File with the recovery key or passphrase",
+				DefaultText: "generate a key and print it",
+				Usage:       "File with the key or passphrase that encrypts the backup",
 			},
 		},
 		Action: func(c *cli.Context) error {
@@ -192,11 +193,11 @@ func fetchBackup(ctx context.Context, cl client.APIClient, secret backup.Secret,
 func backupToFile(
 	ctx context.Context, cl client.APIClient, secret backup.Secret, name string,
 ) (m *backup.Manifest, size int64, err error) {
-	partial := name + ".partial"
-	f, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*.partial")
 	if err != nil {
 		return nil, 0, fmt.Errorf("cannot save the backup: %w", err)
 	}
+	partial := f.Name()
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, os.Remove(partial))

@@ -2,6 +2,8 @@ package main
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,5 +14,22 @@ func TestDamagedNewBackupGetsOneAdvice(t *testing.T) {
 	got := unverifiedBackup(&backup.DamageError{Offset: 7, Err: errors.New("wrong checksum")}).Error()
 	if !strings.HasSuffix(got, "wrong checksum; run the command again") {
 		t.Error(got)
+	}
+}
+
+func TestFailedBackupLeavesTheDirectoryAsItWas(t *testing.T) {
+	dir := t.TempDir()
+	name := filepath.Join(dir, "monday")
+	if err := os.WriteFile(name+".partial", []byte("other"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code, _, errs := callAt(t, "unix://"+t.TempDir()+"/d.sock", "backup", name); code != exitFailed {
+		t.Errorf("code %d, %q", code, errs)
+	}
+	if text, err := os.ReadFile(name + ".partial"); string(text) != "other" {
+		t.Errorf("the other file has %q, %v", text, err)
+	}
+	if files, err := os.ReadDir(dir); len(files) != 1 {
+		t.Errorf("the directory has %v, %v", files, err)
 	}
 }

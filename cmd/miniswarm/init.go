@@ -157,14 +157,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	defer printHostWarnings(ctx, e, cl)
 	fmt.Fprintf(e.stdout, "Swarm initialized: current node (%s) is now a manager.\n\n", id)
 	if err := printJoinCommand(ctx, e, cl, swarm.NodeRoleWorker); err != nil {
-		next := "To see it, run 'miniswarm token worker'."
-		if client.IsErrConnectionFailed(err) {
-			next = "The daemon no longer answers. Run 'miniswarm start', then 'miniswarm token worker'."
-		}
-		if req.AutoLockManagers {
-			next += " Also run 'miniswarm unlock-key' now and keep the key: a restart needs it."
-		}
-		return fmt.Errorf("the cluster was created, but its join command cannot be read: %w\n%s", err, next)
+		return unreadJoinCommand(err, req.AutoLockManagers && !req.ForceNewCluster)
 	}
 	fmt.Fprintln(e.stdout, "To add a manager to this cluster, run 'miniswarm token manager'.")
 	if req.AutoLockManagers {
@@ -172,6 +165,26 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 		return printUnlockKey(ctx, e, cl)
 	}
 	return nil
+}
+
+// unreadJoinCommand returns the error for a new cluster whose join command cannot be read. With hasNewKey, the
+// cluster has an unlock key that nobody has seen yet.
+func unreadJoinCommand(err error, hasNewKey bool) error {
+	var next string
+	switch down := client.IsErrConnectionFailed(err); {
+	case down && hasNewKey:
+		next = "Run 'miniswarm start', then 'miniswarm unlock-key' to get the unlock key.\n" +
+			"If the cluster is locked by then, the key is lost: run 'miniswarm leave --force', then init again."
+	case down:
+		next = "Run 'miniswarm start', then 'miniswarm token worker' to get the join command."
+	case hasNewKey:
+		next = "Do not repeat init. Get the join command with 'miniswarm token worker'.\n" +
+			"Before the daemon restarts, get the unlock key with 'miniswarm unlock-key' and keep it."
+	default:
+		next = "Do not repeat init. Get the join command with 'miniswarm token worker'."
+	}
+	// The cause comes last, so that a "try again" below it refers to these commands and not to init.
+	return fmt.Errorf("the cluster was created, but its join command cannot be read\n%s\nCause: %w", next, err)
 }
 
 // printResumed reports whether this machine is part of a cluster already, and says so. Then only its daemon was

@@ -1,10 +1,13 @@
 package main
 
 import (
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 )
@@ -37,5 +40,25 @@ func TestInitSaysWhatToDoAfterALostConnection(t *testing.T) {
 	code, _, errs := callAt(t, "tcp://"+daemon.Listener.Addr().String(), "init")
 	if code != exitFailed || !strings.Contains(errs, "'miniswarm doctor'") || strings.Contains(errs, "http://") {
 		t.Errorf("code %d, %q", code, errs)
+	}
+}
+
+// Only a cluster whose key may be lost is worth giving up.
+func TestUnreadJoinCommand(t *testing.T) {
+	cl, err := client.NewClientWithOpts(client.WithHost("unix://" + t.TempDir() + "/d.sock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	_, noDaemon := cl.SwarmInspect(t.Context())
+	for down, cause := range map[bool]error{true: noDaemon, false: errors.New("not ready")} {
+		for _, hasNewKey := range []bool{false, true} {
+			text := unreadJoinCommand(cause, hasNewKey).Error()
+			if strings.Contains(text, "'miniswarm start'") != down ||
+				strings.Contains(text, "'miniswarm unlock-key'") != hasNewKey ||
+				strings.Contains(text, "leave --force") != (down && hasNewKey) {
+				t.Errorf("down: %v, new key: %v; %s", down, hasNewKey, text)
+			}
+		}
 	}
 }

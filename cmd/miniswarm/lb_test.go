@@ -1,11 +1,13 @@
 package main
 
 import (
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 )
 
@@ -35,8 +37,14 @@ func TestLoadBalancerSkipsItself(t *testing.T) {
 			t.Errorf("%+v: %v, %v", c, got, err)
 		}
 	}
-	f.nodes = f.nodes[:1]
 	n := &clusterNodes{client: cl, port: "80", own: ownAddress{"", "80"}, log: slog.New(slog.DiscardHandler)}
+	for i := 1; i < len(f.nodes); i++ {
+		f.nodes[i].Status.State = swarm.NodeStateDown
+	}
+	if got, err := n.ready(t.Context()); !errors.Is(err, errOnlyOwnNode) {
+		t.Errorf("the others are Down: %v, %v", got, err)
+	}
+	f.nodes = f.nodes[:1]
 	if got, err := n.ready(t.Context()); err == nil {
 		t.Errorf("only itself: %v", got)
 	}

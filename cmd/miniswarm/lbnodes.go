@@ -129,7 +129,7 @@ func checkHosts(ctx context.Context, nodes []string) error {
 	return errors.Join(errs...)
 }
 
-var errOnlyOwnNode = errors.New("the only node is this machine, and the load balancer would forward to itself")
+var errOnlyOwnNode = errors.New("this machine is the only Ready node, and the load balancer would forward to itself")
 
 // clusterNodes is a lb.Source that asks a manager for the Ready nodes.
 type clusterNodes struct {
@@ -183,6 +183,8 @@ func (n *clusterNodes) ready(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, errors.New(plainWords(err.Error())) // Docker's client calls every daemon Docker's
 	}
+	// Nodes that are neither Ready nor Down still count: after an election, they are about to return.
+	all = slices.DeleteFunc(all, func(node swarm.Node) bool { return node.Status.State == swarm.NodeStateDown })
 	var out []string
 	for _, node := range all {
 		if node.Status.State != swarm.NodeStateReady || node.Status.Addr == "" {

@@ -1,0 +1,16 @@
+package main
+
+import (
+	"math"
+	"os"
+	"testing"
+)
+
+func TestStopAcceptsADaemonThatHasEnded(t *testing.T) {
+	if _, err := os.Stat(pidPath); err == nil {
+		t.Skip("the test would remove the pid file of this machine's daemon")
+	}
+	if err := stopInBackground(t.Context(), math.MaxInt32); err != nil { // no process has this id
+		t.Error(err)
+	}
+}
