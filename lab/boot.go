@@ -22,7 +22,7 @@ import (
 
 // boot starts the host's first process in new namespaces and plugs it in. When it fails nothing runs.
 func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, fmt.Errorf("the host is not up after %s", bootTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, tooSlow(bootTimeout))
 	defer cancel()
 	if err := l.fabric().check(); err != nil {
 		return h, advisedError{fmt.Errorf("host %s did not boot: %w; "+
@@ -32,7 +32,7 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}
 	if err := l.fabric().unplug(ctx, h.Name); err != nil { // a cable that a killed run left
-		return h, fmt.Errorf("host %s did not boot: its old network link is in the way: %w", h.Name, err)
+		return h, fmt.Errorf("host %s did not boot, because its old network link was not removed: %w", h.Name, err)
 	}
 	ready, err := l.startInit(ctx, &h)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -27,9 +28,12 @@ func (l *Lab) setClock(ctx context.Context, host string, to time.Duration) error
 		return err
 	}
 	if h.Daemon.alive() {
-		ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout,
-			advisedError{fmt.Errorf("%w; if the host is paused, run 'miniswarm lab resume %s %s' first",
-				gaveUp(clockTimeout), host, flagsOf(l.dir))})
+		cause := tooSlow(clockTimeout)
+		if slices.ContainsFunc(h.Faults, endsWithResume) {
+			cause = advisedError{fmt.Errorf("%w; first end the host's faults with 'miniswarm lab resume %s %s'",
+				gaveUp(clockTimeout), host, flagsOf(l.dir))}
+		}
+		ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout, cause)
 		defer cancel()
 		// A daemon that has ended meanwhile gets the clock at its next start.
 		if err := shiftClock(ctx, h.Daemon, to, true); err != nil && h.Daemon.alive() {
@@ -54,8 +58,7 @@ func (l *Lab) spawnWithClock(ctx context.Context, h hostRecord, log string, argv
 	if err != nil {
 		return p, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout,
-		advisedError{fmt.Errorf("%w; this machine may be overloaded, so try again", gaveUp(clockTimeout))})
+	ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout, tooSlow(clockTimeout))
 	defer cancel()
 	if err := atExec(ctx, p, func() error { return shiftClock(ctx, p, h.Ahead, false) }); err != nil {
 		err = withStep(fmt.Errorf("shifting its clock by %s (set with 'miniswarm lab clock') failed: %w",

@@ -45,6 +45,16 @@ func engineCommand(dir string, env []string) []string {
 	return append(command, "dockerd")
 }
 
+// brokenEngineStep is the next step for a host whose dockerd does not run at all.
+func (l *Lab) brokenEngineStep(h hostRecord) string {
+	path := filepath.Join(h.EngineDir, "dockerd")
+	if h.EngineDir == "" {
+		path, _ = lookTool("dockerd") // Check has found it
+	}
+	return fmt.Sprintf("If %s is broken, switch to another engine: 'miniswarm lab start %s --engine VERSION %s'.",
+		path, h.Name, flagsOf(l.dir))
+}
+
 // StartWithEngine is Start with another engine, named like Options.Engine, which the host keeps from then on. On a
 // running host it does what the upgrade of a package does: the old engine stops, the new one starts on the same data,
 // and the miniswarm daemon goes on running.

@@ -89,8 +89,12 @@ func (l *Lab) path(elem ...string) string { return filepath.Join(append([]string
 // they do not run. Start returns when both answer.
 func (l *Lab) Start(ctx context.Context, host string) error {
 	err := l.startHost(ctx, host)
-	if _, unknown := l.host(host); unknown != nil || errors.Is(err, ErrUnsupported) {
+	h, unknown := l.host(host)
+	if unknown != nil || errors.Is(err, ErrUnsupported) {
 		return err // a restart cannot help
+	}
+	if errors.Is(err, errExitedAtOnce) && !h.Engine.alive() {
+		return withStep(err, l.brokenEngineStep(h))
 	}
 	return withStep(err, l.restartStep(host))
 }
@@ -136,11 +140,19 @@ func (l *Lab) Fail(ctx context.Context, host string) error {
 		if err := removeCgroups(ctx, hostGroup(l.dir, host)); err != nil {
 			return fmt.Errorf("host %s is off, but not cleaned up: %w; repeat the command", host, err)
 		}
-		return l.updateHost(ctx, host, func(h *hostRecord) {
+		if err := l.updateHost(ctx, host, func(h *hostRecord) {
 			h.Init, h.Engine, h.Daemon, h.Cut = process{}, process{}, process{}, false
-			h.Faults = slices.DeleteFunc(h.Faults, func(f string) bool { return f != diskFull })
-		})
+			h.Faults = slices.DeleteFunc(h.Faults, endsWithResume)
+		}); err != nil {
+			return notRecorded("host "+host+" is off", err)
+		}
+		return nil
 	})
+}
+
+// notRecorded is the error for a change that was made, but could not be saved.
+func notRecorded(change string, err error) error {
+	return withStep(fmt.Errorf("%s, but the lab has not recorded that: %w", change, err), "Repeat the command.")
 }
 
 // Cut switches the host's network port off. The host keeps running.
@@ -170,8 +182,7 @@ func (l *Lab) setLink(ctx context.Context, host string, cut bool) error {
 			return withStep(err, l.restartStep(host))
 		}
 		if err := l.updateHost(ctx, host, func(h *hostRecord) { h.Cut = cut }); err != nil {
-			return withStep(fmt.Errorf("the network link of %s is now %s, but the lab has not recorded that: %w",
-				host, state, err), "Repeat the command.")
+			return notRecorded("the network link of "+host+" is now "+state, err)
 		}
 		return nil
 	})
@@ -180,12 +191,12 @@ func (l *Lab) setLink(ctx context.Context, host string, cut bool) error {
 // KillEngine kills dockerd. Its containers keep running. When dockerd starts again it stops them, unless EngineArgs has
 // --live-restore.
 func (l *Lab) KillEngine(ctx context.Context, host string) error {
-	return l.endOne(ctx, host, func(h *hostRecord) *process { return &h.Engine }, process.kill)
+	return l.endOne(ctx, host, "engine", func(h *hostRecord) *process { return &h.Engine }, process.kill)
 }
 
 // StopEngine sends SIGTERM to dockerd, which stops its containers first.
 func (l *Lab) StopEngine(ctx context.Context, host string) error {
-	return l.endOne(ctx, host, func(h *hostRecord) *process { return &h.Engine }, process.stop)
+	return l.endOne(ctx, host, "engine", func(h *hostRecord) *process { return &h.Engine }, process.stop)
 }
 
 // StartEngine starts dockerd unless it runs, and returns when it answers.
@@ -201,12 +212,12 @@ func (l *Lab) StartEngine(ctx context.Context, host string) error {
 
 // KillDaemon kills the host's miniswarm daemon. Containers keep running.
 func (l *Lab) KillDaemon(ctx context.Context, host string) error {
-	return l.endOne(ctx, host, func(h *hostRecord) *process { return &h.Daemon }, process.kill)
+	return l.endOne(ctx, host, "miniswarm daemon", func(h *hostRecord) *process { return &h.Daemon }, process.kill)
 }
 
 // StopDaemon sends SIGTERM to the host's miniswarm daemon and waits until it has ended.
 func (l *Lab) StopDaemon(ctx context.Context, host string) error {
-	return l.endOne(ctx, host, func(h *hostRecord) *process { return &h.Daemon }, process.stop)
+	return l.endOne(ctx, host, "miniswarm daemon", func(h *hostRecord) *process { return &h.Daemon }, process.stop)
 }
 
 // StartDaemon starts the miniswarm daemon unless it runs, and returns when it answers.
@@ -225,7 +236,7 @@ func (l *Lab) StartDaemon(ctx context.Context, host string) error {
 }
 
 func (l *Lab) endOne(
-	ctx context.Context, host string, which func(*hostRecord) *process, end func(process, context.Context) error,
+	ctx context.Context, host, what string, which func(*hostRecord) *process, end func(process, context.Context) error,
 ) error {
 	return l.locked(ctx, host, func() error {
 		h, err := l.running(host)
@@ -233,7 +244,7 @@ func (l *Lab) endOne(
 			return err
 		}
 		if err := end(*which(&h), ctx); err != nil {
-			return fmt.Errorf("cannot stop a process on host %s: %w", host, err)
+			return withStep(fmt.Errorf("cannot stop the %s on %s: %w", what, host, err), l.restartStep(host))
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
 			*which(h) = process{}

@@ -25,9 +25,7 @@ func (l *Lab) BuildImage(ctx context.Context, host, dir, tag string) (string, er
 		return "", fmt.Errorf("build image %s: %w", tag, err)
 	}
 	if err := l.docker(ctx, host, nil, "push", "--quiet", ref); err != nil {
-		return "", withStep(fmt.Errorf("cannot push image %s to the lab's own registry: %w", tag, err),
-			fmt.Sprintf("The registry starts only with the lab. If it has exited (see %s), create the lab again.",
-				l.path(registryLog)))
+		return "", l.blameRegistry(fmt.Errorf("cannot push image %s to the lab's own registry: %w", tag, err))
 	}
 	return ref, nil
 }
@@ -43,13 +41,23 @@ func (l *Lab) Preload(ctx context.Context, ref string) error {
 		if h.On {
 			g.Go(func() error {
 				if err := l.docker(gctx, h.Name, nil, "pull", "--quiet", ref); err != nil {
-					return fmt.Errorf("pull %s on %s: %w", ref, h.Name, err)
+					return l.blameRegistry(fmt.Errorf("cannot pull %s on %s: %w", ref, h.Name, err))
 				}
 				return nil
 			})
 		}
 	}
 	return g.Wait()
+}
+
+// blameRegistry explains a failed push or pull if the lab's registry has exited. The error quotes the log, because the
+// caller may remove the lab.
+func (l *Lab) blameRegistry(err error) error {
+	if r, unknown := readRecord(l.dir); unknown != nil || r.Registry.alive() {
+		return err
+	}
+	return withStep(withLog(fmt.Errorf("%w; the lab's own registry has exited", err), l.path(registryLog)),
+		"The registry starts only with a new lab, so start over.")
 }
 
 // docker runs the docker client on the machine against a host's engine.

@@ -90,19 +90,25 @@ func (l *Lab) Resume(ctx context.Context, host string) error {
 		}
 		if err := errors.Join(endFaults(ctx, l.dir, h), signalProcess(h.Daemon, sigCont),
 			signalProcess(h.Engine, sigCont)); err != nil {
-			return withStep(fmt.Errorf("cannot resume host %s: %w; some faults may remain", host, err),
+			return withStep(fmt.Errorf("cannot resume host %s, so some faults may remain: %w", host, err),
 				"Repeat the command.")
+		}
+		if err := l.updateHost(ctx, host, func(h *hostRecord) {
+			h.Faults = slices.DeleteFunc(h.Faults, endsWithResume)
+		}); err != nil {
+			return notRecorded("host "+host+" is resumed", err)
 		}
 		if h.Ahead != 0 {
 			if err := l.setClock(ctx, host, 0); err != nil {
 				return fmt.Errorf("host %s is resumed, but keeps the shift from 'miniswarm lab clock': %w", host, err)
 			}
 		}
-		return l.updateHost(ctx, host, func(h *hostRecord) {
-			h.Faults = slices.DeleteFunc(h.Faults, func(f string) bool { return f != diskFull })
-		})
+		return nil
 	})
 }
+
+// endsWithResume reports whether Resume ends a fault. Fail ends the same ones.
+func endsWithResume(fault string) bool { return fault != diskFull }
 
 // injectFault records a fault and then injects it, so that a removal knows what to undo.
 func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(context.Context, hostRecord) error) error {

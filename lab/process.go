@@ -81,7 +81,7 @@ func (p process) end(ctx context.Context, sig syscall.Signal) error {
 		return nil
 	}
 	if err := signalProcess(p, sig); err != nil {
-		return fmt.Errorf("signal the lab's process %d: %w", p.PID, err)
+		return fmt.Errorf("cannot send a signal to process %d: %w", p.PID, err)
 	}
 	_ = signalProcess(p, sigCont) // a paused process cannot handle the signal
 	return until(ctx, 5*time.Millisecond, func() (bool, error) { return !p.alive(), nil },
@@ -150,6 +150,9 @@ func processesOfLab(dir string) []process {
 	return found
 }
 
+// errExitedAtOnce says that a program had ended before the lab could find its process.
+var errExitedAtOnce = errors.New("the program exited right away")
+
 // processInNamespace finds the process that has this pid in the pid namespace of init.
 func processInNamespace(init process, pid int) (process, error) {
 	space, err := os.Readlink(filepath.Join("/proc", strconv.Itoa(init.PID), "ns/pid"))
@@ -173,7 +176,7 @@ func processInNamespace(init process, pid int) (process, error) {
 			}
 		}
 	}
-	return process{}, errors.New("the program exited right away")
+	return process{}, errExitedAtOnce
 }
 
 func pids() []int {

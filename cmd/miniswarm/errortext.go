@@ -42,7 +42,6 @@ var commandNames = strings.NewReplacer(
 	"docker swarm init", "miniswarm init",
 	"docker swarm join", "miniswarm join",
 	"docker swarm leave", "miniswarm leave",
-	". Is the docker daemon running?", ".",
 	"Cannot connect to the Docker daemon at", "Cannot connect to the miniswarm daemon at",
 )
 
@@ -90,6 +89,8 @@ var plainPatterns = []struct {
 		regexp.MustCompile(`(: Cannot connect to the) miniswarm daemon at (\S*/docker\.sock)`),
 		"$1 Docker Engine at $2",
 	},
+	{regexp.MustCompile(`\. Is the docker daemon running\?([.,:;)])`), "$1"},
+	{regexp.MustCompile(`\. Is the docker daemon running\?`), "."},
 	{regexp.MustCompile(`(^|: )(?:Container|Task|Endpoint)Spec: `), "$1"},
 	{
 		regexp.MustCompile(`Removing this node leaves (\d+) managers out of (\d+)\.`),

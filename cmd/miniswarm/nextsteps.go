@@ -52,7 +52,7 @@ var nextSteps = []struct{ refusal, step string }{
 	},
 	{
 		"node ID was removed from swarm",
-		"To join again, run 'miniswarm leave --force' on the removed machine, then 'miniswarm join'.",
+		"This node is the one that was removed. To join again, run 'miniswarm leave --force', then 'miniswarm join'.",
 	},
 	{
 		"A valid join token is necessary to join this cluster",
@@ -141,7 +141,6 @@ var nextSteps = []struct{ refusal, step string }{
 	},
 	{"invalid MountType", "Use type=volume, type=bind or type=tmpfs."},
 	{"invalid MountPropagation", "Use rprivate, private, rshared, shared, rslave or slave."},
-	{"renaming services is not supported", "Create a service with the new name, then remove the old one."},
 	{"negative tail values not supported", "Examples: --tail 100, --tail all."},
 	{
 		"logs only supported on container tasks",
@@ -214,12 +213,6 @@ var nextSteps = []struct{ refusal, step string }{
 		"Use up to 63 letters, digits, - and _, with a letter or digit at both ends.",
 	},
 	{"matches found)", "Use an ID that matches only one object; the 'ls' and 'ps' commands list the candidates."},
-	{
-		"only updates to Labels are allowed",
-		"The name and content of a secret or config cannot change. Create one with a new name, then switch to it:\n" +
-			"'miniswarm service update --secret-rm OLD --secret-add source=NEW,target=FILE SERVICE'\n" +
-			"(or --config-rm and --config-add). FILE is the file that the containers read, by default OLD.",
-	},
 	{"malformed secret reference", "Give each secret of the service a source and a target that are not empty."},
 	{"malformed config reference", "Give each config of the service a source and a target that are not empty."},
 	{"update out of sequence", "Another change to the same object came first, so this one was not made. Try again."},
@@ -256,6 +249,11 @@ var patternSteps = []struct {
 			"If an external CA keeps the key, add --external-ca instead; see docs/certificates.md.",
 	},
 	{
+		regexp.MustCompile(`external CA corresponding to the current CA certificate$`), // none would be left
+		"The managers do not have the root key, so only the external CA can sign certificates.\n" +
+			"First switch to the cluster's own CA with 'miniswarm ca --rotate', then repeat this command.",
+	},
+	{
 		regexp.MustCompile(`port '(\d+)' is already in use by service '([^']+)' \S+ as a host-published port`),
 		"Publish another port, or free ${1}: 'miniswarm service update --publish-rm target=PORT,mode=host ${2}'.\n" +
 			"PORT is the TargetPort for ${1} in 'miniswarm service inspect ${2}'. For UDP, add protocol=udp.",
@@ -274,8 +272,7 @@ var patternSteps = []struct {
 // hasOwnStep matches the messages that contain a refusal of nextSteps and already say what to do.
 var hasOwnStep = regexp.MustCompile(
 	`failed to create service .*already exists|` +
-		`; (to join again, run|create this network again)|failed to update (secret|config) .*only updates to Labels` +
-		`|the client reads the log too slowly`,
+		`; (to join again, run|create this network again)|the client reads the log too slowly`,
 )
 
 // withNextSteps adds the next step below each line of an error that has one. It adds the same step only once.

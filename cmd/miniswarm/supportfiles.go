@@ -13,8 +13,9 @@ func supportFilesCommand() *cli.Command {
 	return &cli.Command{
 		Name: "__files", Hidden: true, ArgsUsage: "DIR PREFIX",
 		Usage: "Write the systemd unit, shell completions and manual pages below DIR",
-		Description: `'make install' runs this command. PREFIX is where miniswarm is installed, such
-as /usr/local: the unit starts PREFIX/bin/miniswarm.`,
+		Description: `Writes a systemd service file to DIR/lib, and shell completions and manual
+pages to DIR/share. The service runs PREFIX/bin/miniswarm; PREFIX is usually
+/usr/local. 'make install' runs this command for you.`,
 		Action: func(c *cli.Context) error {
 			if c.NArg() != 2 {
 				return usageError("miniswarm __files: name DIR and PREFIX. It writes the systemd unit, completions " +
