@@ -14,7 +14,8 @@ func RebalanceAfter(labels map[string]string) (time.Duration, error) {
 	text := cmp.Or(labels[cluster.LabelRebalanceAfter], "5m")
 	quiet, err := time.ParseDuration(text)
 	if err != nil || quiet < time.Second {
-		return 0, fmt.Errorf("invalid --rebalance-after %q: use a duration of at least 1s, such as 5m", text)
+		return 0, fmt.Errorf("invalid --rebalance-after %q: use a duration of at least 1s, such as 5m "+
+			"(--rebalance off turns automatic rebalancing off)", text)
 	}
 	switch mode := labels[cluster.LabelRebalance]; strings.ToLower(mode) {
 	case "auto":

@@ -42,6 +42,7 @@ func (x *pass) evict(n *node) {
 		// Constraints that were added to the service later are applied by its update, slot by slot.
 		if !x.meetsConstraints(s.obj, n) && !x.meetsOwnConstraints(t, n) {
 			why = "no longer meets the constraints"
+			status += ": the task needs a node with " + strings.Join(t.Spec.Placement.Constraints, " and ")
 		} else if !x.hasDataPlaneFor(n, t.Spec.Networks, t.Endpoint) {
 			why = "no longer serves published ports and overlay networks, which the task needs; " +
 				"'miniswarm doctor --all' says why"

@@ -49,7 +49,7 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		x.stopOnNode(sl, fmt.Sprintf("node %s is down; the task stops if the node returns", hostname(n)))
 		return
 	case !n.keepsTasks():
-		x.stopOnNode(sl, fmt.Sprintf("node %s is drained", hostname(n)))
+		x.stopOnNode(sl, fmt.Sprintf("node %s is drained; global tasks do not move to other nodes", hostname(n)))
 		return
 	case !x.meetsConstraints(sl.obj, n):
 		x.stopOnNode(sl, fmt.Sprintf("node %s does not meet the service's constraints", hostname(n)))

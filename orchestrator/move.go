@@ -34,7 +34,12 @@ func (x *pass) cancelFailedMoves(s *service, stored []*cluster.Task) {
 			continue
 		}
 		if why := x.stopReason(t); why != "" || unassigned(t) {
-			x.cancelMoves(s, s.obj.Spec.Name+"."+t.SlotName()+" does not run on its new node: "+cmp.Or(why, t.Status.Err))
+			name := s.obj.Spec.Name + "." + t.SlotName()
+			if old := x.task(t.Replaces); old != nil && old.Running() && x.stopReason(old) == "" {
+				name += " (still running on " + hostname(x.node(old.NodeID)) + ")"
+			}
+			x.cancelMoves(s, "one failure ends all moves of a service, and "+name+" does not run on its new node: "+
+				cmp.Or(why, t.Status.Err))
 		}
 	}
 }
@@ -52,7 +57,7 @@ func (x *pass) cancelMoves(s *service, why string) {
 		p := x.patchOf(t)
 		p.task.Labels, p.whole = relabeled(t.Labels, cluster.LabelMoveTo, cluster.LabelMoveError, why), true
 		x.recordFor(Moving, s, t.ID,
-			"stays on its node: all remaining moves of the service were canceled because "+why)
+			"the rebalance leaves the task on its node because "+why+"; to try again, run 'miniswarm rebalance'")
 		s.toMove.put(t.Slot, false)
 		s.dirty[t.Slot] = struct{}{}
 	}

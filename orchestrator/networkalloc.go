@@ -29,7 +29,7 @@ const (
 	// fullNetwork follows the name of a network without a free address.
 	fullNetwork = " is full: remove services or replicas from it, or create it again with a larger --subnet"
 	errNoSubnet = "could not find an available, non-overlapping IPv4 address pool among the defaults " +
-		"to assign to the network"
+		"to assign to the network; remove unused networks, or create this one again with --subnet"
 )
 
 // noAddressOn returns the error of a task for which the network has no free address.

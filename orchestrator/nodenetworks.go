@@ -58,7 +58,8 @@ func (x *pass) noteMissingIngressAddr(n *node, net *network) {
 		return
 	}
 	x.nodesWithoutIngressAddr[n] = struct{}{}
-	reason := fmt.Sprintf("node %s: %s on network %s", hostname(n), errNoAddress, net.obj.Spec.Name)
+	reason := fmt.Sprintf("node %s waits for an address of its own: network %s"+fullNetwork,
+		hostname(n), net.obj.Spec.Name)
 	x.record(Decision{Kind: Allocation, Reason: reason})
 }
 

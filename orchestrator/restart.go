@@ -199,8 +199,6 @@ func (x *pass) restartSlot(sl *slot) {
 func whyNoRestart(t *cluster.Task) string {
 	policy := t.Spec.RestartPolicy
 	switch {
-	case t.JobIteration != nil && hasCompleted(t):
-		return "its work is done"
 	case policy != nil && policy.Condition == swarm.RestartPolicyConditionNone:
 		return "restart condition is none"
 	case policy != nil && policy.Condition == swarm.RestartPolicyConditionOnFailure &&

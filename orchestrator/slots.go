@@ -110,7 +110,7 @@ func (x *pass) reconcileSlot(s *service, num int, stored []*cluster.Task) {
 			sl.keepEarlierRun(x.planned(t))
 		case !s.inCurrentRun(t):
 			if x.endEarlierRun(s, t) {
-				x.recordFor(ScaleDown, s, t.ID, "the job was started again")
+				x.recordFor(ScaleDown, s, t.ID, "the job was started again, and the task belongs to an earlier run")
 			}
 			sl.keepEarlierRun(x.planned(t))
 		case !t.Wanted() && cluster.Before(t.Status.State, swarm.TaskStateAssigned):

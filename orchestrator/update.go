@@ -226,7 +226,7 @@ func (x *pass) updateSlot(s *service, num int, config swarm.UpdateConfig) {
 	}
 	t := x.newTask(s, num)
 	t.Replaces = tasks[0].ID
-	x.recordFor(Update, s, t.ID, "replaces a task because the service was updated")
+	x.recordFor(Update, s, t.ID, "created to replace an older task, because the service was updated")
 	for _, old := range tasks {
 		switch {
 		case old == stays:

@@ -38,7 +38,7 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 	if waitsFor(next, old) {
 		return "the old task keeps running until the new one has a node: " + lack, false
 	}
-	advice := "use --update-order stop-first"
+	advice := "to continue, run the update with --update-order stop-first"
 	if s.rollingBack() {
 		advice += " --rollback-order stop-first"
 	}

@@ -48,7 +48,7 @@ func (a *Accounts) ExplainInGroup(g Group, i int, now time.Time) Decision {
 		among = fmt.Sprintf("the values of %s (%s has %q)", d.Spread[0], nd.name(), value)
 	}
 	d.Why = fmt.Sprintf("it is one of %d tasks that were placed together and divided among %s; "+
-		"the ranking is for a single task, which would have gone to %s", g.N, among, a.byID[alone].name())
+		"had it been the only new task, it would have gone to %s", g.N, among, a.byID[alone].name())
 	return d
 }
 

@@ -14,17 +14,15 @@ import (
 // results are the same.
 
 func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
-	passed := !d.bad
-	var parts []string
+	parts := map[bool][]string{} // by whether the node has enough
 	judge := func(free, need int64, format func(int64) string, what string) {
 		ok := pieces(free, need) > 0
-		passed = passed && ok
 		if need != 0 || !ok {
 			n, f := format(need), format(free)
 			if !ok && n == f {
 				n, f = strconv.FormatInt(need, 10), strconv.FormatInt(free, 10) // rounded they look equal
 			}
-			parts = append(parts, fmt.Sprintf("needs %s%s, %s free", n, what, f))
+			parts[ok] = append(parts[ok], fmt.Sprintf("needs %s%s, %s free", n, what, f))
 		}
 	}
 	judge(nd.cpu-nd.usedCPU, d.cpu, cpus, " CPU")
@@ -32,14 +30,15 @@ func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
 	for _, q := range d.generic {
 		g := nd.generic[q.kind]
 		left := g.left()
-		passed = passed && left > 0 && q.n <= left
-		parts = append(parts, fmt.Sprintf("needs %d %s, %d of %d free", q.n, q.kind, left, g.total()))
+		ok := left > 0 && q.n <= left
+		parts[ok] = append(parts[ok], fmt.Sprintf("needs %d %s, %d of %d free", q.n, q.kind, left, g.total()))
 	}
 	if d.bad {
-		parts = append(parts, "the service reserves a generic resource by name, which no node accepts; "+
+		parts[false] = append(parts[false], "the service reserves a generic resource by name, which no node accepts; "+
 			"reserve a number instead, such as gpu=2")
 	}
-	return FilterResource, passed, strings.Join(parts, "; ")
+	passed := len(parts[false]) == 0
+	return FilterResource, passed, strings.Join(parts[passed], "; ")
 }
 
 // cpus formats billionths of a CPU as CPUs.

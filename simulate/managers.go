@@ -44,8 +44,12 @@ func (w *World) checkLeader() {
 	}
 	if m := w.leader(); m != nil && (!m.Reachable || !w.hasQuorum()) {
 		m.Leader = false
-		w.Notef("there is no leader: %d of %d managers can be reached, and an election needs %d",
-			w.reachableManagers(), len(w.managers), len(w.managers)/2+1)
+		if w.hasQuorum() {
+			w.Notef("there is no leader: %s cannot be reached, so the other managers hold an election", m.Hostname)
+		} else {
+			w.Notef("there is no leader: %d of %d managers can be reached, and an election needs %d",
+				w.reachableManagers(), len(w.managers), len(w.managers)/2+1)
+		}
 	}
 	switch key := (timerKey{kind: election}); {
 	case w.hasLeader() || !w.hasQuorum():

@@ -132,8 +132,8 @@ func Summarize(moves []Move) string {
 	}
 	var parts []string
 	for _, k := range [][2]string{
-		{KindMove, "move"}, {KindStart, "start"}, {KindReplace, "be replaced in place"}, {KindStop, "stop"},
-		{KindWait, "find no node"},
+		{KindMove, "move"}, {KindStart, "start"}, {KindReplace, "be replaced on the same node"},
+		{KindStop, "stop"}, {KindWait, "find no node"},
 	} {
 		if n := counts[k[0]]; n > 0 {
 			parts = append(parts, count(n, "replica")+" would "+k[1])

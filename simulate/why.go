@@ -84,7 +84,8 @@ func (e *Explanation) asDecided(f *Frame, k int, t *cluster.Task) {
 	case perNode(t):
 		d.Why = globalReason
 	case f.Decisions[k].Placement != nil:
-		d.Why = "the scheduler chose that node, but its ranking at the time cannot be reconstructed"
+		d.Why = "the reason is unknown, because the scheduler chooses differently when it repeats the decision " +
+			"(this can happen with a recording from another version of miniswarm)"
 	}
 	for i := range d.Table {
 		d.Table[i].Winner = d.Table[i].NodeID == t.NodeID

@@ -73,7 +73,7 @@ func (f form) change(snap *cluster.Snapshot) (c *change, err error) {
 
 func (c *change) readNodeChange(f form, snap *cluster.Snapshot) error {
 	if f["node"] == "" {
-		return errors.New("the name of the node is missing")
+		return errors.New(`enter the name of a node in the field "Node"`)
 	}
 	nodes, err := simulate.FindNodes(simulate.Frame{Snapshot: snap}, f["node"])
 	if err != nil {
@@ -107,7 +107,7 @@ func (c *change) readNodeChange(f form, snap *cluster.Snapshot) error {
 func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 	s := cmp.Or(snap.Service(f["service"]), snap.ServiceNamed(f["service"]))
 	if s == nil {
-		return fmt.Errorf("there is no service %q at this step of the time line", f["service"])
+		return errors.New(`there is no such service at this step of the time line: choose one in the field "Service"`)
 	}
 	c.serviceID, c.title, c.behavior.Service = s.ID, s.Spec.Name, s.Spec.Name
 	switch c.kind {
@@ -125,7 +125,7 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 		return err
 	case "update":
 		if s.Spec.TaskTemplate.ContainerSpec == nil {
-			return fmt.Errorf("service %s has no image to change; choose another service", s.Spec.Name)
+			return fmt.Errorf("service %s runs no containers, so it has no image; choose another service", s.Spec.Name)
 		}
 		c.title += " gets the image " + f["image"]
 		c.editService = func(spec *swarm.ServiceSpec) { spec.TaskTemplate.ContainerSpec.Image = f["image"] }

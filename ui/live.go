@@ -2,6 +2,7 @@ package ui
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -93,7 +94,7 @@ func (l *Live) apply(ctx context.Context, c *change) (err error) {
 func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, serviceID string) (string, error) {
 	s := snap.Service(serviceID)
 	if s == nil {
-		return "", fmt.Errorf("service %s no longer exists", serviceID)
+		return "", errors.New("this service no longer exists")
 	}
 	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
 	defer cancel()

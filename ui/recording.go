@@ -21,8 +21,6 @@ func (s *Server) AddRecording(ctx context.Context, name string, r io.Reader) err
 		src.observe(frame)
 	}
 	switch {
-	case len(src.steps) == 0 && damage == nil:
-		return fmt.Errorf("%s: the recording is empty; make one with 'miniswarm record'", name)
 	case len(src.steps) == 0 || ctx.Err() != nil:
 		return fmt.Errorf("%s: %w", name, damage)
 	case damage != nil:

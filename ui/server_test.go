@@ -132,11 +132,11 @@ func TestMistakesInAFormAreNamed(t *testing.T) {
 	s := serve(t, Options{SandboxNodes: 5})
 	for text, f := range map[string]form{
 		"unknown kind":     {},
-		"node is missing":  {"kind": "drain"},
+		`field "Node"`:     {"kind": "drain"},
 		"node9":            {"kind": "fail", "node": "node9"},
 		"2 nodes":          {"kind": "fail", "node": "zone=a"},
 		"label is missing": {"kind": "label", "node": "node1", "label": "=x"},
-		"no service":       {"kind": "remove", "service": "shop"},
+		"no such service":  {"kind": "remove", "service": "shop"},
 		"invalid replicas": {"kind": "scale", "service": "web", "replicas": "99999999999"},
 		"invalid count":    {"kind": "add", "count": "-1"},
 		"invalid CPUs":     {"kind": "add", "count": "1", "cpus": "NaN"},

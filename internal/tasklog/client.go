@@ -70,8 +70,8 @@ func (c *Client) Read(
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		reason, _ := io.ReadAll(io.LimitReader(resp.Body, 200)) // the status alone will do
-		return SourceError(fmt.Sprintf("the task's node did not send the log: it answered %s (%q); "+
-			"use 'docker logs' on that node", resp.Status, bytes.TrimSpace(reason)))
+		return SourceError(fmt.Sprintf("the node did not understand the request for the log (%s: %q); "+
+			"check that it runs the same version of miniswarm as the managers", resp.Status, bytes.TrimSpace(reason)))
 	}
 	for in := bufio.NewReader(resp.Body); ; {
 		kind, m, err := readFrame(in)

@@ -121,7 +121,7 @@ async function applyInSandbox() {
 function confirmAndApply({ title, answer }) {
   const dialog = /** @type {HTMLDialogElement} */ (byID('confirm'));
   render(dialog, h('h2', { id: 'confirm-title' }, 'Change the live cluster?'),
-    h('p.callout', {}, h('b', {}, title), answer),
+    h('p.callout', {}, h('b', {}, `If you confirm: ${title}`), answer),
     h('div.actions', {}, button('Cancel', () => dialog.close()), button('Change the cluster', () => {
       dialog.close();
       apply();

@@ -36,6 +36,16 @@ type demo struct {
 	one, four, twelve phase // the loads of steps 2, 8 and 10
 }
 
+// Hints follow an unexpected result.
+const (
+	// cpuHint is for a measurement that is worse than expected.
+	cpuHint = " (all hosts share this machine's CPUs, so a small or busy machine can cause this)"
+	// againHint is for a result that depends on timing.
+	againHint = "; a busy machine can cause this: run the demo again, and report a bug if it happens again"
+	// binaryHint is for output that the demo does not understand.
+	binaryHint = "; the miniswarm binary may not match this demo: rebuild it with 'make build'"
+)
+
 // expect returns an error if a result is not as expected.
 func expect(ok bool, format string, args ...any) error {
 	if ok {

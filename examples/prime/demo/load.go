@@ -64,6 +64,11 @@ func (s *demo) measureLoad(
 	return p, check(p)
 }
 
+// failsLessThan reports whether no request failed, or a smaller part than in the other phase.
+func (p phase) failsLessThan(other phase) bool {
+	return p.failureRate() == 0 || p.failureRate() < other.failureRate()
+}
+
 // failureRate returns the failed part of a phase's requests.
 func (p phase) failureRate() float64 {
 	if p.Answered+p.Failures == 0 {

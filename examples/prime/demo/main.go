@@ -51,7 +51,7 @@ func run(ctx context.Context, args []string, out *os.File) (err error) {
 	flags.StringVar(&set.report, "report", "out/demo-report.json", "`file` for the results")
 	flags.StringVar(&set.stateDir, "state-dir", lab.DefaultRoot,
 		"`directory` for the hosts' disks; not on an overlay file system")
-	flags.IntVar(&set.users, "users", 1000, "number of users")
+	flags.IntVar(&set.users, "users", 1000, "number of simulated users that send requests")
 	flags.DurationVar(&set.steady, "steady", 8*time.Second, "duration of each measurement")
 	if err := flags.Parse(args); err != nil {
 		return err

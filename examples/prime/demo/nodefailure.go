@@ -150,7 +150,7 @@ func (s *demo) failUnderLoad(ctx context.Context, crowds ...*loadgen.Generator) 
 			break
 		}
 		if err := expect(time.Since(died) < maxReplaceTime, "%s after the failure of %s only %d of 12 replicas "+
-			"run elsewhere", maxReplaceTime, failedNode, len(elsewhere)); err != nil {
+			"run elsewhere"+againHint, maxReplaceTime, failedNode, len(elsewhere)); err != nil {
 			return nil, nil, err
 		}
 		if err := sleep(ctx, 100*time.Millisecond); err != nil {
@@ -186,18 +186,19 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 	if err != nil {
 		return err
 	}
-	if err := expect(counts["vm1"]+counts["vm2"] == 12, "vm1 and vm2 run %d and %d replicas, not 12 in total",
+	if err := expect(counts["vm1"]+counts["vm2"] == 12, "vm1 and vm2 run %d and %d replicas, not 12 in total"+againHint,
 		counts["vm1"], counts["vm2"]); err != nil {
 		return err
 	}
 	s.out.ok("all 12 replicas run on the other nodes, the last %.1f s after the failure", s.report.Seconds.Replace)
 
 	s.report.Seconds.Recover = round(p.recovered().Seconds())
-	if err := expect(p.recovered() < maxRecoverTime, "new connections through %s failed for %.1f s; the limit is %s",
+	if err := expect(p.recovered() < maxRecoverTime,
+		"new connections through %s failed for %.1f s, and the limit is %s"+againHint,
 		strings.Join(others, " and "), p.recovered().Seconds(), maxRecoverTime); err != nil {
 		return err
 	}
-	s.out.ok("the other nodes stopped sending new connections to %s after %.2f s; until then %d of %d failed",
+	s.out.ok("the other nodes stopped sending new connections to %s after %.2f s; %d of %d test connections failed",
 		failedNode, s.report.Seconds.Recover, p.failed, p.attempts)
 	if p.refused > 0 {
 		s.out.note("       (%d more were refused by new replicas that did not listen yet)", p.refused)
@@ -210,7 +211,8 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 		s.report.phase(name, direct.Phases[i])
 	}
 	if err := expect(during.Targets[dead].Failures+after.Targets[dead].Failures > 0,
-		"the failed node still answered every request"); err != nil {
+		"no request to %s failed after the demo turned it off; this is a bug in miniswarm, please report it",
+		failedNode); err != nil {
 		return err
 	}
 	for target, n := range after.Targets {

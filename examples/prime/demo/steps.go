@@ -34,7 +34,8 @@ func (s *demo) oneContainer(ctx context.Context) error {
 		return err
 	}
 	s.one = p
-	s.out.ok("the container is overloaded: %.0f %% of the requests fail", 100*p.failureRate())
+	s.out.ok("the container is overloaded: %.0f %% of the requests fail, and the slowest 5 %% take %.0f ms or more",
+		100*p.failureRate(), p.P95)
 	return s.run(ctx, "vm1", "docker", "rm", "-f", "fastapi-app-prime")
 }
 
@@ -52,7 +53,7 @@ func (s *demo) formCluster(ctx context.Context) error {
 	}
 	line := joinLine.FindStringSubmatch(text)
 	if err := expect(initialized.MatchString(text) && line != nil,
-		"init printed %q, not its confirmation and a join command", text); err != nil {
+		"init should print a confirmation followed by a join command, but printed %q"+binaryHint, text); err != nil {
 		return err
 	}
 	for _, host := range []string{"vm2", "vm3"} {
@@ -61,7 +62,7 @@ func (s *demo) formCluster(ctx context.Context) error {
 			return err
 		}
 		if err := expect(strings.TrimSpace(text) == "This node joined a swarm as a worker.",
-			"%s did not join as a worker: join printed %q", host, text); err != nil {
+			"%s did not join as a worker: join printed %q"+binaryHint, host, text); err != nil {
 			return err
 		}
 	}
@@ -76,7 +77,7 @@ func (s *demo) formCluster(ctx context.Context) error {
 		return err
 	}
 	if err := expect(text == "vm1 Ready Active Leader true\nvm2 Ready Active  false\nvm3 Ready Active  false",
-		"node ls does not show three ready nodes with vm1 as the leader: %q", text); err != nil {
+		"node ls does not show three ready nodes with vm1 as the leader: %q"+againHint, text); err != nil {
 		return err
 	}
 	s.out.ok("three nodes are Ready, vm1 leads")
@@ -111,7 +112,7 @@ func (s *demo) deployFour(ctx context.Context) error {
 		return err
 	}
 	if err := expect(slices.Equal(slices.Sorted(maps.Values(counts)), []int{1, 1, 2}),
-		"the nodes run %d, %d and %d replicas, not 1, 1 and 2",
+		"the nodes run %d, %d and %d replicas, not 1, 1 and 2"+againHint,
 		counts["vm1"], counts["vm2"], counts["vm3"]); err != nil {
 		return err
 	}
@@ -123,9 +124,6 @@ func (s *demo) deployFour(ctx context.Context) error {
 	}
 	return nil
 }
-
-// cpuHint follows a measurement that is worse than expected.
-const cpuHint = " (all hosts share this machine's CPUs, so a small or busy machine can cause this)"
 
 // loadFour is step 8: load on the published port of every node.
 func (s *demo) loadFour(ctx context.Context) error {
@@ -141,15 +139,15 @@ func (s *demo) loadFour(ctx context.Context) error {
 			expect(p.RequestsPerSecond >= 2*s.one.RequestsPerSecond, "four replicas handle %.0f requests/s, "+
 				"one handled %.0f; expected at least twice as many"+cpuHint,
 				p.RequestsPerSecond, s.one.RequestsPerSecond),
-			expect(p.failureRate() < s.one.failureRate(), "%.1f %% of the requests fail with four replicas; "+
-				"expected less than the %.1f %% with one container"+cpuHint,
+			expect(p.failsLessThan(s.one), "%.1f %% of the requests fail with four replicas; "+
+				"expected none, or less than the %.1f %% with one container"+cpuHint,
 				100*p.failureRate(), 100*s.one.failureRate()))
 	}, s.urls()...)
 	if err != nil {
 		return err
 	}
 	s.four = p
-	s.out.ok("%.1f times the responses of one container; failed requests fell from %.1f %% to %.1f %% "+
+	s.out.ok("%.1f times the responses of one container; failed requests went from %.1f %% to %.1f %% "+
 		"(this load may still be too much for four replicas)",
 		p.RequestsPerSecond/max(1, s.one.RequestsPerSecond), 100*s.one.failureRate(), 100*p.failureRate())
 	return nil
@@ -179,13 +177,14 @@ func (s *demo) deployTwelve(ctx context.Context) error {
 		return err
 	}
 	for host, n := range counts {
-		if err := expect(n == 4, "%s runs %d of the 12 replicas, not 4", host, n); err != nil {
+		if err := expect(n == 4, "%s runs %d of the 12 replicas, not 4"+againHint, host, n); err != nil {
 			return err
 		}
 	}
 	s.out.ok("every node runs 4 replicas")
 	for id, started := range s.firstContainers {
-		if err := expect(now[id] == started, "scaling up stopped or restarted container %.12s", id); err != nil {
+		if err := expect(now[id] == started,
+			"container %.12s stopped or restarted while the service was scaled up"+againHint, id); err != nil {
 			return err
 		}
 		s.report.KeptIDs = append(s.report.KeptIDs, id)
@@ -212,8 +211,8 @@ func (s *demo) loadTwelve(ctx context.Context) error {
 		return err
 	}
 	s.twelve = p
-	s.out.ok("throughput is similar or higher; %d requests failed, compared to %d with four replicas", p.Failures,
-		s.four.Failures)
+	s.out.ok("%.0f requests/s and %d failed requests, compared to %.0f and %d with four replicas",
+		p.RequestsPerSecond, p.Failures, s.four.RequestsPerSecond, s.four.Failures)
 	return nil
 }
 
@@ -228,7 +227,7 @@ func (s *demo) checkServiceList(ctx context.Context, replicas string) error {
 		return err
 	}
 	want := fmt.Sprintf("%s replicated %s %s *:80->8000/tcp", serviceName, replicas, s.image)
-	return expect(text == want, "service ls says %q, not %q", text, want)
+	return expect(text == want, "service ls says %q, not %q"+againHint, text, want)
 }
 
 // checkPlacement shows "docker ps" on each running node. It returns the number of replicas of each node, and the start
@@ -263,7 +262,8 @@ func (s *demo) checkPlacement(ctx context.Context, after string) (map[string]int
 		for line := range strings.Lines(text) {
 			f := strings.Fields(line)
 			if err := expect(len(f) == 3 && containerName.MatchString(f[2]),
-				"a container on %s is not named like a replica: %q", h.Name, strings.TrimSpace(line)); err != nil {
+				"a container on %s is not named %s.SLOT.TASK-ID: docker inspect printed %q"+binaryHint,
+				h.Name, serviceName, strings.TrimSpace(line)); err != nil {
 				return nil, nil, err
 			}
 			containers[f[0]] = f[1]
@@ -297,7 +297,7 @@ func (s *demo) wantedTasks(ctx context.Context) ([]task, error) {
 	}
 	var tasks []task
 	if err := json.Unmarshal([]byte(text), &tasks); err != nil {
-		return nil, fmt.Errorf("cannot read the details of the tasks: %w", err)
+		return nil, fmt.Errorf("cannot read the output of 'miniswarm task inspect': %w"+binaryHint, err)
 	}
 	return tasks, nil
 }
@@ -311,7 +311,7 @@ func (s *demo) timeToConverge(ctx context.Context, began time.Time, n int) (floa
 	}
 	last := began
 	for _, t := range tasks {
-		if err := expect(t.Status.State == "running", "task %s is %s, not running", t.ID,
+		if err := expect(t.Status.State == "running", "task %s is %s, not running"+againHint, t.ID,
 			t.Status.State); err != nil {
 			return 0, err
 		}
@@ -319,5 +319,6 @@ func (s *demo) timeToConverge(ctx context.Context, began time.Time, n int) (floa
 			last = t.Status.Timestamp
 		}
 	}
-	return round(last.Sub(began).Seconds()), expect(len(tasks) == n, "the service has %d tasks, not %d", len(tasks), n)
+	return round(last.Sub(began).Seconds()), expect(len(tasks) == n,
+		"the service has %d tasks, not %d"+againHint, len(tasks), n)
 }
