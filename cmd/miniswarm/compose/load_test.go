@@ -61,6 +61,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 	}
 	for _, c := range [][2]string{
 		{"prots: [80]\n  db: {imgae: a}\n  a: {x: 1}", "f:4: services.web.prots: unknown key; did you mean ports?"},
+		{"replicas: 1", "f:4: services.web.replicas: unknown key at this level; did you mean to put it under deploy?"},
 		{"deploy: {Replica: 1}", "f:4: services.web.deploy.Replica: unknown key; did you mean replicas?"},
 		{"ports:\n    - 80\n    - x:1\n  a: {ports: [y]}", "f:6: services.web.ports.1: invalid hostPort: x"},
 		{"ports:", "f:4: services.web.ports: has no value"},
@@ -110,6 +111,19 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 				t.Errorf("%q:\n got %v\nwant %s", c[0], err, c[1])
 				break
 			}
+		}
+	}
+}
+
+func TestRestartNoIsNotedOnlyWhereIgnored(t *testing.T) {
+	for rest, want := range map[string]bool{
+		"": true,
+		"  next: {image: a, depends_on: {web: {condition: service_completed_successfully}}}\n": false,
+	} {
+		s := mustLoad(t, fileWith(web+"    restart: 'no'\n"+rest))
+		got := slices.ContainsFunc(s.Notes, func(n Note) bool { return strings.Contains(n.Text, `"no" is ignored`) })
+		if got != want {
+			t.Errorf("%q: notes %v", rest, s.Notes)
 		}
 	}
 }

@@ -26,7 +26,9 @@ func (s *Stack) normalize() error {
 		c.spec()
 		first = cmp.Or(first, c.err)
 	}
-	return cmp.Or(first, s.resolveDependencies())
+	first = cmp.Or(first, s.resolveDependencies())
+	s.noteIgnoredRestarts()
+	return first
 }
 
 // mapping returns a value of the model as a mapping, or nil.

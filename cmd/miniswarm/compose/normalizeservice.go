@@ -173,8 +173,8 @@ func fileReferences[T model.ServiceSecretConfig | model.ServiceConfigObjConfig](
 			in.Target = "" // Compose's default, which Swarm spells in another way
 		}
 		if seen[in.Source] && c.isMerged(key) {
-			c.stack.noteOnce(c.at(key), "merged with the earlier list, keeping one item for each target; "+
-				"docker stack deploy would keep one for each source")
+			c.stack.noteOnce(c.at(key), differs(in.Source+" is mounted at every path that the files give it",
+				"docker stack deploy would keep only one of the paths"))
 		}
 		seen[in.Source] = true
 		return T(in)
@@ -210,8 +210,8 @@ func (c *service) ports() (out []model.ServicePortConfig) {
 			}
 			if !ok && seen[n] && len(c.stack.findAll("services", c.Name)) > 1 {
 				c.stack.noteOnce(c.at("ports"), differs(
-					"entries that differ in protocol or have no published port are all kept",
-					"docker stack deploy would merge them"))
+					"ports that differ only in protocol, or that name only a container port, are each published",
+					"docker stack deploy would drop some of them"))
 			}
 			index[key], seen[n], out = len(out), true, append(out, p)
 		}
@@ -326,10 +326,20 @@ func (c *service) noteRestart() {
 	case c.Restart == "always" || c.Restart == "unless-stopped":
 		text = "read as deploy.restart_policy with condition: any"
 	case c.Restart == "no":
-		text = `"no" is ignored unless another service waits for this one to complete; ` +
-			"to prevent restarts, set deploy.restart_policy.condition to none"
+		return // see noteIgnoredRestarts
 	}
 	c.stack.note(c.at("restart"), text)
+}
+
+// noteIgnoredRestarts notes restart: "no" where it has no effect. That is known only once the dependencies are
+// resolved, because a service that others wait for gets a restart policy.
+func (s *Stack) noteIgnoredRestarts() {
+	for _, key := range sortedKeys(s.services) {
+		if c := s.services[key]; c.Restart == "no" && c.Deploy.RestartPolicy == nil {
+			s.note(c.at("restart"), `"no" is ignored, as in docker stack deploy; `+
+				"to prevent restarts, set deploy.restart_policy.condition to none")
+		}
+	}
 }
 
 // addHostAccess adds the labels that ask for privileges, devices and GPUs.

@@ -141,9 +141,9 @@ func (d *document) scanIncluded(item entry) error {
 	if len(files) == 0 {
 		return at.error("the key path is missing: it names the file to include")
 	}
-	dir := filepath.Dir(d.path(files[0].value))
+	dir, origin := filepath.Dir(d.path(files[0].value)), "the directory of the first file under path"
 	if n := get(item.value, "project_directory"); !isNull(n) {
-		dir = d.path(n)
+		dir, origin = d.path(n), "the project_directory"
 	}
 	var envFiles []string
 	for _, e := range items(get(item.value, "env_file")) {
@@ -169,9 +169,8 @@ func (d *document) scanIncluded(item entry) error {
 			return withPlace(err, at)
 		}
 		if filepath.Dir(d.path(file.value)) != filepath.Clean(dir) {
-			d.stack.note(at, "paths in "+shortPath(d.path(file.value))+" are relative to the directory "+
-				shortPath(dir)+"; change them if you wrote them relative to the file itself, "+
-				"as older versions of miniswarm expected")
+			d.stack.note(at, "paths in "+shortPath(d.path(file.value))+" are relative to "+shortPath(dir)+
+				" ("+origin+"); change any that you wrote relative to the file's own directory")
 		}
 		opened = append(opened, copiedFile{docs: docs})
 		for _, included := range docs {

@@ -131,7 +131,7 @@ func (d *document) noteValue(e entry, at place, pattern string) {
 		var read any
 		if hasValue && at.raw != "" && e.value.Tag != "!!str" && e.value.Decode(&read) == nil &&
 			!strings.EqualFold(fmt.Sprint(read), at.raw) {
-			d.stack.note(at, fmt.Sprintf("YAML reads this as %v; to keep it as written, put it in quotes", read))
+			d.stack.note(at, fmt.Sprintf("YAML reads %s as %v; to keep it as written, put it in quotes", at.raw, read))
 		}
 	}
 	switch {

@@ -112,6 +112,15 @@ func (r *rule) unknownKey(key string) string {
 	if strings.Contains(key, "\u00a0") {
 		return "unknown key: replace the no-break space (U+00A0) with a normal space"
 	}
+	var nested []string
+	for _, name := range sortedKeys(r.Properties) {
+		if child, _ := r.Properties[name].forType("object"); child != nil && child.Properties[key] != nil {
+			nested = append(nested, name)
+		}
+	}
+	if nested != nil {
+		return "unknown key at this level; did you mean to put it under " + alternatives(nested) + "?"
+	}
 	text := "unknown key: check its spelling and indentation; keys of your own begin with x-"
 	best := min(len(key)/2, 2) + 1
 	for _, name := range sortedKeys(r.Properties) {

@@ -259,9 +259,8 @@ func (s *Stack) escapeDeployed(text string, lines []place) (_ string, escaped ma
 		isClear := composeLine.MatchString(variable) || strings.Contains(p.raw, "${") || strings.Contains(p.raw, " #")
 		if !isClear && plainVariable.MatchString(p.raw) && s.opts.IsDeployed(s.Name, variable) {
 			all[p.line-1], escaped[p.line] = strings.ReplaceAll(variable, "$", "$$"), true
-			s.note(p, "$ is kept as written, because the deployed stack already uses this value, "+
-				"so the containers see no change; once you edit the value or remove the stack, $$ becomes $ and "+
-				"a word after $ may be read as a variable; to prevent that, put the value in single quotes")
+			s.note(p, "the value is used exactly as written, with every $, only because the deployed stack already "+
+				"has it; put it in single quotes, which keeps it the same now and literal after any later edit")
 		}
 	}
 	return strings.Join(all, "\n"), escaped

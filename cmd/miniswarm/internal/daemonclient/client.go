@@ -108,11 +108,11 @@ func Open(
 	if err != nil {
 		return nil, fmt.Errorf("invalid daemon address %q: %w", cl.DaemonHost(), err)
 	}
-	address := host.Host
+	base := url.URL{Scheme: "http", Host: host.Host} // its String escapes the zone of an IPv6 address
 	if host.Scheme != "tcp" {
-		address = "miniswarm" // any name will do: the transport connects to the socket
+		base.Host = "miniswarm" // any name will do: the transport connects to the socket
 	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+address+path, body)
+	req, err := http.NewRequestWithContext(ctx, method, base.String()+path, body)
 	if err != nil {
 		return nil, fmt.Errorf("invalid request %s: %w", path, err)
 	}

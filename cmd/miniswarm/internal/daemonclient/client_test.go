@@ -1,12 +1,29 @@
 package daemonclient
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"testing"
+
+	"github.com/docker/docker/client"
 )
+
+func TestAddressMayHaveAZone(t *testing.T) {
+	errDialed := errors.New("dialed")
+	dial := func(context.Context, string, string) (net.Conn, error) { return nil, errDialed }
+	const host = "tcp://[2001:db8::1%25eth0]:2375"
+	cl, err := client.NewClientWithOpts(client.WithHost(host), client.WithDialContext(dial))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Get(t.Context(), cl, "/metrics"); !errors.Is(err, errDialed) {
+		t.Errorf("got %v, want %v", err, errDialed)
+	}
+}
 
 func TestWithAdvice(t *testing.T) {
 	for _, c := range []struct {

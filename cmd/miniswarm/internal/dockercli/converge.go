@@ -153,9 +153,9 @@ func watchTasks(
 				out.message(r)
 			}
 		}
-		now, status := make(map[string]bool), "no longer matters: every task now has a node"
+		now, status := make(map[string]bool), "every task now has a node, so no action is needed"
 		if len(current) == 0 || slices.ContainsFunc(current, func(t swarm.Task) bool { return t.NodeID == "" }) {
-			status = "for the current status, run 'miniswarm service explain -v " + svc.Spec.Name + "'"
+			status = "checking again whether a task fits there"
 		}
 		if i := slices.IndexFunc(current, lacksNode); i >= 0 {
 			for _, r := range pendingReasons(ctx, cl, current[i].ID) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -79,8 +80,11 @@ func printDryRun(ctx context.Context, rc *recordingCLI, path string, request any
 	rc.mute = false
 	rec := rc.recorder()
 	body, err := json.Marshal(request)
+	if value, ok := errors.AsType[*json.UnsupportedValueError](err); ok { // NaN or infinity; a spec has no other floats
+		return fmt.Errorf("invalid max-failure-ratio %s: use a number from 0 to 1", value.Str)
+	}
 	if err != nil {
-		return fmt.Errorf("cannot encode the request for a dry run: %w", err)
+		return fmt.Errorf("cannot encode the request for a dry run: %w; %s", err, reportBug)
 	}
 	answer, err := daemonclient.Do(ctx, rec.APIClient, http.MethodPost, path, bytes.NewReader(body))
 	if err != nil {

@@ -113,8 +113,5 @@ func suggestExplainService(ctx context.Context, cl client.APIClient, ref string,
 	if _, _, inspectErr := cl.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{}); inspectErr != nil {
 		return err
 	}
-	return advice.Add(
-		err, "%[1]s is a service. Run 'miniswarm service explain %[1]s', or name one of its tasks, such as %[1]s.1.",
-		ref,
-	)
+	return advice.Add(err, "%[1]s is a service. Run 'miniswarm service explain %[1]s'.", ref)
 }

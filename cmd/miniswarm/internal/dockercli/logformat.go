@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/docker/docker/pkg/stdcopy"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 )
 
 // logFormat says how log lines are printed. Without color they look like those of "docker service logs".
@@ -42,6 +44,10 @@ func copyFrames(stdout, stderr io.Writer, stream io.Reader) error {
 		}
 		if frame.Reset(); err == nil {
 			_, err = io.CopyN(&frame, in, int64(binary.BigEndian.Uint32(header[4:])))
+		}
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return advice.Add(fmt.Errorf("the output is incomplete: the connection to the daemon was lost: %w", err),
+				"If 'miniswarm doctor' shows that the daemon is running, repeat the command.")
 		}
 		if err != nil {
 			return fmt.Errorf("the output is incomplete: cannot read the logs from the daemon: %w", err)

@@ -3,11 +3,21 @@ package dockercli
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
 	"github.com/docker/docker/pkg/stdcopy"
 )
+
+func TestBrokenLogStreamHasAdvice(t *testing.T) {
+	for _, stream := range []string{"\x01\x00", "\x01\x00\x00\x00\x00\x00\x00\x09half"} {
+		err := copyFrames(io.Discard, io.Discard, strings.NewReader(stream))
+		if err == nil || !strings.Contains(err.Error(), "'miniswarm doctor'") {
+			t.Errorf("%q: %v", stream, err)
+		}
+	}
+}
 
 func TestLogFormat(t *testing.T) {
 	for want, format := range map[string]logFormat{

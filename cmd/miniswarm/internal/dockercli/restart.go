@@ -47,9 +47,13 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string) error {
 	// Another update would replace the spec that a rollback returns to.
 	if svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused {
 		if svc.JobStatus != nil {
-			return advice.Add(fmt.Errorf("job %s was not restarted: its last run failed, "+
-				"and after a restart you could no longer roll back to an earlier version", svc.Spec.Name),
-				"To restart it anyway, run 'miniswarm service update --force %s'.", svc.Spec.Name)
+			err := advice.Add(fmt.Errorf("job %s was not restarted, because its last run failed", svc.Spec.Name),
+				"To run the same version again, run 'miniswarm service update --force %s'.", svc.Spec.Name)
+			if svc.PreviousSpec == nil {
+				return err
+			}
+			return advice.Add(err, "That counts as an update, and a rollback undoes only the last update.\n"+
+				"To run the previous version instead, run 'miniswarm service rollback %s'.", svc.Spec.Name)
 		}
 		return advice.Add(fmt.Errorf("service %s was not restarted, because its last update failed", svc.Spec.Name),
 			"To return to the previous version, run 'miniswarm service rollback %[1]s'.\n"+

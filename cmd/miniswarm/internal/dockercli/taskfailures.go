@@ -59,7 +59,8 @@ var registryRefusal = regexp.MustCompile(`(?i)no basic auth credentials|pull acc
 func withTaskAdvice(service, text string) string {
 	text = strings.TrimSpace(text)
 	if registryRefusal.MatchString(text) {
-		return text + " (check the image's name; for a private image, run 'docker login' and add --with-registry-auth)"
+		return text + " (check the image's name; for a private image, run 'docker login', then use " +
+			"--with-registry-auth with 'service create', 'service update', or 'stack deploy')"
 	}
 	for _, a := range taskAdvice {
 		if strings.Contains(text, a.text) {
@@ -85,9 +86,9 @@ func withTaskError(ctx context.Context, cl client.APIClient, text string) string
 	case t.Status.Err != "":
 		return text + ": " + strings.TrimSpace(t.Status.Err)
 	case t.Status.State == swarm.TaskStateComplete:
-		return text + ", which exited with code 0"
+		return text + ", which exited with code 0; its command must keep running"
 	}
-	return fmt.Sprintf("%s, which is %s", text, t.Status.State)
+	return text + ", which ended by itself too soon, without an error message"
 }
 
 // explainPausedUpdate adds the error of the failed task to an error about a paused update.
