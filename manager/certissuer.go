@@ -42,8 +42,11 @@ func (i *certIssuer) Issue(
 	self, leaderID, leaderAddr := i.m.Leader()
 	if !self {
 		if leaderAddr == "" {
-			return identity.IssueResponse{}, unavailable("the cluster has no leader at present; try again, " +
-				"and if this lasts, run 'miniswarm doctor' on a manager")
+			text := "the cluster has no leader at present"
+			if peer == nil { // a node that renews its certificate retries, and logs advice of its own
+				text += "; try again, and if this lasts, run 'miniswarm doctor' on a manager"
+			}
+			return identity.IssueResponse{}, unavailable(text)
 		}
 		return i.m.client.ForwardIssue(ctx, leaderAddr, leaderID, i.m.cfg.Credentials, req, peer, addr)
 	}
@@ -129,7 +132,7 @@ func (i *certIssuer) recordNode(
 			g.NodeID, err)
 	}
 	if err != nil {
-		return "", fmt.Errorf("cannot register node %s in the cluster: %w", g.NodeID, err)
+		return "", fmt.Errorf("cannot look up the role of node %s: %w", g.NodeID, err)
 	}
 	return role, nil
 }
@@ -165,13 +168,9 @@ func (m *Manager) RenewHere(ctx context.Context, csrPEM []byte) (identity.IssueR
 // this manager as soon as they are reached.
 func (m *Manager) RenewAlone(csrPEM []byte) (identity.IssueResponse, error) {
 	refuse := func(reason string) (identity.IssueResponse, error) {
-		return identity.IssueResponse{}, fmt.Errorf(
-			"node %s needs another manager to renew its expired certificate, because %s; "+
-				"it keeps asking the other managers, so make sure that they run and can be reached",
-			m.cfg.NodeID, reason)
+		return identity.IssueResponse{}, errors.New("this node cannot sign its own certificate, because " + reason)
 	}
-	const notManager = "its copy of the cluster state does not list it as a manager " +
-		"(it was demoted or removed, or its promotion is not complete)"
+	const notManager = "it is not a manager at present"
 	own := m.cfg.Credentials.Current()
 	snap := m.cfg.Store.Snapshot()
 	c := snap.Cluster()

@@ -90,9 +90,8 @@ func requireOwnNodeID(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller, _ := identity.FromContext(r.Context())
 		if node := r.Header.Get(raftstore.HeaderNode); node != "" && node != caller.NodeID {
-			writeError(w, http.StatusForbidden, "the refused node has the certificate of node "+caller.NodeID+
-				" but the raft data of node "+node+
-				"; on the refused node, run 'miniswarm leave --force' and join again")
+			writeError(w, http.StatusForbidden, "your node ("+caller.NodeID+") has the raft data of a different node; "+
+				"on your node (the machine with this log), run 'miniswarm leave --force' and join again")
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -67,10 +67,10 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 	}
 	switch n := snap.Node(nodeID); {
 	case n == nil:
-		return refuse(http.StatusNotFound, "the requesting node is not part of this swarm, so retrying will not help; "+
-			"on the requesting node, run 'miniswarm leave --force' and join again")
+		return refuse(http.StatusNotFound, "your node ("+nodeID+") has been removed from the cluster; "+
+			"to add it again, run 'miniswarm leave --force' on it, then 'miniswarm join'")
 	case n.Spec.Role != swarm.NodeRoleManager:
-		return refuse(http.StatusForbidden, "the requesting node was demoted in the meantime; "+
+		return refuse(http.StatusForbidden, "your node ("+nodeID+") was demoted in the meantime; "+
 			"it will stop trying and continue as a worker by itself")
 	case !req.WireGuard && slices.ContainsFunc(slices.Collect(snap.Networks()), (*cluster.Network).Encrypted):
 		return refuse(http.StatusForbidden, dispatcher.ErrCannotEncrypt.Error()) // as leader it would spread no keys

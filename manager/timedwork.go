@@ -12,6 +12,8 @@ import (
 // runTimedWork makes the changes that a user could make by hand at the right time: it starts the runs of jobs with a
 // schedule, and automatic rebalances. They are not part of the orchestrator's pass, so that a dry run comes to an end.
 func (m *Manager) runTimedWork(ctx context.Context) error {
+	const todo = "the leader tries again if it is still due; if this repeats, run 'miniswarm doctor'"
+	worthWarning := func(err error) bool { return ctx.Err() == nil && !cluster.Retryable(err) }
 	jobs := jobStarter{logger: m.cfg.Logger}
 	var rebalancer orchestrator.AutoRebalancer
 	tick := time.NewTicker(time.Second)
@@ -24,17 +26,16 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 		}
 		snap, now := m.cfg.Store.Snapshot(), m.cfg.Now()
 		// Work whose commit fails stays due.
-		commit := func(changes ...cluster.Change) bool {
+		commit := func(changes ...cluster.Change) error {
 			_, err := m.cfg.Store.Propose(ctx, &cluster.Txn{Time: now, Changes: changes})
-			if err != nil && ctx.Err() == nil && !cluster.Retryable(err) {
-				m.cfg.Logger.Warn("scheduled run or rebalance not started", "err", err,
-					"todo", "the leader tries again; if this repeats, run 'miniswarm doctor'")
-			}
-			return err == nil
+			return err
 		}
 		for _, job := range jobs.due(snap, now) {
-			if commit(cluster.UpdateOf(job)) {
+			if err := commit(cluster.UpdateOf(job)); err == nil {
 				m.cfg.Logger.Info("scheduled run started", "service", job.Spec.Name, "run", job.JobStatus.JobIteration.Index)
+			} else if worthWarning(err) {
+				m.cfg.Logger.Warn("start of scheduled run not confirmed", "service", job.Spec.Name, "err", err,
+					"todo", todo)
 			}
 		}
 		for moves := range slices.Chunk(rebalancer.Due(snap, now), maxBatch) {
@@ -42,8 +43,10 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 			for _, move := range moves {
 				changes = append(changes, move.Change())
 			}
-			if commit(changes...) {
+			if err := commit(changes...); err == nil {
 				m.cfg.Logger.Info("automatic rebalance started", "moves", len(moves))
+			} else if worthWarning(err) {
+				m.cfg.Logger.Warn("start of automatic rebalance not confirmed", "err", err, "todo", todo)
 			}
 		}
 	}

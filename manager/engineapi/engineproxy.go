@@ -1,6 +1,7 @@
 package engineapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"strings"
 	"time"
 
@@ -150,7 +152,8 @@ func (e *engine) get(ctx context.Context, path string, query url.Values, v any) 
 
 func decodeAnswer(resp *http.Response, v any) error {
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		return httpapi.ReadError(resp, "the Docker Engine of the node that handled this request")
+		host, _ := os.Hostname() // the request may have been forwarded from another machine
+		return httpapi.ReadError(resp, "the Docker Engine on "+cmp.Or(host, "the node that handled this request"))
 	}
 	err := json.NewDecoder(io.LimitReader(resp.Body, maxEngineAnswer)).Decode(v)
 	if err != nil && !errors.Is(err, io.EOF) {

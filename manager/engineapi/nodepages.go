@@ -97,7 +97,7 @@ func (s *Server) nodeProxy(c Control, nodeID, operation string) *httputil.Revers
 				// The operation has the node's name. Its id would read like a second node.
 				cause := strings.ReplaceAll(err.Error(), "node "+nodeID, "the node")
 				httpapi.WriteError(w, httpapi.Errorf(http.StatusServiceUnavailable,
-					"%s: %s; try again when 'miniswarm node ls' shows the node as Ready", operation, cause))
+					"%s: %s; try again, and if this repeats, run 'miniswarm doctor'", operation, cause))
 			}
 		},
 	}

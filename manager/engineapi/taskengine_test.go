@@ -139,7 +139,7 @@ func TestTaskEngineOnLostNode(t *testing.T) {
 	w.control.mu.Unlock()
 	w.refused("GET", path, nil, http.StatusServiceUnavailable,
 		"cannot reach task task1 on node vm2: the node is not available; "+
-			"try again when 'miniswarm node ls' shows the node as Ready")
+			"try again, and if this repeats, run 'miniswarm doctor'")
 	n := *w.control.snapshot().Node("node2")
 	n.Status.State = swarm.NodeStateDown
 	w.control.put(t, &n)

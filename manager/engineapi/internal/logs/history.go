@@ -124,10 +124,14 @@ func (s *Stream) readHistory(ctx context.Context, h *history) {
 // missing returns Docker's warning about logs that could not be read, or nil.
 func (s *Stream) missing(all []*history) error {
 	var reasons []string
+	advice := ""
 	for _, h := range all {
 		brokeOff := h.err != nil && !h.last.IsZero()
 		if brokeOff || s.isWorthReport(h.task, h.err) {
 			reasons = append(reasons, h.err.Error())
+			if errors.Is(h.err, errLeaderGone) {
+				advice = "; try again, and if this repeats, run 'miniswarm doctor'"
+			}
 		}
 	}
 	if len(reasons) == 0 {
@@ -135,7 +139,7 @@ func (s *Stream) missing(all []*history) error {
 	}
 	slices.Sort(reasons)
 	return errors.New("warning: incomplete log stream. some logs could not be retrieved for the following reasons: " +
-		strings.Join(slices.Compact(reasons), ", "))
+		strings.Join(slices.Compact(reasons), ", ") + advice)
 }
 
 // tail keeps the last lines.

@@ -143,7 +143,7 @@ func normalizeEndpoint(e *swarm.EndpointSpec) error {
 			p.PublishMode = swarm.PortConfigPublishModeIngress
 		case swarm.PortConfigPublishModeIngress, swarm.PortConfigPublishModeHost:
 		default:
-			return httpapi.Errorf(http.StatusBadRequest, "invalid publish mode: %q", p.PublishMode)
+			return httpapi.Errorf(http.StatusBadRequest, "invalid publish mode %q: use ingress or host", p.PublishMode)
 		}
 	}
 	return nil
