@@ -41,7 +41,7 @@ func (n *Node) loadDataKeys() error {
 // if no manager could be reached.
 func (n *Node) startLocked(state *statedir.State) error {
 	if !n.running() {
-		return errors.New("the daemon is starting or stopping; try again when it runs")
+		return errStopping
 	}
 	id, err := n.credentials.Identity()
 	if err != nil {
@@ -173,8 +173,11 @@ func (lm *localManager) sealKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if changed {
-		lm.membership.logger.Info("autolock or unlock key changed", "locked", len(c.UnlockKeys) > 0)
+	if changed && len(c.UnlockKeys) > 0 {
+		lm.membership.logger.Info("new unlock key applied", "locked", true,
+			"effect", "nothing to do now: this manager needs 'miniswarm unlock' only after its daemon restarts")
+	} else if changed {
+		lm.membership.logger.Info("autolock turned off", "locked", false)
 	}
 	newest, older, err := n.keys.Keys()
 	if err != nil {

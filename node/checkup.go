@@ -68,7 +68,7 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 			"2. To join again, run 'miniswarm token worker' (or 'token manager') on a manager. "+
 			"3. Run 'miniswarm join --token TOKEN %s' here.",
 			m.otherManagerAddr()),
-			"%s; its tasks were stopped here", removed.Reason)
+			"%s; %s", removed.Reason, cleanUpResult(failed))
 	case failed != nil:
 		return doctor.Broken(check, "Fix the cause named above; docs/messages.md has help for some errors. "+
 			"Containers keep running, and the daemon tries again by itself.",
@@ -84,6 +84,14 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 		return doctor.Bad(check, "Run 'miniswarm doctor' again in a moment.", "the daemon is still starting")
 	}
 	return doctor.Good(check, "%s", state)
+}
+
+// cleanUpResult says what has become of the tasks of a removed node.
+func cleanUpResult(failed error) string {
+	if errors.Is(failed, errNotCleanedUp) {
+		return errNotCleanedUp.Error() + " ('miniswarm leave --force' tries again)"
+	}
+	return "its tasks were stopped here"
 }
 
 // checkup runs the checks that need a membership. A removed node has no managers to ask, a locked one no certificate

@@ -48,9 +48,20 @@ func TestInterruptedRejoinHasAdviceForItsCause(t *testing.T) {
 		errLeaving:    "'miniswarm join'",
 		errRecovering: "needs no rejoin",
 		errMoved:      "'miniswarm doctor'",
+		errRejoining:  "wait a moment",
 	} {
 		if err := (&membership{err: cause}).interrupted(); !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
+	}
+}
+
+func TestRemovedNodeAdmitsAFailedCleanUp(t *testing.T) {
+	removed := errors.New("removed")
+	if got := cleanUpResult(removed); !strings.Contains(got, "were stopped") {
+		t.Error(got)
+	}
+	if got := cleanUpResult(errors.Join(removed, errNotCleanedUp)); !strings.Contains(got, "not all") {
+		t.Error(got)
 	}
 }

@@ -47,7 +47,7 @@ func (n *Node) Init(ctx context.Context, req swarm.InitRequest) (string, error) 
 		return "", err
 	}
 	if err := n.deleteState(); err != nil {
-		return "", err
+		return "", fmt.Errorf("no cluster was created: %w; %s", err, hintOldState)
 	}
 	n.setBecomingManager(true)
 	defer n.setBecomingManager(false)

@@ -30,7 +30,7 @@ func (n *Node) Join(ctx context.Context, req swarm.JoinRequest) error {
 		return err
 	}
 	if err := n.deleteState(); err != nil {
-		return err
+		return fmt.Errorf("this machine has not joined the cluster: %w; %s", err, hintOldState)
 	}
 	if err := n.joinCluster(ctx, state, req); err != nil {
 		return errors.Join(err, n.abandon())
@@ -100,7 +100,9 @@ func joinFailed(id identity.Identity, err error) error {
 		remove = "'miniswarm node demote " + id.NodeID + "' and " + remove
 	}
 	return fmt.Errorf("this machine has not joined the cluster: %w\n"+
-		"Remove the node that this attempt created: on a manager, run %s. Then join again", err, remove)
+		"Before this failure, the cluster created a node for this machine. "+
+		"As soon as 'miniswarm node ls' works on a manager, remove the node there with %s. Then join again",
+		err, remove)
 }
 
 // joinAsManager makes this node a member of the raft group. It returns the members.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -22,8 +24,8 @@ const (
 	// hintLeftovers says how to remove what membership.cleanUp has left.
 	hintLeftovers = "remove the cluster's containers and networks if 'docker ps -a' or 'docker network ls' " +
 		"still shows them; a reboot removes leftover routes, firewall rules and mounts"
-	// hintOldState says how to remove what deleteState has left.
-	hintOldState = "make the state directory writable, then delete the named files by hand"
+	// hintOldState follows an error of deleteState at the start of init or join.
+	hintOldState = "make the state directory writable, then run the command again"
 )
 
 // errLeaving ends the membership at leave.
@@ -129,23 +131,41 @@ func (n *Node) abandon() error {
 	n.mu.Lock()
 	n.membership, n.local, n.failed = nil, swarm.LocalNodeStateInactive, nil
 	n.mu.Unlock()
-	return errors.Join(append(errs, n.deleteState())...)
+	if err := n.deleteState(); err != nil {
+		errs = append(errs, n.explainOldState(err))
+	}
+	return errors.Join(errs...)
+}
+
+// explainOldState adds to an error of deleteState what is left to delete.
+func (n *Node) explainOldState(err error) error {
+	left := slices.DeleteFunc(append([]string{statedir.StateFile, "certificates"}, dataNames()...),
+		func(name string) bool { return !statedir.Exists(filepath.Join(n.cfg.StateDir, name)) })
+	if len(left) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; make %s writable, then delete these from it: %s",
+		err, n.cfg.StateDir, strings.Join(left, ", "))
+}
+
+// dataNames returns what a membership keeps in the state directory, besides state.json and its certificates.
+func dataNames() []string {
+	return append([]string{statedir.RaftDir, statedir.DataKeysFile, statedir.AgentDir}, recovery.Names()...)
 }
 
 // deleteState deletes what a former membership or an interrupted attempt has left on disk. state.json goes first:
 // from then on the machine is part of no cluster, wherever a crash interrupts.
 func (n *Node) deleteState() error {
 	if err := statedir.RemoveFile(filepath.Join(n.cfg.StateDir, statedir.StateFile)); err != nil {
-		return fmt.Errorf("cannot delete this node's old state: %w; %s", err, hintOldState)
+		return fmt.Errorf("cannot delete this node's old state: %w", err)
 	}
 	n.keys.Unload()
 	errs := []error{n.credentials.Clear()}
-	names := append([]string{statedir.RaftDir, statedir.DataKeysFile, statedir.AgentDir}, recovery.Names()...)
-	for _, name := range names {
+	for _, name := range dataNames() {
 		errs = append(errs, os.RemoveAll(filepath.Join(n.cfg.StateDir, name)))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("cannot delete this node's old state: %w; %s", err, hintOldState)
+		return fmt.Errorf("cannot delete this node's old state: %w", err)
 	}
 	return nil
 }

@@ -274,9 +274,9 @@ func (m *membership) awaitRoot(ctx context.Context) {
 		case <-m.done:
 			return
 		case <-ctx.Done():
-			m.logger.Warn("root CA rotation still in progress",
-				"todo", "wait, then get the new join tokens with 'miniswarm token worker' and 'token manager'; "+
-					"if this lasts, 'miniswarm doctor' shows what the rotation waits for")
+			m.logger.Warn("switch to external CA is slow",
+				"effect", "the new cluster works, but its join tokens will change when the switch ends",
+				"todo", "get join tokens only after 'miniswarm doctor' no longer reports a root CA rotation")
 			return
 		case <-poll.C:
 		}

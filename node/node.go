@@ -30,6 +30,13 @@ import (
 	"github.com/miniswarm/miniswarm/node/metrics"
 )
 
+var (
+	// errStopping refuses to start a membership after the context of Run has ended.
+	errStopping = errors.New("the daemon is stopping; run 'miniswarm start' to start it again")
+	// errNotCleanedUp marks the failure of a removed node that still has containers or networks of the cluster.
+	errNotCleanedUp = errors.New("not all of the cluster's containers and networks could be removed here")
+)
+
 // Config configures a Node.
 type Config struct {
 	// StateDir holds everything that the node keeps on disk.
@@ -284,7 +291,7 @@ func (n *Node) setState(s swarm.LocalNodeState, err error) {
 // cluster exists.
 func (n *Node) start(state *statedir.State, first func() *cluster.Txn, peers []protocol.Member) error {
 	if !n.running() {
-		return errors.New("the daemon is starting or stopping; try again when it runs")
+		return errStopping
 	}
 	m, err := newMembership(n, state, first, peers)
 	if err != nil {
@@ -328,7 +335,7 @@ func (n *Node) cleanUpRemoved(ctx context.Context, m *membership, err error) err
 	if cleanErr := m.cleanUp(ctx); cleanErr != nil && ctx.Err() == nil {
 		n.cfg.Logger.Error("cannot clean up this removed node", "err", cleanErr,
 			"todo", hintLeftovers)
-		n.setState(swarm.LocalNodeStateError, errors.Join(err, cleanErr))
+		n.setState(swarm.LocalNodeStateError, fmt.Errorf("%w\n%w: %w", err, errNotCleanedUp, cleanErr))
 	}
 	return err
 }

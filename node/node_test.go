@@ -101,6 +101,20 @@ func TestDeleteStateDeletesEverythingAndStateFirst(t *testing.T) {
 	}
 }
 
+func TestFailedDeletionNamesAllThatIsLeft(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	for _, name := range []string{statedir.StateFile, statedir.RaftDir} {
+		must(t, os.MkdirAll(filepath.Join(n.cfg.StateDir, name, "sub"), 0o700))
+	}
+	err := n.abandon()
+	for _, want := range []string{"from it: state.json, ", ", raft"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}
+
 func TestNodeThatCannotStartShowsWhyAndCanLeave(t *testing.T) {
 	for _, c := range []struct {
 		name    string

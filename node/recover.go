@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"syscall"
 
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/node/internal/httperr"
@@ -89,9 +90,13 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 		}
 	}
 	if err := n.writeRecovery(plan); err != nil {
+		step := "Fix the cause"
+		if errors.Is(err, syscall.EIO) {
+			step = "The disk may be failing (see 'dmesg'). Repair or replace it"
+		}
 		return nil, fmt.Errorf("the recovery did not finish: %w\n"+
-			"The disk has either all of the old data or all of the recovered data. "+
-			"When the cause is fixed, run the command again", errors.Join(err, n.startAgain()))
+			"%s, then run the command again; an unfinished recovery is safe to repeat",
+			errors.Join(err, n.startAgain()), step)
 	}
 	if err := n.startAgain(); err != nil {
 		return nil, fmt.Errorf("the cluster is recovered on disk, but does not start: %w; "+
@@ -104,7 +109,10 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	r := &plan.Report
 	n.cfg.Logger.Info("cluster recovered",
 		"node", r.NodeID, "addr", r.Addr, "index", r.Index, "epoch", r.Epoch, "dropped", len(r.Dropped),
-		"effect", "this node is the only manager now; 'dropped' counts the former managers")
+		"effect", "this node is the only manager now; 'dropped' counts the former managers, "+
+			"'index' is the last change that was kept, and 'epoch' identifies this recovery",
+		"todo", "see docs/recovery.md for how the other nodes return; "+
+			"remove those that will not with 'miniswarm node rm --force NODE'")
 	return r, nil
 }
 

@@ -26,7 +26,8 @@ import (
 const rejoinTimeout = 15 * time.Second
 
 // errRejoining ends the membership of a manager whose cluster was recovered on another machine.
-var errRejoining = errors.New("this node is already becoming a worker of the recovered cluster")
+var errRejoining = errors.New("the daemon or another rejoin has found the recovered cluster first, " +
+	"and is making this node a worker of it")
 
 // rejoinIfNeeded is the advice after something else has ended the membership during a rejoin.
 const rejoinIfNeeded = "run 'miniswarm doctor' here, and rejoin again only if its check \"session\" fails"
@@ -39,6 +40,8 @@ func (m *membership) interrupted() error {
 		advice = "to return to the cluster, use 'miniswarm join'"
 	case errors.Is(err, errRecovering):
 		advice = "once that has succeeded, this node is the only manager and needs no rejoin"
+	case errors.Is(err, errRejoining):
+		return fmt.Errorf("this rejoin has stopped, because %w; wait a moment, then check with 'miniswarm doctor'", err)
 	}
 	return fmt.Errorf("the rejoin was interrupted: %w; %s", err, advice)
 }

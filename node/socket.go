@@ -61,6 +61,9 @@ func listenSocket(path, group string) (net.Listener, error) {
 	}
 	if err := os.Chmod(path, 0o660); err != nil {
 		l.Close()
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("another program removed the daemon's new socket: %w; start the daemon again", err)
+		}
 		return nil, fmt.Errorf("cannot set the mode of socket %s: %w", path, err)
 	}
 	return l, nil

@@ -19,7 +19,7 @@ const (
 )
 
 // hanging follows the error of a check that does not return.
-const hanging = " from this part of this node's daemon; " +
+const hanging = ": this node's own daemon is stuck in this check; " +
 	"if this lasts, restart the daemon ('miniswarm stop && miniswarm start')"
 
 // Check is one named check.

@@ -125,7 +125,7 @@ var meshSeries = []series{
 	{
 		group: "Data plane",
 		name:  "miniswarm_mesh_endpoints",
-		help:  "Replicas that this node sends connections to, or has connections with.",
+		help:  "Replicas that this node forwards connections to, including those that only finish open ones.",
 		read: func(v *View, emit emit) {
 			if v.DataPlane != nil {
 				emit(float64(v.DataPlane.Backends))
@@ -145,7 +145,7 @@ var meshSeries = []series{
 	{
 		group:  "Data plane",
 		name:   "miniswarm_mesh_peers",
-		help:   "Other nodes by how packets reach them: plain (directly), vxlan, wireguard, none.",
+		help:   "Other nodes by how packets reach them: plain (directly), vxlan, wireguard, none (the node is down).",
 		labels: []string{"way"},
 		read: func(v *View, emit emit) {
 			if v.DataPlane != nil {

@@ -32,8 +32,8 @@ func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 			notes = append(notes, doctor.Note(check, "%s%s", text, intended))
 		case len(notes) == maxLosses:
 			notes = append(notes, doctor.Note(check,
-				"more nodes have replicas that a volume or a constraint ties to them, but only the first %d "+
-					"are listed; to see what a node's failure would do, run %s", maxLosses, checkAny))
+				"besides the %d nodes listed, others have pinned replicas too; no action is needed unless those "+
+					"replicas must survive their node's failure (%s shows them)", maxLosses, checkAny))
 		}
 		text := lossText(n, shortages, false)
 		if text == "" {

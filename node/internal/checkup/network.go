@@ -2,10 +2,13 @@ package checkup
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/miniswarm/miniswarm/agent"
@@ -34,9 +37,6 @@ func NoDataPlane(byFlag bool) []doctor.Finding {
 
 // DataPlane reads the kernel's rules back and compares them with the cluster's. Differences are repaired on the way.
 func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor.Finding {
-	const retried = "The daemon tries again by itself. If this lasts: " +
-		"1. Fix any failure of this node's check \"kernel\", which names missing features and modules. " +
-		"2. Look for kernel errors in 'dmesg'."
 	const others = "Find the program that changes nftables rules, devices or routes, for example a firewall that runs " +
 		"'flush ruleset'. It must leave the tables named miniswarm alone."
 	before := mesh.Stats()
@@ -45,10 +45,11 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 	var f doctor.Finding
 	switch {
 	case err != nil && !ingress.Waiting(err):
-		f = doctor.Broken(checkDataPlane, retried,
+		f = doctor.Broken(checkDataPlane, dataPlaneCure(err),
 			"cannot check or repair this node's published ports and overlay networks: %v", err)
 	case routing.Err != nil:
-		f = doctor.Broken(checkDataPlane, retried, "cannot set up container networking on this node: %v", routing.Err)
+		f = doctor.Broken(checkDataPlane, dataPlaneCure(routing.Err),
+			"cannot set up container networking on this node: %v", routing.Err)
 	case !routing.Applied:
 		f = doctor.Broken(checkDataPlane,
 			"Wait until this node reaches the leader, then run 'miniswarm doctor' again.",
@@ -64,6 +65,18 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 			count(stats.Ports, "published port"), count(stats.Backends, "replica"), count(stats.Networks, "network"))
 	}
 	return slices.Concat([]doctor.Finding{f}, peers(ctx, stats), wireGuard(stats.Tunnel, time.Now()))
+}
+
+// dataPlaneCure says what to do about an error of the data plane.
+func dataPlaneCure(err error) string {
+	file, ok := errors.AsType[*fs.PathError](err)
+	if ok && strings.HasPrefix(file.Path, "/proc/sys/") &&
+		(errors.Is(file, syscall.EROFS) || errors.Is(file, fs.ErrPermission)) {
+		return "Let the daemon write to /proc/sys: run it as root, without systemd's ProtectKernelTunables, " +
+			"and if it is in a container, make that privileged."
+	}
+	return "Fix the cause named above. If this node's check \"engine\" or \"kernel\" fails too, " +
+		"follow the steps for that check. The daemon tries again by itself."
 }
 
 // checkPeers names the check whose findings name other nodes.

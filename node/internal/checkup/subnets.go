@@ -16,17 +16,19 @@ const checkSubnets = "subnets"
 const avoidsRoutes = "Without --subnet, the new network gets a subnet that no node uses. "
 
 // moveNetwork says how a network gets another subnet. note is "", or a sentence and a space to put before the steps.
-func moveNetwork(name string, isIngress bool, note string) string {
+// flags is "", or flags of 'network create' and a space.
+func moveNetwork(name string, isIngress bool, note, flags string) string {
 	if isIngress {
 		return fmt.Sprintf("Create the network again, on a manager; published ports are closed meanwhile. %[2]s"+
 			"1. Run 'miniswarm service update --publish-rm TARGET_PORT SERVICE' for each published port "+
 			"(TARGET_PORT is the container's port, such as 80 or 53/udp). "+
-			"2. Run 'miniswarm network rm %[1]s' and 'miniswarm network create -d overlay --ingress %[1]s'. "+
-			"3. Publish the ports again.", name, note)
+			"2. Run 'miniswarm network rm %[1]s' and 'miniswarm network create -d overlay --ingress %[3]s%[1]s'. "+
+			"3. Publish the ports again.", name, note, flags)
 	}
-	return fmt.Sprintf("Replace the network, on a manager. %[2]s1. Run 'miniswarm network create -d overlay NEW'. "+
+	return fmt.Sprintf("Replace the network, on a manager. %[2]s"+
+		"1. Run 'miniswarm network create -d overlay %[3]sNEW'. "+
 		"2. Run 'miniswarm service update --network-add NEW SERVICE' for each service on the network, "+
-		"then the same with '--network-rm %[1]s'. 3. Run 'miniswarm network rm %[1]s'.", name, note)
+		"then the same with '--network-rm %[1]s'. 3. Run 'miniswarm network rm %[1]s'.", name, note, flags)
 }
 
 // LocalSubnets compares the networks of this node with the routes, addresses and name servers that it has now.
@@ -43,7 +45,7 @@ func LocalSubnets(mesh *ingress.Mesh) (out []doctor.Finding) {
 		if e.With.Essential() {
 			finding = doctor.Broken
 		}
-		out = append(out, finding(checkSubnets, moveNetwork(e.Network, e.Ingress, avoidsRoutes), "%v", e))
+		out = append(out, finding(checkSubnets, moveNetwork(e.Network, e.Ingress, avoidsRoutes, ""), "%v", e))
 	}
 	if len(out) == 0 {
 		out = append(out, doctor.Good(checkSubnets, "no network overlaps with this machine's routes or name servers"))
@@ -67,7 +69,7 @@ func Subnets(snap *cluster.Snapshot) (out []doctor.Finding) {
 		if err != nil || !subnet.Addr().Is4() {
 			continue
 		}
-		cure := moveNetwork(net.Spec.Name, net.Spec.Ingress, avoidsRoutes)
+		cure := moveNetwork(net.Spec.Name, net.Spec.Ingress, avoidsRoutes, "")
 		for n := range snap.Nodes() {
 			found := hostrange.Overlapping(ranges[n], subnet)
 			if len(found) > 0 && (n.Attachments[net.ID] == "" || !hostrange.Reported(n)) {
@@ -78,8 +80,10 @@ func Subnets(snap *cluster.Snapshot) (out []doctor.Finding) {
 		}
 		const reserved = 3 // the first address, the last one and the gateway
 		if size := int64(1)<<(32-subnet.Bits()) - reserved; used[net.ID] > size*9/10 {
+			larger := fmt.Sprintf("SUBNET is a range larger than %v that no network or machine uses "+
+				"(for example 10.128.0.0/%d). ", subnet, subnet.Bits()-2)
 			out = append(out, doctor.Bad(checkSubnets,
-				moveNetwork(net.Spec.Name, net.Spec.Ingress, "Give the new network a larger --subnet. "),
+				moveNetwork(net.Spec.Name, net.Spec.Ingress, larger, "--subnet SUBNET "),
 				"network %s uses %d of its %d addresses", net.Spec.Name, used[net.ID], size))
 		}
 	}

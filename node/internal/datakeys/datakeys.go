@@ -98,8 +98,7 @@ func (s *Store) Load(unlock identity.UnlockKey) error {
 			s.Path(), f.Format, keyFileFormat)
 	}
 	if f.Format != keyFileFormat {
-		return s.damaged(fmt.Errorf("the file has format %d, this version of miniswarm reads format %d",
-			f.Format, keyFileFormat))
+		return s.damaged(errors.New("the file has no valid format number"))
 	}
 	l := lock{version: f.Version}
 	if f.Locked {
@@ -245,12 +244,15 @@ func (s *Store) Unload() {
 	s.lock, s.keys = lock{}, nil
 }
 
-// Delete removes the keys of a machine that is no longer a manager.
+// Delete removes the keys of a machine that is no longer a manager. If that fails, loaded keys stay loaded: a file
+// whose keys are not in memory counts as locked.
 func (s *Store) Delete() error {
-	s.Unload()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if err := statedir.RemoveFile(s.Path()); err != nil {
 		return fmt.Errorf("cannot delete the encryption keys from this node's time as a manager: %w", err)
 	}
+	s.lock, s.keys = lock{}, nil
 	return nil
 }
 

@@ -226,3 +226,14 @@ func must(t *testing.T, err error) {
 		t.Fatal(err)
 	}
 }
+
+func TestFailedDeleteDoesNotLock(t *testing.T) {
+	s := New(t.TempDir())
+	newest(t, s)
+	must(t, os.Remove(s.Path()))
+	must(t, os.MkdirAll(filepath.Join(s.Path(), "sub"), 0o700)) // not even root can remove it as a file
+	if err := s.Delete(); err == nil {
+		t.Fatal("Delete reports no error")
+	}
+	newest(t, s)
+}

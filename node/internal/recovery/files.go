@@ -51,7 +51,7 @@ func (m *Machine) Write(p *Plan) error {
 func createNewDir(stateDir string) (string, error) {
 	dir := filepath.Join(stateDir, newDir)
 	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
-		return "", fmt.Errorf("create the files of the recovered cluster: %w", err)
+		return "", fmt.Errorf("cannot create the files of the recovered cluster: %w", err)
 	}
 	return dir, nil
 }
@@ -95,7 +95,7 @@ func commit(stateDir string) error {
 		return err
 	}
 	if err := os.Rename(from, to); err != nil {
-		return fmt.Errorf("mark the files of the recovered cluster as complete: %w", err)
+		return fmt.Errorf("cannot mark the files of the recovered cluster as complete: %w", err)
 	}
 	return statedir.SyncParent(to)
 }

@@ -42,8 +42,8 @@ func ReadBackup(r io.Reader, secret backup.Secret) (*Source, error) {
 		if errors.Is(err, backup.ErrSecret) {
 			return nil, err
 		}
-		return nil, fmt.Errorf("%w; the file was not damaged in transfer, so use another backup, "+
-			"or the version of miniswarm that wrote this one", err)
+		return nil, fmt.Errorf("%w; use another backup, unless this machine's miniswarm is older than %s, "+
+			"which wrote this one", err, m.Version)
 	}
 	snap := s.State.Snapshot()
 	if c := snap.Cluster(); c == nil || c.ID != m.ClusterID || !maps.Equal(backup.Count(snap), m.Objects) {

@@ -1,10 +1,12 @@
 package statedir
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
@@ -39,6 +41,9 @@ func (s *State) UpdateAddresses(flags Flags, before []netip.Addr, logger *slog.L
 	if lost := s.Host(); s.Interface != "" && lost.IsValid() && hostaddr.InterfaceWith(lost) == "" {
 		if now, _, err := hostaddr.Replacement(s.Interface, lost, before); err == nil {
 			s.replaceAddr(lost, now)
+		} else if _, unreadable := errors.AsType[*os.SyscallError](err); unreadable {
+			logger.Warn("cannot check the advertised address", "addr", s.AdvertiseAddr, "interface", s.Interface,
+				"err", err, "effect", "this node keeps the address, and checks it again by itself")
 		} else {
 			logger.Warn("advertised address is gone", "addr", s.AdvertiseAddr, "interface", s.Interface, "err", err,
 				"todo", "if this machine has another address, set MINISWARM_ADVERTISE_ADDR to it "+
