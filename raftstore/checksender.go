@@ -15,7 +15,7 @@ import (
 )
 
 // checkSender returns the sender of a request. If the sender may not send to this member, checkSender writes an error
-// response and returns ok=false.
+// response and returns ok=false. The reason appears in the sender's log, so it calls the sender "your node".
 func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.Member, ok bool) {
 	refuse := func(status int, reason string) (protocol.Member, bool) {
 		http.Error(w, reason, status)
@@ -31,7 +31,7 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 	}
 	if slices.Contains(s.view.membership().removed, from) {
 		return refuse(http.StatusGone,
-			"this manager was demoted or removed, or the cluster was recovered without it")
+			"your node was demoted or removed, or the cluster was recovered without it")
 	}
 	if status, reason := s.compareEpoch(r.Header.Get(transport.HeaderEpoch)); reason != "" {
 		return refuse(status, reason)
@@ -41,8 +41,8 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 	}
 	if to != s.self {
 		return refuse(http.StatusMisdirectedRequest, fmt.Sprintf(
-			"node %s has an outdated list of managers: node %s has become a manager anew, under another raft id",
-			node, s.cfg.NodeID))
+			"your node does not know yet that node %s left the managers and joined them again; "+
+				"your node learns this by itself when it catches up with the leader", s.cfg.NodeID))
 	}
 	return protocol.Member{RaftID: from, NodeID: node, Addr: r.Header.Get(transport.HeaderAddr)}, true
 }
@@ -76,8 +76,8 @@ func certifiedSince(r *http.Request) time.Time {
 func (s *Store) staleSenderReason(from uint64, node string, since time.Time) string {
 	if m, ok := s.view.membership().member(from); ok {
 		if m.NodeID != node {
-			return fmt.Sprintf("node %s runs on the data of manager %s, such as a copy of its state directory; "+
-				"run 'miniswarm leave --force' on node %[1]s and join again", node, m.NodeID)
+			return fmt.Sprintf("your node (%s) runs on the data of manager %s, such as a copy of its state directory; "+
+				"run 'miniswarm leave --force' on your node and join again", node, m.NodeID)
 		}
 		return ""
 	}
@@ -91,14 +91,14 @@ func (s *Store) staleSenderReason(from uint64, node string, since time.Time) str
 	switch n := snap.Node(node); {
 	case n == nil:
 		if c := snap.Cluster(); c != nil && certifiedBefore(c.UpdatedAt) {
-			return "node " + node + " was removed from the cluster; " +
-				"run 'miniswarm leave --force' on it, then join again"
+			return "your node (" + node + ") was removed from the cluster; " +
+				"run 'miniswarm leave --force' on your node, then join again"
 		}
 	case n.Role == swarm.NodeRoleWorker:
 		if upToDate || certifiedBefore(n.UpdatedAt) {
-			return "node " + node + " is a worker, but acts as a manager, " +
-				"probably because it has missed its demotion; " +
-				"to make it a manager, run 'miniswarm node promote " + node + "' on a manager"
+			return "your node (" + node + ") has probably missed its demotion, " +
+				"and becomes a worker by itself once it reaches the leader; " +
+				"to keep it a manager, run 'miniswarm node promote " + node + "' on a manager"
 		}
 	}
 	return ""
@@ -120,8 +120,8 @@ func (s *Store) compareEpoch(header string) (status int, reason string) {
 			cluster.EpochTime(own).Format(time.RFC3339))
 	case epoch > own:
 		return http.StatusConflict, fmt.Sprintf(
-			"manager %s has missed the cluster's recovery at %s; "+
-				"on node %[1]s, run 'miniswarm rejoin' with the address of a recovered manager",
+			"your node is up to date, but node %s has missed the cluster's recovery at %s; "+
+				"on node %[1]s, run 'miniswarm rejoin' with your node's address",
 			s.cfg.NodeID, cluster.EpochTime(epoch).Format(time.RFC3339))
 	}
 	return 0, ""

@@ -33,7 +33,8 @@ var (
 var errBug = errors.New("this is a bug in miniswarm, please report it")
 
 // errJustRemoved is [ErrNoMember] for a member that was removed while its address was being changed.
-var errJustRemoved = fmt.Errorf("%w anymore: the node with the new address was just demoted or removed", ErrNoMember)
+var errJustRemoved = fmt.Errorf("%w anymore: the announcing node was just demoted or removed, "+
+	"so its address is no longer needed; 'miniswarm doctor' on the announcing node shows its state", ErrNoMember)
 
 // diskAdvice returns the next step after a failed change in the store's directory.
 func diskAdvice(err error) string {

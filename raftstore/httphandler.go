@@ -46,13 +46,15 @@ func (s *Store) serveStream(w http.ResponseWriter, r *http.Request) {
 	}
 	if r.Header.Get("Upgrade") != protocol.UpgradeStream {
 		w.Header().Set("Upgrade", protocol.UpgradeStream)
-		http.Error(w, "an upgrade to "+protocol.UpgradeStream+" is required", http.StatusUpgradeRequired)
+		http.Error(w, "the request needs the HTTP header 'Upgrade: "+protocol.UpgradeStream+"'",
+			http.StatusUpgradeRequired)
 		return
 	}
 	boot := r.Header.Get(transport.HeaderBoot)
 	if s.streams.refuses(from.RaftID, boot) {
-		http.Error(w, "another machine is connected as this manager: the disk of one is a copy of the other's; "+
-			"on the copy, run 'miniswarm leave --force' and join again", http.StatusConflict)
+		http.Error(w, "two machines run as your node, and yours, which connected later, probably has a copied disk "+
+			"(the answering manager's log has both addresses); "+
+			"if so, run 'miniswarm leave --force' on your machine and join again", http.StatusConflict)
 		return
 	}
 	conn, rw, err := http.NewResponseController(w).Hijack()

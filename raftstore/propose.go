@@ -206,7 +206,8 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 	}
 	if len(p.data) > MaxTxnBytes {
 		return proposalResult{err: fmt.Errorf("cannot store a change of %d bytes, the limit is %d bytes (%w); "+
-			"make the request smaller, or split it",
+			"each changed object counts in full, not only its changed fields: "+
+			"shrink the objects (such as their labels or environment), or change fewer at once",
 			len(p.data), MaxTxnBytes, ErrTooLarge)}
 	}
 	if observe := s.cfg.Timings.Commit; observe != nil {

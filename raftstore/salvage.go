@@ -114,9 +114,13 @@ func salvage(dir string, sealer *disk.Sealer, log *slog.Logger) (*Salvaged, erro
 	pool := codec.NewInternPool()
 	for _, e := range l.Entries {
 		if err := s.apply(e, members, pool); err != nil {
-			return nil, fmt.Errorf("apply the write-ahead log in %s: entry %d of term %d: %w; "+
-				"to use other data, run 'miniswarm recover' on another manager, or 'miniswarm recover --from BACKUP'",
+			err = fmt.Errorf("apply the write-ahead log in %s: entry %d of term %d: %w",
 				dir, e.GetIndex(), e.GetTerm(), err)
+			if _, ok := errors.AsType[*codec.VersionError](err); ok { // it has its own next step
+				return nil, err
+			}
+			return nil, fmt.Errorf("%w; to use other data, run 'miniswarm recover' on another manager, "+
+				"or 'miniswarm recover --from BACKUP'", err)
 		}
 	}
 	byRaftID := func(a, b protocol.Member) int { return cmp.Compare(a.RaftID, b.RaftID) }

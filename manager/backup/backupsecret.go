@@ -100,10 +100,11 @@ func (s Secret) derive(k kdf) ([]byte, error) {
 	case len(k.Salt) != saltBytes:
 		return nil, errors.New("the backup's header is damaged: its salt has the wrong length; use another backup")
 	case k.Name == kdfKey && s.key == nil:
-		return nil, fmt.Errorf("%w; it needs its recovery key (%s...), not a passphrase", ErrSecret, keyPrefix)
+		return nil, fmt.Errorf("%w: a passphrase was given, but the backup was made with a recovery key; "+
+			"use that key, which begins with %s", ErrSecret, keyPrefix)
 	case k.Name == kdfPassphrase && s.passphrase == "":
-		return nil, fmt.Errorf("%w; it needs its passphrase, not a recovery key: "+
-			"put the passphrase in a file and name that file with --key-file", ErrSecret)
+		return nil, fmt.Errorf("%w: a recovery key (%s...) was given, but the backup was made with a passphrase; "+
+			"the --key-file must contain that passphrase", ErrSecret, keyPrefix)
 	case k.Name == kdfKey:
 		return hkdf.Key(sha256.New, s.key, k.Salt, "miniswarm backup", chacha20poly1305.KeySize)
 	case k.Name == kdfPassphrase:

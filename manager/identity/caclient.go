@@ -141,14 +141,27 @@ func (c *Client) ForwardIssue(ctx context.Context, addr, leaderID string, store 
 	if refusal, ok := errors.AsType[*StatusError](err); ok {
 		return IssueResponse{}, refusal // without a prefix: the text is the same from every manager
 	}
-	if errors.Is(err, ErrUnreachable) { // its advice is for an address that the user has typed
-		err = &rewordedError{"the leader does not answer; try again, " +
-			"and if this lasts, run 'miniswarm doctor' on a manager", err}
-	}
 	if err != nil {
-		return IssueResponse{}, fmt.Errorf("forward certificate request to leader %s: %w", addr, err)
+		return IssueResponse{}, fmt.Errorf("forward certificate request to leader %s: %w", addr, explainForward(err))
 	}
 	return resp, nil
+}
+
+// explainForward rewords a follower's failure to reach the leader. It is read on the node that asked the follower,
+// where "this node" and advice about the address would mislead.
+func explainForward(err error) error {
+	const advice = "; the requesting node is not at fault: run 'miniswarm doctor' on the forwarding manager"
+	switch _, clock := errors.AsType[*ClockError](err); {
+	case clock:
+		return &rewordedError{"a certificate of these two managers is expired or not valid yet " +
+			"by one of their clocks" + advice, err}
+	case errors.Is(err, ErrOtherCluster):
+		return &rewordedError{"one of these two managers does not trust the other's certificate" + advice, err}
+	case errors.Is(err, ErrUnreachable):
+		return &rewordedError{"the leader does not answer; try again, " +
+			"and if this lasts, run 'miniswarm doctor' on a manager", err}
+	}
+	return err
 }
 
 // issue sends req and checks the returned certificate. The certificate must name issuer's cluster. issuer is a pointer

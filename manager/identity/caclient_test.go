@@ -255,6 +255,16 @@ func TestForwardedRequests(t *testing.T) {
 	}
 }
 
+func TestAFailureToForwardDoesNotBlameTheRequestingNode(t *testing.T) {
+	for _, cause := range []error{&ClockError{own: true}, fmt.Errorf("%w: this node is refused", ErrOtherCluster)} {
+		err := explainForward(cause)
+		if text := err.Error(); !errors.Is(err, cause) || strings.Contains(text, "this node") ||
+			!strings.HasSuffix(text, "on the forwarding manager") {
+			t.Errorf("%v is reworded as %v", cause, err)
+		}
+	}
+}
+
 func TestAuthorise(t *testing.T) {
 	tokens := must(NewJoinTokens([]byte("root"), nil))
 	_, csrText, err := NewRequest()

@@ -140,6 +140,5 @@ const (
 		"on any other node, leave the cluster and join again ('miniswarm leave --force')"
 	adviceBadIssue = "; the address is right, but the manager sent a bad certificate: try again, " +
 		"and if this repeats, run 'miniswarm doctor' on that manager"
-	adviceMute    = "; the manager is overloaded, or another program listens there; check the port and try again"
-	adviceSigning = "; try again, and if this repeats, please report it as a bug in miniswarm"
+	adviceMute = "; the manager is overloaded, or another program listens there; check the port and try again"
 )

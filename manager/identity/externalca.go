@@ -283,6 +283,9 @@ func (a *Authority) askExternal(
 				"let the CA accept this machine without one during the recovery", err}
 		case errors.Is(err, errSignRefused) && req.Profile != "":
 			err = fmt.Errorf("%w; check that CFSSL's configuration has a profile %q that signs CAs", err, req.Profile)
+		case errors.Is(err, errSignRefused):
+			err = fmt.Errorf("%w; check the default signing profile in the CFSSL server's configuration: "+
+				`it must allow this request, with the usages "server auth" and "client auth"`, err)
 		}
 		errs = append(errs, fmt.Errorf("external CA %s: %w", u, err))
 	}

@@ -62,7 +62,8 @@ func FromTLS(cs *tls.ConnectionState) (Identity, error) {
 		return Identity{}, fmt.Errorf("unknown caller: %w", errNoCertificate)
 	}
 	if len(cs.VerifiedChains) == 0 {
-		return Identity{}, errors.New("unknown caller: its certificate was not verified")
+		return Identity{}, errors.New("unknown caller: a connection that offers the TLS protocol " + RenewProtocol +
+			" can only renew a certificate; connect without that protocol")
 	}
 	id, err := fromCertificate(cs.VerifiedChains[0][0])
 	if err != nil {

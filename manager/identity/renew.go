@@ -185,15 +185,18 @@ func (r *Renewer) expired() bool {
 }
 
 func (r *Renewer) logFailure(err error, retry time.Duration) {
+	attrs := []any{"retry", retry}
+	if _, clock := errors.AsType[*ClockError](err); !clock && !errors.Is(err, ErrUnreachable) { // these say what to do
+		attrs = append(attrs, "todo", "if this lasts, run 'miniswarm doctor' on this node")
+	}
 	if c := r.cfg.Store.Current(); c != nil {
 		if expired := c.CheckTime(r.cfg.Now()); expired != nil {
-			r.cfg.Logger.Error("unusable certificate not renewed; retrying", "err", fmt.Errorf("%w; %w", expired, err),
-				"retry", retry, "todo", "if this lasts, run 'miniswarm doctor' on this node")
+			r.cfg.Logger.Error("unusable certificate not renewed; retrying",
+				append([]any{"err", fmt.Errorf("%w; %w", expired, err)}, attrs...)...)
 			return
 		}
 	}
-	r.cfg.Logger.Warn("certificate not renewed; retrying", "err", err, "retry", retry,
-		"todo", "if this lasts, run 'miniswarm doctor' on this node")
+	r.cfg.Logger.Warn("certificate not renewed; retrying", append([]any{"err", err}, attrs...)...)
 }
 
 // renew makes one attempt. The old credentials stay in use if it fails.

@@ -190,8 +190,8 @@ func (ca *CA) issue(csrPEM []byte, id Identity, notBefore time.Time, validity ti
 	}
 	der, err := x509.CreateCertificate(ca.cfg.Rand, template, ca.cert, csr.PublicKey, ca.key)
 	if err != nil {
-		return nil, fmt.Errorf("issue certificate for node %s: the issuing manager cannot sign: %w"+adviceSigning,
-			id.NodeID, err)
+		return nil, fmt.Errorf("issue certificate for node %s: the root CA's key cannot sign: %w; "+
+			"the cluster needs a root CA with another key (see docs/certificates.md)", id.NodeID, err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: der}), nil
 }
@@ -224,8 +224,8 @@ func (ca *CA) CrossSign(other *Root) ([]byte, error) {
 		IsCA:                  true,
 	}
 	der, err := x509.CreateCertificate(ca.cfg.Rand, template, ca.cert, target.PublicKey, ca.key)
-	if err != nil {
-		return nil, fmt.Errorf("cross-sign root CA: %w", err)
+	if err != nil { // a key that cannot sign never becomes the current root's
+		return nil, fmt.Errorf("the current root CA's key cannot sign the new root CA: %w"+adviceBug, err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: der}), nil
 }

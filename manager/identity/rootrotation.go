@@ -268,7 +268,8 @@ func describeRoot(c *cluster.Cluster) error {
 		return nil
 	}
 	if root, err = ParseRoot(c.Rotation.RootCA); err != nil {
-		return fmt.Errorf("nothing was changed: read the cluster's new root CA: %w"+adviceBug, err)
+		return fmt.Errorf("nothing was changed: the stored root CA of an unfinished rotation is damaged: %w; "+
+			"start the rotation over with 'miniswarm ca --rotate'", err)
 	}
 	issuer := root.TLSInfo()
 	c.TLSInfo.CertIssuerSubject, c.TLSInfo.CertIssuerPublicKey = issuer.CertIssuerSubject, issuer.CertIssuerPublicKey

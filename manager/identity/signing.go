@@ -131,14 +131,16 @@ func (a *Authority) SignOwn(c *cluster.Cluster, csrPEM []byte, own *Credentials)
 			"the key of the root CA, and managers ask it only through a leader; start the other managers, " +
 			"or run 'miniswarm recover' here if their certificates have expired too")
 	}
+	const failed = "fix this first, since the other managers use the same root CA: " +
+		"this manager cannot renew its own certificate: %w"
 	ca, err := LoadCA(rootPEM, keyPEM, a.ca)
 	if err != nil {
-		return nil, fmt.Errorf("this manager cannot renew its own certificate either: %w", storedRootError(err))
+		return nil, fmt.Errorf(failed, storedRootError(err))
 	}
 	notBefore, _ := own.Validity()
 	cert, err := ca.issue(csrPEM, own.Identity, notBefore, c.Spec.CAConfig.NodeCertExpiry)
 	if err != nil {
-		return nil, fmt.Errorf("this manager cannot renew its own certificate either: %w", err)
+		return nil, fmt.Errorf(failed, err)
 	}
 	return append(cert, crossSigned...), nil
 }

@@ -117,7 +117,8 @@ func (s *Store) verifyServer(cs tls.ConnectionState, role Role, nodeID string) (
 	case err != nil:
 		return Identity{}, err
 	case id.ClusterID != c.Identity.ClusterID:
-		return Identity{}, fmt.Errorf("%w: connected to node %s of cluster %s, but this node belongs to cluster %s",
+		return Identity{}, fmt.Errorf("%w: connected to node %s of cluster %s, but this node belongs to cluster %s: "+
+			"the address now belongs to a machine of another cluster with the same root CA",
 			ErrOtherCluster, id.NodeID, id.ClusterID, c.Identity.ClusterID)
 	case id.Role != role:
 		return Identity{}, fmt.Errorf("connected to node %s, a %s; expected a %s: its role may have just changed",

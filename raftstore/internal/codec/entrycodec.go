@@ -164,8 +164,8 @@ func DecodeEntry(data []byte, pool *InternPool) (ProposalID, *cluster.Txn, error
 	}
 	if data[0] != txnVersion {
 		return ProposalID{}, nil, VersionErrorf(
-			"the entry has format %d, but this version of miniswarm reads format %d: "+
-				"upgrade miniswarm on this machine",
+			"a newer version of miniswarm wrote the entry (format %d; this version reads format %d): "+
+				"upgrade miniswarm on this machine to the newest version that a manager has run",
 			data[0], txnVersion)
 	}
 	d := &decoder{data: data[entryOverhead:], pool: pool}

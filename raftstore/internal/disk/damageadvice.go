@@ -3,7 +3,6 @@ package disk
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
@@ -19,7 +18,7 @@ func WithAdvice(err error) error {
 	if _, ok := errors.AsType[*codec.VersionError](err); ok {
 		return err
 	}
-	if _, ok := errors.AsType[*fs.PathError](err); ok { // the data may be intact, and DamageAdvice deletes it
+	if isReadFailure(err) {
 		return fmt.Errorf("%w. The data may be intact: check the file, and look for disk errors in 'dmesg'", err)
 	}
 	if errors.Is(err, ErrCannotOpen) {

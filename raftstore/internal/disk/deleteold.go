@@ -2,6 +2,7 @@ package disk
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -78,6 +79,10 @@ func (d *Dir) deleteSegments(index uint64) error {
 // removeUnfinished deletes the temporary files of interrupted snapshots.
 func removeUnfinished(dir string) error {
 	names, err := fileutil.ReadDir(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("list snapshots: %w; put that directory back, or create it empty: "+
+			"the next attempt then tells whether any data is lost", err)
+	}
 	if err != nil {
 		return fmt.Errorf("list snapshots: %w", err)
 	}

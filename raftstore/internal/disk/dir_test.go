@@ -316,6 +316,20 @@ func TestAnUnreadableSnapshotIsNotCalledDamaged(t *testing.T) {
 	}
 }
 
+func TestAnUnreadableSegmentIsNotCalledDamaged(t *testing.T) {
+	d := &Dir{path: t.TempDir()}
+	for _, name := range []string{"0.wal", "1.wal"} {
+		if err := os.MkdirAll(filepath.Join(walDir(d.path), name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, err := range []error{d.locateDamage(syscall.EISDIR), d.checkSegments()} {
+		if !errors.Is(err, syscall.EISDIR) || strings.Contains(err.Error(), DamageAdvice) {
+			t.Errorf("got %v, want the system's error without the advice to leave", err)
+		}
+	}
+}
+
 func TestAnUnfinishedSnapshotIsRemoved(t *testing.T) {
 	path := sample(t)
 	unfinished := filepath.Join(path, "snap", "123.tmp")

@@ -174,11 +174,17 @@ func (d *Dir) segments() ([]string, error) {
 func (d *Dir) locateDamage(err error) error {
 	names, _ := d.segments()
 	for _, name := range names {
-		if at, _, bad := firstBadRecord(name); bad != nil && !errors.Is(bad, os.ErrPermission) {
+		if at, _, bad := firstBadRecord(name); bad != nil && !isReadFailure(bad) {
 			return fmt.Errorf("%s is unreadable at offset %d: %w. %s", name, at, err, DamageAdvice)
 		}
 	}
 	return fmt.Errorf("%s: %w", walDir(d.path), err)
+}
+
+// isReadFailure reports whether the system could not read a file. The data may be intact, and DamageAdvice deletes it.
+func isReadFailure(err error) bool {
+	_, ok := errors.AsType[*os.PathError](err)
+	return ok
 }
 
 // hasTornEnd reports whether the log is unreadable because of a torn write at its end.
@@ -236,6 +242,9 @@ func (d *Dir) checkSegments() error {
 	}
 	for i, name := range names {
 		at, crc, bad := firstBadRecord(name)
+		if isReadFailure(bad) {
+			return WithAdvice(bad)
+		}
 		if bad != nil && i == len(names)-1 {
 			segment, err := os.ReadFile(name)
 			if err != nil {

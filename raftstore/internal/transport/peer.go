@@ -130,7 +130,7 @@ func (p *httpPeer) run(ctx context.Context) {
 			continue // without a pause: the peer may be back already
 		}
 		if errors.Is(err, ErrRemoved) {
-			log.Warn("node is no longer a manager", "peer", p.member.NodeID, "addr", p.member.Addr, "err", err,
+			log.Warn("this node lost its manager role", "peer", p.member.NodeID, "addr", p.member.Addr, "err", err,
 				"todo", "nothing if it was demoted; otherwise run 'miniswarm doctor' on this node")
 			p.local.Removed()
 			return
