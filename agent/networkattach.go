@@ -196,12 +196,12 @@ func (a *Agent) requestAttachment(ctx context.Context, req protocol.AttachReques
 	}
 }
 
-// noLeaderError returns the error of a request that no leader has answered. It adds advice unless cause has some.
+// noLeaderError returns the error of a request that no leader has carried out. It adds advice unless cause has some.
 func noLeaderError(cause error) error {
 	if strings.Contains(cause.Error(), "'miniswarm ") {
 		return cause
 	}
-	return fmt.Errorf("found no leader: %w; if this repeats, run 'miniswarm doctor' on this node", cause)
+	return fmt.Errorf("%w; if this repeats, run 'miniswarm doctor' on this node", cause)
 }
 
 // postAttachment sends the request to one manager.

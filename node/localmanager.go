@@ -144,8 +144,10 @@ func (lm *localManager) Run(ctx context.Context) error {
 	})
 	err = parts.Wait()
 	stopStore()
-	if storeErr := <-storeDone; storeErr != nil && !errors.Is(storeErr, context.Canceled) && err == nil {
-		err = storeErr
+	if storeErr := <-storeDone; storeErr != nil && !errors.Is(storeErr, context.Canceled) &&
+		!errors.Is(storeErr, raftstore.ErrRemoved) && !errors.Is(err, storeErr) {
+		lm.membership.logger.Error("cluster data not closed cleanly", "err", storeErr,
+			"todo", "look for disk errors with 'dmesg'")
 	}
 	if cause := context.Cause(ctx); cause != nil && (err == nil || errors.Is(err, context.Canceled)) {
 		return cause

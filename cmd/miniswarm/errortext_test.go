@@ -109,6 +109,7 @@ func TestErrorText(t *testing.T) {
 		{"Total completed jobs must not be negative", "a job can have at most 1000000 replicas"},
 		{"Cannot connect to the Docker daemon at unix:///run/docker.sock.",
 			"Cannot connect to the miniswarm daemon at unix:///run/docker.sock."},
+		{"at unix:///d.sock. Is the docker daemon running?; remove them", "at unix:///d.sock; remove them"},
 		{"network swarm not found", "network swarm not found"},
 		{"update paused due to failure or early termination of task ww006g5p0za8w5r9qcj2hjjv9",
 			"update paused due to failure or early termination of task ww006g5p0za8"},

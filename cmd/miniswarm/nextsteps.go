@@ -125,7 +125,6 @@ var nextSteps = []struct{ refusal, step string }{
 	{"unrecognized update order", "Use stop-first or start-first."},
 	{"invalid RestartCondition", "Use none, on-failure or any."},
 	{"invalid resolution mode", "The endpoint mode must be vip or dnsrr."},
-	{"invalid publish mode", "Use ingress or host."},
 	{"is not a valid repository/tag", "Write the image as [REGISTRY/]NAME[:TAG], with the name in lowercase."},
 	{"Must be at least 4MiB", "A number without a unit means bytes. For 512 MiB, write 512M."},
 	{"duplicate mount point", "Give each mount its own target."},

@@ -61,7 +61,7 @@ func TestServiceListNamesPausedUpdates(t *testing.T) {
 func TestPausedUpdateNamesTheTaskError(t *testing.T) {
 	for image, why := range map[string]string{
 		"fails:1":     ": task: non-zero exit (1)",
-		"completes:1": ", which exited with code 0",
+		"completes:1": ", which exited with code 0; its command must keep running",
 	} {
 		f := startFake(t, t.TempDir())
 		f.member = true

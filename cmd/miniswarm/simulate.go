@@ -242,6 +242,9 @@ func readRecordedFrames(e *env, c *cli.Context, name string, each func(simulate.
 			fmt.Fprintf(e.stderr, "Recording %s is incomplete: its end is cut off. Using the part before that.\n", name)
 			break
 		}
+		if err != nil && frames > 0 && name != "-" {
+			return fmt.Errorf("%s: %w; 'miniswarm ui %[1]s' shows the part before that", name, err)
+		}
 		if err = cmp.Or(err, c.Context.Err()); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}

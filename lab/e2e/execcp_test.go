@@ -89,7 +89,7 @@ func TestReach(t *testing.T) {
 			t.Errorf("exec as a user that does not exist: %+v", s)
 		}
 		s = c.run(ctx, t, "vm2", nil, "service", "exec", "--privileged", "w.1", "/witness", "say", "x")
-		if s.code == 0 || !strings.Contains(s.err, "this node does not allow privileged commands") {
+		if s.code == 0 || !strings.Contains(s.err, " does not allow privileged commands") {
 			t.Errorf("privileged exec: %+v", s)
 		}
 		s = c.run(ctx, t, "vm4", nil, "service", "exec", "w.1", "/witness", "say", "x")

@@ -46,7 +46,6 @@ func (f *taskFailures) print(tasks []swarm.Task, out *progressPrinter) {
 // taskAdvice says what to do about frequent errors of tasks. Text is a part of the error; %s stands for the service.
 var taskAdvice = []struct{ text, advice string }{
 	{"bind source path does not exist", "the path must exist on every node; a named volume needs no path"},
-	{"fully subnetted", "remove unused networks on that node with 'docker network prune'"},
 	{"unhealthy container", "it failed its health check; to see the output, run 'miniswarm service logs %s'"},
 	{"non-zero exit", "to see the output, run 'miniswarm service logs %s'"},
 }

@@ -248,6 +248,7 @@ func (e *Explainer) decisionText(d *orchestrator.Decision, t *cluster.Task) stri
 var kindWords = map[orchestrator.Kind]string{
 	orchestrator.GiveUp: "not replaced", orchestrator.Release: "allowed to start", orchestrator.Place: "scheduled",
 	orchestrator.Reject: "evicted", orchestrator.Forget: "removed from the history",
+	orchestrator.ScaleDown: "told to stop",
 }
 
 // writeUpdate says that an update or a rollback is running or paused, and reports whether it wrote a line.
