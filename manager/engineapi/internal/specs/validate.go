@@ -262,6 +262,9 @@ func validateReferences(snap *cluster.Snapshot, c *swarm.ContainerSpec) error {
 		if ref.ConfigID == "" || ref.ConfigName == "" {
 			return httpapi.InvalidArgumentf("malformed config reference")
 		}
+		if ref.File == nil && ref.Runtime == nil {
+			return httpapi.InvalidArgumentf("malformed config reference, no target provided")
+		}
 		if ref.File != nil {
 			if other, taken := targets[ref.File.Name]; taken {
 				return httpapi.InvalidArgumentf("config references '%s' and '%s' have a conflicting target: '%s'",
