@@ -155,7 +155,8 @@ func (t *attachmentTask) Shutdown(ctx context.Context) error {
 	for _, e := range on {
 		t.all.log.Info("disconnecting attached container",
 			"task", t.task.ID, "container", e.ContainerID, "network", e.Network,
-			"reason", "the managers released its address on this network; the container keeps running",
+			"reason", "the managers released its address on this network, for example because this node was "+
+				"down for 24 hours; the container keeps running",
 			"todo", "if the container still needs the network, run 'docker network connect' again")
 		err = errors.Join(err, t.all.engine.Disconnect(ctx, e.Network, e.ContainerID))
 	}

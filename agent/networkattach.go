@@ -114,8 +114,13 @@ func (a *Agent) attach(ctx context.Context, req protocol.AttachRequest) (*Attach
 	if _, notMade := errors.AsType[networkNotMadeError](err); notMade || errors.Is(err, errAttachmentRemoved) {
 		return nil, err // the managers' logs say no more
 	}
+	const text = "attaching to network failed, make sure your network options are correct and check manager logs"
+	if errors.Is(err, context.DeadlineExceeded) {
+		// The managers have answered. The API would blame them for an error that wraps the timeout.
+		return nil, networkNotMadeError(text + ": the managers accepted the container, " +
+			"but this node did not get the network ready in time")
+	}
 	if err != nil {
-		const text = "attaching to network failed, make sure your network options are correct and check manager logs"
 		return nil, fmt.Errorf(text+": %w", err)
 	}
 	task := r.ctl.(*attachmentTask)
@@ -128,8 +133,8 @@ func (a *Agent) attach(ctx context.Context, req protocol.AttachRequest) (*Attach
 }
 
 // errAttachmentRemoved means that the managers removed the attachment before it could be used.
-var errAttachmentRemoved = errors.New("the managers released the container's address before the network was ready; " +
-	"try again")
+var errAttachmentRemoved = errors.New("the managers withdrew the container's address while this node was setting up " +
+	"the network; try again once 'miniswarm node ls' shows this node as Ready")
 
 // networkNotMadeError is the error of an attachment task: the managers accepted the attachment, but this node's engine
 // could not make the network.

@@ -367,6 +367,23 @@ func TestAttachmentEndsAfterItsContainerIsDisconnected(t *testing.T) {
 	}
 }
 
+// If the managers have answered and the node's own wait ends, the error must not look like a timeout of the managers.
+func TestAttachTimeoutNamesThisNode(t *testing.T) {
+	withWorld(t, func(w *world) {
+		t := w.T
+		w.manager("a").complete()
+		w.manager("a").set(func() {
+			w.manager("a").attach = func(protocol.AttachRequest) (int, string) { return http.StatusNoContent, "" }
+		})
+		w.settle()
+		_, err := w.agent.Attach(t.Context(), protocol.AttachRequest{Network: "front"})
+		if err == nil || errors.Is(err, context.DeadlineExceeded) ||
+			!strings.HasSuffix(err.Error(), "this node did not get the network ready in time") {
+			t.Errorf("the error is %v", err)
+		}
+	})
+}
+
 // The managers may remove an attachment before the node has prepared it.
 func TestAttachFailsWhenTheAttachmentIsRemoved(t *testing.T) {
 	withWorld(t, func(w *world) {

@@ -53,7 +53,11 @@ func CheckNewBridge(n BridgeNetwork) error {
 	if e := overlapOf(n, ranges); e != nil && e.With.Essential() {
 		return fmt.Errorf("%w; 'miniswarm doctor' says how to move the network", e)
 	}
-	return err
+	if err != nil {
+		return fmt.Errorf("cannot check that network %s does not overlap with this machine's addresses: %w; "+
+			"if this lasts, run 'miniswarm doctor' on this node", n.Name, err)
+	}
+	return nil
 }
 
 // Overlaps returns the overlaps of this node's networks with the machine's ranges.

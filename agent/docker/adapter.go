@@ -79,7 +79,7 @@ func Open(host string) (*Adapter, error) {
 	base, err := client.NewClientWithOpts(client.WithHost(host),
 		client.WithHTTPClient(&http.Client{Transport: transport}))
 	if err != nil {
-		return nil, fmt.Errorf("the address must have the form unix:///path or tcp://host:port: %w", err)
+		return nil, fmt.Errorf("the address is not usable: %w", err)
 	}
 	return &Adapter{base: base, transport: transport, proxy: newProxy(base), negotiating: make(chan struct{}, 1)}, nil
 }

@@ -290,15 +290,17 @@ func (ns *Networks) reuseOrRemove(
 	switch {
 	case owner != ns.nodeID && overlaps:
 		// An engine has one data plane. So this machine was the other node before, for example before a recovery.
-		reason = fmt.Sprintf("network %s overlaps with the old network %s, left from when the node had the id %s",
-			want.Name, have.Name, owner)
-		advice = fmt.Sprintf("remove them on this node; 'docker network inspect %s' lists them", have.Name)
+		reason = fmt.Sprintf("cannot create network %s yet: its addresses overlap with the old network %s, "+
+			"left from this machine's earlier membership in a cluster (as node %s)", want.Name, have.Name, owner)
+		advice = fmt.Sprintf("they are leftovers too: on this node, remove those that "+
+			"'docker network inspect %.12s' lists", have.ID)
 	case owner != ns.nodeID:
 		return "", nil
 	case was.ID != want.ID && overlaps:
 		// The cluster has removed that network and given its addresses to the wanted one.
-		reason = fmt.Sprintf("network %s overlaps with the old network %s, which cannot be removed yet",
-			want.Name, have.Name)
+		reason = fmt.Sprintf("cannot create network %s yet: its addresses overlap with the old network %s, "+
+			"which was removed from the cluster", want.Name, have.Name)
+		advice = "no action is needed: miniswarm stops their tasks and then continues"
 	case was.ID != want.ID:
 		return "", nil
 	case want.Ingress && ns.blocksOtherNodes(ctx, have):
@@ -379,7 +381,7 @@ func (ns *Networks) Remove(ctx context.Context, b ingress.BridgeNetwork) error {
 		}
 		if needed := ns.needed.Load(); needed != nil && (*needed)(id) {
 			neededErr = &ingress.HasContainersError{
-				Err: fmt.Errorf("this node needs network %s again", b.Name),
+				Err: fmt.Errorf("skipped, as this node needs network %s again (no action is needed)", b.Name),
 			}
 			return true
 		}

@@ -22,7 +22,7 @@ func (c *Controller) forgetClosed(ctx context.Context) {
 		return
 	}
 	if err := c.rt.ForgetClosed(ctx, addrs); err != nil {
-		c.log.Debug("cannot forget stopping container's closed connections", "err", err,
-			"effect", "Docker Engine removes them from conntrack instead")
+		c.log.Debug("cannot clear container's conntrack entries early", "err", err,
+			"effect", "Docker Engine clears them when the container has stopped; no action is needed")
 	}
 }

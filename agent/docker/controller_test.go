@@ -419,7 +419,7 @@ func TestNetworksOfAFormerNodeGiveWay(t *testing.T) {
 		b.must(b.e.Start(ctx, id))
 		now := docker.Bridge(lived, netip.MustParsePrefix("10.0.1.7/24"))
 		if _, err := b.rt.Networks.Make(ctx, now); !errors.Is(err, docker.ErrOccupied) ||
-			!strings.Contains(err.Error(), "the id former") {
+			!strings.Contains(err.Error(), "(as node former)") {
 			b.Errorf("with a container on the former network: %v", err)
 		}
 		b.must(b.e.Remove(ctx, id))

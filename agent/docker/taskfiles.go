@@ -48,8 +48,8 @@ func (f *Files) made(taskID string) bool {
 // unfinished is the suffix of a task's directory while its files are written.
 const unfinished = ".new"
 
-// adviceNewTask follows an error about the directory of one task.
-const adviceNewTask = "; a new task gets a new directory; if it fails too, check this node's --run-dir"
+// adviceDirectory follows an error about the directory of one task. Its argument is the directory of all tasks.
+const adviceDirectory = "; on this node, make sure that %s is writable and that no other program changes it"
 
 // make writes the files of a task. It replaces files of an earlier attempt.
 func (f *Files) make(taskID string, files []File) error {
@@ -59,15 +59,15 @@ func (f *Files) make(taskID string, files []File) error {
 	final := filepath.Join(f.dir, taskID)
 	dir := final + unfinished
 	if err := errors.Join(os.RemoveAll(dir), os.RemoveAll(final)); err != nil {
-		return fmt.Errorf("cannot delete the secrets and configs from an earlier attempt to start task %s: %w%s",
-			taskID, err, adviceNewTask)
+		return fmt.Errorf("cannot delete the secrets and configs from an earlier attempt to start task %s: %w"+
+			adviceDirectory, taskID, err, f.dir)
 	}
 	if err := writeAll(dir, files); err != nil {
 		return errors.Join(fmt.Errorf("cannot write the secrets and configs of task %s: %w", taskID, err),
 			os.RemoveAll(dir))
 	}
 	if err := os.Rename(dir, final); err != nil {
-		return fmt.Errorf("cannot write the secrets and configs of task %s: %w%s", taskID, err, adviceNewTask)
+		return fmt.Errorf("cannot write the secrets and configs of task %s: %w"+adviceDirectory, taskID, err, f.dir)
 	}
 	return nil
 }

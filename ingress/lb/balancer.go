@@ -163,7 +163,7 @@ func (b *Balancer) follow(ctx context.Context) error {
 		return nil
 	}
 	if err := b.cfg.Source.Follow(ctx, b.SetBackends); err != nil && ctx.Err() == nil {
-		return fmt.Errorf("load balancer: cannot follow the list of backends: %w; check --to and --port", err)
+		return fmt.Errorf("load balancer: cannot follow the list of backends: %w", err)
 	}
 	return nil
 }

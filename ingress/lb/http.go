@@ -29,7 +29,7 @@ const (
 // any of it. So the request can be repeated if the backend fails in between.
 const maxBuffered = 64 << 10
 
-var errFirstByte = errors.New("backend did not begin to answer in time")
+var errFirstByte = errors.New("the backend did not begin to answer within --first-byte-timeout")
 
 // httpFront balances requests.
 type httpFront struct {

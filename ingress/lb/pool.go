@@ -134,7 +134,7 @@ func (s *search) next(ctx context.Context) (*backend, error) {
 			return nil, context.Cause(ctx)
 		}
 		if !s.giveUp.IsZero() && !time.Now().Before(s.giveUp) {
-			return nil, fmt.Errorf("no backend could be reached within %s: %w", s.patience, s.lastErr)
+			return nil, fmt.Errorf("no backend answered within %s: %w", s.patience, s.lastErr)
 		}
 		if be := s.pool.pick(s.tried); be != nil {
 			return be, nil
@@ -161,6 +161,7 @@ func (s *search) failed(be *backend, err error) {
 	if be == nil {
 		return
 	}
+	s.lastErr = fmt.Errorf("last tried %s: %w", be.address, err)
 	be.release()
 	if s.tried == nil {
 		s.tried = map[*backend]bool{}

@@ -106,15 +106,18 @@ func TestSearch(t *testing.T) {
 		s := p.search(time.Second)
 		counts := map[string]int{}
 		refused := errors.New("refused")
+		var last string
 		for {
 			be, err := s.next(t.Context())
 			if err != nil {
-				if !errors.Is(err, refused) || err.Error() != "no backend could be reached within 1s: refused" {
+				if !errors.Is(err, refused) ||
+					err.Error() != "no backend answered within 1s: last tried "+last+": refused" {
 					t.Errorf("err = %v", err)
 				}
 				break
 			}
 			counts[be.address]++
+			last = be.address
 			s.failed(be, refused)
 		}
 		// Rounds at 0, 50, ..., 950 ms.

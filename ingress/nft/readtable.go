@@ -15,7 +15,7 @@ import (
 )
 
 // adviceBadEntry follows the error about an element that this version does not write.
-const adviceBadEntry = "; delete the tables named " + TableName + " that 'nft list tables' shows, " +
+const adviceBadEntry = "; to fix this, delete the tables named " + TableName + " that 'nft list tables' shows, " +
 	"and miniswarm creates them again"
 
 // read returns the kernel's table. intact is false if there is no table, or if its rules differ from those that this
@@ -97,10 +97,10 @@ func (t *Table) readShared(have *plan.Table) error {
 		func() error {
 			elements, err := t.conn.GetSetElements(t.sharedSet(setInside))
 			if err != nil {
-				return fmt.Errorf("read nftables set %s: %w", setInside, err)
+				return fmt.Errorf("read the set named %q: %w", setInside, err)
 			}
 			if have.Inside, err = parsePrefixes(elements); err != nil {
-				return fmt.Errorf("read nftables set %s: %w%s", setInside, err, adviceBadEntry)
+				return fmt.Errorf("the set named %q has a malformed entry (%w)%s", setInside, err, adviceBadEntry)
 			}
 			return nil
 		}(),
@@ -110,12 +110,12 @@ func (t *Table) readShared(have *plan.Table) error {
 func readSet[T any](t *Table, set string, into *[]T, parse func(nftables.SetElement) (T, error)) error {
 	elements, err := t.conn.GetSetElements(t.sharedSet(set))
 	if err != nil {
-		return fmt.Errorf("read nftables set %s: %w", set, err)
+		return fmt.Errorf("read the set named %q: %w", set, err)
 	}
 	for _, e := range elements {
 		v, err := parse(e)
 		if err != nil {
-			return fmt.Errorf("read nftables set %s: %w%s", set, err, adviceBadEntry)
+			return fmt.Errorf("the set named %q has a malformed entry (%w)%s", set, err, adviceBadEntry)
 		}
 		*into = append(*into, v)
 	}
@@ -178,7 +178,7 @@ func (t *Table) readSlots(k plan.PortKey) (slots []netip.AddrPort, ok bool, err 
 	for _, e := range elements {
 		i, a, err := parseSlot(e)
 		if err != nil {
-			return nil, false, fmt.Errorf("read the nftables map of port %s: %w%s", k, err, adviceBadEntry)
+			return nil, false, fmt.Errorf("the map of port %s has a malformed entry (%w)%s", k, err, adviceBadEntry)
 		}
 		if i >= len(slots) {
 			return nil, false, nil

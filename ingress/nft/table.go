@@ -216,7 +216,8 @@ func (t *Table) Verify(ctx context.Context, want plan.Table) (repaired bool, err
 		t.disturbances++
 		have, intact, err := t.read(ctx, want.Base)
 		if err != nil {
-			err = fmt.Errorf("cannot check nftables table %s, so its rules stay as they are: %w", TableName, err)
+			err = fmt.Errorf("cannot check nftables table %s, so traffic still follows its existing rules: %w",
+				TableName, err)
 			// The rest of the answer may still arrive on the old socket.
 			return false, errors.Join(err, t.connect())
 		}

@@ -17,7 +17,7 @@ func (k *Kernel) HostRanges() ([]hostrange.Range, error) {
 		return k.nl.RouteListFiltered(unix.AF_INET, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
 	})
 	if ignoreInterrupted(err) != nil {
-		return nil, fmt.Errorf("list routes: %w", err)
+		return nil, fmt.Errorf("read the kernel's routing tables: %w", err)
 	}
 	names, err := k.deviceNames()
 	if err != nil {

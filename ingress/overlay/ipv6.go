@@ -170,8 +170,11 @@ func (r Replica) configure() error {
 	addrs, err := k.nl.AddrList(nil, unix.AF_INET)
 	i := slices.IndexFunc(addrs, func(a netlink.Addr) bool { return a.IP.Equal(r.Addr4.AsSlice()) })
 	if i < 0 {
-		return errors.Join(
-			fmt.Errorf("cannot find the container's device on the ingress network by its address %v", r.Addr4), err)
+		if err != nil {
+			return fmt.Errorf("list the container's addresses: %w", err)
+		}
+		return fmt.Errorf("the container does not have its ingress address %v; "+
+			"no action is needed if it is just starting or stopping", r.Addr4)
 	}
 	link, err := k.nl.LinkByIndex(addrs[i].LinkIndex)
 	if err != nil {

@@ -74,7 +74,7 @@ func listComplete[T any](list func() ([]T, error)) (all []T, err error) {
 			return all, err
 		}
 	}
-	return all, fmt.Errorf("the kernel's list kept changing while it was read: %w", err)
+	return all, fmt.Errorf("the list kept changing, as happens while many containers start or stop: %w", err)
 }
 
 // listNeighbors returns the kernel's neighbour table of a family.

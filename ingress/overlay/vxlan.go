@@ -162,7 +162,8 @@ func (k *Kernel) Hairpin(bridge string) error {
 	}
 	links, err := listComplete(k.nl.LinkList)
 	if err != nil {
-		return fmt.Errorf("let containers on bridge %s reach their own service: %w", bridge, err)
+		return fmt.Errorf("new containers on bridge %s may not reach their own service yet: list network devices: %w",
+			bridge, err)
 	}
 	var errs []error
 	for _, l := range links {
@@ -173,8 +174,8 @@ func (k *Kernel) Hairpin(bridge string) error {
 			continue
 		}
 		if err := ignoreMissing(k.nl.LinkSetHairpin(l, true)); err != nil {
-			errs = append(errs, fmt.Errorf("let the container on port %s of bridge %s reach its own service: %w",
-				l.Attrs().Name, bridge, err))
+			errs = append(errs, fmt.Errorf("a container's connections to its own service may fail: "+
+				"the kernel refused hairpin mode for device %s on bridge %s: %w", l.Attrs().Name, bridge, err))
 		}
 	}
 	return errors.Join(errs...)

@@ -84,7 +84,7 @@ func (b *builder) overlays() {
 		}
 		if n.Ingress && b.ingress != nil {
 			b.leaveOut("network %s (%s) is not used for published ports: "+
-				"the cluster already has an ingress network, named %q, which keeps serving them%s",
+				"this node already has an ingress network, named %q, and the managers allow only one%s",
 				n.Name, n.ID, b.ingress.Name, adviceConflict)
 			o.Ingress = false
 		}
@@ -250,7 +250,9 @@ func (b *builder) published(prev *State) {
 		for _, e := range p.Backends {
 			if !b.ingress.Subnet.Contains(e.Addr) {
 				b.leaveOut("replica %s of service %s gets no connections through this node: "+
-					"its address %v is not on the ingress network %v", e.TaskID, p.Name, e.Addr, b.ingress.Subnet)
+					"its address %v is not on the current ingress network %v; "+
+					"if this lasts, replace the replica with 'miniswarm service update --force %s'",
+					e.TaskID, p.Name, e.Addr, b.ingress.Subnet, p.Name)
 				continue
 			}
 			peer, isPeer := peers[e.NodeID]

@@ -3,6 +3,7 @@ package wireguard
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/netip"
 	"slices"
@@ -42,7 +43,10 @@ func (t *Tunnel) configure() error {
 	}
 	if t.key != t.state.Key {
 		// Packets are lost between these two steps, so nothing else comes between them.
-		if err := t.device.configure(wgtypes.Config{PrivateKey: &t.state.Key}); err != nil {
+		if err := t.device.configure(wgtypes.Config{PrivateKey: &t.state.Key}); errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("encrypted networks are down on this node until its network device %s is created "+
+				"again: %w", deviceName, err)
+		} else if err != nil {
 			return fmt.Errorf("set the key: %w", err)
 		}
 		if err := t.setAddresses(wg, unix.RT_SCOPE_UNIVERSE, t.number.source(t.state.Generation)); err != nil {

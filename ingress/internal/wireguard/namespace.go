@@ -45,6 +45,9 @@ func openNamespace(path string) (*namespace, error) {
 		}
 		return err
 	})
+	if errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("%w (the daemon needs root; in a container, a privileged one)", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open the network namespace of WireGuard: %w", err)
 	}
