@@ -99,7 +99,9 @@ func backgroundPID() int {
 func stopInBackground(ctx context.Context, pid int) error {
 	// ESRCH means that the daemon has just ended by itself.
 	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
-		return fmt.Errorf("send SIGTERM to its process %d: %w", pid, err)
+		return fmt.Errorf("send SIGTERM to its process %d: %w\n"+
+			"A container or a security policy can forbid that even for root. "+
+			"Run 'miniswarm stop' where the daemon was started, outside of such limits", pid, err)
 	}
 	for backgroundPID() == pid {
 		select {

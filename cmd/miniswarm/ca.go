@@ -104,9 +104,18 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 	if c.Bool("quiet") {
 		return nil
 	}
-	err = printRoot(ctx, e, cl, true)
-	return explainTimeout(ctx, err, "only printing the new root certificate failed.\n"+
-		"The rotation is complete, so do not repeat it. To see the certificate, run 'miniswarm ca'.")
+	return printNewRoot(ctx, e, cl)
+}
+
+// printNewRoot prints the root certificate after a rotation. Its error says that the rotation is complete.
+func printNewRoot(ctx context.Context, e *env, cl *client.Client) error {
+	err := printRoot(ctx, e, cl, true)
+	if err == nil {
+		return nil
+	}
+	const text = "the rotation is complete, so do not repeat it; only printing the new root certificate failed " +
+		"(to see it, run 'miniswarm ca')"
+	return explainTimeout(ctx, fmt.Errorf("%s: %w", text, err), text)
 }
 
 // explainTimeout replaces err with the timeout and a text if --timeout has expired. The usual advice, to repeat the

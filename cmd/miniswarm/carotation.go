@@ -107,7 +107,7 @@ func nodesWithoutRoot(nodes []swarm.Node, root swarm.TLSInfo) (names, advice str
 	if len(all) > maxRotationNodes {
 		all = append(all[:maxRotationNodes], fmt.Sprintf("%d more", len(all)-maxRotationNodes))
 	}
-	switch advice = "run 'miniswarm doctor' on a manager to look for the cause"; {
+	switch {
 	case len(all) == 0:
 		advice = "nothing"
 	case manager:
@@ -115,6 +115,9 @@ func nodesWithoutRoot(nodes []swarm.Node, root swarm.TLSInfo) (names, advice str
 			"(managers: 'node demote' first)"
 	case down:
 		advice = "start the nodes that are down ('miniswarm start' there), or remove them with 'miniswarm node rm'"
+	default:
+		advice = "wait for these nodes to renew their certificates; " +
+			"if that takes more than a minute, run 'miniswarm doctor' on a manager"
 	}
 	return strings.Join(all, ", "), advice
 }

@@ -104,6 +104,18 @@ func TestRotationThatTimesOutMustNotBeRepeated(t *testing.T) {
 	}
 }
 
+func TestCompleteRotationMustNotBeRepeated(t *testing.T) {
+	cl, err := client.NewClientWithOpts(client.WithHost("unix://" + t.TempDir() + "/d.sock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	err = printNewRoot(t.Context(), &env{stdout: io.Discard, stderr: io.Discard}, cl)
+	if err == nil || !strings.Contains(err.Error(), "the rotation is complete, so do not repeat it") {
+		t.Errorf("the error is %v", err)
+	}
+}
+
 func TestRotationDropsDockersAdviceAfterAnInterrupt(t *testing.T) {
 	reader, writer := io.Pipe()
 	reader.Close() // so a message that is passed on fails

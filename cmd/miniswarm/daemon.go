@@ -24,19 +24,21 @@ func daemonCommand(e *env) *cli.Command {
 		Description: `'miniswarm start', 'init' and 'join' run the daemon in the background, as the
 systemd service miniswarm if the machine has systemd. To set an option of that
 service, put its variable into /etc/default/miniswarm, as in
-MINISWARM_LOG_LEVEL=debug, and run 'systemctl restart miniswarm'.`,
+MINISWARM_LOG_LEVEL=debug, and run 'systemctl restart miniswarm'.
+
+--advertise-addr, --data-path-addr and --listen-addr are defaults: an address
+given to 'init' or 'join' wins. To change that address later, restart the
+daemon with a new value for the option.`,
 		UsageText: "miniswarm daemon\nminiswarm daemon --log-level debug",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{
 				Name:    "advertise-addr",
 				EnvVars: []string{"MINISWARM_ADVERTISE_ADDR"},
-				Usage: "Address at which other nodes reach this one; " +
-					"set or change it to replace the address from init or join",
+				Usage:   "Address at which other nodes reach this one",
 			},
 			&cli.StringFlag{
 				Name: "data-path-addr", EnvVars: []string{"MINISWARM_DATA_PATH_ADDR"}, DefaultText: "--advertise-addr",
-				Usage: "Address for traffic between containers; " +
-					"set or change it to replace the address from init or join",
+				Usage: "Address for traffic between containers",
 			},
 			&cli.StringFlag{
 				Name:    "engine",
@@ -46,8 +48,7 @@ MINISWARM_LOG_LEVEL=debug, and run 'systemctl restart miniswarm'.`,
 			},
 			&cli.StringFlag{
 				Name: "listen-addr", EnvVars: []string{"MINISWARM_LISTEN_ADDR"}, DefaultText: "0.0.0.0:2377",
-				Usage: "Address on which to listen for other nodes; " +
-					"set or change it to replace the address from init or join",
+				Usage: "Address on which to listen for other nodes",
 			},
 			&cli.StringSliceFlag{
 				Name: "manager-addr", EnvVars: []string{"MINISWARM_MANAGER_ADDR"},

@@ -43,8 +43,9 @@ func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client, e
 			err = errors.New("timed out waiting for its networks")
 		}
 		if err != nil {
-			return fmt.Errorf("the cluster exists, but its encryption cannot be checked: %w\n"+
-				"To check it, look for the option \"encrypted\" in 'miniswarm network inspect ingress'", err)
+			return fmt.Errorf("init is done, but the cluster's encryption cannot be checked: %w\n"+
+				"In a minute, run 'miniswarm network inspect ingress'. If that does not show the option "+
+				"\"encrypted\", replace the network as docs/encryption.md describes", err)
 		}
 		pending := false
 		for _, n := range all {

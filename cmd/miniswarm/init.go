@@ -150,7 +150,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	}
 	if err := confirmEncryption(ctx, c, cl, req.ForceNewCluster); err != nil {
 		if req.AutoLockManagers {
-			return fmt.Errorf("%w\nRun 'miniswarm unlock-key' now and keep the key: a restart needs it", err)
+			return fmt.Errorf("%w\nAlso run 'miniswarm unlock-key' now and keep the key: a restart needs it", err)
 		}
 		return err
 	}
@@ -170,12 +170,15 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 // unreadJoinCommand returns the error for a new cluster whose join command cannot be read. With hasNewKey, the
 // cluster has an unlock key that nobody has seen yet.
 func unreadJoinCommand(err error, hasNewKey bool) error {
+	problem := "its join command cannot be read"
 	var next string
 	switch down := client.IsErrConnectionFailed(err); {
 	case down && hasNewKey:
-		next = "Run 'miniswarm start', then 'miniswarm unlock-key' to get the unlock key.\n" +
-			"If the cluster is locked by then, the key is lost: run 'miniswarm leave --force', then init again."
+		problem = "the daemon stopped answering before the unlock key was read (the daemon's log may say why)"
+		next = "A restart needs that key, so start over: " +
+			"run 'miniswarm start', then 'miniswarm leave --force', then init again."
 	case down:
+		problem = "the daemon then stopped answering (its log may say why)"
 		next = "Run 'miniswarm start', then 'miniswarm token worker' to get the join command."
 	case hasNewKey:
 		next = "Do not repeat init. Get the join command with 'miniswarm token worker'.\n" +
@@ -184,7 +187,7 @@ func unreadJoinCommand(err error, hasNewKey bool) error {
 		next = "Do not repeat init. Get the join command with 'miniswarm token worker'."
 	}
 	// The cause comes last, so that a "try again" below it refers to these commands and not to init.
-	return fmt.Errorf("the cluster was created, but its join command cannot be read\n%s\nCause: %w", next, err)
+	return fmt.Errorf("the cluster was created, but %s\n%s\nCause: %w", problem, next, err)
 }
 
 // printResumed reports whether this machine is part of a cluster already, and says so. Then only its daemon was

@@ -55,7 +55,7 @@ func TestUnreadJoinCommand(t *testing.T) {
 		for _, hasNewKey := range []bool{false, true} {
 			text := unreadJoinCommand(cause, hasNewKey).Error()
 			if strings.Contains(text, "'miniswarm start'") != down ||
-				strings.Contains(text, "'miniswarm unlock-key'") != hasNewKey ||
+				strings.Contains(text, "'miniswarm unlock-key'") != (!down && hasNewKey) ||
 				strings.Contains(text, "leave --force") != (down && hasNewKey) {
 				t.Errorf("down: %v, new key: %v; %s", down, hasNewKey, text)
 			}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -174,10 +175,26 @@ func labFlagsText(c *cli.Context) string {
 	out := ""
 	for _, f := range []string{"name", "state-dir"} {
 		if c.IsSet(f) {
-			out += " --" + f + " " + c.String(f)
+			out += " --" + f + " " + shellWord(c.String(f))
 		}
 	}
 	return out
+}
+
+// plainShellWord matches a word that needs no quotes in a shell.
+var plainShellWord = regexp.MustCompile(`^[\w./-]+$`)
+
+// shellWord returns s as one word for a shell, in quotes only if it needs them.
+func shellWord(s string) string {
+	if plainShellWord.MatchString(s) {
+		return s
+	}
+	return shellQuote(s)
+}
+
+// shellQuote returns s in a shell's single quotes.
+func shellQuote(s string) string {
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 func labDown(e *env) *cli.Command {
@@ -404,7 +421,7 @@ func labEnv(e *env) *cli.Command {
 				vars = append(vars, [2]string{envLabRoot, root})
 			}
 			for _, v := range vars {
-				fmt.Fprintf(e.stdout, "export %s='%s'\n", v[0], strings.ReplaceAll(v[1], "'", `'\''`))
+				fmt.Fprintf(e.stdout, "export %s=%s\n", v[0], shellQuote(v[1]))
 			}
 			return nil
 		},

@@ -27,3 +27,13 @@ func TestLabCutSaysWhichPacketsAreLost(t *testing.T) {
 		}
 	}
 }
+
+func TestShellWordQuotesOnlyIfNeeded(t *testing.T) {
+	for word, want := range map[string]string{
+		"/tmp/my-labs": "/tmp/my-labs", "my labs": "'my labs'", "it's": `'it'\''s'`, "": "''",
+	} {
+		if got := shellWord(word); got != want {
+			t.Errorf("%q becomes %s, want %s", word, got, want)
+		}
+	}
+}
