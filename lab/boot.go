@@ -273,7 +273,7 @@ func (l *Lab) waitForAPI(ctx context.Context, p process, what, host, socket, log
 	}}
 	err := until(ctx, 25*time.Millisecond, func() (bool, error) {
 		if !p.alive() {
-			return false, fmt.Errorf("the %s on %s has exited", what, host)
+			return false, fmt.Errorf("the %s on %s has %w", what, host, errExited)
 		}
 		return ping(ctx, client, "http://lab/_ping") == nil, nil
 	}, func() error { return fmt.Errorf("the %s on %s does not answer", what, host) })

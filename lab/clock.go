@@ -29,17 +29,19 @@ func (l *Lab) setClock(ctx context.Context, host string, to time.Duration) error
 	}
 	if h.Daemon.alive() {
 		cause := tooSlow(clockTimeout)
-		if slices.ContainsFunc(h.Faults, endsWithResume) {
-			cause = advisedError{fmt.Errorf("%w; first end the host's faults with 'miniswarm lab resume %s %s'",
-				gaveUp(clockTimeout), host, flagsOf(l.dir))}
+		if i := slices.IndexFunc(h.Faults, endsWithResume); i >= 0 {
+			cause = advisedError{fmt.Errorf("%w; first end the fault %q with 'miniswarm lab resume %s %s'",
+				gaveUp(clockTimeout), h.Faults[i], host, flagsOf(l.dir))}
 		}
 		ctx, cancel := context.WithTimeoutCause(ctx, clockTimeout, cause)
 		defer cancel()
 		// A daemon that has ended meanwhile gets the clock at its next start.
 		if err := shiftClock(ctx, h.Daemon, to, true); err != nil && h.Daemon.alive() {
-			return withStep(fmt.Errorf("cannot set the clock of the daemon on %s: %w", host, err),
-				"If this error repeats, 'miniswarm lab clock' does not work with this machine's kernel or processor. "+
-					"The rest of the lab does not need it.")
+			step := "'miniswarm lab clock' does not work on this machine. The rest of the lab does not need it."
+			if !errors.Is(err, errors.ErrUnsupported) {
+				step = "If this error repeats, " + step
+			}
+			return withStep(fmt.Errorf("cannot set the clock of the daemon on %s: %w", host, err), step)
 		}
 	}
 	return l.updateHost(ctx, host, func(h *hostRecord) { h.Ahead = to })

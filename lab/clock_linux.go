@@ -25,7 +25,10 @@ const clockSymbol = "__vdso_clock_gettime"
 const jumpSize = 5
 
 // errNotReady says that a process did not stop at the point where its clock can be changed.
-var errNotReady = errors.New("the daemon did not get ready for the change")
+var errNotReady = errors.New("the daemon's process does not respond")
+
+// errKernelClock says that the kernel's vDSO is missing or cannot be changed.
+var errKernelClock = fmt.Errorf("%w: the lab cannot change clocks on this kernel", errors.ErrUnsupported)
 
 // clockCode is what the function jumps to: it asks the kernel by a system call, and adds to the seconds if
 // CLOCK_REALTIME was asked for. Registers that it changes are those that a function may change.
@@ -71,7 +74,7 @@ func shiftClock(ctx context.Context, p process, ahead time.Duration, running boo
 	at := size - 64
 	jump := binary.LittleEndian.AppendUint32([]byte{0xe9}, uint32(int32(at-entry-jumpSize)))
 	if !bytes.Equal(image[entry:entry+jumpSize], jump) && len(bytes.Trim(image[at:], "\x00")) > 0 {
-		return errors.New("the lab cannot change clocks on this kernel: its clock code (vDSO) has no free space")
+		return fmt.Errorf("%w (no free space in its vDSO library)", errKernelClock)
 	}
 	if running {
 		resume, err := stopThreads(ctx, p, start+int64(entry))
@@ -105,23 +108,22 @@ func vdso(pid int) (start int64, size int, err error) {
 		}
 		return int64(from), int(to - from), nil
 	}
-	return 0, 0, fmt.Errorf("the lab cannot change clocks on this kernel: process %d has no clock code (vDSO)", pid)
+	return 0, 0, fmt.Errorf("%w (no vDSO library in process %d)", errKernelClock, pid)
 }
 
 // clockEntry finds the function in the image.
 func clockEntry(image []byte) (int, error) {
 	f, err := elf.NewFile(bytes.NewReader(image))
 	if err != nil {
-		return 0, fmt.Errorf("the lab cannot read this kernel's clock code (vDSO): %w", err)
+		return 0, fmt.Errorf("%w (cannot read its vDSO library: %w)", errKernelClock, err)
 	}
 	symbols, err := f.DynamicSymbols()
 	if err != nil {
-		return 0, fmt.Errorf("the lab cannot read this kernel's clock code (vDSO): %w", err)
+		return 0, fmt.Errorf("%w (cannot read its vDSO library: %w)", errKernelClock, err)
 	}
 	i := slices.IndexFunc(symbols, func(s elf.Symbol) bool { return s.Name == clockSymbol })
 	if i < 0 || symbols[i].Size < jumpSize || symbols[i].Value+symbols[i].Size > uint64(len(image)) {
-		return 0, fmt.Errorf("the lab cannot change clocks on this kernel: its clock code (vDSO) has no %s",
-			clockSymbol)
+		return 0, fmt.Errorf("%w (no %s in its vDSO library)", errKernelClock, clockSymbol)
 	}
 	return int(symbols[i].Value), nil
 }

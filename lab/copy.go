@@ -23,22 +23,30 @@ func (l *Lab) Copy(ctx context.Context, host string) (string, error) {
 		if name, err = l.addHost(ctx, h.EngineDir); err != nil {
 			return err
 		}
-		if err := l.whileFrozen(ctx, h, func() error { return l.copyDisk(ctx, host, name) }); err != nil {
+		if err := l.copyHost(ctx, h, name); err != nil {
 			return errors.Join(err, l.dropHost(ctx, name))
 		}
-		r, err := l.host(name)
-		if err != nil {
-			return err
-		}
-		return l.announceAddr(ctx, r.Addr)
+		return nil
 	}); err != nil {
 		return "", fmt.Errorf("cannot copy host %s: %w", host, err)
 	}
 	if err := l.startHost(ctx, name); err != nil {
-		return name, fmt.Errorf("host %s was copied to %s, which did not start "+
-			"(to try again, run `miniswarm lab start %s %s`): %w", host, name, name, flagsOf(l.dir), err)
+		return name, fmt.Errorf("host %s was copied to %s (do not copy it again), but %s did not start: %w",
+			host, name, name, l.withStartStep(err, name))
 	}
 	return name, nil
+}
+
+// copyHost gives a new host the disk of h, and tells the other hosts its address.
+func (l *Lab) copyHost(ctx context.Context, h hostRecord, name string) error {
+	if err := l.whileFrozen(ctx, h, func() error { return l.copyDisk(ctx, h.Name, name) }); err != nil {
+		return err
+	}
+	r, err := l.host(name)
+	if err != nil {
+		return err
+	}
+	return l.announceAddr(ctx, r.Addr)
 }
 
 // addHost adds a host to the record.

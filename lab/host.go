@@ -88,13 +88,22 @@ func (l *Lab) path(elem ...string) string { return filepath.Join(append([]string
 // Start boots a host with the disk and address that it had. On a host that runs it starts the engine and the daemon if
 // they do not run. Start returns when both answer.
 func (l *Lab) Start(ctx context.Context, host string) error {
-	err := l.startHost(ctx, host)
+	return l.withStartStep(l.startHost(ctx, host), host)
+}
+
+// withStartStep adds the next step to an error of startHost.
+func (l *Lab) withStartStep(err error, host string) error {
 	h, unknown := l.host(host)
-	if unknown != nil || errors.Is(err, ErrUnsupported) {
-		return err // a restart cannot help
-	}
-	if errors.Is(err, errExitedAtOnce) && !h.Engine.alive() {
+	start := fmt.Sprintf("then run 'miniswarm lab start %s %s'.", host, flagsOf(l.dir))
+	switch {
+	case err == nil || unknown != nil || errors.Is(err, ErrUnsupported):
+		return err
+	case !h.Init.alive():
+		return withStep(err, "Fix this on the machine that runs the lab, "+start)
+	case errors.Is(err, errExitedAtOnce) && !h.Engine.alive():
 		return withStep(err, l.brokenEngineStep(h))
+	case errors.Is(err, errExited):
+		return withStep(err, "Fix the problem that the log shows, "+start)
 	}
 	return withStep(err, l.restartStep(host))
 }
@@ -263,7 +272,7 @@ func (l *Lab) locked(ctx context.Context, host string, op func() error) error {
 	}
 	unlock, err := lock(ctx, l.path(host+".lock"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %s", ErrNotFound, l.name)
+		return l.removed()
 	}
 	if err != nil {
 		return fmt.Errorf("cannot lock host %s: %w", host, err)

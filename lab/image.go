@@ -50,11 +50,15 @@ func (l *Lab) Preload(ctx context.Context, ref string) error {
 	return g.Wait()
 }
 
-// blameRegistry explains a failed push or pull if the lab's registry has exited. The error quotes the log, because the
-// caller may remove the lab.
+// blameRegistry adds the registry's log to a failed push or pull, and says if the registry has exited. The error quotes
+// the log, because the caller may remove the lab.
 func (l *Lab) blameRegistry(err error) error {
-	if r, unknown := readRecord(l.dir); unknown != nil || r.Registry.alive() {
+	r, unknown := readRecord(l.dir)
+	if unknown != nil {
 		return err
+	}
+	if r.Registry.alive() {
+		return withLog(err, l.path(registryLog))
 	}
 	return withStep(withLog(fmt.Errorf("%w; the lab's own registry has exited", err), l.path(registryLog)),
 		"The registry starts only with a new lab, so start over.")

@@ -129,7 +129,7 @@ func Remove(ctx context.Context, root, name string) error {
 		return fmt.Errorf("cannot remove lab %q: %w", name, err)
 	}
 	if !isLab(dir) {
-		return fmt.Errorf("%w: %s", ErrNotFound, name)
+		return fmt.Errorf("%w: %q", ErrNotFound, name)
 	}
 	if err := Check(); err != nil {
 		return err
@@ -200,11 +200,12 @@ func reserve(ctx context.Context, opts Options, say progressFunc) (*Lab, error) 
 	// Two labs that start together must not choose the same subnet. The lock is in the default root even if the lab is
 	// not.
 	if err := os.MkdirAll(DefaultRoot, 0o755); err != nil {
-		return nil, fmt.Errorf("cannot create lab %q: %w", opts.Name, err)
+		return nil, fmt.Errorf("cannot create lab %q: %w; all labs share a lock in that directory, "+
+			"so it must be writable even with --state-dir", opts.Name, err)
 	}
 	unlock, err := lock(ctx, filepath.Join(DefaultRoot, ".lock"))
 	if err != nil {
-		return nil, fmt.Errorf("cannot create lab %q: %w", opts.Name, err)
+		return nil, fmt.Errorf("cannot create lab %q: take the lock that all labs share: %w", opts.Name, err)
 	}
 	defer unlock()
 

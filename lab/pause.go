@@ -100,7 +100,7 @@ func (l *Lab) Resume(ctx context.Context, host string) error {
 		}
 		if h.Ahead != 0 {
 			if err := l.setClock(ctx, host, 0); err != nil {
-				return fmt.Errorf("host %s is resumed, but keeps the shift from 'miniswarm lab clock': %w", host, err)
+				return fmt.Errorf("host %s is only partly resumed, because its clock was not reset: %w", host, err)
 			}
 		}
 		return nil
@@ -123,7 +123,7 @@ func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(conte
 				h.Faults = append(h.Faults, fault)
 			}
 		}); err != nil {
-			return err
+			return fmt.Errorf("nothing was done to host %s: %w", host, err)
 		}
 		trying, cancel := context.WithTimeoutCause(ctx, cgroupMoveTimeout,
 			advisedError{fmt.Errorf("%w; run 'miniswarm lab resume %s %s', then try again",
@@ -182,8 +182,11 @@ func (l *Lab) moveToCgroup(ctx context.Context, h hostRecord, controller string)
 	at = filepath.Join(root, hostGroup(l.dir, h.Name))
 	own := filepath.Join(at, "host")
 	if err := os.MkdirAll(own, 0o755); err != nil {
-		return "", false, withStep(fmt.Errorf("create the control group of the host: %w", err),
-			"This fault needs writable control groups in "+cgroupRoot+".")
+		step := "This fault needs writable control groups in " + cgroupRoot + "."
+		if errors.Is(err, syscall.EAGAIN) {
+			step = "This machine allows no more control groups. Raise cgroup.max.descendants or cgroup.max.depth."
+		}
+		return "", false, withStep(fmt.Errorf("create the control group of the host: %w", err), step)
 	}
 	if unified && controller == "cpu" { // the freezer is always there
 		for _, parent := range []string{root, filepath.Join(root, groupsRoot), filepath.Dir(at)} {

@@ -85,7 +85,7 @@ func (p process) end(ctx context.Context, sig syscall.Signal) error {
 	}
 	_ = signalProcess(p, sigCont) // a paused process cannot handle the signal
 	return until(ctx, 5*time.Millisecond, func() (bool, error) { return !p.alive(), nil },
-		func() error { return fmt.Errorf("process %d did not exit and may be frozen", p.PID) })
+		func() error { return fmt.Errorf("process %d has not exited yet", p.PID) })
 }
 
 // startRecorded starts a process that outlives its caller. The program runs only after save has stored the process: a
@@ -150,8 +150,11 @@ func processesOfLab(dir string) []process {
 	return found
 }
 
+// errExited says that a program has ended before it answered.
+var errExited = errors.New("exited")
+
 // errExitedAtOnce says that a program had ended before the lab could find its process.
-var errExitedAtOnce = errors.New("the program exited right away")
+var errExitedAtOnce = fmt.Errorf("the program %w right away", errExited)
 
 // processInNamespace finds the process that has this pid in the pid namespace of init.
 func processInNamespace(init process, pid int) (process, error) {

@@ -120,7 +120,7 @@ func (r *record) up() bool {
 func readRecord(dir string) (*record, error) {
 	data, err := os.ReadFile(filepath.Join(dir, recordFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %s", ErrNotFound, filepath.Base(dir))
+		return nil, fmt.Errorf("%w: %q", ErrNotFound, filepath.Base(dir))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read lab %q: %w", filepath.Base(dir), err)
@@ -156,11 +156,14 @@ func writeRecord(dir string, r *record) error {
 	return nil
 }
 
+// removed is the error for a lab that was removed after it was opened.
+func (l *Lab) removed() error { return fmt.Errorf("%w: %q has been removed", ErrNotFound, l.name) }
+
 // update changes lab.json under the lab's lock.
 func (l *Lab) update(ctx context.Context, change func(*record) error) error {
 	unlock, err := lock(ctx, filepath.Join(l.dir, lockFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %s", ErrNotFound, l.name)
+		return l.removed()
 	}
 	if err != nil {
 		return fmt.Errorf("cannot lock lab %q: %w", l.name, err)
@@ -191,6 +194,9 @@ func (l *Lab) updateHost(ctx context.Context, name string, change func(*hostReco
 // host reads the record of one host.
 func (l *Lab) host(name string) (hostRecord, error) {
 	r, err := readRecord(l.dir)
+	if errors.Is(err, ErrNotFound) {
+		return hostRecord{}, l.removed()
+	}
 	if err != nil {
 		return hostRecord{}, err
 	}

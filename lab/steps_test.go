@@ -3,6 +3,7 @@ package lab
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"strings"
 	"syscall"
@@ -30,5 +31,51 @@ func TestRegistryIsBlamedOnlyIfItHasExited(t *testing.T) {
 		if got := strings.Contains(err.Error(), "registry has exited"); got != want {
 			t.Errorf("got %q; want the registry blamed: %v", err, want)
 		}
+	}
+}
+
+func TestRestartIsAdvisedOnlyIfItCanHelp(t *testing.T) {
+	self, err := processByPID(os.Getpid())
+	if err != nil {
+		t.Skip(err)
+	}
+	for _, c := range []struct {
+		host  hostRecord
+		cause error
+		step  string
+	}{
+		{hostRecord{}, syscall.EROFS, "Fix this on the machine"},
+		{hostRecord{Init: self}, errExitedAtOnce, "switch to another engine"},
+		{hostRecord{Init: self}, errExited, "that the log shows"},
+		{hostRecord{Init: self, Engine: self}, errExitedAtOnce, "that the log shows"},
+		{hostRecord{Init: self, Engine: self}, errors.New("does not answer"), "Restart the host"},
+	} {
+		l := &Lab{dir: t.TempDir()}
+		c.host.Name = "vm1"
+		if err := writeRecord(l.dir, &record{BootID: bootID(), Hosts: []hostRecord{c.host}}); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.withStartStep(c.cause, "vm1"); !strings.Contains(err.Error(), c.step) {
+			t.Errorf("got %q, want the step %q", err, c.step)
+		}
+	}
+}
+
+func TestFailedCopyLeavesNoHost(t *testing.T) {
+	if err := Check(); err != nil {
+		t.Skip(err)
+	}
+	// The lab has no network, so the address of the copy cannot be announced.
+	subnet := netip.MustParsePrefix("192.0.2.0/24")
+	r := &record{Subnet: subnet, Hosts: []hostRecord{{Name: "vm1", Addr: hostAddr(subnet, 1)}}}
+	l := opened(t.TempDir(), r)
+	if err := writeRecord(l.dir, r); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.Copy(t.Context(), "vm1"); err == nil {
+		t.Fatal("the copy succeeded")
+	}
+	if hosts, err := l.Hosts(); err != nil || len(hosts) != 1 {
+		t.Errorf("got %v, %v; want only vm1", hosts, err)
 	}
 }

@@ -65,9 +65,6 @@ var plainPhrases = strings.NewReplacer(
 	"meta: name must be provided", "name must be provided",
 	"invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]",
 	"invalid name: use up to 64 letters, digits, dots, - and _, with a letter or digit at both ends",
-	"Number of replicas must be non-negative", "Number of replicas must be from 0 to 1000000", // also if too large
-	"Maximum concurrent jobs must not be negative", "a job can run at most 1000000 tasks at once (--max-concurrent)",
-	"Total completed jobs must not be negative", "a job can have at most 1000000 replicas",
 	"TaskSpec: update-delay", "the delay of an update or rollback",
 	"TaskSpec: update-monitor", "the monitoring time of an update or rollback",
 	"TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1",
@@ -102,7 +99,24 @@ var plainPatterns = []struct {
 	},
 	{
 		regexp.MustCompile("`since` time \\(\\S+\\) cannot be after `until` time \\(\\S+\\)"),
-		"--since cannot be later than --until",
+		"--since cannot be later than --until; durations count back from now, as in --since 10m --until 5m",
+	},
+	{
+		regexp.MustCompile(`invalid CIDR: "([^"]+)"\. Subnet size is too small for pool: (\d+)`),
+		"the address pool $1 is smaller than one subnet (/$2)",
+	},
+	// Docker calls numbers of 2^63 or more negative.
+	{
+		regexp.MustCompile(`Number of replicas must be (non-negative|at most 1000000)`),
+		"Number of replicas must be from 0 to 1000000",
+	},
+	{
+		regexp.MustCompile(`Maximum concurrent jobs must (not be negative|be at most 1000000)`),
+		"a job can run at most 1000000 tasks at once (--max-concurrent)",
+	},
+	{
+		regexp.MustCompile(`Total completed jobs must (not be negative|be at most 1000000)`),
+		"a job can have at most 1000000 replicas",
 	},
 	{
 		regexp.MustCompile(`template: :\d+:\d+: executing "" at <[^>]*>: can't evaluate field (\w+) in type [\w.*]+`),

@@ -83,7 +83,7 @@ func serveMetrics(c *cli.Context, e *env, cl *client.Client, addr string) error 
 	defer stop()
 	fmt.Fprintf(e.stderr, "Serving metrics at http://%s/metrics. Press Ctrl-C to stop.\n", ln.Addr())
 	if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("cannot serve metrics: %w", err)
+		return fmt.Errorf("stopped serving metrics: %w; run this command again", err)
 	}
 	return nil
 }

@@ -196,10 +196,7 @@ var nextSteps = []struct{ refusal, step string }{
 	{"overlaps with network", "Choose another subnet, or leave it out to get a free one."},
 	{"error during lookup of plugin", "Only the default IPAM driver is supported. Leave the IPAM driver out."},
 	{"subnet size is out of range", "--default-addr-pool-mask-length must be 29 or less."},
-	{
-		"Subnet size is too small for pool",
-		"The pool is smaller than one subnet. Use a larger pool, or raise --default-addr-pool-mask-length.",
-	},
+	{"Subnet size is too small for pool", "Use a larger pool, or raise --default-addr-pool-mask-length."},
 	{"not a network in CIDR form", "Give the first address of the network, as in --default-addr-pool 10.20.0.0/16."},
 
 	// Any kind of object.

@@ -158,8 +158,8 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 			case old.DesiredState != swarm.TaskStateRunning && slices.ContainsFunc(tasks, m.created):
 				fmt.Fprintf(out, "%s moved from %s to %s\n", m.Replica, m.From, m.To)
 			case old.DesiredState != swarm.TaskStateRunning:
-				fmt.Fprintf(out, "%s: another change ended its move; 'miniswarm task ls' shows where it runs\n",
-					m.Replica)
+				fmt.Fprintf(out, "%s was replaced or removed during its move, for example by an update; "+
+					"'miniswarm rebalance --dry-run' shows what is left to move\n", m.Replica)
 			case old.Labels[cluster.LabelMoveError] != "":
 				failures = append(failures,
 					fmt.Errorf("%s stays on %s, because its move was canceled: %s",

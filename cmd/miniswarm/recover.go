@@ -116,7 +116,7 @@ func runRecover(e *env, c *cli.Context) error {
 		if err != nil && !report.DryRun {
 			printReport(e.stderr, &report)
 			return advice.Add(fmt.Errorf("the cluster is recovered (see above), but --format failed: %w", err),
-				"To try another format without a second recovery, add --dry-run.")
+				"The report above is complete. Do not repeat the recovery.")
 		}
 		return err
 	}
@@ -241,11 +241,11 @@ func signerText(r *backup.Report) string {
 	external := "external CA " + strings.Join(r.ExternalCAs, ", ")
 	switch {
 	case r.NotSigned != "":
-		return "the cluster's own CA key, because the external CA failed (see step 1): " + r.NotSigned
+		return "the cluster's own CA key and is valid; the external CA failed (see Next steps): " + r.NotSigned
 	case !r.DryRun:
 		return external
 	case r.HasKey:
-		return external + ", or the cluster's own CA key if the external CA does not answer (not tried yet)"
+		return external + "; if that CA is down, this machine would sign with its copy of the cluster's CA key"
 	}
 	return external + ", which must answer: this machine does not have the cluster's own CA key"
 }
