@@ -68,8 +68,8 @@ func (x *pass) stopReplaced(sl *slot) {
 			// cannot be held back again, so the update creates another one.
 			sl.tasks[slices.Index(sl.tasks, next)] = x.shutdown(next)
 			x.recordFor(Update, sl.service, next.ID,
-				"no node had room for it while the task it was to replace still ran, so it was canceled "+
-					"and that task keeps running for now")
+				"this replacement found no node and was withdrawn; the old task keeps running, "+
+					"and gets another replacement if it still needs one")
 			return
 		}
 	}

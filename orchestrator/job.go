@@ -54,7 +54,8 @@ func (x *pass) reconcileJobSlot(sl *slot) {
 			if t.Wanted() && !hasCompleted(t) {
 				sl.tasks[i] = x.shutdown(t)
 				x.recordFor(ScaleDown, sl.service, t.ID,
-					"the task is a duplicate: another attempt at the same part of the job has completed")
+					"another task, whose node may have seemed lost, has completed the same work; "+
+						"some of it may have been done twice")
 			}
 		}
 	case sl.node != nil:

@@ -34,12 +34,11 @@ func (x *pass) cancelFailedMoves(s *service, stored []*cluster.Task) {
 			continue
 		}
 		if why := x.stopReason(t); why != "" || unassigned(t) {
-			name := s.obj.Spec.Name + "." + t.SlotName()
+			failure := "the move of " + s.obj.Spec.Name + "." + t.SlotName() + " failed"
 			if old := x.task(t.Replaces); old != nil && old.Running() && x.stopReason(old) == "" {
-				name += " (still running on " + hostname(x.node(old.NodeID)) + ")"
+				failure += " (its old task still runs on " + hostname(x.node(old.NodeID)) + ")"
 			}
-			x.cancelMoves(s, "one failure ends all moves of a service, and "+name+" does not run on its new node: "+
-				cmp.Or(why, t.Status.Err))
+			x.cancelMoves(s, "one failure ends all moves of a service, and "+failure+": "+cmp.Or(why, t.Status.Err))
 		}
 	}
 }
@@ -56,8 +55,8 @@ func (x *pass) cancelMoves(s *service, why string) {
 		}
 		p := x.patchOf(t)
 		p.task.Labels, p.whole = relabeled(t.Labels, cluster.LabelMoveTo, cluster.LabelMoveError, why), true
-		x.recordFor(Moving, s, t.ID,
-			"the rebalance leaves the task on its node because "+why+"; to try again, run 'miniswarm rebalance'")
+		x.recordFor(Moving, s, t.ID, "the task's planned move to another node was canceled because "+why+
+			"; to try again, run 'miniswarm rebalance'")
 		s.toMove.put(t.Slot, false)
 		s.dirty[t.Slot] = struct{}{}
 	}

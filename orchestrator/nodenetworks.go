@@ -134,7 +134,7 @@ func (x *pass) assignAttachments() {
 			if net := x.findNetwork(a.Target); net != nil {
 				nets = append(nets, net)
 			} else {
-				err = "network " + a.Target + " not found"
+				err = "network " + a.Target + " not found: it was removed; attach the container to another network"
 			}
 		}
 		if err == "" {
@@ -147,7 +147,8 @@ func (x *pass) assignAttachments() {
 			}
 			continue
 		}
-		reason := fmt.Sprintf("attached to a network on node %s", hostname(n))
+		reason := fmt.Sprintf("this task stands for a container on node %s that joined an overlay network",
+			hostname(n))
 		x.record(Decision{Kind: Place, Tasks: []string{id}, Reason: reason})
 	}
 }

@@ -113,8 +113,8 @@ func (x *pass) allocateEndpoint(s *service) (swarm.Endpoint, string) {
 			continue
 		}
 		if other, taken := x.ports[portOf(*c)]; taken && other != s.id {
-			return ep, fmt.Sprintf("port '%d' is already in use by service '%s' (%s) as an ingress port",
-				c.PublishedPort, x.serviceName(other), other)
+			return ep, fmt.Sprintf("port '%d' is already in use by service '%s' (%s) as an ingress port; "+
+				"publish a different port", c.PublishedPort, x.serviceName(other), other)
 		}
 		x.bookPort(portOf(*c), s.id)
 	}

@@ -269,7 +269,7 @@ func (x *pass) release(sl *slot) {
 			why = fmt.Sprintf("gave up waiting for the task it replaces to stop after %s, so both may run for now",
 				x.stopTimeout)
 		} else if before != nil && before.Live() {
-			why = "the node of the task it replaces is down or was removed"
+			why = "it need not wait for the task it replaces to stop, as that task's node is down or was removed"
 		} else if t.Replaces != "" && !t.StartAfter.After(t.CreatedAt) { // it had no restart delay
 			why = "the task it replaces has stopped"
 		}

@@ -233,8 +233,11 @@ func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, 
 			}
 			var addr string
 			if requested := requestedAddr(t, i); requested != "" {
+				if _, _, inside := net.find(requested); !inside {
+					return "address " + requested + " is outside the subnets of network " + net.obj.Spec.Name
+				}
 				if addr = x.bookRequestedAddr(net, requested); addr == "" {
-					return "address " + requested + " is in use or not in network " + net.obj.Spec.Name
+					return "address " + requested + " is not free in network " + net.obj.Spec.Name + "; choose another"
 				}
 			} else if addr = x.bookAddress(net); addr == "" {
 				return noAddressOn(net.obj.Spec.Name)
@@ -281,7 +284,8 @@ func nextStep(t *cluster.Task, explanation string) string {
 	switch {
 	case strings.Contains(explanation, "node does not allow"):
 		return "; to allow what the task needs, run 'miniswarm node update --allow " +
-			cluster.Needs(t.Spec.ContainerSpec).String() + " NODE', adding to the list anything that NODE allows now"
+			cluster.Needs(t.Spec.ContainerSpec).String() +
+			" NODE', which replaces the list in the node's label " + cluster.LabelAllow
 	case strings.Contains(explanation, "overlay networks unavailable"):
 		return "; 'miniswarm doctor --all' says why they are unavailable"
 	}

@@ -36,11 +36,11 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 	}
 	lack := next.Status.Err
 	if waitsFor(next, old) {
-		return "the old task keeps running until the new one has a node: " + lack, false
+		return "the old task keeps running, and the update goes on once the new task gets a node: " + lack, false
 	}
-	advice := "to continue, run the update with --update-order stop-first"
+	flags := "--update-order stop-first"
 	if s.rollingBack() {
-		advice += " --rollback-order stop-first"
+		flags += " --rollback-order stop-first"
 	}
 	setting := ""
 	if port := sharedHostPort(next, old); port != 0 && strings.Contains(lack, "host-mode port") {
@@ -50,8 +50,8 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 	} else {
 		return "start-first needs room for the new task beside the old one: " + lack, false
 	}
-	reason = fmt.Sprintf("start-first does not work with %s: the new task cannot start beside the old one; %s",
-		setting, advice)
+	reason = fmt.Sprintf("start-first does not work with %s: the new task cannot start beside the old one; "+
+		"to continue, add %s to 'miniswarm service update'", setting, flags)
 	return reason, !x.mayFindNode(s, next)
 }
 

@@ -88,8 +88,11 @@ func (r release) write(w io.Writer, format, arch, binary string) (string, error)
 	if err != nil {
 		return "", err
 	}
-	if format == "tar.gz" {
+	switch format {
+	case "tar.gz":
 		return r.writeTarball(w, arch, files)
+	case "deb", "rpm":
+		return r.writePackage(w, format, arch, files)
 	}
-	return r.writePackage(w, format, arch, files)
+	return "", errors.New("unknown format: use deb, rpm or tar.gz")
 }

@@ -153,8 +153,7 @@ func UnmatchableConstraints(exprs []string) []string {
 	var why []string
 	for _, c := range cs {
 		if !c.known() {
-			why = append(why, fmt.Sprintf("no node can match the constraint %s: %s; "+
-				"use a key such as node.hostname, node.role or node.labels.zone", c, c.explain(&cluster.Node{})))
+			why = append(why, c.explain(&cluster.Node{}))
 		}
 	}
 	return why
@@ -168,7 +167,8 @@ func (c Constraint) explain(n *cluster.Node) string {
 	}
 	switch {
 	case !c.known():
-		return fmt.Sprintf("unknown key %s", c.Key)
+		return fmt.Sprintf("no node can match the constraint %s: unknown key %s; "+
+			"use a key such as node.hostname, node.role or node.labels.zone", c, c.Key)
 	case c.Equal:
 		return fmt.Sprintf("%s is %q, must be %q", c.Key, have, c.Value)
 	}

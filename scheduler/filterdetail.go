@@ -34,8 +34,8 @@ func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
 		parts[ok] = append(parts[ok], fmt.Sprintf("needs %d %s, %d of %d free", q.n, q.kind, left, g.total()))
 	}
 	if d.bad {
-		parts[false] = append(parts[false], "the service reserves a generic resource by name, which no node accepts; "+
-			"reserve a number instead, such as gpu=2")
+		parts[false] = append(parts[false], "the service reserves a generic resource with a value that is not "+
+			"a number; give a count instead, such as --generic-resource gpu=2")
 	}
 	passed := len(parts[false]) == 0
 	return FilterResource, passed, strings.Join(parts[passed], "; ")
@@ -154,7 +154,7 @@ func (d *requirements) portResult(nd *node) (Filter, bool, string) {
 			h := hs[0]
 			switch {
 			case h.task == "":
-				text += " just assigned to service " + h.service
+				text += " just assigned to another new task of service " + h.service
 			case h.service == "":
 				text += " in use by task " + h.task
 			default:

@@ -45,7 +45,8 @@ func (gs *lineGroups) add(key lineKey, subject, taskID, nodeID string) {
 	}
 	topic := lineKey{kind: key.kind, service: key.service}
 	if key.kind == string(orchestrator.Restart) && gs.byKey[key] == nil && gs.lines[topic] >= maxNodeLines {
-		key.text = "also replaced (too many reasons to list)" // each lost node is a reason of its own
+		// Each lost node is a reason of its own.
+		key.text = "replaced for other reasons than those above, such as other nodes that are down"
 	}
 	g := gs.byKey[key]
 	if g == nil {

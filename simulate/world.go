@@ -25,8 +25,8 @@ const (
 var Start = time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC)
 
 // ErrNoLeader refuses a change while no manager leads.
-var ErrNoLeader = errors.New("the cluster has no leader: an election needs more than half of the managers; " +
-	"bring back any that failed, then let simulated time pass")
+var ErrNoLeader = errors.New("the cluster has no leader, so it accepts no changes: an election needs more than half " +
+	"of the managers; recover any failed managers some seconds before the change")
 
 // Options are the settings of a world. The zero value is a cluster with its defaults.
 type Options struct {

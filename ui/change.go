@@ -64,7 +64,7 @@ func (f form) change(snap *cluster.Snapshot) (c *change, err error) {
 	case string(scheduler.Spread), string(scheduler.Pack):
 		c.title, c.strategy = "new tasks are placed with the strategy "+c.kind, scheduler.Strategy(c.kind)
 	case "continue":
-		c.title = "more time passes, with no new change"
+		c.title = `"Run on" simulates another minute`
 	default:
 		err = fmt.Errorf("unknown kind of change %q: reload the page", c.kind)
 	}
@@ -125,7 +125,7 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 		return err
 	case "update":
 		if s.Spec.TaskTemplate.ContainerSpec == nil {
-			return fmt.Errorf("service %s runs no containers, so it has no image; choose another service", s.Spec.Name)
+			return fmt.Errorf("service %s is a Docker plugin and has no image; choose another service", s.Spec.Name)
 		}
 		c.title += " gets the image " + f["image"]
 		c.editService = func(spec *swarm.ServiceSpec) { spec.TaskTemplate.ContainerSpec.Image = f["image"] }

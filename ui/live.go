@@ -82,7 +82,8 @@ func (l *Live) apply(ctx context.Context, c *change) (err error) {
 	case c.kind == "remove":
 		err = l.Client.ServiceRemove(ctx, c.serviceID)
 	default:
-		return fmt.Errorf("this change (%s) can only be simulated; the cluster was not changed", c.title)
+		return fmt.Errorf(`the cluster was not changed: this change (%s) can only be simulated; `+
+			`choose "Do it in a sandbox"`, c.title)
 	}
 	if err != nil {
 		return fmt.Errorf("the cluster did not confirm the change (%s): %w", c.title, err)

@@ -10,7 +10,8 @@ import (
 	"strings"
 )
 
-var errReadOnly = errors.New("this view is read-only: to change a live cluster, run miniswarm ui --allow-changes")
+var errReadOnly = errors.New("this view can preview changes but not make them; " +
+	"to change a live cluster, run 'miniswarm ui --allow-changes'")
 
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
@@ -112,8 +113,8 @@ func (s *Server) withMoment(answer func(*http.Request, *moment) (any, error)) en
 func intParameter(r *http.Request, name string) (int, error) {
 	n, err := strconv.ParseInt(r.URL.Query().Get(name), 10, 32)
 	if err != nil {
-		return 0, fmt.Errorf("the page sent the invalid parameter %s=%q: reload the page",
-			name, r.URL.Query().Get(name))
+		return 0, fmt.Errorf("the page sent the invalid parameter %s=%q; this is a bug in miniswarm, "+
+			"please report it and reload the page", name, r.URL.Query().Get(name))
 	}
 	return int(n), nil
 }

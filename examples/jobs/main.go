@@ -34,6 +34,10 @@ func run(args []string, getenv func(string) string, out io.Writer) error {
 }
 
 func count(from, to string, getenv func(string) string, out io.Writer) error {
+	if getenv("SHARE") == "" || getenv("SHARES") == "" {
+		return errors.New("set the environment variables SHARES (into how many pieces the range is cut) and " +
+			"SHARE (which piece to count, from 0), such as SHARES=8 and SHARE={{.Task.Slot}}")
+	}
 	var numbers [4]int
 	for i, n := range []struct{ name, text string }{{"FROM", from}, {"TO", to},
 		{"the environment variable SHARE", getenv("SHARE")}, {"the environment variable SHARES", getenv("SHARES")}} {

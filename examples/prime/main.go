@@ -68,7 +68,7 @@ func readSettings(getenv func(string) string) (settings, error) {
 	}
 	host, err := os.Hostname()
 	if err != nil {
-		return set, fmt.Errorf("cannot read the host name: %w", err)
+		return set, fmt.Errorf("cannot start without the host name: %w", err)
 	}
 	set.replica = host
 	return set, nil

@@ -69,9 +69,12 @@ func TestWithoutThePasswordThereIsNothing(t *testing.T) {
 
 func TestSettings(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
+	if _, err := readSettings(path); err == nil || !strings.Contains(err.Error(), "notes.json there as a config") {
+		t.Errorf("no file: %v", err)
+	}
 	for text, want := range map[string]string{
 		`{"Store":"http://store:9000","Title":"x"}`: "",
-		`{}`: path + " has no value for the key Store",
+		`{}`: path + " has no value for the key Store, the URL of service store, such as http://store:9000",
 		`{`:  "unexpected end of JSON input",
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

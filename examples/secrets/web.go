@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"html/template"
 	"io"
+	"io/fs"
 	"log/slog"
 	"net/http"
 	"os"
@@ -27,11 +28,14 @@ type Settings struct {
 func readSettings(path string) (Settings, error) {
 	var set Settings
 	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%w; mount the example's notes.json there as a config, as its compose.yml does", err)
+	}
 	if err == nil {
 		err = json.Unmarshal(data, &set)
 	}
 	if err == nil && set.Store == "" {
-		err = fmt.Errorf("%s has no value for the key Store", path)
+		err = fmt.Errorf("%s has no value for the key Store, the URL of service store, such as http://store:9000", path)
 	}
 	if err != nil {
 		return set, fmt.Errorf("cannot read the settings: %w", err)
@@ -110,7 +114,8 @@ func (p *page) ask(ctx context.Context, method, body string, want int) (string, 
 	} else if err == nil && resp.StatusCode == http.StatusUnauthorized {
 		err = errors.New("service store refused the password; give services web and store the same secret")
 	} else if err == nil && resp.StatusCode != want {
-		err = fmt.Errorf("the store says %s: %s", resp.Status, strings.TrimSpace(string(text)))
+		err = fmt.Errorf("service store, which keeps the notes, answered %s: %s",
+			resp.Status, strings.TrimSpace(string(text)))
 	}
 	return string(text), err
 }

@@ -67,8 +67,9 @@ func differenceError(recorded, replayed []orchestrator.Decision, i int) error {
 	if was == is {
 		was, is = string(decisionText(recorded, i)), string(decisionText(replayed, i))
 	}
-	return fmt.Errorf("the decisions differ; the recording may be edited or from another version "+
-		"of miniswarm:\n  recorded: %.600s\n  replayed: %.600s", was, is)
+	return fmt.Errorf("this miniswarm decides differently than the recorded leader; replay the unedited recording "+
+		"with the version that the leader ran. The first decision that differs:\n"+
+		"  recorded: %.600s\n  replayed: %.600s", was, is)
 }
 
 func decisionWords(all []orchestrator.Decision, i int) string {

@@ -83,22 +83,33 @@ func (l NodeList) join(w *simulate.World) error {
 	return w.Join(all...)
 }
 
-func (g Nodes) machines(like swarm.NodeDescription) ([]simulate.Machine, error) {
-	count, role := *cmp.Or(g.Count, new(1)), swarm.NodeRole(strings.ToLower(g.Role))
-	if count < 1 || count > simulate.MaxNodes {
-		return nil, fmt.Errorf("cannot simulate %d nodes: use a number from 1 to %d", count, simulate.MaxNodes)
+func (g Nodes) count() int           { return *cmp.Or(g.Count, new(1)) }
+func (g Nodes) role() swarm.NodeRole { return swarm.NodeRole(strings.ToLower(g.Role)) }
+
+// check returns an error if the group has an invalid value.
+func (g Nodes) check() error {
+	if count := g.count(); count < 1 || count > simulate.MaxNodes {
+		return fmt.Errorf("cannot simulate %d nodes: use a number from 1 to %d", count, simulate.MaxNodes)
 	}
-	if role != "" && role != swarm.NodeRoleManager && role != swarm.NodeRoleWorker {
-		return nil, fmt.Errorf("unknown role %q: use manager or worker", g.Role)
+	if role := g.role(); role != "" && role != swarm.NodeRoleManager && role != swarm.NodeRoleWorker {
+		return fmt.Errorf("unknown role %q: use manager or worker", g.Role)
+	}
+	_, err := g.describe(swarm.NodeDescription{})
+	return err
+}
+
+func (g Nodes) machines(like swarm.NodeDescription) ([]simulate.Machine, error) {
+	if err := g.check(); err != nil {
+		return nil, err
 	}
 	description, err := g.describe(like)
 	if err != nil {
 		return nil, err
 	}
-	machines := make([]simulate.Machine, count)
+	machines := make([]simulate.Machine, g.count())
 	for i := range machines {
 		m := &machines[i]
-		m.Description, m.Spec.Role, m.Spec.Labels = description, role, make(map[string]string)
+		m.Description, m.Spec.Role, m.Spec.Labels = description, g.role(), make(map[string]string)
 		if m.Description.Hostname = g.Name; g.Name != "" && g.Count != nil {
 			m.Description.Hostname += strconv.Itoa(i + 1)
 		}
@@ -130,7 +141,7 @@ func (g Nodes) describe(d swarm.NodeDescription) (swarm.NodeDescription, error) 
 	if g.Platform != "" {
 		var ok bool
 		if d.Platform.OS, d.Platform.Architecture, ok = strings.Cut(strings.ToLower(g.Platform), "/"); !ok {
-			return d, fmt.Errorf("invalid platform %q: use OS/ARCHITECTURE, such as linux/aarch64", g.Platform)
+			return d, fmt.Errorf("invalid platform %q: use OS/ARCHITECTURE, such as linux/arm64", g.Platform)
 		}
 	}
 	for _, kind := range slices.Sorted(maps.Keys(g.Resources)) {

@@ -179,7 +179,7 @@ func (s *Scenario) Run(ctx context.Context, opts RunOptions) (*Result, error) {
 		before = cmp.Or(before, w.Snapshot())
 		w.Schedule(w.Now(), opts.Then)
 		if err := r.settle(ctx, w); err != nil {
-			return nil, err
+			return nil, cmp.Or(r.Last.Err, err) // a refusal needs no time, because the user named none
 		}
 	}
 	if r.Settled = w.Settled(); before != nil {

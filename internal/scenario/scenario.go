@@ -70,6 +70,11 @@ func (s *Scenario) prepare(dir string) error {
 	if _, err := s.options(); err != nil {
 		return err
 	}
+	for i, group := range s.Nodes {
+		if err := group.check(); err != nil {
+			return fmt.Errorf(`entry %d of "nodes": %w`, i+1, err)
+		}
+	}
 	if err := s.Stack.load(dir); err != nil {
 		return err
 	}

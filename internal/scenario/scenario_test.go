@@ -120,6 +120,7 @@ var mistakes = map[string]string{
 	"nodes: 2.5":                          "whole number",
 	"nodes: {memory: 8}":                  "with a unit",
 	"nodes: {cpus: NaN}":                  "invalid CPUs",
+	"nodes: [1, role: master]":            `entry 2 of "nodes": unknown role "master"`,
 	"nodes: [name: a, name: a]":           "there is a node a already",
 	"nodes: 1\nstrategy: best":            "spread or pack",
 	"nodes: 1\nevents: [{fial: a}]":       `line 2: unknown key "fial"`,
@@ -153,6 +154,13 @@ func TestMistakesAreNamed(t *testing.T) {
 		if _, err := run(t, text, RunOptions{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestRefusedWhatIfNamesNoTime(t *testing.T) {
+	_, err := run(t, "nodes: 2", RunOptions{Then: Event{Fail: Names{"vm"}}})
+	if err == nil || !strings.HasPrefix(err.Error(), `no node matches "vm"`) {
+		t.Errorf("got %v", err)
 	}
 }
 

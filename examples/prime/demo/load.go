@@ -39,8 +39,8 @@ func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (pha
 			"run the demo again when this machine is less busy", name)
 	}
 	p := s.report.phase(name, result.Phases[1])
-	s.out.note("   %.0f responses/s from %d replicas, %d requests failed, p50 %.0f ms, p95 %.0f ms",
-		p.RequestsPerSecond, p.Replicas, p.Failures, p.P50, p.P95)
+	s.out.note("   %.0f responses/s from %d replicas, %d of %d requests failed, p50 %.0f ms, p95 %.0f ms",
+		p.RequestsPerSecond, p.Replicas, p.Failures, p.Answered+p.Failures, p.P50, p.P95)
 	return p, nil
 }
 

@@ -47,7 +47,8 @@ func run(ctx context.Context, args []string, out *os.File) (err error) {
 	var set settings
 	flags := flag.NewFlagSet("demo", flag.ContinueOnError)
 	flags.StringVar(&set.miniswarm, "miniswarm", "bin/miniswarm", "`path` of the miniswarm binary")
-	flags.StringVar(&set.prime, "prime", "examples/prime", "`directory` of the service")
+	flags.StringVar(&set.prime, "prime", "examples/prime",
+		"`directory` with the source, Dockerfile and compose.yml of the example\nservice prime")
 	flags.StringVar(&set.report, "report", "out/demo-report.json", "`file` for the results")
 	flags.StringVar(&set.stateDir, "state-dir", lab.DefaultRoot,
 		"`directory` for the hosts' disks; not on an overlay file system")

@@ -127,7 +127,7 @@ func waitForAnswer(ctx context.Context, u string) error {
 			return ctx.Err()
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%s does not respond: %w", u, err)
+			return fmt.Errorf("%s did not respond within %s: %w"+againHint, u, startTimeout, err)
 		}
 		if err := sleep(ctx, 100*time.Millisecond); err != nil {
 			return err

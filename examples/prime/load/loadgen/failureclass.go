@@ -27,11 +27,9 @@ const (
 )
 
 // wrongAnswerError is a 200 with something else in it than the primes of the range.
-type wrongAnswerError struct{ got, want string }
+type wrongAnswerError struct{ text string }
 
-func (e *wrongAnswerError) Error() string {
-	return fmt.Sprintf("answer has %s, want %s", e.got, e.want)
-}
+func (e *wrongAnswerError) Error() string { return e.text }
 
 // statusError is an answer with a status other than 200.
 type statusError int
