@@ -47,7 +47,7 @@ func (s *Stack) resolveDependencies() error {
 			at := s.findWord(target, "services", name, "depends_on")
 			at.path = "services." + name + ".depends_on." + target
 			if other != nil && other.Deploy.Replicas != nil && *other.Deploy.Replicas == 0 {
-				s.note(at, "ignored: "+target+" has 0 replicas")
+				s.note(at, "ignored: "+target+" has 0 replicas, so "+name+" is deployed without waiting for it")
 				continue
 			}
 			condition := cmp.Or(Condition(item.Condition), Started)

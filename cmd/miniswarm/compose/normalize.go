@@ -76,7 +76,8 @@ func (s *Stack) normalizeObject(section, key string, raw map[string]any) error {
 		last := found[len(found)-1]
 		isEarlier := func(k string) bool { return s.find(section, key, k).file != last.file }
 		if slices.ContainsFunc(sortedKeys(raw), isEarlier) {
-			s.noteOnce(last, "merged with its settings in an earlier file; docker stack deploy would drop those")
+			s.noteOnce(last, differs("miniswarm merges these settings with those in an earlier file",
+				"docker stack deploy would drop the earlier file's settings"))
 		}
 	}
 	externalName := func(name string) string { // an external object does not get the stack's prefix

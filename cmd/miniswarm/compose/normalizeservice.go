@@ -130,8 +130,14 @@ func (c *service) check() {
 func (c *service) command(key string, words []string) []string {
 	if text, ok := c.raw[key].(string); ok {
 		if other, err := shlex.Split(text); err == nil && !slices.Equal(other, words) {
-			c.stack.note(c.at(key), "runs without a shell: the program gets any ; & | < > as plain text, and # begins "+
-				"a comment; if you meant that, write the command as a list; if not, use sh -c")
+			note := "runs without a shell, so the program gets any ; & | < > as plain text; " +
+				"if you need a shell to interpret them, use sh -c"
+			isDropped := func(word string) bool { return strings.HasPrefix(word, "#") && !slices.Contains(other, word) }
+			if slices.ContainsFunc(words, isDropped) {
+				note = "# begins a comment, so the rest of that line is dropped; to keep it, write the " + key +
+					" as a list"
+			}
+			c.stack.note(c.at(key), note)
 			return other
 		}
 	}
@@ -173,8 +179,8 @@ func fileReferences[T model.ServiceSecretConfig | model.ServiceConfigObjConfig](
 			in.Target = "" // Compose's default, which Swarm spells in another way
 		}
 		if seen[in.Source] && c.isMerged(key) {
-			c.stack.noteOnce(c.at(key), differs(in.Source+" is mounted at every path that the files give it",
-				"docker stack deploy would keep only one of the paths"))
+			c.stack.noteOnce(c.at(key), differs("miniswarm mounts "+in.Source+" at each target listed for it",
+				"the docker command would keep only one target when it merges the files"))
 		}
 		seen[in.Source] = true
 		return T(in)
@@ -209,14 +215,22 @@ func (c *service) ports() (out []model.ServicePortConfig) {
 				continue
 			}
 			if !ok && seen[n] && len(c.stack.findAll("services", c.Name)) > 1 {
-				c.stack.noteOnce(c.at("ports"), differs(
-					"ports that differ only in protocol, or that name only a container port, are each published",
-					"docker stack deploy would drop some of them"))
+				c.noteKeptPort(n)
 			}
 			index[key], seen[n], out = len(out), true, append(out, p)
 		}
 	}
 	return out
+}
+
+// noteKeptPort says, once for each file, that several ports with the same published number stay. 0 is no number.
+func (c *service) noteKeptPort(published uint64) {
+	at, kept := c.at("ports"), fmt.Sprintf("port %d for each protocol listed", published)
+	if published == 0 {
+		kept = "every port that is listed without a published number"
+	}
+	c.stack.noteUnless(Note{File: at.file, Text: "kept port"}, at,
+		differs("miniswarm publishes "+kept, "docker stack deploy would keep only one of them when it merges files"))
 }
 
 // mounts returns the volumes, tmpfs and shm_size of a service.

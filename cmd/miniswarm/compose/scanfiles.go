@@ -40,8 +40,9 @@ func (s *Stack) parseFile(f File, dir string, env map[string]string) (docs []*do
 			err = cmp.Or(err, d.expandShortForms(e))
 		}
 		if docs = append(docs, d); len(docs) == 2 {
-			s.note(place{file: f.Name, line: root.Line, path: "---"},
-				"the YAML documents in this file are merged; docker stack deploy reads only the first")
+			s.note(place{file: f.Name, line: root.Line, path: "second document"},
+				differs("miniswarm merges all YAML documents (separated by ---) in this file",
+					"the docker command would read only the first"))
 		}
 	}
 	s.documents = append(s.documents, docs...)
@@ -169,8 +170,8 @@ func (d *document) scanIncluded(item entry) error {
 			return withPlace(err, at)
 		}
 		if filepath.Dir(d.path(file.value)) != filepath.Clean(dir) {
-			d.stack.note(at, "paths in "+shortPath(d.path(file.value))+" are relative to "+shortPath(dir)+
-				" ("+origin+"); change any that you wrote relative to the file's own directory")
+			d.stack.note(at, "relative paths in "+shortPath(d.path(file.value))+" start from the directory "+
+				shortPath(dir)+" ("+origin+"), not from that file's own; no action is needed if you expect that")
 		}
 		opened = append(opened, copiedFile{docs: docs})
 		for _, included := range docs {

@@ -149,7 +149,8 @@ func (d *document) noteOrigin(at place, name string) {
 	case !inMain:
 		s.noteUnless(Note{File: at.file, Text: "included variable"}, at,
 			name+" is taken from the included project's .env or env_file; older versions of miniswarm "+
-				"left it unset, so this value may change if one of them last deployed the stack")
+				"left it unset, so if one of them last deployed the stack, check the new value with "+
+				"'miniswarm stack config'")
 	case name == projectName && s.namesProject:
 		s.noteOnce(at, differs("the variable "+projectName+" is replaced with "+s.env[name],
 			"docker stack deploy would leave it unset"))
@@ -161,8 +162,8 @@ func (d *document) noteOrigin(at place, name string) {
 
 func (s *Stack) noteEmpty(at place, name string) {
 	if s.opts.Environment[name] != "" {
-		s.note(at, "stays empty; to take the value from your shell, as docker stack deploy does, "+
-			"write only the name "+name)
+		s.note(at, name+" is given an empty value here and stays empty; to take the value from your shell, "+
+			"as docker stack deploy does, write only the name "+name)
 	}
 }
 
@@ -259,8 +260,8 @@ func (s *Stack) escapeDeployed(text string, lines []place) (_ string, escaped ma
 		isClear := composeLine.MatchString(variable) || strings.Contains(p.raw, "${") || strings.Contains(p.raw, " #")
 		if !isClear && plainVariable.MatchString(p.raw) && s.opts.IsDeployed(s.Name, variable) {
 			all[p.line-1], escaped[p.line] = strings.ReplaceAll(variable, "$", "$$"), true
-			s.note(p, "the value is used exactly as written, with every $, only because the deployed stack already "+
-				"has it; put it in single quotes, which keeps it the same now and literal after any later edit")
+			s.note(p, "the value keeps every $, so that the deployed stack's value does not change; "+
+				"put it in single quotes, or $NAME and $$ will be replaced once you edit it")
 		}
 	}
 	return strings.Join(all, "\n"), escaped
@@ -279,7 +280,7 @@ func (s *Stack) readServiceEnvFile(f model.EnvFile, vars map[string]string, look
 	lines, err := s.readEnvFile(f.Path, f.Format, vars, lookup)
 	cause, _ := errors.AsType[*FileError](err)
 	if i := slices.IndexFunc(lines, func(p place) bool { return strings.Contains(p.path, ":") }); i >= 0 && err == nil {
-		cause = lines[i].error("the name contains a colon")
+		cause = lines[i].error("Compose would end the name at the colon")
 	}
 	if cause == nil || lines == nil || f.Format != "" {
 		return lines, err
@@ -298,8 +299,8 @@ func (s *Stack) readServiceEnvFile(f model.EnvFile, vars map[string]string, look
 	clear(vars)
 	maps.Copy(vars, before)
 	s.Notes = s.Notes[:notes]
-	s.noteOnce(at, cause.Text+"; because of this line, all names and values in the file are used exactly as written; "+
-		"if you want that, "+setRawFormat+"; if not, change this line")
+	s.noteOnce(at, cause.Text+"; because this line does not fit Compose's format, the whole file is read as plain "+
+		"NAME=value lines, with no variables replaced; if you want that, "+setRawFormat+"; if not, change this line")
 	return s.readEnvFile(f.Path, "raw", vars, lookup)
 }
 

@@ -64,6 +64,30 @@ var (
 	errIncomplete = errors.New("the daemon did not finish its answer")
 )
 
+// changeError is the error of a request that may have changed something.
+type changeError struct{ error }
+
+func (e changeError) Unwrap() error { return e.error }
+
+// markChange marks the error of a request, unless the request only reads.
+func markChange(method string, err error) error {
+	if onlyReads(method) {
+		return err
+	}
+	return changeError{err}
+}
+
+func onlyReads(method string) bool { return method == http.MethodGet || method == http.MethodHead }
+
+// mayHaveChanged reports whether err is from a request that may have changed something.
+func mayHaveChanged(err error) bool {
+	if failed, ok := errors.AsType[*url.Error](err); ok { // from Docker's client
+		return !onlyReads(strings.ToUpper(failed.Op))
+	}
+	_, ok := errors.AsType[changeError](err)
+	return ok
+}
+
 // Get returns the body of a page that Docker's client has no method for.
 func Get(ctx context.Context, cl client.APIClient, path string) ([]byte, error) {
 	return Do(ctx, cl, http.MethodGet, path, nil)
@@ -83,7 +107,7 @@ func Do(ctx context.Context, cl client.APIClient, method, path string, body io.R
 	defer answer.Close()
 	all, err := io.ReadAll(answer)
 	if err != nil {
-		return nil, fmt.Errorf("%w to the request %s: %w", errIncomplete, path, err)
+		return nil, markChange(method, fmt.Errorf("%w to the request %s: %w", errIncomplete, path, err))
 	}
 	return all, nil
 }
@@ -125,7 +149,7 @@ func Open(
 		if failed, ok := errors.AsType[*url.Error](err); ok {
 			err = failed.Err // without the URL, which repeats the path
 		}
-		return nil, fmt.Errorf("%w the request %s: %w", errNoAnswer, path, err)
+		return nil, markChange(method, fmt.Errorf("%w the request %s: %w", errNoAnswer, path, err))
 	}
 	if resp.StatusCode < 300 {
 		return resp.Body, nil
@@ -169,8 +193,11 @@ func WithAdvice(err error, host string) error {
 		)
 	}
 	if interrupted || ended {
-		return advice.Add(err, "The connection to the daemon was lost; 'miniswarm doctor' shows whether it runs.\n"+
-			"If the command changes something, check its result before you repeat it.")
+		err = advice.Add(err, "The connection to the daemon was lost; 'miniswarm doctor' shows whether it runs.")
+		if mayHaveChanged(err) {
+			return advice.Add(err, "The command may have taken effect; check its result before you repeat it.")
+		}
+		return err
 	}
 	if !strings.HasPrefix(URL(host), "unix://") { // Docker's commands take a bare name for a TCP address
 		return advice.Add(err, "Check the address (--host), the firewall, and that the daemon there runs.")

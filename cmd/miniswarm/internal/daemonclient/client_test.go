@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -55,5 +57,23 @@ func TestWithAdvice(t *testing.T) {
 	}
 	if got := WithAdvice(io.EOF, DefaultHost); got.Error() != "EOF" {
 		t.Errorf("the end of a file got advice: %q", got)
+	}
+}
+
+func TestOnlyAChangeNeedsChecking(t *testing.T) {
+	reset := &net.OpError{Op: "read", Err: errors.New("connection reset by peer")}
+	for _, c := range []struct {
+		err  error
+		want bool
+	}{
+		{reset, false},
+		{markChange(http.MethodGet, reset), false},
+		{markChange(http.MethodPost, reset), true},
+		{&url.Error{Op: "Get", Err: reset}, false},
+		{&url.Error{Op: "Delete", Err: reset}, true},
+	} {
+		if got := WithAdvice(c.err, DefaultHost).Error(); strings.Contains(got, "check its result") != c.want {
+			t.Errorf("%T: got %q", c.err, got)
+		}
 	}
 }

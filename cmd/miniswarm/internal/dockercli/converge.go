@@ -153,7 +153,8 @@ func watchTasks(
 				out.message(r)
 			}
 		}
-		now, status := make(map[string]bool), "every task now has a node, so no action is needed"
+		now := make(map[string]bool)
+		status := "no longer holds up the service; 'miniswarm service ps " + svc.Spec.Name + "' shows where tasks went"
 		if len(current) == 0 || slices.ContainsFunc(current, func(t swarm.Task) bool { return t.NodeID == "" }) {
 			status = "checking again whether a task fits there"
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode"
 
+	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
@@ -46,6 +47,10 @@ func (m *serviceMonitor) outcome(ctx context.Context, rc *recordingCLI, id strin
 	if readErr != nil {
 		if errors.Is(err, timeout.ErrExpired) {
 			err = timeout.Explained{Err: err}
+		}
+		if cerrdefs.IsNotFound(readErr) {
+			return fmt.Errorf("service %s was removed during the wait: %w",
+				rc.recorder().serviceName(id), cmp.Or(err, readErr))
 		}
 		return advice.Add(failedRead(cmp.Or(err, readErr)),
 			"The cluster accepted the change, so you need not repeat it; 'miniswarm service ps %s' shows the result.",

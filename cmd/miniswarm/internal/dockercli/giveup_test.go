@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 )
@@ -129,4 +130,22 @@ func TestFailuresCountOnceTheRestOfTheStackRuns(t *testing.T) {
 			t.Errorf("the wait ended after %d s", second)
 		}
 	})
+}
+
+// removedService is a cluster that no longer has any service.
+type removedService struct{ client.APIClient }
+
+func (removedService) ServiceInspectWithRaw(
+	context.Context, string, swarm.ServiceInspectOptions,
+) (swarm.Service, []byte, error) {
+	return swarm.Service{}, nil, cerrdefs.ErrNotFound
+}
+
+func TestServiceRemovedDuringTheWait(t *testing.T) {
+	rc := new(recordingCLI)
+	rc.once.Do(func() { rc.client = &recordingClient{APIClient: removedService{}} })
+	err := newServiceMonitor(t.Context()).outcome(t.Context(), rc, "web", nil)
+	if want := "service web was removed during the wait: not found"; fmt.Sprint(err) != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
 }

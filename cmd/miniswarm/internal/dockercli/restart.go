@@ -47,13 +47,7 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string) error {
 	// Another update would replace the spec that a rollback returns to.
 	if svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused {
 		if svc.JobStatus != nil {
-			err := advice.Add(fmt.Errorf("job %s was not restarted, because its last run failed", svc.Spec.Name),
-				"To run the same version again, run 'miniswarm service update --force %s'.", svc.Spec.Name)
-			if svc.PreviousSpec == nil {
-				return err
-			}
-			return advice.Add(err, "That counts as an update, and a rollback undoes only the last update.\n"+
-				"To run the previous version instead, run 'miniswarm service rollback %s'.", svc.Spec.Name)
+			return failedJobError(svc)
 		}
 		return advice.Add(fmt.Errorf("service %s was not restarted, because its last update failed", svc.Spec.Name),
 			"To return to the previous version, run 'miniswarm service rollback %[1]s'.\n"+
@@ -64,4 +58,17 @@ func forceUpdate(ctx context.Context, cl client.APIClient, name string) error {
 	svc.Spec.TaskTemplate.ForceUpdate++
 	_, err = cl.ServiceUpdate(ctx, svc.ID, svc.Version, svc.Spec, swarm.ServiceUpdateOptions{})
 	return err
+}
+
+// failedJobError says why a job whose last run failed is not restarted.
+func failedJobError(job swarm.Service) error {
+	name := job.Spec.Name
+	if job.PreviousSpec == nil {
+		return advice.Add(fmt.Errorf("job %s was not restarted: this command does not repeat a failed run", name),
+			"To run the job again, run 'miniswarm service update --force %s'.", name)
+	}
+	err := fmt.Errorf("job %s was not restarted: its last run failed, "+
+		"and after a restart you could no longer roll back to its previous version", name)
+	return advice.Add(err, "To run the previous version, run 'miniswarm service rollback %[1]s'.\n"+
+		"To run the same version again anyway, run 'miniswarm service update --force %[1]s'.", name)
 }
