@@ -168,14 +168,15 @@ func (m *Manager) RenewHere(ctx context.Context, csrPEM []byte) (identity.IssueR
 // this manager as soon as they are reached.
 func (m *Manager) RenewAlone(csrPEM []byte) (identity.IssueResponse, error) {
 	refuse := func(reason string) (identity.IssueResponse, error) {
-		return identity.IssueResponse{}, errors.New("this node cannot sign its own certificate, because " + reason)
+		return identity.IssueResponse{}, errors.New(
+			"this node must reach another manager to renew its expired certificate, because " + reason)
 	}
-	const notManager = "it is not a manager at present"
+	const notManager = "its own data does not list it as a manager"
 	own := m.cfg.Credentials.Current()
 	snap := m.cfg.Store.Snapshot()
 	c := snap.Cluster()
 	if own == nil || c == nil || c.ID != own.Identity.ClusterID {
-		return refuse("it has not received the cluster state yet")
+		return refuse("it has no copy of the cluster's data yet")
 	}
 	n := snap.Node(m.cfg.NodeID)
 	if n == nil || n.Role != swarm.NodeRoleManager || own.Identity.Role != identity.Manager {

@@ -181,11 +181,15 @@ func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachReq
 	}
 	if six, _ := netip.ParseAddr(req.Address); six.Is6() {
 		subnets := dualstack.Of(&n.Network)
+		if !subnets.V6.IsValid() {
+			return nil, &attachError{http.StatusBadRequest, fmt.Sprintf(
+				"the network has no IPv6 subnet; leave out the address %s", six)}
+		}
 		four := subnets.To4(six)
 		if !four.IsValid() {
 			return nil, &attachError{http.StatusBadRequest, fmt.Sprintf(
-				"the address %s must be among the first %d addresses of the network's IPv6 subnet",
-				six, int64(1)<<(32-subnets.V4.Bits()))}
+				"cannot use the address %s: choose one of the first %d addresses of the network's IPv6 subnet %s",
+				six, int64(1)<<(32-subnets.V4.Bits()), subnets.V6)}
 		}
 		req.Address = four.String()
 	}

@@ -88,6 +88,8 @@ func TestAttach(t *testing.T) {
 				`each 0-9 or a-z; report this bug"}`},
 		{worker, protocol.AttachRequest{ID: id(), Network: "front", Address: "x"},
 			`400 {"message":"invalid IP address \"x\""}`},
+		{worker, protocol.AttachRequest{ID: id(), Network: "front", Address: "fd00::5"},
+			`400 {"message":"the network has no IPv6 subnet; leave out the address fd00::5"}`},
 		{worker, protocol.AttachRequest{ID: id(), Network: "front", Address: "10.9.0.5"},
 			rpc(500, "Unavailable", "address 10.9.0.5 is in use or not in network front")},
 		{s.creds, protocol.AttachRequest{ID: first, Network: "front"}, // the attachment of another node

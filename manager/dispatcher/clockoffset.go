@@ -60,8 +60,11 @@ func (s *session) measureClock(nodeTime time.Time) {
 	}
 	switch offset, changed := s.clock.add(time.Until(nodeTime)); {
 	case changed && offset.Abs() > maxClockOffset:
-		s.d.cfg.Logger.Warn("node clock differs from the leader's",
-			"node", s.nodeID, "ahead", offset.Round(time.Millisecond),
+		msg := "node clock ahead of the leader's"
+		if offset < 0 {
+			msg = "node clock behind the leader's"
+		}
+		s.d.cfg.Logger.Warn(msg, "node", s.nodeID, "ahead", offset.Round(time.Millisecond),
 			"todo", "synchronize both clocks, for example with NTP")
 	case changed:
 		s.d.cfg.Logger.Info("node clock matches the leader's again",

@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -181,7 +182,8 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 		return
 	}
 	if _, err := d.cfg.Store.Propose(ctx, &cluster.Txn{Time: now, Changes: changes}); err != nil {
-		if ctx.Err() != nil {
+		// If a node was removed meanwhile, the next check saves the status of the others.
+		if ctx.Err() != nil || errors.Is(err, cluster.ErrNotExist) {
 			return
 		}
 		if log, lasting := d.storeStatusFailure.Failed(now, ""); log {

@@ -125,7 +125,8 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 	}
 }
 
-// explainedError ends a session for a reason that needs no general advice.
+// explainedError ends a session for a reason that needs no advice to check the node: the reason has its own advice, or
+// the fault is this manager's.
 type explainedError struct{ error }
 
 // Unwrap returns the reason.
@@ -273,7 +274,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	}
 	txn := &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.PatchNode(s.nodeID, patch)}}
 	if _, err := s.d.cfg.Store.Propose(ctx, txn); err != nil {
-		return fmt.Errorf("cannot mark node %s as Ready: %w", s.nodeID, err)
+		return explainedError{fmt.Errorf("cannot mark node %s as Ready: %w", s.nodeID, err)}
 	}
 	return nil
 }
@@ -286,7 +287,9 @@ func (s *session) isMember(ctx context.Context) (bool, error) {
 	}
 	snap, err := s.d.cfg.Store.Read(ctx)
 	if err != nil {
-		return false, fmt.Errorf("cannot check whether node %s belongs to the cluster: %w", s.nodeID, err)
+		return false, explainedError{
+			fmt.Errorf("cannot check whether node %s belongs to the cluster: %w", s.nodeID, err),
+		}
 	}
 	return snap.Node(s.nodeID) != nil, nil
 }

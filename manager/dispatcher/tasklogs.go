@@ -20,7 +20,8 @@ const maxRelayBytes = 64 << 20
 const lineOverhead = 128
 
 // errSlowReader ends a log request whose reader does not keep up.
-var errSlowReader = errors.New("the client reads the log too slowly; request fewer lines with --tail or --since")
+var errSlowReader = fmt.Errorf("the rest of a task's log was dropped, because more than %d MiB of it "+
+	"arrived faster than it could be shown; request fewer lines with --tail or --since", maxRelayBytes>>20)
 
 // logRelay carries one task's log from its node to one reader.
 type logRelay struct {

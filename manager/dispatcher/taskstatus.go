@@ -61,7 +61,8 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 				continue
 			}
 			if stored.NodeID != s.nodeID {
-				return fmt.Errorf("node %s reported the state of task %s, which is not assigned to it", s.nodeID, t.ID)
+				return fmt.Errorf("the leader disconnected node %s for reporting on task %s, "+
+					"which is not assigned to that node; the task is not affected", s.nodeID, t.ID)
 			}
 			if sameStatus(stored.Status, t.Status) {
 				continue
@@ -73,7 +74,9 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 		return nil
 	}
 	if _, err := s.d.cfg.Store.Propose(ctx, txn); err != nil {
-		return fmt.Errorf("cannot save the states of %d tasks of node %s: %w", len(txn.Changes), s.nodeID, err)
+		return explainedError{
+			fmt.Errorf("cannot save the states of %d tasks of node %s: %w", len(txn.Changes), s.nodeID, err),
+		}
 	}
 	return nil
 }

@@ -111,9 +111,10 @@ func (s *Server) updateSwarm(c Control, w http.ResponseWriter, r *http.Request) 
 	}
 	keep := spec.Raft.LogEntriesForSlowFollowers
 	if keep != before.Raft.LogEntriesForSlowFollowers && keep < raftstore.MinKeepEntries {
-		s.cfg.Logger.Warn("LogEntriesForSlowFollowers too low; using minimum", "value", keep, "minimum",
-			raftstore.MinKeepEntries, "todo", "nothing: managers keep the minimum number of changes "+
-				"for those that lag; this is logged only once, when an API client sets the value")
+		s.cfg.Logger.Warn("API client set LogEntriesForSlowFollowers too low",
+			"value", keep, "minimum", raftstore.MinKeepEntries,
+			"todo", fmt.Sprintf("nothing: managers still keep the last %d changes, "+
+				"so that a manager that lags can catch up", raftstore.MinKeepEntries))
 	}
 	w.WriteHeader(http.StatusOK)
 	return nil

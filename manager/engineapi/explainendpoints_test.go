@@ -176,5 +176,6 @@ func TestExplainReadsTheClusterOnce(t *testing.T) {
 	if len(e.Tasks) != explain.MaxTasks || e.Omitted != 2 {
 		t.Errorf("without a useful limit: %d tasks, %d omitted", len(e.Tasks), e.Omitted)
 	}
-	contains(t, e.Text, "2 more tasks not shown; use 'miniswarm task explain' for one of them\n")
+	contains(t, e.Text, "2 more tasks not shown, because --tasks shows at most 100\n")
+	contains(t, e.Text, "Find a task with 'miniswarm service ps', then run 'miniswarm task explain' for it.\n")
 }

@@ -129,7 +129,8 @@ func (s *Server) removeAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 			return err
 		}
 		return httpapi.Errorf(http.StatusForbidden,
-			"network %s is part of the cluster network %[2]s; remove %[2]s instead", ref, name)
+			"network %s is this node's copy of the cluster network %[2]s and cannot be removed separately; "+
+				"to remove the network from all nodes, run 'miniswarm network rm %[2]s'", ref, name)
 	}
 	s.toEngine(w, r)
 	return nil

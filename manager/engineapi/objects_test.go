@@ -513,7 +513,7 @@ func TestWarningAboutFewEntriesForSlowFollowers(t *testing.T) {
 			t.Fatalf("%d %s", a.status, a.body)
 		}
 		if warned := strings.Contains(log.String(),
-			"LogEntriesForSlowFollowers too low; using minimum"); warned != c.warn {
+			"API client set LogEntriesForSlowFollowers too low"); warned != c.warn {
 			t.Errorf("%d: warned %v: %s", c.keep, warned, log.String())
 		}
 	}

@@ -72,7 +72,8 @@ func writeOmitted(b *strings.Builder, s *Service) {
 	switch {
 	case s.Omitted == 0:
 	case len(s.Tasks) == MaxTasks:
-		fmt.Fprintf(b, "%s not shown; use 'miniswarm task explain' for one of them\n", Count(s.Omitted, "more task"))
+		fmt.Fprintf(b, "%s not shown, because --tasks shows at most %d\n", Count(s.Omitted, "more task"), MaxTasks)
+		b.WriteString("Find a task with 'miniswarm service ps', then run 'miniswarm task explain' for it.\n")
 	default:
 		fmt.Fprintf(b, "%s not shown; use --tasks to show more\n", Count(s.Omitted, "more task"))
 	}
