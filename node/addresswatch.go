@@ -103,7 +103,8 @@ func (m *membership) saveInterface(host netip.Addr) {
 		return // the address is gone again
 	}
 	if err := m.updateState(func(s *statedir.State) { s.Interface = name }); err != nil {
-		m.logger.Warn("cannot save the network interface's name", "err", err,
+		m.logger.Warn("cannot save the advertised address's interface", "addr", host, "interface", name, "err", err,
+			"effect", "if this interface gets another address, this node may not switch to it by itself",
 			"todo", "check that the state directory has space and is writable")
 	}
 }

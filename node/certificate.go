@@ -82,7 +82,11 @@ func (m *membership) followRootCA(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case t := <-m.trust:
-			if err := m.adoptRootCA(t); err != nil {
+			switch err := m.adoptRootCA(t); {
+			case errors.Is(err, identity.ErrOtherCluster):
+				m.logger.Warn("node missed a root CA rotation", "err", err,
+					"todo", "nothing, unless this repeats: then run 'miniswarm doctor' on this node")
+			case err != nil:
 				m.logger.Warn("cannot adopt the cluster's root CA", "err", err,
 					"todo", "if this repeats, run 'miniswarm doctor' on this node")
 			}

@@ -71,7 +71,7 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 			"%s; %s", removed.Reason, cleanUpResult(failed))
 	case failed != nil:
 		return doctor.Broken(check, "Fix the cause named above; docs/messages.md has help for some errors. "+
-			"Containers keep running, and the daemon tries again by itself.",
+			"Containers keep running. The daemon tries again by itself, but needs a restart to read changed settings.",
 			"this node is not working in its cluster: %v", failed)
 	case state == swarm.LocalNodeStateLocked:
 		return doctor.Broken(check, "Run 'miniswarm unlock' here with the key that you saved; "+
@@ -132,7 +132,8 @@ func (m *membership) checkSession() []doctor.Finding {
 	if why := m.refusedReason(); why != "" {
 		why, _, _ = strings.Cut(why, ". On the copy") // the advice has these steps
 		return []doctor.Finding{doctor.Broken(check,
-			"On the machine that is the copy: 1. Run 'miniswarm leave --force'. 2. Join again.", "%s", why)}
+			"This machine is the refused one. Even if it is the original: "+
+				"1. Run 'miniswarm leave --force' here. 2. Join again.", "%s", why)}
 	}
 	if why := m.untrustedReason(); why != "" {
 		return []doctor.Finding{doctor.Broken(check, cureUntrusted, "%s", why)}

@@ -35,7 +35,7 @@ func TestFailedJoinHasOneNextStep(t *testing.T) {
 	for cause, want := range map[error]string{
 		errors.New("no answer"): "'miniswarm node rm --force n1'. Then join again",
 
-		removed: "during the join; run the command again",
+		removed: "during the join, for example by 'miniswarm node rm'; run the command again",
 	} {
 		if err := joinFailed(id, cause); !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("%v, want %q at the end", err, want)

@@ -92,7 +92,8 @@ func joinFailed(id identity.Identity, err error) error {
 		return &identity.StatusError{
 			Status: refusal.Status,
 			Message: "this machine has not joined the cluster: its new node " + id.NodeID +
-				" was removed from the cluster during the join; run the command again",
+				" was removed from the cluster during the join, for example by 'miniswarm node rm'; " +
+				"run the command again",
 		}
 	}
 	remove := "'miniswarm node rm --force " + id.NodeID + "'"

@@ -62,8 +62,9 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 		if lm := m.manager(); lm != nil && m.refusedReason() == "" {
 			if err := lm.demoteSelf(ctx); err != nil {
 				n.cfg.Logger.Warn("cannot demote this manager before leaving", "node", m.nodeID, "err", err,
-					"todo", "this node leaves anyway; on another manager, run 'miniswarm node demote' and "+
-						"'miniswarm node rm' for it, or 'miniswarm recover' if the majority is lost for good")
+					"effect", "this node leaves anyway and counts as a failed manager, "+
+						"which may cost the cluster its majority",
+					"todo", "run 'miniswarm doctor' on another manager and follow its steps")
 			}
 		}
 		m.stop(errLeaving)

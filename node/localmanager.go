@@ -147,7 +147,7 @@ func (lm *localManager) Run(ctx context.Context) error {
 	if storeErr := <-storeDone; storeErr != nil && !errors.Is(storeErr, context.Canceled) &&
 		!errors.Is(storeErr, raftstore.ErrRemoved) && !errors.Is(err, storeErr) {
 		lm.membership.logger.Error("cluster data not closed cleanly", "err", storeErr,
-			"todo", "look for disk errors with 'dmesg'")
+			"todo", "look for disk errors with 'dmesg'; this manager may start again: it then checks its data")
 	}
 	if cause := context.Cause(ctx); cause != nil && (err == nil || errors.Is(err, context.Canceled)) {
 		return cause

@@ -94,9 +94,9 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 		if errors.Is(err, syscall.EIO) {
 			step = "The disk may be failing (see 'dmesg'). Repair or replace it"
 		}
+		_ = n.startAgain() // its error usually repeats err, and the node logs and shows it
 		return nil, fmt.Errorf("the recovery did not finish: %w\n"+
-			"%s, then run the command again; an unfinished recovery is safe to repeat",
-			errors.Join(err, n.startAgain()), step)
+			"%s, then run the command again; an unfinished recovery is safe to repeat", err, step)
 	}
 	if err := n.startAgain(); err != nil {
 		return nil, fmt.Errorf("the cluster is recovered on disk, but does not start: %w; "+

@@ -166,7 +166,8 @@ func (n *Node) rejoinManager(
 	if err != nil {
 		n.setFailed("rejoin failed", err)
 		return nil, fmt.Errorf("this manager has stopped, but does not run as a worker of the recovered cluster "+
-			"yet: %w; containers keep running: fix the cause, then run 'miniswarm rejoin %s' again", err, addr)
+			"yet: %w; containers keep running: fix the cause, wait %s for the daemon to try again, "+
+			"then run 'miniswarm rejoin %s' again", err, maxRetryPause, addr)
 	}
 	return n.current(), nil
 }
@@ -191,7 +192,7 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 		_, err := m.node.joinRaft(announceCtx, there, m.joinRequest(false))
 		if err != nil && announceCtx.Err() == nil {
 			m.logger.Debug("rejoin request to other manager failed", "addr", addr, "err", err,
-				"effect", "the rejoin keeps waiting for a leader")
+				"effect", "this request is not repeated; the rejoin fails unless a leader appears in time")
 		}
 	})
 	defer announcing.Wait()

@@ -64,7 +64,8 @@ func listenSocket(path, group string) (net.Listener, error) {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("another program removed the daemon's new socket: %w; start the daemon again", err)
 		}
-		return nil, fmt.Errorf("cannot set the mode of socket %s: %w", path, err)
+		return nil, fmt.Errorf("cannot set the permissions of socket %s: %w; choose a path on a file system "+
+			"that supports them with --socket (MINISWARM_SOCKET in /etc/default/miniswarm)", path, err)
 	}
 	return l, nil
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -10,6 +11,12 @@ import (
 	"github.com/miniswarm/miniswarm/ingress"
 )
 
+// kernelOptions are the build options of the optional features, by the features' names.
+var kernelOptions = map[string]string{
+	"nftables on bridges": "CONFIG_NF_TABLES_BRIDGE",
+	"conntrack zones":     "CONFIG_NF_CONNTRACK_ZONES",
+}
+
 // kernel tries the kernel features that published ports and overlay networks need.
 func kernel() []Finding {
 	const check = "kernel"
@@ -18,9 +25,7 @@ func kernel() []Finding {
 	for _, f := range ingress.Features() {
 		switch {
 		case f.Err != nil && f.Optional != "":
-			out = append(out, Bad(check,
-				"Use a kernel with this feature "+
-					"(CONFIG_NF_TABLES_BRIDGE for bridges, CONFIG_NF_CONNTRACK_ZONES for zones).",
+			out = append(out, Bad(check, "Use a kernel with "+cmp.Or(kernelOptions[f.Name], "this feature")+".",
 				"cannot use %s (%v), so %s", f.Name, f.Err, f.Optional))
 		case errors.Is(f.Err, os.ErrPermission):
 			out = append(out, Broken(check, "Run miniswarm as root. If it runs in a container, make that privileged.",

@@ -420,10 +420,10 @@ var clusterSeries = []series{
 	{
 		group: "Cluster",
 		name:  "miniswarm_cluster_tasks_pending",
-		help: "Tasks without a node, by the reason why nodes are not suitable: ready, resource, plugin, " +
-			"constraint, platform, data-plane, privileged, devices, gpus, host-port, max-replicas, other. " +
-			"A task counts for each of its reasons. " +
-			"Each names the test that nodes fail: ready means not ready or not active.",
+		help: "Tasks without a node, by the requirement that nodes do not meet: ready (is ready and active), " +
+			"resource, plugin (has the volume, network and log drivers), constraint, platform, " +
+			"data-plane (serves overlay networks and the routing mesh), privileged, devices, gpus, host-port, " +
+			"max-replicas, other. A task counts for each of its reasons.",
 		labels: []string{"reason"},
 		read:   leader(pending),
 	},

@@ -12,14 +12,14 @@ import (
 )
 
 // maxLosses is how many nodes the check of spare capacity names before it ends.
-const maxLosses = 5
+const maxLosses = 6
 
 // SpareCapacity finds the nodes whose loss would leave replicas without a node. It says nothing about a cluster of one
 // node, whose owner knows that. Pinned replicas get a note instead of a warning, because their owner has chosen that.
 func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	const check = "spare capacity"
 	const intended = "; no action is needed unless they must survive that failure"
-	const checkAny = "'miniswarm simulate --from-cluster --fail NODE'"
+	const last = " (this check names no further nodes like this one; there may be more)"
 	const makeRoom = "2. Add a node, or change the reservations or the placement of the services."
 	if snap.Len(cluster.KindNode) < 2 {
 		return nil
@@ -28,26 +28,21 @@ func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	for n, shortages := range scheduler.NodeLosses(snap, now, orchestrator.BindingVolume) {
 		switch text := lossText(n, shortages, true); {
 		case text == "":
-		case len(notes) < maxLosses:
+		case len(notes) < maxLosses-1:
 			notes = append(notes, doctor.Note(check, "%s%s", text, intended))
-		case len(notes) == maxLosses:
-			notes = append(notes, doctor.Note(check,
-				"besides the %d nodes listed, others have pinned replicas too; no action is needed unless those "+
-					"replicas must survive their node's failure (%s shows them)", maxLosses, checkAny))
+		case len(notes) == maxLosses-1:
+			notes = append(notes, doctor.Note(check, "%s%s%s", text, intended, last))
 		}
 		text := lossText(n, shortages, false)
 		if text == "" {
 			continue
 		}
-		if len(warnings) == maxLosses {
-			warnings = append(warnings,
-				doctor.Bad(check, "1. Check each of the other nodes: "+checkAny+". "+makeRoom,
-					"only the first %d nodes whose failure would leave replicas without a node are listed; "+
-						"there are more", maxLosses))
+		advice := "1. See why: 'miniswarm simulate --from-cluster --fail " + reference(snap, n) + "'. " + makeRoom
+		if len(warnings) == maxLosses-1 {
+			warnings = append(warnings, doctor.Bad(check, advice, "%s%s", text, last))
 			break
 		}
-		warnings = append(warnings, doctor.Bad(check,
-			"1. See why: 'miniswarm simulate --from-cluster --fail "+reference(snap, n)+"'. "+makeRoom, "%s", text))
+		warnings = append(warnings, doctor.Bad(check, advice, "%s", text))
 	}
 	if len(warnings)+len(notes) == 0 {
 		return []doctor.Finding{doctor.Good(check, "the replicas of any one node would fit on the others")}

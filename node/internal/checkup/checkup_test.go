@@ -245,8 +245,8 @@ func TestCertificateThatIsNotValidNow(t *testing.T) {
 
 func TestCounts(t *testing.T) {
 	for _, c := range [][2]string{
-		{allAnswer(1, 0, 1, 0), "the other node answers through VXLAN"},
-		{allAnswer(3, 2, 0, 1), "all 3 other nodes answer (2 directly, 1 through WireGuard)"},
+		{allAnswer(1, 0, 1, 0), "the other node answers through a VXLAN tunnel"},
+		{allAnswer(3, 2, 0, 1), "all 3 other nodes answer (2 without a tunnel, 1 through a WireGuard tunnel)"},
 		{roughly(214 * time.Hour), "8 days"},
 	} {
 		if c[0] != c[1] {

@@ -75,8 +75,8 @@ func dataPlaneCure(err error) string {
 		return "Let the daemon write to /proc/sys: run it as root, without systemd's ProtectKernelTunables, " +
 			"and if it is in a container, make that privileged."
 	}
-	return "Fix the cause named above. If this node's check \"engine\" or \"kernel\" fails too, " +
-		"follow the steps for that check. The daemon tries again by itself."
+	return "The daemon tries again by itself. If this lasts although this node's checks \"engine\" and \"kernel\" " +
+		"pass, look for the reason in this node's log (" + DaemonLog + ")."
 }
 
 // checkPeers names the check whose findings name other nodes.
@@ -120,7 +120,7 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 
 // allAnswer says that all other nodes answer, and how many of them on each way that is in use.
 func allAnswer(total, direct, vxlan, tunneled int) string {
-	names := []string{"directly", "through VXLAN", "through WireGuard"}
+	names := []string{"without a tunnel", "through a VXLAN tunnel", "through a WireGuard tunnel"}
 	var ways []string
 	for i, n := range []int{direct, vxlan, tunneled} {
 		if n > 0 && total == 1 {

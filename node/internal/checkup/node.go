@@ -48,7 +48,7 @@ func certificate(c *identity.Credentials, now time.Time) []doctor.Finding {
 		advice := "Make sure that this node reaches a manager; it then renews the certificate by itself. " +
 			"If the certificate expired more than a year ago, run 'miniswarm leave --force' here and join again."
 		if c.Identity.Role == identity.Manager {
-			advice = "A manager renews an expired certificate by itself. " +
+			advice = "This node is a manager, so it renews its expired certificate by itself. " +
 				"If this lasts, look for the reason in this node's log (" + DaemonLog + ")."
 		}
 		return []doctor.Finding{doctor.Broken(check, advice, "this node's certificate expired on %s", day)}

@@ -128,10 +128,12 @@ func Versions(reports []doctor.Report) []doctor.Finding {
 
 // Unreported is the finding about a node that is ready but sent no report. A wrong clock may be the reason.
 func Unreported(n *cluster.Node, clockAhead time.Duration, err error) doctor.Finding {
+	checkThere := "'miniswarm doctor' on " + Name(n) + "."
 	if clockAhead.Abs() >= clockWarning {
 		f := Clock(Name(n)+"'s", clockAhead)
-		f.Says = fmt.Sprintf("%s, and the node's own checks did not arrive: %v", f.Says, err)
+		f.Says = fmt.Sprintf("%s, and doctor could not check anything else on that node: %v", f.Says, err)
+		f.Cure += " Then run " + checkThere
 		return f
 	}
-	return doctor.Bad("nodes", "Run 'miniswarm doctor' on it.", "%s is ready but sent no report: %v", Name(n), err)
+	return doctor.Bad("nodes", "Run "+checkThere, "%s is ready but sent no report: %v", Name(n), err)
 }

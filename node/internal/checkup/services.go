@@ -24,10 +24,12 @@ func Services(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		total++
 		name := s.Spec.Name
 		if u := s.UpdateStatus; u != nil {
-			advice := "1. Find the reason: 'miniswarm service ps " + name + "'. 2. Correct it: 'miniswarm service update'"
+			advice := "1. Find the reason: 'miniswarm service ps " + name + "'. " +
+				"2. Correct it with a new update, such as 'miniswarm service update --image IMAGE " + name + "'"
 			switch u.State {
 			case swarm.UpdateStatePaused:
-				paused = append(paused, doctor.Bad(check, advice+", or undo the update: 'miniswarm service rollback "+name+"'.",
+				paused = append(paused, doctor.Bad(check,
+					advice+", or undo the paused update: 'miniswarm service rollback "+name+"'.",
 					"the update of %s is paused%s", name, whyPaused("update", u.Message)))
 			case swarm.UpdateStateRollbackPaused:
 				paused = append(paused, doctor.Bad(check, advice+".",

@@ -116,7 +116,7 @@ func Finish(stateDir string) error {
 		}
 	}
 	if err := os.RemoveAll(dir); err != nil {
-		return fmt.Errorf("cannot remove the directory of a finished recovery: %w", err)
+		return fmt.Errorf("cannot remove the recovery's temporary directory: %w", err)
 	}
 	return statedir.SyncParent(dir)
 }
