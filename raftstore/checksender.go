@@ -14,6 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore/internal/transport"
 )
 
+// onlyManagers ends the refusal of a request that no manager would send.
+const onlyManagers = "; this route is only for traffic between managers"
+
 // checkSender returns the sender of a request. If the sender may not send to this member, checkSender writes an error
 // response and returns ok=false. The reason appears in the sender's log, so it calls the sender "your node".
 func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.Member, ok bool) {
@@ -26,8 +29,8 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 	node := r.Header.Get(HeaderNode)
 	if err != nil || terr != nil || from == 0 || node == "" {
 		return refuse(http.StatusBadRequest, fmt.Sprintf(
-			"the headers %s and %s must be raft ids, and %s must be a node id; %v",
-			transport.HeaderFrom, transport.HeaderTo, HeaderNode, errBug))
+			"the headers %s and %s must be raft ids, and %s must be a node id"+onlyManagers,
+			transport.HeaderFrom, transport.HeaderTo, HeaderNode))
 	}
 	if slices.Contains(s.view.membership().removed, from) {
 		return refuse(http.StatusGone,
@@ -41,8 +44,8 @@ func (s *Store) checkSender(w http.ResponseWriter, r *http.Request) (m protocol.
 	}
 	if to != s.self {
 		return refuse(http.StatusMisdirectedRequest, fmt.Sprintf(
-			"your node does not know yet that node %s left the managers and joined them again; "+
-				"your node learns this by itself when it catches up with the leader", s.cfg.NodeID))
+			"your node is behind: it does not know yet that the answering node (%s) left the managers "+
+				"and joined them again; your node catches up with the leader by itself", s.cfg.NodeID))
 	}
 	return protocol.Member{RaftID: from, NodeID: node, Addr: r.Header.Get(transport.HeaderAddr)}, true
 }
@@ -114,7 +117,7 @@ func (s *Store) compareEpoch(header string) (status int, reason string) {
 	epoch, err := strconv.ParseUint(header, 16, 64)
 	switch {
 	case err != nil:
-		return http.StatusBadRequest, fmt.Sprintf("the header %s is not a number; %v", transport.HeaderEpoch, errBug)
+		return http.StatusBadRequest, "the header " + transport.HeaderEpoch + " must be a hex number" + onlyManagers
 	case epoch < own:
 		return http.StatusGone, fmt.Sprintf("the cluster was recovered without this manager at %s",
 			cluster.EpochTime(own).Format(time.RFC3339))

@@ -32,9 +32,9 @@ var (
 // errBug ends errors that only a bug can cause.
 var errBug = errors.New("this is a bug in miniswarm, please report it")
 
-// errJustRemoved is [ErrNoMember] for a member that was removed while its address was being changed.
-var errJustRemoved = fmt.Errorf("%w anymore: the announcing node was just demoted or removed, "+
-	"so its address is no longer needed; 'miniswarm doctor' on the announcing node shows its state", ErrNoMember)
+// errJustRemoved is [ErrNoMember] for a member that was removed while its address was being changed. The text
+// appears in that member's log.
+var errJustRemoved = fmt.Errorf("%w anymore: your node was just demoted or removed", ErrNoMember)
 
 // diskAdvice returns the next step after a failed change in the store's directory.
 func diskAdvice(err error) string {
@@ -74,7 +74,7 @@ func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
 type joinedMeanwhileError struct{}
 
 func (joinedMeanwhileError) Error() string {
-	return "the manager finished joining at the same moment; the next attempt should succeed"
+	return "the change collided with the last step of making your node a manager; the next attempt should succeed"
 }
 func (joinedMeanwhileError) Unwrap() error { return ErrNoMember }
 

@@ -158,16 +158,14 @@ func (s *Store) load(d *disk.Dir, l *disk.Log) error {
 			"run 'miniswarm leave --force' here, which deletes this data, and join again", s.cfg.Dir)
 	}
 	if s.cfg.NodeID != d.ID.NodeID {
-		return fmt.Errorf("the data in %s belongs to node %s, not to %s: give each daemon its own --state-dir "+
-			"(MINISWARM_STATE_DIR in /etc/default/miniswarm), "+
-			"or run 'miniswarm leave --force' here, which deletes this data, and join again", s.cfg.Dir,
-			d.ID.NodeID, s.cfg.NodeID)
+		return fmt.Errorf("the data in %s belongs to node %s, not to %s: "+
+			"the state directory mixes files of two nodes, perhaps after a copy or a restore. %s",
+			s.cfg.Dir, d.ID.NodeID, s.cfg.NodeID, disk.DamageAdvice)
 	}
 	if s.cfg.ClusterID != "" && d.ID.ClusterID != "" && s.cfg.ClusterID != d.ID.ClusterID {
 		return fmt.Errorf("the data in %s belongs to cluster %s, not to %s: "+
-			"check --state-dir (MINISWARM_STATE_DIR in /etc/default/miniswarm), "+
-			"or run 'miniswarm leave --force' here, which deletes this data, and join again",
-			s.cfg.Dir, d.ID.ClusterID, s.cfg.ClusterID)
+			"the state directory mixes files of two clusters, perhaps after a copy or a restore. %s",
+			s.cfg.Dir, d.ID.ClusterID, s.cfg.ClusterID, disk.DamageAdvice)
 	}
 	s.disk, s.self = d, d.ID.RaftID
 	d.OnSync = s.cfg.Timings.Sync

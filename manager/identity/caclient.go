@@ -150,13 +150,16 @@ func (c *Client) ForwardIssue(ctx context.Context, addr, leaderID string, store 
 // explainForward rewords a follower's failure to reach the leader. It is read on the node that asked the follower,
 // where "this node" and advice about the address would mislead.
 func explainForward(err error) error {
-	const advice = "; the requesting node is not at fault: run 'miniswarm doctor' on the forwarding manager"
-	switch _, clock := errors.AsType[*ClockError](err); {
-	case clock:
-		return &rewordedError{"a certificate of these two managers is expired or not valid yet " +
-			"by one of their clocks" + advice, err}
+	const advice = "; run 'miniswarm doctor' on the manager that was asked"
+	switch clock, isClock := errors.AsType[*ClockError](err); {
+	case isClock && clock.own:
+		return &rewordedError{"by the leader's clock, the certificate of the manager that was asked " +
+			"is expired or not valid yet" + advice, err}
+	case isClock:
+		return &rewordedError{"by the clock of the manager that was asked, the leader's certificate " +
+			"is expired or not valid yet" + advice, err}
 	case errors.Is(err, ErrOtherCluster):
-		return &rewordedError{"one of these two managers does not trust the other's certificate" + advice, err}
+		return &rewordedError{"the leader and the manager that was asked do not trust the same root CA" + advice, err}
 	case errors.Is(err, ErrUnreachable):
 		return &rewordedError{"the leader does not answer; try again, " +
 			"and if this lasts, run 'miniswarm doctor' on a manager", err}

@@ -256,11 +256,25 @@ func TestForwardedRequests(t *testing.T) {
 }
 
 func TestAFailureToForwardDoesNotBlameTheRequestingNode(t *testing.T) {
-	for _, cause := range []error{&ClockError{own: true}, fmt.Errorf("%w: this node is refused", ErrOtherCluster)} {
+	refused := fmt.Errorf("%w: this node is refused", ErrOtherCluster)
+	for _, cause := range []error{&ClockError{own: true}, &ClockError{}, refused} {
 		err := explainForward(cause)
 		if text := err.Error(); !errors.Is(err, cause) || strings.Contains(text, "this node") ||
-			!strings.HasSuffix(text, "on the forwarding manager") {
+			!strings.HasSuffix(text, "on the manager that was asked") {
 			t.Errorf("%v is reworded as %v", cause, err)
+		}
+	}
+}
+
+func TestOnlyARefusalBlamesTheRequestingNode(t *testing.T) {
+	for err, want := range map[error]string{
+		ErrInvalidToken:                todoRefused,
+		ErrRemoved:                     todoRefused,
+		&StatusError{503, "no leader"}: todoNotIssued,
+		errors.New("damaged root CA"):  todoNotIssued,
+	} {
+		if got := todoAfterIssue(err); got != want {
+			t.Errorf("%v: todo = %q, want %q", err, got, want)
 		}
 	}
 }

@@ -96,7 +96,7 @@ func (h *handler) issue(w http.ResponseWriter, r *http.Request) {
 	}
 	resp, err := h.Issuer.Issue(r.Context(), req, peer, addr)
 	if err != nil {
-		h.Logger.Warn("certificate refused", "addr", addr, "err", err, "todo", todoRefused)
+		h.Logger.Warn("certificate refused", "addr", addr, "err", err, "todo", todoAfterIssue(err))
 		writeError(w, err)
 		return
 	}
@@ -106,6 +106,16 @@ func (h *handler) issue(w http.ResponseWriter, r *http.Request) {
 
 const todoRefused = "if this repeats and the machine at addr= belongs in the cluster: if it is joining, " +
 	"check its token ('miniswarm token worker'); if it has joined before, run 'miniswarm doctor' on it"
+
+const todoNotIssued = "if this repeats, run 'miniswarm doctor' on this manager"
+
+// todoAfterIssue returns the next step after an error of the issuer. A server error is not the requester's fault.
+func todoAfterIssue(err error) string {
+	if statusOf(err) >= http.StatusInternalServerError {
+		return todoNotIssued
+	}
+	return todoRefused
+}
 
 // requester returns the node that requests a certificate, or nil for a new node, and the address that the request came
 // from. For a forwarded request this is not the peer of the connection.
@@ -142,17 +152,21 @@ func (h *handler) requester(r *http.Request, req *IssueRequest) (*Identity, stri
 	return forwarded.Peer, forwarded.Addr, nil
 }
 
-// writeError writes the error's text with its status, or status 500 if the error has none.
+// writeError writes the error's text with its status.
 func writeError(w http.ResponseWriter, err error) {
-	status := http.StatusInternalServerError
+	writeJSON(w, statusOf(err), message{err.Error()})
+}
+
+// statusOf returns the error's HTTP status, or 500 if the error has none.
+func statusOf(err error) int {
 	var coder interface{ StatusCode() int }
 	switch {
 	case errors.As(err, &coder):
-		status = coder.StatusCode()
+		return coder.StatusCode()
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		status = http.StatusServiceUnavailable
+		return http.StatusServiceUnavailable
 	}
-	writeJSON(w, status, message{err.Error()})
+	return http.StatusInternalServerError
 }
 
 type message struct {

@@ -77,7 +77,7 @@ func Authorise(tokens swarm.JoinTokens, req IssueRequest, peer *Identity) (Grant
 		return Grant{}, ErrInvalidToken
 	}
 	if req.NodeID != "" {
-		return Grant{}, badRequest("a request with a node id needs the node's current certificate")
+		return Grant{}, badRequest("the request has both Token and NodeID; to join, leave out NodeID")
 	}
 	switch req.Availability {
 	case "", swarm.NodeAvailabilityActive, swarm.NodeAvailabilityPause, swarm.NodeAvailabilityDrain:

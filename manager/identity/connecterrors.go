@@ -33,6 +33,12 @@ const (
 	alertInternalError      tls.AlertError = 80
 )
 
+// certificateAlerts are all alerts that blame the client's certificate. Besides those above, they say that it is
+// unsupported (43), revoked (44), denied access (49), badly signed (51) or missing (116).
+var certificateAlerts = []tls.AlertError{
+	alertBadCertificate, alertCertificateUnknown, alertCertificateExpired, alertUnknownCA, 43, 44, 49, 51, 116,
+}
+
 // explain returns an error that says what to do. It may ask the peer for its clock.
 func (c *Client) explain(ctx context.Context, err error, addr string, conf *tls.Config) error {
 	if clock, ok := errors.AsType[*ClockError](err); ok {
@@ -115,7 +121,9 @@ func (c *Client) explainExchange(ctx context.Context, err error, addr string, co
 	}
 	switch {
 	case isAlert && (alert == alertBadCertificate || alert == alertUnknownCA || alert == alertCertificateUnknown):
-		return fmt.Errorf("%w: the manager does not accept this node's certificate: %w", ErrOtherCluster, err)
+		return fmt.Errorf("%w: the manager does not accept this node's certificate (%w); probably another "+
+			"cluster now has that address, or this node was removed before a rotation of the root CA",
+			ErrOtherCluster, err)
 	case isTimeout(err):
 		return fmt.Errorf("%w: no answer to the request within %s; "+
 			"if this lasts, run 'miniswarm doctor' on that manager", ErrUnreachable, c.cfg.Timeout)

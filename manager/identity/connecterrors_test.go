@@ -2,6 +2,7 @@ package identity
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -48,6 +49,18 @@ func TestUnreachableErrorsHaveOneAdvice(t *testing.T) {
 		if !errors.Is(got, ErrUnreachable) || !strings.Contains(got.Error(), "no answer") ||
 			!strings.HasSuffix(got.Error(), "; check the address, and that no firewall drops the port") {
 			t.Errorf("%v is explained as %v", err, got)
+		}
+	}
+}
+
+func TestOnlySomeAlertsOfAnExternalCABlameTheCertificate(t *testing.T) {
+	const protocolVersion, certificateRequired = 70, 116
+	for alert, want := range map[tls.AlertError]bool{
+		alertUnknownCA: true, certificateRequired: true, protocolVersion: false, alertInternalError: false,
+	} {
+		err := explainExternal(&net.OpError{Op: "remote error", Err: alert})
+		if errors.Is(err, errClientRefused) != want {
+			t.Errorf("%v is explained as %v", alert, err)
 		}
 	}
 }

@@ -141,7 +141,7 @@ func (s *Store) Trust(root *Root) (changed bool, err error) {
 		return ParseCredentials(root.pem, old.certPEM, old.keyPEM)
 	})
 	if errors.Is(err, ErrOtherCluster) {
-		return false, &rewordedError{"this node keeps the old root CA until it has a certificate from the new one", err}
+		return false, &rewordedError{"the cluster no longer trusts the root CA of this node's certificate", err}
 	}
 	if err != nil {
 		return false, fmt.Errorf("cannot trust the new root CA: %w", err)

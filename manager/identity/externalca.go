@@ -12,9 +12,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -34,6 +34,10 @@ const (
 	maxBackdate = 2 * time.Hour
 	// crossSignProfile is the profile with which an external CA is asked to sign a CA certificate, as in Docker Swarm.
 	crossSignProfile = "CA"
+	// adviceProfile ends errors that a missing or wrong crossSignProfile causes.
+	adviceProfile = `; CFSSL needs a signing profile "` + crossSignProfile + `" as in examples/external-ca/config.json`
+	// adviceURL ends errors about an answer that is not from CFSSL's signing endpoint.
+	adviceURL = "; check the URL, which usually ends in /api/v1/cfssl/sign"
 )
 
 // These are the refusals of an external CA whose advice depends on the request.
@@ -180,6 +184,9 @@ func (a *Authority) signExternally(
 	chain, err := a.askExternal(ctx, urls, root, req, func(chain []*x509.Certificate) error {
 		for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
 			switch got, err := verifyChain(chain, root, a.cfg.Now(), usage); {
+			case errors.Is(err, ErrOtherCluster):
+				return fmt.Errorf("the issued certificate is not signed by the root CA %q, for which this external CA "+
+					"is configured; check which certificate and key it signs with", root.certs[0].Subject)
 			case err != nil:
 				return fmt.Errorf("the issued certificate cannot be used: %w; "+
 					"compare the CA's setup with examples/external-ca", err)
@@ -244,8 +251,8 @@ func (a *Authority) crossSignExternally(ctx context.Context, urls []string, root
 		}
 		signed := chain[0]
 		if !signed.IsCA || !bytes.Equal(signed.RawSubject, other.cert.RawSubject) || !certifies(signed, other.key) {
-			return fmt.Errorf("the issued certificate is not a certificate of the new root CA: "+
-				"the external CA needs a profile %q that signs CAs", crossSignProfile)
+			return errors.New("the issued certificate is not a CA certificate with the requested name and key" +
+				adviceProfile)
 		} else if _, err := signed.Verify(opts); err != nil {
 			return fmt.Errorf("the issued certificate of the new root CA cannot be used: %w; "+
 				"check the external CA's clock, and that its profile %q signs with the current root",
@@ -282,7 +289,7 @@ func (a *Authority) askExternal(
 			err = &rewordedError{"the CA requires a client certificate, but a new machine has no certificate yet; " +
 				"let the CA accept this machine without one during the recovery", err}
 		case errors.Is(err, errSignRefused) && req.Profile != "":
-			err = fmt.Errorf("%w; check that CFSSL's configuration has a profile %q that signs CAs", err, req.Profile)
+			err = fmt.Errorf("%w"+adviceProfile, err)
 		case errors.Is(err, errSignRefused):
 			err = fmt.Errorf("%w; check the default signing profile in the CFSSL server's configuration: "+
 				`it must allow this request, with the usages "server auth" and "client auth"`, err)
@@ -320,12 +327,13 @@ func askCFSSL(ctx context.Context, client *http.Client, target string, body []by
 	switch err := json.Unmarshal(raw, &got); {
 	case err == nil && !got.Success && len(got.Errors) > 0: // CFSSL refuses with status 400
 		return nil, fmt.Errorf("%w: %s", errSignRefused, got.Errors[0].Message)
+	case resp.StatusCode == http.StatusNotFound:
+		return nil, fmt.Errorf("the server answered %s"+adviceURL, resp.Status)
 	case resp.StatusCode != http.StatusOK:
 		text := strings.Join(strings.Fields(string(raw)), " ")
 		return nil, fmt.Errorf("the server answered %s: %.200s", resp.Status, text)
 	case err != nil:
-		return nil, fmt.Errorf("the answer is not in CFSSL's JSON format: %w; "+
-			"check the URL, which usually ends in /api/v1/cfssl/sign", err)
+		return nil, fmt.Errorf("the answer is not in CFSSL's JSON format: %w"+adviceURL, err)
 	case !got.Success:
 		return nil, errors.New("the CA refused to sign and gave no reason; see the log of the CFSSL server")
 	}
@@ -347,14 +355,17 @@ func explainExternal(err error) error {
 		err = failed.Err
 	}
 	var unknownCA x509.UnknownAuthorityError
-	var alert *net.OpError
+	alert, isAlert := alertOf(err)
 	switch {
 	case errors.As(err, &unknownCA):
 		return fmt.Errorf("the CA's HTTPS certificate must be signed by the same root CA as the node certificates "+
 			"that it issues: %w", err)
-	case errors.As(err, &alert) && alert.Op == "remote error": // crypto/tls uses this text for alerts of the peer
+	case isAlert && slices.Contains(certificateAlerts, alert):
 		return fmt.Errorf("%w (%w); make the CA trust clients of the root certificate that 'miniswarm ca' prints",
 			errClientRefused, err)
+	case isAlert: // with TLS 1.2, a missing client certificate is only a "handshake failure"
+		return fmt.Errorf("the CA refused the TLS handshake (%w); "+
+			"check which TLS versions, ciphers and client certificates it requires", err)
 	}
 	return err
 }

@@ -220,7 +220,7 @@ func TestExternalCAForTheManagersRootMustSignATrialCertificate(t *testing.T) {
 	nobody := &swarm.ExternalCA{Protocol: swarm.ExternalCAProtocolCFSSL, URL: "https://" + refusingAddr(t) + "/x"}
 	for what, words := range map[*swarm.ExternalCA]string{
 		nobody:                   "connection refused",
-		strange.spec(a.c.RootCA): "not signed by this cluster's root",
+		strange.spec(a.c.RootCA): "not signed by the root CA",
 	} {
 		const refused = "there must be at least one valid, reachable external CA corresponding to the current CA " +
 			"certificate: external CA "
@@ -399,7 +399,7 @@ func TestExternalCASignsAndIsChecked(t *testing.T) {
 		"for servers": {func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }, nil, "cannot be used"},
 		"another root": {nil, says(string(must(json.Marshal(map[string]any{"success": true,
 			"result": map[string]any{"certificate": string(must(strange.Issue(csr, testIdentity, 0)))}})))),
-			"not signed by this cluster's root"},
+			"not signed by the root CA"},
 		"a refusal": {nil, says(`{"success":false,"errors":[{"code":5100,"message":"policy"}]}`),
 			"the CA refused to sign: policy"},
 		"no reason": {nil, says(`{"success":false}`), "the CA refused to sign"},

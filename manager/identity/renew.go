@@ -226,7 +226,10 @@ func (r *Renewer) renew(ctx context.Context) error {
 				fresh.Identity.NodeID, fresh.Identity.ClusterID, old.Identity.NodeID, old.Identity.ClusterID)
 		}
 		if err := fresh.CheckTime(r.cfg.Now()); err != nil {
-			return nil, fmt.Errorf("the new certificate cannot be used: %w", err)
+			from, to := fresh.Validity()
+			return nil, &rewordedError{fmt.Sprintf("the new certificate (valid from %s to %s) is expired or not "+
+				"valid yet by this machine's clock (%s), so this clock or the issuer's is wrong",
+				formatTime(from), formatTime(to), formatTime(r.cfg.Now())), err}
 		}
 		return fresh, nil
 	})

@@ -237,7 +237,8 @@ func (a *Authority) beginRotation(
 		current := normalisePEM(next.RootCA)
 		rotation.CrossSigned, err = a.crossSignExternally(ctx, externalURLs(want.ExternalCAs, current, current), old, ca)
 		if err != nil {
-			return fmt.Errorf("rotation not started: the current external CA did not sign the new root CA: %w", err)
+			return fmt.Errorf("rotation not started: the current external CA must sign the new root CA "+
+				"so that nodes accept each other during the rotation: %w", err)
 		}
 	}
 	next.Rotation = rotation

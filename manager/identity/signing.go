@@ -131,8 +131,8 @@ func (a *Authority) SignOwn(c *cluster.Cluster, csrPEM []byte, own *Credentials)
 			"the key of the root CA, and managers ask it only through a leader; start the other managers, " +
 			"or run 'miniswarm recover' here if their certificates have expired too")
 	}
-	const failed = "fix this first, since the other managers use the same root CA: " +
-		"this manager cannot renew its own certificate: %w"
+	const failed = "this node cannot sign its own certificate either, and all managers use the same root CA, " +
+		"so fix the following first: %w"
 	ca, err := LoadCA(rootPEM, keyPEM, a.ca)
 	if err != nil {
 		return nil, fmt.Errorf(failed, storedRootError(err))

@@ -8,9 +8,13 @@ import (
 )
 
 // DamageAdvice says what to do about a manager whose raft data cannot be used. It follows a full stop.
-const DamageAdvice = "If the other managers have a leader: (1) run 'miniswarm leave --force' here, " +
+const DamageAdvice = "Waiting will not help. " +
+	"If the other managers have a leader: (1) run 'miniswarm leave --force' here, " +
 	"(2) 'miniswarm node demote' and 'node rm' on the leader, (3) 'miniswarm join' here. " +
 	"If not, recover from another manager or a backup (docs/recovery.md)"
+
+// readFailureAdvice says what to do about a file that the system cannot read. It follows a full stop.
+const readFailureAdvice = "The data may be intact: check the file, and look for disk errors in 'dmesg'"
 
 // WithAdvice adds the next step to an error from decrypting or decoding this manager's raft data. A
 // [codec.VersionError] has its own next step.
@@ -19,7 +23,7 @@ func WithAdvice(err error) error {
 		return err
 	}
 	if isReadFailure(err) {
-		return fmt.Errorf("%w. The data may be intact: check the file, and look for disk errors in 'dmesg'", err)
+		return fmt.Errorf("%w. %s", err, readFailureAdvice)
 	}
 	if errors.Is(err, ErrCannotOpen) {
 		return fmt.Errorf("%w. If you replaced raft.key in the state directory, "+

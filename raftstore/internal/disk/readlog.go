@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"go.etcd.io/etcd/server/v3/storage/wal"
@@ -177,6 +178,9 @@ func (d *Dir) locateDamage(err error) error {
 		if at, _, bad := firstBadRecord(name); bad != nil && !isReadFailure(bad) {
 			return fmt.Errorf("%s is unreadable at offset %d: %w. %s", name, at, err, DamageAdvice)
 		}
+	}
+	if errors.Is(err, syscall.EIO) {
+		return fmt.Errorf("%w. %s", err, readFailureAdvice)
 	}
 	return fmt.Errorf("%s: %w", walDir(d.path), err)
 }

@@ -131,7 +131,7 @@ func (p *httpPeer) run(ctx context.Context) {
 		}
 		if errors.Is(err, ErrRemoved) {
 			log.Warn("this node lost its manager role", "peer", p.member.NodeID, "addr", p.member.Addr, "err", err,
-				"todo", "nothing if it was demoted; otherwise run 'miniswarm doctor' on this node")
+				"todo", "nothing: this node becomes a worker by itself, unless it was removed from the cluster")
 			p.local.Removed()
 			return
 		}
