@@ -91,7 +91,7 @@ func TestAttach(t *testing.T) {
 		{worker, protocol.AttachRequest{ID: id(), Network: "front", Address: "fd00::5"},
 			`400 {"message":"the network has no IPv6 subnet; leave out the address fd00::5"}`},
 		{worker, protocol.AttachRequest{ID: id(), Network: "front", Address: "10.9.0.5"},
-			rpc(500, "Unavailable", "address 10.9.0.5 is in use or not in network front")},
+			rpc(500, "Unavailable", "address 10.9.0.5 is not free in network front; choose another")},
 		{s.creds, protocol.AttachRequest{ID: first, Network: "front"}, // the attachment of another node
 			`409 {"message":"internal error in miniswarm: attachment id ` + first + ` is in use; report this bug"}`},
 	} {

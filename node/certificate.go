@@ -111,6 +111,9 @@ func (m *membership) adoptRootCA(t protocol.Trust) error {
 	if err != nil {
 		// The root of this node's certificate is no longer trusted. A manager can still issue another certificate.
 		m.renewer.RenewNow()
+		if !errors.Is(err, identity.ErrOtherCluster) {
+			return err
+		}
 		return fmt.Errorf("%w; this node now requests a new certificate by itself", err)
 	}
 	if changed {

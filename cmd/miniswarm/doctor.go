@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -197,7 +198,10 @@ func clusterUnavailable(own doctor.Report, err error) doctor.Finding {
 
 // checkWithoutDaemon checks this machine. The first finding is the one about the daemon.
 func checkWithoutDaemon(ctx context.Context, c *cli.Context, daemon doctor.Finding) doctor.Report {
-	machine := node.Machine(node.Config{StateDir: c.String("state-dir"), Engine: c.String("engine"), DataPlane: true})
+	const noDataPlane = "MINISWARM_NO_DATA_PLANE"
+	settings, _ := readSettings() // without them, the default holds
+	off, _ := strconv.ParseBool(cmp.Or(os.Getenv(noDataPlane), settings[noDataPlane]))
+	machine := node.Machine(node.Config{StateDir: c.String("state-dir"), Engine: c.String("engine"), DataPlane: !off})
 	findings := machine.Examine(ctx)
 	doctor.Sort(findings)
 	return newReport(append([]doctor.Finding{daemon}, findings...)...)

@@ -99,7 +99,7 @@ var plainPatterns = []struct {
 	},
 	{
 		regexp.MustCompile("`since` time \\(\\S+\\) cannot be after `until` time \\(\\S+\\)"),
-		"--since cannot be later than --until; durations count back from now, as in --since 10m --until 5m",
+		"--since must be the earlier time; durations count back from now, as in --since 1h --until 10m",
 	},
 	{
 		regexp.MustCompile(`invalid CIDR: "([^"]+)"\. Subnet size is too small for pool: (\d+)`),

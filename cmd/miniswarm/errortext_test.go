@@ -99,7 +99,7 @@ func TestErrorText(t *testing.T) {
 		{"Datapath port number is not in valid range (1024-49151) : 80",
 			"--data-path-port must be from 1024 to 49151, not 80"},
 		{"`since` time (20) cannot be after `until` time (10)",
-			"--since cannot be later than --until; durations count back from now, as in --since 10m --until 5m"},
+			"--since must be the earlier time; durations count back from now, as in --since 1h --until 10m"},
 		{`invalid CIDR: "10.20.0.0/26". Subnet size is too small for pool: 24`,
 			"the address pool 10.20.0.0/26 is smaller than one subnet (/24)\n" +
 				"Use a larger pool, or raise --default-addr-pool-mask-length."},

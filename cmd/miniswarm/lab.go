@@ -110,6 +110,9 @@ func labUp(e *env) *cli.Command {
 			if n := c.Int("nodes"); n < 1 {
 				return usageError("invalid --nodes %d: a lab needs at least one host", n)
 			}
+			if c.Int("managers") == 0 && !c.Bool("no-cluster") {
+				fmt.Fprintln(e.stderr, "Warning: a cluster needs a manager; using --managers 1 instead of 0.")
+			}
 			engine, hostEngines := parseEngines(c.StringSlice("engine"))
 			began := time.Now()
 			l, err := lab.Up(c.Context, lab.Options{

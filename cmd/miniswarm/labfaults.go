@@ -189,14 +189,19 @@ func labPause(e *env) *cli.Command {
 				return err
 			}
 			for _, host := range c.Args().Slice() {
+				h, err := l.Host(host)
+				if err != nil {
+					return err
+				}
 				for _, p := range []struct {
 					wanted bool
+					runs   bool
 					text   string
 					pause  func(*lab.Lab, context.Context, string) error
 				}{
-					{c.Bool("daemon"), "The miniswarm daemon of %s is frozen\n", (*lab.Lab).PauseDaemon},
-					{c.Bool("engine"), "The engine of %s is frozen\n", (*lab.Lab).PauseEngine},
-					{!c.Bool("daemon") && !c.Bool("engine"), "%s is frozen\n", (*lab.Lab).Pause},
+					{c.Bool("daemon"), h.Daemon, "The miniswarm daemon of " + host, (*lab.Lab).PauseDaemon},
+					{c.Bool("engine"), h.Engine, "The engine of " + host, (*lab.Lab).PauseEngine},
+					{!c.Bool("daemon") && !c.Bool("engine"), true, host, (*lab.Lab).Pause},
 				} {
 					if !p.wanted {
 						continue
@@ -204,7 +209,7 @@ func labPause(e *env) *cli.Command {
 					if err := p.pause(l, c.Context, host); err != nil {
 						return err
 					}
-					fmt.Fprintf(e.stdout, p.text, host)
+					fmt.Fprintln(e.stdout, p.text, choose(p.runs, "is frozen", "is not running; nothing was frozen"))
 				}
 			}
 			return nil

@@ -268,7 +268,7 @@ var patternSteps = []struct {
 // hasOwnStep matches the messages that contain a refusal of nextSteps and already say what to do.
 var hasOwnStep = regexp.MustCompile(
 	`failed to create service .*already exists|` +
-		`; (to join again, run|create this network again)|the client reads the log too slowly`,
+		`; (to join again, run|create this network again)|request fewer lines with --tail`,
 )
 
 // withNextSteps adds the next step below each line of an error that has one. It adds the same step only once.

@@ -39,7 +39,7 @@ func (f *faultCluster) workerAhead(t *testing.T) {
 		leader := f.currentLeader(t)
 		eventually(t, "the leader's log reports the clock difference", stepTimeout, func() error {
 			if !strings.Contains(readFile(t, f.hostNamed(t, leader).DaemonLog),
-				"node clock differs from the leader's") {
+				"node clock ahead of the leader's") {
 				return errors.New("the log does not report it")
 			}
 			return nil

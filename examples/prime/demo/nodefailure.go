@@ -207,9 +207,8 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 	dead := "http://" + s.address(failedNode)
 	before, during, after := direct.Phases[0], direct.Phases[1], direct.Phases[2]
 	var asked, failed, failedAfter int64
-	when := []string{"before " + failedNode + " fails", "while " + failedNode + " fails", "after the recovery"}
-	for i, name := range when {
-		s.report.phase("directly to the nodes, "+name, direct.Phases[i])
+	for i, name := range []string{"nodes: before", "nodes: " + failedNode + " dies", "nodes: after"} {
+		s.report.phase(name, direct.Phases[i])
 	}
 	if err := expect(during.Targets[dead].Failures+after.Targets[dead].Failures > 0,
 		"%s still answered every request after the demo turned it off; this is a bug in miniswarm, please report it",
@@ -238,8 +237,8 @@ func (s *demo) checkFailure(ctx context.Context, p *probe, others []string, dire
 	s.out.ok("as expected, clients of %s itself lost %d requests; a load balancer in front of the nodes avoids this",
 		failedNode, wound)
 
-	for i, name := range when {
-		s.report.phase("through the load balancer, "+name, balanced.Phases[i])
+	for i, name := range []string{"lb: before", "lb: " + failedNode + " dies", "lb: after"} {
+		s.report.phase(name, balanced.Phases[i])
 	}
 	t := balanced.Total
 	s.report.Balancer = &balancerResult{Requests: t.Requests, Failures: t.Failures, MaxMS: t.Latency.Max}

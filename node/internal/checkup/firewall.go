@@ -26,7 +26,7 @@ func firewalls(blocked []ingress.Blocked, err error) (out []doctor.Finding) {
 	switch {
 	case err != nil: // rules that use an ipset cannot be copied, and that is no fault of theirs
 		out = append(out, doctor.Note(check,
-			"not checked (%v); no action is needed unless nodes or published ports cannot be reached: "+
+			"not checked (%v); the firewall matters only if nodes or published ports cannot be reached: "+
 				"then open the ports in docs/host-network.md", err))
 	case len(out) == 0:
 		out = append(out, doctor.Good(check, "no firewall on this machine blocks the cluster's traffic"))
