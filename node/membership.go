@@ -81,8 +81,9 @@ func newMembership(n *Node, state *statedir.State, first func() *cluster.Txn, pe
 	if err := m.prepareRenewer(); err != nil {
 		return nil, err
 	}
-	// A node that was promoted, but has not joined the raft group yet, has nothing to open.
-	hasReplica := first != nil || state.RaftID != 0 || raftstore.Exists(m.raftDir())
+	// A node that was promoted, but has not joined the raft group yet, has nothing to open. Neither has a manager
+	// whose log is gone: it must not vote under its saved raft id, so it joins the group again.
+	hasReplica := first != nil || len(peers) > 0 || raftstore.Exists(m.raftDir())
 	if creds.Identity.Role == identity.Manager && hasReplica {
 		lm, err := m.openManager(state.RaftID, first, peers)
 		if err != nil {
