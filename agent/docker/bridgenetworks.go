@@ -271,7 +271,7 @@ func createNetworkError(name string, err error) error {
 	}
 	if strings.Contains(err.Error(), "fully subnetted") {
 		return fmt.Errorf("cannot create network %s: %w; these are the pools of this node's Docker Engine: "+
-			"remove unused networks on this node with 'docker network prune'", name, err)
+			"on this node, remove a network that you no longer need with 'docker network rm NETWORK'", name, err)
 	}
 	return fmt.Errorf("this node's Docker Engine cannot create network %s: %w", name, err)
 }

@@ -11,6 +11,9 @@ import (
 // dualStackBind has the UDP sockets of wireguard-go, and works around a bug of its conn.StdNetBind. That type reuses
 // the destination of an IPv4 packet for the next IPv6 packet, and then sets only the first four bytes of the address.
 // So each IP version is sent by a StdNetBind of its own. Both have the same sockets.
+//
+// wireguard-go watches routes only for a plain StdNetBind. So after a route has changed, packets to a peer keep their
+// old source address and device until the peer sends a packet, or has been silent for 15 seconds.
 type dualStackBind struct {
 	conn.Bind // is never opened; it parses endpoints and knows the batch size
 	senders   atomic.Pointer[senders]
