@@ -115,7 +115,7 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 			"its containers keep running."
 		if name := labHostOf(host); name != "" {
 			where = "of the lab host " + name
-			cure = "If the host is paused or slowed down, run 'miniswarm lab resume " + name + "'."
+			cure = "If the host is paused or slowed down, run 'miniswarm lab resume " + name + labNameFlag(host) + "'."
 		}
 		result.unreached = true
 		result.Node = newReport(doctor.Broken(
@@ -138,7 +138,7 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		where := "at " + host + ", on another machine,"
 		cure := "If the address is right, run 'miniswarm start' on that machine."
 		if name := labHostOf(host); name != "" {
-			where, cure = "of the lab host "+name, "Run 'miniswarm lab start "+name+"'."
+			where, cure = "of the lab host "+name, "Run 'miniswarm lab start "+name+labNameFlag(host)+"'."
 		}
 		result.unreached = true
 		result.Node = newReport(doctor.Broken(
@@ -229,6 +229,15 @@ func labHostOf(address string) string {
 		return ""
 	}
 	return name
+}
+
+// labNameFlag returns the flag that selects the lab of a lab host's address, or "" if commands use that lab anyway.
+func labNameFlag(address string) string {
+	name := filepath.Base(filepath.Dir(filepath.Dir(address)))
+	if name == cmp.Or(os.Getenv(envLabName), defaultLab) {
+		return ""
+	}
+	return " --name " + shellWord(name)
 }
 
 func getJSON(ctx context.Context, cl *client.Client, path string, v any) error {

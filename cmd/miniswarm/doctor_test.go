@@ -214,9 +214,13 @@ func TestDoctorWithAHangingDaemonOfAnotherMachine(t *testing.T) {
 	}
 	defer os.RemoveAll(dir)
 	t.Setenv(envLabRoot, dir)
+	hostDir := filepath.Join(dir, "b", "vm1")
+	if err := os.MkdirAll(hostDir, 0o700); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct{ network, address, want string }{
 		{"tcp", "127.0.0.1:0", "on that machine"},
-		{"unix", filepath.Join(dir, "d.sock"), "'miniswarm lab resume " + filepath.Base(dir) + "'"},
+		{"unix", filepath.Join(hostDir, "d.sock"), "'miniswarm lab resume vm1 --name b'"},
 	} {
 		t.Run(c.network, func(t *testing.T) {
 			ln, err := net.Listen(c.network, c.address)

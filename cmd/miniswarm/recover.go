@@ -116,7 +116,7 @@ func runRecover(e *env, c *cli.Context) error {
 		if err != nil && !report.DryRun {
 			printReport(e.stderr, &report)
 			return advice.Add(fmt.Errorf("the cluster is recovered (see above), but --format failed: %w", err),
-				"The report above is complete. Do not repeat the recovery.")
+				"Do not repeat the recovery.")
 		}
 		return err
 	}
@@ -241,7 +241,7 @@ func signerText(r *backup.Report) string {
 	external := "external CA " + strings.Join(r.ExternalCAs, ", ")
 	switch {
 	case r.NotSigned != "":
-		return "the cluster's own CA key and is valid; the external CA failed (see Next steps): " + r.NotSigned
+		return "the cluster's own CA key, because the external CA failed (see Next steps): " + r.NotSigned
 	case !r.DryRun:
 		return external
 	case r.HasKey:
