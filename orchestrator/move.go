@@ -34,11 +34,11 @@ func (x *pass) cancelFailedMoves(s *service, stored []*cluster.Task) {
 			continue
 		}
 		if why := x.stopReason(t); why != "" || unassigned(t) {
-			failure := "the move of " + s.obj.Spec.Name + "." + t.SlotName() + " failed"
+			failure := s.obj.Spec.Name + "." + t.SlotName() + " does not run on its new node"
 			if old := x.task(t.Replaces); old != nil && old.Running() && x.stopReason(old) == "" {
 				failure += " (its old task still runs on " + hostname(x.node(old.NodeID)) + ")"
 			}
-			x.cancelMoves(s, "one failure ends all moves of a service, and "+failure+": "+cmp.Or(why, t.Status.Err))
+			x.cancelMoves(s, failure+": "+cmp.Or(why, t.Status.Err))
 		}
 	}
 }
@@ -55,7 +55,7 @@ func (x *pass) cancelMoves(s *service, why string) {
 		}
 		p := x.patchOf(t)
 		p.task.Labels, p.whole = relabeled(t.Labels, cluster.LabelMoveTo, cluster.LabelMoveError, why), true
-		x.recordFor(Moving, s, t.ID, "the task's planned move to another node was canceled because "+why+
+		x.recordFor(Moving, s, t.ID, "all remaining moves of the service were canceled because "+why+
 			"; to try again, run 'miniswarm rebalance'")
 		s.toMove.put(t.Slot, false)
 		s.dirty[t.Slot] = struct{}{}

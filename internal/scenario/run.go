@@ -106,7 +106,7 @@ func (r *Result) answer(at time.Duration) (err error) {
 		r.Answers[i], err = q.Answer(append(slices.Clip(r.decided), r.Last))
 		switch {
 		case err != nil && q.Where != "": // also asked by --why
-			return fmt.Errorf("cannot explain the placement of %s: %w", q.Where, err)
+			return fmt.Errorf("cannot explain the placement of %q: %w", q.Where, err)
 		case err != nil:
 			return fmt.Errorf("cannot answer %q: %w", q.Text(), err)
 		}

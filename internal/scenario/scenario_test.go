@@ -130,7 +130,7 @@ var mistakes = map[string]string{
 	"nodes: 1\nevents: {demote: node1}":   "too few reachable managers",
 	"nodes: 1\nevents: {tasks: {do: x}}":  "use obey",
 	"nodes: 1\nquestions: {ask: why}":     "exactly one of",
-	"nodes: 1\nquestions: {where: web}":   "cannot explain the placement of web",
+	"nodes: 1\nquestions: {where: web}":   `cannot explain the placement of "web"`,
 	"nodes: 1\nstack: compose.yml":        "cannot read compose.yml",
 
 	"nodes: 1\nstack: {services: {a: {imag: a}}}":            "the stack from line 2",
