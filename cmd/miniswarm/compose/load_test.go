@@ -62,6 +62,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 	for _, c := range [][2]string{
 		{"prots: [80]\n  db: {imgae: a}\n  a: {x: 1}", "f:4: services.web.prots: unknown key; did you mean ports?"},
 		{"replicas: 1", "f:4: services.web.replicas: unknown key at this level; did you mean to put it under deploy?"},
+		{"network: [a]", "f:4: services.web.network: unknown key; did you mean networks?"},
 		{"deploy: {Replica: 1}", "f:4: services.web.deploy.Replica: unknown key; did you mean replicas?"},
 		{"ports:\n    - 80\n    - x:1\n  a: {ports: [y]}", "f:6: services.web.ports.1: invalid hostPort: x"},
 		{"ports:", "f:4: services.web.ports: has no value"},

@@ -180,7 +180,7 @@ func fileReferences[T model.ServiceSecretConfig | model.ServiceConfigObjConfig](
 		}
 		if seen[in.Source] && c.isMerged(key) {
 			c.stack.noteOnce(c.at(key), differs("miniswarm mounts "+in.Source+" at each target listed for it",
-				"the docker command would keep only one target when it merges the files"))
+				"docker stack deploy would keep only one target when it merges the files"))
 		}
 		seen[in.Source] = true
 		return T(in)

@@ -42,7 +42,7 @@ func (s *Stack) parseFile(f File, dir string, env map[string]string) (docs []*do
 		if docs = append(docs, d); len(docs) == 2 {
 			s.note(place{file: f.Name, line: root.Line, path: "second document"},
 				differs("miniswarm merges all YAML documents (separated by ---) in this file",
-					"the docker command would read only the first"))
+					"docker stack deploy would read only the first"))
 		}
 	}
 	s.documents = append(s.documents, docs...)

@@ -118,15 +118,15 @@ func (r *rule) unknownKey(key string) string {
 			nested = append(nested, name)
 		}
 	}
-	if nested != nil {
-		return "unknown key at this level; did you mean to put it under " + alternatives(nested) + "?"
-	}
 	text := "unknown key: check its spelling and indentation; keys of your own begin with x-"
 	best := min(len(key)/2, 2) + 1
 	for _, name := range sortedKeys(r.Properties) {
 		if distance := smetrics.WagnerFischer(strings.ToLower(key), name, 1, 1, 1); distance < best {
 			text, best = "unknown key; did you mean "+name+"?", distance
 		}
+	}
+	if nested != nil && best > 1 { // network is more likely networks than build.network
+		return "unknown key at this level; did you mean to put it under " + alternatives(nested) + "?"
 	}
 	return text
 }

@@ -69,9 +69,9 @@ type changeError struct{ error }
 
 func (e changeError) Unwrap() error { return e.error }
 
-// markChange marks the error of a request, unless the request only reads.
-func markChange(method string, err error) error {
-	if onlyReads(method) {
+// markChange marks the error of a request, unless the request only reads. Checks and plans only read.
+func markChange(method, path string, err error) error {
+	if onlyReads(method) || path == "/miniswarm/check" || strings.Contains(path, "/miniswarm/plan") {
 		return err
 	}
 	return changeError{err}
@@ -107,7 +107,7 @@ func Do(ctx context.Context, cl client.APIClient, method, path string, body io.R
 	defer answer.Close()
 	all, err := io.ReadAll(answer)
 	if err != nil {
-		return nil, markChange(method, fmt.Errorf("%w to the request %s: %w", errIncomplete, path, err))
+		return nil, markChange(method, path, fmt.Errorf("%w to the request %s: %w", errIncomplete, path, err))
 	}
 	return all, nil
 }
@@ -149,7 +149,7 @@ func Open(
 		if failed, ok := errors.AsType[*url.Error](err); ok {
 			err = failed.Err // without the URL, which repeats the path
 		}
-		return nil, markChange(method, fmt.Errorf("%w the request %s: %w", errNoAnswer, path, err))
+		return nil, markChange(method, path, fmt.Errorf("%w the request %s: %w", errNoAnswer, path, err))
 	}
 	if resp.StatusCode < 300 {
 		return resp.Body, nil

@@ -67,8 +67,10 @@ func TestOnlyAChangeNeedsChecking(t *testing.T) {
 		want bool
 	}{
 		{reset, false},
-		{markChange(http.MethodGet, reset), false},
-		{markChange(http.MethodPost, reset), true},
+		{markChange(http.MethodGet, "/metrics", reset), false},
+		{markChange(http.MethodPost, "/miniswarm/rejoin", reset), true},
+		{markChange(http.MethodPost, "/miniswarm/check", reset), false},
+		{markChange(http.MethodPost, "/v1.51/miniswarm/plan", reset), false},
 		{&url.Error{Op: "Get", Err: reset}, false},
 		{&url.Error{Op: "Delete", Err: reset}, true},
 	} {

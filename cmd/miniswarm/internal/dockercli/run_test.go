@@ -83,6 +83,8 @@ func TestFailedReadsLeaveNoChangeToCheck(t *testing.T) {
 	for text, want := range map[string]string{
 		"the managers did not answer in time; check the change": "the managers did not answer in time\n" +
 			"Run 'miniswarm doctor', then try again.",
+		"the managers did not answer in time (no leader); check": "the managers did not answer in time (no leader)\n" +
+			"Run 'miniswarm doctor', then try again.",
 		"no leader": "no leader",
 	} {
 		if got := adviseDoctor(failedRead(errors.New(text))).Error(); got != want {

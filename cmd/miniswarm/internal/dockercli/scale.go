@@ -15,7 +15,7 @@ func adaptScale(rc *recordingCLI, cmd *cobra.Command) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		detach, _ := cmd.Flags().GetBool("detach")
-		dryRun, _ := cmd.Flags().GetBool("dry-run")
+		dryRun, _ := cmd.Flags().GetBool(flagDryRun)
 		if detach || dryRun || !rc.Cli.Err().IsTerminal() {
 			return run(cmd, args)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -154,13 +155,13 @@ func advisePartialDeploy(err error, dry bool) error {
 // errServiceRemoved replaces the daemon's error for a service that is gone, which names only its id.
 var errServiceRemoved = errors.New("it was removed during the deployment")
 
-// errManagersTimedOut is the daemon's error without its advice, which is about changes.
-var errManagersTimedOut = errors.New("the managers did not answer in time")
+// managersTimeout matches the daemon's error and its cause, without the advice, which is about changes.
+var managersTimeout = regexp.MustCompile(`the managers did not answer in time( \(.*\))?`)
 
 // failedRead returns the error of a request that changes nothing, and so leaves no change to check.
 func failedRead(err error) error {
 	if managersTimedOut(err) {
-		return errManagersTimedOut
+		return errors.New(managersTimeout.FindString(err.Error()))
 	}
 	return err
 }
@@ -175,7 +176,7 @@ func adviseDoctor(err error) error {
 
 // managersTimedOut reports whether the daemon has given up waiting for the managers.
 func managersTimedOut(err error) bool {
-	return err != nil && strings.Contains(err.Error(), errManagersTimedOut.Error())
+	return err != nil && managersTimeout.MatchString(err.Error())
 }
 
 func (d *deployment) waitForAll(ctx context.Context, keys []string) error {
