@@ -49,7 +49,7 @@ func (n *Node) checkup(ctx context.Context) doctor.Report {
 	r.Findings = append(Machine(n.cfg).Examine(ctx), checkState(state, failed, m))
 	if m != nil {
 		r.NodeID, r.Role = m.nodeID, string(swarm.NodeRoleWorker)
-		if m.manager() != nil || state == swarm.LocalNodeStateLocked {
+		if m.manager() != nil || m.lostLog.Load() || state == swarm.LocalNodeStateLocked {
 			r.Role = string(swarm.NodeRoleManager)
 		}
 		r.Findings = slices.Concat(r.Findings, m.checkup(ctx, state, failed))
@@ -82,6 +82,8 @@ func checkState(state swarm.LocalNodeState, failed error, m *membership) doctor.
 		return doctor.Good(check, "this machine is not part of a cluster")
 	case state == swarm.LocalNodeStatePending, m == nil:
 		return doctor.Bad(check, "Run 'miniswarm doctor' again in a moment.", "the daemon is still starting")
+	case m.lostLog.Load():
+		return doctor.Broken(check, cureLostLog, "%s from %s", logIsLost, m.raftDir())
 	}
 	return doctor.Good(check, "%s", state)
 }

@@ -47,6 +47,10 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 		if lm := m.manager(); lm != nil {
 			return httperr.Unavailable("%s", lm.leaveWarning(ctx))
 		}
+		if m.lostLog.Load() {
+			return httperr.Unavailable("%s, and leaving would erase the keys that decrypt it. "+
+				"For help, run 'miniswarm doctor'. To leave anyway, use `--force`.", logIsLost)
+		}
 	}
 	if !force && n.failedAsManager() {
 		return httperr.Unavailable(

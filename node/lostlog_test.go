@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
 // A voter without its log may vote twice in a term, or for a candidate that lacks committed entries. So it must not
@@ -31,4 +32,29 @@ func TestManagerWithoutItsLogReturnsAsANewMember(t *testing.T) {
 	})
 	c.awaitVoters(3)
 	c.write("afterwards")
+	if n.current().lostLog.Load() {
+		t.Error("the new member still reports a lost log")
+	}
+}
+
+func TestOnlyManagerWithoutItsLogSaysSo(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, 0)
+	dir := c.nodes[0].current().raftDir()
+	c.stop(0)
+	must(t, os.RemoveAll(dir))
+
+	n := c.restart(0)
+	waitFor(t, "the node starts", func() bool { return n.current() != nil })
+	state, failed := n.localState()
+	if f := checkState(state, failed, n.current()); f.Cure != cureLostLog {
+		t.Errorf("doctor finds %+v", f)
+	}
+	if _, err := n.Recover(t.Context(), backup.RecoverRequest{}, nil); errorWith(err, logIsLost) == nil {
+		t.Errorf("recovery from the disk: %v", err)
+	}
+	if err := n.Leave(t.Context(), false); errorWith(err, logIsLost) == nil {
+		t.Fatalf("leave without force: %v", err)
+	}
+	must(t, n.Leave(t.Context(), true))
 }

@@ -44,6 +44,8 @@ type membership struct {
 	roles   *role.Supervisor[*localManager]
 	// removed is set from the removal of this manager until its node has a session again.
 	removed atomic.Pointer[recoverySearch]
+	// lostLog is set from the start of a manager without its log until it joins the raft group or becomes a worker.
+	lostLog atomic.Bool
 
 	// locked says that the data keys cannot be read. The agent and the data plane run, and nothing else.
 	locked bool
@@ -90,6 +92,9 @@ func newMembership(n *Node, state *statedir.State, first func() *cluster.Txn, pe
 			return nil, err
 		}
 		m.roles.StartWith(lm)
+	} else if creds.Identity.Role == identity.Manager && wasMember(state, m.nodeID) {
+		m.lostLog.Store(true)
+		m.logger.Warn("manager's cluster data is missing", "dir", m.raftDir(), "todo", cureLostLog)
 	}
 	if err := m.prepareAgent(); err != nil {
 		return nil, errors.Join(err, m.manager().Close())

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
+	"github.com/miniswarm/miniswarm/raftstore"
 )
 
 // recoveryNotBegun begins the errors of a recovery that has written nothing.
@@ -73,6 +74,9 @@ func (n *Node) recoveryRefusal(req backup.RecoverRequest) string {
 func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, from *recovery.Source) (
 	*backup.Report, error,
 ) {
+	if m := n.current(); from == nil && m != nil && m.lostLog.Load() && !raftstore.Exists(m.raftDir()) {
+		return nil, httperr.Unavailable("%s. %s", logIsLost, cureLostLog)
+	}
 	plan, err := n.planRecovery(ctx, req, from)
 	if refused, ok := errors.AsType[*httperr.Error](err); ok {
 		return nil, refused

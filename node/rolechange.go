@@ -65,6 +65,7 @@ func (m machine) Forget() error { return m.deleteReplica() }
 
 // Note seals the data keys with the cluster's unlock key, and then saves the raft id.
 func (m machine) Note(answer *protocol.JoinResponse) error {
+	m.lostLog.Store(false)
 	if _, err := m.node.keys.Follow(answer.UnlockKey, answer.LockVersion); err != nil {
 		return err
 	}
@@ -84,6 +85,7 @@ func (m machine) Removed(lm *localManager) {
 
 // Retire deletes what only a manager needs: the replica and the data keys. A worker's certificate does without them.
 func (m machine) Retire() error {
+	m.lostLog.Store(false)
 	m.mu.Lock()
 	wasManager := m.state.RaftID != 0
 	m.mu.Unlock()

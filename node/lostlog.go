@@ -1,0 +1,22 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/node/internal/statedir"
+)
+
+const (
+	// logIsLost describes a manager that has started without its raft directory, and cureLostLog says what to do.
+	logIsLost   = "this manager's copy of the cluster's data is missing"
+	cureLostLog = "Start all other managers: once they have a leader, this one gets a new copy by itself. " +
+		"If they cannot elect one without it, run 'miniswarm recover' on one of them. " +
+		"If no other manager is left, use a backup: 'miniswarm recover --from FILE' (docs/recovery.md)."
+)
+
+// wasMember reports whether the node was in the raft group. The manager that has created the cluster saves no raft id.
+func wasMember(state *statedir.State, nodeID string) bool {
+	return state.RaftID != 0 ||
+		slices.ContainsFunc(state.Managers, func(a protocol.ManagerAddr) bool { return a.NodeID == nodeID })
+}
