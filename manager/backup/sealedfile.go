@@ -212,7 +212,8 @@ func (f *chunkReader) damage(err error) error { return &DamageError{f.offset, er
 
 // readError returns err as an errRead if the reader has failed. Otherwise the file is at fault, and it returns damage.
 func readError(err, damage error) error {
-	if err == nil || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, bufio.ErrBufferFull) {
+	ended := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	if err == nil || ended || errors.Is(err, bufio.ErrBufferFull) {
 		return damage
 	}
 	return fmt.Errorf("%w: %w", errRead, err)

@@ -99,7 +99,8 @@ func newerFieldWarnings(body []byte) (warnings []string) {
 	} {
 		var value any
 		if resources.read(field.name, &value) == nil && value != nil {
-			warnings = append(warnings, field.name+" is ignored: miniswarm does not support "+field.flag+" for services")
+			warnings = append(warnings,
+				field.name+" is ignored: miniswarm does not support "+field.flag+" for services")
 		}
 	}
 	return warnings

@@ -46,9 +46,9 @@ func TestErrorsAreDockerSwarms(t *testing.T) {
 		"GET /services/other/logs?stdout=0&stderr=false": "the same",
 		"GET /services/other/logs?stdout=1&since=x":      "newer engines call it a bad request",
 	}
-	// Texts of 20.10, and miniswarm's: one of newer engines, and one of its own.
+	// Texts of 20.10, and those of newer engines, which miniswarm has.
 	newer := strings.NewReplacer("Invalid filter", "invalid filter", "unsupported registryAuthFrom value",
-		"invalid registryAuthFrom 'moon': use spec or previous-spec")
+		"invalid registryAuthFrom 'moon'")
 	var ids []string // pairs of an id and a word that is the same on both sides
 	for _, w := range []*world{ours, theirs} {
 		for _, n := range must[[]network.Inspect](w, 200, "GET", "/networks", nil) {

@@ -167,8 +167,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	creds := specs.Credentials{Auth: r.Header.Get(headerRegistryAuth), From: query.Get("registryAuthFrom")}
 	if creds.From != "" && creds.From != swarm.RegistryAuthFromSpec &&
 		creds.From != swarm.RegistryAuthFromPreviousSpec {
-		return httpapi.Errorf(http.StatusBadRequest, "invalid registryAuthFrom '%s': use spec or previous-spec",
-			creds.From)
+		return httpapi.Errorf(http.StatusBadRequest, "invalid registryAuthFrom '%s'", creds.From)
 	}
 	if err := specs.Normalize(&spec, apiVersion(r)); err != nil {
 		return err

@@ -467,8 +467,7 @@ func TestServiceUpdateAndRollback(t *testing.T) {
 		"rpc error: code = Unknown desc = update out of sequence")
 	w.refused("POST", "/services/nothing/update?version=1", spec, 404, "service nothing not found")
 	w.refused("POST", update("&rollback=sideways"), spec, 500, "unrecognized rollback option sideways")
-	w.refused("POST", update("&registryAuthFrom=moon"), spec, 400,
-		"invalid registryAuthFrom 'moon': use spec or previous-spec")
+	w.refused("POST", update("&registryAuthFrom=moon"), spec, 400, "invalid registryAuthFrom 'moon'")
 	w.refused("POST", update("&registryAuthFrom=previous-spec"), spec, 500, "service does not have a previous spec")
 	w.refused("POST", update("&rollback=previous"), spec, 400,
 		"rpc error: code = FailedPrecondition desc = service "+get().ID+" does not have a previous spec")

@@ -167,7 +167,7 @@ func (d *Dir) OpenSnapshot(term, index uint64) (*SnapshotReader, error) {
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(s.r, magic); err != nil || string(magic) != snapshotMagic {
 		f.Close()
-		if _, ok := errors.AsType[*fs.PathError](err); ok {
+		if isReadFailure(err) {
 			return nil, WithAdvice(err)
 		}
 		return nil, fmt.Errorf("%s is not a snapshot of this version of miniswarm: "+
