@@ -1,0 +1,32 @@
+package plan
+
+// sysctls adds the kernel settings that the routes need.
+func (b *builder) sysctls() {
+	set := func(key, value string) { b.out.Sysctls = append(b.out.Sysctls, Sysctl{Key: key, Value: value}) }
+	set("net/ipv4/ip_forward", "1")
+	if len(b.out.Overlays) > 0 {
+		// A device sends redirects if its own setting or "all" is on. The settings of other devices do not change.
+		set("net/ipv4/conf/all/send_redirects", "0")
+	}
+	for _, o := range b.out.Overlays {
+		// A container replies with its address on the ingress network, even if its default route uses another
+		// network.
+		set("net/ipv4/conf/"+o.Bridge+"/rp_filter", "0")
+		set("net/ipv4/conf/"+o.Bridge+"/send_redirects", "0") // packets leave through the device that they came from
+		// Every node has the virtual addresses. An ARP request with one as sender would redirect other containers to
+		// this node.
+		set("net/ipv4/conf/"+o.Bridge+"/arp_announce", "2")
+		if o.Ingress {
+			set("net/ipv4/conf/"+o.Device+"/rp_filter", "0") // packets have the addresses of clients outside
+		}
+	}
+	for _, dev := range b.out.Table.Guarded {
+		// This is for clients at 127.0.0.1 of this node. Their packets leave through the ingress network, and
+		// replies arrive from the network of the container's default route.
+		set("net/ipv4/conf/"+dev+"/route_localnet", "1")
+	}
+	for _, dev := range b.segments {
+		set("net/ipv4/conf/"+dev+"/rp_filter", "2") // packets have the addresses of clients on other segments
+		set("net/ipv4/conf/"+dev+"/send_redirects", "0")
+	}
+}
