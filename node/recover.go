@@ -15,7 +15,7 @@ import (
 )
 
 // recoveryNotBegun begins the errors of a recovery that has written nothing.
-const recoveryNotBegun = "the recovery failed, and this machine's data is unchanged: "
+const recoveryNotBegun = "cannot recover, and this machine's data is unchanged: "
 
 // errRecovering ends the membership of a cluster that is being recovered.
 var errRecovering = errors.New("another command is recovering the cluster on this node")

@@ -53,9 +53,9 @@ func Example() {
 	//
 	// NODE   FILTER     RESULT   DETAIL
 	// vm1    ready      ok       state ready, availability active
-	//        resource   FAILS    needs 512 MiB, 0 B free
+	//        resource   FAILS    needs 512 MiB of memory, 0 B free
 	// vm2    ready      ok       state ready, availability active
-	//        resource   FAILS    needs 512 MiB, 0 B free
+	//        resource   FAILS    needs 512 MiB of memory, 0 B free
 	// vm3    ready      ok       state ready, availability active
-	//        resource   FAILS    needs 512 MiB, 0 B free
+	//        resource   FAILS    needs 512 MiB of memory, 0 B free
 }

@@ -15,18 +15,18 @@ import (
 
 func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
 	parts := map[bool][]string{} // by whether the node has enough
-	judge := func(free, need int64, format func(int64) string, what string) {
+	judge := func(free, need int64, format func(int64) string, what, exactly string) {
 		ok := pieces(free, need) > 0
 		if need != 0 || !ok {
 			n, f := format(need), format(free)
 			if !ok && n == f {
-				n, f = strconv.FormatInt(need, 10), strconv.FormatInt(free, 10) // rounded they look equal
+				n, f, what = strconv.FormatInt(need, 10), strconv.FormatInt(free, 10), exactly // rounded they look equal
 			}
 			parts[ok] = append(parts[ok], fmt.Sprintf("needs %s%s, %s free", n, what, f))
 		}
 	}
-	judge(nd.cpu-nd.usedCPU, d.cpu, cpus, " CPU")
-	judge(nd.mem-nd.usedMem, d.mem, size, "")
+	judge(nd.cpu-nd.usedCPU, d.cpu, cpus, " CPU", " NanoCPUs")
+	judge(nd.mem-nd.usedMem, d.mem, size, " of memory", " bytes of memory")
 	for _, q := range d.generic {
 		g := nd.generic[q.kind]
 		left := g.left()

@@ -150,7 +150,7 @@ func TestSize(t *testing.T) {
 	a := New()
 	a.SetNode(n)
 	d := a.Explain(task, t0)
-	if got, want := d.Table[0].Filters[1].Detail, "needs 1073741824, 1073741823 free"; got != want {
+	if got, want := d.Table[0].Filters[1].Detail, "needs 1073741824 bytes of memory, 1073741823 free"; got != want {
 		t.Errorf("detail %q, want %q", got, want)
 	}
 }

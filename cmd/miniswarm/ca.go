@@ -104,6 +104,7 @@ func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error
 	if c.Bool("quiet") {
 		return nil
 	}
+	fmt.Fprintln(e.stderr, "Make a new backup now ('miniswarm backup'): older ones have the old root CA.")
 	return printNewRoot(ctx, e, cl)
 }
 

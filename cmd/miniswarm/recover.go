@@ -78,6 +78,9 @@ func runRecover(e *env, c *cli.Context) error {
 				return fmt.Errorf("cannot open the backup: %w", err)
 			}
 			defer f.Close()
+			if info, err := f.Stat(); err == nil && info.IsDir() {
+				return fmt.Errorf("%s is a directory; give --from the file that 'miniswarm backup' wrote", name)
+			}
 			body = f
 		}
 		secret, err := backupSecret(e, c)
@@ -177,7 +180,7 @@ func printReport(w io.Writer, r *backup.Report) {
 	)
 	line("Kept", "%s, certificates, join tokens", countObjects(r.Objects))
 	if r.Backup == nil && r.Index > r.Committed {
-		line("", "also %s that this manager had saved, but not seen confirmed by a majority",
+		line("", "also the last %s, whose confirmation by a majority is not on this disk (that is normal)",
 			count(int(r.Index-r.Committed), "change"))
 		line("", "If a command failed when the majority was lost, check whether it took effect after all.")
 	}

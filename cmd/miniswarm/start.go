@@ -80,7 +80,8 @@ func localHost() string {
 func requireLocalDaemon(c *cli.Context) error {
 	if host := c.String(flagHost); host != localHost() {
 		return usageError("miniswarm %s works only for this machine's daemon, not for %s.\n"+
-			"Run it on that machine, without --host and MINISWARM_HOST.", c.Command.Name, host)
+			"Run it on that machine, without --host and MINISWARM_HOST.\n"+
+			"For a host of a lab, use 'miniswarm lab fail' and 'miniswarm lab start'.", c.Command.Name, host)
 	}
 	return nil
 }

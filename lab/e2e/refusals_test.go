@@ -86,7 +86,7 @@ func TestPendingSaysWhy(t *testing.T) {
 			name:    "no node has enough memory",
 			create:  []string{"--reserve-memory", "900g"},
 			says:    "no suitable node (insufficient resources on 3 nodes)",
-			explain: `(?s)needs 900 GiB, \S+ GiB free.*needs 900 GiB, \S+ GiB free.*needs 900 GiB`,
+			explain: `(?s)needs 900 GiB of memory, \S+ GiB free.*needs 900 GiB of memory, \S+ GiB free.*needs 900 GiB`,
 			change:  []string{"service", "update", "--detach", "--reserve-memory", "8m", "w"},
 		},
 		{
@@ -228,6 +228,10 @@ func TestPortHeldByAnother(t *testing.T) {
 		}
 		return contains(string(data), "a line with 8085 and the service")
 	})
+	out, err := c.tryMiniswarm(t, "vm2", "doctor")
+	if err == nil || !strings.Contains(out+err.Error(), "Stop the program that has the port") {
+		t.Errorf("doctor on vm2: %v\n%s\nwant a failure that says how to free the port", err, out)
+	}
 	if a, err := ask(ctx, c.addr("vm2", 8085)); err == nil {
 		t.Errorf("%s answered instead of the process that listens on the port of vm2", a.Replica)
 	}

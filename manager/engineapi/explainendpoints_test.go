@@ -97,11 +97,11 @@ func TestExplain(t *testing.T) {
     1 task failed before, the last one TIME ago: task: non-zero exit (1)
   web.2  running on vm1
   web.3  pending, waiting for a node: no suitable node (insufficient resources on 3 nodes)
-    not on vm1: needs 1 GiB, 0 B free
-    not on vm3: needs 1 GiB, 256 MiB free
+    not on vm1: needs 1 GiB of memory, 0 B free
+    not on vm3: needs 1 GiB of memory, 256 MiB free
 The next replica would go to vm2: it is the only suitable node
-  not on vm1: needs 1 GiB, 0 B free
-  not on vm3: needs 1 GiB, 256 MiB free
+  not on vm1: needs 1 GiB of memory, 0 B free
+  not on vm3: needs 1 GiB of memory, 256 MiB free
 `
 	if before, after, ok := strings.Cut(got, "the last one "); ok { // the fake's clock is years behind
 		_, after, _ = strings.Cut(after, " ago")

@@ -44,6 +44,10 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 	routing, stats := a.Status().Routing, mesh.Stats()
 	var f doctor.Finding
 	switch {
+	case err != nil && !ingress.Waiting(err) && ingress.RoutesApplied(err):
+		f = doctor.Broken(checkDataPlane,
+			"Stop the program that has the port, or publish another port. This node then opens the port by itself.",
+			"%v; this node's other ports and its networks work", err)
 	case err != nil && !ingress.Waiting(err):
 		f = doctor.Broken(checkDataPlane, dataPlaneCure(err),
 			"cannot check or repair this node's published ports and overlay networks: %v", err)

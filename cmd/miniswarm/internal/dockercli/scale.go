@@ -25,7 +25,9 @@ func adaptScale(rc *recordingCLI, cmd *cobra.Command) {
 			before = append(before, runningTasks(cmd.Context(), rc.recorder().APIClient, name)...)
 		}
 		err := run(cmd, args)
-		printStopped(cmd.Context(), rc, before)
+		if cmd.Context().Err() == nil { // otherwise no task can be looked up, and all would count as stopped
+			printStopped(cmd.Context(), rc, before)
+		}
 		return err
 	}
 }

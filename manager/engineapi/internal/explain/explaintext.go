@@ -117,8 +117,8 @@ func writeUnsuitable(b *strings.Builder, d *scheduler.Decision, indent string) {
 	}
 }
 
-// Unsuitable returns the nodes that cannot run a task, each with the reason: "vm1: needs 2 GiB, 1 GiB free". The
-// decision must have the table of all nodes.
+// Unsuitable returns the nodes that cannot run a task, each with the reason: "vm1: needs 2 GiB of memory, 1 GiB free".
+// The decision must have the table of all nodes.
 func Unsuitable(d *scheduler.Decision) (nodes []string) {
 	for i := range d.Table {
 		if row := &d.Table[i]; !row.Fits {
