@@ -75,7 +75,7 @@ func TestExternalCA(t *testing.T) {
 	// The CA is back, but signs with the key of another root: its certificates are refused. Then it signs with the
 	// right key, and the demoted manager gets its certificate.
 	ca.serve("other", own)
-	c.expectError(t, "the issued certificate cannot be used", "vm1", "ca", "--rotate")
+	c.expectError(t, "the issued certificate is not signed by the root CA", "vm1", "ca", "--rotate")
 	ca.serve("root", own)
 	c.managers, c.workers = []string{"vm1"}, []string{"vm2"}
 	took := eventually(t, "the demoted manager has a worker's certificate", stepTimeout, func() error {

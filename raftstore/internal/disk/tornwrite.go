@@ -68,14 +68,14 @@ func isTornWrite(segment []byte, at int, crc uint32) bool {
 	if next, found := findRecords(segment, at+headerSize); found {
 		end, cut = next, false
 	}
-	return cut || hasBlankSector(segment[:min(max(end, at), len(segment))], at)
+	return cut || hasBlankSector(segment, at, end)
 }
 
 // recordsFollow reports whether the log, which seems to end at that offset of the last segment, continues behind
 // damaged data. Sectors that were never written are not damage.
 func recordsFollow(segment []byte, at int) bool {
 	next, found := findRecords(segment, at)
-	return found && !hasBlankSector(segment[:next], at)
+	return found && !hasBlankSector(segment, at, next)
 }
 
 // isBlankFrom reports whether a file has only zeros from an offset on. It reads in small pieces: a sound log ends with
@@ -159,15 +159,15 @@ func findRecords(b []byte, from int) (at int, found bool) {
 	return 0, false
 }
 
-// hasBlankSector reports whether the record at an offset, which ends with b, has a sector of zeros. A sector that
-// belongs to the record only in part counts with that part. The record's header does not count.
-func hasBlankSector(b []byte, at int) bool {
-	for begin := at + headerSize; begin < len(b); {
-		end := min((begin/sectorSize+1)*sectorSize, len(b))
-		if len(bytes.Trim(b[begin:end], "\x00")) == 0 {
+// hasBlankSector reports whether the record from at to end has a sector of zeros. The record's header, and what is
+// before it, do not count. What follows the record in its last sector does: it shows that the sector was written.
+func hasBlankSector(segment []byte, at, end int) bool {
+	for begin := at + headerSize; begin < min(end, len(segment)); {
+		sectorEnd := min((begin/sectorSize+1)*sectorSize, len(segment))
+		if allZeros(segment[begin:sectorEnd]) {
 			return true
 		}
-		begin = end
+		begin = sectorEnd
 	}
 	return false
 }

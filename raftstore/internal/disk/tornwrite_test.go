@@ -70,6 +70,30 @@ func TestATornWriteIsCutOff(t *testing.T) {
 	}
 }
 
+// The last bytes of a record may be zeros, by chance or by damage. If their sector also has the next record, that
+// sector was written, and the acknowledged records in it must not be cut off.
+func TestZerosInAWrittenSectorAreNoTornWrite(t *testing.T) {
+	path := sample(t)
+	file, content, records := lastSegment(t, path)
+	tried := 0
+	for i, at := range records[:len(records)-3] {
+		end, next, _ := parseHeader(content, at)
+		sector := (end - 1) / sectorSize * sectorSize
+		if sector <= at+headerSize || next == sector+sectorSize || allZeros(content[sector:end]) {
+			continue
+		}
+		tried++
+		damaged := slices.Clone(content)
+		clear(damaged[sector:end])
+		if last, err := openWith(t, path, file, damaged); err == nil {
+			t.Errorf("the last %d bytes of record %d are zeros, and the log opened up to %d", end-sector, i, last)
+		}
+	}
+	if tried == 0 {
+		t.Fatal("no record of the sample crosses the end of a sector")
+	}
+}
+
 // A flipped bit in log or snapshot is always reported with the file, and never taken for a torn write (F4).
 func TestAFlippedBitIsReported(t *testing.T) {
 	path := sample(t)
@@ -101,6 +125,11 @@ func TestAFlippedBitIsReported(t *testing.T) {
 			flip(file, content, at+int(bit/8), bit%8, "length of record %d of %d", i, count)
 		}
 		for _, where := range []int{at + headerSize, at + headerSize + 2, (at + headerSize + end) / 2, end - 1} {
+			// If only zeros are left in the record's last sector, nothing tells the damage from a torn write.
+			sector := (end - 1) / sectorSize * sectorSize
+			if rest := content[sector:min(sector+sectorSize, len(content))]; len(bytes.Trim(rest, "\x00")) <= 1 {
+				continue
+			}
 			flip(file, content, where, uint(where)%8, "content of record %d of %d", i, count)
 		}
 	}
