@@ -122,10 +122,14 @@ func (l *loop) resignIfDiskHangs() {
 	l.diskProgress = l.ticks
 	to := l.successor()
 	if log, since := l.diskHangs.Failed(l.s.cfg.Now(), hexID(to)); log {
+		todo := "look for disk errors with 'dmesg'; no other manager can take over, so no change can be stored"
+		if to != 0 {
+			todo = "successor= is the manager that is asked to take over as leader; look for disk errors with " +
+				"'dmesg', and if this lasts, run 'miniswarm node demote' for this node on another manager"
+		}
 		l.s.log.Error("disk is not responding",
 			"dir", l.s.cfg.Dir, "successor", l.s.view.membership().name(to), "since", since.Round(time.Second),
-			"todo", "successor= is the manager that is asked to take over as leader; look for disk errors with "+
-				"'dmesg', and if this lasts, run 'miniswarm node demote' for this node on another manager")
+			"todo", todo)
 	}
 	if to != 0 {
 		l.node.TransferLeader(to)

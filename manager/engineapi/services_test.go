@@ -96,10 +96,10 @@ func refusedServices(refs refs) []refusal {
 		}, 400, invalid + "Total completed jobs must not be negative"},
 		{"more at a time than can be", func(s *swarm.ServiceSpec) {
 			s.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{MaxConcurrent: &huge}}
-		}, 400, invalid + "a job can run at most 1000000 tasks at once"},
+		}, 400, invalid + "Maximum concurrent jobs must be at most 1000000"},
 		{"more completions than can be", func(s *swarm.ServiceSpec) {
 			s.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{TotalCompletions: &huge}}
-		}, 400, invalid + "a job can have at most 1000000 replicas"},
+		}, 400, invalid + "Total completed jobs must be at most 1000000"},
 		{
 			"fewer than none",
 			func(s *swarm.ServiceSpec) { s.Mode.Replicated.Replicas = &negative },

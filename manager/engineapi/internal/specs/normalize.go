@@ -114,9 +114,9 @@ func normalizeJob(j *swarm.ReplicatedJob) error {
 	case int64(*j.TotalCompletions) < 0:
 		return httpapi.InvalidArgumentf("Total completed jobs must not be negative")
 	case *j.MaxConcurrent > MaxReplicas:
-		return httpapi.InvalidArgumentf("a job can run at most %d tasks at once", MaxReplicas)
+		return httpapi.InvalidArgumentf("Maximum concurrent jobs must be at most %d", MaxReplicas)
 	case *j.TotalCompletions > MaxReplicas:
-		return httpapi.InvalidArgumentf("a job can have at most %d replicas", MaxReplicas)
+		return httpapi.InvalidArgumentf("Total completed jobs must be at most %d", MaxReplicas)
 	}
 	return nil
 }
