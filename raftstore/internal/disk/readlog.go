@@ -215,7 +215,7 @@ func (d *Dir) checkEnd() error {
 		return nil // opening the log returns the error
 	}
 	last := names[len(names)-1]
-	at, _, bad := firstBadRecord(last)
+	at, crc, bad := firstBadRecord(last)
 	if bad != nil {
 		return nil
 	}
@@ -229,7 +229,7 @@ func (d *Dir) checkEnd() error {
 	if _, _, ok := parseHeader(segment, int(at)); ok {
 		return nil // a running store has appended a record since the end was found
 	}
-	if recordsFollow(segment, int(at)) {
+	if recordsFollow(segment, int(at)) || lacksOnlyHeader(segment, int(at), crc) {
 		return fmt.Errorf("open write-ahead log: %s: record at offset %d is damaged, and more records follow. %s",
 			last, at, DamageAdvice)
 	}

@@ -78,6 +78,13 @@ func recordsFollow(segment []byte, at int) bool {
 	return found && !hasBlankSector(segment, at, next)
 }
 
+// lacksOnlyHeader reports whether the log seems to end at a record that is whole except for its header, in a sector
+// that was written.
+func lacksOnlyHeader(segment []byte, at int, crc uint32) bool {
+	sectorEnd := min((at/sectorSize+1)*sectorSize, len(segment))
+	return !allZeros(segment[min(at, sectorEnd):sectorEnd]) && isWhole(segment, at, crc)
+}
+
 // isBlankFrom reports whether a file has only zeros from an offset on. It reads in small pieces: a sound log ends with
 // tens of megabytes of zeros.
 func isBlankFrom(name string, at int64) (bool, error) {

@@ -94,6 +94,23 @@ func TestZerosInAWrittenSectorAreNoTornWrite(t *testing.T) {
 	}
 }
 
+// One flipped bit can make a length zero, which looks like the end of the log. Near the end, too few records follow to
+// be recognized, but the record's own content shows that it was written.
+func TestALengthOfZeroNearTheEndIsReported(t *testing.T) {
+	path := sample(t)
+	file, content, records := lastSegment(t, path)
+	for _, at := range records[len(records)-3 : len(records)-1] {
+		if (at+headerSize)%sectorSize == 0 {
+			continue // a sector that ends with the header looks unwritten
+		}
+		damaged := slices.Clone(content)
+		clear(damaged[at : at+headerSize])
+		if last, err := openWith(t, path, file, damaged); err == nil {
+			t.Errorf("the record at %d has the length 0, and the log opened up to %d", at, last)
+		}
+	}
+}
+
 // A flipped bit in log or snapshot is always reported with the file, and never taken for a torn write (F4).
 func TestAFlippedBitIsReported(t *testing.T) {
 	path := sample(t)
@@ -122,6 +139,9 @@ func TestAFlippedBitIsReported(t *testing.T) {
 		end, _, _ := parseHeader(content, at)
 		// The highest byte of the length has only the length of the padding.
 		for bit := uint(i) % 3; bit < 56; bit += 3 * uint(step/3+1) {
+			if (at+headerSize)%sectorSize == 0 && end-at-headerSize == 1<<bit {
+				continue // the header, which is all that this record has in its sector, would look unwritten
+			}
 			flip(file, content, at+int(bit/8), bit%8, "length of record %d of %d", i, count)
 		}
 		for _, where := range []int{at + headerSize, at + headerSize + 2, (at + headerSize + end) / 2, end - 1} {
