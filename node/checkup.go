@@ -134,8 +134,7 @@ func (m *membership) checkSession() []doctor.Finding {
 	if why := m.refusedReason(); why != "" {
 		why, _, _ = strings.Cut(why, ". On the copy") // the advice has these steps
 		return []doctor.Finding{doctor.Broken(check,
-			"This machine is the refused one. Even if it is the original: "+
-				"1. Run 'miniswarm leave --force' here. 2. Join again.", "%s", why)}
+			"On the machine that is the copy: 1. Run 'miniswarm leave --force'. 2. Join again.", "%s", why)}
 	}
 	if why := m.untrustedReason(); why != "" {
 		return []doctor.Finding{doctor.Broken(check, cureUntrusted, "%s", why)}

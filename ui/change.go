@@ -125,7 +125,7 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 		return err
 	case "update":
 		if s.Spec.TaskTemplate.ContainerSpec == nil {
-			return fmt.Errorf("service %s is a Docker plugin and has no image; choose another service", s.Spec.Name)
+			return fmt.Errorf("service %s runs no containers, so it has no image; choose another service", s.Spec.Name)
 		}
 		c.title += " gets the image " + f["image"]
 		c.editService = func(spec *swarm.ServiceSpec) { spec.TaskTemplate.ContainerSpec.Image = f["image"] }

@@ -139,7 +139,7 @@ func TestAFlippedBitIsReported(t *testing.T) {
 		end, _, _ := parseHeader(content, at)
 		// The highest byte of the length has only the length of the padding.
 		for bit := uint(i) % 3; bit < 56; bit += 3 * uint(step/3+1) {
-			if (at+headerSize)%sectorSize == 0 && end-at-headerSize == 1<<bit {
+			if i >= count-2 && (at+headerSize)%sectorSize == 0 && end-at-headerSize == 1<<bit {
 				continue // the header, which is all that this record has in its sector, would look unwritten
 			}
 			flip(file, content, at+int(bit/8), bit%8, "length of record %d of %d", i, count)
