@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/internal/leaderconn"
 	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
@@ -202,7 +203,7 @@ func (s *session) sendHello() error {
 	defer s.describing.Unlock()
 	cfg := s.a.cfg
 	return s.send(protocol.FromAgent{Hello: &protocol.Hello{
-		Description: s.a.describer.description(),
+		Description: cluster.WithFeatureLevel(s.a.describer.description(), cluster.CurrentFeatureLevel),
 		DataAddr:    cfg.DataAddr,
 		DataPlane:   cfg.Mesh != nil,
 		Version:     cfg.Version,

@@ -108,6 +108,8 @@ type Cluster struct {
 	UnlockKeys []byte
 	// Epoch increases with each recovery of the cluster, see [NextEpoch]. It is 0 before the first one.
 	Epoch uint64
+	// FeatureLevel is the highest level that the cluster has used, or 0 for the base level. Only the store sets it.
+	FeatureLevel FeatureLevel `json:",omitempty"`
 }
 
 // RootRotation is a new root CA while the cluster changes to it. New certificates are issued by the new root, but new

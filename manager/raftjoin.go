@@ -75,6 +75,9 @@ func (m *Manager) joinRaft(ctx context.Context, nodeID string, req protocol.Join
 	case !req.WireGuard && slices.ContainsFunc(slices.Collect(snap.Networks()), (*cluster.Network).Encrypted):
 		return refuse(http.StatusForbidden, dispatcher.ErrCannotEncrypt.Error()) // as leader it would spread no keys
 	}
+	if err := snap.CheckManager(snap.Node(nodeID), req.FeatureLevel); err != nil {
+		return refuse(http.StatusForbidden, err.Error())
+	}
 	if d := m.Dispatcher(); d != nil {
 		if err := d.CheckDuplicate(nodeID, req.Instance); err != nil {
 			return refuse(http.StatusConflict, err.Error())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
@@ -114,7 +115,7 @@ func (n *Node) joinAsManager(ctx context.Context, state *statedir.State) ([]prot
 	}
 	managers := func() []protocol.ManagerAddr { return state.Managers }
 	answer, err := n.joinRaft(ctx, managers,
-		protocol.JoinRequest{Addr: state.AdvertiseAddr, Fresh: true, Instance: n.instance, WireGuard: true})
+		newJoinRequest(state.AdvertiseAddr, n.instance, true))
 	if err != nil {
 		return nil, err
 	}
@@ -123,4 +124,11 @@ func (n *Node) joinAsManager(ctx context.Context, state *statedir.State) ([]prot
 	}
 	state.RaftID = answer.RaftID
 	return answer.Members, nil
+}
+
+// newJoinRequest asks for a place in the raft group, and says what this version can do.
+func newJoinRequest(addr, instance string, fresh bool) protocol.JoinRequest {
+	return protocol.JoinRequest{
+		Addr: addr, Fresh: fresh, Instance: instance, WireGuard: true, FeatureLevel: cluster.CurrentFeatureLevel,
+	}
 }

@@ -106,5 +106,5 @@ func (m machine) Retire() error {
 
 // joinRequest asks for membership at this node's address. fresh says that the node has no replica.
 func (m *membership) joinRequest(fresh bool) protocol.JoinRequest {
-	return protocol.JoinRequest{Addr: m.state.AdvertiseAddr, Fresh: fresh, Instance: m.node.instance, WireGuard: true}
+	return newJoinRequest(m.state.AdvertiseAddr, m.node.instance, fresh)
 }

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -76,8 +77,9 @@ func (b *pendingProposals) failAll(err error) {
 // because of old data.
 //
 // The result is the log index of the transaction, or of the state that needed none. Later snapshots include it. Only a
-// [*cluster.TxnError], an [*ErrNotLeader], [ErrTooLarge] and an error of build itself mean that nothing was changed.
-// After any other error the transaction may or may not have been applied, or may still be.
+// [*cluster.TxnError], a [*cluster.FeatureLevelError], an [*ErrNotLeader], [ErrTooLarge] and an error of build itself
+// mean that nothing was changed. After any other error the transaction may or may not have been applied, or may still
+// be.
 func (s *Store) Update(ctx context.Context, build func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error) {
 	snap, err := s.leaderSnapshot(ctx)
 	if err != nil {
@@ -198,9 +200,13 @@ func (s *Store) propose(ctx context.Context, txn *cluster.Txn) proposalResult {
 		stamped.Time = s.cfg.Now()
 		txn = &stamped
 	}
-	p := &proposal{seq: s.seq.Add(1), txn: txn, done: make(chan proposalResult, 1)}
+	p := &proposal{seq: s.seq.Add(1), done: make(chan proposalResult, 1)}
 	var err error
-	if p.data, err = codec.EncodeEntry(codec.ProposalID{Boot: s.boot, Seq: p.seq}, txn); err != nil {
+	p.txn, p.data, err = encodeForAll(s.Snapshot(), codec.ProposalID{Boot: s.boot, Seq: p.seq}, txn)
+	if _, tooOld := errors.AsType[*cluster.FeatureLevelError](err); tooOld {
+		return proposalResult{err: err}
+	}
+	if err != nil {
 		return proposalResult{err: fmt.Errorf("cannot store the change: %w; "+
 			"this is a bug in miniswarm, please report it", err)}
 	}

@@ -32,7 +32,7 @@ type eligibleNodes struct {
 type position struct {
 	leaf *leaf
 	rank int32
-	// static is the first filter from plugin to gpus that the node fails, filterNone if it passes them.
+	// static is the first filter that the node's own description fails, filterNone if it passes them.
 	static Filter
 	// fails is the filter that excludes the node: ready, or else static.
 	fails Filter
@@ -65,6 +65,7 @@ type rules struct {
 	plugins     []plugin
 	dataPlane   bool // the task needs a data plane
 	needs       cluster.Allowance
+	feature     cluster.Feature
 	spread      []string // the descriptors of the spread preferences that apply
 }
 
@@ -80,9 +81,9 @@ const (
 
 // eligibleKey returns the rules of a task as a string. It does not parse them, because every group needs the key.
 func eligibleKey(t *cluster.Task, plugins []plugin, dataPlane bool) string {
-	p, needs := t.Spec.Placement, cluster.Needs(t.Spec.ContainerSpec)
+	p, needs, feature := t.Spec.Placement, cluster.Needs(t.Spec.ContainerSpec), t.Feature()
 	noPlacement := p == nil || len(p.Constraints)+len(p.Preferences)+len(p.Platforms) == 0
-	if len(plugins) == 0 && !dataPlane && needs == (cluster.Allowance{}) && noPlacement {
+	if len(plugins) == 0 && !dataPlane && needs == (cluster.Allowance{}) && feature.Level == 0 && noPlacement {
 		return ""
 	}
 	b := make([]byte, 0, 128)
@@ -97,6 +98,9 @@ func eligibleKey(t *cluster.Task, plugins []plugin, dataPlane bool) string {
 	}
 	if needs != (cluster.Allowance{}) {
 		item('a', needs.String())
+	}
+	if feature.Level != 0 {
+		item('f', feature.Name)
 	}
 	for _, g := range plugins {
 		item('g', g.kind, g.name)
@@ -119,7 +123,7 @@ func eligibleKey(t *cluster.Task, plugins []plugin, dataPlane bool) string {
 
 // rulesOf parses the rules of a task. As in Swarm, constraints that do not parse exclude no node.
 func rulesOf(t *cluster.Task, plugins []plugin, dataPlane bool) rules {
-	r := rules{plugins: plugins, dataPlane: dataPlane, needs: cluster.Needs(t.Spec.ContainerSpec)}
+	r := rules{plugins: plugins, dataPlane: dataPlane, needs: cluster.Needs(t.Spec.ContainerSpec), feature: t.Feature()}
 	p := t.Spec.Placement
 	if p == nil {
 		return r

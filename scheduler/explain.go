@@ -171,6 +171,9 @@ func (d *requirements) filterResults(a *Accounts, nd *node) []FilterResult {
 		add(dataPlaneResult(nd.obj))
 	}
 	vs = append(vs, r.allowanceResults(nd.obj)...)
+	if r.feature.Level != 0 {
+		add(featureLevelResult(r.feature, nd.obj))
+	}
 	if len(d.ports) > 0 {
 		add(d.portResult(nd))
 	}

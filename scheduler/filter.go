@@ -42,22 +42,26 @@ const (
 	FilterHostPort
 	// FilterMaxReplicas needs fewer tasks of the service on the node than the limit per node.
 	FilterMaxReplicas
+	// FilterFeatureLevel needs a version of miniswarm that has the features of the task. Swarm does not have this
+	// filter. It is checked before FilterHostPort.
+	FilterFeatureLevel
 
 	filterCount
 )
 
 var filterNames = [filterCount]string{
-	FilterReady:       "ready",
-	FilterResource:    "resource",
-	FilterPlugin:      "plugin",
-	FilterConstraint:  "constraint",
-	FilterPlatform:    "platform",
-	FilterDataPlane:   "data-plane",
-	FilterPrivileged:  "privileged",
-	FilterDevices:     "devices",
-	FilterGPUs:        "gpus",
-	FilterHostPort:    "host-port",
-	FilterMaxReplicas: "max-replicas",
+	FilterReady:        "ready",
+	FilterResource:     "resource",
+	FilterPlugin:       "plugin",
+	FilterConstraint:   "constraint",
+	FilterPlatform:     "platform",
+	FilterDataPlane:    "data-plane",
+	FilterPrivileged:   "privileged",
+	FilterDevices:      "devices",
+	FilterGPUs:         "gpus",
+	FilterHostPort:     "host-port",
+	FilterMaxReplicas:  "max-replicas",
+	FilterFeatureLevel: "feature-level",
 }
 
 func (f Filter) String() string {
@@ -119,6 +123,8 @@ func (f Filter) explanation(n int) string {
 		return "host-mode port already in use on " + nodes
 	case FilterMaxReplicas:
 		return "max replicas per node limit exceed"
+	case FilterFeatureLevel:
+		return "miniswarm is too old on " + nodes
 	}
 	return ""
 }
@@ -142,7 +148,7 @@ func (c *filterCounts) String() string {
 	return strings.Join(parts, "; ")
 }
 
-// firstFailed returns the first filter from plugin to gpus that the node fails, filterNone if it passes them.
+// firstFailed returns the first filter that the node's own description fails, filterNone if it passes them.
 func (r *rules) firstFailed(n *cluster.Node) Filter {
 	if len(r.plugins) > 0 {
 		for _, p := range r.plugins {
@@ -162,7 +168,13 @@ func (r *rules) firstFailed(n *cluster.Node) Filter {
 	if r.dataPlane && n.NoDataPlane {
 		return FilterDataPlane
 	}
-	return r.firstNotAllowed(n)
+	if f := r.firstNotAllowed(n); f != filterNone {
+		return f
+	}
+	if r.feature.Level != 0 && n.FeatureLevel() < r.feature.Level {
+		return FilterFeatureLevel
+	}
+	return filterNone
 }
 
 // firstNotAllowed returns the first of the filters privileged, devices and gpus that the node fails.
@@ -188,7 +200,8 @@ func hasPlugin(want plugin, n *cluster.Node) bool {
 		return true
 	}
 	e := &n.Description.Engine
-	if e.EngineVersion == "" && len(e.Labels) == 0 && len(e.Plugins) == 0 {
+	if e.EngineVersion == "" && len(e.Plugins) == 0 &&
+		len(cluster.WithFeatureLevel(n.Description, cluster.BaseFeatureLevel).Engine.Labels) == 0 {
 		return true
 	}
 	reports := false

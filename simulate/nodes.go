@@ -38,6 +38,7 @@ func (w *World) Join(machines ...Machine) error {
 		w.joined++
 		n := &cluster.Node{Role: cmp.Or(m.Spec.Role, swarm.NodeRoleWorker)}
 		n.ID, n.Spec, n.Description = fmt.Sprintf("%06d%s", w.joined, ids.Next()[6:]), m.Spec, m.Description
+		n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
 		n.Spec.Role, n.Spec.Availability = n.Role, cmp.Or(m.Spec.Availability, swarm.NodeAvailabilityActive)
 		n.DataAddr = fmt.Sprintf("198.18.%d.%d", w.joined>>8&255, w.joined&255) // a range that is reserved for tests
 		n.Status = swarm.NodeStatus{State: swarm.NodeStateReady, Addr: n.DataAddr}

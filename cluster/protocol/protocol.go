@@ -280,6 +280,8 @@ type JoinRequest struct {
 	Fresh bool `json:",omitempty"`
 	// WireGuard says that the caller's version knows encrypted networks.
 	WireGuard bool `json:",omitempty"`
+	// FeatureLevel is that of the caller's version, 0 for the base level.
+	FeatureLevel cluster.FeatureLevel `json:",omitempty"`
 	// Instance identifies the run of the caller's daemon, see [Hello].
 	Instance string `json:",omitempty"`
 }

@@ -23,6 +23,7 @@ import (
 func clientNode(c Control, n *cluster.Node) swarm.Node {
 	out := n.Node
 	out.Description = cluster.WithWireGuard(hostrange.With(out.Description, nil), cluster.WireGuard{})
+	out.Description = cluster.WithFeatureLevel(out.Description, cluster.BaseFeatureLevel)
 	if out.Spec.Labels == nil {
 		out.Spec.Labels = map[string]string{}
 	}
@@ -129,6 +130,12 @@ func (s *Server) updateNode(c Control, w http.ResponseWriter, r *http.Request) e
 			}
 			// The check must hold when this is committed: two concurrent demotions may be one too many.
 			txn.Guards = []cluster.Guard{{Kind: cluster.KindNode, Index: snap.Modified(cluster.KindNode)}}
+		}
+		if spec.Role == swarm.NodeRoleManager && n.Spec.Role != swarm.NodeRoleManager {
+			if err := snap.CheckManager(n, n.FeatureLevel()); err != nil {
+				return nil, err
+			}
+			txn.Guards = []cluster.Guard{{Kind: cluster.KindCluster, Index: snap.Index()}}
 		}
 		return txn, nil
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"reflect"
 	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // maxDepth bounds how deeply values may nest, so that no input can exhaust the stack. Docker's types need about ten.
@@ -24,11 +26,13 @@ type encoder struct {
 	// byContent finds a shared value by its encoding, for equal values at different addresses.
 	byContent map[string]uint64
 	shared    uint64
+	// feature is the newest one among the fields and kinds that were written.
+	feature cluster.Feature
 }
 
 // reset prepares the encoder for the next transaction. The former buf belongs to the caller of EncodeEntry.
 func (e *encoder) reset() {
-	e.buf, e.shared = nil, 0
+	e.buf, e.shared, e.feature = nil, 0, cluster.Feature{}
 	clear(e.byMemory)
 	clear(e.byContent)
 }

@@ -66,6 +66,12 @@ var encoders = sync.Pool{New: func() any { return new(encoder) }}
 
 // EncodeEntry returns the data of the log entry for txn. It fails for a change that DecodeEntry would refuse.
 func EncodeEntry(id ProposalID, txn *cluster.Txn) ([]byte, error) {
+	data, _, err := EncodeEntryWithFeature(id, txn)
+	return data, err
+}
+
+// EncodeEntryWithFeature is [EncodeEntry], and also returns the newest feature that a manager needs to decode the data.
+func EncodeEntryWithFeature(id ProposalID, txn *cluster.Txn) ([]byte, cluster.Feature, error) {
 	e := encoders.Get().(*encoder)
 	defer func() {
 		e.reset()
@@ -77,16 +83,17 @@ func EncodeEntry(id ProposalID, txn *cluster.Txn) ([]byte, error) {
 	e.time(txn.Time)
 	e.uvarint(uint64(len(txn.Guards)))
 	for _, g := range txn.Guards {
+		e.feature = e.feature.Or(laterKinds[g.Kind])
 		e.buf = append(e.buf, byte(g.Kind))
 		e.uvarint(g.Index)
 	}
 	e.uvarint(uint64(len(txn.Changes)))
 	for i := range txn.Changes {
 		if err := e.change(&txn.Changes[i]); err != nil {
-			return nil, fmt.Errorf("encode change %d of %d: %w", i+1, len(txn.Changes), err)
+			return nil, cluster.Feature{}, fmt.Errorf("encode change %d of %d: %w", i+1, len(txn.Changes), err)
 		}
 	}
-	return e.buf, nil
+	return e.buf, e.feature, nil
 }
 
 func (e *encoder) change(c *cluster.Change) error {
@@ -117,6 +124,7 @@ func (e *encoder) change(c *cluster.Change) error {
 	if c.Version != 0 {
 		flags |= changeHasVersion
 	}
+	e.feature = e.feature.Or(laterKinds[c.Kind])
 	e.buf = append(e.buf, byte(c.Action), byte(c.Kind), flags)
 	if flags&changeHasID != 0 {
 		e.string(c.ID)

@@ -121,7 +121,7 @@ func newStructCodec(t reflect.Type) typeCodec {
 			c.byNumber[n] = int16(len(c.fields) + 1)
 		}
 		c.byName[f.Name] = len(c.fields)
-		c.fields = append(c.fields, structField{i, n, f.Name, fc})
+		c.fields = append(c.fields, structField{i, n, f.Name, fc, laterFields[c.name+"."+f.Name]})
 	}
 	return c
 }
@@ -162,10 +162,11 @@ func sharedField(t reflect.Type, f reflect.StructField) byte {
 type recursiveCodec struct{ typeCodec }
 
 type structField struct {
-	index  int
-	number uint64
-	name   string
-	codec  typeCodec
+	index   int
+	number  uint64
+	name    string
+	codec   typeCodec
+	feature cluster.Feature
 }
 
 type structCodec struct {
@@ -183,6 +184,9 @@ func (c *structCodec) encode(e *encoder, v reflect.Value) {
 			e.uvarint(f.number)
 			if f.number == namedField {
 				e.string(f.name)
+			}
+			if f.feature.Level != 0 {
+				e.feature = e.feature.Or(f.feature)
 			}
 			f.codec.encode(e, fv)
 		}

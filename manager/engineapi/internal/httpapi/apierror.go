@@ -79,9 +79,12 @@ var ErrOutOfSequence = Unknownf("update out of sequence")
 // StatusOf returns the HTTP status and the text with which an error is answered.
 func StatusOf(err error) (int, string) {
 	var coded interface{ StatusCode() int }
+	_, tooOld := errors.AsType[*cluster.FeatureLevelError](err)
 	switch {
 	case errors.As(err, &coded):
 		return coded.StatusCode(), err.Error()
+	case tooOld:
+		return StatusOf(FailedPreconditionf("%v", err))
 	case errors.Is(err, cluster.ErrOutOfSequence):
 		return StatusOf(ErrOutOfSequence)
 	case errors.Is(err, cluster.ErrNameConflict), errors.Is(err, cluster.ErrExists):

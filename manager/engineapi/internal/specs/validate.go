@@ -62,12 +62,22 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 		func() error { return validateNetworks(snap, t.Networks) },
 		func() error { return validatePorts(snap, spec.EndpointSpec, current) },
 		func() error { return validateReferences(snap, t.ContainerSpec) },
+		func() error { return validateFeature(snap, &spec, current) },
 	} {
 		if err := check(); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// validateFeature lets a dry run refuse what the store would refuse.
+func validateFeature(snap *cluster.Snapshot, spec *swarm.ServiceSpec, current *cluster.Service) error {
+	f := cluster.FeatureOf(spec)
+	if current != nil && cluster.FeatureOf(&current.Spec).Level >= f.Level {
+		return nil
+	}
+	return snap.CheckFeature(f)
 }
 
 func validateResources(r *swarm.ResourceRequirements) error {

@@ -1,0 +1,67 @@
+package raftstore
+
+import (
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
+)
+
+// encodeForAll encodes a transaction so that every manager can apply it, or returns a [*cluster.FeatureLevelError]. If
+// txn is the first to need a higher feature level, the returned transaction also raises the level of the cluster.
+func encodeForAll(snap *cluster.Snapshot, id codec.ProposalID, txn *cluster.Txn) (*cluster.Txn, []byte, error) {
+	data, need, err := codec.EncodeEntryWithFeature(id, txn)
+	if err != nil {
+		return nil, nil, err
+	}
+	if need = need.Or(featureOfSpecs(snap, txn)); need.Level <= snap.FeatureLevel() {
+		return txn, data, nil
+	}
+	if err := snap.CheckFeature(need); err != nil {
+		return nil, nil, err
+	}
+	txn = withFeatureLevel(snap, txn, need.Level)
+	data, err = codec.EncodeEntry(id, txn)
+	return txn, data, err
+}
+
+// featureOfSpecs returns the newest feature that txn brings into the spec of a service. A feature that the spec had
+// before does not count: an older leader may have stored it, and refusing now would stop the orchestrator.
+func featureOfSpecs(snap *cluster.Snapshot, txn *cluster.Txn) (newest cluster.Feature) {
+	for i := range txn.Changes {
+		svc, ok := txn.Changes[i].Object.(*cluster.Service)
+		if !ok {
+			continue
+		}
+		f := cluster.FeatureOf(&svc.Spec)
+		if f.Level == 0 {
+			continue
+		}
+		if old := snap.Service(svc.ID); old != nil && (cluster.FeatureOf(&old.Spec).Level >= f.Level ||
+			old.PreviousSpec != nil && cluster.FeatureOf(old.PreviousSpec).Level >= f.Level) {
+			continue
+		}
+		newest = newest.Or(f)
+	}
+	return newest
+}
+
+// withFeatureLevel returns a copy of txn that also sets the cluster's level. It is refused if a node has changed since
+// snap, because that node may have become a manager.
+func withFeatureLevel(snap *cluster.Snapshot, txn *cluster.Txn, level cluster.FeatureLevel) *cluster.Txn {
+	raised := *txn
+	raised.Guards = append(slices.Clip(txn.Guards), cluster.Guard{Kind: cluster.KindNode, Index: snap.Index()})
+	raised.Changes = slices.Clone(txn.Changes)
+	writesCluster := func(c cluster.Change) bool { return c.Kind == cluster.KindCluster && c.Object != nil }
+	if c := snap.Cluster(); c != nil && !slices.ContainsFunc(raised.Changes, writesCluster) {
+		raised.Changes = append(raised.Changes, cluster.UpdateOf(c))
+	}
+	for i, change := range raised.Changes {
+		if writesCluster(change) {
+			next := *change.Object.(*cluster.Cluster)
+			next.FeatureLevel = level
+			raised.Changes[i].Object = &next
+		}
+	}
+	return &raised
+}

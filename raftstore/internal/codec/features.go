@@ -1,0 +1,13 @@
+package codec
+
+import "github.com/miniswarm/miniswarm/cluster"
+
+// laterFields has the stored fields that managers of the base feature level do not know, as "package.Type.Field". A
+// field counts only where it is not zero, because zero fields are not written. testdata/format1.txt has all other
+// fields, and TestEveryStoredFieldHasALevel finds one that is in neither list.
+var laterFields = map[string]cluster.Feature{
+	"cluster.Cluster.FeatureLevel": {Level: 2, Name: "raising the cluster's feature level"},
+}
+
+// laterKinds has the kinds of objects that managers of the base feature level do not know.
+var laterKinds = map[cluster.Kind]cluster.Feature{}
