@@ -16,6 +16,10 @@ const (
 	LabelStayWithVolumes = "miniswarm.stay-with-volumes"
 )
 
+// LabelSocket is a label of a service's containers. It says what a mount of /var/run/docker.sock leads to: "cluster"
+// (the default) is the daemon's socket, "engine" that of the Docker Engine.
+const LabelSocket = "miniswarm.socket"
+
 // Labels of the cluster.
 const (
 	// LabelRebalance is "auto" if the leader rebalances the cluster by itself, otherwise "off" or missing.
