@@ -101,6 +101,8 @@ type Hello struct {
 	// DataPlane says whether this node runs a data plane. The leader does not wait for a node without one when it
 	// drains a replica.
 	DataPlane bool
+	// EngineGone says that the node's Docker Engine does not answer.
+	EngineGone bool `json:",omitempty"`
 	// Version is the agent's miniswarm version.
 	Version string
 	// Epoch is the greatest epoch of the cluster that this node has seen, see cluster.NextEpoch. A leader with a
