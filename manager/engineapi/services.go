@@ -204,6 +204,9 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		if err != nil {
 			return nil, err
 		}
+		if err := specs.CheckTaskLimit(snap, next.Spec, svc); err != nil { // a rollback may add tasks, too
+			return nil, err
+		}
 		jobs.AfterUpdate(&next, svc)
 		if svc.Version.Index != version { // Docker checks the version last, too
 			return nil, httpapi.ErrOutOfSequence

@@ -234,6 +234,9 @@ func (s *Simulation) applyService(req Service) error {
 	if err != nil {
 		return err
 	}
+	if err := specs.CheckTaskLimit(snap, next.Spec, old); err != nil { // a rollback may add tasks, too
+		return err
+	}
 	s.startRun(&next, old)
 	// A service that first gives up a port is updated twice. It gets one plan with all its changes.
 	if first := s.before.Service(old.ID); first != nil && first.Version != old.Version {

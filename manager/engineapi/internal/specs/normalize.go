@@ -62,8 +62,8 @@ func moveNetworks(spec *swarm.ServiceSpec, version string) {
 	*old = nil
 }
 
-// MaxReplicas is the largest number of replicas of a service. No manager could hold many more tasks, and a typing error
-// must not bring a cluster down.
+// MaxReplicas is the largest number of replicas of a service. CheckTaskLimit has the limit of all services together,
+// which depends on the cluster.
 const MaxReplicas = 1_000_000
 
 func normalizeMode(m *swarm.ServiceMode) error {

@@ -62,6 +62,7 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 		func() error { return validateNetworks(snap, t.Networks) },
 		func() error { return validatePorts(snap, spec.EndpointSpec, current) },
 		func() error { return validateReferences(snap, t.ContainerSpec) },
+		func() error { return CheckTaskLimit(snap, spec, current) },
 		func() error { return validateFeature(snap, &spec, current) },
 	} {
 		if err := check(); err != nil {
