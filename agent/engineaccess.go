@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ type engineAccess struct {
 	engine docker.Engine
 	// container returns the container of a task.
 	container func(taskID string) (id string, err error)
+	// beforeCopy prepares the container of a task for copying files. It may be nil.
+	beforeCopy func(ctx context.Context, taskID string) error
 	// allowed returns which special rights this node's containers may have.
 	allowed func() cluster.Allowance
 	// nodeName returns the name by which commands know this node.
@@ -90,9 +93,13 @@ func (a *engineAccess) engineRequest(r *http.Request) (*http.Request, error) {
 			return nil, err
 		}
 		fallthrough
-	case "GET /containers/{id}/json",
-		"GET /containers/{id}/archive", "HEAD /containers/{id}/archive", "PUT /containers/{id}/archive":
+	case "GET /containers/{id}/json":
 		return withPath(r, version+"/containers/"+containerID+"/"+action), nil
+	case "GET /containers/{id}/archive", "HEAD /containers/{id}/archive", "PUT /containers/{id}/archive":
+		if a.beforeCopy != nil {
+			err = a.beforeCopy(r.Context(), task)
+		}
+		return withPath(r, version+"/containers/"+containerID+"/"+action), err
 	case "POST /exec/{id}/start", "POST /exec/{id}/resize", "GET /exec/{id}/json":
 		owner, err := a.engine.ExecContainer(r.Context(), id)
 		switch {
@@ -146,6 +153,28 @@ func (a *Agent) nodeName() string {
 		return node.Description.Hostname
 	}
 	return a.cfg.NodeID
+}
+
+// restoreMountSources gives the container of a task that has ended empty files for its secrets and configs, which were
+// removed at its end. Without them, the engine finds no file at all in the container.
+func (a *Agent) restoreMountSources(ctx context.Context, taskID string) error {
+	r := a.worker.runnerOf(taskID)
+	if r == nil || a.cfg.Files == nil {
+		return nil
+	}
+	_, st := r.current()
+	if !cluster.Terminal(st.State) || st.ContainerStatus == nil {
+		return nil
+	}
+	have, err := a.cfg.Engine.Inspect(ctx, st.ContainerStatus.ContainerID)
+	if err != nil {
+		return err
+	}
+	var sources []string
+	for _, m := range have.Mounts {
+		sources = append(sources, m.Source)
+	}
+	return a.cfg.Files.MakeEmpty(taskID, sources)
 }
 
 // containerOf returns the container of a task of this node.

@@ -67,8 +67,10 @@ func (a *Agent) streamHandler() http.Handler {
 	}
 	mux.HandleFunc("GET /image", a.serveImageQuery)
 	mux.HandleFunc("POST /missing-paths", serveMissingPaths)
+	mux.HandleFunc("POST /service-warnings/{id}", a.serveServiceWarnings)
 	mux.Handle("/", &engineAccess{
 		engine: a.cfg.Engine, container: a.containerOf, allowed: a.node.allowed, nodeName: a.nodeName,
+		beforeCopy: a.restoreMountSources,
 	})
 	return mux
 }

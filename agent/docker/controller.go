@@ -113,7 +113,8 @@ type Controller struct {
 	ports  swarm.PortStatus      // guarded by mu
 	ipv6   protocol.IPv6         // guarded by mu
 
-	hasIPv6Addresses bool // guarded by mu
+	hasIPv6Addresses bool  // guarded by mu
+	pullErr          error // why the container has the node's own image; guarded by mu
 }
 
 // NewController returns the controller of a task. An error means that this node can never run the task.
@@ -172,10 +173,11 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		node.Resolver = resolver(c.task.NetworksAttachments, gateways)
 	}
 	spec := c.task.Spec.ContainerSpec
-	warning, err := c.rt.Images.ensure(ctx, spec.Image, c.task.RegistryAuth, c.rt.Offline)
+	warning, err := c.rt.Images.ensure(ctx, c.task, c.rt.Offline)
 	if err != nil {
 		return err
 	}
+	c.setPullError(warning)
 	if warning != nil {
 		c.log.Warn("pull failed, using local image", "image", spec.Image, "err", warning,
 			"todo", "if you need the registry's version, fix what made the pull fail, "+

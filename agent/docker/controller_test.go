@@ -239,6 +239,7 @@ func TestPullRules(t *testing.T) {
 		local     bool
 		registry  *fake.Registry
 		offline   bool
+		restart   bool
 		takes     time.Duration
 		pulls     int
 		want      string
@@ -247,7 +248,9 @@ func TestPullRules(t *testing.T) {
 		{name: "refreshed, however long it takes", ref: "web:1", local: true,
 			registry: &fake.Registry{Takes: time.Minute}, takes: time.Minute, pulls: 1},
 		{name: "registry away, image there", ref: "web:1", local: true, registry: &fake.Registry{Silent: true},
-			takes: 2 * time.Second, pulls: 1},
+			takes: 30 * time.Second, pulls: 1},
+		{name: "registry away, image there, a restart", ref: "web:1", local: true, restart: true,
+			registry: &fake.Registry{Silent: true}, takes: 2 * time.Second, pulls: 1},
 		{name: "registry refuses, image there", ref: "web:1", local: true, registry: &fake.Registry{Err: "denied"}, pulls: 1},
 		{name: "registry refuses", ref: "web:1", registry: &fake.Registry{Err: "denied"}, pulls: 1,
 			want: "No such image: web:1 (denied)"},
@@ -273,7 +276,11 @@ func TestPullRules(t *testing.T) {
 				if tt.registry != nil {
 					b.e.SetRegistry(tt.ref, *tt.registry, fake.Program{})
 				}
-				c := b.controller(b.task(tt.ref))
+				task := b.task(tt.ref)
+				if tt.restart {
+					task.StartAfter = time.Now()
+				}
+				c := b.controller(task)
 				began := time.Now()
 				err := c.Prepare(b.Context())
 				if tt.want == "" {

@@ -9,14 +9,19 @@ import (
 	"time"
 
 	"github.com/distribution/reference"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// answerLimit is how long a task whose image is on the node waits for the registry's first answer. The engine's own
-// limits are 10 s and more, and would delay every start while the registry is down.
-const answerLimit = 2 * time.Second
-
-// errNoAnswer ends a pull when the registry has not answered in time.
-var errNoAnswer = fmt.Errorf("the registry did not answer within %s", answerLimit)
+// These limits say how long a task whose image is on the node waits for the registry's first answer. The engine
+// reports that answer only after TLS, a token and several requests.
+const (
+	// restartAnswerLimit is for a replica that is missing. The engine's own limits are 10 s and more, and would delay
+	// every restart while the registry is down.
+	restartAnswerLimit = 2 * time.Second
+	// answerLimit is for all other tasks: somebody has asked for them, and expects the registry's image.
+	answerLimit = 30 * time.Second
+)
 
 var imageID = regexp.MustCompile(`^(sha256:)?[0-9a-f]{64}$`)
 
@@ -59,13 +64,21 @@ type pull struct {
 }
 
 // Fetch pulls an image. present means that the node has an image of this name. Then Fetch returns an error if the
-// registry does not answer within answerLimit.
+// registry does not answer within restartAnswerLimit.
 func (im *Images) Fetch(ctx context.Context, ref, auth string, present bool) error {
-	p := im.join(ctx, pullKey{ref, auth})
+	if present {
+		return im.fetch(ctx, pullKey{ref, auth}, restartAnswerLimit)
+	}
+	return im.fetch(ctx, pullKey{ref, auth}, 0)
+}
+
+// fetch pulls an image. It returns an error if the registry does not answer within limit; 0 is no limit.
+func (im *Images) fetch(ctx context.Context, key pullKey, limit time.Duration) error {
+	p := im.join(ctx, key)
 	defer im.leave(p)
 	var noAnswer <-chan time.Time
-	if present {
-		t := time.NewTimer(answerLimit)
+	if limit > 0 {
+		t := time.NewTimer(limit)
 		defer t.Stop()
 		noAnswer = t.C
 	}
@@ -76,7 +89,7 @@ func (im *Images) Fetch(ctx context.Context, ref, auth string, present bool) err
 		case <-answered:
 			answered, noAnswer = nil, nil
 		case <-noAnswer:
-			return errNoAnswer
+			return fmt.Errorf("the registry did not answer within %s", limit)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -128,7 +141,8 @@ func (im *Images) leave(p *pull) {
 // ensure makes sure that the node has a task's image (swarm-semantics.md, 12.2). A pinned image that exists is used
 // as it is. Any other image is pulled, because the registry may have a newer one. If that fails and the node has an
 // image of this name, the image is used, and the error is returned as warning.
-func (im *Images) ensure(ctx context.Context, ref, auth string, offline bool) (warning, err error) {
+func (im *Images) ensure(ctx context.Context, t *cluster.Task, offline bool) (warning, err error) {
+	ref, auth := t.Spec.ContainerSpec.Image, t.RegistryAuth
 	_, missing := im.engine.Image(ctx, ref)
 	if errors.Is(missing, ErrUnavailable) || ctx.Err() != nil {
 		return nil, missing
@@ -136,7 +150,12 @@ func (im *Images) ensure(ctx context.Context, ref, auth string, offline bool) (w
 	if missing == nil && (offline || pinned(ref)) {
 		return nil, nil
 	}
-	pullErr := im.Fetch(ctx, ref, auth, missing == nil)
+	var pullErr error
+	if isRestart := !t.StartAfter.IsZero(); missing == nil && !isRestart {
+		pullErr = im.fetch(ctx, pullKey{ref, auth}, answerLimit)
+	} else {
+		pullErr = im.Fetch(ctx, ref, auth, missing == nil)
+	}
 	switch {
 	case pullErr == nil:
 		return nil, nil

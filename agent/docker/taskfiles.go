@@ -72,6 +72,34 @@ func (f *Files) make(taskID string, files []File) error {
 	return nil
 }
 
+// MakeEmpty makes empty files in place of those that a task had until it ended. The engine mounts all files of a
+// container to copy from it, even if the container has stopped. sources are the container's mount sources; those that
+// exist or are not files of the task are left alone. The files go when the task is removed.
+func (f *Files) MakeEmpty(taskID string, sources []string) error {
+	dir := filepath.Join(f.dir, taskID)
+	for _, path := range sources {
+		if filepath.Dir(path) != dir {
+			continue
+		}
+		if err := f.open(); err != nil {
+			return err
+		}
+		var file *os.File
+		err := os.MkdirAll(dir, 0o700)
+		if err == nil {
+			file, err = os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o400)
+		}
+		if err == nil {
+			err = file.Close()
+		}
+		if err != nil {
+			return fmt.Errorf("cannot make empty secrets and configs for task %s: %w"+adviceDirectory,
+				taskID, err, f.dir)
+		}
+	}
+	return nil
+}
+
 func writeAll(dir string, files []File) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err

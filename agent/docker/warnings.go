@@ -1,0 +1,41 @@
+package docker
+
+import (
+	"fmt"
+
+	cerrdefs "github.com/containerd/errdefs"
+)
+
+// Warnings returns what is wrong with a running container although its task counts as running. The texts do not name
+// the task, so that those of a service's replicas are equal.
+func (c *Controller) Warnings() (warnings []string) {
+	c.mu.Lock()
+	pid, pullErr := c.status.PID, c.pullErr
+	c.mu.Unlock()
+	if pullErr != nil && !cerrdefs.IsNotFound(pullErr) { // an image that was built on the node is in no registry
+		warnings = append(warnings, fmt.Sprintf("a replica runs the node's copy of image %s, which may be old: %v; "+
+			"'miniswarm service update --force %s' pulls again",
+			c.task.Spec.ContainerSpec.Image, pullErr, c.task.ServiceAnnotations.Name))
+	}
+	ports := meshPorts(c.task)
+	if c.rt.Listeners == nil || pid == 0 || len(ports) == 0 {
+		return warnings
+	}
+	open, err := c.rt.Listeners(pid)
+	if err != nil {
+		return warnings // the container has just ended, or the kernel does not tell
+	}
+	for _, port := range ports {
+		if _, ok := open[port]; !ok {
+			return append(warnings, fmt.Sprintf("a replica is not listening on port %d yet, and refuses connections; "+
+				"give a slow program a health check, or check that it listens on 0.0.0.0:%[1]d", port))
+		}
+	}
+	return warnings
+}
+
+func (c *Controller) setPullError(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.pullErr = err
+}

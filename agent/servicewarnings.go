@@ -1,0 +1,61 @@
+package agent
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/ingress/ports"
+)
+
+// serveServiceWarnings tells the leader what only this node knows to be wrong with a service that counts as running.
+// The request has the service's ports in the routing mesh.
+func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
+	var published []swarm.PortConfig
+	if err := json.NewDecoder(r.Body).Decode(&published); err != nil {
+		http.Error(w, "cannot read the list of published ports: "+err.Error(), http.StatusBadRequest)
+		return
+	}
+	warnings := portWarnings(a.dataPlane.Status().Err, published)
+	for _, c := range a.worker.runningContainers(r.PathValue("id")) {
+		warnings = append(warnings, c.Warnings()...)
+	}
+	slices.Sort(warnings)
+	_ = json.NewEncoder(w).Encode(slices.Compact(warnings)) // the leader does without an answer
+}
+
+// portWarnings returns a warning for each published port that the data plane's error reports as in use.
+func portWarnings(err error, published []swarm.PortConfig) (warnings []string) {
+	switch e := err.(type) {
+	case *ports.InUseError:
+		if slices.ContainsFunc(published, func(p swarm.PortConfig) bool {
+			return p.PublishedPort == uint32(e.Port.Port) && string(p.Protocol) == e.Port.Protocol.String()
+		}) {
+			return []string{"not reachable, because " + e.Error()}
+		}
+	case interface{ Unwrap() error }:
+		return portWarnings(e.Unwrap(), published)
+	case interface{ Unwrap() []error }:
+		for _, cause := range e.Unwrap() {
+			warnings = append(warnings, portWarnings(cause, published)...)
+		}
+	}
+	return warnings
+}
+
+// runningContainers returns the controllers of a service's tasks that run and are to run.
+func (w *worker) runningContainers(serviceID string) (running []*docker.Controller) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, r := range w.tasks {
+		t, st := r.current()
+		c, ok := r.ctl.(*docker.Controller)
+		if ok && t.ServiceID == serviceID && t.Wanted() && st.State == swarm.TaskStateRunning {
+			running = append(running, c)
+		}
+	}
+	return running
+}
