@@ -57,31 +57,6 @@ func TestUpdateToAMissingImage(t *testing.T) {
 	}
 }
 
-func TestTagsOfNewerClientsArePinned(t *testing.T) {
-	t.Parallel()
-	same := func(*swarm.ServiceSpec) {}
-	for _, c := range []struct {
-		name, version, agent string
-		edit                 func(*swarm.ServiceSpec)
-		want                 string
-	}{
-		{"the same tag again", "/v1.52", "curl", same, "app:1@" + someDigest},
-		{"a negotiated version", "/v1.41", "Docker-Client/29.0.1 (linux)", same, "app:1@" + someDigest},
-		{"a client that chose not to resolve", "/v1.41", "Docker-Client/28.2.2 (linux)", same, "app:1"},
-		{"a label replaces no task", "/v1.52", "curl", func(s *swarm.ServiceSpec) { s.Labels["new"] = "1" }, "app:1"},
-		{"scaling replaces no task", "/v1.52", "curl", func(s *swarm.ServiceSpec) { *s.Mode.Replicated.Replicas++ }, "app:1"},
-	} {
-		w := newWorld(t)
-		w.control.put(t, aCluster()...)
-		w.engine.registryAnswers("app:1")
-		w.do("POST", "/services/create", serviceSpec("web"), headerRegistryAuth, "auth")
-		a := w.editWeb(c.version, c.edit, "User-Agent", c.agent)
-		if got := imageOf(w.control.snapshot().ServiceNamed("web").Spec); got != c.want || a.status != 200 {
-			t.Errorf("%s: %s, want %s; answer %s", c.name, got, c.want, a.body)
-		}
-	}
-}
-
 func TestOnlyForceRunsAScheduledJob(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

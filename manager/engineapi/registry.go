@@ -1,14 +1,12 @@
 package engineapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
-	"reflect"
 	"strings"
 	"time"
 
@@ -18,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/imagepin"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
 )
@@ -83,11 +82,6 @@ func (b *cancelingBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// digestWarning is Docker's warning about an image whose digest is unknown.
-const digestWarning = "image %s could not be accessed on a registry to record\nits digest. " +
-	"Each node will access %s independently,\npossibly leading to different nodes running different\n" +
-	"versions of the image.\n"
-
 // unpinned returns an image with its tag. ok is false if the image has a digest or an invalid name.
 func unpinned(image string) (tagged string, ok bool) {
 	named, err := reference.ParseNormalizedNamed(image)
@@ -97,40 +91,82 @@ func unpinned(image string) (tagged string, ok bool) {
 	return reference.FamiliarString(reference.TagNameOnly(named)), true
 }
 
-// leavesDigestToDaemon reports whether the daemon has to look up the digest of the image. Clients from API 1.30 on ask
-// /distribution themselves, but docker 29 may send the bare tag. old is the service that is updated, or nil.
-func leavesDigestToDaemon(r *http.Request, spec swarm.ServiceSpec, old *cluster.Service) bool {
-	if versions.LessThan(apiVersion(r), "1.30") {
-		return true
+// labelStackImage has the image of a stack's service as the Compose file names it.
+const labelStackImage = "com.docker.stack.image"
+
+// digestRule says what becomes of an image that a client sends without a digest.
+type digestRule int
+
+const (
+	// asSent leaves the image: clients from API 1.30 on ask /distribution themselves, or have chosen not to.
+	asSent digestRule = iota
+	// lookUp adds the registry's digest.
+	lookUp
+	// keepStored keeps the service's digest, because the client has asked the registry in vain.
+	keepStored
+	// keepUnlessAnswered is keepStored if the registry does not answer the daemon either, and otherwise asSent.
+	keepUnlessAnswered
+)
+
+// digestRuleFor returns the rule for a request. old is empty for a new service.
+func digestRuleFor(version, userAgent string, spec, old swarm.ServiceSpec) digestRule {
+	client, isDocker := strings.CutPrefix(userAgent, "Docker-Client/")
+	sameTag := imagepin.SameTag(spec.TaskTemplate, old.TaskTemplate)
+	switch {
+	case sameTag && redeploysStack(spec, old):
+		return keepStored // with --resolve-image never or changed, the client would have sent the digest
+	case versions.LessThan(version, "1.30"):
+		return lookUp
+	case !imagepin.HasDigest(old.TaskTemplate), spec.Labels[labelStackImage] != old.Labels[labelStackImage]:
+		return asSent
+	case !versions.LessThan(version, "1.52") || isDocker && !versions.LessThan(client, "29"):
+		return lookUp // "service update --image" of docker 29 forgets to ask; its other commands do not
+	case sameTag && isDocker:
+		return keepUnlessAnswered
 	}
-	client, isDocker := strings.CutPrefix(r.UserAgent(), "Docker-Client/")
-	if versions.LessThan(apiVersion(r), "1.52") && (!isDocker || versions.LessThan(client, "29")) {
-		return false
-	}
-	// A digest replaces all tasks, which "service scale" and a new label must not do.
-	return old == nil || imageOf(old.Spec) != imageOf(spec) ||
-		reflect.DeepEqual(old.Spec.Mode, spec.Mode) && maps.Equal(old.Spec.Labels, spec.Labels)
+	return asSent
 }
 
-// pinImage adds the digest to the service's image if the client leaves that to the daemon. It returns Docker's warning
-// if the digest cannot be found.
+// redeploysStack reports whether spec comes from a Compose file that names the same image as before. "service update"
+// sends the stored platforms back; "stack deploy" has platforms only from the registry.
+func redeploysStack(spec, old swarm.ServiceSpec) bool {
+	image := spec.Labels[labelStackImage]
+	return image != "" && image == old.Labels[labelStackImage] &&
+		imagepin.LosesPlatforms(spec.TaskTemplate, old.TaskTemplate)
+}
+
+// pinImage gives the service's image a digest as digestRuleFor says. old is the service that is updated, or nil. It
+// returns a warning if the registry's digest is not known.
 func (s *Server) pinImage(r *http.Request, spec *swarm.ServiceSpec, old *cluster.Service) []string {
+	old = cmp.Or(old, &cluster.Service{})
 	image, auth := imageOf(*spec), r.Header.Get(headerRegistryAuth)
+	task, stored := &spec.TaskTemplate, old.Spec.TaskTemplate
+	if redeploysStack(*spec, old.Spec) {
+		imagepin.KeepPlatforms(task, stored)
+	}
 	tagged, ok := unpinned(image)
-	if !ok || !leavesDigestToDaemon(r, *spec, old) {
+	if !ok {
 		return nil
 	}
-	if auth == "" && old != nil {
-		auth = old.RegistryAuth
-	}
-	digest, err := s.imageDigest(r.Context(), tagged, auth)
-	if err != nil {
+	switch digestRuleFor(apiVersion(r), r.UserAgent(), *spec, old.Spec) {
+	case asSent:
+		return nil
+	case keepUnlessAnswered:
+		if _, err := s.imageDigest(r.Context(), tagged, auth); err == nil {
+			return nil
+		}
+	case lookUp:
+		digest, err := s.imageDigest(r.Context(), tagged, cmp.Or(auth, old.RegistryAuth))
+		if err == nil {
+			task.ContainerSpec.Image = tagged + "@" + digest
+			return nil
+		}
 		s.cfg.Logger.Warn("image digest lookup failed", "image", image, "err", err,
-			"todo", "each node looks up the tag itself; check the image's name and the registry login")
-		return []string{fmt.Sprintf(digestWarning, image, image)}
+			"todo", "check the image's name and the registry login")
+	case keepStored:
 	}
-	spec.TaskTemplate.ContainerSpec.Image = tagged + "@" + digest
-	return nil
+	kept := imagepin.Keep(task, stored, "its registry did not tell the present one")
+	return []string{cmp.Or(kept, imagepin.NoDigestWarning(image))}
 }
 
 func (s *Server) imageDigest(ctx context.Context, image, auth string) (string, error) {
