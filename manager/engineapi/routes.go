@@ -49,6 +49,8 @@ func (s *Server) addRoutes() {
 		"POST /miniswarm/rebalance":            s.rebalance,
 		"POST /miniswarm/plan":                 asDryRun(s.dryRun),
 		"POST /miniswarm/check":                s.checkObjects,
+
+		"GET /miniswarm/services/{id}/warnings": serviceWarnings(s.nodeProxy),
 	} {
 		s.handleBoth(pattern, s.onLeader(e))
 	}

@@ -38,6 +38,11 @@ func TestWithAdvice(t *testing.T) {
 			errors.New(`Get "http://miniswarm/logs?stderr=1": command [ssh vm1] has exited: stderr=Permission denied`),
 			"cannot connect to the miniswarm daemon at ssh://vm1: Permission denied\nCheck that ssh",
 		},
+		{
+			"ssh://guest@vm1",
+			errors.New("Cannot connect to the Docker daemon at http://docker.example.com. Is the docker daemon running?"),
+			"cannot connect to the miniswarm daemon at ssh://guest@vm1: it does not run, or that user is not in the group",
+		},
 		{DefaultHost, fmt.Errorf("%w: %w", errNoAnswer, io.EOF), "the daemon did not answer: EOF\nThe connection"},
 		{
 			DefaultHost,

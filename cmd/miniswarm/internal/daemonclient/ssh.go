@@ -2,6 +2,7 @@ package daemonclient
 
 import (
 	"fmt"
+	"net/http"
 	"net/url"
 	"regexp"
 	"strings"
@@ -16,6 +17,16 @@ import (
 // on that machine.
 
 func isSSH(host string) bool { return strings.HasPrefix(host, "ssh://") }
+
+// ParallelRequests returns how many requests a command may send to the daemon at host at a time. Over ssh each needs a
+// login of its own: sshd drops some from 10 unfinished logins on, and "ufw limit" blocks from 6 in 30 s. Go's client
+// keeps two connections for further requests.
+func ParallelRequests(host string) int {
+	if isSSH(host) {
+		return http.DefaultMaxIdleConnsPerHost
+	}
+	return 16
+}
 
 // withDefaultSocket adds the daemon's socket to an ssh URL without a path, which would lead to the Docker Engine.
 func withDefaultSocket(host string) string {
@@ -48,14 +59,22 @@ func withHost(host string) client.Opt {
 // sshOutput finds what ssh printed in Docker's error. The URL before it has "stderr=" too in a request for logs.
 var sshOutput = regexp.MustCompile(`(?s)command \[ssh .*?: stderr=(.*)`)
 
+// sshRefused matches Docker's error if the docker command on that machine cannot open the socket. It lacks the cause,
+// and has an address that stands in for the real one.
+var sshRefused = regexp.MustCompile(`Cannot connect to the Docker daemon at (http://docker\.example\.com|` +
+	DefaultHost + `)\.`)
+
 // withSSHAdvice shortens Docker's error about a failed ssh command to what that command printed.
 func withSSHAdvice(err error, host string) error {
 	printed := sshOutput.FindStringSubmatch(err.Error())
-	if printed == nil && !client.IsErrConnectionFailed(err) {
-		return err
-	}
-	if printed != nil {
+	switch {
+	case printed != nil:
 		err = fmt.Errorf("cannot connect to the miniswarm daemon at %s: %s", host, strings.TrimSpace(printed[1]))
+	case sshRefused.MatchString(err.Error()):
+		err = fmt.Errorf("cannot connect to the miniswarm daemon at %s: "+
+			"it does not run, or that user is not in the group of its socket (usually docker)", host)
+	case !client.IsErrConnectionFailed(err):
+		return err
 	}
 	return advice.Add(err,
 		"Check that ssh logs in to that machine, that the docker command is installed there,\n"+

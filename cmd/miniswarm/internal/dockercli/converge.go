@@ -77,6 +77,14 @@ func waitForService(ctx context.Context, rc *recordingCLI, id string, quiet bool
 	if printIfScheduled(ctx, rc, id, quiet) {
 		return nil
 	}
+	err := waitUntilConverged(ctx, rc, id, quiet)
+	if err == nil {
+		printNodeWarnings(ctx, rc, id)
+	}
+	return err
+}
+
+func waitUntilConverged(ctx context.Context, rc *recordingCLI, id string, quiet bool) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	cl := rc.recorder().APIClient
@@ -125,6 +133,9 @@ func watchTasks(
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	began := time.Now()
+	// A canceled request closes its connection, and over ssh the next service's wait would need a new login.
+	requests, cancel := cancelLater(ctx, interruptGrace)
+	defer cancel()
 	var failures *taskFailures
 	var shown map[string]bool // the nodes whose reasons are on the screen
 	for {
@@ -133,8 +144,8 @@ func watchTasks(
 			return ctx.Err()
 		case <-tick.C:
 		}
-		svc, tasks, err := readService(ctx, cl, id)
-		if err != nil {
+		svc, tasks, err := readService(requests, cl, id)
+		if err != nil || ctx.Err() != nil {
 			continue // Docker's display reports it
 		}
 		if failures == nil {

@@ -76,6 +76,9 @@ type recordingClient struct {
 	nodeSpecs map[string]json.RawMessage
 	// inspected has an inspectedService for each service that a command has read, by id.
 	inspected sync.Map
+	// forced has the ids of the services that were updated with --force.
+	forced []string
+	images imageResolver
 }
 
 func (r *recordingClient) rememberName(id, name string) {
@@ -91,12 +94,21 @@ func (r *recordingClient) serviceName(id string) string { return cmp.Or(r.names[
 func (r *recordingClient) ServiceCreate(
 	ctx context.Context, spec swarm.ServiceSpec, opts swarm.ServiceCreateOptions,
 ) (swarm.ServiceCreateResponse, error) {
+	var warnings []string
+	if auth := opts.EncodedRegistryAuth; opts.QueryRegistry {
+		warnings = r.images.resolve(ctx, r.APIClient, &spec.TaskTemplate, swarm.TaskSpec{}, auth)
+		if err := refuseScheduleWithoutImage(ctx, r.APIClient, spec, auth); err != nil {
+			return swarm.ServiceCreateResponse{}, err
+		}
+		opts.QueryRegistry = false
+	}
 	if r.plan != nil {
-		r.planService(ctx, plannedService{Spec: spec}, opts.QueryRegistry, opts.EncodedRegistryAuth)
-		return swarm.ServiceCreateResponse{ID: spec.Name}, nil
+		r.planService(plannedService{Spec: spec, RegistryAuth: opts.EncodedRegistryAuth})
+		return swarm.ServiceCreateResponse{ID: spec.Name, Warnings: warnings}, nil
 	}
 	resp, err := r.APIClient.ServiceCreate(ctx, spec, opts)
 	if err == nil {
+		resp.Warnings = append(resp.Warnings, warnings...)
 		r.written = append(r.written, resp.ID)
 		r.rememberName(resp.ID, spec.Name)
 	}
@@ -106,17 +118,34 @@ func (r *recordingClient) ServiceCreate(
 func (r *recordingClient) ServiceUpdate(
 	ctx context.Context, id string, version swarm.Version, spec swarm.ServiceSpec, opts swarm.ServiceUpdateOptions,
 ) (swarm.ServiceUpdateResponse, error) {
+	var warnings []string
+	old, _ := r.lastRead(id)
+	if opts.QueryRegistry {
+		warnings = r.images.resolve(ctx, r.APIClient, &spec.TaskTemplate, old.task, opts.EncodedRegistryAuth)
+		opts.QueryRegistry = false
+	}
 	if r.plan != nil {
-		planned := plannedService{ID: id, Spec: spec, Rollback: opts.Rollback == "previous"}
-		r.planService(ctx, planned, opts.QueryRegistry, opts.EncodedRegistryAuth)
-		return swarm.ServiceUpdateResponse{}, nil
+		rollback := opts.Rollback == "previous"
+		r.planService(plannedService{ID: id, Spec: spec, Rollback: rollback, RegistryAuth: opts.EncodedRegistryAuth})
+		return swarm.ServiceUpdateResponse{Warnings: warnings}, nil
 	}
 	resp, err := r.updateService(ctx, id, version, spec, opts)
 	if err == nil {
+		resp.Warnings = append(resp.Warnings, warnings...)
 		r.written = append(r.written, id)
 		r.rememberName(id, spec.Name)
+		if spec.TaskTemplate.ForceUpdate > old.task.ForceUpdate {
+			r.forced = append(r.forced, id)
+		}
 	}
 	return resp, err
+}
+
+// planService adds a service to a dry run, with the image that a real request would have.
+func (r *recordingClient) planService(p plannedService) {
+	addTag(&p.Spec.TaskTemplate)
+	p.Resolved = true
+	r.plan.Services = append(r.plan.Services, p)
 }
 
 func (r *recordingClient) ServiceRemove(ctx context.Context, id string) error {

@@ -14,8 +14,11 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/command/formatter"
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/imagepin"
 	"github.com/miniswarm/miniswarm/internal/jobschedule"
 )
 
@@ -30,17 +33,36 @@ func nextRun(svc swarm.Service, s *jobschedule.Schedule, now time.Time) string {
 	return fmt.Sprintf("%s has the schedule %s. Next run: %s", svc.Spec.Name, s, next.Format(runTimeFormat))
 }
 
-// printIfScheduled reports whether the service is a job with a schedule, and prints its next run. No command waits
-// for such a job.
+// refuseScheduleWithoutImage returns an error for a new job with a schedule whose image is known to be missing. Other
+// services show that at once, by their tasks; this one would only at its first run.
+func refuseScheduleWithoutImage(ctx context.Context, cl client.APIClient, spec swarm.ServiceSpec, auth string) error {
+	t := spec.TaskTemplate
+	if spec.Labels[cluster.LabelSchedule] == "" || t.ContainerSpec == nil || imagepin.HasDigest(t) {
+		return nil
+	}
+	missing, err := checkImage(ctx, cl, t.ContainerSpec.Image, auth)
+	if missing != nil {
+		return missing
+	}
+	return err
+}
+
+// printIfScheduled reports whether the service is a job with a schedule, and prints the run that the command has
+// started, and the next one. No command waits for such a job.
 func printIfScheduled(ctx context.Context, rc *recordingCLI, id string, quiet bool) bool {
 	svc, _, err := rc.Client().ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
 	schedule, _ := jobschedule.Parse(svc.Spec.Labels)
 	if err != nil || schedule == nil {
 		return false
 	}
-	if !quiet {
-		fmt.Fprintln(rc.Out(), nextRun(svc, schedule, time.Now()))
+	if quiet {
+		return true
 	}
+	if slices.Contains(rc.recorder().forced, id) && svc.JobStatus != nil {
+		fmt.Fprintf(rc.Out(), "Started run %d of %s; 'miniswarm service runs %[2]s' shows its result.\n",
+			svc.JobStatus.JobIteration.Index, svc.Spec.Name)
+	}
+	fmt.Fprintln(rc.Out(), nextRun(svc, schedule, time.Now()))
 	return true
 }
 

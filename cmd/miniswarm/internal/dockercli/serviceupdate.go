@@ -15,7 +15,8 @@ const serviceUpdateAttempts = 4
 type inspectedService struct {
 	version swarm.Version
 	options swarm.ServiceInspectOptions
-	basis   string // see updateBasis
+	basis   string         // see updateBasis
+	task    swarm.TaskSpec // see imageAndForce
 }
 
 // updateBasis returns the parts of a service on which a command may have based its update, in a comparable form.
@@ -31,9 +32,29 @@ func (r *recordingClient) ServiceInspectWithRaw(
 ) (swarm.Service, []byte, error) {
 	s, raw, err := r.APIClient.ServiceInspectWithRaw(ctx, id, opts)
 	if err == nil {
-		r.inspected.Store(s.ID, inspectedService{s.Version, opts, updateBasis(s)})
+		r.inspected.Store(s.ID, inspectedService{s.Version, opts, updateBasis(s), imageAndForce(s.Spec.TaskTemplate)})
 	}
 	return s, raw, err
+}
+
+// imageAndForce returns a copy of the image, the platforms and ForceUpdate. Docker's commands edit the spec that they
+// have read.
+func imageAndForce(t swarm.TaskSpec) swarm.TaskSpec {
+	kept := swarm.TaskSpec{ForceUpdate: t.ForceUpdate}
+	if t.ContainerSpec != nil {
+		kept.ContainerSpec = &swarm.ContainerSpec{Image: t.ContainerSpec.Image}
+	}
+	if t.Placement != nil {
+		kept.Placement = &swarm.Placement{Platforms: t.Placement.Platforms}
+	}
+	return kept
+}
+
+// lastRead returns a service as the command has read it, if it has.
+func (r *recordingClient) lastRead(id string) (inspectedService, bool) {
+	stored, _ := r.inspected.Load(id)
+	read, known := stored.(inspectedService)
+	return read, known
 }
 
 // updateService tries again if only the leader has changed the service since the command read it, for example to mark
@@ -41,8 +62,7 @@ func (r *recordingClient) ServiceInspectWithRaw(
 func (r *recordingClient) updateService(
 	ctx context.Context, id string, version swarm.Version, spec swarm.ServiceSpec, opts swarm.ServiceUpdateOptions,
 ) (swarm.ServiceUpdateResponse, error) {
-	stored, _ := r.inspected.Load(id)
-	read, known := stored.(inspectedService)
+	read, known := r.lastRead(id)
 	resp, err := r.APIClient.ServiceUpdate(ctx, id, version, spec, opts)
 	for range serviceUpdateAttempts - 1 {
 		if !outOfSequence(err) || !known || read.version != version {

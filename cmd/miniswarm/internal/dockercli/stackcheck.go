@@ -7,12 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/command"
-	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/versions"
 	"golang.org/x/sync/errgroup"
@@ -134,10 +132,11 @@ const tooLarge = "the content is too large"
 var sizeLimits = map[string]string{"secret": "500 KiB", "config": "1000 KiB", "service": "4 MiB"}
 
 // missingImages returns the new images that neither their registry nor any node has, each with its first service.
+// An image that could not be checked gets a warning.
 func (d *deployment) missingImages(ctx context.Context, services []swarm.ServiceSpec) []objectProblem {
 	problems, seen := make([]objectProblem, len(services)), make(map[string]bool)
 	var g errgroup.Group
-	g.SetLimit(16)
+	g.SetLimit(daemonclient.ParallelRequests(d.rc.DockerEndpoint().Host))
 	for i, spec := range services {
 		image := spec.TaskTemplate.ContainerSpec.Image
 		mode := spec.Mode.Replicated
@@ -148,25 +147,21 @@ func (d *deployment) missingImages(ctx context.Context, services []swarm.Service
 			continue
 		}
 		seen[image] = true
-		header := make(http.Header)
+		var auth string
 		if d.sendAuth {
-			auth, _ := command.RetrieveAuthTokenFromImage(d.rc.ConfigFile(), image) // the deployment reports an error
-			header.Set(registry.AuthHeader, auth)
+			auth, _ = command.RetrieveAuthTokenFromImage(d.rc.ConfigFile(), image) // the deployment reports an error
 		}
 		g.Go(func() error {
-			path := "/miniswarm/images/check?image=" + url.QueryEscape(image)
-			answer, err := daemonclient.Open(ctx, d.rc.Client(), http.MethodGet, path, header, nil)
-			if err == nil {
-				return answer.Close()
+			if missing, err := checkImage(ctx, d.rc.Client(), image, auth); missing != nil {
+				problems[i] = objectProblem{Kind: "image", Name: spec.Name, Message: missing.Message}
+			} else if err != nil && ctx.Err() == nil { // an image that is not known to be missing is deployed
+				message := "deployed without a check: " + d.rc.describe(err)
+				problems[i] = objectProblem{Kind: "image", Name: spec.Name, Message: message, Warning: true}
 			}
-			r, ok := errors.AsType[*daemonclient.RefusalError](err)
-			if ok && r.Status == http.StatusUnprocessableEntity {
-				problems[i] = objectProblem{Kind: "image", Name: spec.Name, Message: r.Message}
-			}
-			return err
+			return nil
 		})
 	}
-	_ = g.Wait() // an image that is not known to be missing is deployed
+	_ = g.Wait() // no function returns an error
 	return slices.DeleteFunc(problems, func(p objectProblem) bool { return p.Message == "" })
 }
 

@@ -61,6 +61,8 @@ type deployment struct {
 	ids map[[2]string]string
 	// deployed has the services that the stack had before, by their names in the cluster.
 	deployed map[string]swarm.Service
+	// unchanged has the ids of those services that the deployment has left as they were.
+	unchanged []string
 	// variables has the variables of those services, as NAME=VALUE.
 	variables map[string]bool
 }
@@ -182,6 +184,12 @@ func managersTimedOut(err error) bool {
 func (d *deployment) waitForAll(ctx context.Context, keys []string) error {
 	var errs []error
 	for _, key := range keys {
+		if id := d.services[key]; slices.Contains(d.unchanged, id) {
+			if svc, tasks, err := readService(ctx, d.rc.Client(), id); err == nil && isStable(svc, tasks) {
+				printNodeWarnings(ctx, d.rc, id)
+				continue
+			}
+		}
 		if len(keys) > 1 && !d.quiet {
 			fmt.Fprintf(d.rc.Out(), "service %s_%s:\n", d.name, key)
 		}

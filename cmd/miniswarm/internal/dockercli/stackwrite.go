@@ -1,8 +1,10 @@
 package dockercli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -13,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/imagepin"
 )
 
 // createNetworks creates the networks that the stack does not have yet.
@@ -157,14 +160,35 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (err err
 		d.services[d.key(spec.Name)] = created.ID
 		return nil
 	}
-	fmt.Fprintf(d.rc.Out(), "Updating service %s (id: %s)\n", spec.Name, old.ID)
 	if d.resolveImage != "always" && c.Image == old.Spec.Labels[compose.LabelImage] {
 		c.Image, resolve = old.Spec.TaskTemplate.ContainerSpec.Image, false // with its digest
+		imagepin.KeepPlatforms(&spec.TaskTemplate, old.Spec.TaskTemplate)
 	}
 	keepSpelling(&spec, old.Spec)
 	d.services[d.key(spec.Name)] = old.ID
 	opts := swarm.ServiceUpdateOptions{EncodedRegistryAuth: auth, QueryRegistry: resolve}
-	return d.updateService(ctx, old.ID, spec, opts)
+	// An unchanged service is sent too: that renews its registry login, and makes the cluster retry what has failed.
+	if err := d.updateService(ctx, old.ID, spec, opts); err != nil {
+		return err
+	}
+	now, _, err := d.rc.Client().ServiceInspectWithRaw(ctx, old.ID, swarm.ServiceInspectOptions{})
+	if err == nil && isUnchanged(old, now) { // the wait for the service reports an error
+		d.unchanged = append(d.unchanged, old.ID)
+		fmt.Fprintf(d.rc.Out(), "Service %s is unchanged\n", spec.Name)
+	} else {
+		fmt.Fprintf(d.rc.Out(), "Updating service %s (id: %s)\n", spec.Name, old.ID)
+	}
+	return nil
+}
+
+// isUnchanged reports whether an update has neither changed a service, nor resumed its update, nor run it as a job.
+// Only the daemon can tell, because it adds defaults and replaces names by ids.
+func isUnchanged(old, now swarm.Service) bool {
+	u := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{})
+	none := &swarm.JobStatus{}
+	return reflect.DeepEqual(old.Spec, now.Spec) &&
+		u.State != swarm.UpdateStatePaused && u.State != swarm.UpdateStateRollbackPaused &&
+		cmp.Or(old.JobStatus, none).JobIteration == cmp.Or(now.JobStatus, none).JobIteration
 }
 
 // setIDs replaces the names that stand in for the ids of secrets and configs.

@@ -68,12 +68,13 @@ func findReplica(ctx context.Context, cl client.APIClient, ref string) (id, choi
 		}
 		return ref, "", nil
 	}
-	filter := filterOf("service", ref, "desired-state", "running")
-	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filter})
+	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", ref)})
 	if err != nil {
 		return "", "", err
 	}
-	tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool { return t.Status.State != swarm.TaskStateRunning })
+	tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool {
+		return t.Status.State != swarm.TaskStateRunning || isToRun(t) == 0
+	})
 	if len(tasks) == 0 {
 		return "", "", fmt.Errorf("no replica of service %[1]s is running; 'miniswarm service ps %[1]s' shows why "+
 			"(for a job, name a task ID from that list instead of the service)", ref)

@@ -1,0 +1,192 @@
+package dockercli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+var pinnedImage = "app:1@sha256:" + strings.Repeat("a", 64)
+
+// oneService is a daemon with one service, whose replica has run for an hour, and with a registry that is down.
+type oneService struct {
+	t    *testing.T
+	host string
+
+	mu         sync.Mutex // guards the fields below
+	service    swarm.Service
+	planned    swarm.ServiceSpec // of the last dry run
+	updates    int
+	imageCheck int // the status of the answer; 0 drops the connection
+}
+
+func startOneService(t *testing.T) *oneService {
+	t.Setenv("DOCKER_CONFIG", t.TempDir())
+	d := &oneService{t: t, imageCheck: http.StatusNoContent}
+	server := httptest.NewServer(d)
+	t.Cleanup(server.Close)
+	d.host = "tcp://" + server.Listener.Addr().String()
+	return d
+}
+
+func (d *oneService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	w.Header().Set("Api-Version", "1.51")
+	w.Header().Set("Content-Type", "application/json")
+	var answer any = struct{}{}
+	switch path := strings.TrimPrefix(r.URL.Path, "/v1.51"); {
+	case strings.HasPrefix(path, "/distribution/"):
+		w.WriteHeader(http.StatusGatewayTimeout)
+		answer = map[string]string{"message": "no answer"}
+	case path == "/miniswarm/images/check" && d.imageCheck == 0:
+		panic(http.ErrAbortHandler)
+	case path == "/miniswarm/images/check":
+		w.WriteHeader(d.imageCheck)
+		answer = map[string]string{"message": "no such image"}
+	case path == "/miniswarm/plan":
+		var plan planRequest
+		_ = json.NewDecoder(r.Body).Decode(&plan)
+		d.planned = plan.Services[0].Spec
+	case path == "/info":
+		answer = json.RawMessage(`{"Swarm":{"ControlAvailable":true}}`)
+	case path == "/networks", path == "/nodes", path == "/services" && d.service.ID == "":
+		answer = []any{}
+	case path == "/services":
+		answer = []swarm.Service{d.service}
+	case path == "/services/create", strings.HasSuffix(path, "/update"):
+		d.updates++
+		d.service.ID, d.service.Spec = "id", swarm.ServiceSpec{}
+		_ = json.NewDecoder(r.Body).Decode(&d.service.Spec)
+		answer = d.service
+	case strings.HasSuffix(path, "/warnings"):
+		answer = json.RawMessage(`{"Warnings":[{"Nodes":["vm1","vm3"],"Message":"port \u001b[2Jin use"}]}`)
+	case strings.HasPrefix(path, "/services/"):
+		answer = d.service
+	case path == "/tasks":
+		status := swarm.TaskStatus{State: swarm.TaskStateRunning, Timestamp: time.Now().Add(-time.Hour)}
+		answer = []swarm.Task{{ID: "task", Slot: 1, DesiredState: swarm.TaskStateRunning, Status: status}}
+	}
+	_ = json.NewEncoder(w).Encode(answer)
+}
+
+func (d *oneService) edit(change func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	change()
+}
+
+// run runs a command line, with a Compose file as its input, and returns all that it prints.
+func (d *oneService) run(line string) string {
+	ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
+	defer cancel()
+	var out strings.Builder
+	in := io.NopCloser(strings.NewReader("services: {web: {image: 'app:1', deploy: {replicas: 1}}}"))
+	args := strings.Fields(line)
+	for _, n := range Nouns() {
+		if n.Name != args[0] {
+			continue
+		}
+		if err := n.Run(ctx, Env{Stdin: in, Stdout: &out, Stderr: &out, Host: d.host}, args[1:]); err != nil {
+			fmt.Fprintln(&out, "error:", err)
+		}
+	}
+	return out.String()
+}
+
+// deployPinned deploys the stack as if the registry had answered.
+func (d *oneService) deployPinned() {
+	d.run("stack deploy -d -c - s")
+	d.edit(func() {
+		d.service.Spec.TaskTemplate.ContainerSpec.Image = pinnedImage
+		d.service.Spec.TaskTemplate.Placement = &swarm.Placement{Platforms: []swarm.Platform{{OS: "linux"}}}
+	})
+}
+
+func TestSilentRegistryLeavesTheDigest(t *testing.T) {
+	for _, c := range []struct{ line, image, says string }{
+		{"stack deploy -d -c - s", pinnedImage, "keeps the digest"},
+		{"stack deploy --dry-run -c - s", pinnedImage, "keeps the digest"},
+		{"stack deploy -d --resolve-image changed -c - s", pinnedImage, "s_web is unchanged"},
+		{"service update -d --image docker.io/library/app:1 s_web", pinnedImage, "keeps the digest"},
+		{"service update --dry-run --image app:1 s_web", pinnedImage, "keeps the digest"},
+		{"service update -d --image app:2 s_web", "app:2", "could not be accessed"},
+		{"service update -d --no-resolve-image --image app:1 s_web", "app:1", "s_web"},
+	} {
+		d := startOneService(t)
+		d.deployPinned()
+		out := d.run(c.line)
+		d.edit(func() {
+			got := d.service.Spec.TaskTemplate
+			if strings.Contains(c.line, "--dry-run") {
+				got = d.planned.TaskTemplate
+			}
+			if got.ContainerSpec.Image != c.image || len(got.Placement.Platforms) != 1 || !strings.Contains(out, c.says) {
+				t.Errorf("%s: %s on %v; it printed:\n%s", c.line, got.ContainerSpec.Image, got.Placement.Platforms, out)
+			}
+		})
+	}
+}
+
+func TestUnchangedDeployDoesNotWait(t *testing.T) {
+	d := startOneService(t)
+	d.deployPinned()
+	out := d.run("stack deploy -c - s")
+	if !strings.HasSuffix(out, "Service s_web is unchanged\nWarning: service s_web on vm1, vm3: port in use\n") {
+		t.Errorf("it printed:\n%s", out)
+	}
+	d.edit(func() { d.service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused} })
+	if out := d.run("stack deploy -d -c - s"); !strings.Contains(out, "Updating service s_web") {
+		t.Errorf("for a paused update it printed:\n%s", out)
+	}
+	d.edit(func() {
+		if d.updates != 3 {
+			t.Errorf("%d of 3 deployments reached the daemon", d.updates)
+		}
+	})
+}
+
+func TestDroppedImageCheckIsNamed(t *testing.T) {
+	d := startOneService(t)
+	d.edit(func() { d.imageCheck = 0 })
+	out := d.run("stack deploy -d -c - s")
+	if !strings.Contains(out, "services.web.image: deployed without a check") || strings.Contains(out, "error:") {
+		t.Errorf("it printed:\n%s", out)
+	}
+}
+
+func TestScheduledJobCommands(t *testing.T) {
+	d := startOneService(t)
+	const create = "service create --name job --schedule @daily "
+	d.edit(func() { d.imageCheck = http.StatusUnprocessableEntity })
+	for _, line := range []string{create + "app:1", create + "--dry-run app:1"} {
+		if out := d.run(line); !strings.Contains(out, "error: Error response from daemon: no such image") {
+			t.Errorf("%s printed:\n%s", line, out)
+		}
+	}
+	d.run(create + "--no-resolve-image app:1")
+	d.edit(func() {
+		if d.updates != 1 || d.service.Spec.Labels[cluster.LabelSchedule] == "" {
+			t.Errorf("%d services were created: %v", d.updates, d.service.Spec.Labels)
+		}
+		d.service.JobStatus = &swarm.JobStatus{JobIteration: swarm.Version{Index: 4}}
+	})
+	for line, starts := range map[string]bool{
+		"service update --force job": true, "service restart job": true, "service update --env-add A=1 job": false,
+	} {
+		if out := d.run(line); strings.Contains(out, "Started run 4 of job") != starts {
+			t.Errorf("%s printed:\n%s", line, out)
+		}
+	}
+}

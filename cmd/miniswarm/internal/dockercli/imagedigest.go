@@ -1,0 +1,117 @@
+package dockercli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/distribution/reference"
+	"github.com/docker/docker/api/types/registry"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/imagepin"
+)
+
+// imageResolver gives images their tag, digest and platforms, for real requests and dry runs alike. Docker's client
+// would do that too, but drops a service's digest if the registry does not answer.
+type imageResolver struct {
+	// answers has one answer for each image and login: the services of a stack get the same digest, and wait only once
+	// for a silent registry.
+	answers map[[2]string]registryAnswer
+}
+
+type registryAnswer struct {
+	found registry.DistributionInspect
+	err   error
+}
+
+// addTag gives the image of t the tag "latest" if it has none. It returns nil for a name that the daemon will refuse.
+func addTag(t *swarm.TaskSpec) reference.Named {
+	if t.ContainerSpec == nil {
+		return nil
+	}
+	c := *t.ContainerSpec
+	named, err := reference.ParseNormalizedNamed(c.Image)
+	if err != nil {
+		return nil
+	}
+	c.Image, t.ContainerSpec = reference.FamiliarString(reference.TagNameOnly(named)), &c
+	return named
+}
+
+// resolve asks the registry about the image of t. old is what the service has now; it is empty for a new service. If
+// the registry does not tell, resolve returns a warning.
+func (r *imageResolver) resolve(
+	ctx context.Context, cl client.APIClient, t *swarm.TaskSpec, old swarm.TaskSpec, auth string,
+) (warnings []string) {
+	named := addTag(t)
+	if named == nil {
+		return nil
+	}
+	image := t.ContainerSpec.Image
+	found, err := r.ask(ctx, cl, image, auth)
+	if err != nil {
+		cause := "its registry did not tell the present one (" +
+			strings.TrimPrefix(err.Error(), "Error response from daemon: ") + ")"
+		return []string{cmp.Or(imagepin.Keep(t, old, cause), imagepin.NoDigestWarning(image))}
+	}
+	if _, pinned := named.(reference.Digested); !pinned {
+		t.ContainerSpec.Image += "@" + found.Descriptor.Digest.String()
+	}
+	if len(found.Platforms) == 0 {
+		return nil
+	}
+	placement := *cmp.Or(t.Placement, &swarm.Placement{})
+	placement.Platforms, t.Placement = nil, &placement
+	for _, p := range found.Platforms {
+		if strings.EqualFold(p.Architecture, "arm") {
+			p.Architecture = "" // nodes report a variant, such as armv7l
+		}
+		placement.Platforms = append(placement.Platforms, swarm.Platform{Architecture: p.Architecture, OS: p.OS})
+	}
+	return nil
+}
+
+func (r *imageResolver) ask(
+	ctx context.Context, cl client.APIClient, image, auth string,
+) (registry.DistributionInspect, error) {
+	key := [2]string{image, auth}
+	a, ok := r.answers[key]
+	if !ok {
+		if r.answers == nil {
+			r.answers = make(map[[2]string]registryAnswer)
+		}
+		a.found, a.err = cl.DistributionInspect(ctx, image, auth)
+		r.answers[key] = a
+	}
+	return a.found, a.err
+}
+
+// checkImage returns the daemon's refusal if neither the registry nor any node has the image. err means that the daemon
+// could not be asked.
+func checkImage(
+	ctx context.Context, cl client.APIClient, image, auth string,
+) (missing *daemonclient.RefusalError, err error) {
+	header := make(http.Header)
+	if auth != "" {
+		header.Set(registry.AuthHeader, auth)
+	}
+	path := "/miniswarm/images/check?image=" + url.QueryEscape(image)
+	answer, err := daemonclient.Open(ctx, cl, http.MethodGet, path, header, nil)
+	refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
+	switch {
+	case err == nil:
+		return nil, answer.Close()
+	case refused && refusal.Status == http.StatusUnprocessableEntity:
+		return refusal, nil
+	case refused && refusal.Status == http.StatusNotFound: // an earlier release has no such check
+		return nil, nil
+	}
+	return nil, fmt.Errorf("cannot check whether image %s exists: %w", image, failedRead(err))
+}

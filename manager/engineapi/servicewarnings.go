@@ -1,0 +1,110 @@
+package engineapi
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"net/http/httputil"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/imagepin"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
+)
+
+const (
+	// warningsTimeout limits the wait for all nodes. A node that does not answer has no warnings.
+	warningsTimeout = 3 * time.Second
+	// warningQueries is how many nodes are asked at a time.
+	warningQueries = 32
+)
+
+// serviceWarning is something that is wrong with a running service, and that only its nodes know.
+type serviceWarning struct {
+	Nodes   []string
+	Message string
+}
+
+// serviceWarnings returns the endpoint GET /miniswarm/services/{id}/warnings, which asks the nodes through proxy.
+func serviceWarnings(proxy func(c Control, nodeID, operation string) *httputil.ReverseProxy) endpoint {
+	return func(c Control, w http.ResponseWriter, r *http.Request) error {
+		snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
+		if err != nil {
+			return err
+		}
+		ports := slices.DeleteFunc(slices.Clone(svc.Endpoint.Ports), func(p swarm.PortConfig) bool {
+			return p.PublishMode == swarm.PortConfigPublishModeHost // a conflict there fails the task
+		})
+		ctx, cancel := context.WithTimeout(r.Context(), warningsTimeout)
+		defer cancel()
+		var mu sync.Mutex
+		nodes := make(map[string][]string) // by message; guarded by mu
+		var g errgroup.Group
+		g.SetLimit(warningQueries)
+		for _, id := range nodesWithWarnings(snap, svc, len(ports) > 0) {
+			g.Go(func() error {
+				messages, err := askForWarnings(ctx, proxy(c, id, "").Transport, svc.ID, ports)
+				mu.Lock()
+				defer mu.Unlock()
+				for _, m := range messages {
+					nodes[m] = append(nodes[m], objects.NodeName(snap, id))
+				}
+				return err
+			})
+		}
+		_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not answer either
+		warnings := []serviceWarning{}
+		for _, m := range slices.Sorted(maps.Keys(nodes)) {
+			slices.Sort(nodes[m])
+			warnings = append(warnings, serviceWarning{Nodes: nodes[m], Message: m})
+		}
+		httpapi.WriteJSON(w, http.StatusOK, map[string]any{"Warnings": warnings})
+		return nil
+	}
+}
+
+// nodesWithWarnings returns the nodes that may have warnings about a service: all for ports in the routing mesh, and
+// those with replicas for an image without a digest.
+func nodesWithWarnings(snap *cluster.Snapshot, svc *cluster.Service, inMesh bool) (ids []string) {
+	pulled := make(map[string]bool)
+	if !imagepin.HasDigest(svc.Spec.TaskTemplate) {
+		for t := range snap.TasksOfService(svc.ID) {
+			pulled[t.NodeID] = pulled[t.NodeID] || t.Running()
+		}
+	}
+	for n := range snap.Nodes() {
+		if n.Status.State == swarm.NodeStateReady && (inMesh || pulled[n.ID]) {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+func askForWarnings(
+	ctx context.Context, node http.RoundTripper, serviceID string, ports []swarm.PortConfig,
+) (messages []string, err error) {
+	body, err := json.Marshal(ports)
+	if err != nil {
+		return nil, err
+	}
+	url := "http://node/service-warnings/" + serviceID
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	resp, err := node.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	err = decodeAnswer(resp, &messages)
+	return messages, err
+}
