@@ -22,6 +22,7 @@ const module = "github.com/miniswarm/miniswarm/"
 // packages below it (manager/engineapi/internal/logs belongs to manager/engineapi) unless they have their own entry.
 // Imports go down the layers of docs/architecture.md, never up.
 var mayImport = map[string][]string{
+	"internal/settings":      {"cluster"},
 	"internal/dualstack":     {},
 	"internal/enginedial":    {},
 	"internal/enginemock":    {},
@@ -97,10 +98,14 @@ var mayImport = map[string][]string{
 	"trouble":                 {"internal/logthrottle"},
 }
 
+// vocabulary may be imported by every package that may import cluster.
+var vocabulary = []string{"internal/settings"}
+
 // pure packages, and the packages below them, compute values from values: no I/O, no clock, no goroutines. Of other
 // modules and the standard library they may import only pureImports.
 var pure = []string{
 	"internal/dualstack", "internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan",
+	"internal/settings",
 }
 
 var pureImports = []string{
@@ -110,7 +115,7 @@ var pureImports = []string{
 	"strings", "text/tabwriter", "text/template", "text/template/parse", "time", "unicode", "unicode/utf8", "unsafe",
 	"github.com/docker/docker/api/types/container", "github.com/docker/docker/api/types/mount",
 	"github.com/docker/docker/api/types/network", "github.com/docker/docker/api/types/swarm",
-	"github.com/docker/go-units", "github.com/tidwall/btree",
+	"github.com/docker/go-units", "github.com/tidwall/btree", "github.com/xrash/smetrics",
 }
 
 // importers lists, for each foreign package that must stay behind one of ours, who may import it.
@@ -190,7 +195,11 @@ func TestImportsGoDown(t *testing.T) {
 			if !ok {
 				continue
 			}
-			if other := entryOf(ours); other != entry && !slices.Contains(mayImport[entry], other) {
+			other := entryOf(ours)
+			if slices.Contains(vocabulary, other) && slices.Contains(mayImport[entry], "cluster") {
+				continue
+			}
+			if other != entry && !slices.Contains(mayImport[entry], other) {
 				t.Errorf("%s imports %s: %s may import %v", path, ours, entry, mayImport[entry])
 			}
 		}

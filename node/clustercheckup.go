@@ -72,6 +72,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.RootRotation(snap, now),
 		checkup.Versions(c.Nodes),
 		checkup.Services(snap, now),
+		checkup.Labels(snap),
 		checkup.SpareCapacity(snap, now),
 		c.Findings)
 	doctor.Sort(c.Findings)

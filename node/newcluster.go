@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/netip"
@@ -10,23 +11,17 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/httperr"
 )
 
-// Defaults of a new cluster. Those that users can see are Swarm's; heartbeats and ticks are faster.
+// Defaults of what users cannot set with miniswarm's commands, as in Swarm. Package settings has the others.
 const (
-	defaultTaskHistory      = 5
-	defaultSnapshotInterval = 10000
-	defaultSlowFollowers    = 500
-	defaultHeartbeatTick    = 1
-	defaultElectionTick     = 10
-	defaultHeartbeat        = time.Second
-	defaultCertExpiry       = 90 * 24 * time.Hour
-	defaultSubnetSize       = 24
-	defaultDataPathPort     = 4789
-	defaultPool             = "10.0.0.0/8"
-	meshKeySize             = 32
+	defaultSlowFollowers = 500
+	defaultHeartbeatTick = 1
+	defaultElectionTick  = 10
+	meshKeySize          = 32
 )
 
 // newCluster is what init decides about a cluster.
@@ -95,54 +90,24 @@ func (nc *newCluster) clusterObject() (*cluster.Cluster, error) {
 			"try again, and see 'dmesg' if that fails too", err)
 	}
 	c.ID = nc.clusterID
-	c.Spec = withDefaults(nc.req.Spec)
+	c.Spec = nc.req.Spec
 	c.Spec.EncryptionConfig.AutoLockManagers = nc.req.AutoLockManagers
 	c.TLSInfo, c.LastForcedRotation = root.TLSInfo(), c.Spec.CAConfig.ForceRotate
 	c.DefaultAddrPool, c.SubnetSize, c.DataPathPort = nc.req.DefaultAddrPool, nc.req.SubnetSize, nc.req.DataPathPort
-	if len(c.DefaultAddrPool) == 0 {
-		c.DefaultAddrPool = []string{defaultPool}
-	}
-	if c.SubnetSize == 0 {
-		c.SubnetSize = defaultSubnetSize
-	}
-	if c.DataPathPort == 0 {
-		c.DataPathPort = defaultDataPathPort
-	}
-	return c, nil
+	return c, fillDefaults(&c.ClusterInfo)
 }
 
-// withDefaults sets what the caller of init left zero.
-func withDefaults(s swarm.Spec) swarm.Spec {
+// fillDefaults sets what the caller of init left zero.
+func fillDefaults(c *swarm.ClusterInfo) error {
+	s := &c.Spec
 	s.Name = cluster.ClusterName
 	if s.Labels == nil {
 		s.Labels = map[string]string{}
 	}
-	if s.Orchestration.TaskHistoryRetentionLimit == nil {
-		limit := int64(defaultTaskHistory)
-		s.Orchestration.TaskHistoryRetentionLimit = &limit
-	}
-	if s.Raft.SnapshotInterval == 0 {
-		s.Raft.SnapshotInterval = defaultSnapshotInterval
-	}
-	if s.Raft.KeepOldSnapshots == nil {
-		s.Raft.KeepOldSnapshots = new(uint64)
-	}
-	if s.Raft.LogEntriesForSlowFollowers == 0 {
-		s.Raft.LogEntriesForSlowFollowers = defaultSlowFollowers
-	}
-	if s.Raft.HeartbeatTick == 0 {
-		s.Raft.HeartbeatTick = defaultHeartbeatTick
-	}
-	if s.Raft.ElectionTick == 0 {
-		s.Raft.ElectionTick = defaultElectionTick
-	}
-	if s.Dispatcher.HeartbeatPeriod == 0 {
-		s.Dispatcher.HeartbeatPeriod = defaultHeartbeat
-	}
-	if s.CAConfig.NodeCertExpiry == 0 {
-		s.CAConfig.NodeCertExpiry = defaultCertExpiry
-	}
-	return s
+	s.Raft.LogEntriesForSlowFollowers = cmp.Or(s.Raft.LogEntriesForSlowFollowers, defaultSlowFollowers)
+	s.Raft.HeartbeatTick = cmp.Or(s.Raft.HeartbeatTick, defaultHeartbeatTick)
+	s.Raft.ElectionTick = cmp.Or(s.Raft.ElectionTick, defaultElectionTick)
+	return settings.FillDefaults(c)
 }
 
 // checkInit refuses settings that a new cluster cannot have, in Docker's words.
@@ -158,6 +123,9 @@ func checkInit(req *swarm.InitRequest) error {
 			return httperr.BadRequest("%v", err)
 		}
 	}
+	if err := settings.Validate(settings.Cluster, req.Spec.Labels); err != nil {
+		return httperr.BadRequest("%v", err)
+	}
 	if err := identity.CheckExternalCAs(req.Spec.CAConfig.ExternalCAs); err != nil {
 		return httperr.BadRequest("%v", err)
 	}
@@ -167,7 +135,7 @@ func checkInit(req *swarm.InitRequest) error {
 // checkPools refuses address pools that cannot be divided into subnets.
 func checkPools(pools []string, size uint32) error {
 	if size == 0 {
-		size = defaultSubnetSize
+		size = uint32(settings.SubnetSize.Int(nil))
 	}
 	if size > 29 {
 		return httperr.BadRequest("subnet size is out of range: %d", size)

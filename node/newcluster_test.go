@@ -3,6 +3,7 @@ package node
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 )
@@ -29,9 +30,16 @@ func TestAddressPoolsAreChecked(t *testing.T) {
 }
 
 func TestDefaultsOfANewCluster(t *testing.T) {
+	withDefaults := func(s swarm.Spec) swarm.Spec {
+		c := swarm.ClusterInfo{Spec: s}
+		if err := fillDefaults(&c); err != nil {
+			t.Fatal(err)
+		}
+		return c.Spec
+	}
 	s := withDefaults(swarm.Spec{})
 	if s.Name != "default" || *s.Orchestration.TaskHistoryRetentionLimit != 5 ||
-		s.Dispatcher.HeartbeatPeriod != defaultHeartbeat || s.CAConfig.NodeCertExpiry != defaultCertExpiry {
+		s.Dispatcher.HeartbeatPeriod != time.Second || s.CAConfig.NodeCertExpiry != 90*24*time.Hour {
 		t.Errorf("defaults are %+v", s)
 	}
 	none := int64(0)

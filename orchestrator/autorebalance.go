@@ -2,29 +2,20 @@ package orchestrator
 
 import (
 	"cmp"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // RebalanceAfter returns the quiet time of automatic rebalancing that the cluster's labels set, 0 if it is off.
 func RebalanceAfter(labels map[string]string) (time.Duration, error) {
-	text := cmp.Or(labels[cluster.LabelRebalanceAfter], "5m")
-	quiet, err := time.ParseDuration(text)
-	if err != nil || quiet < time.Second {
-		return 0, fmt.Errorf("invalid --rebalance-after %q: use a duration of at least 1s, such as 5m "+
-			"(--rebalance off turns automatic rebalancing off)", text)
+	after, mode := settings.RebalanceAfter, settings.Rebalance
+	err := cmp.Or(after.Validate(labels[after.Label]), mode.Validate(labels[mode.Label]))
+	if err != nil || mode.Text(labels) != "auto" {
+		return 0, err
 	}
-	switch mode := labels[cluster.LabelRebalance]; strings.ToLower(mode) {
-	case "auto":
-		return quiet, nil
-	case "", "off":
-		return 0, nil
-	default:
-		return 0, fmt.Errorf("invalid rebalance mode %q: use auto or off", mode)
-	}
+	return after.Duration(labels), nil
 }
 
 // AutoRebalancer decides when a cluster rebalances by itself: once, when no node has changed for the quiet time. To its

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 const (
@@ -38,9 +39,9 @@ func noAddressOn(network string) string {
 }
 
 // defaultPool is the range of the subnets unless the cluster was created with other ranges.
-var defaultPool = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
+var defaultPool = []netip.Prefix{netip.MustParsePrefix(settings.AddressPool.Default)}
 
-const defaultSubnetBits = 24
+var defaultSubnetBits = int(settings.SubnetSize.Int(nil))
 
 // network is what the planner keeps about one network between passes.
 type network struct {

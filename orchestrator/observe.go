@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // Observe updates the planner after one committed change. Every change must be observed once and in order.
@@ -36,7 +37,7 @@ func cast[T cluster.Object](o cluster.Object) T {
 func (p *Planner) observeCluster(c *cluster.Cluster) {
 	p.accounts.SetCluster(c)
 	p.encryptAll = c.EncryptsAll()
-	p.historyLimit, p.addressPools, p.subnetBits = defaultHistory, defaultPool, defaultSubnetBits
+	p.historyLimit, p.addressPools, p.subnetBits = int(settings.TaskHistory.Int(nil)), defaultPool, defaultSubnetBits
 	if c != nil {
 		if limit := c.Spec.Orchestration.TaskHistoryRetentionLimit; limit != nil {
 			p.historyLimit = int(*limit)

@@ -9,10 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-const (
-	defaultHistory     = 5
-	defaultStopTimeout = time.Minute
-)
+const defaultStopTimeout = time.Minute
 
 var noTime time.Time
 

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -19,8 +19,7 @@ import (
 
 // BindingVolume returns the name of a volume that binds the service's replicas to their nodes, "" if they may move.
 func BindingVolume(s *cluster.Service) string {
-	stay, err := strconv.ParseBool(cmp.Or(s.Spec.Labels[cluster.LabelStayWithVolumes], "true"))
-	if modeOf(s) != replicated || err == nil && !stay {
+	if modeOf(s) != replicated || !settings.StayWithVolumes.Bool(s.Spec.Labels) {
 		return ""
 	}
 	return localVolume(s.Spec.TaskTemplate.ContainerSpec)

@@ -4,11 +4,10 @@ import (
 	"cmp"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 const (
-	// snapshotEvery is the number of entries between snapshots if the cluster's SnapshotInterval is 0.
-	snapshotEvery = 10_000
 	// MinKeepEntries is the least number of entries that stay in memory before a snapshot, even if the cluster's
 	// LogEntriesForSlowFollowers is lower, as Swarm's default of 500 is. A follower that is behind only by the delay of
 	// the network must not need a snapshot.
@@ -26,7 +25,7 @@ func (a *applier) applySettings(c *cluster.Cluster) {
 			snapshots = *n
 		}
 	}
-	a.snapshots.every = cmp.Or(a.s.cfg.SnapshotEvery, every, snapshotEvery)
+	a.snapshots.every = cmp.Or(a.s.cfg.SnapshotEvery, every, uint64(settings.SnapshotInterval.Int(nil)))
 	a.s.keepEntries.Store(cmp.Or(a.s.cfg.KeepEntries, max(keep, MinKeepEntries)))
 	a.s.keepSnapshots.Store(snapshots)
 }

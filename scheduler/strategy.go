@@ -1,10 +1,10 @@
 package scheduler
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // Strategy says how the nodes that pass all filters are ranked.
@@ -23,13 +23,8 @@ const LabelStrategy = "miniswarm.strategy"
 
 // ParseStrategy returns the strategy with that name, Spread for "".
 func ParseStrategy(name string) (Strategy, error) {
-	switch Strategy(strings.ToLower(strings.TrimSpace(name))) {
-	case "", Spread:
-		return Spread, nil
-	case Pack:
-		return Pack, nil
-	}
-	return Spread, fmt.Errorf("unknown strategy %q: use spread or pack", name)
+	return Strategy(settings.Strategy.Text(map[string]string{LabelStrategy: name})),
+		settings.Strategy.Validate(strings.TrimSpace(name))
 }
 
 // StrategyOf returns the strategy of a cluster, which may be nil.
@@ -37,8 +32,7 @@ func StrategyOf(c *cluster.Cluster) Strategy {
 	if c == nil {
 		return Spread
 	}
-	s, _ := ParseStrategy(c.Spec.Labels[LabelStrategy]) // the API refuses other names
-	return s
+	return Strategy(settings.Strategy.Text(c.Spec.Labels))
 }
 
 // Packs reports whether the strategy packs tasks like t.

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -52,7 +53,7 @@ type Timing struct {
 }
 
 func (t Timing) withDefaults(c *cluster.Cluster) Timing {
-	heartbeat := time.Second
+	heartbeat := settings.Heartbeat.Duration(nil)
 	if c != nil {
 		heartbeat = cmp.Or(c.Spec.Dispatcher.HeartbeatPeriod, heartbeat)
 	}

@@ -14,21 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// applyEncryptionFlags turns 'init --encrypt' and 'update --rotate-network-keys' into labels of the cluster.
-func applyEncryptionFlags(c *cli.Context, spec *swarm.Spec) {
-	set := func(flag, label, value string) {
-		if !c.Bool(flag) {
-			return
-		}
-		if spec.Labels == nil {
-			spec.Labels = make(map[string]string)
-		}
-		spec.Labels[label] = value
-	}
-	set("encrypt", cluster.LabelEncrypt, "true")
-	set("rotate-network-keys", cluster.LabelKeyRotation, time.Now().UTC().Format(time.RFC3339Nano))
-}
-
 // confirmEncryption returns an error if init was asked to encrypt and the cluster does not. The cluster may have
 // existed before, and the daemon may be of a version that ignores the label.
 func confirmEncryption(ctx context.Context, c *cli.Context, cl *client.Client, existed bool) error {

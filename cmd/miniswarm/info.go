@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 func infoCommand(e *env) *cli.Command {
@@ -53,7 +54,7 @@ func runInfo(e *env, c *cli.Context) error {
 	return nil
 }
 
-// printSwarmInfo prints what "docker info" prints about the swarm, in the same format.
+// printSwarmInfo prints what "docker info" prints about the swarm, in the same format, and miniswarm's settings.
 func printSwarmInfo(w io.Writer, s swarm.Info) {
 	fmt.Fprintf(w, "Swarm: %s\n", s.LocalNodeState)
 	if s.LocalNodeState == swarm.LocalNodeStateInactive || s.LocalNodeState == swarm.LocalNodeStateLocked {
@@ -111,4 +112,10 @@ func printSettings(w io.Writer, cl *swarm.ClusterInfo) {
 	}
 	fmt.Fprintf(w, " Autolock Managers: %v\n", cl.Spec.EncryptionConfig.AutoLockManagers)
 	fmt.Fprintf(w, " Root Rotation In Progress: %v\n", cl.RootRotationInProgress)
+	fmt.Fprintln(w, " Settings of miniswarm:")
+	for _, s := range settings.Of(settings.Cluster) {
+		if s.Label != "" && s.Default != "" {
+			fmt.Fprintf(w, "  %s: %s\n", s.Name, s.Text(cl.Spec.Labels))
+		}
+	}
 }

@@ -3,12 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // The first lines that init and join print are worded as Docker's, because scripts look for them.
@@ -24,28 +25,8 @@ miniswarm init --advertise-addr 192.168.1.10
 miniswarm init --advertise-addr eth1 --autolock
 miniswarm init --external-ca protocol=cfssl,url=https://ca:8888,cacert=ca.pem`,
 		Flags: append(
-			append(addressFlags(), settingsFlags()...),
+			append(addressFlags(), settingFlags(settings.AtCreation)...),
 			availabilityFlag(),
-			&cli.BoolFlag{
-				Name:  "autolock",
-				Usage: "Require an unlock key when a manager restarts; enter it with 'miniswarm unlock'",
-			},
-			&cli.UintFlag{
-				Name:        "data-path-port",
-				DefaultText: "4789",
-				Usage:       "UDP port for traffic between containers on different nodes",
-			},
-			&cli.StringSliceFlag{
-				Name:        "default-addr-pool",
-				DefaultText: "10.0.0.0/8",
-				Usage:       "Address ranges for the cluster's networks, in CIDR notation",
-			},
-			&cli.UintFlag{
-				Name:  "default-addr-pool-mask-length",
-				Value: 24,
-				Usage: "Size of each network, as a prefix length: 24 means /24",
-			},
-			&cli.BoolFlag{Name: "encrypt", Usage: "Encrypt all traffic between containers on different nodes"},
 			externalCAFlag(),
 			&cli.BoolFlag{
 				Name:  "force-new-cluster",
@@ -93,30 +74,16 @@ func parseAvailability(c *cli.Context) (swarm.NodeAvailability, error) {
 	}
 }
 
-// parseUint32 returns the value of a flag that the API carries in 32 bits. The daemon checks the values that fit.
-func parseUint32(c *cli.Context, flag, hint string) (uint32, error) {
-	n := uint64(c.Uint(flag))
-	if n > math.MaxUint32 {
-		return 0, usageError("invalid --%s %d: %s", flag, n, hint)
-	}
-	return uint32(n), nil
-}
-
 func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	availability, err := parseAvailability(c)
 	if err != nil {
 		return err
 	}
-	port, err := parseUint32(c, "data-path-port", "use a port from 1024 to 49151")
-	if err != nil {
+	var asked swarm.ClusterInfo
+	if err := applySettings(c, &asked); err != nil {
 		return err
 	}
-	subnetSize, err := parseUint32(c, "default-addr-pool-mask-length", "use a prefix length of at most 29")
-	if err != nil {
-		return err
-	}
-	var ca swarm.CAConfig
-	if err := initialExternalCAs(c, &ca); err != nil {
+	if err := initialExternalCAs(c, &asked.Spec.CAConfig); err != nil {
 		return err
 	}
 	cl, started, err := connectOrStart(ctx, e, c)
@@ -132,17 +99,16 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 		}
 	}
 	req := swarm.InitRequest{
-		Spec:            swarm.Spec{CAConfig: ca},
+		Spec:            asked.Spec,
 		ListenAddr:      c.String("listen-addr"),
 		AdvertiseAddr:   c.String("advertise-addr"),
 		DataPathAddr:    c.String("data-path-addr"),
-		DataPathPort:    port,
-		DefaultAddrPool: c.StringSlice("default-addr-pool"),
-		SubnetSize:      subnetSize,
+		DataPathPort:    asked.DataPathPort,
+		DefaultAddrPool: asked.DefaultAddrPool,
+		SubnetSize:      asked.SubnetSize,
 		Availability:    availability,
 		ForceNewCluster: c.Bool("force-new-cluster"),
 	}
-	applySettings(c, &req.Spec)
 	req.AutoLockManagers = c.Bool("autolock")
 	id, err := cl.SwarmInit(ctx, req)
 	if err != nil {

@@ -42,31 +42,6 @@ miniswarm rebalance web api`,
 	}
 }
 
-// rebalanceFlags are the cluster's settings for automatic rebalancing.
-func rebalanceFlags() []cli.Flag {
-	return []cli.Flag{
-		&cli.StringFlag{Name: "rebalance", Usage: `Spread replicas again after nodes have changed: "auto" or "off"`},
-		&cli.DurationFlag{
-			Name:  "rebalance-after",
-			Usage: "How long nodes must stay unchanged before an automatic rebalance (5m in a new cluster)",
-		},
-	}
-}
-
-func applyRebalanceFlags(c *cli.Context, spec *swarm.Spec) {
-	set := func(flag, label, value string) {
-		if !c.IsSet(flag) {
-			return
-		}
-		if spec.Labels == nil {
-			spec.Labels = make(map[string]string)
-		}
-		spec.Labels[label] = value
-	}
-	set("rebalance", cluster.LabelRebalance, strings.ToLower(c.String("rebalance")))
-	set("rebalance-after", cluster.LabelRebalanceAfter, c.Duration("rebalance-after").String())
-}
-
 // replicaMove is one move in the answer of POST /miniswarm/rebalance.
 type replicaMove struct{ Replica, From, To, ServiceID, TaskID string }
 

@@ -12,12 +12,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/raftstore"
-	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 var (
@@ -139,10 +138,7 @@ func validateSettings(spec swarm.Spec) error {
 	case heartbeat != 0 && heartbeat < minHeartbeat:
 		return httpapi.InvalidArgumentf("the heartbeat period must be at least %s", minHeartbeat)
 	}
-	if _, err := scheduler.ParseStrategy(spec.Labels[scheduler.LabelStrategy]); err != nil {
-		return httpapi.InvalidArgumentf("label %s: %v", scheduler.LabelStrategy, err)
-	}
-	if _, err := orchestrator.RebalanceAfter(spec.Labels); err != nil {
+	if err := settings.Validate(settings.Cluster, spec.Labels); err != nil {
 		return httpapi.InvalidArgumentf("%v", err)
 	}
 	return identity.CheckExternalCAs(spec.CAConfig.ExternalCAs)

@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -161,8 +162,8 @@ func validateNode(spec swarm.NodeSpec) error {
 	default:
 		return httpapi.Errorf(http.StatusBadRequest, "invalid Role: %q", spec.Role)
 	}
-	if _, err := cluster.ParseAllowance(spec.Labels[cluster.LabelAllow]); err != nil {
-		return httpapi.Errorf(http.StatusBadRequest, "label %s: %v", cluster.LabelAllow, err)
+	if err := settings.Validate(settings.Node, spec.Labels); err != nil {
+		return httpapi.Errorf(http.StatusBadRequest, "%v", err)
 	}
 	return nil
 }

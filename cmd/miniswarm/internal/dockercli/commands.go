@@ -8,6 +8,8 @@ import (
 	"github.com/docker/cli/cli/command/secret"
 	"github.com/docker/cli/cli/command/service"
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 //lint:file-ignore SA1019 Docker intends to make its commands internal. Until then, with the version pinned, using them
@@ -50,7 +52,7 @@ func adaptNode(rc *recordingCLI, cmd *cobra.Command) {
 			demoteOwnLast(rc, sub)
 			confirmRoleChange(rc, sub)
 		case "update":
-			addAllowFlag(sub)
+			addSettingFlags(sub, settings.Node)
 			addDrainWait(rc, sub)
 		case "ls":
 			addResourcesFlag(rc, sub)
@@ -67,8 +69,11 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		switch sub.Name() {
 		case "create", "update":
-			addHostAccessFlags(sub)
-			addLabelFlags(sub)
+			addSettingFlags(sub, settings.Container)
+			addSettingFlags(sub, settings.Service)
+			if sub.Name() == "create" {
+				scheduleMakesAJob(sub)
+			}
 			acceptIDsForRemoval(rc, sub)
 			waitForConvergence(rc, sub)
 		case "scale":

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"reflect"
-	"strconv"
 	"strings"
 
 	"github.com/docker/docker/api/types/mount"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/jobschedule"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/jobs"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -80,10 +80,10 @@ func mountFault(m mount.Mount) string {
 
 // validateLabels checks the labels of a service that are settings.
 func validateLabels(spec swarm.ServiceSpec) error {
-	stay := cmp.Or(spec.Labels[cluster.LabelStayWithVolumes], "true")
-	if _, err := strconv.ParseBool(stay); err != nil {
-		return httpapi.InvalidArgumentf("label %s has the invalid value %q: use true or false",
-			cluster.LabelStayWithVolumes, stay)
+	err := cmp.Or(settings.Validate(settings.Service, spec.Labels),
+		settings.Validate(settings.Container, spec.TaskTemplate.ContainerSpec.Labels))
+	if err != nil {
+		return httpapi.InvalidArgumentf("%v", err)
 	}
 	switch schedule, err := jobschedule.Parse(spec.Labels); {
 	case err != nil:
@@ -104,6 +104,10 @@ func validateLabels(spec swarm.ServiceSpec) error {
 func Warnings(spec swarm.ServiceSpec) (warnings []string) {
 	if p := spec.TaskTemplate.Placement; p != nil {
 		warnings = scheduler.UnmatchableConstraints(p.Constraints)
+	}
+	warnings = append(warnings, settings.Warnings(settings.Service, spec.Labels)...)
+	if c := spec.TaskTemplate.ContainerSpec; c != nil {
+		warnings = append(warnings, settings.Warnings(settings.Container, c.Labels)...)
 	}
 	if e := spec.EndpointSpec; e != nil {
 		for _, p := range e.Ports {

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// settingFlags returns the flags of init or update for the cluster's settings. Only init shows defaults, because update
+// leaves alone what is not named.
+func settingFlags(when settings.When) (flags []cli.Flag) {
+	for _, s := range settings.Of(settings.Cluster) {
+		if !s.HasFlag(when) {
+			continue
+		}
+		shown := ""
+		if when == settings.AtCreation && s.Default != "0" {
+			shown = s.Default
+		}
+		switch s.Type {
+		case settings.Bool:
+			flags = append(flags, &cli.BoolFlag{Name: s.Name, Usage: s.Help})
+		case settings.Duration:
+			flags = append(flags, &cli.DurationFlag{Name: s.Name, Usage: s.Help, DefaultText: shown})
+		case settings.Int:
+			flags = append(flags, &cli.Int64Flag{Name: s.Name, Usage: s.Help, DefaultText: shown})
+		case settings.Uint:
+			flags = append(flags, &cli.Uint64Flag{Name: s.Name, Usage: s.Help, DefaultText: shown})
+		case settings.List:
+			flags = append(flags, &cli.StringSliceFlag{Name: s.Name, Usage: s.Help, DefaultText: shown})
+		default:
+			flags = append(flags, &cli.StringFlag{Name: s.Name, Usage: s.Help, DefaultText: shown})
+		}
+	}
+	return flags
+}
+
+// applySettings changes the settings for which the command line has a flag.
+func applySettings(c *cli.Context, info *swarm.ClusterInfo) error {
+	for _, s := range settings.Of(settings.Cluster) {
+		if !c.IsSet(s.Name) {
+			continue
+		}
+		text := fmt.Sprint(c.Value(s.Name))
+		if s.Type == settings.List {
+			text = strings.Join(c.StringSlice(s.Name), ",")
+		}
+		value, err := s.ValueOfFlag(text, time.Now())
+		if err != nil {
+			return err
+		}
+		if value == "" && s.Type == settings.Bool { // a switch that is off
+			continue
+		}
+		if err := s.Set(info, value); err != nil {
+			return usageError("%v", err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,189 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// Settings of the cluster for which Docker has a field. The defaults are Swarm's, except for the faster heartbeat.
+var (
+	Autolock = add(Setting{
+		Name: "autolock", Scope: Cluster, Type: Bool, Default: "false",
+		Field: func(c *swarm.ClusterInfo) any { return &c.Spec.EncryptionConfig.AutoLockManagers },
+		Help:  "Require an unlock key when a manager restarts; enter it with 'miniswarm unlock'",
+	})
+	CertExpiry = add(Setting{
+		Name: "cert-expiry", Scope: Cluster, Type: Duration, Default: "2160h", Limit: "use at least 1h",
+		Field: func(c *swarm.ClusterInfo) any { return &c.Spec.CAConfig.NodeCertExpiry },
+		Help:  "How long the certificates of nodes are valid, such as 720h",
+	})
+	DataPathPort = add(Setting{
+		Name: "data-path-port", Scope: Cluster, Type: Uint, Default: "4789", When: AtCreation,
+		Limit: "use a port from 1024 to 49151",
+		Field: func(c *swarm.ClusterInfo) any { return &c.DataPathPort },
+		Help:  "UDP port for traffic between containers on different nodes",
+	})
+	AddressPool = add(Setting{
+		Name: "default-addr-pool", Scope: Cluster, Type: List, Default: "10.0.0.0/8", When: AtCreation,
+		Field: func(c *swarm.ClusterInfo) any { return &c.DefaultAddrPool },
+		Help:  "Address ranges for the cluster's networks, in CIDR notation",
+	})
+	SubnetSize = add(Setting{
+		Name: "default-addr-pool-mask-length", Scope: Cluster, Type: Uint, Default: "24", When: AtCreation,
+		Limit: "use a prefix length of at most 29",
+		Field: func(c *swarm.ClusterInfo) any { return &c.SubnetSize },
+		Help:  "Size of each network, as a prefix length: 24 means /24",
+	})
+	Heartbeat = add(Setting{
+		Name: "dispatcher-heartbeat", Scope: Cluster, Type: Duration, Default: "1s", Limit: "use at least 100ms",
+		Field: func(c *swarm.ClusterInfo) any { return &c.Spec.Dispatcher.HeartbeatPeriod },
+		Help:  "Heartbeat period; a silent node is Down after three periods, later in a large or overloaded cluster",
+	})
+	MaxSnapshots = add(Setting{
+		Name: "max-snapshots", Scope: Cluster, Type: Uint, Default: "0",
+		Field: func(c *swarm.ClusterInfo) any { return &c.Spec.Raft.KeepOldSnapshots },
+		Help:  "Number of old snapshots of the cluster's data to keep",
+	})
+	SnapshotInterval = add(Setting{
+		Name: "snapshot-interval", Scope: Cluster, Type: Uint, Default: "10000",
+		Field: func(c *swarm.ClusterInfo) any { return &c.Spec.Raft.SnapshotInterval },
+		Help:  "Number of changes between snapshots of the cluster's data",
+	})
+	TaskHistory = add(Setting{
+		Name: "task-history-limit", Scope: Cluster, Type: Int, Default: "5",
+		Field: func(c *swarm.ClusterInfo) any { return &c.Spec.Orchestration.TaskHistoryRetentionLimit },
+		Help:  "Tasks to keep per replica, counting the current one; -1 keeps all",
+	})
+)
+
+// Settings of the cluster that miniswarm adds.
+var (
+	Encrypt = add(Setting{
+		Name: "encrypt", Scope: Cluster, Label: cluster.LabelEncrypt, Type: Bool, Default: "false", When: AtCreation,
+		Help:     "Encrypt all traffic between containers on different nodes",
+		FromFlag: onlyIfTrue,
+	})
+	KeyRotation = add(Setting{
+		Name: "rotate-network-keys", Scope: Cluster, Label: cluster.LabelKeyRotation, Type: Bool, When: AtUpdate,
+		Help:  "Make all nodes replace their WireGuard keys now",
+		Check: func(string) error { return nil }, // any change of the label is a request
+		FromFlag: func(value string, now time.Time) (string, error) {
+			if value != "true" {
+				return "", nil
+			}
+			return now.UTC().Format(time.RFC3339Nano), nil
+		},
+	})
+	Rebalance = add(Setting{
+		Name: "rebalance", Scope: Cluster, Label: cluster.LabelRebalance, When: AtUpdate,
+		Type: Choice, Choices: []string{"auto", "off"}, Default: "off",
+		Help:    `Spread replicas again after nodes have changed: "auto" or "off"`,
+		Invalid: "invalid rebalance mode %q: use auto or off",
+	})
+	RebalanceAfter = add(Setting{
+		Name: "rebalance-after", Scope: Cluster, Label: cluster.LabelRebalanceAfter, When: AtUpdate,
+		Type: Duration, Default: "5m", Limit: "use at least 1s",
+		Help: "How long nodes must stay unchanged before an automatic rebalance (5m in a new cluster)",
+		Check: func(value string) error {
+			if quiet, err := time.ParseDuration(value); err != nil || quiet < time.Second {
+				return fmt.Errorf("invalid --rebalance-after %q: use a duration of at least 1s, such as 5m "+
+					"(--rebalance off turns automatic rebalancing off)", value)
+			}
+			return nil
+		},
+	})
+	Strategy = add(Setting{
+		Name: "strategy", Scope: Cluster, Label: "miniswarm.strategy",
+		Type: Choice, Choices: []string{"spread", "pack"}, Default: "spread",
+		Help:    `Where new tasks go: "spread" over the nodes, or "pack" onto few`,
+		Invalid: "unknown strategy %q: use spread or pack",
+	})
+)
+
+// Settings of a node.
+var (
+	Allow = add(Setting{
+		Name: "allow", Scope: Node, Label: cluster.LabelAllow, Type: Text, When: AtUpdate,
+		Help: `Let services on this node use "privileged", "devices", "gpus" (comma separated), or "none"; ` +
+			"replaces the earlier list",
+		Check: func(value string) error {
+			if _, err := cluster.ParseAllowance(value); err != nil {
+				return fmt.Errorf("label %s: %w", cluster.LabelAllow, err)
+			}
+			return nil
+		},
+		FromFlag: func(value string, _ time.Time) (string, error) {
+			if strings.EqualFold(value, "none") {
+				return "", nil
+			}
+			allowance, err := cluster.ParseAllowance(value)
+			if err == nil && allowance == (cluster.Allowance{}) {
+				err = errors.New(`the value is empty; use "none" to allow no host access`)
+			}
+			return allowance.String(), err
+		},
+	})
+)
+
+// Settings of a service. Package jobschedule checks the three of a schedule together.
+var (
+	Schedule = add(Setting{
+		Name: "schedule", Scope: Service, Label: cluster.LabelSchedule, Type: Text,
+		Help: `Run the job at the times of a cron expression, such as "0 3 * * *"`,
+	})
+	ScheduleOverlap = add(Setting{
+		Name: "schedule-overlap", Scope: Service, Label: cluster.LabelScheduleOverlap,
+		Type: Choice, Choices: []string{"skip", "queue", "replace"}, Default: "skip",
+		Help:    `If the last run is still going: "skip" the new run, "queue" it, or "replace" the last one`,
+		Invalid: "invalid schedule overlap %q: use skip, queue or replace",
+	})
+	ScheduleTimezone = add(Setting{
+		Name: "schedule-timezone", Scope: Service, Label: cluster.LabelScheduleTimezone, Type: Text, Default: "UTC",
+		Help: "Time zone of the schedule, such as Europe/Berlin",
+	})
+	StayWithVolumes = add(Setting{
+		Name: "stay-with-volumes", Scope: Service, Label: cluster.LabelStayWithVolumes, Type: Bool, Default: "true",
+		Help: "Keep each replica on the node that has its local volumes",
+	})
+)
+
+// Settings of a service's containers.
+var (
+	Devices = add(Setting{
+		Name: "device", Scope: Container, Label: cluster.LabelDevices, Type: List,
+		Help:  "Set the devices, PATH[:PATH-IN-CONTAINER[:rwm]] (needs 'node update --allow devices')",
+		Check: checkExtra(cluster.LabelDevices),
+	})
+	GPUs = add(Setting{
+		Name: "gpus", Scope: Container, Label: cluster.LabelGPUs, Type: Text,
+		Help:  `Set the GPUs: "all", a count, or comma-separated IDs (needs 'node update --allow gpus')`,
+		Check: checkExtra(cluster.LabelGPUs),
+	})
+	Privileged = add(Setting{
+		Name: "privileged", Scope: Container, Label: cluster.LabelPrivileged, Type: Bool, Default: "false",
+		Help:     "Run privileged containers (needs 'node update --allow privileged')",
+		Check:    checkExtra(cluster.LabelPrivileged),
+		FromFlag: onlyIfTrue,
+	})
+)
+
+func onlyIfTrue(value string, _ time.Time) (string, error) {
+	if on, _ := strconv.ParseBool(value); on { // the flag's parser has checked the value
+		return "true", nil
+	}
+	return "", nil
+}
+
+func checkExtra(label string) func(string) error {
+	return func(value string) error {
+		_, err := cluster.ParseExtras(map[string]string{label: value})
+		return err
+	}
+}
