@@ -181,12 +181,12 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (err err
 	return nil
 }
 
-// isUnchanged reports whether an update has neither changed a service, nor resumed its update, nor run it as a job.
+// isUnchanged reports whether an update has neither changed a service, nor retried it, nor run it as a job.
 // Only the daemon can tell, because it adds defaults and replaces names by ids.
 func isUnchanged(old, now swarm.Service) bool {
 	u := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{})
 	none := &swarm.JobStatus{}
-	return reflect.DeepEqual(old.Spec, now.Spec) &&
+	return reflect.DeepEqual(old.Spec, now.Spec) && !isUpdating(now) &&
 		u.State != swarm.UpdateStatePaused && u.State != swarm.UpdateStateRollbackPaused &&
 		cmp.Or(old.JobStatus, none).JobIteration == cmp.Or(now.JobStatus, none).JobIteration
 }
