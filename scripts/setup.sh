@@ -3,7 +3,8 @@
 #   scripts/setup.sh [demo|test|test-all|engines|lint|bench]
 # demo and test are what the lab runs on. test-all adds the C compiler of Go's race detector, Locust, Prometheus, CFSSL (an
 # external CA) and Chromium; bench adds wrk. lint is shellcheck, TypeScript and the C compiler.
-# engines, and test-all too, unpacks several versions of Docker Engine for the lab.
+# engines, and test-all too, unpacks several versions of Docker Engine for the lab. test-all also makes the stand-ins for
+# the public images of examples/shop, which curl uploads to a lab.
 # It is silent when nothing is missing, and needs root only when something is.
 set -euo pipefail
 
@@ -24,7 +25,7 @@ need=(
 )
 case $what in
 demo | test | engines) ;;
-test-all) need+=(ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium) ;;
+test-all) need+=(curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium) ;;
 bench) need+=(wrk:wrk) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
 *) die "unknown set \"$what\"; use demo, test, test-all, engines, lint or bench" ;;
@@ -107,6 +108,7 @@ if [ ${#missing[@]} -gt 0 ]; then install_packages "${missing[@]}"; fi
 if [ "$what" != lint ] && ! command -v docker >/dev/null; then install_packages docker-cli; fi
 if [ "$what" != lint ]; then mount_cgroups; fi
 if [ "$what" = engines ] || [ "$what" = test-all ]; then "$(dirname "$0")/engines.sh"; fi
+if [ "$what" = test-all ]; then "$(dirname "$0")/stand-ins.sh"; fi
 
 if ! command -v go >/dev/null; then
 	die "the go command is missing, and Debian's is too old: install the release that go.mod names ($(sed -n 's/^go //p' "$(dirname "$0")/../go.mod")) from https://go.dev/dl/ and put it on PATH"
