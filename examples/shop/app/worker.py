@@ -1,0 +1,16 @@
+"""The worker: it ships the orders. If the database is away, it ends, and the cluster starts it again."""
+
+import asyncio
+
+import database
+
+
+async def main():
+    async with database.pool() as db:
+        while True:
+            for order in await db.fetch("update orders set shipped = true where not shipped returning id"):
+                print("shipped order", order["id"])
+            await asyncio.sleep(1)
+
+
+asyncio.run(main())
