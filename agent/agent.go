@@ -47,6 +47,10 @@ type Config struct {
 	StateDir string
 	// Engine runs the containers. Required.
 	Engine docker.Engine
+	// Ping asks the engine for an answer, see docker.Adapter.Ping. Nil: an engine that hangs is not noticed.
+	Ping func(context.Context) error
+	// Processes finds the processes of containers while the engine is gone; nil: their tasks wait for the engine.
+	Processes docker.Processes
 	// Dial opens a mutually authenticated connection to a manager's cluster port. Required.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Managers are the managers known when the agent starts. The agent adds those that it has saved on disk.
@@ -114,6 +118,7 @@ type Agent struct {
 	cfg       Config
 	log       *slog.Logger
 	watcher   *docker.Watcher
+	presence  *docker.Presence
 	networks  *docker.Networks
 	recorder  *taskdb.Recorder
 	reporter  *statusReporter
@@ -171,7 +176,8 @@ func New(cfg Config) (*Agent, error) {
 	a.describer = newDescriber(cfg.Engine, cfg.Hostname, cfg.TLSInfo, a.log, a.Redescribe)
 	a.describer.hostRanges = cfg.HostRanges
 	a.watcher = docker.NewWatcher(cfg.Engine, cfg.NodeID, a.log)
-	a.watcher.Opened = triggers.Verify.Send
+	a.presence = docker.NewPresence(cfg.Engine, cfg.Ping, a.engineChanged)
+	a.watcher.Opened, a.watcher.Broken = triggers.Verify.Send, a.presence.Lose
 	a.attached = newAttachedContainers(cfg.Engine, a.networks, a.node, triggers.Clients, a.log)
 	secrets := newSecretStore()
 	a.worker = newWorker(workerParts{
@@ -215,11 +221,25 @@ func New(cfg Config) (*Agent, error) {
 	return a, nil
 }
 
+// engineChanged tells the leader that the engine is gone or back.
+func (a *Agent) engineChanged(gone bool) {
+	a.Redescribe()
+	if !gone {
+		a.log.Info("Docker Engine answers again")
+		return
+	}
+	a.log.Warn("Docker Engine does not answer",
+		"effect", "this node gets no new tasks, and replicas whose containers end run on other nodes",
+		"todo", "unless you stopped it, read its log: 'journalctl -u docker'")
+}
+
 // newRuntime returns what the controllers of all tasks share.
 func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 	return &docker.Runtime{
 		Engine:       a.cfg.Engine,
 		Watcher:      a.watcher,
+		Presence:     a.presence,
+		Processes:    a.cfg.Processes,
 		Images:       docker.NewImages(a.cfg.Engine),
 		Networks:     a.networks,
 		Node:         a.containerNode,
@@ -278,6 +298,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	a.restore(ctx, stored)
 	g.Go(func() error { return a.watcher.Run(ctx) })
+	g.Go(func() error { return a.presence.Run(ctx) })
 	g.Go(func() error { return a.describer.run(ctx) })
 	g.Go(func() error { return a.dataPlane.Run(ctx) })
 	g.Go(func() error { return a.cleaner.run(ctx) })

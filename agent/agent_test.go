@@ -574,8 +574,15 @@ func TestHelloDescribesTheNode(t *testing.T) {
 		w.engine.Vanish()
 		w.start()
 		time.Sleep(5 * time.Second)
-		if h := m.heard().hellos; len(h) != 3 || !cmp.Equal(h[2], h[1]) {
+		gone := m.heard().hellos[1]
+		gone.EngineGone = true
+		if h := m.heard().hellos; len(h) != 3 || !cmp.Equal(h[2], gone) {
 			t.Errorf("without an engine: %+v", h[2:])
+		}
+		w.engine.Return()
+		time.Sleep(time.Second)
+		if h := m.heard().hellos; len(h) != 4 || h[3].EngineGone {
+			t.Errorf("when the engine is back: %+v", h[3:])
 		}
 	})
 }

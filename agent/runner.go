@@ -171,6 +171,9 @@ func (r *runner) run(ctx context.Context) (containerRemoved bool) {
 			return r.removeContainer(ctx)
 		}
 		if s == stepNone {
+			if ctl, ok := r.ctl.(interface{ ConfirmStop(context.Context) error }); ok {
+				r.retry(ctx, "stop", ctl.ConfirmStop)
+			}
 			select {
 			case <-ctx.Done():
 			case <-r.changed:

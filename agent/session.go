@@ -206,6 +206,7 @@ func (s *session) sendHello() error {
 		Description: cluster.WithFeatureLevel(s.a.describer.description(), cluster.CurrentFeatureLevel),
 		DataAddr:    cfg.DataAddr,
 		DataPlane:   cfg.Mesh != nil,
+		EngineGone:  s.a.presence.Gone(),
 		Version:     cfg.Version,
 		Epoch:       s.a.currentEpoch(),
 		LogStream:   true,

@@ -18,7 +18,7 @@ func HostRanges() ([]hostrange.Range, error) {
 	}
 	defer kernel.Close()
 	all, err := kernel.HostRanges()
-	for _, server := range resolvconf.Local().Servers() {
+	for _, server := range append(resolvconf.Local().Servers(), resolvconf.Local().EngineServers()...) {
 		all = append(all, hostrange.Single(hostrange.NameServer, server, ""))
 	}
 	return hostrange.Normalize(all), err

@@ -43,6 +43,8 @@ func (m *membership) prepareAgent() error {
 		NodeID:     m.nodeID,
 		StateDir:   dir,
 		Engine:     timed,
+		Ping:       engine.Ping,
+		Processes:  docker.LocalProcesses(dir),
 		Networks:   networks,
 		Files:      docker.NewFiles(filepath.Join(m.node.cfg.RunDir, m.nodeID), docker.MountMemory),
 		Hostname:   hostname,
@@ -94,6 +96,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 	m.names = names.New(names.Config{Logger: m.logger})
 	cfg.Names, cfg.WireGuard = m.names, m.wireGuard
 	cfg.HostRanges, networks.Check = m.node.hostRanges, ingress.CheckNewBridge
+	networks.HasDevice = docker.HasDevice
 	networks.IPv6, cfg.ForgetClosed = mesh.IPv6(), mesh.ForgetClosed
 	return nil
 }

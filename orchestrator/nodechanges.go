@@ -53,7 +53,7 @@ func changesOf(old, new *cluster.Node) nodeEvent {
 		return nodeAvailability | nodeDescription | nodeAttachments
 	}
 	var ev nodeEvent
-	if old.Status.State != new.Status.State || old.Spec.Availability != new.Spec.Availability {
+	if old.State() != new.State() || old.Spec.Availability != new.Spec.Availability {
 		ev |= nodeAvailability
 	}
 	if old.Role != new.Role || old.NoDataPlane != new.NoDataPlane || old.Status.Addr != new.Status.Addr ||

@@ -187,7 +187,7 @@ func (r *rebalancer) holdings(s *cluster.Service) (list []*holding) {
 		}
 		h.load[:len(h.load)-1].add(1) // the totals have the task
 		active := cmp.Or(n.Spec.Availability, swarm.NodeAvailabilityActive) == swarm.NodeAvailabilityActive
-		if t.Running() && active && n.Status.State == swarm.NodeStateReady {
+		if t.Running() && active && n.State() == swarm.NodeStateReady {
 			h.tasks = append(h.tasks, t)
 		}
 	}

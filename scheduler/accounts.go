@@ -165,7 +165,7 @@ func (a *Accounts) SetNode(n *cluster.Node) {
 	nd := a.openNode(n.ID)
 	old := nd.obj
 	nd.obj = n
-	nd.ready = n.Status.State == swarm.NodeStateReady && availability(n) == swarm.NodeAvailabilityActive
+	nd.ready = n.State() == swarm.NodeStateReady && availability(n) == swarm.NodeAvailabilityActive
 	nd.cpu, nd.mem = n.Description.Resources.NanoCPUs, n.Description.Resources.MemoryBytes
 	nd.setGenericCapacity(n.Description.Resources.GenericResources)
 	a.noteChange(nd)

@@ -134,8 +134,8 @@ func (d *requirements) trialFor(t *cluster.Task, nd *node) trial {
 	n, task := *nd.obj, *t
 	c, name, r := trial{node: &n, task: &task}, nd.name(), &d.eligible.rules
 	task.Spec.Placement = new(*cmp.Or(t.Spec.Placement, &swarm.Placement{}))
-	if n.Status.State != swarm.NodeStateReady {
-		n.Status.State = swarm.NodeStateReady
+	if n.State() != swarm.NodeStateReady {
+		n.Status.State, n.Status.Message = swarm.NodeStateReady, ""
 		c.assume(1, "%s were ready", name)
 	}
 	if availability(&n) != swarm.NodeAvailabilityActive {

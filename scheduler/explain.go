@@ -191,6 +191,8 @@ func readyDetail(n *cluster.Node) string {
 	switch {
 	case state == swarm.NodeStateUnknown:
 		return "the node has not connected to the leader yet"
+	case n.EngineGone():
+		return "the node's Docker Engine does not answer"
 	case state != swarm.NodeStateReady:
 		return "the node is " + string(state)
 	case availability(n) == swarm.NodeAvailabilityDrain:

@@ -42,7 +42,7 @@ func UsageOf(snap *cluster.Snapshot, n *cluster.Node) NodeUsage {
 	has := n.Description.Resources
 	u := NodeUsage{
 		NodeID: n.ID, Hostname: n.Description.Hostname,
-		State: string(n.Status.State), Availability: string(availability(n)),
+		State: string(n.State()), Availability: string(availability(n)),
 		Total: Resources{NanoCPUs: has.NanoCPUs, MemoryBytes: has.MemoryBytes},
 	}
 	var nd node

@@ -140,8 +140,8 @@ func (t *totals) add(node *cluster.Node, usage *scheduler.NodeUsage) {
 // nodeState says in one word whether a node takes tasks, and why not.
 func nodeState(n *cluster.Node) string {
 	switch {
-	case n.Status.State != swarm.NodeStateReady:
-		return string(cmp.Or(n.Status.State, swarm.NodeStateUnknown))
+	case n.State() != swarm.NodeStateReady:
+		return string(cmp.Or(n.State(), swarm.NodeStateUnknown))
 	case n.Spec.Availability == swarm.NodeAvailabilityDrain:
 		return "drained"
 	case n.Spec.Availability == swarm.NodeAvailabilityPause:

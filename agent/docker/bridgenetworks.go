@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"net/netip"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -143,6 +145,9 @@ type Networks struct {
 	Check func(ingress.BridgeNetwork) error
 	// IPv6 is nil on a node without a data plane. It must be set before the first call.
 	IPv6 IPv6
+	// HasDevice reports whether the machine has a network device, normally [HasDevice]. It may be nil, and must be set
+	// before the first call.
+	HasDevice func(name string) bool
 
 	withIPv6 sync.Map // ids of the networks that Make has found or made with IPv6
 	engine   Engine
@@ -194,9 +199,27 @@ func (ns *Networks) List(ctx context.Context) ([]ingress.BridgeNetwork, error) {
 	}
 	var out []ingress.BridgeNetwork
 	for _, n := range list {
-		out = append(out, bridgeOf(n))
+		b := bridgeOf(n)
+		if ns.lost(b) {
+			b.Gateway = netip.Addr{} // it is on no device; the data plane then calls Ensure
+		}
+		out = append(out, b)
 	}
 	return out, nil
+}
+
+// lost reports whether the bridge of a network is missing. An engine that cannot restore a network at its start keeps
+// it in its list, but never makes its bridge again.
+func (ns *Networks) lost(b ingress.BridgeNetwork) bool {
+	return ns.HasDevice != nil && b.Bridge != "" && !ns.HasDevice(b.Bridge)
+}
+
+// HasDevice reports whether this machine has a network device of that name. In doubt it has.
+func HasDevice(name string) bool {
+	const settings = "/proc/sys/net/ipv4/conf/" // unlike /sys, this follows the reader's network namespace
+	_, err := os.Stat(settings + name)
+	_, allErr := os.Stat(settings + "all")
+	return !errors.Is(err, fs.ErrNotExist) || allErr != nil
 }
 
 // Ensure implements ingress.Networks.
@@ -306,6 +329,9 @@ func (ns *Networks) reuseOrRemove(
 	case want.Ingress && ns.blocksOtherNodes(ctx, have):
 		reason = fmt.Sprintf("cannot replace network %s, which is from an older Docker Engine "+
 			"and blocks traffic from other nodes", have.Name)
+		advice = "drain this node, then make it active again"
+	case ns.lost(was):
+		reason = fmt.Sprintf("cannot replace network %s, whose bridge %s is missing", have.Name, was.Bridge)
 		advice = "drain this node, then make it active again"
 	case want.Bridge != "" && was.Same(want), want.Bridge == "" && have.Options[optionBridgeName] == "":
 		ns.noteIPv6(want.ID, want.Subnet6.IsValid() && was.Subnet6 == want.Subnet6)

@@ -23,9 +23,9 @@ import (
 // container could appear after the controller has looked for it.
 const callLimit = 2 * time.Minute
 
-// errUnseen means that a container ended with exit code 0 at about the time when the engine went away. The engine has
+// errUnseen means that a container ended at about the time when the engine went away. The engine has
 // probably stopped it, so a service's task does not count as complete.
-var errUnseen = errors.New("the container stopped while the Docker Engine was not running; " +
+var errUnseen = errors.New(cluster.EndedWithEngineText + "; " +
 	"it was probably cut short, so the task counts as failed")
 
 // ExitError means that a container ended in a way that fails its task.
@@ -46,12 +46,23 @@ func (e *ExitError) Error() string {
 
 func (e *ExitError) Unwrap() error { return e.Cause }
 
+// removedError is the name of a container that no longer exists.
+type removedError string
+
+// Error begins with the engine's words, which clients match on.
+func (e removedError) Error() string {
+	return "No such container: " + string(e) + "; it was removed on its node, for example by 'docker rm'"
+}
+
 // Runtime has what the controllers of one node share.
 type Runtime struct {
 	Engine   Engine
 	Watcher  *Watcher
 	Images   *Images
 	Networks *Networks
+	// Presence and Processes let tasks end while the engine is gone. If one is nil, tasks wait for the engine.
+	Presence  *Presence
+	Processes Processes
 	// Node returns the node's present properties.
 	Node func() Node
 	// Attachment returns the node's own address in a network. It waits until the managers have allocated one.
@@ -107,6 +118,7 @@ type Controller struct {
 	// extraFiles are the files of the task that are neither secrets nor configs. Only steps use them.
 	extraFiles []File
 	unhealthy  bool // see wasUnhealthy; only steps use it
+	process    mainProcess
 
 	mu     sync.Mutex
 	status swarm.ContainerStatus // guarded by mu
@@ -130,6 +142,7 @@ func NewController(rt *Runtime, t *cluster.Task) (*Controller, error) {
 	if s := t.Status.ContainerStatus; s != nil {
 		c.status = *s
 	}
+	c.process = mainProcess{pid: c.status.PID, mayRun: !cluster.Before(t.Status.State, swarm.TaskStateStarting)}
 	c.ports = t.Status.PortStatus
 	_, c.ipv6 = protocol.CutIPv6(t.Status.Message)
 	return c, nil
@@ -248,22 +261,27 @@ func (c *Controller) created(id string) {
 // a health check it returns when the container listens on its ports in the routing mesh, or after a few seconds. A
 // container that was started before is not started again. If it has ended with exit code 0, Start succeeds.
 func (c *Controller) Start(ctx context.Context) error {
+	err := c.rt.Presence.during(ctx, c.startAndAwaitHealth)
+	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() && c.endedUnseen() {
+		return errEndedUnseen
+	}
+	return err
+}
+
+func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 	sub := c.rt.Watcher.Subscribe(c.task.ID)
 	defer sub.Close()
-	have, err := c.inspect(ctx)
+	err := c.startIfCreated(ctx)
+	if !c.process.mayRun && (cerrdefs.IsNotFound(err) || errors.As(err, new(removedError))) {
+		// A prepared task may wait for long. 'docker system prune' then takes its container, image or networks.
+		if err = c.prepareAgain(ctx); err == nil {
+			err = c.startIfCreated(ctx)
+		}
+	}
 	if err != nil {
 		return err
 	}
 	waited := false // for the container's listeners
-	if have.State.Status == container.StateCreated {
-		// The files exist, unless the machine was restarted since Prepare.
-		if err := c.makeFiles(ctx); err != nil {
-			return err
-		}
-		if err := c.start(ctx, have.ID); err != nil {
-			return err
-		}
-	}
 	for {
 		epoch := c.rt.Watcher.Epoch()
 		have, err := c.inspect(ctx)
@@ -297,6 +315,31 @@ func (c *Controller) Start(ctx context.Context) error {
 	}
 }
 
+func (c *Controller) startIfCreated(ctx context.Context) error {
+	have, err := c.inspect(ctx)
+	if err != nil {
+		return err
+	}
+	if c.process.mayRun = have.State.Status != container.StateCreated; c.process.mayRun {
+		return nil
+	}
+	// The files exist, unless the machine was restarted since Prepare.
+	if err := c.makeFiles(ctx); err != nil {
+		return err
+	}
+	return c.start(ctx, have.ID)
+}
+
+// prepareAgain replaces a container that was never started.
+func (c *Controller) prepareAgain(ctx context.Context) error {
+	if st, _ := c.Status(); st.ContainerID != "" {
+		if err := c.rt.Engine.Remove(ctx, st.ContainerID); err != nil {
+			return err
+		}
+	}
+	return c.Prepare(ctx)
+}
+
 func (c *Controller) start(ctx context.Context, id string) error {
 	done, err := c.rt.slot(ctx)
 	if err != nil {
@@ -307,6 +350,7 @@ func (c *Controller) start(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callLimit)
 	defer cancel()
 	err = c.rt.Engine.Start(ctx, id)
+	c.process.mayRun = !cerrdefs.IsNotFound(err)
 	if err != nil && !errors.Is(err, ErrUnavailable) {
 		err = fmt.Errorf("starting container failed: %w", err)
 	}
@@ -314,9 +358,22 @@ func (c *Controller) start(ctx context.Context, id string) error {
 }
 
 // Wait waits until the container has ended. It returns nil for exit code 0, and an [ExitError] otherwise. It stops a
-// container that becomes unhealthy.
+// container that becomes unhealthy. While the engine is gone, it watches the container's process.
 func (c *Controller) Wait(ctx context.Context) error {
 	defer c.watchIPv6()()
+	err := c.rt.Presence.during(ctx, c.waitForExit)
+	for errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
+		if c.endedUnseen() {
+			return errEndedUnseen
+		}
+		if err := sleep(ctx, processPoll); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func (c *Controller) waitForExit(ctx context.Context) error {
 	sub := c.rt.Watcher.Subscribe(c.task.ID)
 	defer sub.Close()
 	for {
@@ -358,17 +415,25 @@ func (c *Controller) exit(ctx context.Context, have container.InspectResponse) e
 	switch {
 	case c.wasUnhealthy():
 		return &ExitError{Code: code, Cause: errUnhealthy}
-	case code != 0:
-		var cause error
-		if have.State.Error != "" {
-			cause = errors.New(have.State.Error)
-		}
-		return &ExitError{Code: code, Cause: cause}
-	case c.task.JobIteration != nil:
+	case code == 0 && c.task.JobIteration != nil:
 		return nil
+	case !c.rt.Engine.Alive(ctx):
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		c.rt.Presence.Lose() // before the task is reported, or its replacement would come here
+		return &ExitError{Code: code, Cause: errUnseen}
+	case code != 0:
+		exit := &ExitError{Code: code}
+		if have.State.Error != "" {
+			exit.Cause = errors.New(have.State.Error)
+		}
+		if have.State.OOMKilled {
+			return outOfMemory(c.task.Spec, exit)
+		}
+		return exit
 	}
-	epoch := c.rt.Watcher.Epoch()
-	if epoch == 0 || c.runningEpoch != epoch || !c.rt.Engine.Alive(ctx) {
+	if epoch := c.rt.Watcher.Epoch(); epoch == 0 || c.runningEpoch != epoch {
 		return &ExitError{Cause: errUnseen}
 	}
 	return nil
@@ -379,7 +444,11 @@ func (c *Controller) exit(ctx context.Context, have container.InspectResponse) e
 func (c *Controller) Shutdown(ctx context.Context) error {
 	c.waitForAccepts(ctx)
 	c.forgetClosed(ctx)
-	return c.stop(ctx)
+	err := c.rt.Presence.during(ctx, c.stop)
+	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
+		return c.stopWithoutEngine(ctx)
+	}
+	return err
 }
 
 func (c *Controller) stop(ctx context.Context) error {
@@ -438,12 +507,13 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 		have, err = c.rt.Engine.Inspect(ctx, id)
 	}
 	if id == "" || cerrdefs.IsNotFound(err) {
-		//lint:ignore ST1005 the engine's words, which clients match on
-		return have, fmt.Errorf("No such container: %s; it was removed on its node, for example by 'docker rm'",
-			c.task.FullName())
+		return have, removedError(c.task.FullName())
 	}
 	if err != nil {
 		return have, err
+	}
+	if have.State.Running {
+		c.noteProcess(have)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -24,6 +24,8 @@ type Watcher struct {
 	// Opened is called whenever the event stream has been opened: at the start, and each time the engine has come
 	// back. It may be nil. Set it before Run. It must return quickly.
 	Opened func()
+	// Broken is called when a stream that was open has ended. It may be nil. Set it before Run.
+	Broken func()
 
 	engine Engine
 	nodeID string
@@ -99,9 +101,13 @@ func (w *Watcher) Run(ctx context.Context) error {
 	pause := minReopen
 	for {
 		err := w.engine.Events(ctx, LabelNodeID, w.nodeID, func() { pause = minReopen; w.opened() }, w.event)
+		wasOpen := w.Epoch() != 0
 		w.closed()
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+		if wasOpen && w.Broken != nil {
+			w.Broken()
 		}
 		if pause == minReopen {
 			w.log.Warn("engine event stream interrupted, reconnecting", "err", err,

@@ -99,7 +99,7 @@ func nodesWithoutRoot(nodes []swarm.Node, root swarm.TLSInfo) (names, advice str
 			name = n.ID
 		}
 		all = append(all, fmt.Sprintf("%s (%s)", name, n.Status.State))
-		if n.Status.State != swarm.NodeStateReady {
+		if n.Status.State != swarm.NodeStateReady && n.Status.State != swarm.NodeStateDisconnected {
 			down, manager = true, manager || n.Spec.Role == swarm.NodeRoleManager
 		}
 	}

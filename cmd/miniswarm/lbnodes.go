@@ -187,7 +187,9 @@ func (n *clusterNodes) ready(ctx context.Context) ([]string, error) {
 	all = slices.DeleteFunc(all, func(node swarm.Node) bool { return node.Status.State == swarm.NodeStateDown })
 	var out []string
 	for _, node := range all {
-		if node.Status.State != swarm.NodeStateReady || node.Status.Addr == "" {
+		// A node without its engine still routes connections.
+		routes := node.Status.State == swarm.NodeStateReady || node.Status.State == swarm.NodeStateDisconnected
+		if !routes || node.Status.Addr == "" {
 			continue
 		}
 		if addr := net.JoinHostPort(node.Status.Addr, n.port); !n.own.matches(ctx, addr) {

@@ -165,7 +165,7 @@ func (v *topView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte,
 			states[dockercli.NodeState(&u)]++
 		}
 		state := dockercli.NodeState(&g[0])
-		for _, worse := range []string{"pause", "drain", "unknown", "down"} {
+		for _, worse := range []string{"pause", "drain", "unknown", "no engine", "down"} {
 			if states[worse] > 0 && len(g) > 1 {
 				state = fmt.Sprint(states[worse], " ", worse)
 			}
@@ -195,7 +195,7 @@ func (v *topView) appendMarks(marks []byte, u *scheduler.NodeUsage, letters map[
 	for t := range v.frame.Snapshot.TasksOfNode(u.NodeID) {
 		switch letter, known := letters[t.ServiceID]; {
 		case !t.Live() || t.Attachment():
-		case u.State != string(swarm.NodeStateReady):
+		case u.State != string(swarm.NodeStateReady) && u.State != string(swarm.NodeStateDisconnected):
 			marks = append(marks, '?')
 		case !t.Wanted() || !known:
 			marks = append(marks, '.')
@@ -233,14 +233,20 @@ func shareBar(part, total int64) string {
 }
 
 func (v *topView) problems(nodes []scheduler.NodeUsage, services []*cluster.Service, now time.Time) (found []string) {
-	var down []string
+	var down, noEngine []string
 	for _, u := range nodes {
-		if u.State == string(swarm.NodeStateDown) {
+		switch swarm.NodeState(u.State) {
+		case swarm.NodeStateDown:
 			down = append(down, cmp.Or(u.Hostname, u.NodeID))
+		case swarm.NodeStateDisconnected:
+			noEngine = append(noEngine, cmp.Or(u.Hostname, u.NodeID))
 		}
 	}
 	if len(down) > 0 {
 		found = append(found, simulate.List(down)+": down")
+	}
+	if len(noEngine) > 0 {
+		found = append(found, simulate.List(noEngine)+": "+cluster.EngineGoneMessage)
 	}
 	for _, m := range v.frame.Managers {
 		if !m.Reachable {

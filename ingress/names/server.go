@@ -16,6 +16,8 @@ import (
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/resolvconf"
 )
 
 // DefaultPort is the port of name servers.
@@ -30,7 +32,8 @@ type Config struct {
 	Logger *slog.Logger
 	// Port is the port to listen on; zero means 53.
 	Port uint16
-	// ResolvConf is the file with the node's own name servers; empty means /etc/resolv.conf.
+	// ResolvConf is the file with the node's own name servers; empty means the servers of the engine's dns setting,
+	// or else /etc/resolv.conf.
 	ResolvConf string
 	// UpstreamPort is the port of other name servers; zero means 53.
 	UpstreamPort uint16
@@ -59,7 +62,7 @@ func New(c Config) *Server {
 	}
 	s.up = upstreams{log: s.log, file: c.ResolvConf, port: c.UpstreamPort, slots: make(chan struct{}, maxForwards)}
 	if s.up.file == "" {
-		s.up.file = resolvConf
+		s.up.file, s.up.engine.machine = resolvConf, resolvconf.Local()
 	}
 	if s.up.port == 0 {
 		s.up.port = DefaultPort

@@ -34,6 +34,7 @@ type upstreams struct {
 	port  uint16
 	slots chan struct{}
 
+	engine     engineServers
 	unreadable logthrottle.Failure // of file, which is tried again for every question
 
 	mu      sync.Mutex
@@ -41,7 +42,7 @@ type upstreams struct {
 	servers []netip.Addr // guarded by mu
 }
 
-// ask forwards a question to servers, or to the node's own name servers if there are none. It returns the first
+// ask forwards a question to servers, or else to the engine's, or else to the node's own. It returns the first
 // useful answer. It skips the addresses for which own returns true: a node may be its own name server.
 func (u *upstreams) ask(
 	ctx context.Context,
@@ -55,6 +56,9 @@ func (u *upstreams) ask(
 		defer func() { <-u.slots }()
 	default:
 		return new(dns.Msg).SetRcode(q, dns.RcodeRefused)
+	}
+	if len(servers) == 0 {
+		servers = u.engine.get()
 	}
 	if len(servers) == 0 {
 		servers = u.nodeServers()

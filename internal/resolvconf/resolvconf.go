@@ -2,7 +2,6 @@
 package resolvconf
 
 import (
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"net/netip"
@@ -21,7 +20,6 @@ const (
 	systemFile = "etc/resolv.conf"
 	// resolvedFile has the servers behind systemd-resolved's 127.0.0.53.
 	resolvedFile = "run/systemd/resolve/resolv.conf"
-	engineFile   = "etc/docker/daemon.json"
 )
 
 // values returns the words of all lines that begin with the keyword.
@@ -54,12 +52,7 @@ func (m Machine) Servers() (all []netip.Addr) {
 // then choose again.
 func (m Machine) ContainerOptions(own []string) []string {
 	if len(own) == 0 {
-		var engine struct {
-			Options []string `json:"dns-opts"`
-		}
-		if text, err := fs.ReadFile(m.Root, engineFile); err == nil && json.Unmarshal(text, &engine) == nil {
-			own = engine.Options
-		}
+		own = m.engine().Options
 	}
 	if len(own) == 0 {
 		own = m.values(systemFile, "options")

@@ -167,7 +167,7 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 			}
 		case n.Status.State != swarm.NodeStateReady && s != nil && silent <= d.timing.suspectAfter():
 			// The node returned at the moment in which it was marked Down.
-			status := swarm.NodeStatus{State: swarm.NodeStateReady, Addr: s.addr}
+			status := s.status()
 			changes = append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -67,6 +66,7 @@ type session struct {
 	meshDue       chan struct{} // capacity 1; wakes the writer for the routing table only
 	reports       chan protocol.Status
 	logStream     atomic.Bool // the agent serves logs on a stream
+	engineGone    atomic.Bool // from the latest hello
 	logs          tasklog.Client
 
 	mu       sync.Mutex
@@ -264,9 +264,10 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 		s.addr = h.DataAddr
 	}
 	s.logStream.Store(h.LogStream)
+	s.engineGone.Store(h.EngineGone)
 	noDataPlane := !h.DataPlane
 	patch := cluster.NodePatch{
-		Status:      &swarm.NodeStatus{State: swarm.NodeStateReady, Addr: s.addr},
+		Status:      new(s.status()),
 		Description: s.description(h),
 		DataAddr:    s.addr,
 		NoDataPlane: &noDataPlane,

@@ -11,9 +11,13 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// storeDescription stores a changed description of the node.
+// storeDescription stores a changed description of the node, and whether its engine is gone.
 func (s *session) storeDescription(ctx context.Context, h *protocol.Hello) error {
-	change := cluster.PatchNode(s.nodeID, cluster.NodePatch{Description: s.description(h)})
+	patch := cluster.NodePatch{Description: s.description(h)}
+	if s.engineGone.Swap(h.EngineGone) != h.EngineGone {
+		patch.Status = new(s.status())
+	}
+	change := cluster.PatchNode(s.nodeID, patch)
 	_, err := s.d.cfg.Store.Propose(ctx, &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{change}})
 	if err != nil {
 		return fmt.Errorf("cannot save the description of node %s: %w", s.nodeID, err)

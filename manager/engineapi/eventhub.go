@@ -162,7 +162,7 @@ func addChange[T ~string](attributes map[string]string, name string, old, new T)
 func addNodeChanges(attributes map[string]string, old, new *cluster.Node) {
 	addChange(attributes, "availability", old.Spec.Availability, new.Spec.Availability)
 	addChange(attributes, "role", old.Role, new.Role)
-	addChange(attributes, "state", old.Status.State, new.Status.State)
+	addChange(attributes, "state", old.State(), new.State())
 }
 
 func addServiceChanges(attributes map[string]string, old, new *cluster.Service) {

@@ -38,6 +38,14 @@ func (m Machine) disk(ctx context.Context) []Finding {
 	return append(out, m.latency(ctx))
 }
 
+// engineDisks checks each file system of the engine's directories once.
+func (m Machine) engineDisks(dirs []string) (out []Finding) {
+	for _, dir := range slices.CompactFunc(dirs, func(a, b string) bool { return device(a) == device(b) }) {
+		out = append(out, m.engineDisk(dir)...)
+	}
+	return out
+}
+
 // engineDisk checks the file system of images and containers, unless the state directory is on the same one.
 func (m Machine) engineDisk(root string) []Finding {
 	const check = "engine disk"

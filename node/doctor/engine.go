@@ -60,7 +60,7 @@ func (m Machine) engine(ctx context.Context) []Finding {
 			"set MINISWARM_NO_DATA_PLANE=true. Then run 'miniswarm stop && miniswarm start'.",
 			"the engine is rootless, so published ports and overlay networks cannot reach its containers"))
 	}
-	return slices.Concat(out, m.engineDisk(info.DockerRootDir), m.mounts())
+	return slices.Concat(out, m.engineDisks(engineDirs(info, containerdConfig)), m.mounts())
 }
 
 func liveRestore(info system.Info) string {
@@ -76,7 +76,7 @@ func (m Machine) engineDir(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
 	defer cancel()
 	if info, err := m.Engine(ctx); err == nil && info.DockerRootDir != "" {
-		return info.DockerRootDir
+		return engineDirs(info, containerdConfig)[0]
 	}
 	return "/var/lib/docker"
 }

@@ -357,7 +357,7 @@ var clusterSeries = []series{
 		read: leader(func(l *Leader, emit emit) {
 			count := map[[3]string]int{}
 			for n := range l.Snapshot.Nodes() {
-				count[[3]string{string(n.Status.State), string(n.Spec.Availability), string(n.Spec.Role)}]++
+				count[[3]string{string(n.State()), string(n.Spec.Availability), string(n.Spec.Role)}]++
 			}
 			for k, n := range count {
 				emit(float64(n), k[:]...)

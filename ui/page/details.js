@@ -60,6 +60,7 @@ function nodeView(node) {
       `${gibibytes(memory.total - memory.reserved)} GiB are free for more.`,
     down: `${name} does not answer. It gets no tasks until it is back.`,
     silent: `${name} has failed, but no leader has noticed yet. Its tasks still count as running.`,
+    disconnected: `The Docker Engine of ${name} does not answer. The node keeps what still runs and gets no new tasks.`,
     drained: `${name} is drained: it keeps no tasks and gets none.`,
     paused: `${name} is paused: it keeps its tasks and gets no new ones.`,
   };

@@ -188,7 +188,7 @@ const legend = entries => h('div.legend', { key: 'legend' },
 
 const groupLegend = () => legend([
   ['swatch shade-0', 'no tasks'], ['swatch shade-1', 'little reserved'], ['swatch shade-4', 'full'],
-  ['swatch shade-p', 'drained or paused'], ['swatch shade-x', 'down'],
+  ['swatch shade-p', 'gets no new tasks'], ['swatch shade-x', 'down'],
 ]);
 
 const taskLegend = () => legend(state.preview

@@ -50,6 +50,10 @@ func Nodes(snap *cluster.Snapshot) []doctor.Finding {
 	for n := range snap.Nodes() {
 		ref := reference(snap, n)
 		switch {
+		case n.EngineGone():
+			out = append(out, doctor.Broken(check, "On that node, run 'systemctl start docker'; if the engine hangs, "+
+				"'systemctl restart docker'.", "%s is %s: its Docker Engine does not answer, so it gets no new tasks",
+				Name(n), n.State()))
 		case n.Status.State == swarm.NodeStateReady:
 			ready++
 		case n.Spec.Availability == swarm.NodeAvailabilityDrain:

@@ -86,6 +86,9 @@ func NodeState(u *scheduler.NodeUsage) string {
 	if u.State == string(swarm.NodeStateReady) && u.Availability != string(swarm.NodeAvailabilityActive) {
 		return u.Availability
 	}
+	if u.State == string(swarm.NodeStateDisconnected) {
+		return "no engine"
+	}
 	return u.State
 }
 

@@ -47,6 +47,8 @@ func (f *taskFailures) print(tasks []swarm.Task, out *progressPrinter) {
 var taskAdvice = []struct{ text, advice string }{
 	{"bind source path does not exist", "the path must exist on every node; a named volume needs no path"},
 	{"unhealthy container", "it failed its health check; to see the output, run 'miniswarm service logs %s'"},
+	{"out of memory (limit", "raise --limit-memory, or deploy.resources.limits.memory in a Compose file"},
+	{"out of memory on", "to keep memory free for it, set --reserve-memory"},
 	{"non-zero exit", "to see the output, run 'miniswarm service logs %s'"},
 }
 

@@ -1,0 +1,18 @@
+package docker
+
+import (
+	"fmt"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-units"
+)
+
+// outOfMemory explains the exit of a container in which the kernel has killed a process for lack of memory. The cause
+// comes first, because 'service ps' shows only 29 characters of an error.
+func outOfMemory(spec swarm.TaskSpec, exit error) error {
+	if r := spec.Resources; r != nil && r.Limits != nil && r.Limits.MemoryBytes > 0 {
+		limit := units.CustomSize("%.4g %s", float64(r.Limits.MemoryBytes), 1024, []string{"B", "KiB", "MiB", "GiB", "TiB"})
+		return fmt.Errorf("out of memory (limit %s): %w", limit, exit)
+	}
+	return fmt.Errorf("out of memory on its node (the service has no limit): %w", exit)
+}

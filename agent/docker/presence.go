@@ -1,0 +1,128 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+const (
+	// pingEvery is the pause between two pings of an engine that answers, lookEvery of one that is gone.
+	pingEvery, lookEvery = 2 * time.Second, 500 * time.Millisecond
+	// hangLimit is how long an engine may take to answer a ping. An overloaded machine needs seconds.
+	hangLimit = 15 * time.Second
+)
+
+// Presence knows whether the engine is there. An engine is gone while it is stopping, stopped or starting, and while
+// it hangs. A nil Presence says that the engine is always there.
+type Presence struct {
+	engine  Engine
+	ping    func(context.Context) error
+	changed func(gone bool)
+	lost    chan struct{} // capacity 1; wakes Run
+
+	mu      sync.Mutex
+	present context.Context         // guarded by mu; has ended while the engine is gone
+	end     context.CancelCauseFunc // guarded by mu; ends present
+}
+
+// NewPresence returns the presence of an engine, which is up to date while Run runs. ping asks the engine for an
+// answer; if it is nil, an engine that hangs is not noticed. changed is called after each change.
+func NewPresence(e Engine, ping func(context.Context) error, changed func(gone bool)) *Presence {
+	p := &Presence{engine: e, ping: ping, changed: changed, lost: make(chan struct{}, 1)}
+	p.present, p.end = context.WithCancelCause(context.Background())
+	return p
+}
+
+// Gone reports whether the engine is gone.
+func (p *Presence) Gone() bool { return p != nil && p.current().Err() != nil }
+
+func (p *Presence) current() context.Context {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.present
+}
+
+// Lose records a sign that the engine is gone. Run finds out when it is back.
+func (p *Presence) Lose() {
+	if p != nil && p.set(true) {
+		select {
+		case p.lost <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (p *Presence) set(gone bool) (changed bool) {
+	p.mu.Lock()
+	changed = gone != (p.present.Err() != nil)
+	if gone {
+		p.end(ErrUnavailable)
+	} else if changed {
+		p.present, p.end = context.WithCancelCause(context.Background())
+	}
+	p.mu.Unlock()
+	if changed {
+		p.changed(gone)
+	}
+	return changed
+}
+
+// Run asks the engine periodically until ctx ends.
+func (p *Presence) Run(ctx context.Context) error {
+	for {
+		wasGone := p.Gone()
+		answers := p.answers(ctx, wasGone)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if answers == wasGone { // an answer does not undo a loss that came after the question
+			p.set(!answers)
+		}
+		pause := pingEvery
+		if p.Gone() {
+			pause = lookEvery
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-p.lost:
+		case <-time.After(pause):
+		}
+	}
+}
+
+// answers reports whether the engine answers. While engine 20.10 shuts down, it still answers on old connections, so
+// only a new one shows that an engine is back. New connections are rare otherwise: each needs a question to systemd.
+func (p *Presence) answers(ctx context.Context, wasGone bool) bool {
+	if (wasGone || p.ping == nil) && !p.engine.Alive(ctx) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, hangLimit)
+	defer cancel()
+	return p.ping == nil || p.ping(ctx) == nil
+}
+
+// during runs step, and interrupts it if the engine goes. The error then matches [ErrUnavailable].
+func (p *Presence) during(ctx context.Context, step func(context.Context) error) error {
+	if p == nil {
+		return step(ctx)
+	}
+	present := p.current()
+	if present.Err() != nil {
+		return ErrUnavailable
+	}
+	stepCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(present, cancel)()
+	err := step(stepCtx)
+	switch {
+	case ctx.Err() != nil:
+	case errors.Is(err, context.Canceled) && present.Err() != nil:
+		return ErrUnavailable
+	case errors.Is(err, ErrUnavailable) && !p.engine.Alive(ctx) && ctx.Err() == nil:
+		p.Lose()
+	}
+	return err
+}

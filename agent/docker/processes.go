@@ -1,0 +1,140 @@
+package docker
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"syscall"
+
+	"github.com/prometheus/procfs"
+)
+
+// Processes finds the main processes of containers without the engine. Calls may be made concurrently.
+type Processes interface {
+	// Sees is called for a container that runs according to the engine. It reports whether pid is its process.
+	Sees(containerID string, pid int) bool
+	// Runs reports whether the container still runs. pid is 0 if the engine has not told it. known is false if there is
+	// no way to find out.
+	Runs(containerID string, pid int) (runs, known bool)
+	// Signal sends a signal to the process, unless the container has ended.
+	Signal(containerID string, pid int, sig syscall.Signal) error
+}
+
+// localProcesses reads /proc. A process belongs to a container if the name of its cgroup has the container's id. So a
+// pid that was reused, or that the engine counts in another PID namespace, is never taken for the container.
+//
+// A missing process proves the end of its container only if this daemon can see the engine's processes at all. It
+// learns that from containers that run, and keeps a file as the proof for its next start, which may be without engine.
+type localProcesses struct {
+	proc, proof string
+
+	mu      sync.Mutex
+	seen    bool // guarded by mu; since this start
+	visible bool // guarded by mu
+}
+
+// LocalProcesses returns the processes of this machine. It keeps a file in stateDir.
+func LocalProcesses(stateDir string) Processes {
+	return newLocalProcesses(procfs.DefaultMountPoint, stateDir)
+}
+
+func newLocalProcesses(proc, stateDir string) *localProcesses {
+	p := &localProcesses{proc: proc, proof: filepath.Join(stateDir, "sees-containers")}
+	_, err := os.Stat(p.proof)
+	p.visible = err == nil
+	return p
+}
+
+func (p *localProcesses) Sees(containerID string, pid int) bool {
+	runs, _ := p.look(containerID, pid)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.seen && runs != p.visible {
+		// Without the file, a daemon that starts without engine waits for the engine.
+		if p.visible = runs; runs {
+			_ = os.WriteFile(p.proof, nil, 0o600)
+		} else {
+			_ = os.Remove(p.proof)
+		}
+	}
+	p.seen = p.seen || runs
+	return runs
+}
+
+func (p *localProcesses) Runs(containerID string, pid int) (runs, known bool) {
+	p.mu.Lock()
+	visible := p.visible
+	p.mu.Unlock()
+	if pid != 0 {
+		runs, err := p.look(containerID, pid)
+		return runs, runs || visible && err == nil
+	}
+	if !visible {
+		return false, false
+	}
+	entries, err := os.ReadDir(p.proc)
+	for _, e := range entries {
+		if pid, err := strconv.Atoi(e.Name()); err == nil {
+			if in, _ := p.inContainer(containerID, pid); in {
+				return true, true
+			}
+		}
+	}
+	return false, err == nil
+}
+
+// look reports whether pid is a living process of the container.
+func (p *localProcesses) look(containerID string, pid int) (runs bool, err error) {
+	all, err := procfs.NewFS(p.proc)
+	if err != nil {
+		return false, fmt.Errorf("read the list of processes: %v", err)
+	}
+	process, err := all.Proc(pid)
+	if err != nil {
+		return false, unlessEnded(err)
+	}
+	stat, err := process.Stat()
+	if err != nil {
+		return false, unlessEnded(err)
+	}
+	in, err := p.inContainer(containerID, pid)
+	switch {
+	case stat.State != "Z":
+		return in, err
+	case stat.NumThreads > 1 && !in:
+		// Only the first thread has ended. cgroup v1 shows such a thread in no container.
+		return false, errors.New("the process has no cgroup")
+	}
+	return stat.NumThreads > 1, nil
+}
+
+func (p *localProcesses) inContainer(containerID string, pid int) (bool, error) {
+	groups, err := os.ReadFile(filepath.Join(p.proc, strconv.Itoa(pid), "cgroup"))
+	return containerID != "" && bytes.Contains(groups, []byte(containerID)), unlessEnded(err)
+}
+
+// unlessEnded returns nil for an error that only says that a process has ended.
+func unlessEnded(err error) error {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) || errors.Is(err, os.ErrProcessDone) {
+		return nil
+	}
+	return err
+}
+
+func (p *localProcesses) Signal(containerID string, pid int, sig syscall.Signal) error {
+	// From Linux 5.3 on this holds a pidfd, so the signal reaches the process that is checked below, or none.
+	process, err := os.FindProcess(pid)
+	if err != nil {
+		return err
+	}
+	defer process.Release()
+	if runs, err := p.look(containerID, pid); !runs {
+		return err
+	}
+	return unlessEnded(process.Signal(sig))
+}

@@ -1,0 +1,159 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+const (
+	// processPoll is how often a container's process is looked for while the engine is gone.
+	processPoll = 50 * time.Millisecond
+	// resultWait is how long the task of a job waits for the engine, which has its exit code. A job that completes
+	// while the engine restarts must not run again.
+	resultWait = 30 * time.Second
+	// engineStopWait is how long the engine has to come back and stop a container, before its process gets signals.
+	engineStopWait = 2 * time.Second
+	// defaultStopGrace is the engine's default.
+	defaultStopGrace = 10 * time.Second
+)
+
+// errEndedUnseen fails a task whose process has ended while the engine is gone.
+var errEndedUnseen = errors.New(cluster.EndedWithEngineText + "; 'miniswarm doctor' shows whether the engine is back")
+
+// mainProcess is what a controller needs to follow and stop its container while the engine is gone. Only steps use it.
+type mainProcess struct {
+	pid        int       // 0 if not known
+	seen       bool      // this daemon has seen the process
+	hidden     bool      // the engine's pid is not the container's process for this daemon
+	mayRun     bool      // the container was or may have been started
+	stopSignal string    // as the engine has it; it may come from the image
+	ended      time.Time // when the process was first missed
+	// unconfirmed is set if the task has ended without the engine's word that the container has.
+	unconfirmed bool
+}
+
+// noteProcess records the process of a container that runs.
+func (c *Controller) noteProcess(have container.InspectResponse) {
+	p := &c.process
+	if c.rt.Processes != nil && !p.seen {
+		p.seen = c.rt.Processes.Sees(have.ID, have.State.Pid)
+		p.hidden = !p.seen
+	}
+	p.pid, p.mayRun, p.stopSignal, p.ended = have.State.Pid, true, have.Config.StopSignal, time.Time{}
+}
+
+// processRuns reports whether the container runs, without asking the engine.
+func (c *Controller) processRuns() (runs, known bool) {
+	st, _ := c.Status()
+	switch {
+	case !c.process.mayRun:
+		return false, true
+	case c.rt.Processes == nil, c.process.hidden, st.ContainerID == "":
+		return false, false
+	}
+	return c.rt.Processes.Runs(st.ContainerID, c.process.pid)
+}
+
+// endedUnseen reports whether the task must fail although the engine cannot be asked: its process has ended.
+func (c *Controller) endedUnseen() bool {
+	p := &c.process
+	if p.pid == 0 {
+		return false // the container may never have started
+	}
+	if runs, known := c.processRuns(); runs || !known {
+		return false
+	}
+	if p.ended.IsZero() {
+		p.ended = time.Now()
+	}
+	return c.task.JobIteration == nil || time.Since(p.ended) >= resultWait
+}
+
+// stopWithoutEngine stops the container's process as the engine would. It returns [ErrUnavailable] if it cannot, or if
+// the engine is back before the first signal.
+func (c *Controller) stopWithoutEngine(ctx context.Context) error {
+	spec := c.task.Spec.ContainerSpec
+	grace := defaultStopGrace
+	if spec.StopGracePeriod != nil {
+		grace = *spec.StopGracePeriod
+	}
+	signals := []syscall.Signal{signalNamed(cmp.Or(c.process.stopSignal, spec.StopSignal)), syscall.SIGKILL}
+	next, signaled := time.Now().Add(engineStopWait), false
+	for {
+		runs, known := c.processRuns()
+		switch {
+		case known && !runs:
+			c.noteUnconfirmedEnd()
+			return nil
+		case !known, c.process.pid == 0, !signaled && !c.rt.Presence.Gone():
+			return ErrUnavailable
+		case time.Now().Before(next):
+		case len(signals) == 0:
+			return ErrUnavailable
+		default:
+			st, _ := c.Status()
+			if err := c.rt.Processes.Signal(st.ContainerID, c.process.pid, signals[0]); err != nil {
+				return fmt.Errorf("%w, and the container's process cannot be stopped without it: %w", ErrUnavailable, err)
+			}
+			signals, next, signaled, grace = signals[1:], time.Now().Add(grace), true, engineStopWait
+		}
+		if err := sleep(ctx, processPoll); err != nil {
+			return err
+		}
+	}
+}
+
+// noteUnconfirmedEnd records that the container has ended. Its exit code is -1, which Swarm uses for an unknown one.
+func (c *Controller) noteUnconfirmedEnd() {
+	c.process.unconfirmed = c.process.mayRun
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.status.PID != 0 {
+		c.status.PID, c.status.ExitCode = 0, -1
+	}
+}
+
+// ConfirmStop has the engine stop the container of a task that has ended without it. The container has stopped
+// already, unless the engine was starting it just then. ConfirmStop does nothing for other tasks.
+func (c *Controller) ConfirmStop(ctx context.Context) error {
+	if !c.process.unconfirmed {
+		return nil
+	}
+	err := c.rt.Presence.during(ctx, c.stop)
+	c.process.unconfirmed = err != nil
+	return err
+}
+
+// signalNamed returns the signal that the engine knows by a name or number, SIGTERM by default.
+func signalNamed(name string) syscall.Signal {
+	const firstRealTime = 34 // SIGRTMIN of the C library; images with systemd stop at SIGRTMIN+3
+	name = strings.TrimPrefix(strings.ToUpper(name), "SIG")
+	offset, realTime := strings.CutPrefix(name, "RTMIN+")
+	switch n, err := strconv.Atoi(offset); {
+	case err == nil && realTime:
+		return syscall.Signal(firstRealTime + n)
+	case err == nil && n > 0:
+		return syscall.Signal(n)
+	}
+	return cmp.Or(unix.SignalNum("SIG"+name), syscall.SIGTERM)
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -1,0 +1,55 @@
+package orchestrator
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// engineGrace is how long tasks that have not started wait for their node's engine. In that time the node reports
+// which of its starting tasks have a process.
+const engineGrace = 2 * time.Second
+
+// withdrawUnstarted takes tasks that have not started from a node whose engine is gone. Each is replaced by an equal
+// task, and leaves no record: it has not failed, and is no restart. The node itself reports the containers that end.
+func (x *pass) withdrawUnstarted(sl *slot) {
+	for _, old := range slices.Clone(sl.tasks) {
+		n := x.nodes[old.NodeID]
+		if !old.Wanted() || !old.Live() || n.lost() || !n.obj.EngineGone() || mayHaveStarted(old) ||
+			x.volumeNode(sl.service, old) == n.id {
+			continue
+		}
+		if at := x.clampTime(n.obj.UpdatedAt).Add(engineGrace); x.now.Before(at) {
+			sl.wakeAt(at)
+			continue
+		}
+		x.discard(old)
+		i := slices.Index(sl.tasks, old)
+		why := fmt.Sprintf("node %s has lost its Docker Engine before the task started", hostname(n))
+		if sl.mode.perNode() {
+			sl.tasks = slices.Delete(sl.tasks, i, i+1)
+			x.recordFor(ScaleDown, sl.service, old.ID, why)
+			continue
+		}
+		t := x.newTask(sl.service, sl.num)
+		t.Replaces, t.DesiredState, t.StartAfter, t.Labels = old.Replaces, old.DesiredState, old.StartAfter, old.Labels
+		t.Attempts, t.AttemptsSince = old.Attempts, old.AttemptsSince
+		sl.tasks[i] = t
+		x.recordFor(Restart, sl.service, t.ID, why)
+	}
+}
+
+// mayHaveStarted reports whether the task's container may run. A job that must not run twice gets the benefit of the
+// doubt: the engine may have started the container without saying so.
+func mayHaveStarted(t *cluster.Task) bool {
+	if t.Status.State != swarm.TaskStateStarting {
+		return cluster.Before(swarm.TaskStateStarting, t.Status.State)
+	}
+	policy := t.Spec.RestartPolicy
+	return t.Status.ContainerStatus != nil && t.Status.ContainerStatus.PID != 0 ||
+		t.JobIteration != nil && policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
+}
