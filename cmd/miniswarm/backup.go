@@ -21,6 +21,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/node"
 )
@@ -101,7 +102,7 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 	if err := checkBackupPath(name, c.Bool("force")); err != nil {
 		return err
 	}
-	if f, ok := e.stdout.(*os.File); ok && name == "-" && term.IsTerminal(int(f.Fd())) {
+	if f, ok := screen.Raw(e.stdout).(*os.File); ok && name == "-" && term.IsTerminal(int(f.Fd())) {
 		return usageError(
 			"miniswarm backup: cannot write a backup to the terminal; name a FILE, or redirect standard output",
 		)
@@ -113,7 +114,7 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 	defer cl.Close()
 	printProgress(e, "Making the backup...")
 	if name == "-" {
-		if _, err := fetchBackup(ctx, cl, secret, e.stdout); err != nil {
+		if _, err := fetchBackup(ctx, cl, secret, screen.Raw(e.stdout)); err != nil {
 			return withAdvice(err, c)
 		}
 	} else {
@@ -136,7 +137,7 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 
 // printProgress announces a slow step on a terminal. A passphrase alone takes seconds on a busy machine.
 func printProgress(e *env, text string) {
-	if f, ok := e.stderr.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+	if f, ok := screen.Raw(e.stderr).(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		fmt.Fprintln(f, text)
 	}
 }

@@ -20,6 +20,8 @@ import (
 	"github.com/docker/docker/pkg/jsonmessage"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
@@ -209,13 +211,13 @@ func printRoot(ctx context.Context, e *env, cl *client.Client, rotated bool) err
 // waitForRotation waits until all nodes trust the new root certificate, with Docker's progress display.
 func waitForRotation(ctx context.Context, e *env, cl *client.Client, quiet bool) error {
 	reader, writer := io.Pipe()
-	out := streams.NewOut(e.stdout)
+	out := streams.NewOut(screen.Raw(e.stdout))
 	var display sync.WaitGroup
 	display.Go(func() {
 		switch {
 		case quiet:
 		case out.IsTerminal():
-			_ = jsonmessage.DisplayJSONMessagesToStream(reader, out, nil)
+			dockercli.DisplayProgress(reader, out)
 		default:
 			printRotation(e.stdout, reader)
 		}

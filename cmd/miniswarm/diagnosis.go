@@ -8,6 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -65,7 +66,7 @@ const colorReset = "\x1b[0m"
 func (d *diagnosis) print(w io.Writer, all, colored bool) {
 	counts := map[doctor.Level]int{}
 	cures := map[doctor.Level][]cure{}
-	table := tabwriter.NewWriter(w, 0, 8, 3, ' ', 0)
+	table := tabwriter.NewWriter(screen.Raw(w), 0, 8, 3, ' ', 0) // for the colors
 	list := func(where string, findings []doctor.Finding) {
 		for _, f := range findings {
 			counts[f.Level]++
@@ -80,7 +81,7 @@ func (d *diagnosis) print(w io.Writer, all, colored bool) {
 			if f.Check != "engine" { // there "Docker daemon" is the right name
 				text = plainWords(text)
 			}
-			fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", level, where, f.Check, text)
+			fmt.Fprintf(table, "%s\t%s\n", level, screen.Escape(where+"\t"+f.Check+"\t"+text))
 			if f.Cure != "" {
 				problem := choose(where == f.Check, where, where+", "+f.Check)
 				cures[f.Level] = append(cures[f.Level], cure{problem, f.Cure})

@@ -14,11 +14,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/lab"
 	"github.com/miniswarm/miniswarm/node"
 	"github.com/miniswarm/miniswarm/node/doctor"
@@ -78,7 +78,7 @@ func runDoctor(e *env, c *cli.Context) error {
 			return err
 		}
 	} else {
-		colored := streams.NewOut(e.stdout).IsTerminal() && os.Getenv("NO_COLOR") == ""
+		colored := screen.New(e.stdout).Terminal() && os.Getenv("NO_COLOR") == ""
 		result.print(e.stdout, c.Bool("all"), colored)
 	}
 	switch result.worst() {

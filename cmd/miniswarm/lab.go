@@ -16,6 +16,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/lab"
 )
@@ -371,7 +372,8 @@ func labExec(e *env) *cli.Command {
 					argv[0], host, err,
 				)
 			}
-			err = l.Exec(c.Context, host, argv, lab.Stdio{In: e.stdin, Out: e.stdout, Err: e.stderr})
+			stdio := lab.Stdio{In: e.stdin, Out: screen.Raw(e.stdout), Err: screen.Raw(e.stderr)}
+			err = l.Exec(c.Context, host, argv, stdio)
 			if ended, ok := errors.AsType[*exec.ExitError](err); ok && !errors.Is(err, context.Canceled) {
 				return cli.Exit("", ended.ExitCode()) // the command has printed its own error
 			}

@@ -21,6 +21,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/protoconflict"
 )
 
@@ -46,6 +47,13 @@ type env struct {
 	executable string
 	// pingTimeout is how long doctor waits for the daemon's answer; 0 means defaultPingTimeout.
 	pingTimeout time.Duration
+}
+
+// escaping returns the environment with streams that show escape codes as text, because labels, errors and host names
+// may contain any. A command that prints data or its own escape codes uses screen.Raw.
+func (e env) escaping() *env {
+	e.stdout, e.stderr = screen.Escaping(e.stdout), screen.Escaping(e.stderr)
+	return &e
 }
 
 // Exit codes, as Docker has them.
@@ -74,6 +82,7 @@ func main() {
 
 // run executes the command line and returns the exit code. It prints the error, if any, to standard error.
 func run(ctx context.Context, e *env) int {
+	e = e.escaping()
 	app := newApp(e)
 	err := app.RunContext(ctx, flagsFirst(app, e.args))
 	if err == nil {

@@ -18,7 +18,6 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
-	"github.com/docker/docker/pkg/jsonmessage"
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
@@ -98,7 +97,7 @@ func waitUntilConverged(ctx context.Context, rc *recordingCLI, id string, quiet 
 		screen, frames := io.Pipe()
 		out.frames = frames
 		display.Go(func() {
-			_ = jsonmessage.DisplayJSONMessagesToStream(screen, rc.Out(), nil) // ends with the pipe
+			DisplayProgress(screen, rc.terminal) // ends with the pipe
 			_ = screen.Close()
 		})
 		defer display.Wait()

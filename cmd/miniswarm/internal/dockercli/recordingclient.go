@@ -26,6 +26,8 @@ type recordingCLI struct {
 	out *streams.Out
 	// err replaces standard error; nil leaves it.
 	err *streams.Out
+	// terminal is standard output for the display of progress, which has escape codes of its own.
+	terminal *streams.Out
 	// rollback is set if the command asks for a rollback, which is then no failure.
 	rollback bool
 

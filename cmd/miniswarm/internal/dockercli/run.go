@@ -12,9 +12,11 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/flags"
+	"github.com/docker/cli/cli/streams"
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 )
 
 // ExitUsage is Docker's exit code for a command line that makes no sense.
@@ -128,7 +130,9 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	if err := base.Initialize(opts); err != nil {
 		return nil, daemonclient.HostError(e.Host, err)
 	}
+	markTerminals(base, e)
 	rc := &recordingCLI{Cli: base, version: e.Version, describe: e.describe}
+	rc.terminal = streams.NewOut(screen.Raw(e.Stdout))
 	noun := n.new(rc)
 	for _, extra := range n.extra {
 		noun.AddCommand(extra(rc))
@@ -138,6 +142,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	}
 	addTimeouts(noun)
 	addWatchFlags(base, noun, e)
+	passDataOn(base, noun, e)
 	checkHostFirst(base, noun, opts)
 	addExamples(noun)
 	adaptHelp(root, noun)

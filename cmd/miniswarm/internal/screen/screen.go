@@ -1,10 +1,10 @@
-// Package screen shows a text that changes: in place on a terminal, and otherwise one version after the other.
+// Package screen shows a text that changes: in place on a terminal, and otherwise one version after the other. It
+// also keeps the escape codes in people's texts from the terminal.
 package screen
 
 import (
 	"io"
 	"strings"
-	"unicode"
 
 	"github.com/mattn/go-runewidth"
 	"golang.org/x/term"
@@ -19,6 +19,7 @@ type Screen struct {
 
 // New returns a screen that writes to out.
 func New(out io.Writer) *Screen {
+	out = Raw(out)
 	s := &Screen{out: out, fd: -1}
 	if f, ok := out.(interface{ Fd() uintptr }); ok && term.IsTerminal(int(f.Fd())) {
 		s.fd = int(f.Fd())
@@ -51,7 +52,7 @@ func (s *Screen) Show(text string) error {
 		}
 		text = home + clearLine + strings.Join(rows, "\n"+clearLine) + "\n" + clearBelow
 	} else {
-		text += "\n"
+		text = Escape(text) + "\n"
 	}
 	if text == s.last {
 		return nil
@@ -64,7 +65,7 @@ func (s *Screen) Show(text string) error {
 // Plain replaces control characters by spaces, so that a name or an error cannot command the terminal.
 func Plain(text string) string {
 	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
+		if commands(r) {
 			return ' '
 		}
 		return r

@@ -1,0 +1,75 @@
+package dockercli
+
+import (
+	"encoding/json"
+	"io"
+	"slices"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/streams"
+	"github.com/docker/docker/pkg/jsonmessage"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+)
+
+// The streams of a command spell out escape codes (screen.Escaping). This file has the exceptions.
+
+// markTerminals tells Docker's streams whether they end in a terminal. They only see that of a bare file.
+func markTerminals(dc command.Cli, e Env) {
+	dc.Out().SetIsTerminal(streams.NewOut(screen.Raw(e.Stdout)).IsTerminal())
+	dc.Err().SetIsTerminal(streams.NewOut(screen.Raw(e.Stderr)).IsTerminal())
+}
+
+// passDataOn gives the bare streams to the subcommands that print data.
+func passDataOn(dc *command.DockerCli, noun *cobra.Command, e Env) {
+	for _, sub := range noun.Commands() {
+		run := sub.RunE
+		if run == nil {
+			continue
+		}
+		sub.RunE = func(cmd *cobra.Command, args []string) error {
+			if printsData(cmd, dc.Out().IsTerminal()) {
+				// These two options have no errors.
+				_ = command.WithOutputStream(screen.Raw(e.Stdout))(dc)
+				_ = command.WithErrorStream(screen.Raw(e.Stderr))(dc)
+			}
+			return run(cmd, args)
+		}
+	}
+}
+
+// printsData reports whether the output of a subcommand must stay as it is: what a container wrote, a file, or a value
+// that a script takes from "inspect" with a template.
+func printsData(cmd *cobra.Command, terminal bool) bool {
+	if cmd.Name() != "inspect" {
+		return slices.Contains([]string{"logs", "exec", "cp", "config"}, cmd.Name())
+	}
+	format, _ := cmd.Flags().GetString("format")
+	pretty, _ := cmd.Flags().GetBool("pretty") // not every inspect has the flag
+	return !terminal && !pretty && !slices.Contains([]string{"", "json", "pretty"}, format)
+}
+
+// DisplayProgress shows messages of progress in place on a terminal, until they end. The escape codes of the display
+// reach the terminal, those in the messages do not.
+func DisplayProgress(messages io.Reader, terminal *streams.Out) {
+	escaped, w := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = jsonmessage.DisplayJSONMessagesToStream(escaped, terminal, nil)
+		_ = escaped.Close()
+	}()
+	for dec, enc := json.NewDecoder(messages), json.NewEncoder(w); ; {
+		var m jsonmessage.JSONMessage
+		if dec.Decode(&m) != nil {
+			break
+		}
+		m.ID, m.Status = screen.Escape(m.ID), screen.Escape(m.Status)
+		if enc.Encode(m) != nil {
+			break
+		}
+	}
+	_ = w.Close()
+	<-done
+}
