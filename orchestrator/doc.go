@@ -38,9 +38,11 @@
 //
 //   - A replacement names the task that it replaces (Replaces). Its desired state is READY until its StartAfter has
 //     come and the other task has stopped.
-//   - Tasks with a StartAfter were created by the restart policy. Counting them gives the number of restarts.
+//   - Tasks with a StartAfter were created by the restart policy. The tasks of a slot that ended by themselves give the
+//     number of restarts.
 //   - Tasks that replace another one and have no StartAfter were created by an update. Those that do not run yet occupy
 //     a worker of the update. They are kept until the update ends, whatever the history limit is.
+//   - Those of them that have an AttemptsSince try a slot again that had failed (trial.go).
 //   - Labels of tasks name the node of a move and the node of a local volume.
 //
 // Only three things are kept in memory, and losing them does little harm: which address of a network was allocated last
@@ -68,6 +70,9 @@
 //   - An update that should be rolled back, but has no previous spec, is paused. A rollback that fails is paused and
 //     stays paused.
 //   - An update does not stop old tasks while new ones have no node, image, ports or addresses.
+//   - An update tries the slots that have failed first, and stops no other replica until these have run for Monitor.
+//   - A task that completes is no failure of an update if its restart policy leaves it at that.
+//   - Only a task's own end uses up a restart attempt: a drain, a lost node or an eviction does not.
 //   - A replica with a local volume stays on its node.
 //   - Changes of nodes do not update global services faster than their update settings allow.
 //   - Jobs react to nodes: the work of a node that is down or drained is done on another one, and a new node gets its

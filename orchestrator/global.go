@@ -78,7 +78,7 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 	if slices.ContainsFunc(sl.tasks, (*cluster.Task).Wanted) || sl.awaitsRun(n) {
 		return
 	}
-	if len(sl.tasks) > 0 && !sl.rollingBack() && !x.mayRestart(sl.tasks[0], sl.tasks) {
+	if len(sl.tasks) > 0 && !mayRestart(sl.tasks[0], sl.tasks) {
 		return
 	}
 	t := x.newTask(sl.service, sl.num)

@@ -55,8 +55,10 @@ func (x *pass) stopReplaced(sl *slot) {
 			continue
 		}
 		outdated := x.outdated(sl.service, old)
-		switch {
-		case !outdated && next.Replaces != old.ID, x.takesOver(sl, next, old):
+		switch takesOver := x.takesOver(sl, next, old); {
+		case takesOver && outdated && old.Running() && !next.Running():
+			sl.leaving = old // that depends on the other slots too, see stopDue
+		case takesOver, !outdated && next.Replaces != old.ID:
 			sl.tasks[i] = x.shutdown(old)
 			why := "replaced by an updated task"
 			if !outdated {
@@ -75,10 +77,48 @@ func (x *pass) stopReplaced(sl *slot) {
 	}
 }
 
+// stopDue stops the running tasks whose stop-first replacements are ready, unless they must wait for trials or
+// as many slots are down as the parallelism allows. A replacement of an earlier update may be ready at any time.
+func (x *pass) stopDue(s *service, open openTrials, parallelism uint64) {
+	if s.dueToStop.len() == 0 {
+		return
+	}
+	down := uint64(s.idle.len())
+	for num := s.replacing.next(0); num >= 0; num = s.replacing.next(num + 1) {
+		if _, serves := s.handovers[num]; !serves {
+			down++
+		}
+	}
+	var nums []int
+	for num := s.dueToStop.next(0); num >= 0; num = s.dueToStop.next(num + 1) {
+		nums = append(nums, num)
+	}
+	x.sortSlots(s, nums)
+	for _, num := range nums {
+		if open.protect(s, num) || s.trials[num].retry || parallelism > 0 && down >= parallelism {
+			continue
+		}
+		down++
+		h := s.handovers[num]
+		x.shutdown(x.task(h.old))
+		x.recordFor(Update, s, h.old, "replaced by an updated task")
+		delete(s.handovers, num)
+		s.dueToStop.put(num, false)
+		s.dirty[num] = struct{}{}
+	}
+}
+
 // takesOver reports whether next has come far enough for old to stop.
 func (x *pass) takesOver(sl *slot, next, old *cluster.Task) bool {
 	switch {
 	case next.Status.State == swarm.TaskStateRunning:
+		if old.Running() && x.outdated(sl.service, old) && (isRetry(next) || followsFailure(next, x.task(next.Replaces))) {
+			// A task in a crash loop may run for a moment.
+			if proven := x.clampTime(statusTime(next)).Add(updateConfig(sl.service).Monitor); x.now.Before(proven) {
+				sl.wakeAt(proven)
+				return false
+			}
+		}
 		return true
 	case !waitsFor(next, old) && (sl.startsFirst() || moved(next)):
 		return false
@@ -131,6 +171,10 @@ func sharedHostPort(a, b *cluster.Task) uint32 {
 // recordHandover records whether a task of the slot is taking the place of another one.
 func (x *pass) recordHandover(sl *slot) {
 	next := x.successor(sl)
+	if sl.leaving != nil {
+		sl.dueToStop.put(sl.num, true)
+		sl.handovers[sl.num] = handover{sl.leaving.ID, next.ID}
+	}
 	if next == nil || next.Replaces == "" {
 		return
 	}
@@ -142,12 +186,21 @@ func (x *pass) recordHandover(sl *slot) {
 	switch old := x.task(next.Replaces); {
 	case !cluster.Before(next.Status.State, swarm.TaskStateRunning):
 	case restarted(next):
-		// Restarts occupy no worker, except one that is about to take over from a task that served.
-		sl.replacing.put(sl.num, hasImage(next) && old != nil && !endedByItself(old) && x.outdated(sl.service, old))
+		// A restart after a failure occupies no worker. Others do if they are about to take over from a task that
+		// served, or if the slot is down during an update because it has lost its node.
+		takesOver := hasImage(next) && old != nil && !endedByItself(old) && x.outdated(sl.service, old)
+		down := sl.updating() && next.Live() && !followsFailure(next, old)
+		sl.replacing.put(sl.num, takesOver || down)
 	default:
 		// A slot that had no node before the update must not hold up the others.
-		sl.replacing.put(sl.num, next.Live() || old != nil && x.mayBeRunning(old))
+		sl.replacing.put(sl.num, next.Live() || old != nil && (x.mayBeRunning(old) || stoppedFor(old, next)))
 	}
+}
+
+// stoppedFor reports whether a node has stopped old to make room for next, as for an address of a full network.
+func stoppedFor(old, next *cluster.Task) bool {
+	return cluster.Terminal(old.Status.State) && !old.AppliedAt.IsZero() && !old.AppliedAt.Before(next.CreatedAt) &&
+		!restarted(next) && !isRetry(next)
 }
 
 func endedByItself(t *cluster.Task) bool { return hasFailed(t) || hasCompleted(t) }

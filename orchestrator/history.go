@@ -23,12 +23,10 @@ func (x *pass) trimHistory(sl *slot) {
 	if len(sl.tasks) <= limit {
 		return
 	}
-	// The failures and delays of an update are read from the tasks that it created, so these stay until it ends.
 	history := sl.history()
-	if all := len(history); sl.updating() {
-		history = slices.DeleteFunc(history, sl.createdByUpdate)
-		limit += all - len(history)
-	}
+	all := len(history)
+	history = slices.DeleteFunc(history, sl.neededByUpdate)
+	limit += all - len(history)
 	for _, t := range history {
 		if len(sl.tasks) <= limit {
 			return
@@ -39,24 +37,33 @@ func (x *pass) trimHistory(sl *slot) {
 	}
 }
 
+// neededByUpdate reports whether an update reads its progress from a finished task: from the tasks that it created,
+// from those that it tries again, and from those that it has stopped for a task that still waits for a node.
+func (sl *slot) neededByUpdate(t *cluster.Task) bool {
+	created := func(t *cluster.Task) bool { return sl.updating() && sl.createdByUpdate(t) }
+	return created(t) || slices.ContainsFunc(sl.tasks, func(next *cluster.Task) bool {
+		return next.Replaces == t.ID && (isRetry(next) && created(next) || unassigned(next) && stoppedFor(t, next))
+	})
+}
+
 // history returns the finished tasks of the slot without the newest, the first to be removed first.
 func (sl *slot) history() []*cluster.Task {
 	list := slices.DeleteFunc(slices.Clone(sl.tasks[1:]), func(t *cluster.Task) bool { return t.Wanted() || !finished(t) })
 	slices.SortStableFunc(list, func(a, b *cluster.Task) int { return statusTime(a).Compare(statusTime(b)) })
-	if sl.mode.job() {
-		return sl.jobHistory(list)
+	if sl.mode.job() || maxAttempts(sl.tasks[0]) > 0 {
+		return sl.countedHistory(list)
 	}
 	return list
 }
 
-// jobHistory returns which records of a job's slot may be removed, the first to go first. The completed task stays, and
-// so do the failures that the restart policy counts.
-func (sl *slot) jobHistory(list []*cluster.Task) []*cluster.Task {
+// countedHistory returns which records may be removed of a slot whose ends are counted, the first to go first. The
+// completed task of a job stays, and so do the failures that the restart policy counts.
+func (sl *slot) countedHistory(list []*cluster.Task) []*cluster.Task {
 	var lost, others, failures []*cluster.Task
 	for _, t := range list {
 		switch {
-		case hasCompleted(t):
-		case !hasFailed(t):
+		case sl.mode.job() && hasCompleted(t):
+		case !usesAttempt(t), !sl.mode.job() && t.SpecVersion != sl.tasks[0].SpecVersion:
 			others = append(others, t)
 		case failedAfterReplacement(t, sl.tasks):
 			lost = append(lost, t) // removed before its replacement, without which it would count as a failure

@@ -78,14 +78,14 @@ func MayRunAgain(t *cluster.Task, slot []*cluster.Task) bool {
 		return true
 	case policy.Condition == swarm.RestartPolicyConditionNone:
 		return cluster.Before(t.Status.State, swarm.TaskStateStarting)
-	case maxAttempts(t) == 0, !hasFailed(t):
+	case maxAttempts(t) == 0, !usesAttempt(t):
 		return true
 	case maxAttempts(t) > maxAttemptsInHistory:
 		return restartsSoFar(t) < maxAttempts(t)
 	}
 	since, count := windowStart(t), 0
 	for _, o := range slot {
-		if o.ID != t.ID && hasFailed(o) && statusTime(o).After(since) && !failedAfterReplacement(o, slot) {
+		if o.ID != t.ID && hasFailed(o) && statusTime(o).After(since) && usedAttempt(o, slot) {
 			count++
 		}
 	}
@@ -121,7 +121,7 @@ func (x *pass) recordJobSlot(sl *slot) {
 		}
 	}
 	completed := slices.ContainsFunc(sl.tasks, hasCompleted)
-	over := !completed && len(wanted) == 0 && len(sl.tasks) > 0 && !x.mayRestart(sl.tasks[0], sl.tasks)
+	over := !completed && len(wanted) == 0 && len(sl.tasks) > 0 && !mayRestart(sl.tasks[0], sl.tasks)
 	done := completed || over
 	s.known.put(num, len(sl.tasks)+len(sl.earlierRuns) > 0)
 	s.occupied.put(num, done || len(wanted) > 0)

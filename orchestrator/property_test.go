@@ -377,7 +377,7 @@ func (c *chaos) invariants() {
 	}
 }
 
-func tail(s string) string { return s[max(0, len(s)-3000):] }
+func tail(s string) string { return s[max(0, len(s)-7000):] }
 
 // recover ends all faults and lets an hour pass.
 func (c *chaos) recover() {

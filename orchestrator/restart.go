@@ -57,13 +57,21 @@ func (x *pass) carryAttempts(t, old *cluster.Task, counts bool) {
 	}
 }
 
-// restarted reports whether the restart policy created the task. Only such tasks have a StartAfter, so the store itself
-// has the history of restarts.
+// restarted reports whether the restart policy created the task. Only such tasks have a StartAfter.
 func restarted(t *cluster.Task) bool { return !t.StartAfter.IsZero() }
+
+// usesAttempt reports whether the task's end was its own doing. Only such ends use up the attempts of a restart policy.
+func usesAttempt(t *cluster.Task) bool { return endedByItself(t) && t.Status.Message != evictedMessage }
+
+// usedAttempt reports whether the task has used up an attempt of its slot: it has ended by itself, and not after the
+// loss of its node.
+func usedAttempt(t *cluster.Task, slot []*cluster.Task) bool {
+	return usesAttempt(t) && !failedAfterReplacement(t, slot)
+}
 
 // mayRestart reports whether the task's restart policy allows a restart (swarm-semantics.md, 4.7). slot has all tasks
 // of the task's slot.
-func (x *pass) mayRestart(t *cluster.Task, slot []*cluster.Task) bool {
+func mayRestart(t *cluster.Task, slot []*cluster.Task) bool {
 	if t.JobIteration != nil {
 		return MayRunAgain(t, slot)
 	}
@@ -79,14 +87,14 @@ func (x *pass) mayRestart(t *cluster.Task, slot []*cluster.Task) bool {
 	}
 	limit := maxAttempts(t)
 	switch {
-	case limit == 0:
+	case limit == 0, !usesAttempt(t):
 		return true
 	case limit > maxAttemptsInHistory:
 		return restartsSoFar(t) < limit
 	}
 	since, count := windowStart(t), 0
 	for _, o := range slot {
-		if restarted(o) && o.SpecVersion == t.SpecVersion && (o.CreatedAt.IsZero() || o.CreatedAt.After(since)) {
+		if o.ID != t.ID && o.SpecVersion == t.SpecVersion && statusTime(o).After(since) && usedAttempt(o, slot) {
 			count++
 		}
 	}
@@ -211,7 +219,7 @@ func whyNoRestart(t *cluster.Task) string {
 // restart creates a task that replaces old, if the policy of old allows it. The task waits for old if old was told to
 // stop. ended is true if old ended by itself.
 func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool {
-	if !x.mayRestart(old, sl.tasks) {
+	if !mayRestart(old, sl.tasks) {
 		return false
 	}
 	t := x.newTask(sl.service, sl.num)
@@ -223,7 +231,7 @@ func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool
 		delay = restartDelay(old)
 	}
 	t.StartAfter = x.now.Add(delay)
-	x.carryAttempts(t, old, old.JobIteration == nil || hasFailed(old) && !failedAfterReplacement(old, sl.tasks))
+	x.carryAttempts(t, old, usedAttempt(old, sl.tasks))
 	wait := x.mayBeRunning(old) && !old.Wanted()
 	if old.DesiredState == swarm.TaskStateShutdown && x.wasHeldBack(old) {
 		// old never started. t waits for the same time and the same task as old did.

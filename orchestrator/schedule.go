@@ -59,19 +59,45 @@ func (x *pass) schedule() {
 	}
 }
 
-// scheduleService schedules the tasks of one service, those of one spec version at a time.
+// scheduleService schedules the tasks of one service, the pending ones first.
 func (x *pass) scheduleService(s *service, g *taskGroup) {
 	tasks := g.tasks
 	if len(s.pending) > 0 {
 		var waited []*cluster.Task
 		for id := range s.pending {
-			if t := x.task(id); unassigned(t) {
+			if t := x.task(id); unassigned(t) && !awaitsAddressOf(t, x.task(t.Replaces)) {
 				waited = append(waited, t)
 			}
 		}
 		sortPending(waited)
 		tasks = append(waited, tasks...)
+		if slices.ContainsFunc(waited, lacksAddress) {
+			// A free address goes to a slot that is down, not to one whose old task still runs.
+			var down, serving []*cluster.Task
+			for _, t := range tasks {
+				if x.predecessor(s, t) == nil {
+					down = append(down, t)
+				} else {
+					serving = append(serving, t)
+				}
+			}
+			x.scheduleByVersion(s, down)
+			tasks = serving
+		}
 	}
+	x.scheduleByVersion(s, tasks)
+}
+
+func lacksAddress(t *cluster.Task) bool { return strings.HasPrefix(t.Status.Err, errNoAddress) }
+
+// awaitsAddressOf reports whether t will get the address of old, which has not been told to stop yet. Until then it
+// takes no other one: that may have been freed for another slot.
+func awaitsAddressOf(t, old *cluster.Task) bool {
+	return old != nil && old.Running() && waitsFor(t, old) && lacksAddressOf(t, old)
+}
+
+// scheduleByVersion schedules tasks in their order, those of one spec version at a time.
+func (x *pass) scheduleByVersion(s *service, tasks []*cluster.Task) {
 	for len(tasks) > 0 {
 		n := 1
 		for n < len(tasks) && tasks[n].SpecVersion == tasks[0].SpecVersion {

@@ -40,6 +40,9 @@ type service struct {
 	idle      intSet // is outdated and has no running task, so that its update costs nothing
 	replacing intSet // has a task that replaces another one and does not run yet
 	toMove    intSet // has a task that a rebalance has marked
+	dueToStop intSet // has a running task whose stop-first replacement is ready
+	// trials has the slots that have failed and have yet to show that they work.
+	trials map[int]trial
 	// handovers has the slots with two wanted tasks.
 	handovers map[int]handover
 	// movedAt has the time since which the tasks run that a rebalance created.
@@ -119,6 +122,7 @@ func newService(id string) *service {
 		id:           id,
 		versions:     make(map[uint64]specVersion),
 		handovers:    make(map[int]handover),
+		trials:       make(map[int]trial),
 		movedAt:      make(map[int]time.Time),
 		busy:         make(map[int]time.Time),
 		startEnds:    make(map[int]time.Time),
@@ -156,6 +160,8 @@ func (s *service) forgetSlot(num int) {
 	s.idle.put(num, false)
 	s.replacing.put(num, false)
 	s.toMove.put(num, false)
+	s.dueToStop.put(num, false)
+	delete(s.trials, num)
 	delete(s.handovers, num)
 	delete(s.movedAt, num)
 	delete(s.busy, num)
@@ -180,6 +186,8 @@ func (s *service) forgetSlots() {
 	s.idle.clear()
 	s.replacing.clear()
 	s.toMove.clear()
+	s.dueToStop.clear()
+	clear(s.trials)
 	clear(s.handovers)
 	clear(s.movedAt)
 	s.forgetUpdate()
@@ -250,8 +258,7 @@ func (s *service) matchUpdate() {
 	}
 }
 
-// rollingBack reports whether a rollback is in progress. During a rollback, slots are filled again whose task was not
-// restarted before (swarm-semantics.md, 2.4).
+// rollingBack reports whether a rollback is in progress.
 func (s *service) rollingBack() bool { return updateState(s.obj) == swarm.UpdateStateRollbackStarted }
 
 // setObject stores the new version of the service and reports whether every slot has to be checked again. A new number

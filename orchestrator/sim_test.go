@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -390,7 +391,14 @@ func (s *sim) setService(name string, edit func(*cluster.Service)) {
 			Index: old.Version.Index,
 		}
 		c.PreviousRegistryAuth = old.RegistryAuth
+		if reflect.DeepEqual(c.Spec, old.Spec) {
+			c.PreviousSpec, c.PreviousSpecVersion = old.PreviousSpec, old.PreviousSpecVersion
+			c.PreviousRegistryAuth = old.PreviousRegistryAuth
+		}
 		c.UpdateStatus = nil
+		if reflect.DeepEqual(c.Spec.Mode, old.Spec.Mode) && NeedsRetry(snap, &c, paused(old)) {
+			c.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(s.now), Message: "retry"}
+		}
 		s.runJob(&c)
 		s.commit(cluster.UpdateOf(&c))
 		return

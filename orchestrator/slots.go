@@ -23,6 +23,8 @@ type slot struct {
 	earlierRuns []*cluster.Task
 	// wake is when a pass must look at the slot again even if nothing changes.
 	wake time.Time
+	// leaving is a running task whose stop-first replacement is ready.
+	leaving *cluster.Task
 }
 
 // wakeAt makes a pass look at the slot again at that time, or earlier if it was set earlier.
@@ -184,8 +186,8 @@ func (x *pass) recordSlot(sl *slot) {
 	}
 	present := wanted > 0
 	outdated := wanted > 0 && current == 0 && !x.updateGaveUp(sl)
-	if wanted == 0 && len(sl.tasks) > 0 && !s.rollingBack() && !x.mayRestart(sl.tasks[0], sl.tasks) {
-		present = true // the task stays as it is until the spec changes
+	if wanted == 0 && len(sl.tasks) > 0 && !mayRestart(sl.tasks[0], sl.tasks) {
+		present = true // the task stays as it is until the service is deployed again
 		outdated = x.outdated(sl.service, sl.tasks[0])
 	}
 	s.known.put(num, len(sl.tasks) > 0)
@@ -193,8 +195,10 @@ func (x *pass) recordSlot(sl *slot) {
 	s.outdated.put(num, outdated)
 	s.idle.put(num, outdated && !slices.ContainsFunc(sl.tasks, (*cluster.Task).Running))
 	x.recordHandover(sl)
+	x.recordTrial(sl)
 	sl.recordMove()
-	busy := x.recordUpdate(sl) || s.replacing.has(num)
+	tr, onTrial := s.trials[num]
+	busy := x.recordUpdate(sl) || s.replacing.has(num) || onTrial && tr.since.IsZero()
 	if wanted == 1 && current == 1 && !busy {
 		s.steady.put(num, slices.ContainsFunc(sl.tasks, func(t *cluster.Task) bool {
 			return t.DesiredState == s.mode.goal() && t.Live() && !t.CreatedAt.IsZero()

@@ -2,8 +2,8 @@ package orchestrator
 
 import (
 	"cmp"
+	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -50,7 +50,7 @@ func hasImage(t *cluster.Task) bool {
 // runs on. To update the slot again would be a loop without any delay.
 func (x *pass) updateGaveUp(sl *slot) bool {
 	t := sl.tasks[0]
-	return t.SpecVersion == sl.obj.SpecVersion && endedByItself(t) && !x.mayRestart(t, sl.tasks)
+	return t.SpecVersion == sl.obj.SpecVersion && endedByItself(t) && !mayRestart(t, sl.tasks)
 }
 
 // createdByUpdate reports whether the current update created the task. Such a task replaces another one and, unlike a
@@ -101,25 +101,26 @@ func (x *pass) advanceUpdate(s *service) {
 		return // until the user updates or rolls back the service
 	}
 	config := updateConfig(s)
-	if s.outdated.len() == 0 && !s.updating() && !x.hasOutdatedHandover(s) || x.stopForFailures(s, config) {
+	nothingToDo := s.outdated.len() == 0 && s.dueToStop.len() == 0 && !s.updating() && !x.hasOutdatedHandover(s)
+	if nothingToDo || x.stopForFailures(s, config) {
 		return
 	}
-	var next time.Time
-	working := s.replacing.len()
+	trials := x.openTrials(s, config.Monitor)
+	x.stopDue(s, trials, config.Parallelism)
+	next := trials.end
+	working := s.replacing.len() - trials.waitingWorkers(s)
 	for num, since := range s.busy {
 		end := x.clampTime(since).Add(config.Delay)
 		switch {
 		case s.replacing.has(num):
 		case x.now.Before(end):
 			working++
-			if next.IsZero() || end.Before(next) {
-				next = end
-			}
+			next = earlier(next, end)
 		default:
 			delete(s.busy, num)
 		}
 	}
-	if s.outdated.len() == 0 && working == 0 && s.updating() && !s.nothingStarted() {
+	if s.outdated.len() == 0 && working == 0 && trials.all == 0 && s.updating() && !s.nothingStarted() {
 		monitor := config.Monitor
 		if config.Delay >= monitor {
 			monitor = config.Delay + time.Second
@@ -127,21 +128,28 @@ func (x *pass) advanceUpdate(s *service) {
 		settled := s.settledAt()
 		if end := x.clampTime(settled).Add(config.Delay + monitor); !settled.IsZero() && x.now.Before(end) {
 			x.timers.set(timerKey{s.id, wholeService}, end)
-			x.writeUpdateStatus(s)
+			x.writeUpdateStatus(s, trials)
 			return
 		}
 		x.completeUpdate(s)
 		return
 	}
 	x.timers.set(timerKey{s.id, wholeService}, next)
-	if !x.writeUpdateStatus(s) {
+	if !x.writeUpdateStatus(s, trials) {
 		return
 	}
 	workers := int(min(config.Parallelism, math.MaxInt32))
 	if workers == 0 {
-		workers = s.outdated.len() + working
+		workers = s.outdated.len() + len(trials.retry) + working
 	}
-	for _, num := range x.nextOutdated(s, workers-working) {
+	free := max(0, workers-working)
+	for _, num := range trials.retry[:min(free, len(trials.retry))] {
+		if t := x.updateSlot(s, num, config); t != nil {
+			t.AttemptsSince = x.now // see isRetry
+		}
+		free--
+	}
+	for _, num := range x.nextOutdated(s, free, trials.all > 0 || s.dueToStop.len() > 0) {
 		x.updateSlot(s, num, config)
 	}
 }
@@ -159,7 +167,7 @@ func (x *pass) hasOutdatedHandover(s *service) bool {
 
 // writeUpdateStatus writes to the service's UpdateStatus that the update is in progress, or what is in its way. It
 // returns false if no further slot may be updated. Swarm stops old tasks even if new ones get no ports or addresses.
-func (x *pass) writeUpdateStatus(s *service) bool {
+func (x *pass) writeUpdateStatus(s *service, trials openTrials) bool {
 	state, pause, word := swarm.UpdateStateUpdating, swarm.UpdateStatePaused, "update"
 	if s.rollingBack() {
 		state, pause, word = swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused, "rollback"
@@ -177,6 +185,10 @@ func (x *pass) writeUpdateStatus(s *service) bool {
 	if obstacle == "" {
 		obstacle, final = x.blockedBy(s)
 	}
+	if obstacle == "" && trials.all > 0 && s.outdated.len()+s.dueToStop.len() > s.idle.len() {
+		obstacle = fmt.Sprintf("the replicas that had failed must run for %s before others are replaced",
+			updateConfig(s).Monitor)
+	}
 	switch {
 	case final:
 		status.State, status.Message = pause, word+" paused: "+obstacle
@@ -192,10 +204,14 @@ func (x *pass) writeUpdateStatus(s *service) bool {
 	return s.unallocated == "" && !final
 }
 
-// nextOutdated returns the next n slots to be updated. Slots without a running task come first.
-func (x *pass) nextOutdated(s *service, n int) []int {
+// nextOutdated returns the next n slots to be updated. Slots without a running task come first; with idleOnly, no
+// others follow.
+func (x *pass) nextOutdated(s *service, n int, idleOnly bool) []int {
 	var nums []int
 	for _, set := range []*intSet{&s.idle, &s.outdated} {
+		if idleOnly && set != &s.idle {
+			break
+		}
 		from := len(nums)
 		for num := set.next(0); num >= 0 && (s.mode.perNode() || len(nums) < n); num = set.next(num + 1) {
 			if set == &s.idle || !s.idle.has(num) {
@@ -207,8 +223,8 @@ func (x *pass) nextOutdated(s *service, n int) []int {
 	return nums[:max(0, min(n, len(nums)))]
 }
 
-// updateSlot replaces the task of one slot by a task of the present spec.
-func (x *pass) updateSlot(s *service, num int, config swarm.UpdateConfig) {
+// updateSlot replaces the task of one slot by a task of the present spec, and returns that task.
+func (x *pass) updateSlot(s *service, num int, config swarm.UpdateConfig) *cluster.Task {
 	var tasks []*cluster.Task
 	for _, t := range x.tasksOf(s, num, nil) {
 		if t = x.planned(t); t != nil && t.DesiredState != swarm.TaskStateRemove {
@@ -216,13 +232,16 @@ func (x *pass) updateSlot(s *service, num int, config swarm.UpdateConfig) {
 		}
 	}
 	if len(tasks) == 0 {
-		return // no task is stored yet
+		return nil // no task is stored yet
 	}
 	newestFirst(tasks)
 	stays := (*cluster.Task)(nil)
 	startFirst := config.Order == swarm.UpdateOrderStartFirst
-	if i := slices.IndexFunc(tasks, (*cluster.Task).Running); i >= 0 {
-		stays = tasks[i] // a task that does not run serves no requests and need not stay
+	// A task that does not run serves no requests and need not stay. Of two that run, the newer one is on trial.
+	for _, t := range tasks {
+		if t.Running() {
+			stays = t
+		}
 	}
 	t := x.newTask(s, num)
 	t.Replaces = tasks[0].ID
@@ -252,6 +271,7 @@ func (x *pass) updateSlot(s *service, num int, config swarm.UpdateConfig) {
 	if stays == nil && t.DesiredState == swarm.TaskStateReady {
 		x.timers.set(timerKey{s.id, num}, x.now.Add(x.stopTimeout))
 	}
+	return t
 }
 
 // completeUpdate ends an update that has nothing left to do.

@@ -16,6 +16,9 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 	for num := s.replacing.next(0); num >= 0; num = s.replacing.next(num + 1) {
 		h := s.handovers[num]
 		t := x.task(h.next)
+		if t == nil {
+			t = x.pendingTask(s, num)
+		}
 		if !unassigned(t) {
 			return "", false
 		}
@@ -35,6 +38,9 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 		}
 	}
 	lack := next.Status.Err
+	if old == nil {
+		return "a replica was stopped for its new task, which has no node yet: " + lack, false
+	}
 	if waitsFor(next, old) {
 		return "the old task keeps running, and the update goes on once the new task gets a node: " + lack, false
 	}
@@ -53,6 +59,19 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 	reason = fmt.Sprintf("start-first does not work with %s: the new task cannot start beside the old one; "+
 		"to continue, add %s to 'miniswarm service update'", setting, flags)
 	return reason, !x.mayFindNode(s, next)
+}
+
+// pendingTask returns the stored task of a slot that waits for a node, nil if there is none.
+func (x *pass) pendingTask(s *service, num int) *cluster.Task {
+	if len(s.pending) == 0 {
+		return nil
+	}
+	for _, t := range x.tasksOf(s, num, nil) {
+		if t = x.planned(t); unassigned(t) {
+			return t
+		}
+	}
+	return nil
 }
 
 // nothingStarted reports whether the update has reached every slot, but none of its tasks has found a node. Such an

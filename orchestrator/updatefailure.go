@@ -30,11 +30,9 @@ func (s *service) observeRunning(old, new *cluster.Task) {
 }
 
 // failedEarly reports whether a task that an update created counts as a failure: it ended by itself before it was
-// RUNNING, or within Monitor after that, with any exit code (swarm-semantics.md, 4.8).
+// RUNNING, or within Monitor after that, and has not done its work by that (swarm-semantics.md, 4.8).
 func (s *service) failedEarly(t *cluster.Task) bool {
-	switch t.Status.State {
-	case swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateComplete:
-	default:
+	if !endedByItself(t) || Done(t) {
 		return false
 	}
 	monitor := updateConfig(s).Monitor
@@ -44,7 +42,7 @@ func (s *service) failedEarly(t *cluster.Task) bool {
 	// Either the task never ran, or another manager was the leader when it started. In that case the time since its
 	// creation counts. The message of a failed task is that of the step in which it failed.
 	ran := t.Status.State == swarm.TaskStateComplete || t.Status.Message == "started"
-	return !ran || statusTime(t).Sub(t.CreatedAt) <= monitor
+	return !ran || isRetry(t) || statusTime(t).Sub(t.CreatedAt) <= monitor
 }
 
 // recordFailure counts a task of the update if it failed early.
@@ -94,7 +92,7 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 	case s.rollingBack():
 		did = "rollback paused"
 		status.State = swarm.UpdateStateRollbackPaused
-	case config.FailureAction == swarm.UpdateFailureActionRollback && c.PreviousSpec != nil:
+	case config.FailureAction == swarm.UpdateFailureActionRollback && c.PreviousSpec != nil && !x.onlyRetried(s, last):
 		did = rolledBack
 		status.State = swarm.UpdateStateRollbackStarted
 		c.Spec, c.SpecVersion, c.RegistryAuth = *c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth

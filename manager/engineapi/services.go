@@ -200,6 +200,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 			err = specs.RollBack(&next)
 		} else {
 			err = specs.Update(&next, resolved, version, creds)
+			specs.Redeploy(snap, &next, svc, time.Now())
 		}
 		if err != nil {
 			return nil, err

@@ -91,7 +91,7 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 			state == swarm.TaskStateRunning && c != compose.Completed,
 			state == swarm.TaskStateStarting && c == compose.Started:
 			met++
-		case hasEnded(state) && !restarts(t):
+		case hasEnded(state) && !restarts(t) && !awaitsRetry(svc, t):
 			ended := "has ended"
 			if hasFailed(t) {
 				ended = "failed"
@@ -104,6 +104,11 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 		}
 	}
 	return met, needed, ""
+}
+
+// awaitsRetry reports whether a task has ended before the running update began, which gives its replica a new task.
+func awaitsRetry(svc swarm.Service, t swarm.Task) bool {
+	return isUpdating(svc) && svc.UpdateStatus.StartedAt != nil && t.CreatedAt.Before(*svc.UpdateStatus.StartedAt)
 }
 
 // hasEnded reports whether a task in this state is over.

@@ -230,6 +230,7 @@ func (s *Simulation) applyService(req Service) error {
 		err = specs.RollBack(&next)
 	} else {
 		err = specs.Update(&next, spec, old.Version.Index, specs.Credentials{})
+		specs.Redeploy(snap, &next, old, s.now)
 	}
 	if err != nil {
 		return err

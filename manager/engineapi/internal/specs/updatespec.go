@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/jobs"
+	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // ModeName returns the name that Docker's filters have for a service mode.
@@ -55,8 +57,8 @@ type Credentials struct {
 // Update replaces the service's specification. The present one becomes the previous one, to which a rollback returns.
 // The spec version is the object version that the request is based on.
 //
-// An update that resumes a paused update keeps the previous specification: a rollback must not return to the
-// specification whose update was paused.
+// An update that changes nothing keeps the previous specification, so that a rollback still has an effect. So does
+// scaling during a paused update: a rollback must not return to the specification that has failed.
 func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds Credentials) error {
 	auth := creds.Auth
 	if auth == "" {
@@ -70,28 +72,83 @@ func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds 
 			auth = svc.RegistryAuth
 		}
 	}
-	if !resumesUpdate(svc, spec) {
+	scalesPaused := updateState(svc) == swarm.UpdateStatePaused && sameButReplicas(svc.Spec, spec)
+	if !sameMeaning(svc.Spec, spec) && !scalesPaused {
 		previous := svc.Spec
 		svc.PreviousSpec, svc.PreviousSpecVersion = &previous, svc.SpecVersion
 		svc.PreviousRegistryAuth = svc.RegistryAuth
 	}
-	svc.Spec, svc.RegistryAuth = spec, auth
+	if !sameJSON(svc.Spec, spec) { // an empty list in place of a missing one would replace the tasks
+		svc.Spec = spec
+	}
+	svc.RegistryAuth = auth
 	svc.SpecVersion.Index = version
 	svc.UpdateStatus = nil
 	return nil
 }
 
-// resumesUpdate reports whether spec is the specification whose update is paused.
-func resumesUpdate(svc *cluster.Service, spec swarm.ServiceSpec) bool {
-	if svc.PreviousSpec == nil || svc.UpdateStatus == nil || svc.UpdateStatus.State != swarm.UpdateStatePaused {
-		return false
+// Redeploy does what an update from old to svc means besides its specification. Replicas that were given up get a new
+// task, unless the service is only scaled. The status says so at once, so that no client takes their failure for the
+// result of this update.
+func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) {
+	state := updateState(old)
+	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
+	was, is := replicas(old.Spec), replicas(svc.Spec)
+	switch {
+	case was != is && sameButReplicas(old.Spec, svc.Spec):
+		// Scaling down removes the replicas that have failed. The update would go on with the healthy ones.
+		if paused && 0 < is && is < was {
+			svc.UpdateStatus = old.UpdateStatus
+		}
+	case orchestrator.NeedsRetry(snap, svc, paused):
+		svc.UpdateStatus = &swarm.UpdateStatus{
+			State: swarm.UpdateStateUpdating, StartedAt: &now, Message: "update in progress",
+		}
+	case state == swarm.UpdateStateUpdating && svc.RegistryAuth == old.RegistryAuth && sameJSON(old.Spec, svc.Spec):
+		// The update goes on, and still counts the failures of the tasks that it has created.
+		svc.SpecVersion, svc.UpdateStatus = old.SpecVersion, old.UpdateStatus
 	}
-	paused, err := json.Marshal(svc.Spec)
+}
+
+func updateState(svc *cluster.Service) swarm.UpdateState {
+	if svc.UpdateStatus == nil {
+		return ""
+	}
+	return svc.UpdateStatus.State
+}
+
+func replicas(spec swarm.ServiceSpec) uint64 {
+	if r := spec.Mode.Replicated; r != nil && r.Replicas != nil {
+		return *r.Replicas
+	}
+	return 0
+}
+
+func sameButReplicas(a, b swarm.ServiceSpec) bool {
+	a.Mode.Replicated = b.Mode.Replicated
+	return sameMeaning(a, b)
+}
+
+// sameMeaning reports whether two specifications differ at most in what clients add by themselves: defaults, and the
+// platforms of the image, which they send only if they have asked the registry.
+func sameMeaning(a, b swarm.ServiceSpec) bool {
+	plain := func(spec swarm.ServiceSpec) swarm.ServiceSpec {
+		spec = WithDefaults(spec)
+		placement := *spec.TaskTemplate.Placement
+		placement.Platforms, spec.TaskTemplate.Placement = nil, &placement
+		return spec
+	}
+	return sameJSON(plain(a), plain(b))
+}
+
+// sameJSON compares specifications in the form that clients read and send back.
+func sameJSON(a, b swarm.ServiceSpec) bool {
+	first, err := json.Marshal(a)
 	if err != nil {
 		return false
 	}
-	asked, err := json.Marshal(spec) // JSON is what clients read and send back
-	return err == nil && bytes.Equal(paused, asked)
+	second, err := json.Marshal(b)
+	return err == nil && bytes.Equal(first, second)
 }
 
 // RollBack exchanges the service's current and previous specification. A second rollback exchanges them again.

@@ -1,0 +1,76 @@
+package orchestrator
+
+import (
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// Done reports whether a task has done its work, as a migration does: it has exited with 0, and its restart policy
+// leaves it at that. A task that publishes ports is meant to serve them, so it is never done.
+func Done(t *cluster.Task) bool {
+	p := t.Spec.RestartPolicy
+	if !hasCompleted(t) || p == nil || t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0 {
+		return false
+	}
+	return p.Condition == swarm.RestartPolicyConditionNone || p.Condition == swarm.RestartPolicyConditionOnFailure
+}
+
+// Ended has the last task of each replica that is not restarted.
+type Ended struct {
+	// Done are the tasks that have done their work, see [Done].
+	Done []*cluster.Task
+	// GivenUp are the others. They get a new task when the service is deployed again.
+	GivenUp []*cluster.Task
+}
+
+// EndedReplicas returns the replicas of a service that have ended for good. It returns none for a job.
+func EndedReplicas(snap *cluster.Snapshot, s *cluster.Service) (ended Ended) {
+	if modeOf(s).job() || !mayEnd(s) {
+		return ended
+	}
+	slots := make(map[string][]*cluster.Task)
+	var names []string
+	for t := range snap.TasksOfService(s.ID) {
+		if t.DesiredState == swarm.TaskStateRemove {
+			continue
+		}
+		name := t.SlotName()
+		if slots[name] == nil {
+			names = append(names, name)
+		}
+		slots[name] = append(slots[name], t)
+	}
+	for _, name := range names {
+		tasks := slots[name]
+		newestFirst(tasks)
+		goesOn := func(t *cluster.Task) bool { return t.Wanted() && !cluster.Terminal(t.Status.State) }
+		switch last := tasks[0]; {
+		case slices.ContainsFunc(tasks, goesOn), mayRestart(last, tasks):
+		case Done(last):
+			ended.Done = append(ended.Done, last)
+		case modeOf(s) != global || expectsTask(snap.Node(last.NodeID)):
+			ended.GivenUp = append(ended.GivenUp, last)
+		}
+	}
+	return ended
+}
+
+// mayEnd reports whether the service's restart policy ever leaves a replica without a task.
+func mayEnd(s *cluster.Service) bool {
+	p := s.Spec.TaskTemplate.RestartPolicy
+	return p != nil && (p.Condition == swarm.RestartPolicyConditionNone ||
+		p.Condition == swarm.RestartPolicyConditionOnFailure || p.MaxAttempts != nil && *p.MaxAttempts > 0)
+}
+
+// expectsTask reports whether a global service misses something if it has no task on the node.
+func expectsTask(n *cluster.Node) bool {
+	return n != nil && n.Status.State != swarm.NodeStateDown && n.Spec.Availability != swarm.NodeAvailabilityDrain
+}
+
+// WhyGivenUp says how one of [Ended.GivenUp] ended, and why it is not restarted.
+func WhyGivenUp(t *cluster.Task) string {
+	return endReason(t) + "; not restarted: " + whyNoRestart(t)
+}

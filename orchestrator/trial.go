@@ -1,0 +1,189 @@
+package orchestrator
+
+import (
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// An update begins with the slots that have failed, and stops no running task of another slot until these have run for
+// the monitor period. So a deployment that is repeated, or followed by another broken one, fails again in the slots
+// that are down anyway.
+
+// trial is the state of a slot that has failed and has yet to show that it works.
+type trial struct {
+	// retry is set if the slot needs a new task from the update.
+	retry bool
+	// serves is set if an earlier task of the slot still runs. It stops only when the slots that are down work.
+	serves bool
+	// since is when the slot's task began to run, zero if it does not run.
+	since time.Time
+}
+
+// isRetry reports whether an update created the task for a slot that had failed. The attempts of the slot begin anew
+// with such a task; no other task of an update has an AttemptsSince.
+func isRetry(t *cluster.Task) bool { return !restarted(t) && !t.AttemptsSince.IsZero() }
+
+// followsFailure reports whether t restarts a task that ended by itself. old is the task that t replaces. It is nil if
+// the history is too short, and it is an earlier task if the failed one was held back.
+func followsFailure(t, old *cluster.Task) bool {
+	switch {
+	case !restarted(t):
+		return false
+	case old != nil && cluster.Terminal(old.Status.State) && old.Status.State != swarm.TaskStateShutdown:
+		return usesAttempt(old)
+	case restartDelay(t) == 0:
+		return old == nil || old.Wanted()
+	case t.CreatedAt.IsZero():
+		return t.StartAfter.After(t.Status.Timestamp)
+	}
+	return t.StartAfter.After(t.CreatedAt) // only the end of a task causes a delay
+}
+
+// recordTrial records whether the slot has failed and must show that it works. It needs the slot's entry in outdated.
+func (x *pass) recordTrial(sl *slot) {
+	if len(sl.tasks) == 0 {
+		return
+	}
+	var created, ended bool // by the current update
+	for _, t := range sl.tasks {
+		if sl.updating() && sl.createdByUpdate(t) {
+			created, ended = true, ended || endedByItself(t)
+		}
+	}
+	i := slices.IndexFunc(sl.tasks, (*cluster.Task).Wanted)
+	if i < 0 {
+		if last := sl.tasks[0]; !created && sl.occupied.has(sl.num) && !Done(last) && x.takesTasks(sl) {
+			sl.trials[sl.num] = trial{retry: true}
+		}
+		return
+	}
+	t, outdated := sl.tasks[i], sl.outdated.has(sl.num)
+	if next := x.successor(sl); next != nil {
+		t = next
+	}
+	tr := trial{serves: slices.ContainsFunc(sl.tasks, func(o *cluster.Task) bool { return o != t && o.Running() })}
+	if t.Running() {
+		tr.since = statusTime(t)
+	}
+	old := x.task(t.Replaces)
+	afterFailure := followsFailure(t, old)
+	switch {
+	case ended:
+		return // the update has counted the failure, and its settings decide
+	case isRetry(t), afterFailure && outdated:
+	case outdated && unassigned(t) && !restarted(t) && old != nil && !old.Wanted() &&
+		(x.mayBeRunning(old) || stoppedFor(old, t)):
+		// An earlier update has taken the slot down, and has not brought it up again.
+	case afterFailure:
+		tr.retry = !t.Running() && !t.CreatedAt.IsZero()
+	case outdated && !created && sl.failedWithPresentSpec():
+		tr = trial{retry: true, serves: t.Running()}
+	default:
+		return
+	}
+	sl.trials[sl.num] = tr
+}
+
+// failedWithPresentSpec reports whether an earlier update to the same spec has failed in the slot.
+func (sl *slot) failedWithPresentSpec() bool {
+	return slices.ContainsFunc(sl.tasks, func(t *cluster.Task) bool {
+		return t.Replaces != "" && !restarted(t) && usesAttempt(t) && !Done(t) && !sl.diffOf(t).different
+	})
+}
+
+// takesTasks reports whether a new task of the slot could get a node. That of a global service has only one.
+func (x *pass) takesTasks(sl *slot) bool {
+	n := sl.node
+	return n == nil || n.keepsTasks() && !n.paused() && x.meetsConstraints(sl.obj, n)
+}
+
+// openTrials are the trials of a service that have not ended.
+type openTrials struct {
+	// down counts those of all in whose slot no earlier task serves.
+	all, down int
+	// retry has the slots that need a new task, in the order in which they get one.
+	retry []int
+	// end is when the next trial ends if its task keeps running, zero if no task runs.
+	end time.Time
+}
+
+func (x *pass) openTrials(s *service, monitor time.Duration) (open openTrials) {
+	for num, tr := range s.trials {
+		if !tr.since.IsZero() {
+			end := x.clampTime(tr.since).Add(monitor)
+			if !x.now.Before(end) {
+				continue
+			}
+			open.end = earlier(open.end, end)
+		}
+		open.all++
+		if !tr.serves {
+			open.down++
+		}
+		if tr.retry || s.outdated.has(num) {
+			open.retry = append(open.retry, num)
+		}
+	}
+	open.retry = slices.DeleteFunc(open.retry, func(num int) bool { return open.protect(s, num) })
+	x.sortSlots(s, open.retry)
+	return open
+}
+
+// protect reports whether the open trials keep the update from stopping the slot's running task.
+func (open openTrials) protect(s *service, num int) bool {
+	if tr, onTrial := s.trials[num]; onTrial {
+		return tr.serves && open.down > 0
+	}
+	return open.all > 0
+}
+
+// earlier returns the earlier of two times. A zero time stands for never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// waitingWorkers returns how many workers of the update only wait: for other slots to come up, or for a restart in a
+// slot that needs a new task. They are free for the slots that are down.
+func (open openTrials) waitingWorkers(s *service) (n int) {
+	if open.all == 0 && s.dueToStop.len() == 0 {
+		return 0
+	}
+	for num := s.replacing.next(0); num >= 0; num = s.replacing.next(num + 1) {
+		if _, handsOver := s.handovers[num]; s.trials[num].retry || s.dueToStop.has(num) ||
+			handsOver && open.protect(s, num) {
+			n++
+		}
+	}
+	return n
+}
+
+// onlyRetried reports whether the update that t has failed in has only tried again what the service already had. To
+// roll that back would replace healthy replicas, although nothing has changed.
+func (x *pass) onlyRetried(s *service, t *cluster.Task) bool {
+	old := x.task(t.Replaces)
+	return s.outdated.len() == 0 && isRetry(t) && old != nil && !s.diffOf(old).different
+}
+
+// NeedsRetry reports whether a deployment of the service's present spec has work to do, even if it changes nothing: a
+// replica of that spec was given up, or it is being restarted after it has paused an update.
+func NeedsRetry(snap *cluster.Snapshot, s *cluster.Service, wasPaused bool) bool {
+	same := func(t *cluster.Task) bool { return !diffSpec(t, s).different }
+	if slices.ContainsFunc(EndedReplicas(snap, s).GivenUp, same) {
+		return true
+	}
+	if wasPaused && !modeOf(s).job() {
+		for t := range snap.TasksOfService(s.ID) {
+			if t.Wanted() && followsFailure(t, snap.Task(t.Replaces)) && same(t) {
+				return true
+			}
+		}
+	}
+	return false
+}
