@@ -429,6 +429,7 @@ func TestWarningAboutImpossibleConstraint(t *testing.T) {
 		return must[swarm.ServiceUpdateResponse](w, 200, "POST",
 			fmt.Sprintf("/services/web/update?version=%d%s", at, query), spec).Warnings
 	}
+	spec.Labels = map[string]string{"changed": "yes"}
 	if got := update(""); !slices.Equal(got, want) {
 		t.Errorf("update warns %q", got)
 	}
@@ -542,7 +543,7 @@ func TestResumedUpdateKeepsThePreviousSpec(t *testing.T) {
 		t.Errorf("after going on: %+v", s)
 	}
 	update(stored().Spec) // not paused
-	if s := stored(); s.PreviousSpec.TaskTemplate.ContainerSpec.Image != "app:2" || s.PreviousRegistryAuth != "auth1" {
+	if s := stored(); s.PreviousSpec.TaskTemplate.ContainerSpec.Image != "app:1" || s.PreviousRegistryAuth != "auth0" {
 		t.Errorf("after an update to the same: %+v", s.PreviousSpec)
 	}
 }

@@ -87,6 +87,7 @@ func TestEveryEndpointInEveryVersion(t *testing.T) {
 			}
 			checkAddresses(t, must[swarm.Service](w, 200, "GET", v+"/services/web", nil),
 				must[[]swarm.Task](w, 200, "GET", v+"/tasks", nil))
+			spec.Labels = map[string]string{"changed": "yes"}
 			step(200, "POST", fmt.Sprintf("/services/web/update?version=%d", index(cluster.KindService, id)), spec)
 			step(200, "POST",
 				fmt.Sprintf("/services/web/update?version=%d&rollback=previous", index(cluster.KindService, id)), spec)
