@@ -43,6 +43,8 @@ type state struct {
 
 	switchAt time.Time
 	waited   time.Time // when another node last had its turn
+	// inherited is set while Key is that of a former process. ignored is set while peers do not answer.
+	inherited, ignored bool
 }
 
 // loadState returns the zero state if the file is missing or damaged. The node then makes a new key.
@@ -51,6 +53,7 @@ func loadState(path string) state {
 	if text, err := os.ReadFile(path); err != nil || json.Unmarshal(text, &s) != nil {
 		return state{}
 	}
+	s.inherited = s.Key != wgtypes.Key{}
 	return s
 }
 
@@ -105,7 +108,9 @@ func (s *state) rotate(now time.Time, spread *cluster.WireGuard) (changed bool, 
 	case s.Rotation == nil:
 		s.Rotation = new(spread.Rotation)
 	case s.Next == none:
-		due := *s.Rotation != spread.Rotation || now.Sub(s.Created).Abs() >= keyLifetime
+		// Peers drop handshakes that are older than the last one of their key, and the clock may have gone back during
+		// a boot. Behind address translation the peers' own handshakes do not arrive either.
+		due := *s.Rotation != spread.Rotation || now.Sub(s.Created).Abs() >= keyLifetime || s.inherited && s.ignored
 		if !due || spread.Key != public(s.Key) {
 			return false, nil
 		}
@@ -119,6 +124,7 @@ func (s *state) rotate(now time.Time, spread *cluster.WireGuard) (changed bool, 
 	default:
 		s.Key, s.Next, s.Created, s.switchAt = s.Next, none, now, time.Time{}
 		s.Generation++
+		s.inherited = false
 	}
 	return err == nil, err
 }

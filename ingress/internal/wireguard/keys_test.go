@@ -1,12 +1,40 @@
 package wireguard
 
 import (
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
+
+func TestKeyOfFormerProcessIsReplacedIfPeersIgnoreIt(t *testing.T) {
+	now, file := time.Unix(1000, 0), filepath.Join(t.TempDir(), "wireguard.key")
+	former := state{Rotation: new("")}
+	if _, err := former.rotate(now, nil); err != nil || former.save(file) != nil {
+		t.Fatal("cannot make a key:", err)
+	}
+	silent, answering := &peer{alive: true, path: path{misses: 2 * endpointRounds}}, &peer{alive: true}
+	for _, c := range []struct {
+		name    string
+		state   state
+		peers   map[string]*peer
+		rotates bool
+	}{
+		{"nobody answers", loadState(file), map[string]*peer{"a": silent, "dead": {}}, true},
+		{"the relay does not answer", loadState(file), map[string]*peer{"relay": silent, "a": answering}, true},
+		{"one peer does not answer", loadState(file), map[string]*peer{"a": silent, "b": answering}, false},
+		{"no peers", loadState(file), nil, false},
+		{"a key of this process", former, map[string]*peer{"a": silent}, false},
+	} {
+		tunnel := Tunnel{state: c.state, peers: c.peers, relay: "relay"}
+		tunnel.self.WireGuard = &cluster.WireGuard{Key: public(former.Key)}
+		if tunnel.rotate(now); (public(tunnel.state.Next) != "") != c.rotates {
+			t.Errorf("%s: want a next key: %t", c.name, c.rotates)
+		}
+	}
+}
 
 func TestNodesChangeKeysInTurns(t *testing.T) {
 	s := state{switchAt: time.Unix(1000, 0)}

@@ -33,6 +33,21 @@ func Indirect(a, b *plan.Node) bool {
 	return a.WireGuard.Translated() || b.WireGuard.Translated() || a.Underlay.Is6() != b.Underlay.Is6()
 }
 
+// ignored reports whether two handshakes have had no answer from the relay, or from any living peer.
+func ignored(peers map[string]*peer, relay string) (some bool) {
+	silent := func(p *peer) bool { return p.misses >= 2*endpointRounds }
+	if p := peers[relay]; p != nil && silent(p) {
+		return true
+	}
+	for _, p := range peers {
+		if p.alive && !silent(p) {
+			return false
+		}
+		some = some || p.alive
+	}
+	return some
+}
+
 // chooseRelay returns the manager that relays, or the zero Node. All nodes reach the managers, and choose the same.
 func chooseRelay(nodes []plan.Node) (relay plan.Node) {
 	for _, n := range nodes {

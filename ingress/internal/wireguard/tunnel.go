@@ -115,6 +115,7 @@ func (t *Tunnel) rotate(now time.Time) (changed bool) {
 		return false
 	}
 	generation := t.state.Generation
+	t.state.ignored = t.state.inherited && ignored(t.peers, t.relay)
 	changed, err := t.state.rotate(now, t.self.WireGuard)
 	if t.state.Generation != generation {
 		t.announceAt = now.Add(announceDelay)
