@@ -76,7 +76,10 @@ func (f *firewall) check(ctx context.Context) error {
 	}
 	if err == nil {
 		ingress, _ := f.ingress.Load().(netip.Prefix)
-		err = f.setExceptions(ctx, f.exceptions(ingress))
+		var engine []exception
+		if engine, err = f.engineExceptions(ctx); err == nil {
+			err = f.setExceptions(ctx, append(f.exceptions(ingress), engine...))
+		}
 	}
 	if errors.Is(err, exec.ErrNotFound) {
 		err = nil // without iptables Docker has no such rules either

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
@@ -43,6 +44,21 @@ func (f *firewall) exceptions(ingress netip.Prefix) []exception {
 		{forwardChain, "-i " + bridges, ""},
 		{forwardChain, "-o " + bridges, ""},
 	}
+}
+
+// engineExceptions exempts the bridges of an engine with the nftables backend from the policy that closeForwarding has
+// set. Such an engine accepts and drops their packets in its own table, and accepting there overrules no other table.
+func (f *firewall) engineExceptions(ctx context.Context) (all []exception, err error) {
+	if !f.ipv6 || f.policyRule(ctx) == nil {
+		return nil, nil
+	}
+	bridges, err := nft.EngineBridges6()
+	for _, name := range bridges {
+		if !strings.HasPrefix(name, plan.BridgeName("")) {
+			all = append(all, exception{forwardChain, "-i " + name, ""}, exception{forwardChain, "-o " + name, ""})
+		}
+	}
+	return all, err
 }
 
 // policyComment marks the rule which records that the mesh has set the policy of FORWARD.

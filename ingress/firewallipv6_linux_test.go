@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 )
@@ -16,6 +17,26 @@ func TestIPv6LocalhostBehindClosedFirewall(t *testing.T) {
 	c.publish6(c.replica6(1).task)
 	c.hosts[0].survey("tcp", "[::1]:80", "fd00::1", 1)
 	c.hosts[1].survey("tcp", "[::1]:80", "fd00::2", 1)
+}
+
+func TestIPv6PolicySparesEngineWithNftablesBackend(t *testing.T) {
+	c := newDualCluster(t, 1)
+	c.publish6()
+	h := c.hosts[0]
+	// Both have a route through the host. Only the first device is one of the engine's.
+	for i, device := range []string{"br-engine", "br-lan"} {
+		ct := &container{space: newSpace(t, device)}
+		cable(h.space, device, ct.space, "eth0")
+		h.run("ip", "addr", "add", fmt.Sprintf("fd0%d::1/64", i+1), "dev", device, "nodad")
+		ct.run("sh", "-ec",
+			fmt.Sprintf("ip addr add fd0%d::2/64 dev eth0 nodad; ip route add default via fd0%[1]d::1", i+1))
+		ct.serveOn("6", ":8000")
+	}
+	c.client.run("ip", "route", "add", "fd00::/8", "via", "2001:db8::1")
+	h.run("nft", "add table ip6 docker-bridges; add chain ip6 docker-bridges filter-forward-in__br-engine")
+	h.must(func() error { _, err := h.mesh.Verify(t.Context()); return err })
+	c.client.survey("tcp", "[fd01::2]:8000", client6, 1)
+	c.client.cannotReach("[fd02::2]:8000")
 }
 
 func TestIPv6IsOffWithSmallMTU(t *testing.T) {
