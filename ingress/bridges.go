@@ -198,9 +198,16 @@ func (m *Mesh) ensureBridges(ctx context.Context, in plan.Input) ([]plan.Network
 		}
 		// An engine with the nftables backend refuses to make a network on a machine that does not forward.
 		errs = append(errs, m.kernel.EnableForwarding())
-		if err := m.ask(func() error { return m.engine.Ensure(ctx, b) }); err != nil {
+		err := m.ask(func() error { return m.engine.Ensure(ctx, b) })
+		m.bridgeChanges.Add(1)
+		m.repairs.complete, m.ipv6.repairs.complete = false, false
+		if err != nil {
+			_, overlaps := errors.AsType[*OverlapError](err)
+			if !overlaps && m.hangErr == nil && inheritsSubnet(n, in.Networks, m.bridges) {
+				err, overlaps = &HasContainersError{err}, true
+			}
 			errs = append(errs, fmt.Errorf("set up network %s (%s) in the engine: %w", n.Name, n.ID, err))
-			if _, overlaps := errors.AsType[*OverlapError](err); overlaps {
+			if overlaps {
 				allowed = slices.DeleteFunc(slices.Clone(allowed), func(other plan.Network) bool { return other == n })
 			}
 			continue
@@ -213,6 +220,18 @@ func (m *Mesh) ensureBridges(ctx context.Context, in plan.Input) ([]plan.Network
 		m.known = false // it may have replaced a bridge that had devices
 	}
 	return allowed, errors.Join(errs...)
+}
+
+// inheritsSubnet reports whether n has the addresses of a removed network that the engine still has. n then waits for
+// the containers of that network. All published ports depend on the ingress network, so its waiting is a failure.
+func inheritsSubnet(n plan.Network, wanted []plan.Network, bridges map[string]BridgeNetwork) bool {
+	for id, old := range bridges {
+		same := func(w plan.Network) bool { return w.ID == id }
+		if old.Subnet.Overlaps(n.Subnet) && !slices.ContainsFunc(wanted, same) {
+			return !n.Ingress
+		}
+	}
+	return false
 }
 
 // removeBridges removes the networks that are not in want. A network that still has containers stays until the next
@@ -235,6 +254,7 @@ func (m *Mesh) removeBridges(ctx context.Context, want []plan.Network) error {
 			continue
 		}
 		delete(m.bridges, id)
+		m.bridgeChanges.Add(1)
 	}
 	return errors.Join(errs...)
 }

@@ -341,7 +341,7 @@ func (c *cluster) container(n int, via string) *container {
 		addr    netip.Addr
 		subnet  netip.Prefix
 	}{{ingressID, ct.addr, ingressSubnet}, {backID, ct.back, backSubnet}} {
-		dev, port := fmt.Sprintf("eth%d", i), fmt.Sprintf("v%s-%d", ct.name, i)
+		dev, port := fmt.Sprintf("eth%d", i), fmt.Sprintf("veth%s-%d", ct.name, i)
 		cable(h.space, port, ct.space, dev)
 		h.run("ip", "link", "set", port, "master", plan.BridgeName(a.network))
 		ct.run("ip", "link", "set", dev, "mtu", "1450")

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,6 +51,7 @@ type IPv6 struct {
 	known     bool  // the kernel has want
 	unusable  error // why the kernel cannot forward, since the last Verify
 	firewalld bool  // see firewalldChecksSources
+	repairs   repairs
 	failure   logthrottle.Failure
 }
 
@@ -68,6 +70,7 @@ func newIPv6(log *slog.Logger, stateDir string, kernel *overlay.Kernel, table *n
 		table:      table.IPv6(),
 		tracked:    conntrack.IPv6(),
 		dial:       new(net.Dialer).DialContext,
+		repairs:    repairs{family: "ip6"},
 		proxies:    map[plan.PortKey]*proxy.Proxy{},
 	}
 	installed, _ := v.table.Installed(context.Background()) // a kernel without IPv6 has no table
@@ -130,6 +133,7 @@ func (v *IPv6) Attach(pid int, addr netip.Addr, ports []plan.PortKey) error {
 func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State, reread bool) (changed bool) {
 	v := m.ipv6
 	if !v.installed.Load() && len(v.proxies) == 0 &&
+		!slices.ContainsFunc(in.Ports, func(p plan.PublishedPort) bool { return p.Addr.Is6() }) &&
 		!slices.ContainsFunc(in.Networks, func(n plan.Network) bool { return n.Subnet6.IsValid() }) {
 		return false
 	}
@@ -167,14 +171,22 @@ func (m *Mesh) convergeIPv6(ctx context.Context, in plan.Input, four plan.State,
 // listen opens a proxy for each port with replicas, and closes the others. It returns the ports that have one.
 // A port on which another process answers IPv6 clients is left to that process.
 func (v *IPv6) listen(published []plan.PublishedPort) (open []plan.PublishedPort, err error) {
-	wanted := map[plan.PortKey]bool{}
-	for _, p := range published {
-		k := plan.PortKey{Protocol: p.Protocol, Port: p.Published}
-		if len(p.Backends) == 0 || k.Port == 0 {
-			continue
+	published = slices.DeleteFunc(slices.Clone(published), func(p plan.PublishedPort) bool {
+		return len(p.Backends) == 0 || p.Published == 0 || p.Addr.Is4()
+	})
+	// Closing comes first, because a port may move from all addresses to one.
+	wanted := portKeys(published)
+	for k, p := range v.proxies {
+		if !wanted[k] {
+			p.Close()
+			delete(v.proxies, k)
 		}
-		if v.proxies[k] == nil {
-			opened, failed := proxy.Listen(k.Protocol.String(), k.Port, v.dial)
+	}
+	for _, p := range published {
+		if k := p.Key(); v.proxies[k] == nil {
+			at := netip.AddrPortFrom(cmp.Or(k.Addr, netip.IPv6Unspecified()), k.Port)
+			to := netip.AddrPortFrom(cmp.Or(k.In4().Addr, netip.AddrFrom4([4]byte{127, 0, 0, 1})), k.Port)
+			opened, failed := proxy.Listen(k.Protocol.String(), at, to, v.dial)
 			if failed != nil {
 				if !errors.Is(failed, syscall.EAFNOSUPPORT) {
 					err = errors.Join(err, fmt.Errorf("service %s is not reachable over IPv6: %w", p.Name, failed))
@@ -183,13 +195,7 @@ func (v *IPv6) listen(published []plan.PublishedPort) (open []plan.PublishedPort
 			}
 			v.proxies[k] = opened
 		}
-		wanted[k], open = true, append(open, p)
-	}
-	for k, p := range v.proxies {
-		if !wanted[k] {
-			p.Close()
-			delete(v.proxies, k)
-		}
+		open = append(open, p)
 	}
 	return open, err
 }
@@ -202,6 +208,7 @@ func (v *IPv6) apply(ctx context.Context, want plan.State) (changed bool, err er
 		if have, err = v.kernel.Read(ctx, want); err != nil {
 			return false, err
 		}
+		v.repairs.checkObjects(ctx, v.kernel, v.want, want, have)
 	}
 	d := plan.Compare(have, withoutTable(want))
 	err = errors.Join(v.firewall.ensure(ctx, want.Table.Ingress), v.kernel.Add(ctx, d))
@@ -212,23 +219,28 @@ func (v *IPv6) apply(ctx context.Context, want plan.State) (changed bool, err er
 	} else {
 		changed, tableErr = v.table.Verify(ctx, want.Table)
 	}
+	if changed {
+		v.repairs.checkTable(v.want.Table, want.Table)
+	}
 	if tableErr == nil {
 		err = errors.Join(err, v.kernel.Delete(ctx, d))
 	}
 	err = errors.Join(err, v.stale.update(ctx, lacks(want.Backends, v.want.Backends)), tableErr)
-	v.want, v.known = want, err == nil
+	v.want, v.known, v.repairs.complete = want, err == nil, err == nil
 	return v.known && (changed || !d.Empty()), err
 }
 
 // verifyTableIPv6 repairs the nftables table. After a failure, the next Apply or Verify tries again and logs the error.
-func (m *Mesh) verifyTableIPv6(ctx context.Context) (repaired bool) {
+func (m *Mesh) verifyTableIPv6(ctx context.Context) {
 	v := m.ipv6
 	if !v.known {
-		return false
+		return
 	}
 	repaired, err := v.table.Verify(ctx, v.want.Table)
-	v.known = err == nil
-	return repaired
+	if repaired {
+		v.repairs.checkTable(v.want.Table, v.want.Table)
+	}
+	v.known, v.repairs.complete = err == nil, err == nil
 }
 
 // repairFirewalls adds the missing rules of iptables and ip6tables. After a failure of ip6tables, the next Apply or
@@ -253,7 +265,7 @@ func (v *IPv6) clearKernel(ctx context.Context) error {
 	}
 	v.repairMu.Lock()
 	defer v.repairMu.Unlock()
-	v.want, v.known = plan.State{}, false
+	v.want, v.known, v.repairs.complete = plan.State{}, false, false
 	v.installed.Store(false)
 	return errors.Join(v.table.Remove(ctx), v.kernel.Remove(ctx), v.firewall.remove(ctx))
 }

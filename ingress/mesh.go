@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -57,6 +58,8 @@ type Mesh struct {
 	ipv6        *IPv6
 	closed      closedConnections
 	stale       *staleConnections
+	// bridgeChanges counts how often the mesh may have made or removed a network of the engine.
+	bridgeChanges atomic.Uint64
 	// verifyInterval is how often Run verifies everything without a reason.
 	verifyInterval time.Duration
 
@@ -80,6 +83,7 @@ type Mesh struct {
 	dead     map[netip.Addr]bool    // suspect peers whose machines do not answer
 	retryUDP bool                   // dropping old UDP flows has failed and must be repeated
 
+	repairs      repairs
 	disturbances uint64 // the table's Disturbances at the last verifyRules
 }
 
@@ -129,6 +133,7 @@ func New(c Config) (*Mesh, error) {
 		alwaysVXLAN:    c.AlwaysVXLAN,
 		stale:          newStaleConnections(c.Logger, conntrack.IPv4()),
 		verifyInterval: defaultVerifyInterval,
+		repairs:        repairs{family: "ip"},
 		reserved:       map[plan.PortKey]*ports.Reservation{},
 		inUse:          map[plan.PortKey]*ports.InUseError{},
 	}
@@ -160,8 +165,9 @@ func (m *Mesh) open(stateDir string) (err error) {
 	m.table, m.ipv6 = table, newIPv6(m.log, stateDir, m.kernel, table)
 	if !table.KeepsARP() {
 		m.log.Warn("kernel lacks nftables for bridges", "module", "nf_tables_bridge",
-			"effect", "connections to a service's virtual IP may take a detour through another node",
-			"todo", "if the detour matters, boot a kernel with CONFIG_NF_TABLES_BRIDGE")
+			"effect", "connections to a service's virtual IP may take a detour through another node; "+
+				"without bridge-nf-call-iptables, containers with published ports can reach each other",
+			"todo", "if that matters, boot a kernel with CONFIG_NF_TABLES_BRIDGE")
 	}
 	if !table.KeepsEntriesApart() {
 		m.log.Warn("kernel lacks conntrack zones", "config", "CONFIG_NF_CONNTRACK_ZONES",
@@ -197,17 +203,12 @@ func (m *Mesh) Installed(ctx context.Context) (bool, error) {
 // Verify compares the state of the kernel and the engine with the last Apply, and repairs differences. Before the
 // first Apply it does nothing.
 func (m *Mesh) Verify(ctx context.Context) (repaired bool, err error) {
-	bridges, err := m.listBridges(ctx)
-	return m.verify(ctx, bridges, err)
+	return m.verify(ctx, m.list(ctx))
 }
 
 // verify is Verify after the engine's networks were listed. An engine that hangs, and programs that are changing
 // firewall rules, must not delay changes of routes. So the lock is not held while waiting for them.
-func (m *Mesh) verify(
-	ctx context.Context,
-	bridges map[string]BridgeNetwork,
-	engineErr error,
-) (repaired bool, err error) {
+func (m *Mesh) verify(ctx context.Context, l listed) (repaired bool, err error) {
 	if !m.isApplied() {
 		return false, nil
 	}
@@ -217,22 +218,19 @@ func (m *Mesh) verify(
 	if !m.applied {
 		return false, nil // Remove was called in the meantime
 	}
-	m.setBridges(bridges, engineErr)
+	// A list is outdated if the mesh has made or removed a network since. A new network would lose its devices.
+	if l.changes != m.bridgeChanges.Load() {
+		l.bridges = m.bridges
+	}
+	m.setBridges(l.bridges, l.err)
 	clear(m.inUse)
 	m.known = false
 	repaired, err = m.reconcile(ctx)
-	if repaired {
-		m.stats.repaired()
-		m.logRepair("miniswarm's routes, devices, kernel settings or firewall rules",
-			"a network manager or a firewall")
+	others := errors.Join(l.err, firewallErr, m.hairpin())
+	if others != nil && Waiting(err) {
+		err = nil // it would only distract from the failure
 	}
-	return repaired, errors.Join(engineErr, firewallErr, err, m.hairpin())
-}
-
-// logRepair logs that another program's changes were undone. suspect is a program that makes such changes.
-func (m *Mesh) logRepair(changed, suspect string) {
-	m.log.Warn("undid another program's network changes", "changed", changed,
-		"todo", "if this repeats, find that program, such as "+suspect)
+	return repaired, errors.Join(others, err)
 }
 
 // isApplied reports whether Apply was called.
@@ -245,6 +243,7 @@ func (m *Mesh) isApplied() bool {
 // reconcile performs the steps of the package comment. Engines can be slow. So if the engine has to make a network
 // first, everything that does not depend on that network is applied before.
 func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
+	defer m.reportRepairs()
 	var errs []error
 	if err := m.restoreDirect(ctx); err != nil {
 		errs = append(errs, err)
@@ -291,6 +290,7 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 		if m.have, err = m.kernel.Read(ctx, want); err != nil {
 			return false, false, errors.Join(append(errs, err)...)
 		}
+		m.repairs.checkObjects(ctx, m.kernel, m.want, want, m.have)
 	}
 	if err := m.firewall.ensure(ctx, want.Table.Ingress); err != nil {
 		errs = append(errs, err)
@@ -298,11 +298,12 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 	m.known = false // until every step has succeeded
 	d := plan.Compare(m.have, withoutTable(want))
 	changed = !d.Empty()
-	reread := verify || len(d.Overlays.Add) > 0
+	devicesMade := len(d.Overlays.Add) > 0
 	var kernelErr error
-	if len(d.Overlays.Add) > 0 {
+	if devicesMade {
 		kernelErr = m.kernel.AddDevices(ctx, d.Overlays.Add)
 		if m.have, err = m.kernel.Read(ctx, want); err != nil {
+			m.repairs.complete = false
 			return changed, false, errors.Join(append(errs, kernelErr, err)...)
 		}
 		d = plan.Compare(m.have, withoutTable(want))
@@ -316,15 +317,22 @@ func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableAppli
 	} else {
 		tableErr = m.table.Apply(ctx, want.Table)
 	}
+	if tableChanged {
+		m.repairs.checkTable(m.want.Table, want.Table)
+	}
 	if tableErr == nil {
 		// Nothing uses the removed objects any more.
 		kernelErr = errors.Join(kernelErr, m.kernel.Delete(ctx, d))
 	}
 	errs = append(errs, kernelErr, tableErr, m.dropConnections(ctx, want))
-	changed = m.convergeIPv6(ctx, in, want, reread) || changed
+	if devicesMade {
+		m.ipv6.repairs.complete = false // a new device has lost its IPv6 addresses and routes
+	}
+	changed = m.convergeIPv6(ctx, in, want, verify || devicesMade) || changed
 	newBackends := prev == nil || lacks(prev.Backends, want.Backends)
 	m.want, m.have, m.applied = want, withoutTable(want), true
 	m.known = kernelErr == nil && tableErr == nil
+	m.repairs.complete = m.known
 	m.stats.converged(want, in)
 	if newBackends {
 		errs = append(errs, m.hairpin()) // a new local backend has a new port on the bridge
@@ -341,14 +349,17 @@ func withoutTable(s plan.State) plan.State {
 // reserve reserves the published ports, releases all others, and returns the ports that no other process uses.
 func (m *Mesh) reserve(published []plan.PublishedPort, errs *[]error) []plan.PublishedPort {
 	var free []plan.PublishedPort
-	wanted := map[plan.PortKey]bool{}
-	for _, p := range published {
-		k := plan.PortKey{Protocol: p.Protocol, Port: p.Published}
-		if p.Published == 0 || wanted[k] {
-			free = append(free, p) // plan.Build returns an error for it
-			continue
+	// Releasing comes first, because a port may move from all addresses to one.
+	wanted := portKeys(published)
+	for k, r := range m.reserved {
+		if !wanted[k] {
+			*errs = append(*errs, r.Close())
+			delete(m.reserved, k)
 		}
-		if m.reserved[k] == nil {
+	}
+	for _, p := range published {
+		// plan.Build returns an error for port 0. The proxy holds a port on an IPv6 address.
+		if k := p.Key(); m.reserved[k] == nil && k.Port != 0 && !k.Addr.Is6() {
 			r, err := m.reservePort(k)
 			if err != nil {
 				if e, ok := errors.AsType[*ports.InUseError](err); ok {
@@ -360,22 +371,23 @@ func (m *Mesh) reserve(published []plan.PublishedPort, errs *[]error) []plan.Pub
 			m.reserved[k] = r
 			delete(m.inUse, k)
 		}
-		wanted[k] = true
 		free = append(free, p)
 	}
-	for k, r := range m.reserved {
-		if !wanted[k] {
-			*errs = append(*errs, r.Close())
-			delete(m.reserved, k)
-		}
-	}
 	return free
+}
+
+func portKeys(published []plan.PublishedPort) map[plan.PortKey]bool {
+	keys := make(map[plan.PortKey]bool, len(published))
+	for _, p := range published {
+		keys[p.Key()] = true
+	}
+	return keys
 }
 
 // reservePort reserves one port. Port 53 stays free on overlay networks, for the name server of containers, and on
 // 127.0.0.53, for that of the machine. The nftables table does not translate it there either.
 func (m *Mesh) reservePort(k plan.PortKey) (*ports.Reservation, error) {
-	if k.Port != names.DefaultPort {
+	if k.Port != names.DefaultPort || k.In4().Addr.IsValid() {
 		return ports.Reserve(k, m.inUse[k])
 	}
 	ranges, err := m.kernel.HostRanges()
@@ -449,7 +461,7 @@ func (m *Mesh) Remove(ctx context.Context) error {
 		delete(m.reserved, k)
 	}
 	m.input, m.want, m.have = plan.Input{}, plan.State{}, plan.State{}
-	m.known, m.applied, m.retryUDP = false, false, false
+	m.known, m.applied, m.retryUDP, m.repairs.complete = false, false, false, false
 	m.bridges, m.direct, m.dead, m.hangErr = nil, nil, nil, nil
 	return errors.Join(errs...)
 }

@@ -542,7 +542,7 @@ func TestRemoveLeavesNothing(t *testing.T) {
 	all := c.replicas(ingressID, 1, 2)
 	client.survey("tcp", h.at(80), "192.0.2.100", 2)
 	for i := range 2 {
-		h.run("ip", "link", "del", fmt.Sprintf("v%s-%d", all[0].name, i)) // the containers stop first
+		h.run("ip", "link", "del", fmt.Sprintf("veth%s-%d", all[0].name, i)) // the containers stop first
 	}
 	// Another process removes everything.
 	h.close()

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -111,7 +110,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 			}
 		case l := <-listing:
 			listing = nil
-			_, err := m.verify(ctx, l.bridges, l.err)
+			_, err := m.verify(ctx, l)
 			if Waiting(err) {
 				err = nil
 			}
@@ -153,16 +152,20 @@ func (m *Mesh) logFailure(
 type listed struct {
 	bridges map[string]BridgeNetwork
 	err     error
+	changes uint64 // the mesh's bridgeChanges before the question
+}
+
+func (m *Mesh) list(ctx context.Context) listed {
+	l := listed{changes: m.bridgeChanges.Load()}
+	l.bridges, l.err = m.listBridges(ctx)
+	return l
 }
 
 // startListing lists the engine's networks in a goroutine, because the engine may be slow. The channel receives the
 // answer, at the latest when ctx ends.
 func (m *Mesh) startListing(ctx context.Context) chan listed {
 	answer := make(chan listed, 1)
-	go func() {
-		bridges, err := m.listBridges(ctx)
-		answer <- listed{bridges, err}
-	}()
+	go func() { answer <- m.list(ctx) }()
 	return answer
 }
 
@@ -173,38 +176,32 @@ func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err err
 	if !m.applied {
 		return nil
 	}
-	wasComplete, what, suspect := m.known, "", "a network manager or a script that runs sysctl"
 	if events.Settings() {
-		what, err = m.repairSettings()
+		var changed []string
+		if changed, err = m.repairSettings(); m.repairs.complete {
+			m.reportRepairs(changed...)
+		}
 	}
 	if events.Damage(m.want) || events.Damage(m.ipv6.want) {
 		m.known = false
-		changed, reconcileErr := m.reconcile(ctx)
-		if !m.known { // other errors, such as a port in use, are those of the last Apply
+		// If the kernel has the plan, other errors, such as a port in use, are those of the last Apply.
+		if _, reconcileErr := m.reconcile(ctx); !m.known {
 			return errors.Join(err, reconcileErr)
 		}
-		if changed {
-			what, suspect = "miniswarm's routes or devices", "a network manager; 'ip monitor' shows when they change"
-		}
-	}
-	if what != "" && wasComplete {
-		m.stats.repaired()
-		m.logRepair(what, suspect)
 	}
 	return err
 }
 
-// repairSettings repairs the kernel settings, and names those that another program has changed, if any.
-func (m *Mesh) repairSettings() (changed string, err error) {
-	var names []string
+// repairSettings repairs the kernel settings, and names those that another program has changed.
+func (m *Mesh) repairSettings() (changed []string, err error) {
 	for one := range slices.Chunk(m.want.Sysctls, 1) {
 		foreign, repairErr := m.kernel.RepairSettings(one)
 		if foreign {
-			names = append(names, "sysctl "+one[0].Key)
+			changed = append(changed, "sysctl "+one[0].Key)
 		}
 		err = errors.Join(err, repairErr)
 	}
-	return strings.Join(names, ", "), err
+	return changed, err
 }
 
 // verifyRules is the part of Verify for firewall rules. disturbed reports whether another program has changed any
@@ -230,11 +227,11 @@ func (m *Mesh) verifyTable(ctx context.Context) (disturbed bool, err error) {
 	}
 	repaired, err := m.table.Verify(ctx, m.want.Table)
 	m.disturbances = m.table.Disturbances()
-	if m.verifyTableIPv6(ctx) || repaired {
-		m.stats.repaired()
-		m.log.Warn("undid another program's nftables changes",
-			"todo", "if this repeats, find that program, such as a firewall")
+	if repaired {
+		m.repairs.checkTable(m.want.Table, m.want.Table)
 	}
+	m.verifyTableIPv6(ctx)
+	m.reportRepairs()
 	return true, err
 }
 

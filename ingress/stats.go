@@ -16,11 +16,15 @@ type Stats struct {
 	Peers map[string]int
 	// Gateways has the addresses of live nodes on the ingress network, by node id.
 	Gateways map[string]netip.Addr
+	// HostPorts are the published ports that have a host address.
+	HostPorts []plan.PortKey
 	// Tunnel is the state of WireGuard.
 	Tunnel TunnelStatus
 	// Repairs counts how often changes of other programs were repaired. RepairedAt is the time of the last repair.
 	Repairs    uint64
 	RepairedAt time.Time
+	// Repaired names what the last repair has restored.
+	Repaired string
 }
 
 // The routes to a peer.
@@ -45,6 +49,12 @@ func (m *Mesh) Stats() Stats {
 	defer m.stats.mu.Unlock()
 	if in := m.stats.uncounted; in != nil {
 		m.stats.now.Peers, m.stats.now.Gateways = countPeers(*in)
+		m.stats.now.HostPorts = nil
+		for _, p := range in.Ports {
+			if p.Addr.IsValid() {
+				m.stats.now.HostPorts = append(m.stats.now.HostPorts, p.Key())
+			}
+		}
 		m.stats.uncounted = nil
 	}
 	now := m.stats.now
@@ -52,11 +62,11 @@ func (m *Mesh) Stats() Stats {
 	return now
 }
 
-func (s *stats) repaired() {
+func (s *stats) repaired(what string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.now.Repairs++
-	s.now.RepairedAt = time.Now()
+	s.now.RepairedAt, s.now.Repaired = time.Now(), what
 }
 
 func (s *stats) converged(want plan.State, in plan.Input) {

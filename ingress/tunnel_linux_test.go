@@ -22,7 +22,7 @@ func TestOnTheWire(t *testing.T) {
 			stranger := c.plug("stranger", addr("192.0.2.100"))
 			all := c.replicas(backID, 1, 2)
 			onWire, inContainer := c.lan.capture(), all[1].capture()
-			check := func(when string) {
+			check := func(when string, open bool) {
 				t.Helper()
 				// This is a VXLAN packet for the network's id 4097, with a broadcast frame.
 				const foreign = "\x08\x00\x00\x00\x00\x10\x01\x00\xff\xff\xff\xff\xff\xff\x02\x00\x00\x00\x00\x01\x88\xb5"
@@ -36,7 +36,7 @@ func TestOnTheWire(t *testing.T) {
 					stranger.sendUDP(c.hosts[1].at(4790), foreign+"from a stranger")
 					leaked, entered = onWire(knownText) || leaked, inContainer("from a stranger") || entered
 					rounds++
-					return leaked && entered || !plain && rounds == 3
+					return leaked && entered == open && rounds >= 3 || !plain && rounds == 3
 				})
 				if !plain && (leaked || entered) {
 					t.Errorf("%s: text on the wire: %v, foreign packet in the container: %v", when, leaked, entered)
@@ -50,9 +50,9 @@ func TestOnTheWire(t *testing.T) {
 				all[0].run("ip", "neigh", "flush", "all")
 				all[0].survey("tcp", at(all[1].back, 8000), all[0].back.String(), 2)
 			}
-			check("without keys")
+			check("without keys", false)
 			works()
-			check("in use")
+			check("in use", false)
 			key := c.hosts[1].mesh.Stats().Tunnel.Announce.Key
 			rules := map[*host]string{}
 			for _, h := range c.hosts {
@@ -60,7 +60,7 @@ func TestOnTheWire(t *testing.T) {
 				rules[h] = h.run("sh", "-c", "iptables-save 2>/dev/null")
 				h.run("nft", "flush", "ruleset")
 			}
-			check("without daemons and firewall rules")
+			check("without daemons and firewall rules", true)
 			for _, h := range c.hosts {
 				h.run("sh", "-c", `echo "$0" | iptables-restore`, rules[h])
 				h.start()

@@ -48,6 +48,8 @@ func (t *Table) change(conn *nftables.Conn, d plan.TableDiff) error {
 	collect(&b, setInside, d.Inside, prefixElements)
 	collect(&b, setLoops, d.Loops, one(loopElement))
 	collect(&b, setPeers, d.Peers, one(peerElement))
+	collect(&b, setMembers, d.Members, one(addressElement))
+	collect(&b, setVNIs, d.VNIs, one(vniElement))
 	for _, p := range slices.Concat(d.Ports, d.Virtuals) {
 		if err := t.changePort(conn, &b, p); err != nil {
 			return fmt.Errorf("change the rules of port %s: %w", p.PortKey, err)
@@ -60,6 +62,9 @@ func (t *Table) change(conn *nftables.Conn, d plan.TableDiff) error {
 // chain. It is only in the set of ports that refuse connections.
 func (t *Table) changePort(conn *nftables.Conn, b *batch, p plan.PortChange) error {
 	dispatch, all := setDispatch, []string{setPublished}
+	if p.Addr.IsValid() {
+		dispatch, all = setBoundDispatch, []string{setBound}
+	}
 	if p.Virtual.IsValid() {
 		dispatch, all = setVirtualDispatch, []string{setVirtuals}
 		if t.bridges {

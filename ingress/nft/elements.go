@@ -19,7 +19,7 @@ import (
 const deviceNameLen = 16
 
 func portElement(k plan.PortKey) nftables.SetElement {
-	b := []byte{byte(k.Protocol), 0, 0, 0}
+	b := append(k.Addr.AsSlice(), byte(k.Protocol), 0, 0, 0)
 	b = binary.BigEndian.AppendUint16(b, k.Port)
 	return nftables.SetElement{Key: append(b, 0, 0)}
 }

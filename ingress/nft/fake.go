@@ -125,7 +125,7 @@ func (f *Fake) Walk(p Packet) Fate {
 			}
 		}
 	}
-	if p.Dst.Addr().IsLoopback() && slices.Contains(t.Guarded, p.Device) {
+	if p.Dst.Addr().IsLoopback() && p.Device != "" {
 		fate.Verdict = Dropped
 		return fate
 	}
@@ -145,7 +145,7 @@ func (f *Fake) Walk(p Packet) Fate {
 		}
 	}
 	// forward: protect
-	if !p.ToSelf && p.Device != "" && p.Device != t.Bridge && t.Ingress.IsValid() && t.Ingress.Contains(p.Dst.Addr()) &&
+	if !p.ToSelf && p.Device != "" && t.Ingress.IsValid() && t.Ingress.Contains(p.Dst.Addr()) &&
 		fate.Mark&plan.MarkMask != plan.MarkOurs {
 		fate.Verdict = Dropped
 		return fate
@@ -166,9 +166,11 @@ func frontend(t *plan.Table, p Packet) (port plan.Port, mark uint32, found bool)
 	if i, ok := slices.BinarySearchFunc(t.Virtuals, virtual, plan.ComparePorts); ok {
 		return t.Virtuals[i], plan.MarkVirtual, true
 	}
-	key := plan.PortKey{Protocol: p.Protocol, Port: p.Dst.Port()}
-	if i, ok := slices.BinarySearchFunc(t.Ports, plan.Port{PortKey: key}, plan.ComparePorts); ok {
-		return t.Ports[i], plan.MarkEntry, true
+	for _, addr := range []netip.Addr{p.Dst.Addr(), {}} {
+		key := plan.PortKey{Protocol: p.Protocol, Port: p.Dst.Port(), Addr: addr}
+		if i, ok := slices.BinarySearchFunc(t.Ports, plan.Port{PortKey: key}, plan.ComparePorts); ok {
+			return t.Ports[i], plan.MarkEntry, true
+		}
 	}
 	return plan.Port{}, 0, false
 }

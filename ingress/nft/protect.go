@@ -17,15 +17,15 @@ func (f *family) protectContainers(base plan.Base) []rule {
 	return append([]rule{
 		{"connections of the mesh", match(connectionMark(plan.MarkMask, plan.MarkOurs), accept)},
 		{"replies", match(connection(reply), accept)},
+		{"ports that the engine publishes", match([]expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}},
+			masked(host32(destinationTranslated), host32(destinationTranslated)), accept)},
+		{"the ingress network is for published ports only", match(f.destinationIn(base.Ingress), drop)},
 		{"within one network", match([]expr.Any{
 			&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg},
 			&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: fifth},
 			inSet(setBridges),
 		}, accept)},
-		{"ports that the engine publishes", match([]expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}},
-			masked(host32(destinationTranslated), host32(destinationTranslated)), accept)},
 		{"containers are reached by published ports only", match(bridge(expr.MetaKeyOIFNAME, expr.CmpOpEq), drop)},
-		{"so are replicas on other nodes", match(f.destinationIn(base.Ingress), notFrom(base.Bridge), drop)},
 	}, f.only(ipv6, rule{"internal networks have no way out",
 		match([]expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg}, inSet(setGuarded)}, drop)})...)
 }

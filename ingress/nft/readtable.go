@@ -91,6 +91,8 @@ func (t *Table) readShared(have *plan.Table) error {
 	device := func(e nftables.SetElement) (string, error) { return parseDevice(e.Key), nil }
 	return errors.Join(
 		readSet(t, setPeers, &have.Peers, parsePeer),
+		readSet(t, setMembers, &have.Members, parseMember),
+		readSet(t, setVNIs, &have.VNIs, parseVNI),
 		readSet(t, setLoops, &have.Loops, parseLoop),
 		readSet(t, setGuarded, &have.Guarded, device),
 		readSet(t, setBridges, &have.Bridges, device),
@@ -128,6 +130,8 @@ func (t *Table) readPorts(ctx context.Context, have *plan.Table, exists map[stri
 	if err := errors.Join(
 		readSet(t, setPublished, &published, parsePort),
 		readSet(t, setDispatch, &dispatched, parsePort),
+		readSet(t, setBound, &published, parseBound),
+		readSet(t, setBoundDispatch, &dispatched, parseBound),
 		readSet(t, setVirtuals, &virtuals, parseVirtual),
 		readSet(t, setVirtualDispatch, &dispatched, parseVirtual),
 	); err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // TableName is the name of the mesh's two tables. The one of family ip has all rules of the mesh. The one of family
-// bridge keeps ARP packets for virtual addresses on their node.
+// bridge keeps ARP packets for virtual addresses on their node, and the containers on the ingress network apart.
 const TableName = "miniswarm"
 
 var (
@@ -85,6 +85,7 @@ func (f *family) sharedSets() []*nftables.Set {
 		{Table: f.table, Name: setVirtuals, KeyType: f.addrType},
 		{Table: f.bridgeTable, Name: setKept, KeyType: f.addrType},
 	}
+	sets = slices.Concat(sets, f.boundSets(), f.memberSets())
 	if f == ipv6 {
 		sets = append(sets, &nftables.Set{
 			Table: f.table, Name: setEntries, IsMap: true,
@@ -142,24 +143,18 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 				loadNeighbour(),
 				[]expr.Any{mapped(setPeers), markConnection()},
 			)},
-		}, f.only(ipv4,
-			rule{"loopback addresses do not come from outside", match(
-				f.destinationIn(netip.MustParsePrefix("127.0.0.0/8")),
-				[]expr.Any{
-					&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg},
-					inSet(setGuarded),
-					&expr.Verdict{Kind: expr.VerdictDrop},
-				},
-			)},
-		)...)},
+		}, f.only(ipv4, protectLoopback())...)},
 		{chain("enter", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -110),
 			f.enterRules(onItsBridge(), "published ports")},
 		{chain("enter-local", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110),
 			f.enterRules(nil, "published ports, from this node itself")},
 		{chain("protect", nftables.ChainTypeFilter, nftables.ChainHookForward, -10), f.protectContainers(base)},
-		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), slices.Concat(f.only(ipv4,
+		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), slices.Concat([]rule{
+			f.onlyMembers(base),
+		}, f.only(ipv4,
 			protectNames(unix.IPPROTO_UDP),
 			protectNames(unix.IPPROTO_TCP),
+		), f.refuseBound(), f.only(ipv4,
 			keepNames(),
 			rule{"no backend: reset", match(protocol(unix.IPPROTO_TCP), newConnection(), loadPort(),
 				[]expr.Any{inSet(setPublished), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})},
@@ -190,6 +185,7 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 				[]expr.Any{f.loadSource(reg), f.loadDestination(f.afterAddr()), inSet(setLoops)}, f.sourceIs(base.Source))},
 		}, append(f.masqueradedClients(base), f.leaveOverlays()...)...)},
 		f.keepChain(),
+		f.isolateChain(base),
 	}
 	if f == ipv6 {
 		chains = append(chains, loopbackChains()...)
@@ -255,7 +251,7 @@ func (f *family) fingerprint(chains []baseChain) string {
 
 // enterRules translates connections to virtual addresses, if virtual matches, and to published ports.
 func (f *family) enterRules(virtual []expr.Any, comment string) []rule {
-	return slices.Concat(f.virtualRules(virtual), f.only(ipv4, keepNames()), f.notRoutable(),
+	return slices.Concat(f.virtualRules(virtual), f.notRoutable(), f.boundRules(), f.only(ipv4, keepNames()),
 		[]rule{{comment, match(localDestination(), loadPort(), []expr.Any{verdictOf(setDispatch)})}})
 }
 
@@ -274,8 +270,13 @@ func (f *family) virtualRules(first []expr.Any) []rule {
 
 // portName returns the name of the chain and of the map of a port or virtual address.
 func portName(k plan.PortKey) string {
+	// The nft command reads no colon in a name.
+	noColon := func(a netip.Addr) string { return strings.ReplaceAll(a.String(), ":", "_") }
 	if k.Virtual.IsValid() {
-		return "virtual/" + strings.ReplaceAll(k.Virtual.String(), ":", "_") // the nft command reads no colon in a name
+		return "virtual/" + noColon(k.Virtual)
+	}
+	if k.Addr.IsValid() {
+		return fmt.Sprintf("%s/%d/%s", k.Protocol, k.Port, noColon(k.Addr))
 	}
 	return fmt.Sprintf("%s/%d", k.Protocol, k.Port)
 }

@@ -215,6 +215,10 @@ func (t *Table) Verify(ctx context.Context, want plan.Table) (repaired bool, err
 		t.known = false
 		t.disturbances++
 		have, intact, err := t.read(ctx, want.Base)
+		if err == nil && (!intact || !plan.CompareTables(have, want).Empty()) {
+			// The kernel may leave rules and elements out of a list while any program changes any table.
+			have, intact, err = t.read(ctx, want.Base)
+		}
 		if err != nil {
 			err = fmt.Errorf("cannot check nftables table %s, so traffic still follows its existing rules: %w",
 				TableName, err)

@@ -222,7 +222,7 @@ func TestWalkRefusesAndDrops(t *testing.T) {
 		{
 			"a container addressed by its neighbour",
 			Packet{Device: "msb-ingress", Protocol: plan.TCP, Dst: netip.MustParseAddrPort("10.0.0.11:22")},
-			Pass,
+			Dropped,
 		},
 		{
 			"a container addressed by a peer",
@@ -237,7 +237,7 @@ func TestWalkRefusesAndDrops(t *testing.T) {
 		{
 			"loopback from outside",
 			Packet{Device: "eth0", Protocol: plan.TCP, Dst: netip.MustParseAddrPort("127.0.0.1:80"), ToSelf: true},
-			Pass,
+			Dropped,
 		},
 		{
 			"loopback from a device where it is routed",

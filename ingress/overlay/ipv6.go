@@ -181,7 +181,9 @@ func (r Replica) configure() error {
 		return err
 	}
 	device := link.Attrs().Name
-	_, err = k.RepairSettings(plan.DeviceSysctls6(device))
+	// By a link-local address, other containers on the bridge could reach every port.
+	noLinkLocal := plan.Sysctl{Key: "net/ipv6/conf/" + device + "/addr_gen_mode", Value: "1"}
+	_, err = k.RepairSettings(append([]plan.Sysctl{noLinkLocal}, plan.DeviceSysctls6(device)...))
 	own := ipNet(netip.PrefixFrom(r.Addr6, 128))
 	everything := netip.PrefixFrom(netip.IPv6Unspecified(), 0)
 	err = errors.Join(err, k.nl.AddrReplace(link, &netlink.Addr{IPNet: own, Flags: unix.IFA_F_NODAD}),

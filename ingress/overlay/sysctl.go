@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
@@ -43,8 +44,14 @@ func current(key string) (string, error) {
 }
 
 // value returns the value to set, given the present one. For reverse path filtering the kernel uses the larger value
-// of the device and of "all": 0 is off, 1 is strict, 2 is loose. Strict filtering must be avoided.
+// of the device and of "all": 0 is off, 1 is strict, 2 is loose. Strict filtering must be avoided. A time limit is
+// never lowered.
 func value(want plan.Sysctl, have string) string {
+	if strings.Contains(want.Key, "_timeout_") {
+		present, _ := strconv.Atoi(have)
+		least, _ := strconv.Atoi(want.Value)
+		return strconv.Itoa(max(present, least))
+	}
 	if !strings.HasSuffix(want.Key, "/rp_filter") {
 		return want.Value
 	}

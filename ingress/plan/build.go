@@ -32,6 +32,7 @@ func Build(in Input, prev *State) (State, error) {
 	b.overlays()
 	b.tunnels()
 	b.peers(prev)
+	b.members()
 	b.encryptedReplies()
 	b.published(prev)
 	b.virtuals(prev)

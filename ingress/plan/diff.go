@@ -37,6 +37,8 @@ type TableDiff struct {
 	Inside   Change[netip.Prefix]
 	Loops    Change[Loop]
 	Peers    Change[PeerMark]
+	Members  Change[netip.Addr]
+	VNIs     Change[uint32]
 	Entries  Change[Entry]
 	Ports    []PortChange
 	Virtuals []PortChange
@@ -64,7 +66,8 @@ type Slot struct {
 // Empty reports whether there are no changes.
 func (d TableDiff) Empty() bool {
 	return !d.Rebuild && d.Guarded.Empty() && d.Inside.Empty() && d.Loops.Empty() && d.Peers.Empty() &&
-		d.Bridges.Empty() && d.Entries.Empty() && len(d.Ports) == 0 && len(d.Virtuals) == 0
+		d.Bridges.Empty() && d.Entries.Empty() && d.Members.Empty() && d.VNIs.Empty() &&
+		len(d.Ports) == 0 && len(d.Virtuals) == 0
 }
 
 // Empty reports whether there are no changes.
@@ -99,6 +102,8 @@ func CompareTables(from, to Table) TableDiff {
 		Inside:  change(from.Inside, to.Inside, comparePrefix),
 		Loops:   change(from.Loops, to.Loops, compareLoop),
 		Peers:   change(from.Peers, to.Peers, comparePeer),
+		Members: change(from.Members, to.Members, compareAddr),
+		VNIs:    change(from.VNIs, to.VNIs, cmp.Compare[uint32]),
 		Entries: change(from.Entries, to.Entries, compareEntry),
 
 		Ports:    changePorts(from.Ports, to.Ports),
@@ -206,6 +211,8 @@ func (t *Table) Normalize() {
 	t.Inside = sorted(t.Inside, comparePrefix)
 	t.Loops = sorted(t.Loops, compareLoop)
 	t.Peers = sorted(t.Peers, comparePeer)
+	t.Members = sorted(t.Members, compareAddr)
+	t.VNIs = sorted(t.VNIs, cmp.Compare[uint32])
 	t.Entries = sorted(t.Entries, compareEntry)
 	slices.SortFunc(t.Ports, ComparePorts)
 	slices.SortFunc(t.Virtuals, ComparePorts)
@@ -271,7 +278,8 @@ func comparePeer(a, b PeerMark) int {
 
 // ComparePorts orders the ports, or the virtual addresses, of a Table.
 func ComparePorts(a, b Port) int {
-	return cmp.Or(compareAddr(a.Virtual, b.Virtual), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))
+	return cmp.Or(compareAddr(a.Virtual, b.Virtual), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port),
+		compareAddr(a.Addr, b.Addr))
 }
 
 func comparePrefix(a, b netip.Prefix) int {

@@ -89,6 +89,7 @@ func replacePart(s, before, after State) State {
 	s.Neighbors = replace(s.Neighbors, before.Neighbors, after.Neighbors, compareNeighbor)
 	s.Rules = replace(s.Rules, before.Rules, after.Rules, compareRule)
 	s.Table.Peers = replace(s.Table.Peers, before.Table.Peers, after.Table.Peers, comparePeer)
+	s.Table.Members = replace(s.Table.Members, before.Table.Members, after.Table.Members, compareAddr)
 	s.Routes = replace(s.Routes, before.Routes, after.Routes, compareRoute)
 	s.Backends = replace(s.Backends, before.Backends, after.Backends, compareAddr)
 	s.Table.Loops = replace(s.Table.Loops, before.Table.Loops, after.Table.Loops, compareLoop)
@@ -243,7 +244,7 @@ func refill(slots, before, after []netip.AddrPort) []netip.AddrPort {
 func sameServices(a, b Input) bool {
 	same := slices.EqualFunc(a.Ports, b.Ports, func(x, y PublishedPort) bool {
 		return x.ServiceID == y.ServiceID && x.Protocol == y.Protocol && x.Published == y.Published &&
-			x.Target == y.Target
+			x.Target == y.Target && x.Addr == y.Addr
 	}) &&
 		slices.EqualFunc(a.Virtuals, b.Virtuals, func(x, y Virtual) bool {
 			return x.ServiceID == y.ServiceID && x.NetworkID == y.NetworkID && x.Addr == y.Addr
@@ -256,7 +257,7 @@ func sameServices(a, b Input) bool {
 // sameNode compares what a plan depends on, except the gateways.
 func sameNode(a, b Node) bool {
 	return a.ID == b.ID && a.Underlay == b.Underlay && a.Alive == b.Alive &&
-		a.TunnelAddr == b.TunnelAddr && a.TunnelOnly == b.TunnelOnly &&
+		a.TunnelAddr == b.TunnelAddr && a.TunnelOnly == b.TunnelOnly && a.public() == b.public() &&
 		(a.Direct == b.Direct || a.Direct != nil && b.Direct != nil && *a.Direct == *b.Direct)
 }
 

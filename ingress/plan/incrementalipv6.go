@@ -12,14 +12,13 @@ type lastIPv6 struct {
 // IPv6 is like the function IPv6 for the result of the last Build, apart from the order of slots. in is the input of
 // that Build, possibly without some ports. The caller must not modify the result.
 func (c *Incremental) IPv6(in Input) State {
-	key := func(p PublishedPort) PortKey { return PortKey{Protocol: p.Protocol, Port: p.Published} }
 	next := lastIPv6{ports: make([]PortKey, len(in.Ports)), build: c.builds}
 	for i, p := range in.Ports {
-		next.ports[i] = key(p)
+		next.ports[i] = p.Key()
 	}
 	if p := c.patched; p != nil && c.six.build+1 == c.builds && slices.Equal(next.ports, c.six.ports) {
 		part := func(in Input, four State) State {
-			absent := func(p PublishedPort) bool { return !slices.Contains(next.ports, key(p)) }
+			absent := func(p PublishedPort) bool { return !slices.Contains(next.ports, p.Key()) }
 			in.Ports = slices.DeleteFunc(slices.Clone(in.Ports), absent)
 			return IPv6(in, four)
 		}

@@ -34,7 +34,7 @@ func changedPeers(old, now []Node, networks []Network) map[string]bool {
 func independent(changed map[string]bool, old []Node, in Input) bool {
 	ingress := slices.DeleteFunc(slices.Clone(in.Networks), func(n Network) bool { return !n.Ingress })
 	addresses := func(p *Node, list []netip.Addr) []netip.Addr {
-		list = append(list, p.Underlay, p.TunnelAddr)
+		list = append(list, p.Underlay, p.TunnelAddr, p.public())
 		for i := range ingress {
 			list = append(list, p.Gateways[ingress[i].ID])
 		}
@@ -127,6 +127,6 @@ func copyPeers(old, now []Node, changed map[string]bool) []Node {
 func sharedByPeers(s State) State {
 	s.Rules = slices.DeleteFunc(slices.Clone(s.Rules), func(r Rule) bool { return r.Priority == rulesPeers })
 	s.Forwards, s.Neighbors, s.Routes, s.Addresses, s.Backends = nil, nil, nil, nil, nil
-	s.Table.Peers, s.Table.Loops, s.Table.Ports, s.Table.Virtuals = nil, nil, nil, nil
+	s.Table.Peers, s.Table.Loops, s.Table.Ports, s.Table.Virtuals, s.Table.Members = nil, nil, nil, nil, nil
 	return s
 }

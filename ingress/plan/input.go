@@ -96,6 +96,9 @@ type PublishedPort struct {
 	Protocol        Protocol
 	// Published is the port on every node, Target the port in the containers.
 	Published, Target uint16
+	// Addr is the only address on which the port is open. 0.0.0.0 means all IPv4 addresses, the zero value all
+	// addresses.
+	Addr netip.Addr
 	// Backends are the replicas with an address, in any order.
 	Backends []Backend
 }

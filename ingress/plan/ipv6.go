@@ -55,6 +55,10 @@ func IPv6(in Input, four State) State {
 		}
 	}
 	b.virtuals(in, four)
+	if in.Self.Underlay.Is6() {
+		b.out.Table.Members = memberAddresses(in.Peers, netip.Addr.Is6)
+		b.out.Table.VNIs, b.out.Table.VXLANPort = slices.Clone(four.Table.VNIs), four.Table.VXLANPort
+	}
 	b.out.Table.Bridges = slices.Clone(four.Table.Bridges)
 	b.out.Table.Inside = disjoint(b.out.Table.Inside)
 	b.out.Backends = make([]netip.Addr, 0, len(b.used))
@@ -142,10 +146,13 @@ func (b *builder6) published(in Input, o Overlay, four State) {
 	}
 	done := map[PortKey]bool{}
 	for _, p := range in.Ports {
-		key := PortKey{Protocol: p.Protocol, Port: p.Published}
-		if i, ok := slices.BinarySearchFunc(four.Table.Ports, Port{PortKey: key}, ComparePorts); ok && !done[key] {
+		key := p.Key()
+		i, ok := slices.BinarySearchFunc(four.Table.Ports, Port{PortKey: key.In4()}, ComparePorts)
+		if ok && !done[key] && key.inTable6() {
 			done[key] = true
-			b.out.Table.Ports = append(b.out.Table.Ports, b.port(four.Table.Ports[i], p.Backends, s, byNode))
+			six := b.port(four.Table.Ports[i], p.Backends, s, byNode)
+			six.PortKey = key
+			b.out.Table.Ports = append(b.out.Table.Ports, six)
 		}
 	}
 	b.out.Routes = slices.Grow(b.out.Routes, len(b.used))

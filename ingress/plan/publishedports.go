@@ -23,23 +23,23 @@ func (b *builder) published(prev *State) {
 	}
 	sorted := slices.SortedFunc(slices.Values(b.in.Ports), func(x, y PublishedPort) int {
 		return cmp.Or(cmp.Compare(x.ServiceID, y.ServiceID), cmp.Compare(x.Protocol, y.Protocol),
-			cmp.Compare(x.Published, y.Published))
+			cmp.Compare(x.Published, y.Published), x.Addr.Compare(y.Addr))
 	})
 	far := map[netip.Addr]*Node{}
 	for _, p := range sorted {
-		key := PortKey{Protocol: p.Protocol, Port: p.Published}
+		key := p.Key().In4()
 		switch {
 		case b.ingress == nil:
 			b.leaveOut("port %s of service %s does not work on this node: the node has no ingress network",
-				key, p.Name)
+				p.Key(), p.Name)
 			continue
 		case p.Protocol != TCP && p.Protocol != UDP, p.Published == 0, p.Target == 0:
 			b.leaveOut("port %s (target port %d) of service %s does not work on this node: "+
-				"the managers sent a port that the routing mesh cannot publish%s", key, p.Target, p.Name, adviceBug)
+				"the managers sent a port that the routing mesh cannot publish%s", p.Key(), p.Target, p.Name, adviceBug)
 			continue
 		case owner[key] != "":
 			b.leaveOut("port %s of service %s does not work on this node: service %s publishes it already%s",
-				key, p.Name, owner[key], adviceConflict)
+				p.Key(), p.Name, owner[key], adviceConflict)
 			continue
 		}
 		owner[key] = cmp.Or(p.Name, p.ServiceID)

@@ -119,7 +119,7 @@ const (
 )
 
 // Sysctl is one kernel setting. For reverse path filtering (rp_filter), value 0 means no filtering, and 2 means
-// loose filtering at most.
+// loose filtering at most. A time limit is the least value.
 type Sysctl struct {
 	// Key is the path below /proc/sys.
 	Key   string
@@ -130,8 +130,8 @@ type Sysctl struct {
 // differ.
 type Table struct {
 	Base
-	// Guarded are the devices with route_localnet. Packets from them to loopback addresses are dropped. For IPv6
-	// they are the bridges whose containers cannot connect to the outside.
+	// Guarded are the devices with route_localnet. For IPv6 they are the bridges whose containers cannot connect to the
+	// outside.
 	Guarded []string
 	// Bridges are the bridges of all overlay networks. Only their own containers and published ports lead into them.
 	Bridges []string
@@ -142,6 +142,9 @@ type Table struct {
 	Loops []Loop
 	// Peers has the marks by which the entry node of a connection is recognised.
 	Peers []PeerMark
+	// Members are the addresses of the other nodes. Only they may send VXLAN packets with one of the VNIs.
+	Members []netip.Addr
+	VNIs    []uint32
 	// Entries has the address for each of these marks, for IPv6 only.
 	Entries []Entry
 	// Ports are the published ports. A port without a replica refuses connections.
@@ -178,14 +181,19 @@ type PeerMark struct {
 type PortKey struct {
 	Protocol Protocol
 	Port     uint16
+	// Addr is the host address of a published port, if it has one.
+	Addr netip.Addr
 	// Virtual is set for a virtual address. The other fields are then zero.
 	Virtual netip.Addr
 }
 
-// String returns Docker's notation, such as 80/tcp, or the virtual address.
+// String returns Docker's notation, such as 80/tcp and 127.0.0.1:80/tcp, or the virtual address.
 func (k PortKey) String() string {
 	if k.Virtual.IsValid() {
 		return k.Virtual.String()
+	}
+	if k.Addr.IsValid() {
+		return fmt.Sprintf("%s/%s", netip.AddrPortFrom(k.Addr, k.Port), k.Protocol)
 	}
 	return fmt.Sprintf("%d/%s", k.Port, k.Protocol)
 }

@@ -1,5 +1,8 @@
 package plan
 
+// halfClosedSeconds is how long a half-closed connection may be silent. Kubernetes uses the same limit.
+const halfClosedSeconds = "3600"
+
 // sysctls adds the kernel settings that the routes need.
 func (b *builder) sysctls() {
 	set := func(key, value string) { b.out.Sysctls = append(b.out.Sysctls, Sysctl{Key: key, Value: value}) }
@@ -7,6 +10,10 @@ func (b *builder) sysctls() {
 	if len(b.out.Overlays) > 0 {
 		// A device sends redirects if its own setting or "all" is on. The settings of other devices do not change.
 		set("net/ipv4/conf/all/send_redirects", "0")
+		// A client may close its sending side and wait for the answer. By default the kernel forgets the translation of
+		// such a connection after a minute or two.
+		set("net/netfilter/nf_conntrack_tcp_timeout_close_wait", halfClosedSeconds)
+		set("net/netfilter/nf_conntrack_tcp_timeout_fin_wait", halfClosedSeconds)
 	}
 	for _, o := range b.out.Overlays {
 		// A container replies with its address on the ingress network, even if its default route uses another

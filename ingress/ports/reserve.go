@@ -6,6 +6,7 @@
 package ports
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,11 +46,11 @@ func (e *InUseError) Error() string {
 // Is makes the error match syscall.EADDRINUSE.
 func (e *InUseError) Is(target error) bool { return target == syscall.EADDRINUSE }
 
-// Reserve reserves a port in the network namespace of the calling thread. If another process uses the port, it
-// returns an *InUseError. Finding the process requires reading the open files of all processes. So known, the error
+// Reserve reserves an IPv4 port in the network namespace of the calling thread. If another process uses the port,
+// it returns an *InUseError. Finding the process requires reading the open files of all processes. So known, the error
 // of an earlier call, is returned instead if it is not nil.
 func Reserve(k plan.PortKey, known *InUseError) (*Reservation, error) {
-	return ReserveAt(k, known, []netip.Addr{netip.IPv4Unspecified()})
+	return ReserveAt(k, known, []netip.Addr{cmp.Or(k.Addr, netip.IPv4Unspecified())})
 }
 
 // ReserveAt works like Reserve, and leaves the port free on all but these IPv4 addresses.
@@ -88,6 +89,10 @@ func bind(fd int, k plan.PortKey, addr netip.Addr) error {
 			return err
 		}
 	} else if err := dropAll(fd); err != nil {
+		return err
+	}
+	// A host address belongs to another node, or moves to this one later.
+	if err := unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, 1); err != nil {
 		return err
 	}
 	if err := unix.Bind(fd, &unix.SockaddrInet4{Addr: addr.As4(), Port: int(k.Port)}); err != nil {

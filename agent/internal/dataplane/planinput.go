@@ -155,7 +155,7 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 		if p.PublishMode == swarm.PortConfigPublishModeHost || p.PublishedPort == 0 {
 			continue
 		}
-		proto, err := plan.ParseProtocol(string(p.Protocol))
+		proto, err := plan.ParseProtocol(string(cluster.Transport(p)))
 		if err != nil {
 			continue // the API has warned of an SCTP port; an error would fail every update of the routes
 		}
@@ -165,6 +165,7 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 			Protocol:  proto,
 			Published: uint16(p.PublishedPort),
 			Target:    uint16(p.TargetPort),
+			Addr:      cluster.HostAddress(p),
 			Backends:  withTargets(backends, own, p),
 		})
 	}

@@ -1,5 +1,5 @@
-// Package proxy passes IPv6 clients of a published port on to the same port at 127.0.0.1. There the kernel chooses a
-// replica as for any IPv4 client. It serves ports whose replicas do not listen on IPv6.
+// Package proxy passes IPv6 clients of a published port on to the same port at an IPv4 loopback address. There the
+// kernel chooses a replica as for any IPv4 client. It serves ports whose replicas do not listen on IPv6.
 package proxy
 
 import (
@@ -7,9 +7,12 @@ import (
 	"errors"
 	"io"
 	"net"
-	"strconv"
+	"net/netip"
 	"sync"
+	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Dial connects to an address, like [net.Dialer.DialContext].
@@ -31,19 +34,19 @@ type Proxy struct {
 	running  sync.WaitGroup
 }
 
-// Listen serves a port on all IPv6 addresses. protocol is tcp or udp.
-func Listen(protocol string, port uint16, dial Dial) (*Proxy, error) {
+// Listen serves an IPv6 address, which may be :: or one that the machine does not have yet. protocol is tcp or udp.
+func Listen(protocol string, at, to netip.AddrPort, dial Dial) (*Proxy, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &Proxy{cancel: cancel, connect: func() (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, dialLimit)
 		defer cancel()
-		return dial(ctx, protocol+"4", "127.0.0.1:"+strconv.Itoa(int(port)))
+		return dial(ctx, protocol+"4", to.String())
 	}}
 	listen := p.listenTCP
 	if protocol == "udp" {
 		listen = p.listenUDP
 	}
-	if err := listen(ctx, int(port)); err != nil {
+	if err := listen(ctx, at); err != nil {
 		cancel()
 		return nil, err
 	}
@@ -57,11 +60,23 @@ func (p *Proxy) Close() {
 	p.running.Wait()
 }
 
-func (p *Proxy) listenTCP(ctx context.Context, port int) error {
-	l, err := net.ListenTCP("tcp6", &net.TCPAddr{Port: port})
+// anyAddress listens also on an address that the machine does not have.
+func anyAddress() *net.ListenConfig {
+	return &net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
+		set := func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_FREEBIND, 1) }
+		if failed := c.Control(set); failed != nil {
+			return failed
+		}
+		return err
+	}}
+}
+
+func (p *Proxy) listenTCP(ctx context.Context, at netip.AddrPort) error {
+	listener, err := anyAddress().Listen(ctx, "tcp6", at.String())
 	if err != nil {
 		return err
 	}
+	l := listener.(*net.TCPListener)
 	p.listener = l
 	clients := make(chan struct{}, maxClients)
 	p.running.Go(func() {

@@ -43,11 +43,12 @@ type udpProxy struct {
 	flows map[flowKey]*net.UDPConn // guarded by mu
 }
 
-func (p *Proxy) listenUDP(ctx context.Context, port int) error {
-	conn, err := net.ListenUDP("udp6", &net.UDPAddr{Port: port})
+func (p *Proxy) listenUDP(ctx context.Context, at netip.AddrPort) error {
+	packets, err := anyAddress().ListenPacket(ctx, "udp6", at.String())
 	if err != nil {
 		return err
 	}
+	conn := packets.(*net.UDPConn)
 	raw, err := conn.SyscallConn()
 	if err == nil {
 		_ = raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO, 1) })

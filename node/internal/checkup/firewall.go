@@ -29,7 +29,8 @@ func firewalls(blocked []ingress.Blocked, err error) (out []doctor.Finding) {
 			"not checked (%v); the firewall matters only if nodes or published ports cannot be reached: "+
 				"then open the ports in docs/host-network.md", err))
 	case len(out) == 0:
-		out = append(out, doctor.Good(check, "no firewall on this machine blocks the cluster's traffic"))
+		out = append(out, doctor.Good(check, "no firewall on this machine blocks the cluster's traffic; "+
+			"overlay networks take packets from the nodes' addresses only"))
 	}
 	return out
 }

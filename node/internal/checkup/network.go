@@ -40,7 +40,7 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 	const others = "Find the program that changes nftables rules, devices or routes, for example a firewall that runs " +
 		"'flush ruleset'. It must leave the tables named miniswarm alone."
 	before := mesh.Stats()
-	repaired, err := mesh.Verify(ctx)
+	_, err := mesh.Verify(ctx)
 	routing, stats := a.Status().Routing, mesh.Stats()
 	var f doctor.Finding
 	switch {
@@ -58,17 +58,19 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 		f = doctor.Broken(checkDataPlane,
 			"Wait until this node reaches the leader, then run 'miniswarm doctor' again.",
 			"this node has not updated its published ports and overlay networks yet")
-	case repaired:
-		f = doctor.Bad(checkDataPlane, others, "another program had changed networking rules; they were repaired just now")
+	case stats.Repairs > before.Repairs:
+		f = doctor.Bad(checkDataPlane, others,
+			"another program had changed networking rules; they were repaired just now: %s", stats.Repaired)
 	case before.Repairs > 0 && time.Since(before.RepairedAt) < repairRemembered:
 		f = doctor.Bad(checkDataPlane, others,
-			"another program changed networking rules; they were repaired %s ago (%s since the daemon started)",
-			time.Since(stats.RepairedAt).Round(time.Second), count(int(stats.Repairs), "repair"))
+			"another program changed networking rules; they were repaired %s ago (%s since the daemon started): %s",
+			time.Since(stats.RepairedAt).Round(time.Second), count(int(stats.Repairs), "repair"), stats.Repaired)
 	default:
 		f = doctor.Good(checkDataPlane, "networking is up to date: %s, %s, %s",
 			count(stats.Ports, "published port"), count(stats.Backends, "replica"), count(stats.Networks, "network"))
 	}
-	return slices.Concat([]doctor.Finding{f}, peers(ctx, stats), wireGuard(stats.Tunnel, time.Now()))
+	return slices.Concat([]doctor.Finding{f}, hostAddresses(stats.HostPorts, ownAddresses()), peers(ctx, stats),
+		wireGuard(stats.Tunnel, time.Now()))
 }
 
 // dataPlaneCure says what to do about an error of the data plane.
@@ -111,7 +113,8 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 		slices.Sort(silent)
 		return []doctor.Finding{doctor.Bad(checkPeers,
 			"1. Start the listed machines, or run 'miniswarm start' on them. "+
-				"2. Open the data path port between all nodes (4789/udp unless init set another one).",
+				"2. Open the data path port between all nodes (4789/udp unless init set another one). "+
+				"3. Let no router change the source of these packets: nodes take them from each other's addresses only.",
 			"no answer on the ingress network from %s: %s", count(len(silent), "node"), strings.Join(silent, ", "))}
 	}
 	direct, tunneled := stats.Peers[ingress.WayPlain], stats.Peers[ingress.WayWireGuard]

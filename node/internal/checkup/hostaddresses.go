@@ -1,0 +1,52 @@
+package checkup
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+// hostAddresses lists the published ports that have a host address. own are the addresses of this machine.
+func hostAddresses(ports []plan.PortKey, own []netip.Addr) (out []doctor.Finding) {
+	const check = "host addresses"
+	var open, closed []string
+	for _, p := range ports {
+		if p.Addr.IsLoopback() || p.Addr.IsUnspecified() || slices.Contains(own, p.Addr) {
+			open = append(open, p.String())
+		} else {
+			closed = append(closed, p.String())
+		}
+	}
+	if len(open) > 0 {
+		out = append(out, doctor.Good(check, "open on their address only: %s", firstPorts(open)))
+	}
+	if len(closed) > 0 {
+		out = append(out,
+			doctor.Note(check, "closed on this node, which does not have the address: %s", firstPorts(closed)))
+	}
+	return out
+}
+
+// firstPorts keeps a range of ports from filling the screen.
+func firstPorts(all []string) string {
+	const most = 8
+	if len(all) <= most {
+		return strings.Join(all, ", ")
+	}
+	return strings.Join(all[:most], ", ") + " and " + count(len(all)-most, "other port")
+}
+
+// ownAddresses returns the addresses of this machine's devices.
+func ownAddresses() (own []netip.Addr) {
+	all, _ := net.InterfaceAddrs() // the check of the data plane fails too if devices cannot be listed
+	for _, a := range all {
+		if p, err := netip.ParsePrefix(a.String()); err == nil {
+			own = append(own, p.Addr())
+		}
+	}
+	return own
+}
