@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/ports"
 )
 
@@ -32,7 +33,8 @@ func portWarnings(err error, published []swarm.PortConfig) (warnings []string) {
 	switch e := err.(type) {
 	case *ports.InUseError:
 		if slices.ContainsFunc(published, func(p swarm.PortConfig) bool {
-			return p.PublishedPort == uint32(e.Port.Port) && string(p.Protocol) == e.Port.Protocol.String()
+			return p.PublishedPort == uint32(e.Port.Port) && cluster.HostAddress(p) == e.Port.Addr &&
+				string(cluster.Transport(p)) == e.Port.Protocol.String()
 		}) {
 			return []string{"not reachable, because " + e.Error()}
 		}

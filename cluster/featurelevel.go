@@ -51,7 +51,9 @@ type specParts struct {
 var specFeatures = []struct {
 	Feature
 	used func(specParts) bool
-}{}
+}{
+	{Feature{2, "a port with a host address"}, func(p specParts) bool { return hasHostAddress(p.endpoint) }},
+}
 
 func (p specParts) feature() (newest Feature) {
 	for _, f := range specFeatures {

@@ -160,7 +160,9 @@ func sharedHostPort(a, b *cluster.Task) uint32 {
 		return 0
 	}
 	for _, p := range a.Endpoint.Ports {
-		same := func(o swarm.PortConfig) bool { return !onMesh(o) && portOf(o) == portOf(p) }
+		same := func(o swarm.PortConfig) bool { // on any host address, as for the scheduler
+			return !onMesh(o) && o.PublishedPort == p.PublishedPort && cluster.Transport(o) == cluster.Transport(p)
+		}
 		if !onMesh(p) && p.PublishedPort != 0 && slices.ContainsFunc(b.Endpoint.Ports, same) {
 			return p.PublishedPort
 		}

@@ -17,7 +17,7 @@ const (
 	lastDynamicPort  = 32767
 )
 
-// port is one port of the routing mesh. Each protocol has its own ports.
+// port is one port of the routing mesh. Each protocol has its own ports, and so has each host address.
 type port struct {
 	protocol swarm.PortConfigProtocol
 	number   uint32
@@ -107,16 +107,15 @@ func (x *pass) allocateEndpoint(s *service) (swarm.Endpoint, string) {
 		ep.Ports = slices.Clone(ep.Spec.Ports)
 	}
 	var used []int // indexes of old.Ports whose published port one of the new ports keeps
-	for i := range ep.Ports {
-		c := &ep.Ports[i]
-		if !onMesh(*c) || c.PublishedPort == 0 {
-			continue
-		}
-		if other, taken := x.ports[portOf(*c)]; taken && other != s.id {
-			return ep, fmt.Sprintf("port '%d' is already in use by service '%s' (%s) as an ingress port; "+
-				"publish a different port", c.PublishedPort, x.serviceName(other), other)
-		}
-		x.bookPort(portOf(*c), s.id)
+	fixed := slices.DeleteFunc(slices.Clone(ep.Ports), func(c swarm.PortConfig) bool {
+		return !onMesh(c) || c.PublishedPort == 0
+	})
+	if number, other := firstTakenPort(x.ports, fixed, s.id); other != "" {
+		return ep, fmt.Sprintf("port '%d' is already in use by service '%s' (%s) as an ingress port; "+
+			"publish a different port", number, x.serviceName(other), other)
+	}
+	for _, c := range fixed {
+		x.bookPort(portOf(c), s.id)
 	}
 	for i := range ep.Ports {
 		c := &ep.Ports[i]
@@ -133,10 +132,11 @@ func (x *pass) allocateEndpoint(s *service) (swarm.Endpoint, string) {
 			c.PublishedPort = old.Ports[k].PublishedPort
 			continue
 		}
+		taken := takenDynamicPorts(x.ports, cluster.Transport(*c))
 		for n := uint32(firstDynamicPort); n <= lastDynamicPort && c.PublishedPort == 0; n++ {
-			if key := (port{portOf(*c).protocol, n}); x.ports[key] == "" {
+			if !taken[n-firstDynamicPort] {
 				c.PublishedPort = n
-				x.bookPort(key, s.id)
+				x.bookPort(portOf(*c), s.id)
 			}
 		}
 		if c.PublishedPort == 0 {
@@ -145,6 +145,40 @@ func (x *pass) allocateEndpoint(s *service) (swarm.Endpoint, string) {
 		}
 	}
 	return x.allocateVIPs(s, ep)
+}
+
+// firstTakenPort returns the lowest of the wanted ports that another service has on one of its addresses, and that
+// service's id. The id is "" if all are free.
+func firstTakenPort(ports map[port]string, wanted []swarm.PortConfig, self string) (number uint32, other string) {
+	if len(wanted) == 0 {
+		return 0, ""
+	}
+	byNumber := map[uint32][]swarm.PortConfig{}
+	for _, c := range wanted {
+		byNumber[c.PublishedPort] = append(byNumber[c.PublishedPort], c)
+	}
+	for p, id := range ports {
+		held := swarm.PortConfig{Protocol: p.protocol, PublishedPort: p.number}
+		for _, c := range byNumber[p.number] {
+			first := other == "" || cmp.Or(cmp.Compare(p.number, number), cmp.Compare(id, other)) < 0
+			if id != self && first && cluster.PortsOverlap(c, held) {
+				number, other = p.number, id
+			}
+		}
+	}
+	return number, other
+}
+
+// takenDynamicPorts reports for each number from firstDynamicPort on whether it is used on any host address.
+func takenDynamicPorts(ports map[port]string, transport swarm.PortConfigProtocol) []bool {
+	taken := make([]bool, lastDynamicPort-firstDynamicPort+1)
+	for p := range ports {
+		if p.number >= firstDynamicPort && p.number <= lastDynamicPort &&
+			cluster.Transport(swarm.PortConfig{Protocol: p.protocol}) == transport {
+			taken[p.number-firstDynamicPort] = true
+		}
+	}
+	return taken
 }
 
 // allocateVIPs adds one virtual IP for each of the service's networks to ep, ingress first.

@@ -381,7 +381,7 @@ func publishedOnHost(p swarm.PortConfig) (hostPort, bool) {
 	if p.PublishMode != swarm.PortConfigPublishModeHost || p.PublishedPort == 0 {
 		return hostPort{}, false
 	}
-	return hostPort{protocol: cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP), port: p.PublishedPort}, true
+	return hostPort{protocol: cluster.Transport(p), port: p.PublishedPort}, true
 }
 
 // holdPort adds or removes a user of a host port. In Swarm a port with two users is free when the first one leaves;

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -172,7 +173,11 @@ func factsOf(s *cluster.Service) [][2]string {
 		add("Port", "none is published")
 	}
 	for _, port := range s.Endpoint.Ports {
-		add("Port", "%d → %d/%s", port.PublishedPort, port.TargetPort, port.Protocol)
+		published := fmt.Sprint(port.PublishedPort)
+		if addr := cluster.HostAddress(port); addr.IsValid() {
+			published = netip.AddrPortFrom(addr, uint16(port.PublishedPort)).String()
+		}
+		add("Port", "%s → %d/%s", published, port.TargetPort, cluster.Transport(port))
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.Spec.Labels)) {
 		add("Label", "%s=%s", key, s.Spec.Labels[key])

@@ -164,7 +164,7 @@ func (c *Controller) withIPv6Ports(known protocol.IPv6, pid int) (protocol.IPv6,
 	var fresh []plan.PortKey
 	now, open := known, map[plan.Protocol]map[uint16]bool{}
 	for _, p := range endpointPorts(c.task) {
-		proto, err := plan.ParseProtocol(string(p.Protocol))
+		proto, err := plan.ParseProtocol(string(cluster.Transport(p)))
 		port := uint16(p.TargetPort)
 		word := protocol.IPv6Port(port, proto.String())
 		if err != nil || p.PublishMode == swarm.PortConfigPublishModeHost || now.Has(word) {

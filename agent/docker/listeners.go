@@ -143,8 +143,7 @@ func (c *Controller) waitForAccepts(ctx context.Context) {
 func meshPorts(t *cluster.Task) []uint16 {
 	var out []uint16
 	for _, p := range endpointPorts(t) {
-		if p.PublishMode != swarm.PortConfigPublishModeHost &&
-			(p.Protocol == "" || p.Protocol == swarm.PortConfigProtocolTCP) {
+		if p.PublishMode != swarm.PortConfigPublishModeHost && cluster.Transport(p) == swarm.PortConfigProtocolTCP {
 			out = append(out, uint16(p.TargetPort))
 		}
 	}

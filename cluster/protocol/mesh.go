@@ -1,7 +1,6 @@
 package protocol
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -98,15 +97,16 @@ func (e *Endpoints) Equal(o *Endpoints) bool {
 }
 
 // Target returns the port at which the replica serves a published port of its service, or 0 if it does not serve it. A
-// replica that was started without the published port serves it if it has the same target under another number.
+// replica that was started without the published port serves it if it has the same target under another number
+// or address.
 func (b *Backend) Target(p swarm.PortConfig) (target uint32) {
 	if b.Own == nil {
 		return p.TargetPort
 	}
 	for _, own := range b.Own.Ports {
 		switch {
-		case cmp.Or(own.Protocol, swarm.PortConfigProtocolTCP) != cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP):
-		case own.PublishedPort == p.PublishedPort:
+		case cluster.Transport(own) != cluster.Transport(p):
+		case own.PublishedPort == p.PublishedPort && cluster.CoversAddresses(own, p):
 			return own.TargetPort
 		case own.TargetPort == p.TargetPort:
 			target = own.TargetPort

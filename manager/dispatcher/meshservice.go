@@ -1,8 +1,11 @@
 package dispatcher
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
@@ -48,7 +51,10 @@ func (s *meshService) endpoints(snap *cluster.Snapshot, claims portClaims) proto
 	all := serviceEndpoints(snap, s.obj)
 	for _, g := range s.groups {
 		for _, p := range g.endpoints.Ports {
-			if key := publishedPortOf(p); claims.specs[key] == 0 && claims.kept[key] == "" {
+			key := publishedPortOf(p)
+			free := claims.specs[key] == 0 && cmp.Or(claims.kept[key], s.obj.ID) == s.obj.ID
+			overlaps := func(have swarm.PortConfig) bool { return cluster.PortsOverlap(have, p) }
+			if free && !slices.ContainsFunc(all.Ports, overlaps) && !confines(s.obj.Endpoint.Ports, p) {
 				claims.kept[key] = s.obj.ID
 				s.kept = append(s.kept, key)
 				all.Ports = append(all.Ports, p)

@@ -1,7 +1,7 @@
 package dispatcher
 
 import (
-	"cmp"
+	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -24,13 +24,23 @@ func (c portClaims) count(s *cluster.Service, by int) {
 	}
 }
 
+// publishedPort is a port on any of its host addresses.
 type publishedPort struct {
 	protocol swarm.PortConfigProtocol
 	number   uint32
 }
 
 func publishedPortOf(p swarm.PortConfig) publishedPort {
-	return publishedPort{cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP), p.PublishedPort}
+	return publishedPort{cluster.Transport(p), p.PublishedPort}
+}
+
+// confines reports whether a spec's ports publish the target of an old port on fewer addresses. The old port then
+// closes at once, and not when its last replica ends.
+func confines(spec []swarm.PortConfig, old swarm.PortConfig) bool {
+	return slices.ContainsFunc(spec, func(p swarm.PortConfig) bool {
+		return p.TargetPort == old.TargetPort && cluster.Transport(p) == cluster.Transport(old) &&
+			!cluster.CoversAddresses(p, old)
+	})
 }
 
 func (s *meshService) releasePorts(claims portClaims) {

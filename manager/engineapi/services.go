@@ -172,7 +172,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	if err := specs.Normalize(&spec, apiVersion(r)); err != nil {
 		return err
 	}
-	var warnings []string
+	var warnings, widened []string
 	if rollback != "previous" { // a rollback ignores the specification in the request
 		old := serviceBeforeUpdate(c, r.PathValue("id"))
 		warnings = append(s.pinImage(r, &spec, old), specs.Warnings(spec)...)
@@ -208,6 +208,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		if err := specs.CheckTaskLimit(snap, next.Spec, svc); err != nil { // a rollback may add tasks, too
 			return nil, err
 		}
+		widened = specs.WidenedPorts(svc.Spec.EndpointSpec, next.Spec.EndpointSpec)
 		jobs.AfterUpdate(&next, svc)
 		if svc.Version.Index != version { // Docker checks the version last, too
 			return nil, httpapi.ErrOutOfSequence
@@ -221,7 +222,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	if err != nil {
 		return s.explainUnknownNetwork(r.Context(), err)
 	}
-	httpapi.WriteJSON(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: warnings})
+	httpapi.WriteJSON(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: append(warnings, widened...)})
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
 )
 
@@ -75,8 +76,11 @@ func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 // conflicts reports whether a service with these ports keeps another from publishing p.
 func conflicts(ports []swarm.PortConfig, p swarm.PortConfig) bool {
 	const host = swarm.PortConfigPublishModeHost
-	return p.PublishedPort != 0 && slices.ContainsFunc(ports, func(q swarm.PortConfig) bool {
-		return q.PublishedPort == p.PublishedPort && (q.PublishMode != host || p.PublishMode != host) &&
-			strings.EqualFold(string(cmp.Or(q.Protocol, "tcp")), string(cmp.Or(p.Protocol, "tcp")))
+	lower := func(p swarm.PortConfig) swarm.PortConfig {
+		p.Protocol = swarm.PortConfigProtocol(strings.ToLower(string(p.Protocol)))
+		return p
+	}
+	return slices.ContainsFunc(ports, func(q swarm.PortConfig) bool {
+		return (q.PublishMode != host || p.PublishMode != host) && cluster.PortsOverlap(lower(q), lower(p))
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/versions"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
@@ -138,6 +139,7 @@ func normalizeEndpoint(e *swarm.EndpointSpec) error {
 		if p.Protocol == "" {
 			p.Protocol = swarm.PortConfigProtocolTCP
 		}
+		*p = cluster.WithHostAddress(*p, cluster.HostAddress(*p)) // one spelling for each address
 		switch p.PublishMode = swarm.PortConfigPublishMode(strings.ToLower(string(p.PublishMode))); p.PublishMode {
 		case "":
 			p.PublishMode = swarm.PortConfigPublishModeIngress

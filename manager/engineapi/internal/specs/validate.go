@@ -1,7 +1,6 @@
 package specs
 
 import (
-	"fmt"
 	"reflect"
 	"regexp"
 	"slices"
@@ -204,17 +203,13 @@ func validateEndpoint(e *swarm.EndpointSpec) error {
 	if e == nil {
 		return nil
 	}
-	type published struct {
-		port  uint32
-		proto swarm.PortConfigProtocol
-	}
-	seen := map[published]bool{}
+	seen := portsByNumber{}
 	for _, p := range e.Ports {
 		if p.TargetPort == 0 || p.TargetPort > 65535 || p.PublishedPort > 65535 {
 			return httpapi.InvalidArgumentf("EndpointSpec: port %d->%d is out of range: ports are 1 to 65535",
 				p.PublishedPort, p.TargetPort)
 		}
-		switch p.Protocol {
+		switch cluster.Transport(p) {
 		case swarm.PortConfigProtocolTCP, swarm.PortConfigProtocolUDP, swarm.PortConfigProtocolSCTP:
 		default:
 			return httpapi.InvalidArgumentf("invalid protocol value '%s': use tcp, udp or sctp", p.Protocol)
@@ -223,14 +218,10 @@ func validateEndpoint(e *swarm.EndpointSpec) error {
 			return httpapi.InvalidArgumentf(
 				"EndpointSpec: port published with ingress mode can't be used with dnsrr mode")
 		}
-		if p.PublishedPort == 0 {
-			continue
-		}
-		if k := (published{p.PublishedPort, p.Protocol}); seen[k] {
+		if len(seen.overlapping(p)) > 0 {
 			return httpapi.InvalidArgumentf("EndpointSpec: duplicate published ports provided")
-		} else {
-			seen[k] = true
 		}
+		seen.add(p)
 	}
 	return nil
 }
@@ -307,13 +298,11 @@ func validatePorts(snap *cluster.Snapshot, e *swarm.EndpointSpec, current *clust
 	if e == nil || current != nil && reflect.DeepEqual(e, current.Spec.EndpointSpec) {
 		return nil
 	}
-	wanted := map[string]swarm.PortConfigPublishMode{}
+	wanted := portsByNumber{}
 	needsIngress := false
 	for _, p := range e.Ports {
 		needsIngress = needsIngress || p.PublishMode == swarm.PortConfigPublishModeIngress
-		if p.PublishedPort != 0 {
-			wanted[portKey(p)] = p.PublishMode
-		}
+		wanted.add(p)
 	}
 	if needsIngress && !hasIngress(snap) {
 		return httpapi.FailedPreconditionf("service needs ingress network, but no ingress network is present")
@@ -326,15 +315,15 @@ func validatePorts(snap *cluster.Snapshot, e *swarm.EndpointSpec, current *clust
 			continue
 		}
 		for _, p := range heldPorts(svc) {
-			mode, clash := wanted[portKey(p)]
-			if p.PublishedPort == 0 || !clash {
+			clashes := wanted.overlapping(p)
+			if len(clashes) == 0 {
 				continue
 			}
 			switch {
 			case p.PublishMode != swarm.PortConfigPublishModeHost:
 				return httpapi.InvalidArgumentf("port '%d' is already in use by service '%s' (%s) as an ingress port",
 					p.PublishedPort, svc.Spec.Name, svc.ID)
-			case mode != swarm.PortConfigPublishModeHost:
+			case slices.ContainsFunc(clashes, onMesh):
 				return httpapi.InvalidArgumentf(
 					"port '%d' is already in use by service '%s' (%s) as a host-published port", p.PublishedPort,
 					svc.Spec.Name, svc.ID,
@@ -361,7 +350,22 @@ func heldPorts(svc *cluster.Service) (held []swarm.PortConfig) {
 	return append(held, asked...)
 }
 
-func portKey(p swarm.PortConfig) string { return fmt.Sprintf("%d/%s", p.PublishedPort, p.Protocol) }
+// portsByNumber has ports by their published number.
+type portsByNumber map[uint32][]swarm.PortConfig
+
+func (all portsByNumber) add(p swarm.PortConfig) {
+	if p.PublishedPort != 0 {
+		all[p.PublishedPort] = append(all[p.PublishedPort], p)
+	}
+}
+
+// overlapping returns the ports that have the number and protocol of p on one of its addresses.
+func (all portsByNumber) overlapping(p swarm.PortConfig) []swarm.PortConfig {
+	apart := func(other swarm.PortConfig) bool { return !cluster.PortsOverlap(other, p) }
+	return slices.DeleteFunc(slices.Clone(all[p.PublishedPort]), apart)
+}
+
+func onMesh(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }
 
 func hasIngress(snap *cluster.Snapshot) bool {
 	for n := range snap.Networks() {
