@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // firstValues has the lowest minute, hour, day, month and weekday.
@@ -36,4 +38,13 @@ func withoutLongSteps(expression string) string {
 		fields[i] = strings.Join(items, ",")
 	}
 	return strings.Join(fields, " ")
+}
+
+// Feature returns what the schedule needs of the managers. Those of the base level cannot read long steps, and would
+// never start the job.
+func (s *Schedule) Feature() cluster.Feature {
+	if withoutLongSteps(s.Expression) == s.Expression {
+		return cluster.Feature{}
+	}
+	return cluster.Feature{Level: 2, Name: "a schedule with a step beyond its range"}
 }
