@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/names"
 )
 
+// labelStack has the name of the stack that a service belongs to.
+const labelStack = "com.docker.stack.namespace"
+
 // dnsClients returns the containers of this node by their addresses on overlay networks. Containers that do not run yet
 // are included: a process looks up names before it is healthy.
 func (w *worker) dnsClients() map[netip.Addr]names.Client {
@@ -55,7 +58,7 @@ func mergeAttachments(tasks []*cluster.Task) *cluster.Task {
 
 // addClient adds the container of a task under each of its addresses.
 func addClient(all map[netip.Addr]names.Client, t *cluster.Task) {
-	c := names.Client{Confined: true}
+	c := names.Client{Confined: true, Stack: t.ServiceAnnotations.Labels[labelStack]}
 	var addrs []netip.Addr
 	for _, a := range t.NetworksAttachments {
 		c.Confined = c.Confined && a.Network.Spec.Internal

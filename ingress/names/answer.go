@@ -72,7 +72,7 @@ func fromTable(table *index, client Client, q *dns.Msg) *dns.Msg {
 		}
 		return reply
 	}
-	addrs, ok := table.lookup(table.chooseNetwork(client, name), name)
+	addrs, ok := table.resolve(client, name)
 	if !ok {
 		return nil
 	}

@@ -12,7 +12,7 @@ func servicesByName(networks []Network) map[serviceName]*Service {
 	services := make(map[serviceName]*Service)
 	for _, n := range networks {
 		for i, s := range n.Services {
-			for _, name := range append([]string{s.Name}, s.Aliases...) {
+			for name := range s.names() {
 				services[serviceName{n.ID, strings.ToLower(name)}] = &n.Services[i]
 			}
 		}

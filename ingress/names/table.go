@@ -62,6 +62,8 @@ type Client struct {
 	Upstreams []netip.Addr
 	// Confined is set if all networks of the container are internal. Its questions are not forwarded.
 	Confined bool
+	// Stack is the stack of the container's service, if it has one. Its services come first, on whichever network.
+	Stack string
 }
 
 // index is a Table in a form for lookups.
@@ -69,7 +71,7 @@ type index struct {
 	zones   map[string]*zone // by network id
 	clients map[netip.Addr]Client
 	listen  map[netip.Addr]string // network id
-	// services is computed for the first client with several networks.
+	// services is computed for the first client with a stack or several networks.
 	services func() map[serviceName]*Service
 }
 
@@ -122,10 +124,10 @@ func (z *zone) addService(s Service) {
 		ipv6 := len(s.Tasks) == 0 || slices.ContainsFunc(s.Tasks, func(t Task) bool { return t.IPv6 })
 		vips = z.appendAddrs(nil, s.VIP, ipv6)
 	}
-	for _, name := range append([]string{s.Name}, s.Aliases...) {
+	for name, alias := range s.names() {
 		addrs := make([]netip.Addr, 0, len(s.Tasks))
 		for _, t := range s.Tasks {
-			if name == s.Name || !slices.Contains(t.Lacks, name) {
+			if name == s.Name || !slices.Contains(t.Lacks, alias) {
 				addrs = z.appendAddrs(addrs, t.Addr, t.IPv6)
 			}
 		}
@@ -177,6 +179,12 @@ func (x *index) client(from, listen netip.Addr) Client {
 		return Client{Confined: true}
 	}
 	return Client{Networks: []string{id}, Confined: x.zones[id].internal}
+}
+
+// resolve returns the addresses that a client means by a name. See lookup.
+func (x *index) resolve(c Client, name string) (addrs []netip.Addr, known bool) {
+	name = x.preferOwnStack(c, name)
+	return x.lookup(x.chooseNetwork(c, name), name)
 }
 
 // lookup returns the addresses of a name, which is in lower case and has no dot at the end. known is true for a name
