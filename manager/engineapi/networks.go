@@ -292,7 +292,7 @@ func (s *Server) findClusterNetwork(ctx context.Context, ref, scope string, verb
 		}
 		return nil, nil
 	}
-	if ref == network.NetworkHost || ref == network.NetworkBridge {
+	if specs.IsPredefined(ref) {
 		if scope != specs.ScopeSwarm {
 			return nil, nil // the engine's own network
 		}

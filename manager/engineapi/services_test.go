@@ -275,9 +275,6 @@ func refusedServices(refs refs) []refusal {
 		{"unknown network", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "nothing"}}
 		}, 500, "network nothing not found"},
-		{"network none", func(s *swarm.ServiceSpec) {
-			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "none"}}
-		}, 404, "could not find the corresponding predefined swarm network: network none not found"},
 		{"network of the engine", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "onlyhere"}}
 		}, 403, "The network onlyhere cannot be used with services. Only networks scoped to the swarm can be used, " +

@@ -5,12 +5,14 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
 )
 
 // ClientTask returns a task as clients see it. As in Swarm, a task has no container status before it has a
 // container, and always one from its start on, if only an empty one.
 func ClientTask(t *cluster.Task) swarm.Task {
 	out := t.Task
+	out.Spec = specs.WithValidNameservers(out.Spec)
 	out.Status.Message, _ = protocol.CutIPv6(out.Status.Message)
 	out.NetworksAttachments = withIPv6Addresses(out.NetworksAttachments)
 	if out.Labels == nil {
@@ -31,6 +33,11 @@ func ClientTask(t *cluster.Task) swarm.Task {
 // ClientService returns a service as clients see it.
 func ClientService(svc *cluster.Service) swarm.Service {
 	out := svc.Service
+	out.Spec.TaskTemplate = specs.WithValidNameservers(out.Spec.TaskTemplate)
+	if out.PreviousSpec != nil {
+		out.PreviousSpec = new(*out.PreviousSpec)
+		out.PreviousSpec.TaskTemplate = specs.WithValidNameservers(out.PreviousSpec.TaskTemplate)
+	}
 	if out.Spec.Labels == nil {
 		out.Spec.Labels = map[string]string{}
 	}

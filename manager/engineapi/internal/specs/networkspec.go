@@ -20,7 +20,7 @@ const (
 	DriverOverlay = "overlay"
 )
 
-// LabelPredefined marks the cluster's objects for the bridge and host networks of the engines. Lists leave them out.
+// LabelPredefined marks the cluster's objects for the networks that every engine has. Lists leave them out.
 const LabelPredefined = "com.docker.swarm.predefined"
 
 // Network converts a create request to the specification that is stored.
@@ -83,7 +83,7 @@ func ValidateNetwork(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 		return httpapi.Unimplementedf("network %s: driver %q is not supported for networks with swarm scope; "+
 			"use --driver overlay", spec.Name, d.Name)
 	}
-	if err := validateEncryption(snap, spec); err != nil {
+	if err := cmp.Or(validateEncryption(snap, spec), refuseBridgeOptions(spec)); err != nil {
 		return err
 	}
 	if spec.Ingress {

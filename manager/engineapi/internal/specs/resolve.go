@@ -19,14 +19,20 @@ func (e *UnknownNetworkError) Error() string { return "network " + e.Name + " no
 // StatusCode returns the HTTP status that Docker answers with.
 func (e *UnknownNetworkError) StatusCode() int { return http.StatusInternalServerError }
 
-// Resolve replaces the names of networks by their ids. A service may also use the host or bridge network of its nodes,
-// for which the cluster has predefined networks. created are the changes that create a predefined network for its first
-// service. The caller's specification is not modified.
+// Resolve replaces the names of networks by their ids. A service may also use its nodes' networks host, bridge and
+// none, for which the cluster has predefined networks. created are the changes that create a predefined network for its
+// first service. The caller's specification is not modified.
 func Resolve(
 	snap *cluster.Snapshot, spec swarm.ServiceSpec, ids cluster.IDs,
 ) (resolved swarm.ServiceSpec, created []cluster.Change, err error) {
+	if err := validateNameservers(spec.TaskTemplate.ContainerSpec); err != nil {
+		return spec, nil, err
+	}
 	if len(spec.TaskTemplate.Networks) == 0 {
 		return spec, nil, nil
+	}
+	if err := validateNoNetwork(snap, spec); err != nil {
+		return spec, nil, err
 	}
 	nets := make([]swarm.NetworkAttachmentConfig, len(spec.TaskTemplate.Networks))
 	for i, cfg := range spec.TaskTemplate.Networks {
@@ -37,14 +43,11 @@ func Resolve(
 		case len(found) > 1:
 			return spec, nil, httpapi.Errorf(http.StatusInternalServerError,
 				"network %s is ambiguous (%d matches found)", cfg.Target, len(found))
-		case cfg.Target == network.NetworkHost || cfg.Target == network.NetworkBridge:
+		case IsPredefined(cfg.Target):
 			n := PredefinedNetwork(cfg.Target)
 			n.ID = ids.Next()
 			created = append(created, cluster.CreateOf(n))
 			cfg.Target = n.ID
-		case cfg.Target == network.NetworkNone:
-			return spec, nil, httpapi.Errorf(http.StatusNotFound,
-				"could not find the corresponding predefined swarm network: network %s not found", cfg.Target)
 		default:
 			return spec, nil, &UnknownNetworkError{cfg.Target}
 		}
@@ -54,11 +57,20 @@ func Resolve(
 	return spec, created, nil
 }
 
+// IsPredefined reports whether every engine has a network of this name. For none, Swarm and older managers answer
+// "could not find the corresponding predefined swarm network".
+func IsPredefined(name string) bool {
+	return name == network.NetworkHost || name == network.NetworkBridge || name == network.NetworkNone
+}
+
 // PredefinedNetwork returns the cluster's object for a network that every engine has, such as host. Lists leave it out.
 func PredefinedNetwork(name string) *cluster.Network {
 	n := &cluster.Network{}
 	n.Spec.Name, n.Spec.Labels, n.Spec.Scope = name, map[string]string{LabelPredefined: "true"}, "local"
-	n.Spec.DriverConfiguration = &swarm.Driver{Name: name}
 	n.DriverState = swarm.Driver{Name: name}
+	if name == network.NetworkNone {
+		n.DriverState.Name = driverNone
+	}
+	n.Spec.DriverConfiguration = new(n.DriverState)
 	return n
 }

@@ -1,0 +1,72 @@
+package engineapi
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+func TestNetworkNoneStaysAlone(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.control.put(t, aCluster()...)
+	on := func(name string, targets ...string) swarm.ServiceSpec {
+		spec := serviceSpec(name)
+		for _, target := range targets {
+			spec.TaskTemplate.Networks = append(spec.TaskTemplate.Networks,
+				swarm.NetworkAttachmentConfig{Target: target})
+		}
+		return spec
+	}
+	must[swarm.ServiceCreateResponse](w, 201, "POST", "/services/create", on("alone", "none"))
+	none := w.control.snapshot().NetworkNamed("none")
+	if driver := none.Spec.DriverConfiguration.Name; driver != "null" {
+		t.Errorf("nodes do not know the network by the driver %q", driver)
+	}
+	published := on("published", none.ID)
+	published.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80}}}
+	for _, spec := range []swarm.ServiceSpec{on("two", "host", "none"), published} {
+		if a := w.do("POST", "/services/create", spec); a.status != 400 || !strings.Contains(a.body, "network none") {
+			t.Errorf("%s: %+v", spec.Name, a)
+		}
+	}
+}
+
+func TestOverlayRefusesOptionsThatConfineABridge(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.control.put(t, aCluster()...)
+	for value, want := range map[string]int{"false": 400, "true": 201} {
+		options := map[string]string{"com.docker.network.bridge.enable_icc": value}
+		req := network.CreateRequest{Name: value}
+		req.Driver, req.Options = "overlay", options
+		if a := w.do("POST", "/networks/create", req); a.status != want {
+			t.Errorf("enable_icc=%s: %+v", value, a)
+		}
+	}
+}
+
+func TestNameServersAreAddresses(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.control.put(t, aCluster()...)
+	spec := serviceSpec("web")
+	spec.TaskTemplate.ContainerSpec.DNSConfig = &swarm.DNSConfig{Nameservers: []string{"192.0.2.53:53", "192.0.2.1"}}
+	if a := w.do("POST", "/services/create", spec); a.status != 400 || !strings.Contains(a.body, "not an IP address") {
+		t.Errorf("%+v", a)
+	}
+
+	svc, task := &cluster.Service{}, &cluster.Task{} // as an earlier version has stored them
+	svc.ID, svc.Spec, svc.PreviousSpec = "WEB", spec, &spec
+	task.ID, task.ServiceID, task.Spec = "TASK", svc.ID, spec.TaskTemplate
+	w.control.put(t, svc, task)
+	for _, path := range []string{"/services", "/services/web", "/tasks", "/tasks/TASK"} {
+		if a := w.do("GET", path, nil); strings.Contains(a.body, ":53\"") || !strings.Contains(a.body, "192.0.2.1") {
+			t.Errorf("%s: %+v", path, a)
+		}
+	}
+}
