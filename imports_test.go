@@ -23,6 +23,9 @@ const module = "github.com/miniswarm/miniswarm/"
 // Imports go down the layers of docs/architecture.md, never up.
 var mayImport = map[string][]string{
 	"internal/settings":      {"cluster"},
+	"internal/bridgeoptions": {},
+	"internal/imagepin":      {},
+	"internal/inputfile":     {},
 	"internal/dualstack":     {},
 	"internal/enginedial":    {},
 	"internal/enginemock":    {},
@@ -41,6 +44,7 @@ var mayImport = map[string][]string{
 	"internal/recording":     {"cluster", "scheduler", "orchestrator", "simulate"},
 	"internal/protoconflict": {},
 	"internal/scenario": {
+		"internal/inputfile",
 		"cluster", "scheduler", "simulate", "manager/engineapi", "cmd/miniswarm/compose", "internal/protoconflict",
 	},
 	"ingress/plan": {"cluster", "internal/dualstack"},
@@ -60,6 +64,7 @@ var mayImport = map[string][]string{
 	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
+		"internal/bridgeoptions", "internal/imagepin",
 		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
 		"simulate", "internal/recording", "internal/jobschedule",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity", "manager/backup",
@@ -78,8 +83,9 @@ var mayImport = map[string][]string{
 	},
 	"lab":                   {},
 	"sim":                   {},
-	"cmd/miniswarm/compose": {"cluster"},
+	"cmd/miniswarm/compose": {"internal/bridgeoptions", "internal/inputfile", "cluster"},
 	"cmd/miniswarm": {
+		"internal/inputfile", "internal/imagepin",
 		"cmd/miniswarm/compose", "simulate", "internal/recording", "internal/scenario", "internal/protoconflict",
 		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup", "ui",
 		"internal/jobschedule",

@@ -529,11 +529,12 @@ func (f *fakeDaemon) createNetwork(r *http.Request) (any, error) {
 	f.networks = append(
 		f.networks,
 		network.Summary{
-			Name:   req.Name,
-			ID:     "network-" + req.Name,
-			Scope:  "swarm",
-			Driver: req.Driver,
-			Labels: req.Labels,
+			Name:     req.Name,
+			ID:       "network-" + req.Name,
+			Scope:    "swarm",
+			Driver:   req.Driver,
+			Labels:   req.Labels,
+			Internal: req.Internal,
 		},
 	)
 	return network.CreateResponse{ID: "network-" + req.Name}, nil

@@ -10,24 +10,20 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/miniswarm/miniswarm/internal/inputfile"
 )
 
 // decode reads YAML or JSON into the struct that v points to, and refuses keys that it does not have.
 func decode(text []byte, v any) error {
-	if len(text) > maxFileSize {
-		return fmt.Errorf("it is larger than the limit of %d MiB", maxFileSize>>20)
-	}
-	var doc yaml.Node
-	if err := yaml.Unmarshal(text, &doc); err != nil {
+	roots, err := new(inputfile.Budget).ParseYAML(text)
+	if err != nil {
 		return err
 	}
-	if len(doc.Content) == 0 {
+	if len(roots) == 0 {
 		return errors.New("it is empty")
 	}
-	if err := doc.Decode(new(any)); err != nil { // refuses duplicate keys, and aliases that loop or grow without bounds
-		return err
-	}
-	root := withoutAliases(doc.Content[0])
+	root := withoutAliases(roots[0])
 	if err := normalize(root, reflect.TypeOf(v)); err != nil {
 		return err
 	}

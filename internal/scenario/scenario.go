@@ -5,17 +5,13 @@ package scenario
 import (
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/inputfile"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
-
-// maxFileSize is far more than a scenario needs that lists 10,000 nodes one by one.
-const maxFileSize = 8 << 20
 
 // Scenario is the content of a scenario file.
 type Scenario struct {
@@ -38,12 +34,7 @@ type Scenario struct {
 
 // Load reads a scenario file. The Compose files that it names are relative to its directory.
 func Load(path string) (*Scenario, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, fmt.Errorf("cannot read the scenario: %w", err)
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
+	text, err := inputfile.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the scenario: %w", err)
 	}

@@ -133,9 +133,18 @@ var mistakes = map[string]string{
 	"nodes: 1\nquestions: {where: web}":   `cannot explain the placement of "web"`,
 	"nodes: 1\nstack: compose.yml":        "cannot read compose.yml",
 
+	"nodes: 3\nevents:\n\t- {at: 1}": "line 3: found character that cannot start any token: indent with spaces",
+	"title:\u00a0a\nnodes: 1":        "replace the no-break space",
+
+	"nodes: 1\nx-a: " + strings.Repeat("[", 200) + strings.Repeat("]", 200): "line 2: values are nested deeper",
+
+	"x-a: &a " + strings.Repeat("y", 50_000) + "\nx-b: [" + strings.Repeat("*a,", 1000) + "]": "line 2: too large",
+
+	sixReplicas + "nodes: {count: 500, memory: 64G}\nevents: {scale: {web: 600000}}": "at most 500000 tasks",
+
 	"nodes: 1\nstack: {services: {a: {imag: a}}}":            "the stack from line 2",
 	"nodes: 2\nevents: [fail: leader, drain: node2]":         "has no leader",
-	sixReplicas + "nodes: 1\nevents: {scale: {web: 600000}}": "at most 500000 tasks",
+	sixReplicas + "nodes: 1\nevents: {scale: {web: 600000}}": "too many tasks",
 	sixReplicas + "nodes: 1\nevents: {rollback: web}":        "does not have a previous spec",
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
+	"github.com/miniswarm/miniswarm/internal/inputfile"
 	_ "github.com/miniswarm/miniswarm/internal/protoconflict" // compose and engineapi each link a raft
 	"github.com/miniswarm/miniswarm/manager/engineapi"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -25,6 +26,9 @@ const (
 	// unnamedStack begins the names of the networks and volumes of a stack without a name.
 	unnamedStack = "stack"
 )
+
+// engineNetworks are the networks that every node has.
+var engineNetworks = []string{network.NetworkHost, network.NetworkBridge, network.NetworkNone}
 
 // Stack is a Compose file to deploy. A scenario has it inline, as a string below "text", or names it with "file".
 type Stack struct {
@@ -86,7 +90,7 @@ func (s *Stack) load(dir string) (err error) {
 		if !filepath.IsAbs(s.file) {
 			s.file = filepath.Join(dir, s.file)
 		}
-		if s.text, err = os.ReadFile(s.file); err != nil {
+		if s.text, err = inputfile.ReadFile(s.file); err != nil {
 			return fmt.Errorf("cannot read the Compose file: %w", err)
 		}
 		dir = filepath.Dir(s.file)
@@ -162,7 +166,7 @@ func (s *Stack) deploy(w *simulate.World) error {
 func (s *Stack) missingObjects(w *simulate.World, spec *swarm.ServiceSpec) *engineapi.PlanRequest {
 	req, snap := &engineapi.PlanRequest{}, w.Snapshot()
 	for _, a := range spec.TaskTemplate.Networks {
-		if snap.NetworkNamed(a.Target) != nil || a.Target == network.NetworkHost || a.Target == network.NetworkBridge {
+		if snap.NetworkNamed(a.Target) != nil || slices.Contains(engineNetworks, a.Target) {
 			continue
 		}
 		n := network.CreateRequest{Name: a.Target, CreateOptions: network.CreateOptions{Driver: "overlay"}}

@@ -84,17 +84,10 @@ func (c *service) addOptions(out *swarm.ContainerSpec) {
 	if len(c.DNSOpts) > 0 {
 		ensure(&out.DNSConfig).Options = c.DNSOpts
 	}
-	for _, option := range c.SecurityOpt {
-		switch p := ensure(&out.Privileges); strings.Replace(option, ":", "=", 1) {
-		case "no-new-privileges", "no-new-privileges=true":
-			p.NoNewPrivileges = true
-		case "seccomp=unconfined":
-			p.Seccomp = &swarm.SeccompOpts{Mode: swarm.SeccompModeUnconfined}
-		case "apparmor=unconfined":
-			p.AppArmor = &swarm.AppArmorOpts{Mode: swarm.AppArmorModeDisabled}
-		default:
-			c.stack.note(c.at("security_opt"), option+" is ignored: "+notForServices)
-		}
+	if len(c.SecurityOpt) > 0 {
+		p := c.privileges
+		p.CredentialSpec = orZero(out.Privileges).CredentialSpec
+		out.Privileges = &p
 	}
 }
 
@@ -159,9 +152,9 @@ func (c *converter) mount(v model.ServiceVolumeConfig) mount.Mount {
 	case v.Source == "" && m.Type != mount.TypeTmpfs && m.Type != mount.TypeVolume:
 		c.fail(at(), "a mount of type %s needs a source: add the key source", v.Type)
 	case v.Bind != nil:
-		m.BindOptions = &mount.BindOptions{Propagation: mount.Propagation(v.Bind.Propagation)}
+		m.BindOptions = bindOptions(v.Bind)
 	case v.Tmpfs != nil:
-		m.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: int64(v.Tmpfs.Size)}
+		m.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: int64(v.Tmpfs.Size), Mode: os.FileMode(v.Tmpfs.Mode)}
 	case v.Image != nil:
 		m.ImageOptions = &mount.ImageOptions{Subpath: v.Image.SubPath}
 	case m.Type == mount.TypeCluster:
@@ -202,14 +195,17 @@ func (c *converter) healthCheck() *container.HealthConfig {
 	}
 }
 
-func (c *converter) networksOrDefault() map[string]*model.ServiceNetworkConfig {
-	if len(c.Networks) == 0 {
+func (c *service) networksOrDefault() map[string]*model.ServiceNetworkConfig {
+	if len(c.Networks) == 0 && c.NetworkMode == "" {
 		return map[string]*model.ServiceNetworkConfig{defaultNetwork: nil}
 	}
 	return c.Networks
 }
 
 func (c *converter) attachments() (out []swarm.NetworkAttachmentConfig) {
+	if c.NetworkMode != "" {
+		return []swarm.NetworkAttachmentConfig{{Target: c.NetworkMode}}
+	}
 	for _, key := range sortedKeys(c.networksOrDefault()) {
 		n, name := orZero(c.Networks[key]), c.refer("networks", key)
 		if container.NetworkMode(name).IsUserDefined() { // host and bridge have no aliases

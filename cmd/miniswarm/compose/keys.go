@@ -11,7 +11,8 @@ const (
 	Added Support = "added"
 	// Ignored keys have no effect. A note names the file, the line and the reason.
 	Ignored Support = "ignored"
-	// Refused keys are errors, because the application would not work as intended without them.
+	// Refused keys are errors, because without them the application would not work as intended, or would be less
+	// confined. A value that confines nothing is ignored.
 	Refused Support = "refused"
 )
 
@@ -45,7 +46,10 @@ func newKey(path string, support Support, explanation string) Key {
 // Explanations that several keys share.
 const (
 	notForServices     = "not supported in stacks"
-	useCPUs            = notForServices + "; use cpus or deploy.resources"
+	useCPUs            = "use cpus or deploy.resources"
+	removeIt           = "remove the key"
+	useEngineSetting   = "remove the key, and set it as the default of the nodes' Docker Engines"
+	quotaAsCPUs        = "the quota divided by the period is a limit of CPUs"
 	onlyDevelopment    = "only for development on one machine"
 	noModels           = "models are not supported"
 	automaticAddresses = "the cluster assigns addresses"
@@ -65,8 +69,8 @@ var Keys = []Key{
 	newKey("jobs", Ignored, "for a job, declare a service with deploy.mode replicated-job"),
 
 	newKey("services.*.image", Honoured, "required"),
-	newKey("services.*.command", Honoured, ""),
-	newKey("services.*.entrypoint", Honoured, ""),
+	newKey("services.*.command", Honoured, "if it is empty, the image's command applies, as under Docker Compose"),
+	newKey("services.*.entrypoint", Honoured, "`[]` or `\"\"` removes the image's entrypoint"),
 	newKey("services.*.environment", Honoured, "variables without a value come from the command's environment"),
 	newKey("services.*.env_file", Honoured, "also as objects with `path`, `required` and `format: raw`"),
 	newKey("services.*.label_file", Added, "labels from files in the format of `env_file`; "+
@@ -74,7 +78,7 @@ var Keys = []Key{
 	newKey("services.*.labels", Honoured, "labels of the containers"),
 	newKey("services.*.hostname", Honoured, ""),
 	newKey("services.*.extra_hosts", Honoured, "as a map, or as a list of `HOST:IP` or `HOST=IP`"),
-	newKey("services.*.dns", Honoured, ""),
+	newKey("services.*.dns", Honoured, "IP addresses, without a port"),
 	newKey("services.*.dns_search", Honoured, ""),
 	newKey("services.*.healthcheck", Honoured, "`start_interval` needs Docker Engine 25"),
 	newKey("services.*.logging", Honoured, ""),
@@ -104,6 +108,8 @@ var Keys = []Key{
 	newKey("services.*.depends_on", Added, "order of the deployment"),
 	newKey("services.*.depends_on.*.restart", Ignored, "an update of one service does not restart another"),
 	newKey("services.*.cpus", Added, "same as `deploy.resources.limits.cpus`"),
+	newKey("services.*.cpu_quota", Added, quotaAsCPUs),
+	newKey("services.*.cpu_period", Added, quotaAsCPUs),
 	newKey("services.*.mem_limit", Added, "same as `deploy.resources.limits.memory`"),
 	newKey("services.*.mem_reservation", Added, "same as `deploy.resources.reservations.memory`"),
 	newKey("services.*.pids_limit", Added, "same as `deploy.resources.limits.pids`"),
@@ -113,49 +119,33 @@ var Keys = []Key{
 	newKey("services.*.restart", Honoured, "used if `deploy.restart_policy` is not set: `always` and `unless-stopped` "+
 		"mean the condition `any`, and `on-failure` means `on-failure`; `no` is ignored unless another service "+
 		"waits for this one to complete, so to prevent restarts, set `deploy.restart_policy.condition` to `none`"),
-	newKey("services.*.tmpfs", Added, "mounts of type tmpfs, with the option `size=`"),
+	newKey("services.*.tmpfs", Added, "mounts of type tmpfs, with `size=`, `mode=` and `ro`; always `noexec`, "+
+		"`nosuid` and `nodev`; other options are refused if they confine, otherwise ignored"),
+	newKey("services.*.volumes.[].tmpfs.mode", Added, "an octal number, such as `0700`"),
+	newKey("services.*.volumes.[].bind.recursive", Added, "`readonly` needs Docker Engine 25"),
+	newKey("services.*.network_mode", Added, "`host` and `none`, with which `ports` is ignored; `bridge` is ignored; "+
+		"`service:` and `container:` are refused"),
 	newKey("services.*.shm_size", Added, "a tmpfs of this size on `/dev/shm`"),
 	newKey("services.*.group_add", Added, "additional groups of the container's process"),
 	newKey("services.*.dns_opt", Added, "options of the container's DNS resolver"),
-	newKey("services.*.security_opt", Added, "`no-new-privileges`, `seccomp=unconfined` and `apparmor=unconfined`; "+
-		"others are ignored"),
+	newKey("services.*.security_opt", Added, "`no-new-privileges`, `seccomp=` with `unconfined` or a file, `label=` "+
+		"and `apparmor=unconfined`; others are refused if they confine, otherwise ignored"),
 	newKey("services.*.privileged", Added, ifNodeAllows),
 	newKey("services.*.devices", Added, ifNodeAllows),
 	newKey("services.*.gpus", Added, ifNodeAllows),
 
 	newKey("services.*.build", Ignored, "stacks do not build images; run 'docker compose build --push' first"),
 	newKey("services.*.container_name", Ignored, "containers get names such as STACK_SERVICE.1.TASK_ID"),
-	newKey("services.*.expose", Ignored, "services on the same network can reach all of each other's ports"),
+	newKey("services.*.expose", Ignored, reachAllPorts),
 	newKey("services.*.links", Ignored, "services on the same network can connect to each other by name"),
 	newKey("services.*.external_links", Ignored, "connect both services to the same external network"),
-	newKey("services.*.network_mode", Ignored, "to use the host's network, set networks: {host: {}} for the service, "+
-		"and networks: {host: {external: true, name: host}} at the top level"),
-	newKey("services.*.cgroupns_mode", Ignored, notForServices),
-	newKey("services.*.cgroup", Ignored, notForServices),
-	newKey("services.*.cgroup_parent", Ignored, notForServices),
 	newKey("services.*.domainname", Ignored, notForServices),
-	newKey("services.*.ipc", Ignored, notForServices),
 	newKey("services.*.mac_address", Ignored, ownMACAddress),
 	newKey("services.*.pid", Ignored, notForServices),
-	newKey("services.*.userns_mode", Ignored, notForServices),
 	newKey("services.*.uts", Ignored, notForServices),
-	newKey("services.*.memswap_limit", Ignored, notForServices+"; use mem_limit"),
-	newKey("services.*.mem_swappiness", Ignored, notForServices),
 	newKey("services.*.oom_kill_disable", Ignored, notForServices),
-	newKey("services.*.cpu_shares", Ignored, useCPUs),
-	newKey("services.*.cpu_quota", Ignored, useCPUs),
-	newKey("services.*.cpu_period", Ignored, useCPUs),
-	newKey("services.*.cpu_count", Ignored, useCPUs),
-	newKey("services.*.cpu_percent", Ignored, useCPUs),
-	newKey("services.*.cpu_rt_period", Ignored, notForServices),
-	newKey("services.*.cpu_rt_runtime", Ignored, notForServices),
-	newKey("services.*.cpuset", Ignored, notForServices),
-	newKey("services.*.blkio_config", Ignored, notForServices),
 	newKey("services.*.device_cgroup_rules", Ignored, notForServices+"; use devices"),
-	newKey("services.*.storage_opt", Ignored, notForServices),
-	newKey("services.*.runtime", Ignored, notForServices),
 	newKey("services.*.annotations", Ignored, notForServices+"; use labels"),
-	newKey("services.*.umask", Ignored, notForServices),
 	newKey("services.*.platform", Ignored, "the image determines the platform; "+
 		"to choose nodes, use deploy.placement.constraints"),
 	newKey("services.*.pull_policy", Ignored, pulledIfMissing),
@@ -171,14 +161,29 @@ var Keys = []Key{
 	newKey("services.*.volumes_from", Refused, "declare the volume under the top-level volumes "+
 		"and mount it in each service"),
 	newKey("services.*.volume_driver", Refused, "set the driver under the top-level volumes"),
+	newKey("services.*.cgroup", Refused, useEngineSetting),
+	newKey("services.*.cgroupns_mode", Refused, useEngineSetting),
+	newKey("services.*.cgroup_parent", Refused, useEngineSetting),
+	newKey("services.*.userns_mode", Refused, useEngineSetting),
+	newKey("services.*.runtime", Refused, useEngineSetting),
+	newKey("services.*.storage_opt", Refused, useEngineSetting),
+	newKey("services.*.cpuset", Refused, useCPUs),
+	newKey("services.*.cpu_shares", Refused, useCPUs),
+	newKey("services.*.cpu_count", Refused, useCPUs),
+	newKey("services.*.cpu_percent", Refused, useCPUs),
+	newKey("services.*.cpu_rt_period", Refused, useCPUs),
+	newKey("services.*.cpu_rt_runtime", Refused, useCPUs),
+	newKey("services.*.memswap_limit", Refused, "remove the key; swap is then as large as the memory limit"),
+	newKey("services.*.mem_swappiness", Refused, removeIt),
+	newKey("services.*.blkio_config", Refused, removeIt),
+	newKey("services.*.ipc", Refused, removeIt),
+	newKey("services.*.umask", Refused, "set the umask in the container's command"),
 
 	newKey("services.*.ports.[].host_ip", Ignored, openOnAllAddresses),
-	newKey("services.*.ports.[].name", Ignored, "it only describes the port"),
-	newKey("services.*.ports.[].app_protocol", Ignored, "it only describes the port"),
+	newKey("services.*.ports.[].name", Ignored, describesPort),
+	newKey("services.*.ports.[].app_protocol", Ignored, describesPort),
 	newKey("services.*.volumes.[].bind.create_host_path", Ignored, "create the source path on each node yourself"),
-	newKey("services.*.volumes.[].bind.recursive", Ignored, notForServices),
 	newKey("services.*.volumes.[].bind.selinux", Ignored, notForServices),
-	newKey("services.*.volumes.[].tmpfs.mode", Ignored, notForServices),
 	newKey("services.*.volumes.[].volume.labels", Ignored, "set the labels under the top-level volumes"),
 	newKey("services.*.networks.*.ipv4_address", Ignored, automaticAddresses),
 	newKey("services.*.networks.*.ipv6_address", Ignored, automaticAddresses),
@@ -190,7 +195,8 @@ var Keys = []Key{
 	newKey("services.*.networks.*.priority", Ignored, notForServices),
 
 	newKey("networks.*", Honoured, "`name`, `driver` (`bridge` is read as `overlay`), `internal`, `attachable`, "+
-		"`labels`, `external`, `driver_opts` (also `encrypted`), `ipam` with driver and IPv4 and IPv6 subnets"),
+		"`labels`, `external`, `driver_opts` (also `encrypted`; options of bridges that confine are refused), "+
+		"`ipam` with driver and IPv4 and IPv6 subnets"),
 	newKey("networks.*.enable_ipv4", Ignored, "networks of the cluster always have IPv4"),
 	newKey("networks.*.enable_ipv6", Added, "as `network create --ipv6`; an IPv6 subnet implies it"),
 	newKey("networks.*.ipam.options", Ignored, automaticAddresses),
@@ -215,6 +221,8 @@ var keysByPath = func() map[string]*Key {
 	return m
 }()
 
-func isIgnored(path string) bool {
-	return keysByPath[path] != nil && keysByPath[path].Support == Ignored
+// isUnused reports whether no specification gets anything from a key. Its value then need not have the right type.
+func isUnused(path string) bool {
+	key := keysByPath[path]
+	return key != nil && (key.Support == Ignored || key.Support == Refused)
 }

@@ -6,16 +6,21 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"math/big"
 	"os"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/compose-spec/compose-go/v2/interpolation"
 	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/tree"
 	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/sirupsen/logrus"
+
+	"github.com/miniswarm/miniswarm/internal/inputfile"
 )
 
 // File is the text of a Compose file.
@@ -122,6 +127,7 @@ func Load(opts Options) (*Stack, error) {
 	}
 	s.Config = s.dockerLayout()
 	slices.SortStableFunc(s.Notes, func(a, b Note) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
+	s.Notes = summarizeHarmless(s.Notes)
 	return s, nil
 }
 
@@ -135,15 +141,27 @@ func (s *Stack) merge(files []model.ConfigFile, env map[string]string) (merged m
 		o.SkipValidation = true    // the scan has applied the schema
 		o.SkipNormalization = true // a stack has Swarm's names, and links do not order it
 		o.ResourceLoaders = []loader.ResourceLoader{&s.copies}
-		o.MaxNodeVisits = maxValues
-		o.Interpolate.Substitute = s.substitute
+		o.MaxNodeVisits = math.MaxInt   // the files have been counted
+		budget := new(inputfile.Budget) // compose-go also reads what the scan has not needed
+		o.Interpolate.Substitute = func(text string, lookup template.Mapping) (string, error) {
+			return s.substitute(budget, text, lookup)
+		}
 		// compose-go compares every value with each of these paths, so it gets only those that have a text.
 		o.Interpolate.TypeCastMapping = maps.Clone(o.Interpolate.TypeCastMapping)
 		for _, key := range []tree.Path{"cpus", "deploy.resources.limits.cpus", "deploy.resources.reservations.cpus"} {
 			o.Interpolate.TypeCastMapping["services.*."+key] = parseCPUs
 		}
+		o.Interpolate.TypeCastMapping[tmpfsModePath] = func(text string) (any, error) {
+			mode, err := parseOctal(text)
+			return int(mode), err
+		}
+		for _, key := range []tree.Path{"cpu_quota", "cpu_period"} {
+			o.Interpolate.TypeCastMapping["services.*."+key] = func(text string) (any, error) {
+				return strconv.Atoi(cmp.Or(text, "0"))
+			}
+		}
 		maps.DeleteFunc(o.Interpolate.TypeCastMapping, func(p tree.Path, _ interpolation.Cast) bool {
-			return !s.hasText[string(p)] || isIgnored(string(p))
+			return !s.hasText[string(p)] || isUnused(string(p))
 		})
 	})
 }

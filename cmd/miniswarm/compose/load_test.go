@@ -26,6 +26,11 @@ func FuzzLoad(f *testing.F) {
 		"include: 1",
 		"include: [{path: {a: b}}]",
 		"a: &a [*b]",
+		"services: {a: {image: b}}\nx-d: " + strings.Repeat("{a: ", 200) + strings.Repeat("}", 200),
+		"x-t: &t " + strings.Repeat("y", 50_000) + "\nx-l: [" + strings.Repeat("*t,", 1000) + "]",
+		"services: {a: {image: b, user: '" + strings.Repeat("${A:-", 3000) + "'}}",
+		"services: {a: {image: b, ports: [{target: 1, published: 1-65535}, {target: 2, published: 1-65535}]}}",
+		"services: {a: {image: b, network_mode: none, entrypoint: [], cpu_quota: 1, tmpfs: '/t:mode=7,ro', umask: 1}}",
 	} {
 		f.Add(seed)
 	}

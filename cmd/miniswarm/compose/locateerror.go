@@ -28,7 +28,7 @@ var numberTypes = sync.OnceValue(func() map[string]reflect.Type {
 	var walk func(string, reflect.Type)
 	walk = func(path string, t reflect.Type) {
 		switch kind := t.Kind(); {
-		case isIgnored(path):
+		case isUnused(path):
 		case kind == reflect.Pointer:
 			walk(path, t.Elem())
 		case kind == reflect.Slice:
@@ -156,7 +156,7 @@ var subjects = [][]string{
 	{"mount", "volumes"}, {"volume", "volumes"}, {"secret", "secrets"}, {"credential", "credential_spec"},
 	{"health", "healthcheck"}, {"restart", "deploy.restart_policy", "restart"},
 	{"update", "deploy.update_config", "deploy.rollback_config"}, {"config", "configs"},
-	{"port", "ports"}, {"protocol", "ports"}, {"publish", "ports"}, {"network", "networks"},
+	{"port", "ports"}, {"protocol", "ports"}, {"publish", "ports"}, {"network", "networks", "network_mode"},
 	{"cpu", "cpus", "deploy.resources"}, {"memory", "mem_limit", "deploy.resources", "mem_reservation"},
 	{"constraint", "deploy.placement.constraints"}, {"replicas", "deploy.replicas", "scale"},
 	{"resolution mode", "deploy.endpoint_mode"}, {"mode", "deploy.mode"}, {"image", "image"},

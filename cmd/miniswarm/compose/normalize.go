@@ -24,6 +24,8 @@ func (s *Stack) normalize() error {
 	for _, key := range sortedKeys(s.services) { // the conversion has errors and notes too
 		c := converter{*s.services[key], s.Name}
 		c.spec()
+		c.checkNetworkOptions()
+		c.noteWayOut()
 		first = cmp.Or(first, c.err)
 	}
 	first = cmp.Or(first, s.resolveDependencies())

@@ -4,14 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"path"
 	"slices"
 	"strings"
 
 	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/distribution/reference"
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
-	"github.com/docker/go-units"
 	"github.com/google/shlex"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -23,6 +24,8 @@ type service struct {
 	stack *Stack
 	raw   map[string]any
 	err   error // the first one
+
+	privileges swarm.Privileges // from security_opt
 }
 
 func (c *service) at(keys ...string) place {
@@ -43,7 +46,7 @@ func (c *service) fail(at place, format string, args ...any) {
 // decodeService returns a service of the model in compose-go's type.
 func decodeService(raw map[string]any) (*model.ServiceConfig, error) {
 	raw = maps.Clone(raw)
-	maps.DeleteFunc(raw, func(key string, _ any) bool { return isIgnored("services.*." + key) })
+	maps.DeleteFunc(raw, func(key string, _ any) bool { return isUnused("services.*." + key) })
 	for _, key := range []string{"command", "entrypoint"} {
 		// Compose refuses a command with brackets outside of quotes; docker stack deploy takes it.
 		if text, ok := raw[key].(string); ok && new(model.ShellCommand).DecodeMapstructure(text) != nil {
@@ -87,6 +90,9 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 		return err
 	}
 	c.Command, c.Entrypoint = c.command("command", c.Command), c.command("entrypoint", c.Entrypoint)
+	c.keepEmptyCommands()
+	c.applyNetworkMode()
+	c.readSecurityOptions()
 	c.Secrets, c.Configs = fileReferences(c, "secrets", c.Secrets), fileReferences(c, "configs", c.Configs)
 	c.Ports = c.ports()
 	c.Volumes, c.Tmpfs, c.ShmSize = c.mounts(), nil, 0
@@ -103,6 +109,7 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 			"docker stack deploy and older versions of miniswarm would ignore it"))
 	}
 	c.moveToDeploy()
+	c.applyCPUQuota()
 	c.addHostAccess()
 	c.noteRestart()
 	c.check()
@@ -111,9 +118,10 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 }
 
 func (c *service) check() {
-	for _, name := range sortedKeys(c.raw) {
-		if key := keysByPath["services.*."+name]; key != nil && key.Support == Refused {
-			c.fail(c.at(name), "unsupported option: %s", key.Explanation)
+	c.checkRefusedKeys()
+	for _, server := range c.DNS {
+		if _, err := netip.ParseAddr(server); err != nil && server != "" {
+			c.fail(c.item("dns", server), "%q is not an IP address: write one without a port, as in 192.0.2.53", server)
 		}
 	}
 	switch _, err := reference.ParseAnyReference(c.Image); {
@@ -143,6 +151,22 @@ func (c *service) command(key string, words []string) []string {
 	}
 	return words
 }
+
+// noEntrypoint is an empty entrypoint as the engine takes it. In a specification, an empty list means the image's.
+var noEntrypoint = model.ShellCommand{""}
+
+// keepEmptyCommands tells an empty entrypoint or command from a missing one.
+func (c *service) keepEmptyCommands() {
+	if c.hasEmptyCommand() && len(c.Entrypoint) == 0 {
+		c.stack.note(c.at("command"), "is empty, so the image's command applies, as under Docker Compose; "+
+			"to run without it, set entrypoint to the program")
+	}
+	if c.raw["entrypoint"] != nil && len(c.Entrypoint) == 0 {
+		c.Entrypoint = slices.Clone(noEntrypoint)
+	}
+}
+
+func (c *service) hasEmptyCommand() bool { return c.raw["command"] != nil && len(c.Command) == 0 }
 
 // extraHosts keeps the order of a list, which compose-go's type loses. Incomplete items have no effect. They stay or go
 // as with docker stack deploy, so that no task is replaced.
@@ -242,8 +266,9 @@ func (c *service) mounts() (out []model.ServiceVolumeConfig) {
 		if !path.IsAbs(m.Target) && !strings.HasPrefix(m.Target, "{{") {
 			c.fail(c.item("volumes", m.Target), "the target %q must be an absolute path", m.Target)
 		}
+		c.checkVolumeOptions(m)
 		m.Target = path.Clean(m.Target)
-		if orZero(m.Bind).Propagation == "" {
+		if b := orZero(m.Bind); b.Propagation == "" && cmp.Or(b.Recursive, "enabled") == "enabled" {
 			m.Bind = nil
 		}
 		if v := orZero(m.Volume); !v.NoCopy && v.Subpath == "" {
@@ -255,43 +280,25 @@ func (c *service) mounts() (out []model.ServiceVolumeConfig) {
 			out = append(out, m)
 		}
 	}
-	addTmpfs := func(key, target string, size int64) {
-		if index(target) >= 0 {
-			c.stack.note(c.at(key), "ignored for "+target+": another mount has this target")
+	addTmpfs := func(key string, m model.ServiceVolumeConfig) {
+		if index(m.Target) >= 0 {
+			c.stack.note(c.at(key), "ignored for "+m.Target+": another mount has this target")
 			return
 		}
-		m := model.ServiceVolumeConfig{Type: "tmpfs", Target: path.Clean(target)}
-		if size > 0 {
-			m.Tmpfs = &model.ServiceVolumeTmpfs{Size: model.UnitBytes(size)}
-		}
+		m.Target = path.Clean(m.Target)
 		out = append(out, m)
 	}
-	for _, text := range c.Tmpfs {
-		target, options, _ := strings.Cut(text, ":")
-		addTmpfs("tmpfs", target, c.tmpfsSize(options))
+	for _, item := range c.Tmpfs {
+		addTmpfs("tmpfs", c.tmpfsMount(item))
 	}
 	if c.raw["shm_size"] != nil {
 		if c.ShmSize <= 0 {
 			c.stack.note(c.at("shm_size"), "with a size of 0 or less, /dev/shm becomes a tmpfs "+
 				"without a size limit; write a size such as 256m, or remove the key for Docker's default")
 		}
-		addTmpfs("shm_size", "/dev/shm", int64(c.ShmSize))
+		addTmpfs("shm_size", c.tmpfsMount(fmt.Sprint("/dev/shm:size=", int64(max(c.ShmSize, 0)))))
 	}
 	return out
-}
-
-func (c *service) tmpfsSize(options string) (size int64) {
-	for option := range strings.SplitSeq(options, ",") {
-		var err error
-		if text, ok := strings.CutPrefix(option, "size="); ok {
-			if size, err = units.RAMInBytes(text); err != nil {
-				c.fail(c.at("tmpfs"), "invalid size %q: write it as in size=64m", text)
-			}
-		} else if option != "" && option != "rw" {
-			c.stack.note(c.at("tmpfs"), "the option "+option+" is ignored: "+notForServices)
-		}
-	}
-	return size
 }
 
 // moveToDeploy moves scale, cpus and the like to their places below deploy.
@@ -338,7 +345,7 @@ func (c *service) noteRestart() {
 	case c.Deploy.RestartPolicy != nil:
 		text = "ignored: deploy.restart_policy is set"
 	case c.Restart == "always" || c.Restart == "unless-stopped":
-		text = "read as deploy.restart_policy with condition: any"
+		text = restartsAnyTime
 	case c.Restart == "no":
 		return // see noteIgnoredRestarts
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	model "github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/miniswarm/miniswarm/internal/inputfile"
 )
 
 // document is a YAML document of a Compose file.
@@ -22,7 +24,8 @@ type document struct {
 	services map[string]entry
 	dir      string // for relative paths
 	env      map[string]string
-	changed  bool // root differs from the file
+	changed  bool            // root differs from the file
+	cost     *inputfile.Size // of including the file, once that has been done
 
 	isScanned, isIncluding bool
 	extending              []*yaml.Node // the services whose key extends is being followed
@@ -30,7 +33,7 @@ type document struct {
 
 // parseFile adds the documents of a file to the stack.
 func (s *Stack) parseFile(f File, dir string, env map[string]string) (docs []*document, err error) {
-	roots, err := parse(f)
+	roots, err := s.parse(f)
 	hasEmpty := slices.ContainsFunc(roots, isNull) // compose-go refuses an empty document
 	for _, root := range slices.DeleteFunc(roots, isNull) {
 		d := &document{stack: s, name: f.Name, root: root, dir: dir, env: env, changed: hasEmpty}
@@ -154,7 +157,11 @@ func (d *document) scanIncluded(item entry) error {
 	if err != nil {
 		return withPlace(err, at)
 	}
-	if other, err := dotenv.GetEnvFromFile(d.env, orDotEnv(dir, envFiles)); err != nil || !maps.Equal(other, vars) {
+	readsTheSame := func() bool {
+		other, err := dotenv.GetEnvFromFile(d.env, orDotEnv(dir, envFiles))
+		return err == nil && maps.Equal(other, vars)
+	}
+	if d.stack.dotEnvErr != nil || !readsTheSame() { // what follows an error has not been counted
 		d.stack.copies.needed = true
 	}
 	env := model.Mapping(d.env).Clone().Merge(vars)
@@ -165,15 +172,25 @@ func (d *document) scanIncluded(item entry) error {
 		return map[string]any{"path": each(opened, c.add), "project_directory": dir, "env_file": envFile}
 	})
 	for _, file := range files {
-		docs, err := d.open(d.path(file.value), dir, env)
+		docs, err := d.include(at, d.path(file.value), dir, env)
 		if err != nil {
-			return withPlace(err, at)
+			return err
 		}
 		if filepath.Dir(d.path(file.value)) != filepath.Clean(dir) {
 			d.stack.note(at, "relative paths in "+shortPath(d.path(file.value))+" start from the directory "+
 				shortPath(dir)+" ("+origin+"), not from that file's own; no action is needed if you expect that")
 		}
 		opened = append(opened, copiedFile{docs: docs})
+	}
+	return nil
+}
+
+// include scans a file. A file that is included again is not scanned again, but counted, because compose-go reads it.
+func (d *document) include(at place, path, dir string, env map[string]string) (docs []*document, _ error) {
+	cost, err := d.stack.budget.Cost(func() (err error) {
+		if docs, err = d.open(path, dir, env); err != nil {
+			return withPlace(err, at)
+		}
 		for _, included := range docs {
 			if included.isIncluding {
 				return at.error("the files include each other in a cycle: remove one include")
@@ -182,8 +199,17 @@ func (d *document) scanIncluded(item entry) error {
 				return err
 			}
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	if docs[0].cost != nil {
+		return docs, d.stack.count(at, *docs[0].cost)
+	}
+	cost.Files = max(cost.Files, 1) // extends may have opened it
+	docs[0].cost = &cost
+	return docs, nil
 }
 
 // scanExtended scans the service that a service extends, under the path of the extending service.
@@ -195,6 +221,9 @@ func (d *document) scanExtended(service *yaml.Node, r *rule, path []string) (err
 	at := place{file: d.name, line: extends.Line, path: strings.Join(path, ".") + ".extends"}
 	if slices.Contains(d.extending, service) {
 		return at.error("the services extend each other in a cycle: remove one extends")
+	}
+	if len(d.extending) == maxExtends {
+		return at.error(fmt.Sprintf("more than %d services extend each other in a chain: shorten it", maxExtends))
 	}
 	d.extending = append(d.extending, service)
 	defer func() { d.extending = d.extending[:len(d.extending)-1] }()
@@ -212,6 +241,9 @@ func (d *document) scanExtended(service *yaml.Node, r *rule, path []string) (err
 	}
 	for _, doc := range docs {
 		if base, ok := doc.services[name]; ok && err == nil {
+			if err := d.stack.budget.AddNode(base.value); err != nil {
+				return at.error(inFile(doc.name, err).Text)
+			}
 			found, err = true, doc.scan(base, r, path, "services.*")
 		}
 	}
@@ -227,7 +259,7 @@ func (d *document) open(path, dir string, env map[string]string) ([]*document, e
 	if s.opened[key] != nil {
 		return s.opened[key], nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := inputfile.ReadFile(path)
 	if err == nil {
 		s.opened[key], err = s.parseFile(File{Name: shortPath(path), Text: text}, dir, env)
 	}

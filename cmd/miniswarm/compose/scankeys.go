@@ -9,16 +9,10 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// maxValues limits the size of a stack after its aliases are expanded: a short file can expand to gigabytes.
-const maxValues = 1_000_000
-
 // scan checks an entry and everything below it, and records their places. pattern is the path as Keys has it.
 func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	s, n := d.stack, e.value
 	at := place{file: d.name, line: e.line, path: strings.Join(path, ".")}
-	if s.scanned++; s.scanned > maxValues {
-		return at.error(fmt.Sprintf("the stack is too large: it has more than %d values; split it", maxValues))
-	}
 	switch {
 	case n.Tag == "!reset" || n.Tag == "!override":
 		s.noteOnce(at, differs("miniswarm applies !reset and !override", "docker stack deploy would ignore them"))
@@ -44,6 +38,9 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 		if s.suspect == nil && looksMalformed(pattern, at.value) {
 			s.suspect = path
 		}
+	}
+	if err := s.count(at, d.impliedSize(e, at.value, pattern)); err != nil {
+		return err
 	}
 	if pattern == "services.*" {
 		if err := d.scanExtended(n, r, path); err != nil {
@@ -92,7 +89,7 @@ func (d *document) scanEntries(n *yaml.Node, at place, r *rule, path []string, p
 			child, name = r.forKey(e.key)
 		}
 		path, pattern := append(slices.Clip(path), e.key), strings.TrimPrefix(pattern+"."+name, ".")
-		if key := keysByPath[pattern]; key != nil && (key.Support == Ignored || key.Support == Refused) {
+		if isUnused(pattern) {
 			child = anything
 		}
 		if child == nil {

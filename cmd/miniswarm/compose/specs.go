@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"maps"
-	"os"
 	"slices"
 
 	model "github.com/compose-spec/compose-go/v2/types"
@@ -52,7 +51,7 @@ func (s *Stack) Specs(name string) (*Specs, error) {
 			data, isGiven := s.data(section, key)
 			if !isGiven && o.Driver == "" {
 				var err error
-				if data, err = os.ReadFile(o.File); err != nil {
+				if data, err = readWhole(o.File); err != nil {
 					return nil, s.errorAt(err.Error(), section, key, "file")
 				}
 			}

@@ -1,9 +1,14 @@
 package compose
 
 import (
+	"slices"
+
 	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/cli/cli/compose/types"
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/inputfile"
 )
 
 // Stack is the result of Load.
@@ -23,6 +28,7 @@ type Stack struct {
 	env           map[string]string
 	fromDotEnv    map[string]bool // the variables of env that only the file .env sets
 	dotEnvErr     error           // why the file .env could not be read
+	isTooLarge    bool            // a file of variables is beyond a limit
 	namesProject  bool            // the user has not set COMPOSE_PROJECT_NAME
 	lacksVariable bool            // the files ask for a variable that env does not have
 
@@ -31,8 +37,8 @@ type Stack struct {
 	places    map[string][]place        // by object, such as services.web; later places override earlier ones
 	noted     map[Note]bool
 	hasText   map[string]bool // by the path as Keys has it
-	scanned   int             // values
-	suspect   []string        // the path of a value that looks malformed
+	budget    inputfile.Budget
+	suspect   []string // the path of a value that looks malformed
 	copies    copies
 
 	model    map[string]any
@@ -68,8 +74,19 @@ func newStack(opts Options) *Stack {
 //
 // Deprecated: use Specs.
 func (s *Stack) Adjust(service string, spec *swarm.ServiceSpec) {
-	if svc, c := s.services[service], spec.TaskTemplate.ContainerSpec; svc != nil && c != nil {
-		svc.addOptions(c)
+	svc, c := s.services[service], spec.TaskTemplate.ContainerSpec
+	if svc == nil || c == nil {
+		return
+	}
+	svc.addOptions(c)
+	own := converter{*svc, s.Name}
+	if svc.NetworkMode != "" {
+		spec.TaskTemplate.Networks = own.attachments()
+	}
+	for _, m := range each(svc.Volumes, own.mount) {
+		if i := slices.IndexFunc(c.Mounts, func(o mount.Mount) bool { return o.Target == m.Target }); i >= 0 {
+			c.Mounts[i].BindOptions, c.Mounts[i].TmpfsOptions = m.BindOptions, m.TmpfsOptions
+		}
 	}
 }
 

@@ -17,6 +17,8 @@ import (
 	model "github.com/compose-spec/compose-go/v2/types"
 	dockertemplate "github.com/docker/cli/cli/compose/template"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/miniswarm/miniswarm/internal/inputfile"
 )
 
 const (
@@ -65,7 +67,7 @@ func orDotEnv(dir string, files []string) []string {
 func (s *Stack) projectVariables(dir string, files []string, env model.Mapping) (model.Mapping, error) {
 	vars := make(map[string]string)
 	for _, path := range orDotEnv(dir, files) {
-		if _, err := s.readEnvFile(path, "", vars, env.Resolve); err != nil && len(files) > 0 {
+		if _, err := s.readEnvFile(path, "", vars, env.Resolve); err != nil && (len(files) > 0 || s.isTooLarge) {
 			return nil, err
 		} else if err != nil {
 			s.dotEnvErr = cmp.Or(s.dotEnvErr, err)
@@ -77,16 +79,16 @@ func (s *Stack) projectVariables(dir string, files []string, env model.Mapping) 
 
 // chooseName sets the name of the stack and the variable COMPOSE_PROJECT_NAME.
 func (s *Stack) chooseName() {
-	var inFile place
+	var inFiles place
 	for _, d := range s.documents {
 		if n := get(d.root, "name"); !isNull(n) {
-			inFile = place{file: d.name, line: n.Line, path: "name", value: d.text(n)}
+			inFiles = place{file: d.name, line: n.Line, path: "name", value: d.text(n)}
 		}
 	}
 	// In Compose the variable wins. That would deploy a stack of an earlier release a second time, with empty volumes.
-	s.Name = cmp.Or(s.opts.Name, inFile.value, s.env[projectName])
+	s.Name = cmp.Or(s.opts.Name, inFiles.value, s.env[projectName])
 	if other := s.env[projectName]; s.opts.Name == "" && other != "" && other != s.Name {
-		s.note(inFile, "the stack is named "+s.Name+", although "+projectName+" is "+other+
+		s.note(inFiles, "the stack is named "+s.Name+", although "+projectName+" is "+other+
 			"; a stack name on the command line overrides both")
 	}
 	// A value that the user has given stays: the names of volumes may depend on it.
@@ -96,29 +98,35 @@ func (s *Stack) chooseName() {
 }
 
 // substitute replaces the variables of a text.
-func (s *Stack) substitute(text string, lookup template.Mapping) (string, error) {
+func (s *Stack) substitute(budget *inputfile.Budget, text string, lookup template.Mapping) (string, error) {
 	if s.opts.SkipInterpolation || !strings.Contains(text, "$") {
 		return text, nil
 	}
-	return template.Substitute(text, func(name string) (string, bool) {
+	m := meter{budget: budget}
+	replaced, err := template.Substitute(text, func(name string) (string, bool) {
+		if m.err != nil {
+			return "", true
+		}
 		value, ok := lookup(name)
 		if name == projectName && s.env[name] != "" { // compose-go has it in lower case
-			return s.env[name], true
+			value, ok = s.env[name], true
 		}
-		return value, ok
+		return m.pass(name, value), ok
 	})
+	return replaced, cmp.Or(m.err, err)
 }
 
 // text returns a single value with its variables replaced.
 func (d *document) text(n *yaml.Node) string {
-	text, _ := d.stack.substitute(n.Value, model.Mapping(d.env).Resolve) // the scan of the value reports an error
+	// The scan of the value reports an error.
+	text, _ := d.stack.substitute(&d.stack.budget, n.Value, model.Mapping(d.env).Resolve)
 	return text
 }
 
 // interpolate returns the value of a place with its variables replaced, and adds the notes about them.
 func (d *document) interpolate(at place) (string, error) {
 	s, unset := d.stack, make(map[string]bool)
-	value, err := s.substitute(at.raw, func(name string) (string, bool) {
+	value, err := s.substitute(&s.budget, at.raw, func(name string) (string, bool) {
 		d.noteOrigin(at, name)
 		value, ok := d.env[name]
 		unset[name] = !ok
@@ -182,22 +190,30 @@ func (s *Stack) noteUnset(at place, unset map[string]bool) {
 // readEnvFile adds the variables of a file to vars. It returns the file's lines as docker stack deploy reads them.
 // With an error, it returns them only if the file may have been written for that command.
 func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup dotenv.LookupFn) ([]place, error) {
-	data, err := os.ReadFile(path)
+	data, err := inputfile.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read variables: %w", err)
 	}
 	file := shortPath(path)
-	text, err := cleanText(File{Name: file, Text: data})
+	text, err := inputfile.Text(data)
+	if err == nil {
+		err = s.budget.AddLines(text)
+	}
 	if err != nil {
-		return nil, err
+		s.isTooLarge = isLimit(err)
+		return nil, inFile(file, err)
 	}
 	var lines []place
 	for i, line := range strings.Split(text, "\n") {
 		name, value, ok := strings.Cut(strings.TrimLeft(line, " \t"), "=")
 		if !ok && format == "raw" {
 			value, ok = lookup(name)
+			at := place{file: file, line: i + 1, path: name}
+			if err := s.count(at, inputfile.Size{Bytes: len(value)}); err != nil {
+				return nil, err
+			}
 		}
-		if ok && !isComment(line) {
+		if ok && !inputfile.IsComment(line) {
 			lines = append(lines, place{file: file, line: i + 1, path: name, raw: value})
 		}
 	}
@@ -216,15 +232,23 @@ func (s *Stack) readEnvFile(path, format string, vars map[string]string, lookup 
 	for _, m := range bracedVariable.FindAllStringSubmatch(text, -1) {
 		delete(kept, m[1])
 	}
+	m := meter{budget: &s.budget, uses: make(map[string]int)}
 	err = dotenv.ParseWithFormat(strings.NewReader(text+"\n"), file, vars, func(name string) (string, bool) {
 		value, ok := lookup(name)
-		if _, inFile := vars[name]; !ok && !inFile {
+		if !ok {
+			value, ok = vars[name]
+		}
+		if !ok {
 			if unset[name] = true; kept[name] {
 				return "$" + name, true
 			}
 		}
-		return value, ok
+		return m.pass(name, value), ok
 	}, format)
+	if m.err != nil {
+		s.isTooLarge = true
+		return nil, &FileError{File: file, Line: m.line(text), Text: m.err.Error()}
+	}
 	if cause := errors.Unwrap(err); cause != nil {
 		if _, ok := errors.AsType[*template.MissingRequiredError](cause); ok || composeLine.MatchString(text) {
 			return nil, envFileError(file, lines, cause)
@@ -306,7 +330,7 @@ func (s *Stack) readServiceEnvFile(f model.EnvFile, vars map[string]string, look
 
 // envFileError returns an error of a file of variables with its line, and without the value, which may be a password.
 func envFileError(file string, lines []place, err error) error {
-	e, part := errorWithLine(file, err), ""
+	e, part := inFile(file, inputfile.WithLine(err)), ""
 	if before, _, ok := strings.Cut(e.Text, " in variable name "); ok {
 		e.Text = before + " in the name of a variable: write NAME=value"
 	} else if value, ok := strings.CutPrefix(e.Text, "unterminated quoted value "); ok {

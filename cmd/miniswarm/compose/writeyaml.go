@@ -54,8 +54,36 @@ func (s *Stack) output() *yaml.Node {
 			conditions[d.Service] = map[string]any{"condition": d.Condition}
 		}
 		*get(svc.value, "depends_on") = *s.toNode(conditions)
+		s.services[svc.key].completeOutput(svc.value)
 	}
 	return root
+}
+
+// completeOutput adds to the YAML of a service what Docker's types have no field for, or take for absent.
+func (c *service) completeOutput(n *yaml.Node) {
+	if slices.Equal(c.Entrypoint, noEntrypoint) {
+		get(n, "entrypoint").Content = nil
+	}
+	if c.hasEmptyCommand() {
+		getOrAdd(n, "command").Kind = yaml.SequenceNode
+	}
+	for i, item := range get(n, "volumes").Content {
+		if recursive := orZero(c.Volumes[i].Bind).Recursive; recursive != "" {
+			*getOrAdd(getOrAdd(item, "bind"), "recursive") = *textNode(recursive)
+		}
+		if mode := orZero(c.Volumes[i].Tmpfs).Mode; mode != 0 {
+			octal := yaml.Node{Kind: yaml.ScalarNode, Value: fmt.Sprintf("0%o", mode)}
+			*getOrAdd(getOrAdd(item, "tmpfs"), "mode") = octal
+		}
+	}
+}
+
+// getOrAdd returns the value of a key. It adds a missing key, with an empty mapping.
+func getOrAdd(n *yaml.Node, key string) *yaml.Node {
+	if isNull(get(n, key)) {
+		n.Content = append(n.Content, textNode(key), &yaml.Node{Kind: yaml.MappingNode})
+	}
+	return get(n, key)
 }
 
 // toNode returns a value as YAML. Unlike the library's encoder, it escapes $, and keeps the spaces that begin a text.

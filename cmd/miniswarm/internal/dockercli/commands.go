@@ -76,6 +76,10 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 			}
 			acceptIDsForRemoval(rc, sub)
 			waitForConvergence(rc, sub)
+			if sub.Name() == "create" {
+				runBefore(sub, keepEmptyEntrypoint)
+				runBefore(sub, limitEnvFiles)
+			}
 		case "scale":
 			adaptScale(rc, sub)
 		case "rollback", "restart":

@@ -2,7 +2,6 @@ package dockercli
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
+	"github.com/miniswarm/miniswarm/internal/inputfile"
 )
 
 // stdinFile is the name by which Docker's commands mean a Compose file on standard input.
@@ -80,9 +80,9 @@ func loadStack(rc *recordingCLI, cmd *cobra.Command, opts compose.Options) (*com
 		file := compose.File{Name: name}
 		if name == stdinFile {
 			file.Name = "stdin"
-			file.Text, err = io.ReadAll(rc.In())
+			file.Text, err = inputfile.Read(rc.In())
 		} else {
-			file.Text, err = os.ReadFile(name)
+			file.Text, err = inputfile.ReadFile(name)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the Compose file: %w", err)

@@ -11,7 +11,7 @@ import (
 )
 
 // checkExternal returns an error for each network, secret and config that the stack declares as external and that
-// does not exist. It runs before anything is created.
+// does not exist, and for each network that exists more open than declared. It runs before anything is created.
 func (d *deployment) checkExternal(ctx context.Context) error {
 	known := make(map[[2]string]bool) // by kind and name
 	for _, n := range d.specs.Networks {
@@ -23,7 +23,7 @@ func (d *deployment) checkExternal(ctx context.Context) error {
 	for _, c := range d.specs.Configs {
 		known[[2]string{"config", c.Name}] = true
 	}
-	var errs []error
+	errs := []error{d.checkInternal(ctx)}
 	check := func(kind, name string) {
 		if known[[2]string{kind, name}] {
 			return
@@ -48,6 +48,27 @@ func (d *deployment) checkExternal(ctx context.Context) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// checkInternal refuses to use an open network that the files declare as internal. A network cannot be changed.
+func (d *deployment) checkInternal(ctx context.Context) error {
+	for _, n := range d.specs.Networks {
+		if !n.Internal {
+			continue
+		}
+		old, err := d.rc.recorder().APIClient.NetworkInspect(ctx, n.Name, network.InspectOptions{Scope: "swarm"})
+		switch {
+		case errdefs.IsNotFound(err):
+		case err != nil:
+			return fmt.Errorf("cannot read network %s: %w", n.Name, err)
+		case old.Name == n.Name && !old.Internal:
+			key := d.stack.KeyOf(d.name, "networks", n.Name)
+			return fmt.Errorf("%s: networks.%s.internal: network %s exists, is not internal and cannot be changed; "+
+				"give the network a new name, or remove the stack first",
+				d.stack.Position("networks", key, "internal"), key, n.Name)
+		}
+	}
+	return nil
 }
 
 func (d *deployment) findExternal(ctx context.Context, kind, name string) (err error) {

@@ -9,7 +9,6 @@ services:
     external_links: [other]
     network_mode: bridge
     restart: on-failure:5
-    cgroup_parent: x
     domainname: example.com
     ipc: host
     mac_address: "02:42:ac:11:65:43"

@@ -1,0 +1,46 @@
+package compose
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const (
+	reachAllPorts   = "services on the same network can reach all of each other's ports"
+	describesPort   = "it only describes the port"
+	restartsAnyTime = "read as deploy.restart_policy with condition: any"
+)
+
+// harmless has the texts of the notes that ask nothing of the user, each with its part of their summary.
+var harmless = map[string]string{
+	restartsAnyTime:             "restart is read as the restart condition any",
+	"ignored: " + reachAllPorts: "expose is not needed",
+	"ignored: " + describesPort: "descriptions of ports are ignored",
+}
+
+// summarizeHarmless replaces several harmless notes by one, at the place of the first, so that they hide no others.
+func summarizeHarmless(notes []Note) (out []Note) {
+	var parts []string
+	first, count := 0, 0
+	for _, n := range notes {
+		part, ok := harmless[n.Text]
+		if ok && !slices.Contains(parts, part) {
+			parts = append(parts, part)
+		}
+		if ok && count == 0 {
+			first = len(out)
+		}
+		if !ok || count == 0 {
+			out = append(out, n)
+		}
+		if ok {
+			count++
+		}
+	}
+	if count > 1 {
+		out[first].Text = fmt.Sprintf("no action is needed for this and similar keys (%d in all): %s",
+			count, strings.Join(parts, "; "))
+	}
+	return out
+}

@@ -1,0 +1,113 @@
+package inputfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+)
+
+// ParseYAML returns the documents of a file. They can be decoded within the budget. Its errors are of type [*Error].
+func (b *Budget) ParseYAML(data []byte) ([]*yaml.Node, error) {
+	text, err := Text(data)
+	if err != nil {
+		return nil, err
+	}
+	if err := b.Add(1, Size{Files: 1, Bytes: len(text)}); err != nil {
+		return nil, err
+	}
+	if err := b.addMarks(text); err != nil {
+		return nil, err
+	}
+	roots, err := parseDocuments(text)
+	if err != nil {
+		return nil, syntaxError(text, err)
+	}
+	for _, root := range roots {
+		if err := b.AddNode(root); err != nil {
+			return nil, err
+		}
+	}
+	for _, root := range roots {
+		if err := root.Decode(new(any)); err != nil { // a duplicate key, or aliases that expand without end
+			e := WithLine(err)
+			if e.Line == 0 {
+				e.Line = undecodableLine(root)
+			}
+			return nil, e
+		}
+	}
+	return roots, nil
+}
+
+// undecodableLine returns the line of the innermost value that cannot be decoded.
+func undecodableLine(n *yaml.Node) int {
+	for range 10 { // each level is decoded again
+		i := slices.IndexFunc(n.Content, func(child *yaml.Node) bool { return child.Decode(new(any)) != nil })
+		if i < 0 {
+			break
+		}
+		n = n.Content[i]
+	}
+	return n.Line
+}
+
+func parseDocuments(text string) (roots []*yaml.Node, err error) {
+	for dec := yaml.NewDecoder(strings.NewReader(text)); ; {
+		var doc yaml.Node
+		if err := dec.Decode(&doc); errors.Is(err, io.EOF) {
+			return roots, nil
+		} else if err != nil {
+			return nil, err
+		}
+		roots = append(roots, doc.Content...)
+	}
+}
+
+// lineAndCause matches the first line that an error of the parser names, and its cause.
+var lineAndCause = regexp.MustCompile(`line (\d+)(?:, column \d+)?: (?:line \d+(?:, column \d+)?: )?(.*)`)
+
+// WithLine returns an error of a parser with the line that its text names.
+func WithLine(err error) *Error {
+	e := &Error{Text: strings.TrimPrefix(err.Error(), "yaml: ")}
+	if m := lineAndCause.FindStringSubmatch(e.Text); m != nil {
+		e.Line, _ = strconv.Atoi(m[1]) // 0 stands for an unknown line
+		e.Text = m[2]
+	}
+	return e
+}
+
+// maxParsedBytes limits how much text syntaxError parses.
+const maxParsedBytes = 2 << 20
+
+// syntaxError returns a YAML error with its line. The parser notices an error some lines late, so syntaxError goes back
+// from there to the longest beginning of the file that is valid YAML. The error is in the line after it.
+func syntaxError(text string, err error) error {
+	e, lines := WithLine(err), strings.SplitAfter(text, "\n")
+	valid := len(lines) - 1
+	if i := strings.LastIndex(err.Error(), "line "); i >= 0 {
+		_, _ = fmt.Sscanf(err.Error()[i:], "line %d", &valid) // without a number, the search begins at the end
+	}
+	for n, budget := min(valid, len(lines)-1), maxParsedBytes; n >= 0; n-- {
+		beginning := strings.Join(lines[:n], "")
+		if budget -= len(beginning); budget < 0 {
+			break
+		}
+		if _, err := parseDocuments(beginning); err == nil {
+			e.Line = n + 1
+			break
+		}
+	}
+	switch near := strings.Join(lines[max(e.Line-2, 0):min(e.Line, len(lines))], ""); {
+	case strings.Contains(near, "\u00a0"):
+		e.Text += ": replace the no-break space (U+00A0) in or above this line with a normal space"
+	case strings.Contains(near, "\t"):
+		e.Text += ": indent with spaces, not with tabs"
+	}
+	return e
+}
