@@ -28,7 +28,7 @@ type Ended struct {
 
 // EndedReplicas returns the replicas of a service that have ended for good. It returns none for a job.
 func EndedReplicas(snap *cluster.Snapshot, s *cluster.Service) (ended Ended) {
-	if modeOf(s).job() || !mayEnd(s) {
+	if modeOf(s).job() || !MayEnd(s.Spec.TaskTemplate.RestartPolicy) {
 		return ended
 	}
 	slots := make(map[string][]*cluster.Task)
@@ -58,9 +58,8 @@ func EndedReplicas(snap *cluster.Snapshot, s *cluster.Service) (ended Ended) {
 	return ended
 }
 
-// mayEnd reports whether the service's restart policy ever leaves a replica without a task.
-func mayEnd(s *cluster.Service) bool {
-	p := s.Spec.TaskTemplate.RestartPolicy
+// MayEnd reports whether a restart policy ever leaves a replica without a task.
+func MayEnd(p *swarm.RestartPolicy) bool {
 	return p != nil && (p.Condition == swarm.RestartPolicyConditionNone ||
 		p.Condition == swarm.RestartPolicyConditionOnFailure || p.MaxAttempts != nil && *p.MaxAttempts > 0)
 }

@@ -61,7 +61,9 @@ func (x *pass) carryAttempts(t, old *cluster.Task, counts bool) {
 func restarted(t *cluster.Task) bool { return !t.StartAfter.IsZero() }
 
 // usesAttempt reports whether the task's end was its own doing. Only such ends use up the attempts of a restart policy.
-func usesAttempt(t *cluster.Task) bool { return endedByItself(t) && t.Status.Message != evictedMessage }
+func usesAttempt(t *cluster.Task) bool {
+	return endedByItself(t) && t.Status.Message != evictedMessage && !t.EndedWithEngine()
+}
 
 // usedAttempt reports whether the task has used up an attempt of its slot: it has ended by itself, and not after the
 // loss of its node.
@@ -154,14 +156,14 @@ func (x *pass) mayBeRunning(t *cluster.Task) bool { return t.Live() && !x.nodes[
 func (x *pass) restartSlot(sl *slot) {
 	var broken *cluster.Task
 	why := ""
-	healthy := false // another wanted task of the present spec continues
+	healthy := false // another wanted task takes over
 	for _, t := range sl.tasks {
 		if !t.Wanted() {
 			continue
 		}
 		reason := x.stopReason(t)
 		if reason == "" {
-			healthy = healthy || !x.outdated(sl.service, t)
+			healthy = healthy || !x.outdated(sl.service, t) || continues(t, x.task(t.Replaces))
 			continue
 		}
 		// If several tasks stopped, the newest is restarted.
@@ -203,6 +205,11 @@ func (x *pass) restartSlot(sl *slot) {
 	}
 }
 
+// continues reports whether t was started with the spec of old to take over from it, as in a start-first drain.
+func continues(t, old *cluster.Task) bool {
+	return old != nil && old.Wanted() && restarted(t) && t.SpecVersion == old.SpecVersion
+}
+
 // whyNoRestart returns why mayRestart refused a task.
 func whyNoRestart(t *cluster.Task) string {
 	policy := t.Spec.RestartPolicy
@@ -224,6 +231,10 @@ func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool
 	}
 	t := x.newTask(sl.service, sl.num)
 	t.Replaces = old.ID
+	if sl.keepsSpecOf(old) {
+		t.Spec, t.SpecVersion, t.Endpoint = old.Spec, old.SpecVersion, old.Endpoint
+		t.ServiceAnnotations, t.RegistryAuth = old.ServiceAnnotations, old.RegistryAuth
+	}
 	delay := time.Duration(0)
 	if ended {
 		// A task that lost its node is replaced without delay, because it took long enough to notice the loss. Swarm
@@ -252,6 +263,14 @@ func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool
 	x.recordFor(Restart, sl.service, t.ID, why)
 	sl.tasks = append([]*cluster.Task{t}, sl.tasks...)
 	return true
+}
+
+// keepsSpecOf reports whether the replacement of old gets the spec of old. While an update is paused, a replica that
+// only has to leave its node does not change to the version that has failed. The two specs must agree on the volume,
+// because the present one decides where the replica may run.
+func (s *service) keepsSpecOf(old *cluster.Task) bool {
+	return paused(s.obj) && !s.mode.job() && !usesAttempt(old) && s.diffOf(old).different &&
+		localVolume(old.Spec.ContainerSpec) == localVolume(s.obj.Spec.TaskTemplate.ContainerSpec)
 }
 
 // release lets held-back tasks run whose restart delay has passed and whose predecessor has stopped.

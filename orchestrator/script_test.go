@@ -158,6 +158,9 @@ func (s *sim) command(f []string) (string, error) {
 		if verb == "fail" {
 			state, err = swarm.TaskStateFailed, "task: non-zero exit (1)"
 		}
+		if len(args) > 1 { // with its engine
+			err = cluster.EndedWithEngineText
+		}
 		if !s.end(name, slot, state, err) {
 			return "", fmt.Errorf("no running task %s", args[0])
 		}
