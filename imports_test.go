@@ -88,7 +88,7 @@ var mayImport = map[string][]string{
 		"internal/inputfile", "internal/imagepin",
 		"cmd/miniswarm/compose", "simulate", "internal/recording", "internal/scenario", "internal/protoconflict",
 		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup", "ui",
-		"internal/jobschedule",
+		"internal/jobschedule", "orchestrator",
 	},
 	"ui": {
 		"cluster", "scheduler", "orchestrator", "simulate", "internal/recording", "internal/scenario",

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -25,7 +26,8 @@ type serviceView struct {
 	Image   string `json:"image"`
 	Mode    string `json:"mode"`
 	Wanted  int    `json:"wanted"`
-	Running int    `json:"running"` // for a job, also the completed tasks of this run
+	Running int    `json:"running"` // also the completed tasks of a job's run, and those that are done
+	Done    int    `json:"done"`    // tasks that have done their work, as a migration has
 	Updated int    `json:"updated"`
 	Update  string `json:"update"`
 	// Problem says why replicas are missing.
@@ -64,11 +66,12 @@ func (m *moment) serviceView(s *cluster.Service) serviceView {
 			}
 		case v.Problem != "" || t.Status.Err == "":
 		case state == "waiting" || state == "starting":
-			v.Problem = simulate.TaskName(m.snap, t) + " waits: " + t.Status.Err
+			v.Problem = waitText(simulate.TaskName(m.snap, t), t.Status.Err)
 		case state == "failed" && m.onMap(t):
 			v.Problem = simulate.TaskName(m.snap, t) + " failed: " + t.Status.Err
 		}
 	}
+	v.addEnded(m.snap, s)
 	var wanted *uint64
 	switch mode := s.Spec.Mode; {
 	case mode.Replicated != nil:
@@ -87,6 +90,35 @@ func (m *moment) serviceView(s *cluster.Service) serviceView {
 		v.Problem = s.UpdateStatus.Message
 	}
 	return v
+}
+
+// addEnded counts the replicas that have ended for good.
+func (v *serviceView) addEnded(snap *cluster.Snapshot, s *cluster.Service) {
+	ended := orchestrator.EndedReplicas(snap, s)
+	for _, t := range slices.Concat(ended.Done, ended.GivenUp) {
+		if !t.Wanted() {
+			v.Wanted++
+		}
+	}
+	for _, t := range ended.Done {
+		v.Done++
+		v.Running++
+		if !outdated(s, t) {
+			v.Updated++
+		}
+	}
+	if len(ended.GivenUp) > 0 {
+		t := ended.GivenUp[0]
+		v.Problem = simulate.TaskName(snap, t) + " was given up: " + orchestrator.WhyGivenUp(t)
+	}
+}
+
+// waitText says why a task waits. Some reasons begin with that word themselves.
+func waitText(task, reason string) string {
+	if strings.HasPrefix(reason, "waits ") {
+		return task + " " + reason
+	}
+	return task + " waits: " + reason
 }
 
 // imageOf returns the image of a service without its digest, if it also has a tag.

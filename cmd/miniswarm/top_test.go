@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/scenario"
 )
 
@@ -104,5 +107,29 @@ func TestWatchPrintsTheListAgainWhenItChanges(t *testing.T) {
 	})
 	if got := strings.Join(lists, ""); code != 0 || got != "vm1\nvm2\nvm3\n\nvm1\n\n" {
 		t.Errorf("code %d, %q", code, got)
+	}
+}
+
+func TestTopTellsCompletedFromGivenUp(t *testing.T) {
+	for state, want := range map[swarm.TaskState][]string{
+		swarm.TaskStateComplete: {"migrate 0/1 (1 complete)", "No problems."},
+		swarm.TaskStateShutdown: {"migrate.1 was given up: task shutdown"},
+	} {
+		svc, task := &cluster.Service{}, &cluster.Task{}
+		svc.ID, svc.Spec.Name, svc.Spec.Mode.Replicated = "id", "migrate", &swarm.ReplicatedService{Replicas: new(uint64(1))}
+		svc.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+		task.ID, task.ServiceID, task.Slot, task.Spec = "task", svc.ID, 1, svc.Spec.TaskTemplate
+		task.ServiceAnnotations, task.DesiredState, task.Status.State = svc.Spec.Annotations, swarm.TaskStateShutdown, state
+		store, changes := cluster.NewState(), []cluster.Change{cluster.CreateOf(svc), cluster.CreateOf(task)}
+		if _, err := store.Apply(&cluster.Txn{Changes: changes}, 1); err != nil {
+			t.Fatal(err)
+		}
+		var view topView
+		view.frame.Snapshot = store.Snapshot()
+		for _, part := range want {
+			if text := view.text(time.Now(), 120, 23); !strings.Contains(text, part) {
+				t.Errorf("want %q in:\n%s", part, text)
+			}
+		}
 	}
 }

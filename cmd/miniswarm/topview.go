@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -135,6 +136,9 @@ func (v *topView) legend(services []*cluster.Service, letters map[string]byte, w
 			wanted = *r.Replicas
 		}
 		item := fmt.Sprintf("%c %s %d/%d", letters[s.ID], s.Spec.Name, running, wanted)
+		if done := len(orchestrator.EndedReplicas(v.frame.Snapshot, s).Done); done > 0 {
+			item += fmt.Sprintf(" (%d complete)", done)
+		}
 		if u := s.UpdateStatus; u != nil && u.State != swarm.UpdateStateCompleted {
 			item += " (" + strings.ReplaceAll(string(u.State), "_", " ") + ")"
 		}
@@ -264,6 +268,8 @@ func (v *topView) problems(nodes []scheduler.NodeUsage, services []*cluster.Serv
 		if t := v.latestFailure(s, now); t != nil {
 			found = append(found, fmt.Sprintf("%s: %s on %s %s ago: %s", simulate.TaskName(snap, t), t.Status.State,
 				simulate.NodeName(snap, t.NodeID), max(0, now.Sub(t.UpdatedAt)).Round(time.Second), t.Status.Err))
+		} else if givenUp := orchestrator.EndedReplicas(snap, s).GivenUp; len(givenUp) > 0 {
+			found = append(found, simulate.TaskName(snap, givenUp[0])+" was given up: "+orchestrator.WhyGivenUp(givenUp[0]))
 		}
 	}
 	return found

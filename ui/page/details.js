@@ -86,7 +86,7 @@ function nodeView(node) {
 function serviceView(details) {
   const { service, tasks, failures } = details;
   const { id, wanted, running, updated } = service;
-  const verb = service.mode.endsWith('job') ? 'running or complete' : 'running';
+  const verb = service.mode.endsWith('job') || service.done ? 'running or complete' : 'running';
   return [
     h('p.context', {}, swatch(service.color), service.mode),
     h('h2', {}, service.name),

@@ -46,6 +46,7 @@
  * @property {string} image
  * @property {string} mode
  * @property {number} wanted
+ * @property {number} done
  * @property {number} running
  * @property {number} updated
  * @property {string} update

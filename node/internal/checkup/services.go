@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // maxServices is how many services are named for each kind of failure.
@@ -26,12 +27,16 @@ func Services(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		if u := s.UpdateStatus; u != nil {
 			advice := "1. Find the reason: 'miniswarm service ps " + name + "'. " +
 				"2. Correct it with a new update, such as 'miniswarm service update --image IMAGE " + name + "'"
-			switch u.State {
-			case swarm.UpdateStatePaused:
+			switch {
+			case u.State == swarm.UpdateStatePaused && s.JobStatus != nil: // a job has no update to undo
+				paused = append(paused, doctor.Bad(check,
+					"Find the reason: 'miniswarm service ps "+name+"' and 'miniswarm service logs "+name+"'.",
+					"%s: %s", name, u.Message))
+			case u.State == swarm.UpdateStatePaused:
 				paused = append(paused, doctor.Bad(check,
 					advice+", or undo the paused update: 'miniswarm service rollback "+name+"'.",
 					"the update of %s is paused%s", name, whyPaused("update", u.Message)))
-			case swarm.UpdateStateRollbackPaused:
+			case u.State == swarm.UpdateStateRollbackPaused:
 				paused = append(paused, doctor.Bad(check, advice+".",
 					"the rollback of %s is paused%s", name, whyPaused("rollback", u.Message)))
 			}
@@ -86,16 +91,26 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f docto
 	if r := s.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
 		want = int(*r.Replicas)
 	}
+	ended := orchestrator.EndedReplicas(snap, s)
+	if s.Spec.Mode.Global != nil {
+		want += len(ended.GivenUp)
+	} else {
+		want -= len(ended.Done)
+	}
 	if well >= want {
 		return doctor.Finding{}, true
+	}
+	name := s.Spec.Name
+	advice := "Find the reason: 'miniswarm service explain " + name + "' and 'miniswarm service logs " + name + "'."
+	if len(ended.GivenUp) > 0 {
+		return doctor.Bad("services", advice+" Then try again: 'miniswarm service update "+name+"'.",
+			"%s: %d of %d tasks run; %s given up: %s", name, running, want, count(len(ended.GivenUp), "replica"),
+			orchestrator.WhyGivenUp(ended.GivenUp[0])), false
 	}
 	if problem = cmp.Or(problem, gaveUp); problem != "" {
 		problem = "; " + problem
 	}
-	name := s.Spec.Name
-	return doctor.Bad("services",
-		"Find the reason: 'miniswarm service explain "+name+"' and 'miniswarm service logs "+name+"'.",
-		"%s: %d of %d tasks run%s", name, running, want, problem), false
+	return doctor.Bad("services", advice, "%s: %d of %d tasks run%s", name, running, want, problem), false
 }
 
 // limit shortens a long list of findings of one kind.

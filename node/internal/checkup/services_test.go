@@ -2,6 +2,7 @@ package checkup
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,5 +60,43 @@ func TestServicesThatKeepFailing(t *testing.T) {
 		if fs := Services(snapshot(t, now.Add(-c.age), changes...), now); !has(fs, "services", level, c.says) {
 			t.Errorf("%s: %+v", c.name, fs)
 		}
+	}
+}
+
+func TestServicesThatHaveEnded(t *testing.T) {
+	for _, c := range []struct {
+		global bool
+		state  swarm.TaskState
+		level  doctor.Level
+		says   string
+	}{
+		{false, swarm.TaskStateComplete, doctor.Ok, "runs as declared"},
+		{true, swarm.TaskStateComplete, doctor.Ok, "runs as declared"},
+		{false, swarm.TaskStateFailed, doctor.Warning, "1 replica given up: task failed; not restarted: restart condition"},
+		{true, swarm.TaskStateFailed, doctor.Warning, "0 of 1 tasks run; 1 replica given up"},
+	} {
+		s, task, node := &cluster.Service{}, &cluster.Task{}, &cluster.Node{}
+		s.ID, s.Spec.Name, node.ID = "migrate", "migrate", "node"
+		s.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+		s.Spec.Mode.Global = &swarm.GlobalService{}
+		if !c.global {
+			s.Spec.Mode, task.Slot = swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(1))}}, 1
+		}
+		task.ID, task.ServiceID, task.NodeID, task.Spec = "task", s.ID, node.ID, s.Spec.TaskTemplate
+		task.DesiredState, task.Status.State = swarm.TaskStateShutdown, c.state
+		snap := snapshot(t, now, cluster.CreateOf(s), cluster.CreateOf(task), cluster.CreateOf(node))
+		if fs := Services(snap, now); !has(fs, "services", c.level, c.says) {
+			t.Errorf("%+v: %+v", c, fs)
+		}
+	}
+}
+
+func TestFailedJobIsNoPausedUpdate(t *testing.T) {
+	s := &cluster.Service{}
+	s.ID, s.Spec.Name, s.Spec.Mode.ReplicatedJob, s.JobStatus = "job", "backup", &swarm.ReplicatedJob{}, &swarm.JobStatus{}
+	s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "the job failed: 0 of 1 completed"}
+	fs := Services(snapshot(t, now, cluster.CreateOf(s)), now)
+	if !has(fs, "services", doctor.Warning, "backup: the job failed") || strings.Contains(fmt.Sprint(fs), "rollback") {
+		t.Errorf("%+v", fs)
 	}
 }

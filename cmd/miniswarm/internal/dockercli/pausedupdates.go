@@ -53,7 +53,7 @@ func printPausedUpdates(ctx context.Context, dc command.Cli, list *cobra.Command
 	for _, svc := range services {
 		printPausedUpdate(dc.Err(), svc)
 	}
-	return nil
+	return printGivenUp(ctx, dc, services)
 }
 
 func printPausedUpdate(w io.Writer, svc swarm.Service) {

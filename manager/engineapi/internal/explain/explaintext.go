@@ -23,6 +23,7 @@ func (e *Explainer) compactText(svc *cluster.Service, s *Service) string {
 		Count(len(s.Tasks)+s.Omitted, "task"))
 	e.writeJob(&b, svc)
 	writeUpdate(&b, svc)
+	writeEnded(&b, e.snap, svc)
 	width := 0
 	for i := range s.Tasks {
 		width = max(width, len(e.shortName(&s.Tasks[i])))
@@ -46,6 +47,7 @@ func (e *Explainer) fullText(svc *cluster.Service, s *Service) string {
 	if writeUpdate(&b, svc) {
 		b.WriteByte('\n')
 	}
+	writeEnded(&b, e.snap, svc)
 	for i := range s.Tasks {
 		text := s.Tasks[i].Text
 		if s.Next != nil || i > 0 { // the tables are nearly the same for all tasks, so they are shown once
@@ -147,6 +149,9 @@ func (e *Explainer) writeTaskLine(b *strings.Builder, shown *Task, width int) {
 		}
 		b.WriteByte('\n')
 	}
+	if role := handoverRole(e.snap, t); role != "" {
+		fmt.Fprintf(b, "    %s\n", role)
+	}
 	if replaces := e.replacement(t, shown.Recorded); replaces != "" {
 		fmt.Fprintf(b, "    %s\n", replaces)
 	}
@@ -159,7 +164,7 @@ func (e *Explainer) writeTaskLine(b *strings.Builder, shown *Task, width int) {
 func (e *Explainer) whyThere(t *cluster.Task, recorded []orchestrator.Decision) (why string) {
 	for i := range recorded {
 		if d := &recorded[i]; d.Kind == orchestrator.Place && d.Placement != nil {
-			why = Choice(d.Placement, t.NodeID, t.Spec.Placement)
+			why = besideOldTask(e.snap, t, Choice(d.Placement, t.NodeID, t.Spec.Placement))
 		} else if d.Kind == orchestrator.Place && len(t.Labels) > 0 {
 			why = d.Reason // a volume or a rebalance left no choice
 		}
@@ -171,6 +176,9 @@ func (e *Explainer) whyThere(t *cluster.Task, recorded []orchestrator.Decision) 
 func (e *Explainer) taskText(t *cluster.Task, shown *Task) string {
 	var b strings.Builder
 	e.writeState(&b, t)
+	if role := handoverRole(e.snap, t); role != "" {
+		fmt.Fprintf(&b, "This is %s.\n", role)
+	}
 	if failed := e.earlierFailures(t); failed != "" {
 		fmt.Fprintf(&b, "%s\n", failed)
 	}
@@ -238,7 +246,7 @@ func (e *Explainer) writeRecorded(b *strings.Builder, t *cluster.Task, ds []orch
 func (e *Explainer) decisionText(d *orchestrator.Decision, t *cluster.Task) string {
 	if d.Kind == orchestrator.Place && d.Placement != nil {
 		if why := Choice(d.Placement, t.NodeID, t.Spec.Placement); why != "" {
-			return fmt.Sprintf("scheduled on %s: %s", objects.NodeName(e.snap, t.NodeID), why)
+			return fmt.Sprintf("scheduled on %s: %s", objects.NodeName(e.snap, t.NodeID), besideOldTask(e.snap, t, why))
 		}
 		return fmt.Sprintf("scheduled on %s: %s", objects.NodeName(e.snap, t.NodeID), d.Reason)
 	}

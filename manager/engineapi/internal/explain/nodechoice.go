@@ -11,6 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
+// chosenBecause begins the reasons that count the tasks of a node.
+const chosenBecause = "chosen because that node "
+
 // Choice says why the scheduler has chosen a node for a task: "no other node was suitable". It returns "" if the
 // decision does not say so.
 func Choice(d *scheduler.Decision, nodeID string, p *swarm.Placement) string {
@@ -51,9 +54,9 @@ func choice(d *scheduler.Decision, nodeID string, p *swarm.Placement, has string
 	case slices.ContainsFunc(d.RunnersUp, fewer):
 		return "the service failed less often there than on other nodes"
 	case chosen.ServiceTasks == 0:
-		return "chosen because that node " + has + " no active task of this service"
+		return chosenBecause + has + " no active task of this service"
 	}
-	return fmt.Sprintf("chosen because that node %s the fewest tasks of this service (%d)", has, chosen.ServiceTasks)
+	return fmt.Sprintf("%s%s the fewest tasks of this service (%d)", chosenBecause, has, chosen.ServiceTasks)
 }
 
 // spreadLabels returns the node labels over which the tasks of a service are to be spread.

@@ -1,0 +1,65 @@
+package dockercli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+// printGivenUp names the services with replicas that are not restarted any more, on standard error. In a list of
+// services they look as if they were still starting.
+func printGivenUp(ctx context.Context, dc command.Cli, services []swarm.Service) error {
+	services = slices.DeleteFunc(slices.Clone(services), func(svc swarm.Service) bool {
+		return svc.JobStatus != nil || !orchestrator.MayEnd(svc.Spec.TaskTemplate.RestartPolicy)
+	})
+	if len(services) == 0 {
+		return nil
+	}
+	filter := filterOf()
+	for _, svc := range services {
+		filter.Add("service", svc.ID)
+	}
+	tasks, err := dc.Client().TaskList(ctx, swarm.TaskListOptions{Filters: filter})
+	if err != nil {
+		return nil // the list is printed; a service may have been removed since
+	}
+	byService := make(map[string][]swarm.Task)
+	for _, t := range tasks {
+		byService[t.ServiceID] = append(byService[t.ServiceID], t)
+	}
+	for _, svc := range services {
+		if givenUp := givenUpReplicas(svc, byService[svc.ID]); len(givenUp) > 0 {
+			which := "1 replica was"
+			if len(givenUp) > 1 {
+				which = fmt.Sprint(len(givenUp), " replicas were")
+			}
+			fmt.Fprintf(dc.Err(), "%s: %s given up: %s\n  To try again:             miniswarm service update %[1]s\n",
+				svc.Spec.Name, which, withoutControls(orchestrator.WhyGivenUp(givenUp[0])))
+		}
+	}
+	return nil
+}
+
+// givenUpReplicas returns the last task of each slot that has no successor and has not done its work. A restart
+// creates the successor at the moment at which it tells the task to shut down.
+func givenUpReplicas(svc swarm.Service, tasks []swarm.Task) (givenUp []*cluster.Task) {
+	wanted := make(map[string]bool)
+	for _, t := range tasks {
+		wanted[slotOf(t)] = wanted[slotOf(t)] || (&cluster.Task{Task: t}).Wanted()
+	}
+	for _, t := range newestBySlot(tasks) {
+		last := &cluster.Task{Task: t, Endpoint: &svc.Endpoint}
+		// A global service wants no task on a node that is drained or down.
+		stopped := svc.Spec.Mode.Global != nil && !hasFailed(t) && t.Status.State != swarm.TaskStateComplete
+		if t.DesiredState == swarm.TaskStateShutdown && !wanted[slotOf(t)] && !stopped && !orchestrator.Done(last) {
+			givenUp = append(givenUp, last)
+		}
+	}
+	return givenUp
+}
