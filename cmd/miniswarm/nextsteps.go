@@ -8,8 +8,6 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 )
 
-const upgradeForHostAddress = "The managers are too old for a port with a host address. Upgrade miniswarm on them."
-
 // nextSteps say what to do about refusals of the daemon that do not say it themselves. Refusal is a part of the
 // daemon's text.
 var nextSteps = []struct{ refusal, step string }{
@@ -157,8 +155,6 @@ var nextSteps = []struct{ refusal, step string }{
 			"TARGET_PORT is the container's port, as in 80 or 53/udp; 'miniswarm service ls' shows it after the arrow.",
 	},
 	{"duplicate published ports provided", "Publish each port only once per protocol."},
-	{"invalid protocol value 'tcp@", upgradeForHostAddress},
-	{"invalid protocol value 'udp@", upgradeForHostAddress},
 	{"can't be used with dnsrr mode", "Publish the port with mode=host, or use the endpoint mode vip."},
 	{
 		"Service cannot be explicitly attached to the ingress network",
@@ -252,6 +248,10 @@ var patternSteps = []struct {
 		regexp.MustCompile(`external CA corresponding to the current CA certificate$`), // none would be left
 		"The managers do not have the root key, so only the external CA can sign certificates.\n" +
 			"First switch to the cluster's own CA with 'miniswarm ca --rotate', then repeat this command.",
+	},
+	{
+		regexp.MustCompile(`invalid protocol value '(?:tcp|udp|sctp)@[0-9a-f.:]+'`),
+		"The managers are too old for a port with a host address. Upgrade miniswarm on them.",
 	},
 	{
 		regexp.MustCompile(`port '(\d+)' is already in use by service '([^']+)' \S+ as a host-published port`),

@@ -30,9 +30,6 @@ func TestNoIgnoredKeyConfines(t *testing.T) {
 	}
 	for _, k := range Keys {
 		name := strings.ReplaceAll(strings.TrimPrefix(k.Path, "services.*."), ".[]", "[]")
-		if name == "ports[].host_ip" {
-			continue
-		}
 		if isListed := slices.Contains(classified, name); isListed != (k.Support == Ignored) {
 			t.Errorf("%s is %s; listed as confining nothing: %t", name, k.Support, isListed)
 		}

@@ -13,6 +13,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 const defaultNetwork = "default"
@@ -222,14 +224,17 @@ func (c *converter) attachments() (out []swarm.NetworkAttachmentConfig) {
 }
 
 func (c *converter) endpoint() *swarm.EndpointSpec {
-	ports := each(c.Ports, func(p model.ServicePortConfig) swarm.PortConfig {
-		return swarm.PortConfig{
-			TargetPort: p.Target, PublishedPort: portNumber(p.Published),
-			Protocol: swarm.PortConfigProtocol(p.Protocol), PublishMode: swarm.PortConfigPublishMode(p.Mode),
-		}
-	})
+	ports := each(c.Ports, portConfig)
 	sortBy(ports, func(p swarm.PortConfig) uint32 { return p.PublishedPort })
 	return &swarm.EndpointSpec{Mode: swarm.ResolutionMode(strings.ToLower(c.Deploy.EndpointMode)), Ports: ports}
+}
+
+func portConfig(normalized model.ServicePortConfig) swarm.PortConfig {
+	addr, _ := cluster.ParseHostAddress(normalized.HostIP)
+	return cluster.WithHostAddress(swarm.PortConfig{
+		TargetPort: normalized.Target, PublishedPort: portNumber(normalized.Published),
+		Protocol: swarm.PortConfigProtocol(normalized.Protocol), PublishMode: swarm.PortConfigPublishMode(normalized.Mode),
+	}, addr)
 }
 
 func portNumber(normalized string) uint32 {

@@ -54,7 +54,6 @@ const (
 	noModels           = "models are not supported"
 	automaticAddresses = "the cluster assigns addresses"
 	ownMACAddress      = "each task gets its own MAC address"
-	openOnAllAddresses = "a published port is open on every address of every node"
 	pulledIfMissing    = "the tag is resolved at deployment, and a node pulls that image only if it lacks it"
 	ifNodeAllows       = "only on nodes that allow it: `miniswarm node update --allow`"
 	fromEnvironment    = "content from an environment variable of the shell that runs `stack deploy`"
@@ -83,7 +82,8 @@ var Keys = []Key{
 	newKey("services.*.healthcheck", Honoured, "`start_interval` needs Docker Engine 25"),
 	newKey("services.*.logging", Honoured, ""),
 	newKey("services.*.networks", Honoured, "with `aliases` and `driver_opts`"),
-	newKey("services.*.ports", Honoured, "short and long form; every port of a `published` range is opened"),
+	newKey("services.*.ports", Honoured, "short and long form; every port of a `published` range is opened; "+
+		"a port with a [host address](services.md#ports-on-one-address) is open on that address only"),
 	newKey("services.*.volumes", Honoured, "short and long form"),
 	newKey("services.*.secrets", Honoured, "`mode` may be a string of octal digits"),
 	newKey("services.*.configs", Honoured, "`mode` may be a string of octal digits"),
@@ -179,7 +179,6 @@ var Keys = []Key{
 	newKey("services.*.ipc", Refused, removeIt),
 	newKey("services.*.umask", Refused, "set the umask in the container's command"),
 
-	newKey("services.*.ports.[].host_ip", Ignored, openOnAllAddresses),
 	newKey("services.*.ports.[].name", Ignored, describesPort),
 	newKey("services.*.ports.[].app_protocol", Ignored, describesPort),
 	newKey("services.*.volumes.[].bind.create_host_path", Ignored, "create the source path on each node yourself"),

@@ -213,13 +213,11 @@ func fileReferences[T model.ServiceSecretConfig | model.ServiceConfigObjConfig](
 
 // ports returns one item for each published port.
 func (c *service) ports() (out []model.ServicePortConfig) {
-	index := make(map[string]int) // in out, by published port and protocol
+	index := make(map[string][]int) // in out, by published port and protocol
 	seen := make(map[uint64]bool)
 	for _, p := range c.Ports {
-		if p.HostIP != "" && p.HostIP != "::" {
-			if at := c.item("ports", p.HostIP); !strings.HasSuffix(at.path, "host_ip") { // the long form has its note
-				c.stack.note(at, "the address "+p.HostIP+" is ignored: "+openOnAllAddresses)
-			}
+		if _, err := cluster.ParseHostAddress(p.HostIP); err != nil {
+			c.fail(c.item("ports", p.HostIP), "%v", err)
 		}
 		first, last, err := nat.ParsePortRange(cmp.Or(p.Published, "0"))
 		if err != nil {
@@ -232,19 +230,37 @@ func (c *service) ports() (out []model.ServicePortConfig) {
 			if n == 0 {
 				key += fmt.Sprint(p.Target)
 			}
-			// A cluster publishes a port once, on all addresses, so the later item wins.
-			i, ok := index[key]
-			if ok && (out[i].Target == p.Target || c.isMerged("ports")) {
-				out[i] = p
+			if i := slices.IndexFunc(index[key], func(i int) bool { return c.replacesPort(p, out[i]) }); i >= 0 {
+				earlier := &out[index[key][i]]
+				both := bothVersions(*earlier, p)
+				if *earlier = p; both {
+					earlier.HostIP = ""
+				}
 				continue
 			}
-			if !ok && seen[n] && len(c.stack.findAll("services", c.Name)) > 1 {
+			if index[key] == nil && seen[n] && len(c.stack.findAll("services", c.Name)) > 1 {
 				c.noteKeptPort(n)
 			}
-			index[key], seen[n], out = len(out), true, append(out, p)
+			index[key], seen[n], out = append(index[key], len(out)), true, append(out, p)
 		}
 	}
 	return out
+}
+
+// replacesPort reports whether an item takes the place of an earlier one with the same published port and protocol. A
+// cluster publishes a port once on each address. It refuses other items that overlap.
+func (c *service) replacesPort(later, earlier model.ServicePortConfig) bool {
+	a, b := portConfig(later), portConfig(earlier)
+	merged := c.isMerged("ports")
+	if cluster.HostAddress(a) == cluster.HostAddress(b) || bothVersions(later, earlier) {
+		return later.Target == earlier.Target || merged
+	}
+	return merged && later.HostIP != "::" && cluster.PortsOverlap(a, b)
+}
+
+// bothVersions reports whether one item has the host address 0.0.0.0 and the other ::.
+func bothVersions(a, b model.ServicePortConfig) bool {
+	return min(a.HostIP, b.HostIP) == "0.0.0.0" && max(a.HostIP, b.HostIP) == "::"
 }
 
 // noteKeptPort says, once for each file, that several ports with the same published number stay. 0 is no number.

@@ -25,7 +25,7 @@ func (d *document) scan(e entry, r *rule, path []string, pattern string) error {
 	if n.Tag == "!reset" {
 		return nil
 	}
-	if key := keysByPath[pattern]; key != nil && key.Support == Ignored && (e.key != "host_ip" || n.Value != "::") {
+	if key := keysByPath[pattern]; key != nil && key.Support == Ignored {
 		s.note(at, "ignored: "+key.Explanation)
 	}
 	if n.Kind == yaml.ScalarNode && !isNull(n) {

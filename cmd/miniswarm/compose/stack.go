@@ -83,6 +83,9 @@ func (s *Stack) Adjust(service string, spec *swarm.ServiceSpec) {
 	if svc.NetworkMode != "" {
 		spec.TaskTemplate.Networks = own.attachments()
 	}
+	if slices.ContainsFunc(svc.Ports, func(p model.ServicePortConfig) bool { return p.HostIP != "" }) {
+		spec.EndpointSpec = own.endpoint()
+	}
 	for _, m := range each(svc.Volumes, own.mount) {
 		if i := slices.IndexFunc(c.Mounts, func(o mount.Mount) bool { return o.Target == m.Target }); i >= 0 {
 			c.Mounts[i].BindOptions, c.Mounts[i].TmpfsOptions = m.BindOptions, m.TmpfsOptions

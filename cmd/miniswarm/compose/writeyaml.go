@@ -67,6 +67,11 @@ func (c *service) completeOutput(n *yaml.Node) {
 	if c.hasEmptyCommand() {
 		getOrAdd(n, "command").Kind = yaml.SequenceNode
 	}
+	for i, item := range get(n, "ports").Content {
+		if addr := c.Ports[i].HostIP; addr != "" {
+			*getOrAdd(item, "host_ip") = *textNode(addr)
+		}
+	}
 	for i, item := range get(n, "volumes").Content {
 		if recursive := orZero(c.Volumes[i].Bind).Recursive; recursive != "" {
 			*getOrAdd(getOrAdd(item, "bind"), "recursive") = *textNode(recursive)

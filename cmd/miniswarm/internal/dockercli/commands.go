@@ -74,6 +74,7 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 			if sub.Name() == "create" {
 				scheduleMakesAJob(sub)
 			}
+			acceptHostAddresses(rc, sub)
 			acceptIDsForRemoval(rc, sub)
 			waitForConvergence(rc, sub)
 			if sub.Name() == "create" {
@@ -87,6 +88,7 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 		case "logs":
 			adaptLogs(rc, sub)
 		case "ls":
+			showHostAddresses(rc, sub)
 			listPausedUpdates(rc, sub)
 		case "rm":
 			adaptRemove(rc, sub, waitForServices)
@@ -100,6 +102,7 @@ func adaptStack(rc *recordingCLI, cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		switch sub.Name() {
 		case "services":
+			showHostAddresses(rc, sub)
 			listPausedUpdates(rc, sub)
 		case "rm":
 			describeFailedRemovals(rc, sub)
