@@ -181,10 +181,6 @@ var nextSteps = []struct{ refusal, step string }{
 		"is in use by task",
 		"Try again when that task has stopped. If it is a container from 'docker run', stop or disconnect it.",
 	},
-	{
-		"could not find the corresponding predefined swarm network",
-		"Services cannot use the network none. Leave it out, or use an overlay network created with --internal.",
-	},
 	{"ipam configuration: invalid subnet", "Write the subnet as in 10.20.0.0/24."},
 	{"ipam configuration: invalid range", "Write the range as a part of the subnet, as in 10.20.0.128/25."},
 	{"ipam configuration: invalid gateway", "Use an address in the subnet, as in 10.20.0.1."},

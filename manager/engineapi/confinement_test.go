@@ -1,9 +1,12 @@
 package engineapi
 
 import (
+	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
@@ -68,5 +71,35 @@ func TestNameServersAreAddresses(t *testing.T) {
 		if a := w.do("GET", path, nil); strings.Contains(a.body, ":53\"") || !strings.Contains(a.body, "192.0.2.1") {
 			t.Errorf("%s: %+v", path, a)
 		}
+	}
+
+	for _, want := range []int{2, 1} { // scaling replaces no task; the next update removes what is hidden
+		seen := must[swarm.Service](w, 200, "GET", "/services/web", nil)
+		seen.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(3))}
+		path := fmt.Sprint("/services/web/update?version=", seen.Version.Index)
+		must[swarm.ServiceUpdateResponse](w, 200, "POST", path, seen.Spec)
+		got := w.control.snapshot().Service("WEB").Spec.TaskTemplate.ContainerSpec.DNSConfig.Nameservers
+		if len(got) != want {
+			t.Errorf("stored %v, want %d name servers", got, want)
+		}
+	}
+}
+
+func TestOldAPIVersionsKeepWhatConfines(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.control.put(t, aCluster()...)
+	spec := serviceSpec("web")
+	c := spec.TaskTemplate.ContainerSpec
+	c.CapabilityDrop, c.CapabilityAdd = []string{"ALL"}, []string{"CAP_CHOWN"}
+	c.Ulimits = []*container.Ulimit{{Name: "nproc", Soft: 1, Hard: 1}}
+	profile := &swarm.SeccompOpts{Mode: swarm.SeccompModeCustom, Profile: []byte("{}")}
+	c.Privileges = &swarm.Privileges{NoNewPrivileges: true, Seccomp: profile}
+	spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Limits: &swarm.Limit{Pids: 9}}
+	must[swarm.ServiceCreateResponse](w, 201, "POST", "/v1.40/services/create", spec)
+	got := w.control.snapshot().ServiceNamed("web").Spec.TaskTemplate
+	c.Isolation, c.Image = got.ContainerSpec.Isolation, got.ContainerSpec.Image
+	if !reflect.DeepEqual(got.ContainerSpec, c) || got.Resources.Limits.Pids != 9 {
+		t.Errorf("stored %+v with %+v", got.ContainerSpec, got.Resources.Limits)
 	}
 }

@@ -203,7 +203,8 @@ func (d *deployment) noteOldEngine(services []swarm.ServiceSpec) {
 		}
 		p := c.Privileges
 		note(c.Healthcheck != nil && c.Healthcheck.StartInterval != 0, "healthcheck.start_interval", "1.44", 25)
-		note(p.NoNewPrivileges || p.Seccomp != nil || p.AppArmor != nil, "security_opt", "1.44", 25)
+		isUnconfined := p.AppArmor != nil || p.Seccomp != nil && p.Seccomp.Mode == swarm.SeccompModeUnconfined
+		note(isUnconfined, "security_opt", "1.44", 25)
 		note(c.OomScoreAdj != 0, "oom_score_adj", "1.46", 27)
 	}
 }

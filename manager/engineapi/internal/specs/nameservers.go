@@ -2,6 +2,7 @@ package specs
 
 import (
 	"net/netip"
+	"reflect"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -42,13 +43,15 @@ func WithValidNameservers(t swarm.TaskSpec) swarm.TaskSpec {
 	return t
 }
 
-// KeepHiddenNameservers gives an update the stored name servers, if it has sent back those that clients see. Otherwise
-// even scaling would replace the tasks.
-func KeepHiddenNameservers(next *swarm.TaskSpec, stored swarm.TaskSpec) {
-	all := nameserversOf(stored.ContainerSpec)
-	seen := nameserversOf(WithValidNameservers(stored).ContainerSpec)
-	if len(all) != len(seen) && next.ContainerSpec.DNSConfig != nil && slices.Equal(nameserversOf(next.ContainerSpec), seen) {
-		*next = withNameservers(*next, all)
+// keepHiddenNameservers keeps the stored name servers in an update that scales, and has sent back those that clients
+// see. Otherwise scaling would replace the tasks. Any other update removes the hidden ones.
+func keepHiddenNameservers(next *swarm.ServiceSpec, stored swarm.ServiceSpec) {
+	all := nameserversOf(stored.TaskTemplate.ContainerSpec)
+	if slices.ContainsFunc(all, isNoAddress) && !reflect.DeepEqual(next.Mode, stored.Mode) {
+		c, seen := next.TaskTemplate.ContainerSpec, WithValidNameservers(stored.TaskTemplate).ContainerSpec
+		if c.DNSConfig != nil && slices.Equal(nameserversOf(c), nameserversOf(seen)) {
+			next.TaskTemplate = withNameservers(next.TaskTemplate, all)
+		}
 	}
 }
 

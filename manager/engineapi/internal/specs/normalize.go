@@ -250,6 +250,7 @@ func notNil[T any](list []*T) []*T {
 }
 
 // dropNewer clears the fields that did not exist in the client's API version, as Docker does (swarm-semantics, 10.5).
+// Those that confine a container stay: a client's version may be old only because its node's engine is.
 func dropNewer(spec *swarm.ServiceSpec, version string) {
 	t := &spec.TaskTemplate
 	c := t.ContainerSpec
@@ -263,16 +264,17 @@ func dropNewer(spec *swarm.ServiceSpec, version string) {
 	}
 	if versions.LessThan(version, "1.44") {
 		if p := c.Privileges; p != nil {
-			p.Seccomp, p.AppArmor, p.NoNewPrivileges = nil, nil, false
+			if p.AppArmor = nil; p.Seccomp != nil && p.Seccomp.Mode != swarm.SeccompModeCustom {
+				p.Seccomp = nil
+			}
 		}
 		if c.Healthcheck != nil {
 			c.Healthcheck.StartInterval = 0
 		}
 	}
 	if versions.LessThan(version, "1.41") {
-		c.CapabilityAdd, c.CapabilityDrop, c.Ulimits = nil, nil, nil
-		if t.Resources != nil && t.Resources.Limits != nil {
-			t.Resources.Limits.Pids = 0
+		if len(c.CapabilityDrop) == 0 { // otherwise the added ones are exceptions from the dropped ones
+			c.CapabilityAdd = nil
 		}
 		spec.Mode.ReplicatedJob, spec.Mode.GlobalJob = nil, nil
 	}

@@ -25,9 +25,6 @@ func (e *UnknownNetworkError) StatusCode() int { return http.StatusInternalServe
 func Resolve(
 	snap *cluster.Snapshot, spec swarm.ServiceSpec, ids cluster.IDs,
 ) (resolved swarm.ServiceSpec, created []cluster.Change, err error) {
-	if err := validateNameservers(spec.TaskTemplate.ContainerSpec); err != nil {
-		return spec, nil, err
-	}
 	if len(spec.TaskTemplate.Networks) == 0 {
 		return spec, nil, nil
 	}
@@ -57,8 +54,7 @@ func Resolve(
 	return spec, created, nil
 }
 
-// IsPredefined reports whether every engine has a network of this name. For none, Swarm and older managers answer
-// "could not find the corresponding predefined swarm network".
+// IsPredefined reports whether every engine has a network of this name.
 func IsPredefined(name string) bool {
 	return name == network.NetworkHost || name == network.NetworkBridge || name == network.NetworkNone
 }

@@ -60,6 +60,7 @@ type Credentials struct {
 // An update that changes nothing keeps the previous specification, so that a rollback still has an effect. So does
 // scaling during a paused update: a rollback must not return to the specification that has failed.
 func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds Credentials) error {
+	keepHiddenNameservers(&spec, svc.Spec)
 	auth := creds.Auth
 	if auth == "" {
 		switch creds.From {

@@ -53,6 +53,7 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 		func() error { return validateRestart(t.RestartPolicy) },
 		func() error { return validatePlacement(t.Placement) },
 		func() error { return validateContainer(t.ContainerSpec) },
+		func() error { return validateNameservers(t.ContainerSpec) },
 		func() error { return validateTemplates(spec) },
 		func() error { return validateRunnable(t.ContainerSpec, current) },
 		func() error { return validateLabels(spec) },
