@@ -17,7 +17,7 @@ type Size struct {
 }
 
 // limit is the most that all files of a stack or scenario may cost together. docs/compose.md states it.
-var limit = Size{Bytes: 32 << 20, Values: 500_000, Variables: 200_000, Files: 2000, marks: 400_000}
+var limit = Size{Bytes: 32 << 20, Values: 500_000, Variables: 100_000, Files: 2000, marks: 400_000}
 
 const (
 	maxDepth = 100

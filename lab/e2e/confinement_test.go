@@ -31,7 +31,7 @@ func TestComposeConfinement(t *testing.T) {
 	}
 	for _, x := range []struct{ service, path, has, lacks string }{
 		{"alone", "/proc/net/dev", "lo:", "eth"},
-		{"alone", "/proc/1/status", "NoNewPrivs:\t1", ""},
+		{"alone", "/proc/1/status", `NoNewPrivs:\t1`, ""},
 		{"alone", "/proc/1/mounts", "/scratch tmpfs ro,", ""},
 		{"alone", "/proc/1/mounts", "mode=700", ""},
 		{"host", "/proc/net/dev", "docker0:", ""},
