@@ -30,8 +30,8 @@
 // is to be shut down, or if a complete list of this node's tasks does not contain the task. Before the first such list
 // the agent removes no unknown container. It never touches containers without this node's label.
 //
-// If the engine does not answer, no task fails. When the engine is back, running containers continue, and the end of
-// the others is reported.
+// If the engine does not answer, the agent tells the leader, and follows the processes of its containers itself. A task
+// fails only if its process has ended.
 //
 // # Differences to Docker Swarm
 //

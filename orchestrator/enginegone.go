@@ -53,3 +53,10 @@ func mayHaveStarted(t *cluster.Task) bool {
 	return t.Status.ContainerStatus != nil && t.Status.ContainerStatus.PID != 0 ||
 		t.JobIteration != nil && policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
 }
+
+// lostWithEngine reports whether the task has ended with an engine that is still gone. Its replacement needs no restart
+// delay: it cannot fail on that node again.
+func (x *pass) lostWithEngine(t *cluster.Task) bool {
+	n := x.nodes[t.NodeID]
+	return t.EndedWithEngine() && !n.lost() && n.obj.EngineGone()
+}

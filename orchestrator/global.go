@@ -62,14 +62,17 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		x.stopUnstartedTasks(sl,
 			fmt.Sprintf("the task needs privileges, devices or GPUs that node %s does not allow", hostname(n)))
 		return
-	case n.paused():
-		// Running tasks stay. Tasks that end are not restarted before the node is active again.
+	case n.paused(), n.obj.EngineGone():
+		// Running tasks stay. Tasks that end are not restarted before the node takes tasks again.
+		format := "%s; node %s is paused, so service %s gets no new task there until it is active"
+		if !n.paused() {
+			format = "%s; node %s has lost its Docker Engine, so service %s gets no new task there until that is back"
+		}
 		for i, t := range sl.tasks {
 			if t.Wanted() && cluster.Terminal(t.Status.State) {
 				sl.tasks[i] = x.shutdown(t)
 				x.recordFor(GiveUp, sl.service, t.ID,
-					fmt.Sprintf("%s; node %s is paused, so service %s gets no new task there until it is active",
-						endReason(t), hostname(n), t.ServiceAnnotations.Name))
+					fmt.Sprintf(format, endReason(t), hostname(n), t.ServiceAnnotations.Name))
 			}
 		}
 		return

@@ -205,7 +205,9 @@ func stoppedFor(old, next *cluster.Task) bool {
 		!restarted(next) && !isRetry(next)
 }
 
-func endedByItself(t *cluster.Task) bool { return hasFailed(t) || hasCompleted(t) }
+func endedByItself(t *cluster.Task) bool {
+	return hasFailed(t) && !t.EndedWithEngine() || hasCompleted(t)
+}
 
 // drainStartFirst replaces the task of a start-first service on a drained node, and reports whether the task may still
 // run. It may not if its replacement finds no node, fails or takes too long: a drain must end.

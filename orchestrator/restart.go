@@ -180,7 +180,8 @@ func (x *pass) restartSlot(sl *slot) {
 		sl.wakeAt(x.startTime(broken))
 		return
 	}
-	ended := cluster.Terminal(broken.Status.State) && broken.Status.State != swarm.TaskStateOrphaned
+	ended := cluster.Terminal(broken.Status.State) && broken.Status.State != swarm.TaskStateOrphaned &&
+		!x.lostWithEngine(broken)
 	if healthy {
 		why += "; this replica has a second task (as during an update or a move), which takes its place"
 	}

@@ -127,6 +127,7 @@ func (x *pass) reconcileSlot(s *service, num int, stored []*cluster.Task) {
 	if s.mode.perNode() {
 		sl.node = x.byNumber[num]
 	}
+	x.withdrawUnstarted(&sl)
 	switch {
 	case s.mode.job():
 		x.reconcileJobSlot(&sl)

@@ -98,7 +98,7 @@ func (sl *slot) failedWithPresentSpec() bool {
 // takesTasks reports whether a new task of the slot could get a node. That of a global service has only one.
 func (x *pass) takesTasks(sl *slot) bool {
 	n := sl.node
-	return n == nil || n.keepsTasks() && !n.paused() && x.meetsConstraints(sl.obj, n)
+	return n == nil || n.keepsTasks() && !n.paused() && !n.obj.EngineGone() && x.meetsConstraints(sl.obj, n)
 }
 
 // openTrials are the trials of a service that have not ended.

@@ -120,6 +120,8 @@ func (x *pass) bookVolumeNode(s *service, t *cluster.Task, n *node) (pl schedule
 		lack = "the node is drained"
 	case n.paused():
 		lack = "the node is paused"
+	case n.obj.EngineGone():
+		lack = "the node's Docker Engine does not answer"
 	case x.volumeInUse(s, t, n):
 		lack = "the previous task is still stopping"
 	default:

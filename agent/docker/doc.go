@@ -29,6 +29,11 @@
 // then inspect their containers. Nothing is polled per container. After an interruption of the event stream all
 // controllers are woken, and the watcher's epoch tells them that they may have missed events.
 //
+// # Without the engine
+//
+// [Presence] knows whether the engine is there. While it is not, controllers poll the processes of their containers
+// ([Processes]), and stop them by signals if they must (withoutengine.go).
+//
 // # Names and labels
 //
 // Containers have Swarm's names (service.slot.task) and labels (com.docker.swarm.*). Networks have the labels

@@ -11,7 +11,8 @@ import (
 // comes first, because 'service ps' shows only 29 characters of an error.
 func outOfMemory(spec swarm.TaskSpec, exit error) error {
 	if r := spec.Resources; r != nil && r.Limits != nil && r.Limits.MemoryBytes > 0 {
-		limit := units.CustomSize("%.4g %s", float64(r.Limits.MemoryBytes), 1024, []string{"B", "KiB", "MiB", "GiB", "TiB"})
+		names := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+		limit := units.CustomSize("%.4g %s", float64(r.Limits.MemoryBytes), 1024, names)
 		return fmt.Errorf("out of memory (limit %s): %w", limit, exit)
 	}
 	return fmt.Errorf("out of memory on its node (the service has no limit): %w", exit)

@@ -104,7 +104,7 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 		default:
 			st, _ := c.Status()
 			if err := c.rt.Processes.Signal(st.ContainerID, c.process.pid, signals[0]); err != nil {
-				return fmt.Errorf("%w, and the container's process cannot be stopped without it: %w", ErrUnavailable, err)
+				return fmt.Errorf("%w, and the container's process cannot be stopped: %w", ErrUnavailable, err)
 			}
 			signals, next, signaled, grace = signals[1:], time.Now().Add(grace), true, engineStopWait
 		}

@@ -90,7 +90,10 @@ func TestTaskEndsWithItsProcessWhileTheEngineIsGone(t *testing.T) {
 			time.Sleep(time.Minute)
 			e.Kill(id)
 		}},
-		"hangs":               {event: func(e *fake.Engine, id string) { e.Hang(); e.Kill(id) }, within: 18 * time.Second},
+		"hangs": {within: 18 * time.Second, event: func(e *fake.Engine, id string) {
+			e.Hang()
+			e.Kill(id)
+		}},
 		"other PID namespace": {event: func(e *fake.Engine, _ string) { e.Crash() }, hidden: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 // clientNode returns a node as clients see it. A manager's status comes from the raft group.
 func clientNode(c Control, n *cluster.Node) swarm.Node {
 	out := n.Node
+	out.Status.State = n.State()
 	out.Description = cluster.WithWireGuard(hostrange.With(out.Description, nil), cluster.WireGuard{})
 	out.Description = cluster.WithFeatureLevel(out.Description, cluster.BaseFeatureLevel)
 	if out.Spec.Labels == nil {
