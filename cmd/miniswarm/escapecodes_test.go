@@ -66,7 +66,8 @@ func serveEscapeCodes(t *testing.T) (host string) {
 			tasks := httptest.NewRecorder()
 			r.URL.RawQuery = "" // the fake has no tasks for a node
 			rest.ServeHTTP(tasks, r)
-			_, _ = io.WriteString(w, strings.ReplaceAll(tasks.Body.String(), `"task: non-zero exit (1)"`, string(quoted)))
+			const usualError = `"task: non-zero exit (1)"`
+			_, _ = io.WriteString(w, strings.ReplaceAll(tasks.Body.String(), usualError, string(quoted)))
 		default:
 			rest.ServeHTTP(w, r)
 		}
@@ -96,7 +97,8 @@ func TestEscapeCodesStayText(t *testing.T) {
 	for _, line := range []string{
 		"service ls", "service ps --no-trunc web", "service ps --no-trunc --format {{.Error}} web",
 		"service inspect --pretty web", "service inspect --format pretty web", "service explain web",
-		"service scale --dry-run web=2", "service update --force web", "service create --name new --restart-condition none fails",
+		"service scale --dry-run web=2", "service update --force web",
+		"service create --name new --restart-condition none fails",
 		"stack ls", "stack ps --no-trunc s", "stack services s",
 		"node ls", "node ps --no-trunc " + node, "node inspect --pretty " + node,
 		"secret inspect --pretty x", "secret ls --format {{.Labels}}", "config inspect --pretty x", "network ls",

@@ -18,7 +18,8 @@ func TestTaskLimit(t *testing.T) {
 		return swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &n}}
 	}
 	job := func(n uint64) swarm.ServiceMode {
-		return swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{MaxConcurrent: new(uint64(1)), TotalCompletions: &n}}
+		one := uint64(1)
+		return swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{MaxConcurrent: &one, TotalCompletions: &n}}
 	}
 	global := swarm.ServiceMode{Global: &swarm.GlobalService{}}
 	const memory, size = "manager vm1 can hold 131072 in its 1GiB of memory", "of this size is limited to 202000"
