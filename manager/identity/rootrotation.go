@@ -199,6 +199,11 @@ func (a *Authority) parseSuppliedRoot(want swarm.CAConfig) (*Root, *CA, error) {
 			"use one that is valid for at least a year, until %s or later",
 			root.certs[0].NotAfter.UTC().Format(time.DateOnly), a.cfg.Now().Add(minRootValidity).UTC().Format(time.DateOnly))
 	}
+	if ca != nil { // otherwise checkExternalCA has a trial certificate signed
+		if err := tryRoot(ca); err != nil {
+			return nil, nil, badRequest("the desired root CA cannot be used, and nothing was changed: %s", err)
+		}
+	}
 	return root, ca, nil
 }
 
@@ -250,6 +255,16 @@ func (a *Authority) beginRotation(
 func (a *Authority) Complete(c *cluster.Cluster) (*cluster.Cluster, error) {
 	next := *c
 	next.RootCA, next.RootCAKey, next.Rotation = c.Rotation.RootCA, c.Rotation.RootCAKey, nil
+	if len(next.RootCAKey) > 0 { // a manager of an earlier version may have begun the rotation without a trial
+		ca, err := LoadCA(next.RootCA, next.RootCAKey, a.ca)
+		if err == nil {
+			err = tryRoot(ca)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the new root CA cannot be used, so the old one stays: %w; "+
+				"start the rotation over with 'miniswarm ca --rotate'", err)
+		}
+	}
 	var err error
 	if next.JoinTokens, err = NewJoinTokens(next.RootCA, a.cfg.Rand); err != nil {
 		return nil, fmt.Errorf("complete the rotation of the root CA: %w", err)
