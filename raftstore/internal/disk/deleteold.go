@@ -76,6 +76,15 @@ func (d *Dir) deleteSegments(index uint64) error {
 	return nil
 }
 
+// deleteRepairCopies deletes the copies that wal.Repair has made of segments. Once the log has opened, they have
+// nothing more than the torn write. A copy that stays only takes space, so the next start tries again.
+func (d *Dir) deleteRepairCopies() {
+	names, _ := fileutil.ReadDir(walDir(d.path), fileutil.WithExt(".broken"))
+	for _, name := range names {
+		_ = os.Remove(filepath.Join(walDir(d.path), name))
+	}
+}
+
 // removeUnfinished deletes the temporary files of interrupted snapshots.
 func removeUnfinished(dir string) error {
 	names, err := fileutil.ReadDir(dir)

@@ -84,6 +84,7 @@ func Open(path string, sealer *Sealer, log *slog.Logger) (*Dir, *Log, error) {
 	if err := d.openEntries(l); err != nil {
 		return nil, nil, errors.Join(err, d.wal.Close())
 	}
+	d.deleteRepairCopies()
 	return d, l, nil
 }
 

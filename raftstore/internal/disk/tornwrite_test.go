@@ -3,6 +3,7 @@ package disk
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -160,5 +161,19 @@ func TestAFlippedBitIsReported(t *testing.T) {
 	}
 	for at := 0; at < len(snapshotMagic)+chunkHeader; at += 1 + step/3 {
 		flip(snapshot, data, at, uint(at)%8, "beginning of the snapshot")
+	}
+}
+
+func TestARepairLeavesNoCopyOfTheSegment(t *testing.T) {
+	path := sample(t)
+	file, content, records := lastSegment(t, path)
+	if err := os.WriteFile(file, content[:records[len(records)-1]-1], 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if last, err := open(path, testKey); err != nil || last != sampleLast-1 {
+		t.Fatalf("the log ends at %d, want %d (%v)", last, sampleLast-1, err)
+	}
+	if left, _ := filepath.Glob(filepath.Join(walDir(path), "*.broken")); len(left) > 0 {
+		t.Errorf("left: %v", left)
 	}
 }
