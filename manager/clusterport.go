@@ -50,37 +50,54 @@ func (m *Manager) newHandler() (http.Handler, error) {
 	nodes, managers := []identity.Role{identity.Worker, identity.Manager}, []identity.Role{identity.Manager}
 	mux := http.NewServeMux()
 	handle := func(pattern string, g *identity.Guard, h http.Handler, roles []identity.Role) {
-		mux.Handle(pattern, g.RequireRole(h, roles...))
+		mux.Handle(pattern, g.RequireRole(keepConnection(h), roles...))
 	}
-	mux.Handle(protocol.PathCA+"/", limitBodyTime(ca))
+	mux.Handle(protocol.PathCA+"/", ca)
 	handle("GET "+protocol.PathSession, sessionGuard, http.HandlerFunc(m.serveSession), nodes)
 	handle("GET "+protocol.PathStreams+"/{id}", guard, http.HandlerFunc(m.serveStream), nodes)
 	handle("POST "+protocol.PathAttach, guard, http.HandlerFunc(m.serveAttach), nodes)
-	handle("POST "+protocol.PathMembers, raftGuard, limitBodyTime(http.HandlerFunc(m.serveRaftJoin)), managers)
-	handle(protocol.PathRaft+"/", raftGuard, requireOwnNodeID(m.cfg.Store.Handler()), managers)
+	handle("POST "+protocol.PathMembers, raftGuard, http.HandlerFunc(m.serveRaftJoin), managers)
+	handle(protocol.PathRaft+"/", raftGuard, requireOwnNodeID(allowLongBody(m.cfg.Store.Handler())), managers)
 	if m.cfg.About != nil {
 		for _, path := range []string{"/metrics", "/healthz", "/readyz"} {
 			handle("GET "+path, guard, m.cfg.About, nodes)
 		}
 	}
 	if m.cfg.EngineAPI != nil {
-		handle(protocol.PathEngine+"/", guard, http.StripPrefix(protocol.PathEngine, m.cfg.EngineAPI), managers)
+		engine := http.StripPrefix(protocol.PathEngine, m.cfg.EngineAPI)
+		handle(protocol.PathEngine+"/", guard, allowLongBody(engine), managers)
 	}
-	return mux, nil
+	return limitStrangers(mux), nil
 }
 
 // bodyTimeout bounds how long a caller may take to send a request.
 const bodyTimeout = 10 * time.Second
 
-// limitBodyTime bounds the time to read a request, because anybody may connect. It is for small requests; streams set
-// their own limits.
-func limitBodyTime(next http.Handler) http.Handler {
+// limitStrangers gives each caller one request and a bounded time to send it, because anybody may connect. The limit
+// also holds after a refusal, when net/http waits for the rest of the body. It ends with the body.
+func limitStrangers(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)); err != nil {
-			writeError(w, http.StatusInternalServerError, "the manager cannot set a time limit for the request: "+
-				err.Error()+"; this is a bug in miniswarm, please report it")
-			return
+		w.Header().Set("Connection", "close")
+		if r.ContentLength != 0 {
+			// This fails only if the connection is closed.
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout))
 		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// keepConnection lets a node that a guard has admitted send further requests on its connection.
+func keepConnection(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Del("Connection")
+		next.ServeHTTP(w, r)
+	})
+}
+
+// allowLongBody lifts the time limit for the body of a manager's request, which may be a stream or a snapshot.
+func allowLongBody(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 		next.ServeHTTP(w, r)
 	})
 }

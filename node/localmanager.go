@@ -165,6 +165,10 @@ func (lm *localManager) serve(ctx context.Context, l net.Listener) error {
 		IdleTimeout:       2 * time.Minute,
 		ErrorLog:          slog.NewLogLogger(lm.membership.logger.Handler(), slog.LevelDebug),
 		BaseContext:       func(net.Listener) context.Context { return ctx },
+
+		// The handler limits strangers. These two cover the requests that net/http would answer without it.
+		ReadTimeout:                  10 * time.Second,
+		DisableGeneralOptionsHandler: true,
 	}
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()

@@ -80,7 +80,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	server := &http.Server{Handler: s.guard(s.routes()), ReadHeaderTimeout: 10 * time.Second}
+	server := &http.Server{Handler: s.guard(s.routes()), ReadTimeout: 10 * time.Second}
 	running.Go(func() {
 		<-ctx.Done()
 		_ = server.Close()
@@ -120,6 +120,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		case !hasSlash:
 			http.Redirect(w, r, "/"+s.secret+"/", http.StatusFound)
 		default:
+			_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // a recording may take long to upload
 			next.ServeHTTP(w, r)
 		}
 	})

@@ -78,7 +78,7 @@ func serveMetrics(c *cli.Context, e *env, cl *client.Client, addr string) error 
 	if err != nil {
 		return fmt.Errorf("cannot serve metrics: %w; choose another address or port with --listen", err)
 	}
-	server := &http.Server{Handler: metricsProxy(cl.HTTPClient().Transport), ReadHeaderTimeout: 10 * time.Second}
+	server := &http.Server{Handler: metricsProxy(cl.HTTPClient().Transport), ReadTimeout: 10 * time.Second}
 	stop := context.AfterFunc(c.Context, func() { _ = server.Close() })
 	defer stop()
 	fmt.Fprintf(e.stderr, "Serving metrics at http://%s/metrics. Press Ctrl-C to stop.\n", ln.Addr())

@@ -56,6 +56,10 @@ func newHTTPFront(b *Balancer, lives context.Context) *httpFront {
 				return // the client has gone
 			}
 			b.turnedAway.Add(1)
+			// net/http waits for the rest of the body, which no backend will read.
+			if r.ContentLength != 0 {
+				_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(10 * time.Second))
+			}
 			b.cfg.Log.Debug("request failed", "method", r.Method, "uri", r.URL.RequestURI(), "err", err)
 			if _, unsent := errors.AsType[*unsentError](err); unsent || errors.Is(err, errNoBackends) {
 				w.Header().Set("Retry-After", "1")
