@@ -33,6 +33,9 @@ func (s *jobStarter) due(snap *cluster.Snapshot, now time.Time) (started []*clus
 		s.seen = index
 		s.readJobs(snap, now)
 	}
+	if len(s.jobs) > 0 && allDrained(snap) {
+		return nil // as in the trial of a backup; the runs stay due
+	}
 	for _, j := range s.jobs {
 		if j.next.IsZero() || now.Before(j.next) {
 			continue
@@ -51,6 +54,16 @@ func (s *jobStarter) due(snap *cluster.Snapshot, now time.Time) (started []*clus
 		}
 	}
 	return started
+}
+
+// allDrained reports whether the cluster has nodes, and all of them are drained.
+func allDrained(snap *cluster.Snapshot) bool {
+	for n := range snap.Nodes() {
+		if n.Spec.Availability != swarm.NodeAvailabilityDrain {
+			return false
+		}
+	}
+	return snap.Len(cluster.KindNode) > 0
 }
 
 // readJobs finds the jobs with a schedule. A job keeps its next time until it has run or its schedule changes.

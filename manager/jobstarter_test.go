@@ -64,3 +64,24 @@ func TestJobStarter(t *testing.T) {
 		}
 	}
 }
+
+func TestNoJobStartsWhileAllNodesAreDrained(t *testing.T) {
+	for availability, want := range map[swarm.NodeAvailability]int{
+		swarm.NodeAvailabilityDrain: 0, swarm.NodeAvailabilityActive: 1,
+	} {
+		job, node := &cluster.Service{}, &cluster.Node{}
+		job.ID, job.Spec.Name, job.JobStatus = "job", "job", &swarm.JobStatus{}
+		job.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
+		job.Spec.Labels = map[string]string{cluster.LabelSchedule: "* * * * *"}
+		node.ID, node.Spec.Availability = "n1", availability
+		state, now := cluster.NewState(), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+		txn := &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.CreateOf(job), cluster.CreateOf(node)}}
+		if _, err := state.Apply(txn, 1); err != nil {
+			t.Fatal(err)
+		}
+		starter := jobStarter{logger: slog.New(slog.DiscardHandler)}
+		if got := len(starter.due(state.Snapshot(), now.Add(time.Hour))); got != want {
+			t.Errorf("%s: %d runs start, want %d", availability, got, want)
+		}
+	}
+}

@@ -5,19 +5,16 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
 	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
-	"github.com/miniswarm/miniswarm/raftstore"
 )
 
 // readyTimeout is how long init waits for its first leadership, and join for its first session.
@@ -27,7 +24,9 @@ const readyTimeout = 20 * time.Second
 func (n *Node) Init(ctx context.Context, req swarm.InitRequest) (string, error) {
 	n.changing.Lock()
 	defer n.changing.Unlock()
-	if n.inCluster() && req.ForceNewCluster {
+	// Docker's SDK for Python asks for the lock only in the spec.
+	req.AutoLockManagers = req.AutoLockManagers || req.Spec.EncryptionConfig.AutoLockManagers
+	if req.ForceNewCluster && (n.inCluster() || hasLog(n.cfg.StateDir)) {
 		return n.forceNewCluster(ctx, req)
 	}
 	if n.inCluster() {
@@ -46,7 +45,7 @@ func (n *Node) Init(ctx context.Context, req swarm.InitRequest) (string, error) 
 	if err := n.checkEngine(ctx); err != nil {
 		return "", err
 	}
-	if err := n.deleteState(); err != nil {
+	if err := n.clearForNewMembership(); err != nil {
 		return "", fmt.Errorf("no cluster was created: %w; %s", err, hintOldState)
 	}
 	n.setBecomingManager(true)
@@ -56,23 +55,6 @@ func (n *Node) Init(ctx context.Context, req swarm.InitRequest) (string, error) 
 		return "", errors.Join(fmt.Errorf("no cluster was created: %w", err), n.abandon())
 	}
 	return nodeID, nil
-}
-
-// forceNewCluster recovers the cluster from this manager's disk. The settings in the request do not count: the
-// cluster keeps its own.
-func (n *Node) forceNewCluster(ctx context.Context, req swarm.InitRequest) (nodeID string, err error) {
-	if !raftstore.Exists(filepath.Join(n.cfg.StateDir, statedir.RaftDir)) {
-		return "", httperr.Unavailable(httperr.IsWorker)
-	}
-	report, err := n.recoverLocked(ctx, backup.RecoverRequest{
-		ListenAddr:    req.ListenAddr,
-		AdvertiseAddr: req.AdvertiseAddr,
-		DataPathAddr:  req.DataPathAddr,
-	}, nil)
-	if err != nil {
-		return "", err
-	}
-	return report.NodeID, nil
 }
 
 // createCluster creates the identity, the store and the first objects. It returns when they are committed.

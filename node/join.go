@@ -30,7 +30,7 @@ func (n *Node) Join(ctx context.Context, req swarm.JoinRequest) error {
 	if err := n.checkEngine(ctx); err != nil {
 		return err
 	}
-	if err := n.deleteState(); err != nil {
+	if err := n.clearForNewMembership(); err != nil {
 		return fmt.Errorf("this machine has not joined the cluster: %w; %s", err, hintOldState)
 	}
 	if err := n.joinCluster(ctx, state, req); err != nil {

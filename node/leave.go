@@ -85,7 +85,8 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	if cleanErr != nil {
 		cleanErr = fmt.Errorf("%w; %s", cleanErr, hintLeftovers)
 	}
-	if err := errors.Join(cleanErr, n.abandon()); err != nil {
+	err := errors.Join(cleanErr, n.abandon(), os.RemoveAll(filepath.Join(n.cfg.StateDir, recovery.AsideDir)))
+	if err != nil {
 		return fmt.Errorf("the node left, but not everything was cleaned up: %w", err)
 	}
 	n.cfg.Logger.Info("left cluster")
@@ -111,7 +112,10 @@ func (n *Node) runContext() context.Context {
 // know its node id any more, there is nothing to look for.
 func (n *Node) cleanUpFromDisk(ctx context.Context) error {
 	state, err := statedir.Load(n.cfg.StateDir)
-	if err != nil || state == nil {
+	if err != nil { // the cleanup needs no more than the node's id and some addresses
+		state, _ = n.newState("", "", "")
+	}
+	if state == nil {
 		return nil
 	}
 	id, err := n.credentials.Identity()
@@ -156,6 +160,19 @@ func (n *Node) explainOldState(err error) error {
 // dataNames returns what a membership keeps in the state directory, besides state.json and its certificates.
 func dataNames() []string {
 	return append([]string{statedir.RaftDir, statedir.DataKeysFile, statedir.AgentDir}, recovery.Names()...)
+}
+
+// clearForNewMembership is deleteState before init or join. Nobody has asked to delete a log, so a copy is kept.
+func (n *Node) clearForNewMembership() error {
+	dir, err := recovery.KeepStrayLog(n.cfg.StateDir)
+	if err != nil {
+		return err
+	}
+	if dir != "" {
+		n.cfg.Logger.Warn("kept an earlier cluster's data", "dir", dir,
+			"todo", "the directory contains secrets: delete it unless you need that cluster (docs/recovery.md)")
+	}
+	return n.deleteState()
 }
 
 // deleteState deletes what a former membership or an interrupted attempt has left on disk. state.json goes first:

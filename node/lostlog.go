@@ -1,10 +1,12 @@
 package node
 
 import (
+	"path/filepath"
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
+	"github.com/miniswarm/miniswarm/raftstore"
 )
 
 const (
@@ -14,6 +16,9 @@ const (
 		"If they cannot elect one without it, run 'miniswarm recover' on one of them. " +
 		"If no other manager is left, use a backup: 'miniswarm recover --from FILE' (docs/recovery.md)."
 )
+
+// hasLog reports whether a state directory has a manager's copy of the cluster's data.
+func hasLog(stateDir string) bool { return raftstore.Exists(filepath.Join(stateDir, statedir.RaftDir)) }
 
 // wasMember reports whether the node was in the raft group. The manager that has created the cluster saves no raft id.
 func wasMember(state *statedir.State, nodeID string) bool {

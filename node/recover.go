@@ -10,7 +10,6 @@ import (
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
-	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
@@ -58,7 +57,7 @@ func (n *Node) Recover(ctx context.Context, req backup.RecoverRequest, body io.R
 // otherwise.
 func (n *Node) recoveryRefusal(req backup.RecoverRequest) string {
 	lm := n.manager()
-	if lm == nil || req.Force {
+	if lm == nil || req.Force || req.Trial { // a node refuses a trial for another reason
 		return ""
 	}
 	l := lm.store.Leadership()
@@ -93,7 +92,7 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 			return nil, fmt.Errorf(recoveryNotBegun+"%w", errors.Join(err, n.startAgain()))
 		}
 	}
-	if err := n.writeRecovery(plan); err != nil {
+	if err := n.recoveryMachine().Write(plan); err != nil {
 		step := "Fix the cause"
 		if errors.Is(err, syscall.EIO) {
 			step = "The disk may be failing (see 'dmesg'). Repair or replace it"
@@ -111,6 +110,11 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 			"wait a moment, then run 'miniswarm doctor'", err)
 	}
 	r := &plan.Report
+	if r.Trial {
+		n.cfg.Logger.Info("backup restored as a trial", "node", r.NodeID, "addr", r.Addr,
+			"effect", "all nodes are drained, so nothing runs", "todo", "end it with 'miniswarm leave --force'")
+		return r, nil
+	}
 	n.cfg.Logger.Info("cluster recovered",
 		"node", r.NodeID, "addr", r.Addr, "index", r.Index, "epoch", r.Epoch, "dropped", len(r.Dropped),
 		"effect", "this node is the only manager now; 'dropped' counts the former managers, "+
@@ -137,20 +141,6 @@ func (n *Node) planRecovery(ctx context.Context, req backup.RecoverRequest, from
 	*recovery.Plan, error,
 ) {
 	return n.recoveryMachine().Plan(ctx, req, from)
-}
-
-// writeRecovery puts the recovered cluster on disk. The membership must have ended.
-func (n *Node) writeRecovery(plan *recovery.Plan) error {
-	former, err := statedir.Load(n.cfg.StateDir)
-	if err != nil {
-		return err
-	}
-	if former == nil {
-		if err := n.deleteState(); err != nil {
-			return err
-		}
-	}
-	return n.recoveryMachine().Write(plan)
 }
 
 // startAgain starts the membership that is on disk now. If that fails, the node shows the error.

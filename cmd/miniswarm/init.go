@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -95,7 +97,7 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 		if resumed, err := printResumed(ctx, e, cl); err != nil {
 			return err
 		} else if resumed {
-			return confirmEncryption(ctx, c, cl, true)
+			return errors.Join(confirmEncryption(ctx, c, cl, true), confirmAutolock(ctx, c, cl))
 		}
 	}
 	req := swarm.InitRequest{
@@ -123,14 +125,40 @@ func runInit(ctx context.Context, e *env, c *cli.Context) error {
 	defer printHostWarnings(ctx, e, cl)
 	fmt.Fprintf(e.stdout, "Swarm initialized: current node (%s) is now a manager.\n\n", id)
 	if err := printJoinCommand(ctx, e, cl, swarm.NodeRoleWorker); err != nil {
-		return unreadJoinCommand(err, req.AutoLockManagers && !req.ForceNewCluster)
+		err = unreadJoinCommand(err, req.AutoLockManagers && !req.ForceNewCluster)
+		if req.AutoLockManagers && req.ForceNewCluster {
+			return fmt.Errorf("%w\nAlso run 'miniswarm unlock-key' now and keep the key: a restart needs it", err)
+		}
+		return err
 	}
 	fmt.Fprintln(e.stdout, "To add a manager to this cluster, run 'miniswarm token manager'.")
+	if req.ForceNewCluster {
+		nodes, _ := cl.NodeList(ctx, swarm.NodeListOptions{}) // 'node ls' says the same later
+		dockercli.PrintAwaited(e.stdout, nodes)
+	}
 	if req.AutoLockManagers {
 		fmt.Fprintln(e.stdout)
 		return printUnlockKey(ctx, e, cl)
 	}
 	return nil
+}
+
+// confirmAutolock returns an error if init was asked for a lock, and the cluster that existed before has none.
+func confirmAutolock(ctx context.Context, c *cli.Context, cl *client.Client) error {
+	if !c.Bool("autolock") {
+		return nil
+	}
+	info, err := cl.Info(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot check whether the cluster has autolock: %w", err)
+	}
+	sw := info.Swarm
+	if sw.LocalNodeState == swarm.LocalNodeStateLocked ||
+		sw.Cluster != nil && sw.Cluster.Spec.EncryptionConfig.AutoLockManagers {
+		return nil
+	}
+	return errors.New("--autolock was not applied, because the cluster existed before; " +
+		"run 'miniswarm update --autolock=true' on a manager")
 }
 
 // unreadJoinCommand returns the error for a new cluster whose join command cannot be read. With hasNewKey, the

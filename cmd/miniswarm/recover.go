@@ -18,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
@@ -34,10 +35,14 @@ intact, start those machines instead: then nothing is lost.
   3. Follow the steps that the command prints.
 
 Services, networks, secrets, configs, nodes, join tokens and certificates are
-kept. Containers keep running, unless they are newer than the recovered data.`,
+kept. Containers keep running, unless they are newer than the recovered data.
+
+To try a backup beside the working cluster, use --trial on a machine that is
+not a node. Without --trial, the services would run a second time.`,
 		UsageText: `miniswarm recover --dry-run
 miniswarm recover
-miniswarm recover --from cluster.backup --key-file backup.key`,
+miniswarm recover --from cluster.backup --key-file backup.key
+miniswarm recover --trial --from cluster.backup --key-file backup.key`,
 		Flags: append(
 			addressFlags(),
 			&cli.BoolFlag{Name: "dry-run", Usage: "Show what would be kept and lost, but change nothing"},
@@ -55,6 +60,7 @@ miniswarm recover --from cluster.backup --key-file backup.key`,
 				Name:  flagKeyFile,
 				Usage: "File with the recovery key or passphrase of the backup; without it, the command asks",
 			},
+			&cli.BoolFlag{Name: "trial", Usage: "Restore the backup only to look at it: no task and no job starts"},
 		),
 		Action: func(c *cli.Context) error { return runRecover(e, c) },
 	}
@@ -68,6 +74,20 @@ func runRecover(e *env, c *cli.Context) error {
 		ListenAddr:    c.String("listen-addr"),
 		AdvertiseAddr: c.String("advertise-addr"),
 		DataPathAddr:  c.String("data-path-addr"),
+	}
+	path := "/miniswarm/recover"
+	if c.Bool("trial") {
+		if !req.FromBackup {
+			return usageError("miniswarm recover: --trial needs a backup; add --from FILE")
+		}
+		path += "/trial"
+	}
+	if file := c.String(flagKeyFile); file != "" && !req.FromBackup {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return fmt.Errorf("cannot read the key file: %w", err)
+		}
+		req.UnlockKey = strings.TrimSpace(string(text))
 	}
 	var body io.Reader
 	if req.FromBackup {
@@ -103,7 +123,7 @@ func runRecover(e *env, c *cli.Context) error {
 		return err
 	}
 	defer cl.Close()
-	answer, err := daemonclient.Open(c.Context, cl, http.MethodPost, "/miniswarm/recover",
+	answer, err := daemonclient.Open(c.Context, cl, http.MethodPost, path,
 		http.Header{backup.RecoverHeader: {base64.URLEncoding.EncodeToString(header)}}, body)
 	if err != nil {
 		return withAdvice(err, c)
@@ -157,6 +177,8 @@ func printReport(w io.Writer, r *backup.Report) {
 			w,
 			"This was a dry run; nothing was changed. To recover the cluster, leave out --dry-run.\n\n",
 		)
+	case r.Trial:
+		fmt.Fprint(w, "The backup is restored as a trial. All nodes are drained, so no task and no job starts.\n\n")
 	default:
 		fmt.Fprint(w, "The cluster is recovered. This machine is its only manager.\n\n")
 	}
@@ -192,6 +214,9 @@ func printReport(w io.Writer, r *backup.Report) {
 		}
 		line(label, "manager %s at %s", strings.TrimSpace(d.Hostname+" "+d.NodeID), d.Addr)
 	}
+	if len(r.Awaited) > 0 {
+		line("Awaited", "%s", screen.Plain(strings.Join(r.Awaited, ", ")))
+	}
 	if len(r.ExternalCAs) > 0 {
 		line("CA", "this manager's certificate %s signed by %s", choose(r.DryRun, "would be", "is"), signerText(r))
 	}
@@ -206,6 +231,13 @@ func printReport(w io.Writer, r *backup.Report) {
 
 // recoverySteps returns what to do after a recovery.
 func recoverySteps(r *backup.Report) []string {
+	if r.Trial {
+		return []string{
+			"Look at what the backup has: miniswarm service ls, secret ls, config ls\n" +
+				"Do not make this node active, and let no machine join or rejoin it.",
+			"End the trial, which deletes the restored data: miniswarm leave --force",
+		}
+	}
 	var steps []string
 	if r.NotSigned != "" {
 		steps = append(steps, "Start the external CA again: until then no node can join or renew its certificate.\n"+
@@ -217,6 +249,15 @@ func recoverySteps(r *backup.Report) []string {
 			steps,
 			"The other nodes do not know the address of this manager. On each of them, run:\nminiswarm rejoin "+r.Addr,
 		)
+	}
+	if len(r.Awaited) > 0 {
+		wait := fmt.Sprintf("The awaited workers keep their tasks until they are back; 'miniswarm node ls' shows them.\n"+
+			"For one that is lost, end the wait: miniswarm node update --availability drain NODE\n"+
+			"The wait ends by itself once no node has come back for %d minutes.", r.AwaitedMinutes)
+		if slices.Contains(r.Known, r.Addr) {
+			wait += "\nOn one that does not come back by itself, run: miniswarm rejoin " + r.Addr
+		}
+		steps = append(steps, wait)
 	}
 	if len(r.Dropped) > 0 {
 		returning := "An old manager that returns becomes a worker, and deletes its copy of the cluster's data.\n" +

@@ -157,3 +157,14 @@ func TestBackupAndRecover(t *testing.T) {
 	do(exitUsage, "backup")
 	do(exitUsage, "recover", "everything")
 }
+
+func TestForceNewClusterPrintsTheUnlockKey(t *testing.T) {
+	n, host := daemonWithoutEngine(t)
+	if _, err := n.Init(t.Context(), swarm.InitRequest{ListenAddr: claim.Addr(t).String()}); err != nil {
+		t.Fatal(err)
+	}
+	code, out, errs := call(t.Context(), "--host", host, "init", "--force-new-cluster", "--autolock")
+	if code != 0 || !strings.Contains(out, "SWMKEY-1-") {
+		t.Errorf("code %d: %s%s", code, out, errs)
+	}
+}

@@ -109,13 +109,18 @@ func TestRecover(t *testing.T) {
 	}
 
 	// The recovered manager is lost for good. Another machine with another address replaces it from a backup. The other
-	// nodes need a command each to find it. On a busy machine this may take longer than nodes may be silent by default.
-	c.miniswarm(t, survivor, "update", "--dispatcher-heartbeat", "4s")
+	// nodes need a command each to find it.
+	c.miniswarm(t, survivor, "service", "create", "--detach", "--name", "job", "--mode", "replicated-job",
+		"--schedule", "@every 1s", "--schedule-overlap", "replace", "--constraint", "node.hostname=="+wiped,
+		c.witness+":1")
 	c.miniswarm(t, survivor, "backup", "--key-file", keyFile, file)
 	out = c.miniswarm(t, kept, "backup", "--check", "--key-file", keyFile, file)
 	if !strings.Contains(out, "can be restored") {
 		t.Errorf("backup --check prints %s", out)
 	}
+	c.miniswarm(t, survivor, "service", "rm", "job")
+	c.tryBackup(t, wiped, file, keyFile)
+	c.miniswarm(t, survivor, "backup", "--force", "--key-file", keyFile, file)
 	p = startProbe(t, c.addr("vm4", 8080), c.addr(kept, 8080))
 	if err := c.Fail(ctx, survivor); err != nil {
 		t.Fatal(err)
@@ -123,10 +128,16 @@ func TestRecover(t *testing.T) {
 	lost = time.Now()
 	out = c.miniswarm(t, wiped, "recover", "--from", file, "--key-file", keyFile)
 	rejoin := "miniswarm rejoin " + c.addr(wiped, 2377)
-	if !strings.Contains(out, rejoin) {
-		t.Errorf("recover does not say how other nodes rejoin:\n%s", out)
+	if !strings.Contains(out, rejoin) || !strings.Contains(out, "--availability drain") {
+		t.Errorf("recover does not say how other nodes rejoin, and how to end the wait:\n%s", out)
 	}
 	c.managers = []string{wiped}
+	time.Sleep(personDelay)
+	c.restartOnlyManager(t, wiped)
+	time.Sleep(personDelay)
+	if out := c.runScript(t, wiped, c.binary+" node ls 2>&1"); !strings.Contains(out, rejoin) {
+		t.Errorf("node ls does not say what is waited for:\n%s", out)
+	}
 	for _, host := range []string{"vm4", kept} {
 		c.miniswarm(t, host, "rejoin", c.addr(wiped, 2377))
 	}
@@ -152,6 +163,42 @@ func TestRecover(t *testing.T) {
 	expectSameContainers(t, now2, c.waitRunning(t, "w", 8))
 	eventually(t, "every container has a task", stepTimeout, func() error { return c.checkContainers(ctx) })
 	c.waitReachable(t, 1)
+}
+
+// personDelay is a short time for a person who has to log in to another machine, and more than twice the silence after
+// which a node is Down.
+const personDelay = 8 * time.Second
+
+// restartOnlyManager restarts the daemon of a host whose cluster has no other manager, and waits until it leads.
+func (c *testCluster) restartOnlyManager(t *testing.T, host string) {
+	t.Helper()
+	if err := errors.Join(c.StopDaemon(t.Context(), host), c.StartDaemon(t.Context(), host)); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the manager leads again", stepTimeout, func() error {
+		_, err := c.swarm(host).NodeList(t.Context(), swarm.NodeListOptions{})
+		return err
+	})
+}
+
+// tryBackup tries a backup on a host that is no node. The backup has replicas that could run there, and a job "job"
+// that is due.
+func (c *testCluster) tryBackup(t *testing.T, host, file, keyFile string) {
+	t.Helper()
+	c.miniswarm(t, host, "recover", "--trial", "--from", file, "--key-file", keyFile)
+	runs := func() string {
+		return c.miniswarm(t, host, "service", "inspect", "--format", "{{.JobStatus.JobIteration.Index}}", "job")
+	}
+	before := runs()
+	c.restartOnlyManager(t, host)
+	time.Sleep(personDelay)
+	if all, err := c.taskContainers(t.Context(), host, true); err != nil || len(all) > 0 {
+		t.Errorf("the trial has %d containers (%v)", len(all), err)
+	}
+	if after := runs(); after != before {
+		t.Errorf("the trial has started run %s of the job", after)
+	}
+	c.miniswarm(t, host, "leave", "--force")
 }
 
 // checkRefused returns an error unless a host reports that it is no longer a manager, and why.

@@ -18,6 +18,11 @@ type RecoverRequest struct {
 	// its own disk.
 	FromBackup bool
 	Secret     string
+	// UnlockKey opens the disk of a locked manager that cannot be unlocked otherwise, because its state.json is lost.
+	UnlockKey string `json:",omitempty"`
+	// Trial restores the backup with all nodes drained, so that nothing runs. It is asked for by a route of its own,
+	// POST /miniswarm/recover/trial: a daemon that ignored the field would start all services.
+	Trial bool `json:"-"`
 	// DryRun reports what a recovery would do, and changes nothing.
 	DryRun bool
 	// Force recovers the cluster even if it has a leader.
@@ -36,6 +41,8 @@ type RejoinRequest struct {
 // Report says what a recovery has done, or what it would do after a dry run.
 type Report struct {
 	DryRun bool
+	// Trial says that all nodes are drained: see [RecoverRequest].
+	Trial bool `json:",omitempty"`
 	// Refused is the reason for which the recovery would be refused without DryRun, or empty.
 	Refused string `json:",omitempty"`
 	// Backup describes the backup. It is nil if the cluster was recovered from this machine's own disk.
@@ -56,6 +63,10 @@ type Report struct {
 	Epoch uint64
 	// Dropped are the former managers that are not managers of the recovered cluster.
 	Dropped []DroppedManager
+	// Awaited are the host names of the workers that may not find this manager. They keep their tasks until they rejoin,
+	// are drained or removed, or none of them has rejoined for AwaitedMinutes.
+	Awaited        []string `json:",omitempty"`
+	AwaitedMinutes int      `json:",omitempty"`
 	// Objects is the number of recovered objects of each kind.
 	Objects map[string]int
 	// ExternalCAs are the URLs at which an external CA signs the certificate that this machine needs as a manager. It is

@@ -86,6 +86,7 @@ type Dispatcher struct {
 	starting           chan struct{}               // has an element for each session that is starting; see admit
 	inFlight           *semaphore.Weighted         // bytes; see reserveInFlight
 	overload           overload
+	rejoinWait         rejoinWait
 	storeStatusFailure logthrottle.Failure // failures to store which nodes are down
 
 	mu       sync.Mutex

@@ -150,6 +150,7 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 	d.mu.Lock()
 	snap := d.cfg.Store.Snapshot()
 	d.countSilentLocked(snap, now)
+	d.rejoinWait.observe(snap, now)
 	for n := range snap.Nodes() {
 		silent, s := now.Sub(d.lastHeardLocked(n.ID)), d.sessions[n.ID]
 		if n.Status.State == swarm.NodeStateDown && s == nil {
@@ -157,7 +158,7 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 		}
 		d.mesh.setSuspect(n.ID, silent > d.timing.suspectAfter())
 		switch {
-		case n.Status.State == swarm.NodeStateReady && silent > d.downAfterLocked(n.ID, now):
+		case (n.Status.State == swarm.NodeStateReady || d.rejoinWait.givesUp(n, now)) && silent > d.downAfterLocked(n.ID, now):
 			status := n.Status
 			status.State, status.Message = swarm.NodeStateDown, "heartbeat failure"
 			changes = append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))

@@ -44,7 +44,7 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 		backend:  b,
 		group:    s.groupOf(taskEndpoints(t, s.obj)),
 		stopping: stopping(t),
-		suspect:  suspects[n.ID] && n.Status.State == swarm.NodeStateReady,
+		suspect:  suspects[n.ID],
 	}
 	s.count(s.replicas[id], 1)
 }

@@ -246,7 +246,7 @@ func (m *meshTable) peer(n *cluster.Node) *protocol.Peer {
 	}
 	p := &protocol.Peer{NodeID: n.ID, Addr: n.DataAddr, Down: n.Status.State == swarm.NodeStateDown}
 	// The next leader must compute the same entry, and does not know which nodes were suspect before they went Down.
-	p.Suspect = m.suspects[n.ID] && n.Status.State == swarm.NodeStateReady
+	p.Suspect = m.suspects[n.ID] && !p.Down
 	p.WireGuard = m.wireGuard(n)
 	if len(n.Attachments) > 0 {
 		p.Attachments = n.Attachments

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"net/http"
+	"strings"
 
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
@@ -52,6 +53,7 @@ func (s *Server) recoverCluster(w http.ResponseWriter, r *http.Request) error {
 	if err != nil { // the error must not repeat the header, which has a secret
 		return httpapi.Errorf(http.StatusBadRequest, "the header %s must be JSON in base64", backup.RecoverHeader)
 	}
+	req.Trial = strings.HasSuffix(r.URL.Path, "/trial")
 	report, err := s.cfg.Local.Recover(r.Context(), req, r.Body)
 	if err != nil {
 		return httpapi.OwnTimeout(err)

@@ -83,6 +83,8 @@ func (s *Server) addRoutes() {
 		"POST /miniswarm/recover": s.recoverCluster,
 		"POST /miniswarm/rejoin":  s.rejoinCluster,
 
+		"POST /miniswarm/recover/trial": s.recoverCluster,
+
 		"GET /networks":         s.listNetworks,
 		"GET /networks/{id}":    s.inspectNetwork,
 		"POST /networks/create": s.createAnyNetwork,

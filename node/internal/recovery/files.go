@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/miniswarm/miniswarm/manager/identity"
+	"github.com/miniswarm/miniswarm/node/internal/datakeys"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -28,7 +29,7 @@ func Names() []string {
 
 // replacedNames are the files and directories that a recovery may replace, in this order. Package identity keeps its
 // files in certificates.
-var replacedNames = []string{statedir.RaftDir, "certificates", statedir.StateFile}
+var replacedNames = []string{statedir.RaftDir, statedir.DataKeysFile, "certificates", statedir.StateFile}
 
 // Unfinished reports whether a recovery was interrupted after its files began to count.
 func Unfinished(stateDir string) bool { return statedir.Exists(filepath.Join(stateDir, readyDir)) }
@@ -42,10 +43,26 @@ func (m *Machine) Write(p *Plan) error {
 	if err := m.writeFiles(p, dir); err != nil {
 		return err
 	}
+	if p.Report.NewNode { // the tasks that another node has left are not this node's
+		if err := os.RemoveAll(filepath.Join(m.StateDir, statedir.AgentDir)); err != nil {
+			return err
+		}
+	}
+	if p.newKeys {
+		m.Keys.Unload()
+	}
 	if err := commit(m.StateDir); err != nil {
 		return err
 	}
-	return Finish(m.StateDir)
+	if err := Finish(m.StateDir); err != nil || !p.newKeys {
+		return err
+	}
+	return m.Keys.Load(p.unlockKey())
+}
+
+// unlockKey returns the unlock key of the recovered cluster, nil without autolock.
+func (p *Plan) unlockKey() identity.UnlockKey {
+	return p.salvaged.State.Snapshot().Cluster().UnlockKeys
 }
 
 func createNewDir(stateDir string) (string, error) {
@@ -57,17 +74,16 @@ func createNewDir(stateDir string) (string, error) {
 }
 
 // writeFiles writes the files of the recovered cluster to dir.
-func (m *Machine) writeFiles(p *Plan, dir string) (err error) {
-	isFirstKey := !statedir.Exists(m.Keys.Path())
-	key, _, err := DiskKeys(m.Keys)
-	if err == nil && p.Report.Backup != nil {
-		err = m.Keys.ResetVersion()
-	}
-	if c := p.salvaged.State.Snapshot().Cluster(); err == nil && isFirstKey {
+func (m *Machine) writeFiles(p *Plan, dir string) error {
+	keys := m.Keys
+	if p.newKeys {
 		// In a cluster with autolock, nothing may be encrypted with a key that was on disk unsealed.
-		if _, err = m.Keys.Follow(c.UnlockKeys, c.Version.Index); err == nil {
-			key, _, err = DiskKeys(m.Keys)
-		}
+		keys = datakeys.New(dir)
+		keys.LockFirst(p.unlockKey())
+	}
+	key, _, err := keys.Keys()
+	if err == nil && p.Report.Backup != nil {
+		err = keys.ResetVersion()
 	}
 	if err != nil {
 		return err
@@ -77,7 +93,7 @@ func (m *Machine) writeFiles(p *Plan, dir string) (err error) {
 		return err
 	}
 	if p.credentials != nil {
-		store, err := identity.NewStore(identity.StoreConfig{Dir: dir, Sealer: m.Keys})
+		store, err := identity.NewStore(identity.StoreConfig{Dir: dir, Sealer: keys})
 		if err == nil {
 			err = store.Save(p.credentials)
 		}
@@ -128,8 +144,15 @@ func replace(stateDir, name string) error {
 		return nil // the recovery does not replace it, or has done so before
 	}
 	remove := os.RemoveAll
-	if name == statedir.RaftDir {
+	switch name {
+	case statedir.RaftDir:
 		remove = keepAsFormer
+	case statedir.DataKeysFile: // it is replaced only if it cannot be used
+		remove = setAside
+	case statedir.StateFile:
+		if _, err := statedir.Load(stateDir); err != nil {
+			remove = setAside
+		}
 	}
 	if err := remove(to); err != nil {
 		return err
@@ -140,12 +163,13 @@ func replace(stateDir, name string) error {
 	return errors.Join(statedir.SyncParent(from), statedir.SyncParent(to))
 }
 
-// keepAsFormer renames the replaced raft log, so that a person can still read it. Only the latest one is kept.
+// keepAsFormer renames the replaced raft log, so that a person can still read it. The log that an earlier recovery
+// has replaced is set aside: it may be the only one with the newest data.
 func keepAsFormer(path string) error {
 	if !statedir.Exists(path) {
 		return nil
 	}
-	if err := os.RemoveAll(path + formerSuffix); err != nil {
+	if err := setAside(path + formerSuffix); err != nil {
 		return err
 	}
 	if err := os.Rename(path, path+formerSuffix); err != nil {

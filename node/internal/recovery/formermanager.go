@@ -18,7 +18,7 @@ const FormerManagerDir = "manager.former"
 func KeepManager(stateDir string) error {
 	dir := filepath.Join(stateDir, FormerManagerDir)
 	err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700), statedir.SyncParent(dir))
-	for _, name := range append([]string{statedir.DataKeysFile}, replacedNames...) {
+	for _, name := range replacedNames {
 		if err == nil {
 			err = linkTree(stateDir, dir, name)
 		}

@@ -7,15 +7,13 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
-	"slices"
+	"path/filepath"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -54,30 +52,25 @@ type Plan struct {
 	self protocol.Member
 	// credentials are this machine's new credentials as a manager, nil if its present ones are good enough.
 	credentials *identity.Credentials
+	// newKeys says that this machine has no data keys that it can use.
+	newKeys bool
 }
 
 // Plan works out the recovered cluster from a backup, or from this machine's disk if from is nil. It writes nothing.
 // A dry run asks no external CA for a certificate.
 func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Source) (*Plan, error) {
-	former, err := statedir.Load(m.StateDir)
+	own, err := m.readRemains(req, from != nil)
 	if err != nil {
 		return nil, err
 	}
-	if former != nil && statedir.Exists(m.Keys.Path()) {
-		if _, _, err := DiskKeys(m.Keys); err != nil { // the credentials are sealed with them as well
-			return nil, err
-		}
-	}
-	own, err := m.ownCredentials()
-	if err != nil && !errors.Is(err, identity.ErrNotJoined) && from == nil {
-		return nil, err
-	}
 	if from == nil {
-		if from, err = readDisk(m.StateDir, former, m.Keys, m.Logger); err != nil {
+		if from, err = readDisk(m.StateDir, own.member, m.Keys, m.Logger); err != nil {
 			return nil, err
 		}
 	}
-	p := &Plan{Report: backup.Report{DryRun: req.DryRun}, salvaged: from.Salvaged}
+	p := &Plan{
+		Report: backup.Report{DryRun: req.DryRun, Trial: req.Trial}, salvaged: from.Salvaged, newKeys: !own.hasKeys,
+	}
 	p.describeSource(from)
 	snap := p.salvaged.State.Snapshot()
 	c := snap.Cluster()
@@ -86,29 +79,50 @@ func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Sou
 			"this manager had not received the cluster's data when the other managers were lost. " +
 			"Recover on another manager, or use a backup: miniswarm recover --from FILE")
 	}
-	if former != nil && own != nil && own.Identity.ClusterID != c.ID {
+	if own.member && own.id.ClusterID != "" && own.id.ClusterID != c.ID {
 		return nil, httperr.Unavailable("this machine is part of cluster %s, and the backup is of cluster %s: "+
 			"recover on another machine, or first run 'miniswarm leave --force', "+
-			"which deletes this node's tasks and cluster data", own.Identity.ClusterID, c.ID)
+			"which deletes this node's tasks and cluster data", own.id.ClusterID, c.ID)
 	}
-	if former == nil {
-		own = nil // left over from a membership that has ended
+	p.Report.NodeID = m.ownNodeID(own, from)
+	former := own.state
+	if n := snap.Node(p.Report.NodeID); former == nil && n != nil {
+		former = addressesOf(n)
 	}
 	if p.state, err = m.chooseAddresses(req, former); err != nil {
 		return nil, err
 	}
+	p.describeDamage(own, m.StateDir)
 	if !hostaddr.IsLocal(p.state.AdvertiseAddr) {
 		p.Report.Warnings = append(p.Report.Warnings, fmt.Sprintf("no interface of this machine has the advertised "+
 			"address %s: other nodes reach this manager only if a router forwards that address here",
 			p.state.AdvertiseAddr))
 	}
-	if err := m.identify(ctx, p, own, c); err != nil {
+	if err := m.identify(ctx, p, own.credentials, c); err != nil {
 		return nil, err
 	}
 	if err := m.makeOnlyManager(p, former, snap); err != nil {
 		return nil, err
 	}
+	if req.Trial {
+		if err := m.checkTrial(p, own); err != nil {
+			return nil, err
+		}
+	}
 	return m.checkDiskSpace(p)
+}
+
+// describeDamage reports the files of this machine that the recovery does without.
+func (p *Plan) describeDamage(own *remains, stateDir string) {
+	r := &p.Report
+	for _, name := range own.damaged {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("%s cannot be used, and goes to %s",
+			name, filepath.Join(stateDir, AsideDir)))
+	}
+	if own.state == nil && r.NodeID != "" {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("this node's former --listen-addr is lost with %s; it listens on %s",
+			statedir.StateFile, p.state.ListenAddr))
+	}
 }
 
 // checkDiskSpace refuses a plan that does not fit on the disk. A dry run only reports it.
@@ -119,15 +133,6 @@ func (m *Machine) checkDiskSpace(p *Plan) (*Plan, error) {
 	}
 	p.Report.Refused = missing
 	return p, err
-}
-
-// ownCredentials reads this machine's credentials, expired or not.
-func (m *Machine) ownCredentials() (*identity.Credentials, error) {
-	store, err := identity.NewStore(identity.StoreConfig{Dir: m.StateDir, AllowExpired: true, Sealer: m.Keys})
-	if err != nil {
-		return nil, err
-	}
-	return store.Load()
 }
 
 // describeSource reports how far the data reach, and what may be missing.
@@ -151,17 +156,17 @@ func Voters(members []protocol.Member) (n int) {
 	return n
 }
 
-// identify gives this machine its node id and, unless its certificate is good enough, a certificate as a manager.
+// identify gives this machine a node id unless it has one, and a certificate as a manager unless its own is good
+// enough.
 func (m *Machine) identify(ctx context.Context, p *Plan, own *identity.Credentials, c *cluster.Cluster) (err error) {
 	r := &p.Report
 	r.ClusterID = c.ID
-	if own != nil {
-		r.NodeID = own.Identity.NodeID
-	} else {
+	if r.NodeID == "" {
 		r.NodeID, r.NewNode = m.IDs.Next(), true
 	}
 	p.self = raftstore.NewMember(r.NodeID, p.state.AdvertiseAddr)
-	if own != nil && own.Identity.Role == identity.Manager && own.CheckTime(m.Now()) == nil {
+	id := identity.Identity{NodeID: r.NodeID, ClusterID: c.ID, Role: identity.Manager}
+	if own != nil && own.Identity == id && own.CheckTime(m.Now()) == nil && !p.newKeys {
 		return nil
 	}
 	if r.ExternalCAs = identity.SigningURLs(c); len(r.ExternalCAs) > 0 {
@@ -170,20 +175,18 @@ func (m *Machine) identify(ctx context.Context, p *Plan, own *identity.Credentia
 			return nil
 		}
 	}
-	id := identity.Identity{NodeID: r.NodeID, ClusterID: c.ID, Role: identity.Manager}
 	if p.credentials, err = m.certify(ctx, c, id, r); err != nil {
 		return fmt.Errorf("make a certificate for this manager: %w", err)
 	}
 	return nil
 }
 
-// makeOnlyManager edits the objects: this machine is the only manager. The nodes of the other managers stay, as
-// workers. When one of them comes back, its agent learns what to run, like that of any node that was away.
+// makeOnlyManager edits the objects: this machine is the only manager.
 func (m *Machine) makeOnlyManager(p *Plan, former *statedir.State, snap *cluster.Snapshot) error {
 	r, state := &p.Report, p.state
 	c := *snap.Cluster()
 	c.Epoch = m.nextEpoch(&c, former)
-	changes := append([]cluster.Change{cluster.UpdateOf(&c)}, p.dropManagers(snap)...)
+	changes := append([]cluster.Change{cluster.UpdateOf(&c)}, p.otherNodes(snap, m.Now())...)
 	changes = append(changes, p.ownNode(snap.Node(r.NodeID)))
 	txn := &cluster.Txn{Time: m.Now(), Changes: changes}
 	if _, err := p.salvaged.State.Apply(txn, p.salvaged.Index+1); err != nil {
@@ -206,35 +209,6 @@ func (m *Machine) nextEpoch(c *cluster.Cluster, former *statedir.State) uint64 {
 	return cluster.NextEpoch(seen, m.Now(), binary.BigEndian.Uint16(random[:]))
 }
 
-// dropManagers makes workers of all other managers, and reports them.
-func (p *Plan) dropManagers(snap *cluster.Snapshot) (changes []cluster.Change) {
-	r := &p.Report
-	for o := range snap.Nodes() {
-		isManager := o.Role == swarm.NodeRoleManager || o.Spec.Role == swarm.NodeRoleManager || o.RaftID != 0
-		if o.ID == r.NodeID || !isManager {
-			continue
-		}
-		worker := *o
-		worker.Role, worker.Spec.Role = swarm.NodeRoleWorker, swarm.NodeRoleWorker
-		worker.RaftID, worker.ManagerAddr = 0, ""
-		changes = append(changes, cluster.UpdateOf(&worker))
-		r.Dropped = append(r.Dropped,
-			backup.DroppedManager{NodeID: o.ID, Hostname: o.Description.Hostname, Addr: o.ManagerAddr})
-	}
-	for _, m := range p.salvaged.Members {
-		isDropped := func(d backup.DroppedManager) bool { return d.NodeID == m.NodeID }
-		if m.NodeID != r.NodeID && !slices.ContainsFunc(r.Dropped, isDropped) {
-			r.Dropped = append(r.Dropped, backup.DroppedManager{NodeID: m.NodeID, Addr: m.Addr})
-		}
-		r.Known = append(r.Known, m.Addr)
-	}
-	slices.SortFunc(r.Dropped, func(a, b backup.DroppedManager) int {
-		return cmp.Or(cmp.Compare(a.Hostname, b.Hostname), cmp.Compare(a.NodeID, b.NodeID))
-	})
-	slices.Sort(r.Known)
-	return changes
-}
-
 // ownNode creates this machine's node as a manager, or makes a manager of its existing one.
 func (p *Plan) ownNode(existing *cluster.Node) cluster.Change {
 	n := &cluster.Node{}
@@ -247,6 +221,9 @@ func (p *Plan) ownNode(existing *cluster.Node) cluster.Change {
 	}
 	n.Role, n.Spec.Role = swarm.NodeRoleManager, swarm.NodeRoleManager
 	n.RaftID, n.ManagerAddr, n.DataAddr = p.self.RaftID, p.state.AdvertiseAddr, p.state.DataAddr
+	if p.Report.Trial {
+		n.Spec.Availability = swarm.NodeAvailabilityDrain
+	}
 	if existing != nil {
 		return cluster.UpdateOf(n)
 	}

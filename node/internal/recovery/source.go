@@ -52,14 +52,14 @@ func ReadBackup(r io.Reader, secret backup.Secret) (*Source, error) {
 	return &Source{Backup: &m, Salvaged: s}, nil
 }
 
-// readDisk reads the raft log of this machine, which state describes.
-func readDisk(dir string, state *statedir.State, keys *datakeys.Store, logger *slog.Logger) (*Source, error) {
+// readDisk reads the raft log of this machine. member says that the machine has a state.json.
+func readDisk(dir string, member bool, keys *datakeys.Store, logger *slog.Logger) (*Source, error) {
 	raftDir := filepath.Join(dir, statedir.RaftDir)
-	switch {
-	case state == nil:
+	switch hasLog := raftstore.Exists(raftDir); {
+	case !hasLog && !member:
 		return nil, httperr.Unavailable("%s, so there is nothing to recover from its disk. "+
 			"Use a backup: miniswarm recover --from FILE", httperr.NotInSwarm)
-	case !raftstore.Exists(raftDir):
+	case !hasLog:
 		return nil, httperr.Unavailable(NoLog)
 	}
 	key, older, err := DiskKeys(keys)

@@ -59,7 +59,8 @@ func Load(dir string) (*State, error) {
 	if err := json.Unmarshal(raw, &s); err != nil {
 		return nil, fmt.Errorf("cannot read this node's state: %s is damaged (%w); "+
 			"restore it from a backup of this machine, or remove the state directory that contains it "+
-			"and join again. On the only manager, removing it deletes the cluster's data: see docs/recovery.md",
+			"and join again. On the only manager, removing it deletes the cluster's data: "+
+			"run 'miniswarm recover' instead (docs/recovery.md)",
 			path, err)
 	}
 	return &s, nil
