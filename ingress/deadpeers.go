@@ -152,8 +152,7 @@ func (m *Mesh) setDeadPeers(ctx context.Context, dead map[netip.Addr]bool) error
 		}
 	}
 	m.dead = dead
-	_, err := m.reconcile(ctx)
-	return err
+	return m.reapply(ctx)
 }
 
 // markDead marks dead peers as not alive. When a manager hears of a peer again, the peer is no longer suspect.

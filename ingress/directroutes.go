@@ -86,7 +86,7 @@ func (r *directProbes) probe(ctx context.Context) error {
 			}
 		}
 		m.direct = direct
-		if _, err = m.reconcile(ctx); err != nil {
+		if err = m.reapply(ctx); err != nil {
 			return err
 		}
 	}

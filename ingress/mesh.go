@@ -270,6 +270,15 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 	return changed || changedAgain, errors.Join(errs...)
 }
 
+// reapply applies the last input again. It fails only if the kernel does not have the plan afterwards. Other errors,
+// such as a port in use or a network that waits for its containers, are those of the last Apply.
+func (m *Mesh) reapply(ctx context.Context) error {
+	if _, err := m.reconcile(ctx); !m.known {
+		return err
+	}
+	return nil
+}
+
 // converge makes the kernel match in. It reads the kernel's state first, unless that is known. tableApplied reports
 // whether the nftables table has its new rules. Then no connection depends on objects that are not in in.
 func (m *Mesh) converge(ctx context.Context, in plan.Input) (changed, tableApplied bool, err error) {

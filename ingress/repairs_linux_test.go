@@ -34,6 +34,7 @@ func TestOwnChangesAreNoRepairs(t *testing.T) {
 	if err := h.do(func() error { return h.mesh.Apply(t.Context(), c.input(h)) }); err == nil {
 		t.Fatal("the port was reserved twice")
 	}
+	h.must(func() error { return h.mesh.reapply(t.Context()) }) // what Run does is not failing because of that
 	l.Close()
 	verify()
 	h.survey("tcp", h.at(81), h.underlay.String(), 1)

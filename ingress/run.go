@@ -184,10 +184,7 @@ func (m *Mesh) verifyRoutes(ctx context.Context, events overlay.Events) (err err
 	}
 	if events.Damage(m.want) || events.Damage(m.ipv6.want) {
 		m.known = false
-		// If the kernel has the plan, other errors, such as a port in use, are those of the last Apply.
-		if _, reconcileErr := m.reconcile(ctx); !m.known {
-			return errors.Join(err, reconcileErr)
-		}
+		return errors.Join(err, m.reapply(ctx))
 	}
 	return err
 }

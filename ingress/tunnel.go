@@ -60,9 +60,7 @@ func (m *Mesh) tickTunnel(ctx context.Context) error {
 	}
 	reached, err := m.tunnel.Tick(time.Now())
 	if reached {
-		if _, routesErr := m.reconcile(ctx); !m.known { // other errors are those of the last Apply
-			err = errors.Join(err, routesErr)
-		}
+		err = errors.Join(err, m.reapply(ctx))
 	}
 	return err
 }

@@ -22,7 +22,7 @@ func WidenedPorts(before, after *swarm.EndpointSpec) (warnings []string) {
 		}
 		if addr.IsValid() && slices.ContainsFunc(after.Ports, wide) && !slices.ContainsFunc(before.Ports, wide) {
 			return []string{fmt.Sprintf("the container's port %d/%s was published on %s only, "+
-				"and is now open on every address; if that is not intended, run 'miniswarm service rollback'",
+				"and is now open on every address; if that is not intended, publish it with its address again",
 				old.TargetPort, cluster.Transport(old), addr)}
 		}
 	}
