@@ -41,7 +41,7 @@ type attachedContainers struct {
 	wake     wakeup.Signal // an attachment waits for the removal of its container
 
 	mu       sync.Mutex                        // guards all fields below
-	creating map[string]bool                   // ids of tasks whose containers are being created
+	creating map[string]int                    // containers that are being created, by task id
 	waiting  map[*attachmentTask]wakeup.Signal // attachments that wait for the removal of their containers
 	changes  int                               // events after which the engine may have other containers
 
@@ -68,7 +68,7 @@ func newAttachedContainers(e docker.Engine, networks *docker.Networks, node *nod
 		log:      log,
 		started:  time.Now(),
 		wake:     wakeup.New(),
-		creating: map[string]bool{},
+		creating: map[string]int{},
 		waiting:  map[*attachmentTask]wakeup.Signal{},
 		asking:   make(chan struct{}, 1),
 	}
@@ -118,21 +118,23 @@ func (c *attachedContainers) on(ctx context.Context, networkID string) ([]docker
 func (c *attachedContainers) creationBegins(taskID string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.creating[taskID] = true
+	c.creating[taskID]++
 }
 
 // creationEnded records that the container of a task exists, or will not be created.
 func (c *attachedContainers) creationEnded(taskID string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.creating, taskID)
+	if c.creating[taskID]--; c.creating[taskID] <= 0 {
+		delete(c.creating, taskID)
+	}
 	c.checkAllLocked()
 }
 
 func (c *attachedContainers) isCreating(taskID string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.creating[taskID]
+	return c.creating[taskID] > 0
 }
 
 // checkAll makes every attachment check whether its container still exists.

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -21,6 +22,8 @@ import (
 type attachmentTask struct {
 	all  *attachedContainers
 	task *cluster.Task
+	// shares counts the further containers that were given the address, see [attachedContainers.share].
+	shares atomic.Int64
 
 	mu          sync.Mutex   // guards all fields below
 	network     string       // the engine's name of the network, "" until it was made
@@ -89,6 +92,7 @@ func (t *attachmentTask) Wait(ctx context.Context) error {
 	wake, cancel := t.all.subscribe(t)
 	defer cancel()
 	for {
+		shares := t.shares.Load()
 		gone, err := t.containerGone(ctx)
 		if err != nil && !errors.Is(err, docker.ErrUnavailable) && ctx.Err() == nil {
 			t.all.log.Debug("cannot check attached container, retrying", "task", t.task.ID, "err", err,
@@ -98,7 +102,7 @@ func (t *attachmentTask) Wait(ctx context.Context) error {
 		if grace := time.Until(t.all.started.Add(startupGrace)); gone && grace > 0 {
 			gone, next = false, grace
 		}
-		if gone {
+		if gone && t.all.release(t, shares) {
 			return nil
 		}
 		if err != nil {
@@ -125,8 +129,10 @@ func (t *attachmentTask) containerGone(ctx context.Context) (bool, error) {
 		return !creating, nil
 	}
 	t.mu.Lock()
-	known := t.containerID == on[0].ContainerID
-	t.containerID = on[0].ContainerID
+	known := slices.ContainsFunc(on, func(e docker.Endpoint) bool { return e.ContainerID == t.containerID })
+	if !known {
+		t.containerID = on[0].ContainerID
+	}
 	t.mu.Unlock()
 	if !known {
 		t.all.clients.Send()
@@ -134,7 +140,7 @@ func (t *attachmentTask) containerGone(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// endpoints returns the containers that have the address on the network, at most one.
+// endpoints returns the containers that have the address on the network. At most one of them runs.
 func (t *attachmentTask) endpoints(ctx context.Context) ([]docker.Endpoint, error) {
 	if len(t.task.NetworksAttachments) == 0 {
 		return nil, nil

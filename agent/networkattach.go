@@ -73,9 +73,18 @@ func (a *Agent) Attach(ctx context.Context, req protocol.AttachRequest) (*Attach
 	}
 	ctx, cancel := context.WithTimeout(ctx, attachLimit)
 	defer cancel()
-	req.ID = cluster.NewID(rand.Reader)
-	a.attached.creationBegins(req.ID)
-	at, err := a.attach(ctx, req)
+	var at *Attached
+	var err error
+	if shared := a.attached.share(req); shared != nil {
+		req.ID = shared.task.ID
+		req.Names, err = shared.withNamesOfHolders(ctx, req.Names)
+	} else {
+		req.ID = cluster.NewID(rand.Reader)
+		a.attached.creationBegins(req.ID)
+	}
+	if err == nil {
+		at, err = a.attach(ctx, req)
+	}
 	if err != nil {
 		a.attached.creationEnded(req.ID)
 		return nil, err

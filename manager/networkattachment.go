@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -132,7 +133,7 @@ func (m *Manager) createAttachment(
 	defer cancel()
 	_, err = m.cfg.Store.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		txn, err := attachmentTxn(snap, nodeID, req)
-		created = txn != nil
+		created = txn != nil && snap.Task(req.ID) == nil
 		return txn, err
 	})
 	return created, err
@@ -155,7 +156,8 @@ func (m *Manager) removeAttachment(ctx context.Context, id string) error {
 	return err
 }
 
-// attachmentTxn returns the transaction that creates the task of an attachment, or nil if the node's task exists.
+// attachmentTxn returns the transaction that creates the task of an attachment. If the node's task exists, it only
+// sets the names: a further container of the node has asked for the same address.
 func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachRequest) (*cluster.Txn, error) {
 	if !attachmentID.MatchString(req.ID) {
 		return nil, &attachError{http.StatusBadRequest, fmt.Sprintf(
@@ -173,7 +175,7 @@ func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachReq
 			return nil, &attachError{http.StatusConflict,
 				"internal error in miniswarm: attachment id " + req.ID + " is in use; report this bug"}
 		}
-		return nil, nil
+		return renameAttachment(t, req.Names), nil
 	}
 	n, err := attachableNetwork(snap, req.Network)
 	if err != nil {
@@ -222,6 +224,17 @@ func attachmentTxn(snap *cluster.Snapshot, nodeID string, req protocol.AttachReq
 		Guards:  []cluster.Guard{{Kind: cluster.KindNetwork, Index: snap.Modified(cluster.KindNetwork)}},
 		Changes: []cluster.Change{cluster.CreateOf(t)},
 	}, nil
+}
+
+// renameAttachment returns the transaction that gives an attachment these names, or nil if it has them.
+func renameAttachment(t *cluster.Task, names []string) *cluster.Txn {
+	if len(t.Spec.Networks) != 1 || slices.Equal(t.Spec.Networks[0].Aliases, names) {
+		return nil
+	}
+	next := *t
+	next.Spec.Networks = slices.Clone(t.Spec.Networks)
+	next.Spec.Networks[0].Aliases = names
+	return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.UpdateOf(&next)}}
 }
 
 // attachableNetwork returns the network with this id, name or beginning of an id, if people may attach containers to

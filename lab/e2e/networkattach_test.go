@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -138,6 +139,30 @@ func TestAttach(t *testing.T) {
 			t.Errorf("a disconnected container is still attached: %v", all[0].Status)
 		}
 		c.docker(t, "vm2", "rm", "-f", "solo")
+	})
+
+	t.Run("a container with a fixed address is replaced as Compose does it", func(t *testing.T) {
+		fixed := []string{"--network", "front", "--ip", "10.88.0.50"}
+		c.docker(t, "vm2", slices.Concat([]string{"run", "-d", "--name", "old"}, fixed, []string{image})...)
+		c.docker(t, "vm2", slices.Concat([]string{"create", "--name", "new", "--hostname", "box"}, fixed,
+			[]string{image})...)
+		reaches := func(name string) {
+			t.Helper()
+			eventually(t, "a replica on the other host reaches "+name, stepTimeout, func() error {
+				_, err := c.execIn(ctx, replicasOn(replicas, "vm1")[0], "get", "http://"+name+":8000/")
+				return err
+			})
+		}
+		if _, err := c.tryDocker(t, "vm2", "start", "new"); err == nil {
+			t.Error("two containers run with the same address")
+		}
+		reaches("old")
+		c.docker(t, "vm2", "rm", "-f", "old")
+		c.docker(t, "vm2", "start", "new")
+		reaches("new")
+		reaches("box")
+		c.docker(t, "vm2", "rm", "-f", "new")
+		c.waitNoAttachments(t)
 	})
 
 	c.miniswarm(t, "vm1", "service", "rm", "web")

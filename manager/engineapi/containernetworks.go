@@ -98,6 +98,7 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 	}
 	var have struct {
 		ID, Name        string
+		Config          struct{ Hostname string }
 		State           struct{ Running bool }
 		NetworkSettings struct {
 			Networks map[string]*network.EndpointSettings
@@ -111,6 +112,9 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 	var endpoint network.EndpointSettings
 	_ = req.read("EndpointConfig", &endpoint)
 	ask := protocol.AttachRequest{ContainerID: have.ID, Names: append(containerName(have.Name), endpoint.Aliases...)}
+	if !strings.HasPrefix(have.ID, have.Config.Hostname) { // by default it is the short id
+		ask.Names = withHostname(ask.Names, have.Config.Hostname)
+	}
 	ask.Address = askedAddress(endpoint)
 	// A stopped container gets the new settings, as in Swarm. The engine would keep the old ones.
 	part := s.localPartOf(r.Context(), ref)
@@ -359,7 +363,17 @@ func (c *containerRequest) endpoint(ref string) (e network.EndpointSettings) {
 
 // names returns the container's names on a network.
 func (c *containerRequest) names(name, ref string) []string {
-	return append(containerName(name), c.endpoint(ref).Aliases...)
+	var hostname string
+	_ = c.all.read("Hostname", &hostname) // the engine refuses anything but text
+	return withHostname(append(containerName(name), c.endpoint(ref).Aliases...), hostname)
+}
+
+// withHostname adds the host name that a user has given to a container to its names, as engines from 25 on do.
+func withHostname(names []string, hostname string) []string {
+	if hostname == "" || slices.Contains(names, hostname) {
+		return names
+	}
+	return append(names, hostname)
 }
 
 // askedAddress returns the address that an endpoint asks for, or "" for any. One address decides the other.

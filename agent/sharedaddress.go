@@ -1,0 +1,68 @@
+package agent
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+)
+
+// Containers of one node that ask for the same address share its attachment, because 'docker compose up' creates a new
+// container before it removes the old one. They are on one bridge, so the engine refuses to run two of them at a time.
+
+// share is creationBegins for the attachment that has the requested address. It returns nil if this node has none.
+func (c *attachedContainers) share(req protocol.AttachRequest) *attachmentTask {
+	addr, err := netip.ParseAddr(req.Address)
+	if err != nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for t := range c.waiting {
+		n := t.task.NetworksAttachments[0].Network
+		if (req.Network == n.ID || req.Network == n.Spec.Name) && (addr == t.address() || addr == t.address6()) {
+			c.creating[t.task.ID]++
+			t.shares.Add(1)
+			return t
+		}
+	}
+	return nil
+}
+
+// release lets an attachment end, unless it was shared again since it had that number of shares.
+func (c *attachedContainers) release(t *attachmentTask, shares int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if t.shares.Load() != shares {
+		return false
+	}
+	delete(c.waiting, t)
+	return true
+}
+
+// withNamesOfHolders returns the names of a further container, and then those of the containers that have the address
+// already: one of them may be the one that runs.
+func (t *attachmentTask) withNamesOfHolders(ctx context.Context, names []string) ([]string, error) {
+	if err := t.Prepare(ctx); err != nil { // a restarted agent has not done that yet
+		return nil, err
+	}
+	t.all.invalidate()
+	on, err := t.endpoints(ctx)
+	names = slices.Clone(names)
+	for _, e := range on {
+		have, err := t.all.engine.Inspect(ctx, e.ContainerID)
+		if err != nil || have.NetworkSettings == nil || have.NetworkSettings.Networks[e.Network] == nil {
+			continue // it is being removed
+		}
+		own := append([]string{strings.TrimPrefix(have.Name, "/"), have.Config.Hostname},
+			have.NetworkSettings.Networks[e.Network].Aliases...)
+		for _, name := range own {
+			if !strings.HasPrefix(have.ID, name) && !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names, err
+}
