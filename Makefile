@@ -36,7 +36,8 @@ install: $(if $(wildcard bin/miniswarm),,build) ## what `make build` made, with 
 	umask 022 && bin/miniswarm __files "$(DESTDIR)$(PREFIX)" "$(PREFIX)"
 
 uninstall: ## removes what `make install` installed; the state stays
-	cd "$(DESTDIR)$(PREFIX)" && rm -f bin/miniswarm lib/systemd/system/miniswarm.service share/man/man1/miniswarm*.1 \
+	cd "$(DESTDIR)$(PREFIX)" && rm -f bin/miniswarm share/man/man1/miniswarm*.1 \
+		lib/systemd/system/miniswarm.service lib/systemd/system/miniswarm.socket \
 		share/bash-completion/completions/miniswarm share/zsh/site-functions/_miniswarm \
 		share/fish/vendor_completions.d/miniswarm.fish
 

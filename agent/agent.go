@@ -69,6 +69,8 @@ type Config struct {
 	Networks *docker.Networks
 	// Files holds the secrets and configs of containers; nil: tasks that use any are rejected.
 	Files *docker.Files
+	// Socket is what tasks get that mount /var/run/docker.sock; nil: they get the file with that name.
+	Socket *docker.DaemonSocket
 	// DataAddr is the node's underlay address for overlay traffic; empty: the address that the managers see.
 	DataAddr string
 	// Listeners returns the TCP ports on which a process listens, normally [docker.Listeners]. With it, a container
@@ -246,6 +248,7 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 		Attachment:   a.node.waitForAddress,
 		Payloads:     secrets,
 		Files:        a.cfg.Files,
+		Socket:       a.cfg.Socket,
 		Offline:      a.cfg.Offline,
 		Listeners:    a.cfg.Listeners,
 		ForgetClosed: a.cfg.ForgetClosed,
@@ -265,6 +268,9 @@ func (a *Agent) containerNode() docker.Node {
 	}
 	if a.cfg.Files != nil {
 		n.Files = a.cfg.Files.Dir()
+	}
+	if a.cfg.Socket != nil {
+		n.Socket = a.cfg.Socket.Path
 	}
 	return n
 }

@@ -47,6 +47,7 @@ func (n *Node) checkup(ctx context.Context) doctor.Report {
 	state, failed := n.localState()
 	m := n.current()
 	r.Findings = append(Machine(n.cfg).Examine(ctx), checkState(state, failed, m))
+	r.Findings = append(r.Findings, n.holders.Check(ctx)...)
 	if m != nil {
 		r.NodeID, r.Role = m.nodeID, string(swarm.NodeRoleWorker)
 		if m.manager() != nil || m.lostLog.Load() || state == swarm.LocalNodeStateLocked {

@@ -47,6 +47,7 @@ func (m *membership) prepareAgent() error {
 		Processes:  docker.LocalProcesses(dir),
 		Networks:   networks,
 		Files:      docker.NewFiles(filepath.Join(m.node.cfg.RunDir, m.nodeID), docker.MountMemory),
+		Socket:     m.node.holders.Socket,
 		Hostname:   hostname,
 		Version:    m.node.cfg.Version,
 		Instance:   m.node.instance,

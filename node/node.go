@@ -26,6 +26,7 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
 	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
+	"github.com/miniswarm/miniswarm/node/internal/socketholders"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/node/metrics"
 )
@@ -76,6 +77,7 @@ type Node struct {
 	credentials *identity.Store
 	ids         cluster.IDs
 	api         *engineapi.Server
+	holders     socketholders.Holders
 	// instance distinguishes this run of the daemon from all others, also on copies of this machine.
 	instance string
 	metrics  *metrics.Metrics
@@ -138,6 +140,7 @@ func New(cfg Config) (*Node, error) {
 		keys:        keys,
 		credentials: credentials,
 		ids:         cluster.RandomIDs(rand.Reader),
+		holders:     socketHolders(cfg),
 		local:       swarm.LocalNodeStateInactive,
 		retry:       make(chan struct{}, 1),
 	}
@@ -197,6 +200,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return nil
 	})
 	g.Go(func() error { return n.api.Run(gctx) })
+	g.Go(func() error { n.holders.Renew(gctx, n.cfg.Logger); return nil })
 	g.Go(func() error { n.restartAfterFailures(gctx); return nil })
 	g.Go(func() error { n.followRecoveries(gctx); return nil })
 	g.Go(func() error { n.watchAddress(gctx); return nil })

@@ -35,7 +35,10 @@ func TestOnlyAStaleSocketIsReplaced(t *testing.T) {
 			t.Cleanup(func() { l.Close() })
 		}, "another daemon serves it"},
 		{"a file", func(t *testing.T, path string) { must(t, os.WriteFile(path, []byte("x"), 0o600)) }, "not a socket"},
-		{"a directory", func(t *testing.T, path string) { must(t, os.Mkdir(path, 0o700)) }, "not a socket"},
+		{"a directory that the engine made", func(t *testing.T, path string) { must(t, os.Mkdir(path, 0o755)) }, ""},
+		{"a directory with content", func(t *testing.T, path string) {
+			must(t, os.MkdirAll(filepath.Join(path, "data"), 0o700))
+		}, "not a socket"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "m.sock")

@@ -9,15 +9,44 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/node/internal/socketholders"
 )
 
 // maxLinks bounds how many symbolic links in a row may lead to the socket, like the kernel does for files.
 const maxLinks = 40
 
-// listenSocket listens on a unix socket with mode 0660. It replaces a socket that no process serves any more, and
-// refuses to replace anything else.
+// listenSocket listens on a unix socket with mode 0660, which systemd may have opened already.
 func listenSocket(path, group string) (net.Listener, error) {
+	l, err := socketFromSystemd()
+	if err == nil && (l == nil || !adoptSocket(l, path)) {
+		l, err = createSocket(path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := setGroup(path, group); err != nil {
+		l.Close()
+		return nil, fmt.Errorf("cannot give socket %s to group %s: %w; "+
+			"check --socket-group (MINISWARM_SOCKET_GROUP in /etc/default/miniswarm)", path, group, err)
+	}
+	if err := os.Chmod(path, 0o660); err != nil {
+		l.Close()
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("another program removed the daemon's new socket: %w; start the daemon again", err)
+		}
+		return nil, fmt.Errorf("cannot set the permissions of socket %s: %w; choose a path on a file system "+
+			"that supports them with --socket (MINISWARM_SOCKET in /etc/default/miniswarm)", path, err)
+	}
+	return l, nil
+}
+
+// createSocket replaces a socket that no process serves any more, or an empty directory. It refuses to replace anything
+// else.
+func createSocket(path string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("cannot create the directory of socket %s: %w", path, err)
 	}
@@ -36,12 +65,12 @@ func listenSocket(path, group string) (net.Listener, error) {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return nil, fmt.Errorf("cannot check socket %s: %w", path, err)
+	case info.IsDir() && os.Remove(path) == nil: // after a boot, the engine makes one for 'docker run -v SOCKET:...'
 	case info.Mode().Type() != fs.ModeSocket:
 		return nil, fmt.Errorf("socket %s: the path is not a socket; "+
 			"remove it or choose another path with --socket (MINISWARM_SOCKET in /etc/default/miniswarm)", path)
 	default:
-		if conn, err := net.DialTimeout("unix", path, time.Second); err == nil {
-			conn.Close()
+		if dialSocket(path) == nil {
 			return nil, fmt.Errorf("socket %s: another daemon serves it; "+
 				"stop that daemon or choose another path with --socket (MINISWARM_SOCKET in /etc/default/miniswarm)",
 				path)
@@ -50,24 +79,33 @@ func listenSocket(path, group string) (net.Listener, error) {
 			return nil, fmt.Errorf("cannot remove the stale socket %s: %w", path, err)
 		}
 	}
-	l, err := net.Listen("unix", path)
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen on socket %s: %w", path, err)
 	}
-	if err := setGroup(path, group); err != nil {
-		l.Close()
-		return nil, fmt.Errorf("cannot give socket %s to group %s: %w; "+
-			"check --socket-group (MINISWARM_SOCKET_GROUP in /etc/default/miniswarm)", path, group, err)
-	}
-	if err := os.Chmod(path, 0o660); err != nil {
-		l.Close()
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("another program removed the daemon's new socket: %w; start the daemon again", err)
-		}
-		return nil, fmt.Errorf("cannot set the permissions of socket %s: %w; choose a path on a file system "+
-			"that supports them with --socket (MINISWARM_SOCKET in /etc/default/miniswarm)", path, err)
-	}
+	// The file stays when the daemon stops. If it were missing when the engine starts a container that mounts it, the
+	// engine would make a directory there.
+	l.SetUnlinkOnClose(false)
 	return l, nil
+}
+
+// dialSocket returns nil if a process listens on a socket.
+func dialSocket(path string) error {
+	conn, err := net.DialTimeout("unix", path, time.Second)
+	if err == nil {
+		conn.Close()
+	}
+	return err
+}
+
+// socketHolders returns the containers that mount the daemon's socket. An engine that is reached over TCP may be on
+// another machine, and has none.
+func socketHolders(cfg Config) socketholders.Holders {
+	h := socketholders.Holders{Engine: cfg.Engine}
+	if path, err := filepath.Abs(cfg.Socket); err == nil && strings.HasPrefix(cfg.Engine, "unix://") {
+		h.Socket = &docker.DaemonSocket{Path: path}
+	}
+	return h
 }
 
 // setGroup gives a file to the group with this name or id. An empty group changes nothing.

@@ -43,6 +43,8 @@ type Node struct {
 	FixedAddresses bool
 	// Files is the directory with the secrets and configs of tasks; see [Files].
 	Files string
+	// Socket is the path of the daemon's socket; "" if the engine's containers cannot mount it.
+	Socket string
 	// Allowed has the special rights that the node's containers may have.
 	Allowed cluster.Allowance
 	// Names is set if the node has a DNS server for its containers.
@@ -467,5 +469,5 @@ func expand(t *cluster.Task, n Node) (expanded, error) {
 			return expanded{}, err
 		}
 	}
-	return expanded{f.Env, f.Hostname, f.Mounts}, nil
+	return expanded{f.Env, f.Hostname, withDaemonSocket(f.Mounts, t.Spec.ContainerSpec, n.Socket)}, nil
 }

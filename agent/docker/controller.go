@@ -71,6 +71,8 @@ type Runtime struct {
 	// rejected.
 	Payloads Payloads
 	Files    *Files
+	// Socket is the daemon's socket. It may be nil.
+	Socket *DaemonSocket
 	// Offline skips pulls of images that the node has (DOCKER_SERVICE_PREFER_OFFLINE_IMAGE).
 	Offline bool
 	// Slots limits how many containers are created or started at the same time: its capacity is the limit. An engine
@@ -374,6 +376,9 @@ func (c *Controller) Wait(ctx context.Context) error {
 }
 
 func (c *Controller) waitForExit(ctx context.Context) error {
+	if err := c.keepDaemonSocket(ctx); err != nil {
+		return err
+	}
 	sub := c.rt.Watcher.Subscribe(c.task.ID)
 	defer sub.Close()
 	for {

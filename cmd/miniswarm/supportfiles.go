@@ -24,6 +24,7 @@ pages to DIR/share. The service runs PREFIX/bin/miniswarm; PREFIX is usually
 			binary := filepath.Join(c.Args().Get(1), "bin", "miniswarm")
 			files := map[string]string{
 				"lib/systemd/system/" + unitName:                 string(unitText(binary)),
+				"lib/systemd/system/" + socketUnitName:           string(socketUnit),
 				"share/bash-completion/completions/miniswarm":    completionScripts["bash"],
 				"share/zsh/site-functions/_miniswarm":            completionScripts["zsh"],
 				"share/fish/vendor_completions.d/miniswarm.fish": completionScripts["fish"],

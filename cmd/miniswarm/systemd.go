@@ -16,10 +16,16 @@ const (
 	unitName = "miniswarm.service"
 	// unitPath is where the unit is written if neither a package nor "make install" has installed one.
 	unitPath = "/etc/systemd/system/" + unitName
+
+	socketUnitName = "miniswarm.socket"
+	socketUnitPath = "/etc/systemd/system/" + socketUnitName
 )
 
 //go:embed miniswarm.service
 var unit []byte
+
+//go:embed miniswarm.socket
+var socketUnit []byte
 
 var execStart = regexp.MustCompile(`(?m)^ExecStart=".*" daemon$`)
 
@@ -58,6 +64,11 @@ func startWithSystemd(ctx context.Context, e *env) error {
 	if isGeneratedUnit(old) || err != nil && systemctl(ctx, "cat", unitName) != nil {
 		if err := os.WriteFile(unitPath, unitText(e.executable), 0o644); err != nil {
 			return fmt.Errorf("write the systemd unit: %w", err)
+		}
+		if _, err := os.Lstat(socketUnitPath); err != nil && systemctl(ctx, "cat", socketUnitName) != nil {
+			if err := os.WriteFile(socketUnitPath, socketUnit, 0o644); err != nil {
+				return fmt.Errorf("write the systemd unit of the socket: %w", err)
+			}
 		}
 		if !strings.HasPrefix(e.executable, "/usr/") && !strings.HasPrefix(e.executable, "/opt/") {
 			fmt.Fprintf(e.stderr, "Warning: %s runs %s. Do not move or delete that binary: systemd needs it.\n",

@@ -99,6 +99,7 @@ func bindMounts(spec swarm.ServiceSpec) (mounts []mount.Mount) {
 	}
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
 		isCreated := m.BindOptions != nil && m.BindOptions.CreateMountpoint
+		isCreated = isCreated || cluster.MountsDaemonSocket(spec.TaskTemplate.ContainerSpec, m)
 		if m.Type == mount.TypeBind && !isCreated && !strings.Contains(m.Source, "{{") {
 			mounts = append(mounts, m)
 		}

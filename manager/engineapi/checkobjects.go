@@ -64,6 +64,7 @@ func (s *Server) checkObjects(c Control, w http.ResponseWriter, r *http.Request)
 			return err
 		}
 		check.problems = append(check.problems, s.checkBindSources(r.Context(), c, snap, valid)...)
+		check.problems = append(check.problems, checkSocketMounts(snap, valid)...)
 	}
 	httpapi.WriteJSON(w, http.StatusOK, map[string]any{"Problems": check.problems})
 	return nil

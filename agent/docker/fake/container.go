@@ -134,7 +134,7 @@ func boundFiles(want *docker.Container) (map[string]string, error) {
 			return nil, fmt.Errorf("invalid mount config for type %q: bind source path does not exist: %s: %w", m.Type,
 				m.Source, cerrdefs.ErrInvalidArgument)
 		}
-		if info.IsDir() {
+		if !info.Mode().IsRegular() {
 			continue
 		}
 		data, err := os.ReadFile(m.Source)
@@ -198,9 +198,15 @@ func (e *Engine) Inspect(ctx context.Context, id string) (container.InspectRespo
 	}
 	settings := &container.NetworkSettings{Networks: nets}
 	settings.Ports = c.want.Host.PortBindings
+	var mounts []container.MountPoint
+	for _, m := range c.want.Host.Mounts {
+		mounts = append(mounts,
+			container.MountPoint{Type: m.Type, Source: m.Source, Destination: m.Target, RW: !m.ReadOnly})
+	}
 	return container.InspectResponse{
 		ContainerJSONBase: &container.ContainerJSONBase{ID: c.id, Name: "/" + c.want.Name, State: &state},
 		Config:            &config,
+		Mounts:            mounts,
 		NetworkSettings:   settings,
 	}, nil
 }

@@ -50,6 +50,9 @@ func (p *ServicePlan) writeText(b *strings.Builder) {
 	for _, c := range p.Changes {
 		fmt.Fprintf(b, "  %s\n", c)
 	}
+	for _, note := range p.Notes {
+		fmt.Fprintf(b, "  note: %s\n", note)
+	}
 	// In the order of their steps: whether an update stops or starts tasks first is one of its settings.
 	for stop, start := p.Stop, p.Start; len(stop)+len(start) > 0; {
 		if len(start) == 0 || len(stop) > 0 && stop[0].step <= start[0].step {

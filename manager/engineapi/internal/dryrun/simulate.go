@@ -88,6 +88,8 @@ type ServicePlan struct {
 	// Waiting counts the tasks that no node can run. Lacking has the reason for each node.
 	Waiting int
 	Lacking []string
+	// Notes say what the service gets that its specification does not show.
+	Notes []string `json:",omitempty"`
 }
 
 // Task is a task that starts or stops, with its node and the reason for that node.
@@ -219,7 +221,7 @@ func (s *Simulation) applyService(req Service) error {
 			svc.Endpoint.Spec = *spec.EndpointSpec
 		}
 		return s.plan(
-			ServicePlan{ID: svc.ID, Name: spec.Name, Action: "create"},
+			ServicePlan{ID: svc.ID, Name: spec.Name, Action: "create", Notes: socketNotes(spec, nil)},
 			append(changes, cluster.CreateOf(svc))...)
 	}
 	if err := specs.CheckImmutable(old, spec); err != nil {
@@ -245,6 +247,7 @@ func (s *Simulation) applyService(req Service) error {
 		s.answer.Services = slices.DeleteFunc(s.answer.Services, func(p ServicePlan) bool { return p.ID == old.ID })
 	}
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
+	p.Notes = socketNotes(next.Spec, old.Spec.TaskTemplate.ContainerSpec)
 	if len(p.Changes) == 0 {
 		p.Action = "none"
 	}

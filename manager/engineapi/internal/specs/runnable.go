@@ -85,6 +85,9 @@ func validateLabels(spec swarm.ServiceSpec) error {
 	if err != nil {
 		return httpapi.InvalidArgumentf("%v", err)
 	}
+	if err := validateSocketLabel(spec); err != nil {
+		return err
+	}
 	switch schedule, err := jobschedule.Parse(spec.Labels); {
 	case err != nil:
 		return httpapi.InvalidArgumentf("%v", err)

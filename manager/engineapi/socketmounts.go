@@ -1,0 +1,42 @@
+package engineapi
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
+)
+
+// checkSocketMounts warns of nodes whose version gives the bare engine to a task that mounts /var/run/docker.sock. Such
+// services are not refused: many need no more than the engine, and already run there.
+func checkSocketMounts(snap *cluster.Snapshot, services []swarm.ServiceSpec) (problems []objectProblem) {
+	for _, spec := range services {
+		c := spec.TaskTemplate.ContainerSpec
+		if !slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool {
+			return cluster.MountsDaemonSocket(c, m) && path.Base(m.Source) == "docker.sock"
+		}) {
+			continue
+		}
+		var old []string
+		for _, n := range possibleNodes(snap, spec) {
+			if n.FeatureLevel() == cluster.BaseFeatureLevel {
+				old = append(old, objects.NodeName(snap, n.ID))
+			}
+		}
+		if len(old) > 0 {
+			slices.Sort(old)
+			problems = append(problems, objectProblem{
+				Kind: "service", Name: spec.Name, Warning: true,
+				Message: fmt.Sprintf("on %s, its mount of docker.sock shows only the Docker Engine, not the cluster; "+
+					"upgrade miniswarm there", strings.Join(old, ", ")),
+			})
+		}
+	}
+	return problems
+}

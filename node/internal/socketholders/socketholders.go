@@ -1,0 +1,100 @@
+// Package socketholders looks after the containers that mount the daemon's socket, such as Traefik or Portainer: it
+// gives them the socket of a daemon that was started again, and tells 'miniswarm doctor' which of them are cut off.
+package socketholders
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+const (
+	// retryPause is the time between questions to an engine that does not answer.
+	retryPause = time.Second
+	// checkTimeout limits doctor's wait for the engine.
+	checkTimeout = 5 * time.Second
+)
+
+// Holders are the containers of one engine that mount a socket.
+type Holders struct {
+	// Socket is nil if the engine's containers cannot mount it.
+	Socket *docker.DaemonSocket
+	// Engine is a DOCKER_HOST value.
+	Engine string
+}
+
+func (h Holders) list(ctx context.Context) ([]container.InspectResponse, error) {
+	if h.Socket == nil {
+		return nil, nil
+	}
+	engine, err := docker.Open(h.Engine)
+	if err != nil {
+		return nil, err
+	}
+	defer engine.Close()
+	return h.Socket.Holders(ctx, engine)
+}
+
+// Renew gives the present socket to all that have an old one. It waits for the engine until ctx ends.
+func (h Holders) Renew(ctx context.Context, log *slog.Logger) {
+	all, err := h.list(ctx)
+	for errors.Is(err, docker.ErrUnavailable) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(retryPause):
+		}
+		all, err = h.list(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
+		log.Warn("cannot find containers with socket", "err", err, "todo", "run 'miniswarm doctor' on this node")
+	}
+	for _, c := range all {
+		switch renewed, err := h.Socket.Renew(c); {
+		case err != nil:
+			log.Warn("cannot renew socket in container", "container", name(c), "err", err,
+				"todo", "nothing for a replica of a service; restart any other container with 'docker restart'")
+		case renewed:
+			log.Info("renewed socket in container", "container", name(c))
+		}
+	}
+}
+
+// Check names the containers that should reach the daemon, and do not.
+func (h Holders) Check(ctx context.Context) []doctor.Finding {
+	const check = "socket"
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	all, _ := h.list(ctx) // another check reports an engine that does not answer
+	var out []doctor.Finding
+	var served []string
+	for _, c := range all {
+		cure := "Run 'docker restart " + name(c) + "' on that node."
+		if service := c.Config.Labels[docker.LabelServiceName]; service != "" {
+			cure = "Run 'miniswarm service update --force " + service + "' on a manager."
+		}
+		switch {
+		case h.Socket.IsDead(c):
+			out = append(out, doctor.Bad(check, cure, "container %s holds a dead socket in place of %s, "+
+				"so it cannot reach the daemon", name(c), h.Socket.Path))
+		case c.State.Running:
+			served = append(served, name(c))
+		case c.State.Error != "" && c.HostConfig != nil && !c.HostConfig.RestartPolicy.IsNone():
+			out = append(out, doctor.Bad(check, cure, "container %s mounts %s and did not start, "+
+				"perhaps because the engine tried that before the daemon ran", name(c), h.Socket.Path))
+		}
+	}
+	if len(served) > 0 {
+		out = append(out, doctor.Good(check, "containers with the daemon's socket: %s", strings.Join(served, ", ")))
+	}
+	return out
+}
+
+func name(c container.InspectResponse) string { return strings.TrimPrefix(c.Name, "/") }
