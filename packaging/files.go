@@ -16,19 +16,15 @@ type file struct {
 	mode         fs.FileMode
 }
 
-// listFiles returns the files of a package: the binary, documents, and those in dir. It compresses the manual pages.
+// listFiles returns the files of a package: the binary, and those in dir. It compresses the manual pages.
 func listFiles(dir, binary string) ([]file, error) {
-	files := []file{
-		{"bin/miniswarm", binary, 0o755},
-		{"share/doc/miniswarm/copyright", "../LICENSE", 0o644},
-		{"share/doc/miniswarm/CHANGELOG.md", "../CHANGELOG.md", 0o644},
-	}
+	files := []file{{"bin/miniswarm", binary, 0o755}}
 	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
 		f := file{name, filepath.Join(dir, name), 0o644}
-		if strings.HasPrefix(name, "share/man/") {
+		if strings.HasPrefix(name, "share/man/") || name == docDir+"changelog" {
 			f.name, err = name+".gz", compress(f.source)
 		}
 		files = append(files, f)
@@ -44,7 +40,10 @@ func compress(path string) error {
 		return err
 	}
 	var b bytes.Buffer
-	z := gzip.NewWriter(&b)
+	z, err := gzip.NewWriterLevel(&b, gzip.BestCompression) // Debian's policy asks for this level
+	if err != nil {
+		return err
+	}
 	_, err = z.Write(text)
 	if err := errors.Join(err, z.Close()); err != nil {
 		return err

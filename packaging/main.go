@@ -84,6 +84,9 @@ func (r release) write(w io.Writer, format, arch, binary string) (string, error)
 		return "", fmt.Errorf("cannot run %s to write the systemd unit, completions and manual pages: %w; "+
 			"set -native to the path of a miniswarm binary that runs on this machine\n%s", r.native, err, out)
 	}
+	if err := r.writeDocuments(dir, format, arch); err != nil {
+		return "", err
+	}
 	files, err := listFiles(dir, binary)
 	if err != nil {
 		return "", err

@@ -11,6 +11,9 @@ import (
 	_ "github.com/goreleaser/nfpm/v2/rpm" // registers the format
 )
 
+// maintainer needs an address, says Debian's policy. The project has none, which the domain says: see RFC 2606.
+const maintainer = "The miniswarm authors <maintainers@miniswarm.invalid>"
+
 // writePackage writes a .deb or an .rpm.
 func (r release) writePackage(w io.Writer, format, arch string, content []file) (string, error) {
 	packager, err := nfpm.Get(format)
@@ -20,7 +23,7 @@ func (r release) writePackage(w io.Writer, format, arch string, content []file) 
 	info := &nfpm.Info{
 		Name: "miniswarm", Arch: arch, Version: r.version, VersionSchema: "none", MTime: r.time,
 		Section: "admin", Priority: "optional", License: "Apache-2.0", DisableGlobbing: true,
-		Maintainer: "The miniswarm authors", Homepage: "https://github.com/miniswarm/miniswarm",
+		Maintainer: maintainer, Homepage: "https://github.com/miniswarm/miniswarm",
 		Description: "cluster of machines that run Docker Engine\n" +
 			"miniswarm runs services on several machines, opens their ports on every\n" +
 			"machine, and starts replacements when a machine fails.",

@@ -5,8 +5,17 @@ set -e
 [ "$1" = remove ] || [ "$1" = 0 ] || exit 0
 unset MINISWARM_HOST
 
-if [ -d /run/systemd/system ]; then
-	systemctl disable --now miniswarm.service || true
+# As Debian's helpers do, dpkg leaves the unit enabled until a purge: the node returns if the package does.
+if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
+	systemctl disable miniswarm.service || true
+fi
+
+policy=0
+[ ! -x /usr/sbin/policy-rc.d ] || /usr/sbin/policy-rc.d miniswarm.service stop || policy=$?
+if [ "$policy" = 101 ]; then
+	echo "miniswarm: policy-rc.d forbids stopping the daemon. If it runs, it goes on." >&2
+elif [ -d /run/systemd/system ]; then
+	systemctl stop miniswarm.service || true
 elif [ -f /run/miniswarm.pid ]; then
 	/usr/bin/miniswarm stop || true
 fi

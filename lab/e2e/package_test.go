@@ -20,6 +20,7 @@ cd /run/root
 mkdir -p usr etc proc sys dev run tmp var/log var/lib/dpkg/info var/lib/dpkg/updates
 mount -t overlay -o lowerdir=/usr,upperdir=/run/upper,workdir=/run/work overlay usr
 mount -t tmpfs tmpfs usr/local
+rm -f usr/sbin/policy-rc.d
 for dir in proc sys dev run; do mount --bind /$dir $dir; done
 for dir in bin sbin lib lib64; do ln -s usr/$dir $dir; done
 ln -s ../run var/run
@@ -79,6 +80,7 @@ func TestPackage(t *testing.T) {
 
 	expectParts(t, run("dpkg -i /tmp/miniswarm_1.0.0_*.deb; dpkg -L miniswarm; ! miniswarm node ls"),
 		"/man1/miniswarm-service-create.1.gz", "/system/miniswarm.service", "/vendor-completions/_miniswarm",
+		"/system/miniswarm.socket", "/doc/miniswarm/THIRD-PARTY-NOTICES",
 		"run 'miniswarm start'")
 	expectParts(t, run("! MINISWARM_SOCKET_GROUP=nobodies miniswarm start"), "ended at once", "no such group")
 	run(`echo MINISWARM_LOG_FORMAT=json >>/etc/default/miniswarm
@@ -100,11 +102,13 @@ func TestPackage(t *testing.T) {
 	t.Run("ssh", func(t *testing.T) { testSSH(t, c) })
 
 	p := startProbe(t, c.addr("vm1", 80))
+	expectParts(t, run(`printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
+		dpkg -i /tmp/miniswarm_1.0.1_*.deb; rm /usr/sbin/policy-rc.d`), "policy-rc.d forbids a restart")
 	run("dpkg -i /tmp/miniswarm_1.0.1_*.deb")
 	if starts := run(`grep -c '"msg":"daemon started"' /var/log/miniswarm.log`); starts != "2\n" {
 		t.Errorf("starts of the daemon with the changed settings: %s", starts)
 	}
-	run("dpkg -r miniswarm; test ! -e /usr/bin/miniswarm; test ! -e /run/miniswarm.sock")
+	run("dpkg -r miniswarm; test ! -e /usr/bin/miniswarm; test ! -e /run/miniswarm.pid")
 	expectParts(t, run("dpkg -i /tmp/miniswarm_1.0.1_*.deb; miniswarm start"), "This machine is part of a cluster.")
 	eventually(t, "the manager has the service", stepTimeout, func() error {
 		if out := run("miniswarm service ls || true"); !strings.Contains(out, "2/2") {
