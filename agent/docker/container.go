@@ -349,6 +349,9 @@ func hostPorts(t *cluster.Task) (nat.PortSet, nat.PortMap) {
 		}
 		port := containerPort(p)
 		var binding nat.PortBinding
+		if addr := cluster.HostAddress(p); addr.IsValid() {
+			binding.HostIP = addr.String()
+		}
 		if p.PublishedPort != 0 {
 			binding.HostPort = strconv.FormatUint(uint64(p.PublishedPort), 10)
 		}
@@ -372,11 +375,7 @@ func endpointPorts(t *cluster.Task) []swarm.PortConfig {
 }
 
 func containerPort(p swarm.PortConfig) nat.Port {
-	proto := p.Protocol
-	if proto == "" {
-		proto = swarm.PortConfigProtocolTCP
-	}
-	return nat.Port(strconv.FormatUint(uint64(p.TargetPort), 10) + "/" + string(proto))
+	return nat.Port(strconv.FormatUint(uint64(p.TargetPort), 10) + "/" + string(cluster.Transport(p)))
 }
 
 // connect sets the container's networks.

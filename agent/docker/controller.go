@@ -542,7 +542,8 @@ func portStatus(t *cluster.Task, have container.InspectResponse) swarm.PortStatu
 		seen := map[string]bool{} // engines list a port twice, for IPv4 and IPv6
 		for _, b := range have.NetworkSettings.Ports[nat.Port(containerPort(p))] {
 			n, err := strconv.ParseUint(b.HostPort, 10, 16)
-			if err != nil || seen[b.HostPort] {
+			addr := cluster.HostAddress(p)
+			if err != nil || seen[b.HostPort] || addr.IsValid() && addr.String() != b.HostIP {
 				continue
 			}
 			seen[b.HostPort] = true

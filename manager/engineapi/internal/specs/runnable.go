@@ -114,7 +114,7 @@ func Warnings(spec swarm.ServiceSpec) (warnings []string) {
 	}
 	if e := spec.EndpointSpec; e != nil {
 		for _, p := range e.Ports {
-			if p.Protocol == swarm.PortConfigProtocolSCTP && p.PublishMode != swarm.PortConfigPublishModeHost {
+			if cluster.Transport(p) == swarm.PortConfigProtocolSCTP && p.PublishMode != swarm.PortConfigPublishModeHost {
 				warnings = append(warnings, fmt.Sprintf("port %d/sctp is not reachable: "+
 					"the routing mesh forwards only TCP and UDP; publish the port with mode=host", p.TargetPort))
 			}
