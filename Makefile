@@ -13,7 +13,7 @@ RACE_PACKAGES = $(shell go list ./... | sed 's|^github.com/miniswarm/miniswarm|.
 ENGINE ?= 28.5
 ON_ENGINE = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=$(or $(abspath $(wildcard $(ENGINE))),$(ENGINE))
 ON_OLDEST = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=20.10
-OLDEST_SAMPLE = ^Test(PublishedPorts|Names|ContainerSettings|NetworksForStockTools|EngineRestart)$$
+OLDEST_SAMPLE = ^Test(PublishedPorts|Names|ContainerSettings|NetworksForStockTools|EngineGone|EngineRestart)$$
 ENCRYPTED_SAMPLE = ^Test(PublishedPorts|Names|UnderLoad)$$
 
 # One way to compile everything: binaries, tests and clones in other folders share what is compiled already.

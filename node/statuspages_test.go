@@ -105,7 +105,7 @@ func TestStatusInACluster(t *testing.T) {
 	for _, series := range []string{
 		"miniswarm_raft_term ", "miniswarm_leader_sessions 2", "miniswarm_raft_fsync_duration_seconds_count ",
 		"miniswarm_leader_pass_duration_seconds_count ", "miniswarm_agent_session 1",
-		`miniswarm_cluster_nodes{availability="active",role="worker",state="ready"} 1`,
+		`miniswarm_cluster_nodes{availability="active",role="worker",state="disconnected"} 1`, // it has no engine
 	} {
 		waitFor(t, series, func() bool { _, body := page(t, first, "/metrics"); return strings.Contains(body, "\n"+series) })
 	}

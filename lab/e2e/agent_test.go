@@ -169,7 +169,7 @@ func TestBehindItsBack(t *testing.T) {
 	})
 }
 
-// Docker Engine restarts and ends its containers, as it does without live-restore. The node gets new replicas, and the
+// Docker Engine restarts and ends its containers, as it does without live-restore. Their replicas are replaced, and the
 // replicas on other nodes keep running.
 func TestEngineRestart(t *testing.T) {
 	c := sharedCluster(t)
@@ -181,7 +181,12 @@ func TestEngineRestart(t *testing.T) {
 		end  func(context.Context, string) error
 	}{{"stopped", c.StopEngine}, {"killed", c.KillEngine}} {
 		t.Run(way.name, func(t *testing.T) {
+			c.waitRunning(t, "w", 6)
+			c.miniswarm(t, "vm1", "rebalance") // the previous round has left vm2 empty
 			before := c.waitRunning(t, "w", 6)
+			if len(replicasOn(before, "vm2")) == 0 {
+				t.Fatal("vm2 has no replica")
+			}
 			if err := way.end(ctx, "vm2"); err != nil {
 				t.Fatal(err)
 			}

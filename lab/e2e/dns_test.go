@@ -333,7 +333,7 @@ func TestNamesAfterEngineRestart(t *testing.T) {
 	c := sharedCluster(t)
 	ctx := t.Context()
 	c.docker(t, "vm1", "network", "create", "-d", "overlay", "front")
-	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "web", "--replicas", "3",
+	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "web", "--mode", "global",
 		"--restart-delay", "100ms", "--network", "front", c.witness+":1")
 	c.waitRunning(t, "web", 3)
 	if err := c.StopEngine(ctx, "vm2"); err != nil {
