@@ -125,7 +125,10 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 			SecurityOpt:    securityOptions(spec.Privileges),
 		},
 	}
-	if len(spec.Command) > 0 {
+	if slices.Equal(spec.Command, []string{""}) {
+		// The engine reads both forms as no entrypoint, but keeps the image's command only with this one.
+		c.Config.Entrypoint = []string{}
+	} else if len(spec.Command) > 0 {
 		c.Config.Entrypoint = slices.Clone(spec.Command)
 	}
 	if len(spec.Args) > 0 {

@@ -31,6 +31,13 @@ func webTask(spec swarm.ContainerSpec) *cluster.Task {
 
 func ptr[T any](v T) *T { return &v }
 
+func TestEmptyEntrypointIsNotAbsent(t *testing.T) {
+	c, err := Translate(webTask(swarm.ContainerSpec{Command: []string{""}}), vm1, nil)
+	if err != nil || c.Config.Entrypoint == nil || len(c.Config.Entrypoint) > 0 {
+		t.Errorf("got %+v, %v", c, err)
+	}
+}
+
 func TestTranslateContainerSpec(t *testing.T) {
 	task := webTask(swarm.ContainerSpec{
 		Image: "web:1", Labels: map[string]string{"own": "1", LabelTaskID: "forged"},

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -11,7 +12,15 @@ func TestComposeConfinement(t *testing.T) {
 	c := sharedCluster(t)
 	profile := writeFile(t, "profile.json", `{"defaultAction": "SCMP_ACT_ALLOW",
 		"syscalls": [{"names": ["acct"], "action": "SCMP_ACT_ERRNO"}]}`)
+	dockerfile := writeFile(t, "Dockerfile", "FROM "+c.witness+`:1
+ENTRYPOINT ["/missing"]
+CMD ["/witness"]`)
+	wrapped, err := c.BuildImage(t.Context(), "vm1", filepath.Dir(dockerfile), "wrapped:1")
+	if err != nil {
+		t.Fatal(err)
+	}
 	file := writeFile(t, "compose.yml", fmt.Sprintf(`services:
+  unwrapped: {image: "%[3]s", entrypoint: ""}
   alone:
     image: %[1]s:1
     network_mode: none
@@ -24,7 +33,7 @@ func TestComposeConfinement(t *testing.T) {
     network_mode: host
     entrypoint: []
     command: [/witness, work, 1h]
-`, c.witness, profile))
+`, c.witness, profile, wrapped))
 	c.miniswarm(t, "vm1", "stack", "deploy", "-c", file, "confined")
 	read := func(service, path string) string {
 		return c.miniswarm(t, "vm1", "service", "exec", "confined_"+service, "/witness", "file", path)
