@@ -141,6 +141,19 @@ func bridgeOf(n network.Inspect) ingress.BridgeNetwork {
 // Networks makes and removes the engine's networks for the cluster's networks, on one node. Tasks use it when they
 // are prepared, and the data plane uses it as ingress.Networks. It is safe for concurrent use.
 type Networks struct {
+	*networksSetup
+
+	engine Engine
+	nodeID string
+	// busy is full while networks are made or removed, so that two tasks do not make the same one. It is not a
+	// mutex, because the data plane must be able to stop waiting.
+	busy chan struct{}
+	// needed is called while busy is full; see ProtectNeeded.
+	needed atomic.Pointer[func(networkID string) bool]
+}
+
+// networksSetup has fields of [Networks]. They are behind a pointer, so that the type stays comparable.
+type networksSetup struct {
 	// Check may refuse a network before it is made. It may be nil, and must be set before the first call.
 	Check func(ingress.BridgeNetwork) error
 	// IPv6 is nil on a node without a data plane. It must be set before the first call.
@@ -150,20 +163,13 @@ type Networks struct {
 	HasDevice func(name string) bool
 
 	withIPv6 sync.Map // ids of the networks that Make has found or made with IPv6
-	engine   Engine
-	nodeID   string
-	// busy is full while networks are made or removed, so that two tasks do not make the same one. It is not a
-	// mutex, because the data plane must be able to stop waiting.
-	busy chan struct{}
-	// needed is called while busy is full; see ProtectNeeded.
-	needed atomic.Pointer[func(networkID string) bool]
 }
 
 var _ ingress.Networks = (*Networks)(nil)
 
 // NewNetworks returns the networks of a node on an engine.
 func NewNetworks(e Engine, nodeID string) *Networks {
-	return &Networks{engine: e, nodeID: nodeID, busy: make(chan struct{}, 1)}
+	return &Networks{networksSetup: &networksSetup{}, engine: e, nodeID: nodeID, busy: make(chan struct{}, 1)}
 }
 
 // ProtectNeeded makes Remove keep the networks for which needed returns true. The data plane removes networks by a

@@ -41,7 +41,9 @@ func TestCheckIPv6(t *testing.T) {
 		Spec:        swarm.NetworkSpec{Ingress: true},
 		IPAMOptions: &swarm.IPAMOptions{Configs: []swarm.IPAMConfig{{Subnet: "10.0.0.0/24"}}},
 	}}}
-	c := &Controller{rt: &Runtime{Networks: &Networks{IPv6: plane}}, task: task, log: slog.New(slog.DiscardHandler)}
+	networks := NewNetworks(nil, "")
+	networks.IPv6 = plane
+	c := &Controller{rt: &Runtime{Networks: networks}, task: task, log: slog.New(slog.DiscardHandler)}
 	c.status.PID = os.Getpid()
 	for _, step := range []struct {
 		name    string

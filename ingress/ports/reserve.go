@@ -23,7 +23,7 @@ import (
 // Reservation reserves one port of the node.
 type Reservation struct {
 	key plan.PortKey
-	fds []int
+	fds *[]int // a pointer, so that the type stays comparable
 }
 
 // InUseError names the process that uses a port.
@@ -59,11 +59,11 @@ func ReserveAt(k plan.PortKey, known *InUseError, addrs []netip.Addr) (*Reservat
 	if k.Protocol == plan.UDP {
 		kind = unix.SOCK_DGRAM
 	}
-	r := &Reservation{key: k}
+	r := &Reservation{key: k, fds: new([]int)}
 	for _, addr := range addrs {
 		fd, err := unix.Socket(unix.AF_INET, kind|unix.SOCK_CLOEXEC, 0)
 		if err == nil {
-			r.fds = append(r.fds, fd)
+			*r.fds = append(*r.fds, fd)
 			err = bind(fd, k, addr)
 		}
 		if err == nil {
@@ -115,7 +115,7 @@ func (r *Reservation) Port() plan.PortKey { return r.key }
 // Close releases the port.
 func (r *Reservation) Close() error {
 	var err error
-	for _, fd := range r.fds {
+	for _, fd := range *r.fds {
 		err = errors.Join(err, unix.Close(fd))
 	}
 	if err != nil {
