@@ -14,6 +14,9 @@ import (
 // firstRelease is the oldest commit whose nodes must work beside today's. See docs/operations.md, Upgrading.
 const firstRelease = "16071de"
 
+// baseLevelRelease is the last commit without feature levels.
+const baseLevelRelease = "ab99e912"
+
 // buildRelease builds the command of an earlier commit.
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
@@ -30,6 +33,42 @@ func buildRelease(t *testing.T, commit string) string {
 	return filepath.Join(dir, "miniswarm")
 }
 
+// downgrade restarts a host's daemon with the binary of an earlier commit. Each host has its own mounts, and so can have
+// its own version under the same path.
+func (c *testCluster) downgrade(t *testing.T, host, binary, commit string) {
+	t.Helper()
+	if v := c.restartAfter(t, host, "mount", "--bind", binary, c.binary); !strings.Contains(v, commit) {
+		t.Fatalf("%s does not run %s: %s", host, commit, v)
+	}
+}
+
+// upgrade undoes downgrade.
+func (c *testCluster) upgrade(t *testing.T, host, commit string) {
+	t.Helper()
+	if v := c.restartAfter(t, host, "umount", "--lazy", c.binary); strings.Contains(v, commit) {
+		t.Fatalf("%s still runs %s: %s", host, commit, v)
+	}
+}
+
+// restartAfter runs a command on a host, restarts its daemon, and returns the version that it reports.
+func (c *testCluster) restartAfter(t *testing.T, host string, command ...string) string {
+	t.Helper()
+	if _, err := c.Output(t.Context(), host, command...); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.StopDaemon(t.Context(), host); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.StartDaemon(t.Context(), host); err != nil {
+		t.Fatal(err)
+	}
+	v, err := c.swarm(host).ServerVersion(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fmt.Sprint(v)
+}
+
 // A cluster of the first release is upgraded node by node. No request fails and no container restarts. After each
 // step, all nodes take part in an update, whichever version leads.
 func TestUpgradeFromFirstRelease(t *testing.T) {
@@ -37,26 +76,9 @@ func TestUpgradeFromFirstRelease(t *testing.T) {
 	old := buildRelease(t, firstRelease)
 	c.managers, c.workers = []string{"vm1", "vm2", "vm3"}, []string{"vm4"}
 	nodes := []string{"vm1", "vm2", "vm3", "vm4"}
-	// Each host has its own mounts, and so can have its own version under the same path.
-	restartAfter := func(host, version string, command ...string) {
-		t.Helper()
-		if _, err := c.Output(t.Context(), host, command...); err != nil {
-			t.Fatal(err)
-		}
-		if err := c.StopDaemon(t.Context(), host); err != nil {
-			t.Fatal(err)
-		}
-		if err := c.StartDaemon(t.Context(), host); err != nil {
-			t.Fatal(err)
-		}
-		v, err := c.swarm(host).ServerVersion(t.Context())
-		if err != nil || strings.Contains(fmt.Sprint(v), firstRelease) != (version == firstRelease) {
-			t.Fatalf("%s does not run %s: %v, %v", host, version, v, err)
-		}
-	}
 	var addrs []string
 	for _, host := range nodes {
-		restartAfter(host, firstRelease, "mount", "--bind", old, c.binary)
+		c.downgrade(t, host, old, firstRelease)
 		addrs = append(addrs, c.addr(host, 80))
 	}
 	c.miniswarm(t, "vm1", "init", "--dispatcher-heartbeat", "20s") // see allowSilence
@@ -91,7 +113,7 @@ func TestUpgradeFromFirstRelease(t *testing.T) {
 	p := startProbe(t, addrs...)
 	// vm1 leads at first. Once the third manager has restarted, a new leader has an old worker.
 	for _, host := range []string{"vm2", "vm1", "vm3", "vm4"} {
-		restartAfter(host, "today's version", "umount", "--lazy", c.binary)
+		c.upgrade(t, host, firstRelease)
 		c.waitAllReady(t)
 		for _, m := range c.managers {
 			eventually(t, m+" answers", stepTimeout, func() error {

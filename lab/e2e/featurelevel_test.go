@@ -1,0 +1,85 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+// The real binary of the base level runs beside today's. A port with a host address stands for every newer feature.
+func TestFeatureLevels(t *testing.T) {
+	c := ownCluster(t, "levels", lab.Options{Nodes: 3})
+	old := buildRelease(t, baseLevelRelease)
+	c.managers, c.workers = []string{"vm1", "vm2"}, []string{"vm3"}
+	c.downgrade(t, "vm2", old, baseLevelRelease)
+	c.downgrade(t, "vm3", old, baseLevelRelease)
+	c.typed(t, "init")
+	join := func(host, role string) (string, error) {
+		token := strings.TrimSpace(c.typed(t, "token -q "+role))
+		return c.tryMiniswarm(t, host, "join", "--token", token, c.addr("vm1", 2377))
+	}
+	for host, role := range map[string]string{"vm2": "manager", "vm3": "worker"} {
+		if out, err := join(host, role); err != nil {
+			t.Fatal(out, err)
+		}
+	}
+	c.waitAllReady(t)
+	refusedFor := func(host, out string, err error) {
+		t.Helper()
+		if err == nil || !strings.Contains(fmt.Sprint(out, err), "upgrade miniswarm on "+host) {
+			t.Fatalf("want a refusal that names %s, got %v\n%s", host, err, out)
+		}
+	}
+	create := func(flag string) (string, error) {
+		return c.tryMiniswarm(t, "vm1", "service", "create", flag, "--name", "db", "--publish", "127.0.0.1:81:8000",
+			"--constraint", "node.hostname==vm3", c.witness+":1")
+	}
+	for _, flag := range []string{"--dry-run", "--detach"} {
+		out, err := create(flag)
+		refusedFor("vm2", out, err)
+	}
+
+	// Nothing new is stored so far, so the manager that wrote the log can be downgraded.
+	c.typed(t, "service create --detach --name web --publish 80:8000", c.witness+":1")
+	c.waitRunning(t, "web", 1)
+	c.downgrade(t, "vm1", old, baseLevelRelease)
+	c.untilPrinted(t, "service ls", "web")
+	c.upgrade(t, "vm1", baseLevelRelease)
+	c.upgrade(t, "vm2", baseLevelRelease)
+	eventually(t, "upgraded managers accept the service", stepTimeout, func() error {
+		_, err := create("--detach")
+		return err
+	})
+	c.waitAllReady(t)
+	c.untilPrinted(t, "service explain db", "miniswarm is too old on 1 node")
+
+	out, err := c.tryMiniswarm(t, "vm1", "node", "promote", "vm3")
+	refusedFor("vm3", out, err)
+	c.upgrade(t, "vm3", baseLevelRelease)
+	c.waitRunning(t, "db", 1)
+
+	c.miniswarm(t, "vm3", "leave")
+	c.downgrade(t, "vm3", old, baseLevelRelease)
+	out, err = join("vm3", "manager")
+	refusedFor("", out, err) // the node has not reported its name yet
+
+	// The daemon may end or stay. Either way it names the cause, and does not serve half of the data.
+	if _, err := c.Output(t.Context(), "vm2", "mount", "--bind", old, c.binary); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.StopDaemon(t.Context(), "vm2"); err != nil {
+		t.Fatal(err)
+	}
+	t.Log("start of the downgraded manager:", c.StartDaemon(t.Context(), "vm2"))
+	eventually(t, "the downgraded manager says why it cannot run", stepTimeout, func() error {
+		if !strings.Contains(readFile(t, c.hosts[1].DaemonLog), "written by another version of miniswarm") {
+			return errors.New("its log does not")
+		}
+		return nil
+	})
+	c.upgrade(t, "vm2", baseLevelRelease)
+	c.untilPrinted(t, "service ls", "db")
+}
