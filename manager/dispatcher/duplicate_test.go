@@ -132,3 +132,26 @@ func TestShorterPeriodDoesNotLetACopyIn(t *testing.T) {
 		})
 	})
 }
+
+// When daemons restart one after the other, one may wait for a leader that then steps down. If it were refused, it
+// would take itself for a copy, and pause until its node is nearly Down.
+func TestLeaderThatStepsDownRefusesNobody(t *testing.T) {
+	for range 200 { // a refusal would race with the closing of the connection
+		inWorld(t, func(w *world) {
+			w.commit(cluster.PatchNode("n1", cluster.NodePatch{Instance: "first"}))
+			restarted := w.connectAs("n1", "second")
+			w.d.mu.Lock()
+			for s := range w.d.served {
+				s.end(ErrStopped)
+			}
+			w.d.mu.Unlock()
+			<-restarted.ended
+			restarted.close()
+			restarted.locked(func() {
+				if restarted.refused != "" {
+					w.t.Fatalf("refused: %s", restarted.refused)
+				}
+			})
+		})
+	}
+}

@@ -256,6 +256,9 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	}
 	s.instance = h.Instance
 	if err := s.d.waitForDuplicate(ctx, s); err != nil {
+		if _, duplicate := errors.AsType[*DuplicateNodeError](err); !duplicate {
+			return err // the wait has ended with this manager's term; the node must look for the next leader at once
+		}
 		return errors.Join(err, s.send(protocol.ToAgent{Refused: &protocol.Refused{Reason: err.Error()}}))
 	}
 	defer s.d.keepWaiting(s.nodeID)() // the node must not be marked Down while its return is being stored

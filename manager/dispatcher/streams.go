@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
@@ -53,6 +55,7 @@ func (s *nodeStream) Close() error {
 // Dial opens a stream to the agent of a node, which answers HTTP requests on it (see [protocol.StreamRequest]). The
 // caller closes the stream. The stream has a CloseWrite method, and fails when the node's session ends.
 func (d *Dispatcher) Dial(ctx context.Context, nodeID string) (net.Conn, error) {
+	d.awaitFirstSession(ctx, nodeID)
 	ctx, cancel := context.WithTimeoutCause(ctx, dialTimeout, fmt.Errorf("timed out after %s", dialTimeout))
 	defer cancel()
 	id := d.cfg.IDs.Next()
@@ -80,6 +83,25 @@ func (d *Dispatcher) Dial(ctx context.Context, nodeID string) (net.Conn, error) 
 		return r.conn, r.err
 	default:
 		return nil, fmt.Errorf("node %s does not answer: %w", nodeID, context.Cause(ctx))
+	}
+}
+
+// awaitFirstSession waits for a node that is still looking for this leader after an election. Such a node is Ready, so
+// a command that needs it must not fail.
+func (d *Dispatcher) awaitFirstSession(ctx context.Context, nodeID string) {
+	for time.Since(d.created) < dialTimeout {
+		n := d.cfg.Store.Snapshot().Node(nodeID)
+		d.mu.Lock()
+		expected := d.sessions[nodeID] == nil && d.heard[nodeID].IsZero() && !d.closing
+		d.mu.Unlock()
+		if !expected || n == nil || n.Status.State == swarm.NodeStateDown {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(minCheckInterval):
+		}
 	}
 }
 

@@ -12,6 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
@@ -185,6 +188,35 @@ func TestBrokenUpgradeWritesNoResponse(t *testing.T) {
 		}
 		if got := <-dial; got.err == nil || !strings.Contains(got.err.Error(), "broke while it was being set up") {
 			t.Errorf("Dial returned %v", got.err)
+		}
+	})
+}
+
+// After an election, the nodes are Ready before they have found the new leader.
+func TestNewLeaderWaitsForANodesSession(t *testing.T) {
+	inWorld(t, func(w *world) {
+		dial, dead := w.dial("n1"), w.dial("n2")
+		time.Sleep(defaultPeriod)
+		a := w.connect("n1")
+		time.Sleep(minCheckInterval)
+		synctest.Wait()
+		w.open("n1", a.requested())
+		got := <-dial
+		if got.err != nil {
+			t.Fatal(got.err)
+		}
+		_ = got.conn.Close()
+
+		a.close()
+		began := time.Now()
+		if got := <-w.dial("n1"); got.err == nil || time.Since(began) > 0 {
+			t.Errorf("a node that has left again: %v after %s", got.err, time.Since(began))
+		}
+		down := *w.store.Snapshot().Node("n2")
+		down.Status.State = swarm.NodeStateDown
+		w.commit(cluster.UpdateOf(&down))
+		if got := <-dead; got.err == nil || time.Since(began) > minCheckInterval {
+			t.Errorf("a node that is Down: %v after %s", got.err, time.Since(began))
 		}
 	})
 }

@@ -71,6 +71,7 @@ func (r *logRelay) take() (lines []protocol.LogMessage, ended bool, err error) {
 func (d *Dispatcher) TaskLogs(
 	ctx context.Context, nodeID string, req protocol.LogRequest, each func(protocol.LogMessage) error,
 ) error {
+	d.awaitFirstSession(ctx, nodeID)
 	d.mu.Lock()
 	s := d.sessions[nodeID]
 	d.mu.Unlock()
