@@ -1,0 +1,190 @@
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// shopChapters is the story of examples/shop. Each chapter begins where the one before has ended.
+var shopChapters = []struct {
+	name string
+	play func(*shop, *testing.T)
+}{
+	{"first deployment", (*shop).firstDeployment},
+	{"the database is private", (*shop).privateDatabase},
+	{"new version", (*shop).newVersion},
+	{"unchanged deployment", (*shop).unchangedDeployment},
+	{"bad version", (*shop).badVersion},
+	{"retry", (*shop).deployBadVersion},
+	{"rollback", (*shop).rollback},
+	{"restart of every daemon", (*shop).restartDaemons},
+	{"backup", (*shop).backup},
+}
+
+// A shop lives through the ordinary commands of its owner, on three managers with default settings, while a customer
+// places orders. The site is never down, and no acknowledged order is lost.
+func TestShop(t *testing.T) {
+	s := newShop(t)
+	for _, chapter := range shopChapters {
+		began := time.Now()
+		passed := t.Run(chapter.name, func(t *testing.T) { chapter.play(s, t) })
+		if !passed {
+			t.Log("\n" + s.miniswarm(t, "vm1", "stack", "ps", "shop"))
+		}
+		if passed && s.customer == nil { // the shop has opened
+			s.customer = startCustomer(t, s.sites())
+		}
+		if s.customer != nil {
+			s.takeStock(t, chapter.name, began)
+		}
+		if !passed {
+			return
+		}
+	}
+}
+
+func (s *shop) firstDeployment(t *testing.T) {
+	s.miniswarm(t, "vm1", "node", "update", "--label-add", "shop.data=true", shopDataHost)
+	s.write(t, "db_password.txt", "it's a secret\n")
+	s.build(t, "1")
+	s.mustDeploy(t, "1")
+	s.expectVersion(t, "1", 2)
+}
+
+// The database's port is open on its host's loopback address, and to no other machine.
+func (s *shop) privateDatabase(t *testing.T) {
+	connect := func(from, addr string) error {
+		open := ": </dev/tcp/" + strings.Replace(addr, ":", "/", 1)
+		_, err := s.Output(t.Context(), from, "timeout", "20", "bash", "-c", open)
+		return err
+	}
+	if err := connect(shopDataHost, "127.0.0.1:5432"); err != nil {
+		t.Errorf("%s does not reach the database at 127.0.0.1:5432: %v", shopDataHost, err)
+	}
+	for i, host := range s.managers {
+		if conn, err := net.DialTimeout("tcp", s.addr(host, 5432), askLimit); err == nil {
+			conn.Close()
+			t.Errorf("port 5432 of %s is open to the network", host)
+		}
+		other := s.managers[(i+1)%len(s.managers)]
+		if err := connect(other, s.addr(host, 8000)); err != nil {
+			t.Errorf("%s does not reach the site on %s: %v", other, host, err)
+		}
+		if connect(other, s.addr(host, 5432)) == nil {
+			t.Errorf("port 5432 of %s is open to %s", host, other)
+		}
+	}
+}
+
+// The migration is over in a moment. The database keeps running.
+func (s *shop) newVersion(t *testing.T) {
+	db := s.replicas(t, "shop_db")
+	s.write(t, "app/migrations/002-notes.sql", "alter table orders add column note text;\n")
+	s.build(t, "2")
+	s.mustDeploy(t, "2")
+	s.expectVersion(t, "2", 2)
+	s.query(t, "select note from orders limit 1")
+	expectSameContainers(t, db, s.replicas(t, "shop_db"))
+}
+
+func (s *shop) unchangedDeployment(t *testing.T) {
+	containers, web := s.containers(t), s.service(t, "shop_web")
+	s.mustDeploy(t, "2")
+	expectSameContainers(t, containers, s.containers(t))
+	if now := s.service(t, "shop_web"); !reflect.DeepEqual(now.PreviousSpec, web.PreviousSpec) {
+		t.Errorf("a rollback would no longer go to version 1, but to %s",
+			now.PreviousSpec.TaskTemplate.ContainerSpec.Image)
+	}
+}
+
+// The site of version 3 crashes at its start.
+func (s *shop) badVersion(t *testing.T) {
+	s.write(t, "app/web.py", readFile(t, filepath.Join(s.dir, "app/web.py"))+"import forgotten\n")
+	s.build(t, "3")
+	s.deployBadVersion(t)
+}
+
+// The deployment tries the version, fails and says why. It costs one replica, however often it is tried.
+func (s *shop) deployBadVersion(t *testing.T) {
+	began := time.Now()
+	if _, err := s.deploy(t, "3"); err == nil || !strings.Contains(err.Error(), "No module named 'forgotten'") {
+		t.Errorf("the deployment does not fail with the traceback: %v", err)
+	}
+	if !slices.ContainsFunc(s.allTasks(t, "shop_web"), func(task swarm.Task) bool {
+		return task.Status.State == swarm.TaskStateFailed && task.Status.Timestamp.After(began)
+	}) {
+		t.Error("the deployment has failed without an attempt")
+	}
+	s.expectVersion(t, "2", 1)
+}
+
+// The replica that has served all along stays.
+func (s *shop) rollback(t *testing.T) {
+	survivor := slices.DeleteFunc(s.replicas(t, "shop_web"), func(r replica) bool {
+		return !strings.Contains(r.image, "/shop:2")
+	})
+	if len(survivor) != 1 {
+		t.Fatalf("replicas of version 2: %+v", survivor)
+	}
+	s.miniswarm(t, "vm1", "service", "rollback", "shop_web")
+	s.expectVersion(t, "2", 2)
+	s.mustDeploy(t, "2") // for the other services
+	expectSameContainers(t, survivor, s.replicas(t, "shop_web"))
+	if worker := s.waitRunning(t, "shop_worker", 1); !strings.Contains(worker[0].image, "/shop:2") {
+		t.Errorf("the worker runs %s", worker[0].image)
+	}
+}
+
+// As in an upgrade, one daemon after the other restarts. No container does.
+func (s *shop) restartDaemons(t *testing.T) {
+	containers := s.containers(t)
+	for _, host := range s.managers {
+		began := time.Now()
+		if err := s.StopDaemon(t.Context(), host); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.StartDaemon(t.Context(), host); err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("%s: %.1f s", host, time.Since(began).Seconds())
+		eventually(t, host+" is back", stepTimeout, func() error {
+			_, err := s.tryMiniswarm(t, host, "node", "ls")
+			return err
+		})
+		s.waitAllReady(t)
+	}
+	s.expectVersion(t, s.version, 2)
+	expectSameContainers(t, containers, s.containers(t))
+}
+
+// The owner does not wait for the night. The dump has every order that was acknowledged before.
+func (s *shop) backup(t *testing.T) {
+	s.miniswarm(t, "vm1", "service", "update", "--force", "shop_backup")
+	run := s.service(t, "shop_backup").JobStatus.JobIteration // at 3:00, the schedule adds a run of its own
+	var tasks []swarm.Task
+	eventually(t, "the backup is complete at its first attempt", stepTimeout, func() error {
+		otherRun := func(task swarm.Task) bool { return *task.JobIteration != run }
+		tasks = slices.DeleteFunc(s.allTasks(t, "shop_backup"), otherRun)
+		if len(tasks) != 1 || tasks[0].Status.State != swarm.TaskStateComplete {
+			return fmt.Errorf("its tasks: %+v", tasks)
+		}
+		return nil
+	})
+	dir := t.TempDir()
+	s.miniswarm(t, "vm1", "service", "cp", tasks[0].ID+":/backups", dir)
+	name := between(s.miniswarm(t, "vm1", "service", "logs", "--raw", tasks[0].ID), "wrote ", "\n")
+	dump := readFile(t, filepath.Join(dir, name))
+	for _, order := range s.orders {
+		if !strings.Contains(dump, "\n"+strings.Replace(order, "|", "\t", 1)+"\t") {
+			t.Fatalf("%s lacks the order %s", name, order)
+		}
+	}
+}
