@@ -53,6 +53,10 @@ var specFeatures = []struct {
 	used func(specParts) bool
 }{
 	{Feature{2, "a port with a host address"}, func(p specParts) bool { return hasHostAddress(p.endpoint) }},
+	{
+		Feature{2, "a schedule with a step beyond its range"},
+		func(p specParts) bool { return hasLongStep(p.labels[LabelSchedule]) },
+	},
 }
 
 func (p specParts) feature() (newest Feature) {

@@ -86,3 +86,19 @@ func TestTheLevelRisesWithTheChangeThatNeedsIt(t *testing.T) {
 			snap.CheckManager(old, 0))
 	}
 }
+
+func TestALongStepInAScheduleRaisesTheLevel(t *testing.T) {
+	for schedule, want := range map[string]cluster.FeatureLevel{"*/30 * * * *": 1, "*/60 * * * *": 2} {
+		s := stateOf(t, nodeOfLevel("a", swarm.NodeRoleManager, 2))
+		job := &cluster.Service{}
+		job.ID, job.Spec.Name, job.Spec.Labels = "id", "job", map[string]string{cluster.LabelSchedule: schedule}
+		txn := &cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(job)}}
+		txn, _, err := encodeForAll(s.Snapshot(), codec.ProposalID{}, txn)
+		if err == nil {
+			_, err = s.Apply(txn, 2)
+		}
+		if got := s.Snapshot().FeatureLevel(); err != nil || got != want {
+			t.Errorf("%s: level %d, want %d; %v", schedule, got, want, err)
+		}
+	}
+}

@@ -59,7 +59,8 @@ func Parse(labels map[string]string) (*Schedule, error) {
 		return nil, fmt.Errorf("invalid schedule %q: give the time zone with --schedule-timezone or the label %s",
 			text, cluster.LabelScheduleTimezone)
 	}
-	if s.times, err = parser.Parse(withoutLongSteps(s.Expression)); err == nil && s.Next(time.Unix(0, 0)).IsZero() {
+	s.times, err = parser.Parse(cluster.WithoutLongSteps(s.Expression))
+	if err == nil && s.Next(time.Unix(0, 0)).IsZero() {
 		err = errors.New("no such date exists")
 	}
 	if err != nil {

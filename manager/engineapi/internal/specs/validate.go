@@ -64,7 +64,6 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 		func() error { return validateReferences(snap, t.ContainerSpec) },
 		func() error { return CheckTaskLimit(snap, spec, current) },
 		func() error { return validateFeature(snap, &spec, current) },
-		func() error { return validateScheduleFeature(snap, spec) },
 	} {
 		if err := check(); err != nil {
 			return err
