@@ -60,6 +60,10 @@ func TestValues(t *testing.T) {
 		{RebalanceAfter, "soon", "5m", false},
 		{RebalanceAfter, "1ms", "1ms", false},
 		{Devices, "ttyUSB0", "ttyUSB0", false},
+		{Encrypt, "true", "true", true},
+		{Encrypt, "True", "True", false},
+		{Socket, "engine", "engine", true},
+		{Socket, "Cluster", "cluster", false},
 	} {
 		labels := map[string]string{test.setting.Label: test.value}
 		got, err := test.setting.Text(labels), Validate(test.setting.Scope, labels)
@@ -85,6 +89,8 @@ func TestWarnings(t *testing.T) {
 		{Service, "miniswarm.stay_with_volume", "did you mean miniswarm.stay-with-volumes?"},
 		{Service, "miniswarm.privileged", "use --container-label"},
 		{Container, "miniswarm.device", "did you mean miniswarm.devices?"},
+		{Container, "miniswarm.socket", ""},
+		{Service, "miniswarm.socket", "use --container-label"},
 		{Node, "miniswarm.alow", "did you mean miniswarm.allow?"},
 		{Cluster, "miniswarm.colour", "no such setting"},
 		{Cluster, "miniswarm." + strings.Repeat("x", 1<<20), "no such setting"},

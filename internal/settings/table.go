@@ -3,6 +3,7 @@ package settings
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -69,6 +70,7 @@ var (
 		Name: "encrypt", Scope: Cluster, Label: cluster.LabelEncrypt, Type: Bool, Default: "false", When: AtCreation,
 		Help:     "Encrypt all traffic between containers on different nodes",
 		FromFlag: onlyIfTrue,
+		Check:    checkExactly(cluster.LabelEncrypt, "true", "false"),
 	})
 	KeyRotation = add(Setting{
 		Name: "rotate-network-keys", Scope: Cluster, Label: cluster.LabelKeyRotation, Type: Bool, When: AtUpdate,
@@ -172,7 +174,23 @@ var (
 		Check:    checkExtra(cluster.LabelPrivileged),
 		FromFlag: onlyIfTrue,
 	})
+	Socket = add(Setting{
+		Name: "socket", Scope: Container, Label: cluster.LabelSocket, When: NoFlag,
+		Type: Choice, Choices: []string{cluster.SocketCluster, cluster.SocketEngine}, Default: cluster.SocketCluster,
+		Help:  "What a mount of /var/run/docker.sock leads to: the cluster, or the node's Docker Engine",
+		Check: checkExactly(cluster.LabelSocket, cluster.SocketCluster, cluster.SocketEngine),
+	})
 )
+
+// checkExactly is for a label that nodes compare letter by letter, so that "True" would have no effect.
+func checkExactly(label string, values ...string) func(string) error {
+	return func(value string) error {
+		if !slices.Contains(values, value) {
+			return fmt.Errorf("label %s has the invalid value %q: use %s", label, value, strings.Join(values, " or "))
+		}
+		return nil
+	}
+}
 
 func onlyIfTrue(value string, _ time.Time) (string, error) {
 	if on, _ := strconv.ParseBool(value); on { // the flag's parser has checked the value

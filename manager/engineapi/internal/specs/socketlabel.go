@@ -9,13 +9,9 @@ import (
 
 // validateSocketLabel refuses a label that is meant to keep a service from the cluster's API, and would not.
 func validateSocketLabel(spec swarm.ServiceSpec) error {
-	switch value := spec.TaskTemplate.ContainerSpec.Labels[cluster.LabelSocket]; {
-	case value == "" && spec.Labels[cluster.LabelSocket] != "":
+	if spec.TaskTemplate.ContainerSpec.Labels[cluster.LabelSocket] == "" && spec.Labels[cluster.LabelSocket] != "" {
 		return httpapi.InvalidArgumentf("%s must be a label of the service's containers: "+
 			"use --container-label, or labels outside of deploy in a Compose file", cluster.LabelSocket)
-	case value != "" && value != cluster.SocketCluster && value != cluster.SocketEngine:
-		return httpapi.InvalidArgumentf("label %s has the invalid value %q: use %s or %s",
-			cluster.LabelSocket, value, cluster.SocketCluster, cluster.SocketEngine)
 	}
 	return nil
 }
