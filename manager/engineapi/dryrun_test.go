@@ -63,13 +63,13 @@ func TestDryRun(t *testing.T) {
 		t.Errorf("a service that is updated twice needs one plan:\n%s", twice.Text)
 	}
 
-	confined := present()
-	confined.TaskTemplate.ContainerSpec.Privileges = &swarm.Privileges{NoNewPrivileges: true}
-	for version, isKnown := range map[string]bool{"/v1.41": false, "/v1.44": true} {
-		req := PlanRequest{Services: []PlannedService{{ID: "web", Spec: confined}}}
+	newer := present()
+	newer.TaskTemplate.ContainerSpec.OomScoreAdj = 123
+	for version, isKnown := range map[string]bool{"/v1.41": false, "/v1.46": true} {
+		req := PlanRequest{Services: []PlannedService{{ID: "web", Spec: newer}}}
 		text := must[PlanAnswer](w, 200, "POST", version+"/miniswarm/plan", req).Text
-		if strings.Contains(text, "true") != isKnown {
-			t.Errorf("no-new-privileges with %s:\n%s", version, text)
+		if strings.Contains(text, "OomScoreAdj") != isKnown {
+			t.Errorf("OomScoreAdj with %s:\n%s", version, text)
 		}
 	}
 
