@@ -96,8 +96,8 @@ func TestPrivateRegistries(t *testing.T) {
 	}
 }
 
-// A registry accepts connections but does not answer. This delays a service by seconds, but the service still runs on
-// nodes that have the image.
+// A registry accepts connections but does not answer. The service is created all the same, and runs on nodes that have
+// the image. TestPullRules of the agent shows how long their pulls wait; here the registry ends them.
 func TestSilentRegistry(t *testing.T) {
 	c := sharedCluster(t)
 	silent, err := net.Listen("tcp", net.JoinHostPort(c.MachineAddr().String(), "0"))
@@ -110,15 +110,18 @@ func TestSilentRegistry(t *testing.T) {
 		c.docker(t, host, "tag", c.witness+":1", image)
 	}
 	took := eventually(t, "a service with an image of the silent registry is created", stepTimeout, func() error {
-		create := "docker -H unix:///run/miniswarm.sock service create --quiet --name silent --replicas 3 " + image
+		create := "docker -H unix:///run/miniswarm.sock service create --detach --name silent --replicas 3 " + image
 		out, err := c.Output(t.Context(), "vm1", "sh", "-c", create+" 2>&1")
 		if err == nil && !strings.Contains(out, "could not be accessed on a registry to record") {
 			err = fmt.Errorf("service create printed:\n%s", out)
 		}
 		return err
 	})
+	t.Logf("created after %s", took)
+	if err := silent.Close(); err != nil {
+		t.Fatal(err)
+	}
 	c.waitRunning(t, "silent", 3)
-	t.Logf("created and running after %s", took)
 }
 
 // privateRegistry is a registry that only one user may use.
