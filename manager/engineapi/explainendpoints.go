@@ -111,10 +111,14 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error
 	images, cancel := context.WithTimeout(r.Context(), registryTimeout)
 	defer cancel()
 	for _, svc := range req.Services {
-		if svc.ID == "" || svc.Rollback {
+		if svc.Rollback {
 			continue
 		}
-		if err := s.checkNewImage(images, c, serviceBeforeUpdate(c, svc.ID), svc.Spec, svc.RegistryAuth); err != nil {
+		var old *cluster.Service
+		if svc.ID != "" {
+			old = serviceBeforeUpdate(c, svc.ID)
+		}
+		if err := s.checkNewImage(images, c, old, svc.Spec, svc.RegistryAuth); err != nil {
 			return err
 		}
 	}

@@ -46,10 +46,14 @@ func serviceBeforeUpdate(c Control, ref string) *cluster.Service {
 	return svc
 }
 
-// checkNewImage refuses to update a service to an image that no node can get. old may be nil.
+// checkNewImage refuses to update a service to an image that no node can get. old is nil for a new service, which is
+// refused only if it has a schedule: other services show the fault at once, by their tasks.
 func (s *Server) checkNewImage(
 	ctx context.Context, c Control, old *cluster.Service, spec swarm.ServiceSpec, auth string,
 ) error {
+	if old == nil && spec.Labels[cluster.LabelSchedule] != "" {
+		return s.refuseMissingImage(ctx, c, imageOf(spec), auth)
+	}
 	if old == nil || imageOf(old.Spec) == imageOf(spec) {
 		return nil
 	}

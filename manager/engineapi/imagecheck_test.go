@@ -20,7 +20,7 @@ func (w *world) editWeb(version string, edit func(*swarm.ServiceSpec), header ..
 	return w.do("POST", fmt.Sprintf("%s/services/web/update?version=%d", version, svc.Version.Index), svc.Spec, header...)
 }
 
-func TestUpdateToAMissingImage(t *testing.T) {
+func TestMissingImageOfAnUpdateOrASchedule(t *testing.T) {
 	t.Parallel()
 	const lacks = "200 OK\r\n\r\n{\"Missing\":true}"
 	for _, c := range []struct {
@@ -53,6 +53,18 @@ func TestUpdateToAMissingImage(t *testing.T) {
 		dry := w.do("POST", "/miniswarm/plan", PlanRequest{Services: []PlannedService{{ID: "web", Spec: spec}}})
 		if a := w.editWeb("", func(s *swarm.ServiceSpec) { *s = spec }); a.status != c.want || dry.status != c.want {
 			t.Errorf("%s: update %d %s, dry run %d, want %d", c.name, a.status, a.body, dry.status, c.want)
+		}
+		for name, schedule := range map[string]string{"job": "", "nightly": "@daily"} {
+			spec.Name, spec.Labels[cluster.LabelSchedule] = name, schedule
+			spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
+			wantDry, want := 200, 201
+			if schedule != "" && c.want == 422 {
+				wantDry, want = 422, 422
+			}
+			dry := w.do("POST", "/miniswarm/plan", PlanRequest{Services: []PlannedService{{Spec: spec}}})
+			if a := w.do("POST", "/services/create", spec); a.status != want || dry.status != wantDry {
+				t.Errorf("%s: create %s %d %s, dry run %d, want %d", c.name, name, a.status, a.body, dry.status, want)
+			}
 		}
 	}
 }

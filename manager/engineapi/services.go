@@ -109,6 +109,9 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 		return err
 	}
 	warnings := append(s.pinImage(r, &spec, nil), specs.Warnings(spec)...)
+	if err := s.checkNewImage(r.Context(), c, nil, spec, r.Header.Get(headerRegistryAuth)); err != nil {
+		return err
+	}
 	id := c.IDs().Next()
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		resolved, changes, err := specs.Resolve(snap, spec, c.IDs())

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -168,14 +170,16 @@ func TestDroppedImageCheckIsNamed(t *testing.T) {
 
 func TestScheduledJobCommands(t *testing.T) {
 	d := startOneService(t)
-	const create = "service create --name job --schedule @daily "
 	d.edit(func() { d.imageCheck = http.StatusUnprocessableEntity })
-	for _, line := range []string{create + "app:1", create + "--dry-run app:1"} {
-		if out := d.run(line); !strings.Contains(out, "error: Error response from daemon: no such image") {
-			t.Errorf("%s printed:\n%s", line, out)
-		}
+	file := filepath.Join(t.TempDir(), "compose.yml")
+	text := "services: {job: {image: 'app:1', deploy: {mode: replicated-job, labels: {miniswarm.schedule: '@daily'}}}}"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	d.run(create + "--no-resolve-image app:1")
+	if out := d.run("stack deploy -d --resolve-image never -c " + file + " s"); !strings.Contains(out, "no such image") {
+		t.Errorf("a stack whose job has no image:\n%s", out)
+	}
+	d.run("service create --name job --schedule @daily app:1")
 	d.edit(func() {
 		if d.updates != 1 || d.service.Spec.Labels[cluster.LabelSchedule] == "" {
 			t.Errorf("%d services were created: %v", d.updates, d.service.Spec.Labels)

@@ -97,11 +97,8 @@ func (r *recordingClient) ServiceCreate(
 	ctx context.Context, spec swarm.ServiceSpec, opts swarm.ServiceCreateOptions,
 ) (swarm.ServiceCreateResponse, error) {
 	var warnings []string
-	if auth := opts.EncodedRegistryAuth; opts.QueryRegistry {
-		warnings = r.images.resolve(ctx, r.APIClient, &spec.TaskTemplate, swarm.TaskSpec{}, auth)
-		if err := refuseScheduleWithoutImage(ctx, r.APIClient, spec, auth); err != nil {
-			return swarm.ServiceCreateResponse{}, err
-		}
+	if opts.QueryRegistry {
+		warnings = r.images.resolve(ctx, r.APIClient, &spec.TaskTemplate, swarm.TaskSpec{}, opts.EncodedRegistryAuth)
 		opts.QueryRegistry = false
 	}
 	if r.plan != nil {

@@ -14,11 +14,8 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/command/formatter"
 	"github.com/docker/docker/api/types/swarm"
-	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/imagepin"
 	"github.com/miniswarm/miniswarm/internal/jobschedule"
 )
 
@@ -31,20 +28,6 @@ func nextRun(svc swarm.Service, s *jobschedule.Schedule, now time.Time) string {
 		next = s.Next(now)
 	}
 	return fmt.Sprintf("%s has the schedule %s. Next run: %s", svc.Spec.Name, s, next.Format(runTimeFormat))
-}
-
-// refuseScheduleWithoutImage returns an error for a new job with a schedule whose image is known to be missing. Other
-// services show that at once, by their tasks; this one would only at its first run.
-func refuseScheduleWithoutImage(ctx context.Context, cl client.APIClient, spec swarm.ServiceSpec, auth string) error {
-	t := spec.TaskTemplate
-	if spec.Labels[cluster.LabelSchedule] == "" || t.ContainerSpec == nil || imagepin.HasDigest(t) {
-		return nil
-	}
-	missing, err := checkImage(ctx, cl, t.ContainerSpec.Image, auth)
-	if missing != nil {
-		return missing
-	}
-	return err
 }
 
 // printIfScheduled reports whether the service is a job with a schedule, and prints the run that the command has

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/versions"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
@@ -141,9 +142,10 @@ func (d *deployment) missingImages(ctx context.Context, services []swarm.Service
 		image := spec.TaskTemplate.ContainerSpec.Image
 		mode := spec.Mode.Replicated
 		isOff := mode != nil && mode.Replicas != nil && *mode.Replicas == 0
+		isScheduled := spec.Labels[cluster.LabelSchedule] != "" // the daemon would refuse it halfway
 		old, exists := d.deployed[spec.Name]
 		if seen[image] || image == old.Spec.Labels[compose.LabelImage] ||
-			!exists && (isOff || d.resolveImage == "never") {
+			!exists && !isScheduled && (isOff || d.resolveImage == "never") {
 			continue
 		}
 		seen[image] = true
