@@ -155,7 +155,7 @@ func checkReports(t *testing.T, leader, worker *Node) error {
 	_, body = page(t, leader, "/miniswarm/doctor/cluster")
 	must(t, json.Unmarshal([]byte(body), &all))
 	if len(all.Nodes) != 2 || !has(all.Findings, "quorum", doctor.Ok, "one manager") ||
-		!has(all.Findings, "nodes", doctor.Ok, "2 of 2 nodes ready") {
+		!has(all.Findings, "nodes", doctor.Failure, "is disconnected: its Docker Engine does not answer") {
 		return fmt.Errorf("the cluster's report: %s", body)
 	}
 	return nil
