@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 const (
@@ -26,8 +27,6 @@ const (
 	welcomeLimit = 10 * time.Second
 	// writeLimit is how long one message may take to send.
 	writeLimit = 5 * time.Second
-	// defaultHeartbeat is the heartbeat period if the leader names none.
-	defaultHeartbeat = time.Second
 	// The agent looks for another leader when this one has sent nothing for maxMissedHeartbeats periods, and at least
 	// for minLeaderTimeout. That is short enough to reach the next leader before it marks this node as down. If there
 	// is no other leader, the session ends after giveUpFactor times as long.
@@ -144,7 +143,7 @@ func leaderTimeout(heartbeat time.Duration) time.Duration {
 }
 
 func (a *Agent) heartbeatPeriod(w *protocol.Welcome) time.Duration {
-	return cmp.Or(max(a.cfg.Heartbeat, 0), max(w.HeartbeatPeriod, 0), defaultHeartbeat)
+	return cmp.Or(max(a.cfg.Heartbeat, 0), max(w.HeartbeatPeriod, 0), settings.Heartbeat.Duration(nil))
 }
 
 func (a *Agent) handleWelcome(w *protocol.Welcome) {

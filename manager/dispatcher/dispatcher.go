@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // Store is the part of the replicated store that the dispatcher uses on the leader.
@@ -57,8 +58,9 @@ type Counters struct {
 	Sessions, Heartbeats, Reports, Assignments, Meshes, Lost atomic.Uint64
 }
 
+var defaultPeriod = settings.Heartbeat.Duration(nil)
+
 const (
-	defaultPeriod     = time.Second
 	defaultLinger     = 200 * time.Millisecond
 	defaultAckTimeout = 3 * time.Second
 	// minPeriod is a lower limit for the heartbeat period: heartbeats must not use up the cluster's resources when the

@@ -29,8 +29,10 @@ func storedFields() map[string]reflect.StructField {
 		}
 	}
 	for _, k := range cluster.Kinds() {
-		o, _ := cluster.NewObject(k)
-		walk(reflect.TypeOf(o))
+		if _, later := laterKinds[k]; !later { // the level of a kind covers its fields
+			o, _ := cluster.NewObject(k)
+			walk(reflect.TypeOf(o))
+		}
 	}
 	walk(reflect.TypeFor[cluster.TaskPatch]())
 	walk(reflect.TypeFor[cluster.NodePatch]())
