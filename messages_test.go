@@ -55,7 +55,7 @@ func TestDocumentedMessagesExist(t *testing.T) {
 	}
 }
 
-// TestLogMessagesAreShort keeps the rule of docs/architecture.md: a log message has at most six words.
+// TestLogMessagesAreShort keeps the rule of CONTRIBUTING.md: a log message has at most six words.
 func TestLogMessagesAreShort(t *testing.T) {
 	logCall := regexp.MustCompile(`(?i:log|logger)\.(?:Debug|Info|Warn|Error)\(\s*"([^"]+)"`)
 	found := 0
