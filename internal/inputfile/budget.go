@@ -17,7 +17,7 @@ type Size struct {
 }
 
 // limit is the most that all files of a stack or scenario may cost together. docs/compose.md states it.
-var limit = Size{Bytes: 32 << 20, Values: 500_000, Variables: 100_000, Files: 2000, marks: 400_000}
+var limit = Size{Bytes: 32 << 20, Values: 1_000_000, Variables: 100_000, Files: 2000, marks: 400_000}
 
 const (
 	maxDepth = 100
@@ -61,12 +61,12 @@ func (b *Budget) Cost(f func() error) (Size, error) {
 	}, err
 }
 
-// AddLines counts each line of a text as a value.
+// AddLines counts each line of a text as two values, because reading a variable takes about twice as long.
 func (b *Budget) AddLines(text string) error {
 	number := 0
 	for line := range strings.Lines(text) {
 		number++
-		if err := b.Add(number, Size{Bytes: len(line), Values: 1, Variables: variablesIn(line)}); err != nil {
+		if err := b.Add(number, Size{Bytes: len(line), Values: 2, Variables: variablesIn(line)}); err != nil {
 			return err
 		}
 	}

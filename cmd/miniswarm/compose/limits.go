@@ -79,7 +79,7 @@ func (d *document) impliedSize(e entry, value, pattern string) (size inputfile.S
 		if m := portRange.FindStringSubmatch(value); m != nil {
 			first, _ := strconv.ParseUint(m[1], 10, 16) // a malformed range is refused later
 			last, _ := strconv.ParseUint(m[2], 10, 16)
-			size.Values = 5 * max(int(last)-int(first), 0) // each port becomes an item of about five values
+			size.Values = 10 * max(int(last)-int(first), 0) // a port needs more memory than its five values
 		}
 	}
 	return size

@@ -7,6 +7,10 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/miniswarm/miniswarm/internal/inputfile"
 )
 
 // repeated returns the format for each number from 1 to n. Its arguments are the number and the one before it.
@@ -112,5 +116,19 @@ func TestLimitsLieAboveLargeStacks(t *testing.T) {
 	opts := manyServices(8000, "")
 	if _, err := newStack(opts).parse(opts.Files[0]); err != nil {
 		t.Error(err)
+	}
+}
+
+// Released versions take a million values.
+func TestAStackMayHaveAMillionValues(t *testing.T) {
+	thousand := "x-a: &a [" + strings.Repeat("1,", 999) + "]\n"
+	for lists, fits := range map[int]bool{990: true, 1000: false} {
+		var root yaml.Node
+		if err := yaml.Unmarshal([]byte(thousand+repeated(lists, "x-%[2]d: *a\n")), &root); err != nil {
+			t.Fatal(err)
+		}
+		if err := new(inputfile.Budget).AddNode(&root); (err == nil) != fits {
+			t.Errorf("%d lists: %v", lists, err)
+		}
 	}
 }
