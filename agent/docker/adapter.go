@@ -250,6 +250,7 @@ func checkMounts(mounts []mount.Mount, version string) error {
 			set         bool
 			name, since string
 		}{
+			{m.BindOptions != nil && m.BindOptions.ReadOnlyForceRecursive, "bind-recursive=readonly", "1.44"},
 			{m.VolumeOptions != nil && m.VolumeOptions.Subpath != "", "volume-subpath", "1.45"},
 			{m.TmpfsOptions != nil && len(m.TmpfsOptions.Options) > 0, "a tmpfs option", "1.46"},
 		} {

@@ -71,6 +71,11 @@ func TestMountsThatNeedANewerEngine(t *testing.T) {
 		{special, "1.45", "mount /t: a tmpfs option requires API v1.46 or later, the engine of this node has v1.45; " +
 			"upgrade its Docker Engine"},
 		{special, "1.46", ""},
+		{
+			mount.Mount{Target: "/b", BindOptions: &mount.BindOptions{ReadOnlyForceRecursive: true}}, "1.43",
+			"mount /b: bind-recursive=readonly requires API v1.44 or later, the engine of this node has v1.43; " +
+				"upgrade its Docker Engine",
+		},
 		{mount.Mount{Type: mount.TypeVolume, Target: "/v", VolumeOptions: &mount.VolumeOptions{NoCopy: true}}, "1.41", ""},
 	} {
 		err := checkMounts([]mount.Mount{tt.m}, tt.version)

@@ -535,6 +535,7 @@ func (f *fakeDaemon) createNetwork(r *http.Request) (any, error) {
 			Driver:   req.Driver,
 			Labels:   req.Labels,
 			Internal: req.Internal,
+			Options:  req.Options,
 		},
 	)
 	return network.CreateResponse{ID: "network-" + req.Name}, nil

@@ -66,7 +66,9 @@ func (s *Server) checkObjects(c Control, w http.ResponseWriter, r *http.Request)
 		check.problems = append(check.problems, s.checkBindSources(r.Context(), c, snap, valid)...)
 		check.problems = append(check.problems, checkSocketMounts(snap, valid)...)
 	}
-	httpapi.WriteJSON(w, http.StatusOK, map[string]any{"Problems": check.problems})
+	httpapi.WriteJSON(w, http.StatusOK, map[string]any{
+		"Problems": check.problems, "FeatureLevel": cluster.CurrentFeatureLevel,
+	})
 	return nil
 }
 

@@ -53,6 +53,19 @@ func TestOverlayRefusesOptionsThatConfineABridge(t *testing.T) {
 	}
 }
 
+func TestIPv4CannotBeTurnedOff(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.control.put(t, aCluster()...)
+	for ipv4, want := range map[bool]int{false: 400, true: 201} {
+		req := network.CreateRequest{Name: fmt.Sprint(ipv4)}
+		req.Driver, req.EnableIPv4 = "overlay", &ipv4
+		if a := w.do("POST", "/networks/create", req); a.status != want {
+			t.Errorf("--ipv4=%t: %+v", ipv4, a)
+		}
+	}
+}
+
 func TestNameServersAreAddresses(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -101,5 +114,10 @@ func TestOldAPIVersionsKeepWhatConfines(t *testing.T) {
 	c.Isolation, c.Image = got.ContainerSpec.Isolation, got.ContainerSpec.Image
 	if !reflect.DeepEqual(got.ContainerSpec, c) || got.Resources.Limits.Pids != 9 {
 		t.Errorf("stored %+v with %+v", got.ContainerSpec, got.Resources.Limits)
+	}
+	// By this, "stack deploy" knows that the leader keeps them.
+	answer := must[struct{ FeatureLevel cluster.FeatureLevel }](w, 200, "POST", "/miniswarm/check", checkRequest{})
+	if answer.FeatureLevel <= cluster.BaseFeatureLevel {
+		t.Errorf("the check names the feature level %d", answer.FeatureLevel)
 	}
 }

@@ -56,6 +56,10 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 			_, text := httpapi.StatusOf(notManager)
 			return httpapi.Errorf(http.StatusForbidden, "%s", text)
 		}
+		if req.EnableIPv4 != nil && !*req.EnableIPv4 {
+			return httpapi.InvalidArgumentf("network %s: networks of the cluster always have IPv4; "+
+				"leave out --ipv4=false", req.Name)
+		}
 		// Containers refer to the networks of the engine and of the cluster by name: the names must differ.
 		if s.engineHasNetwork(r.Context(), req.Name) {
 			return specs.NetworkExists(req.Name)

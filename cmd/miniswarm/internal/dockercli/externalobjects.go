@@ -8,6 +8,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // checkExternal returns an error for each network, secret and config that the stack declares as external and that
@@ -23,7 +26,7 @@ func (d *deployment) checkExternal(ctx context.Context) error {
 	for _, c := range d.specs.Configs {
 		known[[2]string{"config", c.Name}] = true
 	}
-	errs := []error{d.checkInternal(ctx)}
+	errs := []error{d.checkExistingNetworks(ctx)}
 	check := func(kind, name string) {
 		if known[[2]string{kind, name}] {
 			return
@@ -50,22 +53,30 @@ func (d *deployment) checkExternal(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// checkInternal refuses to use an open network that the files declare as internal. A network cannot be changed.
-func (d *deployment) checkInternal(ctx context.Context) error {
+// checkExistingNetworks refuses to use a network that is not internal or not encrypted, although the files declare it
+// so. A network cannot be changed.
+func (d *deployment) checkExistingNetworks(ctx context.Context) error {
+	encrypts := func(o map[string]string) bool { return cluster.AsksForEncryption(&swarm.Driver{Options: o}) }
 	for _, n := range d.specs.Networks {
-		if !n.Internal {
+		if !n.Internal && !encrypts(n.Options) {
 			continue
+		}
+		refuse := func(setting, quality string) error {
+			key := d.stack.KeyOf(d.name, "networks", n.Name)
+			return fmt.Errorf("%s: networks.%s.%s: network %s exists, is not %s and cannot be changed; "+
+				"give the network a new name, or remove the stack first",
+				d.stack.Position("networks", key, setting), key, setting, n.Name, quality)
 		}
 		old, err := d.rc.recorder().APIClient.NetworkInspect(ctx, n.Name, network.InspectOptions{Scope: "swarm"})
 		switch {
 		case errdefs.IsNotFound(err):
 		case err != nil:
 			return fmt.Errorf("cannot read network %s: %w", n.Name, err)
-		case old.Name == n.Name && !old.Internal:
-			key := d.stack.KeyOf(d.name, "networks", n.Name)
-			return fmt.Errorf("%s: networks.%s.internal: network %s exists, is not internal and cannot be changed; "+
-				"give the network a new name, or remove the stack first",
-				d.stack.Position("networks", key, "internal"), key, n.Name)
+		case old.Name != n.Name:
+		case n.Internal && !old.Internal:
+			return refuse("internal", "internal")
+		case encrypts(n.Options) && !encrypts(old.Options):
+			return refuse("driver_opts.encrypted", "encrypted")
 		}
 	}
 	return nil

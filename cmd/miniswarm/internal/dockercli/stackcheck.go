@@ -101,6 +101,7 @@ func (d *deployment) checkRequests(steps []deployStep) (requests []checkRequest,
 
 func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]objectProblem, error) {
 	requests, problems := d.checkRequests(steps)
+	var leader cluster.FeatureLevel
 	for _, req := range requests {
 		body, err := json.Marshal(req)
 		if err != nil { // the specifications have no other floating-point number
@@ -113,18 +114,38 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]obje
 		}
 		body, err = daemonclient.Do(ctx, d.rc.Client(), http.MethodPost, "/miniswarm/check", bytes.NewReader(body))
 		if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
-			return problems, nil // an earlier release checks each object when it is created
+			break // an earlier release checks each object when it is created
 		}
-		var answer struct{ Problems []objectProblem }
+		var answer struct {
+			Problems     []objectProblem
+			FeatureLevel cluster.FeatureLevel
+		}
 		if err == nil {
 			err = json.Unmarshal(body, &answer)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("cannot check the stack: %w", err)
 		}
-		problems = append(problems, answer.Problems...)
+		problems, leader = append(problems, answer.Problems...), answer.FeatureLevel
+	}
+	if leader <= cluster.BaseFeatureLevel && versions.LessThan(d.rc.Client().ClientVersion(), "1.44") {
+		problems = append(problems, lostSecurityOptions(d.specs.Services)...)
 	}
 	return problems, nil
+}
+
+// lostSecurityOptions names the services that an old leader would store less confined than written, if the request has
+// an API version below 1.44.
+func lostSecurityOptions(services []swarm.ServiceSpec) (problems []objectProblem) {
+	for _, spec := range services {
+		p := spec.TaskTemplate.ContainerSpec.Privileges
+		if p != nil && (p.NoNewPrivileges || p.Seccomp != nil && p.Seccomp.Mode == swarm.SeccompModeCustom) {
+			problems = append(problems, objectProblem{Kind: "service", Name: spec.Name, Message: "security_opt would " +
+				"be lost, and the service less confined than written: upgrade miniswarm on the managers, " +
+				"or deploy on a node with Docker Engine 25 or later"})
+		}
+	}
+	return problems
 }
 
 const tooLarge = "the content is too large"

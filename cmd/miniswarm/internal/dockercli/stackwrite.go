@@ -12,7 +12,6 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
@@ -52,20 +51,13 @@ func adviseIfNameTaken(err error, kind string) error {
 		"the stack:\nremove it, or use another name in the Compose file.", kind)
 }
 
-// noteUnchangedNetwork says so if the files ask for IPv6 or encryption on a network that exists without it.
+// noteUnchangedNetwork says so if the files ask for IPv6 on a network that exists without it.
 func (d *deployment) noteUnchangedNetwork(n network.CreateRequest, old network.Summary) {
-	note := func(setting string) {
-		key := d.stack.KeyOf(d.name, "networks", n.Name)
-		fmt.Fprintf(d.rc.Err(), "%s: networks.%s.%s: ignored: network %s exists without this setting "+
-			"and cannot be changed; give the network a new name, or remove the stack first\n",
-			d.stack.Position("networks", key, setting), key, setting, n.Name)
-	}
 	if n.EnableIPv6 != nil && *n.EnableIPv6 && !old.EnableIPv6 {
-		note("enable_ipv6")
-	}
-	encrypts := func(o map[string]string) bool { return cluster.AsksForEncryption(&swarm.Driver{Options: o}) }
-	if encrypts(n.Options) && !encrypts(old.Options) {
-		note("driver_opts.encrypted")
+		key := d.stack.KeyOf(d.name, "networks", n.Name)
+		fmt.Fprintf(d.rc.Err(), "%s: networks.%s.enable_ipv6: ignored: network %s exists without this setting "+
+			"and cannot be changed; give the network a new name, or remove the stack first\n",
+			d.stack.Position("networks", key, "enable_ipv6"), key, n.Name)
 	}
 }
 
