@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -85,8 +86,11 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	if cleanErr != nil {
 		cleanErr = fmt.Errorf("%w; %s", cleanErr, hintLeftovers)
 	}
-	err := errors.Join(cleanErr, n.abandon(), os.RemoveAll(filepath.Join(n.cfg.StateDir, recovery.AsideDir)))
-	if err != nil {
+	kept, asideErr := recovery.ClearAside(n.cfg.StateDir)
+	for _, dir := range kept {
+		warnOfStrayLog(n.cfg.Logger, dir)
+	}
+	if err := errors.Join(cleanErr, n.abandon(), asideErr); err != nil {
 		return fmt.Errorf("the node left, but not everything was cleaned up: %w", err)
 	}
 	n.cfg.Logger.Info("left cluster")
@@ -169,10 +173,14 @@ func (n *Node) clearForNewMembership() error {
 		return err
 	}
 	if dir != "" {
-		n.cfg.Logger.Warn("kept an earlier cluster's data", "dir", dir,
-			"todo", "the directory contains secrets: delete it unless you need that cluster (docs/recovery.md)")
+		warnOfStrayLog(n.cfg.Logger, dir)
 	}
 	return n.deleteState()
+}
+
+func warnOfStrayLog(logger *slog.Logger, dir string) {
+	logger.Warn("kept an earlier cluster's data", "dir", dir,
+		"todo", "the directory contains secrets: delete it unless you need that cluster (docs/recovery.md)")
 }
 
 // deleteState deletes what a former membership or an interrupted attempt has left on disk. state.json goes first:

@@ -131,11 +131,9 @@ func TestInitKeepsTheLogOfAManagerWithoutItsState(t *testing.T) {
 	_, err = n.Init(t.Context(), swarm.InitRequest{ListenAddr: freePort(t)})
 	must(t, err)
 	aside := filepath.Join(n.cfg.StateDir, recovery.AsideDir, "1")
+	must(t, n.Leave(t.Context(), true)) // as one does after an init by mistake
 	expectInLog(t, filepath.Join(aside, statedir.RaftDir), aside, "kept")
-	must(t, n.Leave(t.Context(), true))
-	if !isGone(filepath.Dir(aside)) {
-		t.Error("secrets are left after leave")
-	}
+	expectInLog(t, filepath.Join(aside, "raft.former"), aside, "kept")
 }
 
 func TestSecondRecoveryKeepsTheFirstLog(t *testing.T) {
@@ -150,4 +148,8 @@ func TestSecondRecoveryKeepsTheFirstLog(t *testing.T) {
 		must(t, err)
 	}
 	expectInLog(t, filepath.Join(n.cfg.StateDir, recovery.AsideDir, "1", "raft.former"), n.cfg.StateDir, "newest")
+	must(t, n.Leave(t.Context(), true))
+	if !isGone(filepath.Join(n.cfg.StateDir, recovery.AsideDir)) {
+		t.Error("secrets are left after leave")
+	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
-// AsideDir has numbered directories with files that were in the way, but may still be of use to a person. Only leave
-// deletes it.
+// AsideDir has numbered directories with files that were in the way, but may still be of use to a person. See
+// [ClearAside].
 const AsideDir = "set-aside"
 
 // newAsideDir creates the next directory in AsideDir.
@@ -53,7 +53,7 @@ func KeepStrayLog(stateDir string) (dir string, err error) {
 		return "", nil
 	}
 	dir, err = newAsideDir(stateDir)
-	for _, name := range replacedNames {
+	for _, name := range append([]string{statedir.RaftDir + formerSuffix, FormerManagerDir}, replacedNames...) {
 		if err == nil && statedir.Exists(filepath.Join(stateDir, name)) {
 			err = linkTree(stateDir, dir, name)
 		}
@@ -62,4 +62,25 @@ func KeepStrayLog(stateDir string) (dir string, err error) {
 		return "", fmt.Errorf("cannot keep the cluster data that is on this machine: %w", err)
 	}
 	return dir, nil
+}
+
+// ClearAside deletes what the recoveries of a membership have set aside, when the node leaves. It returns the copies of
+// [KeepStrayLog], which stay: a person who has run init by mistake leaves that cluster to get the earlier one back.
+func ClearAside(stateDir string) (kept []string, err error) {
+	parent := filepath.Join(stateDir, AsideDir)
+	entries, err := os.ReadDir(parent)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, entry := range entries {
+		if dir := filepath.Join(parent, entry.Name()); raftstore.Exists(filepath.Join(dir, statedir.RaftDir)) {
+			kept = append(kept, dir)
+		} else {
+			err = errors.Join(err, os.RemoveAll(dir))
+		}
+	}
+	if err == nil && len(kept) == 0 {
+		err = os.Remove(parent)
+	}
+	return kept, err
 }
