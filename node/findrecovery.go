@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// A cluster may have been recovered on one of its workers while its managers were away. A recovered cluster contacts
+// A cluster may have been recovered on one of its workers while its managers were away. A recovered cluster tells
 // nobody, so a manager that returns asks the nodes that it knows. It must not follow a backup that somebody tries out
 // beside a working cluster. A working cluster marks such a node as down, and nodes that were down are not asked.
 // A manager also stays if its log shows that its cluster has worked after the recovery.

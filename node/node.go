@@ -82,6 +82,8 @@ type Node struct {
 	instance string
 	metrics  *metrics.Metrics
 	pages    http.Handler // health, metrics and doctor: see statusPages
+	// dialSurvivor connects to the managers that the source of a recovery names.
+	dialSurvivor func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	changing sync.Mutex          // held while init, join, leave, unlock or recover change the membership
 	failing  logthrottle.Failure // of the membership
@@ -143,6 +145,8 @@ func New(cfg Config) (*Node, error) {
 		holders:     socketHolders(cfg),
 		local:       swarm.LocalNodeStateInactive,
 		retry:       make(chan struct{}, 1),
+
+		dialSurvivor: new(net.Dialer).DialContext,
 	}
 	n.instance = n.ids.Next()
 	n.metrics = metrics.New(n.metricsView)

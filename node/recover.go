@@ -76,7 +76,8 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	if m := n.current(); from == nil && m != nil && m.lostLog.Load() && !raftstore.Exists(m.raftDir()) {
 		return nil, httperr.Unavailable("%s. %s", logIsLost, cureLostLog)
 	}
-	plan, err := n.planRecovery(ctx, req, from)
+	survivors := &recovery.Survivors{Dial: n.dialSurvivor}
+	plan, err := n.recoveryMachine(survivors).Plan(ctx, req, from)
 	if refused, ok := errors.AsType[*httperr.Error](err); ok {
 		return nil, refused
 	} else if err != nil {
@@ -88,11 +89,11 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	n.endMembership(errRecovering)
 	if from == nil {
 		// The log has grown until the manager ended.
-		if plan, err = n.planRecovery(ctx, req, nil); err != nil {
+		if plan, err = n.recoveryMachine(survivors).Plan(ctx, req, nil); err != nil {
 			return nil, fmt.Errorf(recoveryNotBegun+"%w", errors.Join(err, n.startAgain()))
 		}
 	}
-	if err := n.recoveryMachine().Write(plan); err != nil {
+	if err := n.recoveryMachine(survivors).Write(plan); err != nil {
 		step := "Fix the cause"
 		if errors.Is(err, syscall.EIO) {
 			step = "The disk may be failing (see 'dmesg'). Repair or replace it"
@@ -124,7 +125,7 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	return r, nil
 }
 
-func (n *Node) recoveryMachine() *recovery.Machine {
+func (n *Node) recoveryMachine(survivors *recovery.Survivors) *recovery.Machine {
 	return &recovery.Machine{
 		StateDir:    n.cfg.StateDir,
 		Credentials: n.credentials,
@@ -134,13 +135,8 @@ func (n *Node) recoveryMachine() *recovery.Machine {
 		Logger:      n.cfg.Logger,
 		NewState:    n.newState,
 		ManagerRuns: n.manager() != nil,
+		Survivors:   survivors,
 	}
-}
-
-func (n *Node) planRecovery(ctx context.Context, req backup.RecoverRequest, from *recovery.Source) (
-	*recovery.Plan, error,
-) {
-	return n.recoveryMachine().Plan(ctx, req, from)
 }
 
 // startAgain starts the membership that is on disk now. If that fails, the node shows the error.

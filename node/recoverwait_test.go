@@ -38,6 +38,32 @@ func TestRecoveryAtANewAddressAwaitsWorkers(t *testing.T) {
 	}
 }
 
+// The containers of a manager that is alive still run, so they must not start a second time.
+func TestRecoveryAwaitsAManagerThatIsAlive(t *testing.T) {
+	t.Parallel()
+	c, secret := newTestCluster(t, 2, 0), backup.NewRecoveryKey()
+	alive := c.nodes[0]
+	id, lost := alive.Info().NodeID, c.nodes[1].Info().NodeID
+	for _, n := range c.nodes {
+		awaitSession(t, alive, n)
+	}
+	data := backUp(t, alive, secret)
+	c.stop(1)
+	n, addr := c.addDaemon(), freePort(t)
+	req := backup.RecoverRequest{FromBackup: true, Secret: secret.Text(), ListenAddr: addr, AdvertiseAddr: addr}
+	r, err := n.Recover(t.Context(), req, bytes.NewReader(data))
+	must(t, err)
+	waitFor(t, "lost manager that is down", func() bool { return nodeOf(t, n, lost).Status.State == swarm.NodeStateDown })
+	if got := nodeOf(t, n, id).Status; got.State != swarm.NodeStateUnknown || len(r.Awaited) != 1 {
+		t.Fatalf("the manager that is alive is %+v, and the report awaits %v", got, r.Awaited)
+	}
+	must(t, alive.Rejoin(t.Context(), addr))
+	awaitSession(t, n, alive)
+	if got := nodeOf(t, n, id); got.Status.State != swarm.NodeStateReady || got.Spec.Role != swarm.NodeRoleWorker {
+		t.Errorf("after its rejoin it is %+v", got)
+	}
+}
+
 func TestTrialDrainsAllNodesAndStaysAwayFromTheCluster(t *testing.T) {
 	t.Parallel()
 	c, secret := newTestCluster(t, 1, 1), backup.NewRecoveryKey()

@@ -2,8 +2,10 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -45,6 +47,8 @@ func TestReleasedFormats(t *testing.T) {
 	t.Run("backup", func(t *testing.T) {
 		t.Parallel()
 		n := newNode(t, withoutEngine)
+		// The backup has the address of the machine that made it.
+		n.dialSurvivor = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
 		stop := run(t, n)
 		req := backup.RecoverRequest{FromBackup: true, Secret: releasedFile(t, "backup.key"), ListenAddr: freePort(t)}
 		_, err := n.Recover(t.Context(), req, strings.NewReader(releasedFile(t, "backup")))

@@ -14,8 +14,9 @@ import (
 )
 
 // otherNodes changes the nodes of the other machines, and reports them. The other managers stay, as workers. When one
-// of them comes back, its agent learns what to run, like that of any node that was away. They count as lost, so the
-// leader soon replaces their tasks. Workers that may not find this manager by themselves are awaited instead.
+// of them comes back, its agent learns what to run, like that of any node that was away. Those that do not answer count
+// as lost, so the leader soon replaces their tasks. The survivors are awaited instead, and so are workers that may not
+// find this manager by themselves.
 func (p *Plan) otherNodes(snap *cluster.Snapshot, now time.Time) (changes []cluster.Change) {
 	r := &p.Report
 	for _, m := range p.salvaged.Members {
@@ -38,8 +39,8 @@ func (p *Plan) otherNodes(snap *cluster.Snapshot, now time.Time) (changes []clus
 		case r.Trial:
 			n.Spec.Availability, n.DownSince = swarm.NodeAvailabilityDrain, now
 			n.Status.State, n.Status.Message = swarm.NodeStateDown, "this cluster is the trial of a backup"
-		case isManager:
-		case dispatcher.Awaited(o) || needRejoin && mayRunTasks(o):
+		case isManager && !p.survivors[o.ID]:
+		case isManager || dispatcher.Awaited(o) || needRejoin && mayRunTasks(o):
 			n.Status.State, n.Status.Message = swarm.NodeStateUnknown, awaitedMessage(p.state.AdvertiseAddr)
 			r.Awaited = append(r.Awaited, cmp.Or(o.Description.Hostname, o.ID))
 			r.AwaitedMinutes = int(dispatcher.RejoinWait.Minutes())

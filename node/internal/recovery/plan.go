@@ -41,6 +41,7 @@ type Machine struct {
 	NewState func(listen, advertise, data string) (*statedir.State, error)
 	// ManagerRuns says that this machine's manager is running. It ends before anything is written.
 	ManagerRuns bool
+	Survivors   *Survivors
 }
 
 // Plan is a recovered cluster that is ready to be written.
@@ -54,6 +55,8 @@ type Plan struct {
 	credentials *identity.Credentials
 	// newKeys says that this machine has no data keys that it can use.
 	newKeys bool
+	// survivors are the other managers that are alive, by node id.
+	survivors map[string]bool
 }
 
 // Plan works out the recovered cluster from a backup, or from this machine's disk if from is nil. It writes nothing.
@@ -100,6 +103,9 @@ func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Sou
 	}
 	if err := m.identify(ctx, p, own.credentials, c); err != nil {
 		return nil, err
+	}
+	if !req.Trial {
+		p.survivors = m.Survivors.find(ctx, snap, p.Report.NodeID)
 	}
 	if err := m.makeOnlyManager(p, former, snap); err != nil {
 		return nil, err
