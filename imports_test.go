@@ -35,6 +35,7 @@ var mayImport = map[string][]string{
 	"internal/hostrange":     {"cluster"},
 	"internal/resolvconf":    {},
 	"internal/testrun":       {},
+	"internal/pipenet":       {},
 	"cluster":                {},
 	"internal/jobschedule":   {"cluster"},
 	"cluster/protocol":       {"cluster"},

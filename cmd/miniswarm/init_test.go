@@ -2,12 +2,14 @@ package main
 
 import (
 	"errors"
+	"flag"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/docker/docker/client"
+	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 )
@@ -26,6 +28,29 @@ func TestInitAfterTheDaemonWasStopped(t *testing.T) {
 		resumed, err := printResumed(t.Context(), &env{stdout: &out}, cl)
 		if err != nil || resumed != member || strings.Contains(out.String(), "already part of a cluster") != member {
 			t.Errorf("part of a cluster: %v; resumed %v, %v, %q", member, resumed, err, out.String())
+		}
+	}
+}
+
+func TestInitRefusesALockThatAResumedClusterLacks(t *testing.T) {
+	for _, c := range []struct{ asked, autolock, locked, refused bool }{
+		{asked: true, refused: true},
+		{asked: true, autolock: true},
+		{asked: true, autolock: true, locked: true},
+		{},
+	} {
+		f := startFake(t, t.TempDir())
+		f.member, f.spec.EncryptionConfig.AutoLockManagers, f.locked = true, c.autolock, c.locked
+		cl, err := daemonclient.New(f.host(), version)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		flags := flag.NewFlagSet("init", flag.ContinueOnError)
+		flags.Bool("autolock", c.asked, "")
+		err = confirmAutolock(t.Context(), cli.NewContext(cli.NewApp(), flags, nil), cl)
+		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), "update --autolock=true") {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func serveMetrics(c *cli.Context, e *env, cl *client.Client, addr string) error 
 	if err != nil {
 		return fmt.Errorf("cannot serve metrics: %w; choose another address or port with --listen", err)
 	}
-	server := &http.Server{Handler: metricsProxy(cl.HTTPClient().Transport), ReadTimeout: 10 * time.Second}
+	server := metricsServer(cl.HTTPClient().Transport)
 	stop := context.AfterFunc(c.Context, func() { _ = server.Close() })
 	defer stop()
 	fmt.Fprintf(e.stderr, "Serving metrics at http://%s/metrics. Press Ctrl-C to stop.\n", ln.Addr())
@@ -86,6 +86,11 @@ func serveMetrics(c *cli.Context, e *env, cl *client.Client, addr string) error 
 		return fmt.Errorf("stopped serving metrics: %w; run this command again", err)
 	}
 	return nil
+}
+
+// metricsServer limits the time to send a request. The daemon's answer may take longer.
+func metricsServer(socket http.RoundTripper) *http.Server {
+	return &http.Server{Handler: metricsProxy(socket), ReadTimeout: 10 * time.Second}
 }
 
 // metricsProxy forwards requests for metrics and health to the daemon's socket, and no others.

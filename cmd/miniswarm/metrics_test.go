@@ -9,6 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/pipenet"
 )
 
 // The port serves metrics and health, and nothing else of the daemon's API.
@@ -44,6 +48,30 @@ func TestMetricsPortServesOnlyMetrics(t *testing.T) {
 			t.Errorf("%s %s: %d, asked %q; want %d, %q", c.method, c.path, w.Code, got, c.code, c.asks)
 		}
 	}
+}
+
+func TestMetricsPortLimitsRequestsButNotAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		socket, port := pipenet.Listen(), pipenet.Listen()
+		daemon := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			time.Sleep(time.Minute)
+			fmt.Fprint(w, "slow answer")
+		})}
+		for ln, server := range map[net.Listener]*http.Server{
+			socket: daemon, port: metricsServer(&http.Transport{DialContext: socket.Dial}),
+		} {
+			go func() { _ = server.Serve(ln) }()
+			defer server.Close()
+		}
+		for request, want := range map[string]string{
+			"POST /metrics HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\n": " 405 ",
+			"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n":                       "slow answer",
+		} {
+			if got, err := port.Talk(t.Context(), 2*time.Minute, request); err != nil || !strings.Contains(got, want) {
+				t.Errorf("got %q (%v), want %q and a closed connection", got, err, want)
+			}
+		}
+	})
 }
 
 func TestMetricsPortIsOnTheLoopbackInterface(t *testing.T) {

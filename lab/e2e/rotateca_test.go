@@ -20,7 +20,7 @@ import (
 )
 
 // ownRoot creates a root CA with an RSA key, as an operator may supply it.
-func ownRoot(t *testing.T) (cert, key string) {
+func ownRoot(t *testing.T, usage x509.KeyUsage) (cert, key string) {
 	t.Helper()
 	k, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -31,7 +31,7 @@ func ownRoot(t *testing.T) (cert, key string) {
 		Subject:               pkix.Name{CommonName: "Example Root"},
 		NotBefore:             time.Now().Add(-time.Minute),
 		NotAfter:              time.Now().AddDate(5, 0, 0),
-		KeyUsage:              x509.KeyUsageCertSign,
+		KeyUsage:              usage,
 		BasicConstraintsValid: true,
 		IsCA:                  true,
 	}
@@ -56,6 +56,14 @@ func TestRotateCA(t *testing.T) {
 	token := strings.TrimSpace(c.miniswarm(t, "vm1", "token", "-q", "worker"))
 	first := c.docker(t, "vm1", "swarm", "ca")
 	p := startProbe(t, c.addr("vm1", 8080), c.addr("vm2", 8080), c.addr("vm3", 8080))
+
+	badCert, badKey := ownRoot(t, x509.KeyUsageDigitalSignature)
+	c.expectError(t, "keyCertSign", "vm1", "ca", "--rotate", "--ca-cert", writeFile(t, "bad.pem", badCert),
+		"--ca-key", writeFile(t, "bad.key", badKey))
+	if sw, err := c.swarm("vm1").SwarmInspect(ctx); err != nil || sw.RootRotationInProgress ||
+		strings.TrimSpace(sw.TLSInfo.TrustRoot) != strings.TrimSpace(first) {
+		t.Fatalf("a root that may not sign has changed the cluster: %+v (%v)", sw.ClusterInfo, err)
+	}
 
 	began := time.Now()
 	out := c.miniswarm(t, "vm1", "ca", "--rotate")
@@ -93,7 +101,7 @@ func TestRotateCA(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.waitNodeState(t, "vm4", "Down")
-	cert, key := ownRoot(t)
+	cert, key := ownRoot(t, x509.KeyUsageCertSign)
 	c.docker(t, "vm1", "swarm", "ca", "--rotate", "--detach", "--ca-cert", writeFile(t, "root.pem", cert),
 		"--ca-key", writeFile(t, "root.key", key))
 	api := c.swarm("vm1")
