@@ -22,7 +22,7 @@ func TestTimeIsLimitedForStrangersOnly(t *testing.T) {
 		expect := func(status string, pause time.Duration, parts ...string) {
 			t.Helper()
 			if got, err := ln.Talk(ctx, pause, parts...); err != nil || !strings.HasPrefix(got, "HTTP/1.1 "+status) {
-				t.Errorf("got %q (%v), want %s and a closed connection", got, err, status)
+				t.Fatalf("got %q (%v), want %s and a closed connection", got, err, status)
 			}
 		}
 		const host = " HTTP/1.1\r\nHost: localhost\r\n"

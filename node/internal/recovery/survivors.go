@@ -10,8 +10,12 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// survivorTimeout is how long a recovery waits for the other managers to answer.
-const survivorTimeout = 2 * time.Second
+const (
+	// connectTimeout is short, because every recovery from machines that are off takes that much longer.
+	connectTimeout = time.Second
+	// answerTimeout leaves time for the daemon of a busy machine.
+	answerTimeout = 5 * time.Second
+)
 
 // Survivors finds the other managers that are still alive. Their containers run, so a recovery must not start these a
 // second time. It asks once, however often a recovery is planned.
@@ -29,7 +33,7 @@ func (s *Survivors) find(ctx context.Context, snap *cluster.Snapshot, self strin
 		return s.alive
 	}
 	s.alive = map[string]bool{}
-	ctx, cancel := context.WithTimeout(ctx, survivorTimeout)
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var asking sync.WaitGroup
@@ -51,7 +55,9 @@ func (s *Survivors) find(ctx context.Context, snap *cluster.Snapshot, self strin
 // answers reports whether the manager is at its address. Its certificate is not verified, because the root CA may have
 // changed since a backup. Nothing is sent, and a false answer causes only a wait that a person can end.
 func (s *Survivors) answers(ctx context.Context, n *cluster.Node) bool {
-	raw, err := s.Dial(ctx, "tcp", n.ManagerAddr)
+	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	raw, err := s.Dial(connecting, "tcp", n.ManagerAddr)
 	if err != nil {
 		return false
 	}
