@@ -48,6 +48,7 @@ func (x *pass) stopReplaced(sl *slot) {
 	}
 	next := x.successor(sl)
 	if next == nil {
+		x.stopOvertaken(sl)
 		return
 	}
 	for i, old := range sl.tasks {
@@ -65,7 +66,8 @@ func (x *pass) stopReplaced(sl *slot) {
 				why = "replaced by a task on another node"
 			}
 			x.recordFor(Update, sl.service, old.ID, why)
-		case unassigned(next) && !next.CreatedAt.IsZero() && (!outdated || !sl.startsFirst() && !waitsFor(next, old)):
+		case unassigned(next) && !next.CreatedAt.IsZero() &&
+			(!outdated || !sl.startsFirst() && !waitsFor(next, old) && !x.triedBeside(sl.service, next, old)):
 			// The reason for the replacement is gone, or the order has changed to stop-first. A task that is to run
 			// cannot be held back again, so the update creates another one.
 			sl.tasks[slices.Index(sl.tasks, next)] = x.shutdown(next)
@@ -73,6 +75,17 @@ func (x *pass) stopReplaced(sl *slot) {
 				"this replacement found no node and was withdrawn; the old task keeps running, "+
 					"and gets another replacement if it still needs one")
 			return
+		}
+	}
+}
+
+// stopOvertaken stops a replacement that was still held back when the service changed again. It will never run, and a
+// slot that is down may need its address.
+func (x *pass) stopOvertaken(sl *slot) {
+	for i, t := range sl.tasks {
+		if old := x.task(t.Replaces); old != nil && old.Running() && waitsFor(t, old) && sl.diffOf(t).different {
+			sl.tasks[i] = x.shutdown(t)
+			x.recordFor(Update, sl.service, t.ID, "the service was changed again before this task had started")
 		}
 	}
 }
@@ -120,7 +133,7 @@ func (x *pass) takesOver(sl *slot, next, old *cluster.Task) bool {
 			}
 		}
 		return true
-	case !waitsFor(next, old) && (sl.startsFirst() || moved(next)):
+	case !waitsFor(next, old) && (sl.startsFirst() || moved(next)), x.triedBeside(sl.service, next, old):
 		return false
 	case old.Status.State != swarm.TaskStateRunning:
 		return true

@@ -38,11 +38,13 @@ func (x *pass) trimHistory(sl *slot) {
 }
 
 // neededByUpdate reports whether an update reads its progress from a finished task: from the tasks that it created,
-// from those that it tries again, and from those that it has stopped for a task that still waits for a node.
+// from those that it tries again, and from those that it has stopped for a task that still waits for a node. A
+// task also stays until its replacement is stored, so that a plan that is committed in part leaves a trace of the slot.
 func (sl *slot) neededByUpdate(t *cluster.Task) bool {
 	created := func(t *cluster.Task) bool { return sl.updating() && sl.createdByUpdate(t) }
 	return created(t) || slices.ContainsFunc(sl.tasks, func(next *cluster.Task) bool {
-		return next.Replaces == t.ID && (isRetry(next) && created(next) || unassigned(next) && stoppedFor(t, next))
+		return next.Replaces == t.ID &&
+			(next.CreatedAt.IsZero() || isRetry(next) && created(next) || unassigned(next) && stoppedFor(t, next))
 	})
 }
 

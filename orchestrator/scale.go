@@ -48,6 +48,7 @@ func (x *pass) fillFreeSlots(s *service, first, n int, why string) (refilled map
 				t.Replaces, t.DesiredState = old.ID, swarm.TaskStateReady
 			}
 		}
+		x.resumeCutOff(s, t, buf)
 		s.dirty[num] = struct{}{} // reconcile the slot when the task is committed
 	}
 	x.record(d)

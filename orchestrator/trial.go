@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -19,6 +20,10 @@ type trial struct {
 	retry bool
 	// serves is set if an earlier task of the slot still runs. It stops only when the slots that are down work.
 	serves bool
+	// versionFailed is set if a task serves, and the present spec has already failed in the slot.
+	versionFailed bool
+	// done is set if the slot's task has done its work. That is a failure only as long as other replicas keep running.
+	done bool
 	// since is when the slot's task began to run, zero if it does not run.
 	since time.Time
 }
@@ -56,8 +61,8 @@ func (x *pass) recordTrial(sl *slot) {
 	}
 	i := slices.IndexFunc(sl.tasks, (*cluster.Task).Wanted)
 	if i < 0 {
-		if last := sl.tasks[0]; !created && sl.occupied.has(sl.num) && !Done(last) && x.takesTasks(sl) {
-			sl.trials[sl.num] = trial{retry: true}
+		if !created && sl.occupied.has(sl.num) && x.takesTasks(sl) {
+			sl.trials[sl.num] = trial{retry: true, done: Done(sl.tasks[0])}
 		}
 		return
 	}
@@ -74,6 +79,8 @@ func (x *pass) recordTrial(sl *slot) {
 	switch {
 	case ended:
 		return // the update has counted the failure, and its settings decide
+	case outdated && !created && t.Running() && x.versionFailed(sl):
+		tr = trial{retry: true, serves: true}
 	case isRetry(t), afterFailure && outdated:
 	case outdated && unassigned(t) && !restarted(t) && old != nil && !old.Wanted() &&
 		(x.mayBeRunning(old) || stoppedFor(old, t)):
@@ -85,7 +92,22 @@ func (x *pass) recordTrial(sl *slot) {
 	default:
 		return
 	}
+	tr.versionFailed = tr.serves && x.versionFailed(sl)
 	sl.trials[sl.num] = tr
+}
+
+// resumeCutOff puts t on trial if its slot is empty because only a part of a plan was committed: the end of the old
+// task, but not its replacement. The slot is down, and an update must not stop another one for it. Scaling leaves no
+// such slot, because it marks all tasks for removal.
+func (x *pass) resumeCutOff(s *service, t *cluster.Task, stored []*cluster.Task) {
+	if s.mode != replicated || len(stored) == 0 {
+		return
+	}
+	newestFirst(stored)
+	if last := x.planned(stored[0]); last != nil && last.DesiredState == swarm.TaskStateShutdown {
+		t.Replaces, t.AttemptsSince = cmp.Or(t.Replaces, last.ID), x.now // see isRetry
+		s.trials[t.Slot] = trial{}
+	}
 }
 
 // failedWithPresentSpec reports whether an earlier update to the same spec has failed in the slot.
@@ -113,6 +135,9 @@ type openTrials struct {
 
 func (x *pass) openTrials(s *service, monitor time.Duration) (open openTrials) {
 	for num, tr := range s.trials {
+		if tr.done && !s.servesOutdated() {
+			continue
+		}
 		if !tr.since.IsZero() {
 			end := x.clampTime(tr.since).Add(monitor)
 			if !x.now.Before(end) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -72,7 +73,7 @@ func (x *pass) recordUpdate(sl *slot) (busy bool) {
 			continue
 		}
 		s.touched.put(sl.num, true)
-		s.recordFailure(sl.num, t)
+		x.recordFailure(sl, t)
 		if cluster.Before(t.Status.State, swarm.TaskStateRunning) {
 			continue
 		}
@@ -144,13 +145,13 @@ func (x *pass) advanceUpdate(s *service) {
 	}
 	free := max(0, workers-working)
 	for _, num := range trials.retry[:min(free, len(trials.retry))] {
-		if t := x.updateSlot(s, num, config); t != nil {
+		if t := x.updateSlot(s, num, s.startsFirst() || s.guarded(num)); t != nil {
 			t.AttemptsSince = x.now // see isRetry
 		}
 		free--
 	}
 	for _, num := range x.nextOutdated(s, free, trials.all > 0 || s.dueToStop.len() > 0) {
-		x.updateSlot(s, num, config)
+		x.updateSlot(s, num, s.startsFirst())
 	}
 }
 
@@ -185,7 +186,10 @@ func (x *pass) writeUpdateStatus(s *service, trials openTrials) bool {
 	if obstacle == "" {
 		obstacle, final = x.blockedBy(s)
 	}
-	if obstacle == "" && trials.all > 0 && s.outdated.len()+s.dueToStop.len() > s.idle.len() {
+	if slices.ContainsFunc(trials.retry, s.guarded) && !x.mayOverlap(s) {
+		obstacle, final = whyNotTried(s, "they would share a writable mount or a network of the node"), true
+	}
+	if obstacle == "" && trials.all > 0 && s.servesOutdated() {
 		obstacle = fmt.Sprintf("the replicas that had failed must run for %s before others are replaced",
 			updateConfig(s).Monitor)
 	}
@@ -224,7 +228,7 @@ func (x *pass) nextOutdated(s *service, n int, idleOnly bool) []int {
 }
 
 // updateSlot replaces the task of one slot by a task of the present spec, and returns that task.
-func (x *pass) updateSlot(s *service, num int, config swarm.UpdateConfig) *cluster.Task {
+func (x *pass) updateSlot(s *service, num int, startFirst bool) *cluster.Task {
 	var tasks []*cluster.Task
 	for _, t := range x.tasksOf(s, num, nil) {
 		if t = x.planned(t); t != nil && t.DesiredState != swarm.TaskStateRemove {
@@ -236,7 +240,6 @@ func (x *pass) updateSlot(s *service, num int, config swarm.UpdateConfig) *clust
 	}
 	newestFirst(tasks)
 	stays := (*cluster.Task)(nil)
-	startFirst := config.Order == swarm.UpdateOrderStartFirst
 	// A task that does not run serves no requests and need not stay. Of two that run, the newer one is on trial.
 	for _, t := range tasks {
 		if t.Running() {

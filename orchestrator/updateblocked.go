@@ -44,6 +44,9 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 	if waitsFor(next, old) {
 		return "the old task keeps running, and the update goes on once the new task gets a node: " + lack, false
 	}
+	if !s.startsFirst() && x.triedBeside(s, next, old) {
+		return whyNotTried(s, lack), true
+	}
 	flags := "--update-order stop-first"
 	if s.rollingBack() {
 		flags += " --rollback-order stop-first"

@@ -16,6 +16,8 @@ const rolledBack = "update rolled back"
 type failures struct {
 	count int
 	last  *cluster.Task
+	// done is set if last has done its work. That is a failure only as long as other replicas keep running.
+	done bool
 }
 
 // observeRunning notes when a task of an update was first seen RUNNING. The monitor period begins then.
@@ -30,9 +32,9 @@ func (s *service) observeRunning(old, new *cluster.Task) {
 }
 
 // failedEarly reports whether a task that an update created counts as a failure: it ended by itself before it was
-// RUNNING, or within Monitor after that, and has not done its work by that (swarm-semantics.md, 4.8).
+// RUNNING, or within Monitor after that (swarm-semantics.md, 4.8).
 func (s *service) failedEarly(t *cluster.Task) bool {
-	if !endedByItself(t) || Done(t) {
+	if !endedByItself(t) {
 		return false
 	}
 	monitor := updateConfig(s).Monitor
@@ -46,16 +48,16 @@ func (s *service) failedEarly(t *cluster.Task) bool {
 }
 
 // recordFailure counts a task of the update if it failed early.
-func (s *service) recordFailure(num int, t *cluster.Task) {
-	if !s.failedEarly(t) {
+func (x *pass) recordFailure(sl *slot, t *cluster.Task) {
+	if !sl.failedEarly(t) {
 		return
 	}
-	f := s.failures[num]
+	f := sl.failures[sl.num]
 	f.count++
 	if f.last == nil || later(t, f.last) {
-		f.last = t
+		f.last, f.done = t, Done(t) && !x.endedServing(sl, t)
 	}
-	s.failures[num] = f
+	sl.failures[sl.num] = f
 }
 
 func later(a, b *cluster.Task) bool {
@@ -71,6 +73,9 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 	count := 0
 	var last *cluster.Task
 	for _, f := range s.failures {
+		if f.done && !s.servesOutdated() {
+			continue
+		}
 		count += f.count
 		if last == nil || later(f.last, last) {
 			last = f.last
@@ -82,7 +87,7 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 			slots++
 		}
 	}
-	if float32(count)/float32(slots) <= config.MaxFailureRatio {
+	if count == 0 || float32(count)/float32(slots) <= config.MaxFailureRatio {
 		return false
 	}
 	c := x.editService(s)

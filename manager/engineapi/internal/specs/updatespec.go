@@ -90,8 +90,13 @@ func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds 
 
 // Redeploy does what an update from old to svc means besides its specification. Replicas that were given up get a new
 // task, unless the service is only scaled. The status says so at once, so that no client takes their failure for the
-// result of this update.
+// result of this update. A specification that has never worked does not become the previous one, unless the update
+// goes back by itself: a rollback must return to one that works, and must have an effect.
 func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) {
+	if old.PreviousSpec != nil && !sameMeaning(*old.PreviousSpec, svc.Spec) && orchestrator.NeverWorked(snap, old, now) {
+		svc.PreviousSpec, svc.PreviousSpecVersion = old.PreviousSpec, old.PreviousSpecVersion
+		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
+	}
 	state := updateState(old)
 	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
 	was, is := replicas(old.Spec), replicas(svc.Spec)

@@ -92,3 +92,36 @@ func TestRedeploy(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackReturnsToTheLastVersionThatWorked(t *testing.T) {
+	const failed, running = swarm.TaskStateFailed, swarm.TaskStateRunning
+	for _, c := range []struct {
+		name       string
+		image      string // of the only task
+		task       swarm.TaskState
+		next, want string
+	}{
+		{"two bad versions", "app:2", failed, "app:3", "app:1"},
+		{"the first version still serves", "app:1", running, "app:3", "app:1"},
+		{"the second version has recovered", "app:2", running, "app:3", "app:2"},
+		{"going back by hand is undone", "app:2", failed, "app:1", "app:2"},
+	} {
+		old := secondVersion(swarm.UpdateStatePaused)
+		task := &cluster.Task{AppliedAt: time.Now().Add(-time.Hour)}
+		task.ID, task.ServiceID, task.Slot, task.Spec = "task", old.ID, 1, webSpec(c.image, 2).TaskTemplate
+		task.Status.State, task.DesiredState = c.task, running
+		state := cluster.NewState()
+		changes := []cluster.Change{cluster.CreateOf(old), cluster.CreateOf(task)}
+		if _, err := state.Apply(&cluster.Txn{Time: time.Now(), Changes: changes}, 1); err != nil {
+			t.Fatal(err)
+		}
+		svc := *old
+		if err := Update(&svc, webSpec(c.next, 2), 3, Credentials{}); err != nil {
+			t.Fatal(err)
+		}
+		Redeploy(state.Snapshot(), &svc, old, time.Now())
+		if got := svc.PreviousSpec.TaskTemplate.ContainerSpec.Image; got != c.want {
+			t.Errorf("%s: a rollback returns to %s, want %s", c.name, got, c.want)
+		}
+	}
+}

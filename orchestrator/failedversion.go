@@ -1,0 +1,111 @@
+package orchestrator
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// After a rollback no slot is down in which the version that has failed could be tried again. So it is tried beside a
+// running task, whatever the order of the update is. Where two tasks must not overlap, the update is paused.
+
+// startAllowance is the time that a task is taken to need for its start. The store does not have the real one.
+const startAllowance = time.Minute
+
+// lasted reports whether a task has outlived the monitor period for certain. before is the task that it replaces.
+func lasted(t, before *cluster.Task, monitor time.Duration) bool {
+	ended := cluster.Terminal(t.Status.State)
+	if !ended || hasFailed(t) && t.Status.Message != "started" { // the message is that of the step that failed
+		return false
+	}
+	start := t.CreatedAt
+	if t.StartAfter.After(start) {
+		start = t.StartAfter
+	}
+	if before != nil && stoppedFor(before, t) {
+		start = statusTime(before) // t had pulled its image by then
+	}
+	return statusTime(t).Sub(start) > monitor+startAllowance
+}
+
+// versionFailed reports whether the slot's history shows that the present spec fails soon after its start. A rejected
+// task shows nothing: no replica stops for one that cannot be created.
+func (x *pass) versionFailed(sl *slot) bool {
+	for _, t := range sl.tasks {
+		switch {
+		case sl.diffOf(t).different, t.Status.State == swarm.TaskStateRejected:
+		case lasted(t, x.task(t.Replaces), updateConfig(sl.service).Monitor):
+			return false
+		case usedAttempt(t, sl.tasks) && (!Done(t) || x.endedServing(sl, t)):
+			return true
+		}
+	}
+	return false
+}
+
+// endedServing reports whether a task that is done has taken the place of a running one, in a slot that has never
+// completed with another spec. Then it is a server that has quit.
+func (x *pass) endedServing(sl *slot, t *cluster.Task) bool {
+	old := x.task(t.Replaces)
+	if old == nil || old.SpecVersion == t.SpecVersion {
+		return false
+	}
+	stopped := old.Status.State == swarm.TaskStateShutdown && stoppedFor(old, t)
+	return (old.Running() || stopped) && !slices.ContainsFunc(sl.tasks, func(o *cluster.Task) bool {
+		return Done(o) && sl.diffOf(o).different
+	})
+}
+
+// servesOutdated reports whether a task of an earlier spec still runs and has to be replaced.
+func (s *service) servesOutdated() bool { return s.outdated.len()+s.dueToStop.len() > s.idle.len() }
+
+// guarded reports whether the slot's running task must not stop first, because the present spec has failed there and
+// no other slot has it. A rollback is not held up, nor is an update that is to continue after failures.
+func (s *service) guarded(num int) bool {
+	return s.trials[num].versionFailed && s.steady.len() == 0 && !s.startsFirst() && !s.rollingBack() &&
+		updateConfig(s).FailureAction != swarm.UpdateFailureActionContinue
+}
+
+// mayOverlap reports whether two tasks of a slot can run at once without sharing files or the addresses of their node.
+func (x *pass) mayOverlap(s *service) bool {
+	spec := &s.obj.Spec.TaskTemplate
+	writable := func(m mount.Mount) bool { return !m.ReadOnly && m.Type != mount.TypeTmpfs && m.Source != "" }
+	local := func(a swarm.NetworkAttachmentConfig) bool { n := x.networks[a.Target]; return n != nil && n.local }
+	return spec.ContainerSpec != nil && !slices.ContainsFunc(spec.ContainerSpec.Mounts, writable) &&
+		!slices.ContainsFunc(networks(spec, s.obj), local)
+}
+
+// triedBeside reports whether next is on trial while old keeps running.
+func (x *pass) triedBeside(s *service, next, old *cluster.Task) bool {
+	return !waitsFor(next, old) && x.outdated(s, old) && x.mayOverlap(s) &&
+		(isRetry(next) || followsFailure(next, x.task(next.Replaces)))
+}
+
+// whyNotTried says why an update to a version that has failed is paused.
+func whyNotTried(s *service, obstacle string) string {
+	return fmt.Sprintf("this version has failed before, and cannot be tried beside the running replica (%s); "+
+		"to stop the replica and try it anyway, run 'miniswarm service update --force %s'", obstacle, s.obj.Spec.Name)
+}
+
+// NeverWorked reports whether the update to the service's present spec is paused, and the previous spec is still the
+// last one that has worked: it has a running task, or no task of the present spec has outlived the monitor period.
+func NeverWorked(snap *cluster.Snapshot, s *cluster.Service, now time.Time) bool {
+	if updateState(s) != swarm.UpdateStatePaused || modeOf(s).job() {
+		return false
+	}
+	monitor, worked := updateConfig(&service{obj: s}).Monitor, false
+	for t := range snap.TasksOfService(s.ID) {
+		different := diffSpec(t, s).different
+		if different && t.Running() {
+			return true
+		}
+		worked = worked || !different &&
+			(Done(t) || t.Running() && now.Sub(statusTime(t)) > monitor || lasted(t, snap.Task(t.Replaces), monitor))
+	}
+	return !worked
+}
