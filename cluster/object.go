@@ -186,7 +186,7 @@ type Task struct {
 	// Attempts counts the restarts that led to this task since AttemptsSince. It is only used if the restart policy
 	// allows more restarts than are counted in the slot's history, and 0 otherwise.
 	Attempts      int
-	AttemptsSince time.Time
+	AttemptsSince time.Time // also set on a task with which an update tries a slot again that was down or had failed
 }
 
 // OptionAddress is the driver option of a network attachment with the IP address that the user chose. Docker's API has
