@@ -68,20 +68,25 @@ func (p *localProcesses) Sees(containerID string, pid int) bool {
 
 func (p *localProcesses) Runs(containerID string, pid int) (runs, known bool) {
 	p.mu.Lock()
-	visible := p.visible
+	visible, seen := p.visible, p.seen
 	p.mu.Unlock()
 	if pid != 0 {
-		runs, err := p.look(containerID, pid)
-		return runs, runs || visible && err == nil
+		if runs, err := p.look(containerID, pid); runs || err != nil || seen {
+			return runs, runs || visible && err == nil
+		}
 	}
 	if !visible {
 		return false, false
 	}
+	// After a start without engine the pid is a stored one, and the container may have been restarted since.
 	entries, err := os.ReadDir(p.proc)
 	for _, e := range entries {
 		if pid, err := strconv.Atoi(e.Name()); err == nil {
-			if in, _ := p.inContainer(containerID, pid); in {
-				return true, true
+			if in, _ := p.inContainer(containerID, pid); !in {
+				continue
+			}
+			if runs, err := p.look(containerID, pid); runs || err != nil {
+				return runs, runs
 			}
 		}
 	}

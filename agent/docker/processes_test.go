@@ -46,6 +46,7 @@ func TestProcessesAreKnownByTheirCgroup(t *testing.T) {
 		runs, known bool
 	}{
 		{"alive", 10, true, true}, {"alive", 0, true, true}, {"ended", 99, false, true}, {"ended", 0, false, true},
+		{"alive", 99, true, true}, {"alive", 11, true, true}, {"zombie", 0, false, true},
 		{"reused", 11, false, true}, {"zombie", 12, false, true}, {"threads", 13, true, true}, {"v1", 14, false, false},
 	} {
 		if runs, known := p.Runs(tc.id, tc.pid); runs != tc.runs || known != tc.known {

@@ -71,10 +71,10 @@ func (c *Controller) endedUnseen() bool {
 	if p.pid == 0 {
 		return false // the container may never have started
 	}
-	if runs, known := c.processRuns(); runs || !known {
-		return false
-	}
 	if p.ended.IsZero() {
+		if runs, known := c.processRuns(); runs || !known {
+			return false
+		}
 		p.ended = time.Now()
 	}
 	return c.task.JobIteration == nil || time.Since(p.ended) >= resultWait
