@@ -7,6 +7,7 @@ import (
 )
 
 // EngineGoneMessage is the status message of a node whose daemon is connected while its Docker Engine does not answer.
+// It is stored and compared, so it must never be reworded.
 //
 // The stored state of such a node is Ready, because it sends heartbeats and routes connections. Managers of earlier
 // releases mark only Ready nodes as Down, so with any other state they would never notice that the machine has failed.
@@ -25,7 +26,9 @@ func (n *Node) State() swarm.NodeState {
 	return n.Status.State
 }
 
-// EndedWithEngineText is a part of the error of a task whose container ended while its engine was stopping or gone.
+// EndedWithEngineText is a part of the error of a task whose container ended while its engine was stopping or gone. It
+// serves as a code, because a task's status has no field for one: it is stored, and nodes of earlier releases send it
+// too. So it must never be reworded.
 const EndedWithEngineText = "the container stopped while the Docker Engine was not running"
 
 // EndedWithEngine reports whether the task failed because of its node's engine, and not by its own fault.
