@@ -37,6 +37,9 @@ func (x *pass) withdrawUnstarted(sl *slot) {
 		}
 		t := x.newTask(sl.service, sl.num)
 		t.Replaces, t.DesiredState, t.StartAfter, t.Labels = old.Replaces, old.DesiredState, old.StartAfter, old.Labels
+		if sl.keepsSpecOf(old) {
+			copySpec(t, old)
+		}
 		t.Attempts, t.AttemptsSince = old.Attempts, old.AttemptsSince
 		sl.tasks[i] = t
 		x.recordFor(Restart, sl.service, t.ID, why)

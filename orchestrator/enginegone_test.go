@@ -92,3 +92,59 @@ func TestReplicaThatEndsWithItsEngine(t *testing.T) {
 		t.Error(svc.UpdateStatus.Message)
 	}
 }
+
+func TestGlobalUpdatePassesOverANodeThatTakesNoTasks(t *testing.T) {
+	pause := func(s *sim, away bool) { s.do("node %s n1", map[bool]string{true: "pause", false: "active"}[away]) }
+	engine := func(s *sim, away bool) { s.setEngine("n1", away) }
+	for name, tc := range map[string]struct {
+		setAway func(*sim, bool)
+		late    bool // the node has got its new task already
+	}{
+		"engine is gone": {setAway: engine}, "engine goes": {engine, true}, "paused": {setAway: pause},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSim(t)
+			expect := func(images string) {
+				t.Helper()
+				s.run(time.Minute)
+				snap, have := s.state.Snapshot(), []string(nil)
+				for _, node := range []string{"n1", "n2"} {
+					for task := range snap.TasksOfNode(node) {
+						if task.Running() {
+							have = append(have, task.Spec.ContainerSpec.Image)
+						}
+					}
+				}
+				status := snap.ServiceNamed("agent").UpdateStatus
+				if strings.Join(have, " ") != images || status.State != swarm.UpdateStateCompleted {
+					t.Fatalf("want %s; %s:\n%s", images, status.Message, s.table())
+				}
+			}
+			s.do("node add n1 n2; service agent global; run 1s")
+			tc.setAway(s, !tc.late)
+			s.down["n1"] = s.down["n1"] || tc.late
+			s.do("service agent image=app:2; run 1s")
+			tc.setAway(s, true)
+			expect("app:1 app:2")
+			tc.setAway(s, false)
+			expect("app:2 app:2")
+		})
+	}
+}
+
+func TestWithdrawnTaskDoesNotChangeToAFailedVersion(t *testing.T) {
+	s := newSim(t)
+	s.do("node add n1 n2; service web replicas=2 delay=30s; run 1s; node add n3; node pause n3")
+	s.do("service web image=app:2; run 1s; fail web.1; run 10s; node active n3")
+	s.down["n3"] = true
+	s.do("node drain n2; run 1s")
+	s.setEngine("n3", true)
+	s.run(time.Minute)
+	snap := s.state.Snapshot()
+	for task := range snap.TasksOfSlot("web", 2) {
+		if task.Running() && task.Spec.ContainerSpec.Image == "app:1" && paused(snap.ServiceNamed("web")) {
+			return
+		}
+	}
+	t.Errorf("the second replica has not kept its version:\n%s", s.table())
+}

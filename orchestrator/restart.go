@@ -233,8 +233,7 @@ func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool
 	t := x.newTask(sl.service, sl.num)
 	t.Replaces = old.ID
 	if sl.keepsSpecOf(old) {
-		t.Spec, t.SpecVersion, t.Endpoint = old.Spec, old.SpecVersion, old.Endpoint
-		t.ServiceAnnotations, t.RegistryAuth = old.ServiceAnnotations, old.RegistryAuth
+		copySpec(t, old)
 	}
 	delay := time.Duration(0)
 	if ended {
@@ -272,6 +271,12 @@ func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool
 func (s *service) keepsSpecOf(old *cluster.Task) bool {
 	return paused(s.obj) && !s.mode.job() && !usesAttempt(old) && s.diffOf(old).different &&
 		localVolume(old.Spec.ContainerSpec) == localVolume(s.obj.Spec.TaskTemplate.ContainerSpec)
+}
+
+// copySpec gives a new task the version of the service that old has.
+func copySpec(t, old *cluster.Task) {
+	t.Spec, t.SpecVersion, t.Endpoint = old.Spec, old.SpecVersion, old.Endpoint
+	t.ServiceAnnotations, t.RegistryAuth = old.ServiceAnnotations, old.RegistryAuth
 }
 
 // release lets held-back tasks run whose restart delay has passed and whose predecessor has stopped.

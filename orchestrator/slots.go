@@ -191,6 +191,9 @@ func (x *pass) recordSlot(sl *slot) {
 		present = true // the task stays as it is until the service is deployed again
 		outdated = x.outdated(sl.service, sl.tasks[0])
 	}
+	if n := sl.node; !n.lost() && (n.paused() || n.obj.EngineGone()) {
+		outdated = false // a new task could not start and would hold up the other nodes; this node follows later
+	}
 	s.known.put(num, len(sl.tasks) > 0)
 	s.occupied.put(num, present)
 	s.outdated.put(num, outdated)
