@@ -17,7 +17,7 @@ const (
 // MountsDaemonSocket reports whether a mount of a container gets the socket of its node's daemon. In Docker Swarm the
 // engine's socket serves the cluster, so tools ask for that one.
 func MountsDaemonSocket(c *swarm.ContainerSpec, m mount.Mount) bool {
-	label := c.Labels[LabelSocket]
+	label := strings.ToLower(strings.TrimSpace(c.Labels[LabelSocket])) // as for every setting that is a choice
 	return isInRun(m, "miniswarm.sock") || isInRun(m, "docker.sock") && (label == "" || label == SocketCluster)
 }
 

@@ -16,6 +16,8 @@ func TestMountsDaemonSocket(t *testing.T) {
 		{"/run/docker.sock", SocketCluster, true},
 		{"//var/run/./docker.sock", "", true}, // Docker's manual has two slashes for shells on Windows
 		{"/var/run/docker.sock", SocketEngine, false},
+		{"/var/run/docker.sock", "Engine", false},
+		{"/var/run/docker.sock", " Cluster", true},
 		{"/var/run/docker.sock", "unknown", false},
 		{"/run/miniswarm.sock", SocketEngine, true},
 		{"/var/run/miniswarm.sock", "", true},

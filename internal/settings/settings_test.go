@@ -63,7 +63,7 @@ func TestValues(t *testing.T) {
 		{Encrypt, "true", "true", true},
 		{Encrypt, "True", "True", false},
 		{Socket, "engine", "engine", true},
-		{Socket, "Cluster", "cluster", false},
+		{Socket, "Engine", "engine", true},
 	} {
 		labels := map[string]string{test.setting.Label: test.value}
 		got, err := test.setting.Text(labels), Validate(test.setting.Scope, labels)

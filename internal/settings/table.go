@@ -177,8 +177,7 @@ var (
 	Socket = add(Setting{
 		Name: "socket", Scope: Container, Label: cluster.LabelSocket, When: NoFlag,
 		Type: Choice, Choices: []string{cluster.SocketCluster, cluster.SocketEngine}, Default: cluster.SocketCluster,
-		Help:  "What a mount of /var/run/docker.sock leads to: the cluster, or the node's Docker Engine",
-		Check: checkExactly(cluster.LabelSocket, cluster.SocketCluster, cluster.SocketEngine),
+		Help: "What a mount of /var/run/docker.sock leads to: the cluster, or the node's Docker Engine",
 	})
 )
 

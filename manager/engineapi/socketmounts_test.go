@@ -25,7 +25,8 @@ func TestWhatIsSaidAboutSocketMounts(t *testing.T) {
 		{name: "old node", source: "/run/docker.sock", host: "vm2", problem: "on vm2, its mount", noted: true},
 		{name: "own name", source: "/run/miniswarm.sock", host: "vm2", noted: true},
 		{name: "bare engine", source: "/run/docker.sock", host: "vm2", label: "engine"},
-		{name: "wrong value", source: "/run/docker.sock", label: "Engine", problem: "invalid value", refused: true},
+		{name: "capital letter", source: "/run/docker.sock", host: "vm2", label: "Engine"},
+		{name: "wrong value", source: "/run/docker.sock", label: "docker", problem: "invalid value", refused: true},
 		{name: "wrong place", source: "/s", serviceLabel: "engine", problem: "--container-label", refused: true},
 	} {
 		spec := serviceSpec("tool")
