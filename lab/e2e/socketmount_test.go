@@ -108,11 +108,8 @@ func TestToolsThatMountTheSocket(t *testing.T) {
 	// A boot empties /run. The engine starts first, and makes a directory for the container that it restarts.
 	must(c.Fail(ctx, "vm1"), os.Remove(socket), c.Start(ctx, "vm1"))
 	prometheusSees("boot")
-	doctor := func() string { return c.shell(t, `"$1" doctor || true`, c.binary) }
-	expectParts(t, doctor(), "container by-hand", "docker restart by-hand")
-	c.docker(t, "vm1", "restart", "-t", "0", "by-hand")
 	byHandSees()
-	if said := doctor(); strings.Contains(said, "docker restart") {
-		t.Errorf("doctor still says:\n%s", said)
+	if said := c.shell(t, `"$1" doctor || true`, c.binary); strings.Contains(said, "docker restart") {
+		t.Errorf("doctor says:\n%s", said)
 	}
 }

@@ -1,5 +1,6 @@
 // Package socketholders looks after the containers that mount the daemon's socket, such as Traefik or Portainer: it
-// gives them the socket of a daemon that was started again, and tells 'miniswarm doctor' which of them are cut off.
+// gives them the socket of a daemon that was started again, starts those that a boot has left without one, and tells
+// 'miniswarm doctor' which of them are cut off.
 package socketholders
 
 import (
@@ -42,7 +43,8 @@ func (h Holders) list(ctx context.Context) ([]container.InspectResponse, error) 
 	return h.Socket.Holders(ctx, engine)
 }
 
-// Renew gives the present socket to all that have an old one. It waits for the engine until ctx ends.
+// Renew gives the present socket to all that have an old one, or could not start without one. It waits for the engine
+// until ctx ends.
 func (h Holders) Renew(ctx context.Context, log *slog.Logger) {
 	all, err := h.list(ctx)
 	for errors.Is(err, docker.ErrUnavailable) {
@@ -57,6 +59,10 @@ func (h Holders) Renew(ctx context.Context, log *slog.Logger) {
 		log.Warn("cannot find containers with socket", "err", err, "todo", "run 'miniswarm doctor' on this node")
 	}
 	for _, c := range all {
+		if failedToReturn(c) {
+			h.start(ctx, c, log)
+			continue
+		}
 		switch renewed, err := h.Socket.Renew(c); {
 		case err != nil:
 			log.Warn("cannot renew socket in container", "container", name(c), "err", err,
@@ -64,6 +70,29 @@ func (h Holders) Renew(ctx context.Context, log *slog.Logger) {
 		case renewed:
 			log.Info("renewed socket in container", "container", name(c))
 		}
+	}
+}
+
+// failedToReturn reports whether a container should always run, has run before, and its last start has failed. After a
+// boot without systemd, the engine tries it once, before the socket exists. A start that succeeds clears the error, so
+// a container that a person has stopped has none.
+func failedToReturn(c container.InspectResponse) bool {
+	return c.State.Status == container.StateExited && c.State.Error != "" && c.HostConfig != nil &&
+		(c.HostConfig.RestartPolicy.IsAlways() || c.HostConfig.RestartPolicy.IsUnlessStopped())
+}
+
+func (h Holders) start(ctx context.Context, c container.InspectResponse, log *slog.Logger) {
+	engine, err := docker.Open(h.Engine)
+	if err == nil {
+		defer engine.Close()
+		err = engine.Start(ctx, c.ID)
+	}
+	switch {
+	case err == nil:
+		log.Info("started container that needs socket", "container", name(c), "earlier", c.State.Error)
+	case ctx.Err() == nil:
+		log.Warn("cannot start container with socket", "container", name(c), "err", err,
+			"todo", "remove the cause, then run 'docker restart'")
 	}
 }
 
