@@ -27,7 +27,7 @@ const debianChangelog = `miniswarm (%s) unstable; urgency=medium
 
   * See /usr/share/doc/miniswarm/CHANGELOG.md.
 
- -- %s  %s
+ -- %s <>  %s
 `
 
 // lintianOverrides says which of lintian's findings are intended.
@@ -37,6 +37,9 @@ miniswarm: statically-linked-binary
 miniswarm: command-with-path-in-maintainer-script
 # The scripts are those of the .rpm, too. They ask policy-rc.d themselves.
 miniswarm: maintainer-script-calls-systemctl
+# The project has no mail address. Its home page is the way to reach it.
+miniswarm: malformed-contact
+miniswarm: bogus-mail-host-in-debian-changelog
 `
 
 // writeDocuments writes the licenses and the changes below dir.

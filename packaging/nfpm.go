@@ -11,8 +11,8 @@ import (
 	_ "github.com/goreleaser/nfpm/v2/rpm" // registers the format
 )
 
-// maintainer needs an address, says Debian's policy. The project has none, which the domain says: see RFC 2606.
-const maintainer = "The miniswarm authors <maintainers@miniswarm.invalid>"
+// maintainer has no mail address, because the project has none.
+const maintainer = "The miniswarm authors"
 
 // writePackage writes a .deb or an .rpm.
 func (r release) writePackage(w io.Writer, format, arch string, content []file) (string, error) {
