@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
 )
 
@@ -106,7 +107,7 @@ func (d *describer) assume(last swarm.NodeDescription) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if last.Engine.EngineVersion != "" {
-		d.current = last
+		d.current = cluster.WithFeatureLevel(last, cluster.BaseFeatureLevel) // each hello adds the level
 	}
 }
 
