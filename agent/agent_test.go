@@ -268,7 +268,9 @@ func TestTasksSurviveAnEngineOutage(t *testing.T) {
 		m.wantTasks("t1 running started\nt2 running started")
 		w.engine.Return()
 		time.Sleep(5 * time.Second)
-		m.wantTasks("t1 failed started (task: non-zero exit (255))\nt2 failed started (task: non-zero exit (255))")
+		const lost = " failed started (task: exit (255): " + cluster.EndedWithEngineText +
+			"; it was probably cut short, so the task counts as failed)"
+		m.wantTasks("t1" + lost + "\nt2" + lost)
 	})
 }
 

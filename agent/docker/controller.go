@@ -428,6 +428,8 @@ func (c *Controller) exit(ctx context.Context, have container.InspectResponse) e
 		}
 		c.rt.Presence.Lose() // before the task is reported, or its replacement would come here
 		return &ExitError{Code: code, Cause: errUnseen}
+	case code == exitCodeOfLost && !have.State.OOMKilled && c.ranBeforeEngineRestart():
+		return &ExitError{Code: code, Cause: errUnseen}
 	case code != 0:
 		exit := &ExitError{Code: code}
 		if have.State.Error != "" {
@@ -442,6 +444,17 @@ func (c *Controller) exit(ctx context.Context, have container.InspectResponse) e
 		return &ExitError{Cause: errUnseen}
 	}
 	return nil
+}
+
+// exitCodeOfLost is what a starting engine records for a container that ended without it, as in a power cut.
+const exitCodeOfLost = 255
+
+// ranBeforeEngineRestart reports whether the container was seen running, but not since the engine's events last began.
+func (c *Controller) ranBeforeEngineRestart() bool {
+	if c.runningEpoch == 0 {
+		return c.task.Status.State == swarm.TaskStateRunning // an earlier run of the daemon saw it
+	}
+	return c.runningEpoch != c.rt.Watcher.Epoch()
 }
 
 // Shutdown stops the container with the grace period of its spec. It first waits until the container has accepted

@@ -529,3 +529,29 @@ func TestATaskOfWhichNothingIsKnownEndsWhileTheEngineIsAway(t *testing.T) {
 		b.must(c.Shutdown(b.Context()))
 	})
 }
+
+// An engine gives the exit code 255 to containers that a power cut has ended. Programs such as ssh use it, too.
+func TestExitCode255(t *testing.T) {
+	for name, powerCut := range map[string]bool{"of the program": false, "after a power cut": true} {
+		t.Run(name, func(t *testing.T) {
+			withBench(t, func(b *bench) {
+				b.e.SetImage("web:1", fake.Program{})
+				task := b.task("web:1")
+				c := b.controller(task)
+				if err := errors.Join(c.Prepare(b.Context()), c.Start(b.Context())); err != nil {
+					b.Fatal(err)
+				}
+				b.e.Exit(b.e.Ids()[0], 255)
+				if powerCut { // the next run of the daemon finds the container ended
+					status, _ := c.Status()
+					task.Status = swarm.TaskStatus{State: swarm.TaskStateRunning, ContainerStatus: &status}
+					c = b.controller(task)
+				}
+				err := c.Wait(b.Context())
+				if err == nil || strings.Contains(err.Error(), cluster.EndedWithEngineText) != powerCut {
+					b.Errorf("the task ends with %v", err)
+				}
+			})
+		})
+	}
+}

@@ -38,12 +38,12 @@ func replicasOf(snap *cluster.Snapshot, s *cluster.Service) (all []*replica) {
 }
 
 // lastEnd returns how many tasks have ended since a time, and why the last one did. Tasks of an earlier spec do not
-// count: the update may have removed the cause.
+// count: the update may have removed the cause. Nor do those that a stopped engine or a power cut has ended.
 func (r *replica) lastEnd(since time.Time) (count int, why string) {
 	var last time.Time
 	for _, t := range r.ended {
 		at := cmp.Or(t.AppliedAt, t.Status.Timestamp)
-		if at.Before(since) || r.current != nil && t.SpecVersion != r.current.SpecVersion {
+		if at.Before(since) || r.current != nil && (t.SpecVersion != r.current.SpecVersion || t.EndedWithEngine()) {
 			continue
 		}
 		if count++; !at.Before(last) {

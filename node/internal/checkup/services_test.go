@@ -23,6 +23,7 @@ func TestServicesThatKeepFailing(t *testing.T) {
 		return task
 	}
 	crashed := task(swarm.TaskStateFailed, 10*time.Second, "task: non-zero exit (1)")
+	cutOff := task(swarm.TaskStateFailed, 10*time.Second, "task: exit (255): "+cluster.EndedWithEngineText)
 	unhealthy := task(swarm.TaskStateFailed, 20*time.Second, "unhealthy container")
 	ended, longAgo := task(swarm.TaskStateComplete, time.Second, ""), task(swarm.TaskStateFailed, time.Hour, "exit")
 	starting, running := task(swarm.TaskStateStarting, 0, ""), task(swarm.TaskStateRunning, 0, "")
@@ -42,6 +43,7 @@ func TestServicesThatKeepFailing(t *testing.T) {
 		{"unhealthy again", []cluster.Task{unhealthy, starting}, time.Second, "0 of 1 tasks run; unhealthy"},
 		{"never healthy", []cluster.Task{starting}, time.Minute, "has not become healthy"},
 		{"no more attempts", []cluster.Task{longAgo}, time.Hour, "0 of 1 tasks run; exit"},
+		{"two power cuts", []cluster.Task{cutOff, cutOff, running}, time.Second, ""},
 		{"one crash", []cluster.Task{crashed, running}, time.Second, ""},
 		{"crashes long ago", []cluster.Task{longAgo, longAgo, running}, time.Hour, ""},
 		{"corrected", []cluster.Task{ofOldSpec, ofOldSpec, starting}, time.Second, ""},
