@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"fmt"
+	"net/netip"
 	"testing"
 )
 
@@ -12,11 +13,20 @@ func TestOverlayTakesPacketsFromMembersOnly(t *testing.T) {
 	h2.run("ip", "addr", "add", "192.0.2.77/25", "dev", "eth0") // the kernel now prefers another source
 	all[1].reaches(all[0], target)
 
+	strangers := func() string {
+		var senders []netip.Addr
+		h1.must(func() (err error) { senders, err = h1.mesh.Strangers(); return err })
+		return fmt.Sprint(senders)
+	}
+
 	// The second host has left, and its devices are still there.
 	in := c.input(h1)
 	in.Peers = nil
 	h1.must(func() error { return h1.mesh.Apply(t.Context(), in) })
-	all[1].findsClosed(target)
+	eventually(t, "the dropped sender is named", func() bool {
+		all[1].findsClosed(target)
+		return strangers() == "[192.0.2.2]"
+	})
 
 	// The machines' own VXLAN network has the same port.
 	for i, h := range c.hosts {
@@ -29,4 +39,7 @@ func TestOverlayTakesPacketsFromMembersOnly(t *testing.T) {
 
 	c.apply()
 	all[1].reaches(all[0], target)
+	if got := strangers(); got != "[]" {
+		t.Errorf("members are named as strangers: %s", got)
+	}
 }

@@ -101,6 +101,8 @@ type dataPlane interface {
 	Installed(ctx context.Context) (bool, error)
 	// Recall returns the peers in the table, also those from a former process.
 	Recall(ctx context.Context) ([]plan.PeerMark, error)
+	// Strangers returns the senders whose VXLAN packets were dropped lately.
+	Strangers() ([]netip.Addr, error)
 	Remove(ctx context.Context) error
 	Close() error
 }
@@ -166,7 +168,7 @@ func (m *Mesh) open(stateDir string) (err error) {
 	if !table.KeepsARP() {
 		m.log.Warn("kernel lacks nftables for bridges", "module", "nf_tables_bridge",
 			"effect", "connections to a service's virtual IP may take a detour through another node; "+
-				"without bridge-nf-call-iptables, containers with published ports can reach each other",
+				"without bridge-nf-call-iptables, other containers can reach ports with a host address",
 			"todo", "if that matters, boot a kernel with CONFIG_NF_TABLES_BRIDGE")
 	}
 	if !table.KeepsEntriesApart() {
@@ -251,6 +253,7 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 	in := m.input
 	in.Peers = m.markDead(m.addDirect(in.Peers))
 	errs = append(errs, m.applyTunnel(in))
+	in.Confined = plan.ConfinedServices(in.Ports) // also those whose port is in use on this node
 	in.Ports = m.reserve(in.Ports, &errs)
 	if rest, ok := m.withExistingBridges(in); ok {
 		changed, _, err = m.converge(ctx, rest)

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"errors"
 	"net/netip"
 	"sync"
 	"time"
@@ -60,6 +61,15 @@ func (m *Mesh) Stats() Stats {
 	now := m.stats.now
 	now.Tunnel = m.tunnel.Status()
 	return now
+}
+
+// Strangers returns addresses that belong to no node, and whose VXLAN packets were dropped in the last ten seconds.
+func (m *Mesh) Strangers() ([]netip.Addr, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	four, err := m.table.Strangers()
+	six, err6 := m.ipv6.table.Strangers()
+	return append(four, six...), errors.Join(err, err6)
 }
 
 func (s *stats) repaired(what string) {

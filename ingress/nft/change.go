@@ -49,6 +49,10 @@ func (t *Table) change(conn *nftables.Conn, d plan.TableDiff) error {
 	collect(&b, setLoops, d.Loops, one(loopElement))
 	collect(&b, setPeers, d.Peers, one(peerElement))
 	collect(&b, setMembers, d.Members, one(addressElement))
+	collect(&b, setReachable, d.Reachable, one(addressElement))
+	if t.bridges {
+		collect(&b, setReachableBridged, d.Reachable, one(addressElement))
+	}
 	collect(&b, setVNIs, d.VNIs, one(vniElement))
 	for _, p := range slices.Concat(d.Ports, d.Virtuals) {
 		if err := t.changePort(conn, &b, p); err != nil {

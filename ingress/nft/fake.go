@@ -72,6 +72,9 @@ func (f *Fake) Recall(ctx context.Context) ([]plan.PeerMark, error) {
 	return slices.Clone(f.table.Peers), ctx.Err()
 }
 
+// Strangers returns nothing: the Fake has no VXLAN packets.
+func (f *Fake) Strangers() ([]netip.Addr, error) { return nil, nil }
+
 // Close does nothing: the table stays.
 func (f *Fake) Close() error { return nil }
 
@@ -145,7 +148,8 @@ func (f *Fake) Walk(p Packet) Fate {
 		}
 	}
 	// forward: protect
-	if !p.ToSelf && p.Device != "" && t.Ingress.IsValid() && t.Ingress.Contains(p.Dst.Addr()) &&
+	neighbour := p.Device == t.Bridge && (!t.Confining || slices.Contains(t.Reachable, p.Dst.Addr()))
+	if !p.ToSelf && p.Device != "" && !neighbour && t.Ingress.IsValid() && t.Ingress.Contains(p.Dst.Addr()) &&
 		fate.Mark&plan.MarkMask != plan.MarkOurs {
 		fate.Verdict = Dropped
 		return fate

@@ -10,9 +10,36 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// isolateChain keeps the containers on the ingress network's bridge apart. They belong to unrelated services, and one
-// may publish a port on a loopback address only. The frames of a connection through a published port are addressed to
-// the bridge, until bridge-nf-call-iptables translates them at priority 0.
+const (
+	setReachable        = "reachable"         // replicas that other containers on the ingress network may connect to
+	setReachableBridged = "reachable-bridged" // the same, of family bridge
+)
+
+func (f *family) reachableSets() []*nftables.Set {
+	return []*nftables.Set{
+		{Table: f.table, Name: setReachable, KeyType: f.addrType},
+		{Table: f.bridgeTable, Name: setReachableBridged, KeyType: f.addrType},
+	}
+}
+
+// toConfined matches packets to the addresses on the ingress network that are not in a set of reachable ones.
+func (f *family) toConfined(base plan.Base, reachable string) []expr.Any {
+	return append(f.destinationIn(base.Ingress),
+		f.loadDestination(reg), &expr.Lookup{SourceRegister: reg, SetName: reachable, Invert: true})
+}
+
+// confineRules does for routed packets what isolateChain does for frames.
+func (f *family) confineRules(base plan.Base) []rule {
+	if !base.Confining {
+		return nil
+	}
+	return []rule{{"no way around a host address", match(f.toConfined(base, setReachable), verdict(expr.VerdictDrop))}}
+}
+
+// isolateChain keeps the containers on the ingress network's bridge away from replicas that publish a port on one host
+// address. The frames of a connection through a published port are addressed to the bridge, until
+// bridge-nf-call-iptables translates them at priority 0. Not all kernels track connections on a bridge, so UDP replies
+// to these replicas are dropped too.
 func (f *family) isolateChain(base plan.Base) baseChain {
 	etherType := uint16(unix.ETH_P_IP)
 	if f == ipv6 {
@@ -24,13 +51,13 @@ func (f *family) isolateChain(base plan.Base) baseChain {
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: reg, Data: []byte{unix.PACKET_HOST}},
 		&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: reg}, equals(binary.BigEndian.AppendUint16(nil, etherType)),
 		&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg}, equals([]byte("veth")),
-	}, f.destinationIn(base.Ingress))
+	}, f.toConfined(base, setReachableBridged))
 	drop := verdict(expr.VerdictDrop)
 	return baseChain{
 		hooked(f.bridgeTable, "isolate", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -200),
 		[]rule{
-			{"no TCP between containers on ingress", match(toOthers, protocol(unix.IPPROTO_TCP), firstOfTCP(), drop)},
-			{"no UDP between containers on ingress", match(toOthers, protocol(unix.IPPROTO_UDP), drop)},
+			{"no TCP around a host address", match(toOthers, protocol(unix.IPPROTO_TCP), firstOfTCP(), drop)},
+			{"no UDP around a host address", match(toOthers, protocol(unix.IPPROTO_UDP), drop)},
 		},
 	}
 }

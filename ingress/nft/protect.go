@@ -2,6 +2,7 @@ package nft
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
@@ -14,20 +15,21 @@ import (
 func (f *family) protectContainers(base plan.Base) []rule {
 	const destinationTranslated = 1 << 5 // IPS_DST_NAT
 	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
-	return append([]rule{
+	return slices.Concat([]rule{
 		{"connections of the mesh", match(connectionMark(plan.MarkMask, plan.MarkOurs), accept)},
 		{"replies", match(connection(reply), accept)},
 		{"ports that the engine publishes", match([]expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg}},
 			masked(host32(destinationTranslated), host32(destinationTranslated)), accept)},
-		{"the ingress network is for published ports only", match(f.destinationIn(base.Ingress), drop)},
+	}, f.confineRules(base), []rule{
 		{"within one network", match([]expr.Any{
 			&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg},
 			&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: fifth},
 			inSet(setBridges),
 		}, accept)},
 		{"containers are reached by published ports only", match(bridge(expr.MetaKeyOIFNAME, expr.CmpOpEq), drop)},
+		{"so are replicas on other nodes", match(f.destinationIn(base.Ingress), notFrom(base.Bridge), drop)},
 	}, f.only(ipv6, rule{"internal networks have no way out",
-		match([]expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg}, inSet(setGuarded)}, drop)})...)
+		match([]expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg}, inSet(setGuarded)}, drop)}))
 }
 
 // protectNames returns the rule that keeps other machines away from the name server of containers. A container that

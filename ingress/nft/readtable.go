@@ -55,6 +55,12 @@ func (t *Table) read(ctx context.Context, base plan.Base) (_ plan.Table, intact 
 	}
 	intact, err = t.readPorts(ctx, &have, exists)
 	have.Normalize()
+	if intact && err == nil && t.bridges {
+		var bridged []netip.Addr
+		err = readSet(t, setReachableBridged, &bridged, parseMember)
+		slices.SortFunc(bridged, netip.Addr.Compare)
+		intact = slices.Equal(bridged, have.Reachable)
+	}
 	return have, intact, err
 }
 
@@ -92,6 +98,7 @@ func (t *Table) readShared(have *plan.Table) error {
 	return errors.Join(
 		readSet(t, setPeers, &have.Peers, parsePeer),
 		readSet(t, setMembers, &have.Members, parseMember),
+		readSet(t, setReachable, &have.Reachable, parseMember),
 		readSet(t, setVNIs, &have.VNIs, parseVNI),
 		readSet(t, setLoops, &have.Loops, parseLoop),
 		readSet(t, setGuarded, &have.Guarded, device),

@@ -16,7 +16,7 @@ import (
 )
 
 // TableName is the name of the mesh's two tables. The one of family ip has all rules of the mesh. The one of family
-// bridge keeps ARP packets for virtual addresses on their node, and the containers on the ingress network apart.
+// bridge keeps ARP packets for virtual addresses on their node, and containers away from confined replicas.
 const TableName = "miniswarm"
 
 var (
@@ -85,7 +85,7 @@ func (f *family) sharedSets() []*nftables.Set {
 		{Table: f.table, Name: setVirtuals, KeyType: f.addrType},
 		{Table: f.bridgeTable, Name: setKept, KeyType: f.addrType},
 	}
-	sets = slices.Concat(sets, f.boundSets(), f.memberSets())
+	sets = slices.Concat(sets, f.boundSets(), f.memberSets(), f.reachableSets())
 	if f == ipv6 {
 		sets = append(sets, &nftables.Set{
 			Table: f.table, Name: setEntries, IsMap: true,
@@ -127,6 +127,7 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 			match(f.destinationIn(base.Ingress), udpTo(plan.ProbePort), []expr.Any{&expr.Notrack{}}),
 		},
 	}
+	members := f.onlyMembers(base)
 	chains := []baseChain{
 		{chain("untracked", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300), untracked},
 		{chain("untracked-local", nftables.ChainTypeFilter, nftables.ChainHookOutput, -300), untracked},
@@ -149,9 +150,7 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 		{chain("enter-local", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110),
 			f.enterRules(nil, "published ports, from this node itself")},
 		{chain("protect", nftables.ChainTypeFilter, nftables.ChainHookForward, -10), f.protectContainers(base)},
-		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), slices.Concat([]rule{
-			f.onlyMembers(base),
-		}, f.only(ipv4,
+		{chain("refuse", nftables.ChainTypeFilter, nftables.ChainHookInput, -10), slices.Concat(members, f.only(ipv4,
 			protectNames(unix.IPPROTO_UDP),
 			protectNames(unix.IPPROTO_TCP),
 		), f.refuseBound(), f.only(ipv4,
@@ -185,7 +184,9 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 				[]expr.Any{f.loadSource(reg), f.loadDestination(f.afterAddr()), inSet(setLoops)}, f.sourceIs(base.Source))},
 		}, append(f.masqueradedClients(base), f.leaveOverlays()...)...)},
 		f.keepChain(),
-		f.isolateChain(base),
+	}
+	if base.Confining {
+		chains = append(chains, f.isolateChain(base))
 	}
 	if f == ipv6 {
 		chains = append(chains, loopbackChains()...)

@@ -35,6 +35,7 @@ func Build(in Input, prev *State) (State, error) {
 	b.members()
 	b.encryptedReplies()
 	b.published(prev)
+	b.confine()
 	b.virtuals(prev)
 	b.sysctls()
 	b.out.Sort()

@@ -117,8 +117,8 @@ func TestBuild(t *testing.T) {
 			{"net/ipv4/conf/msb-in/send_redirects", "0"},
 			{"net/ipv4/conf/msv-in/route_localnet", "1"}, {"net/ipv4/conf/msv-in/rp_filter", "0"},
 			{"net/ipv4/ip_forward", "1"},
-			{"net/netfilter/nf_conntrack_tcp_timeout_close_wait", "3600"},
-			{"net/netfilter/nf_conntrack_tcp_timeout_fin_wait", "3600"},
+			{"net/netfilter/nf_conntrack_tcp_timeout_close_wait", "300"},
+			{"net/netfilter/nf_conntrack_tcp_timeout_fin_wait", "300"},
 		},
 		Table: Table{
 			Members: []netip.Addr{addr("192.0.2.2"), addr("192.0.2.3")},

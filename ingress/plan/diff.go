@@ -31,17 +31,18 @@ func (c Change[T]) Empty() bool { return len(c.Add) == 0 && len(c.Del) == 0 }
 type TableDiff struct {
 	// Rebuild is set if the rules themselves differ. The table must then be made anew, and the other fields are not
 	// used.
-	Rebuild  bool
-	Guarded  Change[string]
-	Bridges  Change[string]
-	Inside   Change[netip.Prefix]
-	Loops    Change[Loop]
-	Peers    Change[PeerMark]
-	Members  Change[netip.Addr]
-	VNIs     Change[uint32]
-	Entries  Change[Entry]
-	Ports    []PortChange
-	Virtuals []PortChange
+	Rebuild   bool
+	Guarded   Change[string]
+	Bridges   Change[string]
+	Inside    Change[netip.Prefix]
+	Loops     Change[Loop]
+	Peers     Change[PeerMark]
+	Members   Change[netip.Addr]
+	VNIs      Change[uint32]
+	Entries   Change[Entry]
+	Reachable Change[netip.Addr]
+	Ports     []PortChange
+	Virtuals  []PortChange
 }
 
 // PortChange changes one published port or virtual address.
@@ -66,7 +67,7 @@ type Slot struct {
 // Empty reports whether there are no changes.
 func (d TableDiff) Empty() bool {
 	return !d.Rebuild && d.Guarded.Empty() && d.Inside.Empty() && d.Loops.Empty() && d.Peers.Empty() &&
-		d.Bridges.Empty() && d.Entries.Empty() && d.Members.Empty() && d.VNIs.Empty() &&
+		d.Bridges.Empty() && d.Entries.Empty() && d.Members.Empty() && d.VNIs.Empty() && d.Reachable.Empty() &&
 		len(d.Ports) == 0 && len(d.Virtuals) == 0
 }
 
@@ -106,8 +107,9 @@ func CompareTables(from, to Table) TableDiff {
 		VNIs:    change(from.VNIs, to.VNIs, cmp.Compare[uint32]),
 		Entries: change(from.Entries, to.Entries, compareEntry),
 
-		Ports:    changePorts(from.Ports, to.Ports),
-		Virtuals: changePorts(from.Virtuals, to.Virtuals),
+		Reachable: change(from.Reachable, to.Reachable, compareAddr),
+		Ports:     changePorts(from.Ports, to.Ports),
+		Virtuals:  changePorts(from.Virtuals, to.Virtuals),
 	}
 }
 
@@ -212,6 +214,7 @@ func (t *Table) Normalize() {
 	t.Loops = sorted(t.Loops, compareLoop)
 	t.Peers = sorted(t.Peers, comparePeer)
 	t.Members = sorted(t.Members, compareAddr)
+	t.Reachable = sorted(t.Reachable, compareAddr)
 	t.VNIs = sorted(t.VNIs, cmp.Compare[uint32])
 	t.Entries = sorted(t.Entries, compareEntry)
 	slices.SortFunc(t.Ports, ComparePorts)

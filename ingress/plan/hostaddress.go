@@ -3,6 +3,8 @@ package plan
 import (
 	"hash/fnv"
 	"net/netip"
+	"slices"
+	"strings"
 )
 
 // Key returns the key of the port as its clients see it.
@@ -27,3 +29,32 @@ func (k PortKey) In4() PortKey {
 
 // inTable6 reports whether the table for IPv6 has a published port. Clients of a port on ::1 always use the proxy.
 func (k PortKey) inTable6() bool { return !k.Addr.Is4() && !k.Addr.IsLoopback() }
+
+// ConfinedServices returns the sorted ids of the services that publish a port on one host address.
+func ConfinedServices(ports []PublishedPort) (ids []string) {
+	for _, p := range ports {
+		if p.Addr.IsValid() && !p.Addr.IsUnspecified() {
+			ids = append(ids, p.ServiceID)
+		}
+	}
+	return sorted(ids, strings.Compare)
+}
+
+// confine keeps other containers on the ingress network away from the replicas of confined services. It lists all
+// other replicas, because a replica listens before it becomes a backend.
+func (b *builder) confine() {
+	if b.ingress == nil || len(b.in.Confined) == 0 {
+		return
+	}
+	b.out.Table.Confining = true
+	for _, p := range b.in.Ports {
+		if _, confined := slices.BinarySearch(b.in.Confined, p.ServiceID); confined {
+			continue
+		}
+		for _, e := range p.Backends {
+			if b.ingress.Subnet.Contains(e.Addr) {
+				b.out.Table.Reachable = append(b.out.Table.Reachable, e.Addr)
+			}
+		}
+	}
+}

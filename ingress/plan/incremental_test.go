@@ -33,6 +33,9 @@ func TestIncrementalAgreesWithBuild(t *testing.T) {
 		}
 		in.Networks[0].Subnet6 = netip.MustParsePrefix("fd00:1::/64")
 		in.Networks[1].Subnet6 = netip.MustParsePrefix("fd00:2::/64")
+		if seed%4 == 3 {
+			in.Ports[1].ServiceID, in.Confined = "t", []string{"t"}
+		}
 		in.Networks[0].Encrypted = seed%5 == 4
 		if seed%3 == 1 {
 			in.Self.WireGuard = &cluster.WireGuard{Public: ip(7, 1)}

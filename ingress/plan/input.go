@@ -22,6 +22,8 @@ type Input struct {
 	Networks []Network
 	// Ports are the ports that the routing mesh publishes. Every node answers them, with or without a replica.
 	Ports []PublishedPort
+	// Confined are the ids of the services with a port on one host address. The Mesh sets it, see ConfinedServices.
+	Confined []string
 	// Virtuals are the virtual addresses of services. Those on other networks than this node's are ignored.
 	Virtuals []Virtual
 	// ProbeKey authenticates probes between nodes. It is the same on all nodes of a cluster. Without a key no direct

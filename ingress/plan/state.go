@@ -145,6 +145,8 @@ type Table struct {
 	// Members are the addresses of the other nodes. Only they may send VXLAN packets with one of the VNIs.
 	Members []netip.Addr
 	VNIs    []uint32
+	// Reachable are the addresses on the ingress network that other containers may connect to, if Confining is set.
+	Reachable []netip.Addr
 	// Entries has the address for each of these marks, for IPv6 only.
 	Entries []Entry
 	// Ports are the published ports. A port without a replica refuses connections.
@@ -163,6 +165,8 @@ type Base struct {
 	Source netip.Addr
 	// VXLANPort is the UDP port of VXLAN. Its packets are not tracked as connections, only the packets inside them.
 	VXLANPort uint16
+	// Confining is set while a service publishes a port on one host address.
+	Confining bool
 }
 
 // Loop is a connection that a node sends through this node to a replica on itself.

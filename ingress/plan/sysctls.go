@@ -1,7 +1,9 @@
 package plan
 
-// halfClosedSeconds is how long a half-closed connection may be silent. Kubernetes uses the same limit.
-const halfClosedSeconds = "3600"
+// halfClosedSeconds is how long a half-closed connection may be silent. The limit holds for the whole machine, and each
+// client that never closes its side takes an entry of conntrack for so long. The kernel keeps a connection with
+// unacknowledged data for the same time.
+const halfClosedSeconds = "300"
 
 // sysctls adds the kernel settings that the routes need.
 func (b *builder) sysctls() {

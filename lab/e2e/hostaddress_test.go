@@ -54,6 +54,10 @@ services:
 	if _, err := c.execIn(ctx, web, "udp", taskAddr(t, c, db, "ingress")+":8002"); err == nil {
 		t.Error("a container has reached the port through the ingress network")
 	}
+	eventually(t, "web is reached through the ingress network", stepTimeout, func() error {
+		_, err := c.execIn(ctx, c.waitRunning(t, "shop_db", 1)[0], "get", "http://"+taskAddr(t, c, web, "ingress")+":8000")
+		return err
+	})
 
 	c.docker(t, "vm1", "service", "update", "--detach", "--publish-add", "8084:8003", "shop_db")
 	c.miniswarm(t, "vm1", "service", "update", "--detach", "--publish-rm", "8002/udp",

@@ -212,6 +212,9 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 			return nil, err
 		}
 		widened = specs.WidenedPorts(svc.Spec.EndpointSpec, next.Spec.EndpointSpec)
+		if rollback != "previous" {
+			widened = append(widened, specs.WidenedByRollback(svc.Spec.EndpointSpec, next.Spec)...)
+		}
 		jobs.AfterUpdate(&next, svc)
 		if svc.Version.Index != version { // Docker checks the version last, too
 			return nil, httpapi.ErrOutOfSequence

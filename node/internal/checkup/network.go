@@ -70,7 +70,23 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 			count(stats.Ports, "published port"), count(stats.Backends, "replica"), count(stats.Networks, "network"))
 	}
 	return slices.Concat([]doctor.Finding{f}, hostAddresses(stats.HostPorts, ownAddresses()), peers(ctx, stats),
-		wireGuard(stats.Tunnel, time.Now()))
+		strangers(mesh.Strangers()), wireGuard(stats.Tunnel, time.Now()))
+}
+
+// strangers names the senders of dropped overlay packets. Ask for them after peers, whose pings cause such packets.
+func strangers(senders []netip.Addr, err error) []doctor.Finding {
+	switch {
+	case err != nil:
+		return []doctor.Finding{doctor.Bad(checkPeers, "Run 'miniswarm doctor' again.",
+			"could not check whether this node drops overlay packets: %v", err)}
+	case len(senders) == 0:
+		return nil
+	}
+	return []doctor.Finding{doctor.Bad(checkPeers,
+		"If a router puts its own address on packets between nodes, switch that off for the data path port. "+
+			"If a node has just joined or moved, let this node reach the leader. Other machines need no action.",
+		"this node drops overlay packets from %s: no node that it knows has such a data path address",
+		strings.Trim(fmt.Sprint(senders), "[]"))}
 }
 
 // dataPlaneCure says what to do about an error of the data plane.
