@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/miniswarm/miniswarm/ingress/conntrack"
 	"github.com/miniswarm/miniswarm/ingress/internal/proxy"
@@ -175,10 +176,11 @@ func (v *IPv6) listen(published []plan.PublishedPort) (open []plan.PublishedPort
 		return len(p.Backends) == 0 || p.Published == 0 || p.Addr.Is4()
 	})
 	// Closing comes first, because a port may move from all addresses to one.
-	wanted := portKeys(published)
+	wanted, released := portKeys(published), releasedPorts{}
 	for k, p := range v.proxies {
 		if !wanted[k] {
 			p.Close()
+			released[k.Port] = time.Now()
 			delete(v.proxies, k)
 		}
 	}
@@ -186,7 +188,11 @@ func (v *IPv6) listen(published []plan.PublishedPort) (open []plan.PublishedPort
 		if k := p.Key(); v.proxies[k] == nil {
 			at := netip.AddrPortFrom(cmp.Or(k.Addr, netip.IPv6Unspecified()), k.Port)
 			to := netip.AddrPortFrom(cmp.Or(k.In4().Addr, netip.AddrFrom4([4]byte{127, 0, 0, 1})), k.Port)
-			opened, failed := proxy.Listen(k.Protocol.String(), at, to, v.dial)
+			var opened *proxy.Proxy
+			failed := released.open(k.Port, func() (err error) {
+				opened, err = proxy.Listen(k.Protocol.String(), at, to, v.dial)
+				return err
+			})
 			if failed != nil {
 				if !errors.Is(failed, syscall.EAFNOSUPPORT) {
 					err = errors.Join(err, fmt.Errorf("service %s is not reachable over IPv6: %w", p.Name, failed))

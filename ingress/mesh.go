@@ -362,9 +362,10 @@ func withoutTable(s plan.State) plan.State {
 func (m *Mesh) reserve(published []plan.PublishedPort, errs *[]error) []plan.PublishedPort {
 	var free []plan.PublishedPort
 	// Releasing comes first, because a port may move from all addresses to one.
-	wanted := portKeys(published)
+	wanted, released := portKeys(published), releasedPorts{}
 	for k, r := range m.reserved {
 		if !wanted[k] {
+			released[k.Port] = time.Now()
 			*errs = append(*errs, r.Close())
 			delete(m.reserved, k)
 		}
@@ -372,7 +373,8 @@ func (m *Mesh) reserve(published []plan.PublishedPort, errs *[]error) []plan.Pub
 	for _, p := range published {
 		// plan.Build returns an error for port 0. The proxy holds a port on an IPv6 address.
 		if k := p.Key(); m.reserved[k] == nil && k.Port != 0 && !k.Addr.Is6() {
-			r, err := m.reservePort(k)
+			var r *ports.Reservation
+			err := released.open(k.Port, func() (err error) { r, err = m.reservePort(k); return err })
 			if err != nil {
 				if e, ok := errors.AsType[*ports.InUseError](err); ok {
 					m.inUse[k] = e
