@@ -50,31 +50,31 @@ packages: build ## .deb, .rpm, tarball and checksums for ARCHS, in out/packages
 
 test: ## the tests of all packages, samples of the long ones, and the story on three real engines (root; installs what is missing)
 	scripts/setup.sh test
-	$(TESTRUN) -steps 2 "go test ./..." "go -C scheduler/swarmkit test -parallel 100 ." "MINISWARM_LAB=1 $(LAB_TEST) ./lab/e2e -run ^TestStory$$"
+	$(TESTRUN) -steps 2 "go test ./..." "go -C scheduler/swarmkit test -parallel 100 ." "MINISWARM_LAB=1 $(LAB_TEST) ./test/e2e -run ^TestStory$$"
 
 test-all: ## adds the race detector, every end-to-end test, the page in Chromium, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
 	scripts/setup.sh test-all
-	$(TESTRUN) -steps 2 "$(ON_ENGINE) MINISWARM_TEST_ALL=1 $(LAB_TEST) -timeout 60m -parallel 3 ./lab/e2e" \
-		"MINISWARM_TEST_ALL=1 go test -p 1 -timeout 40m ./sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
+	$(TESTRUN) -steps 2 "$(ON_ENGINE) MINISWARM_TEST_ALL=1 $(LAB_TEST) -timeout 60m -parallel 3 ./test/e2e" \
+		"MINISWARM_TEST_ALL=1 go test -p 1 -timeout 40m ./test/sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
 		"go -C scheduler/swarmkit test -timeout 40m -parallel 100 -seeds 3000 ." "go -C packaging test ." wait \
 		"$(ON_OLDEST) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)" \
 		"MINISWARM_LAB=1 go test -tags browser ./ui -run TestPage" wait \
-		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./lab/e2e -run $(OLDEST_SAMPLE)" \
-		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./lab/oracle" \
-		"$(ON_ENGINE) MINISWARM_LAB_ENCRYPT=1 $(LAB_TEST) -timeout 20m ./lab/e2e -run $(ENCRYPTED_SAMPLE)"
+		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./test/e2e -run $(OLDEST_SAMPLE)" \
+		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./test/oracle" \
+		"$(ON_ENGINE) MINISWARM_LAB_ENCRYPT=1 $(LAB_TEST) -timeout 20m ./test/e2e -run $(ENCRYPTED_SAMPLE)"
 
 test-short: ## what needs neither root nor engines
 	$(TESTRUN) "go test -short ./..."
 
-oracle: ## every script of lab/oracle against a real Docker Swarm, and the scheduler against swarmkit's (root; installs what is missing)
+oracle: ## every script of test/oracle against a real Docker Swarm, and the scheduler against swarmkit's (root; installs what is missing)
 	scripts/setup.sh test-all
-	$(ON_OLDEST) $(LAB_TEST) -timeout 60m -parallel 6 -v ./lab/oracle -run TestScripts -all
+	$(ON_OLDEST) $(LAB_TEST) -timeout 60m -parallel 6 -v ./test/oracle -run TestScripts -all
 	go -C scheduler/swarmkit test -parallel 100 -seeds 10000 .
 
 SEEDS ?= 1000
 TIMES ?= 1
 sim: ## SEEDS=n seeds of the simulator, or one SEED=n with its trace (TIMES=n of it, LOGS=1 with the daemons' logs, MEMBERS=1 with managers that change)
-	go test -count=1 -timeout 600m ./sim -run TestSeeds $(if $(SEED),-v -seed $(SEED) -times $(TIMES) $(if $(LOGS),-logs),-seeds $(SEEDS)) $(if $(MEMBERS),-members)
+	go test -count=1 -timeout 600m ./test/sim -run TestSeeds $(if $(SEED),-v -seed $(SEED) -times $(TIMES) $(if $(LOGS),-logs),-seeds $(SEEDS)) $(if $(MEMBERS),-members)
 
 FUZZTIME ?= 30s
 fuzz: ## every fuzz test of the repository for FUZZTIME

@@ -22,31 +22,36 @@ const module = "github.com/miniswarm/miniswarm/"
 // packages below it (manager/engineapi/internal/logs belongs to manager/engineapi) unless they have their own entry.
 // Imports go down the layers of docs/architecture.md, never up.
 var mayImport = map[string][]string{
-	"internal/settings":      {"cluster"},
-	"internal/bridgeoptions": {},
-	"internal/imagepin":      {},
-	"internal/inputfile":     {},
-	"internal/dualstack":     {},
-	"internal/enginedial":    {},
-	"internal/enginemock":    {},
-	"internal/httpreason":    {},
-	"internal/logthrottle":   {},
-	"internal/tasklog":       {"cluster/protocol"},
-	"internal/hostrange":     {"cluster"},
-	"internal/resolvconf":    {},
-	"internal/testrun":       {},
-	"internal/pipenet":       {},
-	"cluster":                {},
-	"internal/jobschedule":   {"cluster"},
-	"cluster/protocol":       {"cluster"},
-	"scheduler":              {"cluster"},
-	"orchestrator":           {"cluster", "scheduler", "internal/hostrange"},
-	"simulate":               {"cluster", "scheduler", "orchestrator"},
-	"internal/recording":     {"cluster", "scheduler", "orchestrator", "simulate"},
-	"internal/protoconflict": {},
-	"internal/scenario": {
+	"internal/settings":        {"cluster"},
+	"internal/bridgeoptions":   {},
+	"internal/imagepin":        {},
+	"internal/inputfile":       {},
+	"internal/dualstack":       {},
+	"internal/enginedial":      {},
+	"internal/enginemock":      {},
+	"internal/httpreason":      {},
+	"internal/logthrottle":     {},
+	"internal/tasklog":         {"cluster/protocol"},
+	"internal/hostrange":       {"cluster"},
+	"internal/resolvconf":      {},
+	"internal/testrun":         {},
+	"internal/pipenet":         {},
+	"cluster":                  {},
+	"internal/jobschedule":     {"cluster"},
+	"cluster/protocol":         {"cluster"},
+	"scheduler":                {"cluster"},
+	"orchestrator":             {"cluster", "scheduler", "internal/hostrange"},
+	"simulate":                 {"cluster", "scheduler", "orchestrator"},
+	"internal/study/recording": {"cluster", "scheduler", "orchestrator", "simulate"},
+	"internal/protoconflict":   {},
+	"internal/study/scenario": {
 		"internal/inputfile",
-		"cluster", "scheduler", "simulate", "manager/engineapi", "cmd/miniswarm/compose", "internal/protoconflict",
+		"cluster", "scheduler", "simulate", "internal/admission", "internal/compose", "internal/protoconflict",
+	},
+	"internal/api": {"cluster"},
+	"internal/admission": {
+		"cluster", "cluster/protocol", "scheduler", "orchestrator", "simulate", "internal/api",
+		"internal/bridgeoptions", "internal/dualstack", "internal/hostrange", "internal/jobschedule",
 	},
 	"ingress/plan": {"cluster", "internal/dualstack"},
 	"ingress": {
@@ -65,9 +70,9 @@ var mayImport = map[string][]string{
 	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
-		"internal/bridgeoptions", "internal/imagepin",
+		"internal/admission", "internal/api", "internal/imagepin",
 		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
-		"simulate", "internal/recording", "internal/jobschedule",
+		"simulate", "internal/study/recording", "internal/jobschedule",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity", "manager/backup",
 		"internal/enginedial", "internal/tasklog",
 	},
@@ -82,18 +87,18 @@ var mayImport = map[string][]string{
 		"manager/dispatcher", "manager/engineapi", "manager/backup", "agent", "ingress", "ingress/plan",
 		"internal/logthrottle", "internal/hostrange", "node/role", "simulate",
 	},
-	"lab":                   {},
-	"sim":                   {},
-	"cmd/miniswarm/compose": {"internal/bridgeoptions", "internal/inputfile", "cluster"},
+	"lab":              {},
+	"test":             {"lab"},
+	"internal/compose": {"internal/bridgeoptions", "internal/inputfile", "cluster"},
 	"cmd/miniswarm": {
 		"internal/inputfile", "internal/imagepin",
-		"cmd/miniswarm/compose", "simulate", "internal/recording", "internal/scenario", "internal/protoconflict",
+		"internal/compose", "simulate", "internal/study/recording", "internal/study/scenario", "internal/protoconflict",
 		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup", "ui",
 		"internal/jobschedule", "orchestrator",
 	},
 	"ui": {
-		"cluster", "scheduler", "orchestrator", "simulate", "internal/recording", "internal/scenario",
-		"manager/engineapi", "examples",
+		"cluster", "scheduler", "orchestrator", "simulate", "internal/study/recording", "internal/study/scenario",
+		"internal/admission", "examples",
 	},
 	"examples": {"lab", "ingress/lb"},
 	"benchmarks": {
@@ -136,7 +141,7 @@ var importers = map[string][]string{
 	"go.etcd.io/etcd/server/v3/storage/wal": {"raftstore"},
 	"go.etcd.io/bbolt":                      {"agent"},
 	"github.com/urfave/cli/v2":              {"cmd/miniswarm"},
-	"github.com/docker/cli":                 {"cmd/miniswarm"},
+	"github.com/docker/cli":                 {"cmd/miniswarm", "internal/compose"},
 }
 
 // pkg is a package as go list describes it.
@@ -181,6 +186,17 @@ func entryOf(path string) string {
 		}
 	}
 	return best
+}
+
+// Whatever mayImport allows, no library uses a command, and the server has only the daemon as its user.
+func TestLibrariesImportNeitherCommandsNorTheServer(t *testing.T) {
+	for entry, imports := range mayImport {
+		for _, imp := range imports {
+			if within(imp, "cmd") || imp == "manager/engineapi" && entry != "node" {
+				t.Errorf("mayImport lets %s import %s", entry, imp)
+			}
+		}
+	}
 }
 
 func TestImportsGoDown(t *testing.T) {

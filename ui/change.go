@@ -15,7 +15,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/manager/engineapi"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -230,7 +230,7 @@ func (c *change) Apply(w *simulate.World) error {
 	case c.strategy != "":
 		return w.SetStrategy(c.strategy)
 	case c.kind == "remove":
-		return engineapi.ApplyPlan(w, &engineapi.PlanRequest{Remove: []string{service.ID}})
+		return dryrun.ApplyTo(w, &dryrun.Request{Remove: []string{service.ID}})
 	case c.kind == "add":
 		return w.Join(c.machines...)
 	case c.kind == "fail":
@@ -245,7 +245,7 @@ func (c *change) Apply(w *simulate.World) error {
 
 // putService creates or updates a service with an edited deep copy of spec.
 func putService(w *simulate.World, id string, spec *swarm.ServiceSpec, edit func(*swarm.ServiceSpec)) error {
-	planned := engineapi.PlannedService{ID: id}
+	planned := dryrun.Service{ID: id}
 	text, err := json.Marshal(spec)
 	if err == nil {
 		err = json.Unmarshal(text, &planned.Spec)
@@ -254,5 +254,5 @@ func putService(w *simulate.World, id string, spec *swarm.ServiceSpec, edit func
 		return fmt.Errorf("cannot copy service %s: %w; this is a bug in miniswarm, please report it", spec.Name, err)
 	}
 	edit(&planned.Spec)
-	return engineapi.ApplyPlan(w, &engineapi.PlanRequest{Services: []engineapi.PlannedService{planned}})
+	return dryrun.ApplyTo(w, &dryrun.Request{Services: []dryrun.Service{planned}})
 }

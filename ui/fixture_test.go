@@ -17,7 +17,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"github.com/miniswarm/miniswarm/internal/recording"
+	"github.com/miniswarm/miniswarm/internal/study/recording"
 )
 
 const (

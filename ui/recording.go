@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/miniswarm/miniswarm/internal/recording"
+	"github.com/miniswarm/miniswarm/internal/study/recording"
 )
 
 // AddRecording reads a file of "miniswarm record" and makes it the source that the page opens. It replaces an earlier

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/scenario"
+	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/miniswarm/miniswarm/examples/lessons"
-	"github.com/miniswarm/miniswarm/internal/scenario"
+	"github.com/miniswarm/miniswarm/internal/study/scenario"
 )
 
 func expectError(t *testing.T, err error, text string) {

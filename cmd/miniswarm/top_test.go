@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/scenario"
+	"github.com/miniswarm/miniswarm/internal/study/scenario"
 )
 
 func TestTopFitsTheScreenAndShowsWhatFails(t *testing.T) {

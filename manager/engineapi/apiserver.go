@@ -10,8 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/explain"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/internal/admission/explain"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 // Config has what a Server needs.

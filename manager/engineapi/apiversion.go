@@ -6,10 +6,11 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
 )
 
-// maxAPIVersion is the newest version of the Engine API whose swarm endpoints are supported.
-const maxAPIVersion = "1.51"
+const maxAPIVersion = specs.MaxAPIVersion
 
 // minAPIVersion is the first version with swarm endpoints.
 const minAPIVersion = "1.24"

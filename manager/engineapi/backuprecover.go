@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/backup"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
 // backupCluster streams an encrypted backup. An error after the first byte breaks the connection: the reader of a

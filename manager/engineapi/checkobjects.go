@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/dryrun"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 // checkRequest is the body of POST /miniswarm/check: the objects of a stack that is about to be deployed.

@@ -19,8 +19,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/resolvconf"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
 // This file attaches containers that do not belong to a service ("docker run --network") to networks of the cluster.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/resolvconf"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
 // containers makes the engine accept requests about containers. asked returns the last request. Container c1 exists.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 // labelTaskID marks the containers of tasks. The engine does not know that they are tasks.

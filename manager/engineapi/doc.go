@@ -19,7 +19,7 @@
 // Status codes and error texts are those of Docker (swarm-semantics, section 10), because clients match on them. Tests
 // compare them with a real Docker Swarm, and run the docker command against this API.
 //
-// Parts without HTTP are in packages below internal: specs checks the specifications of services and networks, explain
-// says why tasks are on their nodes, dryrun simulates a change, jobs counts the completed tasks of jobs, logs merges
-// the logs of tasks.
+// What needs no server is below internal/admission, where the simulator and the page use it too: specs checks the
+// specifications of services and networks, explain says why tasks are on their nodes, dryrun simulates a change, and
+// jobs counts the completed tasks of jobs. The inner package logs merges the logs of tasks.
 package engineapi

@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/enginedial"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
 // engine is the connection to the local Docker Engine.

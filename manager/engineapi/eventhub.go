@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
 )
 
 const (

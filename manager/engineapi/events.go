@@ -14,8 +14,8 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	timetypes "github.com/docker/docker/api/types/time"
 
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 const (

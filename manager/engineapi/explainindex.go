@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/explain"
+	"github.com/miniswarm/miniswarm/internal/admission/explain"
 )
 
 const (

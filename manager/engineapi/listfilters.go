@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 // readFilters reads the filters parameter of a list, and refuses keys that the list does not know.

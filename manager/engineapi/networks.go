@@ -13,9 +13,9 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/dualstack"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
 )
 
 // For each network of the cluster that a node uses, the agent creates a network in the node's engine: the local part.

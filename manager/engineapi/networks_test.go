@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
 )
 
 func networkNamed(name string, labels map[string]string) network.Inspect {

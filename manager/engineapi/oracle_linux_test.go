@@ -14,8 +14,8 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/lab"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
 )
 
 // TestErrorsAreDockerSwarms sends the same invalid requests to a real Docker Swarm and to miniswarm, and compares the

@@ -3,7 +3,7 @@ package engineapi
 import (
 	"net/http"
 
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 // addRoutes adds the endpoints to both muxes. A GET pattern answers HEAD too. The node's socket passes all other

@@ -7,8 +7,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 // maxSecret is Swarm's limit. The data must be smaller.

@@ -10,10 +10,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/jobs"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
+	"github.com/miniswarm/miniswarm/internal/admission/jobs"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 const headerRegistryAuth = "X-Registry-Auth"

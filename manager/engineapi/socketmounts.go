@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
 )
 
 // checkSocketMounts warns of nodes whose version gives the bare engine to a task that mounts /var/run/docker.sock. Such

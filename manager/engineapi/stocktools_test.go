@@ -10,8 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/enginemock"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
 )
 
 func TestInitAndJoinRequestsOfLibraries(t *testing.T) {

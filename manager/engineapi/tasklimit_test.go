@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/dryrun"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 )
 
 // A manager with 1 GiB holds 131,072 tasks. Two nodes may ask for 202,000, and 1,000 nodes for 1,200,000.

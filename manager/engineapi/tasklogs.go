@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/logs"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
 )
 
 func (s *Server) serviceLogs(w http.ResponseWriter, r *http.Request) error {

@@ -2,45 +2,21 @@ package engineapi
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/dryrun"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/httpapi"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/objects"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/specs"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // ApplyPlan changes the services of a simulated world, with the defaults and the checks of the API. The world takes
 // over the specs in req.
-func ApplyPlan(w *simulate.World, req *PlanRequest) error {
-	for i := range req.Services {
-		spec := &req.Services[i].Spec
-		if err := specs.Normalize(spec, maxAPIVersion); err != nil {
-			return fmt.Errorf("service %s: %w", spec.Name, withoutCode(err))
-		}
-	}
-	if err := dryrun.In(w).Apply(req); err != nil {
-		return withoutCode(err)
-	}
-	return nil
-}
-
-// withoutCode removes the gRPC code with which Docker's errors begin.
-func withoutCode(err error) error {
-	before, rest, _ := strings.Cut(err.Error(), "rpc error: ")
-	if _, text, found := strings.Cut(rest, " desc = "); found {
-		return errors.New(before + text)
-	}
-	return err
-}
+func ApplyPlan(w *simulate.World, req *PlanRequest) error { return dryrun.ApplyTo(w, req) }
 
 // plannedNode is an element of the body of POST /miniswarm/plan/nodes. Without a spec, the node is removed.
 type plannedNode struct {

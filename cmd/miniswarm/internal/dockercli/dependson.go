@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
+	"github.com/miniswarm/miniswarm/internal/compose"
 )
 
 // waitForDependency waits until a service fulfils the condition that another service has in depends_on. It returns an

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/compose"
+	"github.com/miniswarm/miniswarm/internal/compose"
 )
 
 func TestChangedContentOfSecretsAndConfigsIsExplained(t *testing.T) {

@@ -1,0 +1,70 @@
+package dryrun
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/explain"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// NodesAnswer is the answer of POST /miniswarm/plan/nodes.
+type NodesAnswer struct {
+	Moves []simulate.Move
+	// Settled and Text are as in [Answer].
+	Settled bool
+	Text    string
+}
+
+// RunNodes is [Simulation.Run] for changes of nodes. It returns what happened to the replicas of all services.
+func (s *Simulation) RunNodes(more func() bool) NodesAnswer {
+	var b strings.Builder
+	b.WriteString(nothingChanged)
+	for old := range s.before.Nodes() {
+		name, n := simulate.NodeName(s.before, old.ID), s.World.Snapshot().Node(old.ID)
+		if n == old {
+			continue
+		}
+		if n == nil {
+			fmt.Fprintf(&b, "node %s would be removed\n", name)
+			continue
+		}
+		changes, verb := fieldChanges(old.Spec, n.Spec), "be updated"
+		if len(changes) == 0 {
+			verb = "not change"
+		}
+		fmt.Fprintf(&b, "node %s would %s\n", name, verb)
+		for _, c := range changes {
+			fmt.Fprintf(&b, "  %s\n", c)
+		}
+	}
+	result := s.play(more)
+	was, _ := countManagers(s.before)
+	if all, ready := countManagers(result.Snapshot); all != was {
+		fmt.Fprintf(&b, "The cluster would have %s (%d ready) and would tolerate %s.\n",
+			explain.Count(all, "manager"), ready, explain.Count(max(0, ready-all/2-1), "manager failure"))
+	}
+	moves := simulate.Moves(s.before, result.Snapshot)
+	fmt.Fprintf(&b, "\n%s\n", simulate.Summarize(moves))
+	for _, m := range moves {
+		fmt.Fprintf(&b, "  %s\n", m)
+	}
+	if !result.Settled {
+		b.WriteString(notSettled)
+	}
+	return NodesAnswer{Moves: moves, Settled: result.Settled, Text: b.String()}
+}
+
+func countManagers(snap *cluster.Snapshot) (all, ready int) {
+	for n := range snap.Nodes() {
+		if n.Spec.Role == swarm.NodeRoleManager {
+			if all++; n.Status.State == swarm.NodeStateReady {
+				ready++
+			}
+		}
+	}
+	return all, ready
+}

@@ -1,0 +1,88 @@
+package explain
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-units"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/jobs"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+// replacement says which node has lost the task that t replaces, or returns "".
+func (e *Explainer) replacement(t *cluster.Task, recorded []orchestrator.Decision) string {
+	for _, d := range recorded {
+		if d.Kind == orchestrator.Restart && strings.HasPrefix(d.Reason, "node ") {
+			return "replaces a task: " + d.Reason
+		}
+	}
+	old := e.snap.Task(t.Replaces)
+	if old == nil || old.NodeID == "" || old.NodeID == t.NodeID {
+		return ""
+	}
+	text := "replaces a task on " + objects.NodeName(e.snap, old.NodeID)
+	switch n := e.snap.Node(old.NodeID); {
+	case n == nil:
+		return text + ", a node that was removed"
+	case n.Status.State == swarm.NodeStateDown:
+		return text + ", which is down"
+	case n.Spec.Availability == swarm.NodeAvailabilityDrain:
+		return text + ", which is drained"
+	}
+	return ""
+}
+
+// earlierFailures returns a sentence about the tasks that failed before t in the same slot, or "" if there are none.
+// The cluster keeps few old tasks, so that more may have failed.
+func (e *Explainer) earlierFailures(t *cluster.Task) string {
+	svc := e.snap.Service(t.ServiceID)
+	if svc == nil {
+		return ""
+	}
+	slot := e.snap.TasksOfSlot(svc.ID, t.Slot)
+	if m := svc.Spec.Mode; m.Global != nil || m.GlobalJob != nil {
+		slot = e.snap.TasksOfNode(t.NodeID)
+	}
+	n := 0
+	var latest *cluster.Task
+	for old := range slot {
+		if old.ServiceID != svc.ID || !hasFailed(old) || old.ID == t.ID || old.CreatedAt.After(t.CreatedAt) ||
+			jobs.Is(svc.Spec.Mode) && !jobs.InCurrentRun(svc, old) {
+			continue
+		}
+		n++
+		if latest == nil || old.Status.Timestamp.After(latest.Status.Timestamp) {
+			latest = old
+		}
+	}
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s failed before, the last one on %s %s: %s", Count(n, "task"),
+		objects.NodeName(e.snap, latest.NodeID), e.ago(latest.Status.Timestamp), failureText(latest))
+}
+
+func failureText(t *cluster.Task) string {
+	if t.Status.Err == "" {
+		return string(t.Status.State)
+	}
+	return t.Status.Err
+}
+
+// ago words a time as the docker command does: "5 minutes ago".
+func (e *Explainer) ago(at time.Time) string {
+	return strings.ToLower(units.HumanDuration(e.now.Sub(at))) + " ago"
+}
+
+// Count returns a number with its noun: "1 task", "2 tasks".
+func Count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}

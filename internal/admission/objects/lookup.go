@@ -1,0 +1,44 @@
+// Package objects finds the cluster's objects by their names and ids, and converts them to the form in which clients of
+// Docker's API get them.
+package objects
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+)
+
+// Find returns the object that ref names: its id, its name or the unique beginning of its id. Errors have Docker's
+// texts.
+func Find[T cluster.Object](snap *cluster.Snapshot, k cluster.Kind, ref string) (T, error) {
+	var none T
+	switch found := snap.Matches(k, ref); len(found) {
+	case 0:
+		return none, httpapi.Errorf(http.StatusNotFound, "%s %s not found", k, ref)
+	case 1:
+		return found[0].(T), nil
+	default:
+		return none, httpapi.Errorf(http.StatusBadRequest, "%s %s is ambiguous (%d matches found)", k, ref, len(found))
+	}
+}
+
+// FindTask returns the task that ref names: its id, its full name (service.slot.id) or the unique beginning of its id.
+func FindTask(snap *cluster.Snapshot, ref string) (*cluster.Task, error) {
+	if dot := strings.LastIndexByte(ref, '.'); dot >= 0 {
+		if t := snap.Task(ref[dot+1:]); t != nil && t.FullName() == ref {
+			return t, nil
+		}
+	}
+	return Find[*cluster.Task](snap, cluster.KindTask, ref)
+}
+
+// NodeName returns the node's host name, or its id where the host name is unknown.
+func NodeName(snap *cluster.Snapshot, id string) string {
+	if n := snap.Node(id); n != nil {
+		return cmp.Or(n.Description.Hostname, id)
+	}
+	return id
+}

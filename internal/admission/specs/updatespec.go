@@ -1,0 +1,178 @@
+package specs
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/jobs"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+// ModeName returns the name that Docker's filters have for a service mode.
+func ModeName(m swarm.ServiceMode) string {
+	switch {
+	case m.Global != nil:
+		return "global"
+	case m.ReplicatedJob != nil:
+		return "replicated-job"
+	case m.GlobalJob != nil:
+		return "global-job"
+	}
+	return "replicated"
+}
+
+// CheckNewName refuses the name of a service that exists.
+func CheckNewName(snap *cluster.Snapshot, name string) error {
+	if snap.ServiceNamed(name) != nil {
+		return httpapi.AlreadyExistsf("name conflicts with an existing object: service %s already exists", name)
+	}
+	return nil
+}
+
+// CheckImmutable refuses to change a service's name or mode.
+func CheckImmutable(svc *cluster.Service, spec swarm.ServiceSpec) error {
+	if svc.Spec.Name != spec.Name {
+		return httpapi.Unimplementedf("renaming services is not supported")
+	}
+	if ModeName(svc.Spec.Mode) != ModeName(spec.Mode) {
+		return httpapi.Unimplementedf("service mode change is not allowed")
+	}
+	return nil
+}
+
+// Credentials are the registry credentials that come with an update.
+type Credentials struct {
+	// Auth is empty if the service keeps credentials that are stored.
+	Auth string
+	// From says which stored credentials the service keeps: those of its current or of its previous specification.
+	From string
+}
+
+// Update replaces the service's specification. The present one becomes the previous one, to which a rollback returns.
+// The spec version is the object version that the request is based on.
+//
+// An update that changes nothing keeps the previous specification, so that a rollback still has an effect. So does
+// scaling during a paused update: a rollback must not return to the specification that has failed.
+func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds Credentials) error {
+	keepHiddenNameservers(&spec, svc.Spec)
+	auth := creds.Auth
+	if auth == "" {
+		switch creds.From {
+		case swarm.RegistryAuthFromPreviousSpec:
+			if svc.PreviousSpec == nil {
+				return httpapi.Errorf(http.StatusInternalServerError, "service does not have a previous spec")
+			}
+			auth = svc.PreviousRegistryAuth
+		default:
+			auth = svc.RegistryAuth
+		}
+	}
+	scalesPaused := updateState(svc) == swarm.UpdateStatePaused && sameButReplicas(svc.Spec, spec)
+	if !sameMeaning(svc.Spec, spec) && !scalesPaused {
+		previous := svc.Spec
+		svc.PreviousSpec, svc.PreviousSpecVersion = &previous, svc.SpecVersion
+		svc.PreviousRegistryAuth = svc.RegistryAuth
+	}
+	if !sameJSON(svc.Spec, spec) { // an empty list in place of a missing one would replace the tasks
+		svc.Spec = spec
+	}
+	svc.RegistryAuth = auth
+	svc.SpecVersion.Index = version
+	svc.UpdateStatus = nil
+	return nil
+}
+
+// Redeploy does what an update from old to svc means besides its specification. Replicas that were given up get a new
+// task, unless the service is only scaled. The status says so at once, so that no client takes their failure for the
+// result of this update. A specification that has never worked does not become the previous one, unless the update
+// goes back by itself: a rollback must return to one that works, and must have an effect.
+func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) {
+	if old.PreviousSpec != nil && !sameMeaning(*old.PreviousSpec, svc.Spec) && orchestrator.NeverWorked(snap, old, now) {
+		svc.PreviousSpec, svc.PreviousSpecVersion = old.PreviousSpec, old.PreviousSpecVersion
+		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
+	}
+	state := updateState(old)
+	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
+	was, is := replicas(old.Spec), replicas(svc.Spec)
+	switch {
+	case was != is && sameButReplicas(old.Spec, svc.Spec):
+		// Scaling down removes the replicas that have failed. The update would go on with the healthy ones.
+		if paused && 0 < is && is < was {
+			svc.UpdateStatus = old.UpdateStatus
+		}
+	case orchestrator.NeedsRetry(snap, svc, paused):
+		svc.UpdateStatus = &swarm.UpdateStatus{
+			State: swarm.UpdateStateUpdating, StartedAt: &now, Message: "update in progress",
+		}
+	case state == swarm.UpdateStateUpdating && svc.RegistryAuth == old.RegistryAuth && sameJSON(old.Spec, svc.Spec):
+		// The update goes on, and still counts the failures of the tasks that it has created.
+		svc.SpecVersion, svc.UpdateStatus = old.SpecVersion, old.UpdateStatus
+	}
+}
+
+func updateState(svc *cluster.Service) swarm.UpdateState {
+	if svc.UpdateStatus == nil {
+		return ""
+	}
+	return svc.UpdateStatus.State
+}
+
+func replicas(spec swarm.ServiceSpec) uint64 {
+	if r := spec.Mode.Replicated; r != nil && r.Replicas != nil {
+		return *r.Replicas
+	}
+	return 0
+}
+
+func sameButReplicas(a, b swarm.ServiceSpec) bool {
+	a.Mode.Replicated = b.Mode.Replicated
+	return sameMeaning(a, b)
+}
+
+// sameMeaning reports whether two specifications differ at most in what clients add by themselves: defaults, and the
+// platforms of the image, which they send only if they have asked the registry.
+func sameMeaning(a, b swarm.ServiceSpec) bool {
+	plain := func(spec swarm.ServiceSpec) swarm.ServiceSpec {
+		spec = WithDefaults(spec)
+		placement := *spec.TaskTemplate.Placement
+		placement.Platforms, spec.TaskTemplate.Placement = nil, &placement
+		return spec
+	}
+	return sameJSON(plain(a), plain(b))
+}
+
+// sameJSON compares specifications in the form that clients read and send back.
+func sameJSON(a, b swarm.ServiceSpec) bool {
+	first, err := json.Marshal(a)
+	if err != nil {
+		return false
+	}
+	second, err := json.Marshal(b)
+	return err == nil && bytes.Equal(first, second)
+}
+
+// RollBack exchanges the service's current and previous specification. A second rollback exchanges them again.
+func RollBack(svc *cluster.Service) error {
+	if svc.PreviousSpec == nil {
+		return httpapi.FailedPreconditionf("service %s does not have a previous spec", svc.ID)
+	}
+	current := svc.Spec
+	svc.Spec, svc.PreviousSpec = *svc.PreviousSpec, &current
+	svc.SpecVersion, svc.PreviousSpecVersion = svc.PreviousSpecVersion, svc.SpecVersion
+	svc.RegistryAuth, svc.PreviousRegistryAuth = svc.PreviousRegistryAuth, svc.RegistryAuth
+	if jobs.Is(svc.Spec.Mode) {
+		svc.UpdateStatus = nil // a job runs again; there is no rollback that could complete
+		return nil
+	}
+	svc.UpdateStatus = &swarm.UpdateStatus{
+		State:   swarm.UpdateStateRollbackStarted,
+		Message: "manually requested rollback",
+	}
+	return nil
+}

@@ -1,0 +1,222 @@
+package compose
+
+// Support says how a key is supported.
+type Support string
+
+// The kinds of support.
+const (
+	// Honoured keys work as with "docker stack deploy".
+	Honoured Support = "honoured"
+	// Added keys work here, while "docker stack deploy" refuses or ignores them.
+	Added Support = "added"
+	// Ignored keys have no effect. A note names the file, the line and the reason.
+	Ignored Support = "ignored"
+	// Refused keys are errors, because without them the application would not work as intended, or would be less
+	// confined. A value that confines nothing is ignored.
+	Refused Support = "refused"
+)
+
+// Key is a key of Compose files.
+type Key struct {
+	// Path is the path of the key. It has * in place of names that the user chooses, and [] in place of list indexes.
+	Path    string
+	Support Support
+	// Explanation says what the key means, why it is ignored, or what to use instead.
+	Explanation string
+
+	// Fate is the old name of Support.
+	//
+	// Deprecated: use Support.
+	Fate Support
+	// Words is the old name of Explanation.
+	//
+	// Deprecated: use Explanation.
+	Words string
+}
+
+func newKey(path string, support Support, explanation string) Key {
+	return Key{Path: path, Support: support, Explanation: explanation, Fate: support, Words: explanation}
+}
+
+// Explanations that several keys share.
+const (
+	notForServices     = "not supported in stacks"
+	useCPUs            = "use cpus or deploy.resources"
+	removeIt           = "remove the key"
+	useEngineSetting   = "remove the key, and set it as the default of the nodes' Docker Engines"
+	quotaAsCPUs        = "the quota divided by the period is a limit of CPUs"
+	onlyDevelopment    = "only for development on one machine"
+	noModels           = "models are not supported"
+	automaticAddresses = "the cluster assigns addresses"
+	ownMACAddress      = "each task gets its own MAC address"
+	pulledIfMissing    = "the tag is resolved at deployment, and a node pulls that image only if it lacks it"
+	ifNodeAllows       = "only on nodes that allow it: `miniswarm node update --allow`"
+	fromEnvironment    = "content from an environment variable of the shell that runs `stack deploy`"
+)
+
+// Keys says how the keys of Compose files are supported. The table in docs/compose.md is made from it.
+var Keys = []Key{
+	newKey("version", Honoured, "optional; files of all versions are read the same way"),
+	newKey("name", Added, "name of the stack, if the command names none"),
+	newKey("include", Added, "other projects, each with its own directory and `.env`"),
+	newKey("models", Ignored, noModels),
+	newKey("jobs", Ignored, "for a job, declare a service with deploy.mode replicated-job"),
+
+	newKey("services.*.image", Honoured, "required"),
+	newKey("services.*.command", Honoured, "if it is empty, the image's command applies, as under Docker Compose"),
+	newKey("services.*.entrypoint", Honoured, "`[]` or `\"\"` removes the image's entrypoint"),
+	newKey("services.*.environment", Honoured, "variables without a value come from the command's environment"),
+	newKey("services.*.env_file", Honoured, "also as objects with `path`, `required` and `format: raw`"),
+	newKey("services.*.label_file", Added, "labels from files in the format of `env_file`; "+
+		"missing files are skipped"),
+	newKey("services.*.labels", Honoured, "labels of the containers"),
+	newKey("services.*.hostname", Honoured, ""),
+	newKey("services.*.extra_hosts", Honoured, "as a map, or as a list of `HOST:IP` or `HOST=IP`"),
+	newKey("services.*.dns", Honoured, "IP addresses, without a port"),
+	newKey("services.*.dns_search", Honoured, ""),
+	newKey("services.*.healthcheck", Honoured, "`start_interval` needs Docker Engine 25"),
+	newKey("services.*.logging", Honoured, ""),
+	newKey("services.*.networks", Honoured, "with `aliases` and `driver_opts`"),
+	newKey("services.*.ports", Honoured, "short and long form; every port of a `published` range is opened; "+
+		"a port with a [host address](services.md#ports-on-one-address) is open on that address only"),
+	newKey("services.*.volumes", Honoured, "short and long form"),
+	newKey("services.*.secrets", Honoured, "`mode` may be a string of octal digits"),
+	newKey("services.*.configs", Honoured, "`mode` may be a string of octal digits"),
+	newKey("services.*.stop_grace_period", Honoured, ""),
+	newKey("services.*.stop_signal", Honoured, ""),
+	newKey("services.*.tty", Honoured, ""),
+	newKey("services.*.stdin_open", Honoured, ""),
+	newKey("services.*.user", Honoured, ""),
+	newKey("services.*.working_dir", Honoured, ""),
+	newKey("services.*.read_only", Honoured, ""),
+	newKey("services.*.init", Honoured, ""),
+	newKey("services.*.isolation", Honoured, ""),
+	newKey("services.*.sysctls", Honoured, ""),
+	newKey("services.*.ulimits", Honoured, ""),
+	newKey("services.*.cap_add", Honoured, ""),
+	newKey("services.*.cap_drop", Honoured, ""),
+	newKey("services.*.credential_spec", Honoured, ""),
+	newKey("services.*.oom_score_adj", Added, "needs Docker Engine 27"),
+	newKey("services.*.deploy", Honoured, "every key that Docker supports"),
+	newKey("services.*.deploy.resources.reservations.devices", Added, "only GPUs (capability `gpu`); same as `gpus`"),
+
+	newKey("services.*.depends_on", Added, "order of the deployment"),
+	newKey("services.*.depends_on.*.restart", Ignored, "an update of one service does not restart another"),
+	newKey("services.*.cpus", Added, "same as `deploy.resources.limits.cpus`"),
+	newKey("services.*.cpu_quota", Added, quotaAsCPUs),
+	newKey("services.*.cpu_period", Added, quotaAsCPUs),
+	newKey("services.*.mem_limit", Added, "same as `deploy.resources.limits.memory`"),
+	newKey("services.*.mem_reservation", Added, "same as `deploy.resources.reservations.memory`"),
+	newKey("services.*.pids_limit", Added, "same as `deploy.resources.limits.pids`"),
+	newKey("services.*.scale", Added, "same as `deploy.replicas`"),
+	newKey("services.*.profiles", Added, "deployed only with `--profile` or `COMPOSE_PROFILES`"),
+	newKey("services.*.extends", Added, "takes the settings of another service, of this or another file"),
+	newKey("services.*.restart", Honoured, "used if `deploy.restart_policy` is not set: `always` and `unless-stopped` "+
+		"mean the condition `any`, and `on-failure` means `on-failure`; `no` is ignored unless another service "+
+		"waits for this one to complete, so to prevent restarts, set `deploy.restart_policy.condition` to `none`"),
+	newKey("services.*.tmpfs", Added, "mounts of type tmpfs, with `size=`, `mode=` and `ro`; always `noexec`, "+
+		"`nosuid` and `nodev`; other options are refused if they confine, otherwise ignored"),
+	newKey("services.*.volumes.[].tmpfs.mode", Added, "an octal number, such as `0700`"),
+	newKey("services.*.volumes.[].bind.recursive", Added, "`readonly` needs Docker Engine 25"),
+	newKey("services.*.network_mode", Added, "`host` and `none`, with which `ports` is ignored; `bridge` is ignored; "+
+		"`service:` and `container:` are refused"),
+	newKey("services.*.shm_size", Added, "a tmpfs of this size on `/dev/shm`"),
+	newKey("services.*.group_add", Added, "additional groups of the container's process"),
+	newKey("services.*.dns_opt", Added, "options of the container's DNS resolver"),
+	newKey("services.*.security_opt", Added, "`no-new-privileges`, `seccomp=` with `unconfined` or a file, `label=` "+
+		"and `apparmor=unconfined`; others are refused if they confine, otherwise ignored"),
+	newKey("services.*.privileged", Added, ifNodeAllows),
+	newKey("services.*.devices", Added, ifNodeAllows),
+	newKey("services.*.gpus", Added, ifNodeAllows),
+
+	newKey("services.*.build", Ignored, "stacks do not build images; run 'docker compose build --push' first"),
+	newKey("services.*.container_name", Ignored, "containers get names such as STACK_SERVICE.1.TASK_ID"),
+	newKey("services.*.expose", Ignored, reachAllPorts),
+	newKey("services.*.links", Ignored, "services on the same network can connect to each other by name"),
+	newKey("services.*.external_links", Ignored, "connect both services to the same external network"),
+	newKey("services.*.domainname", Ignored, notForServices),
+	newKey("services.*.mac_address", Ignored, ownMACAddress),
+	newKey("services.*.pid", Ignored, notForServices),
+	newKey("services.*.uts", Ignored, notForServices),
+	newKey("services.*.oom_kill_disable", Ignored, notForServices),
+	newKey("services.*.device_cgroup_rules", Ignored, notForServices+"; use devices"),
+	newKey("services.*.annotations", Ignored, notForServices+"; use labels"),
+	newKey("services.*.platform", Ignored, "the image determines the platform; "+
+		"to choose nodes, use deploy.placement.constraints"),
+	newKey("services.*.pull_policy", Ignored, pulledIfMissing),
+	newKey("services.*.pull_refresh_after", Ignored, pulledIfMissing),
+	newKey("services.*.attach", Ignored, onlyDevelopment),
+	newKey("services.*.develop", Ignored, onlyDevelopment),
+	newKey("services.*.models", Ignored, noModels),
+	newKey("services.*.provider", Ignored, notForServices),
+	newKey("services.*.post_start", Ignored, notForServices),
+	newKey("services.*.pre_start", Ignored, notForServices),
+	newKey("services.*.pre_stop", Ignored, notForServices+"; use stop_signal and stop_grace_period"),
+	newKey("services.*.use_api_socket", Ignored, "to use Docker's API in a container, mount its socket"),
+	newKey("services.*.volumes_from", Refused, "declare the volume under the top-level volumes "+
+		"and mount it in each service"),
+	newKey("services.*.volume_driver", Refused, "set the driver under the top-level volumes"),
+	newKey("services.*.cgroup", Refused, useEngineSetting),
+	newKey("services.*.cgroupns_mode", Refused, useEngineSetting),
+	newKey("services.*.cgroup_parent", Refused, useEngineSetting),
+	newKey("services.*.userns_mode", Refused, useEngineSetting),
+	newKey("services.*.runtime", Refused, useEngineSetting),
+	newKey("services.*.storage_opt", Refused, useEngineSetting),
+	newKey("services.*.cpuset", Refused, useCPUs),
+	newKey("services.*.cpu_shares", Refused, useCPUs),
+	newKey("services.*.cpu_count", Refused, useCPUs),
+	newKey("services.*.cpu_percent", Refused, useCPUs),
+	newKey("services.*.cpu_rt_period", Refused, useCPUs),
+	newKey("services.*.cpu_rt_runtime", Refused, useCPUs),
+	newKey("services.*.memswap_limit", Refused, "remove the key; swap is then as large as the memory limit"),
+	newKey("services.*.mem_swappiness", Refused, removeIt),
+	newKey("services.*.blkio_config", Refused, removeIt),
+	newKey("services.*.ipc", Refused, removeIt),
+	newKey("services.*.umask", Refused, "set the umask in the container's command"),
+
+	newKey("services.*.ports.[].name", Ignored, describesPort),
+	newKey("services.*.ports.[].app_protocol", Ignored, describesPort),
+	newKey("services.*.volumes.[].bind.create_host_path", Ignored, "create the source path on each node yourself"),
+	newKey("services.*.volumes.[].bind.selinux", Ignored, notForServices),
+	newKey("services.*.volumes.[].volume.labels", Ignored, "set the labels under the top-level volumes"),
+	newKey("services.*.networks.*.ipv4_address", Ignored, automaticAddresses),
+	newKey("services.*.networks.*.ipv6_address", Ignored, automaticAddresses),
+	newKey("services.*.networks.*.link_local_ips", Ignored, automaticAddresses),
+	newKey("services.*.networks.*.mac_address", Ignored, ownMACAddress),
+	newKey("services.*.networks.*.interface_name", Ignored, notForServices),
+	newKey("services.*.networks.*.gw_priority", Ignored, notForServices),
+	newKey("services.*.networks.*.use_service_name_alias", Ignored, notForServices),
+	newKey("services.*.networks.*.priority", Ignored, notForServices),
+
+	newKey("networks.*", Honoured, "`name`, `driver` (`bridge` is read as `overlay`), `internal`, `attachable`, "+
+		"`labels`, `external`, `driver_opts` (also `encrypted`; options of bridges that confine are refused), "+
+		"`ipam` with driver and IPv4 and IPv6 subnets"),
+	newKey("networks.*.enable_ipv4", Ignored, "networks of the cluster always have IPv4"),
+	newKey("networks.*.enable_ipv6", Added, "as `network create --ipv6`; an IPv6 subnet implies it"),
+	newKey("networks.*.ipam.options", Ignored, automaticAddresses),
+	newKey("networks.*.ipam.config.[].gateway", Ignored, "the gateway is the first address of the subnet"),
+	newKey("networks.*.ipam.config.[].ip_range", Ignored, automaticAddresses),
+	newKey("networks.*.ipam.config.[].aux_addresses", Ignored, automaticAddresses),
+	newKey("volumes.*", Honoured,
+		"`name`, `driver`, `driver_opts`, `labels`, `external`; each node has its own volume"),
+	newKey("secrets.*", Honoured, "`file`, `external`, `name`, `labels`, `driver`, `driver_opts`, `template_driver`"),
+	newKey("secrets.*.environment", Added, fromEnvironment),
+	newKey("configs.*", Honoured, "`file`, `external`, `name`, `labels`, `template_driver`"),
+	newKey("configs.*.content", Added, "the content itself; variables are replaced"),
+	newKey("configs.*.environment", Added, fromEnvironment),
+}
+
+// keysByPath has the keys by their paths.
+var keysByPath = func() map[string]*Key {
+	m := make(map[string]*Key, len(Keys))
+	for i := range Keys {
+		m[Keys[i].Path] = &Keys[i]
+	}
+	return m
+}()
+
+// isUnused reports whether no specification gets anything from a key. Its value then need not have the right type.
+func isUnused(path string) bool {
+	key := keysByPath[path]
+	return key != nil && (key.Support == Ignored || key.Support == Refused)
+}
