@@ -12,6 +12,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 // Config has what a Server needs.
@@ -31,7 +33,7 @@ type Config struct {
 // Server answers requests of the Engine API. Its handlers may be used concurrently.
 type Server struct {
 	cfg    Config
-	engine *engine
+	engine *localengine.Engine
 	events *eventHub
 	swarm  *http.ServeMux
 	socket *http.ServeMux
@@ -47,7 +49,7 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Local == nil || cfg.Logger == nil {
 		return nil, errors.New("engineapi.Config needs Local and Logger; this is a bug in miniswarm, please report it")
 	}
-	e, err := newEngine(cfg.Engine, cfg.Logger)
+	e, err := localengine.New(cfg.Engine, cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -65,11 +67,12 @@ func New(cfg Config) (*Server, error) {
 
 // Socket returns the handler of the node's unix socket.
 func (s *Server) Socket() http.Handler {
-	return s.withDockerHeaders(s.recoverPanics(stripAPIVersion(s.awaitStartup(s.completeServiceAnswers(s.socket)))))
+	routes := apiversion.Strip(s.awaitStartup(s.completeServiceAnswers(s.socket)))
+	return s.engine.WithHeaders(s.recoverPanics(routes))
 }
 
 // Cluster returns the handler for requests that other managers forward to this one, because it leads.
-func (s *Server) Cluster() http.Handler { return s.recoverPanics(stripAPIVersion(s.swarm)) }
+func (s *Server) Cluster() http.Handler { return s.recoverPanics(apiversion.Strip(s.swarm)) }
 
 // handler is an endpoint that returns its error instead of writing it.
 type handler func(w http.ResponseWriter, r *http.Request) error

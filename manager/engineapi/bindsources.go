@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -148,7 +149,7 @@ func (s *Server) markMissingPaths(ctx context.Context, c Control, nodeID string,
 	}
 	defer resp.Body.Close()
 	var missing []string
-	err = decodeAnswer(resp, &missing)
+	err = localengine.DecodeAnswer(resp, &missing)
 	for _, path := range missing {
 		paths[path] = true
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
 // checkRequest is the body of POST /miniswarm/check: the objects of a stack that is about to be deployed.
@@ -105,7 +106,7 @@ func (c *objectCheck) apply(r *http.Request, req *checkRequest) (valid []swarm.S
 		if err := r.Context().Err(); err != nil {
 			return nil, err
 		}
-		err := specs.Normalize(&spec, apiVersion(r))
+		err := specs.Normalize(&spec, apiversion.Of(r))
 		if err == nil {
 			err = sim.Apply(c.serviceRequest(spec, planned))
 		}

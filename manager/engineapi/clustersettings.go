@@ -25,7 +25,7 @@ var (
 	errNoCluster = httpapi.Errorf(http.StatusServiceUnavailable, "the cluster is being created; try again")
 )
 
-func (s *Server) inspectSwarm(c Control, w http.ResponseWriter, r *http.Request) error {
+func inspectSwarm(c Control, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func clientCluster(cl *cluster.Cluster) swarm.ClusterInfo {
 }
 
 // unlockKey answers with the unlock key. While autolock is off the key is empty, as in Docker.
-func (s *Server) unlockKey(c Control, w http.ResponseWriter, r *http.Request) error {
+func unlockKey(c Control, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 // maxConfig is Swarm's limit. The data must be smaller.
 const maxConfig = 1024000
 
-func (s *Server) listConfigs(c Control, w http.ResponseWriter, r *http.Request) error {
+func listConfigs(c Control, w http.ResponseWriter, r *http.Request) error {
 	args, err := readFilters(r, "name", "id", "label")
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (s *Server) listConfigs(c Control, w http.ResponseWriter, r *http.Request) 
 	return nil
 }
 
-func (s *Server) inspectConfig(c Control, w http.ResponseWriter, r *http.Request) error {
+func inspectConfig(c Control, w http.ResponseWriter, r *http.Request) error {
 	_, o, err := readObject[*cluster.Config](r.Context(), c, cluster.KindConfig, r.PathValue("id"))
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (s *Server) inspectConfig(c Control, w http.ResponseWriter, r *http.Request
 	return nil
 }
 
-func (s *Server) createConfig(c Control, w http.ResponseWriter, r *http.Request) error {
+func createConfig(c Control, w http.ResponseWriter, r *http.Request) error {
 	var spec swarm.ConfigSpec
 	if err := httpapi.ReadJSON(r, &spec); err != nil {
 		return err
@@ -67,7 +67,7 @@ func validateConfig(r *http.Request, spec swarm.ConfigSpec) error {
 	return nil
 }
 
-func (s *Server) updateConfig(c Control, w http.ResponseWriter, r *http.Request) error {
+func updateConfig(c Control, w http.ResponseWriter, r *http.Request) error {
 	var spec swarm.ConfigSpec
 	if err := httpapi.ReadJSON(r, &spec); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (s *Server) updateConfig(c Control, w http.ResponseWriter, r *http.Request)
 	})
 }
 
-func (s *Server) removeConfig(c Control, w http.ResponseWriter, r *http.Request) error {
+func removeConfig(c Control, w http.ResponseWriter, r *http.Request) error {
 	return removeSecretOrConfig[*cluster.Config](c, w, r, cluster.KindConfig, usesConfig)
 }
 

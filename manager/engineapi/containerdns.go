@@ -71,10 +71,10 @@ func (s *Server) writeResolvConf(file string, text []byte) error {
 func (s *Server) hidesNames(ctx context.Context, attached []*Attachment) bool {
 	for _, at := range attached {
 		var n struct{ Internal bool }
-		if s.engine.get(ctx, "/networks/"+url.PathEscape(at.Network), nil, &n) != nil || !n.Internal {
+		if s.engine.Get(ctx, "/networks/"+url.PathEscape(at.Network), nil, &n) != nil || !n.Internal {
 			return false
 		}
 	}
 	var engine struct{ Version string }
-	return s.engine.get(ctx, "/version", nil, &engine) == nil && resolvconf.HidesInternalNames(engine.Version)
+	return s.engine.Get(ctx, "/version", nil, &engine) == nil && resolvconf.HidesInternalNames(engine.Version)
 }

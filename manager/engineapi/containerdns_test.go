@@ -29,7 +29,7 @@ func TestContainersOnInternalNetworksAskTheNodesNameServer(t *testing.T) {
 	} {
 		w := newWorld(t)
 		w.api.cfg.ResolvConfDir = t.TempDir()
-		w.api.engine.http = directClient(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.api.engine.Client = directClient(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/networks/front" {
 				w.WriteHeader(http.StatusNotFound)
 			}

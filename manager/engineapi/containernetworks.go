@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/resolvconf"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 // This file attaches containers that do not belong to a service ("docker run --network") to networks of the cluster.
@@ -36,8 +37,7 @@ func (s *Server) createContainer(w http.ResponseWriter, r *http.Request) error {
 	}
 	c, err := readContainer(body)
 	if err != nil { // the engine answers with the error
-		s.toEngine(w, withBody(r, body))
-		return nil
+		return s.engine.Pass(w, withBody(r, body))
 	}
 	var attached []*Attachment
 	defer func() {
@@ -72,8 +72,7 @@ func (s *Server) createContainer(w http.ResponseWriter, r *http.Request) error {
 		r, end = ignoreClientCancel(r)
 		defer end()
 	}
-	s.toEngine(w, withBody(r, body))
-	return nil
+	return s.engine.Pass(w, withBody(r, body))
 }
 
 // ignoreClientCancel returns a request that continues when its client goes away. Engines finish such a request, too.
@@ -93,8 +92,7 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 	req := jsonObject{}
 	var container string
 	if json.Unmarshal(body, &req) != nil || req.read("Container", &container) != nil {
-		s.toEngine(w, withBody(r, body))
-		return nil
+		return s.engine.Pass(w, withBody(r, body))
 	}
 	var have struct {
 		ID, Name        string
@@ -104,7 +102,7 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 			Networks map[string]*network.EndpointSettings
 		}
 	}
-	if err := s.engine.get(r.Context(), "/containers/"+url.PathEscape(container)+"/json", nil, &have); err != nil {
+	if err := s.engine.Get(r.Context(), "/containers/"+url.PathEscape(container)+"/json", nil, &have); err != nil {
 		if status, _ := httpapi.StatusOf(err); status == http.StatusNotFound {
 			return err // Docker looks for the container before the network
 		}
@@ -136,8 +134,7 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	if at == nil {
-		s.toEngine(w, withBody(r, body))
-		return nil
+		return s.engine.Pass(w, withBody(r, body))
 	}
 	defer at.Done()
 	if err := checkAddress6(endpoint, at); err != nil {
@@ -157,7 +154,7 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 	}
 	r, end := ignoreClientCancel(r)
 	defer end()
-	s.toEngineNetwork(w, withBody(r, body), at.Network, "/connect")
+	s.engine.PassForNetwork(w, withBody(r, body), at.Network, "/connect")
 	return nil
 }
 
@@ -167,10 +164,10 @@ func (s *Server) detach(r *http.Request, part, containerID string) error {
 	if err != nil {
 		return fmt.Errorf("cannot disconnect container %s from network %s: %w", containerID, part, err)
 	}
-	answer := newBufferedAnswer()
-	s.toEngineNetwork(answer, withBody(r, body), part, "/disconnect")
-	if answer.status >= http.StatusBadRequest {
-		return httpapi.Errorf(answer.status, "%s", answer.message())
+	answer := httpapi.NewBufferedAnswer()
+	s.engine.PassForNetwork(answer, withBody(r, body), part, "/disconnect")
+	if answer.Status >= http.StatusBadRequest {
+		return httpapi.Errorf(answer.Status, "%s", answer.Message())
 	}
 	s.cfg.Local.SettleAttachments(r.Context())
 	return nil
@@ -186,12 +183,12 @@ func (s *Server) afterDetach(next handler) handler {
 			return err
 		}
 		r = withBody(r, body)
-		answer := newBufferedAnswer()
+		answer := httpapi.NewBufferedAnswer()
 		if err := next(answer, r); err != nil {
 			return err
 		}
 		s.cfg.Local.SettleAttachments(r.Context())
-		answer.sendTo(w)
+		answer.SendTo(w)
 		return nil
 	}
 }
@@ -200,9 +197,9 @@ func (s *Server) afterDetach(next handler) handler {
 // engine.
 func (s *Server) disconnectContainer(w http.ResponseWriter, r *http.Request) error {
 	if part := s.localPartOf(r.Context(), r.PathValue("id")); part != "" {
-		s.toEngineNetwork(w, r, part, "/disconnect")
+		s.engine.PassForNetwork(w, r, part, "/disconnect")
 	} else {
-		s.toEngine(w, r)
+		s.engine.ServeHTTP(w, r)
 	}
 	return nil
 }
@@ -210,26 +207,15 @@ func (s *Server) disconnectContainer(w http.ResponseWriter, r *http.Request) err
 // localPartOf returns the engine's name for this node's local part of the cluster network that ref names, or "".
 func (s *Server) localPartOf(ctx context.Context, ref string) string {
 	var list []network.Inspect
-	if err := s.engineNetworks(ctx, "label", labelNetworkID, &list); err != nil {
+	if err := s.engine.Networks(ctx, "label", localengine.LabelNetworkID, &list); err != nil {
 		return "" // the engine answers the request itself with the error
 	}
 	for _, n := range list {
-		if namesID(ref, n.Labels[labelNetworkID]) || n.Labels[labelNetworkName] == ref {
+		if namesID(ref, n.Labels[localengine.LabelNetworkID]) || n.Labels[localengine.LabelNetworkName] == ref {
 			return n.Name
 		}
 	}
 	return ""
-}
-
-// toEngineNetwork passes a request about a network on to the engine, under the engine's name for the network.
-func (s *Server) toEngineNetwork(w http.ResponseWriter, r *http.Request, name, action string) {
-	r2 := r.WithContext(r.Context())
-	r2.URL = &url.URL{
-		Path:     versionedPath(r, "/networks/"+name+action),
-		RawPath:  versionedPath(r, "/networks/"+url.PathEscape(name)+action),
-		RawQuery: r.URL.RawQuery,
-	}
-	s.engine.ServeHTTP(w, r2)
 }
 
 // attach allocates an address for a container on the network that ref names. It returns nil if the cluster has no such
@@ -241,8 +227,8 @@ func (s *Server) attach(ctx context.Context, ref string, ask protocol.AttachRequ
 	}
 	ask.Network = ref
 	var have network.Inspect
-	if err := s.engine.get(ctx, "/networks/"+url.PathEscape(ref), nil, &have); err == nil {
-		if ask.Network = have.Labels[labelNetworkID]; ask.Network == "" {
+	if err := s.engine.Get(ctx, "/networks/"+url.PathEscape(ref), nil, &have); err == nil {
+		if ask.Network = have.Labels[localengine.LabelNetworkID]; ask.Network == "" {
 			return nil, nil // the engine's own network
 		}
 	}

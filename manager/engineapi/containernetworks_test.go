@@ -20,6 +20,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/resolvconf"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 // containers makes the engine accept requests about containers. asked returns the last request. Container c1 exists.
@@ -39,7 +41,7 @@ func (e *fakeEngine) containers() (asked func() string) {
 		}
 		body, _ := io.ReadAll(r.Body)
 		e.mu.Lock()
-		all = append(all, withOriginalPath(r).URL.RequestURI()+" "+string(body))
+		all = append(all, apiversion.Restore(r).URL.RequestURI()+" "+string(body))
 		e.mu.Unlock()
 		w.WriteHeader(http.StatusCreated)
 		_, _ = io.WriteString(w, `{"Id":"c2","Warnings":[]}`)
@@ -151,7 +153,7 @@ func TestContainersOnClusterNetworks(t *testing.T) {
 	}
 
 	part := standIn("frontnet", "front-1") // the engine had a network of that name already
-	part.Labels[labelNetworkName] = "front"
+	part.Labels[localengine.LabelNetworkName] = "front"
 	w.engine.add(part)
 	w.engine.add(standIn("backnet", "back-1"))
 	for _, ref := range []string{"front", "frontnet"} { // by the cluster's name and id

@@ -21,5 +21,6 @@
 //
 // What needs no server is below internal/admission, where the simulator and the page use it too: specs checks the
 // specifications of services and networks, explain says why tasks are on their nodes, dryrun simulates a change, and
-// jobs counts the completed tasks of jobs. The inner package logs merges the logs of tasks.
+// jobs counts the completed tasks of jobs. Of the inner packages, localengine talks to the engine, apiversion reads
+// the version of a request, and logs merges the logs of tasks.
 package engineapi

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 // Every answer has each of the engine's headers once.
@@ -76,7 +78,7 @@ func frozenEngine(t *testing.T, w *world) {
 	if a := w.do("GET", "/v1.41/networks", nil); a.status != http.StatusOK || !strings.Contains(a.body, "ingress") {
 		t.Errorf("networks: %d %s", a.status, a.body)
 	}
-	if took := time.Since(began); took != pingTimeout+2*engineTimeout {
+	if took := time.Since(began); took != localengine.PingTimeout+2*localengine.ShortTimeout {
 		t.Errorf("took %s", took)
 	}
 }

@@ -16,6 +16,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 const (
@@ -83,21 +85,21 @@ func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	var fromEngine io.ReadCloser
-	var ids networkIDs
+	var ids localengine.NetworkIDs
 	if !req.swarmOnly() {
-		ids = s.networkIDs(ctx)
+		ids = s.engine.NetworkIDs(ctx)
 		query := r.URL.Query()
 		if args := req.args.Clone(); args.Contains("network") {
-			ids.widenFilter(args)
-			query = withFilters(query, args)
+			ids.WidenFilter(args)
+			query = localengine.WithFilters(query, args)
 		}
-		resp, err := s.engine.open(ctx, http.MethodGet, versionedPath(r, "/events"), query, nil)
+		resp, err := s.engine.Open(ctx, http.MethodGet, apiversion.Path(r, "/events"), query, nil)
 		if err != nil {
 			return err
 		}
 		defer resp.Body.Close()
 		if resp.StatusCode != http.StatusOK {
-			return decodeAnswer(resp, nil)
+			return localengine.DecodeAnswer(resp, nil)
 		}
 		fromEngine = resp.Body
 	}
@@ -109,7 +111,7 @@ func (s *Server) streamEvents(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 	m := &eventMerger{w: w, flush: rc.Flush, req: req}
-	m.translate = func(line []byte) []byte { return s.translateEvent(ctx, ids, line) }
+	m.translate = func(line []byte) []byte { return s.engine.TranslateEvent(ctx, ids, line) }
 	for _, ev := range past {
 		if req.matches(ev) {
 			m.past = append(m.past, ev)

@@ -14,6 +14,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 // The bodies of GET /miniswarm/tasks/{id}/explain and GET /miniswarm/services/{id}/explain.
@@ -34,7 +36,7 @@ type (
 	FieldChange    = dryrun.FieldChange
 )
 
-func (s *Server) explainTask(c Control, w http.ResponseWriter, r *http.Request) error {
+func explainTask(c Control, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
@@ -104,11 +106,11 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error
 		if spec.Name == "" {
 			spec.Name = randomName()
 		}
-		if err := specs.Normalize(spec, apiVersion(r)); err != nil {
+		if err := specs.Normalize(spec, apiversion.Of(r)); err != nil {
 			return err
 		}
 	}
-	images, cancel := context.WithTimeout(r.Context(), registryTimeout)
+	images, cancel := context.WithTimeout(r.Context(), localengine.RegistryTimeout)
 	defer cancel()
 	for _, svc := range req.Services {
 		if svc.Rollback {

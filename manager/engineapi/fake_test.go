@@ -25,6 +25,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/backup"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -452,7 +453,7 @@ func newFakeEngine(t *testing.T) *fakeEngine {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.server = &httptest.Server{Listener: l, Config: &http.Server{Handler: e.unlessFrozen(stripAPIVersion(e.mux()))}}
+	e.server = &httptest.Server{Listener: l, Config: &http.Server{Handler: e.unlessFrozen(apiversion.Strip(e.mux()))}}
 	e.server.Start()
 	t.Cleanup(e.server.Close)
 	return e
@@ -603,7 +604,7 @@ func (e *fakeEngine) mux() http.Handler {
 	mux.HandleFunc("/echo", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		w.Header().Set("Trailer", "X-Sum")
-		_, _ = fmt.Fprintf(w, "%s %s %s", r.Method, withOriginalPath(r).URL.RequestURI(), body)
+		_, _ = fmt.Fprintf(w, "%s %s %s", r.Method, apiversion.Restore(r).URL.RequestURI(), body)
 		w.Header().Set("X-Sum", fmt.Sprint(len(body)))
 	})
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
@@ -703,7 +704,7 @@ func (w *world) serve(enginePath string) {
 func (w *world) inBubble(t *testing.T) *world {
 	direct := *w
 	direct.t, direct.http = t, directClient(w.api.Socket())
-	w.api.engine.http = directClient(w.engine.server.Config.Handler)
+	w.api.engine.Client = directClient(w.engine.server.Config.Handler)
 	return &direct
 }
 

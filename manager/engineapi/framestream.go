@@ -32,7 +32,7 @@ const (
 )
 
 // streamFrames answers with a recording that ends with the leader's term.
-func (s *Server) streamFrames(c Control, w http.ResponseWriter, r *http.Request) error {
+func streamFrames(c Control, w http.ResponseWriter, r *http.Request) error {
 	if leader, ok := c.(leaderControl); ok {
 		c = leader.Control
 	}

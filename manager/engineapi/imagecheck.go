@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 const (
@@ -75,7 +76,7 @@ func (s *Server) refuseMissingImage(ctx context.Context, c Control, image, auth 
 	}
 	ctx, cancel := context.WithTimeout(ctx, imageCheckTimeout)
 	defer cancel()
-	_, err := s.imageDigest(ctx, tagged, auth)
+	_, err := s.engine.ImageDigest(ctx, tagged, auth)
 	if !isUnknownManifest(err) || !s.allNodesLack(ctx, c, image) {
 		return nil
 	}
@@ -111,7 +112,7 @@ func (s *Server) allNodesLack(ctx context.Context, c Control, image string) bool
 			}
 			defer resp.Body.Close()
 			var answer struct{ Missing bool }
-			if err := decodeAnswer(resp, &answer); err != nil || answer.Missing {
+			if err := localengine.DecodeAnswer(resp, &answer); err != nil || answer.Missing {
 				return err
 			}
 			return errors.New("the node has the image")

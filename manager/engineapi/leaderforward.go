@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
@@ -193,15 +194,15 @@ func (s *Server) forward(c Control, id, addr string, w http.ResponseWriter, r *h
 			if resp.StatusCode == http.StatusMisdirectedRequest {
 				return errMisdirected
 			}
-			closeAfterAnswer(resp.Header, resp.Request)
+			httpapi.CloseAfterAnswer(resp.Header, resp.Request)
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, out *http.Request, err error) {
-			closeAfterAnswer(w.Header(), out)
+			httpapi.CloseAfterAnswer(w.Header(), out)
 			failed = s.forwardError(ctx, r, addr, err)
 		},
 	}
-	proxy.ServeHTTP(w, withOriginalPath(r).WithContext(ctx))
+	proxy.ServeHTTP(w, apiversion.Restore(r).WithContext(ctx))
 	return failed
 }
 

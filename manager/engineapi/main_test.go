@@ -4,11 +4,16 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 func TestMain(m *testing.M) {
 	// A fake engine on a busy machine must not be taken for one that hangs. Tests of these limits use virtual time.
-	pingTimeout, engineTimeout, mergeTimeout = 30*pingTimeout, 30*engineTimeout, 30*mergeTimeout
+	localengine.PingTimeout *= 30
+	localengine.ShortTimeout *= 30
+	localengine.GetTimeout *= 30
+	mergeTimeout *= 30
 	// Streams, forwarded requests and watches must end with their clients.
 	goleak.VerifyTestMain(m)
 }

@@ -2,11 +2,9 @@ package engineapi
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 // engineOwnNetworks are the names of the networks that every engine has.
@@ -61,36 +60,26 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 				"leave out --ipv4=false", req.Name)
 		}
 		// Containers refer to the networks of the engine and of the cluster by name: the names must differ.
-		if s.engineHasNetwork(r.Context(), req.Name) {
+		if s.engine.HasNetwork(r.Context(), req.Name) {
 			return specs.NetworkExists(req.Name)
 		}
-		s.onLeader(s.createNetwork).ServeHTTP(w, withBody(r, body))
+		s.onLeader(createNetwork).ServeHTTP(w, withBody(r, body))
 		return nil
 	}
 	if snap := s.snapshot(r.Context()); snap != nil && snap.NetworkNamed(req.Name) != nil {
 		return specs.NetworkExists(req.Name)
 	}
-	answer := newBufferedAnswer()
-	s.toEngine(answer, withBody(r, body))
+	answer := httpapi.NewBufferedAnswer()
+	s.engine.ServeHTTP(answer, withBody(r, body))
 	// The engine leaves drivers with global scope to its own swarm, which it does not have.
-	if notManager == nil && strings.Contains(answer.message(), "This node is not a swarm manager") {
+	if notManager == nil && strings.Contains(answer.Message(), "This node is not a swarm manager") {
 		return httpapi.InvalidArgumentf("plugin %s of type NetworkDriver is not supported in swarm mode", req.Driver)
 	}
-	answer.sendTo(w)
+	answer.SendTo(w)
 	return nil
 }
 
-// engineHasNetwork reports whether the engine has a network of that name that is not part of a cluster network.
-func (s *Server) engineHasNetwork(ctx context.Context, name string) bool {
-	var list []network.Inspect
-	if err := s.engineNetworks(ctx, "name", "^"+regexp.QuoteMeta(name)+"$", &list); err != nil {
-		return false
-	}
-	return slices.ContainsFunc(list,
-		func(n network.Inspect) bool { return n.Name == name && n.Labels[labelNetworkID] == "" })
-}
-
-func (s *Server) createNetwork(c Control, w http.ResponseWriter, r *http.Request) error {
+func createNetwork(c Control, w http.ResponseWriter, r *http.Request) error {
 	var req network.CreateRequest
 	if err := httpapi.ReadJSON(r, &req); err != nil {
 		return err
@@ -123,12 +112,12 @@ func (s *Server) createNetwork(c Control, w http.ResponseWriter, r *http.Request
 func (s *Server) removeAnyNetwork(w http.ResponseWriter, r *http.Request) error {
 	ref := r.PathValue("id")
 	if snap := s.snapshot(r.Context()); snap != nil && len(snap.Matches(cluster.KindNetwork, ref)) > 0 {
-		s.onLeader(s.removeNetwork).ServeHTTP(w, r)
+		s.onLeader(removeNetwork).ServeHTTP(w, r)
 		return nil
 	}
 	var n network.Inspect
-	err := s.engine.get(r.Context(), "/networks/"+url.PathEscape(ref), nil, &n)
-	if name := n.Labels[labelNetworkName]; err == nil && name != "" {
+	err := s.engine.Get(r.Context(), "/networks/"+url.PathEscape(ref), nil, &n)
+	if name := n.Labels[localengine.LabelNetworkName]; err == nil && name != "" {
 		if _, err := s.cfg.Local.Control(); err != nil {
 			return err
 		}
@@ -136,11 +125,10 @@ func (s *Server) removeAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 			"network %s is this node's copy of the cluster network %[2]s and cannot be removed separately; "+
 				"to remove the network from all nodes, run 'miniswarm network rm %[2]s'", ref, name)
 	}
-	s.toEngine(w, r)
-	return nil
+	return s.engine.Pass(w, r)
 }
 
-func (s *Server) removeNetwork(c Control, w http.ResponseWriter, r *http.Request) error {
+func removeNetwork(c Control, w http.ResponseWriter, r *http.Request) error {
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		n, err := objects.Find[*cluster.Network](snap, cluster.KindNetwork, r.PathValue("id"))
 		if err != nil {
@@ -246,16 +234,16 @@ func (s *Server) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	var local []network.Inspect
-	if err := s.engine.get(r.Context(), "/networks", nil, &local); err != nil {
+	if err := s.engine.Get(r.Context(), "/networks", nil, &local); err != nil {
 		return err
 	}
 	for _, n := range local {
 		if slices.Contains(engineOwnNetworks, n.Name) || n.Scope == specs.ScopeSwarm || n.ConfigOnly ||
-			n.Labels[labelNetworkID] != "" ||
+			n.Labels[localengine.LabelNetworkID] != "" ||
 			!matches(n.Created, n.Labels) {
 			continue
 		}
-		resp, err := s.engine.open(r.Context(), http.MethodDelete, "/networks/"+url.PathEscape(n.ID), nil, nil)
+		resp, err := s.engine.Open(r.Context(), http.MethodDelete, "/networks/"+url.PathEscape(n.ID), nil, nil)
 		if err != nil {
 			return err
 		}

@@ -16,16 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/dualstack"
-)
-
-// For each network of the cluster that a node uses, the agent creates a network in the node's engine: the local part.
-// These labels, which package agent/docker sets, mark the local parts. Clients see the cluster's network in their
-// place.
-const (
-	labelNetworkID   = "miniswarm.network.id"
-	labelNetworkName = "miniswarm.network.name"
-	// labelNodeLocal marks the local part of a network that is not an overlay network.
-	labelNodeLocal = "miniswarm.local.node.id"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 // clientNetwork returns a network of the cluster as clients see it.
@@ -122,18 +114,18 @@ func (s *Server) listNetworks(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	var local []json.RawMessage
-	ctx, cancel := context.WithTimeout(r.Context(), engineTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), localengine.ShortTimeout)
 	defer cancel()
-	err = s.engine.get(ctx, versionedPath(r, "/networks"), r.URL.Query(), &local)
-	if err != nil && (ours == nil || !isUnreachable(err)) {
+	err = s.engine.Get(ctx, apiversion.Path(r, "/networks"), r.URL.Query(), &local)
+	if err != nil && (ours == nil || !localengine.IsUnreachable(err)) {
 		return err // without the engine, the cluster's networks are still listed
 	}
 	for _, raw := range local {
 		var n struct{ Labels map[string]string }
 		if err := json.Unmarshal(raw, &n); err != nil {
-			return unreadableAnswer(err)
+			return localengine.UnreadableAnswer(err)
 		}
-		if _, isPart := n.Labels[labelNetworkID]; !isPart {
+		if _, isPart := n.Labels[localengine.LabelNetworkID]; !isPart {
 			out = append(out, raw)
 		}
 	}
@@ -153,8 +145,8 @@ func (s *Server) clusterNetworks(r *http.Request) (nets []network.Inspect, used 
 		}
 		return nets, networksInUse(snap), nil
 	}
-	parts, err := s.localParts(r.Context())
-	if err != nil && !isUnreachable(err) {
+	parts, err := s.engine.LocalParts(r.Context())
+	if err != nil && !localengine.IsUnreachable(err) {
 		return nil, nil, err
 	}
 	used = map[string]bool{}
@@ -163,29 +155,6 @@ func (s *Server) clusterNetworks(r *http.Request) (nets []network.Inspect, used 
 		nets = append(nets, n)
 	}
 	return nets, used, nil
-}
-
-// localParts returns the cluster's networks of which this node has a local part, as far as the engine knows them.
-func (s *Server) localParts(ctx context.Context) ([]network.Inspect, error) {
-	var list []network.Inspect
-	if err := s.engineNetworks(ctx, "label", labelNetworkID, &list); err != nil {
-		return nil, err
-	}
-	for i := range list {
-		n := &list[i]
-		n.Name, n.ID = n.Labels[labelNetworkName], n.Labels[labelNetworkID]
-		n.Scope, n.Driver, n.Labels = specs.ScopeSwarm, driverOf(*n), map[string]string{}
-	}
-	return list, nil
-}
-
-// engineNetworks reads the engine's networks that pass a filter into list.
-func (s *Server) engineNetworks(ctx context.Context, key, value string, list any) error {
-	f, err := filters.ToJSON(filters.NewArgs(filters.Arg(key, value)))
-	if err != nil {
-		return err
-	}
-	return s.engine.get(ctx, "/networks", url.Values{"filters": {f}}, list)
 }
 
 // networksInUse returns the ids of the networks that services or tasks use.
@@ -263,8 +232,7 @@ func (s *Server) inspectNetwork(w http.ResponseWriter, r *http.Request) error {
 	if scope == specs.ScopeSwarm {
 		return networkNotFound(ref)
 	}
-	s.toEngine(w, r)
-	return nil
+	return s.engine.Pass(w, r)
 }
 
 // namesID reports whether ref is the id, or at least as much of it as lists show. A shorter text may be the name of
@@ -280,8 +248,8 @@ func networkNotFound(ref string) error {
 func (s *Server) findClusterNetwork(ctx context.Context, ref, scope string, verbose bool) (*network.Inspect, error) {
 	snap := s.snapshot(ctx)
 	if snap == nil {
-		parts, err := s.localParts(ctx)
-		if err != nil && !isUnreachable(err) {
+		parts, err := s.engine.LocalParts(ctx)
+		if err != nil && !localengine.IsUnreachable(err) {
 			return nil, err
 		}
 		for i := range parts {
@@ -321,12 +289,12 @@ func (s *Server) findClusterNetwork(ctx context.Context, ref, scope string, verb
 // addContainers adds the containers that this node's engine has on the network. Errors of the engine are ignored.
 func (s *Server) addContainers(ctx context.Context, n *network.Inspect) {
 	var parts []struct{ ID string }
-	if err := s.engineNetworks(ctx, "label", labelNetworkID+"="+n.ID, &parts); err != nil {
+	if err := s.engine.Networks(ctx, "label", localengine.LabelNetworkID+"="+n.ID, &parts); err != nil {
 		return
 	}
 	for _, part := range parts {
 		var full network.Inspect
-		if err := s.engine.get(ctx, "/networks/"+url.PathEscape(part.ID), nil, &full); err == nil &&
+		if err := s.engine.Get(ctx, "/networks/"+url.PathEscape(part.ID), nil, &full); err == nil &&
 			full.Containers != nil {
 			if n.Containers == nil {
 				n.Containers = map[string]network.EndpointResource{}

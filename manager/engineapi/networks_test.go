@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 func networkNamed(name string, labels map[string]string) network.Inspect {
@@ -24,7 +25,9 @@ func networkNamed(name string, labels map[string]string) network.Inspect {
 
 // standIn is the engine's network for a network of the cluster: its local part.
 func standIn(id, name string) network.Inspect {
-	n := networkNamed(name, map[string]string{labelNetworkID: id, labelNetworkName: name, "miniswarm.node.id": "node1"})
+	n := networkNamed(name, map[string]string{
+		localengine.LabelNetworkID: id, localengine.LabelNetworkName: name, "miniswarm.node.id": "node1",
+	})
 	n.Containers = map[string]network.EndpointResource{"c1": {Name: "web.1.x", IPv4Address: "10.0.1.3/24"}}
 	return n
 }
@@ -293,7 +296,7 @@ func TestPruneKeepsLocalPartsOfClusterNetworks(t *testing.T) {
 		t.Errorf("left: %s", got)
 	}
 	if !slices.ContainsFunc(w.engine.networks,
-		func(n network.Inspect) bool { return n.Labels[labelNetworkID] == "ingressnet" }) {
+		func(n network.Inspect) bool { return n.Labels[localengine.LabelNetworkID] == "ingressnet" }) {
 		t.Error("the engine's part of the ingress network is gone")
 	}
 	w.refused("POST", "/networks/prune?"+filtersOf("colour", "red"), nil, 400, "invalid filter 'colour'")

@@ -45,7 +45,7 @@ func clientNode(c Control, n *cluster.Node) swarm.Node {
 	return out
 }
 
-func (s *Server) listNodes(c Control, w http.ResponseWriter, r *http.Request) error {
+func listNodes(c Control, w http.ResponseWriter, r *http.Request) error {
 	args, err := readFilters(r, "name", "id", "label", "node.label", "role", "membership")
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (s *Server) listNodes(c Control, w http.ResponseWriter, r *http.Request) er
 }
 
 // listResources answers with what is reserved and free on each node.
-func (s *Server) listResources(c Control, w http.ResponseWriter, r *http.Request) error {
+func listResources(c Control, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func matchesNode(args filters.Args, n *cluster.Node) bool {
 		matchesWord(args, "membership", "accepted")
 }
 
-func (s *Server) inspectNode(c Control, w http.ResponseWriter, r *http.Request) error {
+func inspectNode(c Control, w http.ResponseWriter, r *http.Request) error {
 	_, n, err := readObject[*cluster.Node](r.Context(), c, cluster.KindNode, r.PathValue("id"))
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (s *Server) inspectNode(c Control, w http.ResponseWriter, r *http.Request) 
 	return nil
 }
 
-func (s *Server) updateNode(c Control, w http.ResponseWriter, r *http.Request) error {
+func updateNode(c Control, w http.ResponseWriter, r *http.Request) error {
 	var spec swarm.NodeSpec
 	if err := httpapi.ReadJSON(r, &spec); err != nil {
 		return err
@@ -169,7 +169,7 @@ func validateNode(spec swarm.NodeSpec) error {
 	return nil
 }
 
-func (s *Server) removeNode(c Control, w http.ResponseWriter, r *http.Request) error {
+func removeNode(c Control, w http.ResponseWriter, r *http.Request) error {
 	force := httpapi.Flag(r, "force")
 	now := time.Now()
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {

@@ -10,40 +10,40 @@ import (
 // requests to the engine.
 func (s *Server) addRoutes() {
 	for pattern, e := range map[string]endpoint{
-		"GET /swarm":           s.inspectSwarm,
+		"GET /swarm":           inspectSwarm,
 		"POST /swarm/update":   s.updateSwarm,
-		"GET /swarm/unlockkey": s.unlockKey,
+		"GET /swarm/unlockkey": unlockKey,
 
-		"GET /nodes":              s.listNodes,
-		"GET /nodes/{id}":         s.inspectNode,
-		"DELETE /nodes/{id}":      s.removeNode,
-		"POST /nodes/{id}/update": s.updateNode,
+		"GET /nodes":              listNodes,
+		"GET /nodes/{id}":         inspectNode,
+		"DELETE /nodes/{id}":      removeNode,
+		"POST /nodes/{id}/update": updateNode,
 
-		"GET /miniswarm/resources":   s.listResources,
+		"GET /miniswarm/resources":   listResources,
 		"POST /miniswarm/plan/nodes": asDryRun(s.dryRunNodes),
 
-		"GET /services":              s.listServices,
+		"GET /services":              listServices,
 		"POST /services/create":      s.createService,
-		"GET /services/{id}":         s.inspectService,
+		"GET /services/{id}":         inspectService,
 		"POST /services/{id}/update": s.updateService,
-		"DELETE /services/{id}":      s.removeService,
+		"DELETE /services/{id}":      removeService,
 
-		"GET /tasks":      s.listTasks,
-		"GET /tasks/{id}": s.inspectTask,
+		"GET /tasks":      listTasks,
+		"GET /tasks/{id}": inspectTask,
 
-		"GET /secrets":              s.listSecrets,
-		"POST /secrets/create":      s.createSecret,
-		"GET /secrets/{id}":         s.inspectSecret,
-		"POST /secrets/{id}/update": s.updateSecret,
-		"DELETE /secrets/{id}":      s.removeSecret,
+		"GET /secrets":              listSecrets,
+		"POST /secrets/create":      createSecret,
+		"GET /secrets/{id}":         inspectSecret,
+		"POST /secrets/{id}/update": updateSecret,
+		"DELETE /secrets/{id}":      removeSecret,
 
-		"GET /configs":              s.listConfigs,
-		"POST /configs/create":      s.createConfig,
-		"GET /configs/{id}":         s.inspectConfig,
-		"POST /configs/{id}/update": s.updateConfig,
-		"DELETE /configs/{id}":      s.removeConfig,
+		"GET /configs":              listConfigs,
+		"POST /configs/create":      createConfig,
+		"GET /configs/{id}":         inspectConfig,
+		"POST /configs/{id}/update": updateConfig,
+		"DELETE /configs/{id}":      removeConfig,
 
-		"GET /miniswarm/tasks/{id}/explain":    s.explainTask,
+		"GET /miniswarm/tasks/{id}/explain":    explainTask,
 		"GET /miniswarm/services/{id}/explain": s.explainService,
 		"GET /miniswarm/images/check":          s.checkImage,
 		"POST /miniswarm/rebalance":            s.rebalance,
@@ -60,19 +60,19 @@ func (s *Server) addRoutes() {
 	s.handleBoth("GET /miniswarm/services/{id}/logs", handler(s.serviceLogs))
 	s.handleBoth("GET /miniswarm/tasks/{id}/logs", handler(s.taskLogs))
 	s.handleBoth("/miniswarm/tasks/{id}/engine/{rest...}", handler(s.taskEngine))
-	s.swarm.Handle("GET /miniswarm/tasks/{id}/log", s.onLeaderWithoutLimit(s.relayTaskLog))
+	s.swarm.Handle("GET /miniswarm/tasks/{id}/log", s.onLeaderWithoutLimit(relayTaskLog))
 	s.addNodePages()
-	s.handleBoth("GET /miniswarm/record", s.onLeaderWithoutLimit(s.streamFrames))
+	s.handleBoth("GET /miniswarm/record", s.onLeaderWithoutLimit(streamFrames))
 	// The socket's handlers for networks decide whether a network is the cluster's, and then send the request here.
-	s.swarm.Handle("POST /networks/create", s.onLeader(s.createNetwork))
-	s.swarm.Handle("DELETE /networks/{id}", s.onLeader(s.removeNetwork))
+	s.swarm.Handle("POST /networks/create", s.onLeader(createNetwork))
+	s.swarm.Handle("DELETE /networks/{id}", s.onLeader(removeNetwork))
 	for pattern, h := range map[string]handler{
 		"GET /_ping":   s.ping,
 		"GET /info":    s.info,
 		"GET /version": s.version,
 		"GET /events":  s.streamEvents,
 
-		"GET /distribution/": s.inspectDistribution,
+		"GET /distribution/": s.engine.InspectDistribution,
 
 		"POST /swarm/init":   s.initSwarm,
 		"POST /swarm/join":   s.joinSwarm,
@@ -91,19 +91,19 @@ func (s *Server) addRoutes() {
 		"DELETE /networks/{id}": s.removeAnyNetwork,
 		"POST /networks/prune":  s.pruneNetworks,
 
-		"GET /containers/json":           s.listContainers,
-		"GET /containers/{id}/json":      s.inspectContainer,
+		"GET /containers/json":           s.engine.ListContainers,
+		"GET /containers/{id}/json":      s.engine.InspectContainer,
 		"POST /containers/create":        s.createContainer,
 		"POST /networks/{id}/connect":    s.connectContainer,
 		"POST /networks/{id}/disconnect": s.afterDetach(s.disconnectContainer),
-		"DELETE /containers/{id}":        s.afterDetach(s.passToEngine),
-		"POST /containers/prune":         s.afterDetach(s.passToEngine),
+		"DELETE /containers/{id}":        s.afterDetach(s.engine.Pass),
+		"POST /containers/prune":         s.afterDetach(s.engine.Pass),
 
 		"/miniswarm/": notFoundPage,
 	} {
 		s.socket.Handle(pattern, h)
 	}
-	s.socket.Handle("/", handler(s.passToEngine))
+	s.socket.Handle("/", s.engine)
 	s.swarm.Handle("/", handler(notFoundPage))
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
@@ -69,7 +70,7 @@ func TestAnswersWithoutEngine(t *testing.T) {
 		t.Errorf("passed through: %d %s", a.status, a.body)
 	}
 	if a := w.do("HEAD", "/_ping", nil); a.status != http.StatusOK || a.header.Get("Swarm") != "active/manager" ||
-		a.header.Get("Api-Version") != fallbackAPIVersion {
+		a.header.Get("Api-Version") != apiversion.Fallback {
 		t.Errorf("ping: %d %v", a.status, a.header)
 	}
 	info := must[struct {

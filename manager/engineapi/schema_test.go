@@ -18,6 +18,8 @@ import (
 	"github.com/go-openapi/spec"
 	"github.com/go-openapi/strfmt"
 	"github.com/go-openapi/validate"
+
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
 // apiDocument is the OpenAPI document of the Engine API, which is part of the module of Docker's client.
@@ -81,7 +83,7 @@ func checkAnswer(method, path string, a answer) error {
 	if err != nil {
 		return err
 	}
-	plain := versionPrefix.ReplaceAllString(u.Path, "/")
+	plain := apiversion.Prefix.ReplaceAllString(u.Path, "/")
 	segments := strings.Split(strings.TrimPrefix(plain, "/"), "/")
 	if method == http.MethodHead || !slices.Contains(swarmPaths, segments[0]) ||
 		!strings.HasPrefix(a.header.Get("Content-Type"), "application/json") {

@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
 // The functions of this file are for secrets and configs alike.
@@ -22,7 +23,7 @@ import (
 var secretOrConfigName = regexp.MustCompile(`^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$`)
 
 func validateSecretOrConfig(r *http.Request, k cluster.Kind, name string, templating *swarm.Driver) error {
-	if v := apiVersion(r); templating != nil && versions.LessThan(v, "1.37") {
+	if v := apiversion.Of(r); templating != nil && versions.LessThan(v, "1.37") {
 		return httpapi.Errorf(http.StatusBadRequest, "%s templating is not supported on the specified API version: %s",
 			k, v)
 	}

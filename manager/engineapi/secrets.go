@@ -14,7 +14,7 @@ import (
 // maxSecret is Swarm's limit. The data must be smaller.
 const maxSecret = 512000
 
-func (s *Server) listSecrets(c Control, w http.ResponseWriter, r *http.Request) error {
+func listSecrets(c Control, w http.ResponseWriter, r *http.Request) error {
 	args, err := readFilters(r, "names", "name", "id", "label")
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func (s *Server) listSecrets(c Control, w http.ResponseWriter, r *http.Request) 
 	return nil
 }
 
-func (s *Server) inspectSecret(c Control, w http.ResponseWriter, r *http.Request) error {
+func inspectSecret(c Control, w http.ResponseWriter, r *http.Request) error {
 	_, o, err := readObject[*cluster.Secret](r.Context(), c, cluster.KindSecret, r.PathValue("id"))
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (s *Server) inspectSecret(c Control, w http.ResponseWriter, r *http.Request
 	return nil
 }
 
-func (s *Server) createSecret(c Control, w http.ResponseWriter, r *http.Request) error {
+func createSecret(c Control, w http.ResponseWriter, r *http.Request) error {
 	var spec swarm.SecretSpec
 	if err := httpapi.ReadJSON(r, &spec); err != nil {
 		return err
@@ -74,7 +74,7 @@ func validateSecret(r *http.Request, spec swarm.SecretSpec) error {
 	return nil
 }
 
-func (s *Server) updateSecret(c Control, w http.ResponseWriter, r *http.Request) error {
+func updateSecret(c Control, w http.ResponseWriter, r *http.Request) error {
 	var spec swarm.SecretSpec
 	if err := httpapi.ReadJSON(r, &spec); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (s *Server) updateSecret(c Control, w http.ResponseWriter, r *http.Request)
 	})
 }
 
-func (s *Server) removeSecret(c Control, w http.ResponseWriter, r *http.Request) error {
+func removeSecret(c Control, w http.ResponseWriter, r *http.Request) error {
 	return removeSecretOrConfig[*cluster.Secret](c, w, r, cluster.KindSecret, usesSecret)
 }
 

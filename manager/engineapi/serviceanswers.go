@@ -1,7 +1,9 @@
 package engineapi
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"regexp"
 
@@ -26,22 +28,52 @@ func (s *Server) completeServiceAnswers(next http.Handler) handler {
 		if err != nil {
 			return err
 		}
-		answer := newBufferedAnswer()
+		answer := httpapi.NewBufferedAnswer()
 		next.ServeHTTP(answer, withBody(r, body))
-		if m := unknownNetwork.FindStringSubmatch(answer.message()); m != nil && s.engineHasNetwork(r.Context(), m[1]) {
+		m := unknownNetwork.FindStringSubmatch(answer.Message())
+		if m != nil && s.engine.HasNetwork(r.Context(), m[1]) {
 			return s.explainUnknownNetwork(r.Context(), &specs.UnknownNetworkError{Name: m[1]})
 		}
 		var fields jsonObject
 		more := newerFieldWarnings(body)
-		if len(more) == 0 || answer.status >= http.StatusMultipleChoices ||
-			json.Unmarshal(answer.body.Bytes(), &fields) != nil {
-			answer.sendTo(w)
+		if len(more) == 0 || answer.Status >= http.StatusMultipleChoices ||
+			json.Unmarshal(answer.Body.Bytes(), &fields) != nil {
+			answer.SendTo(w)
 			return nil
 		}
 		var warnings []string
 		_ = fields.read("Warnings", &warnings)
 		fields.set("Warnings", append(warnings, more...))
-		httpapi.WriteJSON(w, answer.status, fields)
+		httpapi.WriteJSON(w, answer.Status, fields)
 		return nil
 	}
+}
+
+// explainUnknownNetwork replaces the error about an unknown network by Docker's text for a network that only the engine
+// has.
+func (s *Server) explainUnknownNetwork(ctx context.Context, err error) error {
+	unknown, ok := errors.AsType[*specs.UnknownNetworkError](err)
+	if ok && s.engine.HasNetwork(ctx, unknown.Name) {
+		return httpapi.Errorf(http.StatusForbidden, "The network %s cannot be used with services. "+
+			"Only networks scoped to the swarm can be used, such as those created with the overlay driver.",
+			unknown.Name)
+	}
+	return err
+}
+
+// newerFieldWarnings names the fields of a service's specification that came after apiversion.Max.
+func newerFieldWarnings(body []byte) (warnings []string) {
+	var spec jsonObject
+	_ = json.Unmarshal(body, &spec) // the endpoint refuses invalid JSON
+	resources := spec.object("TaskTemplate").object("Resources")
+	for _, field := range []struct{ name, flag string }{
+		{"SwapBytes", "--memory-swap"}, {"MemorySwappiness", "--memory-swappiness"},
+	} {
+		var value any
+		if resources.read(field.name, &value) == nil && value != nil {
+			warnings = append(warnings,
+				field.name+" is ignored: miniswarm does not support "+field.flag+" for services")
+		}
+	}
+	return warnings
 }

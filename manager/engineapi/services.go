@@ -14,11 +14,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
 const headerRegistryAuth = "X-Registry-Auth"
 
-func (s *Server) listServices(c Control, w http.ResponseWriter, r *http.Request) error {
+func listServices(c Control, w http.ResponseWriter, r *http.Request) error {
 	args, err := readFilters(r, "name", "id", "label", "mode", "runtime")
 	if err != nil {
 		return err
@@ -80,7 +81,7 @@ func serviceStatus(snap *cluster.Snapshot, svc *cluster.Service) *swarm.ServiceS
 	return st
 }
 
-func (s *Server) inspectService(c Control, w http.ResponseWriter, r *http.Request) error {
+func inspectService(c Control, w http.ResponseWriter, r *http.Request) error {
 	defaults, err := httpapi.Bool(r, "insertDefaults")
 	if err != nil {
 		return err
@@ -105,7 +106,7 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 	if spec.Name == "" {
 		spec.Name = randomName()
 	}
-	if err := specs.Normalize(&spec, apiVersion(r)); err != nil {
+	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
 	}
 	warnings := append(s.pinImage(r, &spec, nil), specs.Warnings(spec)...)
@@ -172,7 +173,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		creds.From != swarm.RegistryAuthFromPreviousSpec {
 		return httpapi.Errorf(http.StatusBadRequest, "invalid registryAuthFrom '%s'", creds.From)
 	}
-	if err := specs.Normalize(&spec, apiVersion(r)); err != nil {
+	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
 	}
 	var warnings, widened []string
@@ -232,7 +233,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	return nil
 }
 
-func (s *Server) removeService(c Control, w http.ResponseWriter, r *http.Request) error {
+func removeService(c Control, w http.ResponseWriter, r *http.Request) error {
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		svc, err := objects.Find[*cluster.Service](snap, cluster.KindService, r.PathValue("id"))
 		if err != nil {

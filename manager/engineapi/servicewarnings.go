@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 const (
@@ -105,6 +106,6 @@ func askForWarnings(
 		return nil, err
 	}
 	defer resp.Body.Close()
-	err = decodeAnswer(resp, &messages)
+	err = localengine.DecodeAnswer(resp, &messages)
 	return messages, err
 }

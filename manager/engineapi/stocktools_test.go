@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/enginemock"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 func TestInitAndJoinRequestsOfLibraries(t *testing.T) {
@@ -70,7 +71,8 @@ func TestContainersAndEventsNameTheClustersNetworks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.api = nil // the containers below have few of the fields of the API document
-	w.engine.add(networkNamed("front", map[string]string{labelNetworkID: "frontnet", labelNetworkName: "front"}))
+	w.engine.add(networkNamed("front",
+		map[string]string{localengine.LabelNetworkID: "frontnet", localengine.LabelNetworkName: "front"}))
 	const (
 		task = `{"Labels":{"com.docker.swarm.task.id":"t"},"Networks":{"front":{"NetworkID":"engfront"}}}`
 		own  = `{"Command":"\"NetworkID\":\"engfront\"","Networks":{"bridge":{"NetworkID":"engbridge"}}}`

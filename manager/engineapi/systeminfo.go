@@ -12,23 +12,16 @@ import (
 
 	"github.com/docker/docker/api/types"
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/api/types/versions"
 
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 // These are variables so that tests can wait longer on a busy machine.
-var (
-	// mergeTimeout is how long an answer that merges two sources waits for the managers or the engine. One source is
-	// better than no answer.
-	mergeTimeout = 5 * time.Second
-	// pingTimeout and engineTimeout are how long clients wait for an engine that hangs. Clients send a ping before
-	// everything else, and often ask for /info next.
-	pingTimeout   = time.Second
-	engineTimeout = 2 * time.Second
-)
-
-// fallbackAPIVersion is announced until the engine has answered for the first time.
-const fallbackAPIVersion = "1.41"
+// mergeTimeout is how long an answer that merges two sources waits for the managers. One source is better than none.
+var mergeTimeout = 5 * time.Second
 
 const twoManagersWarning = `WARNING: Running Swarm in a two-manager configuration. This configuration provides
          no fault tolerance, and poses a high risk to lose control over the cluster.
@@ -39,7 +32,7 @@ const twoManagersWarning = `WARNING: Running Swarm in a two-manager configuratio
 // cluster may still be usable.
 func (s *Server) ping(w http.ResponseWriter, r *http.Request) error {
 	h := w.Header()
-	if fromEngine, err := s.engine.ping(r.Context()); err == nil && fromEngine.Get("Builder-Version") != "" {
+	if fromEngine, err := s.engine.Ping(r.Context()); err == nil && fromEngine.Get("Builder-Version") != "" {
 		h.Set("Builder-Version", fromEngine.Get("Builder-Version"))
 	}
 	h.Set("Swarm", s.swarmState())
@@ -73,7 +66,7 @@ func (s *Server) swarmState() string {
 func (s *Server) info(w http.ResponseWriter, r *http.Request) error {
 	sw := s.swarmInfo(w, r)
 	var warnings []string
-	answer, age, err := s.engine.getCached(r.Context(), versionedPath(r, "/info"))
+	answer, age, err := s.engine.GetCached(r.Context(), apiversion.Path(r, "/info"))
 	_ = json.Unmarshal(answer["Warnings"], &warnings) // fails if the engine has no warnings
 	if err != nil {
 		warning := "WARNING: " + err.Error()
@@ -161,13 +154,13 @@ func (s *Server) swarmInfo(w http.ResponseWriter, r *http.Request) swarm.Info {
 // version answers with the engine's /version, to which it adds miniswarm as a component.
 func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 	var components []json.RawMessage
-	answer, _, err := s.engine.getCached(r.Context(), versionedPath(r, "/version"))
+	answer, _, err := s.engine.GetCached(r.Context(), apiversion.Path(r, "/version"))
 	if err != nil && answer == nil {
 		answer = make(map[string]json.RawMessage)
 		for key, v := range map[string]string{
 			"Version":       s.cfg.Version,
-			"ApiVersion":    fallbackAPIVersion,
-			"MinAPIVersion": minAPIVersion,
+			"ApiVersion":    apiversion.Fallback,
+			"MinAPIVersion": apiversion.Min,
 			"Os":            runtime.GOOS,
 			"Arch":          runtime.GOARCH,
 		} {
@@ -179,7 +172,7 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 		}
 	} else if raw, ok := answer["Components"]; ok {
 		if err := json.Unmarshal(raw, &components); err != nil {
-			return unreadableAnswer(err)
+			return localengine.UnreadableAnswer(err)
 		}
 	}
 	own, err := json.Marshal(types.ComponentVersion{
@@ -198,4 +191,14 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 	announceVersions(answer)
 	httpapi.WriteJSON(w, http.StatusOK, answer)
 	return nil
+}
+
+// announceVersions replaces the engine's range of API versions in the answer of /version by the range of this API.
+func announceVersions(answer jsonObject) {
+	for field, limit := range map[string]string{"ApiVersion": apiversion.Max, "MinAPIVersion": apiversion.Min} {
+		var version string
+		if answer.read(field, &version) == nil && versions.GreaterThan(version, limit) {
+			answer.set(field, limit)
+		}
+	}
 }

@@ -37,7 +37,7 @@ func (s *Server) taskEngine(w http.ResponseWriter, r *http.Request) error {
 	case self:
 		return s.taskEngineOnLeader(c, w, r)
 	}
-	if err = s.forward(c, id, addr, w, fullDuplex(w, r)); mayRetry(err) {
+	if err = s.forward(c, id, addr, w, httpapi.FullDuplex(w, r)); mayRetry(err) {
 		return httpapi.Errorf(http.StatusServiceUnavailable,
 			"the leader changed or is unreachable; try again")
 	}
@@ -72,6 +72,6 @@ func (s *Server) taskEngineOnLeader(c Control, w http.ResponseWriter, r *http.Re
 		p.Out.URL.RawQuery = p.In.URL.RawQuery
 		p.Out.Header.Del(headerForwarded)
 	}
-	proxy.ServeHTTP(w, fullDuplex(w, r)) // the node may answer before it has read the whole body
+	proxy.ServeHTTP(w, httpapi.FullDuplex(w, r)) // the node may answer before it has read the whole body
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/logs"
 )
 
@@ -99,7 +100,7 @@ func (s *Server) streamLogs(
 	c Control, w http.ResponseWriter, r *http.Request, q logs.Query, tty bool, subject logs.Subject,
 ) {
 	contentType := types.MediaTypeRawStream
-	if !tty && !versions.LessThan(apiVersion(r), "1.42") {
+	if !tty && !versions.LessThan(apiversion.Of(r), "1.42") {
 		contentType = types.MediaTypeMultiplexedStream
 	}
 	w.Header().Set("Content-Type", contentType)
@@ -117,7 +118,7 @@ func (s *Server) streamLogs(
 }
 
 // relayTaskLog sends a task's log to another manager.
-func (s *Server) relayTaskLog(c Control, w http.ResponseWriter, r *http.Request) error {
+func relayTaskLog(c Control, w http.ResponseWriter, r *http.Request) error {
 	logs.Relay(c, w, r)
 	return nil
 }

@@ -1,4 +1,4 @@
-package engineapi
+package httpapi
 
 import (
 	"context"
@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 )
 
-// fullDuplex allows an answer while the request's body is still being read, which HTTP/1 servers do not allow by
-// default. It also tracks the body for closeAfterAnswer. Call it right before the request is passed on: servers report
+// FullDuplex allows an answer while the request's body is still being read, which HTTP/1 servers do not allow by
+// default. It also tracks the body for CloseAfterAnswer. Call it right before the request is passed on: servers report
 // an error if a handler leaves such a body unread.
-func fullDuplex(w http.ResponseWriter, r *http.Request) *http.Request {
+func FullDuplex(w http.ResponseWriter, r *http.Request) *http.Request {
 	if r.Body == nil || r.Body == http.NoBody {
 		return r
 	}
@@ -39,10 +39,10 @@ func (b *trackedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// closeAfterAnswer closes the client's connection after the answer if the request's body was not read to its end. The
+// CloseAfterAnswer closes the client's connection after the answer if the request's body was not read to its end. The
 // proxy may still be reading the body, and would otherwise read the next request. An upgraded connection has no next
 // request.
-func closeAfterAnswer(answer http.Header, request *http.Request) {
+func CloseAfterAnswer(answer http.Header, request *http.Request) {
 	b, ok := request.Context().Value(bodyKey{}).(*trackedBody)
 	if ok && !b.ended.Load() && answer.Get("Upgrade") == "" {
 		answer.Set("Connection", "close")

@@ -1,4 +1,5 @@
-package engineapi
+// Package apiversion takes the version of the Engine API off the paths of requests, and remembers it.
+package apiversion
 
 import (
 	"context"
@@ -10,12 +11,15 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 )
 
-const maxAPIVersion = specs.MaxAPIVersion
+// The versions that the server announces.
+const (
+	Min      = "1.24" // the first with swarm endpoints
+	Max      = specs.MaxAPIVersion
+	Fallback = "1.41" // until the engine has answered for the first time
+)
 
-// minAPIVersion is the first version with swarm endpoints.
-const minAPIVersion = "1.24"
-
-var versionPrefix = regexp.MustCompile(`^/v([0-9]{1,4}\.[0-9]{1,4})(/|$)`)
+// Prefix matches the version at the beginning of a path.
+var Prefix = regexp.MustCompile(`^/v([0-9]{1,4}\.[0-9]{1,4})(/|$)`)
 
 // originalKey is the context key of a request's originalPath.
 type originalKey struct{}
@@ -26,13 +30,13 @@ type originalPath struct {
 	url     *url.URL
 }
 
-// stripAPIVersion removes the API version from the path, so that each endpoint has one route, and keeps the version in
+// Strip removes the API version from the path, so that each endpoint has one route, and keeps the version in
 // the context. All versions are accepted: to refuse old clients would break more users than it protects.
-func stripAPIVersion(next http.Handler) http.Handler {
+func Strip(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		original := originalPath{url: r.URL}
 		u := *r.URL
-		if m := versionPrefix.FindStringSubmatch(u.Path); m != nil {
+		if m := Prefix.FindStringSubmatch(u.Path); m != nil {
 			original.version = m[1]
 			skip := len(m[0]) - len(m[2])
 			u.Path = "/" + strings.TrimPrefix(u.Path[skip:], "/")
@@ -46,8 +50,8 @@ func stripAPIVersion(next http.Handler) http.Handler {
 	})
 }
 
-// withOriginalPath returns the request with the path that the client sent, to pass it on to another server.
-func withOriginalPath(r *http.Request) *http.Request {
+// Restore returns the request with the path that the client sent, to pass it on to another server.
+func Restore(r *http.Request) *http.Request {
 	original, ok := r.Context().Value(originalKey{}).(originalPath)
 	if !ok {
 		return r
@@ -57,16 +61,16 @@ func withOriginalPath(r *http.Request) *http.Request {
 	return r2
 }
 
-// apiVersion returns the client's API version, or the newest one if the path has none.
-func apiVersion(r *http.Request) string {
+// Of returns the client's API version, or the newest one if the path has none.
+func Of(r *http.Request) string {
 	if original, ok := r.Context().Value(originalKey{}).(originalPath); ok && original.version != "" {
 		return original.version
 	}
-	return maxAPIVersion
+	return Max
 }
 
-// versionedPath adds the client's API version to a path, for requests to the engine on behalf of the client.
-func versionedPath(r *http.Request, path string) string {
+// Path adds the client's API version to a path, for requests to the engine on behalf of the client.
+func Path(r *http.Request, path string) string {
 	if original, ok := r.Context().Value(originalKey{}).(originalPath); ok && original.version != "" {
 		return "/v" + original.version + path
 	}

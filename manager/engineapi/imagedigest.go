@@ -2,85 +2,17 @@ package engineapi
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"io"
 	"net/http"
-	"net/url"
 	"strings"
-	"time"
 
 	"github.com/distribution/reference"
-	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
-
-// explainUnknownNetwork replaces the error about an unknown network by Docker's text for a network that only the engine
-// has.
-func (s *Server) explainUnknownNetwork(ctx context.Context, err error) error {
-	unknown, ok := errors.AsType[*specs.UnknownNetworkError](err)
-	if ok && s.engineHasNetwork(ctx, unknown.Name) {
-		return httpapi.Errorf(http.StatusForbidden, "The network %s cannot be used with services. "+
-			"Only networks scoped to the swarm can be used, such as those created with the overlay driver.",
-			unknown.Name)
-	}
-	return err
-}
-
-// registryTimeout is how long clients wait for a registry. The engine itself may try for 25 s: it has two protocols to
-// try. After the timeout only the image's digest is missing.
-const registryTimeout = 10 * time.Second
-
-// inspectDistribution passes on what the engine learns about an image from its registry, within registryTimeout. The
-// docker command asks for it before it creates a service, and prints a warning if it fails.
-func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) error {
-	resp, err := s.askRegistry(r.Context(), withOriginalPath(r).URL.EscapedPath(), r.Header.Get(headerRegistryAuth))
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	w.Header().Set("Content-Type", resp.Header.Get("Content-Type"))
-	w.WriteHeader(resp.StatusCode)
-	_, _ = io.Copy(w, resp.Body) // fails only if the client is gone
-	return nil
-}
-
-// askRegistry makes the engine ask a registry, within registryTimeout. The caller closes the body.
-func (s *Server) askRegistry(parent context.Context, path, auth string) (*http.Response, error) {
-	header := http.Header{}
-	if auth != "" {
-		header.Set(headerRegistryAuth, auth)
-	}
-	ctx, cancel := context.WithTimeout(parent, registryTimeout)
-	resp, err := s.engine.open(ctx, http.MethodGet, path, nil, header)
-	if err != nil {
-		cancel()
-		if ctx.Err() != nil && parent.Err() == nil {
-			return nil, httpapi.Errorf(http.StatusGatewayTimeout, "the registry did not answer within %s", registryTimeout)
-		}
-		return nil, err
-	}
-	resp.Body = &cancelingBody{resp.Body, cancel}
-	return resp, nil
-}
-
-// cancelingBody cancels the context of its request when it is closed.
-type cancelingBody struct {
-	io.ReadCloser
-	cancel context.CancelFunc
-}
-
-// Close implements io.Closer.
-func (b *cancelingBody) Close() error {
-	defer b.cancel()
-	return b.ReadCloser.Close()
-}
 
 // unpinned returns an image with its tag. ok is false if the image has a digest or an invalid name.
 func unpinned(image string) (tagged string, ok bool) {
@@ -148,15 +80,15 @@ func (s *Server) pinImage(r *http.Request, spec *swarm.ServiceSpec, old *cluster
 	if !ok {
 		return nil
 	}
-	switch digestRuleFor(apiVersion(r), r.UserAgent(), *spec, old.Spec) {
+	switch digestRuleFor(apiversion.Of(r), r.UserAgent(), *spec, old.Spec) {
 	case asSent:
 		return nil
 	case keepUnlessAnswered:
-		if _, err := s.imageDigest(r.Context(), tagged, auth); err == nil {
+		if _, err := s.engine.ImageDigest(r.Context(), tagged, auth); err == nil {
 			return nil
 		}
 	case lookUp:
-		digest, err := s.imageDigest(r.Context(), tagged, cmp.Or(auth, old.RegistryAuth))
+		digest, err := s.engine.ImageDigest(r.Context(), tagged, cmp.Or(auth, old.RegistryAuth))
 		if err == nil {
 			task.ContainerSpec.Image = tagged + "@" + digest
 			return nil
@@ -167,17 +99,4 @@ func (s *Server) pinImage(r *http.Request, spec *swarm.ServiceSpec, old *cluster
 	}
 	kept := imagepin.Keep(task, stored, "its registry did not tell the present one")
 	return []string{cmp.Or(kept, imagepin.NoDigestWarning(image))}
-}
-
-func (s *Server) imageDigest(ctx context.Context, image, auth string) (string, error) {
-	resp, err := s.askRegistry(ctx, "/distribution/"+url.PathEscape(image)+"/json", auth)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	var answer registry.DistributionInspect
-	if err := decodeAnswer(resp, &answer); err != nil {
-		return "", err
-	}
-	return answer.Descriptor.Digest.String(), nil
 }

@@ -1,4 +1,4 @@
-package engineapi
+package localengine
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
 // engineInfo caches what the engine has said about itself, for the time when the engine does not answer.
@@ -32,6 +34,15 @@ const (
 	pingPause = 10 * time.Second
 	// maxCachedAnswers limits the cache. Its keys have the API version, which clients choose.
 	maxCachedAnswers = 16
+)
+
+var (
+	// GetTimeout is how long an answer that merges two sources waits for the engine.
+	GetTimeout = 5 * time.Second
+	// PingTimeout and ShortTimeout are how long clients wait for an engine that hangs. Clients send a ping before
+	// everything else, and often ask for /info next.
+	PingTimeout  = time.Second
+	ShortTimeout = 2 * time.Second
 )
 
 // engineHeaders are the headers that Docker adds to every answer.
@@ -61,7 +72,7 @@ func (i *engineInfo) addHeaders(h http.Header) {
 	i.mu.Unlock()
 	if known == nil {
 		known = http.Header{
-			"Api-Version":         {fallbackAPIVersion},
+			"Api-Version":         {apiversion.Fallback},
 			"Docker-Experimental": {"false"},
 			"Ostype":              {runtime.GOOS},
 		}
@@ -85,11 +96,11 @@ func (i *engineInfo) needsPing(now time.Time) bool {
 	return true
 }
 
-// ping asks the engine for its headers and returns them. It waits no longer than pingTimeout.
-func (e *engine) ping(ctx context.Context) (http.Header, error) {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+// Ping asks the engine for its headers and returns them. It waits no longer than PingTimeout.
+func (e *Engine) Ping(ctx context.Context) (http.Header, error) {
+	ctx, cancel := context.WithTimeout(ctx, PingTimeout)
 	defer cancel()
-	resp, err := e.open(ctx, http.MethodHead, "/_ping", nil, nil)
+	resp, err := e.Open(ctx, http.MethodHead, "/_ping", nil, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -99,14 +110,14 @@ func (e *engine) ping(ctx context.Context) (http.Header, error) {
 	return resp.Header, nil
 }
 
-// getCached returns the engine's answer at a path about itself, such as /info. If the engine does not answer within
-// engineTimeout, getCached returns the error, and the last answer with its age, or nil if there is none.
-func (e *engine) getCached(
+// GetCached returns the engine's answer at a path about itself, such as /info. If the engine does not answer within
+// ShortTimeout, GetCached returns the error, and the last answer with its age, or nil if there is none.
+func (e *Engine) GetCached(
 	ctx context.Context, path string,
 ) (answer map[string]json.RawMessage, age time.Duration, err error) {
-	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
 	defer cancel()
-	err = e.get(ctx, path, nil, &answer)
+	err = e.Get(ctx, path, nil, &answer)
 	i, now := &e.info, time.Now()
 	i.mu.Lock()
 	defer i.mu.Unlock()

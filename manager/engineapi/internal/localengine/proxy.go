@@ -1,4 +1,6 @@
-package engineapi
+// Package localengine is the API server's connection to the Docker Engine of its own node. It passes requests on, asks
+// the engine and its registries, and shows the cluster's networks in the place of their local parts.
+package localengine
 
 import (
 	"cmp"
@@ -18,12 +20,13 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/enginedial"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
-// engine is the connection to the local Docker Engine.
-type engine struct {
-	address string // as configured, for messages
-	http    *http.Client
+// Engine is the connection to the local Docker Engine.
+type Engine struct {
+	Client  *http.Client // sends what is not passed on
+	address string       // as configured, for messages
 	proxy   *httputil.ReverseProxy
 	info    engineInfo
 }
@@ -31,12 +34,13 @@ type engine struct {
 // engineHost is the host name in requests to the engine, which ignores it.
 const engineHost = "docker"
 
-func newEngine(address string, logger *slog.Logger) (*engine, error) {
+// New returns the engine at an address in the form of DOCKER_HOST. It does not connect yet.
+func New(address string, logger *slog.Logger) (*Engine, error) {
 	network, addr, err := parseAddress(address)
 	if err != nil {
 		return nil, err
 	}
-	e := &engine{address: address}
+	e := &Engine{address: address}
 	var dialer enginedial.Dialer
 	transport := nearestVersion{&http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -46,7 +50,7 @@ func newEngine(address string, logger *slog.Logger) (*engine, error) {
 		MaxIdleConnsPerHost: 16,
 		IdleConnTimeout:     time.Minute,
 	}}
-	e.http = &http.Client{
+	e.Client = &http.Client{
 		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -61,11 +65,11 @@ func newEngine(address string, logger *slog.Logger) (*engine, error) {
 		ErrorLog:      slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 		ModifyResponse: func(resp *http.Response) error {
 			e.info.storeHeaders(resp.Header)
-			closeAfterAnswer(resp.Header, resp.Request)
+			httpapi.CloseAfterAnswer(resp.Header, resp.Request)
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			closeAfterAnswer(w.Header(), r)
+			httpapi.CloseAfterAnswer(w.Header(), r)
 			if r.Context().Err() == nil {
 				httpapi.WriteError(w, e.unreachable(err))
 			}
@@ -88,7 +92,7 @@ func parseAddress(address string) (network, addr string, err error) {
 	return "", "", fmt.Errorf("invalid engine address %q: use unix:///path or tcp://host:port", address)
 }
 
-func (e *engine) unreachable(err error) error {
+func (e *Engine) unreachable(err error) error {
 	if errors.Is(err, enginedial.ErrStopped) {
 		return httpapi.Errorf(http.StatusBadGateway, "the Docker Engine at %s does not answer: %v",
 			e.address, enginedial.ErrStopped)
@@ -98,25 +102,26 @@ func (e *engine) unreachable(err error) error {
 		e.address, err)
 }
 
-// isUnreachable reports whether an error means that the engine did not answer.
-func isUnreachable(err error) bool {
+// IsUnreachable reports whether an error means that the engine did not answer.
+func IsUnreachable(err error) bool {
 	e, ok := errors.AsType[*httpapi.Error](err)
 	return ok && e.Status == http.StatusBadGateway
 }
 
-func unreadableAnswer(err error) error {
+// UnreadableAnswer returns the error for an answer of the engine that cannot be decoded.
+func UnreadableAnswer(err error) error {
 	return httpapi.Errorf(http.StatusBadGateway,
 		"cannot read the answer of the Docker Engine: %v; if this repeats, see 'journalctl -u docker'", err)
 }
 
-// ServeHTTP passes a request on to the engine, including streams and hijacked connections. The engine may answer before
-// it has read the whole body, as docker load does.
-func (e *engine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	e.proxy.ServeHTTP(w, fullDuplex(w, r))
+// ServeHTTP passes a request on to the engine with the path that the client sent, including streams and hijacked
+// connections. The engine may answer before it has read the whole body, as docker load does.
+func (e *Engine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	e.proxy.ServeHTTP(w, httpapi.FullDuplex(w, apiversion.Restore(r)))
 }
 
-// open sends a request to the engine and returns the answer, whatever its status. The caller closes the body.
-func (e *engine) open(
+// Open sends a request to the engine and returns the answer, whatever its status. The caller closes the body.
+func (e *Engine) Open(
 	ctx context.Context, method, path string, query url.Values, header http.Header,
 ) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+engineHost+path, nil)
@@ -127,7 +132,7 @@ func (e *engine) open(
 	for k, v := range header {
 		req.Header[k] = v
 	}
-	resp, err := e.http.Do(req)
+	resp, err := e.Client.Do(req)
 	if err != nil {
 		return nil, e.unreachable(err)
 	}
@@ -137,38 +142,45 @@ func (e *engine) open(
 // maxEngineAnswer is the largest answer that is merged. The lists of a busy engine are well below it.
 const maxEngineAnswer = 64 << 20
 
-// get sends a GET request to the engine and decodes the answer into v. An error of the engine keeps its status and
-// text. After mergeTimeout the engine is taken to be unreachable.
-func (e *engine) get(ctx context.Context, path string, query url.Values, v any) error {
-	ctx, cancel := context.WithTimeout(ctx, mergeTimeout)
+// Get sends a GET request to the engine and decodes the answer into v. An error of the engine keeps its status and
+// text. After GetTimeout the engine is taken to be unreachable.
+func (e *Engine) Get(ctx context.Context, path string, query url.Values, v any) error {
+	ctx, cancel := context.WithTimeout(ctx, GetTimeout)
 	defer cancel()
-	resp, err := e.open(ctx, http.MethodGet, path, query, nil)
+	resp, err := e.Open(ctx, http.MethodGet, path, query, nil)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	return decodeAnswer(resp, v)
+	return DecodeAnswer(resp, v)
 }
 
-func decodeAnswer(resp *http.Response, v any) error {
+// DecodeAnswer decodes an engine's answer into v, or returns its error.
+func DecodeAnswer(resp *http.Response, v any) error {
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		host, _ := os.Hostname() // the request may have been forwarded from another machine
 		return httpapi.ReadError(resp, "the Docker Engine on "+cmp.Or(host, "the node that handled this request"))
 	}
 	err := json.NewDecoder(io.LimitReader(resp.Body, maxEngineAnswer)).Decode(v)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return unreadableAnswer(err)
+		return UnreadableAnswer(err)
 	}
 	return nil
 }
 
-// toEngine passes a request on to the local engine, with the path that the client sent.
-func (s *Server) toEngine(w http.ResponseWriter, r *http.Request) {
-	s.engine.ServeHTTP(w, withOriginalPath(r))
+// Pass is ServeHTTP for handlers that return an error.
+func (e *Engine) Pass(w http.ResponseWriter, r *http.Request) error {
+	e.ServeHTTP(w, r)
+	return nil
 }
 
-// passToEngine is toEngine as a handler.
-func (s *Server) passToEngine(w http.ResponseWriter, r *http.Request) error {
-	s.toEngine(w, r)
-	return nil
+// PassForNetwork passes a request about a network on to the engine, under the engine's name for the network.
+func (e *Engine) PassForNetwork(w http.ResponseWriter, r *http.Request, name, action string) {
+	r2 := r.WithContext(r.Context())
+	r2.URL = &url.URL{
+		Path:     apiversion.Path(r, "/networks/"+name+action),
+		RawPath:  apiversion.Path(r, "/networks/"+url.PathEscape(name)+action),
+		RawQuery: r.URL.RawQuery,
+	}
+	e.proxy.ServeHTTP(w, httpapi.FullDuplex(w, r2))
 }

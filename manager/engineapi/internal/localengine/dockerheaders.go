@@ -1,17 +1,17 @@
-package engineapi
+package localengine
 
 import (
 	"net/http"
 	"time"
 )
 
-// withDockerHeaders adds the headers of Docker's answers to every answer.
-func (s *Server) withDockerHeaders(next http.Handler) http.Handler {
+// WithHeaders adds the headers of Docker's answers to every answer.
+func (e *Engine) WithHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if s.engine.info.needsPing(time.Now()) {
-			_, _ = s.engine.ping(r.Context()) // without an answer, defaults are used
+		if e.info.needsPing(time.Now()) {
+			_, _ = e.Ping(r.Context()) // without an answer, defaults are used
 		}
-		hw := &headerWriter{ResponseWriter: w, info: &s.engine.info}
+		hw := &headerWriter{ResponseWriter: w, info: &e.info}
 		next.ServeHTTP(hw, r)
 		if !hw.written {
 			hw.info.addHeaders(hw.Header()) // the server writes the status itself

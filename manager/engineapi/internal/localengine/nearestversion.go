@@ -1,8 +1,7 @@
-package engineapi
+package localengine
 
 import (
 	"bytes"
-	"encoding/json"
 	"io"
 	"net/http"
 	"net/url"
@@ -10,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/docker/docker/api/types/versions"
+
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
 // versionRefusal matches an engine's refusal of an API version, which names the nearest version that it accepts.
@@ -22,7 +23,7 @@ type nearestVersion struct{ next http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
 func (t nearestVersion) RoundTrip(r *http.Request) (*http.Response, error) {
-	m := versionPrefix.FindStringSubmatch(r.URL.Path)
+	m := apiversion.Prefix.FindStringSubmatch(r.URL.Path)
 	if m == nil {
 		return t.next.RoundTrip(r)
 	}
@@ -74,34 +75,7 @@ func acceptedVersion(resp *http.Response, method, asked string) string {
 // announceVersion lowers the API version in the headers of an answer to the newest one that the cluster supports.
 // Clients negotiate with this header, and then refuse newer options themselves.
 func announceVersion(h http.Header) {
-	if versions.GreaterThan(h.Get("Api-Version"), maxAPIVersion) {
-		h.Set("Api-Version", maxAPIVersion)
+	if versions.GreaterThan(h.Get("Api-Version"), apiversion.Max) {
+		h.Set("Api-Version", apiversion.Max)
 	}
-}
-
-// announceVersions replaces the engine's range of API versions in the answer of /version by the range of this API.
-func announceVersions(answer jsonObject) {
-	for field, limit := range map[string]string{"ApiVersion": maxAPIVersion, "MinAPIVersion": minAPIVersion} {
-		var version string
-		if answer.read(field, &version) == nil && versions.GreaterThan(version, limit) {
-			answer.set(field, limit)
-		}
-	}
-}
-
-// newerFieldWarnings names the fields of a service's specification that came after maxAPIVersion.
-func newerFieldWarnings(body []byte) (warnings []string) {
-	var spec jsonObject
-	_ = json.Unmarshal(body, &spec) // the endpoint refuses invalid JSON
-	resources := spec.object("TaskTemplate").object("Resources")
-	for _, field := range []struct{ name, flag string }{
-		{"SwapBytes", "--memory-swap"}, {"MemorySwappiness", "--memory-swappiness"},
-	} {
-		var value any
-		if resources.read(field.name, &value) == nil && value != nil {
-			warnings = append(warnings,
-				field.name+" is ignored: miniswarm does not support "+field.flag+" for services")
-		}
-	}
-	return warnings
 }

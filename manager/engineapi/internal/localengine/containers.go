@@ -1,4 +1,4 @@
-package engineapi
+package localengine
 
 import (
 	"encoding/json"
@@ -9,33 +9,34 @@ import (
 	"github.com/docker/docker/api/types/filters"
 
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
 // labelTaskID marks the containers of tasks. The engine does not know that they are tasks.
 const labelTaskID = "com.docker.swarm.task.id"
 
-// inspectContainer shows a container with the ids of the cluster's networks.
-func (s *Server) inspectContainer(w http.ResponseWriter, r *http.Request) error {
-	answer := newBufferedAnswer()
-	s.toEngine(answer, r)
-	if networkIDField.Match(answer.body.Bytes()) {
-		body := s.networkIDs(r.Context()).replaceIn(answer.body.Bytes())
-		answer.body.Reset()
-		answer.body.Write(body)
-		answer.header.Del("Content-Length")
+// InspectContainer shows a container with the ids of the cluster's networks.
+func (e *Engine) InspectContainer(w http.ResponseWriter, r *http.Request) error {
+	answer := httpapi.NewBufferedAnswer()
+	e.ServeHTTP(answer, r)
+	if networkIDField.Match(answer.Body.Bytes()) {
+		body := e.NetworkIDs(r.Context()).replaceIn(answer.Body.Bytes())
+		answer.Body.Reset()
+		answer.Body.Write(body)
+		answer.Header().Del("Content-Length")
 	}
-	answer.sendTo(w)
+	answer.SendTo(w)
 	return nil
 }
 
-// listContainers lists the engine's containers with the ids of the cluster's networks. It answers the filters that the
+// ListContainers lists the engine's containers with the ids of the cluster's networks. It answers the filters that the
 // engine cannot: is-task, and network with such an id.
-func (s *Server) listContainers(w http.ResponseWriter, r *http.Request) error {
+func (e *Engine) ListContainers(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	args, err := filters.FromJSON(query.Get("filters"))
 	wantTasks, valueErr := args.GetBoolOrDefault("is-task", false)
 	if err != nil || valueErr != nil {
-		return s.passToEngine(w, r) // the engine answers with the error
+		return e.Pass(w, r) // the engine answers with the error
 	}
 	byTask := args.Contains("is-task")
 	for _, value := range args.Get("is-task") {
@@ -46,16 +47,16 @@ func (s *Server) listContainers(w http.ResponseWriter, r *http.Request) error {
 		query.Del("limit")
 		query.Set("all", "1")
 	}
-	ids := s.networkIDs(r.Context())
-	ids.widenFilter(args)
-	resp, err := s.engine.open(r.Context(), http.MethodGet, versionedPath(r, "/containers/json"),
-		withFilters(query, args), nil)
+	ids := e.NetworkIDs(r.Context())
+	ids.WidenFilter(args)
+	resp, err := e.Open(r.Context(), http.MethodGet, apiversion.Path(r, "/containers/json"),
+		WithFilters(query, args), nil)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
 	var all []json.RawMessage
-	if err := decodeAnswer(resp, &all); err != nil {
+	if err := DecodeAnswer(resp, &all); err != nil {
 		return err
 	}
 	out := []json.RawMessage{}
@@ -73,8 +74,8 @@ func isTask(container json.RawMessage) bool {
 	return json.Unmarshal(container, &c) == nil && c.Labels[labelTaskID] != ""
 }
 
-// withFilters replaces the filters of a query, and returns the query.
-func withFilters(query url.Values, args filters.Args) url.Values {
+// WithFilters replaces the filters of a query, and returns the query.
+func WithFilters(query url.Values, args filters.Args) url.Values {
 	query.Del("filters")
 	if text, err := filters.ToJSON(args); err == nil && text != "" {
 		query.Set("filters", text)

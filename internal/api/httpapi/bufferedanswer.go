@@ -1,0 +1,42 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"net/http"
+)
+
+// BufferedAnswer is a ResponseWriter that keeps a short answer.
+type BufferedAnswer struct {
+	header http.Header
+	Status int
+	Body   bytes.Buffer
+}
+
+// NewBufferedAnswer returns an empty answer with the status 200.
+func NewBufferedAnswer() *BufferedAnswer {
+	return &BufferedAnswer{header: http.Header{}, Status: http.StatusOK}
+}
+
+func (a *BufferedAnswer) Header() http.Header         { return a.header }
+func (a *BufferedAnswer) Write(p []byte) (int, error) { return a.Body.Write(p) }
+func (a *BufferedAnswer) WriteHeader(status int) {
+	if status >= http.StatusOK { // 1xx answers precede the final one
+		a.Status = status
+	}
+}
+
+// Message returns the text of an error, or "" for another answer.
+func (a *BufferedAnswer) Message() string {
+	var e struct{ Message string }
+	_ = json.Unmarshal(a.Body.Bytes(), &e)
+	return e.Message
+}
+
+// SendTo sends the answer to the client.
+func (a *BufferedAnswer) SendTo(w http.ResponseWriter) {
+	maps.Copy(w.Header(), a.header)
+	w.WriteHeader(a.Status)
+	_, _ = w.Write(a.Body.Bytes()) // fails only if the client is gone
+}
