@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 const (

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/node"
 )

@@ -17,8 +17,8 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/lab"
 	"github.com/miniswarm/miniswarm/node"
 	"github.com/miniswarm/miniswarm/node/doctor"

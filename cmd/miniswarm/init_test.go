@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 // If the daemon was stopped on a machine of a cluster, init starts it again. It does not advise to leave the cluster.

@@ -14,7 +14,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 func metricsCommand(e *env) *cli.Command {

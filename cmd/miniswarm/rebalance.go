@@ -21,8 +21,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 func rebalanceCommand(e *env) *cli.Command {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 // With --stale, all requests of a reading command accept stale answers, and the command prints how old they are.

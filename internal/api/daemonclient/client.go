@@ -19,7 +19,7 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 // DefaultHost is the socket on which a machine's daemon listens.
