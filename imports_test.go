@@ -23,6 +23,7 @@ const module = "github.com/miniswarm/miniswarm/"
 // Imports go down the layers of docs/architecture.md, never up.
 var mayImport = map[string][]string{
 	"internal/settings":        {"cluster"},
+	"internal/statuscode":      {},
 	"internal/bridgeoptions":   {},
 	"internal/imagepin":        {},
 	"internal/inputfile":       {},
@@ -111,13 +112,13 @@ var mayImport = map[string][]string{
 }
 
 // vocabulary may be imported by every package that may import cluster.
-var vocabulary = []string{"internal/settings"}
+var vocabulary = []string{"internal/settings", "internal/statuscode"}
 
 // pure packages, and the packages below them, compute values from values: no I/O, no clock, no goroutines. Of other
 // modules and the standard library they may import only pureImports.
 var pure = []string{
 	"internal/dualstack", "internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan",
-	"internal/settings",
+	"internal/settings", "internal/statuscode",
 }
 
 var pureImports = []string{

@@ -4,6 +4,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // step moves a task from one state to the next.
@@ -72,7 +73,7 @@ func (s step) done() (swarm.TaskState, string) {
 	case stepToStarting:
 		return swarm.TaskStateStarting, "starting"
 	case stepStart:
-		return swarm.TaskStateRunning, "started"
+		return swarm.TaskStateRunning, statuscode.Started.Text()
 	case stepWait:
 		return swarm.TaskStateComplete, "finished"
 	}

@@ -1,13 +1,13 @@
 package orchestrator
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // engineGrace is how long tasks that have not started wait for their node's engine. In that time the node reports
@@ -29,7 +29,7 @@ func (x *pass) withdrawUnstarted(sl *slot) {
 		}
 		x.discard(old)
 		i := slices.Index(sl.tasks, old)
-		why := fmt.Sprintf("node %s has lost its Docker Engine before the task started", hostname(n))
+		why := statuscode.EngineLost.Text(hostname(n))
 		if sl.mode.perNode() {
 			sl.tasks = slices.Delete(sl.tasks, i, i+1)
 			x.recordFor(ScaleDown, sl.service, old.ID, why)

@@ -10,10 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
-
-// evictedMessage is Swarm's status message of an evicted task.
-const evictedMessage = "task rejected by constraint enforcer"
 
 // evict rejects the tasks that may no longer run on a node that has changed: the node no longer meets the constraints,
 // has too few resources (swarm-semantics.md, 4.9), or runs without a data plane that the task needs. If resources are
@@ -57,7 +55,7 @@ func (x *pass) evict(n *node) {
 		if why == "" {
 			continue
 		}
-		x.setStatus(t, swarm.TaskStateRejected, evictedMessage, status)
+		x.setStatus(t, swarm.TaskStateRejected, statuscode.Evicted.Text(), status)
 		x.recordFor(Reject, s, t.ID, fmt.Sprintf("node %s %s", hostname(n), why))
 		x.changedNodes[n.id] |= nodeDescription // check again until the change is committed
 		s.dirty[x.slotOf(s, t)] = struct{}{}

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // After a rollback no slot is down in which the version that has failed could be tried again. So it is tried beside a
@@ -20,7 +21,7 @@ const startAllowance = time.Minute
 // lasted reports whether a task has outlived the monitor period for certain. before is the task that it replaces.
 func lasted(t, before *cluster.Task, monitor time.Duration) bool {
 	ended := cluster.Terminal(t.Status.State)
-	if !ended || hasFailed(t) && t.Status.Message != "started" { // the message is that of the step that failed
+	if !ended || hasFailed(t) && !statuscode.Started.In(t.Status.Message) {
 		return false
 	}
 	start := t.CreatedAt

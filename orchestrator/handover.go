@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // handover names the two wanted tasks of a slot while one replaces the other. With start-first, the old task stops when
@@ -145,8 +146,9 @@ func (x *pass) takesOver(sl *slot, next, old *cluster.Task) bool {
 
 // lacksAddressOf reports whether next waits for an address of a full network on which old has one.
 func lacksAddressOf(next, old *cluster.Task) bool {
-	return slices.ContainsFunc(old.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
-		return next.Status.Err == noAddressOn(a.Network.Spec.Name)
+	full := statuscode.NetworkFull.Object(next.Status.Err)
+	return full != "" && slices.ContainsFunc(old.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
+		return a.Network.Spec.Name == full
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 const (
@@ -23,8 +24,6 @@ const (
 	firstVNI  = 4096
 	lastVNI   = 1<<24 - 1
 
-	errNoAddress = "could not find an available IP"
-	errNoVIP     = "could not find an available IP while allocating VIP"
 	errNoIngress = "ingress network is missing; published ports need it: " +
 		"run 'miniswarm network create --driver overlay --ingress ingress'"
 	// fullNetwork follows the name of a network without a free address.
@@ -35,7 +34,7 @@ const (
 
 // noAddressOn returns the error of a task for which the network has no free address.
 func noAddressOn(network string) string {
-	return errNoAddress + " on network " + network + ", which" + fullNetwork
+	return statuscode.NetworkFull.Text(network) + ", which" + fullNetwork
 }
 
 // defaultPool is the range of the subnets unless the cluster was created with other ranges.

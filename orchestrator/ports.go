@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // These published ports are allocated if the user chose none (swarm-semantics.md, 5.2).
@@ -212,7 +213,8 @@ func (x *pass) allocateVIPs(s *service, ep swarm.Endpoint) (swarm.Endpoint, stri
 		}
 		if _, _, ours := n.find(addr); !ours {
 			if addr = x.bookAddress(n); addr == "" {
-				return ep, errNoVIP + " (the service's virtual IP); network " + n.obj.Spec.Name + fullNetwork
+				return ep, statuscode.NoAddress.Text() + " while allocating VIP (the service's virtual IP); network " +
+					n.obj.Spec.Name + fullNetwork
 			}
 		}
 		ep.VirtualIPs = append(ep.VirtualIPs, swarm.EndpointVirtualIP{NetworkID: n.obj.ID, Addr: addr})

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 const defaultRestartDelay = 5 * time.Second
@@ -62,7 +63,7 @@ func restarted(t *cluster.Task) bool { return !t.StartAfter.IsZero() }
 
 // usesAttempt reports whether the task's end was its own doing. Only such ends use up the attempts of a restart policy.
 func usesAttempt(t *cluster.Task) bool {
-	return endedByItself(t) && t.Status.Message != evictedMessage && !t.EndedWithEngine()
+	return endedByItself(t) && !statuscode.Evicted.In(t.Status.Message) && !t.EndedWithEngine()
 }
 
 // usedAttempt reports whether the task has used up an attempt of its slot: it has ended by itself, and not after the
@@ -123,9 +124,9 @@ func (x *pass) stopReason(t *cluster.Task) string {
 	case n == nil || n.obj == nil:
 		return "its node was removed"
 	case n.lost():
-		return fmt.Sprintf("node %s is down", hostname(n))
+		return statuscode.NodeDown.Text(hostname(n))
 	case !n.keepsTasks():
-		return fmt.Sprintf("node %s is drained", hostname(n))
+		return statuscode.NodeDrained.Text(hostname(n))
 	}
 	return ""
 }

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -88,7 +88,7 @@ func (x *pass) scheduleService(s *service, g *taskGroup) {
 	x.scheduleByVersion(s, tasks)
 }
 
-func lacksAddress(t *cluster.Task) bool { return strings.HasPrefix(t.Status.Err, errNoAddress) }
+func lacksAddress(t *cluster.Task) bool { return statuscode.NoAddress.In(t.Status.Err) }
 
 // awaitsAddressOf reports whether t will get the address of old, which has not been told to stop yet. Until then it
 // takes no other one: that may have been freed for another slot.
@@ -254,7 +254,7 @@ func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, 
 				continue
 			}
 			if !x.attachNode(n, net) {
-				return errNoAddress + " for node " + hostname(n) + " on network " + net.obj.Spec.Name +
+				return statuscode.NoAddress.Text() + " for node " + hostname(n) + " on network " + net.obj.Spec.Name +
 					"; each node with tasks on a network needs an address there, and this network" + fullNetwork
 			}
 			var addr string
@@ -308,11 +308,11 @@ func (x *pass) keepPending(s *service, t *cluster.Task, state swarm.TaskState, m
 // nextStep returns advice to append to the scheduler's explanation of why t waits, "" if that says enough.
 func nextStep(t *cluster.Task, explanation string) string {
 	switch {
-	case strings.Contains(explanation, "node does not allow"):
+	case statuscode.First(explanation, statuscode.NoPrivileged, statuscode.NoDevices, statuscode.NoGPUs) != nil:
 		return "; to allow what the task needs, run 'miniswarm node update --allow " +
 			cluster.Needs(t.Spec.ContainerSpec).String() +
 			" NODE', which replaces the list in the node's label " + cluster.LabelAllow
-	case strings.Contains(explanation, "overlay networks unavailable"):
+	case statuscode.NoDataPlane.In(explanation):
 		return "; 'miniswarm doctor --all' says why they are unavailable"
 	}
 	return ""

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 const defaultMonitor = 5 * time.Second
@@ -179,9 +180,8 @@ func (x *pass) writeUpdateStatus(s *service, trials openTrials) bool {
 		status.StartedAt = cmp.Or(status.StartedAt, new(s.updateStarted))
 	}
 	// The message of a rollback says why there is one. That reason stays.
-	waits := word + " waits: "
-	base, _, _ := strings.Cut(status.Message, waits)
-	base = strings.TrimSuffix(strings.TrimSuffix(base, "; "), word+" in progress")
+	base, _, _ := statuscode.UpdateWaits.Cut(status.Message)
+	base, _, _ = statuscode.InProgress.Cut(base)
 	obstacle, final := s.unallocated, false
 	if obstacle == "" {
 		obstacle, final = x.blockedBy(s)
@@ -195,12 +195,12 @@ func (x *pass) writeUpdateStatus(s *service, trials openTrials) bool {
 	}
 	switch {
 	case final:
-		status.State, status.Message = pause, word+" paused: "+obstacle
+		status.State, status.Message = pause, statuscode.Paused.Text(word)+": "+obstacle
 		x.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})
 	case obstacle != "":
-		status.Message = strings.TrimPrefix(base+"; "+waits+obstacle, "; ")
+		status.Message = strings.TrimPrefix(base+"; "+statuscode.UpdateWaits.Text(word, obstacle), "; ")
 	default:
-		status.Message = cmp.Or(base, word+" in progress")
+		status.Message = cmp.Or(base, statuscode.InProgress.Text(word))
 	}
 	if !s.updating() || status != *s.obj.UpdateStatus {
 		x.editService(s).UpdateStatus = &status
@@ -282,10 +282,10 @@ func (x *pass) completeUpdate(s *service) {
 	status := *s.obj.UpdateStatus
 	at := x.now
 	status.CompletedAt = &at
-	status.State, status.Message = swarm.UpdateStateCompleted, "update completed"
+	status.State, status.Message = swarm.UpdateStateCompleted, statuscode.Completed.Text("update")
 	if s.rollingBack() {
-		status.State, status.Message = swarm.UpdateStateRollbackCompleted, "rollback completed"
-		if why := s.obj.UpdateStatus.Message; strings.HasPrefix(why, rolledBack) {
+		status.State, status.Message = swarm.UpdateStateRollbackCompleted, statuscode.Completed.Text("rollback")
+		if why := s.obj.UpdateStatus.Message; statuscode.RolledBack.In(why) {
 			status.Message += ": " + why
 		}
 	}

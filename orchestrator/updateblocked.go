@@ -2,9 +2,9 @@ package orchestrator
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -52,9 +52,9 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 		flags += " --rollback-order stop-first"
 	}
 	setting := ""
-	if port := sharedHostPort(next, old); port != 0 && strings.Contains(lack, "host-mode port") {
+	if port := sharedHostPort(next, old); port != 0 && statuscode.HostPort.In(lack) {
 		setting = fmt.Sprintf("port %d in host mode", port)
-	} else if p := next.Spec.Placement; p != nil && strings.Contains(lack, "max replicas per node") {
+	} else if p := next.Spec.Placement; p != nil && statuscode.MaxReplicas.In(lack) {
 		setting = fmt.Sprintf("--replicas-max-per-node %d", p.MaxReplicas)
 	} else {
 		return "start-first needs room for the new task beside the old one: " + lack, false

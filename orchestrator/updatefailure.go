@@ -2,15 +2,12 @@ package orchestrator
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
-
-// rolledBack begins the message of an update that failures have turned into a rollback.
-const rolledBack = "update rolled back"
 
 // failures counts the tasks of one slot that an update created and that failed early; last is the latest of them.
 type failures struct {
@@ -43,7 +40,7 @@ func (s *service) failedEarly(t *cluster.Task) bool {
 	}
 	// Either the task never ran, or another manager was the leader when it started. In that case the time since its
 	// creation counts. The message of a failed task is that of the step in which it failed.
-	ran := t.Status.State == swarm.TaskStateComplete || t.Status.Message == "started"
+	ran := t.Status.State == swarm.TaskStateComplete || statuscode.Started.In(t.Status.Message)
 	return !ran || isRetry(t) || statusTime(t).Sub(t.CreatedAt) <= monitor
 }
 
@@ -92,13 +89,13 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 	}
 	c := x.editService(s)
 	status := *s.obj.UpdateStatus
-	did := "update paused"
+	did := statuscode.Paused.Text("update")
 	switch {
 	case s.rollingBack():
-		did = "rollback paused"
+		did = statuscode.Paused.Text("rollback")
 		status.State = swarm.UpdateStateRollbackPaused
 	case config.FailureAction == swarm.UpdateFailureActionRollback && c.PreviousSpec != nil && !x.onlyRetried(s, last):
-		did = rolledBack
+		did = statuscode.RolledBack.Text()
 		status.State = swarm.UpdateStateRollbackStarted
 		c.Spec, c.SpecVersion, c.RegistryAuth = *c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth
 		c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth = nil, swarm.Version{}, ""
@@ -106,7 +103,7 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 		// Without a previous spec there is nothing to roll back to. Swarm leaves such an update "updating" for ever.
 		status.State = swarm.UpdateStatePaused
 	}
-	status.Message = fmt.Sprintf("%s due to failure or early termination of task %s", did, last.ID)
+	status.Message = did + " " + statuscode.TaskFailed.Text(last.ID)
 	c.UpdateStatus = &status
 	x.record(Decision{Kind: Update, ServiceID: s.id, Tasks: []string{last.ID}, Reason: status.Message})
 	return true

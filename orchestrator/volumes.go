@@ -2,7 +2,6 @@ package orchestrator
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -54,7 +54,7 @@ func onLocalDisk(o *mount.VolumeOptions) bool {
 // dataNode returns the node on which the task has or expects its data, "" if there is none.
 func dataNode(t *cluster.Task) string {
 	// A task that its node rejected has written nothing. A task that was evicted may have run for long.
-	neverRan := t.Status.State == swarm.TaskStateRejected && t.Status.Message != evictedMessage
+	neverRan := t.Status.State == swarm.TaskStateRejected && !statuscode.Evicted.In(t.Status.Message)
 	if t.NodeID != "" && !neverRan && localVolume(t.Spec.ContainerSpec) != "" {
 		return t.NodeID
 	}
@@ -129,7 +129,7 @@ func (x *pass) bookVolumeNode(s *service, t *cluster.Task, n *node) (pl schedule
 			return pl, ""
 		}
 	}
-	return pl, fmt.Sprintf("waits for node %s, which has its volume %s: %s", hostname(n), s.volume, lack)
+	return pl, statuscode.WaitsForVolume.Text(hostname(n), s.volume, lack)
 }
 
 // volumeInUse reports whether t would start beside an earlier task of its slot that is still stopping. A node that

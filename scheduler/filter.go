@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // Filter names one reason to exclude a node. The order is that of Swarm, which stops at the first filter that fails and
@@ -64,6 +65,21 @@ var filterNames = [filterCount]string{
 	FilterFeatureLevel: "feature-level",
 }
 
+var filterCodes = [filterCount]*statuscode.Code{
+	FilterReady:        statuscode.NotReady,
+	FilterResource:     statuscode.NoResources,
+	FilterPlugin:       statuscode.NoPlugin,
+	FilterConstraint:   statuscode.Constraints,
+	FilterPlatform:     statuscode.Platform,
+	FilterDataPlane:    statuscode.NoDataPlane,
+	FilterPrivileged:   statuscode.NoPrivileged,
+	FilterDevices:      statuscode.NoDevices,
+	FilterGPUs:         statuscode.NoGPUs,
+	FilterHostPort:     statuscode.HostPort,
+	FilterMaxReplicas:  statuscode.MaxReplicas,
+	FilterFeatureLevel: statuscode.TooOld,
+}
+
 func (f Filter) String() string {
 	if f > filterNone && f < filterCount {
 		return filterNames[f]
@@ -100,33 +116,10 @@ func (f Filter) explanation(n int) string {
 	if n != 1 {
 		nodes = strconv.Itoa(n) + " nodes"
 	}
-	switch f {
-	case FilterReady:
-		return nodes + " not available for new tasks"
-	case FilterResource:
-		return "insufficient resources on " + nodes
-	case FilterPlugin:
-		return "missing plugin on " + nodes
-	case FilterConstraint:
-		return "scheduling constraints not satisfied on " + nodes
-	case FilterPlatform:
-		return "unsupported platform on " + nodes
-	case FilterDataPlane:
-		return "published ports and overlay networks unavailable on " + nodes
-	case FilterPrivileged:
-		return "node does not allow privileged containers (" + nodes + ")"
-	case FilterDevices:
-		return "node does not allow devices (" + nodes + ")"
-	case FilterGPUs:
-		return "node does not allow GPUs (" + nodes + ")"
-	case FilterHostPort:
-		return "host-mode port already in use on " + nodes
-	case FilterMaxReplicas:
-		return "max replicas per node limit exceed"
-	case FilterFeatureLevel:
-		return "miniswarm is too old on " + nodes
+	if f == filterNone || f >= filterCount {
+		return ""
 	}
-	return ""
+	return filterCodes[f].Text(nodes)
 }
 
 // filterCounts counts nodes by the first filter that they failed.

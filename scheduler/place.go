@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // Group is a number of interchangeable tasks: tasks of the same service and spec version.
@@ -34,9 +35,6 @@ type Result struct {
 	// Decision says why, in its short form.
 	Decision Decision
 }
-
-// noSuitableNode is how Swarm's explanation begins when tasks fit nowhere.
-const noSuitableNode = "no suitable node"
 
 // Place finds nodes for up to g.N tasks and books them. Equal Accounts give equal results.
 func (a *Accounts) Place(g Group, now time.Time) Result {
@@ -173,7 +171,7 @@ func (p *groupPlacement) explanation() string {
 		count = &p.rejected
 	}
 	if words := count.String(); words != "" {
-		return noSuitableNode + " (" + words + ")"
+		return statuscode.NoSuitableNode.Text() + " (" + words + ")"
 	}
-	return noSuitableNode
+	return statuscode.NoSuitableNode.Text()
 }

@@ -17,7 +17,7 @@ func TestReasonsAreReadBackFromExplanations(t *testing.T) {
 			if f == other {
 				other = FilterPlatform
 			}
-			text := noSuitableNode + " (" + other.explanation(n) + "; " + f.explanation(n) + ")"
+			text := "no suitable node (" + other.explanation(n) + "; " + f.explanation(n) + ")"
 			want := []Filter{f, other}
 			slices.Sort(want)
 			if got := Reasons(text); !slices.Equal(got, want) {
@@ -25,7 +25,7 @@ func TestReasonsAreReadBackFromExplanations(t *testing.T) {
 			}
 		}
 	}
-	for _, text := range []string{"", noSuitableNode, "something else on 3 nodes"} {
+	for _, text := range []string{"", "no suitable node", "something else on 3 nodes"} {
 		if got := Reasons(text); len(got) > 0 {
 			t.Errorf("%q: %v", text, got)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // Action is what a simulated task does when it is told to run.
@@ -111,7 +112,7 @@ func (w *World) nextReport(t *cluster.Task) report {
 	case !t.Wanted():
 		return report{state: swarm.TaskStateShutdown, after: w.timing.Stop}
 	case w.killed[t.ID]:
-		return report{state: swarm.TaskStateFailed, err: "task: non-zero exit (255)"}
+		return report{state: swarm.TaskStateFailed, err: statuscode.NonZeroExit.Text(255)}
 	case do == Reject && !prepared:
 		return report{swarm.TaskStateRejected, half, "No such image"}
 	case t.DesiredState == swarm.TaskStateReady && prepared:
@@ -121,13 +122,14 @@ func (w *World) nextReport(t *cluster.Task) report {
 	case (do == Unhealthy || do == Hang) && cluster.Before(state, swarm.TaskStateStarting):
 		return report{state: swarm.TaskStateStarting, after: start}
 	case do == Unhealthy:
-		return report{swarm.TaskStateFailed, after, "task: non-zero exit (137): dockerexec: unhealthy container"}
+		err := statuscode.NonZeroExit.Text(137) + ": dockerexec: unhealthy container"
+		return report{swarm.TaskStateFailed, after, err}
 	case do == Hang:
 		return report{}
 	case !running:
 		return report{state: swarm.TaskStateRunning, after: start}
 	case do == Crash:
-		return report{swarm.TaskStateFailed, after, "task: non-zero exit (1)"}
+		return report{swarm.TaskStateFailed, after, statuscode.NonZeroExit.Text(1)}
 	case t.DesiredState == swarm.TaskStateComplete:
 		return report{state: swarm.TaskStateComplete, after: after}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -115,7 +116,7 @@ func (v *serviceView) addEnded(snap *cluster.Snapshot, s *cluster.Service) {
 
 // waitText says why a task waits. Some reasons begin with that word themselves.
 func waitText(task, reason string) string {
-	if strings.HasPrefix(reason, "waits ") {
+	if statuscode.WaitsForVolume.In(reason) {
 		return task + " " + reason
 	}
 	return task + " waits: " + reason

@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // callLimit limits calls to the engine that must not be interrupted. If creating a container was interrupted, the
@@ -37,11 +38,11 @@ type ExitError struct {
 func (e *ExitError) Error() string {
 	switch e.Cause {
 	case nil:
-		return fmt.Sprintf("task: non-zero exit (%d)", e.Code)
+		return statuscode.NonZeroExit.Text(e.Code)
 	case errUnseen:
 		return fmt.Sprintf("task: exit (%d): %v", e.Code, e.Cause)
 	}
-	return fmt.Sprintf("task: non-zero exit (%d): %v", e.Code, e.Cause) // Swarm's text, even for code 0
+	return fmt.Sprintf("%s: %v", statuscode.NonZeroExit.Text(e.Code), e.Cause) // Swarm's text, even for code 0
 }
 
 func (e *ExitError) Unwrap() error { return e.Cause }

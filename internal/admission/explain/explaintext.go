@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -279,7 +280,7 @@ func writeUpdate(b *strings.Builder, svc *cluster.Service) bool {
 	default:
 		return false
 	}
-	if message := svc.UpdateStatus.Message; message != "" && !strings.HasSuffix(message, " in progress") {
+	if message := svc.UpdateStatus.Message; message != "" && !statuscode.InProgress.In(message) {
 		state += ": " + message
 	}
 	fmt.Fprintln(b, state)

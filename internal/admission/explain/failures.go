@@ -11,13 +11,15 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // replacement says which node has lost the task that t replaces, or returns "".
 func (e *Explainer) replacement(t *cluster.Task, recorded []orchestrator.Decision) string {
 	for _, d := range recorded {
-		if d.Kind == orchestrator.Restart && strings.HasPrefix(d.Reason, "node ") {
+		lost := statuscode.First(d.Reason, statuscode.NodeDown, statuscode.NodeDrained, statuscode.EngineLost)
+		if d.Kind == orchestrator.Restart && lost != nil {
 			return "replaces a task: " + d.Reason
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -35,10 +36,10 @@ func Services(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 			case u.State == swarm.UpdateStatePaused:
 				paused = append(paused, doctor.Bad(check,
 					advice+", or undo the paused update: 'miniswarm service rollback "+name+"'.",
-					"the update of %s is paused%s", name, whyPaused("update", u.Message)))
+					"the update of %s is paused%s", name, whyPaused(u.Message)))
 			case u.State == swarm.UpdateStateRollbackPaused:
 				paused = append(paused, doctor.Bad(check, advice+".",
-					"the rollback of %s is paused%s", name, whyPaused("rollback", u.Message)))
+					"the rollback of %s is paused%s", name, whyPaused(u.Message)))
 			}
 		}
 		if f, ok := service(snap, s, now); !ok {
@@ -57,10 +58,10 @@ func Services(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	return []doctor.Finding{doctor.Good(check, "all %d services run as declared", total)}
 }
 
-// whyPaused continues "is paused" with Docker's message, which begins with the same words. kind is update or rollback.
-func whyPaused(kind, message string) string {
-	if why, ok := strings.CutPrefix(message, kind+" paused "); ok {
-		return " " + why
+// whyPaused continues "is paused" with Docker's message, which begins with the same words.
+func whyPaused(message string) string {
+	if _, why, ok := statuscode.Paused.Cut(message); ok && strings.HasPrefix(why, " ") {
+		return why
 	}
 	return ": " + message
 }

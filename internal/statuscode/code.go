@@ -1,0 +1,54 @@
+// Package statuscode has the codes of the texts that programs act on: errors and messages of tasks, messages of
+// updates, and reasons of decisions. Writers make such a text with its code, and readers ask the code.
+//
+// A code is not stored, because managers of earlier releases stop at a field that they do not know. It is recognized by
+// a pattern that matches every released wording. To reword a text, change it in table.go and add an alternative to its
+// pattern; never remove one. Earlier releases recognize only the words that their own patterns have.
+//
+// The texts that package cluster and its protocol export as constants stay there, and are never reworded.
+package statuscode
+
+import (
+	"fmt"
+	"regexp"
+)
+
+// Code is the meaning of a text, or of a part of it. One text may have several codes.
+type Code struct {
+	format  string
+	pattern *regexp.Regexp
+}
+
+func code(format, pattern string) *Code { return &Code{format, regexp.MustCompile(pattern)} }
+
+// Text returns today's wording.
+func (c *Code) Text(args ...any) string { return fmt.Sprintf(c.format, args...) }
+
+// In reports whether text has the code.
+func (c *Code) In(text string) bool { return text != "" && c.pattern.MatchString(text) }
+
+// Object returns the name or id that the code's part of text is about, "" if there is none.
+func (c *Code) Object(text string) string {
+	if m := c.pattern.FindStringSubmatch(text); len(m) > 1 {
+		return m[1]
+	}
+	return ""
+}
+
+// Cut slices text around the code's part, as strings.Cut does.
+func (c *Code) Cut(text string) (before, after string, found bool) {
+	if at := c.pattern.FindStringIndex(text); at != nil {
+		return text[:at[0]], text[at[1]:], true
+	}
+	return text, "", false
+}
+
+// First returns the first of the codes that text has, nil if it has none.
+func First(text string, codes ...*Code) *Code {
+	for _, c := range codes {
+		if c.In(text) {
+			return c
+		}
+	}
+	return nil
+}

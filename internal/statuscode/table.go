@@ -1,0 +1,64 @@
+package statuscode
+
+// Messages of tasks. A task that has failed keeps the message of the last state that it reached.
+var (
+	Started = code("started", `^started$`)
+	Evicted = code("task rejected by constraint enforcer", `^task rejected by constraint enforcer$`)
+)
+
+// Errors of tasks that wait. NoSuitableNode is followed by the codes of the scheduler's filters.
+var (
+	NoAddress      = code("could not find an available IP", `^could not find an available IP`)
+	NetworkFull    = code(NoAddress.format+" on network %s", `^could not find an available IP on network ([^,]+)`)
+	WaitsForVolume = code("waits for node %s, which has its volume %s: %s", `^waits for node `)
+	NoSuitableNode = code("no suitable node", `^no suitable node`)
+)
+
+// The scheduler's filters. Each takes a number of nodes in words, which Swarm's text for MaxReplicas does not show.
+var (
+	NotReady    = code("%s not available for new tasks", ` not available for new tasks`)
+	NoResources = code("insufficient resources on %s", `insufficient resources on `)
+	NoPlugin    = code("missing plugin on %s", `missing plugin on `)
+	Constraints = code("scheduling constraints not satisfied on %s", `scheduling constraints not satisfied on `)
+	Platform    = code("unsupported platform on %s", `unsupported platform on `)
+	NoDataPlane = code("published ports and overlay networks unavailable on %s",
+		`overlay networks unavailable on |no data plane on `)
+	NoPrivileged = code("node does not allow privileged containers (%s)", `node does not allow privileged containers \(`)
+	NoDevices    = code("node does not allow devices (%s)", `node does not allow devices \(`)
+	NoGPUs       = code("node does not allow GPUs (%s)", `node does not allow GPUs \(`)
+	HostPort     = code("host-mode port already in use on %s", `host-mode port already in use on `)
+	MaxReplicas  = code("max replicas per node limit exceed%.0s", `max replicas per node limit exceed`)
+	TooOld       = code("miniswarm is too old on %s", `miniswarm is too old on `)
+)
+
+// Errors of tasks that have failed.
+var (
+	NonZeroExit     = code("task: non-zero exit (%d)", `non-zero exit`)
+	OverMemoryLimit = code("out of memory (limit %s)", `out of memory \(limit`)
+	NodeOutOfMemory = code("out of memory on its node (the service has no limit)", `out of memory on`)
+)
+
+// Parts of errors that are written elsewhere: by engines, by registries, or with protocol.UnhealthyText.
+var (
+	Unhealthy    = code("", `unhealthy container`)
+	NoBindSource = code("", `bind source path does not exist`)
+	PullRefused  = code("", `(?i)no basic auth credentials|pull access denied|failed to authorize|`+
+		`authentication required|401 Unauthorized|403 Forbidden|[:(] ?(?:unauthorized|denied)\b`)
+)
+
+// Parts of the messages of updates. Where a text begins with an argument, that is "update" or "rollback".
+var (
+	InProgress  = code("%s in progress", `(?:update|rollback) in progress$`)
+	UpdateWaits = code("%s waits: %s", `(?:; )?(?:update|rollback) waits: `)
+	Paused      = code("%s paused", `^(?:update|rollback) paused`)
+	Completed   = code("%s completed", `^(?:update|rollback) completed`)
+	RolledBack  = code("update rolled back", `^update rolled back`)
+	TaskFailed  = code("due to failure or early termination of task %s", `failure or early termination of task (\w+)`)
+)
+
+// Reasons for which a task is replaced.
+var (
+	NodeDown    = code("node %s is down", `^node .* is down`)
+	NodeDrained = code("node %s is drained", `^node .* is drained`)
+	EngineLost  = code("node %s has lost its Docker Engine before the task started", `^node .* has lost its Docker Engine`)
+)
