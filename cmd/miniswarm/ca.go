@@ -20,7 +20,7 @@ import (
 	"github.com/docker/docker/pkg/jsonmessage"
 	"github.com/urfave/cli/v2"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
@@ -217,7 +217,7 @@ func waitForRotation(ctx context.Context, e *env, cl *client.Client, quiet bool)
 		switch {
 		case quiet:
 		case out.IsTerminal():
-			dockercli.DisplayProgress(reader, out)
+			converge.DisplayProgress(reader, out)
 		default:
 			printRotation(e.stdout, reader)
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 )
 
 // errorText returns an error as a person should read it. The daemon words its errors exactly as Docker does, because
@@ -14,7 +14,7 @@ import (
 func errorText(text string) string {
 	lines := strings.Split(withNextSteps(text), "\n")
 	for i, line := range lines {
-		if !strings.HasPrefix(line, dockercli.OutputPrefix) { // what a container wrote stays as it is
+		if !strings.HasPrefix(line, converge.OutputPrefix) { // what a container wrote stays as it is
 			lines[i] = plainWords(plainNumbers(line))
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 )
 
 // The daemon still uses the texts for which there are next steps.
@@ -48,7 +48,7 @@ func TestNextSteps(t *testing.T) {
 	}
 	for _, text := range []string{
 		"something else",
-		dockercli.OutputPrefix + "invalid Role",
+		converge.OutputPrefix + "invalid Role",
 		`node ID was removed from swarm; to join again, run "docker swarm leave --force"`,
 	} {
 		if got := withNextSteps(text); got != text {

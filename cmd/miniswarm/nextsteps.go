@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 )
 
 // nextSteps say what to do about refusals of the daemon that do not say it themselves. Refusal is a part of the
@@ -276,7 +276,7 @@ func withNextSteps(text string) string {
 	var out []string
 	for line := range strings.SplitSeq(text, "\n") {
 		out = append(out, line)
-		if strings.HasPrefix(line, dockercli.OutputPrefix) || strings.Contains(line, "a bug in miniswarm") ||
+		if strings.HasPrefix(line, converge.OutputPrefix) || strings.Contains(line, "a bug in miniswarm") ||
 			hasOwnStep.MatchString(line) {
 			continue
 		}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -213,7 +213,7 @@ func loadSimulatedStack(e *env, c *cli.Context) (*scenario.Stack, error) {
 			args = append(args, "--"+flag+"="+value)
 		}
 	}
-	files, err := dockercli.LoadCompose(e.docker("", false), append(args, "--", c.String("stack")))
+	files, err := stack.LoadCompose(e.stdin, e.stderr, append(args, "--", c.String("stack")))
 	if err != nil {
 		return nil, err
 	}

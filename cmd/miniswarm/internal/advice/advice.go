@@ -12,3 +12,6 @@ func Add(err error, format string, args ...any) error {
 	}
 	return fmt.Errorf("%w\n%s", err, fmt.Sprintf(format, args...))
 }
+
+// ReportBug ends the errors that no user can cause.
+const ReportBug = "this is a bug in miniswarm, please report it"

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/cli/cli/command/service"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -99,7 +100,10 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 
 // adaptStack adds the commands that read Compose files, logs and waiting.
 func adaptStack(rc *recordingCLI, cmd *cobra.Command) {
-	cmd.AddCommand(stackDeploy(rc), stackConfig(rc), stackLogs(rc))
+	deploy := stack.DeployCommand(rc)
+	deploy.ValidArgsFunction = completeWith(rc, stackNames)
+	addDryRunFlag(deploy)
+	cmd.AddCommand(deploy, stack.ConfigCommand(rc), stackLogs(rc))
 	for _, sub := range cmd.Commands() {
 		switch sub.Name() {
 		case "services":

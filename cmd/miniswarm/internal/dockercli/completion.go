@@ -11,6 +11,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 )
 
 // Complete returns the words that may complete current, the word at the cursor, after the words that follow the noun.
@@ -98,7 +100,7 @@ func taskNames(ctx context.Context, cl client.APIClient) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("desired-state", "running")})
+	tasks, err := tasklist.Get(ctx, cl, "desired-state", "running")
 	if err != nil {
 		return nil, err
 	}

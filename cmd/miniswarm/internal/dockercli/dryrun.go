@@ -14,8 +14,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 // planRequest has the changes of a dry run. It is the body of POST /miniswarm/plan.
@@ -59,21 +59,21 @@ func addDryRunFlag(cmd *cobra.Command) {
 	cmd.Flags().Bool(flagDryRun, false, usage)
 }
 
-// startDryRun makes the client collect changes instead of making them, if the command has --dry-run.
-func startDryRun(rc *recordingCLI, cmd *cobra.Command) bool {
+// StartDryRun makes the client collect changes instead of making them, if the command has --dry-run.
+func (c *recordingCLI) StartDryRun(cmd *cobra.Command) bool {
 	dry, err := cmd.Flags().GetBool(flagDryRun)
 	if err != nil || !dry {
 		return false
 	}
-	rc.mute = true
-	rc.recorder().plan = &planRequest{}
+	c.mute = true
+	c.recorder().plan = &planRequest{}
 	return true
 }
 
-// printPlan asks the daemon for the result of the collected changes, and prints it.
-func printPlan(ctx context.Context, rc *recordingCLI) error {
+// PrintPlan asks the daemon for the result of the collected changes, and prints it.
+func (c *recordingCLI) PrintPlan(ctx context.Context) error {
 	// With the version, the daemon drops the same fields as from a real request.
-	return printDryRun(ctx, rc, "/v"+rc.Client().ClientVersion()+"/miniswarm/plan", rc.recorder().plan)
+	return printDryRun(ctx, c, "/v"+c.Client().ClientVersion()+"/miniswarm/plan", c.recorder().plan)
 }
 
 func printDryRun(ctx context.Context, rc *recordingCLI, path string, request any) error {
@@ -84,7 +84,7 @@ func printDryRun(ctx context.Context, rc *recordingCLI, path string, request any
 		return fmt.Errorf("invalid max-failure-ratio %s: use a number from 0 to 1", value.Str)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot encode the request for a dry run: %w; %s", err, reportBug)
+		return fmt.Errorf("cannot encode the request for a dry run: %w; %s", err, advice.ReportBug)
 	}
 	answer, err := daemonclient.Do(ctx, rec.APIClient, http.MethodPost, path, bytes.NewReader(body))
 	if err != nil {

@@ -1,13 +1,10 @@
 package dockercli
 
 import (
-	"encoding/json"
-	"io"
 	"slices"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/streams"
-	"github.com/docker/docker/pkg/jsonmessage"
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
@@ -48,28 +45,4 @@ func printsData(cmd *cobra.Command, terminal bool) bool {
 	format, _ := cmd.Flags().GetString("format")
 	pretty, _ := cmd.Flags().GetBool("pretty") // not every inspect has the flag
 	return !terminal && !pretty && !slices.Contains([]string{"", "json", "pretty"}, format)
-}
-
-// DisplayProgress shows messages of progress in place on a terminal, until they end. The escape codes of the display
-// reach the terminal, those in the messages do not.
-func DisplayProgress(messages io.Reader, terminal *streams.Out) {
-	escaped, w := io.Pipe()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = jsonmessage.DisplayJSONMessagesToStream(escaped, terminal, nil)
-		_ = escaped.Close()
-	}()
-	for dec, enc := json.NewDecoder(messages), json.NewEncoder(w); ; {
-		var m jsonmessage.JSONMessage
-		if dec.Decode(&m) != nil {
-			break
-		}
-		m.ID, m.Status = screen.Escape(m.ID), screen.Escape(m.Status)
-		if enc.Encode(m) != nil {
-			break
-		}
-	}
-	_ = w.Close()
-	<-done
 }

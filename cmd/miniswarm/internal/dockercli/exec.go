@@ -16,6 +16,8 @@ import (
 	containertypes "github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 //lint:file-ignore SA1019 see commands.go
@@ -50,7 +52,7 @@ func (r *replicaCLI) connect(ctx context.Context, ref string) error {
 		client.WithUserAgent("miniswarm/"+r.version),
 	)
 	if err != nil {
-		return fmt.Errorf("cannot connect to the Docker Engine of task %s: %w; %s", task, err, reportBug)
+		return fmt.Errorf("cannot connect to the Docker Engine of task %s: %w; %s", task, err, advice.ReportBug)
 	}
 	r.engine = execClient{engine}
 	return nil

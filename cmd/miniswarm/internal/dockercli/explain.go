@@ -14,8 +14,8 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 // explainService returns "service explain".

@@ -9,6 +9,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -21,11 +23,11 @@ func printGivenUp(ctx context.Context, dc command.Cli, services []swarm.Service)
 	if len(services) == 0 {
 		return nil
 	}
-	filter := filterOf()
+	var filter []string
 	for _, svc := range services {
-		filter.Add("service", svc.ID)
+		filter = append(filter, "service", svc.ID)
 	}
-	tasks, err := dc.Client().TaskList(ctx, swarm.TaskListOptions{Filters: filter})
+	tasks, err := tasklist.Get(ctx, dc.Client(), filter...)
 	if err != nil {
 		return nil // the list is printed; a service may have been removed since
 	}
@@ -40,7 +42,7 @@ func printGivenUp(ctx context.Context, dc command.Cli, services []swarm.Service)
 				which = fmt.Sprint(len(givenUp), " replicas were")
 			}
 			fmt.Fprintf(dc.Err(), "%s: %s given up: %s\n  To try again:             miniswarm service update %[1]s\n",
-				svc.Spec.Name, which, withoutControls(orchestrator.WhyGivenUp(givenUp[0])))
+				svc.Spec.Name, which, screen.WithoutControls(orchestrator.WhyGivenUp(givenUp[0])))
 		}
 	}
 	return nil
@@ -51,13 +53,14 @@ func printGivenUp(ctx context.Context, dc command.Cli, services []swarm.Service)
 func givenUpReplicas(svc swarm.Service, tasks []swarm.Task) (givenUp []*cluster.Task) {
 	wanted := make(map[string]bool)
 	for _, t := range tasks {
-		wanted[slotOf(t)] = wanted[slotOf(t)] || (&cluster.Task{Task: t}).Wanted()
+		wanted[tasklist.SlotOf(t)] = wanted[tasklist.SlotOf(t)] || (&cluster.Task{Task: t}).Wanted()
 	}
-	for _, t := range newestBySlot(tasks) {
+	for _, t := range tasklist.NewestBySlot(tasks) {
 		last := &cluster.Task{Task: t, Endpoint: &svc.Endpoint}
 		// A global service wants no task on a node that is drained or down.
-		stopped := svc.Spec.Mode.Global != nil && !hasFailed(t) && t.Status.State != swarm.TaskStateComplete
-		if t.DesiredState == swarm.TaskStateShutdown && !wanted[slotOf(t)] && !stopped && !orchestrator.Done(last) {
+		stopped := svc.Spec.Mode.Global != nil && !tasklist.HasFailed(t) && t.Status.State != swarm.TaskStateComplete
+		if t.DesiredState == swarm.TaskStateShutdown && !wanted[tasklist.SlotOf(t)] && !stopped &&
+			!orchestrator.Done(last) {
 			givenUp = append(givenUp, last)
 		}
 	}

@@ -3,10 +3,6 @@ package dockercli
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"net/http"
-	"net/url"
 	"strings"
 
 	"github.com/distribution/reference"
@@ -14,7 +10,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
 )
 
@@ -91,27 +86,4 @@ func (r *imageResolver) ask(
 		r.answers[key] = a
 	}
 	return a.found, a.err
-}
-
-// checkImage returns the daemon's refusal if neither the registry nor any node has the image. err means that the daemon
-// could not be asked.
-func checkImage(
-	ctx context.Context, cl client.APIClient, image, auth string,
-) (missing *daemonclient.RefusalError, err error) {
-	header := make(http.Header)
-	if auth != "" {
-		header.Set(registry.AuthHeader, auth)
-	}
-	path := "/miniswarm/images/check?image=" + url.QueryEscape(image)
-	answer, err := daemonclient.Open(ctx, cl, http.MethodGet, path, header, nil)
-	refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
-	switch {
-	case err == nil:
-		return nil, answer.Close()
-	case refused && refusal.Status == http.StatusUnprocessableEntity:
-		return refusal, nil
-	case refused && refusal.Status == http.StatusNotFound: // an earlier release has no such check
-		return nil, nil
-	}
-	return nil, fmt.Errorf("cannot check whether image %s exists: %w", image, failedRead(err))
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 // bridgeFlags are the flags of "network create" that keep Docker's default driver: they choose the kind of network, or
@@ -78,7 +78,8 @@ func defaultToOverlay(rc *recordingCLI, create *cobra.Command) {
 			err = f.Set("attachable", "true")
 		}
 		if err := errors.Join(err, f.Set("driver", "overlay")); err != nil {
-			return fmt.Errorf("cannot create network %s with the default settings: %w; %s", args[0], err, reportBug)
+			return fmt.Errorf("cannot create network %s with the default settings: %w; %s",
+				args[0], err, advice.ReportBug)
 		}
 		return dockers(cmd, args)
 	}

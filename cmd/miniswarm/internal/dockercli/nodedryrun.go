@@ -36,7 +36,7 @@ func addNodeDryRun(rc *recordingCLI, cmd *cobra.Command) {
 	addDryRunFlag(cmd)
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !startDryRun(rc, cmd) {
+		if !rc.StartDryRun(cmd) {
 			return run(cmd, args)
 		}
 		_ = cmd.Flags().Set(flagWait, "false") // not every command has the flag

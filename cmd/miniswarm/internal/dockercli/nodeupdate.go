@@ -10,6 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 // nodeUpdateAttempts limits how often the update of a node is tried.
@@ -60,7 +62,7 @@ func (r *recordingClient) NodeInspectWithRaw(ctx context.Context, id string) (sw
 func (r *recordingClient) NodeUpdate(ctx context.Context, id string, version swarm.Version, spec swarm.NodeSpec) error {
 	err := r.APIClient.NodeUpdate(ctx, id, version, spec)
 	for range nodeUpdateAttempts - 1 {
-		if err == nil || !cerrdefs.IsUnavailable(err) && !outOfSequence(err) {
+		if err == nil || !cerrdefs.IsUnavailable(err) && !advice.OutOfSequence(err) {
 			return err
 		}
 		node, _, inspectErr := r.APIClient.NodeInspectWithRaw(ctx, id)

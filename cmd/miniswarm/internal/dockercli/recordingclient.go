@@ -1,7 +1,6 @@
 package dockercli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -12,13 +11,14 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 )
 
 // recordingCLI is the environment of Docker's commands. Its client records what they write.
 type recordingCLI struct {
 	command.Cli
-	version string
-	// describe words an error that is printed instead of returned.
+	version  string
 	describe func(error) string
 	// mute discards what a command prints to standard output.
 	mute bool
@@ -28,8 +28,6 @@ type recordingCLI struct {
 	err *streams.Out
 	// terminal is standard output for the display of progress, which has escape codes of its own.
 	terminal *streams.Out
-	// rollback is set if the command asks for a rollback, which is then no failure.
-	rollback bool
 
 	once   sync.Once
 	client *recordingClient
@@ -54,6 +52,17 @@ func (c *recordingCLI) Err() *streams.Out {
 	return c.Cli.Err()
 }
 
+// Waiter waits for the services that the command has written so far.
+func (c *recordingCLI) Waiter() converge.Waiter {
+	rec := c.recorder()
+	return converge.Waiter{
+		Changes: rec.Changes, Client: rec.APIClient, Out: c.Out(), Err: c.Err(), Terminal: c.terminal,
+	}
+}
+
+// Describe words an error that is printed instead of returned.
+func (c *recordingCLI) Describe(err error) string { return c.describe(err) }
+
 // recorder returns the client. The first call connects to the daemon.
 func (c *recordingCLI) recorder() *recordingClient {
 	c.once.Do(func() { c.client = &recordingClient{APIClient: c.Cli.Client()} })
@@ -63,12 +72,9 @@ func (c *recordingCLI) recorder() *recordingClient {
 // recordingClient is Docker's client. It records the services that are written, and in a dry run it writes nothing.
 type recordingClient struct {
 	client.APIClient
+	converge.Changes
 	// plan collects the changes of a dry run; nil makes the changes.
 	plan *planRequest
-	// written has the ids of the created and updated services, in that order.
-	written []string
-	// names has the names of the services that are written or removed, by id.
-	names map[string]string
 	// showStopped makes ServiceRemove record the tasks that it stops.
 	showStopped bool
 	stopped     []stoppedTask
@@ -78,20 +84,8 @@ type recordingClient struct {
 	nodeSpecs map[string]json.RawMessage
 	// inspected has an inspectedService for each service that a command has read, by id.
 	inspected sync.Map
-	// forced has the ids of the services that were updated with --force.
-	forced []string
-	images imageResolver
+	images    imageResolver
 }
-
-func (r *recordingClient) rememberName(id, name string) {
-	if r.names == nil {
-		r.names = make(map[string]string)
-	}
-	r.names[id] = name
-}
-
-// serviceName returns the name of a service, or its id if the name is not known.
-func (r *recordingClient) serviceName(id string) string { return cmp.Or(r.names[id], id) }
 
 func (r *recordingClient) ServiceCreate(
 	ctx context.Context, spec swarm.ServiceSpec, opts swarm.ServiceCreateOptions,
@@ -108,8 +102,8 @@ func (r *recordingClient) ServiceCreate(
 	resp, err := r.APIClient.ServiceCreate(ctx, spec, opts)
 	if err == nil {
 		resp.Warnings = append(resp.Warnings, warnings...)
-		r.written = append(r.written, resp.ID)
-		r.rememberName(resp.ID, spec.Name)
+		r.Written = append(r.Written, resp.ID)
+		r.RememberName(resp.ID, spec.Name)
 	}
 	return resp, err
 }
@@ -131,10 +125,10 @@ func (r *recordingClient) ServiceUpdate(
 	resp, err := r.updateService(ctx, id, version, spec, opts)
 	if err == nil {
 		resp.Warnings = append(resp.Warnings, warnings...)
-		r.written = append(r.written, id)
-		r.rememberName(id, spec.Name)
+		r.Written = append(r.Written, id)
+		r.RememberName(id, spec.Name)
 		if spec.TaskTemplate.ForceUpdate > old.task.ForceUpdate {
-			r.forced = append(r.forced, id)
+			r.Forced = append(r.Forced, id)
 		}
 	}
 	return resp, err

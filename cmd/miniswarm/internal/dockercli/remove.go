@@ -6,14 +6,19 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"time"
 
 	"github.com/docker/cli/cli/compose/convert"
 	"github.com/docker/cli/cli/streams"
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 const flagWait = "wait"
@@ -50,7 +55,7 @@ func adaptRemove(
 		if cmd.Parent().Name() == "stack" {
 			step = "'miniswarm task ls' and 'miniswarm network ls' show what is left"
 		}
-		return errors.Join(err, adviseAfterWait(ctx, wait(ctx, rec, removed),
+		return errors.Join(err, timeout.Advise(ctx, wait(ctx, rec, removed),
 			"A removal that has begun continues on its own; %s.", step))
 	}
 }
@@ -85,7 +90,7 @@ func serviceIDs(ctx context.Context, cl *recordingClient, names []string) []stri
 	for _, name := range names {
 		if svc, _, err := cl.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{}); err == nil {
 			ids = append(ids, svc.ID)
-			cl.rememberName(svc.ID, svc.Spec.Name)
+			cl.RememberName(svc.ID, svc.Spec.Name)
 		}
 	}
 	return ids
@@ -110,30 +115,14 @@ func (r *recordingClient) NetworkRemove(ctx context.Context, id string) error {
 	return err
 }
 
-// poll calls done until it returns true or an error.
-func poll(ctx context.Context, done func() (bool, error)) error {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for {
-		if ok, err := done(); ok || err != nil {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
-		}
-	}
-}
-
 // allEnded reports whether all tasks that match the filter have ended.
 func allEnded(ctx context.Context, cl client.APIClient, filter ...string) (bool, error) {
-	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf(filter...)})
+	tasks, err := tasklist.Get(ctx, cl, filter...)
 	if err != nil {
-		return false, fmt.Errorf("cannot tell whether the tasks have stopped yet: %w", failedRead(err))
+		return false, fmt.Errorf("cannot tell whether the tasks have stopped yet: %w", advice.FailedRead(err))
 	}
 	for _, t := range tasks {
-		if !hasEnded(t.Status.State) {
+		if !tasklist.HasEnded(t.Status.State) {
 			return false, nil
 		}
 	}
@@ -143,15 +132,15 @@ func allEnded(ctx context.Context, cl client.APIClient, filter ...string) (bool,
 // waitForServices waits until the tasks of removed services have ended.
 func waitForServices(ctx context.Context, cl *recordingClient, ids []string) error {
 	for _, id := range ids {
-		err := poll(ctx, func() (bool, error) {
+		err := converge.Poll(ctx, func() (bool, error) {
 			// The daemon filters only by services that exist.
 			tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{})
 			if err != nil {
 				return false, fmt.Errorf("cannot tell whether the tasks of service %s have stopped yet: %w",
-					cl.serviceName(id), failedRead(err))
+					cl.ServiceName(id), advice.FailedRead(err))
 			}
 			for _, t := range tasks {
-				if t.ServiceID == id && !hasEnded(t.Status.State) {
+				if t.ServiceID == id && !tasklist.HasEnded(t.Status.State) {
 					return false, nil
 				}
 			}
@@ -168,14 +157,15 @@ func waitForServices(ctx context.Context, cl *recordingClient, ids []string) err
 func waitForStacks(ctx context.Context, cl *recordingClient, names []string) error {
 	for _, name := range names {
 		label := convert.LabelNamespace + "=" + name
-		err := poll(ctx, func() (bool, error) {
+		err := converge.Poll(ctx, func() (bool, error) {
 			if ended, err := allEnded(ctx, cl, "label", label); !ended || err != nil {
 				return false, err
 			}
-			networks, err := cl.NetworkList(ctx, network.ListOptions{Filters: filterOf("label", label)})
+			filter := filters.NewArgs(filters.Arg("label", label))
+			networks, err := cl.NetworkList(ctx, network.ListOptions{Filters: filter})
 			if err != nil {
 				return false, fmt.Errorf("cannot tell whether the networks of stack %s are gone yet: %w",
-					name, failedRead(err))
+					name, advice.FailedRead(err))
 			}
 			return len(networks) == 0, nil
 		})

@@ -8,6 +8,8 @@ import (
 	"github.com/docker/cli/opts"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 // acceptIDsForRemoval makes --secret-rm and --config-rm of "service update" accept ids. Docker's command compares with
@@ -32,7 +34,8 @@ func acceptIDsForRemoval(dc command.Cli, update *cobra.Command) {
 		for _, kind := range []string{"secret", "config"} {
 			list, ok := f.Lookup(kind + "-rm").Value.(*opts.ListOpts)
 			if !ok {
-				return fmt.Errorf("the service was not changed: --%s-rm has an unexpected type; %s", kind, reportBug)
+				return fmt.Errorf("the service was not changed: --%s-rm has an unexpected type; %s",
+					kind, advice.ReportBug)
 			}
 			for _, ref := range list.GetSlice() {
 				if name := nameByRef(ids[kind], ref); name == "" {

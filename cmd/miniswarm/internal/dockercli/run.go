@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
@@ -15,15 +14,14 @@ import (
 	"github.com/docker/cli/cli/streams"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 // ExitUsage is Docker's exit code for a command line that makes no sense.
 const ExitUsage = 125
-
-// reportBug ends the errors that no user can cause.
-const reportBug = "this is a bug in miniswarm, please report it"
 
 // Env is what a command gets from outside.
 type Env struct {
@@ -61,7 +59,7 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 	waits := slices.Contains(waitingCommands, n.Name+" "+firstWord(args))
 	if waits {
 		var stop context.CancelFunc
-		ctx, stop = cancelLater(ctx, interruptGrace)
+		ctx, stop = converge.WithGrace(ctx)
 		defer stop()
 	}
 	var options []command.CLIOption
@@ -116,7 +114,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 		command.WithUserAgent("miniswarm/" + e.Version),
 	}, options...)...)
 	if err != nil {
-		return nil, fmt.Errorf("cannot set up the command: %w; %s", err, reportBug)
+		return nil, fmt.Errorf("cannot set up the command: %w; %s", err, advice.ReportBug)
 	}
 	root := &cobra.Command{
 		Use: "miniswarm", SilenceErrors: true, SilenceUsage: true, TraverseChildren: true,
@@ -175,20 +173,6 @@ func checkHostFirst(dc *command.DockerCli, noun *cobra.Command, opts *flags.Clie
 var waitingCommands = []string{
 	"service create", "service scale", "service update", "service rollback", "service restart",
 	"stack deploy", "stack up",
-}
-
-// interruptGrace is how long a waiting command may continue after Ctrl-C. Docker's progress display looks for Ctrl-C
-// every 200 ms and then returns without an error.
-const interruptGrace = 700 * time.Millisecond
-
-// cancelLater returns a context that is canceled some time after its parent, or by the returned function.
-func cancelLater(parent context.Context, after time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
-	unhook := context.AfterFunc(parent, func() { time.AfterFunc(after, cancel) })
-	return ctx, func() {
-		unhook()
-		cancel()
-	}
 }
 
 // objectNames returns the names of the services or the stack that a command line is about, or "" if it names none.

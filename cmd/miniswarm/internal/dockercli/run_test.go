@@ -13,8 +13,9 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 // After Ctrl-C, the advice how to follow a deployment names the services or the stack.
@@ -87,7 +88,7 @@ func TestFailedReadsLeaveNoChangeToCheck(t *testing.T) {
 			"Run 'miniswarm doctor', then try again.",
 		"no leader": "no leader",
 	} {
-		if got := adviseDoctor(failedRead(errors.New(text))).Error(); got != want {
+		if got := advice.Doctor(advice.FailedRead(errors.New(text))).Error(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -97,7 +98,7 @@ func TestAdviceSurvivesTheTimeout(t *testing.T) {
 	limit := timeout.Limit(time.Millisecond)
 	err := limit.Run(t.Context(), func(ctx context.Context) error {
 		<-ctx.Done()
-		return adviseAfterWait(ctx, ctx.Err(), "The removal continues.")
+		return timeout.Advise(ctx, ctx.Err(), "The removal continues.")
 	})
 	if want := "timed out after 1ms\nThe removal continues."; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %q", err, want)

@@ -1,7 +1,6 @@
 package dockercli
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -16,38 +15,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/internal/jobschedule"
 )
-
-const runTimeFormat = "2006-01-02 15:04:05 MST"
-
-// nextRun says when a job with a schedule runs next.
-func nextRun(svc swarm.Service, s *jobschedule.Schedule, now time.Time) string {
-	next := s.Next(svc.UpdatedAt) // an interval counts from the last run
-	if next.Before(now) {
-		next = s.Next(now)
-	}
-	return fmt.Sprintf("%s has the schedule %s. Next run: %s", svc.Spec.Name, s, next.Format(runTimeFormat))
-}
-
-// printIfScheduled reports whether the service is a job with a schedule, and prints the run that the command has
-// started, and the next one. No command waits for such a job.
-func printIfScheduled(ctx context.Context, rc *recordingCLI, id string, quiet bool) bool {
-	svc, _, err := rc.Client().ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
-	schedule, _ := jobschedule.Parse(svc.Spec.Labels)
-	if err != nil || schedule == nil {
-		return false
-	}
-	if quiet {
-		return true
-	}
-	if slices.Contains(rc.recorder().forced, id) && svc.JobStatus != nil {
-		fmt.Fprintf(rc.Out(), "Started run %d of %s; 'miniswarm service runs %[2]s' shows its result.\n",
-			svc.JobStatus.JobIteration.Index, svc.Spec.Name)
-	}
-	fmt.Fprintln(rc.Out(), nextRun(svc, schedule, time.Now()))
-	return true
-}
 
 // listRuns returns "service runs".
 func listRuns(dc command.Cli) *cobra.Command {
@@ -66,11 +37,11 @@ func listRuns(dc command.Cli) *cobra.Command {
 			if schedule == nil {
 				return fmt.Errorf("service %s has no schedule; for its tasks, run 'miniswarm service ps %[1]s'", args[0])
 			}
-			tasks, err := dc.Client().TaskList(cmd.Context(), swarm.TaskListOptions{Filters: filterOf("service", svc.ID)})
+			tasks, err := tasklist.Get(cmd.Context(), dc.Client(), "service", svc.ID)
 			if err != nil {
 				return fmt.Errorf("cannot list the tasks of job %s: %w", args[0], err)
 			}
-			fmt.Fprintln(dc.Out(), nextRun(svc, schedule, time.Now()))
+			fmt.Fprintln(dc.Out(), converge.NextRun(svc, schedule, time.Now()))
 			return printRuns(dc.Out(), tasks, svc.Spec.Mode.GlobalJob != nil, time.Now().In(schedule.Zone))
 		},
 	}
@@ -90,14 +61,14 @@ func printRuns(out io.Writer, tasks []swarm.Task, global bool, now time.Time) er
 	for _, run := range slices.Backward(slices.Sorted(maps.Keys(runs))) {
 		start, end := runs[run][0].CreatedAt, time.Time{}
 		for _, t := range runs[run] {
-			if !hasEnded(t.Status.State) {
+			if !tasklist.HasEnded(t.Status.State) {
 				end = now
 			} else if t.Status.Timestamp.After(end) {
 				end = t.Status.Timestamp
 			}
 		}
 		t := decisiveTask(runs[run], global)
-		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\t%s\n", run, start.In(now.Location()).Format(runTimeFormat),
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\t%s\n", run, start.In(now.Location()).Format(converge.RunTimeFormat),
 			max(0, end.Sub(start)).Round(time.Second), t.Status.State, formatter.TruncateID(t.ID), t.Status.Err)
 	}
 	return table.Flush()
@@ -122,7 +93,7 @@ func decisiveTask(tasks []swarm.Task, global bool) (decisive swarm.Task) {
 		if completed[slot(t)] {
 			continue
 		}
-		if decisive = t; !hasEnded(t.Status.State) && t.DesiredState != swarm.TaskStateShutdown {
+		if decisive = t; !tasklist.HasEnded(t.Status.State) && t.DesiredState != swarm.TaskStateShutdown {
 			break
 		}
 	}

@@ -3,9 +3,10 @@ package dockercli
 import (
 	"context"
 	"encoding/json"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 // serviceUpdateAttempts limits how often the update of a service is tried.
@@ -65,7 +66,7 @@ func (r *recordingClient) updateService(
 	read, known := r.lastRead(id)
 	resp, err := r.APIClient.ServiceUpdate(ctx, id, version, spec, opts)
 	for range serviceUpdateAttempts - 1 {
-		if !outOfSequence(err) || !known || read.version != version {
+		if !advice.OutOfSequence(err) || !known || read.version != version {
 			break
 		}
 		now, _, inspectErr := r.APIClient.ServiceInspectWithRaw(ctx, id, read.options)
@@ -75,9 +76,4 @@ func (r *recordingClient) updateService(
 		resp, err = r.APIClient.ServiceUpdate(ctx, id, now.Version, spec, opts)
 	}
 	return resp, err
-}
-
-// outOfSequence reports whether the daemon has refused an update because its object has a newer version.
-func outOfSequence(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "update out of sequence")
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 // changingService is a daemon with one service, which changes once after it was read.
@@ -53,7 +55,8 @@ func TestServiceChangesBetweenReadAndUpdate(t *testing.T) {
 	} {
 		daemon := &changingService{service: swarm.Service{ID: "id"}, change: tc.change}
 		err := forceUpdate(t.Context(), &recordingClient{APIClient: daemon}, "web")
-		if got := daemon.service.Spec.TaskTemplate.ForceUpdate == 1; got != tc.updated || outOfSequence(err) == got {
+		got := daemon.service.Spec.TaskTemplate.ForceUpdate == 1
+		if got != tc.updated || advice.OutOfSequence(err) == got {
 			t.Errorf("%s: updated = %t (%v), want %t", tc.name, got, err, tc.updated)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"sort"
-	"strings"
 
 	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
@@ -18,6 +17,8 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/fvbommel/sortorder"
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
 )
 
 //lint:file-ignore SA1019 see commands.go
@@ -62,7 +63,7 @@ func stackTasks(dc command.Cli) *cobra.Command {
 	o := options.PS{Filter: opts.NewFilterOpt()}
 	cmd := &cobra.Command{
 		Use: "ps [OPTIONS] STACK", Short: "List the tasks in the stack",
-		Args: cobra.MatchAll(cli.ExactArgs(1), validStackNames), ValidArgsFunction: completeWith(dc, stackNames),
+		Args: cobra.MatchAll(cli.ExactArgs(1), stack.ValidNames), ValidArgsFunction: completeWith(dc, stackNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Namespace = args[0]
 			return stackswarm.RunPS(cmd.Context(), dc, o)
@@ -81,7 +82,7 @@ func stackServices(dc command.Cli) *cobra.Command {
 	o := options.Services{Filter: opts.NewFilterOpt()}
 	cmd := &cobra.Command{
 		Use: "services [OPTIONS] STACK", Short: "List the services in the stack",
-		Args: cobra.MatchAll(cli.ExactArgs(1), validStackNames), ValidArgsFunction: completeWith(dc, stackNames),
+		Args: cobra.MatchAll(cli.ExactArgs(1), stack.ValidNames), ValidArgsFunction: completeWith(dc, stackNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Namespace = args[0]
 			all, err := stackswarm.GetServices(cmd.Context(), dc, o)
@@ -110,22 +111,13 @@ func stackServices(dc command.Cli) *cobra.Command {
 func stackRemove(dc command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm [OPTIONS] STACK [STACK...]", Aliases: []string{"remove", "down"}, Short: "Remove one or more stacks",
-		Args: cobra.MatchAll(cli.RequiresMinArgs(1), validStackNames), ValidArgsFunction: completeWith(dc, stackNames),
+		Args: cobra.MatchAll(cli.RequiresMinArgs(1), stack.ValidNames), ValidArgsFunction: completeWith(dc, stackNames),
 	}
 	detach := cmd.Flags().BoolP("detach", "d", true, "Do not wait for stack removal")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return stackswarm.RunRemove(cmd.Context(), dc, options.Remove{Namespaces: args, Detach: *detach})
 	}
 	return cmd
-}
-
-func validStackNames(_ *cobra.Command, names []string) error {
-	for _, name := range names {
-		if strings.Trim(name, "'\" \t\r\n") == "" {
-			return fmt.Errorf("invalid stack name %q: it must not be empty", name)
-		}
-	}
-	return nil
 }
 
 func stackNames(ctx context.Context, cl client.APIClient) (names []string, err error) {

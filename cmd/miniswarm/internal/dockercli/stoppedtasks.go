@@ -8,6 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 )
 
 // stoppedTask is a task that a command stops, for the list on the terminal.
@@ -35,13 +37,11 @@ func runningTasks(ctx context.Context, cl client.APIClient, service string) []st
 	if err != nil {
 		return nil
 	}
-	tasks, err := cl.TaskList(
-		ctx, swarm.TaskListOptions{Filters: filterOf("service", svc.ID, "desired-state", "running")},
-	)
+	tasks, err := tasklist.Get(ctx, cl, "service", svc.ID, "desired-state", "running")
 	if err != nil {
 		return nil
 	}
-	hostname := hostnames(ctx, cl)
+	hostname := tasklist.Hostnames(ctx, cl)
 	var out []stoppedTask
 	for _, t := range tasks {
 		s := stoppedTask{id: t.ID, service: svc.ID, name: fmt.Sprintf("%s.%d", svc.Spec.Name, t.Slot)}
@@ -58,20 +58,4 @@ func runningTasks(ctx context.Context, cl client.APIClient, service string) []st
 	}
 	slices.SortFunc(out, func(a, b stoppedTask) int { return strings.Compare(a.name, b.name) })
 	return out
-}
-
-// hostnames returns a function from the id of a node to its host name, or to the id if the name is unknown.
-func hostnames(ctx context.Context, cl client.APIClient) func(id string) string {
-	names := make(map[string]string)
-	if nodes, err := cl.NodeList(ctx, swarm.NodeListOptions{}); err == nil {
-		for _, n := range nodes {
-			names[n.ID] = n.Description.Hostname
-		}
-	}
-	return func(id string) string {
-		if names[id] != "" {
-			return names[id]
-		}
-		return id
-	}
 }

@@ -11,6 +11,9 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 // findTask returns the id of the task that SERVICE.SLOT names: the one that is to run, or else the newest. It returns
@@ -25,7 +28,7 @@ func findTask(ctx context.Context, cl client.APIClient, ref string) (string, err
 	if err != nil {
 		return ref, nil
 	}
-	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", service)})
+	tasks, err := tasklist.Get(ctx, cl, "service", service)
 	if err != nil {
 		return "", err
 	}
@@ -64,11 +67,12 @@ func findReplica(ctx context.Context, cl client.APIClient, ref string) (id, choi
 			if cerrdefs.IsNotFound(err) {
 				err = taskErr
 			}
-			return "", "", adviseDoctor(fmt.Errorf("cannot look up service or task %s: %w", ref, failedRead(err)))
+			return "", "", advice.Doctor(fmt.Errorf("cannot look up service or task %s: %w",
+				ref, advice.FailedRead(err)))
 		}
 		return ref, "", nil
 	}
-	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", ref)})
+	tasks, err := tasklist.Get(ctx, cl, "service", ref)
 	if err != nil {
 		return "", "", err
 	}
@@ -83,17 +87,8 @@ func findReplica(ctx context.Context, cl client.APIClient, ref string) (id, choi
 		return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.NodeID, b.NodeID))
 	})
 	if len(tasks) > 1 {
-		choice = fmt.Sprintf(
-			"Using %s on %s, one of %d replicas.", taskName(ref, first), hostnames(ctx, cl)(first.NodeID), len(tasks),
-		)
+		choice = fmt.Sprintf("Using %s on %s, one of %d replicas.",
+			tasklist.Name(ref, first), tasklist.Hostnames(ctx, cl)(first.NodeID), len(tasks))
 	}
 	return first.ID, choice, nil
-}
-
-// taskName returns SERVICE.SLOT, or the id of a task without a slot.
-func taskName(service string, t swarm.Task) string {
-	if t.Slot == 0 {
-		return t.ID
-	}
-	return fmt.Sprintf("%s.%d", service, t.Slot)
 }

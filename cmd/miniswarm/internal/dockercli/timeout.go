@@ -2,17 +2,12 @@ package dockercli
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
-
-// ownLimit is the key of a context value that is set if the command line has --timeout.
-type ownLimit struct{}
 
 // addTimeouts adds --timeout to the subcommands of a noun that wait, always or with --wait.
 func addTimeouts(noun *cobra.Command) {
@@ -40,18 +35,9 @@ func addTimeout(cmd *cobra.Command, usage string) {
 				return err
 			}
 		}
-		return limit.Run(context.WithValue(cmd.Context(), ownLimit{}, true), func(ctx context.Context) error {
+		return limit.Run(timeout.MarkSet(cmd.Context()), func(ctx context.Context) error {
 			cmd.SetContext(ctx)
 			return run(cmd, args)
 		})
 	}
-}
-
-// adviseAfterWait adds advice to the error of a wait, and keeps it if the wait has ended because of --timeout.
-func adviseAfterWait(ctx context.Context, err error, format string, args ...any) error {
-	_, explained := errors.AsType[timeout.Explained](err)
-	if cause := context.Cause(ctx); err != nil && !explained && errors.Is(cause, timeout.ErrExpired) {
-		err = timeout.Explained{Err: cause}
-	}
-	return advice.Add(err, format, args...)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 // watchInterval is the shortest pause between two lists.
@@ -37,7 +38,7 @@ func watch(dc *command.DockerCli, cmd *cobra.Command, e Env, list func() error) 
 	s := screen.New(e.Stdout)
 	var text bytes.Buffer
 	if err := command.WithCombinedStreams(&text)(dc); err != nil {
-		return fmt.Errorf("cannot set up --watch for %s: %w; %s", cmd.CommandPath(), err, reportBug)
+		return fmt.Errorf("cannot set up --watch for %s: %w; %s", cmd.CommandPath(), err, advice.ReportBug)
 	}
 	for first := true; ; first = false {
 		text.Reset()

@@ -3,6 +3,7 @@ package screen
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"sync"
 	"unicode"
@@ -63,4 +64,17 @@ func (w *escapingWriter) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return len(p), nil
+}
+
+// terminalCodes matches the escape sequences for colours and cursor movements.
+var terminalCodes = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
+
+// WithoutControls removes what a terminal would execute instead of showing it.
+func WithoutControls(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) && r != '\t' {
+			return -1
+		}
+		return r
+	}, terminalCodes.ReplaceAllString(text, ""))
 }

@@ -32,3 +32,9 @@ func TestEscaping(t *testing.T) {
 		t.Errorf("the end of a line became %q", got)
 	}
 }
+
+func TestOutputCannotControlTheTerminal(t *testing.T) {
+	if got := WithoutControls("\x1b[31mred\x1b[0m\té\x1b]0;x\a\r\n"); got != "red\té]0;x" {
+		t.Errorf("got %q", got)
+	}
+}

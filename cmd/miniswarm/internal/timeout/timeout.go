@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 // Flag is the name of the flag.
@@ -67,3 +69,20 @@ type Explained struct{ Err error }
 
 func (e Explained) Error() string { return e.Err.Error() }
 func (e Explained) Unwrap() error { return e.Err }
+
+// Advise adds advice to the error of a wait, and keeps it if the wait has ended because of --timeout.
+func Advise(ctx context.Context, err error, format string, args ...any) error {
+	_, explained := errors.AsType[Explained](err)
+	if cause := context.Cause(ctx); err != nil && !explained && errors.Is(cause, ErrExpired) {
+		err = Explained{Err: cause}
+	}
+	return advice.Add(err, format, args...)
+}
+
+type setKey struct{}
+
+// MarkSet returns a context for which [IsSet] is true.
+func MarkSet(ctx context.Context) context.Context { return context.WithValue(ctx, setKey{}, true) }
+
+// IsSet reports whether the command line has --timeout.
+func IsSet(ctx context.Context) bool { return ctx.Value(setKey{}) != nil }

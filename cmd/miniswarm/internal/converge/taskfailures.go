@@ -1,4 +1,4 @@
-package dockercli
+package converge
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 )
 
 // taskFailures prints why tasks failed while a command waits for their service. Docker's progress display does not
@@ -23,7 +25,7 @@ func (f *taskFailures) print(tasks []swarm.Task, out *progressPrinter) {
 	var last *swarm.Task
 	for i := range tasks {
 		t := &tasks[i]
-		if !hasEnded(t.Status.State) || t.Status.Err == "" || t.UpdatedAt.Before(f.since) {
+		if !tasklist.HasEnded(t.Status.State) || t.Status.Err == "" || t.UpdatedAt.Before(f.since) {
 			continue
 		}
 		if last == nil || last.UpdatedAt.Before(t.UpdatedAt) {

@@ -1,4 +1,4 @@
-package dockercli
+package stack
 
 import (
 	"bytes"
@@ -7,17 +7,20 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/command"
+	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/versions"
+	"github.com/docker/docker/client"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
 
@@ -37,8 +40,8 @@ type objectProblem struct {
 func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	d.noteOldEngine(d.specs.Services)
 	problems, err := d.askCluster(ctx, steps)
-	if managersTimedOut(err) {
-		return advice.Add(fmt.Errorf("cannot check the stack: %w", failedRead(err)),
+	if advice.ManagersTimedOut(err) {
+		return advice.Add(fmt.Errorf("cannot check the stack: %w", advice.FailedRead(err)),
 			"Nothing was created or changed. Run 'miniswarm doctor', then deploy again.")
 	}
 	if err != nil {
@@ -47,7 +50,7 @@ func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	var errs []error
 	for _, p := range append(problems, d.missingImages(ctx, d.specs.Services)...) {
 		if p.Warning {
-			fmt.Fprintln(d.rc.Err(), d.locate(p))
+			fmt.Fprintln(d.dc.Err(), d.locate(p))
 		} else {
 			errs = append(errs, d.locate(p))
 		}
@@ -112,7 +115,7 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]obje
 			return nil, fmt.Errorf("%s: services: the definitions total more than %d MiB; split the stack",
 				d.stack.Position("services"), maxCheckBytes>>20)
 		}
-		body, err = daemonclient.Do(ctx, d.rc.Client(), http.MethodPost, "/miniswarm/check", bytes.NewReader(body))
+		body, err = daemonclient.Do(ctx, d.dc.Client(), http.MethodPost, "/miniswarm/check", bytes.NewReader(body))
 		if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
 			break // an earlier release checks each object when it is created
 		}
@@ -128,7 +131,7 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]obje
 		}
 		problems, leader = append(problems, answer.Problems...), answer.FeatureLevel
 	}
-	if leader <= cluster.BaseFeatureLevel && versions.LessThan(d.rc.Client().ClientVersion(), "1.44") {
+	if leader <= cluster.BaseFeatureLevel && versions.LessThan(d.dc.Client().ClientVersion(), "1.44") {
 		problems = append(problems, lostSecurityOptions(d.specs.Services)...)
 	}
 	return problems, nil
@@ -158,7 +161,7 @@ var sizeLimits = map[string]string{"secret": "500 KiB", "config": "1000 KiB", "s
 func (d *deployment) missingImages(ctx context.Context, services []swarm.ServiceSpec) []objectProblem {
 	problems, seen := make([]objectProblem, len(services)), make(map[string]bool)
 	var g errgroup.Group
-	g.SetLimit(daemonclient.ParallelRequests(d.rc.DockerEndpoint().Host))
+	g.SetLimit(daemonclient.ParallelRequests(d.dc.DockerEndpoint().Host))
 	for i, spec := range services {
 		image := spec.TaskTemplate.ContainerSpec.Image
 		mode := spec.Mode.Replicated
@@ -172,13 +175,13 @@ func (d *deployment) missingImages(ctx context.Context, services []swarm.Service
 		seen[image] = true
 		var auth string
 		if d.sendAuth {
-			auth, _ = command.RetrieveAuthTokenFromImage(d.rc.ConfigFile(), image) // the deployment reports an error
+			auth, _ = command.RetrieveAuthTokenFromImage(d.dc.ConfigFile(), image) // the deployment reports an error
 		}
 		g.Go(func() error {
-			if missing, err := checkImage(ctx, d.rc.Client(), image, auth); missing != nil {
+			if missing, err := checkImage(ctx, d.dc.Client(), image, auth); missing != nil {
 				problems[i] = objectProblem{Kind: "image", Name: spec.Name, Message: missing.Message}
 			} else if err != nil && ctx.Err() == nil { // an image that is not known to be missing is deployed
-				message := "deployed without a check: " + d.rc.describe(err)
+				message := "deployed without a check: " + d.dc.Describe(err)
 				problems[i] = objectProblem{Kind: "image", Name: spec.Name, Message: message, Warning: true}
 			}
 			return nil
@@ -214,12 +217,12 @@ func (d *deployment) locate(p objectProblem) error {
 
 // noteOldEngine names the keys that get lost because the daemon offers the API version of an old engine.
 func (d *deployment) noteOldEngine(services []swarm.ServiceSpec) {
-	version := d.rc.Client().ClientVersion()
+	version := d.dc.Client().ClientVersion()
 	for _, spec := range services {
 		c, name := spec.TaskTemplate.ContainerSpec, d.key(spec.Name)
 		note := func(isSet bool, key, api string, engine int) {
 			if isSet && versions.LessThan(version, api) {
-				fmt.Fprintf(d.rc.Err(),
+				fmt.Fprintf(d.dc.Err(),
 					"%s: services.%s.%s: ignored: needs Docker Engine %d (API %s); this node has API %s\n",
 					d.stack.Position("services", name, key), name, key, engine, api, version)
 			}
@@ -230,4 +233,27 @@ func (d *deployment) noteOldEngine(services []swarm.ServiceSpec) {
 		note(isUnconfined, "security_opt", "1.44", 25)
 		note(c.OomScoreAdj != 0, "oom_score_adj", "1.46", 27)
 	}
+}
+
+// checkImage returns the daemon's refusal if neither the registry nor any node has the image. err means that the daemon
+// could not be asked.
+func checkImage(
+	ctx context.Context, cl client.APIClient, image, auth string,
+) (missing *daemonclient.RefusalError, err error) {
+	header := make(http.Header)
+	if auth != "" {
+		header.Set(registry.AuthHeader, auth)
+	}
+	path := "/miniswarm/images/check?image=" + url.QueryEscape(image)
+	answer, err := daemonclient.Open(ctx, cl, http.MethodGet, path, header, nil)
+	refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
+	switch {
+	case err == nil:
+		return nil, answer.Close()
+	case refused && refusal.Status == http.StatusUnprocessableEntity:
+		return refusal, nil
+	case refused && refusal.Status == http.StatusNotFound: // an earlier release has no such check
+		return nil, nil
+	}
+	return nil, fmt.Errorf("cannot check whether image %s exists: %w", image, advice.FailedRead(err))
 }

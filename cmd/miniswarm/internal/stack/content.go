@@ -1,4 +1,4 @@
-package dockercli
+package stack
 
 import (
 	"cmp"
@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
 

@@ -1,4 +1,4 @@
-package dockercli
+package converge
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -15,12 +14,11 @@ import (
 	"time"
 
 	"github.com/docker/cli/cli/command/service/progress"
-	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
-	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/daemonclient"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 const (
@@ -33,71 +31,44 @@ const (
 	maxReasons = 10
 )
 
-// waitForConvergence makes a command that writes services wait until they run, and show what they wait for. It also
-// adds --dry-run.
-func waitForConvergence(rc *recordingCLI, cmd *cobra.Command) {
-	addDryRunFlag(cmd)
-	run := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		detach, err := cmd.Flags().GetBool("detach")
-		if err != nil {
-			return err
-		}
-		quiet, err := cmd.Flags().GetBool("quiet")
-		quiet = err == nil && quiet // "service scale" has no such flag
-		if err := cmd.Flags().Set("detach", "true"); err != nil {
-			return err
-		}
-		rollback, _ := cmd.Flags().GetBool("rollback") // only "service update" has the flag
-		rc.rollback = rollback || cmd.Name() == "rollback"
-		rec := rc.recorder()
-		if startDryRun(rc, cmd) {
-			if err := run(cmd, args); err != nil {
-				return err
-			}
-			return printPlan(cmd.Context(), rc)
-		}
-		errs := []error{run(cmd, args)}
-		if detach {
-			return errs[0]
-		}
-		for _, id := range rec.written {
-			if err := waitForService(cmd.Context(), rc, id, quiet); err != nil {
-				errs = append(errs, err)
-			}
-		}
-		return errors.Join(errs...)
-	}
-}
-
-// waitForService waits until a service has converged, and shows the progress. For tasks without a node it shows why
+// Service waits until a service has converged, and shows the progress. For tasks without a node it shows why
 // no node can take them. It returns an error with the reasons if the service cannot run, or was rolled back.
-func waitForService(ctx context.Context, rc *recordingCLI, id string, quiet bool) error {
-	if printIfScheduled(ctx, rc, id, quiet) {
+func (w Waiter) Service(ctx context.Context, id string, quiet bool) error {
+	if w.printIfScheduled(ctx, id, quiet) {
 		return nil
 	}
-	err := waitUntilConverged(ctx, rc, id, quiet)
+	err := w.waitUntilConverged(ctx, id, quiet)
 	if err == nil {
-		printNodeWarnings(ctx, rc, id)
+		w.printNodeWarnings(ctx, id)
 	}
 	return err
 }
 
-func waitUntilConverged(ctx context.Context, rc *recordingCLI, id string, quiet bool) error {
+// IsStable reports whether a service needs no wait. If so, it prints the warnings that [Waiter.Service] would print.
+func (w Waiter) IsStable(ctx context.Context, id string) bool {
+	svc, tasks, err := readService(ctx, w.Client, id)
+	if err != nil || !isStable(svc, tasks) {
+		return false
+	}
+	w.printNodeWarnings(ctx, id)
+	return true
+}
+
+func (w Waiter) waitUntilConverged(ctx context.Context, id string, quiet bool) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	cl := rc.recorder().APIClient
+	cl := w.Client
 	reader, writer := io.Pipe()
 	out := &progressPrinter{
-		write: rc.Out(), printed: make(map[string]string), quiet: quiet, nodes: uniqueHostnames(ctx, cl),
+		write: w.Out, printed: make(map[string]string), quiet: quiet, nodes: uniqueHostnames(ctx, cl),
 		complete: func(text string) string { return withTaskError(ctx, cl, text) },
 	}
 	var display sync.WaitGroup
-	if !quiet && rc.Out().IsTerminal() {
+	if !quiet && w.Out.IsTerminal() {
 		screen, frames := io.Pipe()
 		out.frames = frames
 		display.Go(func() {
-			DisplayProgress(screen, rc.terminal) // ends with the pipe
+			DisplayProgress(screen, w.Terminal) // ends with the pipe
 			_ = screen.Close()
 		})
 		defer display.Wait()
@@ -106,34 +77,32 @@ func waitUntilConverged(ctx context.Context, rc *recordingCLI, id string, quiet 
 	var watchers sync.WaitGroup
 	watchers.Go(func() { out.copy(reader) })
 	monitor := newServiceMonitor(ctx)
-	watchers.Go(func() { stop(watchTasks(ctx, rc.recorder(), id, out, monitor)) })
+	watchers.Go(func() { stop(w.watchTasks(ctx, id, out, monitor)) })
 	err := explainPausedUpdate(ctx, cl, progress.ServiceProgress(ctx, cl, id, writer))
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
 	if errors.Is(context.Cause(ctx), errAllComplete) {
 		err = nil
-		name := rc.recorder().serviceName(id)
+		name := w.ServiceName(id)
 		out.message(message{ID: "verify", Status: "Service " + name + ": all tasks are complete"})
 	}
 	stop(nil)
 	watchers.Wait()
-	return monitor.outcome(ctx, rc, id, err)
+	return monitor.outcome(ctx, w, id, err)
 }
 
 // errAllComplete ends the wait for tasks that are complete and do not restart. Docker's display would wait forever.
 var errAllComplete = errors.New("all tasks are complete")
 
 // watchTasks shows why tasks fail and why tasks have no node. It returns why the wait is over.
-func watchTasks(
-	ctx context.Context, rec *recordingClient, id string, out *progressPrinter, monitor *serviceMonitor,
-) error {
-	cl := rec.APIClient
+func (w Waiter) watchTasks(ctx context.Context, id string, out *progressPrinter, monitor *serviceMonitor) error {
+	cl := w.Client
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	began := time.Now()
 	// A canceled request closes its connection, and over ssh the next service's wait would need a new login.
-	requests, cancel := cancelLater(ctx, interruptGrace)
+	requests, cancel := WithGrace(ctx)
 	defer cancel()
 	var failures *taskFailures
 	var shown map[string]bool // the nodes whose reasons are on the screen
@@ -151,10 +120,10 @@ func watchTasks(
 			failures = &taskFailures{service: svc.Spec.Name, since: svc.UpdatedAt}
 		}
 		failures.print(tasks, out)
-		if err := monitor.check(ctx, rec, svc, tasks); err != nil {
+		if err := monitor.check(ctx, w, svc, tasks); err != nil {
 			return err
 		}
-		current := newestBySlot(tasks)
+		current := tasklist.NewestBySlot(tasks)
 		if len(current) > 0 && !slices.ContainsFunc(current, mayStillRun) {
 			return errAllComplete
 		}
@@ -190,30 +159,6 @@ func mayStillRun(t swarm.Task) bool {
 
 // lacksNode reports whether a task has waited for a node for some time.
 func lacksNode(t swarm.Task) bool { return t.NodeID == "" && time.Since(t.CreatedAt) > pendingGrace }
-
-// slotOf returns the slot of a task, or its node if the service is global.
-func slotOf(t swarm.Task) string {
-	if t.Slot == 0 {
-		return t.NodeID
-	}
-	return fmt.Sprint(t.Slot)
-}
-
-// newestBySlot returns the newest task of each slot, or of each node for global services.
-func newestBySlot(tasks []swarm.Task) []swarm.Task {
-	newest := make(map[string]swarm.Task)
-	for _, t := range tasks {
-		slot := slotOf(t)
-		if old, ok := newest[slot]; !ok || old.CreatedAt.Before(t.CreatedAt) {
-			newest[slot] = t
-		}
-	}
-	out := make([]swarm.Task, 0, len(newest))
-	for _, slot := range slices.Sorted(maps.Keys(newest)) {
-		out = append(out, newest[slot])
-	}
-	return out
-}
 
 // pendingReasons returns for each node why it cannot take a task.
 func pendingReasons(ctx context.Context, cl client.APIClient, taskID string) []message {
@@ -284,13 +229,4 @@ func globalServiceReasons(ctx context.Context, cl client.APIClient, svc swarm.Se
 		out = append(out, message{ID: cmp.Or(n.Hostname, n.ID), Status: n.Lacks})
 	}
 	return out
-}
-
-// filterOf returns filters for pairs of keys and values.
-func filterOf(pairs ...string) filters.Args {
-	f := filters.NewArgs()
-	for i := 0; i+1 < len(pairs); i += 2 {
-		f.Add(pairs[i], pairs[i+1])
-	}
-	return f
 }

@@ -1,4 +1,4 @@
-package dockercli
+package converge
 
 import (
 	"cmp"
@@ -10,29 +10,32 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
 
-// waitForDependency waits until a service fulfils the condition that another service has in depends_on. It returns an
-// error if that cannot happen any more.
-func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependency) error {
-	id, cl := d.services[dep.Service], d.rc.recorder().APIClient
-	name := d.name + "_" + dep.Service
-	out := &progressPrinter{write: d.rc.Out(), printed: make(map[string]string), quiet: d.quiet}
+// ErrRemoved replaces the daemon's error for a service that is gone, which names only its id.
+var ErrRemoved = errors.New("it was removed during the deployment")
+
+// Dependency waits until a service fulfils the condition that another service has in depends_on. It returns an error
+// if that cannot happen any more.
+func (w Waiter) Dependency(ctx context.Context, id, name string, dep compose.Dependency, quiet bool) error {
+	cl := w.Client
+	out := &progressPrinter{write: w.Out, printed: make(map[string]string), quiet: quiet}
 	monitor := newServiceMonitor(ctx)
-	err := poll(ctx, func() (bool, error) {
+	err := Poll(ctx, func() (bool, error) {
 		svc, _, err := cl.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
 		if errdefs.IsNotFound(err) {
-			return false, fmt.Errorf("cannot wait for service %s: %w", name, errServiceRemoved)
+			return false, fmt.Errorf("cannot wait for service %s: %w", name, ErrRemoved)
 		}
 		if err != nil {
 			return false, fmt.Errorf("cannot tell whether service %s is ready: %w", name, err)
 		}
-		tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", id, "_up-to-date", "true")})
+		tasks, err := tasklist.Get(ctx, cl, "service", id, "_up-to-date", "true")
 		if err != nil {
 			return false, fmt.Errorf("cannot tell whether service %s is ready: %w", name, err)
 		}
-		current := newestBySlot(tasks)
+		current := tasklist.NewestBySlot(tasks)
 		met, needed, failure := checkCondition(dep.Condition, svc, current)
 		if failure != "" {
 			return false, fmt.Errorf(
@@ -56,19 +59,13 @@ func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependen
 		}
 		for _, t := range current {
 			if t.Status.Err != "" {
-				task := taskName(name, t) // the id for a global service
+				task := tasklist.Name(name, t) // the id for a global service
 				out.line(message{ID: name, Status: fmt.Sprintf("task %s: %s", task, t.Status.Err)})
 			}
 		}
-		return false, monitor.check(ctx, d.rc.recorder(), svc, tasks)
+		return false, monitor.check(ctx, w, svc, tasks)
 	})
-	step := "once " + name + " works, deploy again"
-	if errors.Is(err, errServiceRemoved) {
-		step = "to recreate " + name + ", deploy again"
-	}
-	return adviseAfterWait(ctx, monitor.explain(ctx, cl, id, err),
-		"The services that depend on %s, and any others still to come, were not deployed.\n"+
-			"Earlier changes are kept; %s.", name, step)
+	return monitor.explain(ctx, cl, id, err)
 }
 
 // checkCondition returns how many tasks meet a condition and how many are needed. If the condition cannot be met any
@@ -91,9 +88,9 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 			state == swarm.TaskStateRunning && c != compose.Completed,
 			state == swarm.TaskStateStarting && c == compose.Started:
 			met++
-		case hasEnded(state) && !restarts(t) && !awaitsRetry(svc, t):
+		case tasklist.HasEnded(state) && !restarts(t) && !awaitsRetry(svc, t):
 			ended := "has ended"
-			if hasFailed(t) {
+			if tasklist.HasFailed(t) {
 				ended = "failed"
 			}
 			failure = fmt.Sprintf("task %.12s %s and will not be restarted", t.ID, ended)
@@ -108,17 +105,7 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 
 // awaitsRetry reports whether a task has ended before the running update began, which gives its replica a new task.
 func awaitsRetry(svc swarm.Service, t swarm.Task) bool {
-	return isUpdating(svc) && svc.UpdateStatus.StartedAt != nil && t.CreatedAt.Before(*svc.UpdateStatus.StartedAt)
-}
-
-// hasEnded reports whether a task in this state is over.
-func hasEnded(s swarm.TaskState) bool {
-	switch s {
-	case swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateShutdown,
-		swarm.TaskStateOrphaned, swarm.TaskStateRemove:
-		return true
-	}
-	return false
+	return IsUpdating(svc) && svc.UpdateStatus.StartedAt != nil && t.CreatedAt.Before(*svc.UpdateStatus.StartedAt)
 }
 
 // restarts reports whether another task will replace one that has ended, by its restart policy.

@@ -1,4 +1,4 @@
-package dockercli
+package converge
 
 import (
 	"context"
@@ -10,6 +10,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
 // Without --timeout, these limits end the wait for a service that cannot run. See docs/services.md, Waiting for a
@@ -51,16 +54,16 @@ type taskState struct {
 }
 
 func newServiceMonitor(ctx context.Context) *serviceMonitor {
-	return &serviceMonitor{patient: ctx.Value(ownLimit{}) != nil, failures: make(map[string]int)}
+	return &serviceMonitor{patient: timeout.IsSet(ctx), failures: make(map[string]int)}
 }
 
 // check is like observe, but does not count failures while other services of the same command are still starting.
 // Many programs exit until their database is there.
-func (m *serviceMonitor) check(ctx context.Context, rec *recordingClient, svc swarm.Service, tasks []swarm.Task) error {
+func (m *serviceMonitor) check(ctx context.Context, w Waiter, svc swarm.Service, tasks []swarm.Task) error {
 	before := maps.Clone(m.failures)
 	err := m.observe(svc, tasks, time.Now())
-	starting := func(id string) bool { return id != svc.ID && startsSince(ctx, rec.APIClient, id, m.firstFailure) }
-	if !maps.Equal(before, m.failures) && slices.ContainsFunc(rec.written, starting) {
+	starting := func(id string) bool { return id != svc.ID && startsSince(ctx, w.Client, id, m.firstFailure) }
+	if !maps.Equal(before, m.failures) && slices.ContainsFunc(w.Written, starting) {
 		for slot := range m.failures {
 			m.failures[slot] = 0
 		}
@@ -71,7 +74,7 @@ func (m *serviceMonitor) check(ctx context.Context, rec *recordingClient, svc sw
 
 // startsSince reports whether a task of a service has been starting ever since a time.
 func startsSince(ctx context.Context, cl client.APIClient, id string, since time.Time) bool {
-	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", id)})
+	tasks, err := tasklist.Get(ctx, cl, "service", id)
 	return err == nil && slices.ContainsFunc(tasks, func(t swarm.Task) bool {
 		return inProgress(t) && !t.CreatedAt.After(since)
 	})
@@ -81,19 +84,19 @@ func startsSince(ctx context.Context, cl client.APIClient, id string, since time
 func (m *serviceMonitor) observe(svc swarm.Service, tasks []swarm.Task, now time.Time) error {
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool { return isObsolete(svc, t) })
 	failures := m.record(svc, tasks, now)
-	current := newestBySlot(tasks)
+	current := tasklist.NewestBySlot(tasks)
 	quiet := now.Sub(m.changed)
 	policy := svc.Spec.TaskTemplate.RestartPolicy
 	limited := policy != nil &&
 		(policy.Condition == swarm.RestartPolicyConditionNone || policy.MaxAttempts != nil && *policy.MaxAttempts > 0)
 	// An older failure may be on a node that no longer counts.
 	justFailed := func(t swarm.Task) bool {
-		_, seen := m.failures[slotOf(t)]
-		return seen && hasFailed(t)
+		_, seen := m.failures[tasklist.SlotOf(t)]
+		return seen && tasklist.HasFailed(t)
 	}
 	switch {
 	// An update has its own rules for failures. The managers say when a job has failed for good.
-	case limited && !isUpdating(svc) && svc.JobStatus == nil && quiet >= restartTimeout &&
+	case limited && !IsUpdating(svc) && svc.JobStatus == nil && quiet >= restartTimeout &&
 		slices.ContainsFunc(current, justFailed):
 		return errNoRestart
 	case m.patient:
@@ -120,14 +123,14 @@ func (m *serviceMonitor) record(svc swarm.Service, tasks []swarm.Task, now time.
 	}
 	states := make(map[string]taskState, len(tasks))
 	for _, t := range tasks {
-		attempt := !hasEnded(t.Status.State) && t.DesiredState != swarm.TaskStateShutdown
-		slot := slotOf(t)
+		attempt := !tasklist.HasEnded(t.Status.State) && t.DesiredState != swarm.TaskStateShutdown
+		slot := tasklist.SlotOf(t)
 		if svc.Spec.Mode.ReplicatedJob != nil { // its slots begin at 0
 			slot = strconv.Itoa(t.Slot)
 		}
 		states[t.ID] = taskState{slot, t.Status.State, attempt}
 		old := m.states == nil && t.UpdatedAt.Before(svc.UpdatedAt) // it failed before this command
-		if !endedEarly(t) || old || hasEnded(m.states[t.ID].state) {
+		if !endedEarly(t) || old || tasklist.HasEnded(m.states[t.ID].state) {
 			continue
 		}
 		count(slot)
@@ -159,16 +162,12 @@ func isObsolete(svc swarm.Service, t swarm.Task) bool {
 		svc.JobStatus != nil && t.JobIteration != nil && *t.JobIteration != svc.JobStatus.JobIteration
 }
 
-func hasFailed(t swarm.Task) bool {
-	return t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
-}
-
 // endedEarly reports whether a task failed, or exited with 0 although it was to keep running.
 func endedEarly(t swarm.Task) bool {
 	p := t.Spec.RestartPolicy
 	permanent := t.JobIteration == nil &&
 		(p == nil || p.Condition == "" || p.Condition == swarm.RestartPolicyConditionAny)
-	return hasFailed(t) || permanent && t.Status.State == swarm.TaskStateComplete
+	return tasklist.HasFailed(t) || permanent && t.Status.State == swarm.TaskStateComplete
 }
 
 // inProgress reports whether a node works on a task: it pulls the image, waits for the health check, or runs a job.
@@ -185,18 +184,19 @@ func inProgress(t swarm.Task) bool {
 // isBlocked reports whether replicas are missing and no node works on any of them.
 func isBlocked(svc swarm.Service, current []swarm.Task) bool {
 	if len(current) == 0 {
-		return svc.Spec.Mode.Global != nil || isUpdating(svc)
+		return svc.Spec.Mode.Global != nil || IsUpdating(svc)
 	}
 	return !slices.ContainsFunc(current, inProgress) && slices.ContainsFunc(current, func(t swarm.Task) bool {
-		if hasFailed(t) {
-			return !isUpdating(svc) // an update may be in its delay
+		if tasklist.HasFailed(t) {
+			return !IsUpdating(svc) // an update may be in its delay
 		}
-		return t.Status.State != swarm.TaskStateRunning && !hasEnded(t.Status.State) &&
+		return t.Status.State != swarm.TaskStateRunning && !tasklist.HasEnded(t.Status.State) &&
 			t.DesiredState != swarm.TaskStateShutdown
 	})
 }
 
-func isUpdating(svc swarm.Service) bool {
+// IsUpdating reports whether an update or a rollback of the service is under way.
+func IsUpdating(svc swarm.Service) bool {
 	u := svc.UpdateStatus
 	return u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted)
 }

@@ -1,14 +1,17 @@
-package dockercli
+package stack
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/compose"
 	"github.com/miniswarm/miniswarm/internal/inputfile"
 )
@@ -24,8 +27,8 @@ func addComposeFlags(cmd *cobra.Command) {
 	f.StringSlice("env-file", nil, "Read variables from this file instead of .env; those of the shell override them")
 }
 
-// stackConfig returns "stack config".
-func stackConfig(rc *recordingCLI) *cobra.Command {
+// ConfigCommand returns "stack config".
+func ConfigCommand(dc command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "config [OPTIONS]", Short: "Print the merged Compose files with their variables replaced",
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
@@ -40,23 +43,23 @@ func stackConfig(rc *recordingCLI) *cobra.Command {
 		} else if !strings.EqualFold(*format, "yaml") {
 			return fmt.Errorf("unknown format %q: use yaml or json", *format)
 		}
-		stack, err := loadStack(rc, cmd, compose.Options{SkipInterpolation: *skip})
+		stack, err := loadStack(dc, cmd, compose.Options{SkipInterpolation: *skip})
 		if err != nil {
 			return err
 		}
-		printNotes(rc, stack)
+		printNotes(dc, stack)
 		text, err := write(stack)
 		if err != nil {
 			return err
 		}
-		_, err = rc.Out().Write(text)
+		_, err = dc.Out().Write(text)
 		return err
 	}
 	return cmd
 }
 
 // loadStack reads the Compose files that the command line names.
-func loadStack(rc *recordingCLI, cmd *cobra.Command, opts compose.Options) (*compose.Stack, error) {
+func loadStack(dc command.Cli, cmd *cobra.Command, opts compose.Options) (*compose.Stack, error) {
 	f := cmd.Flags()
 	names, err := f.GetStringSlice("compose-file")
 	if err != nil {
@@ -80,7 +83,7 @@ func loadStack(rc *recordingCLI, cmd *cobra.Command, opts compose.Options) (*com
 		file := compose.File{Name: name}
 		if name == stdinFile {
 			file.Name = "stdin"
-			file.Text, err = inputfile.Read(rc.In())
+			file.Text, err = inputfile.Read(dc.In())
 		} else {
 			file.Text, err = inputfile.ReadFile(name)
 		}
@@ -99,8 +102,27 @@ func loadStack(rc *recordingCLI, cmd *cobra.Command, opts compose.Options) (*com
 }
 
 // printNotes prints the notes about keys that are ignored or read in another way.
-func printNotes(rc *recordingCLI, stack *compose.Stack) {
+func printNotes(dc command.Cli, stack *compose.Stack) {
 	for _, n := range stack.Notes {
-		fmt.Fprintln(rc.Err(), n)
+		fmt.Fprintln(dc.Err(), n)
 	}
+}
+
+// LoadCompose reads Compose files as "stack deploy ARGS..." does, without a daemon. args are --compose-file, --profile,
+// --env-file and the name of the stack.
+func LoadCompose(stdin io.ReadCloser, stderr io.Writer, args []string) (*compose.Stack, error) {
+	dc, err := command.NewDockerCli(command.WithInputStream(stdin), command.WithErrorStream(stderr))
+	if err != nil {
+		return nil, fmt.Errorf("cannot set up the command: %w; %s", err, advice.ReportBug)
+	}
+	cmd := &cobra.Command{Use: "deploy"}
+	addComposeFlags(cmd)
+	if err := cmd.ParseFlags(args); err != nil {
+		return nil, err
+	}
+	stack, err := loadStack(dc, cmd, compose.Options{})
+	if err == nil {
+		printNotes(dc, stack)
+	}
+	return stack, err
 }

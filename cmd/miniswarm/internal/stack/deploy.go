@@ -1,39 +1,57 @@
-package dockercli
+// Package stack has the commands that read Compose files: "stack deploy" and "stack config".
+//
+// A deployment checks the whole stack first, then writes it in the order of depends_on, and waits for its services.
+package stack
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
 
-// stackDeploy returns "stack deploy".
-func stackDeploy(rc *recordingCLI) *cobra.Command {
-	d := &deployment{rc: rc, services: make(map[string]string), ids: make(map[[2]string]string)}
+// CLI is the environment of "stack deploy".
+type CLI interface {
+	command.Cli
+	// StartDryRun makes the client collect changes instead of making them, if the command has --dry-run.
+	StartDryRun(*cobra.Command) bool
+	// PrintPlan prints what the collected changes would do.
+	PrintPlan(context.Context) error
+	// Waiter waits for the services that the client has written so far.
+	Waiter() converge.Waiter
+	// Describe words an error that is printed instead of returned.
+	Describe(error) string
+}
+
+// DeployCommand returns "stack deploy".
+func DeployCommand(dc CLI) *cobra.Command {
+	d := &deployment{dc: dc, services: make(map[string]string), ids: make(map[[2]string]string)}
 	cmd := &cobra.Command{
 		Use: "deploy [OPTIONS] [STACK]", Aliases: []string{"up"},
 		Short: "Deploy a new stack or update an existing stack",
-		Args:  cli.RequiresMaxArgs(1), ValidArgsFunction: completeWith(rc, stackNames),
+		Args:  cli.RequiresMaxArgs(1),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := d.load(cmd); err != nil {
 				return err
 			}
-			return explainChangedContent(d.run(cmd.Context(), startDryRun(rc, cmd)), d.stack, d.name)
+			return explainChangedContent(d.run(cmd.Context(), dc.StartDryRun(cmd)), d.stack, d.name)
 		},
 	}
 	addComposeFlags(cmd)
-	addDryRunFlag(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&d.sendAuth, "with-registry-auth", false, "Send registry authentication details to Swarm agents")
 	f.BoolVar(&d.prunes, "prune", false,
@@ -48,7 +66,7 @@ func stackDeploy(rc *recordingCLI) *cobra.Command {
 
 // deployment is one run of "stack deploy".
 type deployment struct {
-	rc                              *recordingCLI
+	dc                              CLI
 	resolveImage                    string
 	sendAuth, prunes, detach, quiet bool
 
@@ -70,13 +88,18 @@ type deployment struct {
 // key returns the key that a service has in the Compose file.
 func (d *deployment) key(service string) string { return strings.TrimPrefix(service, d.name+"_") }
 
+// filter matches the objects of the stack.
+func (d *deployment) filter() filters.Args {
+	return filters.NewArgs(filters.Arg("label", compose.LabelStack+"="+d.name))
+}
+
 // load reads the files, and the services that the stack has now.
 func (d *deployment) load(cmd *cobra.Command) (err error) {
 	if !slices.Contains([]string{"always", "changed", "never"}, d.resolveImage) {
 		return fmt.Errorf("invalid --resolve-image %q: use always, changed or never", d.resolveImage)
 	}
 	list := sync.OnceValue(func() error { return d.listDeployed(cmd.Context()) })
-	d.stack, err = loadStack(d.rc, cmd, compose.Options{IsDeployed: func(stack, variable string) bool {
+	d.stack, err = loadStack(d.dc, cmd, compose.Options{IsDeployed: func(stack, variable string) bool {
 		d.name = stack
 		return list() == nil && d.variables[variable]
 	}})
@@ -86,10 +109,10 @@ func (d *deployment) load(cmd *cobra.Command) (err error) {
 	if d.name = d.stack.Name; d.name == "" && cmd.Flags().NArg() == 0 {
 		return errors.New("the stack has no name: give one as an argument, or as \"name:\" in the Compose file")
 	}
-	if err := validStackNames(cmd, append([]string{d.name}, cmd.Flags().Args()...)); err != nil {
+	if err := ValidNames(cmd, append([]string{d.name}, cmd.Flags().Args()...)); err != nil {
 		return err
 	}
-	printNotes(d.rc, d.stack)
+	printNotes(d.dc, d.stack)
 	if d.specs, err = d.stack.Specs(d.name); err != nil {
 		return err
 	}
@@ -109,7 +132,7 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 		return err
 	}
 	if d.detach && len(d.stack.Depends) > 0 && !dry {
-		fmt.Fprintln(d.rc.Err(), "Because of --detach, the services are created in the order of depends_on, "+
+		fmt.Fprintln(d.dc.Err(), "Because of --detach, the services are created in the order of depends_on, "+
 			"without waiting for its conditions.")
 	}
 	for _, do := range []func(context.Context) error{d.prune, d.createNetworks, d.writeSecrets, d.writeConfigs} {
@@ -131,7 +154,7 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 		}
 	}
 	if dry {
-		return printPlan(ctx, d.rc)
+		return d.dc.PrintPlan(ctx)
 	}
 	if d.detach {
 		return nil
@@ -146,54 +169,24 @@ func advisePartialDeploy(err error, dry bool) error {
 	}
 	step := "Fix the cause and deploy again."
 	switch {
-	case errors.Is(err, errServiceRemoved):
+	case errors.Is(err, converge.ErrRemoved):
 		step = "To recreate the service, deploy again."
-	case managersTimedOut(err):
+	case advice.ManagersTimedOut(err):
 		step = "Run 'miniswarm doctor', then deploy again:\nthe command checks what already exists and does the rest."
 	}
 	return advice.Add(err, "The deployment stopped here; earlier changes are kept. %s", step)
 }
 
-// errServiceRemoved replaces the daemon's error for a service that is gone, which names only its id.
-var errServiceRemoved = errors.New("it was removed during the deployment")
-
-// managersTimeout matches the daemon's error and its cause, without the advice, which is about changes.
-var managersTimeout = regexp.MustCompile(`the managers did not answer in time( \(.*\))?`)
-
-// failedRead returns the error of a request that changes nothing, and so leaves no change to check.
-func failedRead(err error) error {
-	if managersTimedOut(err) {
-		return errors.New(managersTimeout.FindString(err.Error()))
-	}
-	return err
-}
-
-// adviseDoctor adds a next step to err if the managers have timed out.
-func adviseDoctor(err error) error {
-	if managersTimedOut(err) {
-		return advice.Add(err, "Run 'miniswarm doctor', then try again.")
-	}
-	return err
-}
-
-// managersTimedOut reports whether the daemon has given up waiting for the managers.
-func managersTimedOut(err error) bool {
-	return err != nil && managersTimeout.MatchString(err.Error())
-}
-
 func (d *deployment) waitForAll(ctx context.Context, keys []string) error {
 	var errs []error
 	for _, key := range keys {
-		if id := d.services[key]; slices.Contains(d.unchanged, id) {
-			if svc, tasks, err := readService(ctx, d.rc.Client(), id); err == nil && isStable(svc, tasks) {
-				printNodeWarnings(ctx, d.rc, id)
-				continue
-			}
+		if id := d.services[key]; slices.Contains(d.unchanged, id) && d.dc.Waiter().IsStable(ctx, id) {
+			continue
 		}
 		if len(keys) > 1 && !d.quiet {
-			fmt.Fprintf(d.rc.Out(), "service %s_%s:\n", d.name, key)
+			fmt.Fprintf(d.dc.Out(), "service %s_%s:\n", d.name, key)
 		}
-		if err := waitForService(ctx, d.rc, d.services[key], d.quiet); err != nil {
+		if err := d.dc.Waiter().Service(ctx, d.services[key], d.quiet); err != nil {
 			name := d.name + "_" + key
 			headline, _, _ := strings.Cut(err.Error(), "\n")
 			if !strings.Contains(headline, "service "+name+" ") && !strings.Contains(headline, "service "+name+":") {
@@ -220,8 +213,7 @@ func (d *deployment) dependencies(wave []string) []compose.Dependency {
 }
 
 func (d *deployment) listDeployed(ctx context.Context) error {
-	filter := filterOf("label", compose.LabelStack+"="+d.name)
-	services, err := d.rc.recorder().ServiceList(ctx, swarm.ServiceListOptions{Filters: filter})
+	services, err := d.dc.Client().ServiceList(ctx, swarm.ServiceListOptions{Filters: d.filter()})
 	if err != nil {
 		return fmt.Errorf("cannot list the services of stack %s: %w", d.name, err)
 	}
@@ -251,11 +243,33 @@ func (d *deployment) pruned() []swarm.Service {
 }
 
 func (d *deployment) prune(ctx context.Context) error {
-	rec := d.rc.recorder()
 	for _, old := range d.pruned() {
-		fmt.Fprintln(d.rc.Out(), "Removing service", old.Spec.Name)
-		if err := rec.ServiceRemove(ctx, old.ID); err != nil {
+		fmt.Fprintln(d.dc.Out(), "Removing service", old.Spec.Name)
+		if err := d.dc.Client().ServiceRemove(ctx, old.ID); err != nil {
 			return fmt.Errorf("cannot remove service %s: %w", old.Spec.Name, err)
+		}
+	}
+	return nil
+}
+
+// waitForDependency waits for a condition of depends_on, and says what has become of the stack if that fails.
+func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependency) error {
+	name := d.name + "_" + dep.Service
+	err := d.dc.Waiter().Dependency(ctx, d.services[dep.Service], name, dep, d.quiet)
+	step := "once " + name + " works, deploy again"
+	if errors.Is(err, converge.ErrRemoved) {
+		step = "to recreate " + name + ", deploy again"
+	}
+	return timeout.Advise(ctx, err,
+		"The services that depend on %s, and any others still to come, were not deployed.\n"+
+			"Earlier changes are kept; %s.", name, step)
+}
+
+// ValidNames refuses empty names. It checks the arguments of a command.
+func ValidNames(_ *cobra.Command, names []string) error {
+	for _, name := range names {
+		if strings.Trim(name, "'\" \t\r\n") == "" {
+			return fmt.Errorf("invalid stack name %q: it must not be empty", name)
 		}
 	}
 	return nil

@@ -1,4 +1,4 @@
-package dockercli
+package stack
 
 import (
 	"context"
@@ -67,7 +67,7 @@ func (d *deployment) checkExistingNetworks(ctx context.Context) error {
 				"give the network a new name, or remove the stack first",
 				d.stack.Position("networks", key, setting), key, setting, n.Name, quality)
 		}
-		old, err := d.rc.recorder().APIClient.NetworkInspect(ctx, n.Name, network.InspectOptions{Scope: "swarm"})
+		old, err := d.dc.Client().NetworkInspect(ctx, n.Name, network.InspectOptions{Scope: "swarm"})
 		switch {
 		case errdefs.IsNotFound(err):
 		case err != nil:
@@ -85,7 +85,7 @@ func (d *deployment) checkExistingNetworks(ctx context.Context) error {
 func (d *deployment) findExternal(ctx context.Context, kind, name string) (err error) {
 	if kind == "network" {
 		var n network.Inspect
-		n, err = d.rc.Client().NetworkInspect(ctx, name, network.InspectOptions{})
+		n, err = d.dc.Client().NetworkInspect(ctx, name, network.InspectOptions{})
 		if err == nil && n.Scope != "swarm" {
 			return fmt.Errorf("the external network %s exists on this node only, so services cannot use it; "+
 				"replace it: 'miniswarm network rm %[1]s', "+

@@ -1,4 +1,4 @@
-package dockercli
+package converge
 
 import (
 	"context"
@@ -98,12 +98,6 @@ func TestRefusedPullsNameTheFlag(t *testing.T) {
 	}
 }
 
-func TestOutputCannotControlTheTerminal(t *testing.T) {
-	if got := withoutControls("\x1b[31mred\x1b[0m\té\x1b]0;x\a\r\n"); got != "red\té]0;x" {
-		t.Errorf("got %q", got)
-	}
-}
-
 // fixedTasks answers every request for tasks with the same ones.
 type fixedTasks struct {
 	client.APIClient
@@ -117,10 +111,10 @@ func (f *fixedTasks) TaskList(context.Context, swarm.TaskListOptions) ([]swarm.T
 func TestFailuresCountOnceTheRestOfTheStackRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := &fixedTasks{tasks: stays(swarm.TaskStatePreparing)(0)}
-		rec := &recordingClient{APIClient: db, written: []string{"web", "db"}}
+		w := Waiter{Client: db, Changes: Changes{Written: []string{"web", "db"}}}
 		m, web := newServiceMonitor(t.Context()), attempts(swarm.TaskStateFailed, 4, 1000)
 		second := 0
-		for ; second < 600 && m.check(t.Context(), rec, swarm.Service{ID: "web"}, web(second)) == nil; second++ {
+		for ; second < 600 && m.check(t.Context(), w, swarm.Service{ID: "web"}, web(second)) == nil; second++ {
 			if second == 117 {
 				db.tasks = stays(swarm.TaskStateRunning)(0)
 			}
@@ -142,9 +136,7 @@ func (removedService) ServiceInspectWithRaw(
 }
 
 func TestServiceRemovedDuringTheWait(t *testing.T) {
-	rc := new(recordingCLI)
-	rc.once.Do(func() { rc.client = &recordingClient{APIClient: removedService{}} })
-	err := newServiceMonitor(t.Context()).outcome(t.Context(), rc, "web", nil)
+	err := newServiceMonitor(t.Context()).outcome(t.Context(), Waiter{Client: removedService{}}, "web", nil)
 	if want := "service web was removed during the wait: not found"; fmt.Sprint(err) != want {
 		t.Errorf("got %v, want %s", err, want)
 	}

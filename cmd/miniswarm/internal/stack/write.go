@@ -1,4 +1,4 @@
-package dockercli
+package stack
 
 import (
 	"cmp"
@@ -12,15 +12,16 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
+	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/compose"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
 )
 
 // createNetworks creates the networks that the stack does not have yet.
 func (d *deployment) createNetworks(ctx context.Context) error {
-	cl := d.rc.Client()
-	list, err := cl.NetworkList(ctx, network.ListOptions{Filters: filterOf("label", compose.LabelStack+"="+d.name)})
+	cl := d.dc.Client()
+	list, err := cl.NetworkList(ctx, network.ListOptions{Filters: d.filter()})
 	if err != nil {
 		return fmt.Errorf("cannot list the networks of stack %s: %w", d.name, err)
 	}
@@ -33,7 +34,7 @@ func (d *deployment) createNetworks(ctx context.Context) error {
 			d.noteUnchangedNetwork(n, old)
 		} else if !created[n.Name] {
 			created[n.Name] = true
-			fmt.Fprintln(d.rc.Out(), "Creating network", n.Name)
+			fmt.Fprintln(d.dc.Out(), "Creating network", n.Name)
 			if _, err := cl.NetworkCreate(ctx, n.Name, n.CreateOptions); err != nil {
 				return adviseIfNameTaken(fmt.Errorf("failed to create network %s: %w", n.Name, err), "network")
 			}
@@ -55,7 +56,7 @@ func adviseIfNameTaken(err error, kind string) error {
 func (d *deployment) noteUnchangedNetwork(n network.CreateRequest, old network.Summary) {
 	if n.EnableIPv6 != nil && *n.EnableIPv6 && !old.EnableIPv6 {
 		key := d.stack.KeyOf(d.name, "networks", n.Name)
-		fmt.Fprintf(d.rc.Err(), "%s: networks.%s.enable_ipv6: ignored: network %s exists without this setting "+
+		fmt.Fprintf(d.dc.Err(), "%s: networks.%s.enable_ipv6: ignored: network %s exists without this setting "+
 			"and cannot be changed; give the network a new name, or remove the stack first\n",
 			d.stack.Position("networks", key, "enable_ipv6"), key, n.Name)
 	}
@@ -66,11 +67,11 @@ func (d *deployment) findContent(ctx context.Context, kind, name string) (id str
 	var found string
 	if kind == "secret" {
 		var s swarm.Secret
-		s, _, err = d.rc.Client().SecretInspectWithRaw(ctx, name)
+		s, _, err = d.dc.Client().SecretInspectWithRaw(ctx, name)
 		id, v, found = s.ID, s.Version, s.Spec.Name
 	} else {
 		var c swarm.Config
-		c, _, err = d.rc.Client().ConfigInspectWithRaw(ctx, name)
+		c, _, err = d.dc.Client().ConfigInspectWithRaw(ctx, name)
 		id, v, found = c.ID, c.Version, c.Spec.Name
 	}
 	if err == nil && !strings.EqualFold(found, name) { // a name such as "db" may begin the id of another object
@@ -81,8 +82,8 @@ func (d *deployment) findContent(ctx context.Context, kind, name string) (id str
 
 func (d *deployment) writeSecrets(ctx context.Context) error {
 	for _, spec := range d.specs.Secrets {
-		if err := writeContent(ctx, d, "secret", spec.Name, spec, d.rc.Client().SecretCreate,
-			d.rc.Client().SecretUpdate); err != nil {
+		if err := writeContent(ctx, d, "secret", spec.Name, spec, d.dc.Client().SecretCreate,
+			d.dc.Client().SecretUpdate); err != nil {
 			return err
 		}
 	}
@@ -91,8 +92,8 @@ func (d *deployment) writeSecrets(ctx context.Context) error {
 
 func (d *deployment) writeConfigs(ctx context.Context) error {
 	for _, spec := range d.specs.Configs {
-		if err := writeContent(ctx, d, "config", spec.Name, spec, d.rc.Client().ConfigCreate,
-			d.rc.Client().ConfigUpdate); err != nil {
+		if err := writeContent(ctx, d, "config", spec.Name, spec, d.dc.Client().ConfigCreate,
+			d.dc.Client().ConfigUpdate); err != nil {
 			return err
 		}
 	}
@@ -108,7 +109,7 @@ func writeContent[Spec any, Response ~struct{ ID string }](
 	id, version, err := d.findContent(ctx, kind, name)
 	switch {
 	case errdefs.IsNotFound(err):
-		fmt.Fprintln(d.rc.Out(), "Creating", kind, name)
+		fmt.Fprintln(d.dc.Out(), "Creating", kind, name)
 		created, err := create(ctx, spec)
 		if err != nil {
 			return fmt.Errorf("failed to create %s %s: %w", kind, name, err)
@@ -130,22 +131,22 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (err err
 	spec, c := step.spec, step.spec.TaskTemplate.ContainerSpec
 	old, exists := d.deployed[spec.Name]
 	if step.releasesPorts {
-		fmt.Fprintf(d.rc.Out(), "Updating service %s first, to free published ports that move to another service\n",
+		fmt.Fprintf(d.dc.Out(), "Updating service %s first, to free published ports that move to another service\n",
 			spec.Name)
 		return d.updateService(ctx, old.ID, spec, swarm.ServiceUpdateOptions{})
 	}
 	d.setIDs(c)
 	var auth string
 	if d.sendAuth {
-		if auth, err = command.RetrieveAuthTokenFromImage(d.rc.ConfigFile(), c.Image); err != nil {
+		if auth, err = command.RetrieveAuthTokenFromImage(d.dc.ConfigFile(), c.Image); err != nil {
 			return fmt.Errorf("cannot read the registry login for image %s: %w", c.Image, err)
 		}
 	}
 	resolve := d.resolveImage != "never"
 	if !exists {
-		fmt.Fprintln(d.rc.Out(), "Creating service", spec.Name)
+		fmt.Fprintln(d.dc.Out(), "Creating service", spec.Name)
 		opts := swarm.ServiceCreateOptions{EncodedRegistryAuth: auth, QueryRegistry: resolve}
-		created, err := d.rc.Client().ServiceCreate(ctx, spec, opts)
+		created, err := d.dc.Client().ServiceCreate(ctx, spec, opts)
 		if err != nil {
 			return adviseIfNameTaken(fmt.Errorf("failed to create service %s: %w", spec.Name, err), "service")
 		}
@@ -163,12 +164,12 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (err err
 	if err := d.updateService(ctx, old.ID, spec, opts); err != nil {
 		return err
 	}
-	now, _, err := d.rc.Client().ServiceInspectWithRaw(ctx, old.ID, swarm.ServiceInspectOptions{})
+	now, _, err := d.dc.Client().ServiceInspectWithRaw(ctx, old.ID, swarm.ServiceInspectOptions{})
 	if err == nil && isUnchanged(old, now) { // the wait for the service reports an error
 		d.unchanged = append(d.unchanged, old.ID)
-		fmt.Fprintf(d.rc.Out(), "Service %s is unchanged\n", spec.Name)
+		fmt.Fprintf(d.dc.Out(), "Service %s is unchanged\n", spec.Name)
 	} else {
-		fmt.Fprintf(d.rc.Out(), "Updating service %s (id: %s)\n", spec.Name, old.ID)
+		fmt.Fprintf(d.dc.Out(), "Updating service %s (id: %s)\n", spec.Name, old.ID)
 	}
 	return nil
 }
@@ -178,7 +179,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (err err
 func isUnchanged(old, now swarm.Service) bool {
 	u := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{})
 	none := &swarm.JobStatus{}
-	return reflect.DeepEqual(old.Spec, now.Spec) && !isUpdating(now) &&
+	return reflect.DeepEqual(old.Spec, now.Spec) && !converge.IsUpdating(now) &&
 		u.State != swarm.UpdateStatePaused && u.State != swarm.UpdateStateRollbackPaused &&
 		cmp.Or(old.JobStatus, none).JobIteration == cmp.Or(now.JobStatus, none).JobIteration
 }
@@ -202,22 +203,22 @@ func (d *deployment) updateService(
 ) error {
 	const maxAttempts = 10
 	for attempt := 1; ; attempt++ {
-		current, _, err := d.rc.Client().ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
+		current, _, err := d.dc.Client().ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
 		if errdefs.IsNotFound(err) {
-			err = errServiceRemoved
+			err = converge.ErrRemoved
 		}
 		if err != nil {
 			return fmt.Errorf("cannot look up service %s: %w", spec.Name, err)
 		}
 		spec.TaskTemplate.ForceUpdate = current.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
-		answer, err := d.rc.Client().ServiceUpdate(ctx, id, current.Version, spec, opts)
+		answer, err := d.dc.Client().ServiceUpdate(ctx, id, current.Version, spec, opts)
 		if err == nil {
 			for _, warning := range answer.Warnings {
-				fmt.Fprintln(d.rc.Err(), warning)
+				fmt.Fprintln(d.dc.Err(), warning)
 			}
 			return nil
 		}
-		if attempt == maxAttempts || !outOfSequence(err) {
+		if attempt == maxAttempts || !advice.OutOfSequence(err) {
 			return fmt.Errorf("failed to update service %s: %w", spec.Name, err)
 		}
 	}

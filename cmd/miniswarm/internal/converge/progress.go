@@ -1,4 +1,4 @@
-package dockercli
+package converge
 
 import (
 	"bytes"
@@ -10,8 +10,12 @@ import (
 	"sync"
 
 	"github.com/docker/cli/cli/command/formatter"
+	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+	"github.com/docker/docker/pkg/jsonmessage"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 )
 
 // message is a line of progress in the format of Docker's display. A message replaces the previous one with the same
@@ -195,4 +199,28 @@ func isTaskState(status string) bool {
 		return true
 	}
 	return false
+}
+
+// DisplayProgress shows messages of progress in place on a terminal, until they end. The escape codes of the display
+// reach the terminal, those in the messages do not.
+func DisplayProgress(messages io.Reader, terminal *streams.Out) {
+	escaped, w := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = jsonmessage.DisplayJSONMessagesToStream(escaped, terminal, nil)
+		_ = escaped.Close()
+	}()
+	for dec, enc := json.NewDecoder(messages), json.NewEncoder(w); ; {
+		var m jsonmessage.JSONMessage
+		if dec.Decode(&m) != nil {
+			break
+		}
+		m.ID, m.Status = screen.Escape(m.ID), screen.Escape(m.Status)
+		if enc.Encode(m) != nil {
+			break
+		}
+	}
+	_ = w.Close()
+	<-done
 }

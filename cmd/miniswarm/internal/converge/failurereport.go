@@ -1,4 +1,4 @@
-package dockercli
+package converge
 
 import (
 	"bytes"
@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -20,8 +19,10 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 const (
@@ -36,13 +37,13 @@ const (
 )
 
 // outcome returns the result of a deployment whose wait has ended with err.
-func (m *serviceMonitor) outcome(ctx context.Context, rc *recordingCLI, id string, err error) error {
+func (m *serviceMonitor) outcome(ctx context.Context, w Waiter, id string, err error) error {
 	if errors.Is(err, context.Canceled) {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 	defer cancel()
-	cl := rc.recorder().APIClient
+	cl := w.Client
 	svc, tasks, readErr := readService(ctx, cl, id)
 	if readErr != nil {
 		if errors.Is(err, timeout.ErrExpired) {
@@ -50,18 +51,18 @@ func (m *serviceMonitor) outcome(ctx context.Context, rc *recordingCLI, id strin
 		}
 		if cerrdefs.IsNotFound(readErr) {
 			return fmt.Errorf("service %s was removed during the wait: %w",
-				rc.recorder().serviceName(id), cmp.Or(err, readErr))
+				w.ServiceName(id), cmp.Or(err, readErr))
 		}
-		return advice.Add(failedRead(cmp.Or(err, readErr)),
+		return advice.Add(advice.FailedRead(cmp.Or(err, readErr)),
 			"The cluster accepted the change, so you need not repeat it; 'miniswarm service ps %s' shows the result.",
-			rc.recorder().serviceName(id))
+			w.ServiceName(id))
 	}
 	if errors.Is(err, timeout.ErrExpired) && isStable(svc, tasks) {
 		err = nil // the time went by while the command waited for other services
 	}
 	update := cmp.Or(svc.UpdateStatus, &swarm.UpdateStatus{})
 	switch {
-	case err == nil && !rc.rollback &&
+	case err == nil && !w.Rollback &&
 		(update.State == swarm.UpdateStateRollbackStarted || update.State == swarm.UpdateStateRollbackCompleted):
 		err = fmt.Errorf("the update of service %s failed and was rolled back", svc.Spec.Name)
 	case err == nil:
@@ -93,7 +94,7 @@ func readService(ctx context.Context, cl client.APIClient, id string) (swarm.Ser
 	if err != nil {
 		return svc, nil, err
 	}
-	tasks, err := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", id, "_up-to-date", "true")})
+	tasks, err := tasklist.Get(ctx, cl, "service", id, "_up-to-date", "true")
 	return svc, tasks, err
 }
 
@@ -104,7 +105,7 @@ func isStable(svc swarm.Service, tasks []swarm.Task) bool {
 		return false
 	}
 	monitor := cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, defaultMonitor)
-	current := newestBySlot(slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
+	current := tasklist.NewestBySlot(slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
 		return isObsolete(svc, t) || t.Status.State == swarm.TaskStateShutdown
 	}))
 	needed, stable := max(len(current), 1), 0
@@ -131,10 +132,10 @@ var pausedTwice = regexp.MustCompile(`(?s)^service \w+ paused: (\w+ paused.*)`)
 func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc swarm.Service, err error) error {
 	name := svc.Spec.Name
 	var lines []string
-	if isUpdating(svc) {
+	if IsUpdating(svc) {
 		lines = append(lines, "Update: "+svc.UpdateStatus.Message)
 	}
-	tasks, _ := cl.TaskList(ctx, swarm.TaskListOptions{Filters: filterOf("service", svc.ID)}) // err matters more
+	tasks, _ := tasklist.Get(ctx, cl, "service", svc.ID) // err matters more
 	if t := m.taskToShow(svc, tasks); t != nil {
 		lines = append(lines, describeTask(ctx, cl, name, *t)...)
 	} else if svc.Spec.Mode.Global != nil {
@@ -179,7 +180,7 @@ func (m *serviceMonitor) taskToShow(svc swarm.Service, tasks []swarm.Task) *swar
 			if recent && (failed == nil || t.CreatedAt.After(failed.CreatedAt)) {
 				failed = &t
 			}
-		case !hasEnded(t.Status.State) && (t.Status.State != swarm.TaskStateRunning || inProgress(t)):
+		case !tasklist.HasEnded(t.Status.State) && (t.Status.State != swarm.TaskStateRunning || inProgress(t)):
 			waiting = cmp.Or(waiting, &t)
 		}
 	}
@@ -190,14 +191,14 @@ func (m *serviceMonitor) taskToShow(svc swarm.Service, tasks []swarm.Task) *swar
 func describeTask(ctx context.Context, cl client.APIClient, service string, t swarm.Task) []string {
 	name := service
 	if t.Slot != 0 {
-		name = taskName(service, t)
+		name = tasklist.Name(service, t)
 	}
 	if t.NodeID != "" {
-		name += " on " + hostnames(ctx, cl)(t.NodeID)
+		name += " on " + tasklist.Hostnames(ctx, cl)(t.NodeID)
 	}
 	var line string
 	switch {
-	case hasFailed(t):
+	case tasklist.HasFailed(t):
 		line = name + " failed: " + withTaskAdvice(service, t.Status.Err)
 	case endedEarly(t):
 		line = name + " exited with code 0 " +
@@ -241,20 +242,7 @@ func lastOutput(ctx context.Context, cl client.APIClient, t swarm.Task) []string
 	}
 	lines := []string{"Its last output:"}
 	for line := range strings.Lines(text.String()) {
-		lines = append(lines, fmt.Sprintf("%s%.*s", OutputPrefix, reportColumns, withoutControls(line)))
+		lines = append(lines, fmt.Sprintf("%s%.*s", OutputPrefix, reportColumns, screen.WithoutControls(line)))
 	}
 	return lines
-}
-
-// terminalCodes matches the escape sequences for colours and cursor movements.
-var terminalCodes = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
-
-// withoutControls removes what a terminal would execute instead of showing it.
-func withoutControls(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\t' {
-			return -1
-		}
-		return r
-	}, terminalCodes.ReplaceAllString(text, ""))
 }

@@ -1,0 +1,35 @@
+package converge
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+)
+
+// printNodeWarnings prints what nodes know to be wrong with a service that has converged: a port that a program holds,
+// a replica that does not listen, an image that could not be pulled.
+func (w Waiter) printNodeWarnings(ctx context.Context, id string) {
+	body, err := daemonclient.Get(ctx, w.Client, "/miniswarm/services/"+url.PathEscape(id)+"/warnings")
+	var answer struct {
+		Warnings []struct {
+			Nodes   []string
+			Message string
+		}
+	}
+	if err != nil || json.Unmarshal(body, &answer) != nil {
+		return // the change has succeeded all the same, and earlier releases have no such page
+	}
+	for _, warning := range answer.Warnings {
+		nodes := strings.Join(warning.Nodes[:min(len(warning.Nodes), maxReasons)], ", ")
+		if len(warning.Nodes) > maxReasons {
+			nodes += fmt.Sprintf(" and %d more", len(warning.Nodes)-maxReasons)
+		}
+		line := fmt.Sprintf("Warning: service %s on %s: %s", w.ServiceName(id), nodes, warning.Message)
+		fmt.Fprintln(w.Err, screen.WithoutControls(line))
+	}
+}

@@ -1,0 +1,43 @@
+// Package converge waits until services run as a command has written them.
+//
+// It shows the progress, decides when it makes no sense to wait any longer, and then reports which task failed and why.
+package converge
+
+import (
+	"cmp"
+
+	"github.com/docker/cli/cli/streams"
+	"github.com/docker/docker/client"
+)
+
+// Waiter waits for the services of one command.
+type Waiter struct {
+	Changes
+	Client   client.APIClient
+	Out, Err *streams.Out
+	// Terminal is standard output for the display of progress, which has escape codes of its own.
+	Terminal *streams.Out
+}
+
+// Changes is what a command has done to services.
+type Changes struct {
+	// Written has the ids of the created and updated services, in that order.
+	Written []string
+	// Forced has the ids of the services that were updated with --force.
+	Forced []string
+	// Rollback is set if the command asks for a rollback, which is then no failure.
+	Rollback bool
+
+	names map[string]string // by id
+}
+
+// RememberName notes the name of a service that is written or removed.
+func (c *Changes) RememberName(id, name string) {
+	if c.names == nil {
+		c.names = make(map[string]string)
+	}
+	c.names[id] = name
+}
+
+// ServiceName returns the name of a service, or its id if the name is not known.
+func (c *Changes) ServiceName(id string) string { return cmp.Or(c.names[id], id) }

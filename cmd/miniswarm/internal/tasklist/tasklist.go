@@ -1,0 +1,85 @@
+// Package tasklist lists tasks, and answers the questions that several commands have about them.
+package tasklist
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+)
+
+// Get returns the tasks that match filters, which are pairs of a key and a value.
+func Get(ctx context.Context, cl client.APIClient, pairs ...string) ([]swarm.Task, error) {
+	f := filters.NewArgs()
+	for pair := range slices.Chunk(pairs, 2) {
+		f.Add(pair[0], pair[1])
+	}
+	return cl.TaskList(ctx, swarm.TaskListOptions{Filters: f})
+}
+
+// SlotOf returns the slot of a task, or its node if the service is global.
+func SlotOf(t swarm.Task) string {
+	if t.Slot == 0 {
+		return t.NodeID
+	}
+	return fmt.Sprint(t.Slot)
+}
+
+// NewestBySlot returns the newest task of each slot, or of each node for global services.
+func NewestBySlot(tasks []swarm.Task) []swarm.Task {
+	newest := make(map[string]swarm.Task)
+	for _, t := range tasks {
+		slot := SlotOf(t)
+		if old, ok := newest[slot]; !ok || old.CreatedAt.Before(t.CreatedAt) {
+			newest[slot] = t
+		}
+	}
+	out := make([]swarm.Task, 0, len(newest))
+	for _, slot := range slices.Sorted(maps.Keys(newest)) {
+		out = append(out, newest[slot])
+	}
+	return out
+}
+
+// HasEnded reports whether a task in this state is over.
+func HasEnded(s swarm.TaskState) bool {
+	switch s {
+	case swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateShutdown,
+		swarm.TaskStateOrphaned, swarm.TaskStateRemove:
+		return true
+	}
+	return false
+}
+
+// HasFailed reports whether a task has failed or was rejected.
+func HasFailed(t swarm.Task) bool {
+	return t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
+}
+
+// Name returns SERVICE.SLOT, or the id of a task without a slot.
+func Name(service string, t swarm.Task) string {
+	if t.Slot == 0 {
+		return t.ID
+	}
+	return fmt.Sprintf("%s.%d", service, t.Slot)
+}
+
+// Hostnames returns a function from the id of a node to its host name, or to the id if the name is unknown.
+func Hostnames(ctx context.Context, cl client.APIClient) func(id string) string {
+	names := make(map[string]string)
+	if nodes, err := cl.NodeList(ctx, swarm.NodeListOptions{}); err == nil {
+		for _, n := range nodes {
+			names[n.ID] = n.Description.Hostname
+		}
+	}
+	return func(id string) string {
+		if names[id] != "" {
+			return names[id]
+		}
+		return id
+	}
+}
