@@ -30,7 +30,7 @@ var mayImport = map[string][]string{
 	"internal/dualstack":       {},
 	"internal/enginedial":      {},
 	"internal/enginemock":      {},
-	"internal/httpreason":      {},
+	"internal/api/apierror":    {},
 	"internal/logthrottle":     {},
 	"internal/tasklog":         {"cluster/protocol"},
 	"internal/hostrange":       {"cluster"},
@@ -60,9 +60,9 @@ var mayImport = map[string][]string{
 		"internal/dualstack",
 	},
 	"ingress/lb": {},
-	"raftstore":  {"cluster", "cluster/protocol", "internal/httpreason", "internal/logthrottle"},
+	"raftstore":  {"cluster", "cluster/protocol", "internal/logthrottle"},
 	"agent": {
-		"internal/handshakequeue", "internal/httpreason",
+		"internal/handshakequeue",
 		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
 		"internal/tasklog",
@@ -83,7 +83,7 @@ var mayImport = map[string][]string{
 	},
 	"node/role": {"cluster/protocol", "raftstore", "manager/identity", "internal/logthrottle"},
 	"node": {
-		"internal/handshakequeue", "internal/httpreason",
+		"internal/handshakequeue",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "manager/identity",
 		"manager/dispatcher", "manager/engineapi", "manager/backup", "agent", "ingress", "ingress/plan",
 		"internal/logthrottle", "internal/hostrange", "node/role", "simulate",
@@ -110,6 +110,9 @@ var mayImport = map[string][]string{
 	"internal/handshakequeue": {},
 	"trouble":                 {"internal/logthrottle"},
 }
+
+// errorsOfTheAPI may be imported by every package.
+const errorsOfTheAPI = "internal/api/apierror"
 
 // vocabulary may be imported by every package that may import cluster.
 var vocabulary = []string{"internal/settings", "internal/statuscode"}
@@ -223,7 +226,7 @@ func TestImportsGoDown(t *testing.T) {
 			if slices.Contains(vocabulary, other) && slices.Contains(mayImport[entry], "cluster") {
 				continue
 			}
-			if other != entry && !slices.Contains(mayImport[entry], other) {
+			if other != entry && other != errorsOfTheAPI && !slices.Contains(mayImport[entry], other) {
 				t.Errorf("%s imports %s: %s may import %v", path, ours, entry, mayImport[entry])
 			}
 		}

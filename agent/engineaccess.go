@@ -12,10 +12,10 @@ import (
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // engineAccess gives the managers limited access to this node's engine. Below /tasks/{id} they can run commands in the
@@ -37,31 +37,21 @@ var taskPath = regexp.MustCompile(`^/tasks/([^/]+)(/v[0-9]+\.[0-9]+)?(/.*)$`)
 // maxExecRequest limits the size of a request to create a command.
 const maxExecRequest = 1 << 20
 
-// accessError is a refused request with its HTTP status.
-type accessError struct {
-	status int
-	text   string
-}
-
-func (e *accessError) Error() string { return e.text }
-
 // ServeHTTP implements http.Handler.
 func (a *engineAccess) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	out, err := a.engineRequest(r)
 	if err != nil {
 		status := http.StatusInternalServerError
-		var refused *accessError
+		var refused *apierror.Error
 		switch {
 		case errors.As(err, &refused):
-			status = refused.status
+			status = refused.Status
 		case errors.Is(err, docker.ErrUnavailable):
 			status = http.StatusBadGateway
 		case cerrdefs.IsNotFound(err):
 			status = http.StatusNotFound
 		}
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(status)
-		_ = json.NewEncoder(w).Encode(types.ErrorResponse{Message: err.Error()})
+		apierror.Write(w, apierror.New(status, "%v", err))
 		return
 	}
 	a.engine.Pass(w, out)
@@ -69,7 +59,7 @@ func (a *engineAccess) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // engineRequest converts a manager's request to a request for the engine, or refuses it.
 func (a *engineAccess) engineRequest(r *http.Request) (*http.Request, error) {
-	notFound := &accessError{http.StatusNotFound, "page not found"}
+	notFound := apierror.New(http.StatusNotFound, "page not found")
 	m := taskPath.FindStringSubmatch(r.URL.Path)
 	if m == nil {
 		return nil, notFound
@@ -106,7 +96,7 @@ func (a *engineAccess) engineRequest(r *http.Request) (*http.Request, error) {
 		case err != nil:
 			return nil, err
 		case owner != containerID:
-			return nil, &accessError{http.StatusNotFound, "No such exec instance: " + id}
+			return nil, apierror.NoSuchExec.Mark(apierror.New(http.StatusNotFound, "No such exec instance: %s", id))
 		}
 		return withPath(r, version+path), nil
 	}
@@ -123,26 +113,24 @@ func withPath(r *http.Request, path string) *http.Request {
 func (a *engineAccess) checkExec(r *http.Request) error {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxExecRequest))
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return &accessError{
-			http.StatusBadRequest,
-			fmt.Sprintf("the command and its environment variables exceed %d MiB; shorten them", maxExecRequest>>20),
-		}
+		return apierror.New(http.StatusBadRequest,
+			"the command and its environment variables exceed %d MiB; shorten them", maxExecRequest>>20)
 	}
 	if err != nil {
-		return &accessError{http.StatusBadRequest, "cannot read the body of the exec request: " + err.Error()}
+		return apierror.New(http.StatusBadRequest, "cannot read the body of the exec request: %s", err)
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	// This must decode the body as engines do: old ones ignore everything after the first JSON value, and all ignore
 	// fields that they do not know.
 	var o struct{ Privileged bool }
 	if err := json.NewDecoder(bytes.NewReader(body)).Decode(&o); err != nil {
-		return &accessError{http.StatusBadRequest, "cannot read the body of the exec request: " + err.Error()}
+		return apierror.New(http.StatusBadRequest, "cannot read the body of the exec request: %s", err)
 	}
 	if allow := a.allowed(); o.Privileged && !allow.Privileged {
 		allow.Privileged = true // --allow replaces the whole list
 		text := fmt.Sprintf("node %[1]s does not allow privileged commands; "+
 			"to allow them, run 'miniswarm node update --allow %[2]s %[1]s' on a manager", a.nodeName(), allow)
-		return &accessError{http.StatusForbidden, text}
+		return apierror.New(http.StatusForbidden, "%s", text)
 	}
 	return nil
 }
@@ -181,17 +169,13 @@ func (a *Agent) restoreMountSources(ctx context.Context, taskID string) error {
 func (a *Agent) containerOf(taskID string) (string, error) {
 	r := a.worker.runnerOf(taskID)
 	if r == nil {
-		return "", &accessError{
-			http.StatusNotFound,
-			"task " + taskID + " has not reached its node yet, or was removed there; see 'miniswarm service ps'",
-		}
+		return "", apierror.New(http.StatusNotFound,
+			"task %s has not reached its node yet, or was removed there; see 'miniswarm service ps'", taskID)
 	}
 	_, st := r.current()
 	if st.ContainerStatus == nil || st.ContainerStatus.ContainerID == "" {
-		return "", &accessError{
-			http.StatusConflict,
-			fmt.Sprintf("task %s has no container: the task is %s; choose a running task", taskID, st.State),
-		}
+		return "", apierror.New(http.StatusConflict,
+			"task %s has no container: the task is %s; choose a running task", taskID, st.State)
 	}
 	return st.ContainerStatus.ContainerID, nil
 }

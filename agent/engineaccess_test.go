@@ -23,6 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // accessTest is an engine with two running containers. Docker's own client has access to that of task t1, through
@@ -62,7 +63,7 @@ func newAccessTest(t *testing.T) *accessTest {
 		nodeName: func() string { return "vm2" },
 		container: func(task string) (string, error) {
 			if task != "t1" {
-				return "", &accessError{http.StatusNotFound, "task " + task + " is not on this node"}
+				return "", apierror.New(http.StatusNotFound, "task %s is not on this node", task)
 			}
 			return g.mine, nil
 		},

@@ -1,12 +1,12 @@
 package manager
 
 import (
-	"encoding/json"
 	"net"
 	"net/http"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -194,7 +194,5 @@ func (m *Manager) serveStream(w http.ResponseWriter, r *http.Request) {
 
 // writeError writes an error response in Docker's format.
 func writeError(w http.ResponseWriter, status int, message string) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(map[string]string{"message": message})
+	apierror.Write(w, &apierror.Error{Status: status, Message: message})
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
@@ -161,7 +161,7 @@ func TestNodeFollowsAnAddressThatAppears(t *testing.T) {
 func TestAttachDuringARestartOfTheMembership(t *testing.T) {
 	for local, want := range map[swarm.LocalNodeState]string{
 		swarm.LocalNodeStateActive:   "try again in a moment",
-		swarm.LocalNodeStateInactive: httperr.NeverInSwarm,
+		swarm.LocalNodeStateInactive: apierror.NeverInSwarm,
 	} {
 		n := &Node{local: local}
 		_, err := n.Attach(t.Context(), protocol.AttachRequest{})

@@ -10,10 +10,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -66,18 +66,16 @@ func (n *Node) Unlock(_ context.Context, text string) error {
 		if _, err := n.Control(); err != nil {
 			return err
 		}
-		return httperr.Conflict("swarm is not locked")
+		return apierror.Conflict("swarm is not locked")
 	}
 	key, err := identity.ParseUnlockKey(text)
 	if err != nil {
-		return httperr.BadRequest("%v", err)
+		return apierror.MalformedUnlockKey.Mark(apierror.BadRequest("%v", err))
 	}
 	switch err := n.keys.Load(key); {
 	case errors.Is(err, datakeys.ErrWrongKey), errors.Is(err, datakeys.ErrLocked): // ErrLocked: the key is empty
-		return &httperr.Error{
-			Status: http.StatusUnauthorized,
-			Text:   "swarm could not be unlocked: invalid key provided",
-		}
+		return apierror.WrongUnlockKey.Mark(
+			apierror.New(http.StatusUnauthorized, "swarm could not be unlocked: invalid key provided"))
 	case err != nil:
 		return fmt.Errorf("this manager stays locked: %w", err)
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -63,8 +63,8 @@ func awaitState(t *testing.T, n *Node, want swarm.LocalNodeState) {
 
 func refused(t *testing.T, what string, err error, status int, text string) {
 	t.Helper()
-	var r *httperr.Error
-	if !errors.As(err, &r) || r.Status != status || r.Text != text {
+	var r *apierror.Error
+	if !errors.As(err, &r) || r.Status != status || r.Message != text {
 		t.Errorf("%s: %v, want %d %s", what, err, status, text)
 	}
 }
@@ -75,7 +75,7 @@ func TestAutolock(t *testing.T) {
 	n := newNode(t)
 	stop := run(t, n)
 	refused(t, "unlock without a cluster", n.Unlock(t.Context(), keyA.Text()),
-		http.StatusServiceUnavailable, httperr.NeverInSwarm)
+		http.StatusServiceUnavailable, apierror.NeverInSwarm)
 	_, err := n.Init(t.Context(), swarm.InitRequest{ListenAddr: freePort(t), AutoLockManagers: true})
 	must(t, err)
 	refused(t, "unlock of an open manager", n.Unlock(t.Context(), keyA.Text()),
@@ -123,16 +123,16 @@ func TestAutolock(t *testing.T) {
 func checkLocked(t *testing.T, n *Node) {
 	t.Helper()
 	info := n.Info()
-	if info.ControlAvailable || info.NodeID != "" || info.Error != httperr.IsLocked || info.NodeAddr != "127.0.0.1" {
+	if info.ControlAvailable || info.NodeID != "" || info.Error != apierror.IsLocked || info.NodeAddr != "127.0.0.1" {
 		t.Errorf("info of a locked manager: %+v", info)
 	}
 	const unavailable = http.StatusServiceUnavailable
 	_, err := n.Control()
-	refused(t, "control", err, unavailable, httperr.IsLocked)
+	refused(t, "control", err, unavailable, apierror.IsLocked)
 	_, err = n.Init(t.Context(), swarm.InitRequest{})
-	refused(t, "init", err, unavailable, httperr.AlreadyInSwarm)
-	refused(t, "join", n.Join(t.Context(), swarm.JoinRequest{}), unavailable, httperr.AlreadyInSwarm)
-	refused(t, "rejoin", n.Rejoin(t.Context(), "127.0.0.1"), unavailable, httperr.IsLocked)
+	refused(t, "init", err, unavailable, apierror.AlreadyInSwarm)
+	refused(t, "join", n.Join(t.Context(), swarm.JoinRequest{}), unavailable, apierror.AlreadyInSwarm)
+	refused(t, "rejoin", n.Rejoin(t.Context(), "127.0.0.1"), unavailable, apierror.IsLocked)
 	refused(t, "leave", n.Leave(t.Context(), false), unavailable,
 		"Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.")
 	before := ownFiles(t, n.cfg.StateDir)
@@ -312,7 +312,7 @@ func TestUnlockKeyReachesEveryManager(t *testing.T) {
 	must(t, second.Unlock(t.Context(), keyA.Text()))
 	awaitSealed(t, second, keyB)
 	for text := range answers() {
-		if text != httperr.IsLocked && text != httperr.NotReady {
+		if text != apierror.IsLocked && text != apierror.NotReady {
 			t.Errorf("while a manager is unlocked it says %q", text)
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/backup"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -23,26 +23,26 @@ func (n *Node) Backup(ctx context.Context, secret string, w io.Writer) error {
 	}
 	lm := n.manager()
 	if lm == nil { // the role has changed since the line before
-		return httperr.Unavailable(httperr.NotReady)
+		return apierror.ErrNotReady
 	}
 	s, err := backup.ParseSecret(secret)
 	if err != nil {
-		return httperr.BadRequest("%v", err)
+		return apierror.BadRequest("%v", err)
 	}
 	readCtx, cancel := withTimeout(ctx, backupTimeout)
 	defer cancel()
 	export, err := lm.store.Export(readCtx)
 	if errors.Is(err, raftstore.ErrStopped) {
-		return httperr.Unavailable("no backup was made: this node has just stopped acting as a manager; " +
+		return apierror.Unavailable("no backup was made: this node has just stopped acting as a manager; " +
 			"run the command on a running manager")
 	}
 	if err != nil {
-		return httperr.Unavailable("no backup was made: %v. Try again when more than half of the managers run. "+
+		return apierror.Unavailable("no backup was made: %v. Try again when more than half of the managers run. "+
 			"If the others are lost for good, 'miniswarm recover' makes this one the cluster's only manager", err)
 	}
 	c := export.Snapshot.Cluster()
 	if c == nil {
-		return httperr.Unavailable(httperr.NotReady)
+		return apierror.ErrNotReady
 	}
 	out, err := backup.NewWriter(w, s, backup.Manifest{
 		Version:   n.cfg.Version,

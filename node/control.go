@@ -12,8 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/agent"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/engineapi"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -31,27 +31,27 @@ func (n *Node) Control() (engineapi.Control, error) {
 	n.mu.Unlock()
 	switch {
 	case m == nil && local == swarm.LocalNodeStateInactive && soon:
-		return nil, httperr.Unavailable(httperr.NotReady)
+		return nil, apierror.ErrNotReady
 	case m == nil && local == swarm.LocalNodeStateInactive:
-		return nil, httperr.Unavailable(httperr.NeverInSwarm)
+		return nil, apierror.Unavailable(apierror.NeverInSwarm)
 	case local == swarm.LocalNodeStateLocked:
-		return nil, httperr.Unavailable(httperr.IsLocked)
+		return nil, apierror.Unavailable(apierror.IsLocked)
 	case m == nil || local == swarm.LocalNodeStateError:
 		if _, removed := errors.AsType[*agent.RemovedError](failed); removed {
-			return nil, httperr.Unavailable("This node is not a swarm manager: %v", failed)
+			return nil, apierror.Unavailable("This node is not a swarm manager: %v", failed)
 		}
-		return nil, httperr.Unavailable(httperr.NotReady)
+		return nil, apierror.ErrNotReady
 	}
 	lm, dropped := m.manager(), m.droppedReason()
 	switch {
 	case lm != nil:
 		return control{m, lm}, nil
 	case dropped != "":
-		return nil, httperr.Unavailable("%s (%s)", httperr.IsWorker, dropped)
+		return nil, apierror.Unavailable("%s (%s)", apierror.ErrIsWorker, dropped)
 	case m.roles.ToManage():
-		return nil, httperr.Unavailable(httperr.NotReady)
+		return nil, apierror.ErrNotReady
 	}
-	return nil, httperr.Unavailable(httperr.IsWorker)
+	return nil, apierror.ErrIsWorker
 }
 
 // Attach implements engineapi.Local.
@@ -59,11 +59,11 @@ func (n *Node) Attach(ctx context.Context, req protocol.AttachRequest) (*enginea
 	m := n.current()
 	switch {
 	case m == nil && n.inCluster():
-		return nil, httperr.Unavailable("this node is reconnecting to its cluster: try again in a moment")
+		return nil, apierror.Unavailable("this node is reconnecting to its cluster: try again in a moment")
 	case m == nil:
-		return nil, httperr.Unavailable(httperr.NeverInSwarm)
+		return nil, apierror.Unavailable(apierror.NeverInSwarm)
 	case m.locked:
-		return nil, httperr.Unavailable(httperr.IsLocked)
+		return nil, apierror.Unavailable(apierror.IsLocked)
 	}
 	at, err := m.agent.Attach(ctx, req)
 	if err != nil {

@@ -24,9 +24,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 )
 
 // A dry run of a recovery asks no external CA for a certificate. While a client sends its backup slowly, other requests
@@ -74,7 +74,7 @@ func TestRecoveryWithAnExternalCA(t *testing.T) {
 	half := len(withoutKey) / 2
 	_, err := send.Write(withoutKey[:half])
 	must(t, err)
-	if err := fresh.Leave(t.Context(), false); err == nil || err.Error() != httperr.NotInSwarm {
+	if err := fresh.Leave(t.Context(), false); err == nil || err.Error() != apierror.NotInSwarm {
 		t.Errorf("leaving meanwhile: %v", err)
 	}
 	_, err = send.Write(withoutKey[half:])

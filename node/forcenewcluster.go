@@ -8,16 +8,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 )
 
 // forceNewCluster recovers the cluster from this manager's disk. The cluster keeps its own settings, except that it
 // is locked if the request asks for that.
 func (n *Node) forceNewCluster(ctx context.Context, req swarm.InitRequest) (nodeID string, err error) {
 	if !hasLog(n.cfg.StateDir) {
-		return "", httperr.Unavailable(httperr.IsWorker)
+		return "", apierror.ErrIsWorker
 	}
 	report, err := n.recoverLocked(ctx, backup.RecoverRequest{
 		ListenAddr:    req.ListenAddr,
@@ -39,7 +39,7 @@ func (n *Node) forceNewCluster(ctx context.Context, req swarm.InitRequest) (node
 // turnOnAutolock gives the cluster an unlock key unless it has one, and seals this manager's data keys with it.
 func turnOnAutolock(ctx context.Context, lm *localManager) error {
 	if lm == nil {
-		return httperr.Unavailable("its manager has stopped")
+		return apierror.Unavailable("its manager has stopped")
 	}
 	key, err := identity.NewUnlockKey(nil)
 	if err != nil {

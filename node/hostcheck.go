@@ -7,10 +7,10 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 )
 
 // hostRanges returns the addresses that this machine uses outside the cluster. They matter only with a data plane.
@@ -33,7 +33,7 @@ func checkPoolsAreFree(pools []string, ranges []hostrange.Range) error {
 		pool, _ := netip.ParsePrefix(text) // checkPools refuses an invalid one
 		for _, r := range hostrange.Overlapping(ranges, pool) {
 			if r.Prefix.Bits() <= pool.Bits() {
-				return httperr.BadRequest("address pool %v overlaps with this machine's %v; "+
+				return apierror.BadRequest("address pool %v overlaps with this machine's %v; "+
 					"choose another pool, or leave --default-addr-pool out", pool, r)
 			}
 		}
@@ -49,7 +49,7 @@ func (n *Node) checkEngine(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if info, err := Machine(n.cfg).Engine(ctx); err == nil && docker.Rootless(info) {
-		return httperr.BadRequest("%v", docker.ErrRootless)
+		return apierror.BadRequest("%v", docker.ErrRootless)
 	}
 	return nil
 }

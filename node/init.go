@@ -11,9 +11,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
@@ -30,7 +30,7 @@ func (n *Node) Init(ctx context.Context, req swarm.InitRequest) (string, error) 
 		return n.forceNewCluster(ctx, req)
 	}
 	if n.inCluster() {
-		return "", httperr.Unavailable(httperr.AlreadyInSwarm)
+		return "", apierror.Unavailable(apierror.AlreadyInSwarm)
 	}
 	state, err := n.newState(req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr)
 	if err != nil {

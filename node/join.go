@@ -10,9 +10,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
@@ -21,7 +21,7 @@ func (n *Node) Join(ctx context.Context, req swarm.JoinRequest) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
 	if n.inCluster() {
-		return httperr.Unavailable(httperr.AlreadyInSwarm)
+		return apierror.Unavailable(apierror.AlreadyInSwarm)
 	}
 	state, err := n.newState(req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr)
 	if err != nil {
@@ -54,7 +54,7 @@ func (n *Node) joinCluster(ctx context.Context, state *statedir.State, req swarm
 	for _, a := range req.RemoteAddrs {
 		addr, err := identity.ParseAddr(a)
 		if err != nil {
-			return httperr.BadRequest("%v", err)
+			return apierror.BadRequest("%v", err)
 		}
 		state.Managers = append(state.Managers, protocol.ManagerAddr{Addr: addr})
 	}

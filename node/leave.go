@@ -13,7 +13,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
@@ -37,24 +37,24 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
 	if !n.inCluster() {
-		return httperr.Unavailable(httperr.NotInSwarm)
+		return apierror.Unavailable(apierror.NotInSwarm)
 	}
 	m := n.current()
 	if m != nil && m.locked && !force {
-		return httperr.Unavailable(
-			"Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.")
+		return apierror.LeaveLocked.Mark(apierror.Unavailable(
+			"Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message."))
 	}
 	if m != nil && !force {
 		if lm := m.manager(); lm != nil {
-			return httperr.Unavailable("%s", lm.leaveWarning(ctx))
+			return lm.leaveWarning(ctx)
 		}
 		if m.lostLog.Load() {
-			return httperr.Unavailable("%s, and leaving would erase the keys that decrypt it. "+
+			return apierror.Unavailable("%s, and leaving would erase the keys that decrypt it. "+
 				"For help, run 'miniswarm doctor'. To leave anyway, use `--force`.", logIsLost)
 		}
 	}
 	if !force && n.failedAsManager() {
-		return httperr.Unavailable(
+		return apierror.Unavailable(
 			"This manager has failed, and leaving would erase its copy of the cluster's state. " +
 				"To see the cause, run 'miniswarm doctor'. To leave anyway, use `--force`.")
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
@@ -26,22 +27,24 @@ const (
 	demoteInterval = 100 * time.Millisecond
 )
 
-// leaveWarning returns Docker's text about what happens if this manager leaves with --force (swarm-semantics, 10.4).
-func (lm *localManager) leaveWarning(ctx context.Context) string {
+// leaveWarning returns Docker's refusal about what happens if this manager leaves with --force (swarm-semantics, 10.4).
+func (lm *localManager) leaveWarning(ctx context.Context) error {
 	text := "You are attempting to leave the swarm on a node that is participating as a manager. "
 	reachable, unreachable, err := lm.countManagers(ctx)
 	switch {
 	case err != nil:
 		text += "Doing so may lose the consensus of your cluster. "
 	case reachable == 1 && unreachable == 0:
-		return text + "Removing the last manager erases all current state of the swarm. " +
-			"Use `--force` to ignore this message. "
+		return apierror.LeaveAsLastManager.Mark(apierror.Unavailable(
+			"%sRemoving the last manager erases all current state of the swarm. "+
+				"Use `--force` to ignore this message. ", text))
 	case reachable-2 <= unreachable: // Swarm's rule
 		text += fmt.Sprintf("Removing this node leaves %d managers out of %d. "+
 			"Without a Raft quorum your swarm will be inaccessible. ", reachable-1, reachable+unreachable)
 	}
-	return text + "The only way to restore a swarm that has lost consensus is to reinitialize it with " +
-		"`--force-new-cluster`. Use `--force` to suppress this message."
+	return apierror.LeaveAsManager.Mark(
+		apierror.Unavailable("%sThe only way to restore a swarm that has lost consensus is to reinitialize it with "+
+			"`--force-new-cluster`. Use `--force` to suppress this message.", text))
 }
 
 // countManagers asks the leader how many managers it reaches.

@@ -10,10 +10,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 )
 
 // Defaults of what users cannot set with miniswarm's commands, as in Swarm. Package settings has the others.
@@ -116,18 +116,18 @@ func checkInit(req *swarm.InitRequest) error {
 		return err
 	}
 	if p := req.DataPathPort; p != 0 && (p < 1024 || p > 49151) {
-		return httperr.BadRequest("Datapath port number is not in valid range (1024-49151) : %d", p)
+		return apierror.BadRequest("Datapath port number is not in valid range (1024-49151) : %d", p)
 	}
 	if v := req.Spec.CAConfig.NodeCertExpiry; v != 0 {
 		if err := identity.CheckValidity(v); err != nil {
-			return httperr.BadRequest("%v", err)
+			return apierror.BadRequest("%v", err)
 		}
 	}
 	if err := settings.Validate(settings.Cluster, req.Spec.Labels); err != nil {
-		return httperr.BadRequest("%v", err)
+		return apierror.BadRequest("%v", err)
 	}
 	if err := identity.CheckExternalCAs(req.Spec.CAConfig.ExternalCAs); err != nil {
-		return httperr.BadRequest("%v", err)
+		return apierror.BadRequest("%v", err)
 	}
 	return nil
 }
@@ -138,15 +138,16 @@ func checkPools(pools []string, size uint32) error {
 		size = uint32(settings.SubnetSize.Int(nil))
 	}
 	if size > 29 {
-		return httperr.BadRequest("subnet size is out of range: %d", size)
+		return apierror.BadSubnetSize.Mark(apierror.BadRequest("subnet size is out of range: %d", size))
 	}
 	for _, p := range pools {
 		prefix, err := netip.ParsePrefix(p)
 		if err != nil || prefix.Addr() != prefix.Masked().Addr() {
-			return httperr.BadRequest("invalid base pool %q: not a network in CIDR form", p)
+			return apierror.BadPool.Mark(apierror.BadRequest("invalid base pool %q: not a network in CIDR form", p))
 		}
 		if uint32(prefix.Bits()) > size {
-			return httperr.BadRequest("invalid CIDR: %q. Subnet size is too small for pool: %d", p, size)
+			return apierror.PoolTooSmall.Mark(
+				apierror.BadRequest("invalid CIDR: %q. Subnet size is too small for pool: %d", p, size))
 		}
 	}
 	return nil

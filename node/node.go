@@ -20,11 +20,11 @@ import (
 	"github.com/miniswarm/miniswarm/agent"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 	"github.com/miniswarm/miniswarm/manager/engineapi"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/node/internal/socketholders"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
@@ -414,7 +414,7 @@ func (n *Node) Info() swarm.Info {
 	info.NodeAddr, _, _ = net.SplitHostPort(m.state.AdvertiseAddr)
 	if m.locked {
 		if info.Error == "" { // otherwise the manager was unlocked and could not start
-			info.Error = httperr.IsLocked
+			info.Error = apierror.IsLocked
 		}
 		return info
 	}

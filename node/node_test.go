@@ -11,8 +11,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
@@ -142,7 +142,7 @@ func TestNodeThatCannotStartShowsWhyAndCanLeave(t *testing.T) {
 			if _, err := n.Control(); err == nil {
 				t.Error("a failed node gives access to the cluster")
 			}
-			if _, err := n.Init(t.Context(), swarm.InitRequest{}); err == nil || err.Error() != httperr.AlreadyInSwarm {
+			if _, err := n.Init(t.Context(), swarm.InitRequest{}); err == nil || err.Error() != apierror.AlreadyInSwarm {
 				t.Errorf("init of a failed node: %v", err)
 			}
 			must(t, os.Mkdir(filepath.Join(n.cfg.StateDir, statedir.RaftDir), 0o700))
@@ -164,12 +164,12 @@ func TestManagerSurvivesARestart(t *testing.T) {
 	n := newNode(t, withoutEngine)
 	stop := run(t, n)
 	addr := freePort(t)
-	if err := n.Leave(t.Context(), false); err == nil || err.Error() != httperr.NotInSwarm {
+	if err := n.Leave(t.Context(), false); err == nil || err.Error() != apierror.NotInSwarm {
 		t.Errorf("leave before init: %v", err)
 	}
 	id, err := n.Init(t.Context(), swarm.InitRequest{ListenAddr: addr})
 	must(t, err)
-	if _, err := n.Init(t.Context(), swarm.InitRequest{}); err == nil || err.Error() != httperr.AlreadyInSwarm {
+	if _, err := n.Init(t.Context(), swarm.InitRequest{}); err == nil || err.Error() != apierror.AlreadyInSwarm {
 		t.Errorf("a second init: %v", err)
 	}
 	snap := snapshot(t, n)
@@ -217,7 +217,7 @@ func TestRestartedManagerIsNotReadyAtFirst(t *testing.T) {
 		if err == nil {
 			break
 		}
-		if err.Error() != httperr.NotReady {
+		if err.Error() != apierror.NotReady {
 			t.Fatal(err)
 		}
 	}
@@ -232,7 +232,7 @@ func TestMachineThatBecomesAManagerIsNotReady(t *testing.T) {
 	for _, c := range []struct {
 		soon bool
 		want string
-	}{{false, httperr.NeverInSwarm}, {true, httperr.NotReady}, {false, httperr.NeverInSwarm}} {
+	}{{false, apierror.NeverInSwarm}, {true, apierror.NotReady}, {false, apierror.NeverInSwarm}} {
 		n.setBecomingManager(c.soon)
 		if _, err := n.Control(); err == nil || err.Error() != c.want {
 			t.Errorf("becomes a manager: %v: %v", c.soon, err)

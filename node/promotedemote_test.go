@@ -15,9 +15,9 @@ import (
 	dockerclient "github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
@@ -81,7 +81,7 @@ func TestWorkerIsPromotedAndDemoted(t *testing.T) {
 		// The certificate may have the new role before the session names it.
 		waitFor(t, "worker that refuses control as a worker", func() bool {
 			_, err := worker.Control()
-			return err != nil && err.Error() == httperr.IsWorker
+			return err != nil && err.Error() == apierror.IsWorker
 		})
 	}
 	if worker.current() != before {
@@ -181,7 +181,7 @@ func TestFailedManagerIsReplaced(t *testing.T) {
 	// The numbers are lower for a moment if one of the two is slow.
 	for _, n := range []*Node{leader, other} {
 		eventually(t, func() error {
-			warning := n.manager().leaveWarning(t.Context())
+			warning := n.manager().leaveWarning(t.Context()).Error()
 			if !strings.Contains(warning, "Removing this node leaves 1 managers out of 3. Without a Raft quorum") {
 				return fmt.Errorf("leave: %s", warning)
 			}
@@ -322,7 +322,7 @@ func TestPromotedWorkerIsNotReadyAtFirst(t *testing.T) {
 	for _, c := range []struct {
 		role swarm.NodeRole
 		want string
-	}{{identity.Worker, httperr.IsWorker}, {identity.Manager, httperr.NotReady}, {identity.Worker, httperr.IsWorker}} {
+	}{{identity.Worker, apierror.IsWorker}, {identity.Manager, apierror.NotReady}, {identity.Worker, apierror.IsWorker}} {
 		m.onNode(&cluster.Node{Role: c.role})
 		if _, err := n.Control(); err == nil || err.Error() != c.want {
 			t.Errorf("a node that should be a %s: %v", c.role, err)

@@ -7,8 +7,8 @@ import (
 	"io"
 	"syscall"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/backup"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -27,24 +27,24 @@ var errRecovering = errors.New("another command is recovering the cluster on thi
 // not affected.
 func (n *Node) Recover(ctx context.Context, req backup.RecoverRequest, body io.Reader) (*backup.Report, error) {
 	if refusal := n.recoveryRefusal(req); refusal != "" && !req.DryRun {
-		return nil, httperr.Conflict("%s", refusal)
+		return nil, apierror.Conflict("%s", refusal)
 	}
 	var from *recovery.Source
 	if req.FromBackup {
 		// A client may send slowly. Read the backup before taking the lock that other changes need.
 		secret, err := backup.ParseSecret(req.Secret)
 		if err != nil {
-			return nil, httperr.BadRequest("%v", err)
+			return nil, apierror.BadRequest("%v", err)
 		}
 		if from, err = recovery.ReadBackup(body, secret); err != nil {
-			return nil, httperr.BadRequest(recoveryNotBegun+"%v", err)
+			return nil, apierror.BadRequest(recoveryNotBegun+"%v", err)
 		}
 	}
 	n.changing.Lock()
 	defer n.changing.Unlock()
 	refusal := n.recoveryRefusal(req)
 	if refusal != "" && !req.DryRun {
-		return nil, httperr.Conflict("%s", refusal)
+		return nil, apierror.Conflict("%s", refusal)
 	}
 	report, err := n.recoverLocked(ctx, req, from)
 	if report != nil && refusal != "" {
@@ -74,11 +74,11 @@ func (n *Node) recoverLocked(ctx context.Context, req backup.RecoverRequest, fro
 	*backup.Report, error,
 ) {
 	if m := n.current(); from == nil && m != nil && m.lostLog.Load() && !raftstore.Exists(m.raftDir()) {
-		return nil, httperr.Unavailable("%s. %s", logIsLost, cureLostLog)
+		return nil, apierror.Unavailable("%s. %s", logIsLost, cureLostLog)
 	}
 	survivors := &recovery.Survivors{Dial: n.dialSurvivor}
 	plan, err := n.recoveryMachine(survivors).Plan(ctx, req, from)
-	if refused, ok := errors.AsType[*httperr.Error](err); ok {
+	if refused, ok := errors.AsType[*apierror.Error](err); ok {
 		return nil, refused
 	} else if err != nil {
 		return nil, fmt.Errorf(recoveryNotBegun+"%w", err)

@@ -12,9 +12,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -161,7 +161,7 @@ func TestRecoverFromBackupOnNewMachine(t *testing.T) {
 	if m.NodeID != c.nodes[1].Info().NodeID || len(m.Members) != 3 || m.Objects["config"] != 1 {
 		t.Errorf("the backup is of %+v", m)
 	}
-	if err := worker.Backup(t.Context(), key.Text(), io.Discard); err == nil || err.Error() != httperr.IsWorker {
+	if err := worker.Backup(t.Context(), key.Text(), io.Discard); err == nil || err.Error() != apierror.IsWorker {
 		t.Errorf("a backup on a worker: %v", err)
 	}
 	c.write("later")
@@ -295,7 +295,7 @@ func TestForceNewCluster(t *testing.T) {
 	c.write("kept")
 	waitFor(t, "manager that has everything", func() bool { return n.manager().store.Snapshot().Config("kept") != nil })
 	_, err := worker.Init(t.Context(), swarm.InitRequest{ForceNewCluster: true})
-	if err == nil || err.Error() != httperr.IsWorker {
+	if err == nil || err.Error() != apierror.IsWorker {
 		t.Errorf("on a worker: %v", err)
 	}
 	c.stop(0)
@@ -345,9 +345,9 @@ func TestRecoverWithAutolock(t *testing.T) {
 	n = c.restart(0)
 	awaitState(t, n, swarm.LocalNodeStateLocked)
 	_, err := n.Recover(t.Context(), backup.RecoverRequest{DryRun: true}, nil)
-	refused(t, "a recovery from a locked disk", err, http.StatusServiceUnavailable, httperr.IsLocked)
+	refused(t, "a recovery from a locked disk", err, http.StatusServiceUnavailable, apierror.IsLocked)
 	_, err = n.Recover(t.Context(), req, bytes.NewReader(unlocked))
-	refused(t, "a recovery over a locked disk", err, http.StatusServiceUnavailable, httperr.IsLocked)
+	refused(t, "a recovery over a locked disk", err, http.StatusServiceUnavailable, apierror.IsLocked)
 	must(t, n.Unlock(t.Context(), keyA.Text()))
 	_, err = n.Recover(t.Context(), backup.RecoverRequest{Force: true}, nil)
 	must(t, err)

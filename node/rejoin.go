@@ -15,9 +15,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
@@ -59,16 +59,16 @@ func (n *Node) Rejoin(ctx context.Context, addr string) error {
 func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool) error {
 	switch {
 	case m == nil && n.inCluster():
-		return httperr.Unavailable("this node is part of a cluster, but is still starting or has failed to start: " +
+		return apierror.Unavailable("this node is part of a cluster, but is still starting or has failed to start: " +
 			"run 'miniswarm doctor' on it, fix what it finds, then try again")
 	case m == nil:
-		return httperr.Unavailable(httperr.NotInSwarm)
+		return apierror.Unavailable(apierror.NotInSwarm)
 	case m.locked:
-		return httperr.Unavailable(httperr.IsLocked)
+		return apierror.Unavailable(apierror.IsLocked)
 	}
 	addr, err := identity.ParseAddr(addr)
 	if err != nil {
-		return httperr.BadRequest("%v", err)
+		return apierror.BadRequest("%v", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
@@ -79,18 +79,18 @@ func (n *Node) rejoin(ctx context.Context, m *membership, addr string, keep bool
 	}
 	conn, err := m.dial(ctx, addr) // only to see whether a manager is there
 	if err != nil {
-		return httperr.Unavailable("no manager of this node's cluster answers at %s: %v", addr, explainNoAnswer(err))
+		return apierror.Unavailable("no manager of this node's cluster answers at %s: %v", addr, explainNoAnswer(err))
 	}
 	_ = conn.Close()
 	// Whether the manager trusts this node shows only with a request.
 	if _, err := m.askClock(ctx, protocol.ManagerAddr{Addr: addr}); identity.Untrusted(err) {
-		return httperr.Unavailable("the manager at %s refuses this node: %v", addr, explainUntrusted(err))
+		return apierror.Unavailable("the manager at %s refuses this node: %v", addr, explainUntrusted(err))
 	}
 	select {
 	case <-m.agent.Seek(addr):
 		return nil
 	case <-ctx.Done():
-		return httperr.Unavailable("the manager at %s answers, but this node has not reached a leader yet; "+
+		return apierror.Unavailable("the manager at %s answers, but this node has not reached a leader yet; "+
 			"run 'miniswarm doctor' on that manager, and read this node's log (%s)", addr, checkup.DaemonLog)
 	case <-m.done:
 		return m.interrupted()
@@ -117,21 +117,21 @@ func (n *Node) rejoinManager(
 ) (*membership, error) {
 	epoch, err := n.askEpoch(ctx, "", addr)
 	if err != nil {
-		return nil, httperr.Unavailable("cannot rejoin through the manager at %s: %v", addr, explainNoAnswer(err))
+		return nil, apierror.Unavailable("cannot rejoin through the manager at %s: %v", addr, explainNoAnswer(err))
 	}
 	own, known := lm.store.Epoch()
 	if known && epoch == own {
 		return m, lm.connectTo(ctx, addr)
 	}
 	if known && epoch < own {
-		return nil, httperr.Conflict("rejoin must run on the other machine: this node has the recovered cluster, "+
+		return nil, apierror.Conflict("rejoin must run on the other machine: this node has the recovered cluster, "+
 			"and %[1]s still has the one from before the recovery. On %[1]s, run 'miniswarm rejoin %[2]s'; "+
 			"that discards the changes made there since the recovery", addr, m.state.AdvertiseAddr)
 	}
 	n.changing.Lock()
 	defer n.changing.Unlock()
 	if n.current() != m {
-		return nil, httperr.Unavailable("the rejoin was interrupted: another command, a new address or an error "+
+		return nil, apierror.Unavailable("the rejoin was interrupted: another command, a new address or an error "+
 			"has made this node reconnect or leave in the meantime; %s", rejoinIfNeeded)
 	}
 	m.stop(errRejoining)
@@ -178,10 +178,10 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 	m := lm.membership
 	id, err := m.managerAt(ctx, addr)
 	if err != nil {
-		return httperr.Unavailable("cannot rejoin through the manager at %s: %v", addr, explainNoAnswer(err))
+		return apierror.Unavailable("cannot rejoin through the manager at %s: %v", addr, explainNoAnswer(err))
 	}
 	if id == m.nodeID {
-		return httperr.BadRequest("%s is this manager's own address. Use the address of another manager, "+
+		return apierror.BadRequest("%s is this manager's own address. Use the address of another manager, "+
 			"or run the command on the other managers with this address", addr)
 	}
 	lm.transport.Meet(protocol.Member{NodeID: id, Addr: addr})
@@ -203,7 +203,7 @@ func (lm *localManager) connectTo(ctx context.Context, addr string) error {
 		select {
 		case <-poll.C:
 		case <-ctx.Done():
-			return httperr.Unavailable("this node has reached the manager at %[1]s, but there is no leader yet: "+
+			return apierror.Unavailable("this node has reached the manager at %[1]s, but there is no leader yet: "+
 				"more than half of the managers must reach each other. "+
 				"Run 'miniswarm rejoin %[1]s' on the remaining managers too", addr)
 		case <-m.done:

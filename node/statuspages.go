@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/node/health"
 )
 
@@ -21,10 +22,7 @@ func (n *Node) statusPages() http.Handler {
 	mux.HandleFunc("GET /doctor/cluster", func(w http.ResponseWriter, r *http.Request) {
 		lm := n.manager()
 		if lm == nil || lm.manager.Dispatcher() == nil {
-			// Clients show the text of a refusal only if it is JSON.
-			w.Header().Set("Content-Type", "application/json")
-			w.WriteHeader(http.StatusMisdirectedRequest)
-			writeJSON(w, map[string]string{"message": "the cluster's leader is changing right now"})
+			apierror.Write(w, apierror.New(http.StatusMisdirectedRequest, "the cluster's leader is changing right now"))
 			return
 		}
 		writeJSON(w, lm.clusterCheckup(r.Context()))

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // ClientConfig configures a Client. The zero value is ready for production.
@@ -293,8 +295,8 @@ func (c *Client) roundTrip(
 	if resp.StatusCode == http.StatusOK {
 		return got, nil
 	}
-	var m message
-	if json.Unmarshal(got.body, &m) != nil || m.Message == "" {
+	m := apierror.Read(resp.StatusCode, got.body, "")
+	if m.Message == "" {
 		return response{}, fmt.Errorf("%w: the response to %s is %s"+adviceAddress, ErrNotManager, path, resp.Status)
 	}
 	return response{}, &StatusError{resp.StatusCode, m.Message}

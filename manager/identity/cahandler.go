@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"net/http"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // These paths are served to everybody, with or without a certificate.
@@ -154,7 +156,7 @@ func (h *handler) requester(r *http.Request, req *IssueRequest) (*Identity, stri
 
 // writeError writes the error's text with its status.
 func writeError(w http.ResponseWriter, err error) {
-	writeJSON(w, statusOf(err), message{err.Error()})
+	apierror.Write(w, apierror.New(statusOf(err), "%v", err))
 }
 
 // statusOf returns the error's HTTP status, or 500 if the error has none.
@@ -167,8 +169,4 @@ func statusOf(err error) int {
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusInternalServerError
-}
-
-type message struct {
-	Message string `json:"message"`
 }

@@ -6,6 +6,8 @@ import (
 	"net/http"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // IssueRequest requests a certificate. A new node sends the join token; a node that renews uses its current certificate
@@ -82,7 +84,7 @@ func Authorise(tokens swarm.JoinTokens, req IssueRequest, peer *Identity) (Grant
 	switch req.Availability {
 	case "", swarm.NodeAvailabilityActive, swarm.NodeAvailabilityPause, swarm.NodeAvailabilityDrain:
 	default:
-		return Grant{}, badRequest("invalid Availability: %q", req.Availability)
+		return Grant{}, apierror.BadAvailability.Mark(badRequest("invalid Availability: %q", req.Availability))
 	}
 	id, err := NodeIDFor([]byte(req.CSR))
 	if err != nil {

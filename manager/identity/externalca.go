@@ -22,6 +22,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 const (
@@ -140,7 +141,10 @@ func (a *Authority) checkExternalCA(
 	}
 	text := "there must be at least one valid, reachable external CA corresponding to the " + which + " CA certificate"
 	if len(urls) == 0 {
-		return badRequest("%s", text)
+		if which == "current" {
+			return apierror.RootWithoutKey.Mark(badRequest("%s", text))
+		}
+		return apierror.NewRootWithoutKey.Mark(badRequest("%s", text))
 	}
 	own, err := a.cfg.Store.required()
 	if err != nil {
@@ -160,7 +164,7 @@ func (a *Authority) checkExternalCA(
 		}
 		return nil
 	}
-	return badRequest("%s: %s", text, errors.Join(errs...))
+	return apierror.ExternalCAUnusable.Mark(badRequest("%s: %s", text, errors.Join(errs...)))
 }
 
 // signExternally has an external CA sign the key of a request, and checks the certificate. A certificate with another

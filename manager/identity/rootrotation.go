@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // minRootValidity is how long a root certificate supplied by a person must still be valid, as in Docker Swarm.
@@ -54,7 +55,8 @@ func signerUnchanged(c *cluster.Cluster, want swarm.CAConfig) bool {
 // configure changes the root, the root key and the rotation of next.
 func (a *Authority) configure(ctx context.Context, next *cluster.Cluster, want swarm.CAConfig) error {
 	if want.SigningCAKey != "" && want.SigningCACert == "" {
-		return badRequest("if a signing CA key is provided, the signing CA cert must also be provided")
+		return apierror.RootCertMissing.Mark(
+			badRequest("if a signing CA key is provided, the signing CA cert must also be provided"))
 	}
 	current := normalisePEM(next.RootCA)
 	same := bytes.Equal(current, []byte(want.SigningCACert))
@@ -177,7 +179,8 @@ func (a *Authority) parseSuppliedRoot(want swarm.CAConfig) (*Root, *CA, error) {
 		own.AddCert(cert)
 		opts := x509.VerifyOptions{Roots: own, CurrentTime: a.cfg.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
 		if _, err := cert.Verify(opts); err != nil {
-			return nil, nil, badRequest("error while validating Root CA Certificate: %s", err)
+			return nil, nil, apierror.BadRootCert.Mark(
+				badRequest("error while validating Root CA Certificate: %s", err))
 		}
 	}
 	var ca *CA
@@ -185,7 +188,7 @@ func (a *Authority) parseSuppliedRoot(want swarm.CAConfig) (*Root, *CA, error) {
 		// The error has no part of the key.
 		ca, err = LoadCA(root.pem, []byte(want.SigningCAKey), a.ca)
 		if errors.Is(err, errKeyMismatch) {
-			err = errKeyMismatch
+			return nil, nil, apierror.RootKeyMismatch.Mark(badRequest("%s", errKeyMismatch))
 		}
 		if err != nil {
 			return nil, nil, badRequest("%s", err)
@@ -193,7 +196,8 @@ func (a *Authority) parseSuppliedRoot(want swarm.CAConfig) (*Root, *CA, error) {
 	}
 	switch {
 	case len(root.certs) != 1:
-		return nil, nil, badRequest("the desired CA certificate cannot contain multiple certificates")
+		return nil, nil, apierror.SeveralRootCerts.Mark(
+			badRequest("the desired CA certificate cannot contain multiple certificates"))
 	case root.certs[0].NotAfter.Before(a.cfg.Now().Add(minRootValidity)):
 		return nil, nil, badRequest("CA certificate expires too soon: on %s; "+
 			"use one that is valid for at least a year, until %s or later",
@@ -218,7 +222,7 @@ func (a *Authority) beginRotation(
 		return fmt.Errorf("cannot rotate the root CA: %w", storedRootError(err))
 	}
 	if bytes.Equal(old.certs[0].RawSubjectPublicKeyInfo, root.certs[0].RawSubjectPublicKeyInfo) {
-		return badRequest("Cannot update to a cert with an identical key")
+		return apierror.SameRootKey.Mark(badRequest("Cannot update to a cert with an identical key"))
 	}
 	rotation := &cluster.RootRotation{RootCA: root.pem}
 	if ca != nil {
@@ -237,7 +241,8 @@ func (a *Authority) beginRotation(
 			return fmt.Errorf("cannot rotate the root CA: %w", err)
 		}
 	case ca == nil:
-		return badRequest("rotating from one external CA to a different external CA is not supported")
+		return apierror.BetweenExternalCAs.Mark(
+			badRequest("rotating from one external CA to a different external CA is not supported"))
 	default:
 		current := normalisePEM(next.RootCA)
 		rotation.CrossSigned, err = a.crossSignExternally(ctx, externalURLs(want.ExternalCAs, current, current), old, ca)

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // call sends one request over a new connection.
@@ -82,7 +84,7 @@ func TestRequireRole(t *testing.T) {
 			if err != nil || status != c.status || !strings.Contains(body, c.words) {
 				t.Fatalf("%d %s, %v, want %d with %q", status, body, err, c.status, c.words)
 			}
-			var m message
+			var m apierror.Error
 			if status != 200 && (json.Unmarshal([]byte(body), &m) != nil || m.Message == "") {
 				t.Errorf("%q is not a message", body)
 			}

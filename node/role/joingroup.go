@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
@@ -105,13 +106,9 @@ func requestMembership(ctx context.Context, client *http.Client, addr string, bo
 			"found no leader: manager %s is not the leader; more than half of the managers must run "+
 				"and reach each other", addr)
 	}
-	var refusal struct{ Message string }
 	raw, _ := io.ReadAll(io.LimitReader(resp.Body, 4096))
-	if json.Unmarshal(raw, &refusal) != nil {
-		refusal.Message = string(raw)
-	}
 	return nil, "", &identity.StatusError{
 		Status:  resp.StatusCode,
-		Message: fmt.Sprintf("manager %s answered: %s", addr, refusal.Message),
+		Message: fmt.Sprintf("manager %s answered: %s", addr, apierror.Text(resp.Status, raw)),
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/handshakequeue"
-	"github.com/miniswarm/miniswarm/internal/httpreason"
 )
 
 const (
@@ -89,7 +89,7 @@ func upgrade(conn net.Conn, addr, path string) (*Stream, error) {
 		return nil, &NotLeaderError{Addr: addr, Leader: resp.Header.Get(protocol.HeaderLeader)}
 	}
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, MaxErrorBody))
-	err = fmt.Errorf("manager %s refuses the connection: %s", addr, httpreason.Of(resp.Status, text))
+	err = fmt.Errorf("manager %s refuses the connection: %s", addr, apierror.Text(resp.Status, text))
 	if resp.StatusCode == http.StatusServiceUnavailable {
 		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
 		return nil, &unavailableError{err, time.Duration(min(max(seconds, 0), maxRetrySeconds)) * time.Second}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -21,7 +22,8 @@ func Find[T cluster.Object](snap *cluster.Snapshot, k cluster.Kind, ref string) 
 	case 1:
 		return found[0].(T), nil
 	default:
-		return none, httpapi.Errorf(http.StatusBadRequest, "%s %s is ambiguous (%d matches found)", k, ref, len(found))
+		return none, apierror.Ambiguous.Mark(
+			httpapi.Errorf(http.StatusBadRequest, "%s %s is ambiguous (%d matches found)", k, ref, len(found)))
 	}
 }
 

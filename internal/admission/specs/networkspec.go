@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/dualstack"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
@@ -66,7 +67,7 @@ func NetworkExists(name string) error {
 // ValidateNetwork checks a new network. Errors have Swarm's texts (swarm-semantics, 1.10).
 func ValidateNetwork(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 	if spec.Ingress && spec.Attachable {
-		return httpapi.InvalidArgumentf("ingress network cannot be attachable")
+		return apierror.AttachableIngress.Mark(httpapi.InvalidArgumentf("ingress network cannot be attachable"))
 	}
 	if err := validateName(spec.Name); err != nil {
 		return err
@@ -89,7 +90,8 @@ func ValidateNetwork(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 	if spec.Ingress {
 		for n := range snap.Networks() {
 			if n.Spec.Ingress {
-				return httpapi.AlreadyExistsf("ingress network (%s) is already present", n.ID)
+				return apierror.SecondIngress.Mark(
+					httpapi.AlreadyExistsf("ingress network (%s) is already present", n.ID))
 			}
 		}
 	}
@@ -104,17 +106,19 @@ func validateIPAM(snap *cluster.Snapshot, ipam *swarm.IPAMOptions) error {
 		return nil
 	}
 	if ipam.Driver.Name != "default" {
-		return httpapi.InvalidArgumentf("error during lookup of plugin %s", ipam.Driver.Name)
+		return apierror.IPAMDriver.Mark(httpapi.InvalidArgumentf("error during lookup of plugin %s", ipam.Driver.Name))
 	}
 	for _, cfg := range ipam.Configs {
 		subnet, err := netip.ParsePrefix(cfg.Subnet)
 		if err != nil {
-			return httpapi.InvalidArgumentf("ipam configuration: invalid subnet %s", cfg.Subnet)
+			return apierror.BadSubnet.Mark(
+				httpapi.InvalidArgumentf("ipam configuration: invalid subnet %s", cfg.Subnet))
 		}
 		if cfg.Range != "" {
 			within, err := netip.ParsePrefix(cfg.Range)
 			if err != nil {
-				return httpapi.InvalidArgumentf("ipam configuration: invalid range %s", cfg.Range)
+				return apierror.BadIPRange.Mark(
+					httpapi.InvalidArgumentf("ipam configuration: invalid range %s", cfg.Range))
 			}
 			if !subnet.Contains(within.Addr()) {
 				return httpapi.InvalidArgumentf("ipam configuration: subnet %s does not contain range %s", cfg.Subnet,
@@ -124,7 +128,8 @@ func validateIPAM(snap *cluster.Snapshot, ipam *swarm.IPAMOptions) error {
 		if cfg.Gateway != "" {
 			gateway, err := netip.ParseAddr(cfg.Gateway)
 			if err != nil {
-				return httpapi.InvalidArgumentf("ipam configuration: invalid gateway %s", cfg.Gateway)
+				return apierror.BadGateway.Mark(
+					httpapi.InvalidArgumentf("ipam configuration: invalid gateway %s", cfg.Gateway))
 			}
 			if !subnet.Contains(gateway) {
 				return httpapi.InvalidArgumentf("ipam configuration: subnet %s does not contain gateway %s", cfg.Subnet,
@@ -133,7 +138,8 @@ func validateIPAM(snap *cluster.Snapshot, ipam *swarm.IPAMOptions) error {
 		}
 		// Swarm checks this only when it allocates; the network's tasks then wait for ever without an error.
 		if other := overlapping(snap, subnet); other != "" {
-			return httpapi.InvalidArgumentf("ipam configuration: subnet %s overlaps with network %s", cfg.Subnet, other)
+			return apierror.SubnetOverlaps.Mark(
+				httpapi.InvalidArgumentf("ipam configuration: subnet %s overlaps with network %s", cfg.Subnet, other))
 		}
 		if used := hostrange.Conflict(snap, subnet); used != "" {
 			return httpapi.InvalidArgumentf("ipam configuration: subnet %s overlaps with %s; "+

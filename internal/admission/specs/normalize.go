@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -134,7 +135,8 @@ func normalizeEndpoint(e *swarm.EndpointSpec) error {
 		e.Mode = swarm.ResolutionModeVIP
 	case swarm.ResolutionModeVIP, swarm.ResolutionModeDNSRR:
 	default:
-		return httpapi.Errorf(http.StatusBadRequest, "invalid resolution mode: %q", e.Mode)
+		return apierror.BadEndpointMode.Mark(
+			httpapi.Errorf(http.StatusBadRequest, "invalid resolution mode: %q", e.Mode))
 	}
 	for i := range e.Ports {
 		p := &e.Ports[i]
@@ -163,7 +165,8 @@ func normalizeRestart(p *swarm.RestartPolicy) error {
 		p.Condition = swarm.RestartPolicyConditionAny
 	case swarm.RestartPolicyConditionNone, swarm.RestartPolicyConditionOnFailure, swarm.RestartPolicyConditionAny:
 	default:
-		return httpapi.Errorf(http.StatusBadRequest, "invalid RestartCondition: %q", p.Condition)
+		return apierror.BadRestartCondition.Mark(
+			httpapi.Errorf(http.StatusBadRequest, "invalid RestartCondition: %q", p.Condition))
 	}
 	if p.MaxAttempts == nil {
 		p.MaxAttempts = new(uint64)
@@ -180,14 +183,16 @@ func normalizeUpdate(u *swarm.UpdateConfig) error {
 		u.FailureAction = swarm.UpdateFailureActionPause
 	case swarm.UpdateFailureActionPause, swarm.UpdateFailureActionContinue, swarm.UpdateFailureActionRollback:
 	default:
-		return httpapi.Errorf(http.StatusBadRequest, "unrecognized update failure action %s", u.FailureAction)
+		return apierror.BadFailureAction.Mark(
+			httpapi.Errorf(http.StatusBadRequest, "unrecognized update failure action %s", u.FailureAction))
 	}
 	switch u.Order {
 	case "":
 		u.Order = swarm.UpdateOrderStopFirst
 	case swarm.UpdateOrderStopFirst, swarm.UpdateOrderStartFirst:
 	default:
-		return httpapi.Errorf(http.StatusBadRequest, "unrecognized update order %s", u.Order)
+		return apierror.BadUpdateOrder.Mark(
+			httpapi.Errorf(http.StatusBadRequest, "unrecognized update order %s", u.Order))
 	}
 	return nil
 }
@@ -224,10 +229,11 @@ func normalizeMount(m *mount.Mount) error {
 	case mount.TypeCluster:
 		return httpapi.Unimplementedf("cluster volumes are not supported: use a local volume for %s", m.Target)
 	default:
-		return httpapi.Errorf(http.StatusBadRequest, "invalid MountType: %q", m.Type)
+		return apierror.BadMountType.Mark(httpapi.Errorf(http.StatusBadRequest, "invalid MountType: %q", m.Type))
 	}
 	if b := m.BindOptions; b != nil && b.Propagation != "" && !slices.Contains(mount.Propagations, b.Propagation) {
-		return httpapi.Errorf(http.StatusBadRequest, "invalid MountPropagation: %q", b.Propagation)
+		return apierror.BadMountPropagation.Mark(
+			httpapi.Errorf(http.StatusBadRequest, "invalid MountPropagation: %q", b.Propagation))
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -38,8 +39,8 @@ func Resolve(
 		case len(found) == 1:
 			cfg.Target = found[0].ObjectID()
 		case len(found) > 1:
-			return spec, nil, httpapi.Errorf(http.StatusInternalServerError,
-				"network %s is ambiguous (%d matches found)", cfg.Target, len(found))
+			return spec, nil, apierror.Ambiguous.Mark(httpapi.Errorf(http.StatusInternalServerError,
+				"network %s is ambiguous (%d matches found)", cfg.Target, len(found)))
 		case IsPredefined(cfg.Target):
 			n := PredefinedNetwork(cfg.Target)
 			n.ID = ids.Next()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/jobschedule"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -44,7 +45,8 @@ func validateRunnable(c *swarm.ContainerSpec, current *cluster.Service) error {
 		}
 		target := path.Clean(m.Target)
 		if targets[target] {
-			return httpapi.InvalidArgumentf("ContainerSpec: duplicate mount point: %s", target)
+			return apierror.DuplicateMount.Mark(
+				httpapi.InvalidArgumentf("ContainerSpec: duplicate mount point: %s", target))
 		}
 		targets[target] = true
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -30,7 +31,8 @@ func ModeName(m swarm.ServiceMode) string {
 // CheckNewName refuses the name of a service that exists.
 func CheckNewName(snap *cluster.Snapshot, name string) error {
 	if snap.ServiceNamed(name) != nil {
-		return httpapi.AlreadyExistsf("name conflicts with an existing object: service %s already exists", name)
+		return apierror.ServiceNameTaken.Mark(
+			httpapi.AlreadyExistsf("name conflicts with an existing object: service %s already exists", name))
 	}
 	return nil
 }
@@ -41,7 +43,7 @@ func CheckImmutable(svc *cluster.Service, spec swarm.ServiceSpec) error {
 		return httpapi.Unimplementedf("renaming services is not supported")
 	}
 	if ModeName(svc.Spec.Mode) != ModeName(spec.Mode) {
-		return httpapi.Unimplementedf("service mode change is not allowed")
+		return apierror.ModeChange.Mark(httpapi.Unimplementedf("service mode change is not allowed"))
 	}
 	return nil
 }
@@ -66,7 +68,8 @@ func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds 
 		switch creds.From {
 		case swarm.RegistryAuthFromPreviousSpec:
 			if svc.PreviousSpec == nil {
-				return httpapi.Errorf(http.StatusInternalServerError, "service does not have a previous spec")
+				return apierror.NoPreviousSpec.Mark(
+					httpapi.Errorf(http.StatusInternalServerError, "service does not have a previous spec"))
 			}
 			auth = svc.PreviousRegistryAuth
 		default:
@@ -160,7 +163,8 @@ func sameJSON(a, b swarm.ServiceSpec) bool {
 // RollBack exchanges the service's current and previous specification. A second rollback exchanges them again.
 func RollBack(svc *cluster.Service) error {
 	if svc.PreviousSpec == nil {
-		return httpapi.FailedPreconditionf("service %s does not have a previous spec", svc.ID)
+		return apierror.NoPreviousSpec.Mark(
+			httpapi.FailedPreconditionf("service %s does not have a previous spec", svc.ID))
 	}
 	current := svc.Spec
 	svc.Spec, svc.PreviousSpec = *svc.PreviousSpec, &current

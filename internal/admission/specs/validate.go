@@ -1,6 +1,7 @@
 package specs
 
 import (
+	"fmt"
 	"reflect"
 	"regexp"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -34,7 +36,7 @@ func validateName(name string) error {
 	case name == "":
 		return httpapi.InvalidArgumentf("meta: name must be provided")
 	case !nameForm.MatchString(name):
-		return httpapi.InvalidArgumentf("name must be valid as a DNS name component")
+		return apierror.BadName.Mark(httpapi.InvalidArgumentf("name must be valid as a DNS name component"))
 	case len(name) > maxName:
 		return httpapi.InvalidArgumentf("name must be 63 characters or fewer")
 	}
@@ -91,7 +93,8 @@ func validateResources(r *swarm.ResourceRequirements) error {
 				float64(minNanoCPUs)/1e9)
 		}
 		if memory != 0 && memory < minMemory {
-			return httpapi.InvalidArgumentf("invalid memory value %d: Must be at least 4MiB", memory)
+			return apierror.MemoryTooSmall.Mark(
+				httpapi.InvalidArgumentf("invalid memory value %d: Must be at least 4MiB", memory))
 		}
 		return nil
 	}
@@ -122,8 +125,14 @@ func validatePlacement(p *swarm.Placement) error {
 	if p == nil {
 		return nil
 	}
-	if _, err := scheduler.ParseConstraints(p.Constraints); err != nil {
-		return httpapi.Unknownf("%v", err) // Swarm has no code for it
+	for _, c := range p.Constraints {
+		if _, err := scheduler.ParseConstraints([]string{c}); err != nil {
+			reason := apierror.BadConstraint
+			if !strings.Contains(c, "==") && !strings.Contains(c, "!=") {
+				reason = apierror.ConstraintWithoutOperator
+			}
+			return reason.Mark(httpapi.Unknownf("%v", err)) // Swarm has no code for it
+		}
 	}
 	return nil
 }
@@ -133,12 +142,14 @@ func validateContainer(c *swarm.ContainerSpec) error {
 		return httpapi.InvalidArgumentf("ContainerSpec: image reference must be provided")
 	}
 	if _, err := reference.ParseNormalizedNamed(c.Image); err != nil {
-		return httpapi.InvalidArgumentf("ContainerSpec: %q is not a valid repository/tag", c.Image)
+		return apierror.BadImage.Mark(
+			httpapi.InvalidArgumentf("ContainerSpec: %q is not a valid repository/tag", c.Image))
 	}
 	targets := map[string]bool{}
 	for _, m := range c.Mounts {
 		if targets[m.Target] {
-			return httpapi.InvalidArgumentf("ContainerSpec: duplicate mount point: %s", m.Target)
+			return apierror.DuplicateMount.Mark(
+				httpapi.InvalidArgumentf("ContainerSpec: duplicate mount point: %s", m.Target))
 		}
 		targets[m.Target] = true
 	}
@@ -184,7 +195,7 @@ func validateTemplates(spec swarm.ServiceSpec) error {
 
 func validateUpdate(spec swarm.ServiceSpec) error {
 	if jobs.Is(spec.Mode) && spec.UpdateConfig != nil {
-		return httpapi.InvalidArgumentf("Jobs may not have an update config")
+		return apierror.JobWithUpdateConfig.Mark(httpapi.InvalidArgumentf("Jobs may not have an update config"))
 	}
 	for _, u := range []*swarm.UpdateConfig{spec.UpdateConfig, spec.RollbackConfig} {
 		switch {
@@ -216,11 +227,12 @@ func validateEndpoint(e *swarm.EndpointSpec) error {
 			return httpapi.InvalidArgumentf("invalid protocol value '%s': use tcp, udp or sctp", p.Protocol)
 		}
 		if e.Mode == swarm.ResolutionModeDNSRR && p.PublishMode == swarm.PortConfigPublishModeIngress {
-			return httpapi.InvalidArgumentf(
-				"EndpointSpec: port published with ingress mode can't be used with dnsrr mode")
+			return apierror.IngressPortWithDNSRR.Mark(httpapi.InvalidArgumentf(
+				"EndpointSpec: port published with ingress mode can't be used with dnsrr mode"))
 		}
 		if len(seen.overlapping(p)) > 0 {
-			return httpapi.InvalidArgumentf("EndpointSpec: duplicate published ports provided")
+			return apierror.DuplicatePort.Mark(
+				httpapi.InvalidArgumentf("EndpointSpec: duplicate published ports provided"))
 		}
 		seen.add(p)
 	}
@@ -230,8 +242,9 @@ func validateEndpoint(e *swarm.EndpointSpec) error {
 func validateNetworks(snap *cluster.Snapshot, nets []swarm.NetworkAttachmentConfig) error {
 	for _, n := range nets {
 		if net := snap.Network(n.Target); net != nil && net.Spec.Ingress {
-			return httpapi.InvalidArgumentf("Service cannot be explicitly attached to the ingress network %q",
-				net.Spec.Name)
+			return apierror.AttachedToIngress.Mark(
+				httpapi.InvalidArgumentf("Service cannot be explicitly attached to the ingress network %q",
+					net.Spec.Name))
 		}
 	}
 	return nil
@@ -243,14 +256,16 @@ func validateReferences(snap *cluster.Snapshot, c *swarm.ContainerSpec) error {
 	var missing []string
 	for _, ref := range c.Secrets {
 		if ref.SecretID == "" || ref.SecretName == "" {
-			return httpapi.InvalidArgumentf("malformed secret reference")
+			return apierror.BadSecretReference.Mark(httpapi.InvalidArgumentf("malformed secret reference"))
 		}
 		if ref.File == nil || ref.File.Name == "" {
-			return httpapi.InvalidArgumentf("malformed secret reference, no target provided")
+			return apierror.BadSecretReference.Mark(
+				httpapi.InvalidArgumentf("malformed secret reference, no target provided"))
 		}
 		if other, taken := targets[ref.File.Name]; taken {
-			return httpapi.InvalidArgumentf("secret references '%s' and '%s' have a conflicting target: '%s'", other,
-				ref.SecretName, ref.File.Name)
+			return apierror.DuplicateTarget.Mark(
+				httpapi.InvalidArgumentf("secret references '%s' and '%s' have a conflicting target: '%s'", other,
+					ref.SecretName, ref.File.Name))
 		}
 		targets[ref.File.Name] = ref.SecretName
 		if s := snap.Secret(ref.SecretID); s == nil || s.Spec.Name != ref.SecretName {
@@ -263,15 +278,17 @@ func validateReferences(snap *cluster.Snapshot, c *swarm.ContainerSpec) error {
 	clear(targets)
 	for _, ref := range c.Configs {
 		if ref.ConfigID == "" || ref.ConfigName == "" {
-			return httpapi.InvalidArgumentf("malformed config reference")
+			return apierror.BadConfigReference.Mark(httpapi.InvalidArgumentf("malformed config reference"))
 		}
 		if ref.File == nil && ref.Runtime == nil {
-			return httpapi.InvalidArgumentf("malformed config reference, no target provided")
+			return apierror.BadConfigReference.Mark(
+				httpapi.InvalidArgumentf("malformed config reference, no target provided"))
 		}
 		if ref.File != nil {
 			if other, taken := targets[ref.File.Name]; taken {
-				return httpapi.InvalidArgumentf("config references '%s' and '%s' have a conflicting target: '%s'",
-					other, ref.ConfigName, ref.File.Name)
+				return apierror.DuplicateTarget.Mark(
+					httpapi.InvalidArgumentf("config references '%s' and '%s' have a conflicting target: '%s'",
+						other, ref.ConfigName, ref.File.Name))
 			}
 			targets[ref.File.Name] = ref.ConfigName
 		}
@@ -306,7 +323,8 @@ func validatePorts(snap *cluster.Snapshot, e *swarm.EndpointSpec, current *clust
 		wanted.add(p)
 	}
 	if needsIngress && !hasIngress(snap) {
-		return httpapi.FailedPreconditionf("service needs ingress network, but no ingress network is present")
+		return apierror.NoIngress.Mark(
+			httpapi.FailedPreconditionf("service needs ingress network, but no ingress network is present"))
 	}
 	if len(wanted) == 0 {
 		return nil
@@ -322,13 +340,14 @@ func validatePorts(snap *cluster.Snapshot, e *swarm.EndpointSpec, current *clust
 			}
 			switch {
 			case p.PublishMode != swarm.PortConfigPublishModeHost:
-				return httpapi.InvalidArgumentf("port '%d' is already in use by service '%s' (%s) as an ingress port",
-					p.PublishedPort, svc.Spec.Name, svc.ID)
+				return apierror.PortInUse.Mark(
+					httpapi.InvalidArgumentf("port '%d' is already in use by service '%s' (%s) as an ingress port",
+						p.PublishedPort, svc.Spec.Name, svc.ID))
 			case slices.ContainsFunc(clashes, onMesh):
-				return httpapi.InvalidArgumentf(
+				return apierror.HostPortInUse.Mark(httpapi.InvalidArgumentf(
 					"port '%d' is already in use by service '%s' (%s) as a host-published port", p.PublishedPort,
 					svc.Spec.Name, svc.ID,
-				)
+				), fmt.Sprint(p.PublishedPort), svc.Spec.Name)
 			}
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 )
 
 // ResolveListen completes a listen address (IP address or interface, with or without a port) to ip:port. An empty s
@@ -20,11 +20,12 @@ func ResolveListen(s, fallback string) (string, error) {
 	}
 	host, port, err := splitPort(s, strconv.Itoa(identity.DefaultPort))
 	if err != nil {
-		return "", httperr.BadRequest("could not parse listen address %s", s)
+		return "", apierror.MalformedListenAddr.Mark(apierror.BadRequest("could not parse listen address %s", s))
 	}
 	ip, err := parse(host)
 	if err != nil {
-		return "", httperr.BadRequest("listen address must be an IP address or network interface (with optional port number)")
+		return "", apierror.BadListenAddr.Mark(
+			apierror.BadRequest("listen address must be an IP address or network interface (with optional port number)"))
 	}
 	return net.JoinHostPort(ip.String(), port), nil
 }
@@ -34,14 +35,14 @@ func ResolveListen(s, fallback string) (string, error) {
 func ResolveAdvertise(s, listen string) (string, error) {
 	listenHost, listenPort, err := net.SplitHostPort(listen)
 	if err != nil {
-		return "", httperr.BadRequest("could not parse listen address %s", listen)
+		return "", apierror.MalformedListenAddr.Mark(apierror.BadRequest("could not parse listen address %s", listen))
 	}
 	if s != "" {
 		host, port, portErr := splitPort(s, listenPort)
 		ip, err := parse(host)
 		if portErr != nil || err != nil || ip.IsUnspecified() {
-			return "", httperr.BadRequest(
-				"advertise address must be a non-zero IP address or network interface (with optional port number)")
+			return "", apierror.BadAdvertiseAddr.Mark(apierror.BadRequest(
+				"advertise address must be a non-zero IP address or network interface (with optional port number)"))
 		}
 		return net.JoinHostPort(ip.String(), port), nil
 	}
@@ -63,7 +64,8 @@ func ResolveDataPath(s, advertise string) (string, error) {
 	}
 	ip, err := parse(s)
 	if err != nil || ip.IsUnspecified() {
-		return "", httperr.BadRequest("data path address must be a non-zero IP address or network interface")
+		return "", apierror.BadDataPathAddr.Mark(
+			apierror.BadRequest("data path address must be a non-zero IP address or network interface"))
 	}
 	return ip.String(), nil
 }
@@ -122,12 +124,12 @@ func only() (netip.Addr, error) {
 	}
 	switch len(found) {
 	case 0:
-		return netip.Addr{}, httperr.BadRequest(
-			"could not find the system's IP address - specify one with --advertise-addr")
+		return netip.Addr{}, apierror.NoSystemAddr.Mark(apierror.BadRequest(
+			"could not find the system's IP address - specify one with --advertise-addr"))
 	case 1:
 		return first, nil
 	}
-	return netip.Addr{}, httperr.BadRequest("could not choose an IP address to advertise since this system has "+
+	return netip.Addr{}, apierror.BadRequest("could not choose an IP address to advertise since this system has "+
 		"multiple addresses (%s) - specify one with --advertise-addr", strings.Join(found, ", "))
 }
 

@@ -20,11 +20,11 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -78,12 +78,12 @@ func (m *Machine) Plan(ctx context.Context, req backup.RecoverRequest, from *Sou
 	snap := p.salvaged.State.Snapshot()
 	c := snap.Cluster()
 	if c == nil {
-		return nil, httperr.BadRequest("there is no cluster to recover: " +
+		return nil, apierror.BadRequest("there is no cluster to recover: " +
 			"this manager had not received the cluster's data when the other managers were lost. " +
 			"Recover on another manager, or use a backup: miniswarm recover --from FILE")
 	}
 	if own.member && own.id.ClusterID != "" && own.id.ClusterID != c.ID {
-		return nil, httperr.Unavailable("this machine is part of cluster %s, and the backup is of cluster %s: "+
+		return nil, apierror.Unavailable("this machine is part of cluster %s, and the backup is of cluster %s: "+
 			"recover on another machine, or first run 'miniswarm leave --force', "+
 			"which deletes this node's tasks and cluster data", own.id.ClusterID, c.ID)
 	}
@@ -135,7 +135,7 @@ func (p *Plan) describeDamage(own *remains, stateDir string) {
 func (m *Machine) checkDiskSpace(p *Plan) (*Plan, error) {
 	missing, err := m.spaceMissing(p)
 	if missing != "" && !p.Report.DryRun {
-		return nil, &httperr.Error{Status: http.StatusInsufficientStorage, Text: "nothing was changed: " + missing}
+		return nil, apierror.New(http.StatusInsufficientStorage, "nothing was changed: %s", missing)
 	}
 	p.Report.Refused = missing
 	return p, err
@@ -257,7 +257,7 @@ func (m *Machine) chooseAddresses(req backup.RecoverRequest, former *statedir.St
 	}
 	state, err := m.NewState(listen, advertise, data)
 	if err == nil && !hostaddr.IsLocal(state.ListenAddr) {
-		return nil, httperr.BadRequest("this machine does not have the address %s to listen on: "+
+		return nil, apierror.BadRequest("this machine does not have the address %s to listen on: "+
 			"choose one that it has with --listen-addr", state.ListenAddr)
 	}
 	return state, err

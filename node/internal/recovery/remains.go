@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -41,11 +41,11 @@ func (m *Machine) readRemains(req backup.RecoverRequest, fromBackup bool) (*rema
 		case err == nil:
 			r.hasKeys = true
 		case errors.Is(err, datakeys.ErrWrongKey):
-			return nil, httperr.BadRequest("that is not the unlock key of this manager")
+			return nil, apierror.BadRequest("that is not the unlock key of this manager")
 		case errors.Is(err, datakeys.ErrLocked) && state != nil:
-			return nil, httperr.Unavailable(httperr.IsLocked)
+			return nil, apierror.Unavailable(apierror.IsLocked)
 		case errors.Is(err, datakeys.ErrLocked) && !fromBackup:
-			return nil, httperr.Unavailable("this manager is locked, and cannot be unlocked without its %s: "+
+			return nil, apierror.Unavailable("this manager is locked, and cannot be unlocked without its %s: "+
 				"put the unlock key in a file and run 'miniswarm recover --key-file FILE'", statedir.StateFile)
 		default:
 			r.damaged = append(r.damaged, statedir.DataKeysFile)

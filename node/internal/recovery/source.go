@@ -8,9 +8,9 @@ import (
 	"maps"
 	"path/filepath"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
-	"github.com/miniswarm/miniswarm/node/internal/httperr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -57,10 +57,10 @@ func readDisk(dir string, member bool, keys *datakeys.Store, logger *slog.Logger
 	raftDir := filepath.Join(dir, statedir.RaftDir)
 	switch hasLog := raftstore.Exists(raftDir); {
 	case !hasLog && !member:
-		return nil, httperr.Unavailable("%s, so there is nothing to recover from its disk. "+
-			"Use a backup: miniswarm recover --from FILE", httperr.NotInSwarm)
+		return nil, apierror.Unavailable("%s, so there is nothing to recover from its disk. "+
+			"Use a backup: miniswarm recover --from FILE", apierror.NotInSwarm)
 	case !hasLog:
-		return nil, httperr.Unavailable(NoLog)
+		return nil, apierror.Unavailable(NoLog)
 	}
 	key, older, err := DiskKeys(keys)
 	if err != nil {
@@ -83,7 +83,7 @@ func DiskKeys(keys *datakeys.Store) (newest []byte, older [][]byte, err error) {
 		newest, older, err = keys.Keys()
 	}
 	if errors.Is(err, datakeys.ErrLocked) {
-		return nil, nil, httperr.Unavailable(httperr.IsLocked)
+		return nil, nil, apierror.Unavailable(apierror.IsLocked)
 	}
 	return newest, older, err
 }

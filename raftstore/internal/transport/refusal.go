@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/httpreason"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 )
 
@@ -29,7 +29,7 @@ func (e *answerError) Is(target error) bool {
 // responseError returns the error that a response without success means.
 func responseError(resp *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1024))
-	return &answerError{resp.StatusCode, httpreason.Of(resp.Status, text)}
+	return &answerError{resp.StatusCode, apierror.Text(resp.Status, text)}
 }
 
 // refusals decides which failed attempts to connect to one peer a person must hear of.

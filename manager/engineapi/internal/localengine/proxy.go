@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/enginedial"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
@@ -104,7 +105,7 @@ func (e *Engine) unreachable(err error) error {
 
 // IsUnreachable reports whether an error means that the engine did not answer.
 func IsUnreachable(err error) bool {
-	e, ok := errors.AsType[*httpapi.Error](err)
+	e, ok := errors.AsType[*apierror.Error](err)
 	return ok && e.Status == http.StatusBadGateway
 }
 

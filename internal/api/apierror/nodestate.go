@@ -1,4 +1,4 @@
-package httperr
+package apierror
 
 // Docker's own texts for requests that the state of the node forbids (swarm-semantics, 10.4). Stock tools read them.
 const (
@@ -12,4 +12,10 @@ const (
 	IsLocked = `Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" ` +
 		`to unlock it.`
 	NotReady = "This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster."
+)
+
+// The refusals of a node that cannot manage the cluster.
+var (
+	ErrIsWorker = OnWorker.Mark(Unavailable(IsWorker))
+	ErrNotReady = ManagerNotReady.Mark(Unavailable(NotReady))
 )

@@ -1,0 +1,142 @@
+package apierror
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Reason is a cause of refusals that programs can tell from others, whatever the message says.
+type Reason struct {
+	code, field, advice string
+	// An answer without a code has this reason if it contains frozen or matches pattern. These are the words of released
+	// daemons and of Docker: they stay when a message is reworded.
+	frozen  string
+	pattern *regexp.Regexp
+}
+
+var reasons []*Reason
+
+func reason(code, field, frozen, advice string) *Reason {
+	reasons = append(reasons, &Reason{code: code, field: field, advice: advice, frozen: frozen})
+	return reasons[len(reasons)-1]
+}
+
+// reasonLike is reason with a regular expression. The advice may name its groups, as in ${1}.
+func reasonLike(code, field, pattern, advice string) *Reason {
+	r := reason(code, field, "", advice)
+	r.pattern = regexp.MustCompile(pattern)
+	return r
+}
+
+// Mark gives err this reason. The values replace ${1}, ${2} and so on in the advice.
+func (r *Reason) Mark(err error, values ...string) error {
+	e := Of(err)
+	e.Code, e.Field, e.Advice = r.code, r.field, r.adviceWith(values)
+	return e
+}
+
+func (r *Reason) adviceWith(values []string) string {
+	advice := r.advice
+	for i, value := range values {
+		advice = strings.ReplaceAll(advice, "${"+string(rune('1'+i))+"}", value)
+	}
+	return advice
+}
+
+// Caused reports whether err has this reason.
+func (r *Reason) Caused(err error) bool {
+	if err == nil {
+		return false
+	}
+	e := Of(err)
+	if e.Code == "" {
+		e = recall(e.Message)
+	}
+	if e != nil {
+		return e.Code == r.code
+	}
+	if r.pattern != nil {
+		return r.pattern.MatchString(err.Error())
+	}
+	return strings.Contains(err.Error(), r.frozen)
+}
+
+// AdviceFor returns what to do about the refusals that one line of a command's error quotes.
+func AdviceFor(line string) (advice []string) {
+	if e := recall(line); e != nil && e.Advice != "" {
+		return []string{e.Advice}
+	}
+	for _, r := range reasons {
+		if r.advice == "" {
+			continue
+		}
+		if r.pattern != nil {
+			if m := r.pattern.FindStringSubmatch(line); m != nil { // more exact than any frozen text
+				return []string{r.adviceWith(m[1:])}
+			}
+		} else if strings.Contains(line, r.frozen) {
+			advice = append(advice, r.advice)
+		}
+	}
+	return advice
+}
+
+// heard has the last refusals with a code that this process received, oldest first. Docker's client drops all but the
+// message, and Docker's commands join errors as text, so the message is the only key that reaches the printing code.
+var heard struct {
+	sync.Mutex
+	errors []Error
+}
+
+const maxHeard = 256
+
+// Remember keeps the reason of a received error for [Reason.Caused] and [AdviceFor].
+func Remember(e Error) {
+	e.Message, _, _ = strings.Cut(strings.TrimSpace(WithoutRPCCode(e.Message)), "\n")
+	if e.Code == "" || e.Message == "" {
+		return
+	}
+	heard.Lock()
+	defer heard.Unlock()
+	heard.errors = append(heard.errors[max(0, len(heard.errors)+1-maxHeard):], e)
+}
+
+// recall returns the last received error that text quotes, or nil.
+func recall(text string) *Error {
+	heard.Lock()
+	defer heard.Unlock()
+	text = WithoutRPCCode(text)
+	for _, e := range slices.Backward(heard.errors) {
+		if strings.Contains(text, e.Message) {
+			return &e
+		}
+	}
+	return nil
+}
+
+var rpcCode = regexp.MustCompile(`rpc error: code = \w+ desc = `)
+
+// WithoutRPCCode removes Docker's prefix of errors that came over gRPC.
+func WithoutRPCCode(text string) string { return rpcCode.ReplaceAllString(text, "") }
+
+// Transport is an HTTP transport that remembers the reasons of refusals.
+type Transport struct{ http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (t Transport) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(req)
+	if err == nil && resp.StatusCode >= http.StatusBadRequest {
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, MaxBody)) // the next reader gets the error again
+		Remember(*Read(resp.StatusCode, body, ""))
+		resp.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.MultiReader(bytes.NewReader(body), resp.Body), resp.Body}
+	}
+	return resp, err
+}
