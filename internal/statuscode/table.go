@@ -23,12 +23,13 @@ var (
 	Platform    = code("unsupported platform on %s", `unsupported platform on `)
 	NoDataPlane = code("published ports and overlay networks unavailable on %s",
 		`overlay networks unavailable on |no data plane on `)
-	NoPrivileged = code("node does not allow privileged containers (%s)", `node does not allow privileged containers \(`)
-	NoDevices    = code("node does not allow devices (%s)", `node does not allow devices \(`)
-	NoGPUs       = code("node does not allow GPUs (%s)", `node does not allow GPUs \(`)
-	HostPort     = code("host-mode port already in use on %s", `host-mode port already in use on `)
-	MaxReplicas  = code("max replicas per node limit exceed%.0s", `max replicas per node limit exceed`)
-	TooOld       = code("miniswarm is too old on %s", `miniswarm is too old on `)
+	NoPrivileged = code("node does not allow privileged containers (%s)",
+		`node does not allow privileged containers \(`)
+	NoDevices   = code("node does not allow devices (%s)", `node does not allow devices \(`)
+	NoGPUs      = code("node does not allow GPUs (%s)", `node does not allow GPUs \(`)
+	HostPort    = code("host-mode port already in use on %s", `host-mode port already in use on `)
+	MaxReplicas = code("max replicas per node limit exceed%.0s", `max replicas per node limit exceed`)
+	TooOld      = code("miniswarm is too old on %s", `miniswarm is too old on `)
 )
 
 // Errors of tasks that have failed.
@@ -60,5 +61,6 @@ var (
 var (
 	NodeDown    = code("node %s is down", `^node .* is down`)
 	NodeDrained = code("node %s is drained", `^node .* is drained`)
-	EngineLost  = code("node %s has lost its Docker Engine before the task started", `^node .* has lost its Docker Engine`)
+	EngineLost  = code("node %s has lost its Docker Engine before the task started",
+		`^node .* has lost its Docker Engine`)
 )

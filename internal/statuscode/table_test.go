@@ -16,8 +16,8 @@ var all = map[*Code][]any{
 	Platform: {"1 node"}, NoDataPlane: {"1 node"}, NoPrivileged: {"1 node"}, NoDevices: {"1 node"}, NoGPUs: {"1 node"},
 	HostPort: {"1 node"}, MaxReplicas: {"1 node"}, TooOld: {"1 node"}, NonZeroExit: {1}, OverMemoryLimit: {"1 GiB"},
 	NodeOutOfMemory: nil, Unhealthy: nil, NoBindSource: nil, PullRefused: nil, InProgress: {"update"},
-	UpdateWaits: {"update", "no room"}, Paused: {"update"}, Completed: {"rollback"}, RolledBack: nil, TaskFailed: {"t1"},
-	NodeDown: {"vm1"}, NodeDrained: {"vm1"}, EngineLost: {"vm1"},
+	UpdateWaits: {"update", "no room"}, Paused: {"update"}, Completed: {"rollback"}, RolledBack: nil,
+	TaskFailed: {"t1"}, NodeDown: {"vm1"}, NodeDrained: {"vm1"}, EngineLost: {"vm1"},
 }
 
 func TestTextsHaveTheirCodes(t *testing.T) {
@@ -49,16 +49,17 @@ func TestReleasedTextsKeepTheirCodes(t *testing.T) {
 		"waits for node vm1, which has its volume v:": {WaitsForVolume},
 
 		"no suitable node": {NoSuitableNode},
-		none + "(2 nodes not available for new tasks; insufficient resources on 1 node)": {NoSuitableNode, NotReady, NoResources},
-		none + "(missing plugin on 2 nodes; unsupported platform on 1 node)":             {NoSuitableNode, NoPlugin, Platform},
-		none + "(scheduling constraints not satisfied on 3 nodes)":                       {NoSuitableNode, Constraints},
-		none + "(published ports and overlay networks unavailable on 1 node)":            {NoSuitableNode, NoDataPlane},
-		none + "(no data plane on 2 nodes)":                                              {NoSuitableNode, NoDataPlane},
-		none + "(node does not allow privileged containers (1 node))":                    {NoSuitableNode, NoPrivileged},
-		none + "(node does not allow devices (2 nodes))":                                 {NoSuitableNode, NoDevices},
-		none + "(node does not allow GPUs (1 node))":                                     {NoSuitableNode, NoGPUs},
-		none + "(host-mode port already in use on 1 node)":                               {NoSuitableNode, HostPort},
-		none + "(max replicas per node limit exceed)":                                    {NoSuitableNode, MaxReplicas},
+		none + "(2 nodes not available for new tasks)":                        {NoSuitableNode, NotReady},
+		none + "(insufficient resources on 1 node)":                           {NoSuitableNode, NoResources},
+		none + "(missing plugin on 2 nodes; unsupported platform on 1 node)":  {NoSuitableNode, NoPlugin, Platform},
+		none + "(scheduling constraints not satisfied on 3 nodes)":            {NoSuitableNode, Constraints},
+		none + "(published ports and overlay networks unavailable on 1 node)": {NoSuitableNode, NoDataPlane},
+		none + "(no data plane on 2 nodes)":                                   {NoSuitableNode, NoDataPlane},
+		none + "(node does not allow privileged containers (1 node))":         {NoSuitableNode, NoPrivileged},
+		none + "(node does not allow devices (2 nodes))":                      {NoSuitableNode, NoDevices},
+		none + "(node does not allow GPUs (1 node))":                          {NoSuitableNode, NoGPUs},
+		none + "(host-mode port already in use on 1 node)":                    {NoSuitableNode, HostPort},
+		none + "(max replicas per node limit exceed)":                         {NoSuitableNode, MaxReplicas},
 
 		"task: non-zero exit (137): dockerexec: unhealthy container": {NonZeroExit, Unhealthy},
 		"bind source path does not exist: /data":                     {NoBindSource},

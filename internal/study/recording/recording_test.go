@@ -160,7 +160,7 @@ func TestFramesAreReadAsWritten(t *testing.T) {
 func TestDifferentDecisionsAreShownInWords(t *testing.T) {
 	d := orchestrator.Decision{Kind: orchestrator.ScaleUp, ServiceID: "s", Tasks: []string{"t"}, Reason: "scaled"}
 	const want = "recorded: scale-up: scaled (service: s; tasks: t)\n  replayed: nothing"
-	if err := differenceError([]orchestrator.Decision{d}, nil, 0); !strings.HasSuffix(err.Error(), want) {
+	if err := differenceError([]orchestrator.Decision{d}, nil, false); !strings.HasSuffix(err.Error(), want) {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }

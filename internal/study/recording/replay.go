@@ -1,7 +1,6 @@
 package recording
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -46,13 +45,10 @@ func (r *Replay) Check(f simulate.Frame) (err error) {
 	}
 	if f.Pass != nil {
 		plan := r.planner.Next(f.Before, f.Pass.Time, &recordedIDs{f.Pass.IDs, cluster.SeededIDs(0)})
-		plan.Decisions = maskReasons(plan.Decisions)
-		for i := range max(len(plan.Decisions), len(f.Decisions)) {
-			if was, is := decisionText(f.Decisions, i), decisionText(plan.Decisions, i); !bytes.Equal(was, is) {
-				return differenceError(f.Decisions, plan.Decisions, i)
-			}
-			r.Decisions++
+		if err := compare(f.Before, f.Decisions, maskReasons(plan.Decisions)); err != nil {
+			return err
 		}
+		r.Decisions += len(f.Decisions)
 		r.Passes++
 	}
 	for _, ev := range f.Changes {
@@ -61,32 +57,26 @@ func (r *Replay) Check(f simulate.Frame) (err error) {
 	return nil
 }
 
-// differenceError shows decision i of both lists in words, or as JSON if only the details differ.
-func differenceError(recorded, replayed []orchestrator.Decision, i int) error {
-	was, is := decisionWords(recorded, i), decisionWords(replayed, i)
-	if was == is {
-		was, is = string(decisionText(recorded, i)), string(decisionText(replayed, i))
-	}
+// differenceError shows the first decision of both lists in words, with its placement if that differs.
+func differenceError(recorded, replayed []orchestrator.Decision, placement bool) error {
+	was, is := decisionWords(recorded, placement), decisionWords(replayed, placement)
 	return fmt.Errorf("this miniswarm decides differently than the recorded leader; replay the unedited recording "+
 		"with the version that the leader ran. The first decision that differs:\n"+
 		"  recorded: %.600s\n  replayed: %.600s", was, is)
 }
 
-func decisionWords(all []orchestrator.Decision, i int) string {
-	if i >= len(all) {
+func decisionWords(all []orchestrator.Decision, placement bool) string {
+	if len(all) == 0 {
 		return "nothing"
 	}
-	d := all[i]
-	return fmt.Sprintf("%s: %s (service: %s; tasks: %s)", d.Kind, d.Reason, cmp.Or(d.ServiceID, "none"),
+	d := all[0]
+	words := fmt.Sprintf("%s: %s (service: %s; tasks: %s)", d.Kind, d.Reason, cmp.Or(d.ServiceID, "none"),
 		cmp.Or(strings.Join(d.Tasks, ", "), "none"))
-}
-
-func decisionText(all []orchestrator.Decision, i int) []byte {
-	if i >= len(all) {
-		return []byte("nothing")
+	if placement && d.Placement != nil {
+		text, _ := json.Marshal(d.Placement) // it has only strings, numbers and times
+		words += " " + string(text)
 	}
-	text, _ := json.Marshal(all[i]) // a decision has only strings, numbers and times
-	return text
+	return words
 }
 
 // recordedIDs returns the ids that the leader has drawn, and then others.
