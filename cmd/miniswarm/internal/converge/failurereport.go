@@ -23,6 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 const (
@@ -126,7 +127,7 @@ func isStable(svc swarm.Service, tasks []swarm.Task) bool {
 }
 
 // pausedTwice matches the error of Docker's display, which repeats the beginning of the daemon's message.
-var pausedTwice = regexp.MustCompile(`(?s)^service \w+ paused: (\w+ paused.*)`)
+var pausedTwice = regexp.MustCompile(`(?s)^service \w+ paused: (.*)`)
 
 // report adds to err which task failed or waits and why, the end of its output, and what to do.
 func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc swarm.Service, err error) error {
@@ -145,7 +146,7 @@ func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc sw
 	if continues || errors.Is(err, errNoRestart) {
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
 	}
-	if found := pausedTwice.FindStringSubmatch(err.Error()); found != nil {
+	if found := pausedTwice.FindStringSubmatch(err.Error()); found != nil && statuscode.Paused.In(found[1]) {
 		err = fmt.Errorf("service %s: %s", name, found[1])
 	}
 	switch {

@@ -3,12 +3,12 @@ package converge
 import (
 	"context"
 	"slices"
-	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // Replacements waits until some slots of a service run on other nodes, or are not to run any more.
@@ -25,7 +25,7 @@ func (w Waiter) Replacements(ctx context.Context, node, service string, slots []
 		}
 		tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool { return !slices.Contains(slots, t.Slot) })
 		moving := func(t swarm.Task) bool {
-			if strings.HasPrefix(t.Status.Err, "waits for node ") {
+			if statuscode.WaitsForVolume.In(t.Status.Err) {
 				return false // the replica stays with its volume
 			}
 			wanted := t.DesiredState != swarm.TaskStateShutdown && t.DesiredState != swarm.TaskStateRemove

@@ -3,7 +3,6 @@ package converge
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // taskFailures prints why tasks failed while a command waits for their service. Docker's progress display does not
@@ -45,44 +45,38 @@ func (f *taskFailures) print(tasks []swarm.Task, out *progressPrinter) {
 	out.failure(name, withTaskAdvice(f.service, last.Status.Err))
 }
 
-// taskAdvice says what to do about frequent errors of tasks. Text is a part of the error; %s stands for the service.
-var taskAdvice = []struct{ text, advice string }{
-	{"bind source path does not exist", "the path must exist on every node; a named volume needs no path"},
-	{"unhealthy container", "it failed its health check; to see the output, run 'miniswarm service logs %s'"},
-	{"out of memory (limit", "raise --limit-memory, or deploy.resources.limits.memory in a Compose file"},
-	{"out of memory on", "to keep memory free for it, set --reserve-memory"},
-	{"non-zero exit", "to see the output, run 'miniswarm service logs %s'"},
+// taskAdvice says what to do about frequent errors of tasks. The first row that fits counts; %s is the service.
+var taskAdvice = []struct {
+	code   *statuscode.Code
+	advice string
+}{
+	{statuscode.PullRefused, "check the image's name; for a private image, run 'docker login', then use " +
+		"--with-registry-auth with 'service create', 'service update', or 'stack deploy'"},
+	{statuscode.NoBindSource, "the path must exist on every node; a named volume needs no path"},
+	{statuscode.Unhealthy, "it failed its health check; to see the output, run 'miniswarm service logs %s'"},
+	{statuscode.OverMemoryLimit, "raise --limit-memory, or deploy.resources.limits.memory in a Compose file"},
+	{statuscode.NodeOutOfMemory, "to keep memory free for it, set --reserve-memory"},
+	{statuscode.NonZeroExit, "to see the output, run 'miniswarm service logs %s'"},
 }
-
-// registryRefusal matches the ways in which engines and registries refuse a pull without valid credentials.
-var registryRefusal = regexp.MustCompile(`(?i)no basic auth credentials|pull access denied|failed to authorize|` +
-	`authentication required|401 Unauthorized|403 Forbidden|[:(] ?(unauthorized|denied)\b`)
 
 // withTaskAdvice adds to the error of a task what to do about it, if that is known.
 func withTaskAdvice(service, text string) string {
 	text = strings.TrimSpace(text)
-	if registryRefusal.MatchString(text) {
-		return text + " (check the image's name; for a private image, run 'docker login', then use " +
-			"--with-registry-auth with 'service create', 'service update', or 'stack deploy')"
-	}
 	for _, a := range taskAdvice {
-		if strings.Contains(text, a.text) {
+		if a.code.In(text) {
 			return text + " (" + strings.ReplaceAll(a.advice, "%s", service) + ")"
 		}
 	}
 	return text
 }
 
-// failedTask finds the task that made the daemon pause an update.
-var failedTask = regexp.MustCompile(`failure or early termination of task (\w+)`)
-
 // withTaskError adds the error of the failed task to a text about a paused update.
 func withTaskError(ctx context.Context, cl client.APIClient, text string) string {
-	m := failedTask.FindStringSubmatch(text)
-	if m == nil {
+	id := statuscode.TaskFailed.Object(text)
+	if id == "" {
 		return text
 	}
-	t, _, err := cl.TaskInspectWithRaw(ctx, m[1])
+	t, _, err := cl.TaskInspectWithRaw(ctx, id)
 	switch {
 	case err != nil: // the task history does not have it any more
 		return text

@@ -4,13 +4,14 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/compose/convert"
 	"github.com/docker/cli/opts"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // listPausedUpdates makes a command that lists services, "service ls" or "stack services", print paused updates below
@@ -77,7 +78,7 @@ func printPausedUpdate(w io.Writer, svc swarm.Service) {
 	default:
 		return
 	}
-	if rest, repeats := strings.CutPrefix(reason, what); repeats {
+	if _, rest, repeats := statuscode.Paused.Cut(reason); repeats {
 		reason = rest
 	} else if reason != "" {
 		reason = ": " + reason
