@@ -34,6 +34,9 @@ var mayImport = map[string][]string{
 	"internal/logthrottle":     {},
 	"internal/tasklog":         {"cluster/protocol"},
 	"internal/hostrange":       {"cluster"},
+	"internal/plural":          {},
+	"internal/retry":           {},
+	"internal/safefile":        {},
 	"internal/resolvconf":      {},
 	"internal/testrun":         {},
 	"internal/pipenet":         {},
@@ -42,7 +45,7 @@ var mayImport = map[string][]string{
 	"cluster/protocol":         {"cluster"},
 	"scheduler":                {"cluster"},
 	"orchestrator":             {"cluster", "scheduler", "internal/hostrange"},
-	"simulate":                 {"cluster", "scheduler", "orchestrator"},
+	"simulate":                 {"cluster", "scheduler", "orchestrator", "internal/plural"},
 	"internal/study/recording": {"cluster", "scheduler", "orchestrator", "simulate"},
 	"internal/protoconflict":   {},
 	"internal/study/scenario": {
@@ -52,22 +55,24 @@ var mayImport = map[string][]string{
 	"internal/api": {"cluster"},
 	"internal/admission": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "simulate", "internal/api",
-		"internal/bridgeoptions", "internal/dualstack", "internal/hostrange", "internal/jobschedule",
+		"internal/bridgeoptions", "internal/dualstack", "internal/hostrange", "internal/jobschedule", "internal/plural",
 	},
 	"ingress/plan": {"cluster", "internal/dualstack"},
 	"ingress": {
 		"cluster", "ingress/plan", "internal/logthrottle", "internal/hostrange", "internal/resolvconf",
-		"internal/dualstack",
+		"internal/dualstack", "internal/safefile",
 	},
-	"ingress/lb": {},
-	"raftstore":  {"cluster", "cluster/protocol", "internal/logthrottle"},
+	"ingress/lb": {"internal/retry"},
+	"raftstore": {
+		"cluster", "cluster/protocol", "internal/logthrottle", "internal/retry", "internal/safefile",
+	},
 	"agent": {
 		"internal/handshakequeue",
 		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
-		"internal/tasklog",
+		"internal/tasklog", "internal/retry",
 	},
-	"manager/identity":   {"cluster"},
+	"manager/identity":   {"cluster", "internal/safefile"},
 	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
@@ -75,7 +80,7 @@ var mayImport = map[string][]string{
 		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
 		"simulate", "internal/study/recording", "internal/jobschedule",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity", "manager/backup",
-		"internal/enginedial", "internal/tasklog",
+		"internal/enginedial", "internal/tasklog", "internal/plural",
 	},
 	"manager": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity",
@@ -87,25 +92,26 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "manager/identity",
 		"manager/dispatcher", "manager/engineapi", "manager/backup", "agent", "ingress", "ingress/plan",
 		"internal/logthrottle", "internal/hostrange", "node/role", "simulate",
+		"internal/retry", "internal/safefile", "internal/plural",
 	},
-	"lab":              {},
+	"lab":              {"internal/safefile"},
 	"test":             {"lab"},
 	"internal/compose": {"internal/bridgeoptions", "internal/inputfile", "cluster"},
 	"cmd/miniswarm": {
 		"internal/inputfile", "internal/imagepin",
 		"internal/compose", "simulate", "internal/study/recording", "internal/study/scenario", "internal/protoconflict",
 		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup", "ui",
-		"internal/jobschedule", "orchestrator",
+		"internal/jobschedule", "orchestrator", "internal/plural",
 	},
 	"ui": {
 		"cluster", "scheduler", "orchestrator", "simulate", "internal/study/recording", "internal/study/scenario",
-		"internal/admission", "examples",
+		"internal/admission", "examples", "internal/plural",
 	},
 	"examples": {"lab", "ingress/lb"},
 	"benchmarks": {
 		"internal/handshakequeue",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "lab", "node", "ingress",
-		"ingress/plan", "examples", "manager/identity",
+		"ingress/plan", "examples", "manager/identity", "internal/retry",
 	},
 	"internal/handshakequeue": {},
 	"trouble":                 {"internal/logthrottle"},
@@ -121,7 +127,7 @@ var vocabulary = []string{"internal/settings", "internal/statuscode"}
 // modules and the standard library they may import only pureImports.
 var pure = []string{
 	"internal/dualstack", "internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan",
-	"internal/settings", "internal/statuscode",
+	"internal/settings", "internal/plural", "internal/statuscode",
 }
 
 var pureImports = []string{

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -182,7 +183,7 @@ func (c *attachedContainers) run(ctx context.Context) error {
 		}
 		for c.hasAttachments() {
 			_ = c.engine.Departures(ctx, c.checkAll, c.checkAll)
-			if !pauseFor(ctx, maxRetry) { // the engine does not answer
+			if !retry.Sleep(ctx, maxRetry) { // the engine does not answer
 				return context.Cause(ctx)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -39,26 +40,25 @@ type cleaner struct {
 
 // run cleans up after every signal, and retries after failures, until ctx ends.
 func (c *cleaner) run(ctx context.Context) error {
-	var retry <-chan time.Time
-	pause := minCleanupRetry
+	var again <-chan time.Time
+	pauses := retry.Pauses{Min: minCleanupRetry, Max: maxCleanupRetry}
 	for {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-c.wake:
-		case <-retry:
+		case <-again:
 		}
-		retry = nil
+		again = nil
 		err := c.cleanUp(ctx)
 		if err == nil {
-			pause = minCleanupRetry
+			pauses.Reset()
 			continue
 		}
 		if ctx.Err() == nil && !errors.Is(err, docker.ErrUnavailable) {
 			c.log.Debug("cannot remove task leftovers, retrying", "err", err)
 		}
-		retry = time.After(pause)
-		pause = min(2*pause, maxCleanupRetry)
+		again = time.After(pauses.Next())
 	}
 }
 

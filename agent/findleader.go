@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/internal/leaderconn"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -30,7 +31,7 @@ var errNoManager = errors.New("no manager is known; name one with 'miniswarm rej
 // removes the node.
 func (a *Agent) runSessions(ctx context.Context) error {
 	a.describer.wait(ctx, describeLimit)
-	pause, loggedRefusal := minReconnect, ""
+	pauses, loggedRefusal := retry.Pauses{Min: minReconnect, Max: maxReconnect}, ""
 	defer func() {
 		if next := a.next.Swap(nil); next != nil {
 			_ = next.Close()
@@ -39,7 +40,8 @@ func (a *Agent) runSessions(ctx context.Context) error {
 	for {
 		began, hadSession := time.Now(), false
 		err := a.runSession(ctx, func() {
-			pause, loggedRefusal, hadSession = minReconnect, "", true
+			pauses.Reset()
+			loggedRefusal, hadSession = "", true
 			a.noSession.Recovered(time.Now())
 		})
 		if ctx.Err() != nil {
@@ -51,6 +53,7 @@ func (a *Agent) runSessions(ctx context.Context) error {
 		if a.next.Load() != nil {
 			continue
 		}
+		pause := pauses.Next()
 		if refused, ok := errors.AsType[*refusedError](err); ok {
 			if loggedRefusal != refused.reason {
 				loggedRefusal = refused.reason
@@ -59,7 +62,7 @@ func (a *Agent) runSessions(ctx context.Context) error {
 			if a.cfg.OnRefused != nil {
 				a.cfg.OnRefused(refused.Error())
 			}
-			pause = refusedPause
+			pause, pauses.Last = refusedPause, refusedPause
 		} else {
 			if all := leaderconn.ManagerErrors(err); len(all) > 0 && a.cfg.OnAlone != nil {
 				a.cfg.OnAlone(all)
@@ -78,10 +81,9 @@ func (a *Agent) runSessions(ctx context.Context) error {
 			a.reconnectWindow.Store(max(a.reconnectWindow.Load(), int64(2*after)))
 			wait = after + rand.N(after)
 		}
-		if !pauseFor(ctx, max(wait, a.reconnectDelay())) {
+		if !retry.Sleep(ctx, max(wait, a.reconnectDelay())) {
 			return context.Cause(ctx)
 		}
-		pause = min(2*pause, maxReconnect)
 	}
 }
 

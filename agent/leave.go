@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // Leave removes everything that this node has from the cluster: containers, their files, networks and the task
@@ -21,7 +22,7 @@ func (a *Agent) Leave(ctx context.Context) error {
 	var err error
 	for {
 		err = a.removeAll(ctx)
-		if !errors.Is(err, docker.ErrUnavailable) || !pauseFor(ctx, maxRetry) {
+		if !errors.Is(err, docker.ErrUnavailable) || !retry.Sleep(ctx, maxRetry) {
 			break
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/internal/leaderconn"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -204,7 +205,7 @@ func (a *Agent) requestAttachment(ctx context.Context, req protocol.AttachReques
 			}
 			lastErr = err
 		}
-		if !time.Now().Before(deadline) || !pauseFor(ctx, 2*minReconnect) {
+		if !time.Now().Before(deadline) || !retry.Sleep(ctx, 2*minReconnect) {
 			return noLeaderError(lastErr)
 		}
 	}

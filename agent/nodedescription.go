@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -127,7 +128,7 @@ func (d *describer) run(ctx context.Context) error {
 		if err := d.ask(ctx); err != nil {
 			pause = describeRetry
 		}
-		if !pauseFor(ctx, pause) {
+		if !retry.Sleep(ctx, pause) {
 			return context.Cause(ctx)
 		}
 	}

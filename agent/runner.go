@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -163,7 +164,8 @@ func (r *runner) run(ctx context.Context) (containerRemoved bool) {
 		r.retry(ctx, "stop", r.ctl.Shutdown)
 		r.discard()
 	}
-	for pause := minRetry; ctx.Err() == nil; {
+	pauses := retry.Pauses{Min: minRetry, Max: maxRetry}
+	for ctx.Err() == nil {
 		r.mu.Lock()
 		removed, s := r.removed, nextStep(r.status.State, r.task.DesiredState)
 		r.mu.Unlock()
@@ -181,15 +183,14 @@ func (r *runner) run(ctx context.Context) (containerRemoved bool) {
 			continue
 		}
 		if r.take(ctx, s) {
-			pause = minRetry
+			pauses.Reset()
 			continue
 		}
 		select {
 		case <-ctx.Done():
 		case <-r.changed:
-		case <-time.After(pause):
+		case <-time.After(pauses.Next()):
 		}
-		pause = min(2*pause, maxRetry)
 	}
 	return false
 }
@@ -342,7 +343,7 @@ func (r *runner) removeContainer(ctx context.Context) bool {
 	}
 	if _, st := r.current(); !cluster.Terminal(st.State) {
 		err := r.ctl.Shutdown(ctx)
-		for errors.Is(err, docker.ErrUnavailable) && pauseFor(ctx, maxRetry) {
+		for errors.Is(err, docker.ErrUnavailable) && retry.Sleep(ctx, maxRetry) {
 			err = r.ctl.Shutdown(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -370,18 +371,8 @@ func (r *runner) retry(ctx context.Context, operation string, op func(context.Co
 					"todo", "if this lasts, read the engine's log: 'journalctl -u docker'")
 			}
 		}
-		if !pauseFor(ctx, maxRetry) {
+		if !retry.Sleep(ctx, maxRetry) {
 			return false
 		}
-	}
-}
-
-// pauseFor waits for d. It returns false if ctx ended first.
-func pauseFor(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

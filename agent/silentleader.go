@@ -3,6 +3,8 @@ package agent
 import (
 	"context"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // searchPause is the least time between two searches for a successor of a silent leader.
@@ -34,7 +36,7 @@ func (s *session) replaceSilentLeader(ctx context.Context) error {
 // searchWhileSilent returns a connection to a leader, or nil when the present leader is heard again or ctx ends. The
 // present leader is asked too, because only the connection may be broken.
 func (s *session) searchWhileSilent(ctx context.Context) *leaderConn {
-	for pause := s.a.reconnectDelay(); pauseFor(ctx, pause) && s.leaderSilent.Load(); {
+	for pause := s.a.reconnectDelay(); retry.Sleep(ctx, pause) && s.leaderSilent.Load(); {
 		if conn, err := s.a.connect(ctx); err == nil {
 			if conn.addr != s.leader || s.leaderSilent.Load() {
 				return conn

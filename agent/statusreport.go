@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -153,7 +154,7 @@ func (r *statusReporter) run(ctx context.Context, send sendFunc) error {
 		if !r.waitWhile(ctx, time.Duration(r.preparingDelay.Load()), r.onlyPreparing) {
 			return context.Cause(ctx)
 		}
-		if !r.awaited() && !pauseFor(ctx, batchDelay) {
+		if !r.awaited() && !retry.Sleep(ctx, batchDelay) {
 			return context.Cause(ctx)
 		}
 		if !r.waitWhile(ctx, ackLimit, func() bool { _, acked := r.pending(); return acked < seq }) {

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -155,14 +156,12 @@ func (t *clusterBenchmark) measureScaling(ctx context.Context) error {
 	return t.swarm.remove(ctx, "plain")
 }
 
-// wait leaves time for containers to end before the next measurement.
+// wait waits for d. It returns an error if ctx ended first.
 func wait(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
+	if !retry.Sleep(ctx, d) {
 		return context.Cause(ctx)
 	}
+	return nil
 }
 
 // engines is eight containers made by run at the same time, on the engines of the hosts in turn.

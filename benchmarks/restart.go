@@ -86,7 +86,7 @@ func restartChild(ctx context.Context, args []byte) (_ any, err error) {
 	load := func(until func(context.Context) error) (concurrentWrites, error) {
 		return writeDuring(ctx, g.members[0], r.Clients, until)
 	}
-	if got.Alone, err = load(func(ctx context.Context) error { return sleep(ctx, 2*time.Second) }); err != nil {
+	if got.Alone, err = load(func(ctx context.Context) error { return wait(ctx, 2*time.Second) }); err != nil {
 		return nil, err
 	}
 	if got.Snapshot, got.SnapshotBytes, err = r.snapshot(ctx, g.members[0], filepath.Join(dir, "0", "snap")); err != nil {
@@ -146,7 +146,7 @@ func (r restart) snapshot(
 			case len(unfinished) == 0 && !from.IsZero() && store.Status().SnapshotIndex > before:
 				return nil
 			}
-			if err := sleep(ctx, time.Millisecond); err != nil {
+			if err := wait(ctx, time.Millisecond); err != nil {
 				return err
 			}
 		}
@@ -271,13 +271,4 @@ func recordWrites(
 	close(done)
 	work.Wait()
 	return took, errors.Join(append(failures, err)...)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

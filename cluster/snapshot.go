@@ -1,12 +1,10 @@
 package cluster
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"iter"
-	"slices"
 	"strings"
 )
 
@@ -187,17 +185,4 @@ func (s *Snapshot) Digest() (string, error) {
 		}
 	}
 	return fmt.Sprintf("%x", h.Sum(nil)), nil
-}
-
-// Newest orders tasks by creation time, the newest first.
-//
-// Deprecated: nothing uses it.
-func Newest(tasks []*Task) {
-	slices.SortStableFunc(tasks, func(a, b *Task) int {
-		return cmp.Or(
-			b.CreatedAt.Compare(a.CreatedAt),
-			cmp.Compare(b.Version.Index, a.Version.Index),
-			cmp.Compare(a.ID, b.ID),
-		)
-	})
 }

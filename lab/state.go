@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/safefile"
 )
 
 // ErrNotFound is returned when no lab of that name exists.
@@ -143,14 +145,10 @@ func readRecord(dir string) (*record, error) {
 // writeRecord replaces lab.json in one step.
 func writeRecord(dir string, r *record) error {
 	data, err := json.MarshalIndent(r, "", "  ")
+	if err == nil {
+		err = safefile.WriteUnsynced(filepath.Join(dir, recordFile), append(data, '\n'), 0o644)
+	}
 	if err != nil {
-		return fmt.Errorf("cannot save the state of lab %q: %w", r.Name, err)
-	}
-	path := filepath.Join(dir, recordFile)
-	if err := os.WriteFile(path+".new", append(data, '\n'), 0o644); err != nil {
-		return fmt.Errorf("cannot save the state of lab %q: %w", r.Name, err)
-	}
-	if err := os.Rename(path+".new", path); err != nil {
 		return fmt.Errorf("cannot save the state of lab %q: %w", r.Name, err)
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent"
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -30,7 +31,7 @@ func retryable(err error) bool {
 // restartAfterFailures restarts the membership whenever it has failed, until ctx ends. Containers and kernel state
 // are not affected.
 func (n *Node) restartAfterFailures(ctx context.Context) {
-	pause, began := minRetryPause, time.Now()
+	pauses, began := retry.Pauses{Min: minRetryPause, Max: maxRetryPause}, time.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -38,15 +39,13 @@ func (n *Node) restartAfterFailures(ctx context.Context) {
 		case <-n.retry:
 		}
 		if time.Since(began) > maxRetryPause {
-			pause = minRetryPause
+			pauses.Reset()
 			n.failing.Recovered(time.Now())
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pauses.Next()) {
 			return
-		case <-time.After(pause):
 		}
-		pause, began = min(2*pause, maxRetryPause), time.Now()
+		began = time.Now()
 		n.restartAfterFailure(ctx)
 	}
 }

@@ -139,6 +139,15 @@ func (p *Planner) Reset(snap *cluster.Snapshot) {
 	p.changedNetworks, p.retryScheduling, p.retryAllocation = true, true, true
 }
 
+// Failures returns the recent failures of tasks that the scheduler remembers.
+func (p *Planner) Failures() []scheduler.Failures { return p.accounts.Failures() }
+
+// Resume is [Planner.Reset] for a planner that continues the work of another one, whose failures it takes over.
+func (p *Planner) Resume(snap *cluster.Snapshot, failures []scheduler.Failures) {
+	p.Reset(snap)
+	p.accounts.SetFailures(failures)
+}
+
 // lastAddress is the address of a pool that was allocated last, as far as the stored tasks show.
 type lastAddress struct {
 	when time.Time

@@ -61,13 +61,6 @@ func CreateGroup(dir string, key []byte, clusterID string, m protocol.Member, s 
 	return nil
 }
 
-// Found is CreateGroup.
-//
-// Deprecated: use [CreateGroup].
-func Found(dir string, key []byte, clusterID string, m protocol.Member, s *Salvaged, log *slog.Logger) error {
-	return CreateGroup(dir, key, clusterID, m, s, log)
-}
-
 // Needs returns how many bytes of disk space [CreateGroup] needs for s: the first segment of the log, the next one,
 // which is prepared at once, and the snapshot.
 func (s *Salvaged) Needs() (uint64, error) {

@@ -12,13 +12,3 @@ func CheckDiskSpace(dir string) error { return disk.CheckSpace(dir) }
 // PreallocatedBytes returns how many bytes the running store in dir frees when it ends: it has prepared a segment of
 // the log for later.
 func PreallocatedBytes(dir string) uint64 { return disk.PreallocatedBytes(dir) }
-
-// Room is CheckDiskSpace.
-//
-// Deprecated: use [CheckDiskSpace].
-func Room(dir string) error { return CheckDiskSpace(dir) }
-
-// Spare is PreallocatedBytes.
-//
-// Deprecated: use [PreallocatedBytes].
-func Spare(dir string) uint64 { return PreallocatedBytes(dir) }

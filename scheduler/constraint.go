@@ -200,8 +200,3 @@ func meetsAll(cs []Constraint, n *cluster.Node) bool {
 	}
 	return true
 }
-
-// Hopeless is the former name of [UnmatchableConstraints].
-//
-// Deprecated: use [UnmatchableConstraints].
-func Hopeless(exprs []string) []string { return UnmatchableConstraints(exprs) }

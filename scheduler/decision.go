@@ -236,13 +236,3 @@ func before(x, y *candidate) int {
 	}
 	return cmp.Compare(x.node.id, y.node.id)
 }
-
-// Verdict is the former name of [FilterResult].
-//
-// Deprecated: use [FilterResult].
-type Verdict = FilterResult
-
-// NodeVerdict is the former name of [NodeResult].
-//
-// Deprecated: use [NodeResult].
-type NodeVerdict = NodeResult

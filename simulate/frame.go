@@ -2,7 +2,6 @@ package simulate
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -109,11 +108,4 @@ func versions[T cluster.Object](ev cluster.Event) (old, next T) {
 	old, _ = ev.Old.(T)
 	next, _ = ev.New.(T)
 	return old, next
-}
-
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }

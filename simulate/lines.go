@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -137,9 +138,9 @@ const maxNodeLines = 8
 
 func placementReason(d *scheduler.Decision) string {
 	if d.Strategy == scheduler.Pack {
-		return "packed onto " + count(d.WinnerNodes, "node")
+		return "packed onto " + plural.Count(d.WinnerNodes, "node")
 	}
-	return "spread over " + count(d.WinnerNodes, "node")
+	return "spread over " + plural.Count(d.WinnerNodes, "node")
 }
 
 // nodeLoad returns the values that ranked a chosen node.
@@ -152,7 +153,7 @@ func nodeLoad(d *scheduler.Decision, nodeID string) string {
 				c.ReservedPercent)
 		default:
 			return fmt.Sprintf(", which until then had %s of %s and %s in total",
-				count(c.ServiceTasks, "task"), d.Service, count(c.ActiveTasks, "task"))
+				plural.Count(c.ServiceTasks, "task"), d.Service, plural.Count(c.ActiveTasks, "task"))
 		}
 	}
 	return ""

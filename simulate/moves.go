@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -136,7 +137,7 @@ func Summarize(moves []Move) string {
 		{KindStop, "stop"}, {KindWait, "find no node"},
 	} {
 		if n := counts[k[0]]; n > 0 {
-			parts = append(parts, count(n, "replica")+" would "+k[1])
+			parts = append(parts, plural.Count(n, "replica")+" would "+k[1])
 		}
 	}
 	return cmp.Or(strings.Join(parts, ", "), "No replica would move") + "."

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -170,7 +171,7 @@ func (c *change) readNewNodes(f form, snap *cluster.Snapshot) error {
 		m.Description.Engine.Plugins = other.Description.Engine.Plugins
 		break
 	}
-	c.title = "the cluster gets " + count(int(n), "new node")
+	c.title = "the cluster gets " + plural.Count(int(n), "new node")
 	c.machines = slices.Repeat([]simulate.Machine{m}, int(n))
 	return cmp.Or(countErr, resourcesErr)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -52,7 +53,8 @@ func stepOf(f *simulate.Frame, number int) step {
 		s.Lines = append(s.Lines, line{Kind: "status", Text: fmt.Sprintf("and %d more", len(lines)-maxLines)})
 	case len(lines) == 0 && f.Full:
 		s.Lines = []line{{Kind: "status", Text: fmt.Sprintf("the cluster has %s and %s",
-			count(f.Snapshot.Len(cluster.KindNode), "node"), count(f.Snapshot.Len(cluster.KindService), "service"))}}
+			plural.Count(f.Snapshot.Len(cluster.KindNode), "node"),
+			plural.Count(f.Snapshot.Len(cluster.KindService), "service"))}}
 	}
 	return s
 }
@@ -108,11 +110,4 @@ func managerLines(before, after step) (lines []line) {
 		}
 	}
 	return lines
-}
-
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }

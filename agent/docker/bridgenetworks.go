@@ -178,11 +178,6 @@ func NewNetworks(e Engine, nodeID string) *Networks {
 // call ns.
 func (ns *Networks) ProtectNeeded(needed func(networkID string) bool) { ns.needed.Store(&needed) }
 
-// Heed calls ProtectNeeded.
-//
-// Deprecated: use ProtectNeeded.
-func (ns *Networks) Heed(needed func(networkID string) bool) { ns.ProtectNeeded(needed) }
-
 // lock waits until no other call makes or removes networks. Call unlock at the end.
 func (ns *Networks) lock(ctx context.Context) (unlock func(), err error) {
 	select {

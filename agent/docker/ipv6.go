@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/internal/dualstack"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // IPv6 is the part of the data plane that serves IPv6; see ingress.IPv6, which implements it.
@@ -98,11 +99,12 @@ func (c *Controller) watchIPv6() (stop func()) {
 	quit, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		for pause := minIPv6Pause; ; pause = min(2*pause, maxIPv6Pause) {
+		pauses := retry.Pauses{Min: minIPv6Pause, Max: maxIPv6Pause}
+		for {
 			select {
 			case <-quit:
 				return
-			case <-time.After(pause):
+			case <-time.After(pauses.Next()):
 			}
 			if c.checkIPv6() {
 				c.IPv6Changed()

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -76,7 +77,8 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 	}
 	limit := time.NewTimer(left)
 	defer limit.Stop()
-	for pause := minCheckPause; ; pause = min(2*pause, maxCheckPause) {
+	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
+	for {
 		open, err := c.rt.Listeners(have.State.Pid)
 		if err != nil {
 			c.log.Debug("cannot read container's listening ports", "err", err)
@@ -86,7 +88,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 			return nil
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(pauses.Next()):
 		case <-sub.C:
 			if have, err := c.inspect(ctx); err != nil || !have.State.Running {
 				return err
@@ -117,7 +119,8 @@ func (c *Controller) waitForAccepts(ctx context.Context) {
 	}
 	limit := time.NewTimer(acceptLimit)
 	defer limit.Stop()
-	for pause := minCheckPause; ; pause = min(2*pause, maxCheckPause) {
+	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
+	for {
 		open, err := c.rt.Listeners(st.PID)
 		waiting := 0
 		for _, n := range open {
@@ -127,7 +130,7 @@ func (c *Controller) waitForAccepts(ctx context.Context) {
 			return
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(pauses.Next()):
 		case <-limit.C:
 			c.log.Info("stopping container with waiting connections", "waiting", waiting, "after", acceptLimit,
 				"effect", "connections that the program does not accept before it ends are reset",

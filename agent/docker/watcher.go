@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/events"
+
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -98,9 +100,9 @@ func (w *Watcher) Run(ctx context.Context) error {
 		w.recheck(ctx)
 	}()
 	defer func() { <-recheck }()
-	pause := minReopen
+	pauses := retry.Pauses{Min: minReopen, Max: maxReopen}
 	for {
-		err := w.engine.Events(ctx, LabelNodeID, w.nodeID, func() { pause = minReopen; w.opened() }, w.event)
+		err := w.engine.Events(ctx, LabelNodeID, w.nodeID, func() { pauses.Reset(); w.opened() }, w.event)
 		wasOpen := w.Epoch() != 0
 		w.closed()
 		if ctx.Err() != nil {
@@ -109,16 +111,13 @@ func (w *Watcher) Run(ctx context.Context) error {
 		if wasOpen && w.Broken != nil {
 			w.Broken()
 		}
-		if pause == minReopen {
+		if pauses.Last == 0 {
 			w.log.Warn("engine event stream interrupted, reconnecting", "err", err,
 				"todo", "if this lasts, read the engine's log: 'journalctl -u docker'")
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pauses.Next()) {
 			return context.Cause(ctx)
-		case <-time.After(pause):
 		}
-		pause = min(2*pause, maxReopen)
 	}
 }
 

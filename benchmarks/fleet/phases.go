@@ -13,6 +13,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/prometheus/procfs"
+
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // arrivalPause is the time between the first sessions of two agents.
@@ -120,7 +122,7 @@ func (t *trial) phase(ctx context.Context, name string, do func(context.Context)
 	if err == nil {
 		err = t.waitForQuiet(ctx)
 	} else if t.profiles != "" {
-		sleep(ctx, 2*time.Second) // the leader writes its profile before it is killed
+		retry.Sleep(ctx, 2*time.Second) // the leader writes its profile before it is killed
 	}
 	last := t.usage()
 	fmt.Fprintf(t.out, "%-11s %7.2f %9.2f %9.2f %9.2f %9.1f %11d %5d %5d %5.1f\n", name, done.Seconds(), tables.Seconds(),
@@ -143,7 +145,7 @@ func (t *trial) waitFor(ctx context.Context, what string, done func() bool) erro
 	ctx, cancel := context.WithTimeoutCause(ctx, t.limit, errors.New("the time of -limit has passed"))
 	defer cancel()
 	for !done() {
-		if !sleep(ctx, 10*time.Millisecond) {
+		if !retry.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("wait for %s: %w", what, context.Cause(ctx))
 		}
 	}
@@ -199,13 +201,13 @@ func (t *trial) createCluster(ctx context.Context) error {
 func (t *trial) connect(ctx context.Context) error {
 	for _, a := range t.fleet.agents {
 		t.agents.Go(func() { a.run(ctx) })
-		sleep(ctx, arrivalPause)
+		retry.Sleep(ctx, arrivalPause)
 	}
 	return t.waitForSessions(ctx, t.nodes)
 }
 
 func (t *trial) idle(ctx context.Context) error {
-	sleep(ctx, t.rest)
+	retry.Sleep(ctx, t.rest)
 	return ctx.Err()
 }
 

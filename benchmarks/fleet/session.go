@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/handshakequeue"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // These are the times of package agent. A session counts as lost as soon as a real agent would look for another leader.
@@ -61,19 +62,20 @@ type session struct {
 
 // run holds one session after the other until ctx ends.
 func (a *agent) run(ctx context.Context) {
-	for pause := minReconnect; ctx.Err() == nil; pause = min(2*pause, maxReconnect) {
-		began := time.Now()
+	pauses := retry.Pauses{Min: minReconnect, Max: maxReconnect}
+	for ctx.Err() == nil {
+		began, pause := time.Now(), pauses.Next()
 		wait := pause/2 + rand.N(pause/2)
 		switch {
 		case !a.off.Load() && a.serve(ctx):
-			pause = minReconnect
+			pause, pauses.Last = minReconnect, minReconnect
 			wait = pause/2 + rand.N(pause/2)
 		case a.retry > 0:
 			wait, a.window, a.retry = a.retry+rand.N(a.retry), max(a.window, 2*a.retry), 0
 		default:
 			wait -= time.Since(began)
 		}
-		sleep(ctx, max(wait, rand.N(a.window+1)))
+		retry.Sleep(ctx, max(wait, rand.N(a.window+1)))
 	}
 }
 
@@ -213,22 +215,12 @@ func (s *session) handleMesh(line []byte) error {
 }
 
 func (s *session) sendHeartbeats(ctx context.Context) {
-	for sleep(ctx, time.Duration(s.period.Load())) && !s.off.Load() {
+	for retry.Sleep(ctx, time.Duration(s.period.Load())) && !s.off.Load() {
 		limit := max(minLeaderTimeout, maxMissedHeartbeats*time.Duration(s.period.Load()))
 		if time.Since(time.Unix(0, s.heard.Load())) > limit {
 			s.close()
 			return
 		}
 		s.send(protocol.FromAgent{Heartbeat: &protocol.Heartbeat{Clock: time.Now()}})
-	}
-}
-
-// sleep returns false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

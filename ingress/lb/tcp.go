@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // tcpFront balances connections.
@@ -31,11 +33,11 @@ func newTCPFront(b *Balancer, lives context.Context) *tcpFront {
 func (f *tcpFront) serve(ln net.Listener) error {
 	defer close(f.ended)
 	f.listener <- ln
-	pause := time.Duration(0)
+	pauses := retry.Pauses{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		conn, err := ln.Accept()
 		if err == nil {
-			pause = 0
+			pauses.Reset()
 			f.conns.Go(func() { f.balancer.serveConn(f.lives, conn) })
 			continue
 		}
@@ -49,7 +51,7 @@ func (f *tcpFront) serve(ln net.Listener) error {
 		}
 		// The process has no free files, or the client has gone. Without a pause this loop would use a whole
 		// processor.
-		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+		pause := pauses.Next()
 		f.balancer.cfg.Log.Warn("cannot accept a client, retrying", "err", err, "pause", pause,
 			"todo", "if this lasts, check the load balancer's limit of open files ('ulimit -n') and free memory")
 		select {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/safefile"
 )
 
 const forwarding = "net/ipv4/ip_forward"
@@ -135,12 +136,7 @@ func (s *settings) save() error {
 	if err != nil {
 		return err
 	}
-	// Renaming a new file ensures that a crash leaves either the old or the new content.
-	temp := s.file + ".new"
-	if err := os.WriteFile(temp, b, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(temp, s.file)
+	return safefile.WriteUnsynced(s.file, b, 0o600)
 }
 
 // EnableForwarding makes the machine forward IPv4 packets.

@@ -1,5 +1,7 @@
 // Package ping finds out which machines are alive. If a daemon does not answer, it may be restarting on a machine
 // that works. But a machine that answered pings before, and does not now, runs no containers.
+//
+// Package ingress/probe asks another question: whether a living peer can be reached without VXLAN.
 package ping
 
 import (

@@ -6,6 +6,8 @@
 //
 // Probes are authenticated with a key that all nodes of the cluster have. So no other machine on the segment can
 // forge them.
+//
+// Package ingress/ping asks another question: whether a machine is alive at all.
 package probe
 
 import (

@@ -94,13 +94,3 @@ func (s *Stack) RawValue(path ...string) string {
 	}
 	return ""
 }
-
-// Where is the old name of Position.
-//
-// Deprecated: use Position.
-func (s *Stack) Where(path ...string) string { return s.Position(path...) }
-
-// Written is the old name of RawValue.
-//
-// Deprecated: use RawValue.
-func (s *Stack) Written(path ...string) string { return s.RawValue(path...) }

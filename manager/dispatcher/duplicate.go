@@ -33,11 +33,6 @@ type DuplicateNodeError struct {
 	Since time.Time
 }
 
-// RivalError is the former name of DuplicateNodeError.
-//
-// Deprecated: use DuplicateNodeError.
-type RivalError = DuplicateNodeError
-
 func (e *DuplicateNodeError) Error() string {
 	return fmt.Sprintf("node %s is already connected from another machine at %s, since %s. "+
 		"One machine was cloned from the other. The connected one runs the node's tasks, "+
@@ -55,11 +50,6 @@ func (d *Dispatcher) CheckDuplicate(nodeID, instance string) error {
 	}
 	return &DuplicateNodeError{NodeID: nodeID, Addr: other.remote, Since: other.began}
 }
-
-// Rival is the former name of CheckDuplicate.
-//
-// Deprecated: use CheckDuplicate.
-func (d *Dispatcher) Rival(nodeID, instance string) error { return d.CheckDuplicate(nodeID, instance) }
 
 // duplicateSessionLocked returns the session of another instance of the node's daemon, or nil.
 func (d *Dispatcher) duplicateSessionLocked(nodeID, instance string) *session {

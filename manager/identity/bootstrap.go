@@ -18,13 +18,6 @@ func Bootstrap(ca *CA, store *Store, id Identity, validity time.Duration) (*Cred
 	return creds, nil
 }
 
-// Found is the former name of Bootstrap.
-//
-// Deprecated: use Bootstrap.
-func Found(ca *CA, store *Store, id Identity, validity time.Duration) (*Credentials, error) {
-	return Bootstrap(ca, store, id, validity)
-}
-
 func issueCredentials(ca *CA, id Identity, validity time.Duration) (*Credentials, error) {
 	keyPEM, csrPEM, err := NewRequest()
 	if err != nil {

@@ -193,11 +193,6 @@ func Untrusted(errs ...error) bool {
 	return untrusted
 }
 
-// Estranged is the former name of Untrusted.
-//
-// Deprecated: use Untrusted.
-func Estranged(errs ...error) bool { return Untrusted(errs...) }
-
 func isTimeout(err error) bool {
 	var timeout net.Error
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &timeout) && timeout.Timeout()

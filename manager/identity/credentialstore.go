@@ -335,11 +335,6 @@ func (s *Store) NeedsReseal() (bool, error) {
 	return err != nil || !bytes.Equal(plain, c.keyPEM), nil
 }
 
-// Bare is the former name of NeedsReseal.
-//
-// Deprecated: use NeedsReseal.
-func (s *Store) Bare() (bool, error) { return s.NeedsReseal() }
-
 // Reseal writes the current credentials again, encrypted with the sealer's current key.
 func (s *Store) Reseal() error {
 	s.mu.Lock()

@@ -3,6 +3,8 @@ package identity
 import (
 	"errors"
 	"os"
+
+	"github.com/miniswarm/miniswarm/internal/safefile"
 )
 
 // fileSystem changes the files of a Store. Tests replace it to simulate a power failure between any two steps. Files
@@ -43,14 +45,7 @@ func (osFileSystem) write(path string, content []byte) (err error) {
 	return f.Sync()
 }
 
-func (osFileSystem) sync(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
+func (osFileSystem) sync(dir string) error        { return safefile.SyncDir(dir) }
 func (osFileSystem) rename(from, to string) error { return os.Rename(from, to) }
 func (osFileSystem) remove(path string) error     { return os.Remove(path) }
 func (osFileSystem) removeAll(dir string) error   { return os.RemoveAll(dir) }

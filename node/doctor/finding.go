@@ -6,6 +6,9 @@
 //
 // Checks disturb nothing: they write one small file to measure the disk, and try the kernel in a network namespace of
 // their own.
+//
+// Package node/internal/checkup has the checks of a running node and of the leader. Package node/health answers
+// monitors, without advice.
 package doctor
 
 import (

@@ -27,11 +27,6 @@ func FreeSpaceAdvice(stateDir, engineDir string) string {
 	return "Free space on the file system of " + stateDir + ": " + strings.Join(ways, "; ")
 }
 
-// Room is FreeSpaceAdvice.
-//
-// Deprecated: use FreeSpaceAdvice.
-func Room(stateDir, engineDir string) string { return FreeSpaceAdvice(stateDir, engineDir) }
-
 // dirSize returns the size of a directory's files, as far as they can be read.
 func dirSize(dir string) (n uint64) {
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {

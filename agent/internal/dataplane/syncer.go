@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // Mesh is the node's data plane; *ingress.Mesh implements it. Verify may be called at the same time as the other
@@ -199,9 +200,9 @@ func (s *Syncer) Run(ctx context.Context) error {
 	defer verifying.Wait()
 	verifying.Go(func() { s.verify(ctx) })
 
-	var retry <-chan time.Time
+	var again <-chan time.Time
 	kernelFirst := time.After(KernelFirst)
-	pause := minRetry
+	pauses := retry.Pauses{Min: minRetry, Max: maxRetry}
 	var logged string
 	attempts := 0
 	for {
@@ -216,11 +217,12 @@ func (s *Syncer) Run(ctx context.Context) error {
 				continue
 			}
 		case <-s.cfg.Triggers.Routes:
-		case <-retry:
+		case <-again:
 		}
 		err := s.Sync(ctx)
 		if err == nil {
-			retry, pause, logged, attempts = nil, minRetry, "", 0
+			pauses.Reset()
+			again, logged, attempts = nil, "", 0
 			continue
 		}
 		attempts++
@@ -230,8 +232,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 			s.cfg.Logger.Warn("cannot configure container networking, retrying", "err", err,
 				"todo", "if this lasts, run 'miniswarm doctor' on this node")
 		}
-		retry = time.After(pause)
-		pause = min(2*pause, maxRetry)
+		again = time.After(pauses.Next())
 	}
 }
 

@@ -2,7 +2,6 @@ package wireguard
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/safefile"
 )
 
 const (
@@ -61,12 +61,9 @@ func (s *state) save(path string) error {
 	if path == "" {
 		return nil
 	}
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	text, err := json.Marshal(s)
 	if err == nil {
-		err = errors.Join(json.NewEncoder(f).Encode(s), f.Sync(), f.Close())
-	}
-	if err == nil {
-		err = os.Rename(path+".new", path)
+		err = safefile.Write(path, append(text, '\n'), 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("save the WireGuard key: %w", err)

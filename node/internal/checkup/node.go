@@ -2,7 +2,7 @@
 //
 // Package doctor checks what can be seen without a daemon. The functions here judge the rest: certificates, clocks,
 // managers and networking of a node, and on the leader the nodes, managers and services of the cluster. Advice is
-// read in an emergency: it is a command, or a few steps in order.
+// read in an emergency: it is a command, or a few steps in order. Package node/health answers monitors instead.
 package checkup
 
 import (

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/safefile"
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 
@@ -131,12 +132,7 @@ func (s *SnapshotWriter) Abort() error { return errors.Join(s.f.Close(), os.Remo
 
 // SyncDir makes changes of file names in a directory durable.
 func SyncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("flush directory to disk: %w", err)
-	}
-	defer f.Close()
-	if err := f.Sync(); err != nil {
+	if err := safefile.SyncDir(dir); err != nil {
 		return fmt.Errorf("flush directory to disk: %w", err)
 	}
 	return nil

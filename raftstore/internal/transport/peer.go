@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // httpPeer sends messages to one other member.
@@ -110,14 +111,15 @@ func (p *httpPeer) setConnected(on bool) {
 func (p *httpPeer) run(ctx context.Context) {
 	defer p.stop()
 	log := p.t.cfg.Logger
-	backoff := minBackoff
+	pauses := retry.Pauses{Min: minBackoff, Max: maxBackoff}
 	wasConnected := false // before this attempt
 	refused := &refusals{}
 	for ctx.Err() == nil {
 		conn, err := p.connect(ctx)
 		if err == nil {
 			log.Debug("connected to manager", "node", p.member.NodeID, "addr", p.address())
-			backoff, wasConnected, refused = minBackoff, true, &refusals{}
+			pauses.Reset()
+			wasConnected, refused = true, &refusals{}
 			p.setConnected(true)
 			err = p.serve(ctx, conn)
 			p.setConnected(false)
@@ -151,11 +153,8 @@ func (p *httpPeer) run(ctx context.Context) {
 		if _, finishing := p.take(); finishing {
 			return
 		}
-		select {
-		case <-time.After(backoff/2 + rand.N(backoff)):
-		case <-ctx.Done():
-		}
-		backoff = min(2*backoff, maxBackoff)
+		pause := pauses.Next()
+		retry.Sleep(ctx, pause/2+rand.N(pause))
 	}
 }
 

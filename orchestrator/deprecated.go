@@ -6,17 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/scheduler"
 )
-
-// Failures returns the recent failures of tasks that the scheduler remembers.
-func (p *Planner) Failures() []scheduler.Failures { return p.accounts.Failures() }
-
-// Resume is [Planner.Reset] for a planner that continues the work of another one, whose failures it takes over.
-func (p *Planner) Resume(snap *cluster.Snapshot, failures []scheduler.Failures) {
-	p.Reset(snap)
-	p.accounts.SetFailures(failures)
-}
 
 // Simulation is the result of [Simulate].
 type Simulation struct {
