@@ -46,13 +46,15 @@ var mayImport = map[string][]string{
 	"scheduler":                {"cluster"},
 	"orchestrator":             {"cluster", "scheduler", "internal/hostrange"},
 	"simulate":                 {"cluster", "scheduler", "orchestrator", "internal/plural"},
-	"internal/study/recording": {"cluster", "scheduler", "orchestrator", "simulate"},
+	"internal/study/recording": {"cluster", "scheduler", "orchestrator", "simulate", "internal/api"},
 	"internal/protoconflict":   {},
 	"internal/study/scenario": {
 		"internal/inputfile",
 		"cluster", "scheduler", "simulate", "internal/admission", "internal/compose", "internal/protoconflict",
 	},
-	"internal/api": {"cluster"},
+	"internal/api":              {"cluster"},
+	"internal/advice":           {},
+	"internal/api/daemonclient": {"internal/api", "internal/admission", "internal/advice"},
 	"internal/admission": {
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "simulate", "internal/api",
 		"internal/bridgeoptions", "internal/dualstack", "internal/hostrange", "internal/jobschedule", "internal/plural",
@@ -105,7 +107,7 @@ var mayImport = map[string][]string{
 	},
 	"ui": {
 		"cluster", "scheduler", "orchestrator", "simulate", "internal/study/recording", "internal/study/scenario",
-		"internal/admission", "examples", "internal/plural",
+		"internal/admission", "internal/api", "examples", "internal/plural",
 	},
 	"examples": {"lab", "ingress/lb"},
 	"benchmarks": {
@@ -142,7 +144,9 @@ var pureImports = []string{
 
 // importers lists, for each foreign package that must stay behind one of ours, who may import it.
 var importers = map[string][]string{
-	"github.com/docker/docker/client":       {"agent/docker", "cmd/miniswarm", "manager/engineapi", "lab", "ui"},
+	"github.com/docker/docker/client": {
+		"agent/docker", "cmd/miniswarm", "internal/api/daemonclient", "manager/engineapi", "lab", "ui",
+	},
 	"github.com/vishvananda/netlink":        {"ingress", "lab"},
 	"golang.zx2c4.com/wireguard/device":     {"ingress"},
 	"github.com/google/nftables":            {"ingress"},
@@ -151,7 +155,7 @@ var importers = map[string][]string{
 	"go.etcd.io/etcd/server/v3/storage/wal": {"raftstore"},
 	"go.etcd.io/bbolt":                      {"agent"},
 	"github.com/urfave/cli/v2":              {"cmd/miniswarm"},
-	"github.com/docker/cli":                 {"cmd/miniswarm", "internal/compose"},
+	"github.com/docker/cli":                 {"cmd/miniswarm", "internal/compose", "internal/api/daemonclient"},
 }
 
 // pkg is a package as go list describes it.

@@ -1,0 +1,83 @@
+package api
+
+import (
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// CheckRequest has the objects of a stack that is about to be deployed.
+type CheckRequest struct {
+	Networks []network.CreateRequest
+	Secrets  []swarm.SecretSpec
+	Configs  []swarm.ConfigSpec
+	// Services are in the order of deployment. They name their secrets and configs, which need not exist yet.
+	Services []swarm.ServiceSpec
+	// Remove has the services that are removed first.
+	Remove []string
+}
+
+// CheckAnswer has the problems of all objects of a [CheckRequest].
+type CheckAnswer struct {
+	FeatureLevel cluster.FeatureLevel // the leader's
+	Problems     []Problem
+}
+
+// Problem says why an object would be refused, or could not run.
+type Problem struct {
+	Kind, Name, Message string
+	// Warning is set if the deployment may succeed all the same.
+	Warning bool `json:",omitempty"`
+}
+
+// NodesRequest has the changes of nodes to simulate.
+type NodesRequest struct{ Nodes []PlannedNode }
+
+// PlannedNode is a node with its new spec. Without one, the node would be removed.
+type PlannedNode struct {
+	ID    string
+	Spec  *swarm.NodeSpec `json:",omitempty"`
+	Force bool            `json:",omitempty"`
+}
+
+// RebalanceAnswer says which replicas move.
+type RebalanceAnswer struct {
+	// Moves includes the moves of an earlier rebalance that are still under way.
+	Moves   []ReplicaMove
+	Skipped []SkippedService
+}
+
+// ReplicaMove has the names of the replica and of both nodes, and the ids of the service and of the task that stops.
+type ReplicaMove struct{ Replica, From, To, ServiceID, TaskID string }
+
+// SkippedService is a service that is not rebalanced.
+type SkippedService struct{ Service, Reason string }
+
+// WarningsAnswer has the warnings about a service.
+type WarningsAnswer struct{ Warnings []ServiceWarning }
+
+// ServiceWarning is something that is wrong with a running service, and that only its nodes know.
+type ServiceWarning struct {
+	Nodes   []string
+	Message string
+}
+
+// Summary is an explanation or a plan in words. The full answers have this field too.
+type Summary struct{ Text string }
+
+// Verdicts is the part of a task's explanation that says which nodes fit. It leaves out the names of the filters, so
+// that it can be read from a newer daemon that has more of them.
+type Verdicts struct {
+	Now struct {
+		Table []struct {
+			Hostname string
+			NodeID   string `json:"node_id"`
+			Fits     bool
+			Filters  []struct {
+				Passed bool
+				Detail string
+			}
+		}
+	}
+}

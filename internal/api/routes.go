@@ -1,0 +1,68 @@
+// Package api has what miniswarm adds to Docker's Engine API: the routes below /miniswarm/ and their bodies.
+// docs/api.md describes them. Package httpapi has the server's tools, and package daemonclient sends the requests.
+package api
+
+import (
+	"net/url"
+	"strings"
+)
+
+// Route is a pattern of [net/http.ServeMux]: a method, a space and a path with wildcards.
+type Route string
+
+// Prefix begins the path of every route.
+const Prefix = "/miniswarm"
+
+// The routes, with the bodies of request and answer. A body that has behaviour lives in the package that makes it.
+const (
+	Check           Route = "POST /miniswarm/check"                   // CheckRequest; CheckAnswer
+	CheckImage      Route = "GET /miniswarm/images/check"             // only a status
+	Plan            Route = "POST /miniswarm/plan"                    // dryrun.Request; dryrun.Answer
+	PlanNodes       Route = "POST /miniswarm/plan/nodes"              // NodesRequest; dryrun.NodesAnswer
+	Rebalance       Route = "POST /miniswarm/rebalance"               // RebalanceAnswer
+	Resources       Route = "GET /miniswarm/resources"                // []scheduler.NodeUsage
+	ExplainTask     Route = "GET /miniswarm/tasks/{id}/explain"       // explain.Task, or Verdicts
+	ExplainService  Route = "GET /miniswarm/services/{id}/explain"    // explain.Service, or Summary
+	ServiceWarnings Route = "GET /miniswarm/services/{id}/warnings"   // WarningsAnswer
+	StackLogs       Route = "GET /miniswarm/stacks/{id}/logs"         // Docker's multiplexed stream
+	ServiceLogs     Route = "GET /miniswarm/services/{id}/logs"       // the same
+	TaskLogs        Route = "GET /miniswarm/tasks/{id}/logs"          // the same
+	RelayLog        Route = "GET /miniswarm/tasks/{id}/log"           // only between managers
+	TaskEngine      Route = " /miniswarm/tasks/{id}/engine/{rest...}" // any method; Docker's bodies
+	Record          Route = "GET /miniswarm/record"                   // frames of package recording
+	Backup          Route = "POST /miniswarm/backup"                  // backup.Request; the backup
+	Recover         Route = "POST /miniswarm/recover"                 // the backup; backup.Report
+	RecoverTrial    Route = "POST /miniswarm/recover/trial"           // the same
+	Rejoin          Route = "POST /miniswarm/rejoin"                  // backup.RejoinRequest
+	Doctor          Route = "GET /miniswarm/doctor"                   // doctor.Report
+	DoctorNetwork   Route = "GET /miniswarm/doctor/network"           // []doctor.Finding
+	DoctorCluster   Route = "GET /miniswarm/doctor/cluster"           // doctor.Cluster
+	NodePage        Route = "GET /miniswarm/nodes/{id}/{page}"        // that node's page
+)
+
+// StaleHeader in a request allows a manager to answer from its own, perhaps outdated, copy of the cluster's state.
+// In the response it says how old that copy is.
+const StaleHeader = "Miniswarm-Stale"
+
+// Method returns the HTTP method.
+func (r Route) Method() string {
+	method, _, _ := strings.Cut(string(r), " ")
+	return method
+}
+
+// Path returns the path with the escaped values for its wildcards. It ends before the first wildcard without a value.
+func (r Route) Path(values ...string) string {
+	_, pattern, _ := strings.Cut(string(r), " ")
+	parts := strings.Split(pattern, "/{")
+	path := parts[0]
+	for i, value := range values {
+		_, rest, _ := strings.Cut(parts[i+1], "}")
+		path += "/" + url.PathEscape(value) + rest
+	}
+	return path
+}
+
+// URL returns the [Route.Path] with a query, which may be empty.
+func (r Route) URL(query url.Values, values ...string) string {
+	return strings.TrimSuffix(r.Path(values...)+"?"+query.Encode(), "?")
+}
