@@ -16,13 +16,13 @@
 //
 // One call of [Planner.Next] is a pass. It has these steps, in pass.go; each step sees the changes of the earlier ones:
 //
-//  1. Networks get subnets and VXLAN ids (networkalloc.go).
+//  1. Networks get subnets and VXLAN ids (networkalloc.go). Subnets, addresses and ports come from internal/alloc.
 //  2. For each node that has changed, the slots of its tasks and the global services are marked, and the tasks that it
 //     can no longer run are rejected (nodechanges.go, evict.go).
-//  3. Each marked service is reconciled, the oldest first. It gets its ports and virtual IPs (ports.go). In its marked
-//     slots, tasks that ended are restarted, held-back tasks are released, replaced tasks are stopped and old history
-//     is removed (slots.go, restart.go, handover.go, history.go). Then replicas are added or removed (scale.go), and
-//     the update (update.go) or the moves of a rebalance (move.go) advance.
+//  3. Each marked service is reconciled, the oldest first. It gets its ports (ports.go) and virtual IPs
+//     (virtualips.go). In its marked slots, tasks that ended are restarted, held-back tasks are released, replaced
+//     tasks are stopped and old history is removed (slots.go, restart.go, handover.go, history.go). Then replicas are
+//     added or removed (scale.go), and the update (update.go) or the moves of a rebalance (move.go) advance.
 //     Jobs start further slots (job.go), global services have one slot a node (global.go).
 //  4. Tasks without a node get one from package scheduler, and addresses on their networks (schedule.go). Some
 //     depend on the task before them (schedulereplacement.go, volumes.go).

@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 )
 
 // edits collects the changes of one pass and shows the cluster as these changes will make it. The steps of the pass
@@ -47,7 +48,7 @@ type patch struct {
 
 // booking is an address that a plan uses and that is not committed yet.
 type booking struct {
-	pool *ipPool
+	pool *alloc.IPPool
 	at   uint32
 }
 
@@ -210,7 +211,7 @@ func (e *edits) endpoint(s *service) *swarm.Endpoint {
 }
 
 // bookPort reserves a published port until the end of the pass.
-func (e *edits) bookPort(key port, service string) {
+func (e *edits) bookPort(key alloc.Port, service string) {
 	ports := e.planner.ports
 	if _, taken := ports[key]; taken {
 		return
@@ -222,7 +223,7 @@ func (e *edits) bookPort(key port, service string) {
 // bookAddress reserves a free address until the end of the pass. It returns "" if the network has none left.
 func (e *edits) bookAddress(n *network) string {
 	for _, p := range n.pools {
-		if cidr, at, ok := p.allocate(); ok {
+		if cidr, at, ok := p.Allocate(); ok {
 			e.booked = append(e.booked, booking{p, at})
 			return cidr
 		}
@@ -232,14 +233,15 @@ func (e *edits) bookAddress(n *network) string {
 
 // bookRequestedAddr reserves the address that a user chose. It returns "" if the address is in use or not one of the
 // network's.
-func (e *edits) bookRequestedAddr(n *network, addr string) string {
+func (e *edits) bookRequestedAddr(n *network, addr string) (cidr string) {
 	p, at, ok := n.find(addr)
-	if !ok || at == 0 || at > p.last || p.used.has(int(at)) {
+	if !ok {
 		return ""
 	}
-	p.used.put(int(at), true)
-	e.booked = append(e.booked, booking{p, at})
-	return p.cidr(at)
+	if cidr = p.Take(at); cidr != "" {
+		e.booked = append(e.booked, booking{p, at})
+	}
+	return cidr
 }
 
 // record adds a decision to the plan.
@@ -296,6 +298,6 @@ func (e *edits) revert() {
 	}
 	e.planner.accounts.Rollback()
 	for _, b := range e.booked {
-		b.pool.release(b.at)
+		b.pool.Release(b.at)
 	}
 }

@@ -63,12 +63,12 @@ func (x *pass) endedServing(sl *slot, t *cluster.Task) bool {
 }
 
 // servesOutdated reports whether a task of an earlier spec still runs and has to be replaced.
-func (s *service) servesOutdated() bool { return s.outdated.len()+s.dueToStop.len() > s.idle.len() }
+func (s *service) servesOutdated() bool { return s.outdated.Len()+s.dueToStop.Len() > s.idle.Len() }
 
 // guarded reports whether the slot's running task must not stop first, because the present spec has failed there and
 // no other slot has it. A rollback is not held up, nor is an update that is to continue after failures.
 func (s *service) guarded(num int) bool {
-	return s.trials[num].versionFailed && s.steady.len() == 0 && !s.startsFirst() && !s.rollingBack() &&
+	return s.trials[num].versionFailed && s.steady.Len() == 0 && !s.startsFirst() && !s.rollingBack() &&
 		updateConfig(s).FailureAction != swarm.UpdateFailureActionContinue
 }
 

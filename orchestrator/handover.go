@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
+	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 )
 
 // handover names the two wanted tasks of a slot while one replaces the other. With start-first, the old task stops when
@@ -94,17 +95,17 @@ func (x *pass) stopOvertaken(sl *slot) {
 // stopDue stops the running tasks whose stop-first replacements are ready, unless they must wait for trials or
 // as many slots are down as the parallelism allows. A replacement of an earlier update may be ready at any time.
 func (x *pass) stopDue(s *service, open openTrials, parallelism uint64) {
-	if s.dueToStop.len() == 0 {
+	if s.dueToStop.Len() == 0 {
 		return
 	}
-	down := uint64(s.idle.len())
-	for num := s.replacing.next(0); num >= 0; num = s.replacing.next(num + 1) {
+	down := uint64(s.idle.Len())
+	for num := s.replacing.Next(0); num >= 0; num = s.replacing.Next(num + 1) {
 		if _, serves := s.handovers[num]; !serves {
 			down++
 		}
 	}
 	var nums []int
-	for num := s.dueToStop.next(0); num >= 0; num = s.dueToStop.next(num + 1) {
+	for num := s.dueToStop.Next(0); num >= 0; num = s.dueToStop.Next(num + 1) {
 		nums = append(nums, num)
 	}
 	x.sortSlots(s, nums)
@@ -117,7 +118,7 @@ func (x *pass) stopDue(s *service, open openTrials, parallelism uint64) {
 		x.shutdown(x.task(h.old))
 		x.recordFor(Update, s, h.old, "replaced by an updated task")
 		delete(s.handovers, num)
-		s.dueToStop.put(num, false)
+		s.dueToStop.Put(num, false)
 		s.dirty[num] = struct{}{}
 	}
 }
@@ -176,9 +177,10 @@ func sharedHostPort(a, b *cluster.Task) uint32 {
 	}
 	for _, p := range a.Endpoint.Ports {
 		same := func(o swarm.PortConfig) bool { // on any host address, as for the scheduler
-			return !onMesh(o) && o.PublishedPort == p.PublishedPort && cluster.Transport(o) == cluster.Transport(p)
+			return !alloc.OnMesh(o) && o.PublishedPort == p.PublishedPort &&
+				cluster.Transport(o) == cluster.Transport(p)
 		}
-		if !onMesh(p) && p.PublishedPort != 0 && slices.ContainsFunc(b.Endpoint.Ports, same) {
+		if !alloc.OnMesh(p) && p.PublishedPort != 0 && slices.ContainsFunc(b.Endpoint.Ports, same) {
 			return p.PublishedPort
 		}
 	}
@@ -189,7 +191,7 @@ func sharedHostPort(a, b *cluster.Task) uint32 {
 func (x *pass) recordHandover(sl *slot) {
 	next := x.successor(sl)
 	if sl.leaving != nil {
-		sl.dueToStop.put(sl.num, true)
+		sl.dueToStop.Put(sl.num, true)
 		sl.handovers[sl.num] = handover{sl.leaving.ID, next.ID}
 	}
 	if next == nil || next.Replaces == "" {
@@ -207,10 +209,10 @@ func (x *pass) recordHandover(sl *slot) {
 		// served, or if the slot is down during an update because it has lost its node.
 		takesOver := hasImage(next) && old != nil && !endedByItself(old) && x.outdated(sl.service, old)
 		down := sl.updating() && next.Live() && !followsFailure(next, old)
-		sl.replacing.put(sl.num, takesOver || down)
+		sl.replacing.Put(sl.num, takesOver || down)
 	default:
 		// A slot that had no node before the update must not hold up the others.
-		sl.replacing.put(sl.num, next.Live() || old != nil && (x.mayBeRunning(old) || stoppedFor(old, next)))
+		sl.replacing.Put(sl.num, next.Live() || old != nil && (x.mayBeRunning(old) || stoppedFor(old, next)))
 	}
 }
 

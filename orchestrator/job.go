@@ -123,14 +123,14 @@ func (x *pass) recordJobSlot(sl *slot) {
 	completed := slices.ContainsFunc(sl.tasks, hasCompleted)
 	over := !completed && len(wanted) == 0 && len(sl.tasks) > 0 && !mayRestart(sl.tasks[0], sl.tasks)
 	done := completed || over
-	s.known.put(num, len(sl.tasks)+len(sl.earlierRuns) > 0)
-	s.occupied.put(num, done || len(wanted) > 0)
-	s.done.put(num, done)
-	s.gaveUp.put(num, over)
-	s.stopping.put(num, slices.ContainsFunc(sl.earlierRuns, x.mayBeRunning))
+	s.known.Put(num, len(sl.tasks)+len(sl.earlierRuns) > 0)
+	s.occupied.Put(num, done || len(wanted) > 0)
+	s.done.Put(num, done)
+	s.gaveUp.Put(num, over)
+	s.stopping.Put(num, slices.ContainsFunc(sl.earlierRuns, x.mayBeRunning))
 	if len(wanted) == 1 && !done {
 		t := wanted[0]
-		s.steady.put(num, t.DesiredState == s.mode.goal() && t.Live() && !t.CreatedAt.IsZero())
+		s.steady.Put(num, t.DesiredState == s.mode.goal() && t.Live() && !t.CreatedAt.IsZero())
 	}
 }
 
@@ -164,17 +164,17 @@ func (x *pass) scaleJob(s *service) {
 	if s.awaitsRun(nil) {
 		return
 	}
-	leaving := s.stopping.len()
+	leaving := s.stopping.Len()
 	if until := x.earlierRunDeadline(s); leaving > 0 && x.now.Before(until) {
 		x.timers.set(timerKey{s.id, wholeService}, until)
 	} else {
 		leaving = 0
 	}
 	total, concurrent := s.completions()
-	working := s.occupied.len() - s.done.len()
-	if n := min(concurrent-working-leaving, total-s.occupied.len()); n > 0 {
+	working := s.occupied.Len() - s.done.Len()
+	if n := min(concurrent-working-leaving, total-s.occupied.Len()); n > 0 {
 		why := fmt.Sprintf("the job needs more tasks (%d of %d completed or running, at most %d at a time)",
-			s.occupied.len(), total, concurrent)
+			s.occupied.Len(), total, concurrent)
 		x.fillFreeSlots(s, 0, n, why)
 	}
 }
@@ -183,18 +183,18 @@ func (x *pass) scaleJob(s *service) {
 // restarted. The state is "paused", because that ends every command that waits for the job.
 func (x *pass) reportJobEnd(s *service) {
 	message := ""
-	if s.gaveUp.len() > 0 && s.occupied.len() == s.done.len() {
-		total, where := s.done.len(), " nodes"
+	if s.gaveUp.Len() > 0 && s.occupied.Len() == s.done.Len() {
+		total, where := s.done.Len(), " nodes"
 		if s.mode == replicatedJob {
 			total, _ = s.completions()
 			where = ""
 		}
-		if s.done.len() == total {
+		if s.done.Len() == total {
 			next := "to run it again, use 'miniswarm service update --force " + s.obj.Spec.Name + "'"
 			if s.scheduled() {
 				next = "it runs again by its schedule"
 			}
-			message = fmt.Sprintf("the job failed: %d of %d%s completed; %s", total-s.gaveUp.len(), total, where, next)
+			message = fmt.Sprintf("the job failed: %d of %d%s completed; %s", total-s.gaveUp.Len(), total, where, next)
 		}
 	}
 	stored := ""

@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
 
 // The leader starts the runs of a job with a schedule by raising its JobIteration. The planner treats such a job like
@@ -48,12 +49,12 @@ func RunState(snap *cluster.Snapshot, s *cluster.Service) (going bool, lastChang
 		return false, noTime
 	}
 	job := &service{obj: s, mode: modeOf(s)}
-	var started intSet
+	var started intset.Set
 	for t := range snap.TasksOfService(s.ID) {
 		if !job.inCurrentRun(t) {
 			continue
 		}
-		started.put(t.Slot, true)
+		started.Put(t.Slot, true)
 		if at := statusTime(t); at.After(lastChange) {
 			lastChange = at
 		}
@@ -63,7 +64,7 @@ func RunState(snap *cluster.Snapshot, s *cluster.Service) (going bool, lastChang
 	}
 	if job.mode == replicatedJob {
 		total, concurrent := job.completions()
-		going = going || concurrent > 0 && started.len() < total
+		going = going || concurrent > 0 && started.Len() < total
 	}
 	return going, lastChange
 }

@@ -57,7 +57,7 @@ func (x *pass) cancelMoves(s *service, why string) {
 		p.task.Labels, p.whole = relabeled(t.Labels, cluster.LabelMoveTo, cluster.LabelMoveError, why), true
 		x.recordFor(Moving, s, t.ID, "all remaining moves of the service were canceled because "+why+
 			"; to try again, run 'miniswarm rebalance'")
-		s.toMove.put(t.Slot, false)
+		s.toMove.Put(t.Slot, false)
 		s.dirty[t.Slot] = struct{}{}
 	}
 }
@@ -66,7 +66,7 @@ func (x *pass) cancelMoves(s *service, why string) {
 func (sl *slot) recordMove() {
 	for _, t := range sl.tasks {
 		if toBeMoved(t) {
-			sl.toMove.put(sl.num, true)
+			sl.toMove.Put(sl.num, true)
 		}
 		if moved(t) && t.Running() {
 			sl.movedAt[sl.num] = statusTime(t)
@@ -76,7 +76,7 @@ func (sl *slot) recordMove() {
 
 // advanceMoves starts the next moves of a service.
 func (x *pass) advanceMoves(s *service) {
-	if s.toMove.len() == 0 {
+	if s.toMove.Len() == 0 {
 		return
 	}
 	if x.serviceCopies[s] != nil || s.updating() || paused(s.obj) || s.volume != "" {
@@ -84,7 +84,7 @@ func (x *pass) advanceMoves(s *service) {
 		return
 	}
 	config := updateConfig(s)
-	workers := cmp.Or(int(min(config.Parallelism, math.MaxInt32)), math.MaxInt32) - s.replacing.len()
+	workers := cmp.Or(int(min(config.Parallelism, math.MaxInt32)), math.MaxInt32) - s.replacing.Len()
 	wake := noTime
 	for _, since := range s.movedAt {
 		if end := x.clampTime(since).Add(config.Delay); x.now.Before(end) {
@@ -95,7 +95,7 @@ func (x *pass) advanceMoves(s *service) {
 		}
 	}
 	x.timers.set(timerKey{s.id, wholeService}, wake)
-	for num := s.toMove.next(0); num >= 0 && workers > 0; num = s.toMove.next(num + 1) {
+	for num := s.toMove.Next(0); num >= 0 && workers > 0; num = s.toMove.Next(num + 1) {
 		if _, begun := s.handovers[num]; begun {
 			continue
 		}

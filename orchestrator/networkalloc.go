@@ -3,6 +3,7 @@ package orchestrator
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -12,8 +13,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
+	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 )
 
 const (
@@ -37,11 +38,6 @@ func noAddressOn(network string) string {
 	return statuscode.NetworkFull.Text(network) + ", which" + fullNetwork
 }
 
-// defaultPool is the range of the subnets unless the cluster was created with other ranges.
-var defaultPool = []netip.Prefix{netip.MustParsePrefix(settings.AddressPool.Default)}
-
-var defaultSubnetBits = int(settings.SubnetSize.Int(nil))
-
 // network is what the planner keeps about one network between passes.
 type network struct {
 	obj *cluster.Network
@@ -49,7 +45,7 @@ type network struct {
 	// them.
 	local bool
 	// pools are the subnets' addresses, empty until the network is allocated.
-	pools []*ipPool
+	pools []*alloc.IPPool
 	// unallocated is the reason why the network could not be allocated, "" otherwise.
 	unallocated string
 }
@@ -60,9 +56,9 @@ func newNetwork(obj *cluster.Network) *network {
 		return n
 	}
 	for _, c := range obj.IPAMOptions.Configs {
-		if p, ok := newIPPool(c); ok {
+		if p, ok := alloc.NewIPPool(c); ok {
 			if obj.Spec.Ingress {
-				p.reserveForNodes()
+				p.ReserveForNodes()
 			}
 			n.pools = append(n.pools, p)
 		}
@@ -73,9 +69,9 @@ func newNetwork(obj *cluster.Network) *network {
 func (n *network) allocated() bool { return len(n.pools) > 0 }
 
 // find returns the pool that an address belongs to, and the offset of the address in it.
-func (n *network) find(cidr string) (*ipPool, uint32, bool) {
+func (n *network) find(cidr string) (*alloc.IPPool, uint32, bool) {
 	for _, p := range n.pools {
-		if at, ok := p.offset(cidr); ok {
+		if at, ok := p.Offset(cidr); ok {
 			return p, at, true
 		}
 	}
@@ -92,9 +88,9 @@ func (p *Planner) holdAddress(networkID, cidr string, hold bool) {
 	switch {
 	case !ok:
 	case hold:
-		pool.hold(at)
+		pool.Hold(at)
 	default:
-		p.retryAllocation = pool.release(at) || p.retryAllocation
+		p.retryAllocation = pool.Release(at) || p.retryAllocation
 	}
 }
 
@@ -146,45 +142,11 @@ func (p *Planner) reserve(n *cluster.Network, hold bool) {
 		if hold {
 			p.vnis[n.VXLANID()] = n.ID
 			p.lastVNI = max(p.lastVNI, n.VXLANID())
-			p.noteSubnet(n)
 		} else if p.vnis[n.VXLANID()] == n.ID {
 			delete(p.vnis, n.VXLANID())
 		}
 	}
-	if n.IPAMOptions == nil {
-		return
-	}
-	for _, c := range n.IPAMOptions.Configs {
-		prefix, err := netip.ParsePrefix(c.Subnet)
-		if err != nil {
-			continue
-		}
-		prefix = prefix.Masked()
-		if hold {
-			p.subnets[prefix] = n.ID
-		} else if p.subnets[prefix] == n.ID {
-			delete(p.subnets, prefix)
-		}
-	}
-}
-
-// noteSubnet remembers the subnet of a network whose user chose none, see lastSubnet.
-func (p *Planner) noteSubnet(n *cluster.Network) {
-	asked := n.Spec.IPAMOptions
-	chosen := asked != nil &&
-		slices.ContainsFunc(asked.Configs, func(c swarm.IPAMConfig) bool { return c.Subnet != "" && !isIPv6(c) })
-	if n.VXLANID() < p.lastSubnetVNI || n.IPAMOptions == nil || chosen {
-		return
-	}
-	switch s, err := netip.ParsePrefix(n.IPAMOptions.Configs[0].Subnet); {
-	case err != nil:
-	case s.Bits() == p.subnetBits:
-		p.lastSubnet, p.lastSubnetVNI = s.Masked(), n.VXLANID()
-	case !p.lastSubnet.IsValid():
-		// This is a large ingress network. Other networks get the subnets that they have in Swarm, where ingress has
-		// the first one.
-		p.lastSubnet = netip.PrefixFrom(p.addressPools[0].Addr(), p.subnetBits)
-	}
+	p.subnets.Reserve(n, hold)
 }
 
 // findNetwork returns the network that an attachment names by id or by name, nil if there is none.
@@ -238,12 +200,12 @@ func (x *pass) allocateNetworks() {
 		reason := fmt.Sprintf("network %s: subnet %s, VXLAN id %d", obj.Spec.Name, subnetsOf(obj), obj.VXLANID())
 		x.record(Decision{Kind: Allocation, Reason: reason})
 		// The rest of this pass uses the allocated network.
-		cut, cutVNI := x.lastSubnet, x.lastSubnetVNI
+		subnets := x.subnets
 		x.networks[obj.ID] = newNetwork(obj)
 		x.reserve(obj, true)
 		x.undo = append(x.undo, func() {
 			x.reserve(obj, false)
-			x.lastSubnet, x.lastSubnetVNI = cut, cutVNI
+			x.subnets = subnets // the next search begins where this one did
 			x.networks[obj.ID] = n
 		})
 	}
@@ -262,7 +224,7 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 	if len(ipam.Configs) == 0 {
 		ipam.Configs = make([]swarm.IPAMConfig, 1)
 	}
-	if from.Spec.IPv6Enabled && isIPv6(ipam.Configs[0]) {
+	if from.Spec.IPv6Enabled && alloc.IsIPv6(ipam.Configs[0]) {
 		// Every network has an IPv4 subnet, as in Swarm. That subnet comes first.
 		if len(ipam.Configs) == 1 {
 			ipam.Configs = append(ipam.Configs, swarm.IPAMConfig{})
@@ -273,7 +235,7 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 	for i := range ipam.Configs {
 		c := &ipam.Configs[i]
 		if c.Subnet == "" {
-			prefix, ok := x.freeSubnet(from.Spec.Ingress)
+			prefix, ok := x.subnets.Free(from.Spec.Ingress, x.snap.Nodes())
 			if !ok {
 				return nil, errNoSubnet
 			}
@@ -282,12 +244,10 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 			return nil, fmt.Sprintf("subnet %s overlaps with network %s; create this network again with another subnet",
 				c.Subnet, other)
 		}
-		if c.Gateway == "" {
-			if pool, ok := newIPPool(*c); ok {
-				c.Gateway = pool.address(pool.first)
-			}
+		pool, ok := alloc.NewIPPool(*c)
+		if ok && c.Gateway == "" {
+			c.Gateway = pool.FirstHost()
 		}
-		_, ok := newIPPool(*c)
 		usable = usable || ok
 	}
 	if !usable {
@@ -300,22 +260,12 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 	obj.IPAMOptions, obj.VNI = &ipam, vni
 	obj.DriverState = swarm.Driver{Name: overlayDriver, Options: map[string]string{}}
 	if d := from.Spec.DriverConfiguration; d != nil {
-		for k, v := range d.Options {
-			obj.DriverState.Options[k] = v
-		}
+		maps.Copy(obj.DriverState.Options, d.Options)
 	}
 	obj.DriverState.Options[vniOption] = strconv.FormatUint(uint64(vni), 10)
 	x.chooseEncryption(&obj)
 	return &obj, ""
 }
-
-// address returns the address at an offset, without prefix length.
-func (p *ipPool) address(at uint32) string {
-	host, _, _ := strings.Cut(p.cidr(at), "/")
-	return host
-}
-
-func isIPv6(c swarm.IPAMConfig) bool { return strings.Contains(c.Subnet, ":") }
 
 func subnetsOf(n *cluster.Network) string {
 	var list []string
@@ -332,7 +282,7 @@ func (p *Planner) overlapping(subnet, self string) string {
 		return ""
 	}
 	found := ""
-	for other, id := range p.subnets {
+	for other, id := range p.subnets.Owners {
 		if id != self && other.Overlaps(prefix) {
 			if name := p.networkName(id); found == "" || name < found {
 				found = name

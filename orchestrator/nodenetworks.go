@@ -42,7 +42,7 @@ func (x *pass) attachNode(n *node, net *network) bool {
 		}
 	}
 	for _, pool := range net.pools {
-		if addr, at, ok := pool.allocateForNode(); ok {
+		if addr, at, ok := pool.AllocateForNode(); ok {
 			x.booked = append(x.booked, booking{pool, at})
 			have[net.obj.ID] = addr
 			return true

@@ -1,8 +1,6 @@
 package orchestrator
 
 import (
-	"net/netip"
-
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -37,22 +35,11 @@ func cast[T cluster.Object](o cluster.Object) T {
 func (p *Planner) observeCluster(c *cluster.Cluster) {
 	p.accounts.SetCluster(c)
 	p.encryptAll = c.EncryptsAll()
-	p.historyLimit, p.addressPools, p.subnetBits = int(settings.TaskHistory.Int(nil)), defaultPool, defaultSubnetBits
+	p.subnets.SetCluster(c)
+	p.historyLimit = int(settings.TaskHistory.Int(nil))
 	if c != nil {
 		if limit := c.Spec.Orchestration.TaskHistoryRetentionLimit; limit != nil {
 			p.historyLimit = int(*limit)
-		}
-		var pools []netip.Prefix
-		for _, s := range c.DefaultAddrPool {
-			if prefix, err := netip.ParsePrefix(s); err == nil {
-				pools = append(pools, prefix.Masked())
-			}
-		}
-		if len(pools) > 0 {
-			p.addressPools = pools
-		}
-		if c.SubnetSize != 0 {
-			p.subnetBits = int(c.SubnetSize)
 		}
 	}
 	p.changedNetworks = true
@@ -177,22 +164,22 @@ func (p *Planner) routineChange(s *service, num int, old, new *cluster.Task) boo
 		return false // the task is part of a rebalance, or the new data record of its slot
 	}
 	if old == nil {
-		if s.known.has(num) || new.SpecVersion != s.obj.SpecVersion || !s.inCurrentRun(new) ||
+		if s.known.Has(num) || new.SpecVersion != s.obj.SpecVersion || !s.inCurrentRun(new) ||
 			!p.nodes[new.NodeID].keepsTasks() {
 			return false
 		}
 		if _, dirty := s.dirty[num]; dirty {
 			return false
 		}
-		s.known.put(num, true)
-		s.occupied.put(num, true)
-		s.steady.put(num, true)
+		s.known.Put(num, true)
+		s.occupied.Put(num, true)
+		s.steady.Put(num, true)
 		return true
 	}
 	if restarted(new) && len(s.versions) > 1 {
 		return false // the task may occupy a worker of an update from READY on
 	}
-	return s.steady.has(num) && old.DesiredState == s.mode.goal() && old.Live()
+	return s.steady.Has(num) && old.DesiredState == s.mode.goal() && old.Live()
 }
 
 // countOnNode updates the number of tasks on a node.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -37,21 +38,14 @@ type Planner struct {
 
 	// Settings of the cluster object.
 	historyLimit int
-	addressPools []netip.Prefix
-	subnetBits   int
 	encryptAll   bool
 
 	// Subnets and VXLAN ids in use with the id of their network, published ports with the id of their service.
-	subnets map[netip.Prefix]string
+	subnets alloc.Subnets
 	vnis    map[uint32]string
 	lastVNI uint32
-	// lastSubnet is the subnet that was allocated last. It belongs to the network with the highest VXLAN id among those
-	// whose user chose no subnet. The search for a free subnet begins after it, so that a freed subnet is not used
-	// again at once: nodes may still be removing the network that had it.
-	lastSubnet    netip.Prefix
-	lastSubnetVNI uint32
-	ports         map[port]string
-	ingress       string // id of the ingress network, "" if there is none
+	ports   alloc.Ports
+	ingress string // id of the ingress network, "" if there is none
 
 	// firstPass is set from Reset to the end of the next pass, which checks everything.
 	firstPass bool
@@ -92,9 +86,9 @@ func (p *Planner) clear() {
 		nodes:                   make(map[string]*node),
 		byNumber:                []*node{nil},
 		timers:                  newTimers(),
-		subnets:                 make(map[netip.Prefix]string),
+		subnets:                 alloc.Subnets{Owners: make(map[netip.Prefix]string)},
 		vnis:                    make(map[uint32]string),
-		ports:                   make(map[port]string),
+		ports:                   make(alloc.Ports),
 		dirty:                   make(map[*service]struct{}),
 		changedNodes:            make(map[string]nodeEvent),
 		pendingServices:         make(map[*service]struct{}),
@@ -124,13 +118,13 @@ func (p *Planner) Reset(snap *cluster.Snapshot) {
 	for s := range snap.Services() {
 		p.observeService(nil, s) // marks all its slots
 	}
-	latest := make(map[*ipPool]lastAddress)
+	latest := make(map[*alloc.IPPool]lastAddress)
 	for t := range snap.Tasks() {
 		p.observeTask(nil, t)
 		p.noteLastAddress(latest, t)
 	}
 	for pool, r := range latest {
-		pool.resumeAfter(r.at)
+		pool.ResumeAfter(r.at)
 	}
 	for _, s := range p.services {
 		s.all = true
@@ -156,7 +150,7 @@ type lastAddress struct {
 
 // noteLastAddress finds the last allocated address of each pool, so that a new leader continues after it. Finished
 // tasks count too.
-func (p *Planner) noteLastAddress(latest map[*ipPool]lastAddress, t *cluster.Task) {
+func (p *Planner) noteLastAddress(latest map[*alloc.IPPool]lastAddress, t *cluster.Task) {
 	for _, a := range t.NetworksAttachments {
 		n := p.networks[a.Network.ID]
 		if n == nil {

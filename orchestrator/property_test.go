@@ -514,7 +514,7 @@ func (c *chaos) nothingLeaks() {
 		if id == "ingress" {
 			want += snap.Len(cluster.KindNode)
 		}
-		if got := n.pools[0].used.len(); got != want || len(n.pools[0].extra) > 0 {
+		if got, shared := n.pools[0].Held(); got != want || shared > 0 {
 			c.t.Errorf("network %s: %d addresses in use, want %d", id, got, want)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // scale changes the number of a replicated service's slots to the number of replicas (swarm-semantics.md, 4.2).
 func (x *pass) scale(s *service) {
 	var refilled map[int]bool
-	switch want, have := s.replicas(), s.occupied.len(); {
+	switch want, have := s.replicas(), s.occupied.Len(); {
 	case want > have:
 		refilled = x.fillFreeSlots(s, 1, want-have, fmt.Sprintf("scaled from %d to %d", have, want))
 	case want < have:
@@ -31,10 +31,10 @@ func (x *pass) fillFreeSlots(s *service, first, n int, why string) (refilled map
 	g.tasks = slices.Grow(g.tasks, n)
 	waits := !s.mode.job() || x.now.Before(x.earlierRunDeadline(s))
 	var buf []*cluster.Task
-	for num := s.occupied.gap(first); n > 0; num, n = s.occupied.gap(num+1), n-1 {
+	for num := s.occupied.Gap(first); n > 0; num, n = s.occupied.Gap(num+1), n-1 {
 		t := x.newTask(s, num)
 		d.Tasks = append(d.Tasks, t.ID)
-		if !s.known.has(num) {
+		if !s.known.Has(num) {
 			continue
 		}
 		if refilled == nil {
@@ -59,7 +59,7 @@ func (x *pass) fillFreeSlots(s *service, first, n int, why string) (refilled map
 func (x *pass) scaleDown(s *service, want int) {
 	var list []spreadSlot
 	x.eachSlot(s, func(num int, tasks []*cluster.Task) {
-		if s.occupied.has(num) {
+		if s.occupied.Has(num) {
 			list = append(list, x.spreadSlotOf(num, tasks))
 		}
 	})
@@ -143,12 +143,12 @@ func (x *pass) discardSlot(s *service, num int, tasks []*cluster.Task) (ended []
 
 // dropEmptySlots removes the history of slots that have no wanted task and were not filled again.
 func (x *pass) dropEmptySlots(s *service, refilled map[int]bool) {
-	if s.known.len() == s.occupied.len() {
+	if s.known.Len() == s.occupied.Len() {
 		return
 	}
 	var tasks []*cluster.Task
-	for num := s.known.next(0); num >= 0; num = s.known.next(num + 1) {
-		if s.occupied.has(num) || refilled[num] {
+	for num := s.known.Next(0); num >= 0; num = s.known.Next(num + 1) {
+		if s.occupied.Has(num) || refilled[num] {
 			continue
 		}
 		tasks = x.tasksOf(s, num, tasks[:0])

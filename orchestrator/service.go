@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
 
 // service is what the planner keeps about one service between passes. It can be computed from the service's tasks and
@@ -29,18 +30,18 @@ type service struct {
 	// The sets below have slot numbers. The slots of a replicated service are 1, 2, 3 ..., those of a replicated job 0,
 	// 1, 2 ... The slots of a global service or job are the numbers of the nodes, see Planner.byNumber.
 
-	known    intSet // has a task
-	occupied intSet // has a wanted task, or its last task must not be restarted
-	steady   intSet // has one wanted task, of the present spec, that nothing is pending for: its progress is routine
-	outdated intSet // has a task of an older spec that is still to be updated
-	done     intSet // of a job: has completed or is not restarted; also in occupied
-	gaveUp   intSet // of a job: has failed and is not restarted; also in done
-	stopping intSet // of a job: a task of an earlier run has not stopped yet
+	known    intset.Set // has a task
+	occupied intset.Set // has a wanted task, or its last task must not be restarted
+	steady   intset.Set // has one wanted task, of the present spec, with nothing pending: its progress is routine
+	outdated intset.Set // has a task of an older spec that is still to be updated
+	done     intset.Set // of a job: has completed or is not restarted; also in occupied
+	gaveUp   intset.Set // of a job: has failed and is not restarted; also in done
+	stopping intset.Set // of a job: a task of an earlier run has not stopped yet
 
-	idle      intSet // is outdated and has no running task, so that its update costs nothing
-	replacing intSet // has a task that replaces another one and does not run yet
-	toMove    intSet // has a task that a rebalance has marked
-	dueToStop intSet // has a running task whose stop-first replacement is ready
+	idle      intset.Set // is outdated and has no running task, so that its update costs nothing
+	replacing intset.Set // has a task that replaces another one and does not run yet
+	toMove    intset.Set // has a task that a rebalance has marked
+	dueToStop intset.Set // has a running task whose stop-first replacement is ready
 	// trials has the slots that have failed and have yet to show that they work.
 	trials map[int]trial
 	// handovers has the slots with two wanted tasks.
@@ -56,7 +57,7 @@ type service struct {
 	startEnds map[int]time.Time
 	settled   time.Time
 	// touched has the slots in which this update has created a task, failures those in which such tasks failed early.
-	touched  intSet
+	touched  intset.Set
 	failures map[int]failures
 	// runningSince has the time at which tasks of this update were first seen RUNNING, by task id.
 	runningSince map[string]time.Time
@@ -147,20 +148,18 @@ func byAge(a, b *service) int {
 	return cmp.Or(a.obj.CreatedAt.Compare(b.obj.CreatedAt), cmp.Compare(a.id, b.id))
 }
 
+func (s *service) slotSets() [12]*intset.Set {
+	return [...]*intset.Set{
+		&s.known, &s.occupied, &s.steady, &s.outdated, &s.done, &s.gaveUp, &s.stopping, &s.touched, &s.idle,
+		&s.replacing, &s.toMove, &s.dueToStop,
+	}
+}
+
 // forgetSlot clears everything known about a slot.
 func (s *service) forgetSlot(num int) {
-	s.known.put(num, false)
-	s.occupied.put(num, false)
-	s.steady.put(num, false)
-	s.outdated.put(num, false)
-	s.done.put(num, false)
-	s.gaveUp.put(num, false)
-	s.stopping.put(num, false)
-	s.touched.put(num, false)
-	s.idle.put(num, false)
-	s.replacing.put(num, false)
-	s.toMove.put(num, false)
-	s.dueToStop.put(num, false)
+	for _, set := range s.slotSets() {
+		set.Put(num, false)
+	}
 	delete(s.trials, num)
 	delete(s.handovers, num)
 	delete(s.movedAt, num)
@@ -176,17 +175,9 @@ func (s *service) forgetSlot(num int) {
 
 // forgetSlots clears everything known about all slots.
 func (s *service) forgetSlots() {
-	s.known.clear()
-	s.occupied.clear()
-	s.steady.clear()
-	s.outdated.clear()
-	s.done.clear()
-	s.gaveUp.clear()
-	s.stopping.clear()
-	s.idle.clear()
-	s.replacing.clear()
-	s.toMove.clear()
-	s.dueToStop.clear()
+	for _, set := range s.slotSets() {
+		set.Clear()
+	}
 	clear(s.trials)
 	clear(s.handovers)
 	clear(s.movedAt)
@@ -195,7 +186,7 @@ func (s *service) forgetSlots() {
 
 // forgetUpdate clears everything known about the progress of an update.
 func (s *service) forgetUpdate() {
-	s.touched.clear()
+	s.touched.Clear()
 	clear(s.busy)
 	clear(s.failures)
 	clear(s.startEnds)

@@ -194,17 +194,17 @@ func (x *pass) recordSlot(sl *slot) {
 	if n := sl.node; !n.lost() && (n.paused() || n.obj.EngineGone()) {
 		outdated = false // a new task could not start and would hold up the other nodes; this node follows later
 	}
-	s.known.put(num, len(sl.tasks) > 0)
-	s.occupied.put(num, present)
-	s.outdated.put(num, outdated)
-	s.idle.put(num, outdated && !slices.ContainsFunc(sl.tasks, (*cluster.Task).Running))
+	s.known.Put(num, len(sl.tasks) > 0)
+	s.occupied.Put(num, present)
+	s.outdated.Put(num, outdated)
+	s.idle.Put(num, outdated && !slices.ContainsFunc(sl.tasks, (*cluster.Task).Running))
 	x.recordHandover(sl)
 	x.recordTrial(sl)
 	sl.recordMove()
 	tr, onTrial := s.trials[num]
-	busy := x.recordUpdate(sl) || s.replacing.has(num) || onTrial && tr.since.IsZero()
+	busy := x.recordUpdate(sl) || s.replacing.Has(num) || onTrial && tr.since.IsZero()
 	if wanted == 1 && current == 1 && !busy {
-		s.steady.put(num, slices.ContainsFunc(sl.tasks, func(t *cluster.Task) bool {
+		s.steady.Put(num, slices.ContainsFunc(sl.tasks, func(t *cluster.Task) bool {
 			return t.DesiredState == s.mode.goal() && t.Live() && !t.CreatedAt.IsZero()
 		}))
 	}

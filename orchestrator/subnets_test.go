@@ -56,17 +56,17 @@ func TestIngressHasRoomFor5000NodesAndTheirTasks(t *testing.T) {
 	obj.IPAMOptions = &swarm.IPAMOptions{Configs: []swarm.IPAMConfig{{Subnet: "10.255.0.0/16", Gateway: "10.255.0.1"}}}
 	pool, seen := newNetwork(obj).pools[0], map[uint32]bool{}
 	for node := range 5000 {
-		_, at, ok := pool.allocateForNode()
+		_, at, ok := pool.AllocateForNode()
 		if !ok || at&0xc000 != 0 {
 			t.Fatalf("node %d has number %#x (%v)", node, at, ok)
 		}
 		seen[at] = true
 		for range 10 {
-			_, at, _ := pool.allocate()
+			_, at, _ := pool.Allocate()
 			seen[at] = true
 		}
 	}
-	for _, at, ok := pool.allocate(); ok; _, at, ok = pool.allocate() {
+	for _, at, ok := pool.Allocate(); ok; _, at, ok = pool.Allocate() {
 		seen[at] = true
 	}
 	if len(seen) != 65533 {

@@ -61,12 +61,12 @@ func (x *pass) recordTrial(sl *slot) {
 	}
 	i := slices.IndexFunc(sl.tasks, (*cluster.Task).Wanted)
 	if i < 0 {
-		if !created && sl.occupied.has(sl.num) && x.takesTasks(sl) {
+		if !created && sl.occupied.Has(sl.num) && x.takesTasks(sl) {
 			sl.trials[sl.num] = trial{retry: true, done: Done(sl.tasks[0])}
 		}
 		return
 	}
-	t, outdated := sl.tasks[i], sl.outdated.has(sl.num)
+	t, outdated := sl.tasks[i], sl.outdated.Has(sl.num)
 	if next := x.successor(sl); next != nil {
 		t = next
 	}
@@ -149,7 +149,7 @@ func (x *pass) openTrials(s *service, monitor time.Duration) (open openTrials) {
 		if !tr.serves {
 			open.down++
 		}
-		if tr.retry || s.outdated.has(num) {
+		if tr.retry || s.outdated.Has(num) {
 			open.retry = append(open.retry, num)
 		}
 	}
@@ -177,11 +177,11 @@ func earlier(a, b time.Time) time.Time {
 // waitingWorkers returns how many workers of the update only wait: for other slots to come up, or for a restart in a
 // slot that needs a new task. They are free for the slots that are down.
 func (open openTrials) waitingWorkers(s *service) (n int) {
-	if open.all == 0 && s.dueToStop.len() == 0 {
+	if open.all == 0 && s.dueToStop.Len() == 0 {
 		return 0
 	}
-	for num := s.replacing.next(0); num >= 0; num = s.replacing.next(num + 1) {
-		if _, handsOver := s.handovers[num]; s.trials[num].retry || s.dueToStop.has(num) ||
+	for num := s.replacing.Next(0); num >= 0; num = s.replacing.Next(num + 1) {
+		if _, handsOver := s.handovers[num]; s.trials[num].retry || s.dueToStop.Has(num) ||
 			handsOver && open.protect(s, num) {
 			n++
 		}
@@ -193,7 +193,7 @@ func (open openTrials) waitingWorkers(s *service) (n int) {
 // roll that back would replace healthy replicas, although nothing has changed.
 func (x *pass) onlyRetried(s *service, t *cluster.Task) bool {
 	old := x.task(t.Replaces)
-	return s.outdated.len() == 0 && isRetry(t) && old != nil && !s.diffOf(old).different
+	return s.outdated.Len() == 0 && isRetry(t) && old != nil && !s.diffOf(old).different
 }
 
 // NeedsRetry reports whether a deployment of the service's present spec has work to do, even if it changes nothing: a

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
+	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
 
 const defaultMonitor = 5 * time.Second
@@ -73,7 +74,7 @@ func (x *pass) recordUpdate(sl *slot) (busy bool) {
 		if !s.createdByUpdate(t) {
 			continue
 		}
-		s.touched.put(sl.num, true)
+		s.touched.Put(sl.num, true)
 		x.recordFailure(sl, t)
 		if cluster.Before(t.Status.State, swarm.TaskStateRunning) {
 			continue
@@ -103,18 +104,18 @@ func (x *pass) advanceUpdate(s *service) {
 		return // until the user updates or rolls back the service
 	}
 	config := updateConfig(s)
-	nothingToDo := s.outdated.len() == 0 && s.dueToStop.len() == 0 && !s.updating() && !x.hasOutdatedHandover(s)
+	nothingToDo := s.outdated.Len() == 0 && s.dueToStop.Len() == 0 && !s.updating() && !x.hasOutdatedHandover(s)
 	if nothingToDo || x.stopForFailures(s, config) {
 		return
 	}
 	trials := x.openTrials(s, config.Monitor)
 	x.stopDue(s, trials, config.Parallelism)
 	next := trials.end
-	working := s.replacing.len() - trials.waitingWorkers(s)
+	working := s.replacing.Len() - trials.waitingWorkers(s)
 	for num, since := range s.busy {
 		end := x.clampTime(since).Add(config.Delay)
 		switch {
-		case s.replacing.has(num):
+		case s.replacing.Has(num):
 		case x.now.Before(end):
 			working++
 			next = earlier(next, end)
@@ -122,7 +123,7 @@ func (x *pass) advanceUpdate(s *service) {
 			delete(s.busy, num)
 		}
 	}
-	if s.outdated.len() == 0 && working == 0 && trials.all == 0 && s.updating() && !s.nothingStarted() {
+	if s.outdated.Len() == 0 && working == 0 && trials.all == 0 && s.updating() && !s.nothingStarted() {
 		monitor := config.Monitor
 		if config.Delay >= monitor {
 			monitor = config.Delay + time.Second
@@ -142,7 +143,7 @@ func (x *pass) advanceUpdate(s *service) {
 	}
 	workers := int(min(config.Parallelism, math.MaxInt32))
 	if workers == 0 {
-		workers = s.outdated.len() + len(trials.retry) + working
+		workers = s.outdated.Len() + len(trials.retry) + working
 	}
 	free := max(0, workers-working)
 	for _, num := range trials.retry[:min(free, len(trials.retry))] {
@@ -151,7 +152,7 @@ func (x *pass) advanceUpdate(s *service) {
 		}
 		free--
 	}
-	for _, num := range x.nextOutdated(s, free, trials.all > 0 || s.dueToStop.len() > 0) {
+	for _, num := range x.nextOutdated(s, free, trials.all > 0 || s.dueToStop.Len() > 0) {
 		x.updateSlot(s, num, s.startsFirst())
 	}
 }
@@ -160,7 +161,7 @@ func (x *pass) advanceUpdate(s *service) {
 // its UpdateStatus, also in the middle of an update.
 func (x *pass) hasOutdatedHandover(s *service) bool {
 	for num, h := range s.handovers {
-		if old := x.task(h.old); s.replacing.has(num) && old != nil && x.outdated(s, old) {
+		if old := x.task(h.old); s.replacing.Has(num) && old != nil && x.outdated(s, old) {
 			return true
 		}
 	}
@@ -212,13 +213,13 @@ func (x *pass) writeUpdateStatus(s *service, trials openTrials) bool {
 // others follow.
 func (x *pass) nextOutdated(s *service, n int, idleOnly bool) []int {
 	var nums []int
-	for _, set := range []*intSet{&s.idle, &s.outdated} {
+	for _, set := range []*intset.Set{&s.idle, &s.outdated} {
 		if idleOnly && set != &s.idle {
 			break
 		}
 		from := len(nums)
-		for num := set.next(0); num >= 0 && (s.mode.perNode() || len(nums) < n); num = set.next(num + 1) {
-			if set == &s.idle || !s.idle.has(num) {
+		for num := set.Next(0); num >= 0 && (s.mode.perNode() || len(nums) < n); num = set.Next(num + 1) {
+			if set == &s.idle || !s.idle.Has(num) {
 				nums = append(nums, num)
 			}
 		}
@@ -266,10 +267,10 @@ func (x *pass) updateSlot(s *service, num int, startFirst bool) *cluster.Task {
 			t.Replaces, t.DesiredState = old.ID, swarm.TaskStateReady
 		}
 	}
-	s.outdated.put(num, false)
-	s.steady.put(num, false)
-	s.idle.put(num, false)
-	s.replacing.put(num, true)
+	s.outdated.Put(num, false)
+	s.steady.Put(num, false)
+	s.idle.Put(num, false)
+	s.replacing.Put(num, true)
 	s.dirty[num] = struct{}{}
 	if stays == nil && t.DesiredState == swarm.TaskStateReady {
 		x.timers.set(timerKey{s.id, num}, x.now.Add(x.stopTimeout))

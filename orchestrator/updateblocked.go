@@ -13,7 +13,7 @@ import (
 // no use to wait.
 func (x *pass) blockedBy(s *service) (reason string, final bool) {
 	var old, next *cluster.Task
-	for num := s.replacing.next(0); num >= 0; num = s.replacing.next(num + 1) {
+	for num := s.replacing.Next(0); num >= 0; num = s.replacing.Next(num + 1) {
 		h := s.handovers[num]
 		t := x.task(h.next)
 		if t == nil {
@@ -80,7 +80,7 @@ func (x *pass) pendingTask(s *service, num int) *cluster.Task {
 // nothingStarted reports whether the update has reached every slot, but none of its tasks has found a node. Such an
 // update has not shown that the new spec works, so it is not completed.
 func (s *service) nothingStarted() bool {
-	return s.outdated.len() == 0 && s.touched.len() > 0 && len(s.pending) > 0 && s.settledAt().IsZero()
+	return s.outdated.Len() == 0 && s.touched.Len() > 0 && len(s.pending) > 0 && s.settledAt().IsZero()
 }
 
 // mayFindNode reports whether a pending task fits somewhere now, or may fit on a node that is down.

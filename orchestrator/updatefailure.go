@@ -78,9 +78,9 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 			last = f.last
 		}
 	}
-	slots := s.touched.len()
-	for num := s.outdated.next(0); num >= 0; num = s.outdated.next(num + 1) {
-		if !s.touched.has(num) {
+	slots := s.touched.Len()
+	for num := s.outdated.Next(0); num >= 0; num = s.outdated.Next(num + 1) {
+		if !s.touched.Has(num) {
 			slots++
 		}
 	}

@@ -1,24 +1,27 @@
-package orchestrator
+// Package intset has a compact set of small integers.
+package intset
 
 import mathbits "math/bits"
 
-// intSet is a set of small non-negative integers, such as slot numbers. A million members take 128 KiB, and the lowest
+// Set is a set of small non-negative integers, such as slot numbers. A million members take 128 KiB, and the lowest
 // member or gap is found word by word.
-type intSet struct {
+type Set struct {
 	words []uint64
 	n     int
 }
 
-func (b *intSet) len() int { return b.n }
+// Len returns the number of members.
+func (b *Set) Len() int { return b.n }
 
-func (b *intSet) has(i int) bool {
+// Has reports whether i is a member.
+func (b *Set) Has(i int) bool {
 	w := i >> 6
 	return w < len(b.words) && b.words[w]&(1<<(i&63)) != 0
 }
 
-// put adds i to the set or removes it.
-func (b *intSet) put(i int, member bool) {
-	if b.has(i) == member {
+// Put adds i to the set or removes it.
+func (b *Set) Put(i int, member bool) {
+	if b.Has(i) == member {
 		return
 	}
 	w := i >> 6
@@ -33,8 +36,8 @@ func (b *intSet) put(i int, member bool) {
 	}
 }
 
-// next returns the lowest member that is at least i, or -1.
-func (b *intSet) next(i int) int {
+// Next returns the lowest member that is at least i, or -1.
+func (b *Set) Next(i int) int {
 	for w := i >> 6; w < len(b.words); w++ {
 		word := b.words[w]
 		if w == i>>6 {
@@ -47,8 +50,8 @@ func (b *intSet) next(i int) int {
 	return -1
 }
 
-// gap returns the lowest integer that is at least i and not a member.
-func (b *intSet) gap(i int) int {
+// Gap returns the lowest integer that is at least i and not a member.
+func (b *Set) Gap(i int) int {
 	for w := i >> 6; w < len(b.words); w++ {
 		word := ^b.words[w]
 		if w == i>>6 {
@@ -61,7 +64,8 @@ func (b *intSet) gap(i int) int {
 	return max(i, len(b.words)<<6)
 }
 
-func (b *intSet) clear() {
+// Clear removes all members.
+func (b *Set) Clear() {
 	clear(b.words)
 	b.n = 0
 }

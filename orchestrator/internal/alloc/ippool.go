@@ -1,20 +1,25 @@
-package orchestrator
+// Package alloc has the pools from which the orchestrator takes subnets, addresses and published ports. The pools know
+// nothing of passes: the caller gives back what a pass took and did not commit.
+package alloc
 
 import (
 	"encoding/binary"
 	"net/netip"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
 
-// ipPool has the addresses of one IPv4 subnet. Addresses are offsets from the first address of the subnet.
-type ipPool struct {
+// IPPool has the addresses of one IPv4 subnet. Addresses are offsets from the first address of the subnet.
+type IPPool struct {
 	prefix netip.Prefix
 	base   uint32
 	// first and last limit the allocated addresses: to the range that the user chose, or to all hosts of the subnet.
 	first, last uint32
 	// used has the held addresses and, permanently, the gateway's address.
-	used intSet
+	used intset.Set
 	// extra counts the second and further holders of an address. An address may have two holders while a batch of
 	// events is observed, and after a fault. It is free when it has none.
 	extra map[uint32]int
@@ -30,31 +35,31 @@ type ipPool struct {
 // ends when either part is full.
 const nodeAddresses = 0x2000
 
-// reserveForNodes reserves the lowest addresses for nodes, if the pool is large enough to have those bits.
-func (p *ipPool) reserveForNodes() {
+// ReserveForNodes reserves the lowest addresses for nodes, if the pool is large enough to have those bits.
+func (p *IPPool) ReserveForNodes() {
 	if p.first < nodeAddresses && p.last >= 2*nodeAddresses {
 		p.nodesEnd, p.nodeCursor = nodeAddresses, p.first
 	}
 }
 
-// allocateForNode works like allocate, and prefers the addresses that are reserved for nodes.
-func (p *ipPool) allocateForNode() (cidr string, at uint32, ok bool) {
+// AllocateForNode works like Allocate, and prefers the addresses that are reserved for nodes.
+func (p *IPPool) AllocateForNode() (cidr string, at uint32, ok bool) {
 	if p.nodesEnd > 0 {
 		if cidr, at, ok = p.allocateBetween(p.first, p.nodesEnd-1, &p.nodeCursor); ok {
 			return cidr, at, true
 		}
 	}
-	return p.allocate()
+	return p.Allocate()
 }
 
-// newIPPool returns the pool of an allocated subnet; ok is false if the subnet is not IPv4.
-func newIPPool(c swarm.IPAMConfig) (p *ipPool, ok bool) {
+// NewIPPool returns the pool of an allocated subnet; ok is false if the subnet is not IPv4.
+func NewIPPool(c swarm.IPAMConfig) (p *IPPool, ok bool) {
 	prefix, err := netip.ParsePrefix(c.Subnet)
 	if err != nil || !prefix.Addr().Is4() {
 		return nil, false
 	}
 	prefix = prefix.Masked()
-	p = &ipPool{prefix: prefix, base: addrToUint32(prefix.Addr())}
+	p = &IPPool{prefix: prefix, base: addrToUint32(prefix.Addr())}
 	p.last = uint32(1)<<(32-prefix.Bits()) - 1
 	if prefix.Bits() < 31 { // the first address is the network's, the last is for broadcasts
 		p.first, p.last = 1, p.last-1
@@ -65,7 +70,7 @@ func newIPPool(c swarm.IPAMConfig) (p *ipPool, ok bool) {
 		p.last = min(p.last, from+uint32(1)<<(32-r.Bits())-1)
 	}
 	if g, err := netip.ParseAddr(c.Gateway); err == nil && prefix.Contains(g) {
-		p.used.put(int(addrToUint32(g)-p.base), true)
+		p.used.Put(int(addrToUint32(g)-p.base), true)
 	}
 	p.cursor = p.first
 	return p, true
@@ -76,8 +81,8 @@ func addrToUint32(a netip.Addr) uint32 {
 	return binary.BigEndian.Uint32(b[:])
 }
 
-// allocate returns the next free address in CIDR form, as tasks, nodes and virtual IPs carry it.
-func (p *ipPool) allocate() (cidr string, at uint32, ok bool) {
+// Allocate returns the next free address in CIDR form, as tasks, nodes and virtual IPs carry it.
+func (p *IPPool) Allocate() (cidr string, at uint32, ok bool) {
 	cidr, at, ok = p.allocateBetween(max(p.first, p.nodesEnd), p.last, &p.cursor)
 	if !ok && p.nodesEnd > 0 {
 		return p.allocateBetween(p.first, p.nodesEnd-1, &p.nodeCursor)
@@ -85,7 +90,7 @@ func (p *ipPool) allocate() (cidr string, at uint32, ok bool) {
 	return cidr, at, ok
 }
 
-func (p *ipPool) allocateBetween(first, last uint32, cursor *uint32) (cidr string, at uint32, ok bool) {
+func (p *IPPool) allocateBetween(first, last uint32, cursor *uint32) (cidr string, at uint32, ok bool) {
 	at, ok = p.findFree(max(*cursor, first), last)
 	if !ok && *cursor > first {
 		at, ok = p.findFree(first, *cursor-1)
@@ -93,26 +98,26 @@ func (p *ipPool) allocateBetween(first, last uint32, cursor *uint32) (cidr strin
 	if !ok {
 		return "", 0, false
 	}
-	p.used.put(int(at), true)
+	p.used.Put(int(at), true)
 	if *cursor = at + 1; *cursor > last {
 		*cursor = first
 	}
 	return p.cidr(at), at, true
 }
 
-func (p *ipPool) findFree(from, to uint32) (uint32, bool) {
-	at := p.used.gap(int(from))
+func (p *IPPool) findFree(from, to uint32) (uint32, bool) {
+	at := p.used.Gap(int(from))
 	return uint32(at), at <= int(to)
 }
 
-func (p *ipPool) cidr(at uint32) string {
+func (p *IPPool) cidr(at uint32) string {
 	var b [4]byte
 	binary.BigEndian.PutUint32(b[:], p.base+at)
 	return netip.PrefixFrom(netip.AddrFrom4(b), p.prefix.Bits()).String()
 }
 
-// offset returns the offset of an address, which may have a prefix length; ok is false if it is not in the subnet.
-func (p *ipPool) offset(a string) (uint32, bool) {
+// Offset returns the offset of an address, which may have a prefix length; ok is false if it is not in the subnet.
+func (p *IPPool) Offset(a string) (uint32, bool) {
 	prefix, err := netip.ParsePrefix(a)
 	addr := prefix.Addr()
 	if err != nil {
@@ -126,10 +131,10 @@ func (p *ipPool) offset(a string) (uint32, bool) {
 	return addrToUint32(addr) - p.base, true
 }
 
-// hold adds a holder of the address, whether the address is free or not.
-func (p *ipPool) hold(at uint32) {
-	if !p.used.has(int(at)) {
-		p.used.put(int(at), true)
+// Hold adds a holder of the address, whether the address is free or not.
+func (p *IPPool) Hold(at uint32) {
+	if !p.used.Has(int(at)) {
+		p.used.Put(int(at), true)
 		return
 	}
 	if p.extra == nil {
@@ -138,11 +143,11 @@ func (p *ipPool) hold(at uint32) {
 	p.extra[at]++
 }
 
-// release removes one holder of the address and reports whether the address is free now.
-func (p *ipPool) release(at uint32) bool {
+// Release removes one holder of the address and reports whether the address is free now.
+func (p *IPPool) Release(at uint32) bool {
 	switch n := p.extra[at]; {
 	case n == 0:
-		p.used.put(int(at), false)
+		p.used.Put(int(at), false)
 		return true
 	case n == 1:
 		delete(p.extra, at)
@@ -152,9 +157,27 @@ func (p *ipPool) release(at uint32) bool {
 	return false
 }
 
-// resumeAfter moves the cursor behind an address that was allocated earlier.
-func (p *ipPool) resumeAfter(at uint32) {
+// ResumeAfter moves the cursor behind an address that was allocated earlier.
+func (p *IPPool) ResumeAfter(at uint32) {
 	if p.cursor = at + 1; p.cursor > p.last || p.cursor < p.first {
 		p.cursor = p.first
 	}
 }
+
+// FirstHost returns the lowest address that can be allocated, without prefix length.
+func (p *IPPool) FirstHost() string {
+	host, _, _ := strings.Cut(p.cidr(p.first), "/")
+	return host
+}
+
+// Take allocates the address that a user chose. It returns "" if the address is in use or not a host's.
+func (p *IPPool) Take(at uint32) (cidr string) {
+	if at == 0 || at > p.last || p.used.Has(int(at)) {
+		return ""
+	}
+	p.used.Put(int(at), true)
+	return p.cidr(at)
+}
+
+// Held returns the number of addresses in use, and of those among them that have several holders.
+func (p *IPPool) Held() (all, shared int) { return p.used.Len(), len(p.extra) }

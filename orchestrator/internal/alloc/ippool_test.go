@@ -1,4 +1,4 @@
-package orchestrator
+package alloc
 
 import (
 	"strings"
@@ -28,17 +28,17 @@ func TestIPPool(t *testing.T) {
 		{"the last subnet there is", swarm.IPAMConfig{Subnet: "255.255.255.252/30"}, "255.255.255.253/30 255.255.255.254/30"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			p, ok := newIPPool(tc.config)
+			p, ok := NewIPPool(tc.config)
 			if !ok {
 				t.Fatal("no pool")
 			}
 			var got []string
 			for {
-				cidr, at, ok := p.allocate()
+				cidr, at, ok := p.Allocate()
 				if !ok {
 					break
 				}
-				if back, ok := p.offset(cidr); !ok || back != at {
+				if back, ok := p.Offset(cidr); !ok || back != at {
 					t.Errorf("%s is at %d, given at %d", cidr, back, at)
 				}
 				got = append(got, cidr)
@@ -49,51 +49,51 @@ func TestIPPool(t *testing.T) {
 		})
 	}
 	for _, bad := range []string{"", "10.0.0.0", "fd00::/64"} {
-		if _, ok := newIPPool(swarm.IPAMConfig{Subnet: bad}); ok {
+		if _, ok := NewIPPool(swarm.IPAMConfig{Subnet: bad}); ok {
 			t.Errorf("%q makes a pool", bad)
 		}
 	}
 }
 
 func TestIPPoolOrderAndHolders(t *testing.T) {
-	p, _ := newIPPool(swarm.IPAMConfig{Subnet: "10.0.0.0/29", Gateway: "10.0.0.1"})
+	p, _ := NewIPPool(swarm.IPAMConfig{Subnet: "10.0.0.0/29", Gateway: "10.0.0.1"})
 	give := func(want string) uint32 {
 		t.Helper()
-		cidr, at, _ := p.allocate()
+		cidr, at, _ := p.Allocate()
 		if cidr != want {
 			t.Fatalf("got %q, want %q", cidr, want)
 		}
 		return at
 	}
 	two := give("10.0.0.2/29")
-	if !p.release(two) {
+	if !p.Release(two) {
 		t.Error("the address is still held")
 	}
 	three := give("10.0.0.3/29") // not the one just freed
-	p.hold(three)
-	p.hold(three)
+	p.Hold(three)
+	p.Hold(three)
 	for range 2 {
-		if p.release(three) {
+		if p.Release(three) {
 			t.Error("free while somebody holds it")
 		}
 	}
-	if !p.release(three) {
+	if !p.Release(three) {
 		t.Error("held after everybody left")
 	}
 	give("10.0.0.4/29")
 	give("10.0.0.5/29")
 	give("10.0.0.6/29")
 	give("10.0.0.2/29") // after the last address, the first free one
-	p.resumeAfter(5)
-	p.release(two)
+	p.ResumeAfter(5)
+	p.Release(two)
 	give("10.0.0.2/29")
-	if _, ok := p.offset("10.1.0.2/24"); ok {
+	if _, ok := p.Offset("10.1.0.2/24"); ok {
 		t.Error("found an address of another subnet")
 	}
-	if _, ok := p.offset("nonsense"); ok {
+	if _, ok := p.Offset("nonsense"); ok {
 		t.Error("found nonsense")
 	}
-	if at, ok := p.offset("10.0.0.4"); !ok || at != 4 {
+	if at, ok := p.Offset("10.0.0.4"); !ok || at != 4 {
 		t.Error("an address without prefix length is not found")
 	}
 }

@@ -1,4 +1,4 @@
-package orchestrator
+package intset
 
 import (
 	"math/rand/v2"
@@ -8,12 +8,12 @@ import (
 // TestIntSet compares the set with a map.
 func TestIntSet(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	var b intSet
+	var b Set
 	twin := make(map[int]bool)
 	for range 5000 {
 		i := r.IntN(300)
 		on := r.IntN(2) == 0
-		b.put(i, on)
+		b.Put(i, on)
 		if on {
 			twin[i] = true
 		} else {
@@ -30,9 +30,9 @@ func TestIntSet(t *testing.T) {
 		for twin[gap] {
 			gap++
 		}
-		if b.len() != len(twin) || b.next(from) != next || b.gap(from) != gap || b.has(i) != on {
-			t.Fatalf("from %d: len %d next %d gap %d, want %d %d %d", from, b.len(), b.next(from), b.gap(from), len(twin), next,
-				gap)
+		if b.Len() != len(twin) || b.Next(from) != next || b.Gap(from) != gap || b.Has(i) != on {
+			t.Fatalf("from %d: len %d next %d gap %d, want %d %d %d",
+				from, b.Len(), b.Next(from), b.Gap(from), len(twin), next, gap)
 		}
 	}
 }

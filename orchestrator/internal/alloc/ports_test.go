@@ -1,4 +1,4 @@
-package orchestrator
+package alloc
 
 import (
 	"testing"
@@ -7,18 +7,18 @@ import (
 )
 
 func TestPortsWithHostAddressesAreTaken(t *testing.T) {
-	held := map[port]string{{"tcp@127.0.0.1", firstDynamicPort}: "db", {"udp", firstDynamicPort + 1}: "dns"}
-	if taken := takenDynamicPorts(held, "tcp"); !taken[0] || taken[1] {
+	held := Ports{{"tcp@127.0.0.1", FirstDynamicPort}: "db", {"udp", FirstDynamicPort + 1}: "dns"}
+	if taken := held.takenDynamic("tcp"); !taken[0] || taken[1] {
 		t.Errorf("taken: %v, want the first number only", taken[:2])
 	}
 	for protocol, want := range map[swarm.PortConfigProtocol]string{
 		"tcp": "db", "tcp@127.0.0.1": "db", "tcp@::1": "", "udp": "",
 	} {
-		asked := []swarm.PortConfig{{Protocol: protocol, PublishedPort: firstDynamicPort}}
-		if _, other := firstTakenPort(held, asked, "web"); other != want {
+		asked := []swarm.PortConfig{{Protocol: protocol, PublishedPort: FirstDynamicPort}}
+		if _, other := held.FirstTaken(asked, "web"); other != want {
 			t.Errorf("%s is held by %q, want %q", protocol, other, want)
 		}
-		if _, other := firstTakenPort(held, asked, "db"); other != "" {
+		if _, other := held.FirstTaken(asked, "db"); other != "" {
 			t.Errorf("%s conflicts with the service's own port", protocol)
 		}
 	}
