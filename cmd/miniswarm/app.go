@@ -1,15 +1,10 @@
 package main
 
 import (
-	"cmp"
-	"fmt"
-	"regexp"
-	"slices"
-	"strings"
-
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
@@ -56,11 +51,6 @@ func newApp(e *env) *cli.App {
 		}
 		return nil
 	}
-	var notFound error // of "lab help nosuch"; the library's hook cannot return it
-	app.CommandNotFound = func(c *cli.Context, name string) {
-		notFound = unknownCommand(c.Command.HelpName, name, c.Command.Subcommands)
-	}
-	app.After = func(*cli.Context) error { return notFound }
 	app.Commands = append(
 		nounCommands(e), // Docker's first: most people look for these
 		initCommand(e),
@@ -93,17 +83,7 @@ func newApp(e *env) *cli.App {
 		completeCommand(e),
 		supportFilesCommand(),
 	)
-	app.Action = func(c *cli.Context) error {
-		if c.Args().Present() {
-			return unknownCommand("miniswarm", c.Args().First(), app.Commands)
-		}
-		return cli.ShowAppHelp(c)
-	}
-	app.OnUsageError = flagErrors("miniswarm")
-	app.CustomAppHelpTemplate = asTemplate(appHelp(app))
-	for _, c := range app.Commands {
-		finishCommand("miniswarm", c)
-	}
+	clikit.Finish(app, groupServices, groupCluster, groupHealth, groupTools)
 	return app
 }
 
@@ -143,64 +123,4 @@ func withAdvice(err error, c *cli.Context) error {
 	return daemonclient.WithAdvice(err, c.String(flagHost))
 }
 
-// finishCommand gives a command and its subcommands their help, and errors for wrong flags and arguments.
-func finishCommand(parent string, c *cli.Command) {
-	path := parent + " " + c.Name
-	c.OnUsageError = flagErrors(path)
-	if hint, ok := takeNoArguments[strings.TrimPrefix(path, "miniswarm ")]; ok {
-		refuseArguments(path, hint, c)
-	}
-	if slices.Contains(waitingCommands, strings.TrimPrefix(path, "miniswarm ")) {
-		addTimeout(c)
-	}
-	if len(c.Subcommands) > 0 && c.Action == nil {
-		c.Action = func(ctx *cli.Context) error {
-			if ctx.Args().Present() {
-				return unknownCommand(path, ctx.Args().First(), c.Subcommands)
-			}
-			return cli.ShowSubcommandHelp(ctx)
-		}
-	}
-	if !c.SkipFlagParsing {
-		c.CustomHelpTemplate = asTemplate(commandHelp(path, c))
-	}
-	for _, sub := range c.Subcommands {
-		finishCommand(path, sub)
-	}
-}
-
-// shortFlag matches a flag in the library's errors, which have one dash where people type two.
-var shortFlag = regexp.MustCompile(`(flag |for |not defined: |argument: )-(\w[\w-]+)`)
-
-// unparsedFlag matches the end of Go's error for a value of the wrong type, which does not name the right type.
-var unparsedFlag = regexp.MustCompile(` --?([\w-]+): parse error$`)
-
-// expectedValues say what to type, by the type that the help shows for a flag.
-var expectedValues = map[string]string{
-	"bool":     "use true or false",
-	"int":      "use a whole number",
-	"uint":     "use a whole number, 0 or more",
-	"float":    "use a number such as 0.5",
-	"duration": "use a number with the unit s, m or h, such as 90s, 5m or 48h",
-}
-
-func flagErrors(path string) cli.OnUsageErrorFunc {
-	return func(c *cli.Context, err error, _ bool) error {
-		text := shortFlag.ReplaceAllString(err.Error(), "$1--$2")
-		if m := unparsedFlag.FindStringSubmatch(text); m != nil {
-			expected := ""
-			for _, f := range c.Command.Flags {
-				if slices.Contains(f.Names(), m[1]) {
-					expected = expectedValues[describeFlag(f).Value.Type()]
-				}
-			}
-			text = strings.TrimSuffix(text, "parse error") + cmp.Or(expected, "wrong type of value")
-		}
-		return usageError("%s: %s\nSee '%[1]s --help'.", path, text)
-	}
-}
-
-// usageError returns the error of a command line that makes no sense.
-func usageError(format string, args ...any) error {
-	return cli.Exit(fmt.Sprintf(format, args...), exitUsage)
-}
+func usageError(format string, args ...any) error { return clikit.UsageError(format, args...) }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 )
 
 func TestFlagsMayFollowArguments(t *testing.T) {
@@ -33,7 +35,7 @@ func TestFlagsMayFollowArguments(t *testing.T) {
 		{"bogus -x", "bogus -x"},
 		{"", ""},
 	} {
-		got := flagsFirst(app, append([]string{"miniswarm"}, strings.Fields(tc.typed)...))
+		got := clikit.FlagsFirst(app, append([]string{"miniswarm"}, strings.Fields(tc.typed)...))
 		if want := append([]string{"miniswarm"}, strings.Fields(tc.want)...); !slices.Equal(got, want) {
 			t.Errorf("%q becomes %q, not %q", tc.typed, got, want)
 		}

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 )
 
 var updateDocs = flag.Bool("update", false, "write docs/commands.md")
@@ -27,12 +29,12 @@ func TestDocsListEveryCommand(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(commandsIntro)
 	for _, help := range allHelp(t) {
-		summary := strings.ReplaceAll(strings.Split(help.text, "\n\n")[1], "\n", " ")
+		summary := strings.ReplaceAll(strings.Split(help.Text, "\n\n")[1], "\n", " ")
 		var options []string
-		for _, m := range helpOption.FindAllStringSubmatch(help.text, -1) {
+		for _, m := range helpOption.FindAllStringSubmatch(help.Text, -1) {
 			options = append(options, "`"+m[1]+"`")
 		}
-		name := strings.TrimPrefix(help.command, "miniswarm ")
+		name := strings.TrimPrefix(help.Command, "miniswarm ")
 		fmt.Fprintf(&b, "| `%s` | %s | %s|\n", name, summary, strings.Join(append(options, ""), " "))
 	}
 	if *updateDocs {
@@ -51,7 +53,7 @@ func TestDocsListEveryCommand(t *testing.T) {
 }
 
 // allHelp returns the help of every command and subcommand.
-func allHelp(t *testing.T) []commandHelpText {
+func allHelp(t *testing.T) []clikit.Help {
 	t.Helper()
 	t.Setenv("MINISWARM_HOST", "")
 	all, err := helpTexts(t.Context())
@@ -64,12 +66,12 @@ func allHelp(t *testing.T) []commandHelpText {
 // The help of every command fits a terminal of 80 columns and has the same form.
 func TestHelpFits80Columns(t *testing.T) {
 	for _, help := range allHelp(t) {
-		if !strings.HasPrefix(help.text, "Usage:  "+help.command) {
-			t.Errorf("%s --help begins with %.40q", help.command, help.text)
+		if !strings.HasPrefix(help.Text, "Usage:  "+help.Command) {
+			t.Errorf("%s --help begins with %.40q", help.Command, help.Text)
 		}
-		for line := range strings.Lines(help.text) {
-			if n := len([]rune(strings.TrimSuffix(line, "\n"))); n > helpWidth {
-				t.Errorf("%s --help has a line of %d columns: %s", help.command, n, line)
+		for line := range strings.Lines(help.Text) {
+			if n := len([]rune(strings.TrimSuffix(line, "\n"))); n > clikit.HelpWidth {
+				t.Errorf("%s --help has a line of %d columns: %s", help.Command, n, line)
 			}
 		}
 	}

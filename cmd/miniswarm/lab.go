@@ -15,6 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/advice"
@@ -22,10 +23,9 @@ import (
 )
 
 const (
-	defaultLab      = "lab"
-	envLabName      = "MINISWARM_LAB_NAME"
-	envLabRoot      = "MINISWARM_LAB_ROOT"
-	execCommandName = "exec"
+	defaultLab = "lab"
+	envLabName = "MINISWARM_LAB_NAME"
+	envLabRoot = "MINISWARM_LAB_ROOT"
 	// labDownTimeout is for removing a lab after Ctrl-C. Waiting is better than leaving half a lab.
 	labDownTimeout = time.Minute
 )
@@ -227,7 +227,7 @@ func labList(e *env) *cli.Command {
 				return err
 			}
 			// 'lab env' sets the name's variable. That must not hide the other labs.
-			one := flagValue(e.args, "", "name") != ""
+			one := clikit.FlagValue(e.args, "", "name") != ""
 			var rows []labRow
 			for _, l := range labs {
 				if one && l.Name() != c.String("name") {
@@ -347,7 +347,7 @@ func warnOfExtraArguments(e *env, c *cli.Context) {
 
 func labExec(e *env) *cli.Command {
 	return &cli.Command{
-		Name: execCommandName, Usage: "Run a command on a host", ArgsUsage: "HOST [--] COMMAND [ARG...]",
+		Name: "exec", Usage: "Run a command on a host", ArgsUsage: "HOST [--] COMMAND [ARG...]",
 		UsageText: "miniswarm lab exec vm2 -- docker ps\nminiswarm lab exec vm2 -- sh",
 		Flags:     labFlags(),
 		Action: func(c *cli.Context) error {

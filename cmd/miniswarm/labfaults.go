@@ -8,6 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -322,9 +323,9 @@ func labClock(e *env) *cli.Command {
 func clockText(ahead time.Duration) string {
 	switch {
 	case ahead < 0:
-		return durationText(-ahead) + " behind"
+		return clikit.DurationText(-ahead) + " behind"
 	case ahead > 0:
-		return durationText(ahead) + " ahead"
+		return clikit.DurationText(ahead) + " ahead"
 	}
 	return "correct"
 }

@@ -20,6 +20,7 @@ import (
 	docker "github.com/docker/cli/cli"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/protoconflict"
@@ -84,7 +85,7 @@ func main() {
 func run(ctx context.Context, e *env) int {
 	e = e.escaping()
 	app := newApp(e)
-	err := app.RunContext(ctx, flagsFirst(app, e.args))
+	err := app.RunContext(ctx, clikit.FlagsFirst(app, e.args))
 	if err == nil {
 		return 0
 	}

@@ -1,11 +1,18 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
 // supportFilesCommand is for "make install" and "make packages". It writes what is installed beside the binary.
@@ -25,16 +32,16 @@ pages to DIR/share. The service runs PREFIX/bin/miniswarm; PREFIX is usually
 			files := map[string]string{
 				"lib/systemd/system/" + unitName:                 string(unitText(binary)),
 				"lib/systemd/system/" + socketUnitName:           string(socketUnit),
-				"share/bash-completion/completions/miniswarm":    completionScripts["bash"],
-				"share/zsh/site-functions/_miniswarm":            completionScripts["zsh"],
-				"share/fish/vendor_completions.d/miniswarm.fish": completionScripts["fish"],
+				"share/bash-completion/completions/miniswarm":    clikit.CompletionScripts["bash"],
+				"share/zsh/site-functions/_miniswarm":            clikit.CompletionScripts["zsh"],
+				"share/fish/vendor_completions.d/miniswarm.fish": clikit.CompletionScripts["fish"],
 			}
 			all, err := helpTexts(c.Context)
 			if err != nil {
 				return err
 			}
 			for _, help := range all {
-				files["share/man/man1/"+manName(help.command)+".1"] = manPage(help, all)
+				files["share/man/man1/"+clikit.ManName(help.Command)+".1"] = clikit.ManPage(help, all, version)
 			}
 			for name, text := range files {
 				path := filepath.Join(c.Args().First(), name)
@@ -48,4 +55,46 @@ pages to DIR/share. The service runs PREFIX/bin/miniswarm; PREFIX is usually
 			return nil
 		},
 	}
+}
+
+// helpTexts returns the help of every command and subcommand.
+func helpTexts(ctx context.Context) ([]clikit.Help, error) {
+	const host = "unix:///nowhere" // no help needs a daemon
+	var out strings.Builder
+	e := &env{stdin: io.NopCloser(strings.NewReader("")), stdout: &out, stderr: &out}
+	nouns := make(map[string]dockercli.Noun)
+	for _, n := range dockercli.Nouns() {
+		nouns[n.Name] = n
+	}
+	paths := []string{""}
+	for _, c := range newApp(e).VisibleCommands() {
+		paths = append(paths, c.Name)
+		for _, sub := range c.Subcommands {
+			paths = append(paths, c.Name+" "+sub.Name)
+		}
+		noun, ok := nouns[c.Name]
+		if !ok {
+			continue
+		}
+		root, err := noun.Root(ctx, e.docker(host, false))
+		if err != nil {
+			return nil, err
+		}
+		for _, sub := range root.Commands()[0].Commands() {
+			if !sub.Hidden && sub.Name() != "help" {
+				paths = append(paths, c.Name+" "+sub.Name())
+			}
+		}
+	}
+	var all []clikit.Help
+	for _, path := range paths {
+		out.Reset()
+		e.args = strings.Fields("miniswarm --host " + host + " " + path + " --help")
+		if run(ctx, e) != 0 {
+			return nil, fmt.Errorf("cannot write the manual pages, because 'miniswarm %s --help' failed: %s; "+
+				advice.ReportBug, path, strings.TrimSpace(out.String()))
+		}
+		all = append(all, clikit.Help{Command: strings.TrimSpace("miniswarm " + path), Text: out.String()})
+	}
+	return all, nil
 }

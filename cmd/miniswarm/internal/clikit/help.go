@@ -1,4 +1,4 @@
-package main
+package clikit
 
 import (
 	"cmp"
@@ -16,8 +16,8 @@ import (
 // commands in the style of Docker's. A command has its summary in Usage, more text in Description, and examples in
 // UsageText.
 
-// helpWidth is the number of columns that the help may use.
-const helpWidth = 80
+// HelpWidth is the number of columns that the help may use.
+const HelpWidth = 80
 
 // asTemplate returns a text as a template, which is what the library wants.
 func asTemplate(text string) string { return strings.ReplaceAll(text, "{{", "{{`{{`}}") }
@@ -45,7 +45,7 @@ func commandHelp(path string, c *cli.Command) string {
 }
 
 // appHelp returns the help of miniswarm itself.
-func appHelp(app *cli.App) string {
+func appHelp(app *cli.App, groups []string) string {
 	var b strings.Builder
 	b.WriteString("Usage:  miniswarm [OPTIONS] COMMAND\n")
 	writeBody(&b, app.Usage, `To start a cluster on this machine, run 'miniswarm init'. It prints the command
@@ -53,7 +53,7 @@ that adds other machines.`, nil, `miniswarm init --advertise-addr 192.168.1.10
 miniswarm stack deploy -c compose.yml shop
 miniswarm service ls
 miniswarm service scale shop_web=12`)
-	for _, group := range []string{groupServices, groupCluster, groupHealth, groupTools} {
+	for _, group := range groups {
 		writeCommands(&b, group, slices.DeleteFunc(slices.Clone(app.Commands), func(c *cli.Command) bool {
 			return c.Category != group
 		}))
@@ -99,7 +99,7 @@ func writeFlags(b *strings.Builder, heading string, flags []cli.Flag) {
 		set.AddFlag(describeFlag(f))
 	}
 	if set.HasFlags() {
-		fmt.Fprintf(b, "\n%s:\n%s\n", heading, strings.TrimRight(set.FlagUsagesWrapped(helpWidth), "\n"))
+		fmt.Fprintf(b, "\n%s:\n%s\n", heading, strings.TrimRight(set.FlagUsagesWrapped(HelpWidth), "\n"))
 	}
 }
 
@@ -143,11 +143,8 @@ func describeFlag(f cli.Flag) *pflag.Flag {
 	case *cli.Float64Flag:
 		out.Value, out.Usage, env, text, value = flagType("float"), f.Usage, f.EnvVars, f.DefaultText, nonZero(f.Value)
 	case *cli.DurationFlag:
-		out.Value, out.Usage, env, text, value = flagType(
-			"duration",
-		), f.Usage, f.EnvVars, f.DefaultText, durationText(
-			f.Value,
-		)
+		out.Value, out.Usage, env, text = flagType("duration"), f.Usage, f.EnvVars, f.DefaultText
+		value = DurationText(f.Value)
 	case *cli.GenericFlag:
 		out.Value, out.Usage = flagType(f.Value.(pflag.Value).Type()), f.Usage
 	default:
@@ -172,8 +169,8 @@ func nonZero[T int | int64 | uint | uint64 | float64](v T) string {
 	return fmt.Sprint(v)
 }
 
-// durationText returns a duration without the zero minutes and seconds at its end, "2160h" for 2160h0m0s.
-func durationText(d time.Duration) string {
+// DurationText returns a duration without the zero minutes and seconds at its end, "2160h" for 2160h0m0s.
+func DurationText(d time.Duration) string {
 	if d == 0 {
 		return ""
 	}

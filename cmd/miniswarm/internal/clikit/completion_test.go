@@ -1,4 +1,4 @@
-package main
+package clikit
 
 import (
 	"os"
@@ -14,7 +14,7 @@ func TestBashCompletionTakesNamesAsText(t *testing.T) {
 		t.Skip("no bash here")
 	}
 	ran := filepath.Join(t.TempDir(), "ran")
-	cmd := exec.CommandContext(t.Context(), bash, "-c", completionScripts["bash"]+`
+	cmd := exec.CommandContext(t.Context(), bash, "-c", CompletionScripts["bash"]+`
 miniswarm() { printf '%s\n' 'vm1' 'vm$(touch "$RAN")' 'vm`+"`touch $RAN`"+`' 'vm two'; }
 COMP_WORDS=(miniswarm node inspect vm) COMP_CWORD=3
 _miniswarm

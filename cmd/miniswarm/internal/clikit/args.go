@@ -1,19 +1,16 @@
-package main
+package clikit
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
-
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 )
 
-// flagsFirst moves flags in front of the arguments. The library stops looking for flags at the first argument, but
+// FlagsFirst moves flags in front of the arguments. The library stops looking for flags at the first argument, but
 // people type "join HOST --token X". It leaves Docker's commands, the command of "lab exec", and everything after
 // "--" as they are.
-func flagsFirst(app *cli.App, args []string) []string {
+func FlagsFirst(app *cli.App, args []string) []string {
 	if len(args) == 0 {
 		return args
 	}
@@ -21,7 +18,7 @@ func flagsFirst(app *cli.App, args []string) []string {
 		return slices.Concat(args[:1], args[2:], []string{"--help"})
 	}
 	args = subcommandFirst(app, args)
-	cmd, n := findCommand(app, args[1:])
+	cmd, n := FindCommand(app, args[1:])
 	n++
 	if n < len(args) && (cmd == nil || len(cmd.Subcommands) > 0) {
 		// args[n] is no command. With --help, the library would not fail.
@@ -34,7 +31,7 @@ func flagsFirst(app *cli.App, args []string) []string {
 	var words []string
 	for len(rest) > 0 {
 		w := rest[0]
-		if w == "--" || len(words) > 1 && cmd.Name == execCommandName {
+		if w == "--" || len(words) > 1 && cmd.Name == "exec" {
 			break
 		}
 		rest = rest[1:]
@@ -107,79 +104,14 @@ func refuseArguments(path, hint string, c *cli.Command) {
 	act := c.Action
 	c.Action = func(ctx *cli.Context) error {
 		if ctx.NArg() > 0 {
-			return usageError("%s takes no arguments.%s\nSee '%[1]s --help'.", path, hint)
+			return UsageError("%s takes no arguments.%s\nSee '%[1]s --help'.", path, hint)
 		}
 		return act(ctx)
 	}
 }
 
-// fullCommands are commands that people type without their noun.
-var fullCommands = map[string]string{
-	"ps":         "service ps",
-	"logs":       "service logs",
-	"scale":      "service scale",
-	"exec":       "service exec",
-	"explain":    "service explain",
-	"rollback":   "service rollback",
-	"deploy":     "stack deploy",
-	"promote":    "node promote",
-	"demote":     "node demote",
-	"drain":      "node update --availability drain NODE",
-	"nodes":      "node ls",
-	"ls":         "service ls",
-	"services":   "service ls",
-	"run":        "service create",
-	"create":     "service create",
-	"inspect":    "service inspect",
-	"restart":    "service restart",
-	"cp":         "service cp",
-	"rm":         "service rm",
-	"compose":    "stack deploy",
-	"up":         "stack deploy",
-	"down":       "stack rm",
-	"status":     "doctor",
-	"restore":    "recover --from",
-	"join-token": "token",
-}
-
-// otherTools answers words for which miniswarm has no command.
-var otherTools = map[string]string{
-	"swarm":  "Leave out the word swarm: 'miniswarm init', 'miniswarm join' and so on.",
-	"login":  "Run 'docker login', then add --with-registry-auth to 'miniswarm service create' or 'stack deploy'.",
-	"volume": "Each node has its own volumes: run 'docker volume' there.",
-	"build":  "Run 'docker build', then 'docker push' to a registry that all nodes reach.",
-	"push":   "Run 'docker push'.",
-	"pull": "Nodes pull images by themselves. For a newer one, " +
-		"run 'miniswarm service update --image IMAGE SERVICE'.",
-	"images": "Each node has its own images: run 'docker images' there.",
-	"upgrade": "To upgrade miniswarm, run 'miniswarm backup FILE', then install the new package one node at a time.\n" +
-		"To upgrade a service, run 'miniswarm service update --image IMAGE SERVICE'.",
-}
-
-// unknownCommand returns the error for a word that is not one of the commands, with the one that was probably meant.
-func unknownCommand(parent, word string, commands []*cli.Command) error {
-	var names []string
-	for _, c := range commands {
-		if !c.Hidden {
-			names = append(names, c.Name)
-		}
-	}
-	meant := dockercli.Similar(word, names)
-	if full := fullCommands[word]; full != "" && parent == "miniswarm" {
-		meant = full
-	}
-	hint := ""
-	switch {
-	case otherTools[word] != "" && parent == "miniswarm":
-		hint = otherTools[word] + "\n"
-	case meant != "":
-		hint = fmt.Sprintf("Did you mean '%s %s'?\n", parent, meant)
-	}
-	return usageError("%s: unknown command %q\n%sSee '%[1]s --help'.", parent, word, hint)
-}
-
-// findCommand follows the names of commands in args. It returns the last command, and how many of args lead to it.
-func findCommand(app *cli.App, args []string) (*cli.Command, int) {
+// FindCommand follows the names of commands in args. It returns the last command, and how many of args lead to it.
+func FindCommand(app *cli.App, args []string) (*cli.Command, int) {
 	var cmd *cli.Command
 	flags, commands := app.Flags, app.Commands
 	for i := 0; i < len(args); i++ {
@@ -218,4 +150,21 @@ func hasSeparateValue(flags []cli.Flag, word string) bool {
 		}
 	}
 	return false
+}
+
+// FlagValue returns the value of a flag in words, or the fallback if the flag is not there.
+func FlagValue(words []string, fallback string, names ...string) string {
+	for i, w := range words {
+		name, value, hasValue := strings.Cut(strings.TrimLeft(w, "-"), "=")
+		if !strings.HasPrefix(w, "-") || !slices.Contains(names, name) {
+			continue
+		}
+		if hasValue {
+			return value
+		}
+		if i+1 < len(words) {
+			return words[i+1]
+		}
+	}
+	return fallback
 }
