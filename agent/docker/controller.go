@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
@@ -369,8 +370,8 @@ func (c *Controller) Wait(ctx context.Context) error {
 		if c.endedUnseen() {
 			return errEndedUnseen
 		}
-		if err := sleep(ctx, processPoll); err != nil {
-			return err
+		if !retry.Sleep(ctx, processPoll) {
+			return context.Cause(ctx)
 		}
 	}
 	return err

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -108,8 +109,8 @@ func (c *Controller) stopWithoutEngine(ctx context.Context) error {
 			}
 			signals, next, signaled, grace = signals[1:], time.Now().Add(grace), true, engineStopWait
 		}
-		if err := sleep(ctx, processPoll); err != nil {
-			return err
+		if !retry.Sleep(ctx, processPoll) {
+			return context.Cause(ctx)
 		}
 	}
 }
@@ -147,13 +148,4 @@ func signalNamed(name string) syscall.Signal {
 		return syscall.Signal(n)
 	}
 	return cmp.Or(unix.SignalNum("SIG"+name), syscall.SIGTERM)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

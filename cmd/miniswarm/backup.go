@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,9 +20,11 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/node"
 )
@@ -275,12 +278,13 @@ func describeBackup(m *backup.Manifest) string {
 		m.ClusterID, m.Index, m.Taken.Local().Format(time.RFC3339), m.NodeID, m.Version, countObjects(m.Objects))
 }
 
-// countObjects returns the number of objects of each kind, without the kinds that have none.
+// countObjects returns the number of objects of each kind, in the order of the kinds' numbers. It leaves out the
+// kinds that have none.
 func countObjects(counts map[string]int) string {
 	var parts []string
-	for _, kind := range []string{"node", "service", "task", "network", "secret", "config"} {
-		if n := counts[kind]; n > 0 {
-			parts = append(parts, count(n, kind))
+	for _, kind := range slices.Sorted(slices.Values(cluster.Kinds())) {
+		if n := counts[kind.String()]; n > 0 {
+			parts = append(parts, plural.Count(n, kind.String()))
 		}
 	}
 	return strings.Join(parts, ", ")

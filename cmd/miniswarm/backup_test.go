@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
@@ -31,5 +32,17 @@ func TestFailedBackupLeavesTheDirectoryAsItWas(t *testing.T) {
 	}
 	if files, err := os.ReadDir(dir); len(files) != 1 {
 		t.Errorf("the directory has %v, %v", files, err)
+	}
+}
+
+func TestCountObjectsShowsEveryKind(t *testing.T) {
+	counts := map[string]int{"config": 6, "secret": 0, "network": 4, "task": 3, "service": 2, "node": 1}
+	if got, want := countObjects(counts), "1 node, 2 services, 3 tasks, 4 networks, 6 configs"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	for _, kind := range cluster.Kinds() {
+		if got, want := countObjects(map[string]int{kind.String(): 1}), "1 "+kind.String(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -99,8 +100,9 @@ func (d *diagnosis) print(w io.Writer, all, colored bool) {
 	}
 	_ = table.Flush()
 	printCures(w, slices.Concat(cures[doctor.Failure], cures[doctor.Warning], cures[doctor.Ok]))
-	fmt.Fprintf(w, "Checked %s: %s, %s, %d ok\n", count(len(nodes), "node"),
-		count(counts[doctor.Failure], "failure"), count(counts[doctor.Warning], "warning"), counts[doctor.Ok])
+	fmt.Fprintf(w, "Checked %s: %s, %s, %d ok\n", plural.Count(len(nodes), "node"),
+		plural.Count(counts[doctor.Failure], "failure"), plural.Count(counts[doctor.Warning], "warning"),
+		counts[doctor.Ok])
 }
 
 // cure is what to do about a problem.

@@ -23,11 +23,3 @@ func printFormatted(w io.Writer, format string, v any) error {
 	_, err = fmt.Fprintln(w)
 	return err
 }
-
-// count returns a number with its noun: "1 node", "2 nodes".
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}

@@ -23,6 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/plural"
 )
 
 func rebalanceCommand(e *env) *cli.Command {
@@ -89,7 +90,7 @@ func runRebalance(e *env, c *cli.Context) error {
 		return fmt.Errorf("cannot print the moves: %w", err)
 	}
 	if c.Bool("dry-run") {
-		fmt.Fprintf(e.stdout, "%s would move. Nothing was changed.\n", count(len(plan.Moves), "replica"))
+		fmt.Fprintf(e.stdout, "%s would move. Nothing was changed.\n", plural.Count(len(plan.Moves), "replica"))
 	}
 	if c.Bool("dry-run") || c.Bool("detach") {
 		return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -102,7 +103,7 @@ func runRecord(e *env, c *cli.Context) (err error) {
 	if err = errors.Join(err, file.close()); err != nil {
 		return fmt.Errorf("%w; recording has stopped, and the file is incomplete", err)
 	}
-	fmt.Fprintf(e.stderr, "Recorded the cluster's state and %s of its leader.\n", count(decisions, "decision"))
+	fmt.Fprintf(e.stderr, "Recorded the cluster's state and %s of its leader.\n", plural.Count(decisions, "decision"))
 	return nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
@@ -203,7 +204,7 @@ func printReport(w io.Writer, r *backup.Report) {
 	line("Kept", "%s, certificates, join tokens", countObjects(r.Objects))
 	if r.Backup == nil && r.Index > r.Committed {
 		line("", "also the last %s, whose confirmation by a majority is not on this disk (that is normal)",
-			count(int(r.Index-r.Committed), "change"))
+			plural.Count(int(r.Index-r.Committed), "change"))
 		line("", "If a command failed when the majority was lost, check whether it took effect after all.")
 	}
 	line("Lost", "%s", cmp.Or(r.MayMiss, "nothing"))

@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -283,7 +284,8 @@ func runReplay(e *env, c *cli.Context) error {
 		fmt.Fprintln(e.stdout, "\nThe recording has no decisions that can be replayed, so nothing was compared.\n"+
 			"To get some, create or scale up a service while 'miniswarm record' runs.")
 	default:
-		fmt.Fprintf(e.stdout, "\nReplayed %s: all are the same as recorded.\n", count(replay.Decisions, "decision"))
+		fmt.Fprintf(e.stdout, "\nReplayed %s: all are the same as recorded.\n",
+			plural.Count(replay.Decisions, "decision"))
 	}
 	return nil
 }

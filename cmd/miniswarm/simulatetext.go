@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -117,7 +118,7 @@ func (t simulationText) waiting(snap *cluster.Snapshot) {
 	var lines []string
 	for s := range snap.Services() {
 		if n, reason := waitingTasks(snap, s); n > 0 {
-			lines = append(lines, fmt.Sprintf("%s of %s: %s", count(n, "task"), s.Spec.Name, reason))
+			lines = append(lines, fmt.Sprintf("%s of %s: %s", plural.Count(n, "task"), s.Spec.Name, reason))
 		}
 	}
 	if len(lines) == 0 {
@@ -152,7 +153,7 @@ func (t simulationText) figures(results []*scenario.Result) {
 	for _, r := range results {
 		f, repair := r.Figures, "-"
 		if f.Unrepaired > 0 {
-			repair = count(f.Unrepaired, "replica") + " still down"
+			repair = plural.Count(f.Unrepaired, "replica") + " still down"
 		} else if f.MostLost > 0 {
 			repair = fmt.Sprintf("%.1f", f.RepairSeconds)
 		}

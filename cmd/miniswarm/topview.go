@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -59,7 +60,7 @@ func (v *topView) text(now time.Time, width, height int) string {
 		letters[s.ID] = byte('A' + i%26)
 	}
 	head := fmt.Sprintf("%s  %s, %s, leader %s, strategy %s", now.Local().Format(time.TimeOnly),
-		count(len(nodes), "node"), count(len(services), "service"), cmp.Or(v.frame.Leader(), "none"),
+		plural.Count(len(nodes), "node"), plural.Count(len(services), "service"), cmp.Or(v.frame.Leader(), "none"),
 		scheduler.StrategyOf(snap.Cluster()))
 	if v.lost != nil {
 		head = "OUT OF DATE: " + errorLine(v.lost)
@@ -260,7 +261,7 @@ func (v *topView) problems(nodes []scheduler.NodeUsage, services []*cluster.Serv
 	snap := v.frame.Snapshot
 	for _, s := range services {
 		if n, reason := waitingTasks(snap, s); n > 0 {
-			found = append(found, fmt.Sprintf("%s: %s waiting: %s", s.Spec.Name, count(n, "task"), reason))
+			found = append(found, fmt.Sprintf("%s: %s waiting: %s", s.Spec.Name, plural.Count(n, "task"), reason))
 		}
 		if updatePaused(s) {
 			found = append(found, s.Spec.Name+": "+s.UpdateStatus.Message)

@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -153,7 +154,7 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error
 }
 
 func dryRunInterrupted(steps int, err error) error {
-	return fmt.Errorf("dry run interrupted after %s: %w; nothing was changed", explain.Count(steps, "step"), err)
+	return fmt.Errorf("dry run interrupted after %s: %w; nothing was changed", plural.Count(steps, "step"), err)
 }
 
 func checkDryRunSize(tasks uint64) error {

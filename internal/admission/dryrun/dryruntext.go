@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/admission/explain"
+	"github.com/miniswarm/miniswarm/internal/plural"
 )
 
 const (
@@ -44,7 +44,7 @@ func (p *ServicePlan) writeText(b *strings.Builder) {
 	}
 	fmt.Fprintf(b, "\nservice %s %s", p.Name, actions[p.Action])
 	if p.Keep > 0 {
-		fmt.Fprintf(b, "; %s unchanged", explain.Count(p.Keep, "task"))
+		fmt.Fprintf(b, "; %s unchanged", plural.Count(p.Keep, "task"))
 	}
 	b.WriteByte('\n')
 	for _, c := range p.Changes {
@@ -64,7 +64,7 @@ func (p *ServicePlan) writeText(b *strings.Builder) {
 		}
 	}
 	if p.Waiting > 0 {
-		fmt.Fprintf(b, "  %s would have to wait, because no node can run more:\n", explain.Count(p.Waiting, "task"))
+		fmt.Fprintf(b, "  %s would have to wait, because no node can run more:\n", plural.Count(p.Waiting, "task"))
 		for _, why := range p.Lacking {
 			fmt.Fprintf(b, "    not on %s\n", why)
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/explain"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -45,7 +45,7 @@ func (s *Simulation) RunNodes(more func() bool) NodesAnswer {
 	was, _ := countManagers(s.before)
 	if all, ready := countManagers(result.Snapshot); all != was {
 		fmt.Fprintf(&b, "The cluster would have %s (%d ready) and would tolerate %s.\n",
-			explain.Count(all, "manager"), ready, explain.Count(max(0, ready-all/2-1), "manager failure"))
+			plural.Count(all, "manager"), ready, plural.Count(max(0, ready-all/2-1), "manager failure"))
 	}
 	moves := simulate.Moves(s.before, result.Snapshot)
 	fmt.Fprintf(&b, "\n%s\n", simulate.Summarize(moves))

@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -21,7 +22,7 @@ import (
 func (e *Explainer) compactText(svc *cluster.Service, s *Service) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "service %s (%s): %s\n", svc.Spec.Name, specs.ModeName(svc.Spec.Mode),
-		Count(len(s.Tasks)+s.Omitted, "task"))
+		plural.Count(len(s.Tasks)+s.Omitted, "task"))
 	e.writeJob(&b, svc)
 	writeUpdate(&b, svc)
 	writeEnded(&b, e.snap, svc)
@@ -75,10 +76,11 @@ func writeOmitted(b *strings.Builder, s *Service) {
 	switch {
 	case s.Omitted == 0:
 	case len(s.Tasks) == MaxTasks:
-		fmt.Fprintf(b, "%s not shown, because --tasks shows at most %d\n", Count(s.Omitted, "more task"), MaxTasks)
+		fmt.Fprintf(b, "%s not shown, because --tasks shows at most %d\n",
+			plural.Count(s.Omitted, "more task"), MaxTasks)
 		b.WriteString("Find a task with 'miniswarm service ps', then run 'miniswarm task explain' for it.\n")
 	default:
-		fmt.Fprintf(b, "%s not shown; use --tasks to show more\n", Count(s.Omitted, "more task"))
+		fmt.Fprintf(b, "%s not shown; use --tasks to show more\n", plural.Count(s.Omitted, "more task"))
 	}
 }
 
@@ -116,7 +118,7 @@ func writeUnsuitable(b *strings.Builder, d *scheduler.Decision, indent string) {
 		}
 	}
 	if n > maxUnsuitable {
-		fmt.Fprintf(b, "%snot on %s; use --verbose to show all\n", indent, Count(n-maxUnsuitable, "more node"))
+		fmt.Fprintf(b, "%snot on %s; use --verbose to show all\n", indent, plural.Count(n-maxUnsuitable, "more node"))
 	}
 }
 
@@ -314,7 +316,7 @@ func (e *Explainer) writeJob(b *strings.Builder, svc *cluster.Service) {
 	if total != nil {
 		fmt.Fprintf(b, "%d of %d completed", completed, *total.TotalCompletions)
 	} else {
-		fmt.Fprintf(b, "completed on %s", Count(completed, "node"))
+		fmt.Fprintf(b, "completed on %s", plural.Count(completed, "node"))
 	}
 	if len(failed) > 0 {
 		fmt.Fprintf(b, ", %d failed", len(failed))

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -65,7 +66,7 @@ func (e *Explainer) earlierFailures(t *cluster.Task) string {
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s failed before, the last one on %s %s: %s", Count(n, "task"),
+	return fmt.Sprintf("%s failed before, the last one on %s %s: %s", plural.Count(n, "task"),
 		objects.NodeName(e.snap, latest.NodeID), e.ago(latest.Status.Timestamp), failureText(latest))
 }
 
@@ -79,12 +80,4 @@ func failureText(t *cluster.Task) string {
 // ago words a time as the docker command does: "5 minutes ago".
 func (e *Explainer) ago(at time.Time) string {
 	return strings.ToLower(units.HumanDuration(e.now.Sub(at))) + " ago"
-}
-
-// Count returns a number with its noun: "1 task", "2 tasks".
-func Count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -44,7 +45,8 @@ func choice(d *scheduler.Decision, nodeID string, p *swarm.Placement, has string
 	case d.Strategy == scheduler.Pack:
 		return "to fill the fullest node that " + has + " room"
 	case d.WinnerNodes > 1:
-		return fmt.Sprintf("to spread %s evenly over %s", Count(d.Placed, "new task"), Count(d.WinnerNodes, "node"))
+		return fmt.Sprintf("to spread %s evenly over %s",
+			plural.Count(d.Placed, "new task"), plural.Count(d.WinnerNodes, "node"))
 	}
 	chosen := d.Winners[i]
 	fewer := func(c scheduler.Choice) bool { return c.ServiceTasks < chosen.ServiceTasks }

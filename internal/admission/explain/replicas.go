@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -16,7 +17,7 @@ import (
 func writeEnded(b *strings.Builder, snap *cluster.Snapshot, svc *cluster.Service) {
 	ended := orchestrator.EndedReplicas(snap, svc)
 	if n := len(ended.Done); n > 0 {
-		fmt.Fprintf(b, "%s completed; the next run is when the service changes.\n", Count(n, "task"))
+		fmt.Fprintf(b, "%s completed; the next run is when the service changes.\n", plural.Count(n, "task"))
 	}
 	for i, t := range ended.GivenUp {
 		if i == DefaultTasks {

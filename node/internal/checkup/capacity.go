@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -69,7 +70,7 @@ func lossText(n *cluster.Node, shortages []scheduler.Shortage, pinned bool) stri
 		return ""
 	}
 	if rest := len(parts) - maxServices; rest > 0 {
-		parts = append(parts[:maxServices], "and those of "+count(rest, "more service"))
+		parts = append(parts[:maxServices], "and those of "+plural.Count(rest, "more service"))
 	}
 	return fmt.Sprintf("if %s fails, no other node can take these replicas: %s", Name(n), strings.Join(parts, ", "))
 }

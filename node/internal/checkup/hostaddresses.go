@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -37,7 +38,7 @@ func firstPorts(all []string) string {
 	if len(all) <= most {
 		return strings.Join(all, ", ")
 	}
-	return strings.Join(all[:most], ", ") + " and " + count(len(all)-most, "other port")
+	return strings.Join(all[:most], ", ") + " and " + plural.Count(len(all)-most, "other port")
 }
 
 // ownAddresses returns the addresses of this machine's devices.

@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/ping"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -64,10 +65,11 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 	case before.Repairs > 0 && time.Since(before.RepairedAt) < repairRemembered:
 		f = doctor.Bad(checkDataPlane, others,
 			"another program changed networking rules; they were repaired %s ago (%s since the daemon started): %s",
-			time.Since(stats.RepairedAt).Round(time.Second), count(int(stats.Repairs), "repair"), stats.Repaired)
+			time.Since(stats.RepairedAt).Round(time.Second), plural.Count(int(stats.Repairs), "repair"), stats.Repaired)
 	default:
 		f = doctor.Good(checkDataPlane, "networking is up to date: %s, %s, %s",
-			count(stats.Ports, "published port"), count(stats.Backends, "replica"), count(stats.Networks, "network"))
+			plural.Count(stats.Ports, "published port"), plural.Count(stats.Backends, "replica"),
+			plural.Count(stats.Networks, "network"))
 	}
 	return slices.Concat([]doctor.Finding{f}, hostAddresses(stats.HostPorts, ownAddresses()), peers(ctx, stats),
 		strangers(mesh.Strangers()), wireGuard(stats.Tunnel, time.Now()))
@@ -131,7 +133,8 @@ func peers(ctx context.Context, stats ingress.Stats) []doctor.Finding {
 			"1. Start the listed machines, or run 'miniswarm start' on them. "+
 				"2. Open the data path port between all nodes (4789/udp unless init set another one). "+
 				"3. Let no router change the source of these packets: nodes take them from each other's addresses only.",
-			"no answer on the ingress network from %s: %s", count(len(silent), "node"), strings.Join(silent, ", "))}
+			"no answer on the ingress network from %s: %s", plural.Count(len(silent), "node"),
+			strings.Join(silent, ", "))}
 	}
 	direct, tunneled := stats.Peers[ingress.WayPlain], stats.Peers[ingress.WayWireGuard]
 	vxlan := len(addrs) - direct

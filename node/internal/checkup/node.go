@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -172,4 +173,13 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 		out = append(out, doctor.Good(check, "managers %s answer", strings.Join(reached, ", ")))
 	}
 	return out
+}
+
+// roughly returns a duration in days, or to the minute if it is short.
+func roughly(d time.Duration) string {
+	const day = 24 * time.Hour
+	if d >= 2*day {
+		return plural.Count(int(d/day), "day")
+	}
+	return d.Round(time.Minute).String()
 }

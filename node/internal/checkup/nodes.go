@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -77,7 +78,7 @@ func Nodes(snap *cluster.Snapshot) []doctor.Finding {
 			unavailable++
 		}
 	}
-	says := fmt.Sprintf("%d of %s ready", ready, count(snap.Len(cluster.KindNode), "node"))
+	says := fmt.Sprintf("%d of %s ready", ready, plural.Count(snap.Len(cluster.KindNode), "node"))
 	if unavailable > 0 {
 		says += fmt.Sprintf(", %d paused or drained", unavailable)
 	}
@@ -103,7 +104,7 @@ func RootRotation(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	}
 	if now.Sub(c.UpdatedAt) < startupTime {
 		return []doctor.Finding{doctor.Good(check,
-			"in progress: %s yet to get a new certificate", count(len(waiting), "node"))}
+			"in progress: %s yet to get a new certificate", plural.Count(len(waiting), "node"))}
 	}
 	return []doctor.Finding{doctor.Bad(check,
 		"Start the listed nodes that are down; run 'miniswarm doctor' on the other listed nodes. "+
@@ -123,7 +124,7 @@ func Versions(reports []doctor.Report) []doctor.Finding {
 	}
 	var parts []string
 	for v, n := range nodes {
-		parts = append(parts, v+" on "+count(n, "node"))
+		parts = append(parts, v+" on "+plural.Count(n, "node"))
 	}
 	slices.Sort(parts)
 	return []doctor.Finding{doctor.Bad("versions", "Upgrade all nodes to one version: see docs/operations.md, Upgrading.",

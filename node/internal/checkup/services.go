@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -105,7 +106,7 @@ func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f docto
 	advice := "Find the reason: 'miniswarm service explain " + name + "' and 'miniswarm service logs " + name + "'."
 	if len(ended.GivenUp) > 0 {
 		return doctor.Bad("services", advice+" Then try again: 'miniswarm service update "+name+"'.",
-			"%s: %d of %d tasks run; %s given up: %s", name, running, want, count(len(ended.GivenUp), "replica"),
+			"%s: %d of %d tasks run; %s given up: %s", name, running, want, plural.Count(len(ended.GivenUp), "replica"),
 			orchestrator.WhyGivenUp(ended.GivenUp[0])), false
 	}
 	if problem = cmp.Or(problem, gaveUp); problem != "" {
@@ -121,5 +122,6 @@ func limit(all []doctor.Finding) []doctor.Finding {
 	}
 	rest := len(all) - maxServices
 	return append(all[:maxServices:maxServices],
-		doctor.Bad(all[0].Check, "See 'miniswarm service ls'.", "and %s, not listed here", count(rest, "more service")))
+		doctor.Bad(all[0].Check, "See 'miniswarm service ls'.", "and %s, not listed here",
+			plural.Count(rest, "more service")))
 }
