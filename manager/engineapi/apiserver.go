@@ -7,10 +7,7 @@ import (
 	"net/http"
 	"os"
 	"runtime/debug"
-	"sync"
-	"sync/atomic"
 
-	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
@@ -32,16 +29,15 @@ type Config struct {
 
 // Server answers requests of the Engine API. Its handlers may be used concurrently.
 type Server struct {
-	cfg    Config
-	engine *localengine.Engine
-	events *eventHub
-	swarm  *http.ServeMux
-	socket *http.ServeMux
-	// dryRuns has an element while a dry run is simulated: each needs a copy of the whole state.
-	dryRuns chan struct{}
-	// explainIndex is nil unless this manager leads a large cluster.
-	explainIndex atomic.Pointer[explain.Index]
-	resolvConfMu sync.Mutex // held while a file in ResolvConfDir is written
+	cfg          Config
+	engine       *localengine.Engine
+	events       *eventHub
+	swarm        *http.ServeMux
+	socket       *http.ServeMux
+	forwarder    *forwarder
+	simulations  simulationLimiter
+	explainIndex explainIndex
+	resolvConfs  resolvConfs
 }
 
 // New returns a Server. It does not connect to anything yet.
@@ -54,12 +50,14 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		cfg:     cfg,
-		engine:  e,
-		events:  newEventHub(),
-		swarm:   http.NewServeMux(),
-		socket:  http.NewServeMux(),
-		dryRuns: make(chan struct{}, 1),
+		cfg:         cfg,
+		engine:      e,
+		events:      newEventHub(),
+		swarm:       http.NewServeMux(),
+		socket:      http.NewServeMux(),
+		forwarder:   &forwarder{local: cfg.Local, logger: cfg.Logger},
+		simulations: make(simulationLimiter, 1),
+		resolvConfs: resolvConfs{dir: cfg.ResolvConfDir, engine: e},
 	}
 	s.addRoutes()
 	return s, nil
@@ -82,6 +80,12 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := h(w, r); err != nil {
 		httpapi.WriteError(w, err)
 	}
+}
+
+// reply ends an endpoint with v as its answer.
+func reply(w http.ResponseWriter, status int, v any) error {
+	httpapi.WriteJSON(w, status, v)
+	return nil
 }
 
 // recoverPanics answers and logs the panic of an endpoint. Without it the connection would break, as if the daemon had

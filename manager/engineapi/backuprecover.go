@@ -58,8 +58,7 @@ func (s *Server) recoverCluster(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return httpapi.OwnTimeout(err)
 	}
-	httpapi.WriteJSON(w, http.StatusOK, report)
-	return nil
+	return reply(w, http.StatusOK, report)
 }
 
 // rejoinCluster tells this node a new address of its cluster's managers.

@@ -34,8 +34,7 @@ func inspectSwarm(c Control, w http.ResponseWriter, r *http.Request) error {
 	if cl == nil {
 		return errNoCluster
 	}
-	httpapi.WriteJSON(w, http.StatusOK, swarm.Swarm{ClusterInfo: clientCluster(cl), JoinTokens: cl.JoinTokens})
-	return nil
+	return reply(w, http.StatusOK, swarm.Swarm{ClusterInfo: clientCluster(cl), JoinTokens: cl.JoinTokens})
 }
 
 // clientCluster returns the cluster as clients see it: without keys.
@@ -55,8 +54,7 @@ func unlockKey(c Control, w http.ResponseWriter, r *http.Request) error {
 	if cl := snap.Cluster(); cl != nil {
 		answer.UnlockKey = identity.UnlockKey(cl.UnlockKeys).Text()
 	}
-	httpapi.WriteJSON(w, http.StatusOK, answer)
-	return nil
+	return reply(w, http.StatusOK, answer)
 }
 
 func (s *Server) updateSwarm(c Control, w http.ResponseWriter, r *http.Request) error {

@@ -31,8 +31,7 @@ func listConfigs(c Control, w http.ResponseWriter, r *http.Request) error {
 			out = append(out, objects.ClientConfig(o))
 		}
 	}
-	httpapi.WriteJSON(w, http.StatusOK, out)
-	return nil
+	return reply(w, http.StatusOK, out)
 }
 
 func inspectConfig(c Control, w http.ResponseWriter, r *http.Request) error {
@@ -40,8 +39,7 @@ func inspectConfig(c Control, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	httpapi.WriteJSON(w, http.StatusOK, objects.ClientConfig(o))
-	return nil
+	return reply(w, http.StatusOK, objects.ClientConfig(o))
 }
 
 func createConfig(c Control, w http.ResponseWriter, r *http.Request) error {

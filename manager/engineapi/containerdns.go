@@ -11,13 +11,22 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/miniswarm/miniswarm/internal/resolvconf"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
-// mountResolvConf gives a new container a resolv.conf with the node's name server, if the engine's resolver would not
+// resolvConfs are the resolv.conf files that the server writes for containers.
+type resolvConfs struct {
+	dir    string // empty if containers always get the engine's
+	engine *localengine.Engine
+	mu     sync.Mutex // held while a file is written
+}
+
+// mount gives a new container a resolv.conf with the node's name server, if the engine's resolver would not
 // forward its questions. Containers with the same settings share a file.
-func (s *Server) mountResolvConf(ctx context.Context, c *containerRequest, attached []*Attachment) error {
+func (rc *resolvConfs) mount(ctx context.Context, c *containerRequest, attached []*Attachment) error {
 	var binds, options, search []string
 	var mounts []struct{ Target string }
 	if errors.Join(c.host.read("Binds", &binds), c.host.read("Mounts", &mounts),
@@ -35,14 +44,14 @@ func (s *Server) mountResolvConf(ctx context.Context, c *containerRequest, attac
 	}
 	server := attached[0].Resolver
 	// Only the engine's resolver knows the names on the engine's own networks.
-	if s.cfg.ResolvConfDir == "" || len(attached) < len(c.networks()) || slices.Contains(targets, resolvconf.Path) ||
-		!slices.Equal(c.dns, []string{server.String()}) || !s.hidesNames(ctx, attached) {
+	if rc.dir == "" || len(attached) < len(c.networks()) || slices.Contains(targets, resolvconf.Path) ||
+		!slices.Equal(c.dns, []string{server.String()}) || !rc.hidesNames(ctx, attached) {
 		return nil
 	}
 	text := resolvconf.Text(server, options, search)
-	file, err := filepath.Abs(filepath.Join(s.cfg.ResolvConfDir, fmt.Sprintf("%.8x.conf", sha256.Sum256(text))))
+	file, err := filepath.Abs(filepath.Join(rc.dir, fmt.Sprintf("%.8x.conf", sha256.Sum256(text))))
 	if err == nil {
-		err = s.writeResolvConf(file, text)
+		err = rc.write(file, text)
 	}
 	if err != nil {
 		return fmt.Errorf("the container was not created: cannot write its resolv.conf: %w", err)
@@ -51,10 +60,10 @@ func (s *Server) mountResolvConf(ctx context.Context, c *containerRequest, attac
 	return nil
 }
 
-// writeResolvConf leaves a correct file alone, because other containers may be reading it.
-func (s *Server) writeResolvConf(file string, text []byte) error {
-	s.resolvConfMu.Lock()
-	defer s.resolvConfMu.Unlock()
+// write leaves a correct file alone, because other containers may be reading it.
+func (rc *resolvConfs) write(file string, text []byte) error {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
 	if have, _ := os.ReadFile(file); slices.Equal(have, text) {
 		return nil
 	}
@@ -68,13 +77,13 @@ func (s *Server) writeResolvConf(file string, text []byte) error {
 }
 
 // hidesNames reports whether the engine forwards no DNS question of a container with these networks.
-func (s *Server) hidesNames(ctx context.Context, attached []*Attachment) bool {
+func (rc *resolvConfs) hidesNames(ctx context.Context, attached []*Attachment) bool {
 	for _, at := range attached {
 		var n struct{ Internal bool }
-		if s.engine.Get(ctx, "/networks/"+url.PathEscape(at.Network), nil, &n) != nil || !n.Internal {
+		if rc.engine.Get(ctx, "/networks/"+url.PathEscape(at.Network), nil, &n) != nil || !n.Internal {
 			return false
 		}
 	}
 	var engine struct{ Version string }
-	return s.engine.Get(ctx, "/version", nil, &engine) == nil && resolvconf.HidesInternalNames(engine.Version)
+	return rc.engine.Get(ctx, "/version", nil, &engine) == nil && resolvconf.HidesInternalNames(engine.Version)
 }

@@ -28,7 +28,7 @@ func TestContainersOnInternalNetworksAskTheNodesNameServer(t *testing.T) {
 		{"25.0.17", true, `"NetworkMode":"bridge","Binds":[`, ""},
 	} {
 		w := newWorld(t)
-		w.api.cfg.ResolvConfDir = t.TempDir()
+		w.api.resolvConfs.dir = t.TempDir()
 		w.api.engine.Client = directClient(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/networks/front" {
 				w.WriteHeader(http.StatusNotFound)

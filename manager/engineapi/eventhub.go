@@ -70,10 +70,10 @@ func (h *eventHub) subscribe() (past []events.Message, next <-chan events.Messag
 func (s *Server) Run(ctx context.Context) error {
 	var indexing sync.WaitGroup
 	defer indexing.Wait()
-	indexing.Go(func() { s.keepExplainIndex(ctx) })
+	indexing.Go(func() { s.explainIndex.keep(ctx, s.cfg.Local) })
 	for {
 		if c, err := s.cfg.Local.Control(); err == nil {
-			s.publishChanges(ctx, c)
+			s.events.publishChanges(ctx, c)
 		}
 		select {
 		case <-ctx.Done():
@@ -84,7 +84,7 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 // publishChanges publishes the changes of the cluster until the watch ends.
-func (s *Server) publishChanges(ctx context.Context, c Control) {
+func (h *eventHub) publishChanges(ctx context.Context, c Control) {
 	_, changes, stop := c.Watch()
 	defer stop()
 	for {
@@ -97,7 +97,7 @@ func (s *Server) publishChanges(ctx context.Context, c Control) {
 			}
 			for i := range batch {
 				if m, ok := eventMessage(&batch[i], time.Now()); ok {
-					s.events.publish(m)
+					h.publish(m)
 				}
 			}
 		}

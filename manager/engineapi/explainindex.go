@@ -2,6 +2,7 @@ package engineapi
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -15,16 +16,19 @@ const (
 	indexPause = 5 * time.Second
 )
 
-// keepExplainIndex keeps an index for explanations while this manager leads a large cluster, until ctx ends.
-func (s *Server) keepExplainIndex(ctx context.Context) {
+// explainIndex speeds up explanations. It is nil unless this manager leads a large cluster.
+type explainIndex struct{ atomic.Pointer[explain.Index] }
+
+// keep keeps the index while this manager leads a large cluster, until ctx ends.
+func (x *explainIndex) keep(ctx context.Context, local Local) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(indexPause):
 		}
-		if c, err := s.cfg.Local.Control(); err == nil && needsIndex(c) {
-			s.followForIndex(ctx, c)
+		if c, err := local.Control(); err == nil && needsIndex(c) {
+			x.follow(ctx, c)
 		}
 	}
 }
@@ -38,12 +42,12 @@ func needsIndex(c Control) bool {
 	return self
 }
 
-func (s *Server) followForIndex(ctx context.Context, c Control) {
+func (x *explainIndex) follow(ctx context.Context, c Control) {
 	start, changes, stop := c.Watch()
 	defer stop()
 	index := explain.NewIndex(start)
-	s.explainIndex.Store(index)
-	defer s.explainIndex.Store(nil)
+	x.Store(index)
+	defer x.Store(nil)
 	tick := time.NewTicker(indexPause)
 	defer tick.Stop()
 	for goOn := true; goOn; {

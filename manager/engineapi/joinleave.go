@@ -28,8 +28,7 @@ func (s *Server) initSwarm(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return httpapi.OwnTimeout(err)
 	}
-	httpapi.WriteJSON(w, http.StatusOK, id)
-	return nil
+	return reply(w, http.StatusOK, id)
 }
 
 // inCluster reports whether this node is part of a cluster. Docker refuses init and join on such a node before it

@@ -52,15 +52,21 @@ var (
 	errLeaderLost = errors.New("there is no leader any more")
 )
 
+// forwarder brings requests to the leader.
+type forwarder struct {
+	local  Local
+	logger *slog.Logger
+}
+
 // onLeader returns a handler that runs an endpoint on the leader: here, or by forwarding the request.
-func (s *Server) onLeader(e endpoint) http.Handler { return s.leaderHandler(e, managerTimeout) }
+func (f *forwarder) onLeader(e endpoint) http.Handler { return f.leaderHandler(e, managerTimeout) }
 
 // onLeaderWithoutLimit is onLeader for endpoints without a time limit, such as streams.
-func (s *Server) onLeaderWithoutLimit(e endpoint) http.Handler { return s.leaderHandler(e, 0) }
+func (f *forwarder) onLeaderWithoutLimit(e endpoint) http.Handler { return f.leaderHandler(e, 0) }
 
-func (s *Server) leaderHandler(e endpoint, limit time.Duration) http.Handler {
+func (f *forwarder) leaderHandler(e endpoint, limit time.Duration) http.Handler {
 	return handler(func(w http.ResponseWriter, r *http.Request) error {
-		c, err := s.control(r)
+		c, err := f.control(r)
 		if err != nil {
 			return err
 		}
@@ -80,7 +86,7 @@ func (s *Server) leaderHandler(e endpoint, limit time.Duration) http.Handler {
 		defer cancel()
 		for {
 			r.Body = io.NopCloser(bytes.NewReader(body))
-			err := s.tryOnLeader(election, c, e, w, r)
+			err := f.tryOnLeader(election, c, e, w, r)
 			if !mayRetry(err) {
 				return err
 			}
@@ -92,7 +98,7 @@ func (s *Server) leaderHandler(e endpoint, limit time.Duration) http.Handler {
 				return errNoLeader
 			case <-time.After(leaderPoll):
 			}
-			if c, err = s.control(r); err != nil { // a former manager does not hear of new leaders
+			if c, err = f.control(r); err != nil { // a former manager does not hear of new leaders
 				return err
 			}
 		}
@@ -101,8 +107,8 @@ func (s *Server) leaderHandler(e endpoint, limit time.Duration) http.Handler {
 
 // control returns Local.Control for a request. If this machine is not a manager, a forwarded request is misdirected:
 // the manager that sent it looks for the leader again.
-func (s *Server) control(r *http.Request) (Control, error) {
-	c, err := s.cfg.Local.Control()
+func (f *forwarder) control(r *http.Request) (Control, error) {
+	c, err := f.local.Control()
 	if err != nil && r.Header.Get(headerForwarded) != "" {
 		return nil, errMisdirected
 	}
@@ -111,17 +117,17 @@ func (s *Server) control(r *http.Request) (Control, error) {
 
 // tryOnLeader runs the endpoint here or at the leader. After an error for which mayRetry is true, nothing has been
 // changed or answered.
-func (s *Server) tryOnLeader(
+func (f *forwarder) tryOnLeader(
 	election context.Context, c Control, e endpoint, w http.ResponseWriter, r *http.Request,
 ) error {
-	self, id, addr, err := s.awaitLeader(election, c, r)
+	self, id, addr, err := f.awaitLeader(election, c, r)
 	switch {
 	case err != nil:
 		return err
 	case self:
 		return e(leaderControl{c}, w, r)
 	}
-	return s.forward(c, id, addr, w, r)
+	return f.forward(c, id, addr, w, r)
 }
 
 // leaderControl is the Control of a leader, which may lose the other managers during a request.
@@ -151,7 +157,7 @@ func mayRetry(err error) bool {
 
 // awaitLeader waits through an election, so that clients notice a change of leader only as a short delay. It returns an
 // error if this manager is demoted in the meantime.
-func (s *Server) awaitLeader(
+func (f *forwarder) awaitLeader(
 	election context.Context, c Control, r *http.Request,
 ) (self bool, id, addr string, err error) {
 	for {
@@ -166,7 +172,7 @@ func (s *Server) awaitLeader(
 			return false, "", "", errNoLeader
 		case <-time.After(leaderPoll):
 		}
-		if c, err = s.control(r); err != nil {
+		if c, err = f.control(r); err != nil {
 			return false, "", "", err
 		}
 	}
@@ -174,7 +180,7 @@ func (s *Server) awaitLeader(
 
 // forward sends a request to the leader and passes the answer on. A leader that is cut off may never answer: forward
 // cancels the request when another manager leads.
-func (s *Server) forward(c Control, id, addr string, w http.ResponseWriter, r *http.Request) error {
+func (f *forwarder) forward(c Control, id, addr string, w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	var watcher sync.WaitGroup
 	watcher.Go(func() { watchLeader(ctx, c, id, cancel) })
@@ -185,11 +191,11 @@ func (s *Server) forward(c Control, id, addr string, w http.ResponseWriter, r *h
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.SetURL(&url.URL{Scheme: "https", Host: addr, Path: protocol.PathEngine})
 			p.Out.URL.RawQuery = p.In.URL.RawQuery
-			p.Out.Header.Set(headerForwarded, s.cfg.Local.Info().NodeID)
+			p.Out.Header.Set(headerForwarded, f.local.Info().NodeID)
 		},
 		Transport:     c.Forward(id),
 		FlushInterval: -1,
-		ErrorLog:      slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
+		ErrorLog:      slog.NewLogLogger(f.logger.Handler(), slog.LevelDebug),
 		ModifyResponse: func(resp *http.Response) error {
 			if resp.StatusCode == http.StatusMisdirectedRequest {
 				return errMisdirected
@@ -199,7 +205,7 @@ func (s *Server) forward(c Control, id, addr string, w http.ResponseWriter, r *h
 		},
 		ErrorHandler: func(w http.ResponseWriter, out *http.Request, err error) {
 			httpapi.CloseAfterAnswer(w.Header(), out)
-			failed = s.forwardError(ctx, r, addr, err)
+			failed = f.forwardError(ctx, r, addr, err)
 		},
 	}
 	proxy.ServeHTTP(w, apiversion.Restore(r).WithContext(ctx))
@@ -232,7 +238,7 @@ func watchLeader(ctx context.Context, c Control, id string, cancel context.Cance
 
 // forwardError returns the error for a request that the leader did not answer. The request is retried if it only reads,
 // or has certainly not reached the leader.
-func (s *Server) forwardError(ctx context.Context, r *http.Request, addr string, err error) error {
+func (f *forwarder) forwardError(ctx context.Context, r *http.Request, addr string, err error) error {
 	const check = "check whether the request was carried out before you try again"
 	var op *net.OpError
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
@@ -242,7 +248,7 @@ func (s *Server) forwardError(ctx context.Context, r *http.Request, addr string,
 	case r.Context().Err() != nil:
 		return r.Context().Err()
 	case reads, errors.As(err, &op) && op.Op == "dial":
-		s.cfg.Logger.Debug("leader did not answer", "addr", addr, "err", err)
+		f.logger.Debug("leader did not answer", "addr", addr, "err", err)
 		return errMisdirected
 	case errors.Is(context.Cause(ctx), errLeaderLost):
 		return httpapi.Errorf(http.StatusServiceUnavailable,

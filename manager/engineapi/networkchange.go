@@ -63,7 +63,7 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 		if s.engine.HasNetwork(r.Context(), req.Name) {
 			return specs.NetworkExists(req.Name)
 		}
-		s.onLeader(createNetwork).ServeHTTP(w, withBody(r, body))
+		s.forwarder.onLeader(createNetwork).ServeHTTP(w, withBody(r, body))
 		return nil
 	}
 	if snap := s.snapshot(r.Context()); snap != nil && snap.NetworkNamed(req.Name) != nil {
@@ -104,15 +104,14 @@ func createNetwork(c Control, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	httpapi.WriteJSON(w, http.StatusCreated, network.CreateResponse{ID: id})
-	return nil
+	return reply(w, http.StatusCreated, network.CreateResponse{ID: id})
 }
 
 // removeAnyNetwork removes the network of the cluster that the request names or, if there is none, of the engine.
 func (s *Server) removeAnyNetwork(w http.ResponseWriter, r *http.Request) error {
 	ref := r.PathValue("id")
 	if snap := s.snapshot(r.Context()); snap != nil && len(snap.Matches(cluster.KindNetwork, ref)) > 0 {
-		s.onLeader(removeNetwork).ServeHTTP(w, r)
+		s.forwarder.onLeader(removeNetwork).ServeHTTP(w, r)
 		return nil
 	}
 	var n network.Inspect
@@ -252,8 +251,7 @@ func (s *Server) pruneNetworks(w http.ResponseWriter, r *http.Request) error {
 			report.NetworksDeleted = append(report.NetworksDeleted, n.Name)
 		}
 	}
-	httpapi.WriteJSON(w, http.StatusOK, report)
-	return nil
+	return reply(w, http.StatusOK, report)
 }
 
 // readUntil reads the until filter of a prune.

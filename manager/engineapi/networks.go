@@ -129,8 +129,7 @@ func (s *Server) listNetworks(w http.ResponseWriter, r *http.Request) error {
 			out = append(out, raw)
 		}
 	}
-	httpapi.WriteJSON(w, http.StatusOK, out)
-	return nil
+	return reply(w, http.StatusOK, out)
 }
 
 // clusterNetworks returns the networks of the cluster, and the ids of those that are in use. A worker knows only the
@@ -225,8 +224,7 @@ func (s *Server) inspectNetwork(w http.ResponseWriter, r *http.Request) error {
 		case err != nil:
 			return err
 		case n != nil:
-			httpapi.WriteJSON(w, http.StatusOK, n)
-			return nil
+			return reply(w, http.StatusOK, n)
 		}
 	}
 	if scope == specs.ScopeSwarm {

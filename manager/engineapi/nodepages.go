@@ -34,8 +34,8 @@ func (s *Server) addNodePages() {
 		http.StripPrefix("/miniswarm", s.cfg.About).ServeHTTP(w, r)
 		return nil
 	}
-	s.handleBoth("GET /miniswarm/doctor/cluster", s.onLeaderWithoutLimit(clusterDoctor))
-	s.swarm.Handle("GET /miniswarm/nodes/{id}/{page}", s.onLeaderWithoutLimit(s.remotePage))
+	s.handleBoth("GET /miniswarm/doctor/cluster", s.forwarder.onLeaderWithoutLimit(clusterDoctor))
+	s.swarm.Handle("GET /miniswarm/nodes/{id}/{page}", s.forwarder.onLeaderWithoutLimit(s.remotePage))
 	s.socket.Handle("GET /miniswarm/nodes/{id}/{page}", handler(s.nodePage))
 }
 
@@ -43,7 +43,7 @@ func (s *Server) addNodePages() {
 func (s *Server) nodePage(w http.ResponseWriter, r *http.Request) error {
 	page := r.PathValue("page")
 	if id := s.cfg.Local.Info().NodeID; id == "" || id != r.PathValue("id") || !nodePages[page] {
-		s.onLeaderWithoutLimit(s.remotePage).ServeHTTP(w, r)
+		s.forwarder.onLeaderWithoutLimit(s.remotePage).ServeHTTP(w, r)
 		return nil
 	}
 	http.StripPrefix("/miniswarm/nodes/"+r.PathValue("id"), s.cfg.About).ServeHTTP(w, r)

@@ -71,8 +71,7 @@ func listNodes(c Control, w http.ResponseWriter, r *http.Request) error {
 			out = append(out, clientNode(c, n))
 		}
 	}
-	httpapi.WriteJSON(w, http.StatusOK, out)
-	return nil
+	return reply(w, http.StatusOK, out)
 }
 
 // listResources answers with what is reserved and free on each node.
@@ -81,8 +80,7 @@ func listResources(c Control, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	httpapi.WriteJSON(w, http.StatusOK, scheduler.Usage(snap))
-	return nil
+	return reply(w, http.StatusOK, scheduler.Usage(snap))
 }
 
 func matchesNode(args filters.Args, n *cluster.Node) bool {
@@ -99,8 +97,7 @@ func inspectNode(c Control, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	httpapi.WriteJSON(w, http.StatusOK, clientNode(c, n))
-	return nil
+	return reply(w, http.StatusOK, clientNode(c, n))
 }
 
 func updateNode(c Control, w http.ResponseWriter, r *http.Request) error {

@@ -32,15 +32,13 @@ func (s *Server) rebalance(c Control, w http.ResponseWriter, r *http.Request) er
 	if err != nil {
 		return err
 	}
-	done, err := s.startDryRun(r.Context()) // a second request must see the marks of the first
-	if err != nil {
-		return err
-	}
-	defer done()
-	snap, err := c.Read(r.Context())
-	if err != nil {
-		return err
-	}
+	// A second request must see the marks of the first.
+	return s.simulations.run(r.Context(), c, func(snap *cluster.Snapshot) error {
+		return startRebalance(c, w, r, snap, dry)
+	})
+}
+
+func startRebalance(c Control, w http.ResponseWriter, r *http.Request, snap *cluster.Snapshot, dry bool) error {
 	var services []*cluster.Service
 	for _, ref := range r.URL.Query()["service"] {
 		svc, err := objects.Find[*cluster.Service](snap, cluster.KindService, ref)
@@ -69,8 +67,7 @@ func (s *Server) rebalance(c Control, w http.ResponseWriter, r *http.Request) er
 	for _, skipped := range plan.Skipped {
 		answer.Skipped = append(answer.Skipped, skippedService{skipped.Service.Spec.Name, skipped.Reason})
 	}
-	httpapi.WriteJSON(w, http.StatusOK, answer)
-	return nil
+	return reply(w, http.StatusOK, answer)
 }
 
 // markMoves returns the transaction that marks those of the tasks that still run.

@@ -52,7 +52,7 @@ func (s *Server) addRoutes() {
 
 		"GET /miniswarm/services/{id}/warnings": serviceWarnings(s.nodeProxy),
 	} {
-		s.handleBoth(pattern, s.onLeader(e))
+		s.handleBoth(pattern, s.forwarder.onLeader(e))
 	}
 	s.handleBoth("GET /services/{id}/logs", handler(s.serviceLogs))
 	s.handleBoth("GET /tasks/{id}/logs", handler(s.taskLogs))
@@ -60,12 +60,12 @@ func (s *Server) addRoutes() {
 	s.handleBoth("GET /miniswarm/services/{id}/logs", handler(s.serviceLogs))
 	s.handleBoth("GET /miniswarm/tasks/{id}/logs", handler(s.taskLogs))
 	s.handleBoth("/miniswarm/tasks/{id}/engine/{rest...}", handler(s.taskEngine))
-	s.swarm.Handle("GET /miniswarm/tasks/{id}/log", s.onLeaderWithoutLimit(relayTaskLog))
+	s.swarm.Handle("GET /miniswarm/tasks/{id}/log", s.forwarder.onLeaderWithoutLimit(relayTaskLog))
 	s.addNodePages()
-	s.handleBoth("GET /miniswarm/record", s.onLeaderWithoutLimit(streamFrames))
+	s.handleBoth("GET /miniswarm/record", s.forwarder.onLeaderWithoutLimit(streamFrames))
 	// The socket's handlers for networks decide whether a network is the cluster's, and then send the request here.
-	s.swarm.Handle("POST /networks/create", s.onLeader(createNetwork))
-	s.swarm.Handle("DELETE /networks/{id}", s.onLeader(removeNetwork))
+	s.swarm.Handle("POST /networks/create", s.forwarder.onLeader(createNetwork))
+	s.swarm.Handle("DELETE /networks/{id}", s.forwarder.onLeader(removeNetwork))
 	for pattern, h := range map[string]handler{
 		"GET /_ping":   s.ping,
 		"GET /info":    s.info,

@@ -49,8 +49,7 @@ func createSecretOrConfig(c Control, w http.ResponseWriter, r *http.Request, o c
 	if err != nil {
 		return err
 	}
-	httpapi.WriteJSON(w, http.StatusCreated, map[string]string{"ID": o.ObjectID()})
-	return nil
+	return reply(w, http.StatusCreated, map[string]string{"ID": o.ObjectID()})
 }
 
 // updateLabels updates a secret or config. Only labels can change: change returns the object with the new labels, or an

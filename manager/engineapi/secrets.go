@@ -32,8 +32,7 @@ func listSecrets(c Control, w http.ResponseWriter, r *http.Request) error {
 			out = append(out, objects.ClientSecret(o))
 		}
 	}
-	httpapi.WriteJSON(w, http.StatusOK, out)
-	return nil
+	return reply(w, http.StatusOK, out)
 }
 
 func inspectSecret(c Control, w http.ResponseWriter, r *http.Request) error {
@@ -41,8 +40,7 @@ func inspectSecret(c Control, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	httpapi.WriteJSON(w, http.StatusOK, objects.ClientSecret(o))
-	return nil
+	return reply(w, http.StatusOK, objects.ClientSecret(o))
 }
 
 func createSecret(c Control, w http.ResponseWriter, r *http.Request) error {

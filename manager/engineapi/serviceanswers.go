@@ -44,8 +44,7 @@ func (s *Server) completeServiceAnswers(next http.Handler) handler {
 		var warnings []string
 		_ = fields.read("Warnings", &warnings)
 		fields.set("Warnings", append(warnings, more...))
-		httpapi.WriteJSON(w, answer.Status, fields)
-		return nil
+		return reply(w, answer.Status, fields)
 	}
 }
 

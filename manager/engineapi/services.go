@@ -43,8 +43,7 @@ func listServices(c Control, w http.ResponseWriter, r *http.Request) error {
 		}
 		out = append(out, shown)
 	}
-	httpapi.WriteJSON(w, http.StatusOK, out)
-	return nil
+	return reply(w, http.StatusOK, out)
 }
 
 func matchesService(args filters.Args, svc *cluster.Service) bool {
@@ -94,8 +93,7 @@ func inspectService(c Control, w http.ResponseWriter, r *http.Request) error {
 	if defaults {
 		shown.Spec = specs.WithDefaults(shown.Spec)
 	}
-	httpapi.WriteJSON(w, http.StatusOK, shown)
-	return nil
+	return reply(w, http.StatusOK, shown)
 }
 
 func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request) error {
@@ -140,8 +138,7 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 	if err != nil {
 		return s.explainUnknownNetwork(r.Context(), err)
 	}
-	httpapi.WriteJSON(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: id, Warnings: warnings})
-	return nil
+	return reply(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: id, Warnings: warnings})
 }
 
 // specGuards make a transaction fail if the objects that a specification was checked against have changed: services,
@@ -229,8 +226,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	if err != nil {
 		return s.explainUnknownNetwork(r.Context(), err)
 	}
-	httpapi.WriteJSON(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: append(warnings, widened...)})
-	return nil
+	return reply(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: append(warnings, widened...)})
 }
 
 func removeService(c Control, w http.ResponseWriter, r *http.Request) error {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -67,8 +66,7 @@ func serviceWarnings(proxy func(c Control, nodeID, operation string) *httputil.R
 			slices.Sort(nodes[m])
 			warnings = append(warnings, serviceWarning{Nodes: nodes[m], Message: m})
 		}
-		httpapi.WriteJSON(w, http.StatusOK, map[string]any{"Warnings": warnings})
-		return nil
+		return reply(w, http.StatusOK, map[string]any{"Warnings": warnings})
 	}
 }
 

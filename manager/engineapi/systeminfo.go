@@ -14,7 +14,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/versions"
 
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -78,15 +77,9 @@ func (s *Server) info(w http.ResponseWriter, r *http.Request) error {
 		warnings = append(warnings, warning)
 	}
 	warnings = append(warnings, sw.Warnings...)
-	for key, v := range map[string]any{"Swarm": sw, "Warnings": warnings} {
-		raw, err := json.Marshal(v)
-		if err != nil {
-			return err
-		}
-		answer[key] = raw
-	}
-	httpapi.WriteJSON(w, http.StatusOK, answer)
-	return nil
+	jsonObject(answer).set("Swarm", sw)
+	jsonObject(answer).set("Warnings", warnings)
+	return reply(w, http.StatusOK, answer)
 }
 
 // machineInfo returns the fields of /info that are known without the engine.
@@ -95,18 +88,11 @@ func machineInfo() map[string]json.RawMessage {
 	if err != nil {
 		name = "unknown"
 	}
-	answer := map[string]json.RawMessage{}
-	for key, v := range map[string]any{
-		"Name":         name,
-		"OSType":       runtime.GOOS,
-		"Architecture": runtime.GOARCH,
-		"NCPU":         runtime.NumCPU(),
-	} {
-		raw, err := json.Marshal(v)
-		if err == nil {
-			answer[key] = raw
-		}
-	}
+	answer := jsonObject{}
+	answer.set("Name", name)
+	answer.set("OSType", runtime.GOOS)
+	answer.set("Architecture", runtime.GOARCH)
+	answer.set("NCPU", runtime.NumCPU())
 	return answer
 }
 
@@ -164,11 +150,7 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 			"Os":            runtime.GOOS,
 			"Arch":          runtime.GOARCH,
 		} {
-			raw, err := json.Marshal(v)
-			if err != nil {
-				return err
-			}
-			answer[key] = raw
+			jsonObject(answer).set(key, v)
 		}
 	} else if raw, ok := answer["Components"]; ok {
 		if err := json.Unmarshal(raw, &components); err != nil {
@@ -183,14 +165,9 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	all, err := json.Marshal(append(components, own))
-	if err != nil {
-		return err
-	}
-	answer["Components"] = all
+	jsonObject(answer).set("Components", append(components, own))
 	announceVersions(answer)
-	httpapi.WriteJSON(w, http.StatusOK, answer)
-	return nil
+	return reply(w, http.StatusOK, answer)
 }
 
 // announceVersions replaces the engine's range of API versions in the answer of /version by the range of this API.

@@ -18,18 +18,18 @@ import (
 // stream that the node opens. Other managers forward the request to the leader.
 //
 // The body may be a large file and is not kept. A request with a body is therefore not retried when the leader changes,
-// as [Server.onLeader] would do.
+// as [forwarder.onLeader] would do.
 func (s *Server) taskEngine(w http.ResponseWriter, r *http.Request) error {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
-		s.onLeaderWithoutLimit(s.taskEngineOnLeader).ServeHTTP(w, r)
+		s.forwarder.onLeaderWithoutLimit(s.taskEngineOnLeader).ServeHTTP(w, r)
 		return nil
 	}
-	c, err := s.control(r)
+	c, err := s.forwarder.control(r)
 	if err != nil {
 		return err
 	}
 	election, cancel := context.WithTimeout(r.Context(), electionTimeout)
-	self, id, addr, err := s.awaitLeader(election, c, r)
+	self, id, addr, err := s.forwarder.awaitLeader(election, c, r)
 	cancel()
 	switch {
 	case err != nil:
@@ -37,7 +37,7 @@ func (s *Server) taskEngine(w http.ResponseWriter, r *http.Request) error {
 	case self:
 		return s.taskEngineOnLeader(c, w, r)
 	}
-	if err = s.forward(c, id, addr, w, httpapi.FullDuplex(w, r)); mayRetry(err) {
+	if err = s.forwarder.forward(c, id, addr, w, httpapi.FullDuplex(w, r)); mayRetry(err) {
 		return httpapi.Errorf(http.StatusServiceUnavailable,
 			"the leader changed or is unreachable; try again")
 	}

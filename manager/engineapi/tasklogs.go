@@ -90,7 +90,7 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) err
 		return nil
 	}
 	if self, _, _ := c.Leader(); !self && logs.CountTasks(snap, subject) > maxRemoteLogs {
-		s.onLeaderWithoutLimit(stream).ServeHTTP(w, r)
+		s.forwarder.onLeaderWithoutLimit(stream).ServeHTTP(w, r)
 		return nil
 	}
 	return stream(c, w, r)

@@ -62,8 +62,7 @@ func listTasks(c Control, w http.ResponseWriter, r *http.Request) error {
 			add(t)
 		}
 	}
-	httpapi.WriteJSON(w, http.StatusOK, out)
-	return nil
+	return reply(w, http.StatusOK, out)
 }
 
 func matchesTask(args filters.Args, snap *cluster.Snapshot, t *cluster.Task) bool {
@@ -116,6 +115,5 @@ func inspectTask(c Control, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	httpapi.WriteJSON(w, http.StatusOK, objects.ClientTask(t))
-	return nil
+	return reply(w, http.StatusOK, objects.ClientTask(t))
 }

@@ -1,0 +1,192 @@
+package engineapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
+	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// The bodies of POST /miniswarm/plan.
+type (
+	PlanRequest    = dryrun.Request
+	PlannedObject  = dryrun.Object
+	PlannedService = dryrun.Service
+	PlanAnswer     = dryrun.Answer
+	ServicePlan    = dryrun.ServicePlan
+	PlannedTask    = dryrun.Task
+	FieldChange    = dryrun.FieldChange
+)
+
+// ApplyPlan changes the services of a simulated world, with the defaults and the checks of the API. The world takes
+// over the specs in req.
+func ApplyPlan(w *simulate.World, req *PlanRequest) error { return dryrun.ApplyTo(w, req) }
+
+const (
+	// maxDryRunSteps limits how far a dry run simulates.
+	maxDryRunSteps = 10_000
+	// maxDryRunTasks limits the tasks of the cluster and of the change: a dry run reads them all.
+	maxDryRunTasks = 500_000
+)
+
+// asDryRun replaces the usual answer to a timeout, which warns that the change may have been made.
+func asDryRun(e endpoint) endpoint {
+	return func(c Control, w http.ResponseWriter, r *http.Request) error {
+		err := e(c, w, r)
+		if !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		status, _ := httpapi.StatusOf(err)
+		return httpapi.Errorf(status, "the dry run did not finish in time, and nothing was changed; "+
+			"try a smaller change, or check the managers with 'miniswarm doctor'")
+	}
+}
+
+// dryRun tells what a change of services would do. Nothing is stored.
+func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error {
+	var req dryrun.Request
+	if err := httpapi.ReadJSON(r, &req); err != nil {
+		return err
+	}
+	for i := range req.Services {
+		spec := &req.Services[i].Spec
+		if spec.Name == "" {
+			spec.Name = randomName()
+		}
+		if err := specs.Normalize(spec, apiversion.Of(r)); err != nil {
+			return err
+		}
+	}
+	images, cancel := context.WithTimeout(r.Context(), localengine.RegistryTimeout)
+	defer cancel()
+	for _, svc := range req.Services {
+		if svc.Rollback {
+			continue
+		}
+		var old *cluster.Service
+		if svc.ID != "" {
+			old = serviceBeforeUpdate(c, svc.ID)
+		}
+		if err := s.checkNewImage(images, c, old, svc.Spec, svc.RegistryAuth); err != nil {
+			return err
+		}
+	}
+	return s.simulations.run(r.Context(), c, func(snap *cluster.Snapshot) error {
+		sim, err := newDryRun(snap, req.MaxTasks(snap.Len(cluster.KindNode)))
+		if err != nil {
+			return err
+		}
+		if err := sim.Apply(&req); err != nil {
+			return s.explainUnknownNetwork(r.Context(), err)
+		}
+		return answerDryRun(w, r, sim.Run)
+	})
+}
+
+// newDryRun copies the state for a change that adds at most newTasks tasks.
+func newDryRun(snap *cluster.Snapshot, newTasks uint64) (*dryrun.Simulation, error) {
+	if tasks := uint64(snap.Len(cluster.KindTask)) + newTasks; tasks > maxDryRunTasks {
+		return nil, httpapi.Errorf(http.StatusServiceUnavailable,
+			"a dry run is limited to %d tasks in the whole cluster; this one would have %d",
+			maxDryRunTasks, tasks)
+	}
+	return dryrun.New(snap, time.Now()), nil
+}
+
+// answerDryRun simulates for as long as the request lasts, and answers with the result.
+func answerDryRun[T any](w http.ResponseWriter, r *http.Request, run func(goOn func() bool) T) error {
+	steps := 0
+	answer := run(func() bool {
+		steps++
+		return steps <= maxDryRunSteps && r.Context().Err() == nil
+	})
+	if err := r.Context().Err(); err != nil {
+		return fmt.Errorf("dry run interrupted after %s: %w; nothing was changed", plural.Count(steps, "step"), err)
+	}
+	return reply(w, http.StatusOK, answer)
+}
+
+// simulationLimiter lets one simulation run at a time: each needs a copy of the whole state.
+type simulationLimiter chan struct{}
+
+// run waits until no other simulation runs, and calls simulate with the state as it is then.
+func (l simulationLimiter) run(ctx context.Context, c Control, simulate func(*cluster.Snapshot) error) error {
+	select {
+	case l <- struct{}{}: // even if ctx has ended
+	default:
+		select {
+		case l <- struct{}{}:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	defer func() { <-l }()
+	snap, err := c.Read(ctx)
+	if err != nil {
+		return err
+	}
+	return simulate(snap)
+}
+
+// plannedNode is an element of the body of POST /miniswarm/plan/nodes. Without a spec, the node is removed.
+type plannedNode struct {
+	ID    string
+	Spec  *swarm.NodeSpec
+	Force bool
+}
+
+// dryRunNodes tells what a change of nodes would do. Nothing is stored.
+func (s *Server) dryRunNodes(c Control, w http.ResponseWriter, r *http.Request) error {
+	var req struct{ Nodes []plannedNode }
+	if err := httpapi.ReadJSON(r, &req); err != nil {
+		return err
+	}
+	return s.simulations.run(r.Context(), c, func(snap *cluster.Snapshot) error {
+		sim, err := newDryRun(snap, 0)
+		if err != nil {
+			return err
+		}
+		for _, p := range req.Nodes {
+			if err := p.apply(r.Context(), c, sim.World); err != nil {
+				return err
+			}
+		}
+		return answerDryRun(w, r, sim.RunNodes)
+	})
+}
+
+// apply makes the change in a world, and refuses what the real request would refuse.
+func (p plannedNode) apply(ctx context.Context, c Control, w *simulate.World) error {
+	n, err := objects.Find[*cluster.Node](w.Snapshot(), cluster.KindNode, p.ID)
+	if err != nil {
+		return err
+	}
+	if p.Spec == nil {
+		if err := checkRemoval(c, n, p.Force); err != nil {
+			return err
+		}
+		return w.Commit(simulate.NodeRemoval(w.Snapshot(), n, w.Now())...)
+	}
+	if err := validateNode(*p.Spec); err != nil {
+		return err
+	}
+	if p.Spec.Role == swarm.NodeRoleWorker && n.Spec.Role == swarm.NodeRoleManager {
+		if err := retryQuorumErrors(ctx, func() error { return checkDemotion(ctx, c, w.Snapshot(), n) }); err != nil {
+			return err
+		}
+	}
+	return w.UpdateNodes(func(spec *swarm.NodeSpec) { *spec = *p.Spec }, n)
+}
