@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -31,7 +32,7 @@ const (
 // checkBindSources returns the sources of bind mounts that are missing on nodes that may run their services.
 func (s *Server) checkBindSources(
 	ctx context.Context, c Control, snap *cluster.Snapshot, services []swarm.ServiceSpec,
-) (problems []objectProblem) {
+) (problems []api.Problem) {
 	missing := make(map[*cluster.Node]map[string]bool) // by path
 	nodes := make([][]*cluster.Node, len(services))
 	for i, spec := range services {
@@ -75,7 +76,7 @@ func (s *Server) checkBindSources(
 	return problems
 }
 
-func missingSource(service string, m mount.Mount, lacking []string, nodes int) objectProblem {
+func missingSource(service string, m mount.Mount, lacking []string, nodes int) api.Problem {
 	const maxNames = 5
 	slices.Sort(lacking)
 	names := strings.Join(lacking[:min(len(lacking), maxNames)], ", ")
@@ -86,7 +87,7 @@ func missingSource(service string, m mount.Mount, lacking []string, nodes int) o
 	if len(lacking) < nodes {
 		text = "is missing on " + names + ", so tasks fail there; create it there, avoid those nodes with a constraint"
 	}
-	return objectProblem{
+	return api.Problem{
 		Kind: "service", Name: service, Warning: len(lacking) < nodes,
 		Message: fmt.Sprintf("bind mount %q: the source %s %s, or use a named volume or a config",
 			m.Target, m.Source, text),

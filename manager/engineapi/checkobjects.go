@@ -12,31 +12,14 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
-// checkRequest is the body of POST /miniswarm/check: the objects of a stack that is about to be deployed.
-type checkRequest struct {
-	Networks []network.CreateRequest
-	Secrets  []swarm.SecretSpec
-	Configs  []swarm.ConfigSpec
-	// Services are in the order of deployment. They name their secrets and configs, which need not exist yet.
-	Services []swarm.ServiceSpec
-	// Remove has the services that are removed first.
-	Remove []string
-}
-
-// objectProblem says why an object would be refused, or could not run.
-type objectProblem struct {
-	Kind, Name, Message string
-	// Warning is set if the deployment may succeed all the same.
-	Warning bool `json:",omitempty"`
-}
-
 // checkObjects answers with the problems of all objects of a deployment. It stores nothing.
 func (s *Server) checkObjects(c Control, w http.ResponseWriter, r *http.Request) error {
-	var req checkRequest
+	var req api.CheckRequest
 	if err := httpapi.ReadJSON(r, &req); err != nil {
 		return err
 	}
@@ -44,7 +27,7 @@ func (s *Server) checkObjects(c Control, w http.ResponseWriter, r *http.Request)
 	if err != nil {
 		return err
 	}
-	check := objectCheck{snap: snap, problems: []objectProblem{}}
+	check := objectCheck{snap: snap, problems: []api.Problem{}}
 	for _, spec := range req.Secrets {
 		if old := objectNamed[*cluster.Secret](snap, cluster.KindSecret, spec.Name); old != nil {
 			check.add("secret", spec.Name, checkOnlyLabels(old.Spec.Name, spec.Name, old.Spec.Data, spec.Data))
@@ -67,8 +50,8 @@ func (s *Server) checkObjects(c Control, w http.ResponseWriter, r *http.Request)
 		check.problems = append(check.problems, s.checkBindSources(r.Context(), c, snap, valid)...)
 		check.problems = append(check.problems, checkSocketMounts(snap, valid)...)
 	}
-	httpapi.WriteJSON(w, http.StatusOK, map[string]any{
-		"Problems": check.problems, "FeatureLevel": cluster.CurrentFeatureLevel,
+	httpapi.WriteJSON(w, http.StatusOK, api.CheckAnswer{
+		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel,
 	})
 	return nil
 }
@@ -76,18 +59,18 @@ func (s *Server) checkObjects(c Control, w http.ResponseWriter, r *http.Request)
 // objectCheck collects the problems of one request.
 type objectCheck struct {
 	snap     *cluster.Snapshot
-	problems []objectProblem
+	problems []api.Problem
 }
 
 func (c *objectCheck) add(kind, name string, err error) {
 	if err != nil {
-		c.problems = append(c.problems, objectProblem{Kind: kind, Name: name, Message: err.Error()})
+		c.problems = append(c.problems, api.Problem{Kind: kind, Name: name, Message: err.Error()})
 	}
 }
 
 // apply makes the changes in a copy of the cluster, so that it also finds objects that conflict with each other. It
 // returns the services that are accepted.
-func (c *objectCheck) apply(r *http.Request, req *checkRequest) (valid []swarm.ServiceSpec, err error) {
+func (c *objectCheck) apply(r *http.Request, req *api.CheckRequest) (valid []swarm.ServiceSpec, err error) {
 	sim := dryrun.New(c.snap, time.Now())
 	if err := sim.Apply(&dryrun.Request{Remove: req.Remove}); err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 func TestCheckOfBindSources(t *testing.T) {
@@ -52,8 +53,8 @@ func TestCheckOfBindSources(t *testing.T) {
 		{"/srv/new", "==vm1", "exists on no node", true},
 	} {
 		services := []swarm.ServiceSpec{binding("setup", "/srv", "==vm1"), binding("web", c.source, c.host)}
-		got := must[struct{ Problems []objectProblem }](
-			w, 200, "POST", "/miniswarm/check", checkRequest{Services: services}).Problems
+		got := must[api.CheckAnswer](
+			w, 200, "POST", "/miniswarm/check", api.CheckRequest{Services: services}).Problems
 		if len(got) != min(len(c.says), 1) ||
 			len(got) > 0 && (!strings.Contains(got[0].Message, c.says) || got[0].Warning != c.warning) {
 			t.Errorf("%+v: got %+v", c, got)
@@ -77,8 +78,8 @@ func TestCheckLetsAPortMove(t *testing.T) {
 	old.Endpoint = swarm.Endpoint{Spec: ports, Ports: ports.Ports}
 	w.control.put(t, ingress, old)
 	for want, services := range [][]swarm.ServiceSpec{{serviceSpec("old"), next}, {next}} {
-		got := must[struct{ Problems []objectProblem }](
-			w, 200, "POST", "/miniswarm/check", checkRequest{Services: services}).Problems
+		got := must[api.CheckAnswer](
+			w, 200, "POST", "/miniswarm/check", api.CheckRequest{Services: services}).Problems
 		if len(got) != want {
 			t.Errorf("got %+v, want %d problems", got, want)
 		}
@@ -87,13 +88,13 @@ func TestCheckLetsAPortMove(t *testing.T) {
 
 func TestCheckTakesAStackThatIsLargerThanOtherRequests(t *testing.T) {
 	t.Parallel()
-	var req checkRequest
+	var req api.CheckRequest
 	for _, name := range strings.Fields("a b c d e f g h i not.valid") {
 		spec := serviceSpec(name)
 		spec.Labels = map[string]string{"text": strings.Repeat("x", 450_000)}
 		req.Services = append(req.Services, spec)
 	}
-	got := must[struct{ Problems []objectProblem }](newWorld(t), 200, "POST", "/miniswarm/check", req).Problems
+	got := must[api.CheckAnswer](newWorld(t), 200, "POST", "/miniswarm/check", req).Problems
 	if len(got) != 1 || got[0].Name != "not.valid" {
 		t.Errorf("got %+v", got)
 	}

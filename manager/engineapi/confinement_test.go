@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 func TestNetworkNoneStaysAlone(t *testing.T) {
@@ -116,7 +117,7 @@ func TestOldAPIVersionsKeepWhatConfines(t *testing.T) {
 		t.Errorf("stored %+v with %+v", got.ContainerSpec, got.Resources.Limits)
 	}
 	// By this, "stack deploy" knows that the leader keeps them.
-	answer := must[struct{ FeatureLevel cluster.FeatureLevel }](w, 200, "POST", "/miniswarm/check", checkRequest{})
+	answer := must[struct{ FeatureLevel cluster.FeatureLevel }](w, 200, "POST", "/miniswarm/check", api.CheckRequest{})
 	if answer.FeatureLevel <= cluster.BaseFeatureLevel {
 		t.Errorf("the check names the feature level %d", answer.FeatureLevel)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
@@ -141,16 +142,9 @@ func (l simulationLimiter) run(ctx context.Context, c Control, simulate func(*cl
 	return simulate(snap)
 }
 
-// plannedNode is an element of the body of POST /miniswarm/plan/nodes. Without a spec, the node is removed.
-type plannedNode struct {
-	ID    string
-	Spec  *swarm.NodeSpec
-	Force bool
-}
-
 // dryRunNodes tells what a change of nodes would do. Nothing is stored.
 func (s *Server) dryRunNodes(c Control, w http.ResponseWriter, r *http.Request) error {
-	var req struct{ Nodes []plannedNode }
+	var req api.NodesRequest
 	if err := httpapi.ReadJSON(r, &req); err != nil {
 		return err
 	}
@@ -160,7 +154,7 @@ func (s *Server) dryRunNodes(c Control, w http.ResponseWriter, r *http.Request) 
 			return err
 		}
 		for _, p := range req.Nodes {
-			if err := p.apply(r.Context(), c, sim.World); err != nil {
+			if err := applyToNode(r.Context(), c, sim.World, p); err != nil {
 				return err
 			}
 		}
@@ -168,8 +162,8 @@ func (s *Server) dryRunNodes(c Control, w http.ResponseWriter, r *http.Request) 
 	})
 }
 
-// apply makes the change in a world, and refuses what the real request would refuse.
-func (p plannedNode) apply(ctx context.Context, c Control, w *simulate.World) error {
+// applyToNode makes the change in a world, and refuses what the real request would refuse.
+func applyToNode(ctx context.Context, c Control, w *simulate.World, p api.PlannedNode) error {
 	n, err := objects.Find[*cluster.Node](w.Snapshot(), cluster.KindNode, p.ID)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -49,7 +50,7 @@ func (s *Server) explainService(c Control, w http.ResponseWriter, r *http.Reques
 	}
 	if httpapi.Flag(r, "summary") {
 		text := s.explainIndex.Load().Summary(snap, c.Decisions, svc, limit)
-		httpapi.WriteJSON(w, http.StatusOK, struct{ Text string }{text})
+		httpapi.WriteJSON(w, http.StatusOK, api.Summary{Text: text})
 	} else {
 		httpapi.WriteJSON(w, http.StatusOK, explain.New(snap, c.Decisions, time.Now()).Service(svc, limit, compact))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -28,15 +29,15 @@ func (s *Server) addNodePages() {
 	for _, page := range []string{"/metrics", "/healthz", "/readyz"} {
 		s.socket.Handle("GET "+page, s.cfg.About)
 	}
-	s.socket.Handle("GET /miniswarm/doctor", http.StripPrefix("/miniswarm", s.cfg.About))
-	s.socket.Handle("GET /miniswarm/doctor/network", http.StripPrefix("/miniswarm", s.cfg.About))
+	s.socket.Handle(string(api.Doctor), http.StripPrefix(api.Prefix, s.cfg.About))
+	s.socket.Handle(string(api.DoctorNetwork), http.StripPrefix(api.Prefix, s.cfg.About))
 	clusterDoctor := func(_ Control, w http.ResponseWriter, r *http.Request) error {
-		http.StripPrefix("/miniswarm", s.cfg.About).ServeHTTP(w, r)
+		http.StripPrefix(api.Prefix, s.cfg.About).ServeHTTP(w, r)
 		return nil
 	}
-	s.handleBoth("GET /miniswarm/doctor/cluster", s.forwarder.onLeaderWithoutLimit(clusterDoctor))
-	s.swarm.Handle("GET /miniswarm/nodes/{id}/{page}", s.forwarder.onLeaderWithoutLimit(s.remotePage))
-	s.socket.Handle("GET /miniswarm/nodes/{id}/{page}", handler(s.nodePage))
+	s.handleBoth(api.DoctorCluster, s.forwarder.onLeaderWithoutLimit(clusterDoctor))
+	s.swarm.Handle(string(api.NodePage), s.forwarder.onLeaderWithoutLimit(s.remotePage))
+	s.socket.Handle(string(api.NodePage), handler(s.nodePage))
 }
 
 // nodePage shows a page of any node. For the pages of this node no leader is needed.
@@ -46,7 +47,7 @@ func (s *Server) nodePage(w http.ResponseWriter, r *http.Request) error {
 		s.forwarder.onLeaderWithoutLimit(s.remotePage).ServeHTTP(w, r)
 		return nil
 	}
-	http.StripPrefix("/miniswarm/nodes/"+r.PathValue("id"), s.cfg.About).ServeHTTP(w, r)
+	http.StripPrefix(api.NodePage.Path(r.PathValue("id")), s.cfg.About).ServeHTTP(w, r)
 	return nil
 }
 

@@ -7,21 +7,10 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
-
-// rebalanceAnswer is the answer of POST /miniswarm/rebalance.
-type rebalanceAnswer struct {
-	// Moves includes the moves of an earlier rebalance that are still under way.
-	Moves   []replicaMove
-	Skipped []skippedService
-}
-
-// replicaMove has the names of the replica and of both nodes, and the ids of the service and of the task that stops.
-type replicaMove struct{ Replica, From, To, ServiceID, TaskID string }
-
-type skippedService struct{ Service, Reason string }
 
 // movesPerTxn keeps the transactions of a large rebalance small.
 const movesPerTxn = 500
@@ -56,16 +45,17 @@ func startRebalance(c Control, w http.ResponseWriter, r *http.Request, snap *clu
 			}
 		}
 	}
-	answer := rebalanceAnswer{Moves: []replicaMove{}, Skipped: []skippedService{}}
+	answer := api.RebalanceAnswer{Moves: []api.ReplicaMove{}, Skipped: []api.SkippedService{}}
 	for _, m := range slices.Concat(plan.Underway, plan.Moves) {
-		answer.Moves = append(answer.Moves, replicaMove{
+		answer.Moves = append(answer.Moves, api.ReplicaMove{
 			Replica: m.Task.ServiceAnnotations.Name + "." + m.Task.SlotName(),
 			From:    objects.NodeName(snap, m.Task.NodeID), To: objects.NodeName(snap, m.To),
 			ServiceID: m.Task.ServiceID, TaskID: m.Task.ID,
 		})
 	}
 	for _, skipped := range plan.Skipped {
-		answer.Skipped = append(answer.Skipped, skippedService{skipped.Service.Spec.Name, skipped.Reason})
+		answer.Skipped = append(answer.Skipped,
+			api.SkippedService{Service: skipped.Service.Spec.Name, Reason: skipped.Reason})
 	}
 	return reply(w, http.StatusOK, answer)
 }

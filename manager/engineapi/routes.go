@@ -3,13 +3,14 @@ package engineapi
 import (
 	"net/http"
 
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 // addRoutes adds the endpoints to both muxes. A GET pattern answers HEAD too. The node's socket passes all other
 // requests to the engine.
 func (s *Server) addRoutes() {
-	for pattern, e := range map[string]endpoint{
+	for pattern, e := range map[api.Route]endpoint{
 		"GET /swarm":           inspectSwarm,
 		"POST /swarm/update":   s.updateSwarm,
 		"GET /swarm/unlockkey": unlockKey,
@@ -19,8 +20,8 @@ func (s *Server) addRoutes() {
 		"DELETE /nodes/{id}":      removeNode,
 		"POST /nodes/{id}/update": updateNode,
 
-		"GET /miniswarm/resources":   listResources,
-		"POST /miniswarm/plan/nodes": asDryRun(s.dryRunNodes),
+		api.Resources: listResources,
+		api.PlanNodes: asDryRun(s.dryRunNodes),
 
 		"GET /services":              listServices,
 		"POST /services/create":      s.createService,
@@ -43,30 +44,30 @@ func (s *Server) addRoutes() {
 		"POST /configs/{id}/update": updateConfig,
 		"DELETE /configs/{id}":      removeConfig,
 
-		"GET /miniswarm/tasks/{id}/explain":    explainTask,
-		"GET /miniswarm/services/{id}/explain": s.explainService,
-		"GET /miniswarm/images/check":          s.checkImage,
-		"POST /miniswarm/rebalance":            s.rebalance,
-		"POST /miniswarm/plan":                 asDryRun(s.dryRun),
-		"POST /miniswarm/check":                s.checkObjects,
+		api.ExplainTask:    explainTask,
+		api.ExplainService: s.explainService,
+		api.CheckImage:     s.checkImage,
+		api.Rebalance:      s.rebalance,
+		api.Plan:           asDryRun(s.dryRun),
+		api.Check:          s.checkObjects,
 
-		"GET /miniswarm/services/{id}/warnings": serviceWarnings(s.nodeProxy),
+		api.ServiceWarnings: serviceWarnings(s.nodeProxy),
 	} {
 		s.handleBoth(pattern, s.forwarder.onLeader(e))
 	}
 	s.handleBoth("GET /services/{id}/logs", handler(s.serviceLogs))
 	s.handleBoth("GET /tasks/{id}/logs", handler(s.taskLogs))
-	s.handleBoth("GET /miniswarm/stacks/{id}/logs", handler(s.stackLogs))
-	s.handleBoth("GET /miniswarm/services/{id}/logs", handler(s.serviceLogs))
-	s.handleBoth("GET /miniswarm/tasks/{id}/logs", handler(s.taskLogs))
-	s.handleBoth("/miniswarm/tasks/{id}/engine/{rest...}", handler(s.taskEngine))
-	s.swarm.Handle("GET /miniswarm/tasks/{id}/log", s.forwarder.onLeaderWithoutLimit(relayTaskLog))
+	s.handleBoth(api.StackLogs, handler(s.stackLogs))
+	s.handleBoth(api.ServiceLogs, handler(s.serviceLogs))
+	s.handleBoth(api.TaskLogs, handler(s.taskLogs))
+	s.handleBoth(api.TaskEngine, handler(s.taskEngine))
+	s.swarm.Handle(string(api.RelayLog), s.forwarder.onLeaderWithoutLimit(relayTaskLog))
 	s.addNodePages()
-	s.handleBoth("GET /miniswarm/record", s.forwarder.onLeaderWithoutLimit(streamFrames))
+	s.handleBoth(api.Record, s.forwarder.onLeaderWithoutLimit(streamFrames))
 	// The socket's handlers for networks decide whether a network is the cluster's, and then send the request here.
 	s.swarm.Handle("POST /networks/create", s.forwarder.onLeader(createNetwork))
 	s.swarm.Handle("DELETE /networks/{id}", s.forwarder.onLeader(removeNetwork))
-	for pattern, h := range map[string]handler{
+	for pattern, h := range map[api.Route]handler{
 		"GET /_ping":   s.ping,
 		"GET /info":    s.info,
 		"GET /version": s.version,
@@ -79,11 +80,11 @@ func (s *Server) addRoutes() {
 		"POST /swarm/leave":  s.leaveSwarm,
 		"POST /swarm/unlock": s.unlockSwarm,
 
-		"POST /miniswarm/backup":  s.backupCluster,
-		"POST /miniswarm/recover": s.recoverCluster,
-		"POST /miniswarm/rejoin":  s.rejoinCluster,
+		api.Backup:  s.backupCluster,
+		api.Recover: s.recoverCluster,
+		api.Rejoin:  s.rejoinCluster,
 
-		"POST /miniswarm/recover/trial": s.recoverCluster,
+		api.RecoverTrial: s.recoverCluster,
 
 		"GET /networks":         s.listNetworks,
 		"GET /networks/{id}":    s.inspectNetwork,
@@ -99,17 +100,17 @@ func (s *Server) addRoutes() {
 		"DELETE /containers/{id}":        s.afterDetach(s.engine.Pass),
 		"POST /containers/prune":         s.afterDetach(s.engine.Pass),
 
-		"/miniswarm/": notFoundPage,
+		api.Prefix + "/": notFoundPage,
 	} {
-		s.socket.Handle(pattern, h)
+		s.socket.Handle(string(pattern), h)
 	}
 	s.socket.Handle("/", s.engine)
 	s.swarm.Handle("/", handler(notFoundPage))
 }
 
-func (s *Server) handleBoth(pattern string, h http.Handler) {
-	s.swarm.Handle(pattern, h)
-	s.socket.Handle(pattern, h)
+func (s *Server) handleBoth(pattern api.Route, h http.Handler) {
+	s.swarm.Handle(string(pattern), h)
+	s.socket.Handle(string(pattern), h)
 }
 
 func notFoundPage(http.ResponseWriter, *http.Request) error {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -26,12 +27,6 @@ const (
 	// warningQueries is how many nodes are asked at a time.
 	warningQueries = 32
 )
-
-// serviceWarning is something that is wrong with a running service, and that only its nodes know.
-type serviceWarning struct {
-	Nodes   []string
-	Message string
-}
 
 // serviceWarnings returns the endpoint GET /miniswarm/services/{id}/warnings, which asks the nodes through proxy.
 func serviceWarnings(proxy func(c Control, nodeID, operation string) *httputil.ReverseProxy) endpoint {
@@ -61,12 +56,12 @@ func serviceWarnings(proxy func(c Control, nodeID, operation string) *httputil.R
 			})
 		}
 		_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not answer either
-		warnings := []serviceWarning{}
+		warnings := []api.ServiceWarning{}
 		for _, m := range slices.Sorted(maps.Keys(nodes)) {
 			slices.Sort(nodes[m])
-			warnings = append(warnings, serviceWarning{Nodes: nodes[m], Message: m})
+			warnings = append(warnings, api.ServiceWarning{Nodes: nodes[m], Message: m})
 		}
-		return reply(w, http.StatusOK, map[string]any{"Warnings": warnings})
+		return reply(w, http.StatusOK, api.WarningsAnswer{Warnings: warnings})
 	}
 }
 

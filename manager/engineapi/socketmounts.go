@@ -11,11 +11,12 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 // checkSocketMounts warns of nodes whose version gives the bare engine to a task that mounts /var/run/docker.sock. Such
 // services are not refused: many need no more than the engine, and already run there.
-func checkSocketMounts(snap *cluster.Snapshot, services []swarm.ServiceSpec) (problems []objectProblem) {
+func checkSocketMounts(snap *cluster.Snapshot, services []swarm.ServiceSpec) (problems []api.Problem) {
 	for _, spec := range services {
 		c := spec.TaskTemplate.ContainerSpec
 		if !slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool {
@@ -31,7 +32,7 @@ func checkSocketMounts(snap *cluster.Snapshot, services []swarm.ServiceSpec) (pr
 		}
 		if len(old) > 0 {
 			slices.Sort(old)
-			problems = append(problems, objectProblem{
+			problems = append(problems, api.Problem{
 				Kind: "service", Name: spec.Name, Warning: true,
 				Message: fmt.Sprintf("on %s, its mount of docker.sock shows only the Docker Engine, not the cluster; "+
 					"upgrade miniswarm there", strings.Join(old, ", ")),

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 func TestWhatIsSaidAboutSocketMounts(t *testing.T) {
@@ -36,8 +37,8 @@ func TestWhatIsSaidAboutSocketMounts(t *testing.T) {
 		if c.host != "" {
 			spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==" + c.host}}
 		}
-		got := must[struct{ Problems []objectProblem }](
-			w, 200, "POST", "/miniswarm/check", checkRequest{Services: []swarm.ServiceSpec{spec}}).Problems
+		got := must[api.CheckAnswer](
+			w, 200, "POST", "/miniswarm/check", api.CheckRequest{Services: []swarm.ServiceSpec{spec}}).Problems
 		if len(got) != min(len(c.problem), 1) ||
 			len(got) > 0 && (!strings.Contains(got[0].Message, c.problem) || got[0].Warning == c.refused) {
 			t.Errorf("%s: problems %+v", c.name, got)

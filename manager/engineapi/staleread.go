@@ -10,13 +10,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 // HeaderStale with the value "true" asks for the state of the manager that gets the request, without the leader. The
 // query parameter stale=true does the same. In the answer the header says how old that state may be: "index=N, age=S"
 // has the log index, and for how many seconds the manager has known no leader ("unknown" if it has not known one since
 // its start).
-const HeaderStale = "Miniswarm-Stale"
+const HeaderStale = api.StaleHeader
 
 // wantsStale reports whether the request accepts a state that may be out of date. Only requests that read can do so.
 func wantsStale(r *http.Request) bool {

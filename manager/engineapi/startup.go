@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 // statusPaths say how the daemon is, so they answer while it starts.
-var statusPaths = []string{"/_ping", "/version", "/healthz", "/readyz", "/metrics", "/miniswarm/doctor"}
+var statusPaths = []string{"/_ping", "/version", "/healthz", "/readyz", "/metrics", api.Doctor.Path()}
 
 // awaitStartup holds requests while the daemon reads its membership from disk. Until then a manager would say that it
 // is none. Docker opens its socket only afterwards, and has the same time limit.

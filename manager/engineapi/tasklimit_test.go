@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 // A manager with 1 GiB holds 131,072 tasks. Two nodes may ask for 202,000, and 1,000 nodes for 1,200,000.
@@ -96,8 +97,10 @@ func TestCheckAddsUpTheTasksOfAStack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.control.put(t, aManager("node1", "vm1"))
-	req := checkRequest{Services: []swarm.ServiceSpec{aService("", "a", 150_000).Spec, aService("", "b", 150_000).Spec}}
-	got := must[struct{ Problems []objectProblem }](w, 200, "POST", "/miniswarm/check", req).Problems
+	req := api.CheckRequest{
+		Services: []swarm.ServiceSpec{aService("", "a", 150_000).Spec, aService("", "b", 150_000).Spec},
+	}
+	got := must[api.CheckAnswer](w, 200, "POST", "/miniswarm/check", req).Problems
 	if len(got) != 1 || got[0].Name != "b" || !strings.Contains(got[0].Message, "too many tasks") {
 		t.Errorf("got %+v", got)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/logs"
@@ -71,7 +72,7 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) err
 	if err != nil {
 		return err
 	}
-	q.Merged = strings.HasPrefix(r.URL.Path, "/miniswarm/")
+	q.Merged = strings.HasPrefix(r.URL.Path, api.Prefix+"/")
 	ctx, cancel := context.WithTimeout(r.Context(), managerTimeout)
 	defer cancel()
 	snap, err := c.Read(ctx)

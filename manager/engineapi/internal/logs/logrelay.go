@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/tasklog"
 )
@@ -61,7 +62,7 @@ func readTask(
 	u := url.URL{
 		Scheme:   "https",
 		Host:     addr,
-		Path:     protocol.PathEngine + "/miniswarm/tasks/" + t.ID + "/log",
+		Path:     protocol.PathEngine + api.RelayLog.Path(t.ID),
 		RawQuery: q.Encode(),
 	}
 	hr, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
