@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // errorText returns an error as a person should read it. The daemon words its errors exactly as Docker does, because
@@ -27,9 +28,6 @@ func errorLine(err error) string {
 	return strings.TrimSuffix(line, ".")
 }
 
-// rpcCode is Docker's prefix for errors that came over gRPC.
-var rpcCode = regexp.MustCompile(`rpc error: code = \w+ desc = `)
-
 // longTaskID matches the full id of a task. Docker's tables show its first 12 characters, which commands accept as
 // well.
 var longTaskID = regexp.MustCompile(`\b(task [0-9a-z]{12})[0-9a-z]{13}\b`)
@@ -45,7 +43,7 @@ var commandNames = strings.NewReplacer(
 	"Cannot connect to the Docker daemon at", "Cannot connect to the miniswarm daemon at",
 )
 
-// plainPhrases replaces Docker's phrases that name its internals. It drops advice that nextSteps gives better.
+// plainPhrases replaces Docker's phrases that name its internals. It drops advice that the reason gives better.
 var plainPhrases = strings.NewReplacer(
 	"swarm component could not be started", "the manager could not be started",
 	"This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.",
@@ -138,7 +136,7 @@ var clusterWords = []struct {
 
 // plainWords turns Docker's words in a message of the daemon into ours.
 func plainWords(text string) string {
-	text = commandNames.Replace(plainPhrases.Replace(rpcCode.ReplaceAllString(text, "")))
+	text = commandNames.Replace(plainPhrases.Replace(apierror.WithoutRPCCode(text)))
 	for _, w := range slices.Concat(plainPatterns, clusterWords) {
 		text = w.phrase.ReplaceAllString(text, w.plain)
 	}

@@ -1,41 +1,13 @@
 package main
 
 import (
-	"cmp"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 )
 
-// The daemon still uses the texts for which there are next steps.
 func TestNextSteps(t *testing.T) {
-	var source strings.Builder // of the daemon
-	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() && d.Name() == "cmd" {
-			return cmp.Or(err, filepath.SkipDir)
-		}
-		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-			return nil
-		}
-		text, err := os.ReadFile(path)
-		source.Write(text)
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range nextSteps {
-		if !strings.Contains(source.String(), n.refusal) {
-			t.Errorf("no daemon says %q", n.refusal)
-		}
-		if got := withNextSteps(n.refusal); got != n.refusal+"\n"+n.step {
-			t.Errorf("want one next step, got %q", got)
-		}
-	}
 	got := withNextSteps("rpc error: node x is not down and can't be removed")
 	if !strings.Contains(got, "can't be removed\nRun 'miniswarm leave'") {
 		t.Errorf("got %q", got)

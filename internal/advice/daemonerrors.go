@@ -1,9 +1,11 @@
 package advice
 
 import (
+	"cmp"
 	"errors"
 	"regexp"
-	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // managersTimeout matches the daemon's error and its cause, without the advice, which is about changes.
@@ -12,7 +14,7 @@ var managersTimeout = regexp.MustCompile(`the managers did not answer in time( \
 // FailedRead returns the error of a request that changes nothing, and so leaves no change to check.
 func FailedRead(err error) error {
 	if ManagersTimedOut(err) {
-		return errors.New(managersTimeout.FindString(err.Error()))
+		return errors.New(cmp.Or(managersTimeout.FindString(err.Error()), err.Error()))
 	}
 	return err
 }
@@ -27,10 +29,10 @@ func Doctor(err error) error {
 
 // ManagersTimedOut reports whether the daemon has given up waiting for the managers.
 func ManagersTimedOut(err error) bool {
-	return err != nil && managersTimeout.MatchString(err.Error())
+	return apierror.ManagersTimeout.Caused(err)
 }
 
 // OutOfSequence reports whether the daemon has refused an update because its object has a newer version.
 func OutOfSequence(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "update out of sequence")
+	return apierror.OutOfSequence.Caused(err)
 }

@@ -6,7 +6,6 @@ package daemonclient
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +19,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // DefaultHost is the socket on which a machine's daemon listens.
@@ -43,7 +43,18 @@ func New(host, version string) (*client.Client, error) {
 	if err != nil {
 		return nil, HostError(host, err)
 	}
+	KeepReasons(cl)
 	return cl, nil
+}
+
+// KeepReasons lets package apierror learn the reasons of refusals, which Docker's client drops. Call it before the
+// client is shared. The transport is wrapped last, because Docker's client takes its dialer from a plain one.
+func KeepReasons(cl client.APIClient) {
+	if docker, ok := cl.(*client.Client); ok {
+		wrapped := docker.HTTPClient()
+		wrapped.Transport = apierror.Transport{RoundTripper: wrapped.Transport}
+		_ = client.WithHTTPClient(wrapped)(docker) // cannot fail
+	}
 }
 
 func userAgent(version string) client.Opt { return client.WithUserAgent("miniswarm/" + version) }
@@ -159,11 +170,7 @@ func Open(
 	if err != nil {
 		return nil, fmt.Errorf("%w to the request %s: %w", errIncomplete, path, err)
 	}
-	var refusal struct{ Message string }
-	if json.Unmarshal(answer, &refusal) != nil || refusal.Message == "" {
-		refusal.Message = resp.Status
-	}
-	return nil, &RefusalError{Status: resp.StatusCode, Message: refusal.Message}
+	return nil, &RefusalError{resp.StatusCode, apierror.Read(resp.StatusCode, answer, resp.Status).Message}
 }
 
 // WithAdvice adds what to do to an error that says that the daemon at host cannot be reached. It returns other errors

@@ -2,9 +2,10 @@ package httpapi
 
 import (
 	"bytes"
-	"encoding/json"
 	"maps"
 	"net/http"
+
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // BufferedAnswer is a ResponseWriter that keeps a short answer.
@@ -29,9 +30,7 @@ func (a *BufferedAnswer) WriteHeader(status int) {
 
 // Message returns the text of an error, or "" for another answer.
 func (a *BufferedAnswer) Message() string {
-	var e struct{ Message string }
-	_ = json.Unmarshal(a.Body.Bytes(), &e)
-	return e.Message
+	return apierror.Read(0, a.Body.Bytes(), "").Message
 }
 
 // SendTo sends the answer to the client.

@@ -7,9 +7,9 @@ import (
 	"io"
 	"iter"
 	"net/http"
-	"strings"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -72,7 +72,7 @@ func keepIndexes(managers, before []simulate.Manager) {
 // stream yields the frames of one connection. It returns nil only if the caller wants no more.
 func stream(ctx context.Context, open Opener, path, key string, yield func(simulate.Frame) bool) error {
 	body, err := open(ctx, path, http.Header{HeaderKey: {key}})
-	if err != nil && strings.HasSuffix(err.Error(), "page not found") {
+	if apierror.NoSuchRoute.Caused(err) {
 		return errOldDaemon
 	} else if err != nil {
 		return err

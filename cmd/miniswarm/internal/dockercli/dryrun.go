@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
@@ -100,7 +101,7 @@ func printDryRun(ctx context.Context, rc *recordingCLI, path string, request any
 
 // adviseUpgrade adds what to do if the daemon does not know a route.
 func adviseUpgrade(err error) error {
-	if err == nil || !strings.HasSuffix(err.Error(), "page not found") {
+	if !apierror.NoSuchRoute.Caused(err) {
 		return err
 	}
 	return advice.Add(err, "This manager or the leader is too old for this command. Upgrade miniswarm on the managers.")

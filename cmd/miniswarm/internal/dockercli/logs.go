@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
@@ -103,7 +104,7 @@ func stackLogs(dc command.Cli) *cobra.Command {
 
 // lacksMergedLogs reports whether an error comes from a daemon that has only Docker's endpoints for logs.
 func lacksMergedLogs(err error) bool {
-	return err != nil && strings.HasSuffix(err.Error(), ": page not found")
+	return apierror.NoSuchRoute.Caused(err)
 }
 
 // showLogs prints the logs of a task, a service or a stack, as the command's flags say.

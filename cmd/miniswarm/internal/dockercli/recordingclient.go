@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 // recordingCLI is the environment of Docker's commands. Its client records what they write.
@@ -65,7 +66,10 @@ func (c *recordingCLI) Describe(err error) string { return c.describe(err) }
 
 // recorder returns the client. The first call connects to the daemon.
 func (c *recordingCLI) recorder() *recordingClient {
-	c.once.Do(func() { c.client = &recordingClient{APIClient: c.Cli.Client()} })
+	c.once.Do(func() {
+		daemonclient.KeepReasons(c.Cli.Client())
+		c.client = &recordingClient{APIClient: c.Cli.Client()}
+	})
 	return c.client
 }
 

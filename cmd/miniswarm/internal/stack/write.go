@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/compose"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
 )
@@ -45,7 +46,7 @@ func (d *deployment) createNetworks(ctx context.Context) error {
 
 // adviseIfNameTaken says why a deployment does not use the existing network or service of the same name.
 func adviseIfNameTaken(err error, kind string) error {
-	if !strings.Contains(err.Error(), "already exists") {
+	if !apierror.NameTaken.Caused(err) && !apierror.ServiceNameTaken.Caused(err) {
 		return err
 	}
 	return advice.Add(err, "Unless another deployment of this stack has just created it, that %s is not part of "+

@@ -1,0 +1,60 @@
+package apierror
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestOlderDaemonsAreRecognizedByText(t *testing.T) {
+	codes := make(map[string]bool)
+	for _, r := range reasons {
+		if codes[r.code] {
+			t.Errorf("two reasons have the code %s", r.code)
+		}
+		codes[r.code] = true
+		if r.pattern != nil {
+			continue
+		}
+		if !r.Caused(errors.New(r.frozen)) {
+			t.Errorf("%q is not recognized", r.frozen)
+		}
+		if got := AdviceFor(r.frozen); r.advice != "" && !slices.Equal(got, []string{r.advice}) {
+			t.Errorf("%q: want one next step, got %q", r.frozen, got)
+		}
+	}
+}
+
+func TestReasonsSurviveRewording(t *testing.T) {
+	for i, r := range reasons {
+		text := fmt.Sprintf("other words (%d)", i)
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			Write(w, fmt.Errorf("first: %w", Conflict("second: %v", r.Mark(errors.New(text), "80", "web"))))
+		}))
+		resp, err := (&http.Client{Transport: Transport{server.Client().Transport}}).Get(server.URL)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		server.Close()
+		got, advice := Read(resp.StatusCode, body, ""), r.adviceWith([]string{"80", "web"})
+		if want := (Error{409, "first: second: " + text, r.code, r.field, advice, nil}); err != nil || *got != want {
+			t.Errorf("got %+v, %v, want %+v", *got, err, want)
+		}
+		line := "Error response from daemon: " + got.Message // all that Docker's commands keep
+		for _, other := range reasons {
+			if other.Caused(errors.New(line)) != (other == r) {
+				t.Errorf("%s is confused with %s", r.code, other.code)
+			}
+		}
+		if steps := strings.Join(AdviceFor(line), "|"); steps != advice || strings.Contains(steps, "${") {
+			t.Errorf("%s: got the advice %q, want %q", r.code, steps, advice)
+		}
+	}
+}
