@@ -27,6 +27,8 @@ type CheckAnswer struct {
 // Problem says why an object would be refused, or could not run.
 type Problem struct {
 	Kind, Name, Message string
+	// Code, Field and Advice are those of a refusal; see package apierror.
+	Code, Field, Advice string `json:",omitempty"`
 	// Warning is set if the deployment may succeed all the same.
 	Warning bool `json:",omitempty"`
 }

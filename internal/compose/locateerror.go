@@ -12,6 +12,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/format"
 	model "github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // withPlace gives an error a place, unless it has one.
@@ -164,12 +166,26 @@ var subjects = [][]string{
 	{"ipam", "ipam"}, {"encrypted", "driver_opts"}, {"driver", "driver"},
 }
 
+// fieldSubjects has the subject of each field that the cluster names in its errors.
+var fieldSubjects = map[string]string{
+	apierror.FieldMode: "mode", apierror.FieldUpdateConfig: "update", apierror.FieldEndpointMode: "resolution mode",
+	apierror.FieldPorts: "port", apierror.FieldRestartPolicy: "restart", apierror.FieldResources: "memory",
+	apierror.FieldConstraints: "constraint", apierror.FieldNetworks: "network", apierror.FieldImage: "image",
+	apierror.FieldMounts: "mount", apierror.FieldSecrets: "secret", apierror.FieldConfigs: "config",
+	apierror.FieldIPAM: "ipam",
+}
+
 var quoted = regexp.MustCompile(`"(.*?)"|'(.*?)'`)
 
 // Locate returns a message about a service, network, secret or config as an error with the position of the key that
 // the message is about, or else with the position of the object.
 func (s *Stack) Locate(message, section, key string) *FileError {
-	words := " " + strings.ToLower(quoted.ReplaceAllString(message, ""))
+	return s.LocateField(message, "", section, key)
+}
+
+// LocateField is Locate for an error that may name a field of the spec. Without one, the message's words decide.
+func (s *Stack) LocateField(message, field, section, key string) *FileError {
+	words := " " + cmp.Or(fieldSubjects[field], strings.ToLower(quoted.ReplaceAllString(message, "")))
 	for _, subject := range subjects {
 		for _, name := range subject[1:] {
 			if !strings.Contains(words, " "+subject[0]) || s.findAll(section, key, name) == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
@@ -64,7 +65,9 @@ type objectCheck struct {
 
 func (c *objectCheck) add(kind, name string, err error) {
 	if err != nil {
-		c.problems = append(c.problems, api.Problem{Kind: kind, Name: name, Message: err.Error()})
+		e := apierror.Of(err)
+		c.problems = append(c.problems,
+			api.Problem{Kind: kind, Name: name, Message: e.Message, Code: e.Code, Field: e.Field, Advice: e.Advice})
 	}
 }
 

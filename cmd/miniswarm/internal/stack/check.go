@@ -20,6 +20,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
@@ -33,6 +34,7 @@ type checkRequest struct {
 // objectProblem says why the cluster would refuse an object, or could not run it.
 type objectProblem struct {
 	Kind, Name, Message string
+	Code, Field, Advice string
 	Warning             bool
 }
 
@@ -200,6 +202,7 @@ func (d *deployment) locate(p objectProblem) error {
 	if _, text, ok := strings.Cut(p.Message, " desc = "); ok {
 		p.Message = text
 	}
+	apierror.Remember(apierror.Error{Message: p.Message, Code: p.Code, Advice: p.Advice})
 	switch {
 	case p.Message == tooLarge:
 		return fmt.Errorf("%s: %ss.%s: %s: a %s must be smaller than %s; put large data into an image or a volume",
@@ -212,7 +215,7 @@ func (d *deployment) locate(p objectProblem) error {
 		return fmt.Errorf("%s: %ss.%s: %s %s exists with other content",
 			d.stack.Position(p.Kind+"s", key), p.Kind, key, p.Kind, p.Name)
 	}
-	return d.stack.Locate(p.Message, p.Kind+"s", key)
+	return d.stack.LocateField(p.Message, p.Field, p.Kind+"s", key)
 }
 
 // noteOldEngine names the keys that get lost because the daemon offers the API version of an old engine.
