@@ -206,10 +206,8 @@ func (s *Server) disconnectContainer(w http.ResponseWriter, r *http.Request) err
 
 // localPartOf returns the engine's name for this node's local part of the cluster network that ref names, or "".
 func (s *Server) localPartOf(ctx context.Context, ref string) string {
-	var list []network.Inspect
-	if err := s.engine.Networks(ctx, "label", localengine.LabelNetworkID, &list); err != nil {
-		return "" // the engine answers the request itself with the error
-	}
+	// After an error there are none, and the engine answers the request itself with the error.
+	list, _ := s.engine.Networks(ctx, "label", localengine.LabelNetworkID)
 	for _, n := range list {
 		if namesID(ref, n.Labels[localengine.LabelNetworkID]) || n.Labels[localengine.LabelNetworkName] == ref {
 			return n.Name

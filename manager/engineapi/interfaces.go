@@ -120,3 +120,21 @@ func readObject[T cluster.Object](
 	o, err := objects.Find[T](snap, k, ref)
 	return snap, o, err
 }
+
+// changeObject commits what change returns for the object that the request names, and answers with a status.
+func changeObject[T cluster.Object](
+	c Control, w http.ResponseWriter, r *http.Request, k cluster.Kind, status int,
+	change func(*cluster.Snapshot, T) (*cluster.Txn, error),
+) error {
+	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		o, err := objects.Find[T](snap, k, r.PathValue("id"))
+		if err != nil {
+			return nil, err
+		}
+		return change(snap, o)
+	})
+	if err == nil {
+		w.WriteHeader(status)
+	}
+	return err
+}

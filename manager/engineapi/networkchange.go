@@ -128,11 +128,7 @@ func (s *Server) removeAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 }
 
 func removeNetwork(c Control, w http.ResponseWriter, r *http.Request) error {
-	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
-		n, err := objects.Find[*cluster.Network](snap, cluster.KindNetwork, r.PathValue("id"))
-		if err != nil {
-			return nil, err
-		}
+	txn := func(snap *cluster.Snapshot, n *cluster.Network) (*cluster.Txn, error) {
 		if err := checkNetworkUnused(snap, n); err != nil {
 			return nil, err
 		}
@@ -142,12 +138,8 @@ func removeNetwork(c Control, w http.ResponseWriter, r *http.Request) error {
 			Guards:  []cluster.Guard{{Kind: cluster.KindService, Index: snap.Modified(cluster.KindService)}},
 			Changes: []cluster.Change{cluster.RemoveSeen(n)},
 		}, nil
-	})
-	if err != nil {
-		return err
 	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return changeObject(c, w, r, cluster.KindNetwork, http.StatusNoContent, txn)
 }
 
 // checkNetworkUnused refuses to remove a network that a service or task uses (swarm-semantics, 1.10).
@@ -280,17 +272,7 @@ func (s *Server) deleteOnLeader(r *http.Request, path string) int {
 	if err != nil {
 		return http.StatusInternalServerError
 	}
-	w := &statusRecorder{header: http.Header{}, status: http.StatusOK}
+	w := httpapi.NewBufferedAnswer()
 	s.Cluster().ServeHTTP(w, req)
-	return w.status
+	return w.Status
 }
-
-// statusRecorder is a ResponseWriter that keeps only the status.
-type statusRecorder struct {
-	header http.Header
-	status int
-}
-
-func (w *statusRecorder) Header() http.Header         { return w.header }
-func (w *statusRecorder) Write(p []byte) (int, error) { return len(p), nil }
-func (w *statusRecorder) WriteHeader(status int)      { w.status = status }

@@ -189,18 +189,13 @@ func matchesNetwork(args filters.Args, n network.Inspect, used bool) (bool, erro
 	case len(values) > 1:
 		return false, httpapi.Errorf(http.StatusBadRequest, `got more than one value for filter key "dangling"`)
 	case len(values) == 1:
-		switch values[0] {
-		case "1", "true":
-			if used {
-				return false, nil
-			}
-		case "0", "false":
-			if !used {
-				return false, nil
-			}
-		default:
+		dangling, valid := map[string]bool{"1": true, "true": true, "0": false, "false": false}[values[0]]
+		if !valid {
 			return false, httpapi.Errorf(http.StatusBadRequest,
 				`invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`)
+		}
+		if dangling == used {
+			return false, nil
 		}
 	}
 	return (!args.Contains("type") || args.ExactMatch("type", "custom")) &&
@@ -286,8 +281,8 @@ func (s *Server) findClusterNetwork(ctx context.Context, ref, scope string, verb
 
 // addContainers adds the containers that this node's engine has on the network. Errors of the engine are ignored.
 func (s *Server) addContainers(ctx context.Context, n *network.Inspect) {
-	var parts []struct{ ID string }
-	if err := s.engine.Networks(ctx, "label", localengine.LabelNetworkID+"="+n.ID, &parts); err != nil {
+	parts, err := s.engine.Networks(ctx, "label", localengine.LabelNetworkID+"="+n.ID)
+	if err != nil {
 		return
 	}
 	for _, part := range parts {

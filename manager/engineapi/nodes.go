@@ -11,7 +11,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -112,11 +111,7 @@ func updateNode(c Control, w http.ResponseWriter, r *http.Request) error {
 	if err := validateNode(spec); err != nil {
 		return err
 	}
-	change := func(snap *cluster.Snapshot) (*cluster.Txn, error) {
-		n, err := objects.Find[*cluster.Node](snap, cluster.KindNode, r.PathValue("id"))
-		if err != nil {
-			return nil, err
-		}
+	change := func(snap *cluster.Snapshot, n *cluster.Node) (*cluster.Txn, error) {
 		if n.Version.Index != version {
 			return nil, httpapi.ErrOutOfSequence
 		}
@@ -138,15 +133,9 @@ func updateNode(c Control, w http.ResponseWriter, r *http.Request) error {
 		}
 		return txn, nil
 	}
-	err = retryQuorumErrors(r.Context(), func() error {
-		_, err := c.Update(r.Context(), change)
-		return err
+	return retryQuorumErrors(r.Context(), func() error {
+		return changeObject(c, w, r, cluster.KindNode, http.StatusOK, change)
 	})
-	if err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusOK)
-	return nil
 }
 
 func validateNode(spec swarm.NodeSpec) error {
@@ -169,21 +158,13 @@ func validateNode(spec swarm.NodeSpec) error {
 func removeNode(c Control, w http.ResponseWriter, r *http.Request) error {
 	force := httpapi.Flag(r, "force")
 	now := time.Now()
-	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
-		n, err := objects.Find[*cluster.Node](snap, cluster.KindNode, r.PathValue("id"))
-		if err != nil {
-			return nil, err
-		}
+	txn := func(snap *cluster.Snapshot, n *cluster.Node) (*cluster.Txn, error) {
 		if err := checkRemoval(c, n, force); err != nil {
 			return nil, err
 		}
 		return removeNodeTxn(snap, n, now), nil
-	})
-	if err != nil {
-		return err
 	}
-	w.WriteHeader(http.StatusOK)
-	return nil
+	return changeObject(c, w, r, cluster.KindNode, http.StatusOK, txn)
 }
 
 // checkRemoval refuses to remove a manager, and without force a node that is ready.

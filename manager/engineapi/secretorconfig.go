@@ -13,7 +13,6 @@ import (
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
@@ -61,11 +60,7 @@ func updateLabels[T cluster.Object](
 	if err != nil { // Docker's text is shorter here than for other objects
 		return httpapi.Errorf(http.StatusBadRequest, "invalid %s version", k)
 	}
-	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
-		o, err := objects.Find[T](snap, k, r.PathValue("id"))
-		if err != nil {
-			return nil, err
-		}
+	txn := func(_ *cluster.Snapshot, o T) (*cluster.Txn, error) {
 		next, err := change(o)
 		if err != nil {
 			return nil, err
@@ -74,12 +69,8 @@ func updateLabels[T cluster.Object](
 			return nil, httpapi.ErrOutOfSequence
 		}
 		return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.UpdateOf(next)}}, nil
-	})
-	if err != nil {
-		return err
 	}
-	w.WriteHeader(http.StatusOK)
-	return nil
+	return changeObject(c, w, r, k, http.StatusOK, txn)
 }
 
 // checkOnlyLabels refuses to change the name or the data of a secret or config. A request without data keeps the data.
@@ -94,11 +85,7 @@ func checkOnlyLabels(name, newName string, data, newData []byte) error {
 func removeSecretOrConfig[T cluster.Object](
 	c Control, w http.ResponseWriter, r *http.Request, k cluster.Kind, uses func(*swarm.ContainerSpec, string) bool,
 ) error {
-	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
-		o, err := objects.Find[T](snap, k, r.PathValue("id"))
-		if err != nil {
-			return nil, err
-		}
+	txn := func(snap *cluster.Snapshot, o T) (*cluster.Txn, error) {
 		var users []string
 		for svc := range snap.Services() {
 			if cs := svc.Spec.TaskTemplate.ContainerSpec; cs != nil && uses(cs, o.ObjectID()) {
@@ -120,10 +107,6 @@ func removeSecretOrConfig[T cluster.Object](
 			Guards:  []cluster.Guard{{Kind: cluster.KindService, Index: snap.Index()}},
 			Changes: []cluster.Change{cluster.RemoveSeen(o)},
 		}, nil
-	})
-	if err != nil {
-		return err
 	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return changeObject(c, w, r, k, http.StatusNoContent, txn)
 }

@@ -230,18 +230,10 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 }
 
 func removeService(c Control, w http.ResponseWriter, r *http.Request) error {
-	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
-		svc, err := objects.Find[*cluster.Service](snap, cluster.KindService, r.PathValue("id"))
-		if err != nil {
-			return nil, err
-		}
+	txn := func(_ *cluster.Snapshot, svc *cluster.Service) (*cluster.Txn, error) {
 		return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.RemoveSeen(svc)}}, nil
-	})
-	if err != nil {
-		return err
 	}
-	w.WriteHeader(http.StatusOK)
-	return nil
+	return changeObject(c, w, r, cluster.KindService, http.StatusOK, txn)
 }
 
 // randomName returns a name for a service that was created without one.

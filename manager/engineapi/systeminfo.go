@@ -18,8 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
-// These are variables so that tests can wait longer on a busy machine.
 // mergeTimeout is how long an answer that merges two sources waits for the managers. One source is better than none.
+// Tests raise it on a busy machine.
 var mergeTimeout = 5 * time.Second
 
 const twoManagersWarning = `WARNING: Running Swarm in a two-manager configuration. This configuration provides
@@ -157,14 +157,11 @@ func (s *Server) version(w http.ResponseWriter, r *http.Request) error {
 			return localengine.UnreadableAnswer(err)
 		}
 	}
-	own, err := json.Marshal(types.ComponentVersion{
+	own, _ := json.Marshal(types.ComponentVersion{ // strings have no errors
 		Name:    "miniswarm",
 		Version: s.cfg.Version,
 		Details: map[string]string{"GoVersion": runtime.Version()},
 	})
-	if err != nil {
-		return err
-	}
 	jsonObject(answer).set("Components", append(components, own))
 	announceVersions(answer)
 	return reply(w, http.StatusOK, answer)

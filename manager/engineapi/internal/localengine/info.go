@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/docker/docker/api/types/versions"
+
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -36,6 +38,7 @@ const (
 	maxCachedAnswers = 16
 )
 
+// These are variables so that tests can wait longer on a busy machine.
 var (
 	// GetTimeout is how long an answer that merges two sources waits for the engine.
 	GetTimeout = 5 * time.Second
@@ -82,7 +85,10 @@ func (i *engineInfo) addHeaders(h http.Header) {
 			h[k] = v
 		}
 	}
-	announceVersion(h)
+	// Clients negotiate with this header, and then refuse options that the cluster does not support.
+	if versions.GreaterThan(h.Get("Api-Version"), apiversion.Max) {
+		h.Set("Api-Version", apiversion.Max)
+	}
 }
 
 // needsPing reports whether to ask the engine for its headers now.

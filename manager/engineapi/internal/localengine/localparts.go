@@ -31,8 +31,7 @@ type NetworkIDs map[string]network.Inspect
 
 // NetworkIDs asks the engine for its local parts. There are none if the engine does not answer.
 func (e *Engine) NetworkIDs(ctx context.Context) NetworkIDs {
-	var list []network.Inspect
-	_ = e.Networks(ctx, "label", LabelNetworkID, &list)
+	list, _ := e.Networks(ctx, "label", LabelNetworkID)
 	ids := NetworkIDs{}
 	for _, n := range list {
 		ids[n.ID] = n
@@ -105,8 +104,8 @@ func (e *Engine) TranslateEvent(ctx context.Context, ids NetworkIDs, line []byte
 
 // LocalParts returns the cluster's networks of which this node has a local part, as far as the engine knows them.
 func (e *Engine) LocalParts(ctx context.Context) ([]network.Inspect, error) {
-	var list []network.Inspect
-	if err := e.Networks(ctx, "label", LabelNetworkID, &list); err != nil {
+	list, err := e.Networks(ctx, "label", LabelNetworkID)
+	if err != nil {
 		return nil, err
 	}
 	for i := range list {
@@ -117,21 +116,20 @@ func (e *Engine) LocalParts(ctx context.Context) ([]network.Inspect, error) {
 	return list, nil
 }
 
-// Networks reads the engine's networks that pass a filter into list.
-func (e *Engine) Networks(ctx context.Context, key, value string, list any) error {
+// Networks returns the engine's networks that pass a filter.
+func (e *Engine) Networks(ctx context.Context, key, value string) ([]network.Inspect, error) {
 	f, err := filters.ToJSON(filters.NewArgs(filters.Arg(key, value)))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return e.Get(ctx, "/networks", url.Values{"filters": {f}}, list)
+	var list []network.Inspect
+	err = e.Get(ctx, "/networks", url.Values{"filters": {f}}, &list)
+	return list, err
 }
 
 // HasNetwork reports whether the engine has a network of that name that is not part of a cluster network.
 func (e *Engine) HasNetwork(ctx context.Context, name string) bool {
-	var list []network.Inspect
-	if err := e.Networks(ctx, "name", "^"+regexp.QuoteMeta(name)+"$", &list); err != nil {
-		return false
-	}
-	return slices.ContainsFunc(list,
+	list, err := e.Networks(ctx, "name", "^"+regexp.QuoteMeta(name)+"$")
+	return err == nil && slices.ContainsFunc(list,
 		func(n network.Inspect) bool { return n.Name == name && n.Labels[LabelNetworkID] == "" })
 }

@@ -8,8 +8,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/docker/docker/api/types/versions"
-
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -70,12 +68,4 @@ func acceptedVersion(resp *http.Response, method, asked string) string {
 		return asked
 	}
 	return m[2]
-}
-
-// announceVersion lowers the API version in the headers of an answer to the newest one that the cluster supports.
-// Clients negotiate with this header, and then refuse newer options themselves.
-func announceVersion(h http.Header) {
-	if versions.GreaterThan(h.Get("Api-Version"), apiversion.Max) {
-		h.Set("Api-Version", apiversion.Max)
-	}
 }
