@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/internal/leaderconn"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
@@ -240,8 +241,8 @@ func (a *Agent) postAttachment(ctx context.Context, addr string, body []byte) er
 		return fmt.Errorf("cannot reach manager %s: %w", addr, cmp.Or(errors.Unwrap(err), err))
 	}
 	defer resp.Body.Close()
-	var answer struct{ Message string }
-	_ = json.NewDecoder(io.LimitReader(resp.Body, leaderconn.MaxErrorBody)).Decode(&answer)
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, leaderconn.MaxErrorBody))
+	answer := apierror.Read(resp.StatusCode, text, "")
 	switch resp.StatusCode {
 	case http.StatusNoContent:
 		return nil

@@ -8,9 +8,12 @@ import (
 	"os"
 	"runtime/debug"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
+	"github.com/miniswarm/miniswarm/manager/identity"
+	"github.com/miniswarm/miniswarm/raftstore"
 )
 
 // Config has what a Server needs.
@@ -78,8 +81,23 @@ type handler func(w http.ResponseWriter, r *http.Request) error
 // ServeHTTP implements http.Handler.
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := h(w, r); err != nil {
-		httpapi.WriteError(w, err)
+		httpapi.WriteError(w, withReason(err))
 	}
+}
+
+// withReason gives their reasons to errors that are compared as values, and so cannot carry one.
+func withReason(err error) error {
+	switch answer := httpapi.InDockersWords(err); {
+	case errors.Is(err, raftstore.ErrLeadershipLost):
+		return apierror.OutcomeUnknown.Mark(answer)
+	case errors.Is(err, raftstore.ErrStopped):
+		return apierror.ManagerStopped.Mark(answer)
+	case errors.Is(err, identity.ErrRemoved):
+		return apierror.NodeRemoved.Mark(answer)
+	case errors.Is(err, identity.ErrInvalidToken):
+		return apierror.WrongJoinToken.Mark(answer)
+	}
+	return err
 }
 
 // reply ends an endpoint with v as its answer.

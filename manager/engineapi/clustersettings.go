@@ -157,7 +157,7 @@ func configureCA(ctx context.Context, c Control, version uint64, want swarm.CACo
 	}
 	next, err := c.ConfigureCA(ctx, cl, want)
 	if refusal, ok := errors.AsType[*identity.StatusError](err); ok && refusal.Status == http.StatusBadRequest {
-		return nil, httpapi.InvalidArgumentf("%s", refusal.Message)
+		return nil, httpapi.InvalidArgumentf("%v", err)
 	}
 	return next, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -53,7 +54,8 @@ func checkDemotion(ctx context.Context, c Control, snap *cluster.Snapshot, n *cl
 		}
 	}
 	if others == 0 {
-		return httpapi.FailedPreconditionf("attempting to demote the last manager of the swarm")
+		return apierror.DemoteLastManager.Mark(
+			httpapi.FailedPreconditionf("attempting to demote the last manager of the swarm"))
 	}
 	if err := c.RollCall(ctx); err != nil {
 		return err
@@ -93,7 +95,8 @@ func checkDemotion(ctx context.Context, c Control, snap *cluster.Snapshot, n *cl
 		why += fmt.Sprintf(" (not counting %d still joining)", learners)
 	}
 	return quorumError{
-		httpapi.FailedPreconditionf("can't remove member from the raft: this would result in a loss of quorum: %s",
-			why),
+		apierror.QuorumAtRisk.Mark(
+			httpapi.FailedPreconditionf("can't remove member from the raft: this would result in a loss of quorum: %s",
+				why)),
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -38,10 +39,10 @@ const (
 const headerForwarded = "Miniswarm-Forwarded"
 
 var (
-	errNoLeader = httpapi.Unknownf(
+	errNoLeader = apierror.NoLeader.Mark(httpapi.Unknownf(
 		"The swarm does not have a leader. It's possible that too few managers are online. " +
 			"Make sure more than half of the managers are online.",
-	)
+	))
 	// errMisdirected says that a request did not reach the leader and has changed nothing.
 	errMisdirected = httpapi.Errorf(http.StatusMisdirectedRequest, "this manager is not the leader")
 	// errLeaderChanged cancels a forwarded request because another manager leads now. The former leader may never

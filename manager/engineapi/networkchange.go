@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -44,16 +45,18 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	case notManager == nil && (req.Name == network.NetworkBridge || req.Name == network.NetworkHost):
 		return specs.NetworkExists(req.Name) // the cluster has a predefined network of that name
 	case slices.Contains(engineOwnNetworks, req.Name):
-		return httpapi.Errorf(http.StatusForbidden, "operation is not permitted on predefined %s network", req.Name)
+		return apierror.PredefinedNetwork.Mark(
+			httpapi.Errorf(http.StatusForbidden, "operation is not permitted on predefined %s network", req.Name))
 	case req.Driver == specs.DriverOverlay && req.Scope == "local":
-		return httpapi.Errorf(http.StatusForbidden, "cannot downgrade network scope for %s networks", req.Driver)
+		return apierror.NetworkScope.Mark(
+			httpapi.Errorf(http.StatusForbidden, "cannot downgrade network scope for %s networks", req.Driver))
 	case req.Ingress && req.Driver != specs.DriverOverlay && req.Driver != "":
-		return httpapi.Errorf(http.StatusForbidden, "Ingress network can only be global scope network")
+		return apierror.LocalIngress.Mark(
+			httpapi.Errorf(http.StatusForbidden, "Ingress network can only be global scope network"))
 	}
 	if req.Driver == specs.DriverOverlay || req.Scope == specs.ScopeSwarm || req.Ingress {
 		if notManager != nil {
-			_, text := httpapi.StatusOf(notManager)
-			return httpapi.Errorf(http.StatusForbidden, "%s", text)
+			return httpapi.Errorf(http.StatusForbidden, "%v", notManager)
 		}
 		if req.EnableIPv4 != nil && !*req.EnableIPv4 {
 			return httpapi.InvalidArgumentf("network %s: networks of the cluster always have IPv4; "+
@@ -73,7 +76,8 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	s.engine.ServeHTTP(answer, withBody(r, body))
 	// The engine leaves drivers with global scope to its own swarm, which it does not have.
 	if notManager == nil && strings.Contains(answer.Message(), "This node is not a swarm manager") {
-		return httpapi.InvalidArgumentf("plugin %s of type NetworkDriver is not supported in swarm mode", req.Driver)
+		return apierror.NetworkDriver.Mark(
+			httpapi.InvalidArgumentf("plugin %s of type NetworkDriver is not supported in swarm mode", req.Driver))
 	}
 	answer.SendTo(w)
 	return nil
@@ -153,11 +157,13 @@ func checkNetworkUnused(snap *cluster.Snapshot, n *cluster.Network) error {
 	}
 	for svc := range snap.Services() {
 		if n.Spec.Ingress && publishesOnIngress(svc) {
-			return httpapi.FailedPreconditionf("ingress network cannot be removed because service %s depends on it",
-				svc.ID)
+			return apierror.IngressInUse.Mark(
+				httpapi.FailedPreconditionf("ingress network cannot be removed because service %s depends on it",
+					svc.ID))
 		}
 		if uses(svc.Spec.TaskTemplate.Networks) {
-			return httpapi.FailedPreconditionf("network %s is in use by service %s", n.ID, svc.ID)
+			return apierror.NetworkUsedByService.Mark(
+				httpapi.FailedPreconditionf("network %s is in use by service %s", n.ID, svc.ID))
 		}
 	}
 	if n.Spec.Ingress {
@@ -168,7 +174,8 @@ func checkNetworkUnused(snap *cluster.Snapshot, n *cluster.Network) error {
 			continue // about to be removed; in Swarm such a task can make "stack rm" fail
 		}
 		if t.Wanted() && !cluster.Terminal(t.Status.State) && uses(t.Spec.Networks) {
-			return httpapi.FailedPreconditionf("network %s is in use by task %s (%s)", n.ID, t.ID, taskOwner(snap, t))
+			return apierror.NetworkUsedByTask.Mark(
+				httpapi.FailedPreconditionf("network %s is in use by task %s (%s)", n.ID, t.ID, taskOwner(snap, t)))
 		}
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/dualstack"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
@@ -182,7 +183,8 @@ func networksInUse(snap *cluster.Snapshot) map[string]bool {
 func matchesNetwork(args filters.Args, n network.Inspect, used bool) (bool, error) {
 	for _, kind := range args.Get("type") {
 		if kind != "custom" && kind != "builtin" {
-			return false, httpapi.Errorf(http.StatusInternalServerError, "invalid filter: 'type'='%s'", kind)
+			return false, apierror.BadTypeFilter.Mark(
+				httpapi.Errorf(http.StatusInternalServerError, "invalid filter: 'type'='%s'", kind))
 		}
 	}
 	switch values := args.Get("dangling"); {
@@ -268,7 +270,8 @@ func (s *Server) findClusterNetwork(ctx context.Context, ref, scope string, verb
 		return nil, nil
 	case 1:
 	default:
-		return nil, httpapi.Errorf(http.StatusBadRequest, "network %s is ambiguous (%d matches found)", ref, len(found))
+		return nil, apierror.Ambiguous.Mark(
+			httpapi.Errorf(http.StatusBadRequest, "network %s is ambiguous (%d matches found)", ref, len(found)))
 	}
 	n := clientNetwork(found[0].(*cluster.Network))
 	s.addContainers(ctx, &n)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -52,12 +53,14 @@ func listNodes(c Control, w http.ResponseWriter, r *http.Request) error {
 	for _, role := range args.Get("role") {
 		if role != "" && !strings.EqualFold(role, string(swarm.NodeRoleWorker)) &&
 			!strings.EqualFold(role, string(swarm.NodeRoleManager)) {
-			return httpapi.Errorf(http.StatusInternalServerError, "Invalid role filter: '%s'", role)
+			return apierror.BadRoleFilter.Mark(
+				httpapi.Errorf(http.StatusInternalServerError, "Invalid role filter: '%s'", role))
 		}
 	}
 	for _, m := range args.Get("membership") {
 		if m != "" && !strings.EqualFold(m, "accepted") && !strings.EqualFold(m, "pending") {
-			return httpapi.Errorf(http.StatusInternalServerError, "Invalid membership filter: '%s'", m)
+			return apierror.BadMembershipFilter.Mark(
+				httpapi.Errorf(http.StatusInternalServerError, "Invalid membership filter: '%s'", m))
 		}
 	}
 	snap, err := c.Read(r.Context())
@@ -142,12 +145,13 @@ func validateNode(spec swarm.NodeSpec) error {
 	switch spec.Availability {
 	case swarm.NodeAvailabilityActive, swarm.NodeAvailabilityPause, swarm.NodeAvailabilityDrain:
 	default:
-		return httpapi.Errorf(http.StatusBadRequest, "invalid Availability: %q", spec.Availability)
+		return apierror.BadAvailability.Mark(
+			httpapi.Errorf(http.StatusBadRequest, "invalid Availability: %q", spec.Availability))
 	}
 	switch spec.Role {
 	case swarm.NodeRoleWorker, swarm.NodeRoleManager:
 	default:
-		return httpapi.Errorf(http.StatusBadRequest, "invalid Role: %q", spec.Role)
+		return apierror.BadRole.Mark(httpapi.Errorf(http.StatusBadRequest, "invalid Role: %q", spec.Role))
 	}
 	if err := settings.Validate(settings.Node, spec.Labels); err != nil {
 		return httpapi.Errorf(http.StatusBadRequest, "%v", err)
@@ -170,11 +174,12 @@ func removeNode(c Control, w http.ResponseWriter, r *http.Request) error {
 // checkRemoval refuses to remove a manager, and without force a node that is ready.
 func checkRemoval(c Control, n *cluster.Node, force bool) error {
 	if n.Spec.Role == swarm.NodeRoleManager && isMember(c, n.ID) {
-		return httpapi.FailedPreconditionf("node %s is a cluster manager and is a member of "+
-			"the raft cluster. It must be demoted to worker before removal", n.ID)
+		return apierror.NodeIsManager.Mark(
+			httpapi.FailedPreconditionf("node %s is a cluster manager and is a member of "+
+				"the raft cluster. It must be demoted to worker before removal", n.ID))
 	}
 	if !force && n.Status.State == swarm.NodeStateReady {
-		return httpapi.FailedPreconditionf("node %s is not down and can't be removed", n.ID)
+		return apierror.NodeNotDown.Mark(httpapi.FailedPreconditionf("node %s is not down and can't be removed", n.ID))
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -114,5 +115,5 @@ func (s *Server) handleBoth(pattern api.Route, h http.Handler) {
 }
 
 func notFoundPage(http.ResponseWriter, *http.Request) error {
-	return httpapi.Errorf(http.StatusNotFound, "page not found")
+	return apierror.NoSuchRoute.Mark(httpapi.Errorf(http.StatusNotFound, "page not found"))
 }

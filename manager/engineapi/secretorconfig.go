@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
@@ -98,8 +99,9 @@ func removeSecretOrConfig[T cluster.Object](
 			if len(users) > 1 {
 				noun = "services"
 			}
-			return nil, httpapi.InvalidArgumentf("%s '%s' is in use by the following %s: %s", k, o.ObjectName(), noun,
-				strings.Join(users, ", "))
+			return nil, apierror.ObjectInUse.Mark(
+				httpapi.InvalidArgumentf("%s '%s' is in use by the following %s: %s", k, o.ObjectName(), noun,
+					strings.Join(users, ", ")))
 		}
 		// The transaction fails if a service starts to use the object in the meantime.
 		return &cluster.Txn{

@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/logs"
@@ -42,7 +43,8 @@ func (s *Server) stackLogs(w http.ResponseWriter, r *http.Request) error {
 	return s.logs(w, r, func(snap *cluster.Snapshot, stack string) (*swarm.ContainerSpec, logs.Subject, error) {
 		subject := logs.Subject{Stack: stack, Services: r.URL.Query()["service"]}
 		if len(logs.Subject{Stack: stack}.Sources(snap)) == 0 {
-			return nil, subject, httpapi.Errorf(http.StatusNotFound, "nothing found in stack: %s", stack)
+			return nil, subject, apierror.EmptyStack.Mark(
+				httpapi.Errorf(http.StatusNotFound, "nothing found in stack: %s", stack))
 		}
 		for _, name := range subject.Services {
 			if len(logs.Subject{Stack: stack, Services: []string{name}}.Sources(snap)) == 0 {
@@ -84,7 +86,8 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) err
 	case err != nil:
 		return err
 	case spec == nil:
-		return httpapi.Errorf(http.StatusInternalServerError, "logs only supported on container tasks")
+		return apierror.TaskWithoutLogs.Mark(
+			httpapi.Errorf(http.StatusInternalServerError, "logs only supported on container tasks"))
 	}
 	stream := func(c Control, w http.ResponseWriter, r *http.Request) error {
 		s.streamLogs(c, w, r, q, spec.TTY && !q.Merged, subject)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -21,7 +22,8 @@ func listTasks(c Control, w http.ResponseWriter, r *http.Request) error {
 	}
 	for _, state := range args.Get("desired-state") {
 		if state != "" && !cluster.ValidState(swarm.TaskState(strings.ToLower(state))) {
-			return httpapi.Errorf(http.StatusInternalServerError, "Invalid desired-state filter: '%s'", state)
+			return apierror.BadStateFilter.Mark(
+				httpapi.Errorf(http.StatusInternalServerError, "Invalid desired-state filter: '%s'", state))
 		}
 	}
 	snap, err := c.Read(r.Context())

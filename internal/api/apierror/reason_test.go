@@ -4,12 +4,44 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
+
+func TestEveryReasonIsGiven(t *testing.T) {
+	given := make(map[string]bool)
+	use := regexp.MustCompile(`(\w+)\.Mark\(|reason :?= apierror\.(\w+)`)
+	err := filepath.WalkDir("../../..", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		for _, m := range use.FindAllStringSubmatch(string(text), -1) {
+			given[m[1]+m[2]] = true
+		}
+		return err
+	})
+	table, readErr := os.ReadFile("reasons.go")
+	if err := errors.Join(err, readErr); err != nil {
+		t.Fatal(err)
+	}
+	rows := regexp.MustCompile(`(\w+) += reason`).FindAllStringSubmatch(string(table), -1)
+	if len(rows) != len(reasons) {
+		t.Fatalf("found %d of %d reasons", len(rows), len(reasons))
+	}
+	for _, row := range rows {
+		if !given[row[1]] {
+			t.Errorf("no code gives the reason %s", row[1])
+		}
+	}
+}
 
 func TestOlderDaemonsAreRecognizedByText(t *testing.T) {
 	codes := make(map[string]bool)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -49,7 +50,8 @@ func ReadQuery(r *http.Request) (Query, error) {
 		case err != nil:
 			return q, httpapi.Errorf(http.StatusInternalServerError, `tail value must be a positive integer or "all"`)
 		case n < 0:
-			return q, httpapi.Errorf(http.StatusInternalServerError, "negative tail values not supported")
+			return q, apierror.NegativeTail.Mark(
+				httpapi.Errorf(http.StatusInternalServerError, "negative tail values not supported"))
 		}
 		q.Tail = strconv.Itoa(n)
 	}
