@@ -118,6 +118,18 @@ func newClient(c *cli.Context) (*client.Client, error) {
 	return daemonclient.New(c.String(flagHost), version)
 }
 
+// withClient returns the action of a command that needs a client of the daemon from its start.
+func withClient(e *env, run func(*env, *cli.Context, *client.Client) error) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		cl, err := newClient(c)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		return withAdvice(run(e, c, cl), c)
+	}
+}
+
 // withAdvice adds what to do if err says that the daemon cannot be reached.
 func withAdvice(err error, c *cli.Context) error {
 	return daemonclient.WithAdvice(err, c.String(flagHost))

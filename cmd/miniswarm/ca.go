@@ -58,18 +58,12 @@ miniswarm ca --rotate --ca-cert root.pem \
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "Do not show the progress"},
 			&cli.BoolFlag{Name: "rotate", Usage: "Replace the root certificate"},
 		},
-		Action: func(c *cli.Context) error {
-			cl, err := newClient(c)
-			if err != nil {
-				return err
-			}
-			defer cl.Close()
-			return withAdvice(runCA(c.Context, e, c, cl), c)
-		},
+		Action: withClient(e, runCA),
 	}
 }
 
-func runCA(ctx context.Context, e *env, c *cli.Context, cl *client.Client) error {
+func runCA(e *env, c *cli.Context, cl *client.Client) error {
+	ctx := c.Context
 	if !c.Bool("rotate") {
 		for _, f := range []string{"ca-cert", "ca-key", "cert-expiry", "external-ca"} {
 			if c.IsSet(f) {

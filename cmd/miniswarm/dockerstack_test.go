@@ -48,14 +48,8 @@ func (rec *recorder) ServeHTTP(w http.ResponseWriter, r *http.Request, to http.H
 			indented.Write(body)
 		}
 		rec.mu.Lock()
-		rec.writes = append(
-			rec.writes,
-			r.Method+" "+randomOrder.ReplaceAllString(
-				r.URL.RequestURI(), "$1",
-			)+" "+r.Header.Get(
-				"X-Registry-Auth",
-			)+"\n"+indented.String(),
-		)
+		uri := randomOrder.ReplaceAllString(r.URL.RequestURI(), "$1")
+		rec.writes = append(rec.writes, r.Method+" "+uri+" "+r.Header.Get("X-Registry-Auth")+"\n"+indented.String())
 		rec.mu.Unlock()
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))

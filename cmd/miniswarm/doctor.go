@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/localdaemon"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/lab"
@@ -199,7 +200,7 @@ func clusterUnavailable(own doctor.Report, err error) doctor.Finding {
 // checkWithoutDaemon checks this machine. The first finding is the one about the daemon.
 func checkWithoutDaemon(ctx context.Context, c *cli.Context, daemon doctor.Finding) doctor.Report {
 	const noDataPlane = "MINISWARM_NO_DATA_PLANE"
-	settings, _ := readSettings() // without them, the default holds
+	settings, _ := localdaemon.ReadSettings() // without them, the default holds
 	off, _ := strconv.ParseBool(cmp.Or(os.Getenv(noDataPlane), settings[noDataPlane]))
 	machine := node.Machine(node.Config{StateDir: c.String("state-dir"), Engine: c.String("engine"), DataPlane: !off})
 	findings := machine.Examine(ctx)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 )
 
@@ -31,16 +32,11 @@ func eventsCommand(e *env) *cli.Command {
 			},
 			&cli.StringFlag{Name: "until", Usage: `Stop at this time, written as for --since; "0s" is now`},
 		},
-		Action: func(c *cli.Context) error { return runEvents(e, c) },
+		Action: withClient(e, runEvents),
 	}
 }
 
-func runEvents(e *env, c *cli.Context) error {
-	cl, err := newClient(c)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func runEvents(e *env, c *cli.Context, cl *client.Client) error {
 	args := filters.NewArgs()
 	for _, f := range c.StringSlice("filter") {
 		key, value, ok := strings.Cut(f, "=")
@@ -65,7 +61,7 @@ func runEvents(e *env, c *cli.Context) error {
 			if errors.Is(err, io.EOF) || errors.Is(err, context.Canceled) || c.Context.Err() != nil {
 				return nil
 			}
-			return withAdvice(err, c)
+			return err
 		}
 	}
 }

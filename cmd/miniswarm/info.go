@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 	"github.com/docker/go-units"
 	"github.com/urfave/cli/v2"
 
@@ -18,7 +19,7 @@ func infoCommand(e *env) *cli.Command {
 		Name: "info", Usage: "Show this node, the managers and the cluster's settings", Category: groupHealth,
 		UsageText: "miniswarm info\nminiswarm info --format '{{.Swarm.NodeID}}'",
 		Flags:     []cli.Flag{formatFlag()},
-		Action:    func(c *cli.Context) error { return runInfo(e, c) },
+		Action:    withClient(e, runInfo),
 	}
 }
 
@@ -26,15 +27,10 @@ func formatFlag() cli.Flag {
 	return &cli.StringFlag{Name: "format", Aliases: []string{"f"}, Usage: `"json", or a Go template`}
 }
 
-func runInfo(e *env, c *cli.Context) error {
-	cl, err := newClient(c)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func runInfo(e *env, c *cli.Context, cl *client.Client) error {
 	info, err := cl.Info(c.Context)
 	if err != nil {
-		return withAdvice(err, c)
+		return err
 	}
 	if f := c.String("format"); f != "" {
 		return printFormatted(e.stdout, f, info)

@@ -252,12 +252,8 @@ func labList(e *env) *cli.Command {
 			w := tabwriter.NewWriter(e.stdout, 0, 8, 3, ' ', 0)
 			fmt.Fprintln(w, "LAB\tHOST\tADDRESS\tPOWER\tNETWORK\tENGINE\tDAEMON\tFAULTS")
 			for _, r := range rows {
-				fmt.Fprintln(
-					w,
-					strings.Join(
-						[]string{r.Lab, r.Host, r.Address, r.Power, r.Network, r.Engine, r.Daemon, r.Faults}, "\t",
-					),
-				)
+				cells := []string{r.Lab, r.Host, r.Address, r.Power, r.Network, r.Engine, r.Daemon, r.Faults}
+				fmt.Fprintln(w, strings.Join(cells, "\t"))
 			}
 			return w.Flush()
 		},
@@ -318,23 +314,25 @@ func withExistingLabs(c *cli.Context, err error) error {
 		c.String("name"), strings.Join(names, ", "))
 }
 
-// openLab opens the lab that the flags name, and checks that it has the host of the first argument.
-func openLab(c *cli.Context) (*lab.Lab, string, error) {
-	host := c.Args().First()
-	if host == "" {
-		return nil, "", usageError("miniswarm lab %s: name a host\n'miniswarm lab ls' lists the hosts.", c.Command.Name)
+// onHost returns an action that opens the lab that the flags name, and finds the host of the first argument.
+func onHost(do func(*cli.Context, *lab.Lab, lab.Host) error) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if c.Args().First() == "" {
+			return usageError("miniswarm lab %s: name a host\n'miniswarm lab ls' lists the hosts.", c.Command.Name)
+		}
+		l, err := lab.Open(c.String("state-dir"), c.String("name"))
+		if errors.Is(err, lab.ErrNotFound) {
+			return fmt.Errorf("%w; to start it, run 'miniswarm lab up%s'", withExistingLabs(c, err), labFlagsText(c))
+		}
+		if err != nil {
+			return err
+		}
+		h, err := l.Host(c.Args().First())
+		if err != nil {
+			return err
+		}
+		return do(c, l, h)
 	}
-	l, err := lab.Open(c.String("state-dir"), c.String("name"))
-	if errors.Is(err, lab.ErrNotFound) {
-		return nil, "", fmt.Errorf(
-			"%w; to start it, run 'miniswarm lab up%s'", withExistingLabs(c, err), labFlagsText(c),
-		)
-	}
-	if err != nil {
-		return nil, "", err
-	}
-	_, err = l.Host(host)
-	return l, host, err
 }
 
 // warnOfExtraArguments names the arguments that a command for one host ignores.
@@ -350,12 +348,8 @@ func labExec(e *env) *cli.Command {
 		Name: "exec", Usage: "Run a command on a host", ArgsUsage: "HOST [--] COMMAND [ARG...]",
 		UsageText: "miniswarm lab exec vm2 -- docker ps\nminiswarm lab exec vm2 -- sh",
 		Flags:     labFlags(),
-		Action: func(c *cli.Context) error {
-			l, host, err := openLab(c)
-			if err != nil {
-				return err
-			}
-			argv := c.Args().Tail()
+		Action: onHost(func(c *cli.Context, l *lab.Lab, h lab.Host) error {
+			host, argv := h.Name, c.Args().Tail()
 			if len(argv) > 0 && argv[0] == "--" {
 				argv = argv[1:]
 			}
@@ -367,18 +361,15 @@ func labExec(e *env) *cli.Command {
 			// On the host, "miniswarm" is to be this binary, like the daemon there.
 			path := filepath.Dir(e.executable) + string(os.PathListSeparator) + os.Getenv("PATH")
 			if err := os.Setenv("PATH", path); err != nil {
-				return fmt.Errorf(
-					"cannot run %s on %s: cannot set PATH: %w; this is a bug in miniswarm, please report it",
-					argv[0], host, err,
-				)
+				return fmt.Errorf("cannot run %s on %s: cannot set PATH: %w; %s", argv[0], host, err, advice.ReportBug)
 			}
 			stdio := lab.Stdio{In: e.stdin, Out: screen.Raw(e.stdout), Err: screen.Raw(e.stderr)}
-			err = l.Exec(c.Context, host, argv, stdio)
+			err := l.Exec(c.Context, host, argv, stdio)
 			if ended, ok := errors.AsType[*exec.ExitError](err); ok && !errors.Is(err, context.Canceled) {
 				return cli.Exit("", ended.ExitCode()) // the command has printed its own error
 			}
 			return err
-		},
+		}),
 	}
 }
 
@@ -397,38 +388,29 @@ func labEnv(e *env) *cli.Command {
 				fmt.Fprintln(e.stdout, "unset DOCKER_HOST MINISWARM_HOST LAB_REGISTRY "+envLabName+" "+envLabRoot)
 				return nil
 			}
-			l, host, err := openLab(c)
-			if err != nil {
-				return err
-			}
-			h, err := l.Host(host)
-			if err != nil {
-				return err
-			}
-			// The daemon serves the engine's API as well, with the cluster's part.
-			docker := h.DaemonSocket
-			if !h.Daemon {
-				docker = h.EngineSocket
-			}
-			vars := [][2]string{
-				{
-					"DOCKER_HOST",
-					"unix://" + docker,
-				},
-				{"MINISWARM_HOST", "unix://" + h.DaemonSocket},
-				{"LAB_REGISTRY", l.Registry()},
-			}
-			// These make the next 'miniswarm lab fail' use the same lab.
-			if name := c.String("name"); name != defaultLab {
-				vars = append(vars, [2]string{envLabName, name})
-			}
-			if root := c.String("state-dir"); root != lab.DefaultRoot {
-				vars = append(vars, [2]string{envLabRoot, root})
-			}
-			for _, v := range vars {
-				fmt.Fprintf(e.stdout, "export %s=%s\n", v[0], shellQuote(v[1]))
-			}
-			return nil
+			return onHost(func(c *cli.Context, l *lab.Lab, h lab.Host) error {
+				// The daemon serves the engine's API as well, with the cluster's part.
+				docker := h.DaemonSocket
+				if !h.Daemon {
+					docker = h.EngineSocket
+				}
+				vars := [][2]string{
+					{"DOCKER_HOST", "unix://" + docker},
+					{"MINISWARM_HOST", "unix://" + h.DaemonSocket},
+					{"LAB_REGISTRY", l.Registry()},
+				}
+				// These make the next 'miniswarm lab fail' use the same lab.
+				if name := c.String("name"); name != defaultLab {
+					vars = append(vars, [2]string{envLabName, name})
+				}
+				if root := c.String("state-dir"); root != lab.DefaultRoot {
+					vars = append(vars, [2]string{envLabRoot, root})
+				}
+				for _, v := range vars {
+					fmt.Fprintf(e.stdout, "export %s=%s\n", v[0], shellQuote(v[1]))
+				}
+				return nil
+			})(c)
 		},
 	}
 }
@@ -451,25 +433,19 @@ func labLogs(e *env) *cli.Command {
 				_, err = fmt.Fprint(e.stdout, l.Logs(c.Int("lines")))
 				return err
 			}
-			l, name, err := openLab(c)
-			if err != nil {
-				return err
-			}
-			h, err := l.Host(name)
-			if err != nil {
-				return err
-			}
-			for _, path := range []string{h.EngineLog, h.DaemonLog} {
-				text, err := os.ReadFile(path)
-				if errors.Is(err, os.ErrNotExist) {
-					continue
+			return onHost(func(c *cli.Context, _ *lab.Lab, h lab.Host) error {
+				for _, path := range []string{h.EngineLog, h.DaemonLog} {
+					text, err := os.ReadFile(path)
+					if errors.Is(err, os.ErrNotExist) {
+						continue
+					}
+					if err != nil {
+						return fmt.Errorf("cannot read the log: %w", err)
+					}
+					fmt.Fprintf(e.stdout, "==> %s\n%s\n", path, lastLines(text, c.Int("lines")))
 				}
-				if err != nil {
-					return fmt.Errorf("cannot read the log: %w", err)
-				}
-				fmt.Fprintf(e.stdout, "==> %s\n%s\n", path, lastLines(text, c.Int("lines")))
-			}
-			return nil
+				return nil
+			})(c)
 		},
 	}
 }

@@ -15,11 +15,7 @@ import (
 // forEachHost returns an action that does something to each host of the command line and prints the returned text. It
 // stops at the first error.
 func forEachHost(e *env, do func(c *cli.Context, l *lab.Lab, host string) (string, error)) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		l, _, err := openLab(c)
-		if err != nil {
-			return err
-		}
+	return onHost(func(c *cli.Context, l *lab.Lab, _ lab.Host) error {
 		for _, host := range c.Args().Slice() {
 			text, err := do(c, l, host)
 			if err != nil {
@@ -28,7 +24,7 @@ func forEachHost(e *env, do func(c *cli.Context, l *lab.Lab, host string) (strin
 			fmt.Fprintln(e.stdout, text)
 		}
 		return nil
-	}
+	})
 }
 
 // hostCommand returns a command without options of its own. The done text gets the name of the host.
@@ -119,11 +115,7 @@ miniswarm lab cut vm2 --loss 30             # 30% of all packets are lost`,
 			&cli.IntFlag{Name: "loss", Value: 100, Usage: "Percentage of the packets to drop"},
 			&cli.StringFlag{Name: "to", Usage: `Drop packets that HOST sends to this other host, or to "all"`},
 		),
-		Action: func(c *cli.Context) error {
-			l, _, err := openLab(c)
-			if err != nil {
-				return err
-			}
+		Action: onHost(func(c *cli.Context, l *lab.Lab, _ lab.Host) error {
 			to, from, percent := c.String("to"), c.String("from"), c.Int("loss")
 			if percent < 1 || percent > 100 {
 				return usageError("invalid --loss %d: use 1 to 100 percent", percent)
@@ -152,7 +144,7 @@ miniswarm lab cut vm2 --loss 30             # 30% of all packets are lost`,
 				}
 			}
 			return nil
-		},
+		}),
 	}
 }
 
@@ -184,11 +176,7 @@ func labPause(e *env) *cli.Command {
 			&cli.BoolFlag{Name: "daemon", Usage: "Freeze only the miniswarm daemon"},
 			&cli.BoolFlag{Name: "engine", Usage: "Freeze only the Docker Engine"},
 		),
-		Action: func(c *cli.Context) error {
-			l, _, err := openLab(c)
-			if err != nil {
-				return err
-			}
+		Action: onHost(func(c *cli.Context, l *lab.Lab, _ lab.Host) error {
 			for _, host := range c.Args().Slice() {
 				h, err := l.Host(host)
 				if err != nil {
@@ -214,7 +202,7 @@ func labPause(e *env) *cli.Command {
 				}
 			}
 			return nil
-		},
+		}),
 	}
 }
 
@@ -275,20 +263,18 @@ same daemon state.`,
 		Flags:     labFlags(),
 		Action: func(c *cli.Context) error {
 			warnOfExtraArguments(e, c)
-			l, host, err := openLab(c)
-			if err != nil {
-				return err
-			}
-			name, err := l.Copy(c.Context, host)
-			if err != nil {
-				return err
-			}
-			h, err := l.Host(name)
-			if err != nil {
-				return err
-			}
-			fmt.Fprintf(e.stdout, "%s, a copy of %s, is running at %s\n", name, host, h.Addr)
-			return nil
+			return onHost(func(c *cli.Context, l *lab.Lab, original lab.Host) error {
+				name, err := l.Copy(c.Context, original.Name)
+				if err != nil {
+					return err
+				}
+				h, err := l.Host(name)
+				if err != nil {
+					return err
+				}
+				fmt.Fprintf(e.stdout, "%s, a copy of %s, is running at %s\n", name, original.Name, h.Addr)
+				return nil
+			})(c)
 		},
 	}
 }
@@ -308,13 +294,8 @@ func labClock(e *env) *cli.Command {
 				return "", usageError("miniswarm lab clock: --ahead is missing, for example --ahead 26h")
 			}
 			ahead := c.Duration("ahead")
-			return fmt.Sprintf(
-					"The daemon's clock on %s is %s",
-					host,
-					clockText(ahead),
-				), l.SetClock(
-					c.Context, host, ahead,
-				)
+			text := fmt.Sprintf("The daemon's clock on %s is %s", host, clockText(ahead))
+			return text, l.SetClock(c.Context, host, ahead)
 		}),
 	}
 }

@@ -22,20 +22,15 @@ daemon keeps running.`,
 				Usage:   "Leave even if this node is a manager; this deletes its copy of the cluster's state",
 			},
 		},
-		Action: func(c *cli.Context) error {
-			cl, err := newClient(c)
-			if err != nil {
-				return err
-			}
-			defer cl.Close()
+		Action: withClient(e, func(e *env, c *cli.Context, cl *client.Client) error {
 			info := infoBeforeLeaving(c.Context, cl)
 			if err := cl.SwarmLeave(c.Context, c.Bool("force")); err != nil {
-				return withAdvice(err, c)
+				return err
 			}
 			fmt.Fprintln(e.stdout, "Node left the cluster.")
 			fmt.Fprint(e.stderr, leftToRemove(info))
 			return nil
-		},
+		}),
 	}
 }
 

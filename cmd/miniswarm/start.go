@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/localdaemon"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -72,7 +73,7 @@ func runStart(e *env, c *cli.Context) error {
 
 // localHost returns the address of the daemon that this machine's settings describe.
 func localHost() string {
-	settings, _ := readSettings() // starting the daemon reports the error
+	settings, _ := localdaemon.ReadSettings() // starting the daemon reports the error
 	return daemonclient.URL(cmp.Or(settings["MINISWARM_SOCKET"], daemonclient.DefaultHost))
 }
 
@@ -116,13 +117,13 @@ func startDaemon(ctx context.Context, e *env, c *cli.Context, cl *client.Client)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	how, log := "as the systemd service miniswarm.", "'journalctl -u miniswarm'"
-	if hasSystemd() {
-		if err := startWithSystemd(ctx, e); err != nil {
+	if localdaemon.HasSystemd() {
+		if err := localdaemon.StartWithSystemd(ctx, e.executable, e.stderr); err != nil {
 			return err
 		}
 	} else {
 		log = c.String(flagLogFile)
-		pid, err := startInBackground(e.executable, log, fail)
+		pid, err := localdaemon.StartInBackground(e.executable, log, fail)
 		if err != nil {
 			return err
 		}

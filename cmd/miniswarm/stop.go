@@ -7,6 +7,8 @@ import (
 
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/localdaemon"
 )
 
 func stopCommand(e *env) *cli.Command {
@@ -36,14 +38,11 @@ func stopDaemon(c *cli.Context) (stopped bool, err error) {
 	if os.Geteuid() != 0 {
 		return false, errNeedsRoot
 	}
-	if pid := backgroundPID(); pid != 0 {
-		return true, stopInBackground(c.Context, pid)
+	if pid := localdaemon.BackgroundPID(); pid != 0 {
+		return true, localdaemon.StopInBackground(c.Context, pid)
 	}
-	if hasSystemd() && systemctl(c.Context, "cat", unitName) == nil {
-		stopped = systemctl(c.Context, "is-active", unitName) == nil
-		if err := systemctl(c.Context, "stop", unitName); err != nil {
-			return false, err
-		}
+	if stopped, err = localdaemon.StopWithSystemd(c.Context); err != nil {
+		return false, err
 	}
 	cl, err := newClient(c)
 	if err != nil {

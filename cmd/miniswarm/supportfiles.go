@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/localdaemon"
 	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
@@ -30,11 +31,12 @@ pages to DIR/share. The service runs PREFIX/bin/miniswarm; PREFIX is usually
 			}
 			binary := filepath.Join(c.Args().Get(1), "bin", "miniswarm")
 			files := map[string]string{
-				"lib/systemd/system/" + unitName:                 string(unitText(binary)),
-				"lib/systemd/system/" + socketUnitName:           string(socketUnit),
 				"share/bash-completion/completions/miniswarm":    clikit.CompletionScripts["bash"],
 				"share/zsh/site-functions/_miniswarm":            clikit.CompletionScripts["zsh"],
 				"share/fish/vendor_completions.d/miniswarm.fish": clikit.CompletionScripts["fish"],
+			}
+			for name, text := range localdaemon.Units(binary) {
+				files["lib/systemd/system/"+name] = string(text)
 			}
 			all, err := helpTexts(c.Context)
 			if err != nil {

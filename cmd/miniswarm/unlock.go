@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 )
@@ -20,19 +21,14 @@ func unlockCommand(e *env) *cli.Command {
 		Description: `Asks for the unlock key, which was printed when autolock was turned on or the
 key was rotated. 'miniswarm unlock-key' on an unlocked manager shows it too.`,
 		UsageText: "miniswarm unlock\nminiswarm unlock < key-file",
-		Action:    func(c *cli.Context) error { return runUnlock(e, c) },
+		Action:    withClient(e, runUnlock),
 	}
 }
 
-func runUnlock(e *env, c *cli.Context) error {
-	cl, err := newClient(c)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func runUnlock(e *env, c *cli.Context, cl *client.Client) error {
 	info, err := cl.Info(c.Context)
 	if err != nil {
-		return withAdvice(err, c)
+		return err
 	}
 	switch state := info.Swarm.LocalNodeState; {
 	case state == swarm.LocalNodeStateLocked:
@@ -52,7 +48,7 @@ func runUnlock(e *env, c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the unlock key: %w", err)
 	}
-	return withAdvice(cl.SwarmUnlock(c.Context, swarm.UnlockRequest{UnlockKey: key}), c)
+	return cl.SwarmUnlock(c.Context, swarm.UnlockRequest{UnlockKey: key})
 }
 
 // readUnlockKey asks for the key on a terminal, or reads the first line of standard input.

@@ -23,16 +23,11 @@ func unlockKeyCommand(e *env) *cli.Command {
 				Usage: "Make a new key. Keep the old one: managers that are off now need it at their next start",
 			},
 		},
-		Action: func(c *cli.Context) error { return withAdvice(runUnlockKey(e, c), c) },
+		Action: withClient(e, runUnlockKey),
 	}
 }
 
-func runUnlockKey(e *env, c *cli.Context) error {
-	cl, err := newClient(c)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func runUnlockKey(e *env, c *cli.Context, cl *client.Client) error {
 	if c.Bool("rotate") {
 		sw, err := cl.SwarmInspect(c.Context)
 		if err != nil {

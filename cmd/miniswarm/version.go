@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/docker/docker/api/types"
+	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 )
 
@@ -17,12 +18,7 @@ func versionCommand(e *env) *cli.Command {
 		Name: "version", Usage: "Show the versions of this command, the daemon and the engine", Category: groupTools,
 		UsageText: "miniswarm version\nminiswarm version --format json",
 		Flags:     []cli.Flag{formatFlag()},
-		Action: func(c *cli.Context) error {
-			cl, err := newClient(c)
-			if err != nil {
-				return err
-			}
-			defer cl.Close()
+		Action: withClient(e, func(e *env, c *cli.Context, cl *client.Client) error {
 			server, err := cl.ServerVersion(c.Context)
 			format := c.String("format")
 			if err == nil && format != "" {
@@ -32,10 +28,10 @@ func versionCommand(e *env) *cli.Command {
 				printClientVersion(e.stdout, cl.ClientVersion())
 			}
 			if err != nil {
-				return withAdvice(err, c)
+				return err
 			}
 			return printServerVersion(e.stdout, server)
-		},
+		}),
 	}
 }
 

@@ -39,25 +39,18 @@ func (n Noun) Complete(ctx context.Context, e Env, words []string, current strin
 	return found
 }
 
-// completeServices completes the first argument with the names of services.
-func completeServices(dc command.Cli) cobra.CompletionFunc {
+// completeFirst completes only the first argument.
+func completeFirst(dc command.Cli, list nameLister) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return completions(serviceNames(cmd.Context(), dc.Client()))
+		return completions(list(cmd.Context(), dc.Client()))
 	}
 }
 
-// completeTasks completes the first argument with SERVICE.SLOT, or the id of a task that has no slot.
-func completeTasks(dc command.Cli) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) > 0 {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		return completions(taskNames(cmd.Context(), dc.Client()))
-	}
-}
+func completeServices(dc command.Cli) cobra.CompletionFunc { return completeFirst(dc, serviceNames) }
+func completeTasks(dc command.Cli) cobra.CompletionFunc    { return completeFirst(dc, taskNames) }
 
 // completeReplicaPath completes one of the two paths of "service cp" with SERVICE: and leaves the other one to the
 // shell.
@@ -82,19 +75,15 @@ func completions(names []string, err error) ([]string, cobra.ShellCompDirective)
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-func serviceNames(ctx context.Context, cl client.APIClient) ([]string, error) {
+func serviceNames(ctx context.Context, cl client.APIClient) (names []string, err error) {
 	services, err := cl.ServiceList(ctx, swarm.ServiceListOptions{})
-	if err != nil {
-		return nil, err
-	}
-	var names []string
 	for _, s := range services {
 		names = append(names, s.Spec.Name)
 	}
-	return names, nil
+	return names, err
 }
 
-// taskNames returns the names of all tasks that run or are to run.
+// taskNames returns the names of all tasks that run or are to run: SERVICE.SLOT, or the id without a slot.
 func taskNames(ctx context.Context, cl client.APIClient) ([]string, error) {
 	services, err := cl.ServiceList(ctx, swarm.ServiceListOptions{})
 	if err != nil {

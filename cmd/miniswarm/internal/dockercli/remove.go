@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/compose/convert"
@@ -121,12 +122,7 @@ func allEnded(ctx context.Context, cl client.APIClient, filter ...string) (bool,
 	if err != nil {
 		return false, fmt.Errorf("cannot tell whether the tasks have stopped yet: %w", advice.FailedRead(err))
 	}
-	for _, t := range tasks {
-		if !tasklist.HasEnded(t.Status.State) {
-			return false, nil
-		}
-	}
-	return true, nil
+	return !slices.ContainsFunc(tasks, func(t swarm.Task) bool { return !tasklist.HasEnded(t.Status.State) }), nil
 }
 
 // waitForServices waits until the tasks of removed services have ended.
@@ -139,12 +135,8 @@ func waitForServices(ctx context.Context, cl *recordingClient, ids []string) err
 				return false, fmt.Errorf("cannot tell whether the tasks of service %s have stopped yet: %w",
 					cl.ServiceName(id), advice.FailedRead(err))
 			}
-			for _, t := range tasks {
-				if t.ServiceID == id && !tasklist.HasEnded(t.Status.State) {
-					return false, nil
-				}
-			}
-			return true, nil
+			remains := func(t swarm.Task) bool { return t.ServiceID == id && !tasklist.HasEnded(t.Status.State) }
+			return !slices.ContainsFunc(tasks, remains), nil
 		})
 		if err != nil {
 			return err

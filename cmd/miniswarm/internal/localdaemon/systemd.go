@@ -1,10 +1,11 @@
-package main
+package localdaemon
 
 import (
 	"bytes"
 	"context"
 	_ "embed"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"regexp"
@@ -35,6 +36,11 @@ func unitText(executable string) []byte {
 	return execStart.ReplaceAllLiteral(unit, []byte(`ExecStart="`+quoted+`" daemon`))
 }
 
+// Units returns the texts of the systemd units for a binary, by their names.
+func Units(executable string) map[string][]byte {
+	return map[string][]byte{unitName: unitText(executable), socketUnitName: socketUnit}
+}
+
 // isGeneratedUnit reports whether this or an earlier version wrote a unit, and nobody has added to it.
 func isGeneratedUnit(text []byte) bool {
 	known := strings.Split(string(unit), "\n")
@@ -46,7 +52,8 @@ func isGeneratedUnit(text []byte) bool {
 	return execStart.Match(text) // a masked unit is empty
 }
 
-func hasSystemd() bool {
+// HasSystemd reports whether systemd runs this machine.
+func HasSystemd() bool {
 	_, err := os.Stat("/run/systemd/system")
 	return err == nil
 }
@@ -58,11 +65,11 @@ func systemctl(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// startWithSystemd starts the daemon now and at every boot. It keeps the unit of a package or an administrator.
-func startWithSystemd(ctx context.Context, e *env) error {
+// StartWithSystemd starts the daemon now and at every boot. It keeps the unit of a package or an administrator.
+func StartWithSystemd(ctx context.Context, executable string, stderr io.Writer) error {
 	old, err := os.ReadFile(unitPath)
 	if isGeneratedUnit(old) || err != nil && systemctl(ctx, "cat", unitName) != nil {
-		if err := os.WriteFile(unitPath, unitText(e.executable), 0o644); err != nil {
+		if err := os.WriteFile(unitPath, unitText(executable), 0o644); err != nil {
 			return fmt.Errorf("write the systemd unit: %w", err)
 		}
 		if _, err := os.Lstat(socketUnitPath); err != nil && systemctl(ctx, "cat", socketUnitName) != nil {
@@ -70,13 +77,22 @@ func startWithSystemd(ctx context.Context, e *env) error {
 				return fmt.Errorf("write the systemd unit of the socket: %w", err)
 			}
 		}
-		if !strings.HasPrefix(e.executable, "/usr/") && !strings.HasPrefix(e.executable, "/opt/") {
-			fmt.Fprintf(e.stderr, "Warning: %s runs %s. Do not move or delete that binary: systemd needs it.\n",
-				unitPath, e.executable)
+		if !strings.HasPrefix(executable, "/usr/") && !strings.HasPrefix(executable, "/opt/") {
+			fmt.Fprintf(stderr, "Warning: %s runs %s. Do not move or delete that binary: systemd needs it.\n",
+				unitPath, executable)
 		}
 	}
 	if err := systemctl(ctx, "daemon-reload"); err != nil {
 		return err
 	}
 	return systemctl(ctx, "enable", "--now", unitName)
+}
+
+// StopWithSystemd stops the daemon's unit, if there is one, and reports whether it was active.
+func StopWithSystemd(ctx context.Context) (stopped bool, err error) {
+	if !HasSystemd() || systemctl(ctx, "cat", unitName) != nil {
+		return false, nil
+	}
+	stopped = systemctl(ctx, "is-active", unitName) == nil
+	return stopped, systemctl(ctx, "stop", unitName)
 }

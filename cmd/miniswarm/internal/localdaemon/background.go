@@ -1,6 +1,8 @@
-package main
+// Package localdaemon starts and stops the daemon of this machine, with systemd or as a process in the background.
+package localdaemon
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -22,8 +24,8 @@ const (
 	pidPath      = "/run/miniswarm.pid"
 )
 
-// readSettings returns the variables that the systemd unit gives to the daemon.
-func readSettings() (map[string]string, error) {
+// ReadSettings returns the variables that the systemd unit gives to the daemon.
+func ReadSettings() (map[string]string, error) {
 	settings, err := godotenv.Read(settingsPath)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("read %s: %w", settingsPath, err)
@@ -31,13 +33,13 @@ func readSettings() (map[string]string, error) {
 	return settings, nil
 }
 
-// startInBackground starts the daemon and returns its process id. It calls exited if the daemon ends before this
+// StartInBackground starts the daemon and returns its process id. It calls exited if the daemon ends before this
 // command does.
-func startInBackground(executable, logPath string, exited func(error)) (int, error) {
-	if pid := backgroundPID(); pid != 0 {
+func StartInBackground(executable, logPath string, exited func(error)) (int, error) {
+	if pid := BackgroundPID(); pid != 0 {
 		return pid, nil // it is still starting
 	}
-	settings, err := readSettings()
+	settings, err := ReadSettings()
 	if err != nil {
 		return 0, err
 	}
@@ -81,11 +83,12 @@ func lastLogLine(path string) []byte {
 	}
 	end := make([]byte, min(info.Size(), 4096))
 	n, _ := f.ReadAt(end, info.Size()-int64(len(end)))
-	return lastLines(end[:n], 1)
+	end = bytes.TrimRight(end[:n], "\n")
+	return end[bytes.LastIndexByte(end, '\n')+1:]
 }
 
-// backgroundPID returns the process id of the daemon that startInBackground started, or 0 if it has ended.
-func backgroundPID() int {
+// BackgroundPID returns the process id of the daemon that StartInBackground started, or 0 if it has ended.
+func BackgroundPID() int {
 	text, _ := os.ReadFile(pidPath)
 	pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
 	// Another program may have the id by now.
@@ -95,21 +98,21 @@ func backgroundPID() int {
 	return pid
 }
 
-// stopInBackground asks the daemon to stop and waits for its end.
-func stopInBackground(ctx context.Context, pid int) error {
+// StopInBackground asks the daemon to stop and waits for its end.
+func StopInBackground(ctx context.Context, pid int) error {
 	// ESRCH means that the daemon has just ended by itself.
 	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return fmt.Errorf("send SIGTERM to its process %d: %w\n"+
 			"A container or a security policy can forbid that even for root. "+
 			"Run 'miniswarm stop' where the daemon was started, outside of such limits", pid, err)
 	}
-	for backgroundPID() == pid {
+	for BackgroundPID() == pid {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(startPoll):
+		case <-time.After(50 * time.Millisecond):
 		}
 	}
-	_ = os.Remove(pidPath) // backgroundPID ignores a file that is left
+	_ = os.Remove(pidPath) // BackgroundPID ignores a file that is left
 	return nil
 }

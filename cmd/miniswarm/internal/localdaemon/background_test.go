@@ -1,4 +1,4 @@
-package main
+package localdaemon
 
 import (
 	"math"
@@ -10,7 +10,7 @@ func TestStopAcceptsADaemonThatHasEnded(t *testing.T) {
 	if _, err := os.Stat(pidPath); err == nil {
 		t.Skip("the test would remove the pid file of this machine's daemon")
 	}
-	if err := stopInBackground(t.Context(), math.MaxInt32); err != nil { // no process has this id
+	if err := StopInBackground(t.Context(), math.MaxInt32); err != nil { // no process has this id
 		t.Error(err)
 	}
 }
