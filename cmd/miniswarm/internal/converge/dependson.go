@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -49,12 +50,9 @@ func (w Waiter) Dependency(ctx context.Context, id, name string, dep compose.Dep
 		}
 		status := fmt.Sprintf("waiting for %s, %d out of %d tasks", dep.Condition, met, needed)
 		out.line(message{ID: name, Status: status})
-		for _, t := range current {
-			if lacksNode(t) {
-				for _, r := range pendingReasons(ctx, cl, t.ID) {
-					out.line(r)
-				}
-				break
+		if i := slices.IndexFunc(current, lacksNode); i >= 0 {
+			for _, r := range pendingReasons(ctx, cl, current[i].ID) {
+				out.line(r)
 			}
 		}
 		for _, t := range current {
@@ -71,13 +69,7 @@ func (w Waiter) Dependency(ctx context.Context, id, name string, dep compose.Dep
 // checkCondition returns how many tasks meet a condition and how many are needed. If the condition cannot be met any
 // more, failure says why.
 func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task) (met, needed int, failure string) {
-	needed = len(current)
-	switch m := svc.Spec.Mode; {
-	case m.Replicated != nil && m.Replicated.Replicas != nil:
-		needed = int(*m.Replicated.Replicas)
-	case m.ReplicatedJob != nil && m.ReplicatedJob.TotalCompletions != nil:
-		needed = int(*m.ReplicatedJob.TotalCompletions)
-	}
+	needed = neededTasks(svc, len(current))
 	if u := svc.UpdateStatus; u != nil &&
 		(u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused) {
 		return 0, needed, cmp.Or(u.Message, "its update is paused")

@@ -109,13 +109,7 @@ func isStable(svc swarm.Service, tasks []swarm.Task) bool {
 	current := tasklist.NewestBySlot(slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
 		return isObsolete(svc, t) || t.Status.State == swarm.TaskStateShutdown
 	}))
-	needed, stable := max(len(current), 1), 0
-	switch m := svc.Spec.Mode; {
-	case m.Replicated != nil && m.Replicated.Replicas != nil:
-		needed = int(*m.Replicated.Replicas)
-	case m.ReplicatedJob != nil && m.ReplicatedJob.TotalCompletions != nil:
-		needed = int(*m.ReplicatedJob.TotalCompletions)
-	}
+	needed, stable := neededTasks(svc, max(len(current), 1)), 0
 	for _, t := range current {
 		runs := t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning
 		if runs && time.Since(t.Status.Timestamp) >= monitor ||
@@ -124,6 +118,17 @@ func isStable(svc swarm.Service, tasks []swarm.Task) bool {
 		}
 	}
 	return stable >= needed
+}
+
+// neededTasks returns how many tasks a replicated service or job needs, or else the fallback.
+func neededTasks(svc swarm.Service, fallback int) int {
+	switch m := svc.Spec.Mode; {
+	case m.Replicated != nil && m.Replicated.Replicas != nil:
+		return int(*m.Replicated.Replicas)
+	case m.ReplicatedJob != nil && m.ReplicatedJob.TotalCompletions != nil:
+		return int(*m.ReplicatedJob.TotalCompletions)
+	}
+	return fallback
 }
 
 // pausedTwice matches the error of Docker's display, which repeats the beginning of the daemon's message.
