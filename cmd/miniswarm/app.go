@@ -31,11 +31,9 @@ func newApp(e *env) *cli.App {
 	app.ExitErrHandler = func(*cli.Context, error) {} // run returns the exit code
 	app.Flags = []cli.Flag{
 		&cli.StringFlag{
-			Name:    flagHost,
-			Aliases: []string{"H"},
-			EnvVars: []string{"MINISWARM_HOST"},
-			Value:   daemonclient.DefaultHost,
-			Usage:   "Socket of the daemon, or ssh://USER@HOST",
+			Name: flagHost, Aliases: []string{"H"}, EnvVars: []string{"MINISWARM_HOST"},
+			Value: daemonclient.DefaultHost,
+			Usage: "Socket of the daemon, or ssh://USER@HOST",
 		},
 		&cli.BoolFlag{
 			Name:  flagStale,

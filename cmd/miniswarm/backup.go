@@ -55,9 +55,8 @@ miniswarm backup --check --key-file /root/backup.key /srv/backup/monday`,
 			},
 			&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Usage: "Replace FILE if it exists"},
 			&cli.StringFlag{
-				Name:        flagKeyFile,
-				DefaultText: "generate a key and print it",
-				Usage:       "File with the key or passphrase that encrypts the backup",
+				Name: flagKeyFile, DefaultText: "generate a key and print it",
+				Usage: "File with the key or passphrase that encrypts the backup",
 			},
 		},
 		Action: func(c *cli.Context) error {
@@ -125,15 +124,12 @@ func runBackup(ctx context.Context, e *env, c *cli.Context) (err error) {
 		if err != nil {
 			return withAdvice(err, c)
 		}
-		fmt.Fprintf(
-			e.stderr, "Saved and verified %s (%s).\n%s", name, units.BytesSize(float64(size)), describeBackup(m),
-		)
+		fmt.Fprintf(e.stderr, "Saved and verified %s (%s).\n%s", name, units.BytesSize(float64(size)),
+			describeBackup(m))
 	}
 	if isNew {
-		fmt.Fprintf(
-			e.stderr, "\nYou need this recovery key to restore the backup. It is shown only once:\n\n    %s\n\n",
-			secret.Text(),
-		)
+		fmt.Fprintf(e.stderr,
+			"\nYou need this recovery key to restore the backup. It is shown only once:\n\n    %s\n\n", secret.Text())
 	}
 	return nil
 }
@@ -152,9 +148,8 @@ func checkBackupPath(name string, force bool) error {
 	}
 	switch info, err := os.Stat(name); {
 	case err == nil && info.IsDir():
-		return fmt.Errorf(
-			"%s is a directory; name a file in it, such as %s", name, filepath.Join(name, "cluster.backup"),
-		)
+		return fmt.Errorf("%s is a directory; name a file in it, such as %s", name,
+			filepath.Join(name, "cluster.backup"))
 	case err == nil && !force:
 		return fmt.Errorf("%s exists; use another name, or --force to replace it", name)
 	}
@@ -252,10 +247,8 @@ func checkBackup(e *env, c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(
-			e.stdout, "The checksums of all %d bytes are correct. To check the content as well, add --key-file.\n",
-			size,
-		)
+		fmt.Fprintf(e.stdout,
+			"The checksums of all %d bytes are correct. To check the content as well, add --key-file.\n", size)
 		return nil
 	}
 	secret, err := readKeyFile(c.String(flagKeyFile))

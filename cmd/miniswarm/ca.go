@@ -39,20 +39,17 @@ miniswarm ca --rotate --ca-cert root.pem \
     --external-ca protocol=cfssl,url=https://ca:8888`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{
-				Name:        "ca-cert",
-				DefaultText: "a new one",
-				Usage:       "File with the new root certificate, in PEM format",
+				Name: "ca-cert", DefaultText: "a new one",
+				Usage: "File with the new root certificate, in PEM format",
 			},
 			&cli.StringFlag{Name: "ca-key", Usage: "File with the key of --ca-cert, in PEM format"},
 			&cli.DurationFlag{
-				Name:        "cert-expiry",
-				DefaultText: "unchanged",
-				Usage:       "How long the certificates of nodes are valid",
+				Name: "cert-expiry", DefaultText: "unchanged",
+				Usage: "How long the certificates of nodes are valid",
 			},
 			&cli.BoolFlag{
-				Name:    "detach",
-				Aliases: []string{"d"},
-				Usage:   "Do not wait until all nodes trust the new certificate",
+				Name: "detach", Aliases: []string{"d"},
+				Usage: "Do not wait until all nodes trust the new certificate",
 			},
 			externalCAFlag(),
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Usage: "Do not show the progress"},
@@ -189,10 +186,8 @@ func printRoot(ctx context.Context, e *env, cl *client.Client, rotated bool) err
 	}
 	if block, _ := pem.Decode([]byte(text)); block != nil {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			fmt.Fprintf(
-				e.stderr, "Valid until %s (%d days).\n", cert.NotAfter.UTC().Format(time.DateOnly),
-				int(time.Until(cert.NotAfter).Hours()/24),
-			)
+			fmt.Fprintf(e.stderr, "Valid until %s (%d days).\n", cert.NotAfter.UTC().Format(time.DateOnly),
+				int(time.Until(cert.NotAfter).Hours()/24))
 		}
 	}
 	if sw.RootRotationInProgress {

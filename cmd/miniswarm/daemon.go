@@ -32,19 +32,16 @@ daemon with a new value for the option.`,
 		UsageText: "miniswarm daemon\nminiswarm daemon --log-level debug",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{
-				Name:    "advertise-addr",
-				EnvVars: []string{"MINISWARM_ADVERTISE_ADDR"},
-				Usage:   "Address at which other nodes reach this one",
+				Name: "advertise-addr", EnvVars: []string{"MINISWARM_ADVERTISE_ADDR"},
+				Usage: "Address at which other nodes reach this one",
 			},
 			&cli.StringFlag{
 				Name: "data-path-addr", EnvVars: []string{"MINISWARM_DATA_PATH_ADDR"}, DefaultText: "--advertise-addr",
 				Usage: "Address for traffic between containers",
 			},
 			&cli.StringFlag{
-				Name:    "engine",
-				EnvVars: []string{"MINISWARM_ENGINE"},
-				Value:   defaultEngine,
-				Usage:   "Address of this machine's Docker Engine",
+				Name: "engine", EnvVars: []string{"MINISWARM_ENGINE"}, Value: defaultEngine,
+				Usage: "Address of this machine's Docker Engine",
 			},
 			&cli.StringFlag{
 				Name: "listen-addr", EnvVars: []string{"MINISWARM_LISTEN_ADDR"}, DefaultText: "0.0.0.0:2377",
@@ -63,10 +60,9 @@ daemon with a new value for the option.`,
 				Usage: "Directory for secrets and configs of running containers; must be in memory (tmpfs)",
 			},
 			&cli.StringFlag{
-				Name:    "socket",
-				EnvVars: []string{"MINISWARM_SOCKET"},
-				Value:   strings.TrimPrefix(daemonclient.DefaultHost, "unix://"),
-				Usage:   "Socket on which the daemon listens for commands",
+				Name: "socket", EnvVars: []string{"MINISWARM_SOCKET"},
+				Value: strings.TrimPrefix(daemonclient.DefaultHost, "unix://"),
+				Usage: "Socket on which the daemon listens for commands",
 			},
 			&cli.StringFlag{
 				Name: "socket-group", EnvVars: []string{"MINISWARM_SOCKET_GROUP"}, DefaultText: "docker, if it exists",
@@ -116,10 +112,8 @@ func socketGroup(c *cli.Context) string {
 func logFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{
-			Name:    "log-format",
-			EnvVars: []string{"MINISWARM_LOG_FORMAT"},
-			Value:   "text",
-			Usage:   `Format of the log: "text" or "json"`,
+			Name: "log-format", EnvVars: []string{"MINISWARM_LOG_FORMAT"}, Value: "text",
+			Usage: `Format of the log: "text" or "json"`,
 		},
 		&cli.StringFlag{
 			Name: "log-level", EnvVars: []string{"MINISWARM_LOG_LEVEL"}, Value: "info",

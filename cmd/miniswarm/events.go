@@ -68,10 +68,8 @@ func runEvents(e *env, c *cli.Context, cl *client.Client) error {
 
 // eventLine returns an event in the format of "docker events".
 func eventLine(m events.Message) string {
-	line := fmt.Sprintf(
-		"%s %s %s %s", time.Unix(0, m.TimeNano).Format("2006-01-02T15:04:05.000000000Z07:00"), m.Type, m.Action,
-		m.Actor.ID,
-	)
+	line := fmt.Sprintf("%s %s %s %s", time.Unix(0, m.TimeNano).Format("2006-01-02T15:04:05.000000000Z07:00"), m.Type,
+		m.Action, m.Actor.ID)
 	var attrs []string
 	for _, k := range slices.Sorted(maps.Keys(m.Actor.Attributes)) {
 		attrs = append(attrs, k+"="+m.Actor.Attributes[k])

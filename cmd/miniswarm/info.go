@@ -36,11 +36,9 @@ func runInfo(e *env, c *cli.Context, cl *client.Client) error {
 		return printFormatted(e.stdout, f, info)
 	}
 	printSwarmInfo(e.stdout, info.Swarm)
-	fmt.Fprintf(
-		e.stdout, "Engine:\n Name: %s\n Version: %s\n Containers: %d (running %d)\n CPUs: %d\n Memory: %.1f GiB\n",
-		info.Name, info.ServerVersion, info.Containers, info.ContainersRunning, info.NCPU,
-		float64(info.MemTotal)/(1<<30),
-	)
+	fmt.Fprintf(e.stdout,
+		"Engine:\n Name: %s\n Version: %s\n Containers: %d (running %d)\n CPUs: %d\n Memory: %.1f GiB\n", info.Name,
+		info.ServerVersion, info.Containers, info.ContainersRunning, info.NCPU, float64(info.MemTotal)/(1<<30))
 	for _, w := range info.Warnings {
 		if strings.Contains(w, "two-manager configuration") {
 			w = dockercli.TwoManagersWarning
@@ -73,9 +71,8 @@ func printSwarmInfo(w io.Writer, s swarm.Info) {
 
 func printSettings(w io.Writer, cl *swarm.ClusterInfo) {
 	if len(cl.DefaultAddrPool) > 0 {
-		fmt.Fprintf(
-			w, " Default Address Pool: %s\n SubnetSize: %d\n", strings.Join(cl.DefaultAddrPool, "  "), cl.SubnetSize,
-		)
+		fmt.Fprintf(w, " Default Address Pool: %s\n SubnetSize: %d\n", strings.Join(cl.DefaultAddrPool, "  "),
+			cl.SubnetSize)
 	}
 	if cl.DataPathPort > 0 {
 		fmt.Fprintf(w, " Data Path Port: %d\n", cl.DataPathPort)
@@ -89,17 +86,13 @@ func printSettings(w io.Writer, cl *swarm.ClusterInfo) {
 		oldSnapshots = *p
 	}
 	fmt.Fprintf(w, " Orchestration:\n  Task History Retention Limit: %d\n", historyLimit)
-	fmt.Fprintf(
-		w, " Raft:\n  Snapshot Interval: %d\n  Number of Old Snapshots to Retain: %d\n",
-		cl.Spec.Raft.SnapshotInterval, oldSnapshots,
-	)
+	fmt.Fprintf(w, " Raft:\n  Snapshot Interval: %d\n  Number of Old Snapshots to Retain: %d\n",
+		cl.Spec.Raft.SnapshotInterval, oldSnapshots)
 	fmt.Fprintf(w, "  Heartbeat Tick: %d\n  Election Tick: %d\n", cl.Spec.Raft.HeartbeatTick, cl.Spec.Raft.ElectionTick)
 	fmt.Fprintf(w, " Dispatcher:\n  Heartbeat Period: %s\n", units.HumanDuration(cl.Spec.Dispatcher.HeartbeatPeriod))
 	ca := cl.Spec.CAConfig
-	fmt.Fprintf(
-		w, " CA Configuration:\n  Expiry Duration: %s\n  Force Rotate: %d\n", units.HumanDuration(ca.NodeCertExpiry),
-		ca.ForceRotate,
-	)
+	fmt.Fprintf(w, " CA Configuration:\n  Expiry Duration: %s\n  Force Rotate: %d\n",
+		units.HumanDuration(ca.NodeCertExpiry), ca.ForceRotate)
 	if len(ca.ExternalCAs) > 0 {
 		fmt.Fprintln(w, "  External CAs:")
 		for _, external := range ca.ExternalCAs {

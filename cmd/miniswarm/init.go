@@ -43,14 +43,12 @@ miniswarm init --external-ca protocol=cfssl,url=https://ca:8888,cacert=ca.pem`,
 func addressFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{
-			Name:        "advertise-addr",
-			DefaultText: "found automatically",
-			Usage:       "Address or interface at which other nodes reach this one",
+			Name: "advertise-addr", DefaultText: "found automatically",
+			Usage: "Address or interface at which other nodes reach this one",
 		},
 		&cli.StringFlag{
-			Name:        "data-path-addr",
-			DefaultText: "--advertise-addr",
-			Usage:       "Address or interface for traffic between containers",
+			Name: "data-path-addr", DefaultText: "--advertise-addr",
+			Usage: "Address or interface for traffic between containers",
 		},
 		&cli.StringFlag{
 			Name: "listen-addr", DefaultText: "0.0.0.0:2377", Usage: "Address on which to listen for other nodes",
@@ -211,10 +209,9 @@ func printJoinCommand(ctx context.Context, e *env, cl *client.Client, role swarm
 			addr = m.Addr
 		}
 	}
-	fmt.Fprintf(
-		e.stdout, "To add a %s to this cluster, run the following command:\n\n    miniswarm join --token %s %s\n\n",
-		role, joinToken(sw, role), addr,
-	)
+	fmt.Fprintf(e.stdout,
+		"To add a %s to this cluster, run the following command:\n\n    miniswarm join --token %s %s\n\n", role,
+		joinToken(sw, role), addr)
 	return nil
 }
 

@@ -94,17 +94,13 @@ func labUp(e *env) *cli.Command {
 					"'scripts/setup.sh engines' in the source tree); HOST=VALUE sets it for one host",
 			},
 			&cli.IntFlag{
-				Name:    "managers",
-				Aliases: []string{"m"},
-				Value:   1,
-				Usage:   "Number of managers among the hosts",
+				Name: "managers", Aliases: []string{"m"}, Value: 1,
+				Usage: "Number of managers among the hosts",
 			},
 			&cli.BoolFlag{Name: "no-cluster", Usage: "Start hosts and daemons only, to try 'init' and 'join'"},
 			&cli.IntFlag{
-				Name:    "nodes",
-				Aliases: []string{"n"},
-				Value:   3,
-				Usage:   "Number of hosts; they are called vm1, vm2 and so on",
+				Name: "nodes", Aliases: []string{"n"}, Value: 3,
+				Usage: "Number of hosts; they are called vm1, vm2 and so on",
 			},
 		),
 		Action: func(c *cli.Context) error {
@@ -138,11 +134,9 @@ func labUp(e *env) *cli.Command {
 			if c.Bool("no-cluster") {
 				next = "miniswarm init"
 			}
-			fmt.Fprintf(
-				e.stdout,
+			fmt.Fprintf(e.stdout,
 				"The lab %q is up (%.1f s). To use it, run:\n\n    eval \"$(miniswarm lab env vm1%s)\"\n    %s\n\n",
-				l.Name(), time.Since(began).Seconds(), labFlagsText(c), next,
-			)
+				l.Name(), time.Since(began).Seconds(), labFlagsText(c), next)
 			return nil
 		},
 	}
@@ -354,9 +348,8 @@ func labExec(e *env) *cli.Command {
 				argv = argv[1:]
 			}
 			if len(argv) == 0 {
-				return usageError(
-					"miniswarm lab exec: name a command, for example: miniswarm lab exec %s -- docker ps", host,
-				)
+				return usageError("miniswarm lab exec: name a command, for example: miniswarm lab exec %s -- docker ps",
+					host)
 			}
 			// On the host, "miniswarm" is to be this binary, like the daemon there.
 			path := filepath.Dir(e.executable) + string(os.PathListSeparator) + os.Getenv("PATH")

@@ -44,9 +44,8 @@ func undoneBy(undo string, c *cli.Command) *cli.Command {
 }
 
 func labFail(e *env) *cli.Command {
-	return undoneBy("start", hostCommand(
-		e, "fail", "Switch a host off, as by a power failure", "%s is off", (*lab.Lab).Fail,
-	))
+	return undoneBy("start", hostCommand(e, "fail", "Switch a host off, as by a power failure", "%s is off",
+		(*lab.Lab).Fail))
 }
 
 func labStart(e *env) *cli.Command {
@@ -71,31 +70,23 @@ func labHeal(e *env) *cli.Command {
 }
 
 func labFill(e *env) *cli.Command {
-	return undoneBy("free", hostCommand(
-		e, "fill", "Fill the disk of a host's daemon (needs 'lab up --disk')", "The disk of %s is full",
-		(*lab.Lab).FillDisk,
-	))
+	return undoneBy("free", hostCommand(e, "fill", "Fill the disk of a host's daemon (needs 'lab up --disk')",
+		"The disk of %s is full", (*lab.Lab).FillDisk))
 }
 
 func labFree(e *env) *cli.Command {
-	return hostCommand(
-		e, "free", "Free the disk space that 'lab fill' took", "The disk of %s has free space again",
-		(*lab.Lab).FreeDisk,
-	)
+	return hostCommand(e, "free", "Free the disk space that 'lab fill' took", "The disk of %s has free space again",
+		(*lab.Lab).FreeDisk)
 }
 
 func labHang(e *env) *cli.Command {
-	return undoneBy("resume", hostCommand(
-		e, "hang", "Make disk writes of a host's daemon hang (needs 'lab up --disk')", "The disk of %s hangs",
-		(*lab.Lab).HangDisk,
-	))
+	return undoneBy("resume", hostCommand(e, "hang", "Make disk writes of a host's daemon hang (needs 'lab up --disk')",
+		"The disk of %s hangs", (*lab.Lab).HangDisk))
 }
 
 func labResume(e *env) *cli.Command {
-	return hostCommand(
-		e, "resume", "Undo 'lab pause', 'lab starve', 'lab clock' and 'lab hang'",
-		"Resumed %s: any freeze, CPU limit, clock shift or disk hang is undone", (*lab.Lab).Resume,
-	)
+	return hostCommand(e, "resume", "Undo 'lab pause', 'lab starve', 'lab clock' and 'lab hang'",
+		"Resumed %s: any freeze, CPU limit, clock shift or disk hang is undone", (*lab.Lab).Resume)
 }
 
 // allHosts is the value of --to and --from for all other hosts, this machine and the registry.
@@ -214,8 +205,7 @@ func labStarve(e *env) *cli.Command {
 		UsageText: "miniswarm lab starve vm2 --cpus 0.05\nminiswarm lab resume vm2",
 		Flags: labFlags(
 			&cli.Float64Flag{
-				Name:  "cpus",
-				Value: 0.1,
+				Name: "cpus", Value: 0.1,
 				Usage: "CPU limit for the host and its containers together; 0.5 is half a CPU",
 			},
 		),

@@ -19,8 +19,7 @@ miniswarm lb --listen :80 --to vm1,vm2,vm3 --http
 miniswarm lb --listen :443 --from-managers`,
 		Flags: append([]cli.Flag{
 			&cli.DurationFlag{
-				Name:  "check-interval",
-				Value: 500 * time.Millisecond,
+				Name: "check-interval", Value: 500 * time.Millisecond,
 				Usage: "Time between two health checks of a node",
 			},
 			&cli.StringFlag{
@@ -28,17 +27,15 @@ miniswarm lb --listen :443 --from-managers`,
 				Usage: "URL path for health checks, such as /health; without it, a check only opens a TCP connection",
 			},
 			&cli.DurationFlag{
-				Name:        "first-byte-timeout",
-				DefaultText: "no limit",
-				Usage:       "With --http: retry a GET on another node if its answer has not begun after this time",
+				Name: "first-byte-timeout", DefaultText: "no limit",
+				Usage: "With --http: retry a GET on another node if its answer has not begun after this time",
 			},
 			&cli.BoolFlag{
 				Name:  "from-managers",
 				Usage: "Use all Ready nodes of the cluster; run it on a manager, or name one with 'miniswarm --host'",
 			},
 			&cli.DurationFlag{
-				Name:  "grace",
-				Value: 10 * time.Second,
+				Name: "grace", Value: 10 * time.Second,
 				Usage: "How long open connections may take to finish on shutdown",
 			},
 			&cli.BoolFlag{
@@ -47,14 +44,12 @@ miniswarm lb --listen :443 --from-managers`,
 			},
 			&cli.StringFlag{Name: "listen", Aliases: []string{"l"}, Value: ":80", Usage: "Address to listen on"},
 			&cli.StringFlag{
-				Name:  "policy",
-				Value: lb.LeastOfTwo.String(),
+				Name: "policy", Value: lb.LeastOfTwo.String(),
 				Usage: `How to choose a node: "least-of-two" (the less busy of two random nodes) or "round-robin"`,
 			},
 			&cli.UintFlag{
-				Name:        "port",
-				DefaultText: "the port of --listen",
-				Usage:       "Port to forward to on the nodes, unless --to gives one",
+				Name: "port", DefaultText: "the port of --listen",
+				Usage: "Port to forward to on the nodes, unless --to gives one",
 			},
 			&cli.StringSliceFlag{Name: "to", Usage: "Nodes, as HOST[:PORT],..."},
 		}, logFlags()...),

@@ -17,9 +17,8 @@ daemon keeps running.`,
 		UsageText: "miniswarm leave",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{
-				Name:    "force",
-				Aliases: []string{"f"},
-				Usage:   "Leave even if this node is a manager; this deletes its copy of the cluster's state",
+				Name: "force", Aliases: []string{"f"},
+				Usage: "Leave even if this node is a manager; this deletes its copy of the cluster's state",
 			},
 		},
 		Action: withClient(e, func(e *env, c *cli.Context, cl *client.Client) error {

@@ -48,9 +48,8 @@ miniswarm recover --trial --from cluster.backup --key-file backup.key`,
 			addressFlags(),
 			&cli.BoolFlag{Name: "dry-run", Usage: "Show what would be kept and lost, but change nothing"},
 			&cli.BoolFlag{
-				Name:    "force",
-				Aliases: []string{"f"},
-				Usage:   "Recover even if the cluster has a leader; this machine becomes the only manager",
+				Name: "force", Aliases: []string{"f"},
+				Usage: "Recover even if the cluster has a leader; this machine becomes the only manager",
 			},
 			&cli.StringFlag{Name: "format", Usage: `"json", or a Go template`},
 			&cli.StringFlag{
@@ -174,10 +173,7 @@ func printReport(w io.Writer, r *backup.Report) {
 	case r.Refused != "":
 		fmt.Fprintf(w, "This was a dry run. Without --dry-run, the recovery would be refused:\n%s.\n\n", r.Refused)
 	case r.DryRun:
-		fmt.Fprint(
-			w,
-			"This was a dry run; nothing was changed. To recover the cluster, leave out --dry-run.\n\n",
-		)
+		fmt.Fprint(w, "This was a dry run; nothing was changed. To recover the cluster, leave out --dry-run.\n\n")
 	case r.Trial:
 		fmt.Fprint(w, "The backup is restored as a trial. All nodes are drained, so no task and no job starts.\n\n")
 	default:

@@ -25,9 +25,8 @@ cluster starts replacements for its tasks.`,
 			if err != nil {
 				return fmt.Errorf("cannot stop the daemon: %w", err)
 			}
-			fmt.Fprintln(
-				e.stdout, choose(stopped, "Stopped the daemon. Containers keep running.", "The daemon is not running."),
-			)
+			fmt.Fprintln(e.stdout,
+				choose(stopped, "Stopped the daemon. Containers keep running.", "The daemon is not running."))
 			return nil
 		},
 	}

@@ -58,10 +58,8 @@ miniswarm service scale shop_web=12`)
 			return c.Category != group
 		}))
 	}
-	writeFlags(
-		&b, "Global Options",
-		append(app.Flags, &cli.BoolFlag{Name: "version", Aliases: []string{"v"}, Usage: "Print the version"}),
-	)
+	writeFlags(&b, "Global Options",
+		append(app.Flags, &cli.BoolFlag{Name: "version", Aliases: []string{"v"}, Usage: "Print the version"}))
 	b.WriteString("\nRun 'miniswarm COMMAND --help' for more information on a command.\n" +
 		"The docker command works as well: docker -H unix:///run/miniswarm.sock node ls\n")
 	return b.String()

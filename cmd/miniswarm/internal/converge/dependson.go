@@ -39,9 +39,8 @@ func (w Waiter) Dependency(ctx context.Context, id, name string, dep compose.Dep
 		current := tasklist.NewestBySlot(tasks)
 		met, needed, failure := checkCondition(dep.Condition, svc, current)
 		if failure != "" {
-			return false, fmt.Errorf(
-				"%s: service %s cannot meet the condition %s: %s", dep.Position, name, dep.Condition, failure,
-			)
+			return false, fmt.Errorf("%s: service %s cannot meet the condition %s: %s", dep.Position, name,
+				dep.Condition, failure)
 		}
 		if (needed > 0 || svc.Spec.Mode.Replicated != nil) && met >= needed { // a service may have 0 replicas
 			status := fmt.Sprintf("reached %s, %d out of %d tasks", dep.Condition, met, needed)

@@ -38,10 +38,8 @@ func isForPeople(dc command.Cli, list *cobra.Command) bool {
 func printPausedUpdates(ctx context.Context, dc command.Cli, list *cobra.Command, stacks []string) error {
 	flag, ok := list.Flags().Lookup("filter").Value.(*opts.FilterOpt)
 	if !ok {
-		return fmt.Errorf(
-			"%s: --filter has the unexpected type %T; this is a bug in miniswarm",
-			list.CommandPath(), list.Flags().Lookup("filter").Value,
-		)
+		return fmt.Errorf("%s: --filter has the unexpected type %T; this is a bug in miniswarm", list.CommandPath(),
+			list.Flags().Lookup("filter").Value)
 	}
 	filter := flag.Value().Clone()
 	for _, stack := range stacks {

@@ -34,9 +34,8 @@ func findTask(ctx context.Context, cl client.APIClient, ref string) (string, err
 	}
 	tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool { return t.Slot != slot })
 	if len(tasks) == 0 {
-		return "", fmt.Errorf(
-			"service %s has no replica %d; 'miniswarm service ps %s' lists its replicas", service, slot, service,
-		)
+		return "", fmt.Errorf("service %s has no replica %d; 'miniswarm service ps %s' lists its replicas", service,
+			slot, service)
 	}
 	return slices.MaxFunc(tasks, func(a, b swarm.Task) int {
 		return cmp.Or(cmp.Compare(isToRun(a), isToRun(b)), a.CreatedAt.Compare(b.CreatedAt))
@@ -60,9 +59,8 @@ func findReplica(ctx context.Context, cl client.APIClient, ref string) (id, choi
 	if _, _, err := cl.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{}); err != nil {
 		if _, _, taskErr := cl.TaskInspectWithRaw(ctx, ref); taskErr != nil {
 			if cerrdefs.IsNotFound(err) && cerrdefs.IsNotFound(taskErr) {
-				return "", "", fmt.Errorf(
-					"cannot find service or task %s; 'miniswarm service ls' lists the services", ref,
-				)
+				return "", "", fmt.Errorf("cannot find service or task %s; 'miniswarm service ls' lists the services",
+					ref)
 			}
 			if cerrdefs.IsNotFound(err) {
 				err = taskErr

@@ -28,9 +28,8 @@ func explainChangedContent(err error, stack *compose.Stack, stackName string) er
 	kind, name := m[1], m[2]
 	path := []string{kind + "s", stack.KeyOf(stackName, kind+"s", name), "name"}
 	written, where := cmp.Or(stack.RawValue(path...), name), stack.Position(path...)
-	step := fmt.Sprintf(
-		"Give the new content a new name in the Compose file, for example:\n    name: %s_${VERSION}", written,
-	)
+	step := fmt.Sprintf("Give the new content a new name in the Compose file, for example:\n    name: %s_${VERSION}",
+		written)
 	if strings.Contains(written, "$") {
 		step = fmt.Sprintf("Deploy with another value of the variable in its name, %q (%s).", written, where)
 	}
