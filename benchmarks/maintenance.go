@@ -8,6 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -190,9 +192,7 @@ func firstAnswer(ctx context.Context, url string) (time.Time, error) {
 		if err == nil {
 			return time.Now(), nil
 		}
-		select {
-		case <-time.After(2 * time.Millisecond):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 2*time.Millisecond) {
 			return time.Time{}, fmt.Errorf("no answer within a minute: %w", err)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // dirVariable is in the environment of every process a lab starts, so that Remove finds also those whose pid was
@@ -122,9 +124,7 @@ func until(ctx context.Context, every time.Duration, done func() (bool, error), 
 		if ok || err != nil {
 			return err
 		}
-		select {
-		case <-time.After(every):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, every) {
 			return fmt.Errorf("%w: %w", stuck(), context.Cause(ctx))
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/internal/safefile"
 )
 
@@ -231,9 +232,7 @@ func lock(ctx context.Context, path string) (unlock func(), err error) {
 		if taken {
 			return func() { f.Close() }, nil
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 20*time.Millisecond) {
 			f.Close()
 			return nil, fmt.Errorf("another process holds the lock %s: %w", path, context.Cause(ctx))
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -84,10 +85,7 @@ func (m *Manager) runTerm(ctx context.Context, l raftstore.Leadership) {
 			m.cfg.Logger.Warn("leader's duties failed; retrying", "since", lasting.Round(time.Second), "err", err,
 				"todo", "if this lasts, run 'miniswarm doctor' on this manager")
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryPause):
-		}
+		retry.Sleep(ctx, retryPause)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // A cluster may have been recovered on one of its workers while its managers were away. A recovered cluster tells
@@ -100,10 +101,8 @@ func (s *recoverySearch) workedAfter(recovered time.Time) (worked bool) {
 // when ctx ends.
 func (n *Node) followRecoveries(ctx context.Context) {
 	for pause := searchPause; ; {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 		pause = searchPause
 		m := n.current()

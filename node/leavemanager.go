@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
@@ -136,10 +137,8 @@ func (lm *localManager) demoteSelf(ctx context.Context) error {
 		if ctx.Err() == nil { // at the end, err only says that the time is over
 			last = err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, demoteInterval) {
 			return cmp.Or(last, context.Cause(ctx))
-		case <-time.After(demoteInterval):
 		}
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -137,10 +138,8 @@ func startDaemon(ctx context.Context, e *env, c *cli.Context, cl *client.Client)
 			fmt.Fprintln(e.stderr, "Started the daemon", how)
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, startPoll) {
 			return timeout.Explained{Err: advice.Add(context.Cause(ctx), "For its log, see %s.", log)}
-		case <-time.After(startPoll):
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // Reservation reserves one port of the node.
@@ -141,9 +142,7 @@ func Lock(ctx context.Context, name string) (release func() error, err error) {
 		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(deadline) {
 			return nil, fmt.Errorf("lock %s: %w", name, err)
 		}
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 5*time.Millisecond) {
 			return nil, fmt.Errorf("lock %s: %w", name, context.Cause(ctx))
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // A duplicate node is two machines with one node id: somebody copied a disk with the state directory on it. Both
@@ -80,10 +82,8 @@ func (d *Dispatcher) waitForDuplicate(ctx context.Context, s *session) error {
 			// Messages that the other machine sent before s arrived have been read by now, so this one is new.
 			return d.logDuplicate(&DuplicateNodeError{NodeID: s.nodeID, Addr: other.remote, Since: other.began}, s.remote)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, max(min(heartbeat, defaultPeriod)/4, minCheckInterval)) {
 			return context.Cause(ctx)
-		case <-time.After(max(min(heartbeat, defaultPeriod)/4, minCheckInterval)):
 		}
 	}
 }

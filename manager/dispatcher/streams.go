@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // dialTimeout is how long an agent has to open a requested stream.
@@ -97,10 +98,8 @@ func (d *Dispatcher) awaitFirstSession(ctx context.Context, nodeID string) {
 		if !expected || n == nil || n.Status.State == swarm.NodeStateDown {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, minCheckInterval) {
 			return
-		case <-time.After(minCheckInterval):
 		}
 	}
 }

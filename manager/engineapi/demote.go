@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // quorumError refuses a demotion because too few other managers can be reached at present.
@@ -35,10 +36,8 @@ func retryQuorumErrors(ctx context.Context, update func() error) error {
 		if _, refused := errors.AsType[quorumError](err); !refused {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, quorumRetryPause) {
 			return err
-		case <-time.After(quorumRetryPause):
 		}
 	}
 }

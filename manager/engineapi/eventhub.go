@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -75,10 +76,8 @@ func (s *Server) Run(ctx context.Context) error {
 		if c, err := s.cfg.Local.Control(); err == nil {
 			s.events.publishChanges(ctx, c)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, watchRetry) {
 			return context.Cause(ctx)
-		case <-time.After(watchRetry):
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -22,10 +23,8 @@ type explainIndex struct{ atomic.Pointer[explain.Index] }
 // keep keeps the index while this manager leads a large cluster, until ctx ends.
 func (x *explainIndex) keep(ctx context.Context, local Local) {
 	for {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, indexPause) {
 			return
-		case <-time.After(indexPause):
 		}
 		if c, err := local.Control(); err == nil && needsIndex(c) {
 			x.follow(ctx, c)

@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -94,10 +95,8 @@ func (f *forwarder) leaderHandler(e endpoint, limit time.Duration) http.Handler 
 			if r.Header.Get(headerForwarded) != "" {
 				return errMisdirected
 			}
-			select { // another manager leads, or is about to be elected
-			case <-election.Done():
+			if !retry.Sleep(election, leaderPoll) { // another manager leads, or is about to be elected
 				return errNoLeader
-			case <-time.After(leaderPoll):
 			}
 			if c, err = f.control(r); err != nil { // a former manager does not hear of new leaders
 				return err
@@ -168,10 +167,8 @@ func (f *forwarder) awaitLeader(
 			}
 			return self, id, addr, nil
 		}
-		select {
-		case <-election.Done():
+		if !retry.Sleep(election, leaderPoll) {
 			return false, "", "", errNoLeader
-		case <-time.After(leaderPoll):
 		}
 		if c, err = f.control(r); err != nil {
 			return false, "", "", err

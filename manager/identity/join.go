@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // DefaultPort is the cluster port of managers.
@@ -156,9 +158,7 @@ func (cfg *JoinConfig) joinAny(
 		candidates = again
 		cfg.Logger.Info("join failed; retrying", "addrs", again, "attempt", attempt, "err", failures[again[0]],
 			"todo", "nothing yet: the join reports an error if the last attempt fails")
-		select {
-		case <-time.After(cfg.Pause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, cfg.Pause) {
 			return nil, errors.Join(context.Cause(ctx), failures[again[0]])
 		}
 	}

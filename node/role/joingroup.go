@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
@@ -58,13 +59,11 @@ func Join(
 		if last == nil {
 			last = errors.New("no other manager is known yet: this node learns their addresses from the leader")
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, joinInterval) {
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return nil, ctx.Err()
 			}
 			return nil, last
-		case <-time.After(joinInterval):
 		}
 	}
 }

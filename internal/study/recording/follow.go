@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -48,10 +49,8 @@ func follow(ctx context.Context, open Opener, path string) iter.Seq2[simulate.Fr
 			if err == nil || ctx.Err() != nil || !yield(simulate.Frame{}, err) {
 				return
 			}
-			select {
-			case <-ctx.Done():
+			if !retry.Sleep(ctx, reconnectPause) {
 				return
-			case <-time.After(reconnectPause):
 			}
 		}
 	}

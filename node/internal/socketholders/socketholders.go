@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -48,10 +49,8 @@ func (h Holders) list(ctx context.Context) ([]container.InspectResponse, error) 
 func (h Holders) Renew(ctx context.Context, log *slog.Logger) {
 	all, err := h.list(ctx)
 	for errors.Is(err, docker.ErrUnavailable) {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, retryPause) {
 			return
-		case <-time.After(retryPause):
 		}
 		all, err = h.list(ctx)
 	}

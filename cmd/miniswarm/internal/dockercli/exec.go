@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 //lint:file-ignore SA1019 see commands.go
@@ -78,9 +79,7 @@ func (c execClient) ContainerExecInspect(ctx context.Context, id string) (contai
 		case time.Since(began) > exitCodeTimeout:
 			return e, errors.New("lost the connection to the replica; the command may still be running there")
 		}
-		select {
-		case <-time.After(exitCodePoll):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, exitCodePoll) {
 			return e, context.Cause(ctx)
 		}
 	}

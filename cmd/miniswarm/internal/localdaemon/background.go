@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/joho/godotenv"
+
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // On a machine without systemd, the daemon is a process in the background.
@@ -107,10 +109,8 @@ func StopInBackground(ctx context.Context, pid int) error {
 			"Run 'miniswarm stop' where the daemon was started, outside of such limits", pid, err)
 	}
 	for BackgroundPID() == pid {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 50*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 	_ = os.Remove(pidPath) // BackgroundPID ignores a file that is left

@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -91,10 +92,8 @@ func (s *Stream) Run(ctx context.Context, isManager func() bool) {
 		if s.writeAndFlush(s.waiting.all()) != nil || err != nil || !isManager() {
 			return
 		}
-		select { // the watch lagged: the next snapshot has the changes that were missed
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, watchPause) { // the watch lagged: the next snapshot has the changes that were missed
 			return
-		case <-time.After(watchPause):
 		}
 	}
 }
@@ -261,10 +260,8 @@ func (s *Stream) read(ctx context.Context, t *cluster.Task, tail string, last ti
 		if s.hasEnded(t) && !electing {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, resumeDelay) {
 			return
-		case <-time.After(resumeDelay):
 		}
 	}
 }
