@@ -64,15 +64,15 @@ var mayImport = map[string][]string{
 		"cluster", "ingress/plan", "internal/logthrottle", "internal/hostrange", "internal/resolvconf",
 		"internal/dualstack", "internal/safefile",
 	},
-	"ingress/lb": {"internal/retry"},
+	"ingress/lb": {},
 	"raftstore": {
-		"cluster", "cluster/protocol", "internal/logthrottle", "internal/retry", "internal/safefile",
+		"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile",
 	},
 	"agent": {
 		"internal/handshakequeue",
 		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
-		"internal/tasklog", "internal/retry",
+		"internal/tasklog",
 	},
 	"manager/identity":   {"cluster", "internal/safefile"},
 	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
@@ -94,7 +94,7 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "manager/identity",
 		"manager/dispatcher", "manager/engineapi", "manager/backup", "agent", "ingress", "ingress/plan",
 		"internal/logthrottle", "internal/hostrange", "node/role", "simulate",
-		"internal/retry", "internal/safefile", "internal/plural",
+		"internal/safefile", "internal/plural",
 	},
 	"lab":              {"internal/safefile"},
 	"test":             {"lab"},
@@ -113,7 +113,7 @@ var mayImport = map[string][]string{
 	"benchmarks": {
 		"internal/handshakequeue",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "lab", "node", "ingress",
-		"ingress/plan", "examples", "manager/identity", "internal/retry",
+		"ingress/plan", "examples", "manager/identity",
 	},
 	"internal/handshakequeue": {},
 	"trouble":                 {"internal/logthrottle"},
@@ -124,6 +124,9 @@ const errorsOfTheAPI = "internal/api/apierror"
 
 // vocabulary may be imported by every package that may import cluster.
 var vocabulary = []string{"internal/settings", "internal/statuscode"}
+
+// pauses may be imported by every package that is not pure.
+const pauses = "internal/retry"
 
 // pure packages, and the packages below them, compute values from values: no I/O, no clock, no goroutines. Of other
 // modules and the standard library they may import only pureImports.
@@ -233,6 +236,9 @@ func TestImportsGoDown(t *testing.T) {
 				continue
 			}
 			other := entryOf(ours)
+			if other == pauses && !slices.ContainsFunc(pure, func(parent string) bool { return within(path, parent) }) {
+				continue
+			}
 			if slices.Contains(vocabulary, other) && slices.Contains(mayImport[entry], "cluster") {
 				continue
 			}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -66,11 +67,7 @@ func (c churn) run(ctx context.Context, tune ...func(*raftstore.Config)) (all []
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if e := end(); err == nil {
-			err = e
-		}
-	}()
+	defer func() { err = cmp.Or(err, end()) }()
 	if err := ctl.put(ctx, ctl.readyNodes(10)); err != nil {
 		return nil, err
 	}

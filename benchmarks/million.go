@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -62,11 +63,7 @@ func millionChild(ctx context.Context, args []byte) (_ any, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if e := end(); err == nil {
-			err = e
-		}
-	}()
+	defer func() { err = cmp.Or(err, end()) }()
 	if err := c.put(ctx, c.readyNodes(m.Nodes)); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -68,11 +69,7 @@ func scaleChild(ctx context.Context, args []byte) (_ any, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if e := end(); err == nil {
-			err = e
-		}
-	}()
+	defer func() { err = cmp.Or(err, end()) }()
 	changes := c.readyNodes(s.Nodes)
 	for i := range s.Tasks / 100 {
 		changes = append(changes, cluster.CreateOf(c.newService(i, 100)))

@@ -151,32 +151,17 @@ func connection(d direction) []expr.Any {
 	return []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: reg}, equals([]byte{byte(d)})}
 }
 
-func newConnection() []expr.Any {
-	return []expr.Any{
-		&expr.Ct{Key: expr.CtKeySTATE, Register: reg},
-		&expr.Bitwise{
-			SourceRegister: reg,
-			DestRegister:   reg,
-			Len:            4,
-			Mask:           host32(expr.CtStateBitNEW),
-			Xor:            make([]byte, 4),
-		},
-		&expr.Cmp{Op: expr.CmpOpNeq, Register: reg, Data: make([]byte, 4)},
-	}
-}
+func newConnection() []expr.Any { return stateBit(expr.CtStateBitNEW, expr.CmpOpNeq) }
 
 // tracked matches packets that no earlier rule has excluded from connection tracking.
-func tracked() []expr.Any {
+func tracked() []expr.Any { return stateBit(expr.CtStateBitUNTRACKED, expr.CmpOpEq) }
+
+// stateBit compares one bit of the connection's state with zero.
+func stateBit(bit uint32, op expr.CmpOp) []expr.Any {
 	return []expr.Any{
 		&expr.Ct{Key: expr.CtKeySTATE, Register: reg},
-		&expr.Bitwise{
-			SourceRegister: reg,
-			DestRegister:   reg,
-			Len:            4,
-			Mask:           host32(expr.CtStateBitUNTRACKED),
-			Xor:            make([]byte, 4),
-		},
-		equals(make([]byte, 4)),
+		&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 4, Mask: host32(bit), Xor: make([]byte, 4)},
+		&expr.Cmp{Op: op, Register: reg, Data: make([]byte, 4)},
 	}
 }
 
