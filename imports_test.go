@@ -100,7 +100,7 @@ var mayImport = map[string][]string{
 	"test":             {"lab"},
 	"internal/compose": {"internal/bridgeoptions", "internal/inputfile", "cluster"},
 	"cmd/miniswarm": {
-		"internal/inputfile", "internal/imagepin",
+		"internal/inputfile", "internal/imagepin", "internal/advice", "internal/api/daemonclient",
 		"internal/compose", "simulate", "internal/study/recording", "internal/study/scenario", "internal/protoconflict",
 		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup", "ui",
 		"internal/jobschedule", "orchestrator", "internal/plural",
