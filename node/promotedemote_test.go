@@ -322,7 +322,10 @@ func TestPromotedWorkerIsNotReadyAtFirst(t *testing.T) {
 	for _, c := range []struct {
 		role swarm.NodeRole
 		want string
-	}{{identity.Worker, apierror.IsWorker}, {identity.Manager, apierror.NotReady}, {identity.Worker, apierror.IsWorker}} {
+	}{
+		{identity.Worker, apierror.IsWorker}, {identity.Manager, apierror.NotReady},
+		{identity.Worker, apierror.IsWorker},
+	} {
 		m.onNode(&cluster.Node{Role: c.role})
 		if _, err := n.Control(); err == nil || err.Error() != c.want {
 			t.Errorf("a node that should be a %s: %v", c.role, err)

@@ -288,6 +288,10 @@ func TestFollowersForwardToTheLeader(t *testing.T) {
 		t.Errorf("list through a follower: %+v", got)
 	}
 	f.refused("GET", "/services/nothing", nil, http.StatusNotFound, "service nothing not found")
+	if a := f.do("POST", "/services/create", serviceSpec("web")); !strings.Contains(a.body,
+		`"code":"service-name-taken","advice":"Choose another name`) {
+		t.Errorf("the follower drops the reason: %s", a.body)
+	}
 	// The API version is forwarded, too: old clients get an error about templates.
 	f.refused(
 		"POST",

@@ -18,7 +18,7 @@ func Find[T cluster.Object](snap *cluster.Snapshot, k cluster.Kind, ref string) 
 	var none T
 	switch found := snap.Matches(k, ref); len(found) {
 	case 0:
-		return none, httpapi.Errorf(http.StatusNotFound, "%s %s not found", k, ref)
+		return none, apierror.NotFound.Mark(httpapi.Errorf(http.StatusNotFound, "%s %s not found", k, ref))
 	case 1:
 		return found[0].(T), nil
 	default:

@@ -205,6 +205,7 @@ var (
 
 	// Commands act on these, and word their own advice.
 	NoSuchRoute     = reasonLike("no-such-route", "", `page not found$`, "")
+	NotFound        = reasonLike("not-found", "", `not found$`, "")
 	NameTaken       = reason("name-taken", "", "already exists", "")
 	ManagersTimeout = reason("managers-timeout", "", "the managers did not answer in time", "")
 

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
@@ -107,7 +108,7 @@ func printExplanation(ctx context.Context, dc command.Cli, path, format string) 
 
 // suggestExplainService adds the right command to the error that there is no such task, if a service has the name.
 func suggestExplainService(ctx context.Context, cl client.APIClient, ref string, err error) error {
-	if err == nil || !strings.HasSuffix(err.Error(), "not found") {
+	if !apierror.NotFound.Caused(err) {
 		return err
 	}
 	if _, _, inspectErr := cl.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{}); inspectErr != nil {
