@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -99,7 +100,7 @@ func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, serviceID strin
 	}
 	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
 	defer cancel()
-	path := fmt.Sprintf("/miniswarm/services/%s/logs?stdout=1&stderr=1&details=1&tail=%d", s.ID, maxLogLines)
+	path := api.ServiceLogs.Path(s.ID) + fmt.Sprintf("?stdout=1&stderr=1&details=1&tail=%d", maxLogLines)
 	stream, err := l.Open(ctx, path, http.Header{})
 	if err != nil {
 		return "", fmt.Errorf("cannot read the logs of %s: %w", s.Spec.Name, err)

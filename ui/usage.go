@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"maps"
-	"net/url"
 	"strconv"
 	"strings"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 const (
@@ -80,7 +80,7 @@ func (u *usageMeter) measure(ctx context.Context, live *Live, snap *cluster.Snap
 }
 
 func readSample(ctx context.Context, live *Live, nodeID string) (sample, error) {
-	body, err := live.Open(ctx, "/miniswarm/nodes/"+url.PathEscape(nodeID)+"/metrics", nil)
+	body, err := live.Open(ctx, api.NodePage.Path(nodeID, "metrics"), nil)
 	if err != nil {
 		return sample{}, err
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/manager/backup"
@@ -170,7 +171,7 @@ func fetchBackup(ctx context.Context, cl client.APIClient, secret backup.Secret,
 		return 0, err
 	}
 	header := http.Header{"Content-Type": {"application/json"}}
-	answer, err := daemonclient.Open(ctx, cl, http.MethodPost, "/miniswarm/backup", header, bytes.NewReader(body))
+	answer, err := daemonclient.Open(ctx, cl, api.Backup.Method(), api.Backup.Path(), header, bytes.NewReader(body))
 	if err != nil {
 		return 0, err
 	}

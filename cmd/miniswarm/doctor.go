@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"net"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/localdaemon"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/lab"
 	"github.com/miniswarm/miniswarm/node"
@@ -106,7 +106,7 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		hangs, err = isHanging(ctx, cl, pingTimeout)
 	}
 	if !hangs {
-		err = getJSON(ctx, cl, "/miniswarm/doctor", &result.Node)
+		result.Node, err = daemonclient.Read[doctor.Report](ctx, cl, api.Doctor, nil)
 	}
 	_, unreachable := errors.AsType[*net.OpError](err)
 	switch {
@@ -168,8 +168,7 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		result.Unasked = &f
 		return result, nil
 	}
-	result.Cluster = &doctor.Cluster{}
-	if err := getJSON(ctx, cl, "/miniswarm/doctor/cluster", result.Cluster); err != nil {
+	if result.Cluster, err = daemonclient.Read[*doctor.Cluster](ctx, cl, api.DoctorCluster, nil); err != nil {
 		f := clusterUnavailable(result.Node, err)
 		result.Cluster, result.Unasked = nil, &f
 	}
@@ -239,12 +238,4 @@ func labNameFlag(address string) string {
 		return ""
 	}
 	return " --name " + shellWord(name)
-}
-
-func getJSON(ctx context.Context, cl *client.Client, path string, v any) error {
-	answer, err := daemonclient.Get(ctx, cl, path)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(answer, v)
 }

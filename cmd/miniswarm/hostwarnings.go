@@ -7,6 +7,8 @@ import (
 
 	"github.com/docker/docker/client"
 
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -15,8 +17,8 @@ import (
 func printHostWarnings(ctx context.Context, e *env, cl *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	var findings []doctor.Finding
-	if getJSON(ctx, cl, "/miniswarm/doctor/network", &findings) != nil {
+	findings, err := daemonclient.Read[[]doctor.Finding](ctx, cl, api.DoctorNetwork, nil)
+	if err != nil {
 		return
 	}
 	for _, f := range findings {

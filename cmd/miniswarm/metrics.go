@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
@@ -50,7 +51,7 @@ miniswarm metrics --listen 127.0.0.1:9323`,
 			}
 			path := "/metrics"
 			if c.NArg() > 0 {
-				path = "/miniswarm/nodes/" + url.PathEscape(c.Args().First()) + "/metrics"
+				path = api.NodePage.Path(c.Args().First(), "metrics")
 			}
 			text, err := daemonclient.Get(c.Context, cl, path)
 			if err != nil {
@@ -97,14 +98,14 @@ func metricsServer(socket http.RoundTripper) *http.Server {
 func metricsProxy(socket http.RoundTripper) http.Handler {
 	forward := func(path func(*http.Request) string) http.Handler {
 		return &httputil.ReverseProxy{Transport: socket, Rewrite: func(p *httputil.ProxyRequest) {
-			p.Out.URL = &url.URL{Scheme: "http", Host: "miniswarm", Path: path(p.In)}
+			p.Out.URL, _ = url.Parse("http://miniswarm" + path(p.In)) // the paths are escaped
 			p.Out.Host = "miniswarm"
 		}}
 	}
 	mux := http.NewServeMux()
 	for _, page := range []string{"metrics", "healthz", "readyz"} {
 		mux.Handle("GET /"+page, forward(func(*http.Request) string { return "/" + page }))
-		ofNode := forward(func(r *http.Request) string { return "/miniswarm/nodes/" + r.PathValue("id") + "/" + page })
+		ofNode := forward(func(r *http.Request) string { return api.NodePage.Path(r.PathValue("id"), page) })
 		mux.HandleFunc("GET /nodes/{id}/"+page, func(w http.ResponseWriter, r *http.Request) {
 			if strings.ContainsAny(r.PathValue("id"), "/?%") {
 				http.NotFound(w, r) // not a node, but it could lead to another path of the API

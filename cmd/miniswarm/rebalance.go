@@ -2,12 +2,9 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/plural"
 )
@@ -43,11 +41,8 @@ miniswarm rebalance web api`,
 	}
 }
 
-// replicaMove is one move in the answer of POST /miniswarm/rebalance.
-type replicaMove struct{ Replica, From, To, ServiceID, TaskID string }
-
-// created reports whether t is the replica's current task, and a rebalance created it.
-func (m replicaMove) created(t swarm.Task) bool {
+// createdBy reports whether t is the replica's current task, and a rebalance created it.
+func createdBy(m api.ReplicaMove, t swarm.Task) bool {
 	return t.ServiceID == m.ServiceID && strings.HasSuffix(m.Replica, "."+strconv.Itoa(t.Slot)) &&
 		t.DesiredState == swarm.TaskStateRunning && t.Labels[cluster.LabelMovedTo] != ""
 }
@@ -58,17 +53,9 @@ func runRebalance(e *env, c *cli.Context) error {
 		return err
 	}
 	defer cl.Close()
-	query := url.Values{"service": c.Args().Slice(), "dry-run": {strconv.FormatBool(c.Bool("dry-run"))}}
-	body, err := daemonclient.Do(c.Context, cl, http.MethodPost, "/miniswarm/rebalance?"+query.Encode(), nil)
+	plan, err := daemonclient.Rebalance(c.Context, cl, c.Args().Slice(), c.Bool("dry-run"))
 	if err != nil {
 		return err
-	}
-	var plan struct {
-		Moves   []replicaMove
-		Skipped []struct{ Service, Reason string }
-	}
-	if err := json.Unmarshal(body, &plan); err != nil {
-		return daemonclient.AdviseVersions(fmt.Errorf("cannot read the daemon's answer to the rebalance: %w", err))
 	}
 	for _, s := range plan.Skipped {
 		fmt.Fprintf(e.stdout, "Service %s is not rebalanced: %s.\n", s.Service, s.Reason)
@@ -107,7 +94,7 @@ func runRebalance(e *env, c *cli.Context) error {
 }
 
 // waitForMoves prints each move when it has ended. It returns an error if a replica was not moved.
-func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves []replicaMove) error {
+func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves []api.ReplicaMove) error {
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
 	var failures []error
@@ -129,9 +116,10 @@ func waitForMoves(ctx context.Context, out io.Writer, cl client.APIClient, moves
 		for _, t := range tasks {
 			byID[t.ID] = t
 		}
-		moves = slices.DeleteFunc(moves, func(m replicaMove) bool {
+		moves = slices.DeleteFunc(moves, func(m api.ReplicaMove) bool {
+			created := func(t swarm.Task) bool { return createdBy(m, t) }
 			switch old := byID[m.TaskID]; {
-			case old.DesiredState != swarm.TaskStateRunning && slices.ContainsFunc(tasks, m.created):
+			case old.DesiredState != swarm.TaskStateRunning && slices.ContainsFunc(tasks, created):
 				fmt.Fprintf(out, "%s moved from %s to %s\n", m.Replica, m.From, m.To)
 			case old.DesiredState != swarm.TaskStateRunning:
 				fmt.Fprintf(out, "%s was replaced or removed during its move, for example by an update; "+

@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 // serveRebalance serves a daemon that answers a rebalance with plan. It calls onTasks when it is asked for the tasks,
@@ -56,16 +57,16 @@ func TestRebalanceStopsWaiting(t *testing.T) {
 }
 
 func TestAMoveKnowsItsTask(t *testing.T) {
-	m := replicaMove{Replica: "web.12", ServiceID: "s"}
+	m := api.ReplicaMove{Replica: "web.12", ServiceID: "s"}
 	task := swarm.Task{ServiceID: "s", Slot: 12, DesiredState: swarm.TaskStateRunning}
-	if m.created(task) {
+	if createdBy(m, task) {
 		t.Error("an ordinary replacement counts as moved")
 	}
 	task.Labels = map[string]string{cluster.LabelMovedTo: "n2"}
-	if !m.created(task) {
+	if !createdBy(m, task) {
 		t.Error("the moved task does not count")
 	}
-	if task.Slot = 2; m.created(task) {
+	if task.Slot = 2; createdBy(m, task) {
 		t.Error("the task of another replica counts")
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/manager/backup"
@@ -75,12 +76,12 @@ func runRecover(e *env, c *cli.Context) error {
 		AdvertiseAddr: c.String("advertise-addr"),
 		DataPathAddr:  c.String("data-path-addr"),
 	}
-	path := "/miniswarm/recover"
+	route := api.Recover
 	if c.Bool("trial") {
 		if !req.FromBackup {
 			return usageError("miniswarm recover: --trial needs a backup; add --from FILE")
 		}
-		path += "/trial"
+		route = api.RecoverTrial
 	}
 	if file := c.String(flagKeyFile); file != "" && !req.FromBackup {
 		text, err := os.ReadFile(file)
@@ -123,7 +124,7 @@ func runRecover(e *env, c *cli.Context) error {
 		return err
 	}
 	defer cl.Close()
-	answer, err := daemonclient.Open(c.Context, cl, http.MethodPost, path,
+	answer, err := daemonclient.Open(c.Context, cl, route.Method(), route.Path(),
 		http.Header{backup.RecoverHeader: {base64.URLEncoding.EncodeToString(header)}}, body)
 	if err != nil {
 		return withAdvice(err, c)

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
-	"net/http"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
@@ -33,12 +31,8 @@ cluster's data.`,
 				return err
 			}
 			defer cl.Close()
-			body, err := json.Marshal(backup.RejoinRequest{Addr: c.Args().First()})
-			if err != nil {
-				return err
-			}
-			_, err = daemonclient.Do(c.Context, cl, http.MethodPost, "/miniswarm/rejoin", bytes.NewReader(body))
-			if err != nil {
+			req := backup.RejoinRequest{Addr: c.Args().First()}
+			if _, err := daemonclient.Do(c.Context, cl, api.Rejoin.Method(), api.Rejoin.Path(), req); err != nil {
 				return withAdvice(err, c)
 			}
 			fmt.Fprintln(e.stdout, "This node is connected to its cluster again.")

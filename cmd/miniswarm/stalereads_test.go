@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 // With --stale, all requests of a reading command accept stale answers, and the command prints how old they are.
@@ -23,11 +23,11 @@ func TestStaleReads(t *testing.T) {
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/_ping"):
 			w.Header().Set("API-Version", "1.41")
-		case r.Header.Get(daemonclient.StaleHeader) != "true":
+		case r.Header.Get(api.StaleHeader) != "true":
 			plain++
 			w.WriteHeader(http.StatusInternalServerError)
 		case strings.HasSuffix(r.URL.Path, "/nodes"):
-			w.Header().Set(daemonclient.StaleHeader, "index=42, age=7.5")
+			w.Header().Set(api.StaleHeader, "index=42, age=7.5")
 			_, _ = w.Write([]byte(`[{"ID":"n1","Description":{"Hostname":"vm1"}}]`))
 		default:
 			_, _ = w.Write([]byte("{}"))

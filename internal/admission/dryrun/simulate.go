@@ -39,13 +39,13 @@ type Object struct{ ID, Name string }
 
 // Service is a service with its new specification. Rollback takes the service's previous specification instead.
 type Service struct {
-	ID       string
-	Rollback bool
+	ID       string `json:",omitempty"`
+	Rollback bool   `json:",omitempty"`
 	Spec     swarm.ServiceSpec
 	// Resolved is set if the image is what the real request would have, with or without a digest.
-	Resolved bool
+	Resolved bool `json:",omitempty"`
 	// RegistryAuth is the X-Registry-Auth header of the real request.
-	RegistryAuth string
+	RegistryAuth string `json:",omitempty"`
 }
 
 // MaxTasks returns how many tasks the services may have at a time. Their specifications must be normalized.

@@ -5,7 +5,9 @@
 package daemonclient
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +21,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
@@ -82,7 +85,7 @@ func (e changeError) Unwrap() error { return e.error }
 
 // markChange marks the error of a request, unless the request only reads. Checks and plans only read.
 func markChange(method, path string, err error) error {
-	if onlyReads(method) || path == "/miniswarm/check" || strings.Contains(path, "/miniswarm/plan") {
+	if onlyReads(method) || path == api.Check.Path() || strings.Contains(path, api.Plan.Path()) {
 		return err
 	}
 	return changeError{err}
@@ -105,10 +108,16 @@ func Get(ctx context.Context, cl client.APIClient, path string) ([]byte, error) 
 }
 
 // Do sends a request that Docker's client has no method for and returns the body of the answer.
-// The body of the request is JSON; nil sends none.
-func Do(ctx context.Context, cl client.APIClient, method, path string, body io.Reader) ([]byte, error) {
+// The request is sent as JSON; nil sends no body.
+func Do(ctx context.Context, cl client.APIClient, method, path string, request any) ([]byte, error) {
 	header := make(http.Header)
-	if body != nil {
+	var body io.Reader
+	if request != nil {
+		encoded, err := json.Marshal(request)
+		if err != nil {
+			return nil, err
+		}
+		body = bytes.NewReader(encoded)
 		header.Set("Content-Type", "application/json")
 	}
 	answer, err := Open(ctx, cl, method, path, header, body)

@@ -7,11 +7,9 @@ import (
 	"sync"
 
 	"github.com/docker/docker/client"
-)
 
-// StaleHeader in a request allows a manager to answer from its own, perhaps outdated, copy of the cluster's state.
-// In the response it says how old that copy is. See docs/api.md.
-const StaleHeader = "Miniswarm-Stale"
+	"github.com/miniswarm/miniswarm/internal/api"
+)
 
 // Staleness is an HTTP transport that allows stale answers and remembers how old the last answer was.
 type Staleness struct {
@@ -24,10 +22,10 @@ type Staleness struct {
 // RoundTrip implements http.RoundTripper.
 func (s *Staleness) RoundTrip(req *http.Request) (*http.Response, error) {
 	req = req.Clone(req.Context())
-	req.Header.Set(StaleHeader, "true")
+	req.Header.Set(api.StaleHeader, "true")
 	resp, err := s.RoundTripper.RoundTrip(req)
 	if err == nil {
-		if last := resp.Header.Get(StaleHeader); last != "" {
+		if last := resp.Header.Get(api.StaleHeader); last != "" {
 			s.mu.Lock()
 			s.last = last
 			s.mu.Unlock()

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"reflect"
 	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 // WriteJSON answers a request with v. Errors of the connection are ignored: the client is gone.
@@ -106,7 +108,7 @@ func ReadBody(r *http.Request) ([]byte, error) {
 }
 
 func bodyLimit(r *http.Request) int64 {
-	if strings.HasSuffix(r.URL.Path, "/miniswarm/check") || strings.HasSuffix(r.URL.Path, "/miniswarm/plan") {
+	if strings.HasSuffix(r.URL.Path, api.Check.Path()) || strings.HasSuffix(r.URL.Path, api.Plan.Path()) {
 		return maxStackBody
 	}
 	return MaxBody

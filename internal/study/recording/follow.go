@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -28,12 +29,12 @@ var (
 // Follow yields the frames of a live cluster until ctx ends. It yields an error whenever the stream breaks or cannot be
 // opened. If the caller goes on, Follow connects again, and the next frame is full.
 func Follow(ctx context.Context, open Opener) iter.Seq2[simulate.Frame, error] {
-	return follow(ctx, open, Path)
+	return follow(ctx, open, api.Record.Path())
 }
 
 // FollowReplayable is Follow for frames that a [Replay] can check. It costs the leader as much as the start of a term.
 func FollowReplayable(ctx context.Context, open Opener) iter.Seq2[simulate.Frame, error] {
-	return follow(ctx, open, Path+"?replayable=true")
+	return follow(ctx, open, api.Record.Path()+"?replayable=true")
 }
 
 func follow(ctx context.Context, open Opener, path string) iter.Seq2[simulate.Frame, error] {

@@ -21,8 +21,6 @@ import (
 )
 
 const (
-	// Path is the API's route. With replayable=true the leader's orchestrator starts anew from the first frame.
-	Path = "/miniswarm/record"
 	// HeaderKey is the request header with the key for masked values. Without it the leader draws a key.
 	HeaderKey = "Miniswarm-Mask-Key"
 

@@ -3,7 +3,6 @@ package converge
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +17,8 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/admission/explain"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
@@ -162,24 +163,8 @@ func lacksNode(t swarm.Task) bool { return t.NodeID == "" && time.Since(t.Create
 
 // pendingReasons returns for each node why it cannot take a task.
 func pendingReasons(ctx context.Context, cl client.APIClient, taskID string) []message {
-	body, err := daemonclient.Get(ctx, cl, "/miniswarm/tasks/"+url.PathEscape(taskID)+"/explain")
+	answer, err := daemonclient.Read[api.Verdicts](ctx, cl, api.ExplainTask, nil, taskID)
 	if err != nil {
-		return nil
-	}
-	var answer struct {
-		Now struct {
-			Table []struct {
-				Hostname string `json:"hostname"`
-				NodeID   string `json:"node_id"`
-				Fits     bool   `json:"fits"`
-				Filters  []struct {
-					Passed bool   `json:"passed"`
-					Detail string `json:"detail"`
-				} `json:"filters"`
-			} `json:"table"`
-		}
-	}
-	if json.Unmarshal(body, &answer) != nil {
 		return nil
 	}
 	var out []message
@@ -209,14 +194,8 @@ func pendingReasons(ctx context.Context, cl client.APIClient, taskID string) []m
 
 // globalServiceReasons returns for each node why it has no task of a global service.
 func globalServiceReasons(ctx context.Context, cl client.APIClient, svc swarm.Service) []message {
-	body, err := daemonclient.Get(ctx, cl, "/miniswarm/services/"+url.PathEscape(svc.ID)+"/explain?limit=0")
+	answer, err := daemonclient.Read[explain.Service](ctx, cl, api.ExplainService, url.Values{"limit": {"0"}}, svc.ID)
 	if err != nil {
-		return nil
-	}
-	var answer struct {
-		Without []struct{ ID, Hostname, Lacks string }
-	}
-	if json.Unmarshal(body, &answer) != nil {
 		return nil
 	}
 	var out []message

@@ -2,26 +2,19 @@ package converge
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/url"
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 // printNodeWarnings prints what nodes know to be wrong with a service that has converged: a port that a program holds,
 // a replica that does not listen, an image that could not be pulled.
 func (w Waiter) printNodeWarnings(ctx context.Context, id string) {
-	body, err := daemonclient.Get(ctx, w.Client, "/miniswarm/services/"+url.PathEscape(id)+"/warnings")
-	var answer struct {
-		Warnings []struct {
-			Nodes   []string
-			Message string
-		}
-	}
-	if err != nil || json.Unmarshal(body, &answer) != nil {
+	answer, err := daemonclient.Read[api.WarningsAnswer](ctx, w.Client, api.ServiceWarnings, nil, id)
+	if err != nil {
 		return // the change has succeeded all the same, and earlier releases have no such page
 	}
 	for _, warning := range answer.Warnings {

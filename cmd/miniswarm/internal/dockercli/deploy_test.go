@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 )
 
 var pinnedImage = "app:1@sha256:" + strings.Repeat("a", 64)
@@ -58,7 +59,7 @@ func (d *oneService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(d.imageCheck)
 		answer = map[string]string{"message": "no such image"}
 	case path == "/miniswarm/plan":
-		var plan planRequest
+		var plan dryrun.Request
 		_ = json.NewDecoder(r.Body).Decode(&plan)
 		d.planned = plan.Services[0].Spec
 	case path == "/info":

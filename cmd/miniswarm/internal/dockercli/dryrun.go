@@ -1,49 +1,25 @@
 package dockercli
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-// planRequest has the changes of a dry run. It is the body of POST /miniswarm/plan.
-type planRequest struct {
-	Networks []network.CreateRequest
-	Secrets  []plannedPayload
-	Configs  []plannedPayload
-	Services []plannedService
-	Remove   []string
-}
-
-// plannedPayload is a secret or config that would be created.
-type plannedPayload struct{ ID, Name string }
-
-// plannedService is a service that would be created, or updated if it has an id.
-type plannedService struct {
-	ID       string `json:",omitempty"`
-	Rollback bool   `json:",omitempty"`
-	Spec     swarm.ServiceSpec
-	// Resolved says that the image is what the real request would have.
-	Resolved     bool   `json:",omitempty"`
-	RegistryAuth string `json:",omitempty"`
-}
-
 // addPlanned adds a secret or config once.
-func addPlanned(all []plannedPayload, name string) []plannedPayload {
-	p := plannedPayload{ID: plannedID(name), Name: name}
+func addPlanned(all []dryrun.Object, name string) []dryrun.Object {
+	p := dryrun.Object{ID: plannedID(name), Name: name}
 	if slices.Contains(all, p) {
 		return all
 	}
@@ -67,33 +43,23 @@ func (c *recordingCLI) StartDryRun(cmd *cobra.Command) bool {
 		return false
 	}
 	c.mute = true
-	c.recorder().plan = &planRequest{}
+	c.recorder().plan = &dryrun.Request{}
 	return true
 }
 
 // PrintPlan asks the daemon for the result of the collected changes, and prints it.
 func (c *recordingCLI) PrintPlan(ctx context.Context) error {
-	// With the version, the daemon drops the same fields as from a real request.
-	return printDryRun(ctx, c, "/v"+c.Client().ClientVersion()+"/miniswarm/plan", c.recorder().plan)
+	plan, err := daemonclient.Plan(ctx, c.recorder().APIClient, c.recorder().plan)
+	return printDryRun(c, plan, err)
 }
 
-func printDryRun(ctx context.Context, rc *recordingCLI, path string, request any) error {
+func printDryRun(rc *recordingCLI, plan api.Summary, err error) error {
 	rc.mute = false
-	rec := rc.recorder()
-	body, err := json.Marshal(request)
 	if value, ok := errors.AsType[*json.UnsupportedValueError](err); ok { // NaN or infinity; a spec has no other floats
 		return fmt.Errorf("invalid max-failure-ratio %s: use a number from 0 to 1", value.Str)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot encode the request for a dry run: %w; %s", err, advice.ReportBug)
-	}
-	answer, err := daemonclient.Do(ctx, rec.APIClient, http.MethodPost, path, bytes.NewReader(body))
-	if err != nil {
 		return adviseUpgrade(err)
-	}
-	var plan struct{ Text string }
-	if err := json.Unmarshal(answer, &plan); err != nil {
-		return daemonclient.AdviseVersions(fmt.Errorf("cannot read the daemon's answer to the dry run: %w", err))
 	}
 	_, err = fmt.Fprintln(rc.Out(), strings.TrimRight(plan.Text, "\n"))
 	return err

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
 	"strings"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
@@ -47,7 +47,7 @@ func (r *replicaCLI) connect(ctx context.Context, ref string) error {
 	// Docker's client allows a path before the API's paths only in a TCP address. The dialer connects to the socket
 	// anyway.
 	engine, err := client.NewClientWithOpts(
-		client.WithHost("tcp://miniswarm/miniswarm/tasks/"+url.PathEscape(task)+"/engine"),
+		client.WithHost("tcp://miniswarm"+api.TaskEngine.Path(task)),
 		client.WithDialContext(func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }),
 		client.WithAPIVersionNegotiation(),
 		client.WithUserAgent("miniswarm/"+r.version),

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
@@ -48,11 +49,7 @@ func explainService(dc command.Cli) *cobra.Command {
 		if !verbose && *format == "" {
 			query.Set("summary", "1")
 		}
-		path := "/miniswarm/services/" + url.PathEscape(args[0]) + "/explain"
-		if len(query) > 0 {
-			path += "?" + query.Encode()
-		}
-		return printExplanation(cmd.Context(), dc, path, *format)
+		return printExplanation(cmd.Context(), dc, api.ExplainService.URL(query, args[0]), *format)
 	}
 	return cmd
 }
@@ -74,7 +71,7 @@ func explainTask(dc command.Cli) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		err = printExplanation(cmd.Context(), dc, "/miniswarm/tasks/"+url.PathEscape(id)+"/explain", *format)
+		err = printExplanation(cmd.Context(), dc, api.ExplainTask.Path(id), *format)
 		return suggestExplainService(cmd.Context(), dc.Client(), id, err)
 	}
 	return cmd
@@ -98,7 +95,7 @@ func printExplanation(ctx context.Context, dc command.Cli, path, format string) 
 		_, err = fmt.Fprintln(dc.Out(), strings.TrimSpace(string(body)))
 		return err
 	}
-	var answer struct{ Text string }
+	var answer api.Summary
 	if err := json.Unmarshal(body, &answer); err != nil {
 		return daemonclient.AdviseVersions(fmt.Errorf("cannot read the daemon's answer: %w", err))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
@@ -36,9 +37,9 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 		if err != nil {
 			return err
 		}
-		kind := "services"
+		route := api.ServiceLogs
 		if _, _, err = cl.ServiceInspectWithRaw(ctx, ref, swarm.ServiceInspectOptions{}); cerrdefs.IsNotFound(err) {
-			kind = "tasks"
+			route = api.TaskLogs
 			if _, _, err = cl.TaskInspectWithRaw(ctx, ref); cerrdefs.IsNotFound(err) {
 				return fmt.Errorf("no such task or service: %s; 'miniswarm service ls' lists the services", ref)
 			}
@@ -46,7 +47,7 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 		if err != nil {
 			return err
 		}
-		if err = showLogs(dc, cmd, kind, ref, nil); lacksMergedLogs(err) {
+		if err = showLogs(dc, cmd, route, ref, nil); lacksMergedLogs(err) {
 			return dockers(cmd, []string{ref})
 		}
 		return err
@@ -65,7 +66,7 @@ func stackLogs(dc command.Cli) *cobra.Command {
 			if strings.TrimSpace(args[0]) == "" {
 				return fmt.Errorf("invalid stack name %q: it must not be empty", args[0])
 			}
-			err := showLogs(dc, cmd, "stacks", args[0], args[1:])
+			err := showLogs(dc, cmd, api.StackLogs, args[0], args[1:])
 			if lacksMergedLogs(err) {
 				return advice.Add(
 					fmt.Errorf("the daemon at %s is too old to have 'stack logs': %w", dc.DockerEndpoint().Host, err),
@@ -108,7 +109,7 @@ func lacksMergedLogs(err error) bool {
 }
 
 // showLogs prints the logs of a task, a service or a stack, as the command's flags say.
-func showLogs(dc command.Cli, cmd *cobra.Command, kind, name string, services []string) error {
+func showLogs(dc command.Cli, cmd *cobra.Command, route api.Route, name string, services []string) error {
 	value := func(flag string) string { return cmd.Flag(flag).Value.String() }
 	isSet := func(flag string) bool { return value(flag) == "true" }
 	format := logFormat{
@@ -129,8 +130,8 @@ func showLogs(dc command.Cli, cmd *cobra.Command, kind, name string, services []
 		}
 		query.Set("since", stamp)
 	}
-	path := "/miniswarm/" + kind + "/" + url.PathEscape(name) + "/logs?" + query.Encode()
-	body, err := daemonclient.Open(cmd.Context(), dc.Client(), http.MethodGet, path, http.Header{}, nil)
+	path := route.URL(query, name)
+	body, err := daemonclient.Open(cmd.Context(), dc.Client(), route.Method(), path, http.Header{}, nil)
 	if err != nil {
 		return err
 	}

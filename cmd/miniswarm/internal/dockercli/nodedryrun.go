@@ -6,28 +6,24 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
-)
 
-// plannedNode is a node with its new spec. Without one, the node would be removed.
-type plannedNode struct {
-	ID    string
-	Spec  *swarm.NodeSpec `json:",omitempty"`
-	Force bool            `json:",omitempty"`
-}
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+)
 
 // nodePlanner collects changes of nodes instead of making them.
 type nodePlanner struct {
 	client.APIClient
-	nodes []plannedNode
+	nodes []api.PlannedNode
 }
 
 func (p *nodePlanner) NodeUpdate(_ context.Context, id string, _ swarm.Version, spec swarm.NodeSpec) error {
-	p.nodes = append(p.nodes, plannedNode{ID: id, Spec: &spec})
+	p.nodes = append(p.nodes, api.PlannedNode{ID: id, Spec: &spec})
 	return nil
 }
 
 func (p *nodePlanner) NodeRemove(_ context.Context, id string, opts swarm.NodeRemoveOptions) error {
-	p.nodes = append(p.nodes, plannedNode{ID: id, Force: opts.Force})
+	p.nodes = append(p.nodes, api.PlannedNode{ID: id, Force: opts.Force})
 	return nil
 }
 
@@ -46,6 +42,7 @@ func addNodeDryRun(rc *recordingCLI, cmd *cobra.Command) {
 			return err
 		}
 		rc.out = nil
-		return printDryRun(cmd.Context(), rc, "/miniswarm/plan/nodes", struct{ Nodes []plannedNode }{planner.nodes})
+		plan, err := daemonclient.PlanNodes(cmd.Context(), planner, api.NodesRequest{Nodes: planner.nodes})
+		return printDryRun(rc, plan, err)
 	}
 }

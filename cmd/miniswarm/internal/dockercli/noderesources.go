@@ -2,7 +2,6 @@ package dockercli
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -17,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -65,10 +65,7 @@ func (usageRow) FullHeader() any {
 
 // readUsage returns the usage of the nodes that match the command's filter.
 func readUsage(dc command.Cli, cmd *cobra.Command) (all []scheduler.NodeUsage, err error) {
-	body, err := daemonclient.Get(cmd.Context(), dc.Client(), "/miniswarm/resources")
-	if err == nil {
-		err = json.Unmarshal(body, &all)
-	}
+	all, err = daemonclient.Read[[]scheduler.NodeUsage](cmd.Context(), dc.Client(), api.Resources, nil)
 	filter, ok := cmd.Flags().Lookup("filter").Value.(*opts.FilterOpt)
 	if err != nil || !ok || filter.Value().Len() == 0 {
 		return all, adviseUpgrade(err)

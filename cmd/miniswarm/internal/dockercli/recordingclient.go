@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
@@ -78,7 +79,7 @@ type recordingClient struct {
 	client.APIClient
 	converge.Changes
 	// plan collects the changes of a dry run; nil makes the changes.
-	plan *planRequest
+	plan *dryrun.Request
 	// showStopped makes ServiceRemove record the tasks that it stops.
 	showStopped bool
 	stopped     []stoppedTask
@@ -100,7 +101,7 @@ func (r *recordingClient) ServiceCreate(
 		opts.QueryRegistry = false
 	}
 	if r.plan != nil {
-		r.planService(plannedService{Spec: spec, RegistryAuth: opts.EncodedRegistryAuth})
+		r.planService(dryrun.Service{Spec: spec, RegistryAuth: opts.EncodedRegistryAuth})
 		return swarm.ServiceCreateResponse{ID: spec.Name, Warnings: warnings}, nil
 	}
 	resp, err := r.APIClient.ServiceCreate(ctx, spec, opts)
@@ -123,7 +124,7 @@ func (r *recordingClient) ServiceUpdate(
 	}
 	if r.plan != nil {
 		rollback := opts.Rollback == "previous"
-		r.planService(plannedService{ID: id, Spec: spec, Rollback: rollback, RegistryAuth: opts.EncodedRegistryAuth})
+		r.planService(dryrun.Service{ID: id, Spec: spec, Rollback: rollback, RegistryAuth: opts.EncodedRegistryAuth})
 		return swarm.ServiceUpdateResponse{Warnings: warnings}, nil
 	}
 	resp, err := r.updateService(ctx, id, version, spec, opts)
@@ -139,7 +140,7 @@ func (r *recordingClient) ServiceUpdate(
 }
 
 // planService adds a service to a dry run, with the image that a real request would have.
-func (r *recordingClient) planService(p plannedService) {
+func (r *recordingClient) planService(p dryrun.Service) {
 	addTag(&p.Spec.TaskTemplate)
 	p.Resolved = true
 	r.plan.Services = append(r.plan.Services, p)

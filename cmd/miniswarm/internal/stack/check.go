@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,23 +19,11 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
-
-// checkRequest is the body of POST /miniswarm/check.
-type checkRequest struct {
-	compose.Specs
-	Remove []string
-}
-
-// objectProblem says why the cluster would refuse an object, or could not run it.
-type objectProblem struct {
-	Kind, Name, Message string
-	Code, Field, Advice string
-	Warning             bool
-}
 
 // check finds all that would end the deployment halfway.
 func (d *deployment) check(ctx context.Context, steps []deployStep) error {
@@ -68,15 +55,15 @@ const maxObjectBytes, maxCheckBytes = 4 << 20, 64 << 20
 
 // checkRequests has a request for each secret and config, and one for the rest, which may conflict with each other. It
 // leaves out the objects that are too large to be sent.
-func (d *deployment) checkRequests(steps []deployStep) (requests []checkRequest, problems []objectProblem) {
+func (d *deployment) checkRequests(steps []deployStep) (requests []api.CheckRequest, problems []api.Problem) {
 	fits := func(kind, name string, spec any) bool {
 		body, _ := json.Marshal(spec) // askCluster reports an error
 		if len(body) > maxObjectBytes {
-			problems = append(problems, objectProblem{Kind: kind, Name: name, Message: tooLarge})
+			problems = append(problems, api.Problem{Kind: kind, Name: name, Message: tooLarge})
 		}
 		return len(body) <= maxObjectBytes
 	}
-	all := checkRequest{Specs: compose.Specs{Networks: d.specs.Networks}}
+	all := api.CheckRequest{Networks: d.specs.Networks}
 	for _, step := range steps {
 		if step.releasesPorts { // the old bind sources no longer matter
 			c := *step.spec.TaskTemplate.ContainerSpec
@@ -90,21 +77,21 @@ func (d *deployment) checkRequests(steps []deployStep) (requests []checkRequest,
 		all.Remove = append(all.Remove, svc.ID)
 	}
 	// An empty request comes first: a daemon without the route may close the connection during a large one.
-	requests = []checkRequest{{}, all}
+	requests = []api.CheckRequest{{}, all}
 	for one := range slices.Chunk(d.specs.Secrets, 1) {
 		if fits("secret", one[0].Name, one[0]) {
-			requests = append(requests, checkRequest{Specs: compose.Specs{Secrets: one}})
+			requests = append(requests, api.CheckRequest{Secrets: one})
 		}
 	}
 	for one := range slices.Chunk(d.specs.Configs, 1) {
 		if fits("config", one[0].Name, one[0]) {
-			requests = append(requests, checkRequest{Specs: compose.Specs{Configs: one}})
+			requests = append(requests, api.CheckRequest{Configs: one})
 		}
 	}
 	return requests, problems
 }
 
-func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]objectProblem, error) {
+func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]api.Problem, error) {
 	requests, problems := d.checkRequests(steps)
 	var leader cluster.FeatureLevel
 	for _, req := range requests {
@@ -117,16 +104,9 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]obje
 			return nil, fmt.Errorf("%s: services: the definitions total more than %d MiB; split the stack",
 				d.stack.Position("services"), maxCheckBytes>>20)
 		}
-		body, err = daemonclient.Do(ctx, d.dc.Client(), http.MethodPost, "/miniswarm/check", bytes.NewReader(body))
+		answer, err := daemonclient.Check(ctx, d.dc.Client(), req)
 		if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
 			break // an earlier release checks each object when it is created
-		}
-		var answer struct {
-			Problems     []objectProblem
-			FeatureLevel cluster.FeatureLevel
-		}
-		if err == nil {
-			err = json.Unmarshal(body, &answer)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("cannot check the stack: %w", err)
@@ -141,11 +121,11 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]obje
 
 // lostSecurityOptions names the services that an old leader would store less confined than written, if the request has
 // an API version below 1.44.
-func lostSecurityOptions(services []swarm.ServiceSpec) (problems []objectProblem) {
+func lostSecurityOptions(services []swarm.ServiceSpec) (problems []api.Problem) {
 	for _, spec := range services {
 		p := spec.TaskTemplate.ContainerSpec.Privileges
 		if p != nil && (p.NoNewPrivileges || p.Seccomp != nil && p.Seccomp.Mode == swarm.SeccompModeCustom) {
-			problems = append(problems, objectProblem{Kind: "service", Name: spec.Name, Message: "security_opt would " +
+			problems = append(problems, api.Problem{Kind: "service", Name: spec.Name, Message: "security_opt would " +
 				"be lost, and the service less confined than written: upgrade miniswarm on the managers, " +
 				"or deploy on a node with Docker Engine 25 or later"})
 		}
@@ -160,8 +140,8 @@ var sizeLimits = map[string]string{"secret": "500 KiB", "config": "1000 KiB", "s
 
 // missingImages returns the new images that neither their registry nor any node has, each with its first service.
 // An image that could not be checked gets a warning.
-func (d *deployment) missingImages(ctx context.Context, services []swarm.ServiceSpec) []objectProblem {
-	problems, seen := make([]objectProblem, len(services)), make(map[string]bool)
+func (d *deployment) missingImages(ctx context.Context, services []swarm.ServiceSpec) []api.Problem {
+	problems, seen := make([]api.Problem, len(services)), make(map[string]bool)
 	var g errgroup.Group
 	g.SetLimit(daemonclient.ParallelRequests(d.dc.DockerEndpoint().Host))
 	for i, spec := range services {
@@ -181,20 +161,20 @@ func (d *deployment) missingImages(ctx context.Context, services []swarm.Service
 		}
 		g.Go(func() error {
 			if missing, err := checkImage(ctx, d.dc.Client(), image, auth); missing != nil {
-				problems[i] = objectProblem{Kind: "image", Name: spec.Name, Message: missing.Message}
+				problems[i] = api.Problem{Kind: "image", Name: spec.Name, Message: missing.Message}
 			} else if err != nil && ctx.Err() == nil { // an image that is not known to be missing is deployed
 				message := "deployed without a check: " + d.dc.Describe(err)
-				problems[i] = objectProblem{Kind: "image", Name: spec.Name, Message: message, Warning: true}
+				problems[i] = api.Problem{Kind: "image", Name: spec.Name, Message: message, Warning: true}
 			}
 			return nil
 		})
 	}
 	_ = g.Wait() // no function returns an error
-	return slices.DeleteFunc(problems, func(p objectProblem) bool { return p.Message == "" })
+	return slices.DeleteFunc(problems, func(p api.Problem) bool { return p.Message == "" })
 }
 
 // locate returns a problem with its file, line and key.
-func (d *deployment) locate(p objectProblem) error {
+func (d *deployment) locate(p api.Problem) error {
 	key := d.key(p.Name)
 	if p.Kind != "service" && p.Kind != "image" {
 		key = d.stack.KeyOf(d.name, p.Kind+"s", p.Name)
@@ -247,7 +227,7 @@ func checkImage(
 	if auth != "" {
 		header.Set(registry.AuthHeader, auth)
 	}
-	path := "/miniswarm/images/check?image=" + url.QueryEscape(image)
+	path := api.CheckImage.URL(url.Values{"image": {image}})
 	answer, err := daemonclient.Open(ctx, cl, http.MethodGet, path, header, nil)
 	refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
 	switch {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
 
@@ -44,7 +45,7 @@ configs:
 		}
 	}
 	d := &deployment{stack: stack, name: "shop"}
-	found := d.locate(objectProblem{Kind: "secret", Name: "shop_pw", Message: "only updates to Labels are allowed"})
+	found := d.locate(api.Problem{Kind: "secret", Name: "shop_pw", Message: "only updates to Labels are allowed"})
 	if got := explainChangedContent(found, stack, "shop").Error(); !strings.Contains(got, "shop_pw_${VERSION}") ||
 		!strings.HasPrefix(got, "shop.yml:4: secrets.pw: secret shop_pw exists with other content\n") {
 		t.Errorf("got %v", got)
