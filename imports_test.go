@@ -101,6 +101,7 @@ var mayImport = map[string][]string{
 	"internal/compose": {"internal/bridgeoptions", "internal/inputfile", "cluster"},
 	"cmd/miniswarm": {
 		"internal/inputfile", "internal/imagepin", "internal/advice", "internal/api/daemonclient",
+		"internal/api", "internal/admission",
 		"internal/compose", "simulate", "internal/study/recording", "internal/study/scenario", "internal/protoconflict",
 		"node", "lab", "ingress/lb", "cluster", "scheduler", "manager/identity", "manager/backup", "ui",
 		"internal/jobschedule", "orchestrator", "internal/plural",
