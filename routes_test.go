@@ -34,11 +34,11 @@ func TestOnlyPackageAPIDeclaresTheAPI(t *testing.T) {
 					}
 				case *ast.TypeSpec:
 					if s, ok := n.Type.(*ast.StructType); ok && hasBodies {
-						bodies[exportedFields(s)] = f.Name.Name + "." + n.Name.Name
+						bodies[fieldNames(s)] = f.Name.Name + "." + n.Name.Name
 						return false
 					}
 				case *ast.StructType:
-					structs[exportedFields(n)] = append(structs[exportedFields(n)], fset.Position(n.Pos()).String())
+					structs[fieldNames(n)] = append(structs[fieldNames(n)], fset.Position(n.Pos()).String())
 				}
 				return true
 			})
@@ -54,7 +54,7 @@ func TestOnlyPackageAPIDeclaresTheAPI(t *testing.T) {
 	}
 }
 
-func exportedFields(s *ast.StructType) (names string) {
+func fieldNames(s *ast.StructType) (names string) {
 	for _, field := range s.Fields.List {
 		for _, name := range field.Names {
 			if name.IsExported() {
