@@ -33,7 +33,7 @@ func TestOnlyPackageAPIDeclaresTheAPI(t *testing.T) {
 						t.Errorf("%s: %s: use a route of internal/api", fset.Position(n.Pos()), n.Value)
 					}
 				case *ast.TypeSpec:
-					if s, ok := n.Type.(*ast.StructType); ok && hasBodies {
+					if s, ok := n.Type.(*ast.StructType); ok && hasBodies && n.Name.IsExported() {
 						bodies[fieldNames(s)] = f.Name.Name + "." + n.Name.Name
 						return false
 					}
