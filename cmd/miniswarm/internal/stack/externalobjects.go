@@ -67,7 +67,8 @@ func (d *deployment) checkExistingNetworks(ctx context.Context) error {
 				"give the network a new name, or remove the stack first",
 				d.stack.Position("networks", key, setting), key, setting, n.Name, quality)
 		}
-		old, err := d.dc.Client().NetworkInspect(ctx, n.Name, network.InspectOptions{Scope: "swarm"})
+		// The command's client would turn "not found" into advice for a service if the engine has such a network.
+		old, err := d.dc.Waiter().Client.NetworkInspect(ctx, n.Name, network.InspectOptions{Scope: "swarm"})
 		switch {
 		case errdefs.IsNotFound(err):
 		case err != nil:
