@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -322,7 +323,7 @@ func getPaths(t *testing.T, ids map[string]string) []string {
 	files, err := filepath.Glob(filepath.Join("..", "manager", "engineapi", "*.go"))
 	must(t, err)
 	var source []byte
-	for _, file := range files {
+	for _, file := range append(files, filepath.Join("..", "internal", "api", "routes.go")) {
 		if !strings.HasSuffix(file, "_test.go") {
 			text, err := os.ReadFile(file)
 			must(t, err)
@@ -343,7 +344,7 @@ func getPaths(t *testing.T, ids map[string]string) []string {
 		}
 		paths = append(paths, path)
 	}
-	if len(paths) < 20 {
+	if len(paths) < 30 || !slices.Contains(paths, "/miniswarm/record") {
 		t.Errorf("found only the paths %v", paths)
 	}
 	return append(paths, "/services?status=true", "/metrics", "/healthz", "/readyz",
