@@ -37,7 +37,6 @@ func TestStepsThatDependOnTheCause(t *testing.T) {
 	for _, c := range []struct{ text, step string }{ // a part of the step; empty for no step
 		{"Error response from daemon: context deadline exceeded", "'miniswarm doctor'"},
 		{"cannot join the cluster: Permission denied: node ID was removed from swarm", "machine that is joining"},
-		{"network n1 is in use by service s1 (web)", "--network-rm n1 web'"},
 		{"port '8080' is already in use by service 'api' (s1) as a host-published port", "mode=host api'"},
 		{noCA, "add --ca-key"},
 		{strings.Replace(noCA, "desired", "current", 1), "do not have the root key"},

@@ -26,17 +26,8 @@ var patternSteps = []struct {
 			"Before you repeat a change, check whether it was made.",
 	},
 	{
-		regexp.MustCompile(`join the cluster: .*node ID was removed from swarm`),
-		"The machine that is joining was removed from this cluster earlier.\n" +
-			"On that machine, run 'miniswarm leave --force', then 'miniswarm join' again.",
-	},
-	{
 		regexp.MustCompile(`invalid protocol value '(?:tcp|udp|sctp)@[0-9a-f.:]+'`),
 		"The managers are too old for a port with a host address. Upgrade miniswarm on them.",
-	},
-	{
-		regexp.MustCompile(`network (\S+) is in use by service \w+ \((\S+)\)`),
-		"Run 'miniswarm service update --network-rm ${1} ${2}' first, or remove the service ${2}.",
 	},
 	{regexp.MustCompile(`certificate key mismatch: `), ""}, // a stored key, not that of --ca-key
 	{

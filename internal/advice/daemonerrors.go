@@ -1,22 +1,21 @@
 package advice
 
 import (
-	"cmp"
 	"errors"
-	"regexp"
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
-// managersTimeout matches the daemon's error and its cause, without the advice, which is about changes.
-var managersTimeout = regexp.MustCompile(`the managers did not answer in time( \(.*\))?`)
-
 // FailedRead returns the error of a request that changes nothing, and so leaves no change to check.
 func FailedRead(err error) error {
-	if ManagersTimedOut(err) {
-		return errors.New(cmp.Or(managersTimeout.FindString(err.Error()), err.Error()))
+	if !ManagersTimedOut(err) {
+		return err
 	}
-	return err
+	text, cause := "the managers did not answer in time", apierror.ManagersTimeout.Value(err, 1)
+	if cause != "" {
+		text += " (" + cause + ")"
+	}
+	return apierror.ManagersTimeout.Mark(errors.New(text), cause)
 }
 
 // Doctor adds a next step to err if the managers have timed out.

@@ -88,6 +88,7 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // withReason gives their reasons to errors that are compared as values, and so cannot carry one.
 func withReason(err error) error {
 	switch answer := httpapi.InDockersWords(err); {
+	case apierror.Of(err).Code != "": // its writer knew more
 	case errors.Is(err, raftstore.ErrLeadershipLost):
 		return apierror.OutcomeUnknown.Mark(answer)
 	case errors.Is(err, raftstore.ErrStopped):

@@ -163,7 +163,7 @@ func checkNetworkUnused(snap *cluster.Snapshot, n *cluster.Network) error {
 		}
 		if uses(svc.Spec.TaskTemplate.Networks) {
 			return apierror.NetworkUsedByService.Mark(
-				httpapi.FailedPreconditionf("network %s is in use by service %s", n.ID, svc.ID))
+				httpapi.FailedPreconditionf("network %s is in use by service %s", n.ID, svc.ID), n.ID, svc.ID)
 		}
 	}
 	if n.Spec.Ingress {

@@ -77,7 +77,7 @@ func updateLabels[T cluster.Object](
 // checkOnlyLabels refuses to change the name or the data of a secret or config. A request without data keeps the data.
 func checkOnlyLabels(name, newName string, data, newData []byte) error {
 	if newName != name || newData != nil && subtle.ConstantTimeCompare(data, newData) == 0 {
-		return httpapi.InvalidArgumentf("only updates to Labels are allowed")
+		return apierror.OnlyLabels.Mark(httpapi.InvalidArgumentf("only updates to Labels are allowed"))
 	}
 	return nil
 }

@@ -8,13 +8,11 @@ import (
 	"regexp"
 
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
-var (
-	serviceWrite   = regexp.MustCompile(`^/services/(create|[^/]+/update)$`)
-	unknownNetwork = regexp.MustCompile(`^network (\S+) not found$`)
-)
+var serviceWrite = regexp.MustCompile(`^/services/(create|[^/]+/update)$`)
 
 // completeServiceAnswers adds what the leader does not know to its answers about new and changed services: that a
 // network belongs to the engine of the client's node, and that the request had fields of a newer API version.
@@ -30,9 +28,9 @@ func (s *Server) completeServiceAnswers(next http.Handler) handler {
 		}
 		answer := httpapi.NewBufferedAnswer()
 		next.ServeHTTP(answer, withBody(r, body))
-		m := unknownNetwork.FindStringSubmatch(answer.Message())
-		if m != nil && s.engine.HasNetwork(r.Context(), m[1]) {
-			return s.explainUnknownNetwork(r.Context(), &specs.UnknownNetworkError{Name: m[1]})
+		name := apierror.UnknownNetwork.Value(answer.Refusal(), 1)
+		if name != "" && s.engine.HasNetwork(r.Context(), name) {
+			return s.explainUnknownNetwork(r.Context(), &specs.UnknownNetworkError{Name: name})
 		}
 		var fields jsonObject
 		more := newerFieldWarnings(body)

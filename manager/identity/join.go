@@ -13,6 +13,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
@@ -54,7 +55,11 @@ func Join(ctx context.Context, cfg JoinConfig) (Identity, error) {
 		id, err = join(ctx, cfg)
 	}
 	if err != nil {
-		return Identity{}, fmt.Errorf("cannot join the cluster: %w", err)
+		err = fmt.Errorf("cannot join the cluster: %w", err)
+		if errors.Is(err, ErrRemoved) {
+			err = apierror.JoinerRemoved.Mark(err)
+		}
+		return Identity{}, err
 	}
 	return id, nil
 }

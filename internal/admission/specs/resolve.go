@@ -47,7 +47,7 @@ func Resolve(
 			created = append(created, cluster.CreateOf(n))
 			cfg.Target = n.ID
 		default:
-			return spec, nil, &UnknownNetworkError{cfg.Target}
+			return spec, nil, apierror.UnknownNetwork.Mark(&UnknownNetworkError{cfg.Target}, cfg.Target)
 		}
 		nets[i] = cfg
 	}

@@ -38,7 +38,7 @@ func validateName(name string) error {
 	case !nameForm.MatchString(name):
 		return apierror.BadName.Mark(httpapi.InvalidArgumentf("name must be valid as a DNS name component"))
 	case len(name) > maxName:
-		return httpapi.InvalidArgumentf("name must be 63 characters or fewer")
+		return apierror.NameTooLong.Mark(httpapi.InvalidArgumentf("name must be 63 characters or fewer"))
 	}
 	return nil
 }

@@ -18,7 +18,9 @@ type Error struct {
 	Code    string `json:"code,omitempty"`   // of a [Reason]
 	Field   string `json:"field,omitempty"`  // the part of the spec that is at fault
 	Advice  string `json:"advice,omitempty"` // what to do, in full sentences
-	cause   error
+	// Values are the parts of the message that programs need. The reason says which they are.
+	Values []string `json:"values,omitempty"`
+	cause  error
 }
 
 func (e *Error) Error() string { return e.Message }
@@ -40,7 +42,7 @@ func New(status int, format string, args ...any) error {
 
 func (e *Error) keepReason(err error) {
 	if inner, ok := errors.AsType[*Error](err); ok {
-		e.Code, e.Field, e.Advice = inner.Code, inner.Field, inner.Advice
+		e.Code, e.Field, e.Advice, e.Values = inner.Code, inner.Field, inner.Advice, inner.Values
 	}
 }
 

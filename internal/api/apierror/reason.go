@@ -26,7 +26,7 @@ func reason(code, field, frozen, advice string) *Reason {
 	return reasons[len(reasons)-1]
 }
 
-// reasonLike is reason with a regular expression. The advice may name its groups, as in ${1}.
+// reasonLike is reason with a regular expression. Its groups are the values, which the advice may name, as in ${1}.
 func reasonLike(code, field, pattern, advice string) *Reason {
 	r := reason(code, field, "", advice)
 	r.pattern = regexp.MustCompile(pattern)
@@ -36,7 +36,7 @@ func reasonLike(code, field, pattern, advice string) *Reason {
 // Mark gives err this reason. The values replace ${1}, ${2} and so on in the advice.
 func (r *Reason) Mark(err error, values ...string) error {
 	e := Of(err)
-	e.Code, e.Field, e.Advice = r.code, r.field, r.adviceWith(values)
+	e.Code, e.Field, e.Advice, e.Values = r.code, r.field, r.adviceWith(values), values
 	return e
 }
 
@@ -50,20 +50,36 @@ func (r *Reason) adviceWith(values []string) string {
 
 // Caused reports whether err has this reason.
 func (r *Reason) Caused(err error) bool {
+	_, ok := r.match(err)
+	return ok
+}
+
+// Value returns value n of err, counted from 1 as in the advice. It is "" if err has another reason.
+func (r *Reason) Value(err error, n int) string {
+	if values, ok := r.match(err); ok && n <= len(values) {
+		return values[n-1]
+	}
+	return ""
+}
+
+func (r *Reason) match(err error) (values []string, ok bool) {
 	if err == nil {
-		return false
+		return nil, false
 	}
 	e := Of(err)
 	if e.Code == "" {
 		e = recall(e.Message)
 	}
 	if e != nil {
-		return e.Code == r.code
+		return e.Values, e.Code == r.code
 	}
-	if r.pattern != nil {
-		return r.pattern.MatchString(err.Error())
+	if r.pattern == nil {
+		return nil, strings.Contains(err.Error(), r.frozen)
 	}
-	return strings.Contains(err.Error(), r.frozen)
+	if m := r.pattern.FindStringSubmatch(err.Error()); m != nil {
+		return m[1:], true
+	}
+	return nil, false
 }
 
 // AdviceFor returns what to do about the refusals that one line of a command's error quotes.

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -62,6 +63,25 @@ func TestOlderDaemonsAreRecognizedByText(t *testing.T) {
 	}
 }
 
+func TestValuesOfOlderDaemons(t *testing.T) {
+	for _, c := range []struct {
+		reason     *Reason
+		n          int
+		text, want string
+	}{
+		{NetworkUsedByService, 1, "desc = network n1 is in use by service s1", "n1"},
+		{NetworkUsedByService, 2, "desc = network n1 is in use by service s1", "s1"},
+		{NetworkUsedByService, 2, "desc = network n1 is in use by task t1", ""},
+		{UnknownNetwork, 1, "network front not found", "front"},
+		{ManagersTimeout, 1, "the managers did not answer in time (read: timed out); if you", "read: timed out"},
+		{ManagersTimeout, 1, "the managers did not answer in time; if you", ""},
+	} {
+		if got := c.reason.Value(errors.New(c.text), c.n); got != c.want {
+			t.Errorf("%q: value %d is %q, want %q", c.text, c.n, got, c.want)
+		}
+	}
+}
+
 func TestReasonsSurviveRewording(t *testing.T) {
 	for i, r := range reasons {
 		text := fmt.Sprintf("other words (%d)", i)
@@ -76,10 +96,14 @@ func TestReasonsSurviveRewording(t *testing.T) {
 		resp.Body.Close()
 		server.Close()
 		got, advice := Read(resp.StatusCode, body, ""), r.adviceWith([]string{"80", "web"})
-		if want := (Error{409, "first: second: " + text, r.code, r.field, advice, nil}); err != nil || *got != want {
+		want := Error{409, "first: second: " + text, r.code, r.field, advice, []string{"80", "web"}, nil}
+		if err != nil || !reflect.DeepEqual(*got, want) {
 			t.Errorf("got %+v, %v, want %+v", *got, err, want)
 		}
 		line := "Error response from daemon: " + got.Message // all that Docker's commands keep
+		if value := r.Value(errors.New(line), 2); value != "web" {
+			t.Errorf("%s: got the value %q, want web", r.code, value)
+		}
 		for _, other := range reasons {
 			if other.Caused(errors.New(line)) != (other == r) {
 				t.Errorf("%s is confused with %s", r.code, other.code)

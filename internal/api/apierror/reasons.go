@@ -152,7 +152,7 @@ var (
 			"TARGET_PORT is the container's port, as in 80 or 53/udp.")
 	SecondIngress = reason("second-ingress", "", ") is already present",
 		"A cluster has one ingress network. To replace it, run 'miniswarm network rm' for it first.")
-	NetworkUsedByService = reason("network-used-by-service", "", "is in use by service",
+	NetworkUsedByService = reasonLike("network-used-by-service", "", `(\S+) is in use by service (\w+)`,
 		"Run 'miniswarm service update --network-rm NETWORK SERVICE' first, or remove that service.")
 	NetworkUsedByTask = reason("network-used-by-task", "", "is in use by task",
 		"Try again when that task has stopped. If it is a container from 'docker run', stop or disconnect it.")
@@ -207,9 +207,15 @@ var (
 	NoSuchRoute     = reasonLike("no-such-route", "", `page not found$`, "")
 	NotFound        = reasonLike("not-found", "", `not found$`, "")
 	NameTaken       = reason("name-taken", "", "already exists", "")
-	ManagersTimeout = reason("managers-timeout", "", "the managers did not answer in time", "")
+	ManagersTimeout = reasonLike("managers-timeout", "", `the managers did not answer in time(?: \((.*)\))?`, "")
+	NameTooLong     = reason("name-too-long", "", "name must be 63 characters or fewer", "")
+	OnlyLabels      = reason("only-labels", "", "only updates to Labels are allowed", "")
+	UnknownNetwork  = reasonLike("unknown-network", "", `^network (\S+) not found$`, "")
 
 	// Special cases of the reasons above.
+	JoinerRemoved = reasonLike("joiner-removed", "", `join the cluster: .*node ID was removed from swarm`,
+		"The machine that is joining was removed from this cluster earlier.\n"+
+			"On that machine, run 'miniswarm leave --force', then 'miniswarm join' again.")
 	NewRootWithoutKey = reasonLike("new-root-without-key", "",
 		`external CA corresponding to the desired CA certificate$`,
 		"To sign with that root, the cluster needs its private key: add --ca-key to 'miniswarm ca --rotate'.\n"+

@@ -86,11 +86,12 @@ func InDockersWords(err error) error {
 		return NotFoundf("%v", err)
 	case errors.Is(err, context.DeadlineExceeded):
 		text := "the managers did not answer in time"
+		var values []string
 		if detail := plainTimeout(err); detail != plainTimeout(context.DeadlineExceeded) {
-			text += " (" + detail + ")"
+			text, values = text+" ("+detail+")", []string{detail}
 		}
 		return apierror.ManagersTimeout.Mark(
-			errors.New(text + "; if you asked for a change, check whether it was made before you try again"))
+			errors.New(text+"; if you asked for a change, check whether it was made before you try again"), values...)
 	}
 	return err
 }

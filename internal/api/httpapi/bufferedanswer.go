@@ -29,8 +29,11 @@ func (a *BufferedAnswer) WriteHeader(status int) {
 }
 
 // Message returns the text of an error, or "" for another answer.
-func (a *BufferedAnswer) Message() string {
-	return apierror.Read(0, a.Body.Bytes(), "").Message
+func (a *BufferedAnswer) Message() string { return a.Refusal().Message }
+
+// Refusal returns the error in the answer. It has no message and no code if the answer is no error.
+func (a *BufferedAnswer) Refusal() *apierror.Error {
+	return apierror.Read(a.Status, a.Body.Bytes(), "")
 }
 
 // SendTo sends the answer to the client.

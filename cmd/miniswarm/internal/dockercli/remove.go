@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -20,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 const flagWait = "wait"
@@ -97,19 +97,22 @@ func serviceIDs(ctx context.Context, cl *recordingClient, names []string) []stri
 	return ids
 }
 
-// networkInUse matches the refusal to remove a network. It names the service by its id.
-var networkInUse = regexp.MustCompile(`is in use by service (\w+)$`)
-
 // NetworkRemove adds the name of the service that uses the network to the daemon's refusal, and records the error.
 func (r *recordingClient) NetworkRemove(ctx context.Context, id string) error {
 	err := r.APIClient.NetworkRemove(ctx, id)
 	if err == nil {
 		return nil
 	}
-	if m := networkInUse.FindStringSubmatch(err.Error()); m != nil {
-		svc, _, inspectErr := r.ServiceInspectWithRaw(ctx, m[1], swarm.ServiceInspectOptions{})
+	if service := apierror.NetworkUsedByService.Value(err, 2); service != "" {
+		svc, _, inspectErr := r.ServiceInspectWithRaw(ctx, service, swarm.ServiceInspectOptions{})
 		if inspectErr == nil {
-			err = fmt.Errorf("%w (%s)", err, svc.Spec.Name)
+			network := apierror.NetworkUsedByService.Value(err, 1)
+			named := apierror.Of(apierror.NetworkUsedByService.Mark(
+				fmt.Errorf("%w (%s)", err, svc.Spec.Name), network, service))
+			named.Advice = fmt.Sprintf("Run 'miniswarm service update --network-rm %s %s' first, "+
+				"or remove the service %[2]s.", network, svc.Spec.Name)
+			apierror.Remember(*named)
+			err = named
 		}
 	}
 	r.networkErrs = append(r.networkErrs, err)
