@@ -182,16 +182,17 @@ func (d *deployment) locate(p api.Problem) error {
 	if _, text, ok := strings.Cut(p.Message, " desc = "); ok {
 		p.Message = text
 	}
-	apierror.Remember(apierror.Error{Message: p.Message, Code: p.Code, Advice: p.Advice})
+	refusal := &apierror.Error{Message: p.Message, Code: p.Code, Advice: p.Advice}
+	apierror.Remember(*refusal)
 	switch {
 	case p.Message == tooLarge:
 		return fmt.Errorf("%s: %ss.%s: %s: a %s must be smaller than %s; put large data into an image or a volume",
 			d.stack.Position(p.Kind+"s", key), p.Kind, key, p.Message, p.Kind, sizeLimits[p.Kind])
 	case p.Kind == "image":
 		return fmt.Errorf("%s: services.%s.image: %s", d.stack.Position("services", key, "image"), key, p.Message)
-	case strings.HasPrefix(p.Message, "name must be"):
+	case apierror.BadName.Caused(refusal), apierror.NameTooLong.Caused(refusal):
 		p.Message += fmt.Sprintf(": %q", p.Name)
-	case strings.HasPrefix(p.Message, "only updates to Labels"): // explainChangedContent looks for the new text
+	case apierror.OnlyLabels.Caused(refusal): // explainChangedContent looks for the new text
 		return fmt.Errorf("%s: %ss.%s: %s %s exists with other content",
 			d.stack.Position(p.Kind+"s", key), p.Kind, key, p.Kind, p.Name)
 	}
