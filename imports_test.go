@@ -36,6 +36,7 @@ var mayImport = map[string][]string{
 	"internal/hostrange":       {"cluster"},
 	"internal/plural":          {},
 	"internal/retry":           {},
+	"internal/wakeup":          {},
 	"internal/safefile":        {},
 	"internal/resolvconf":      {},
 	"internal/testrun":         {},
@@ -94,7 +95,7 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "manager/identity",
 		"manager/dispatcher", "manager/engineapi", "manager/backup", "agent", "ingress", "ingress/plan",
 		"internal/logthrottle", "internal/hostrange", "node/role", "simulate",
-		"internal/safefile", "internal/plural",
+		"internal/safefile", "internal/plural", "internal/admission",
 	},
 	"lab":              {"internal/safefile"},
 	"test":             {"lab"},
@@ -126,8 +127,8 @@ const errorsOfTheAPI = "internal/api/apierror"
 // vocabulary may be imported by every package that may import cluster.
 var vocabulary = []string{"internal/settings", "internal/statuscode"}
 
-// pauses may be imported by every package that is not pure.
-const pauses = "internal/retry"
+// tools may be imported by every package that is not pure.
+var tools = []string{"internal/retry", "internal/wakeup"}
 
 // pure packages, and the packages below them, compute values from values: no I/O, no clock, no goroutines. Of other
 // modules and the standard library they may import only pureImports.
@@ -237,7 +238,8 @@ func TestImportsGoDown(t *testing.T) {
 				continue
 			}
 			other := entryOf(ours)
-			if other == pauses && !slices.ContainsFunc(pure, func(parent string) bool { return within(path, parent) }) {
+			if slices.Contains(tools, other) &&
+				!slices.ContainsFunc(pure, func(parent string) bool { return within(path, parent) }) {
 				continue
 			}
 			if slices.Contains(vocabulary, other) && slices.Contains(mayImport[entry], "cluster") {

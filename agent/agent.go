@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -18,12 +19,12 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/internal/dataplane"
-	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
 	"github.com/miniswarm/miniswarm/agent/taskdb"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 const (
@@ -162,9 +163,7 @@ func New(cfg Config) (*Agent, error) {
 	case cfg.Dial == nil:
 		return nil, errors.New("agent: the configuration has no Dial function; please report this as a bug")
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Networks == nil {
 		cfg.Networks = docker.NewNetworks(cfg.Engine, cfg.NodeID)
 	}

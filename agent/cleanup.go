@@ -12,8 +12,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
-	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
 	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 const (

@@ -16,10 +16,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/agent/internal/leaderconn"
-	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 const (

@@ -11,10 +11,10 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/internal/dataplane"
-	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
 	"github.com/miniswarm/miniswarm/agent/taskdb"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 // workerParts are the parts of the agent that the worker uses.
@@ -158,9 +158,7 @@ func (w *worker) runLocked(t *cluster.Task, st swarm.TaskStatus) {
 	w.tasks[t.ID] = r
 	w.withdrawIfFailed(t, st)
 	w.reporter.putKnown(t.ID, st)
-	w.runners.Add(1)
-	go func() {
-		defer w.runners.Done()
+	w.runners.Go(func() {
 		if err != nil && !cluster.Terminal(st.State) {
 			r.advance(st.State, "resolving controller failed: this node cannot run the task")
 			r.fail(err)
@@ -168,7 +166,7 @@ func (w *worker) runLocked(t *cluster.Task, st swarm.TaskStatus) {
 		if r.run(w.ctx) {
 			w.removed(t.ID, r)
 		}
-	}()
+	})
 }
 
 // removed forgets a task whose container was removed.

@@ -30,10 +30,10 @@ func Features() (all []Feature) {
 				Optional: "connections to a service's virtual IP may take a detour through another node"},
 			{Name: "conntrack zones", Err: tryZones(),
 				Optional: "two connections from the same client port through different nodes may collide"},
-			{Name: "VXLAN devices", Err: tryLink(&netlink.Vxlan{
+			{Name: "VXLAN devices", Err: netlink.LinkAdd(&netlink.Vxlan{
 				LinkAttrs: netlink.LinkAttrs{Name: "vx"}, VxlanId: 1, Port: 4789,
 			})},
-			{Name: "bridges", Err: tryLink(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br"}})},
+			{Name: "bridges", Err: netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br"}})},
 			{Name: "connection tracking", Err: tryConntrack()},
 		}
 		return nil
@@ -99,8 +99,6 @@ func tryZones() error {
 	}
 	return nil
 }
-
-func tryLink(link netlink.Link) error { return netlink.LinkAdd(link) }
 
 func tryConntrack() error {
 	conn, err := conntrack.Open()

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -138,9 +139,7 @@ func positionInForward(list string) (at int, found bool) {
 		case has == rule:
 			found = true
 		case strings.Contains(has, dockerJump):
-			if at == 0 {
-				at = n
-			}
+			at = cmp.Or(at, n)
 			behind = behind || !strings.HasSuffix(has, " "+dockerUser)
 		}
 	}

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,9 +119,7 @@ func New(c Config) (*Mesh, error) {
 	if c.Engine == nil {
 		return nil, errors.New("ingress: the configuration has no engine; please report this as a bug")
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	unlock, err := ports.Lock(context.Background(), lockName)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, ErrTaken

@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 const (
@@ -253,10 +254,7 @@ func watchRules() (changes <-chan struct{}, stop func(), err error) {
 			if err != nil && !errors.Is(err, unix.ENOBUFS) { // ENOBUFS: there were too many changes
 				return
 			}
-			select {
-			case signal <- struct{}{}:
-			default:
-			}
+			wakeup.Send(signal)
 		}
 	}()
 	return signal, func() { conn.Close(); <-done }, nil

@@ -157,10 +157,7 @@ func (l *Lab) Down(ctx context.Context) error {
 }
 
 func rootOr(root string) string {
-	if root == "" {
-		return DefaultRoot
-	}
-	return root
+	return cmp.Or(root, DefaultRoot)
 }
 
 // absolute is [filepath.Abs] with an error for users.

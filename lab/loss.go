@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,13 +17,7 @@ type loss struct {
 }
 
 func (f loss) String() string {
-	all := func(host string) string {
-		if host == "" {
-			return "all"
-		}
-		return host
-	}
-	return fmt.Sprintf("%s->%s loses %d%%", all(f.From), all(f.To), f.Percent)
+	return fmt.Sprintf("%s->%s loses %d%%", cmp.Or(f.From, "all"), cmp.Or(f.To, "all"), f.Percent)
 }
 
 func (f loss) touches(host string) bool { return f.From == host || f.To == host }

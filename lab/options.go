@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -64,18 +65,10 @@ var validName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,29}$`)
 
 // complete fills in the defaults and reports what cannot be built.
 func (o Options) complete() (Options, error) {
-	if o.Name == "" {
-		o.Name = "lab"
-	}
-	if o.Nodes == 0 {
-		o.Nodes = 3
-	}
-	if o.Managers == 0 {
-		o.Managers = 1
-	}
-	if o.StateDir == "" {
-		o.StateDir = DefaultRoot
-	}
+	o.Name = cmp.Or(o.Name, "lab")
+	o.Nodes = cmp.Or(o.Nodes, 3)
+	o.Managers = cmp.Or(o.Managers, 1)
+	o.StateDir = cmp.Or(o.StateDir, DefaultRoot)
 	if !validName.MatchString(o.Name) {
 		return o, fmt.Errorf("invalid lab name %q: use lower-case letters, digits and dashes, at most 30 characters, "+
 			"and no dash at the start", o.Name)

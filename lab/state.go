@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -111,12 +112,7 @@ func (r *record) up() bool {
 	if r.Registry.alive() || r.Builder.alive() {
 		return true
 	}
-	for _, h := range r.Hosts {
-		if h.Init.alive() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.Hosts, func(h hostRecord) bool { return h.Init.alive() })
 }
 
 // readRecord reads lab.json. Processes of an earlier boot of the machine are dead, whatever their pids say now.

@@ -2,6 +2,7 @@ package manager
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,9 +140,7 @@ func (i *certIssuer) recordNode(
 
 // newNode returns the object of a node that has a certificate but no session yet.
 func newNode(id string, role identity.Role, avail swarm.NodeAvailability, addr string) *cluster.Node {
-	if avail == "" {
-		avail = swarm.NodeAvailabilityActive
-	}
+	avail = cmp.Or(avail, swarm.NodeAvailabilityActive)
 	n := &cluster.Node{Role: role}
 	n.ID = id
 	n.Spec.Role, n.Spec.Availability = role, avail

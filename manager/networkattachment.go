@@ -70,13 +70,12 @@ func (m *Manager) serveAttach(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	err := m.attach(ctx, caller.NodeID, req)
 	var refused *attachError
-	var notLeader *raftstore.ErrNotLeader
 	switch {
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)
 	case errors.As(err, &refused):
 		writeError(w, refused.status, refused.text)
-	case errors.As(err, &notLeader):
+	case errors.As(err, new(*raftstore.ErrNotLeader)):
 		m.redirect(w)
 	default:
 		writeError(w, http.StatusServiceUnavailable, err.Error())

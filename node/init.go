@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -121,10 +122,7 @@ func (n *Node) createCluster(ctx context.Context, state *statedir.State, req swa
 
 // newState returns the state of a new membership. Addresses that are empty come from the daemon's flags.
 func (n *Node) newState(listen, advertise, data string) (*statedir.State, error) {
-	defaultListen := n.cfg.ListenAddr
-	if defaultListen == "" {
-		defaultListen = statedir.DefaultListenAddr
-	}
+	defaultListen := cmp.Or(n.cfg.ListenAddr, statedir.DefaultListenAddr)
 	if listen == statedir.DefaultListenAddr {
 		listen = "" // Docker's client sends the default if the user gave no address
 	}
@@ -132,16 +130,12 @@ func (n *Node) newState(listen, advertise, data string) (*statedir.State, error)
 	if err != nil {
 		return nil, err
 	}
-	if advertise == "" {
-		advertise = n.cfg.AdvertiseAddr
-	}
+	advertise = cmp.Or(advertise, n.cfg.AdvertiseAddr)
 	a, err := hostaddr.ResolveAdvertise(advertise, l)
 	if err != nil {
 		return nil, err
 	}
-	if data == "" {
-		data = n.cfg.DataPathAddr
-	}
+	data = cmp.Or(data, n.cfg.DataPathAddr)
 	d, err := hostaddr.ResolveDataPath(data, a)
 	if err != nil {
 		return nil, err

@@ -53,9 +53,7 @@ func (nc *newCluster) firstObjects(configureCA func(*cluster.Cluster) (*cluster.
 	n.Description = hostrange.With(n.Description, nc.ranges) // ingress gets its subnet before the agent reports
 	n.Spec.Role, n.Spec.Availability = swarm.NodeRoleManager, nc.req.Availability
 	n.Spec.Labels = map[string]string{}
-	if n.Spec.Availability == "" {
-		n.Spec.Availability = swarm.NodeAvailabilityActive
-	}
+	n.Spec.Availability = cmp.Or(n.Spec.Availability, swarm.NodeAvailabilityActive)
 	n.Status = swarm.NodeStatus{State: swarm.NodeStateUnknown, Addr: nc.dataAddr}
 
 	ingress := &cluster.Network{}
@@ -134,9 +132,7 @@ func checkInit(req *swarm.InitRequest) error {
 
 // checkPools refuses address pools that cannot be divided into subnets.
 func checkPools(pools []string, size uint32) error {
-	if size == 0 {
-		size = uint32(settings.SubnetSize.Int(nil))
-	}
+	size = cmp.Or(size, uint32(settings.SubnetSize.Int(nil)))
 	if size > 29 {
 		return apierror.BadSubnetSize.Mark(apierror.BadRequest("subnet size is out of range: %d", size))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent"
 	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -89,9 +90,6 @@ func (n *Node) setFailed(message string, err error) {
 	}
 	n.setState(swarm.LocalNodeStateError, err)
 	if retryable(err) {
-		select {
-		case n.retry <- struct{}{}:
-		default:
-		}
+		wakeup.Send(n.retry)
 	}
 }

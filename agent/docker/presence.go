@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 const (
@@ -47,10 +49,7 @@ func (p *Presence) current() context.Context {
 // Lose records a sign that the engine is gone. Run finds out when it is back.
 func (p *Presence) Lose() {
 	if p != nil && p.set(true) {
-		select {
-		case p.lost <- struct{}{}:
-		default:
-		}
+		wakeup.Send(p.lost)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/events"
 
 	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 const (
@@ -74,13 +75,6 @@ func (s *Subscription) Close() {
 	delete(s.w.subs[s.taskID], s)
 	if len(s.w.subs[s.taskID]) == 0 {
 		delete(s.w.subs, s.taskID)
-	}
-}
-
-func (s *Subscription) wake() {
-	select {
-	case s.c <- struct{}{}:
-	default:
 	}
 }
 
@@ -156,7 +150,7 @@ func (w *Watcher) closed() {
 func (w *Watcher) wakeAllLocked() {
 	for _, subs := range w.subs {
 		for s := range subs {
-			s.wake()
+			wakeup.Send(s.c)
 		}
 	}
 }
@@ -165,6 +159,6 @@ func (w *Watcher) event(m events.Message) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for s := range w.subs[m.Actor.Attributes[LabelTaskID]] {
-		s.wake()
+		wakeup.Send(s.c)
 	}
 }

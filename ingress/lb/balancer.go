@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync/atomic"
 	"syscall"
+
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 // Balancer distributes connections or requests over backends. Use New.
@@ -84,10 +86,7 @@ func (b *Balancer) SetBackends(addresses []string) error {
 		return err
 	}
 	b.pool.set(valid)
-	select {
-	case b.changed <- struct{}{}:
-	default: // a signal is waiting
-	}
+	wakeup.Send(b.changed)
 	return nil
 }
 

@@ -93,22 +93,14 @@ func (b *Balancer) probe(ctx context.Context, address string) error {
 		return fmt.Errorf("health check: %w", err)
 	}
 	if b.cfg.Check.Path == "" {
-		return closeAtOnce(conn)
+		reset(conn) // so that frequent checks leave no closed connections in the kernel
+		return nil
 	}
 	err = probeHTTP(ctx, conn, address, b.cfg.Check.Path)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("health check %s: no answer within %s", b.cfg.Check.Path, b.cfg.Check.Timeout)
 	}
 	return err
-}
-
-// closeAtOnce closes a connection with a reset, so that frequent checks leave no closed connections in the kernel.
-func closeAtOnce(conn net.Conn) error {
-	if tcp, ok := conn.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // if this fails, it is closed normally
-	}
-	_ = conn.Close() // the check has succeeded
-	return nil
 }
 
 // probeHTTP requests path on conn, and closes conn.

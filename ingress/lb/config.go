@@ -1,6 +1,7 @@
 package lb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,34 +112,19 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Listen == "" && c.Listener == nil {
 		return c, errors.New("load balancer: no address to listen on: give one such as --listen :80")
 	}
-	for _, d := range []struct {
-		value    *time.Duration
-		fallback time.Duration
-	}{
-		{&c.DialTimeout, 250 * time.Millisecond},
-		{&c.Patience, 5 * time.Second},
-		{&c.PeerTimeout, 3 * time.Second},
-		{&c.Grace, 10 * time.Second},
-		{&c.Check.Interval, 500 * time.Millisecond},
-		{&c.Check.Timeout, c.Check.defaultTimeout()},
-	} {
-		if *d.value == 0 {
-			*d.value = d.fallback
-		}
-	}
+	c.Check.Timeout = cmp.Or(c.Check.Timeout, c.Check.defaultTimeout())
+	c.DialTimeout = cmp.Or(c.DialTimeout, 250*time.Millisecond)
+	c.Patience = cmp.Or(c.Patience, 5*time.Second)
+	c.PeerTimeout = cmp.Or(c.PeerTimeout, 3*time.Second)
+	c.Grace = cmp.Or(c.Grace, 10*time.Second)
+	c.Check.Interval = cmp.Or(c.Check.Interval, 500*time.Millisecond)
 	if min(c.DialTimeout, c.Patience, c.PeerTimeout, c.FirstByteTimeout, c.Check.Interval, c.Check.Timeout) < 0 {
 		return c, errors.New("load balancer: a timeout or interval is negative; " +
 			"check --check-interval and --first-byte-timeout")
 	}
-	if c.Check.Rise == 0 {
-		c.Check.Rise = 2
-	}
-	if c.Check.Fall == 0 {
-		c.Check.Fall = 2
-	}
-	if c.Reuse == 0 {
-		c.Reuse = 50
-	}
+	c.Check.Rise = cmp.Or(c.Check.Rise, 2)
+	c.Check.Fall = cmp.Or(c.Check.Fall, 2)
+	c.Reuse = cmp.Or(c.Reuse, 50)
 	if c.Reuse < 0 {
 		return c, errors.New("load balancer: the internal setting Reuse is negative" + adviceBug)
 	}
@@ -157,9 +143,7 @@ func (c Config) withDefaults() (Config, error) {
 			return c, fmt.Errorf("invalid --to: %w", err)
 		}
 	}
-	if c.Log == nil {
-		c.Log = slog.New(slog.DiscardHandler)
-	}
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	if c.Dial == nil {
 		dialer := &net.Dialer{KeepAliveConfig: net.KeepAliveConfig{
 			Enable: true, Idle: c.PeerTimeout / 3, Interval: c.PeerTimeout / 3, Count: 3,

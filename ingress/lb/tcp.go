@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -83,14 +84,9 @@ func (f *tcpFront) wait() { f.conns.Wait() }
 
 // isTemporary reports whether accepting can continue after an error.
 func isTemporary(err error) bool {
-	for _, known := range []error{
+	return slices.ContainsFunc([]error{
 		syscall.EMFILE, syscall.ENFILE, syscall.ECONNABORTED, syscall.ENOBUFS, syscall.ENOMEM, syscall.EINTR,
-	} {
-		if errors.Is(err, known) {
-			return true
-		}
-	}
-	return false
+	}, func(e error) bool { return errors.Is(err, e) })
 }
 
 // serveConn connects a client to a backend. It closes the client's connection.

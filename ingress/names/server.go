@@ -1,6 +1,7 @@
 package names
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,19 +54,12 @@ type Server struct {
 
 // New returns a server that does not listen yet.
 func New(c Config) *Server {
-	s := &Server{log: c.Logger, port: c.Port, listeners: map[netip.Addr]*listener{}}
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
-	if s.port == 0 {
-		s.port = DefaultPort
-	}
+	s := &Server{log: c.Logger, port: cmp.Or(c.Port, DefaultPort), listeners: map[netip.Addr]*listener{}}
+	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 	s.up = upstreams{log: s.log, file: c.ResolvConf, port: c.UpstreamPort, slots: make(chan struct{}, maxForwards)}
+	s.up.port = cmp.Or(s.up.port, DefaultPort)
 	if s.up.file == "" {
 		s.up.file, s.up.engine.machine = resolvConf, resolvconf.Local()
-	}
-	if s.up.port == 0 {
-		s.up.port = DefaultPort
 	}
 	s.table.Store(newIndex(Table{}))
 	return s

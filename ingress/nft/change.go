@@ -110,10 +110,10 @@ func (t *Table) changePort(conn *nftables.Conn, b *batch, p plan.PortChange) err
 		}
 		b.add(dispatch, dispatchElement(p.PortKey))
 	}
-	if err := deleteElements(conn, slots, del); err != nil {
+	if err := inParts(conn.SetDeleteElements, slots, del); err != nil {
 		return err
 	}
-	if err := addElements(conn, slots, add); err != nil {
+	if err := inParts(conn.SetAddElements, slots, add); err != nil {
 		return err
 	}
 	if p.Before != p.After {
@@ -170,10 +170,10 @@ func one[T any](element func(T) nftables.SetElement) func(T) []nftables.SetEleme
 // chains last, when nothing refers to them.
 func (b *batch) write(c *nftables.Conn) error {
 	for _, name := range b.names {
-		if err := deleteElements(c, b.sharedSet(name), b.deletes[name]); err != nil {
+		if err := inParts(c.SetDeleteElements, b.sharedSet(name), b.deletes[name]); err != nil {
 			return fmt.Errorf("delete elements of nftables set %s: %w", name, err)
 		}
-		if err := addElements(c, b.sharedSet(name), b.adds[name]); err != nil {
+		if err := inParts(c.SetAddElements, b.sharedSet(name), b.adds[name]); err != nil {
 			return fmt.Errorf("add elements to nftables set %s: %w", name, err)
 		}
 	}
@@ -186,18 +186,9 @@ func (b *batch) write(c *nftables.Conn) error {
 // elementsPerMessage keeps a list of elements below 64 KiB, the limit of a netlink attribute.
 const elementsPerMessage = 500
 
-func addElements(c *nftables.Conn, s *nftables.Set, all []nftables.SetElement) error {
+func inParts(send func(*nftables.Set, []nftables.SetElement) error, s *nftables.Set, all []nftables.SetElement) error {
 	for part := range slices.Chunk(all, elementsPerMessage) {
-		if err := c.SetAddElements(s, part); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func deleteElements(c *nftables.Conn, s *nftables.Set, all []nftables.SetElement) error {
-	for part := range slices.Chunk(all, elementsPerMessage) {
-		if err := c.SetDeleteElements(s, part); err != nil {
+		if err := send(s, part); err != nil {
 			return err
 		}
 	}

@@ -136,9 +136,8 @@ func (k *Kernel) Has(device string) bool {
 }
 
 func notFound(err error) bool {
-	var missing netlink.LinkNotFoundError
-	return errors.As(err, &missing) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) ||
-		errors.Is(err, unix.ENODEV) || errors.Is(err, unix.EADDRNOTAVAIL)
+	return errors.As(err, new(netlink.LinkNotFoundError)) || errors.Is(err, fs.ErrNotExist) ||
+		errors.Is(err, unix.ESRCH) || errors.Is(err, unix.ENODEV) || errors.Is(err, unix.EADDRNOTAVAIL)
 }
 
 func ignoreMissing(err error) error {

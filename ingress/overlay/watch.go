@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 // Watcher collects the kernel's notifications about routes, rules, addresses, devices and settings. systemd-networkd
@@ -91,10 +92,7 @@ func (w *Watcher) add(e event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.events[e] = true
-	select {
-	case w.C <- struct{}{}:
-	default:
-	}
+	wakeup.Send(w.C)
 }
 
 // Take returns the notifications since the last call.

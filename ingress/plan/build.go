@@ -21,10 +21,7 @@ const (
 //
 // The error lists what was left out and why. The State contains everything else and should be applied.
 func Build(in Input, prev *State) (State, error) {
-	b := builder{in: in, port: in.VXLANPort}
-	if b.port == 0 {
-		b.port = DefaultVXLANPort
-	}
+	b := builder{in: in, port: cmp.Or(in.VXLANPort, DefaultVXLANPort)}
 	if !in.Self.Underlay.IsValid() {
 		return State{}, errors.New("the routes were planned without this node's own address" + adviceBug)
 	}

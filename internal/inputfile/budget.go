@@ -1,6 +1,7 @@
 package inputfile
 
 import (
+	"cmp"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -127,10 +128,7 @@ type walk struct {
 
 // add counts a value below keys of pathBytes. aliasLine is the line of the outermost alias that leads to it, or 0.
 func (w walk) add(n *yaml.Node, depth, pathBytes, aliasLine int) error {
-	line := aliasLine
-	if line == 0 {
-		line = n.Line
-	}
+	line := cmp.Or(aliasLine, n.Line)
 	switch {
 	case n.Alias != nil && w.inside[n.Alias]:
 		return w.budget.Add(line, Size{Values: 1}) // decoding names the loop

@@ -187,11 +187,3 @@ func (d *Dispatcher) Load() (sessions, drains int) {
 	defer d.mu.Unlock()
 	return len(d.sessions), len(d.drains)
 }
-
-// notify wakes the receiver of a channel of capacity 1, without blocking.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

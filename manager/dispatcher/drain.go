@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 // drain keeps a replica running that is to stop, until every node sends new connections elsewhere.
@@ -40,7 +41,7 @@ func (d *Dispatcher) drained(t *cluster.Task) bool {
 	}
 	if dr.early() {
 		dr.deadline = now.Add(d.cfg.AckTimeout + d.timing.ackDelay())
-		notify(d.drainsChanged)
+		wakeup.Send(d.drainsChanged)
 	}
 	return !dr.release.IsZero() && !now.Before(dr.release)
 }
@@ -146,7 +147,7 @@ func (d *Dispatcher) ackedByAllLocked(now time.Time, needed uint64) (least uint6
 	// Only an acknowledgement of the slowest node can change the result, so those of other nodes wake nobody.
 	if s := d.sessions[slowest]; s != nil {
 		if s.ackAwaited.Store(true); s.meshAcked.Load() != least {
-			notify(d.drainsChanged)
+			wakeup.Send(d.drainsChanged)
 		}
 	}
 	return least, slowest

@@ -1,6 +1,8 @@
 package dispatcher
 
 import (
+	"maps"
+
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -75,11 +77,7 @@ func (s *meshService) chooseEarly() (changed []string) {
 // trackEarlyDrainsLocked begins to count acknowledgements for the replicas that an update drains early. It forgets
 // the acknowledgements for a replica that gets connections again.
 func (d *Dispatcher) trackEarlyDrainsLocked(update *protocol.Mesh) {
-	for id, dr := range d.drains {
-		if dr.early() && d.mesh.serves(dr.serviceID, id) {
-			delete(d.drains, id)
-		}
-	}
+	maps.DeleteFunc(d.drains, func(id string, dr *drain) bool { return dr.early() && d.mesh.serves(dr.serviceID, id) })
 	for _, c := range update.Backends {
 		s := d.mesh.services[c.ServiceID]
 		for _, id := range c.Drain {

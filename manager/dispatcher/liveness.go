@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 // minCheckInterval is the shortest time between two checks. In a large cluster, one check covers many nodes.
@@ -173,10 +174,10 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 		}
 	}
 	if d.mesh.marked() > 0 {
-		notify(d.meshChanged)
+		wakeup.Send(d.meshChanged)
 	}
 	if len(d.drains) > 0 {
-		notify(d.drainsChanged) // a drain does not wait for silent nodes
+		wakeup.Send(d.drainsChanged) // a drain does not wait for silent nodes
 	}
 	d.mu.Unlock()
 	if len(changes) == 0 {

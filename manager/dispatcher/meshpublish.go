@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 // pausePerSession is a few times what it costs the leader to send one node an update and to read its acknowledgement.
@@ -105,9 +107,9 @@ func (d *Dispatcher) publishMesh() int {
 	d.trackEarlyDrainsLocked(update)
 	d.meshes.Store(d.meshes.Load().with(update, d.mesh.current))
 	for _, s := range d.sessions {
-		notify(s.meshDue)
+		wakeup.Send(s.meshDue)
 	}
-	notify(d.drainsChanged)
+	wakeup.Send(d.drainsChanged)
 	return len(d.sessions)
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/tasklog"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 const (
@@ -361,7 +362,7 @@ func (s *session) lastHeard() time.Time {
 	return s.lastMessage()
 }
 
-func (s *session) wakeWriter() { notify(s.wake) }
+func (s *session) wakeWriter() { wakeup.Send(s.wake) }
 
 // end ends the session and does not wait for it.
 func (s *session) end(cause error) { s.cancel(cause) }
@@ -386,7 +387,7 @@ func (s *session) read(ctx context.Context) error {
 		case m.Heartbeat != nil:
 			s.measureClock(m.Heartbeat.Clock)
 			s.d.cfg.Counters.Heartbeats.Add(1)
-			notify(s.heartbeatDue)
+			wakeup.Send(s.heartbeatDue)
 		case m.Status != nil, m.Hello != nil:
 			if err := s.storeMessage(ctx, m); err != nil {
 				return err
@@ -430,6 +431,6 @@ func (s *session) handleMeshAck(a protocol.MeshAck) {
 		return
 	}
 	if first := s.meshAcked.Swap(a.Seq) == 0; s.ackAwaited.Swap(false) || first {
-		notify(s.d.drainsChanged)
+		wakeup.Send(s.d.drainsChanged)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 // followStore tells the mesh table of every committed change and wakes the sessions that need to send something.
@@ -75,7 +76,7 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 		}
 	}
 	if d.mesh.marked() > marked || d.mesh.urgent != urgent {
-		notify(d.meshChanged)
+		wakeup.Send(d.meshChanged)
 	}
 	if wakeAll {
 		d.wakeAllLocked()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/tasklog"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 // maxRelayBytes bounds the log data of one request that waits for a slow reader. The log must never block the session,
@@ -46,7 +47,7 @@ func (r *logRelay) add(m protocol.LogMessage) {
 	} else {
 		r.lines = append(r.lines, m)
 	}
-	notify(r.more)
+	wakeup.Send(r.more)
 }
 
 func (r *logRelay) end(err error) {
@@ -54,7 +55,7 @@ func (r *logRelay) end(err error) {
 	defer r.mu.Unlock()
 	if !r.ended {
 		r.ended, r.err = true, err
-		notify(r.more)
+		wakeup.Send(r.more)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 const (
@@ -89,6 +90,6 @@ func (d *Dispatcher) setTimingLocked(t timing) {
 		d.resetHeartbeatTimersLocked(time.Now())
 	}
 	d.timing = t
-	notify(d.periodChanged)
+	wakeup.Send(d.periodChanged)
 	d.wakeAllLocked()
 }

@@ -57,11 +57,7 @@ func unlockKey(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, answer)
 }
 
-func (s *Server) updateSwarm(c Control, w http.ResponseWriter, r *http.Request) error {
-	var spec swarm.Spec
-	if err := httpapi.ReadJSON(r, &spec); err != nil {
-		return err
-	}
+func (s *Server) updateSwarm(c Control, w http.ResponseWriter, r *http.Request, spec swarm.Spec) error {
 	version, err := httpapi.Version(r, "swarm")
 	if err != nil {
 		return err

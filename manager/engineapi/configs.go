@@ -34,19 +34,7 @@ func listConfigs(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, out)
 }
 
-func inspectConfig(c Control, w http.ResponseWriter, r *http.Request) error {
-	_, o, err := readObject[*cluster.Config](r.Context(), c, cluster.KindConfig, r.PathValue("id"))
-	if err != nil {
-		return err
-	}
-	return reply(w, http.StatusOK, objects.ClientConfig(o))
-}
-
-func createConfig(c Control, w http.ResponseWriter, r *http.Request) error {
-	var spec swarm.ConfigSpec
-	if err := httpapi.ReadJSON(r, &spec); err != nil {
-		return err
-	}
+func createConfig(c Control, w http.ResponseWriter, r *http.Request, spec swarm.ConfigSpec) error {
 	if err := validateConfig(r, spec); err != nil {
 		return err
 	}
@@ -65,11 +53,7 @@ func validateConfig(r *http.Request, spec swarm.ConfigSpec) error {
 	return nil
 }
 
-func updateConfig(c Control, w http.ResponseWriter, r *http.Request) error {
-	var spec swarm.ConfigSpec
-	if err := httpapi.ReadJSON(r, &spec); err != nil {
-		return err
-	}
+func updateConfig(c Control, w http.ResponseWriter, r *http.Request, spec swarm.ConfigSpec) error {
 	return updateLabels(c, w, r, cluster.KindConfig, func(o *cluster.Config) (cluster.Object, error) {
 		next := *o
 		next.Spec.Labels = spec.Labels

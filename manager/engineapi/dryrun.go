@@ -57,11 +57,7 @@ func asDryRun(e endpoint) endpoint {
 }
 
 // dryRun tells what a change of services would do. Nothing is stored.
-func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request) error {
-	var req dryrun.Request
-	if err := httpapi.ReadJSON(r, &req); err != nil {
-		return err
-	}
+func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request, req dryrun.Request) error {
 	for i := range req.Services {
 		spec := &req.Services[i].Spec
 		if spec.Name == "" {
@@ -143,11 +139,7 @@ func (l simulationLimiter) run(ctx context.Context, c Control, simulate func(*cl
 }
 
 // dryRunNodes tells what a change of nodes would do. Nothing is stored.
-func (s *Server) dryRunNodes(c Control, w http.ResponseWriter, r *http.Request) error {
-	var req api.NodesRequest
-	if err := httpapi.ReadJSON(r, &req); err != nil {
-		return err
-	}
+func (s *Server) dryRunNodes(c Control, w http.ResponseWriter, r *http.Request, req api.NodesRequest) error {
 	return s.simulations.run(r.Context(), c, func(snap *cluster.Snapshot) error {
 		sim, err := newDryRun(snap, 0)
 		if err != nil {

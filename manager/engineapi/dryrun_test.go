@@ -129,12 +129,13 @@ func TestDryRunEndsWithItsRequest(t *testing.T) {
 	ctx, leave := context.WithCancel(t.Context())
 	leave()
 	r := httptest.NewRequestWithContext(ctx, "POST", "/miniswarm/plan", nil)
-	if err := w.api.dryRun(w.control, httptest.NewRecorder(), r); !errors.Is(err, context.Canceled) ||
+	if err := takesJSON(w.api.dryRun)(w.control, httptest.NewRecorder(), r); !errors.Is(err, context.Canceled) ||
 		!strings.Contains(err.Error(), "after 1 step:") {
 		t.Errorf("it ended with %v", err)
 	}
 	r = httptest.NewRequestWithContext(ctx, "POST", "/miniswarm/plan/nodes", nil)
-	if err := w.api.dryRunNodes(w.control, httptest.NewRecorder(), r); !errors.Is(err, context.Canceled) {
+	err := takesJSON(w.api.dryRunNodes)(w.control, httptest.NewRecorder(), r)
+	if !errors.Is(err, context.Canceled) {
 		t.Errorf("the dry run of nodes ended with %v", err)
 	}
 }

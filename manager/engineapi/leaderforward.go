@@ -151,8 +151,7 @@ func (c leaderControl) Read(ctx context.Context) (*cluster.Snapshot, error) {
 
 // mayRetry reports whether a request failed only because it did not reach the leader, and has changed nothing.
 func mayRetry(err error) bool {
-	var lost *raftstore.ErrNotLeader
-	return errors.Is(err, errMisdirected) || errors.As(err, &lost)
+	return errors.Is(err, errMisdirected) || errors.As(err, new(*raftstore.ErrNotLeader))
 }
 
 // awaitLeader waits through an election, so that clients notice a change of leader only as a short delay. It returns an

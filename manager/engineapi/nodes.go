@@ -102,11 +102,7 @@ func inspectNode(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, clientNode(c, n))
 }
 
-func updateNode(c Control, w http.ResponseWriter, r *http.Request) error {
-	var spec swarm.NodeSpec
-	if err := httpapi.ReadJSON(r, &spec); err != nil {
-		return err
-	}
+func updateNode(c Control, w http.ResponseWriter, r *http.Request, spec swarm.NodeSpec) error {
 	version, err := httpapi.Version(r, "node")
 	if err != nil {
 		return err

@@ -3,6 +3,8 @@ package engineapi
 import (
 	"net/http"
 
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
@@ -13,44 +15,44 @@ import (
 func (s *Server) addRoutes() {
 	for pattern, e := range map[api.Route]endpoint{
 		"GET /swarm":           inspectSwarm,
-		"POST /swarm/update":   s.updateSwarm,
+		"POST /swarm/update":   takesJSON(s.updateSwarm),
 		"GET /swarm/unlockkey": unlockKey,
 
 		"GET /nodes":              listNodes,
 		"GET /nodes/{id}":         inspectNode,
 		"DELETE /nodes/{id}":      removeNode,
-		"POST /nodes/{id}/update": updateNode,
+		"POST /nodes/{id}/update": takesJSON(updateNode),
 
 		api.Resources: listResources,
-		api.PlanNodes: asDryRun(s.dryRunNodes),
+		api.PlanNodes: asDryRun(takesJSON(s.dryRunNodes)),
 
 		"GET /services":              listServices,
-		"POST /services/create":      s.createService,
+		"POST /services/create":      takesJSON(s.createService),
 		"GET /services/{id}":         inspectService,
-		"POST /services/{id}/update": s.updateService,
+		"POST /services/{id}/update": takesJSON(s.updateService),
 		"DELETE /services/{id}":      removeService,
 
 		"GET /tasks":      listTasks,
 		"GET /tasks/{id}": inspectTask,
 
 		"GET /secrets":              listSecrets,
-		"POST /secrets/create":      createSecret,
-		"GET /secrets/{id}":         inspectSecret,
-		"POST /secrets/{id}/update": updateSecret,
+		"POST /secrets/create":      takesJSON(createSecret),
+		"GET /secrets/{id}":         inspectAs(cluster.KindSecret, objects.ClientSecret),
+		"POST /secrets/{id}/update": takesJSON(updateSecret),
 		"DELETE /secrets/{id}":      removeSecret,
 
 		"GET /configs":              listConfigs,
-		"POST /configs/create":      createConfig,
-		"GET /configs/{id}":         inspectConfig,
-		"POST /configs/{id}/update": updateConfig,
+		"POST /configs/create":      takesJSON(createConfig),
+		"GET /configs/{id}":         inspectAs(cluster.KindConfig, objects.ClientConfig),
+		"POST /configs/{id}/update": takesJSON(updateConfig),
 		"DELETE /configs/{id}":      removeConfig,
 
 		api.ExplainTask:    explainTask,
 		api.ExplainService: s.explainService,
 		api.CheckImage:     s.checkImage,
 		api.Rebalance:      s.rebalance,
-		api.Plan:           asDryRun(s.dryRun),
-		api.Check:          s.checkObjects,
+		api.Plan:           asDryRun(takesJSON(s.dryRun)),
+		api.Check:          takesJSON(s.checkObjects),
 
 		api.ServiceWarnings: serviceWarnings(s.nodeProxy),
 	} {
@@ -112,6 +114,28 @@ func (s *Server) addRoutes() {
 func (s *Server) handleBoth(pattern api.Route, h http.Handler) {
 	s.swarm.Handle(string(pattern), h)
 	s.socket.Handle(string(pattern), h)
+}
+
+// takesJSON returns an endpoint that decodes the request's JSON body and passes it to e.
+func takesJSON[T any](e func(Control, http.ResponseWriter, *http.Request, T) error) endpoint {
+	return func(c Control, w http.ResponseWriter, r *http.Request) error {
+		var body T
+		if err := httpapi.ReadJSON(r, &body); err != nil {
+			return err
+		}
+		return e(c, w, r, body)
+	}
+}
+
+// inspectAs returns an endpoint that answers with the view of the object that the path names.
+func inspectAs[T cluster.Object, V any](k cluster.Kind, view func(T) V) endpoint {
+	return func(c Control, w http.ResponseWriter, r *http.Request) error {
+		_, o, err := readObject[T](r.Context(), c, k, r.PathValue("id"))
+		if err != nil {
+			return err
+		}
+		return reply(w, http.StatusOK, view(o))
+	}
 }
 
 func notFoundPage(http.ResponseWriter, *http.Request) error {

@@ -35,19 +35,7 @@ func listSecrets(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, out)
 }
 
-func inspectSecret(c Control, w http.ResponseWriter, r *http.Request) error {
-	_, o, err := readObject[*cluster.Secret](r.Context(), c, cluster.KindSecret, r.PathValue("id"))
-	if err != nil {
-		return err
-	}
-	return reply(w, http.StatusOK, objects.ClientSecret(o))
-}
-
-func createSecret(c Control, w http.ResponseWriter, r *http.Request) error {
-	var spec swarm.SecretSpec
-	if err := httpapi.ReadJSON(r, &spec); err != nil {
-		return err
-	}
+func createSecret(c Control, w http.ResponseWriter, r *http.Request, spec swarm.SecretSpec) error {
 	if err := validateSecret(r, spec); err != nil {
 		return err
 	}
@@ -72,11 +60,7 @@ func validateSecret(r *http.Request, spec swarm.SecretSpec) error {
 	return nil
 }
 
-func updateSecret(c Control, w http.ResponseWriter, r *http.Request) error {
-	var spec swarm.SecretSpec
-	if err := httpapi.ReadJSON(r, &spec); err != nil {
-		return err
-	}
+func updateSecret(c Control, w http.ResponseWriter, r *http.Request, spec swarm.SecretSpec) error {
 	return updateLabels(c, w, r, cluster.KindSecret, func(o *cluster.Secret) (cluster.Object, error) {
 		next := *o
 		next.Spec.Labels = spec.Labels

@@ -96,11 +96,7 @@ func inspectService(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, shown)
 }
 
-func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request) error {
-	var spec swarm.ServiceSpec
-	if err := httpapi.ReadJSON(r, &spec); err != nil {
-		return err
-	}
+func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request, spec swarm.ServiceSpec) error {
 	if spec.Name == "" {
 		spec.Name = randomName()
 	}
@@ -151,11 +147,7 @@ func specGuards(snap *cluster.Snapshot) []cluster.Guard {
 	return guards
 }
 
-func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request) error {
-	var spec swarm.ServiceSpec
-	if err := httpapi.ReadJSON(r, &spec); err != nil {
-		return err
-	}
+func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request, spec swarm.ServiceSpec) error {
 	version, err := httpapi.Version(r, "service")
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package engineapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -100,9 +101,7 @@ func machineInfo() map[string]json.RawMessage {
 // cluster.
 func (s *Server) swarmInfo(w http.ResponseWriter, r *http.Request) swarm.Info {
 	info := s.cfg.Local.Info()
-	if info.LocalNodeState == "" {
-		info.LocalNodeState = swarm.LocalNodeStateInactive
-	}
+	info.LocalNodeState = cmp.Or(info.LocalNodeState, swarm.LocalNodeStateInactive)
 	c, err := s.cfg.Local.Control()
 	if err != nil {
 		return info

@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -372,7 +372,7 @@ var clusterSeries = []series{
 		read: leader(func(l *Leader, emit emit) {
 			count := map[string]int{}
 			for s := range l.Snapshot.Services() {
-				count[mode(s)]++
+				count[specs.ModeName(s.Spec.Mode)]++
 			}
 			for k, n := range count {
 				emit(float64(n), k)
@@ -466,16 +466,4 @@ func pending(l *Leader, emit emit) {
 	for reason, n := range count {
 		emit(float64(n), reason)
 	}
-}
-
-func mode(s *cluster.Service) string {
-	switch m := s.Spec.Mode; {
-	case m.Global != nil:
-		return "global"
-	case m.ReplicatedJob != nil:
-		return "replicated-job"
-	case m.GlobalJob != nil:
-		return "global-job"
-	}
-	return "replicated"
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -123,10 +124,7 @@ func (s *Supervisor[P]) Renewed(before, after identity.Identity) {
 		return
 	}
 	s.cfg.Logger.Info("this node's role changed", "node", s.cfg.NodeID, "before", before.Role, "now", after.Role)
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.changed)
 }
 
 // Run runs the manager's parts while this node has the role of a manager. It returns when ctx ends, with its cause,

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/url"
 	"os"
 	"slices"
@@ -351,12 +352,7 @@ func (e *Engine) Sicken(id string) {
 func (e *Engine) Ids() []string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	var out []string
-	for id := range e.containers {
-		out = append(out, id)
-	}
-	slices.Sort(out)
-	return out
+	return slices.Sorted(maps.Keys(e.containers))
 }
 
 // Files returns the contents of the files that were mounted into a container when it was started, by target.

@@ -9,13 +9,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/agent/internal/wakeup"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 // Mesh is the node's data plane; *ingress.Mesh implements it. Verify may be called at the same time as the other

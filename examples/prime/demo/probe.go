@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 const (
@@ -137,12 +139,8 @@ func waitForAnswer(ctx context.Context, u string) error {
 
 // sleep waits for d or the end of ctx, which it returns.
 func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
+	if !retry.Sleep(ctx, d) {
 		return ctx.Err()
 	}
+	return nil
 }

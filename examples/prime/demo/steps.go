@@ -119,10 +119,7 @@ func (s *demo) deployFour(ctx context.Context) error {
 	s.firstContainers = containers
 	s.out.ok("the nodes run 1, 1 and 2 replicas")
 	s.out.note("Why do they run there?")
-	if err := s.run(ctx, "vm1", "miniswarm", "service", "explain", "--tasks", "1", serviceName); err != nil {
-		return err
-	}
-	return nil
+	return s.run(ctx, "vm1", "miniswarm", "service", "explain", "--tasks", "1", serviceName)
 }
 
 // loadFour is step 8: load on the published port of every node.

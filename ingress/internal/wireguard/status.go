@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 // Status describes a node's tunnels.
@@ -69,9 +70,6 @@ func (t *Tunnel) publish() {
 		}
 	}
 	if old := t.status.Swap(s); old != nil && !old.Announce.Equal(&s.Announce) {
-		select {
-		case t.changed <- struct{}{}:
-		default:
-		}
+		wakeup.Send(t.changed)
 	}
 }

@@ -1,6 +1,7 @@
 package specs
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -23,9 +24,7 @@ func WithDefaults(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	if p := spec.TaskTemplate.RestartPolicy; p != nil {
 		restart = *p
 	}
-	if restart.Condition == "" {
-		restart.Condition = swarm.RestartPolicyConditionAny
-	}
+	restart.Condition = cmp.Or(restart.Condition, swarm.RestartPolicyConditionAny)
 	if restart.Delay == nil {
 		restart.Delay = &delay
 	}
@@ -57,9 +56,7 @@ func WithDefaults(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	if spec.EndpointSpec != nil {
 		endpoint = *spec.EndpointSpec
 	}
-	if endpoint.Mode == "" {
-		endpoint.Mode = swarm.ResolutionModeVIP
-	}
+	endpoint.Mode = cmp.Or(endpoint.Mode, swarm.ResolutionModeVIP)
 	spec.EndpointSpec = &endpoint
 	return spec
 }

@@ -39,9 +39,7 @@ func Network(req network.CreateRequest) swarm.NetworkSpec {
 	if spec.Labels == nil {
 		spec.Labels = map[string]string{}
 	}
-	if spec.DriverConfiguration.Name == "" {
-		spec.DriverConfiguration.Name = DriverOverlay
-	}
+	spec.DriverConfiguration.Name = cmp.Or(spec.DriverConfiguration.Name, DriverOverlay)
 	if req.EnableIPv6 != nil {
 		spec.IPv6Enabled = *req.EnableIPv6
 	}

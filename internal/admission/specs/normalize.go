@@ -3,6 +3,7 @@
 package specs
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -141,9 +142,7 @@ func normalizeEndpoint(e *swarm.EndpointSpec) error {
 	for i := range e.Ports {
 		p := &e.Ports[i]
 		p.Protocol = swarm.PortConfigProtocol(strings.ToLower(string(p.Protocol)))
-		if p.Protocol == "" {
-			p.Protocol = swarm.PortConfigProtocolTCP
-		}
+		p.Protocol = cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP)
 		*p = cluster.WithHostAddress(*p, cluster.HostAddress(*p)) // one spelling for each address
 		switch p.PublishMode = swarm.PortConfigPublishMode(strings.ToLower(string(p.PublishMode))); p.PublishMode {
 		case "":
@@ -198,9 +197,7 @@ func normalizeUpdate(u *swarm.UpdateConfig) error {
 }
 
 func normalizeContainer(c *swarm.ContainerSpec) error {
-	if c.Isolation == "" {
-		c.Isolation = container.IsolationDefault
-	}
+	c.Isolation = cmp.Or(c.Isolation, container.IsolationDefault)
 	for i := range c.Mounts {
 		if err := normalizeMount(&c.Mounts[i]); err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/compose"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -245,7 +246,7 @@ func findService(snap *cluster.Snapshot, ref string) (*cluster.Service, error) {
 	var found []*cluster.Service
 	var names []string
 	for s := range snap.Services() {
-		if names = append(names, s.Spec.Name); s.Spec.Name == s.Spec.Labels[labelStack]+"_"+ref {
+		if names = append(names, s.Spec.Name); s.Spec.Name == s.Spec.Labels[compose.LabelStack]+"_"+ref {
 			found = append(found, s)
 		}
 	}

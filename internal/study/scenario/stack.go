@@ -21,11 +21,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-const (
-	labelStack = "com.docker.stack.namespace"
-	// unnamedStack begins the names of the networks and volumes of a stack without a name.
-	unnamedStack = "stack"
-)
+// unnamedStack begins the names of the networks and volumes of a stack without a name.
+const unnamedStack = "stack"
 
 // engineNetworks are the networks that every node has.
 var engineNetworks = []string{network.NetworkHost, network.NetworkBridge, network.NetworkNone}

@@ -1,6 +1,7 @@
 package checkup
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,10 +24,7 @@ const (
 
 // Name returns a node's host name, or its id if the name is not known.
 func Name(n *cluster.Node) string {
-	if n.Description.Hostname != "" {
-		return n.Description.Hostname
-	}
-	return n.ID
+	return cmp.Or(n.Description.Hostname, n.ID)
 }
 
 // reference returns the argument for a command about a node: its name, or its id if another node has the same name,

@@ -2,9 +2,11 @@
 package hostaddr
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,9 +17,7 @@ import (
 // ResolveListen completes a listen address (IP address or interface, with or without a port) to ip:port. An empty s
 // stands for fallback.
 func ResolveListen(s, fallback string) (string, error) {
-	if s == "" {
-		s = fallback
-	}
+	s = cmp.Or(s, fallback)
 	host, port, err := splitPort(s, strconv.Itoa(identity.DefaultPort))
 	if err != nil {
 		return "", apierror.MalformedListenAddr.Mark(apierror.BadRequest("could not parse listen address %s", s))
@@ -135,10 +135,6 @@ func only() (netip.Addr, error) {
 
 // isVirtual reports whether Docker or miniswarm made an interface. Other machines do not reach this one through it.
 func isVirtual(name string) bool {
-	for _, prefix := range []string{"docker", "br-", "veth", "ms"} {
-		if strings.HasPrefix(name, prefix) {
-			return true
-		}
-	}
-	return false
+	prefixes := []string{"docker", "br-", "veth", "ms"}
+	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) })
 }

@@ -1,6 +1,8 @@
 package dockercli
 
 import (
+	"cmp"
+
 	"github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/command/idresolver"
@@ -31,9 +33,7 @@ func listTasks(dc command.Cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if format == "" {
-				format = task.DefaultFormat(dc.ConfigFile(), quiet)
-			}
+			format = cmp.Or(format, task.DefaultFormat(dc.ConfigFile(), quiet))
 			return task.Print(cmd.Context(), dc, tasks, idresolver.New(dc.Client(), noResolve), !noTrunc, quiet, format)
 		},
 	}

@@ -1,6 +1,7 @@
 package loadgen
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -98,12 +99,8 @@ func (c Config) withDefaults() (Config, error) {
 		return c, fmt.Errorf("load: think time from %s to %s is not valid: the minimum must be between 0 and the "+
 			"maximum", c.ThinkMin, c.ThinkMax)
 	}
-	if c.Timeout == 0 {
-		c.Timeout = 10 * time.Second
-	}
-	if c.FirstPhase == "" {
-		c.FirstPhase = "load"
-	}
+	c.Timeout = cmp.Or(c.Timeout, 10*time.Second)
+	c.FirstPhase = cmp.Or(c.FirstPhase, "load")
 	if c.LiveInterval <= 0 {
 		c.LiveInterval = time.Second
 	}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -130,9 +131,7 @@ func (e *Engine) Open(
 		return nil, err
 	}
 	req.URL.RawQuery = query.Encode()
-	for k, v := range header {
-		req.Header[k] = v
-	}
+	maps.Copy(req.Header, header)
 	resp, err := e.Client.Do(req)
 	if err != nil {
 		return nil, e.unreachable(err)

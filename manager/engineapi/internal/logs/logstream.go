@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 const (
@@ -220,10 +221,7 @@ func (s *Stream) start(ctx context.Context, t *cluster.Task, tail string, last t
 		s.mu.Lock()
 		s.active--
 		s.mu.Unlock()
-		select {
-		case s.ended <- struct{}{}:
-		default: // follow has not seen the last one yet
-		}
+		wakeup.Send(s.ended) // follow has not seen the last one yet
 	})
 }
 

@@ -8,7 +8,10 @@ type Signal chan struct{}
 func New() Signal { return make(Signal, 1) }
 
 // Send wakes the receiver. It never blocks.
-func (s Signal) Send() {
+func (s Signal) Send() { Send(s) }
+
+// Send is [Signal.Send] for any channel of capacity 1.
+func Send(s chan<- struct{}) {
 	select {
 	case s <- struct{}{}:
 	default:
