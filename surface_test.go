@@ -18,14 +18,15 @@ import (
 
 const surfaceFile = "testdata/released.txt"
 
-// contradicted is a fact of 16071de that one of ab99e912 rules out: there, View has fields of type swarm.Resources, which
-// cannot be compared. The later release wins.
+// contradicted is a fact of 16071de that one of ab99e912 rules out: there, View has fields of type swarm.Resources,
+// which cannot be compared. The later release wins.
 const contradicted = "node/metrics.View: comparable"
 
 var release = flag.String("release", "", "add the exported names of the checkout in this directory to "+surfaceFile)
 
-// TestReleasedNamesStay keeps programs compiling that were written against a release. Each line of surfaceFile is a fact
-// that such a program can rely on. apidiff cannot do this: it reports a type that moved and left an alias as a break.
+// TestReleasedNamesStay keeps programs compiling that were written against a release. Each line of surfaceFile is a
+// fact that such a program can rely on. apidiff cannot do this: it reports a type that moved and left an alias as a
+// break.
 func TestReleasedNamesStay(t *testing.T) {
 	text, err := os.ReadFile(surfaceFile)
 	if err != nil {
@@ -58,7 +59,8 @@ type surface struct {
 
 func readSurface(t *testing.T, dir string) *surface {
 	t.Helper()
-	list := exec.CommandContext(t.Context(), "go", "list", "-export", "-f", "{{.ImportPath}} {{.Name}} {{.Export}}", "./...")
+	const format = "{{.ImportPath}} {{.Name}} {{.Export}}"
+	list := exec.CommandContext(t.Context(), "go", "list", "-export", "-f", format, "./...")
 	list.Dir, list.Stderr = dir, os.Stderr
 	out, err := list.Output()
 	if err != nil {

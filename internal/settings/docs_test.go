@@ -14,8 +14,8 @@ var updateDocs = flag.Bool("update", false, "write docs/settings.md")
 const pageIntro = `# Settings
 
 Docker's API has no field for most of what miniswarm adds. These settings are labels, so every client and every Compose
-file can set them; a flag only writes the label. A label that begins with ` + "`miniswarm.`" + ` and is not listed here has no
-effect: commands warn about it, and so does ` + "`miniswarm doctor`" + `.
+file can set them; a flag only writes the label. A label that begins with ` + "`miniswarm.`" + ` and is not listed
+here has no effect: commands warn about it, and so does ` + "`miniswarm doctor`" + `.
 `
 
 // docs/settings.md is made from the table.
@@ -28,7 +28,10 @@ func TestDocsListEverySetting(t *testing.T) {
 		title          string
 		create, update string
 	}{
-		{Cluster, "The cluster\n\n`miniswarm info` shows them. Those without a label are fields of Docker's.", "init", "update"},
+		{
+			Cluster, "The cluster\n\n`miniswarm info` shows them. Those without a label are fields of Docker's.",
+			"init", "update",
+		},
 		{Node, "A node", "", "node update"},
 		{Service, "A service\n\nIn a Compose file, these go below `deploy.labels`.", "service create", "service update"},
 		{
@@ -36,7 +39,8 @@ func TestDocsListEverySetting(t *testing.T) {
 			"service create", "service update",
 		},
 	} {
-		fmt.Fprintf(&b, "\n## %s\n\n| flag | label | value | default | meaning |\n| --- | --- | --- | --- | --- |\n", part.title)
+		fmt.Fprintf(&b, "\n## %s\n\n| flag | label | value | default | meaning |\n| --- | --- | --- | --- | --- |\n",
+			part.title)
 		for _, s := range Of(part.scope) {
 			name := map[When]string{
 				0: code("--" + s.Name), AtCreation: code(part.create + " --" + s.Name),

@@ -32,8 +32,8 @@ var howToLabel = map[Scope]string{
 	Container: "use --container-label, or labels in a Compose file",
 }
 
-// Warnings returns a warning for each label that looks like a setting of miniswarm and has no effect in this scope. Such
-// a label is not refused: it may be meant for a newer version.
+// Warnings returns a warning for each label that looks like a setting of miniswarm and has no effect in this scope.
+// Such a label is not refused: it may be meant for a newer version.
 func Warnings(scope Scope, labels map[string]string) (warnings []string) {
 	for _, label := range slices.Sorted(maps.Keys(labels)) {
 		prefix, _, dotted := strings.Cut(strings.ToLower(label), ".")

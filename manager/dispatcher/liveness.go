@@ -159,7 +159,8 @@ func (d *Dispatcher) checkLiveness(ctx context.Context, now time.Time) {
 		}
 		d.mesh.setSuspect(n.ID, silent > d.timing.suspectAfter())
 		switch {
-		case (n.Status.State == swarm.NodeStateReady || d.rejoinWait.givesUp(n, now)) && silent > d.downAfterLocked(n.ID, now):
+		case (n.Status.State == swarm.NodeStateReady || d.rejoinWait.givesUp(n, now)) &&
+			silent > d.downAfterLocked(n.ID, now):
 			status := n.Status
 			status.State, status.Message = swarm.NodeStateDown, "heartbeat failure"
 			changes = append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))

@@ -33,8 +33,8 @@ func buildRelease(t *testing.T, commit string) string {
 	return filepath.Join(dir, "miniswarm")
 }
 
-// downgrade restarts a host's daemon with the binary of an earlier commit. Each host has its own mounts, and so can have
-// its own version under the same path.
+// downgrade restarts a host's daemon with the binary of an earlier commit. Each host has its own mounts, and so can
+// have its own version under the same path.
 func (c *testCluster) downgrade(t *testing.T, host, binary, commit string) {
 	t.Helper()
 	if v := c.restartAfter(t, host, "mount", "--bind", binary, c.binary); !strings.Contains(v, commit) {

@@ -13,8 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// addSettingFlags gives a command "create" or "update" the flags for the settings of a scope. They work through Docker's
-// own flags for labels, so that every client of Docker's API can read and set the same.
+// addSettingFlags gives a command "create" or "update" the flags for the settings of a scope. They work through
+// Docker's own flags for labels, so that every client of Docker's API can read and set the same.
 func addSettingFlags(cmd *cobra.Command, scope settings.Scope) {
 	when, label, add := settings.AtCreation, "label", ""
 	if cmd.Name() == "update" {
