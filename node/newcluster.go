@@ -122,7 +122,7 @@ func checkInit(req *swarm.InitRequest) error {
 		}
 	}
 	if err := settings.Validate(settings.Cluster, req.Spec.Labels); err != nil {
-		return apierror.BadRequest("%v", err)
+		return apierror.InvalidSetting.Mark(apierror.BadRequest("%v", err))
 	}
 	if err := identity.CheckExternalCAs(req.Spec.CAConfig.ExternalCAs); err != nil {
 		return apierror.BadRequest("%v", err)

@@ -119,7 +119,9 @@ func printCures(w io.Writer, cures []cure) {
 	fmt.Fprint(w, "\nWhat to do:\n")
 	problems := map[string][]string{} // by text
 	for _, c := range cures {
-		problems[c.text] = append(problems[c.text], c.problem)
+		if !slices.Contains(problems[c.text], c.problem) {
+			problems[c.text] = append(problems[c.text], c.problem)
+		}
 	}
 	for _, c := range cures {
 		if len(problems[c.text]) == 0 {

@@ -125,7 +125,7 @@ var (
 			if strings.EqualFold(value, "none") {
 				return "", nil
 			}
-			allowance, err := cluster.ParseAllowance(value)
+			allowance, err := cluster.ParseAllowance(strings.ToLower(value))
 			if err == nil && allowance == (cluster.Allowance{}) {
 				err = errors.New(`the value is empty; use "none" to allow no host access`)
 			}

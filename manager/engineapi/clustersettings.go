@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -133,7 +134,7 @@ func validateSettings(spec swarm.Spec) error {
 		return httpapi.InvalidArgumentf("the heartbeat period must be at least %s", minHeartbeat)
 	}
 	if err := settings.Validate(settings.Cluster, spec.Labels); err != nil {
-		return httpapi.InvalidArgumentf("%v", err)
+		return apierror.InvalidSetting.Mark(httpapi.InvalidArgumentf("%v", err))
 	}
 	return identity.CheckExternalCAs(spec.CAConfig.ExternalCAs)
 }

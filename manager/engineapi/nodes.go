@@ -150,7 +150,7 @@ func validateNode(spec swarm.NodeSpec) error {
 		return apierror.BadRole.Mark(httpapi.Errorf(http.StatusBadRequest, "invalid Role: %q", spec.Role))
 	}
 	if err := settings.Validate(settings.Node, spec.Labels); err != nil {
-		return httpapi.Errorf(http.StatusBadRequest, "%v", err)
+		return apierror.InvalidSetting.Mark(httpapi.Errorf(http.StatusBadRequest, "%v", err))
 	}
 	return nil
 }

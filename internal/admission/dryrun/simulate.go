@@ -88,7 +88,7 @@ type ServicePlan struct {
 	// Waiting counts the tasks that no node can run. Lacking has the reason for each node.
 	Waiting int
 	Lacking []string
-	// Notes say what the service gets that its specification does not show.
+	// Notes say what the service gets that its specification does not show, and what in it has no effect.
 	Notes []string `json:",omitempty"`
 }
 
@@ -220,8 +220,9 @@ func (s *Simulation) applyService(req Service) error {
 		if spec.EndpointSpec != nil {
 			svc.Endpoint.Spec = *spec.EndpointSpec
 		}
+		notes := append(socketNotes(spec, nil), specs.Warnings(spec)...)
 		return s.plan(
-			ServicePlan{ID: svc.ID, Name: spec.Name, Action: "create", Notes: socketNotes(spec, nil)},
+			ServicePlan{ID: svc.ID, Name: spec.Name, Action: "create", Notes: notes},
 			append(changes, cluster.CreateOf(svc))...)
 	}
 	if err := specs.CheckImmutable(old, spec); err != nil {
@@ -247,7 +248,7 @@ func (s *Simulation) applyService(req Service) error {
 		s.answer.Services = slices.DeleteFunc(s.answer.Services, func(p ServicePlan) bool { return p.ID == old.ID })
 	}
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
-	p.Notes = socketNotes(next.Spec, old.Spec.TaskTemplate.ContainerSpec)
+	p.Notes = append(socketNotes(next.Spec, old.Spec.TaskTemplate.ContainerSpec), specs.Warnings(next.Spec)...)
 	if len(p.Changes) == 0 {
 		p.Action = "none"
 	}

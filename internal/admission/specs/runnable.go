@@ -85,7 +85,7 @@ func validateLabels(spec swarm.ServiceSpec) error {
 	err := cmp.Or(settings.Validate(settings.Service, spec.Labels),
 		settings.Validate(settings.Container, spec.TaskTemplate.ContainerSpec.Labels))
 	if err != nil {
-		return httpapi.InvalidArgumentf("%v", err)
+		return apierror.InvalidSetting.Mark(httpapi.InvalidArgumentf("%v", err))
 	}
 	if err := validateSocketLabel(spec); err != nil {
 		return err

@@ -19,6 +19,8 @@ const (
 
 // The reasons, each with its code, field, frozen text and advice. A released code never changes.
 var (
+	InvalidSetting = reason("invalid-setting", "", " has the invalid value ", "")
+
 	// Nodes and managers.
 	NodeNotDown = reason("node-not-down", "", "is not down and can't be removed",
 		"Run 'miniswarm leave' on that machine and try again when it is Down, or use 'miniswarm node rm --force'.")

@@ -1,6 +1,7 @@
 package dockercli
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -38,6 +39,8 @@ func addSettingFlags(cmd *cobra.Command, scope settings.Scope) {
 				return flagError("--"+s.Name, err)
 			case value != "":
 				return f.Set(label+add, s.Label+"="+value)
+			case scope == settings.Node: // Docker refuses to remove a label that the node lacks
+				return errors.Join(f.Set(label+add, s.Label+"="), f.Set(label+"-rm", s.Label))
 			case when == settings.AtUpdate:
 				return f.Set(label+"-rm", s.Label)
 			}

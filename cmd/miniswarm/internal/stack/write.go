@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -127,6 +128,12 @@ func writeContent[Spec any, Response ~struct{ ID string }](
 	return nil
 }
 
+func (d *deployment) printWarnings(warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintln(d.dc.Err(), warning)
+	}
+}
+
 // writeService creates or updates a service.
 func (d *deployment) writeService(ctx context.Context, step deployStep) (err error) {
 	spec, c := step.spec, step.spec.TaskTemplate.ContainerSpec
@@ -151,6 +158,9 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (err err
 		if err != nil {
 			return adviseIfNameTaken(fmt.Errorf("failed to create service %s: %w", spec.Name, err), "service")
 		}
+		// As with Docker, a first deployment is silent about a missing digest: no other version of the image runs.
+		noDigest := func(warning string) bool { return warning == imagepin.NoDigestWarning(c.Image) }
+		d.printWarnings(slices.DeleteFunc(created.Warnings, noDigest))
 		d.services[d.key(spec.Name)] = created.ID
 		return nil
 	}
@@ -214,9 +224,7 @@ func (d *deployment) updateService(
 		spec.TaskTemplate.ForceUpdate = current.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
 		answer, err := d.dc.Client().ServiceUpdate(ctx, id, current.Version, spec, opts)
 		if err == nil {
-			for _, warning := range answer.Warnings {
-				fmt.Fprintln(d.dc.Err(), warning)
-			}
+			d.printWarnings(answer.Warnings)
 			return nil
 		}
 		if attempt == maxAttempts || !advice.OutOfSequence(err) {
