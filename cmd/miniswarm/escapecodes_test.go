@@ -92,7 +92,6 @@ func expectText(t *testing.T, output string) {
 }
 
 func TestEscapeCodesStayText(t *testing.T) {
-	t.Parallel()
 	const node = "node000000000000000000001"
 	for _, line := range []string{
 		"service ls", "service ps --no-trunc web", "service ps --no-trunc --format {{.Error}} web",
@@ -105,7 +104,6 @@ func TestEscapeCodesStayText(t *testing.T) {
 		"doctor", "events",
 	} {
 		t.Run(line, func(t *testing.T) {
-			t.Parallel()
 			_, out, errs := callAt(t, serveEscapeCodes(t), strings.Fields(line)...)
 			expectText(t, out+errs)
 		})
@@ -113,7 +111,6 @@ func TestEscapeCodesStayText(t *testing.T) {
 }
 
 func TestJSONKeepsEscapeCodes(t *testing.T) {
-	t.Parallel()
 	host := serveEscapeCodes(t)
 	want, _ := json.Marshal(escapeCodes)
 	for _, line := range []string{
@@ -131,7 +128,6 @@ func TestJSONKeepsEscapeCodes(t *testing.T) {
 }
 
 func TestDataKeepsEscapeCodes(t *testing.T) {
-	t.Parallel()
 	host := serveEscapeCodes(t)
 	for _, args := range [][]string{
 		{"service", "logs", "--raw", "web"},

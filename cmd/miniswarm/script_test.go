@@ -44,7 +44,8 @@ func TestScripts(t *testing.T) {
 	}})
 }
 
-// call runs a command line in this process.
+// call runs a command line in this process. Tests that use it cannot run in parallel: urfave/cli writes to a global
+// help flag.
 func call(ctx context.Context, args ...string) (code int, stdout, stderr string) {
 	var out, err bytes.Buffer
 	code = run(
