@@ -142,8 +142,10 @@ func TestAFailedSyncStopsTheStore(t *testing.T) {
 	acked, refused := m.putUntilRefused(t)
 	err = m.waitEnded()
 	t.Logf("%d writes were acknowledged, then: %v; the store: %v", acked, refused, err)
-	if err == nil || !strings.Contains(err.Error(), cfg.Dir) || !strings.Contains(err.Error(), syscall.EIO.Error()) {
-		t.Errorf("the store ended with %v, want the input/output error and the directory", err)
+	// The kernel reports a write that the full image has lost as EIO, and at times as ENOSPC; fsync(2) has both.
+	if err == nil || !strings.Contains(err.Error(), cfg.Dir) ||
+		!strings.Contains(err.Error(), syscall.EIO.Error()) && !isFull(err) {
+		t.Errorf("the store ended with %v, want the disk's error and the directory", err)
 	}
 	if m.Snapshot().Config(fmt.Sprintf("more%d", acked)) != nil {
 		t.Error("a write that was not stored is visible")
