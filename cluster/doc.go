@@ -21,6 +21,7 @@
 //     share one template.
 //   - ingress: the network that connects the published ports of every node with the tasks on all nodes.
 //   - attachment: the address of a node or a task on a network.
+//   - volume: a directory on one node that outlives tasks. Volumes of one name on two nodes have different data.
 //   - availability: whether a node takes new tasks and keeps its tasks (active), only keeps them (pause), or neither
 //     (drain).
 //

@@ -20,6 +20,7 @@ const (
 	KindNetwork
 	KindSecret
 	KindConfig
+	KindVolume
 
 	kindEnd
 )
@@ -32,6 +33,7 @@ var kindNames = [...]string{
 	KindNetwork: "network",
 	KindSecret:  "secret",
 	KindConfig:  "config",
+	KindVolume:  "volume",
 }
 
 func (k Kind) String() string {
@@ -43,11 +45,11 @@ func (k Kind) String() string {
 
 // Kinds returns every kind in an order in which no object depends on a later kind.
 func Kinds() []Kind {
-	return []Kind{KindCluster, KindNode, KindNetwork, KindSecret, KindConfig, KindService, KindTask}
+	return []Kind{KindCluster, KindNode, KindNetwork, KindSecret, KindConfig, KindService, KindTask, KindVolume}
 }
 
-// Object is one record of a table. Its dynamic type is one of *Cluster, *Node, *Service, *Task, *Network, *Secret and
-// *Config. Objects in tables are immutable.
+// Object is one record of a table. Its dynamic type is one of *Cluster, *Node, *Service, *Task, *Network, *Secret,
+// *Config and *Volume. Objects in tables are immutable.
 type Object interface {
 	// Kind is the table the object belongs to.
 	Kind() Kind
@@ -80,6 +82,8 @@ func NewObject(k Kind) (Object, error) {
 		return new(Secret), nil
 	case KindConfig:
 		return new(Config), nil
+	case KindVolume:
+		return new(Volume), nil
 	}
 	return nil, fmt.Errorf("unknown object kind %d", k)
 }

@@ -27,7 +27,8 @@ type Manifest struct {
 func Count(snap *cluster.Snapshot) map[string]int {
 	n := map[string]int{}
 	for _, k := range cluster.Kinds() {
-		if k != cluster.KindCluster {
+		// Most clusters have no object of the later kinds, and their manifests stay as they were.
+		if k != cluster.KindCluster && (k <= cluster.KindConfig || snap.Len(k) > 0) {
 			n[k.String()] = snap.Len(k)
 		}
 	}

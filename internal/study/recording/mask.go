@@ -153,6 +153,8 @@ func (m masker) object(o cluster.Object) cluster.Object {
 		return &n
 	case *cluster.Network:
 		return m.network(o)
+	case *cluster.Volume:
+		return o
 	case *cluster.Service:
 		s := *o
 		s.Spec, s.RegistryAuth = m.serviceSpec(s.Spec), m.text(s.RegistryAuth)

@@ -75,13 +75,13 @@ func fill(r *rand.Rand, v reflect.Value) {
 func randomTxn(r *rand.Rand) *cluster.Txn {
 	txn := &cluster.Txn{Time: time.Unix(r.Int64N(4e9), r.Int64N(1e9)).UTC(), Changes: []cluster.Change{}}
 	for range r.IntN(3) {
-		txn.Guards = append(txn.Guards, cluster.Guard{Kind: cluster.Kinds()[r.IntN(7)],
+		txn.Guards = append(txn.Guards, cluster.Guard{Kind: cluster.Kinds()[r.IntN(len(cluster.Kinds()))],
 			Index: r.Uint64() >> r.IntN(64)})
 	}
 	var spec swarm.TaskSpec
 	fill(r, reflect.ValueOf(&spec).Elem())
 	for range r.IntN(12) {
-		kind := cluster.Kinds()[r.IntN(7)]
+		kind := cluster.Kinds()[r.IntN(len(cluster.Kinds()))]
 		o, _ := cluster.NewObject(kind)
 		fill(r, reflect.ValueOf(o).Elem())
 		if t, ok := o.(*cluster.Task); ok && r.IntN(2) == 0 {
@@ -349,6 +349,10 @@ func digest(t *testing.T, s *cluster.Snapshot) string {
 
 // rename sets the id and the name of an object.
 func rename(o cluster.Object, id string) {
+	if v, ok := o.(*cluster.Volume); ok {
+		v.Name = id
+		return
+	}
 	v := elemOf(o)
 	for v.Field(0).Kind() == reflect.Struct { // the embedded type of Docker
 		v = v.Field(0)

@@ -1,0 +1,113 @@
+package cluster
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// Volume is what users have decided about the volumes of one name: moves and spare copies. It exists only after such a
+// request. Which nodes have a volume of the name is in their reports, see [Node.Volumes].
+//
+// Its methods can be called on nil, which stands for a name about which nothing was decided.
+type Volume struct {
+	// Name is also the id. Like Docker's names of volumes, it depends on letter case.
+	Name string
+	swarm.Meta
+	// Outdated has the nodes from which the data has moved. No task may use what is left there.
+	Outdated []OutdatedVolume `json:",omitempty"`
+	// Copies are spare copies. A node does not report them as volumes, and no task uses them.
+	Copies []SpareCopy `json:",omitempty"`
+	// Transfer is the move or copy that is going on, nil if there is none.
+	Transfer *VolumeTransfer `json:",omitempty"`
+}
+
+// OutdatedVolume says that the data which was on Node is now on MovedTo. Both are ids of nodes, which may be removed.
+type OutdatedVolume struct {
+	Node, MovedTo string
+	Since         time.Time
+}
+
+// SpareCopy is a copy on Node of the volume on From.
+type SpareCopy struct {
+	Node, From string
+	// Taken is the moment whose data the copy has, zero until the first copy is whole.
+	Taken time.Time `json:",omitzero"`
+	Size  int64     `json:",omitempty"`
+	// Schedule is a cron expression for renewing the copy, empty for none.
+	Schedule string `json:",omitempty"`
+}
+
+// VolumeTransfer is a move or copy between two nodes.
+type VolumeTransfer struct {
+	ID       string
+	From, To string
+	// Hold is set while no task may use the volume on From or To.
+	Hold bool `json:",omitempty"`
+}
+
+// Held reports whether tasks on the node must stay away from the volume until a transfer has ended.
+func (v *Volume) Held(node string) bool {
+	return v != nil && v.Transfer != nil && v.Transfer.Hold && (node == v.Transfer.From || node == v.Transfer.To)
+}
+
+// OutdatedOn reports whether the data has moved away from the node.
+func (v *Volume) OutdatedOn(node string) bool { return v.Follow(node) != node }
+
+// Follow returns the node that has the data which was on this node. That is the node itself unless the data has moved.
+func (v *Volume) Follow(node string) string {
+	if v != nil {
+		for _, o := range v.Outdated {
+			if o.Node == node {
+				return o.MovedTo // a later move updates the earlier entries, so there are no chains
+			}
+		}
+	}
+	return node
+}
+
+// Volume returns what was decided about the volumes of that name, nil if nothing was.
+func (s *Snapshot) Volume(name string) *Volume { return get[*Volume](s, KindVolume, name) }
+
+// Volumes yields every name about which something was decided.
+func (s *Snapshot) Volumes() iter.Seq[*Volume] { return all[*Volume](s, KindVolume) }
+
+// VolumeNodes returns the ordered ids of the nodes that have current data under this name. It looks at every node. A
+// node to which the data has moved counts before it has reported the volume, and after it was removed.
+func (s *Snapshot) VolumeNodes(name string) (nodes []string) {
+	v := s.Volume(name)
+	for n := range s.Nodes() {
+		if _, has := n.Volume(name); has && !v.OutdatedOn(n.ID) && !v.arrivesOn(n.ID) {
+			nodes = append(nodes, n.ID)
+		}
+	}
+	if v != nil {
+		for _, o := range v.Outdated {
+			nodes = append(nodes, o.MovedTo)
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// arrivesOn reports whether a move is filling the node's volume, which is not whole until the move has ended.
+func (v *Volume) arrivesOn(node string) bool {
+	return v != nil && v.Transfer != nil && v.Transfer.To == node
+}
+
+// Kind implements Object.
+func (*Volume) Kind() Kind { return KindVolume }
+
+// ObjectID implements Object.
+func (v *Volume) ObjectID() string { return v.Name }
+
+// ObjectName implements Object. The index of names ignores letter case, so volumes are found by their id.
+func (v *Volume) ObjectName() string { return "" }
+
+// ObjectMeta implements Object.
+func (v *Volume) ObjectMeta() swarm.Meta { return v.Meta }
+
+func (v *Volume) copied() Object     { c := *v; return &c }
+func (v *Volume) stamp(m swarm.Meta) { v.Meta = m }
