@@ -23,6 +23,7 @@ var fullCommands = map[string]string{
 	"nodes":      "node ls",
 	"ls":         "service ls",
 	"services":   "service ls",
+	"volumes":    "volume ls",
 	"run":        "service create",
 	"create":     "service create",
 	"inspect":    "service inspect",
@@ -39,11 +40,10 @@ var fullCommands = map[string]string{
 
 // otherTools answers words for which miniswarm has no command.
 var otherTools = map[string]string{
-	"swarm":  "Leave out the word swarm: 'miniswarm init', 'miniswarm join' and so on.",
-	"login":  "Run 'docker login', then add --with-registry-auth to 'miniswarm service create' or 'stack deploy'.",
-	"volume": "Each node has its own volumes: run 'docker volume' there.",
-	"build":  "Run 'docker build', then 'docker push' to a registry that all nodes reach.",
-	"push":   "Run 'docker push'.",
+	"swarm": "Leave out the word swarm: 'miniswarm init', 'miniswarm join' and so on.",
+	"login": "Run 'docker login', then add --with-registry-auth to 'miniswarm service create' or 'stack deploy'.",
+	"build": "Run 'docker build', then 'docker push' to a registry that all nodes reach.",
+	"push":  "Run 'docker push'.",
 	"pull": "Nodes pull images by themselves. For a newer one, " +
 		"run 'miniswarm service update --image IMAGE SERVICE'.",
 	"images": "Each node has its own images: run 'docker images' there.",
