@@ -33,6 +33,7 @@ var mayImport = map[string][]string{
 	"internal/api/apierror":    {},
 	"internal/logthrottle":     {},
 	"internal/tasklog":         {"cluster/protocol"},
+	"internal/volumecopy":      {},
 	"internal/hostrange":       {"cluster"},
 	"internal/plural":          {},
 	"internal/retry":           {},

@@ -1,0 +1,93 @@
+package volumecopy
+
+import "time"
+
+// Transfer names a move or copy.
+type Transfer struct {
+	// ID differs for every transfer, also for every renewal of a spare copy.
+	ID, Volume string
+	// From and To are ids of nodes.
+	From, To string
+}
+
+// Info is what a node has under a volume's name.
+type Info struct {
+	// Exists says that the engine has the volume. Empty says that it has no file, or does not exist.
+	Exists, Empty bool
+	// Bytes is the space that the files take on disk, and Files their number.
+	Bytes, Files int64
+	// Free is the free space on the file system of the node's volumes.
+	Free   int64
+	Labels map[string]string `json:",omitempty"`
+	// Users are the containers that mount the volume, running or not.
+	Users []User `json:",omitempty"`
+	// Copy is the whole spare copy, nil if there is none.
+	Copy *Copy `json:",omitempty"`
+	// Remap is "UID.GID" of root in containers if the engine has --userns-remap.
+	Remap string `json:",omitempty"`
+	// Unsupported says why the volume cannot be copied from or to this node, and what to do. It is empty if it can.
+	Unsupported string `json:",omitempty"`
+}
+
+// User is a container that mounts a volume.
+type User struct {
+	ID, Name string
+	// Task is empty for a container of no service.
+	Task string `json:",omitempty"`
+	// Running is also set for a paused or restarting container.
+	Running, Paused, Writes bool
+}
+
+// Running returns the users that run.
+func (i Info) Running() (users []User) {
+	for _, u := range i.Users {
+		if u.Running {
+			users = append(users, u)
+		}
+	}
+	return users
+}
+
+// Copy is a whole copy of a volume.
+type Copy struct {
+	// ID is that of the transfer that made it.
+	ID string
+	// Taken is the moment whose data it has, by the clock of the source.
+	Taken        time.Time
+	Bytes, Files int64
+}
+
+// Progress is the state of the running pass.
+type Progress struct {
+	// Pass counts from 1 in each call.
+	Pass int
+	// Done of Total bytes of the volume were looked at in this pass. Sent bytes have travelled in the whole call.
+	Done, Total, Sent int64
+	// Paused says that the volume's users are paused.
+	Paused bool `json:",omitempty"`
+}
+
+// Result says what a call has done.
+type Result struct {
+	Copy
+	Passes int
+	Sent   int64
+	// Paused is the length of the last pause of the volume's users.
+	Paused time.Duration `json:",omitempty"`
+}
+
+// Activation asks a node to make a whole copy the Docker volume.
+type Activation struct {
+	// ID is that of the move. It makes a repeated request recognizable.
+	ID, Volume string
+	// FromCopy takes the spare copy, which is then used up, in place of what Finish has brought.
+	FromCopy bool `json:",omitempty"`
+	// Replace allows to delete data that the volume has. Set it only if that data is outdated.
+	Replace bool `json:",omitempty"`
+}
+
+// Keep is what the cluster still needs on a node.
+type Keep struct {
+	// Transfers are the ids of those that have not ended.
+	Transfers []string
+}
