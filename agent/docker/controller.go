@@ -299,6 +299,9 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 		switch health(have) {
 		case container.NoHealthcheck:
 			if waited {
+				if ended, err := c.awaitUnnoticedExit(ctx, sub, have); ended || err != nil {
+					return err
+				}
 				c.checkIPv6()
 				return nil
 			}

@@ -80,7 +80,7 @@ func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, ha
 	pauses := retry.Pauses{Min: minCheckPause, Max: maxCheckPause}
 	for {
 		open, err := c.rt.Listeners(have.State.Pid)
-		if err != nil {
+		if unlessEnded(err) != nil { // a process that has ended listens on nothing, and the engine will report it
 			c.log.Debug("cannot read container's listening ports", "err", err)
 			return nil
 		}
