@@ -43,6 +43,7 @@ var mayImport = map[string][]string{
 	"internal/testrun":         {},
 	"internal/pipenet":         {},
 	"cluster":                  {},
+	"internal/usage":           {"cluster"},
 	"internal/jobschedule":     {"cluster"},
 	"cluster/protocol":         {"cluster"},
 	"scheduler":                {"cluster"},
@@ -126,7 +127,7 @@ var mayImport = map[string][]string{
 const errorsOfTheAPI = "internal/api/apierror"
 
 // vocabulary may be imported by every package that may import cluster.
-var vocabulary = []string{"internal/settings", "internal/statuscode"}
+var vocabulary = []string{"internal/settings", "internal/statuscode", "internal/usage"}
 
 // tools may be imported by every package that is not pure.
 var tools = []string{"internal/retry", "internal/wakeup"}
@@ -135,7 +136,7 @@ var tools = []string{"internal/retry", "internal/wakeup"}
 // modules and the standard library they may import only pureImports.
 var pure = []string{
 	"internal/dualstack", "internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan",
-	"internal/settings", "internal/plural", "internal/statuscode",
+	"internal/settings", "internal/plural", "internal/statuscode", "internal/usage",
 }
 
 var pureImports = []string{

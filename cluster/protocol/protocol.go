@@ -67,6 +67,13 @@ type FromAgent struct {
 	MeshAck   *MeshAck    `json:",omitempty"`
 	LogChunk  *LogMessage `json:",omitempty"`
 	LogEnd    *LogEnd     `json:",omitempty"`
+	Usage     *Usage      `json:",omitempty"`
+}
+
+// Usage says what a node and its replicas use. An agent sends it only if the leader's [Welcome] asks for it.
+type Usage struct {
+	// Samples is an encoded report of package internal/usage.
+	Samples []byte
 }
 
 // ToAgent is one message of the leader; exactly one field is set.
@@ -183,6 +190,8 @@ type Welcome struct {
 	PreparingDelay time.Duration `json:",omitempty"`
 	// DrainLimit is the longest time that the leader takes to drain an unhealthy task, 0 if the leader drains none.
 	DrainLimit time.Duration `json:",omitempty"`
+	// UsagePeriod is how often the leader wants a [Usage], 0 for never.
+	UsagePeriod time.Duration `json:",omitempty"`
 }
 
 // ManagerAddr is one manager's address on the cluster port.

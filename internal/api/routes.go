@@ -21,6 +21,10 @@ const (
 	PlanNodes       Route = "POST /miniswarm/plan/nodes"              // NodesRequest; dryrun.NodesAnswer
 	Rebalance       Route = "POST /miniswarm/rebalance"               // RebalanceAnswer
 	Resources       Route = "GET /miniswarm/resources"                // []scheduler.NodeUsage
+	Stats           Route = "GET /miniswarm/stats"                    // usage.Stats
+	ServiceSeries   Route = "GET /miniswarm/stats/services/{id}"      // usage.Series[usage.Replica]
+	TaskSeries      Route = "GET /miniswarm/stats/tasks/{id}"         // the same
+	NodeSeries      Route = "GET /miniswarm/stats/nodes/{id}"         // usage.Series[usage.Node]
 	ExplainTask     Route = "GET /miniswarm/tasks/{id}/explain"       // explain.Task, or Verdicts
 	ExplainService  Route = "GET /miniswarm/services/{id}/explain"    // explain.Service, or Summary
 	ServiceWarnings Route = "GET /miniswarm/services/{id}/warnings"   // WarningsAnswer

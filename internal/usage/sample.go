@@ -1,0 +1,144 @@
+// Package usage has what nodes and replicas use: the samples that agents send, the leader's bounded [History] of them,
+// and the answers of the stats routes. It has no I/O, clock or goroutines. Samples never enter the raft log.
+//
+// Processor time is in cores: 0.5 is half a second in each second. Memory and disks are in bytes. A share is between 0
+// and 1. Every figure is a [Value], for which unknown is not zero.
+package usage
+
+import "time"
+
+// Replica is what one replica has used since its last sample.
+type Replica struct {
+	// CPU is the processor time. CPULimit is the limit that the kernel enforces, 0 for none.
+	CPU, CPULimit Value
+	// Throttled is the share of the kernel's periods (100 ms) in which the replica met its limit. ThrottledTime is how
+	// long it was held back then, in cores.
+	Throttled, ThrottledTime Value
+	// Waiting is the share of the time in which a thread was ready but had no processor: the kernel's CPU pressure. It
+	// also rises while the replica is throttled.
+	Waiting Value
+	// Memory leaves out inactive file pages, as "docker stats" does. MemoryLimit is 0 for none.
+	Memory, MemoryLimit Value
+	// Kills counts the processes that were killed for lack of memory since the container started.
+	Kills Value
+	// Threads counts the threads of all its processes.
+	Threads Value
+	// NewConnections, in each second, and OpenConnections are those through published ports and virtual IPs.
+	NewConnections, OpenConnections Value
+}
+
+// Node is what one node has used since its last sample.
+type Node struct {
+	// CPUs is the capacity. Busy is the part of it that was not free, including Steal, which the hypervisor gave to
+	// other machines. ReplicaCPU is the part that the cluster's replicas used.
+	CPUs, Busy, Steal, ReplicaCPU Value
+	// Waiting is the share of the time in which a thread was ready but had no processor.
+	Waiting Value
+	// Memory leaves out the caches that the kernel can drop.
+	Memory, MemoryTotal Value
+	// DiskFree and DiskTotal describe the file system of the engine's data, StateFree and StateTotal that of the
+	// daemon's state directory.
+	DiskFree, DiskTotal, StateFree, StateTotal Value
+}
+
+// columns is the number of figures of a sample. Their order is part of the message: new ones go to the end.
+const columns = 11
+
+type row [columns]Value
+
+func (r *Replica) fields() [columns]*Value {
+	return [...]*Value{&r.CPU, &r.CPULimit, &r.Throttled, &r.ThrottledTime, &r.Waiting, &r.Memory, &r.MemoryLimit,
+		&r.Kills, &r.Threads, &r.NewConnections, &r.OpenConnections}
+}
+
+func (n *Node) fields() [columns]*Value {
+	return [...]*Value{&n.CPUs, &n.Busy, &n.Steal, &n.ReplicaCPU, &n.Waiting, &n.Memory, &n.MemoryTotal,
+		&n.DiskFree, &n.DiskTotal, &n.StateFree, &n.StateTotal}
+}
+
+// Sample is the figures of a replica or of a node.
+type Sample interface{ Replica | Node }
+
+func fieldsOf[S Sample](s *S) [columns]*Value {
+	if r, ok := any(s).(*Replica); ok {
+		return r.fields()
+	}
+	return any(s).(*Node).fields()
+}
+
+func rowOf[S Sample](s S) (r row) {
+	for i, field := range fieldsOf(&s) {
+		r[i] = *field
+	}
+	return r
+}
+
+func sampleOf[S Sample](r row) (s S) {
+	for i, field := range fieldsOf(&s) {
+		*field = r[i]
+	}
+	return s
+}
+
+// Point is a sample with the time at which the leader received it.
+type Point[S Sample] struct {
+	Time time.Time
+	Use  S
+}
+
+// Mean returns the mean of each figure over the points that know it.
+func Mean[S Sample](points []Point[S]) S {
+	var t total
+	for _, p := range points {
+		t.add(rowOf(p.Use))
+	}
+	return sampleOf[S](t.mean())
+}
+
+// total adds up the known figures of rows.
+type total struct {
+	sums   [columns]float64
+	counts [columns]int32
+}
+
+func (t *total) add(r row) {
+	for i, v := range r {
+		if x, known := v.Get(); known {
+			t.sums[i] += x
+			t.counts[i]++
+		}
+	}
+}
+
+func (t *total) mean() (r row) {
+	for i, sum := range t.sums {
+		r[i] = Known(sum / float64(t.counts[i]))
+	}
+	return r
+}
+
+// Sum returns what replicas use together, as far as that is known. Shares are means. A limit is 0 if a replica has none.
+func Sum(replicas []Replica) Replica {
+	var t total
+	var noCPULimit, noMemoryLimit bool
+	for _, r := range replicas {
+		t.add(rowOf(r))
+		noCPULimit = noCPULimit || r.CPULimit == Known(0)
+		noMemoryLimit = noMemoryLimit || r.MemoryLimit == Known(0)
+	}
+	var sums row
+	for i, sum := range t.sums {
+		if t.counts[i] > 0 {
+			sums[i] = Known(sum)
+		}
+	}
+	sum, mean := sampleOf[Replica](sums), sampleOf[Replica](t.mean())
+	sum.Throttled, sum.Waiting = mean.Throttled, mean.Waiting
+	if noCPULimit {
+		sum.CPULimit = Known(0)
+	}
+	if noMemoryLimit {
+		sum.MemoryLimit = Known(0)
+	}
+	return sum
+}
