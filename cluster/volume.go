@@ -22,6 +22,10 @@ type Volume struct {
 	Copies []SpareCopy `json:",omitempty"`
 	// Transfer is the move or copy that is going on, nil if there is none.
 	Transfer *VolumeTransfer `json:",omitempty"`
+	// Ended has the last few transfers, the newest last.
+	Ended []VolumeTransfer `json:",omitempty"`
+	// Leftovers are what ended transfers have left on nodes. The leader deletes them when it reaches the node.
+	Leftovers []VolumeLeftover `json:",omitempty"`
 }
 
 // OutdatedVolume says that the data which was on Node is now on MovedTo. Both are ids of nodes, which may be removed.
@@ -38,14 +42,76 @@ type SpareCopy struct {
 	Size  int64     `json:",omitempty"`
 	// Schedule is a cron expression for renewing the copy, empty for none.
 	Schedule string `json:",omitempty"`
+	// Timezone is that of Schedule, empty for UTC.
+	Timezone string `json:",omitempty"`
+	// Tried is when the last attempt began. Error is why it failed, empty if it did not.
+	Tried time.Time `json:",omitzero"`
+	Error string    `json:",omitempty"`
 }
 
-// VolumeTransfer is a move or copy between two nodes.
+// TransferKind says what a transfer is for. The values are stored.
+type TransferKind string
+
+// The kinds of transfers.
+const (
+	TransferMove    TransferKind = "move"
+	TransferCopy    TransferKind = "copy"    // makes or renews a spare copy
+	TransferRestore TransferKind = "restore" // a move that goes on from a copy, and needs nothing of the source
+)
+
+// TransferStep says how far a transfer has come. The values are stored.
+type TransferStep string
+
+// The steps, in their order. A spare copy has only the first.
+const (
+	StepCopy     TransferStep = "copy"     // the data travels while it is in use, and the target pulls images
+	StepWait     TransferStep = "wait"     // jobs that use the volume end
+	StepStop     TransferStep = "stop"     // the hold begins, and the volume's users end
+	StepFinish   TransferStep = "finish"   // what has changed is copied and verified
+	StepActivate TransferStep = "activate" // the copy becomes the target's volume
+)
+
+// VolumeTransfer is a move or copy between two nodes. Volumes that travel together have transfers with the same ID,
+// which change in the same transactions.
 type VolumeTransfer struct {
 	ID       string
 	From, To string
 	// Hold is set while no task may use the volume on From or To.
-	Hold bool `json:",omitempty"`
+	Hold bool         `json:",omitempty"`
+	Kind TransferKind `json:",omitempty"`
+	Step TransferStep `json:",omitempty"`
+	// Size is the number of bytes on disk.
+	Size int64 `json:",omitempty"`
+	// Replace allows a restore to delete current data on To. InPlace makes it go on with the volume that To has.
+	Replace bool `json:",omitempty"`
+	InPlace bool `json:",omitempty"`
+	// Began, Held and Ended are times by the leader's clock. Held is the beginning of the hold.
+	Began time.Time `json:",omitzero"`
+	Held  time.Time `json:",omitzero"`
+	Ended time.Time `json:",omitzero"`
+	// Replicas are those that the hold has stopped or kept waiting.
+	Replicas []Replica `json:",omitempty"`
+	// Paused is for how long a copy has paused the volume's users.
+	Paused time.Duration `json:",omitempty"`
+	// Error is why the transfer has ended without its result.
+	Error string `json:",omitempty"`
+}
+
+// Replica names a slot of a service.
+type Replica struct {
+	ServiceID string
+	Slot      int
+}
+
+// VolumeLeftover is something that a transfer has left on a node.
+type VolumeLeftover struct {
+	Node, Transfer string
+	// Marked is set if the transfer may have become the node's volume, which is listed as outdated for that reason.
+	Marked bool `json:",omitempty"`
+	// Restore is set if the transfer may have used up the spare copy. The volume is then all that is left of the data.
+	Restore bool `json:",omitempty"`
+	// Copy is set if the leftover is the node's spare copy.
+	Copy bool `json:",omitempty"`
 }
 
 // Held reports whether tasks on the node must stay away from the volume until a transfer has ended.
@@ -94,7 +160,7 @@ func (s *Snapshot) VolumeNodes(name string) (nodes []string) {
 
 // arrivesOn reports whether a move is filling the node's volume, which is not whole until the move has ended.
 func (v *Volume) arrivesOn(node string) bool {
-	return v != nil && v.Transfer != nil && v.Transfer.To == node
+	return v != nil && v.Transfer != nil && v.Transfer.Kind != TransferCopy && v.Transfer.To == node
 }
 
 // Kind implements Object.
