@@ -70,7 +70,11 @@ func (p specParts) feature() (newest Feature) {
 
 // FeatureOf returns the newest feature that a service's spec uses.
 func FeatureOf(spec *swarm.ServiceSpec) Feature {
-	return specParts{spec.Labels, &spec.TaskTemplate, spec.EndpointSpec}.feature()
+	f := specParts{spec.Labels, &spec.TaskTemplate, spec.EndpointSpec}.feature()
+	if asksForAutoscaling(spec.Labels) {
+		return f.Or(FeatureAutoscale)
+	}
+	return f
 }
 
 // Feature returns the newest feature that the task needs of its node.

@@ -163,6 +163,8 @@ type Service struct {
 	RegistryAuth string
 	// PreviousRegistryAuth belongs to PreviousSpec.
 	PreviousRegistryAuth string
+	// Scalings has the latest changes of the autoscaler, the oldest first.
+	Scalings []Scaling `json:",omitempty"`
 }
 
 // Task is one attempt to run a replica. Spec, ServiceAnnotations, Endpoint and RegistryAuth are equal for all tasks of

@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
@@ -97,7 +98,8 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 	case config.FailureAction == swarm.UpdateFailureActionRollback && c.PreviousSpec != nil && !x.onlyRetried(s, last):
 		did = statuscode.RolledBack.Text()
 		status.State = swarm.UpdateStateRollbackStarted
-		c.Spec, c.SpecVersion, c.RegistryAuth = *c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth
+		c.Spec = settings.KeepScaled(*c.PreviousSpec, &s.obj.Spec)
+		c.SpecVersion, c.RegistryAuth = c.PreviousSpecVersion, c.PreviousRegistryAuth
 		c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth = nil, swarm.Version{}, ""
 	default:
 		// Without a previous spec there is nothing to roll back to. Swarm leaves such an update "updating" for ever.

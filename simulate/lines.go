@@ -200,6 +200,9 @@ func serviceChange(old, s *cluster.Service) string {
 	case old.SpecVersion != s.SpecVersion:
 		return "service changed"
 	}
+	if last, ok := s.JustScaled(); ok {
+		return last.String()
+	}
 	return ""
 }
 

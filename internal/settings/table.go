@@ -136,6 +136,11 @@ var (
 
 // Settings of a service. Package jobschedule checks the three of a schedule together.
 var (
+	Autoscale = add(Setting{
+		Name: "autoscale", Scope: Service, Label: cluster.LabelAutoscale, Type: Text,
+		Help:  `Set the number of replicas by load: "min=2,max=12,cpu=0.5" (or connections=50), or "off"`,
+		Check: checkScalingPolicy, FromFlag: scalingPolicyFromFlag,
+	})
 	Schedule = add(Setting{
 		Name: "schedule", Scope: Service, Label: cluster.LabelSchedule, Type: Text,
 		Help: `Run the job at the times of a cron expression, such as "0 3 * * *"`,

@@ -7,6 +7,12 @@ import "github.com/miniswarm/miniswarm/cluster"
 // fields, and TestEveryStoredFieldHasALevel finds one that is in neither list.
 var laterFields = map[string]cluster.Feature{
 	"cluster.Cluster.FeatureLevel": {Level: 2, Name: "raising the cluster's feature level"},
+	"cluster.Service.Scalings":     cluster.FeatureAutoscale,
+	"cluster.Scaling.Time":         cluster.FeatureAutoscale,
+	"cluster.Scaling.From":         cluster.FeatureAutoscale,
+	"cluster.Scaling.To":           cluster.FeatureAutoscale,
+	"cluster.Scaling.Reason":       cluster.FeatureAutoscale,
+	"cluster.Scaling.Since":        cluster.FeatureAutoscale,
 }
 
 // laterKinds has the kinds of objects that managers of the base feature level do not know.
