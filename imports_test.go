@@ -35,6 +35,8 @@ var mayImport = map[string][]string{
 	"internal/tasklog":         {"cluster/protocol"},
 	"internal/volumecopy":      {},
 	"internal/hostrange":       {"cluster"},
+	"internal/volumereport":    {"cluster"},
+	"internal/volumelist":      {"cluster", "internal/volumereport", "internal/jobschedule", "orchestrator"},
 	"internal/plural":          {},
 	"internal/retry":           {},
 	"internal/wakeup":          {},
@@ -72,6 +74,7 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile",
 	},
 	"agent": {
+		"internal/volumereport",
 		"internal/handshakequeue",
 		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
@@ -81,6 +84,7 @@ var mayImport = map[string][]string{
 	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
+		"internal/volumereport", "internal/volumelist", "internal/volumecopy",
 		"internal/admission", "internal/api", "internal/imagepin",
 		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
 		"simulate", "internal/study/recording", "internal/jobschedule",
@@ -93,6 +97,7 @@ var mayImport = map[string][]string{
 	},
 	"node/role": {"cluster/protocol", "raftstore", "manager/identity", "internal/logthrottle"},
 	"node": {
+		"internal/volumereport", "internal/volumelist",
 		"internal/handshakequeue",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager", "manager/identity",
 		"manager/dispatcher", "manager/engineapi", "manager/backup", "agent", "ingress", "ingress/plan",
@@ -103,6 +108,7 @@ var mayImport = map[string][]string{
 	"test":             {"lab"},
 	"internal/compose": {"internal/bridgeoptions", "internal/inputfile", "cluster"},
 	"cmd/miniswarm": {
+		"internal/volumelist",
 		"internal/inputfile", "internal/imagepin", "internal/advice", "internal/api/daemonclient",
 		"internal/api", "internal/admission",
 		"internal/compose", "simulate", "internal/study/recording", "internal/study/scenario", "internal/protoconflict",
@@ -110,6 +116,7 @@ var mayImport = map[string][]string{
 		"internal/jobschedule", "orchestrator", "internal/plural",
 	},
 	"ui": {
+		"internal/volumelist", "internal/usage",
 		"cluster", "scheduler", "orchestrator", "simulate", "internal/study/recording", "internal/study/scenario",
 		"internal/admission", "internal/api", "examples", "internal/plural",
 	},

@@ -24,6 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/volumereport"
 	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
@@ -50,6 +51,8 @@ type Config struct {
 	Engine docker.Engine
 	// Ping asks the engine for an answer, see docker.Adapter.Ping. Nil: an engine that hangs is not noticed.
 	Ping func(context.Context) error
+	// VolumeList finds the node's volumes, normally with the [docker.Adapter]; nil: the node reports none.
+	VolumeList volumereport.Engine
 	// Processes finds the processes of containers while the engine is gone; nil: their tasks wait for the engine.
 	Processes docker.Processes
 	// Dial opens a mutually authenticated connection to a manager's cluster port. Required.
@@ -127,6 +130,7 @@ type Agent struct {
 	reporter  *statusReporter
 	node      *nodeState
 	describer *describer
+	inventory *volumereport.Tracker
 	attached  *attachedContainers
 	worker    *worker
 	dataPlane *dataplane.Syncer
@@ -176,6 +180,7 @@ func New(cfg Config) (*Agent, error) {
 	a.node = newNodeState(a.recorder)
 	a.describer = newDescriber(cfg.Engine, cfg.Hostname, cfg.TLSInfo, a.log, a.Redescribe)
 	a.describer.hostRanges = cfg.HostRanges
+	a.inventory = volumereport.NewTracker(cfg.VolumeList, a.Redescribe)
 	a.watcher = docker.NewWatcher(cfg.Engine, cfg.NodeID, a.log)
 	a.presence = docker.NewPresence(cfg.Engine, cfg.Ping, a.engineChanged)
 	a.watcher.Opened, a.watcher.Broken = triggers.Verify.Send, a.presence.Lose
@@ -237,7 +242,7 @@ func (a *Agent) engineChanged(gone bool) {
 // newRuntime returns what the controllers of all tasks share.
 func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 	return &docker.Runtime{
-		Engine:       a.cfg.Engine,
+		Engine:       reportingEngine{a.cfg.Engine, a.inventory},
 		Watcher:      a.watcher,
 		Presence:     a.presence,
 		Processes:    a.cfg.Processes,
@@ -305,6 +310,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.watcher.Run(ctx) })
 	g.Go(func() error { return a.presence.Run(ctx) })
 	g.Go(func() error { return a.describer.run(ctx) })
+	g.Go(func() error { return a.inventory.Run(ctx) })
 	g.Go(func() error { return a.dataPlane.Run(ctx) })
 	g.Go(func() error { return a.cleaner.run(ctx) })
 	g.Go(func() error { return a.attached.run(ctx) })
@@ -328,7 +334,8 @@ func (a *Agent) Run(ctx context.Context) error {
 func (a *Agent) restore(ctx context.Context, stored taskdb.Content) {
 	a.addManagers(stored.Managers)
 	if stored.Node != nil {
-		a.describer.assume(stored.Node.Description)
+		a.describer.assume(cluster.WithVolumes(stored.Node.Description, nil))
+		a.inventory.Assume(stored.Node.Volumes())
 	}
 	a.node.restore(stored)
 	a.worker.start(ctx, stored.Tasks)

@@ -30,7 +30,10 @@ var errNoManager = errors.New("no manager is known; name one with 'miniswarm rej
 // runSessions holds a session with the leader, and finds the next leader when it ends, until ctx ends or the cluster
 // removes the node.
 func (a *Agent) runSessions(ctx context.Context) error {
-	a.describer.wait(ctx, describeLimit)
+	first, cancel := context.WithTimeout(ctx, describeLimit)
+	a.describer.wait(first, describeLimit)
+	_ = a.inventory.Refresh(first) // without an engine, the report from before the restart holds
+	cancel()
 	pauses, loggedRefusal := retry.Pauses{Min: minReconnect, Max: maxReconnect}, ""
 	defer func() {
 		if next := a.next.Swap(nil); next != nil {

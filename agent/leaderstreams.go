@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/internal/leaderconn"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/tasklog"
+	"github.com/miniswarm/miniswarm/internal/volumereport"
 )
 
 const (
@@ -65,6 +66,7 @@ func (a *Agent) streamHandler() http.Handler {
 	if a.cfg.About != nil {
 		mux.Handle(protocol.PathNode+"/", http.StripPrefix(protocol.PathNode, a.cfg.About))
 	}
+	mux.Handle("GET "+volumereport.Path, a.inventory)
 	mux.HandleFunc("GET /image", a.serveImageQuery)
 	mux.HandleFunc("POST /missing-paths", serveMissingPaths)
 	mux.HandleFunc("POST /service-warnings/{id}", a.serveServiceWarnings)

@@ -201,8 +201,9 @@ func (s *session) sendHello() error {
 	s.describing.Lock()
 	defer s.describing.Unlock()
 	cfg := s.a.cfg
+	description := cluster.WithVolumes(s.a.describer.description(), s.a.inventory.Report())
 	return s.send(protocol.FromAgent{Hello: &protocol.Hello{
-		Description: cluster.WithFeatureLevel(s.a.describer.description(), cluster.CurrentFeatureLevel),
+		Description: cluster.WithFeatureLevel(description, cluster.CurrentFeatureLevel),
 		DataAddr:    cfg.DataAddr,
 		DataPlane:   cfg.Mesh != nil,
 		EngineGone:  s.a.presence.Gone(),

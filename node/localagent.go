@@ -43,6 +43,7 @@ func (m *membership) prepareAgent() error {
 		NodeID:     m.nodeID,
 		StateDir:   dir,
 		Engine:     timed,
+		VolumeList: engine,
 		Ping:       engine.Ping,
 		Processes:  docker.LocalProcesses(dir),
 		Networks:   networks,

@@ -74,10 +74,19 @@ func (a *AutoRebalancer) nodesChanged(snap *cluster.Snapshot) bool {
 	changed := snap.Len(cluster.KindNode) != len(a.nodes)
 	for n := range snap.Nodes() {
 		nodes[n.ID] = n
-		changed = changed || a.nodes[n.ID] != n && changesOf(a.nodes[n.ID], n)&^nodeAttachments != 0
+		if old := a.nodes[n.ID]; !changed && old != n {
+			changed = old == nil || changesOf(withoutVolumes(old), withoutVolumes(n))&^nodeAttachments != 0
+		}
 	}
 	a.nodes, a.seen = nodes, snap.Modified(cluster.KindNode)
 	return changed
+}
+
+// withoutVolumes returns a node without its report of volumes. A volume that appears or grows makes no move useful.
+func withoutVolumes(n *cluster.Node) *cluster.Node {
+	c := *n
+	c.Description = cluster.WithVolumes(c.Description, nil)
+	return &c
 }
 
 // moveFailedSince reports whether a move of the service was canceled, or a moved task has failed, after that time.

@@ -194,7 +194,7 @@ func hasPlugin(want plugin, n *cluster.Node) bool {
 	}
 	e := &n.Description.Engine
 	if e.EngineVersion == "" && len(e.Plugins) == 0 &&
-		len(cluster.WithFeatureLevel(n.Description, cluster.BaseFeatureLevel).Engine.Labels) == 0 {
+		len(cluster.WithFeatureLevel(cluster.WithVolumes(n.Description, nil), cluster.BaseFeatureLevel).Engine.Labels) == 0 {
 		return true
 	}
 	reports := false

@@ -2,6 +2,8 @@ package engineapi
 
 import (
 	"context"
+	"reflect"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -132,6 +134,9 @@ func eventMessage(ev *cluster.Event, now time.Time) (m events.Message, ok bool) 
 			m.Actor.Attributes["name"] = o.Description.Hostname
 		}
 		if old, ok := ev.Old.(*cluster.Node); ok && ev.New != nil {
+			if onlyVolumesDiffer(old, o) {
+				return m, false
+			}
 			addNodeChanges(m.Actor.Attributes, old, o)
 		}
 	case *cluster.Service:
@@ -149,6 +154,14 @@ func eventMessage(ev *cluster.Event, now time.Time) (m events.Message, ok bool) 
 		return m, false
 	}
 	return m, true
+}
+
+// onlyVolumesDiffer reports whether a node has changed in nothing but its report of volumes, which clients do not see.
+func onlyVolumesDiffer(old, new *cluster.Node) bool {
+	a, b := *old, *new
+	a.Meta = b.Meta
+	a.Description, b.Description = cluster.WithVolumes(a.Description, nil), cluster.WithVolumes(b.Description, nil)
+	return !slices.Equal(old.Volumes(), new.Volumes()) && reflect.DeepEqual(a, b)
 }
 
 // addChange adds the old and new value of an attribute that has changed.

@@ -25,7 +25,7 @@ func clientNode(c Control, n *cluster.Node) swarm.Node {
 	out := n.Node
 	out.Status.State = n.State()
 	out.Description = cluster.WithWireGuard(hostrange.With(out.Description, nil), cluster.WireGuard{})
-	out.Description = cluster.WithFeatureLevel(out.Description, cluster.BaseFeatureLevel)
+	out.Description = cluster.WithFeatureLevel(cluster.WithVolumes(out.Description, nil), cluster.BaseFeatureLevel)
 	if out.Spec.Labels == nil {
 		out.Spec.Labels = map[string]string{}
 	}

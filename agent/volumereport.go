@@ -1,0 +1,28 @@
+package agent
+
+import (
+	"context"
+	"slices"
+
+	"github.com/docker/docker/api/types/mount"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/volumereport"
+)
+
+// reportingEngine tells the leader of the volumes that a task's container has created, before the task goes on. So the
+// cluster knows every volume to which a task may have written, even if the node dies the next moment.
+type reportingEngine struct {
+	docker.Engine
+	volumes *volumereport.Tracker
+}
+
+// Create implements docker.Engine.
+func (e reportingEngine) Create(ctx context.Context, c *docker.Container) (string, error) {
+	id, err := e.Engine.Create(ctx, c)
+	named := func(m mount.Mount) bool { return m.Type == mount.TypeVolume && m.Source != "" }
+	if err == nil && slices.ContainsFunc(c.Host.Mounts, named) {
+		_ = e.volumes.Refresh(ctx) // the engine's event makes the tracker try again
+	}
+	return id, err
+}

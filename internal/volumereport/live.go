@@ -1,0 +1,157 @@
+package volumereport
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/volume"
+)
+
+// Path is where an agent answers [Ask].
+const Path = "/volume-report"
+
+const (
+	// measureLimit is how long a node measures for one question. AskLimit is how long the leader waits for all nodes.
+	measureLimit = 1500 * time.Millisecond
+	AskLimit     = 3 * time.Second
+	// maxAnswer limits the size of a node's answer.
+	maxAnswer = 8 << 20
+	// taskLabel is on the containers of tasks.
+	taskLabel = "com.docker.swarm.task.id"
+)
+
+// Question asks a node about its volumes.
+type Question struct {
+	// Names are those of the volumes, none for all.
+	Names []string
+	// Measure asks for exact sizes. Otherwise the answer has the latest ones and costs the node little.
+	Measure bool
+}
+
+// Answer is what a node has now.
+type Answer struct {
+	Volumes []Volume
+	// Omitted is the number of volumes beyond the [Limit].
+	Omitted int `json:",omitempty"`
+}
+
+// Volume is one of a node's volumes.
+type Volume struct {
+	Name, Directory, CreatedAt string
+	Labels, Options            map[string]string `json:",omitempty"`
+	// Size is in bytes, -1 if it is unknown. Exact says that it was measured for this answer.
+	Size  int64
+	Exact bool
+	Disk  Disk
+	// Containers are the names of the containers that mount the volume and belong to no service.
+	Containers []string `json:",omitempty"`
+}
+
+// Disk is the space of a file system in bytes, without the reserve for root. Total is 0 if it is unknown.
+type Disk struct{ Free, Total int64 }
+
+// ServeHTTP answers [Ask].
+func (t *Tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if t == nil {
+		http.NotFound(w, r)
+		return
+	}
+	a, err := t.answer(r.Context(), Question{Names: r.URL.Query()["name"], Measure: r.URL.Query().Has("measure")})
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadGateway)
+		return
+	}
+	_ = json.NewEncoder(w).Encode(a) // the leader does without an answer
+}
+
+func (t *Tracker) answer(ctx context.Context, q Question) (a Answer, err error) {
+	if err := t.Refresh(ctx); err != nil {
+		return a, err
+	}
+	users, err := t.users(ctx)
+	if err != nil {
+		return a, err
+	}
+	var asked []*volume.Volume
+	t.mu.Lock()
+	for name, e := range t.volumes {
+		if len(q.Names) == 0 || slices.Contains(q.Names, name) {
+			asked = append(asked, e.engine)
+		}
+	}
+	t.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, measureLimit)
+	defer cancel()
+	for _, v := range asked {
+		dir, _ := directory(v)
+		a.Volumes = append(a.Volumes, Volume{
+			Name: v.Name, Directory: dir, CreatedAt: v.CreatedAt, Labels: v.Labels, Options: v.Options,
+			Disk:       within(ctx, t.disks, Disk{}, func() Disk { return diskOf(v) }),
+			Containers: plainContainers(users[v.Name]),
+		})
+	}
+	var exact map[string]bool
+	if q.Measure {
+		exact = t.measure(ctx, t.onCall, q.Names)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	a.Omitted = t.omitted
+	a.Volumes = slices.DeleteFunc(a.Volumes, func(v Volume) bool { return t.volumes[v.Name] == nil })
+	for i, v := range a.Volumes {
+		a.Volumes[i].Size, a.Volumes[i].Exact = t.volumes[v.Name].size, exact[v.Name]
+	}
+	return a, nil
+}
+
+// plainContainers returns the names of the containers that belong to no task.
+func plainContainers(all []container.Summary) (names []string) {
+	for _, c := range all {
+		if c.Labels[taskLabel] == "" && len(c.Names) > 0 {
+			names = append(names, strings.TrimPrefix(c.Names[0], "/"))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Dial opens a stream to a node's agent.
+type Dial func(ctx context.Context, nodeID string) (net.Conn, error)
+
+// Ask asks a node about its volumes.
+func Ask(ctx context.Context, dial Dial, nodeID string, q Question) (*Answer, error) {
+	query := url.Values{"name": q.Names}
+	if q.Measure {
+		query.Set("measure", "1")
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+Path+"?"+query.Encode(), nil)
+	if err != nil {
+		return nil, err
+	}
+	transport := &http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(context.Context, string, string) (net.Conn, error) { return dial(ctx, nodeID) },
+	}
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return nil, fmt.Errorf("cannot ask the node for its volumes: %w", err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("the node cannot list its volumes: %s", resp.Status)
+	}
+	var a Answer
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&a); err != nil {
+		return nil, fmt.Errorf("cannot read the node's volumes: %w", err)
+	}
+	return &a, nil
+}
