@@ -14,6 +14,8 @@ const (
 	LabelScheduleOverlap = "miniswarm.schedule.overlap"
 	// LabelStayWithVolumes is "false" if replicas may leave the node that has their local volumes.
 	LabelStayWithVolumes = "miniswarm.stay-with-volumes"
+	// LabelBalance says how connections are divided among the replicas: "round-robin" (the default) or "source".
+	LabelBalance = "miniswarm.balance"
 )
 
 // LabelSocket is a label of a service's containers. It says what a mount of /var/run/docker.sock leads to: "cluster"

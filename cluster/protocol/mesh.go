@@ -50,6 +50,8 @@ type MeshService struct {
 	Ports     []swarm.PortConfig `json:",omitempty"`
 	// Networks are the overlay networks of the service without ingress, in the order of its spec.
 	Networks []MeshNetwork `json:",omitempty"`
+	// BySource is set if a client's address chooses the replica. Otherwise connections go to the replicas in turn.
+	BySource bool `json:",omitempty"`
 	// Backends are sorted by task id.
 	Backends []Backend
 }
@@ -80,6 +82,8 @@ type Backend struct {
 	Own *Endpoints `json:",omitempty"`
 	// IPv6 is empty for a replica that is reached over IPv4 only.
 	IPv6 IPv6 `json:",omitempty"`
+	// Slot is the name of the task's slot if its service has BySource. Clients stay with the slot when its task changes.
+	Slot string `json:",omitempty"`
 }
 
 // Endpoints are the published ports, networks and aliases by which replicas are reached. The networks have no VIP.
@@ -128,7 +132,8 @@ type BackendAddr struct{ NetworkID, Addr string }
 // Equal reports whether all fields are equal.
 func (b Backend) Equal(o Backend) bool {
 	return b.TaskID == o.TaskID && b.NodeID == o.NodeID && b.Addr == o.Addr && b.Draining == o.Draining &&
-		slices.Equal(b.Networks, o.Networks) && slices.Equal(b.Names, o.Names) && b.Own.Equal(o.Own) && b.IPv6 == o.IPv6
+		slices.Equal(b.Networks, o.Networks) && slices.Equal(b.Names, o.Names) && b.Own.Equal(o.Own) &&
+		b.IPv6 == o.IPv6 && b.Slot == o.Slot
 }
 
 // Equal reports whether all fields are equal.
@@ -145,7 +150,8 @@ type Peer struct {
 	Attachments map[string]string
 	// WireGuard is nil if the node has no key and is not behind address translation.
 	WireGuard *cluster.WireGuard `json:",omitempty"`
-	// Down is set if the node must not get traffic.
+	// Down is set if the node must not get traffic. The table keeps those of its replicas that have no other place to
+	// run. They are the exception for as long as the machine answers pings.
 	Down bool `json:",omitempty"`
 	// Suspect is set if heartbeats of the node's daemon are missing. The nodes that send it traffic then probe its
 	// kernel to find out whether the machine is still running.

@@ -123,6 +123,9 @@ type Hello struct {
 	BackendChanges bool `json:",omitempty"`
 	// MeshDigest is the Mesh.Digest of the table that the agent has from its last session, 0 if there is none.
 	MeshDigest uint64 `json:",omitempty"`
+	// Running has the ids of the tasks whose containers run and were not told to stop. If the node was Down, those that
+	// have not been replaced continue. Only the first Hello of a session has it.
+	Running []string `json:",omitempty"`
 }
 
 // Heartbeat shows that the agent is running.

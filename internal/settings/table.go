@@ -155,6 +155,11 @@ var (
 		Name: "schedule-timezone", Scope: Service, Label: cluster.LabelScheduleTimezone, Type: Text, Default: "UTC",
 		Help: "Time zone of the schedule, such as Europe/Berlin",
 	})
+	Balance = add(Setting{
+		Name: "balance", Scope: Service, Label: cluster.LabelBalance,
+		Type: Choice, Choices: []string{"round-robin", "source"}, Default: "round-robin",
+		Help: `Send connections to the replicas in turn ("round-robin"), or each client address to one replica ("source")`,
+	})
 	StayWithVolumes = add(Setting{
 		Name: "stay-with-volumes", Scope: Service, Label: cluster.LabelStayWithVolumes, Type: Bool, Default: "true",
 		Help: "Keep each replica on the node that has its local volumes",
