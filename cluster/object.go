@@ -21,19 +21,21 @@ const (
 	KindSecret
 	KindConfig
 	KindVolume
+	KindNotifier
 
 	kindEnd
 )
 
 var kindNames = [...]string{
-	KindCluster: "cluster",
-	KindNode:    "node",
-	KindService: "service",
-	KindTask:    "task",
-	KindNetwork: "network",
-	KindSecret:  "secret",
-	KindConfig:  "config",
-	KindVolume:  "volume",
+	KindCluster:  "cluster",
+	KindNode:     "node",
+	KindService:  "service",
+	KindTask:     "task",
+	KindNetwork:  "network",
+	KindSecret:   "secret",
+	KindConfig:   "config",
+	KindVolume:   "volume",
+	KindNotifier: "notifier",
 }
 
 func (k Kind) String() string {
@@ -45,11 +47,13 @@ func (k Kind) String() string {
 
 // Kinds returns every kind in an order in which no object depends on a later kind.
 func Kinds() []Kind {
-	return []Kind{KindCluster, KindNode, KindNetwork, KindSecret, KindConfig, KindService, KindTask, KindVolume}
+	return []Kind{
+		KindCluster, KindNode, KindNetwork, KindSecret, KindConfig, KindService, KindTask, KindVolume, KindNotifier,
+	}
 }
 
 // Object is one record of a table. Its dynamic type is one of *Cluster, *Node, *Service, *Task, *Network, *Secret,
-// *Config and *Volume. Objects in tables are immutable.
+// *Config, *Volume and *Notifier. Objects in tables are immutable.
 type Object interface {
 	// Kind is the table the object belongs to.
 	Kind() Kind
@@ -84,6 +88,8 @@ func NewObject(k Kind) (Object, error) {
 		return new(Config), nil
 	case KindVolume:
 		return new(Volume), nil
+	case KindNotifier:
+		return new(Notifier), nil
 	}
 	return nil, fmt.Errorf("unknown object kind %d", k)
 }

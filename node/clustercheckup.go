@@ -73,6 +73,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.Versions(c.Nodes),
 		checkup.Services(snap, now),
 		checkup.Labels(snap),
+		checkup.Notifications(snap, lm.reporter.Refused()),
 		checkup.SpareCapacity(snap, now),
 		c.Findings)
 	doctor.Sort(c.Findings)

@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/notify"
 	"github.com/miniswarm/miniswarm/manager"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
@@ -38,6 +39,7 @@ type localManager struct {
 	manager    *manager.Manager
 	transport  raftstore.Transport // of store
 	opened     time.Time
+	reporter   *notify.Reporter
 }
 
 // openManager opens the store and prepares the manager. first returns the first objects of a new cluster, nil if the
@@ -95,7 +97,9 @@ func (m *membership) openManager(raftID uint64, first func() *cluster.Txn, peers
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	return &localManager{membership: m, store: store, manager: mgr, transport: transport, opened: time.Now()}, nil
+	lm := &localManager{membership: m, store: store, manager: mgr, transport: transport, opened: time.Now()}
+	lm.reporter = newReporter(lm)
+	return lm, nil
 }
 
 func (m *membership) raftDir() string { return filepath.Join(m.node.cfg.StateDir, statedir.RaftDir) }
@@ -131,6 +135,7 @@ func (lm *localManager) Run(ctx context.Context) error {
 	parts.Go(func() error { return lm.serve(pctx, listener) })
 	parts.Go(func() error { return lm.manager.Run(pctx) })
 	parts.Go(func() error { return lm.followUnlockKey(pctx) })
+	parts.Go(func() error { lm.reporter.Run(pctx); return nil })
 	parts.Go(func() error { lm.announceAddress(pctx); return nil })
 	parts.Go(func() error { lm.findConfiguredManagers(pctx); return nil })
 	parts.Go(func() error {

@@ -2,8 +2,11 @@ package main
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -16,9 +19,10 @@ func updateCommand(e *env) *cli.Command {
 'miniswarm service update'.`,
 		UsageText: `miniswarm update --task-history-limit 10
 miniswarm update --autolock=true
+miniswarm update --notify https://chat.example.com/hooks/TOKEN --notify-test
 miniswarm update --external-ca protocol=cfssl,url=https://ca:8888
 miniswarm update --external-ca ''                  # stop using an external CA`,
-		Flags:  append(settingFlags(settings.AtUpdate), externalCAFlag()),
+		Flags:  slices.Concat(settingFlags(settings.AtUpdate), []cli.Flag{externalCAFlag()}, notifyFlags()),
 		Action: func(c *cli.Context) error { return runUpdate(e, c) },
 	}
 }
@@ -27,11 +31,24 @@ func runUpdate(e *env, c *cli.Context) error {
 	if c.NumFlags() == 0 {
 		return cli.ShowSubcommandHelp(c)
 	}
+	url, err := notifyURL(e, c)
+	if err != nil {
+		return usageError("%v", err)
+	}
 	cl, err := newClient(c)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
+	if slices.ContainsFunc(c.LocalFlagNames(), func(name string) bool { return !strings.HasPrefix(name, "notify") }) {
+		if err := updateSettings(e, c, cl); err != nil {
+			return err
+		}
+	}
+	return updateNotify(e, c, cl, url)
+}
+
+func updateSettings(e *env, c *cli.Context, cl *client.Client) error {
 	sw, err := cl.SwarmInspect(c.Context)
 	if err != nil {
 		return withAdvice(err, c)

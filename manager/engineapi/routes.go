@@ -23,6 +23,9 @@ func (s *Server) addRoutes() {
 		"DELETE /nodes/{id}":      removeNode,
 		"POST /nodes/{id}/update": takesJSON(updateNode),
 
+		api.Notify:     takesJSON(setNotify),
+		api.NotifyTest: testNotify,
+
 		api.Resources: listResources,
 		api.PlanNodes: asDryRun(takesJSON(s.dryRunNodes)),
 

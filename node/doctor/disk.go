@@ -72,16 +72,16 @@ func space(check, dir string, advice func() string, consequence string) (out []F
 	free, total := st.Bavail*uint64(st.Bsize), st.Blocks*uint64(st.Bsize)
 	switch says := fmt.Sprintf("%s free of %s at %s", formatBytes(free), formatBytes(total), dir); {
 	case free < failureSpace:
-		out = append(out, Broken(check, advice(), "%s; %s", says, consequence))
+		out = append(out, Broken(check, advice(), "%s; %s", says, consequence).About("full"+dir))
 	case free < warningSpace || float64(free) < warningShare*float64(total):
-		out = append(out, Bad(check, advice(), "%s", says))
+		out = append(out, Bad(check, advice(), "%s", says).About("full"+dir))
 	default:
 		out = append(out, Good(check, "%s", says))
 	}
 	if st.Files > 0 && st.Ffree < 1000 {
 		out = append(out, Bad(check,
 			"Delete unneeded files, as each uses an inode; 'du --inodes -x DIR' shows where most of them are.",
-			"%d inodes free of %d at %s", st.Ffree, st.Files, dir))
+			"%d inodes free of %d at %s", st.Ffree, st.Files, dir).About("inodes"+dir))
 	}
 	return out, nil
 }

@@ -44,6 +44,15 @@ type Finding struct {
 	Cure string `json:",omitempty"`
 	// Notable is set if the finding is shown along with the problems, although its level is Ok.
 	Notable bool `json:",omitempty"`
+	// Subject names what has failed, for programs, such as "node/ID". It stays the same while Says changes. A warning
+	// with a subject is notified like a failure.
+	Subject string `json:",omitempty"`
+}
+
+// About returns the finding with a subject.
+func (f Finding) About(subject string) Finding {
+	f.Subject = subject
+	return f
 }
 
 // Report contains the findings of one node.

@@ -153,6 +153,8 @@ func (m masker) object(o cluster.Object) cluster.Object {
 		return &n
 	case *cluster.Network:
 		return m.network(o)
+	case *cluster.Notifier:
+		return &cluster.Notifier{ID: o.ID, Meta: o.Meta}
 	case *cluster.Volume:
 		return o
 	case *cluster.Service:

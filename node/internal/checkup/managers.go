@@ -42,7 +42,7 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 			fmt.Sprintf("1. %s 2. Open %s (TCP) between the managers. "+
 				"3. If the machine is lost, run %s, then add another manager.",
 				startManager(snap), m.Addr, removeManager(ref)),
-			"the leader does not hear from manager %s (%s)", name, m.Addr))
+			"the leader does not hear from manager %s (%s)", name, m.Addr).About(nodeSubject(m.NodeID)))
 	}
 	majority := voters/2 + 1
 	spare := answer - majority

@@ -135,7 +135,7 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 	if len(answers) == 0 {
 		return nil
 	}
-	const check = "managers"
+	const check = checkManagers
 	var reached []string
 	var invalid *doctor.Finding // for one manager only: the cause is usually the same for all
 	for _, a := range answers {

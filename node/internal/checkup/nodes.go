@@ -52,7 +52,7 @@ func Nodes(snap *cluster.Snapshot) []doctor.Finding {
 		case n.EngineGone():
 			out = append(out, doctor.Broken(check, "On that node, run 'systemctl start docker'; if the engine hangs, "+
 				"'systemctl restart docker'.", "%s is %s: its Docker Engine does not answer, so it gets no new tasks",
-				Name(n), n.State()))
+				Name(n), n.State()).About(nodeSubject(n.ID)))
 		case n.Status.State == swarm.NodeStateReady:
 			ready++
 		case n.Spec.Availability == swarm.NodeAvailabilityDrain:
@@ -70,7 +70,7 @@ func Nodes(snap *cluster.Snapshot) []doctor.Finding {
 			out = append(out, doctor.Broken(check,
 				fmt.Sprintf("1. %s 2. Make sure that it reaches the managers. 3. If the machine is lost, run %s.",
 					start, remove),
-				"%s (%s) is %s: %s", Name(n), n.Status.Addr, n.Status.State, n.Status.Message))
+				"%s (%s) is %s: %s", Name(n), n.Status.Addr, n.Status.State, n.Status.Message).About(nodeSubject(n.ID)))
 		}
 		if n.Spec.Availability != swarm.NodeAvailabilityActive {
 			unavailable++

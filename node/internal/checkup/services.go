@@ -21,32 +21,8 @@ const maxServices = 20
 // Services finds services that do not run as declared, and updates that are paused.
 func Services(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 	const check = "services"
-	var paused, incomplete []doctor.Finding
-	total := 0
-	for s := range snap.Services() {
-		total++
-		name := s.Spec.Name
-		if u := s.UpdateStatus; u != nil {
-			advice := "1. Find the reason: 'miniswarm service ps " + name + "'. " +
-				"2. Correct it with a new update, such as 'miniswarm service update --image IMAGE " + name + "'"
-			switch {
-			case u.State == swarm.UpdateStatePaused && s.JobStatus != nil: // a job has no update to undo
-				paused = append(paused, doctor.Bad(check,
-					"Find the reason: 'miniswarm service ps "+name+"' and 'miniswarm service logs "+name+"'.",
-					"%s: %s", name, u.Message))
-			case u.State == swarm.UpdateStatePaused:
-				paused = append(paused, doctor.Bad(check,
-					advice+", or undo the paused update: 'miniswarm service rollback "+name+"'.",
-					"the update of %s is paused%s", name, whyPaused(u.Message)))
-			case u.State == swarm.UpdateStateRollbackPaused:
-				paused = append(paused, doctor.Bad(check, advice+".",
-					"the rollback of %s is paused%s", name, whyPaused(u.Message)))
-			}
-		}
-		if f, ok := service(snap, s, now); !ok {
-			incomplete = append(incomplete, f)
-		}
-	}
+	paused, incomplete := failingServices(snap, now)
+	total := snap.Len(cluster.KindService)
 	out := slices.Concat(limit(paused), limit(incomplete))
 	switch {
 	case len(out) > 0:
@@ -57,6 +33,34 @@ func Services(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		return []doctor.Finding{doctor.Good(check, "the only service runs as declared")}
 	}
 	return []doctor.Finding{doctor.Good(check, "all %d services run as declared", total)}
+}
+
+func failingServices(snap *cluster.Snapshot, now time.Time) (paused, incomplete []doctor.Finding) {
+	const check = "services"
+	for s := range snap.Services() {
+		name := s.Spec.Name
+		if u := s.UpdateStatus; u != nil {
+			advice := "1. Find the reason: 'miniswarm service ps " + name + "'. " +
+				"2. Correct it with a new update, such as 'miniswarm service update --image IMAGE " + name + "'"
+			switch {
+			case u.State == swarm.UpdateStatePaused && s.JobStatus != nil: // a job has no update to undo
+				paused = append(paused, doctor.Bad(check,
+					"Find the reason: 'miniswarm service ps "+name+"' and 'miniswarm service logs "+name+"'.",
+					"%s: %s", name, u.Message).About("job/"+name))
+			case u.State == swarm.UpdateStatePaused:
+				paused = append(paused, doctor.Bad(check,
+					advice+", or undo the paused update: 'miniswarm service rollback "+name+"'.",
+					"the update of %s is paused%s", name, whyPaused(u.Message)).About("update/"+name))
+			case u.State == swarm.UpdateStateRollbackPaused:
+				paused = append(paused, doctor.Bad(check, advice+".",
+					"the rollback of %s is paused%s", name, whyPaused(u.Message)).About("update/"+name))
+			}
+		}
+		if f, ok := service(snap, s, now); !ok {
+			incomplete = append(incomplete, f.About("service/"+name))
+		}
+	}
+	return paused, incomplete
 }
 
 // whyPaused continues "is paused" with Docker's message, which begins with the same words.

@@ -17,5 +17,6 @@ var laterFields = map[string]cluster.Feature{
 
 // laterKinds has the kinds of objects that managers of the base feature level do not know.
 var laterKinds = map[cluster.Kind]cluster.Feature{
-	cluster.KindVolume: {Level: 2, Name: "moving or copying a volume"},
+	cluster.KindVolume:   {Level: 2, Name: "moving or copying a volume"},
+	cluster.KindNotifier: {Level: 2, Name: "reporting failures to a URL"},
 }

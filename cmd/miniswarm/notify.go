@@ -1,0 +1,71 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/docker/docker/client"
+	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/inputfile"
+	"github.com/miniswarm/miniswarm/internal/notify"
+)
+
+// notifyFlags are flags of update. The URL is no row of package settings, because labels are not secret.
+func notifyFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{
+			Name:  "notify",
+			Usage: `Post a message to this URL when a failure begins or ends; "-" reads it from standard input, "off" stops`,
+		},
+		&cli.BoolFlag{Name: "notify-test", Usage: "Post a test message to the URL of --notify"},
+	}
+}
+
+// notifyURL returns the URL that --notify names, "" for none.
+func notifyURL(e *env, c *cli.Context) (string, error) {
+	text := strings.TrimSpace(c.String("notify"))
+	switch {
+	case text == "" && c.IsSet("notify"): // more often a variable that is not set than a wish
+		return "", errors.New(`--notify is empty: give a URL, or "off" to stop notifications`)
+	case text == "", strings.EqualFold(text, "off"):
+		return "", nil
+	case text == "-":
+		read, err := inputfile.Read(e.stdin)
+		if err == nil {
+			text, err = inputfile.Text(read)
+		}
+		if err != nil {
+			return "", fmt.Errorf("read the URL from standard input: %w", err)
+		}
+	}
+	return notify.CleanURL(text)
+}
+
+// updateNotify does what the flags ask for.
+func updateNotify(e *env, c *cli.Context, cl client.APIClient, url string) error {
+	if c.IsSet("notify") {
+		a, err := daemonclient.Notify(c.Context, cl, url)
+		switch {
+		case err != nil:
+			return withAdvice(err, c)
+		case url == "":
+			fmt.Fprintln(e.stdout, "Failures are not reported.")
+		case c.Bool("notify-test"):
+			fmt.Fprintf(e.stdout, "Failures are reported to %s.\n", a.Receiver)
+		default:
+			fmt.Fprintf(e.stdout, "Failures are reported to %s. To try it: miniswarm update --notify-test\n", a.Receiver)
+		}
+	}
+	if c.Bool("notify-test") {
+		a, err := daemonclient.Read[api.NotifyAnswer](c.Context, cl, api.NotifyTest, nil)
+		if err != nil {
+			return withAdvice(err, c)
+		}
+		fmt.Fprintf(e.stdout, "%s has accepted a test message.\n", a.Receiver)
+	}
+	return nil
+}

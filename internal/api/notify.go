@@ -1,0 +1,13 @@
+package api
+
+// The routes of notifications.
+const (
+	Notify     Route = "POST /miniswarm/notify"      // NotifyRequest; NotifyAnswer
+	NotifyTest Route = "POST /miniswarm/notify/test" // NotifyAnswer
+)
+
+// NotifyRequest sets the URL to which failures are reported. An empty one ends the reports.
+type NotifyRequest struct{ URL string }
+
+// NotifyAnswer has the host of the URL, whose other parts are secret.
+type NotifyAnswer struct{ Receiver string }

@@ -1,0 +1,66 @@
+package notify
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// maxText is the length in bytes of each of an alert's two texts. Chat services refuse long messages.
+const maxText = 900
+
+// Message is the body of a post. docs/alerts.md describes the fields.
+type Message struct {
+	Text    string    `json:"text"`
+	ID      string    `json:"id"`
+	State   string    `json:"state"`
+	Key     string    `json:"key,omitempty"`
+	Cluster string    `json:"cluster"`
+	Began   time.Time `json:"began,omitzero"`
+	Ended   time.Time `json:"ended,omitzero"`
+}
+
+// The values of Message.State.
+const (
+	Began = "began"
+	Ended = "ended"
+	Test  = "test"
+)
+
+// messageAbout returns the next message about an alert: its beginning comes first, even if it is over.
+func messageAbout(a cluster.Alert, clusterID string) Message {
+	m := Message{State: Began, Key: a.Key, Cluster: clusterID, Began: a.Began.UTC()}
+	m.Text = strings.TrimSpace("Failure: " + a.Says + "\n" + a.Cure)
+	if a.Told {
+		m.State, m.Ended = Ended, a.Ended.UTC()
+		m.Text = fmt.Sprintf("Over after %s: %s", max(0, a.Ended.Sub(a.Began)).Round(time.Second), a.Says)
+	}
+	return m.finished()
+}
+
+// TestMessage returns a message that only shows that messages arrive.
+func TestMessage(clusterID string, now time.Time) Message {
+	return Message{
+		State: Test, Cluster: clusterID, Began: now.UTC(),
+		Text: "This is a test. miniswarm reports the failures of cluster " + clusterID + " here.",
+	}.finished()
+}
+
+// noMarkup breaks the sequences with which a text in Slack calls people or hides a link. Errors of tasks are quoted.
+var noMarkup = strings.NewReplacer("<!", "< !", "<@", "< @", "<#", "< #", "<http", "< http")
+
+func (m Message) finished() Message {
+	sum := sha256.Sum256(fmt.Appendln(nil, m.Cluster, m.Key, m.Began.UnixNano(), m.State))
+	m.ID, m.Text = fmt.Sprintf("%x", sum[:12]), noMarkup.Replace(m.Text)
+	return m
+}
+
+func shorten(text string) string {
+	if len(text) > maxText {
+		text = text[:maxText] + "..."
+	}
+	return strings.ToValidUTF8(text, "")
+}

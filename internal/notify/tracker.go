@@ -1,0 +1,103 @@
+package notify
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+const (
+	// Patience is how long a problem must last, or be gone, before that is reported. It outlasts an election, a restart
+	// of a daemon, and one restart of a replica.
+	Patience = 15 * time.Second
+	// maxAlerts bounds the stored object while the receiver is away, or when everything fails at once.
+	maxAlerts = 500
+)
+
+// Problem is something that is wrong now. The fields are those of [cluster.Alert].
+type Problem struct{ Key, Says, Cure string }
+
+// Survey is the result of looking for problems.
+type Survey struct {
+	// Problems have different keys.
+	Problems []Problem
+	// Unknown reports whether a key could not be checked, as on a node that does not answer. It may be nil.
+	Unknown func(key string) bool
+}
+
+// tracker remembers since when surveys have disagreed with the stored alerts, by key.
+type tracker map[string]time.Time
+
+// next returns the alerts after a survey. It does not change stored.
+func (t tracker) next(stored []cluster.Alert, s Survey, now time.Time) []cluster.Alert {
+	differs := map[string]bool{}
+	lasted := func(key string) (since time.Time, ok bool) {
+		differs[key] = true
+		if _, seen := t[key]; !seen {
+			t[key] = now
+		}
+		return t[key], now.Sub(t[key]) >= Patience
+	}
+	present, open := map[string]bool{}, map[string]bool{}
+	for _, p := range s.Problems {
+		present[p.Key] = true
+	}
+	alerts := slices.Clone(stored)
+	for i, a := range alerts {
+		if !a.Ended.IsZero() {
+			continue
+		}
+		open[a.Key] = true
+		if present[a.Key] || s.Unknown != nil && s.Unknown(a.Key) {
+			continue
+		}
+		if since, ok := lasted(a.Key); ok {
+			alerts[i].Ended = since
+		}
+	}
+	for _, p := range s.Problems {
+		if open[p.Key] {
+			continue
+		}
+		since, ok := lasted(p.Key)
+		if !ok {
+			continue
+		}
+		if len(alerts) >= maxAlerts { // what is wrong now matters more than what is over
+			if i := slices.IndexFunc(alerts, func(a cluster.Alert) bool { return !a.Ended.IsZero() && !a.Told }); i >= 0 {
+				alerts = slices.Delete(alerts, i, i+1)
+			}
+		}
+		if len(alerts) < maxAlerts {
+			alerts = append(alerts, cluster.Alert{Key: p.Key, Says: shorten(p.Says), Cure: shorten(p.Cure), Began: since})
+		}
+	}
+	maps.DeleteFunc(t, func(key string, _ time.Time) bool { return !differs[key] })
+	return alerts
+}
+
+// settle forgets the keys whose change has been stored, so that the next change needs its own time.
+func (t tracker) settle(before, after []cluster.Alert) {
+	for _, a := range after {
+		if !slices.Contains(before, a) {
+			delete(t, a.Key)
+		}
+	}
+}
+
+// due returns the index of the first alert that the receiver has yet to hear of, -1 if there is none.
+func due(alerts []cluster.Alert) int {
+	return slices.IndexFunc(alerts, func(a cluster.Alert) bool { return !a.Told || !a.Ended.IsZero() })
+}
+
+// accepted returns the alerts after the receiver has accepted the next message about the alert at i.
+func accepted(alerts []cluster.Alert, i int) []cluster.Alert {
+	alerts = slices.Clone(alerts)
+	if alerts[i].Told {
+		return slices.Delete(alerts, i, i+1)
+	}
+	alerts[i].Told = true
+	return alerts
+}

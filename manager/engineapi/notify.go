@@ -1,0 +1,55 @@
+package engineapi
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/notify"
+)
+
+// setNotify sets or removes the URL to which failures are reported.
+func setNotify(c Control, w http.ResponseWriter, r *http.Request, req api.NotifyRequest) (err error) {
+	if req.URL != "" {
+		if req.URL, err = notify.CleanURL(req.URL); err != nil {
+			return apierror.InvalidSetting.Mark(httpapi.Errorf(http.StatusBadRequest, "%v", err))
+		}
+	}
+	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		txn := &cluster.Txn{Time: time.Now()}
+		switch old := snap.Notifier(); {
+		case old == nil && req.URL != "":
+			txn.Changes = append(txn.Changes, cluster.CreateOf(&cluster.Notifier{ID: cluster.NotifierID, URL: req.URL}))
+		case old == nil, old.URL == req.URL:
+		case req.URL == "":
+			txn.Changes = append(txn.Changes, cluster.RemoveOf(old))
+		default: // without the alerts, so that the new receiver hears of what is wrong now
+			txn.Changes = append(txn.Changes, cluster.UpdateOf(&cluster.Notifier{ID: old.ID, Meta: old.Meta, URL: req.URL}))
+		}
+		return txn, nil
+	})
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusOK, api.NotifyAnswer{Receiver: notify.Receiver(req.URL)})
+}
+
+// testNotify sends a test message from the leader, which also sends the real ones.
+func testNotify(c Control, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	n := snap.Notifier()
+	if n == nil {
+		return httpapi.Errorf(http.StatusConflict, "this cluster reports its failures nowhere; "+
+			"set a receiver with 'miniswarm update --notify URL'")
+	}
+	if err := notify.Post(r.Context(), nil, n.URL, notify.TestMessage(snap.Cluster().ID, time.Now())); err != nil {
+		return httpapi.Errorf(http.StatusFailedDependency, "%v; check the URL, and that the managers reach it", err)
+	}
+	return reply(w, http.StatusOK, api.NotifyAnswer{Receiver: notify.Receiver(n.URL)})
+}
