@@ -316,7 +316,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 		case container.Unhealthy:
 			return c.stopUnhealthy(ctx)
 		}
-		if err := waitForEvent(ctx, sub); err != nil {
+		if err := waitForHealth(ctx, sub, have); err != nil {
 			return err
 		}
 	}
@@ -399,7 +399,7 @@ func (c *Controller) waitForExit(ctx context.Context) error {
 		if health(have) == container.Unhealthy || c.wasUnhealthy() {
 			return c.drainAndStop(ctx)
 		}
-		if err := waitForEvent(ctx, sub); err != nil {
+		if err := waitForHealth(ctx, sub, have); err != nil {
 			return err
 		}
 	}

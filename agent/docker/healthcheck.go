@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/docker/docker/api/types/container"
 
@@ -17,7 +18,43 @@ func health(have container.InspectResponse) container.HealthStatus {
 	if have.State.Health == nil || have.State.Health.Status == "" {
 		return container.NoHealthcheck
 	}
+	if awaitsProbe(have) {
+		return container.Starting
+	}
 	return have.State.Health.Status
+}
+
+const (
+	// defaultRetries is the engine's.
+	defaultRetries = 3
+	// probePoll is how often a container is inspected between a pause and the result of its health check.
+	probePoll = 500 * time.Millisecond
+)
+
+// awaitsProbe reports whether the container is unhealthy only because it is or was paused. The engine sets that status
+// whenever it stops checking, and keeps it until a check passes. The count of failures stays true.
+func awaitsProbe(have container.InspectResponse) bool {
+	retries := defaultRetries
+	if check := have.Config.Healthcheck; check != nil && check.Retries > 0 {
+		retries = check.Retries
+	}
+	h := have.State.Health
+	return h != nil && h.Status == container.Unhealthy && h.FailingStreak < retries
+}
+
+// waitForHealth waits until the container should be inspected again. Checks that fail after a pause do not change the
+// status, so the engine sends no event for them.
+func waitForHealth(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
+	if !awaitsProbe(have) || have.State.Paused {
+		return waitForEvent(ctx, sub)
+	}
+	select {
+	case <-sub.C:
+	case <-time.After(probePoll):
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return nil
 }
 
 // wasUnhealthy reports whether the running container has failed its health check, also before the agent's restart. The

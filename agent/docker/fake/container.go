@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"net/url"
 	"os"
 	"slices"
@@ -111,12 +112,12 @@ func (e *Engine) Start(ctx context.Context, id string) error {
 	if c.program.Health > 0 {
 		c.state.Health = &container.Health{Status: container.Starting}
 		e.laterLocked(c, c.program.Health, func() {
-			status, action := container.Healthy, events.ActionHealthStatusHealthy
 			if c.program.Sick {
-				status, action = container.Unhealthy, events.ActionHealthStatusUnhealthy
+				e.sickenLocked(c)
+				return
 			}
-			c.state.Health = &container.Health{Status: status}
-			e.emitLocked(c, action)
+			c.state.Health = &container.Health{Status: container.Healthy}
+			e.emitLocked(c, events.ActionHealthStatusHealthy)
 		})
 	}
 	return nil
@@ -343,9 +344,35 @@ func (e *Engine) Sicken(id string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if c, err := e.findLocked(id); err == nil && c.state.Running {
-		c.state.Health = &container.Health{Status: container.Unhealthy}
+		e.sickenLocked(c)
+	}
+}
+
+// sickenLocked fails more checks than any container may. Like the engine, it reports only a change of the status.
+func (e *Engine) sickenLocked(c *instance) {
+	was := c.state.Health
+	c.state.Health = &container.Health{Status: container.Unhealthy, FailingStreak: math.MaxInt32}
+	if was == nil || was.Status != container.Unhealthy {
 		e.emitLocked(c, events.ActionHealthStatusUnhealthy)
 	}
+}
+
+// SetPaused pauses or resumes a container. With a health check it is then unhealthy, as in the engine.
+func (e *Engine) SetPaused(id string, paused bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c, err := e.findLocked(id)
+	if err != nil {
+		return
+	}
+	if c.state.Paused = paused; !paused {
+		e.emitLocked(c, events.ActionUnPause)
+		return
+	}
+	if h := c.state.Health; h != nil {
+		c.state.Health = &container.Health{Status: container.Unhealthy, FailingStreak: h.FailingStreak}
+	}
+	e.emitLocked(c, events.ActionPause)
 }
 
 // Ids lists the ids of all containers, sorted.

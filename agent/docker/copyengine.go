@@ -1,0 +1,66 @@
+package docker
+
+import (
+	"context"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/events"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/system"
+	"github.com/docker/docker/api/types/volume"
+	"github.com/docker/docker/client"
+)
+
+// CopyEngine adds the calls that copying volumes needs to an adapter. Their errors are as those of [Engine].
+type CopyEngine struct{ *Adapter }
+
+// Address returns the engine's address for [Open].
+func (e CopyEngine) Address() string { return e.base.DaemonHost() }
+
+// InspectVolume returns a volume, or ErrNotFound.
+func (e CopyEngine) InspectVolume(ctx context.Context, name string) (volume.Volume, error) {
+	return call(ctx, e.Adapter, func(cli *client.Client) (volume.Volume, error) { return cli.VolumeInspect(ctx, name) })
+}
+
+// CreateVolume creates a local volume. It returns an existing one as it is.
+func (e CopyEngine) CreateVolume(ctx context.Context, name string, labels map[string]string) (volume.Volume, error) {
+	return call(ctx, e.Adapter, func(cli *client.Client) (volume.Volume, error) {
+		return cli.VolumeCreate(ctx, volume.CreateOptions{Name: name, Driver: "local", Labels: labels})
+	})
+}
+
+// DeleteVolume removes a volume, if it exists. It returns ErrConflict if a container has it.
+func (e CopyEngine) DeleteVolume(ctx context.Context, name string) error {
+	err := e.do(ctx, func(cli *client.Client) error { return cli.VolumeRemove(ctx, name, false) })
+	if cerrdefs.IsNotFound(err) {
+		return nil
+	}
+	return err
+}
+
+// AllContainers returns all containers of the engine, running or not.
+func (e CopyEngine) AllContainers(ctx context.Context) ([]container.Summary, error) {
+	return call(ctx, e.Adapter, func(cli *client.Client) ([]container.Summary, error) {
+		return cli.ContainerList(ctx, container.ListOptions{All: true})
+	})
+}
+
+// Pause freezes the processes of a container.
+func (e CopyEngine) Pause(ctx context.Context, id string) error {
+	return e.do(ctx, func(cli *client.Client) error { return cli.ContainerPause(ctx, id) })
+}
+
+// Unpause undoes Pause. It fails for a container that is not paused.
+func (e CopyEngine) Unpause(ctx context.Context, id string) error {
+	return e.do(ctx, func(cli *client.Client) error { return cli.ContainerUnpause(ctx, id) })
+}
+
+// MountsAndUnpauses works like Events for volumes that are mounted and containers that resume.
+func (e CopyEngine) MountsAndUnpauses(ctx context.Context, opened func(), each func(events.Message)) error {
+	return e.follow(ctx, filters.NewArgs(filters.Arg("event", string(events.ActionMount)),
+		filters.Arg("event", string(events.ActionUnPause))), opened, each)
+}
+
+// RemappedRoot returns the user and group id on the machine that are root in the engine's containers.
+func RemappedRoot(info system.Info) (uid, gid int) { return remapped(info) }
