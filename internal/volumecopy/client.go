@@ -2,60 +2,14 @@ package volumecopy
 
 import (
 	"bufio"
-	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 )
-
-// Path begins the paths of all requests to a node. The name of an [Op] follows.
-const Path = "/volume-copies/"
-
-// Op is a kind of request.
-type Op string
-
-// The requests. The body of each is a [Request].
-const (
-	OpInspect    Op = "inspect"
-	OpActivate   Op = "activate"
-	OpDiscard    Op = "discard"
-	OpRemove     Op = "remove"
-	OpRemoveCopy Op = "remove-copy"
-	OpTidy       Op = "tidy"
-)
-
-// Request has the arguments of an [Op].
-type Request struct {
-	Activation
-	Keep Keep `json:",omitzero"`
-}
-
-// Answer ends every request.
-type Answer struct {
-	Refusal *Refusal `json:",omitempty"`
-	// Error is a failure that may pass.
-	Error     string `json:",omitempty"`
-	Info      Info   `json:",omitzero"`
-	Activated bool   `json:",omitempty"`
-}
-
-func (a Answer) err(node string) error {
-	switch {
-	case a.Refusal != nil:
-		a.Refusal.Node = node
-		return a.Refusal
-	case a.Error != "":
-		return errors.New(a.Error)
-	}
-	return nil
-}
-
-// MaxMessage limits the size of requests and answers.
-const MaxMessage = 4 << 20
 
 // Client asks nodes. It has no time limits but those of Dial and of the contexts.
 type Client struct {
@@ -65,81 +19,101 @@ type Client struct {
 
 // Inspect measures the volume, which takes as long as 'du'. A volume that does not exist is no error.
 func (c Client) Inspect(ctx context.Context, node, volume string) (Info, error) {
-	a, err := c.call(ctx, node, OpInspect, Request{Activation: Activation{Volume: volume}})
+	a, err := c.call(ctx, node, Request{Op: OpInspect, Activation: Activation{Volume: volume}})
 	return a.Info, err
-}
-
-// Precopy copies the volume to the target's staging place while it is in use, in several passes, until little is left.
-// It refuses what is not [Compatible] or does not fit. progress may be nil; it is called from one goroutine at a time.
-func (c Client) Precopy(ctx context.Context, t Transfer, progress func(Progress)) (Result, error) {
-	return Result{}, errors.ErrUnsupported
-}
-
-// Finish copies what has changed, verifies the copy, and makes it durable. It refuses with [InUse] if a container that
-// uses the volume runs on the source at any time during the call. It also works without Precopy.
-func (c Client) Finish(ctx context.Context, t Transfer, progress func(Progress)) (Result, error) {
-	return Result{}, errors.ErrUnsupported
-}
-
-// Copy makes or renews the spare copy on the target. It pauses the volume's writers for the last pass. Whatever
-// happens, the target keeps a whole copy if it had one, and the writers resume.
-func (c Client) Copy(ctx context.Context, t Transfer, progress func(Progress)) (Result, error) {
-	return Result{}, errors.ErrUnsupported
 }
 
 // Activate makes a whole copy the node's Docker volume, at once or not at all. A repeated call succeeds and changes
 // nothing, even if the volume is in use by then.
 func (c Client) Activate(ctx context.Context, node string, a Activation) error {
-	_, err := c.call(ctx, node, OpActivate, Request{Activation: a})
+	_, err := c.call(ctx, node, Request{Op: OpActivate, Activation: a})
 	return err
 }
 
 // Discard ends a transfer on its target, and deletes what it has staged. It touches neither the volume nor the spare
 // copy. activated reports that the transfer had been activated; otherwise it never will be.
 func (c Client) Discard(ctx context.Context, node, volume, id string) (activated bool, err error) {
-	a, err := c.call(ctx, node, OpDiscard, Request{Activation: Activation{Volume: volume, ID: id}})
+	a, err := c.call(ctx, node, Request{Op: OpDiscard, Activation: Activation{Volume: volume, ID: id}})
 	return a.Activated, err
 }
 
 // Remove deletes the Docker volume, and the ended containers of tasks that keep it. It refuses with [InUse] if other
 // containers use it. A volume that does not exist is no error.
 func (c Client) Remove(ctx context.Context, node, volume string) error {
-	_, err := c.call(ctx, node, OpRemove, Request{Activation: Activation{Volume: volume}})
+	_, err := c.call(ctx, node, Request{Op: OpRemove, Activation: Activation{Volume: volume}})
 	return err
 }
 
 // RemoveCopy deletes the spare copy, if there is one.
 func (c Client) RemoveCopy(ctx context.Context, node, volume string) error {
-	_, err := c.call(ctx, node, OpRemoveCopy, Request{Activation: Activation{Volume: volume}})
+	_, err := c.call(ctx, node, Request{Op: OpRemoveCopy, Activation: Activation{Volume: volume}})
 	return err
 }
 
 // Tidy deletes what other transfers have staged on the node. Spare copies stay. Without Tidy, a node deletes a staging
 // place when the next transfer of that volume begins, and an unfinished one after a day.
 func (c Client) Tidy(ctx context.Context, node string, keep Keep) error {
-	_, err := c.call(ctx, node, OpTidy, Request{Keep: keep})
+	_, err := c.call(ctx, node, Request{Op: OpTidy, Keep: keep})
 	return err
 }
 
-func (c Client) call(ctx context.Context, node string, op Op, req Request) (a Answer, err error) {
+func (c Client) call(ctx context.Context, node string, req Request) (Answer, error) {
+	p, err := c.open(ctx, node)
+	if err != nil {
+		return Answer{}, err
+	}
+	defer p.Close()
+	return p.ask(req, nil, nil)
+}
+
+// peer is a link to a node.
+type peer struct {
+	*Link
+	node string
+}
+
+func (c Client) open(ctx context.Context, node string) (_ *peer, err error) {
 	conn, err := c.Dial(ctx, node)
 	if err != nil {
-		return a, err
+		return nil, err
 	}
-	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	body, _ := json.Marshal(req)
-	post, _ := http.NewRequest(http.MethodPost, "http://node"+Path+string(op), bytes.NewReader(body))
-	if err := post.Write(conn); err != nil {
-		return a, fmt.Errorf("cannot ask the node: %w", err)
+	in := bufio.NewReader(conn)
+	var resp *http.Response
+	const request = "POST " + Path + " HTTP/1.1\r\nHost: node\r\nConnection: Upgrade\r\nUpgrade: " + Protocol + "\r\n\r\n"
+	if _, err = io.WriteString(conn, request); err == nil {
+		resp, err = http.ReadResponse(in, nil)
 	}
-	resp, err := http.ReadResponse(bufio.NewReader(conn), post)
-	if err != nil {
-		return a, fmt.Errorf("the node did not answer: %w", err)
+	switch {
+	case err != nil:
+		err = fmt.Errorf("the node did not answer: %w", cmp.Or(context.Cause(ctx), err))
+	case resp.StatusCode == http.StatusNotFound:
+		err = &Refusal{node, TooOld, "the node's version of miniswarm cannot copy volumes; upgrade it"}
+	case resp.StatusCode != http.StatusSwitchingProtocols:
+		err = fmt.Errorf("the node answered %s", resp.Status)
+	default:
+		return &peer{NewLink(ctx, conn, in), node}, nil
 	}
-	defer resp.Body.Close()
-	if err := json.NewDecoder(io.LimitReader(resp.Body, MaxMessage)).Decode(&a); err != nil {
-		return a, fmt.Errorf("the node did not answer: %w", err)
+	_ = conn.Close()
+	return nil, err
+}
+
+// ask sends a request and returns its answer, see [Link.Await].
+func (p *peer) ask(req Request, data io.Writer, progress func(Progress)) (Answer, error) {
+	if err := p.Send(req); err != nil {
+		return Answer{}, err
 	}
-	return a, a.err(node)
+	a, err := p.Await(data, progress)
+	if a.Refusal != nil {
+		err = p.named(err)
+	}
+	return a, err
+}
+
+// named says in a refusal that it is this node's, unless it is another's.
+func (p *peer) named(err error) error {
+	if r, ok := errors.AsType[*Refusal](err); ok && r.Node == "" {
+		r.Node = p.node
+	}
+	return err
 }

@@ -10,18 +10,19 @@ type Code string
 
 // The causes of refusals.
 const (
-	TooOld      Code = "too-old"     // the node's version cannot copy volumes
-	Unsupported Code = "unsupported" // see [Info.Unsupported]
-	NoVolume    Code = "no-volume"   // the source has no such volume
-	NoSpace     Code = "no-space"    // the disk is full, or would be
-	InUse       Code = "in-use"      // containers that use the volume run
-	HasData     Code = "has-data"    // the volume on the target has data
-	NotWhole    Code = "not-whole"   // there is no whole copy to activate
-	TooBusy     Code = "too-busy"    // the volume changes too fast for a short pause
-	Busy        Code = "busy"        // another transfer, export or import has the volume
-	Discarded   Code = "discarded"   // the transfer was discarded on this node
-	BadArchive  Code = "bad-archive" // an import's archive is damaged or unsafe
-	Failed      Code = "failed"      // files cannot be read or written
+	TooOld      Code = "too-old"      // the node's version cannot copy volumes
+	Unsupported Code = "unsupported"  // see [Info.Unsupported]
+	NoVolume    Code = "no-volume"    // the source has no such volume
+	NoSpace     Code = "no-space"     // the disk is full, or would be
+	InUse       Code = "in-use"       // containers that use the volume run
+	HasData     Code = "has-data"     // the volume on the target has data
+	NotWhole    Code = "not-whole"    // there is no whole copy to activate
+	TooBusy     Code = "too-busy"     // the volume changes too fast for a short pause
+	Busy        Code = "busy"         // another transfer, export or import has the volume
+	Discarded   Code = "discarded"    // the transfer was discarded on this node
+	BadArchive  Code = "bad-archive"  // an import's archive is damaged or unsafe
+	OutsideLink Code = "outside-link" // a symbolic link in an import's archive leads out of the volume
+	Failed      Code = "failed"       // files cannot be read or written
 )
 
 // Refusal is a node's answer that will be the same if the call is repeated at once. All other errors of a [Client] mean

@@ -8,6 +8,8 @@ type Transfer struct {
 	ID, Volume string
 	// From and To are ids of nodes.
 	From, To string
+	// MaxPause limits the pause of a spare copy. It is 0 for [DefaultMaxPause].
+	MaxPause time.Duration
 }
 
 // Info is what a node has under a volume's name.
@@ -16,6 +18,8 @@ type Info struct {
 	Exists, Empty bool
 	// Bytes is the space that the files take on disk, and Files their number.
 	Bytes, Files int64
+	// Data is the sum of their lengths, without holes.
+	Data int64
 	// Free is the free space on the file system of the node's volumes.
 	Free   int64
 	Labels map[string]string `json:",omitempty"`
@@ -59,7 +63,7 @@ type Copy struct {
 
 // Progress is the state of the running pass.
 type Progress struct {
-	// Pass counts from 1 in each call.
+	// Pass counts from 1 in each call. It is 0 while an export writes its archive.
 	Pass int
 	// Done of Total bytes of the volume were looked at in this pass. Sent bytes have travelled in the whole call.
 	Done, Total, Sent int64
@@ -74,6 +78,8 @@ type Result struct {
 	Sent   int64
 	// Paused is the length of the last pause of the volume's users.
 	Paused time.Duration `json:",omitempty"`
+	// OutsideLinks counts the symbolic links of an export that an import refuses by default.
+	OutsideLinks int `json:",omitempty"`
 }
 
 // Activation asks a node to make a whole copy the Docker volume.

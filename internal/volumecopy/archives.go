@@ -1,0 +1,73 @@
+package volumecopy
+
+import (
+	"context"
+	"io"
+	"time"
+)
+
+// Export asks a node for a tar archive.
+type Export struct {
+	ID, Volume string
+	// Spare takes the spare copy in place of the volume.
+	Spare bool
+	// MaxPause is 0 for [DefaultMaxPause].
+	MaxPause time.Duration
+}
+
+// Export writes a tar archive of the volume as it was at one moment. If the volume has writers, the node makes a copy
+// first, so that they never wait for w.
+func (c Client) Export(
+	ctx context.Context, node string, e Export, w io.Writer, progress func(Progress),
+) (Result, error) {
+	p, err := c.open(ctx, node)
+	if err != nil {
+		return Result{}, err
+	}
+	defer p.Close()
+	req := Request{Op: OpExport, Spare: e.Spare, MaxPause: e.MaxPause}
+	req.ID, req.Volume = e.ID, e.Volume
+	a, err := p.ask(req, w, progress)
+	return a.Result, err
+}
+
+// Import asks a node to make a tar archive its volume.
+type Import struct {
+	ID, Volume       string
+	Replace          bool
+	KeepOutsideLinks bool
+	// Staged is called when the archive is unpacked. Its error ends the import, which has then changed nothing.
+	Staged func() error
+}
+
+// Import unpacks an archive in the node's staging place, and activates it.
+func (c Client) Import(ctx context.Context, node string, i Import, archive io.Reader) (Result, error) {
+	p, err := c.open(ctx, node)
+	if err != nil {
+		return Result{}, err
+	}
+	defer p.Close()
+	req := Request{Op: OpImport, KeepOutsideLinks: i.KeepOutsideLinks}
+	req.ID, req.Volume, req.Replace = i.ID, i.Volume, i.Replace
+	if _, err := p.ask(req, nil, nil); err != nil {
+		return Result{}, err
+	}
+	if err := p.Send(Request{Op: OpReceive}); err != nil {
+		return Result{}, err
+	}
+	a, err := p.Feed(func(w io.Writer) error { return CopyData(w, archive) }, nil)
+	if err != nil {
+		return Result{}, p.named(err)
+	}
+	if err := i.Staged(); err != nil {
+		return Result{}, err
+	}
+	_, err = p.ask(Request{Op: OpActivate}, nil, nil)
+	return a.Result, err
+}
+
+// CopyData is io.Copy in pieces that fill the frames of a [Link].
+func CopyData(w io.Writer, r io.Reader) error {
+	_, err := io.CopyBuffer(w, struct{ io.Reader }{r}, make([]byte, maxFrame))
+	return err
+}
