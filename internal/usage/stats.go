@@ -66,6 +66,8 @@ type Verdict struct {
 	Code string
 	// Text says it in a sentence with the numbers, and Advice what would help.
 	Text, Advice string `json:",omitempty"`
+	// Futile is set if more replicas would not make the service faster.
+	Futile bool `json:",omitempty"`
 }
 
 // String returns the code, which is what a template prints.

@@ -1,0 +1,231 @@
+// Package autoscale decides how many replicas a service should have. It has no I/O, clock or goroutines: once a second,
+// the caller turns samples into a [Situation] with [Observe], and gives it to [Decide] with the [Memory] of the last
+// call. An [Input] is all that a decision depends on, so recordings store it. docs/autoscaling.md has the rules in words.
+package autoscale
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+const (
+	// Interval is the time between two decisions about a service.
+	Interval = time.Second
+	// A service grows when each of the last fastSteps loads, or the mean of the last slowSteps, is above its target by
+	// more than tolerance.
+	fastSteps = 5
+	slowSteps = 20
+	tolerance = 0.1
+)
+
+// Input is all that a decision depends on.
+type Input struct {
+	// Clock is the time since any fixed moment, so that a step of the wall clock changes nothing.
+	Clock  time.Duration
+	Policy settings.ScalingPolicy
+	Situation
+	// Room says how many more replicas would find a node. It may be nil, which means all. It costs a scheduler's pass,
+	// so callers fill it in only when the decision would be to grow.
+	Room   *Room `json:",omitempty"`
+	Memory Memory
+}
+
+// Room is the result of placing new replicas.
+type Room struct {
+	Replicas int
+	// Why is the scheduler's reason why no more fit.
+	Why string `json:",omitempty"`
+}
+
+// Memory is what one decision passes on to the next. With the zero Memory, as after an election, a service waits the
+// whole time of its policy before it shrinks.
+type Memory struct {
+	// Replicas is the number that Recent and Needed belong to.
+	Replicas int
+	// Recent has the latest loads, the oldest first.
+	Recent []Load `json:",omitempty"`
+	// Needed is when all replicas were last needed.
+	Needed time.Duration
+	// Peaks has each number of replicas that was needed lately and not exceeded since, the highest first.
+	Peaks []Peak `json:",omitempty"`
+}
+
+// Peak is a number of replicas, and when it was last needed.
+type Peak struct {
+	Clock    time.Duration
+	Replicas int
+}
+
+// Code says why a service has its number of replicas. Recordings store the codes.
+type Code string
+
+// The codes.
+const (
+	Grows     Code = "grows"
+	Shrinks   Code = "shrinks"
+	Fits      Code = "fits"       // the load fits the number
+	Delays    Code = "delays"     // fewer would do, but not for long enough yet
+	Stopped   Code = "stopped"    // a user has asked for 0 replicas
+	Updating  Code = "updating"   // fewer would do, after the update
+	Starting  Code = "starting"   // replicas have yet to start
+	NoSamples Code = "no-samples" // the use of replicas is unknown
+	AtMax     Code = "at-max"
+	NoNode    Code = "no-node"
+	NoCPU     Code = "no-cpu"
+	NoTraffic Code = "no-traffic"
+	Failing   Code = "failing"
+	NotStored Code = "not-stored" // set by a caller that could not store a change
+)
+
+// Decision is the number of replicas that a service should have, and why.
+type Decision struct {
+	Replicas int
+	Code     Code
+	Reason   string
+}
+
+// String returns the decision as a state: "holds at 6: ...".
+func (d Decision) String() string {
+	verb := "holds at"
+	if d.Code == Grows || d.Code == Shrinks {
+		verb = string(d.Code) + " to"
+	}
+	return fmt.Sprintf("%s %d: %s", verb, d.Replicas, d.Reason)
+}
+
+// Hindered reports whether a person must act for the service to get what it needs.
+func (d Decision) Hindered() bool {
+	return slices.Contains([]Code{AtMax, NoNode, NoCPU, NoTraffic, Failing, NotStored}, d.Code)
+}
+
+// Step is a decision about a service with its input, as a recording has it.
+type Step struct {
+	ServiceID string
+	Input     Input
+	Decision  Decision
+}
+
+// Decide returns the decision, and the memory for the next one. It does not change its input.
+func Decide(in Input) (Decision, Memory) {
+	in.Memory = in.remember()
+	return in.decide(), in.Memory
+}
+
+// remember returns the memory with the present load.
+func (in *Input) remember() Memory {
+	m := in.Memory
+	if m.Replicas != in.Replicas {
+		m = Memory{Replicas: in.Replicas, Needed: in.Clock}
+	}
+	m.Recent = append(slices.Clone(m.Recent[max(0, len(m.Recent)+1-slowSteps):]), in.Load)
+	// A silent replica may be as busy as it should be, and full nodes hide the demand.
+	needed := whole(in.needs(meanOf(m.Recent, fastSteps))) + in.Silent
+	if needed >= in.Replicas || in.Measured == 0 || in.NodesFull != "" {
+		m.Needed, m.Peaks = in.Clock, nil
+		return m
+	}
+	// The first seconds of the delay do not count: the mean still has the load from before.
+	since := in.Clock - in.Policy.ShrinkAfter + fastSteps*Interval
+	m.Peaks = slices.DeleteFunc(slices.Clone(m.Peaks), func(p Peak) bool { return p.Replicas <= needed || p.Clock < since })
+	m.Peaks = append(m.Peaks, Peak{in.Clock, needed})
+	return m
+}
+
+// whole rounds a number of replicas up, except for the error of the samples' digits.
+func whole(replicas float64) int { return int(math.Ceil(min(replicas, math.MaxInt32) - 0.001)) }
+
+func (in *Input) hold(code Code, format string, args ...any) Decision {
+	return Decision{in.Replicas, code, fmt.Sprintf(format, args...)}
+}
+
+func (in *Input) decide() Decision {
+	n, p := in.Replicas, in.Policy
+	switch {
+	case n == 0:
+		return in.hold(Stopped, "the service is stopped; scale it to 1 or more to start it again")
+	case n < p.Min:
+		return Decision{p.Min, Grows, "that is the minimum"}
+	case n > p.Max:
+		return Decision{p.Max, Shrinks, "that is the maximum"}
+	case in.Failing > 0 && (2*in.Failing >= n || in.Paused):
+		return in.hold(Failing, "replicas keep failing (%d of %d), and new ones would too", in.Failing, n)
+	case in.NodesFull != "":
+		return in.hold(NoCPU, "a new replica would find no processor time: %s", in.NodesFull)
+	case in.Measured == 0 && in.Silent > 0:
+		return in.hold(NoSamples, "the use of its replicas is unknown")
+	case in.Measured == 0:
+		return in.hold(Starting, "no replica has finished starting")
+	}
+	if load, over := in.overload(); over {
+		return in.grow(load)
+	}
+	return in.shrink()
+}
+
+// overload returns the load to grow for, if there is one.
+func (in *Input) overload() (Load, bool) {
+	recent, n := in.Memory.Recent, float64(in.Replicas)
+	if len(recent) < fastSteps {
+		return Load{}, false
+	}
+	bearable := func(l Load) bool { return in.needs(l) <= n*(1+tolerance) }
+	fast, slow := meanOf(recent, fastSteps), meanOf(recent, slowSteps)
+	if !slices.ContainsFunc(recent[len(recent)-fastSteps:], bearable) {
+		return fast, true
+	}
+	// One spike can lift a mean, so the first half must have been too much, too.
+	lasting := len(recent) == slowSteps && in.needs(meanOf(recent[:slowSteps/2], slowSteps)) > n && in.needs(fast) > n
+	return slow, lasting && !bearable(slow)
+}
+
+func (in *Input) grow(load Load) Decision {
+	n, why := in.Replicas, in.describe(load)
+	needs := in.needs(load)
+	wanted := max(n+1, whole(needs-min(0.25, needs*tolerance/2))) // noise must not add a replica
+	// A queue of connections says little about how many replicas would empty it, so those that run bound the step.
+	running := in.Measured + in.Silent
+	next := min(wanted, in.Policy.Max, max(3*running, running+4))
+	switch {
+	case n == in.Policy.Max:
+		return in.hold(AtMax, "that is the maximum, but %s would need %d", why, wanted)
+	case in.Pending > 0:
+		return in.hold(NoNode, "%s would need %d, but there is no node for %s", why, wanted,
+			plural.Count(in.Pending, "replica"))
+	case in.Unused > 0:
+		return in.hold(NoTraffic, "a new replica would get no traffic: %d of %d have none, because clients keep their "+
+			"connections", in.Unused, n)
+	case next <= n:
+		return in.hold(Starting, "%s would need %d, but the last new replicas do not run yet", why, wanted)
+	case in.Room != nil && in.Room.Replicas == 0:
+		return in.hold(NoNode, "%s would need %d, but a new replica would find no node: %s", why, wanted, in.Room.Why)
+	case in.Room != nil && n+in.Room.Replicas < next:
+		return Decision{n + in.Room.Replicas, Grows, why + "; no more find a node"}
+	}
+	return Decision{next, Grows, why}
+}
+
+func (in *Input) shrink() Decision {
+	m, p := in.Memory, in.Policy
+	why := in.describe(meanOf(m.Recent, fastSteps))
+	switch {
+	case in.Silent > 0:
+		return in.hold(NoSamples, "it may grow but not shrink while the use of %s is unknown",
+			plural.Count(in.Silent, "replica"))
+	case in.Replicas == p.Min:
+		return in.hold(Fits, "that is the minimum; %s", why)
+	case len(m.Peaks) == 0:
+		return in.hold(Fits, "%s", why)
+	case in.Updating || in.Paused:
+		return in.hold(Updating, "it does not shrink before its update has ended; %s", why)
+	}
+	if left := m.Needed + p.ShrinkAfter - in.Clock; left > 0 {
+		return in.hold(Delays, "%s; if that lasts, it shrinks in %s", why, (left + time.Second - 1).Truncate(time.Second))
+	}
+	next := p.Clamp(m.Peaks[0].Replicas)
+	return Decision{next, Shrinks, fmt.Sprintf("no more were needed for %s; %s", p.ShrinkAfter, why)}
+}

@@ -1,0 +1,63 @@
+package autoscale
+
+import (
+	"fmt"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// Load is the demand on all replicas together. The number of replicas follows from it, not from their mean, so replicas
+// that get nothing or fail cannot drive that number up.
+type Load struct {
+	// CPU is in cores.
+	CPU, Connections float64 `json:",omitempty"`
+}
+
+// meanOf returns the mean of the last n loads, or of all if there are fewer.
+func meanOf(loads []Load, n int) (mean Load) {
+	loads = loads[max(0, len(loads)-n):]
+	for _, l := range loads {
+		mean.CPU, mean.Connections = mean.CPU+l.CPU, mean.Connections+l.Connections
+	}
+	return Load{mean.CPU / float64(len(loads)), mean.Connections / float64(len(loads))}
+}
+
+// ofLimit is the highest CPU target as a share of the replicas' limit. Nearer to the limit, they are throttled at their
+// target, and the service would grow and shrink in turns.
+const ofLimit = 0.8
+
+// PolicyOf returns the policy by which a service is scaled: the user's, with a CPU target that its limit allows.
+func PolicyOf(spec *swarm.ServiceSpec) settings.ScalingPolicy {
+	p := settings.ScalingPolicyOf(spec)
+	if r := spec.TaskTemplate.Resources; r != nil && r.Limits != nil && r.Limits.NanoCPUs > 0 {
+		p.CPU = min(p.CPU, ofLimit*float64(r.Limits.NanoCPUs)/1e9)
+	}
+	return p
+}
+
+// byTarget returns the replicas that a load needs by each target, 0 by one that is not set.
+func (in *Input) byTarget(l Load) (cpu, connections float64) {
+	if in.Policy.CPU > 0 {
+		cpu = l.CPU / in.Policy.CPU
+	}
+	if in.Policy.Connections > 0 {
+		connections = l.Connections / in.Policy.Connections
+	}
+	return cpu, connections
+}
+
+// needs returns how many replicas meet their targets under a load.
+func (in *Input) needs(l Load) float64 {
+	cpu, connections := in.byTarget(l)
+	return max(cpu, connections)
+}
+
+// describe names the figure of a load that decides, with its target.
+func (in *Input) describe(l Load) string {
+	if cpu, connections := in.byTarget(l); in.Policy.CPU == 0 || connections > cpu {
+		return fmt.Sprintf("a load of %.0f connections at %g for each replica", l.Connections, in.Policy.Connections)
+	}
+	return fmt.Sprintf("a load of %.2f cores at %.4g for each replica", l.CPU, in.Policy.CPU)
+}
