@@ -42,6 +42,7 @@ var mayImport = map[string][]string{
 	"internal/wakeup":          {},
 	"internal/safefile":        {},
 	"internal/resolvconf":      {},
+	"internal/treecopy":        {"internal/safefile"},
 	"internal/testrun":         {},
 	"internal/pipenet":         {},
 	"cluster":                  {},

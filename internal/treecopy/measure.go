@@ -1,0 +1,41 @@
+package treecopy
+
+import (
+	"context"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+)
+
+// Size is the size of a tree. A file with several names counts once, and holes do not count.
+type Size struct {
+	Entries int
+	Bytes   int64 // the data of the files
+	Disk    int64 // about the room that a copy needs
+}
+
+// Measure walks a tree without reading its files.
+func Measure(ctx context.Context, dir string) (Size, error) {
+	var size Size
+	w := walker{meter: &meter{ctx: ctx}, visit: func(n *node, firstName string) error {
+		if size.Entries++; firstName == "" {
+			size.Bytes += n.dataBytes()
+			size.Disk += (n.dataBytes() + pageSize - 1) / pageSize * pageSize
+			if n.kind() != unix.S_IFREG {
+				size.Disk += n.stat.Blocks * 512
+			}
+		}
+		return nil
+	}}
+	err := w.walk(dir)
+	return size, err
+}
+
+// Free returns the free bytes of a directory's file system, without those that are reserved for root.
+func Free(dir string) (int64, error) {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(dir, &disk); err != nil {
+		return 0, fmt.Errorf("ask for the free space of %s: %w", dir, err)
+	}
+	return int64(disk.Bavail) * int64(disk.Bsize), nil
+}
