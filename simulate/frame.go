@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -35,6 +36,8 @@ type Frame struct {
 
 	// Pass has the inputs from which a real leader made Decisions, nil if its orchestrator did not run.
 	Pass *Pass
+	// Autoscaling has the steps in which a real leader's autoscaler changed a number of replicas, or the reason for it.
+	Autoscaling []autoscale.Step
 	// Replayable is set in a full frame from which a real leader's orchestrator has started anew.
 	Replayable bool
 	// Mask hides the private values of a spec as they are hidden in Snapshot. It is nil if that is not possible.

@@ -71,6 +71,11 @@ func (f *Frame) Lines() []Line {
 	for i := range f.Decisions {
 		f.addDecision(&gs, &f.Decisions[i])
 	}
+	for _, step := range f.Autoscaling { // the changes of services have the other steps that matter
+		if s := f.Snapshot.Service(step.ServiceID); s != nil && step.Decision.Hindered() {
+			gs.add(lineKey{"service", s.ID, "autoscaling " + step.Decision.String()}, s.Spec.Name, "", "")
+		}
+	}
 	for _, ev := range f.Changes {
 		switch ev.Kind {
 		case cluster.KindCluster:

@@ -184,8 +184,11 @@ func (s *Simulation) createNetwork(spec swarm.NetworkSpec) error {
 	return s.World.Commit(cluster.CreateOf(n))
 }
 
-// plan makes the changes of one service.
+// plan makes the changes of one service. The last one is that of the service itself.
 func (s *Simulation) plan(p ServicePlan, changes ...cluster.Change) error {
+	if svc, ok := changes[len(changes)-1].Object.(*cluster.Service); ok {
+		p.Notes = append(p.Notes, specs.AutoscaleNotes(svc.Spec)...)
+	}
 	s.answer.Services = append(s.answer.Services, p)
 	return s.World.Commit(changes...)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -38,6 +39,11 @@ type Service struct {
 	Next *scheduler.Decision `json:",omitempty"`
 	// Without are the nodes that cannot run a task of a global service or global job.
 	Without []NodeLack `json:",omitempty"`
+	// Verdict says what limits the service. Autoscale is the state of its autoscaler, and Scalings has its last changes.
+	// Only a leader knows the first two, so an Explainer leaves these fields to its caller.
+	Verdict   usage.Verdict     `json:",omitzero"`
+	Autoscale string            `json:",omitempty"`
+	Scalings  []cluster.Scaling `json:",omitempty"`
 	// Text says all of this in words. With ?compact=1 it has about one line for each task.
 	Text string
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // Normalize checks the form of a service specification and fills in defaults, without a look at the cluster. The result
@@ -52,6 +53,7 @@ func Normalize(spec *swarm.ServiceSpec, version string) error {
 			return err
 		}
 	}
+	*spec = settings.KeepScaled(*spec, nil)
 	return nil
 }
 

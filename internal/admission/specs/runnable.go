@@ -96,7 +96,7 @@ func validateLabels(spec swarm.ServiceSpec) error {
 	case schedule != nil && !jobs.Is(spec.Mode):
 		return httpapi.InvalidArgumentf("only a job can have a schedule: use the mode replicated-job or global-job")
 	}
-	for _, label := range []string{cluster.LabelSchedule, cluster.LabelStayWithVolumes} {
+	for _, label := range []string{cluster.LabelAutoscale, cluster.LabelSchedule, cluster.LabelStayWithVolumes} {
 		if spec.TaskTemplate.ContainerSpec.Labels[label] != "" && spec.Labels[label] == "" {
 			return httpapi.InvalidArgumentf("%s must be a label of the service, not of its containers: "+
 				"use --label, or deploy.labels in a Compose file", label)
@@ -111,6 +111,7 @@ func Warnings(spec swarm.ServiceSpec) (warnings []string) {
 		warnings = scheduler.UnmatchableConstraints(p.Constraints)
 	}
 	warnings = append(warnings, settings.Warnings(settings.Service, spec.Labels)...)
+	warnings = append(warnings, autoscaleWarnings(spec)...)
 	if c := spec.TaskTemplate.ContainerSpec; c != nil {
 		warnings = append(warnings, settings.Warnings(settings.Container, c.Labels)...)
 	}

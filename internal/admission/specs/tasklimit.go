@@ -6,6 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // Every manager keeps every task in memory, also one that waits for a node. A number that is too large for the leader
@@ -24,16 +25,16 @@ const (
 // be over its limit, as after it has lost nodes, and must be able to go on.
 func CheckTaskLimit(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service) error {
 	nodes := uint64(snap.Len(cluster.KindNode))
-	total, before := tasksAskedFor(spec.Mode, nodes), uint64(0)
+	total, before := tasksAskedFor(&spec, nodes), uint64(0)
 	if current != nil {
-		before = tasksAskedFor(current.Spec.Mode, nodes)
+		before = tasksAskedFor(&current.Spec, nodes)
 	}
 	if total <= before {
 		return nil
 	}
 	for svc := range snap.Services() {
 		if current == nil || svc.ID != current.ID {
-			total += tasksAskedFor(svc.Spec.Mode, nodes)
+			total += tasksAskedFor(&svc.Spec, nodes)
 		}
 	}
 	const tooMany = "too many tasks: with service %s, all services together would have %d, "
@@ -53,9 +54,11 @@ func CheckTaskLimit(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *clu
 }
 
 // tasksAskedFor returns the number of a service's slots. The completed tasks of a job are kept, so they count. A global
-// service counts for every node, whatever its constraints.
-func tasksAskedFor(m swarm.ServiceMode, nodes uint64) uint64 {
-	switch {
+// service counts for every node, whatever its constraints, and one with autoscaling for its maximum.
+func tasksAskedFor(spec *swarm.ServiceSpec, nodes uint64) uint64 {
+	switch m, policy := spec.Mode, settings.ScalingPolicyOf(spec); {
+	case policy.On():
+		return uint64(policy.Max)
 	case m.Global != nil || m.GlobalJob != nil:
 		return nodes
 	case m.Replicated != nil && m.Replicated.Replicas != nil:

@@ -12,6 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -63,6 +65,7 @@ type Credentials struct {
 // scaling during a paused update: a rollback must not return to the specification that has failed.
 func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds Credentials) error {
 	keepHiddenNameservers(&spec, svc.Spec)
+	spec = settings.KeepScaled(spec, &svc.Spec)
 	auth := creds.Auth
 	if auth == "" {
 		switch creds.From {
@@ -96,7 +99,8 @@ func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds 
 // result of this update. A specification that has never worked does not become the previous one, unless the update
 // goes back by itself: a rollback must return to one that works, and must have an effect.
 func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) {
-	if old.PreviousSpec != nil && !sameMeaning(*old.PreviousSpec, svc.Spec) && orchestrator.NeverWorked(snap, old, now) {
+	if old.PreviousSpec != nil && !sameMeaning(autoscale.Declared(*old.PreviousSpec), autoscale.Declared(svc.Spec)) &&
+		orchestrator.NeverWorked(snap, old, now) {
 		svc.PreviousSpec, svc.PreviousSpecVersion = old.PreviousSpec, old.PreviousSpecVersion
 		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
 	}
@@ -167,7 +171,7 @@ func RollBack(svc *cluster.Service) error {
 			httpapi.FailedPreconditionf("service %s does not have a previous spec", svc.ID))
 	}
 	current := svc.Spec
-	svc.Spec, svc.PreviousSpec = *svc.PreviousSpec, &current
+	svc.Spec, svc.PreviousSpec = settings.KeepScaled(*svc.PreviousSpec, &current), &current
 	svc.SpecVersion, svc.PreviousSpecVersion = svc.PreviousSpecVersion, svc.SpecVersion
 	svc.RegistryAuth, svc.PreviousRegistryAuth = svc.PreviousRegistryAuth, svc.RegistryAuth
 	if jobs.Is(svc.Spec.Mode) {

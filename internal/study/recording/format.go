@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -33,18 +34,19 @@ const (
 
 // frameLine begins a frame. Its Frame is the format's version.
 type frameLine struct {
-	Frame      int
-	Time       time.Time
-	Index      uint64
-	Changes    int
-	Full       bool                    `json:",omitempty"`
-	Replayable bool                    `json:",omitempty"`
-	Managers   []simulate.Manager      `json:",omitempty"`
-	Notes      []string                `json:",omitempty"`
-	Silent     map[string]bool         `json:",omitempty"`
-	Failures   []scheduler.Failures    `json:",omitempty"`
-	Pass       *simulate.Pass          `json:",omitempty"`
-	Decisions  []orchestrator.Decision `json:",omitempty"`
+	Frame       int
+	Time        time.Time
+	Index       uint64
+	Changes     int
+	Full        bool                    `json:",omitempty"`
+	Replayable  bool                    `json:",omitempty"`
+	Managers    []simulate.Manager      `json:",omitempty"`
+	Notes       []string                `json:",omitempty"`
+	Silent      map[string]bool         `json:",omitempty"`
+	Failures    []scheduler.Failures    `json:",omitempty"`
+	Pass        *simulate.Pass          `json:",omitempty"`
+	Decisions   []orchestrator.Decision `json:",omitempty"`
+	Autoscaling []autoscale.Step        `json:",omitempty"`
 }
 
 // changeLine has either Object or Removed.

@@ -121,6 +121,7 @@ func (r *reader) frame() (simulate.Frame, error) {
 	f := simulate.Frame{
 		Time: l.Time, Before: r.state.Snapshot(), Full: l.Full, Replayable: l.Replayable, Managers: l.Managers,
 		Notes: l.Notes, Silent: l.Silent, Failures: l.Failures, Pass: l.Pass, Decisions: l.Decisions,
+		Autoscaling: l.Autoscaling,
 	}
 	changed := make(map[objectKey]cluster.Object)
 	for range l.Changes {

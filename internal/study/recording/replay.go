@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// Replay gives this program's orchestrator what a leader saw, and compares the decisions. The zero value is ready.
+// Replay gives this program's orchestrator and autoscaler what a leader saw, and compares the decisions. The zero value is ready.
 type Replay struct {
 	// Passes and Decisions count what was compared and found equal.
 	Passes, Decisions int
@@ -43,6 +44,14 @@ func (r *Replay) Check(f simulate.Frame) (err error) {
 	if r.planner == nil {
 		return nil
 	}
+	for _, step := range f.Autoscaling {
+		was := step.Decision
+		if is, _ := autoscale.Decide(step.Input); is.Replicas != was.Replicas || is.Code != was.Code {
+			return fmt.Errorf(differs+"  recorded: autoscaling %.600s (service: %s)\n  replayed: autoscaling %.600s",
+				was, step.ServiceID, is)
+		}
+		r.Decisions++
+	}
 	if f.Pass != nil {
 		plan := r.planner.Next(f.Before, f.Pass.Time, &recordedIDs{f.Pass.IDs, cluster.SeededIDs(0)})
 		if err := compare(f.Before, f.Decisions, maskReasons(plan.Decisions)); err != nil {
@@ -57,12 +66,13 @@ func (r *Replay) Check(f simulate.Frame) (err error) {
 	return nil
 }
 
+const differs = "this miniswarm decides differently than the recorded leader; replay the unedited recording " +
+	"with the version that the leader ran. The first decision that differs:\n"
+
 // differenceError shows the first decision of both lists in words, with its placement if that differs.
 func differenceError(recorded, replayed []orchestrator.Decision, placement bool) error {
 	was, is := decisionWords(recorded, placement), decisionWords(replayed, placement)
-	return fmt.Errorf("this miniswarm decides differently than the recorded leader; replay the unedited recording "+
-		"with the version that the leader ran. The first decision that differs:\n"+
-		"  recorded: %.600s\n  replayed: %.600s", was, is)
+	return fmt.Errorf(differs+"  recorded: %.600s\n  replayed: %.600s", was, is)
 }
 
 func decisionWords(all []orchestrator.Decision, placement bool) string {

@@ -61,7 +61,7 @@ func (w *Writer) write(f *simulate.Frame) error {
 	err := w.encoder.Encode(frameLine{
 		Frame: formatVersion, Time: f.Time, Index: f.Snapshot.Index(), Changes: len(changes), Full: f.Full,
 		Replayable: f.Replayable, Managers: f.Managers, Notes: f.Notes, Silent: f.Silent, Failures: f.Failures,
-		Pass: f.Pass, Decisions: maskReasons(f.Decisions),
+		Pass: f.Pass, Decisions: maskReasons(f.Decisions), Autoscaling: f.Autoscaling,
 	})
 	if err != nil {
 		return err

@@ -1,0 +1,86 @@
+package specs
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
+	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+// validateAutoscale refuses autoscaling where it cannot work. validateLabels has checked the label's form.
+func validateAutoscale(spec swarm.ServiceSpec) error {
+	p, _ := settings.ParseScalingPolicy(spec.Labels[cluster.LabelAutoscale])
+	if !p.On() {
+		return nil
+	}
+	if spec.Mode.Replicated == nil {
+		return httpapi.InvalidArgumentf("only a replicated service can have autoscaling, and this one has the mode %s: "+
+			"remove --autoscale, or the label %s", ModeName(spec.Mode), cluster.LabelAutoscale)
+	}
+	if volume := orchestrator.BindingVolume(&cluster.Service{Service: swarm.Service{Spec: spec}}); volume != "" {
+		return httpapi.InvalidArgumentf("a service with the local volume %s cannot have autoscaling: a new replica on "+
+			"another node would start without the data; if the volume is only a cache, add --stay-with-volumes=false "+
+			"(the label %s)", volume, cluster.LabelStayWithVolumes)
+	}
+	if p.Connections > 0 && !hasCountedConnections(spec) {
+		return httpapi.InvalidArgumentf("autoscaling counts the connections through the routing mesh and through " +
+			"virtual IPs, and this service has neither: publish a port without mode=host, join a network, or use cpu=")
+	}
+	return nil
+}
+
+func hasCountedConnections(spec swarm.ServiceSpec) bool {
+	var e swarm.EndpointSpec
+	if spec.EndpointSpec != nil {
+		e = *spec.EndpointSpec
+	}
+	inMesh := func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }
+	return slices.ContainsFunc(e.Ports, inMesh) ||
+		e.Mode != swarm.ResolutionModeDNSRR && len(spec.TaskTemplate.Networks) > 0
+}
+
+// autoscaleWarnings names the parts of a policy that do not work as they are written.
+func autoscaleWarnings(spec swarm.ServiceSpec) (warnings []string) {
+	asked, used := settings.ScalingPolicyOf(&spec), autoscale.PolicyOf(&spec)
+	if used.CPU < asked.CPU-1e-9 {
+		warnings = append(warnings, fmt.Sprintf("autoscaling aims at %.4g cores for each replica, not at %g: "+
+			"a replica that is nearer to its CPU limit is throttled", used.CPU, asked.CPU))
+	}
+	onHost := func(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeHost }
+	if e := spec.EndpointSpec; asked.On() && e != nil && slices.ContainsFunc(e.Ports, onHost) {
+		warnings = append(warnings, "autoscaling changes which nodes answer on a port with mode=host, "+
+			"and nothing tells its clients: put a load balancer with health checks in front, or use the routing mesh")
+	}
+	return warnings
+}
+
+// ScaledOtherwise returns a warning if autoscaling gives a stored spec another number of replicas than a request has
+// asked for. asked is 0 if the request named none.
+func ScaledOtherwise(asked int, stored swarm.ServiceSpec) []string {
+	p, has := settings.ScalingPolicyOf(&stored), settings.Replicas(&stored)
+	if !p.On() || asked == 0 || asked == has {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s has %s, not %d: autoscaling sets their number, from %d to %d; "+
+		"'--autoscale off' ends that", stored.Name, plural.Count(has, "replica"), asked, p.Min, p.Max)}
+}
+
+// AutoscaleNotes says in a dry run what autoscaling does with a service.
+func AutoscaleNotes(spec swarm.ServiceSpec) []string {
+	p, has := autoscale.PolicyOf(&spec), settings.Replicas(&spec)
+	switch {
+	case !p.On():
+		return nil
+	case has == 0:
+		return []string{"autoscaling rests while the service has 0 replicas"}
+	}
+	return []string{fmt.Sprintf("autoscaling sets the number of replicas, from %d to %d by the load; it goes on from %d",
+		p.Min, p.Max, has)}
+}
