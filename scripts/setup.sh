@@ -24,9 +24,10 @@ need=(
 	sysctl:procps
 )
 case $what in
-demo | test | engines) ;;
-test-all) need+=(curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium) ;;
-bench) need+=(wrk:wrk) ;;
+demo | engines) ;;
+test) need+=(rsync:rsync bsdtar:libarchive-tools) ;;
+test-all) need+=(rsync:rsync bsdtar:libarchive-tools curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium) ;;
+bench) need+=(wrk:wrk rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
 *) die "unknown set \"$what\"; use demo, test, test-all, engines, lint or bench" ;;
 esac

@@ -109,8 +109,8 @@ func lookupID(kind, name string) (uint32, error) {
 		id, err = strconv.ParseUint(g.Gid, 10, 32)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("the ACL names the %s %q, which this node does not know; make the archive with tar --xattrs",
-			kind, name)
+		return 0, fmt.Errorf("the ACL names the %s %q, which this node does not know; "+
+			"make the archive with tar --xattrs", kind, name)
 	}
 	return uint32(id), nil
 }

@@ -6,6 +6,7 @@ import (
 	"compress/gzip"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -56,7 +57,8 @@ func TestArchivesKeepHoles(t *testing.T) {
 	needRoot(t, "tar", "bsdtar")
 	fast := tmpfs(t, "")
 	from := subdir(t, fast)
-	shell(t, from, "truncate -s 9M empty ends; printf x | dd of=ends bs=1 seek=5M conv=notrunc; echo x >>begins; truncate -s 3M begins")
+	shell(t, from, "truncate -s 9M empty ends; printf x | dd of=ends bs=1 seek=5M conv=notrunc")
+	shell(t, from, "echo x >>begins; truncate -s 3M begins")
 	archive := export(t, from)
 	if len(archive) > 32<<10 {
 		t.Errorf("the archive has %d bytes", len(archive))
@@ -70,7 +72,8 @@ func TestArchivesKeepHoles(t *testing.T) {
 			shell(t, to, program+" -xpf ../a.tar")
 		}
 		shell(t, to, "diff -r . "+from)
-		if size := allocated(t, to+"/empty") + allocated(t, to+"/ends") + allocated(t, to+"/begins"); size != 2*pageSize {
+		size := allocated(t, to+"/empty") + allocated(t, to+"/ends") + allocated(t, to+"/begins")
+		if size != 2*pageSize {
 			t.Errorf("%q: the files take %d bytes", program, size)
 		}
 	}
@@ -87,7 +90,8 @@ func TestFileWithVeryManyHolesCanBeImported(t *testing.T) {
 	n := &node{place: place{fd: int(f.Fd())}}
 	must(t, unix.Fstat(n.fd, &n.stat))
 	extents := n.extents()
-	if size := len(makeSparse(&tar.Header{Name: "./", PAXRecords: map[string]string{}}, extents)); size > 1<<20 || len(extents) != maxExtents/2+5 {
+	size := len(makeSparse(&tar.Header{Name: "./", PAXRecords: map[string]string{}}, extents))
+	if size > 1<<20 || len(extents) != maxExtents/2+5 {
 		t.Errorf("the map has %d extents and %d bytes", len(extents), size)
 	}
 }
@@ -96,8 +100,9 @@ func TestArchivesAsPeopleMakeThem(t *testing.T) {
 	needRoot(t, "tar", "bsdtar", "gzip")
 	fast := tmpfs(t, "")
 	from := subdir(t, fast)
-	shell(t, from, `mkdir -p d/e; echo 1 >d/e/f; ln d/e/f hard; ln -s ../hard d/soft; truncate -s 2M sparse; echo 2 >>sparse
-		chown 70:71 d/e/f; chmod 4750 d/e/f; chmod 1777 d; find . -exec touch -h -d 2020-01-01 {} +`)
+	shell(t, from, `mkdir -p d/e; echo 1 >d/e/f; ln d/e/f hard; ln -s ../hard d/soft; truncate -s 2M sparse
+		echo 2 >>sparse; chown 70:71 d/e/f; chmod 4750 d/e/f; chmod 1777 d
+		find . -exec touch -h -d 2020-01-01 {} +`)
 	must(t, unix.Setxattr(from+"/sparse", accessACL, []byte(anACL), 0))
 	must(t, unix.Setxattr(from+"/d", defaultACL, []byte(anACL), 0))
 	files := []string{"./d/e/f", "./hard", "./d/soft", "./sparse"}
@@ -130,7 +135,8 @@ func archiveOf(t testing.TB, entries ...string) []byte {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for _, text := range entries {
-		h := &tar.Header{Name: text, Mode: 0o644, Uid: os.Getuid(), Gid: os.Getgid(), ModTime: time.Unix(1, 1), Format: tar.FormatPAX}
+		h := &tar.Header{Name: text, Mode: 0o644, Uid: os.Getuid(), Gid: os.Getgid()}
+		h.ModTime, h.Format = time.Unix(1, 1), tar.FormatPAX
 		if fields := strings.Fields(text); len(fields) == 3 {
 			h.Name, h.Linkname = fields[0], fields[2]
 			h.Typeflag = map[string]byte{"->": tar.TypeSymlink, "=>": tar.TypeLink}[fields[1]]
@@ -168,11 +174,16 @@ var outsideCases = []struct {
 func TestArchivesThatLeadOutsideAreRefused(t *testing.T) {
 	for _, c := range outsideCases {
 		for _, keep := range []bool{false, true} {
-			err := unpack(t, guarded(t, t.TempDir()), archiveOf(t, c.entries...), keep)
+			dir := guarded(t, t.TempDir())
+			err := unpack(t, dir, archiveOf(t, c.entries...), keep)
 			outside, _ := errors.AsType[*OutsideError](err)
 			if c.refused == "" || keep && c.symlink {
 				if err != nil {
 					t.Errorf("%q, keep %v: %v", c.entries, keep, err)
+				}
+				stats, err := Export(t.Context(), dir, io.Discard, nil)
+				if err != nil || stats.OutsideLinks > 0 != c.symlink {
+					t.Errorf("%q: the export counts %d outside links: %v", c.entries, stats.OutsideLinks, err)
 				}
 			} else if outside == nil || outside.Entry != c.refused || outside.Symlink != c.symlink {
 				t.Errorf("%q, keep %v: got %v", c.entries, keep, err)

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strconv"
 	"strings"
 
@@ -36,7 +37,12 @@ var tarKinds = map[uint32]byte{
 // has none. After an error the archive lacks its end.
 func Export(ctx context.Context, dir string, w io.Writer, progress Progress) (_ Stats, err error) {
 	defer classify(&err)
-	x := &exporter{out: bufio.NewWriterSize(w, 128<<10)}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return Stats{}, err
+	}
+	defer root.Close()
+	x := &exporter{root: root, out: bufio.NewWriterSize(w, 128<<10)}
 	x.walker = walker{meter: &meter{ctx: ctx, progress: progress}, visit: x.add}
 	if err := x.walk(dir); err != nil {
 		return x.Stats, err
@@ -47,6 +53,7 @@ func Export(ctx context.Context, dir string, w io.Writer, progress Progress) (_ 
 
 type exporter struct {
 	walker
+	root   *os.Root
 	out    *bufio.Writer
 	header bytes.Buffer
 }
@@ -60,6 +67,11 @@ func (x *exporter) add(n *node, firstName string) error {
 	e, err := x.entry(n, firstName)
 	if err != nil {
 		return err
+	}
+	if n.kind() == unix.S_IFLNK { // each name of a link counts, because the link is relative to that name
+		if link, err := x.entry(n, ""); err == nil && leadsOutside(x.root, &link) {
+			x.OutsideLinks++
+		}
 	}
 	h := tarHeader(n, &e)
 	var extents []extent

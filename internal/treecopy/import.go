@@ -185,7 +185,8 @@ func cleanName(name string) (string, bool) {
 }
 
 func entryOf(h *tar.Header) (entry, error) {
-	e := entry{mode: uint32(h.Mode & 0o7777), uid: uint32(h.Uid), gid: uint32(h.Gid), mtime: h.ModTime, atime: h.AccessTime}
+	e := entry{mode: uint32(h.Mode & 0o7777), uid: uint32(h.Uid), gid: uint32(h.Gid)}
+	e.mtime, e.atime = h.ModTime, h.AccessTime
 	var inside bool
 	if e.path, inside = cleanName(h.Name); !inside {
 		return e, &OutsideError{Entry: h.Name}
@@ -253,16 +254,22 @@ func checkSymlinks(ctx context.Context, dir string, root *os.Root) error {
 		if err != nil {
 			return err
 		}
-		parent, _ := split(e.path)
-		_, err = root.Stat(e.path)
-		outside := escapes(err) || path.IsAbs(e.link) || !filepath.IsLocal(join(parent, e.link))
-		if errors.Is(err, unix.ELOOP) && slices.Contains(strings.Split(e.link, "/"), "..") {
-			outside = true // os.Root gives up on a chain of links sooner than the kernel
-		}
-		if outside {
+		if leadsOutside(root, &e) {
 			return &OutsideError{Entry: e.path, Link: e.link, Symlink: true}
 		}
 		return nil
 	}
 	return w.walk(dir)
+}
+
+// leadsOutside reports whether a symbolic link leaves the root, or would if its target existed.
+func leadsOutside(root *os.Root, e *entry) bool {
+	if parent, _ := split(e.path); path.IsAbs(e.link) || !filepath.IsLocal(join(parent, e.link)) {
+		return true
+	}
+	if !slices.Contains(strings.Split(e.link, "/"), "..") {
+		return false // the link can leave only through another link, which is judged by itself
+	}
+	_, err := root.Stat(e.path)
+	return escapes(err) || errors.Is(err, unix.ELOOP) // os.Root gives up on a chain of links sooner than the kernel
 }

@@ -1,6 +1,7 @@
 package treecopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,13 +60,13 @@ func (j *journal) add(m *meter, frames *frameReader) (string, error) {
 		if f.kind == frameEntry {
 			j.entries++
 		}
-		return errors.Join(w.put(f.kind, f.number, f.body), dirty.add(fd, headerSize+len(f.body)))
+		return cmp.Or(w.put(f.kind, f.number, f.body), dirty.add(fd, headerSize+len(f.body)))
 	})
 	if err != nil {
 		return "", err
 	}
 	w.put(frameEnd, 0, []byte(digest))
-	return digest, errors.Join(w.Flush(), file.Sync())
+	return digest, cmp.Or(w.Flush(), file.Sync())
 }
 
 func (j *journal) commit(ctx context.Context, t *tree) error {

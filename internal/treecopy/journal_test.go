@@ -115,6 +115,9 @@ func TestFullDiskLeavesAWholeCopy(t *testing.T) {
 			target := n.target(t, small, fast)
 			fill(leave)
 			err := n.renew(crashAt(t, 1<<30), target)
+			if free, _ := Free(small); err != nil && free < leave {
+				t.Fatalf("the failed journal keeps %d bytes", leave-free)
+			}
 			if err != nil && !errors.Is(err, ErrNoSpace) || n.outcome(t, target) != (err == nil) {
 				t.Fatalf("with %d bytes free: got %v, and the wrong copy", leave, err)
 			}

@@ -8,7 +8,9 @@ import (
 
 // Begin begins a session between a source and a target in one process.
 func Begin(ctx context.Context, s *Source, t *Target) error {
-	return pipe(func(w io.Writer) error { return t.Describe(ctx, w) }, func(r io.Reader) error { return s.Learn(ctx, r) })
+	return pipe(
+		func(w io.Writer) error { return t.Describe(ctx, w) },
+		func(r io.Reader) error { return s.Learn(ctx, r) })
 }
 
 // Pass carries one pass from a source to a target in one process, and returns the source's counts.

@@ -202,7 +202,8 @@ func TestHolesAndSocketsAreKept(t *testing.T) {
 	if sparse, punched := allocated(t, to+"/sparse"), allocated(t, to+"/punched"); sparse != 4096 || punched != 8192 {
 		t.Errorf("the files take %d and %d bytes", sparse, punched)
 	}
-	shell(t, to, "test -S socket; test $(dd if=sparse bs=1 skip=500G count=1 status=none) = x; cmp punched "+from+"/punched")
+	shell(t, to, "test -S socket; test $(dd if=sparse bs=1 skip=500G count=1 status=none) = x")
+	shell(t, to, "cmp punched "+from+"/punched")
 }
 
 func TestLargeDirectoryIsListedInParts(t *testing.T) {
@@ -276,6 +277,20 @@ func TestFileSwappedAfterItsStatIsNotOpened(t *testing.T) {
 	}
 }
 
+func TestEntryAgreesWithItsACL(t *testing.T) {
+	dir := tmpfs(t, "")
+	w := &walker{meter: &meter{ctx: t.Context()}}
+	w.visit = func(n *node, _ string) error {
+		must(t, unix.Setxattr(dir, accessACL, []byte(anACL), 0)) // after the stat, which has another mode
+		e, err := w.entry(n, "")
+		if e.mode&0o777 != 0o760 {
+			t.Errorf("the mode is %o", e.mode)
+		}
+		return err
+	}
+	must(t, w.walk(dir))
+}
+
 func TestTargetNoticesDifferences(t *testing.T) {
 	for _, change := range []string{
 		"touch -r file ../time; printf X | dd of=file conv=notrunc; touch -r ../time file",
@@ -311,7 +326,8 @@ func TestBrokenPassesAreRefusedAndMadeUpFor(t *testing.T) {
 			broken = slices.Clone(pass)
 			broken[at]++
 		}
-		if _, err := s.target.Receive(t.Context(), bytes.NewReader(broken), nil); !errors.Is(err, ErrTruncated) && !errors.Is(err, ErrFormat) {
+		_, err := s.target.Receive(t.Context(), bytes.NewReader(broken), nil)
+		if !errors.Is(err, ErrTruncated) && !errors.Is(err, ErrFormat) {
 			t.Fatalf("seed %d: got %v", seed, err)
 		}
 		if _, err := s.target.Receive(t.Context(), bytes.NewReader(pass), nil); !errors.Is(err, ErrOutOfStep) {
@@ -378,9 +394,13 @@ func FuzzPass(f *testing.F) {
 	fast := tmpfs(f, "size=16m")
 	put := func(e entry) string { return "E\x00" + string(e.encode(nil)) }
 	for _, frames := range [][]string{
-		{put(entry{path: "d/f", mode: unix.S_IFREG, size: 9, xattrs: []xattr{{"user.a", "b"}}}), "D\x01data", "O\x00", "R\x00d"},
+		{put(entry{path: "d/f", mode: unix.S_IFREG, size: 9, xattrs: []xattr{{"user.a", "b"}}}), "D\x01data"},
+		{put(entry{path: "d/f", mode: unix.S_IFREG, size: 9}), "O\x00", "R\x00d"},
 		{put(entry{path: "l", mode: unix.S_IFLNK, link: ".."}), put(entry{path: "l/neighbor", mode: unix.S_IFREG})},
-		{put(entry{path: "l", mode: unix.S_IFLNK, link: "../neighbor"}), "P" + put(entry{path: "l", mode: unix.S_IFREG})[1:]},
+		{
+			put(entry{path: "l", mode: unix.S_IFLNK, link: "../neighbor"}),
+			"P" + put(entry{path: "l", mode: unix.S_IFREG})[1:],
+		},
 		{put(entry{path: "h", link: "../neighbor"})},
 		{"R\x00../neighbor"},
 		{put(entry{path: "f", mode: unix.S_IFREG}), "B\x00" + strings.Repeat("b", blockRecord)},

@@ -13,6 +13,8 @@ type Stats struct {
 	Sent    int64 // data that the pass carries
 	// Unsteady counts the files that changed while they were read. Zero does not prove that nobody wrote.
 	Unsteady int
+	// OutsideLinks counts the links of an export that Import accepts only with KeepOutsideLinks.
+	OutsideLinks int
 }
 
 // Progress is called on the caller's goroutine, at most ten times a second. Progress may be nil.

@@ -2,6 +2,7 @@ package treecopy
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync"
 	"time"
@@ -87,10 +88,10 @@ func (t *Target) Receive(ctx context.Context, r io.Reader, progress Progress) (_
 		return Stats{}, ErrOutOfStep
 	}
 	m := &meter{ctx: ctx, progress: progress}
-	if t.journal != nil {
-		t.digest, err = t.journal.add(m, frames)
-	} else {
+	if t.journal == nil {
 		t.digest, err = t.tree.apply(m, frames, true)
+	} else if t.digest, err = t.journal.add(m, frames); err != nil {
+		err = errors.Join(err, t.journal.remove()) // the journal may be what fills the disk
 	}
 	return m.Stats, err
 }

@@ -84,7 +84,8 @@ func listing(t testing.TB, dir string) map[string]string {
 			firstNames[st.Ino] = name
 		}
 		link, _ := os.Readlink(path)
-		text := fmt.Sprintf("%o %d:%d %d %v link=%q first=%q", st.Mode, st.Uid, st.Gid, st.Rdev, st.Mtim, link, firstNames[st.Ino])
+		text := fmt.Sprintf("%o %d:%d %d %v link=%q first=%q",
+			st.Mode, st.Uid, st.Gid, st.Rdev, st.Mtim, link, firstNames[st.Ino])
 		if info.Mode().IsRegular() {
 			data, err := os.ReadFile(path)
 			must(t, err)
