@@ -7,6 +7,7 @@
 //	go run ./benchmarks writes               committed updates a second, beside etcd
 //	go run ./benchmarks cluster              real hosts: scaling, failures, lost requests, beside Docker Swarm (root)
 //	go run ./benchmarks idle                 what daemons take that have nothing to do (root)
+//	go run ./benchmarks volumes              moving a volume, beside rsync (root)
 //	go run ./benchmarks/fleet                one leader with thousands of agents
 //
 // The other benchmarks are next to what they measure: `go test -bench` in scheduler, orchestrator, raftstore and

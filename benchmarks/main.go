@@ -32,6 +32,7 @@ var measurements = []measurement{
 	{"restart", restartFlags},
 	{"churn", churnFlags},
 	{"idle", idleFlags},
+	{"volumes", volumesFlags},
 }
 
 // children are the measurements' parts that run in processes of their own, and print JSON.
