@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 )
 
 // engineGrace is how long tasks that have not started wait for their node's engine. In that time the node reports
@@ -20,7 +21,7 @@ func (x *pass) withdrawUnstarted(sl *slot) {
 	for _, old := range slices.Clone(sl.tasks) {
 		n := x.nodes[old.NodeID]
 		if !old.Wanted() || !old.Live() || n.lost() || !n.obj.EngineGone() || mayHaveStarted(old) ||
-			x.volumeNode(sl.service, old) == n.id {
+			volumeplace.Stays(sl.obj) && old.Labels[cluster.LabelVolumeNode] == n.id {
 			continue
 		}
 		if at := x.clampTime(n.obj.UpdatedAt).Add(engineGrace); x.now.Before(at) {

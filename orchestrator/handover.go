@@ -235,7 +235,7 @@ func (x *pass) drainStartFirst(sl *slot) bool {
 	var old, next *cluster.Task
 	for _, t := range sl.tasks {
 		switch n := x.nodes[t.NodeID]; {
-		case old == nil && t.Running() && !n.lost() && !n.keepsTasks():
+		case old == nil && t.Running() && !n.lost() && !n.keepsTasks() && x.barred(t) == "":
 			old = t
 		case t.Wanted():
 			next = t

@@ -4,6 +4,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 )
 
 // newTask creates a task of the service's present spec for a slot. The step schedule assigns it to a node. All tasks of
@@ -29,10 +30,9 @@ func (x *pass) newTask(s *service, num int) *cluster.Task {
 	} else {
 		t.Slot, t.Numbered = num, s.mode == replicatedJob
 	}
-	if s.volume != "" {
-		if record := s.dataRecord(x.tasksOf(s, num, nil)); record != nil {
-			t.Labels = map[string]string{cluster.LabelVolumeNode: dataNode(record)}
-		}
+	if !s.mode.perNode() && localVolume(t.Spec.ContainerSpec) != "" {
+		t.Labels = volumeplace.Labels(x.snap, s.obj, t, x.tasksOf(s, num, nil))
+		x.assumeVolumes(t, t.Labels[cluster.LabelVolumeNode], false)
 	}
 	x.created = append(x.created, t)
 	x.changes++

@@ -103,6 +103,7 @@ func (p *Planner) dropNode(n *node) {
 
 // observeNode updates the planner after a change of a node.
 func (p *Planner) observeNode(old, new *cluster.Node) {
+	p.volumes.SetNode(old, new)
 	if new == nil {
 		p.accounts.RemoveNode(old.ID)
 		n := p.node(old.ID)

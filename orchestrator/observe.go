@@ -22,6 +22,8 @@ func (p *Planner) Observe(ev cluster.Event) {
 		p.observeService(cast[*cluster.Service](ev.Old), cast[*cluster.Service](ev.New))
 	case cluster.KindTask:
 		p.observeTask(cast[*cluster.Task](ev.Old), cast[*cluster.Task](ev.New))
+	case cluster.KindVolume:
+		p.observeVolume(cast[*cluster.Volume](ev.Old), cast[*cluster.Volume](ev.New))
 	}
 }
 
@@ -48,6 +50,7 @@ func (p *Planner) observeCluster(c *cluster.Cluster) {
 // observeService updates the planner after a change of a service.
 func (p *Planner) observeService(old, new *cluster.Service) {
 	p.holdEndpoint(old, new)
+	p.volumes.SetService(old, new)
 	if new == nil {
 		s := p.service(old.ID)
 		s.obj = nil
@@ -61,8 +64,8 @@ func (p *Planner) observeService(old, new *cluster.Service) {
 	}
 	if old == nil || old.SpecVersion != new.SpecVersion {
 		s.allocationDue = true
-		if len(s.pending) > 0 {
-			p.retryScheduling = true // the new spec may need less
+		if len(s.pending) > 0 || localVolume(new.Spec.TaskTemplate.ContainerSpec) != "" {
+			p.retryScheduling = true // the new spec may need less, or decide where a shared volume is
 		}
 	}
 	p.dirty[s] = struct{}{}
@@ -102,6 +105,9 @@ func (p *Planner) observeTask(old, new *cluster.Task) {
 			delete(p.attachmentTasks, t.ID)
 		}
 		return
+	}
+	if p.volumes.SetTask(t.ID, new) {
+		p.retryScheduling = true
 	}
 	s := p.service(t.ServiceID)
 	switch {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -27,6 +28,7 @@ type Planner struct {
 	stopTimeout time.Duration
 
 	accounts *scheduler.Accounts
+	volumes  *volumeplace.Index
 	services map[string]*service
 	networks map[string]*network
 	nodes    map[string]*node
@@ -81,6 +83,7 @@ func (p *Planner) clear() {
 	*p = Planner{
 		stopTimeout:             p.stopTimeout,
 		accounts:                scheduler.New(),
+		volumes:                 volumeplace.NewIndex(),
 		services:                make(map[string]*service),
 		networks:                make(map[string]*network),
 		nodes:                   make(map[string]*node),

@@ -407,6 +407,15 @@ func (c *chaos) recover() {
 		})
 	}
 	c.run(time.Hour)
+	// Give up the data of the replicas that wait for a person.
+	for t := range c.state.Snapshot().Tasks() {
+		if unassigned(t) && localVolume(t.Spec.ContainerSpec) != "" {
+			c.setService(t.ServiceID, func(s *cluster.Service) {
+				s.Spec.Labels = map[string]string{cluster.LabelStayWithVolumes: "false"}
+			})
+		}
+	}
+	c.run(time.Hour)
 }
 
 // converged checks that everything is as its spec says.
@@ -525,6 +534,7 @@ func (c *chaos) nothingLeaks() {
 		"services with pending tasks":   len(p.pendingServices),
 		"unallocated services":          len(p.unallocatedServices),
 		"nodes without ingress address": len(p.nodesWithoutIngressAddr),
+		"entries about volumes":         p.volumes.Len(),
 		"timers":                        len(p.timers.at),
 		"marked services":               len(p.dirty),
 		"changed nodes":                 len(p.changedNodes),

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -155,6 +156,10 @@ func (r *rebalancer) skipReason(s *cluster.Service) (reason string, busy bool) {
 		return "it runs on every node", false
 	case BindingVolume(s) != "":
 		return "its replicas stay with their volume " + BindingVolume(s), false
+	case slices.ContainsFunc(volumeplace.Names(volumeplace.Sample(s, 1), nil), func(name string) bool {
+		return len(volumeplace.BarredNodes(r.snap.Volume(name))) > 0
+	}):
+		return "its volume was moved, and some nodes have an outdated copy", false
 	case scheduler.StrategyOf(r.snap.Cluster()).Packs(&cluster.Task{Task: swarm.Task{Spec: s.Spec.TaskTemplate}}):
 		return "the cluster's strategy is pack, which keeps services with reservations on few nodes; " +
 			"to change that, run 'miniswarm update --strategy spread'", false

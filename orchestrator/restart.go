@@ -120,6 +120,9 @@ func (x *pass) stopReason(t *cluster.Task) string {
 	if t.NodeID == "" {
 		return ""
 	}
+	if why := x.barred(t); why != "" {
+		return why
+	}
 	switch n := x.nodes[t.NodeID]; {
 	case n == nil || n.obj == nil:
 		return "its node was removed"
@@ -228,7 +231,8 @@ func whyNoRestart(t *cluster.Task) string {
 // restart creates a task that replaces old, if the policy of old allows it. The task waits for old if old was told to
 // stop. ended is true if old ended by itself.
 func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool {
-	if !mayRestart(old, sl.tasks) {
+	// A move of a volume must not end a service. A job that must not run twice still does not.
+	if !mayRestart(old, sl.tasks) && (sl.mode.job() || x.barred(old) == "") {
 		return false
 	}
 	t := x.newTask(sl.service, sl.num)

@@ -194,7 +194,7 @@ func (x *pass) schedulePreassigned(s *service, tasks []*cluster.Task) {
 	nets := x.networksOf(s, tasks[0])
 	var placed []string
 	for _, t := range tasks {
-		pl, explanation := x.accounts.Check(t, t.NodeID, x.now)
+		pl, explanation := x.bookOwnNode(t)
 		if explanation != "" {
 			x.keepPending(s, t, swarm.TaskStatePending, messagePending, explanation)
 			continue
@@ -271,6 +271,7 @@ func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, 
 			attachments[i].Addresses = []string{addr}
 		}
 	}
+	x.assumeVolumes(t, pl.NodeID, true)
 	if t.CreatedAt.IsZero() {
 		t.NodeID, t.NetworksAttachments, t.GenericResources = pl.NodeID, attachments, pl.GenericResources
 		t.Status = swarm.TaskStatus{Timestamp: x.now, State: swarm.TaskStateAssigned, Message: message}

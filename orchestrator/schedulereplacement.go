@@ -4,6 +4,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -18,7 +19,7 @@ func (x *pass) predecessor(s *service, t *cluster.Task) *cluster.Task {
 	return nil
 }
 
-// requiredNode returns the only node on which the task may run, "" if the scheduler chooses.
+// requiredNode returns the only node on which the task may run, "" if its volumes or the scheduler choose.
 func (x *pass) requiredNode(s *service, t *cluster.Task) string {
 	switch {
 	case s.mode.perNode():
@@ -26,52 +27,58 @@ func (x *pass) requiredNode(s *service, t *cluster.Task) string {
 	case moved(t) && x.predecessor(s, t) != nil:
 		return t.Labels[cluster.LabelMovedTo]
 	}
-	return x.volumeNode(s, t)
+	return ""
 }
 
 // scheduleReplacements schedules the tasks of one spec version that are not interchangeable, because they have a
-// predecessor or a required node. It returns the other tasks.
+// predecessor, a required node or a local volume. It returns the other tasks.
 func (x *pass) scheduleReplacements(s *service, tasks []*cluster.Task) (others []*cluster.Task) {
-	if len(s.handovers) == 0 && s.volume == "" {
+	if len(s.handovers) == 0 && localVolume(tasks[0].Spec.ContainerSpec) == "" {
 		return tasks
 	}
 	x.fillEndpoints(s, tasks)
-	var bound, free []*cluster.Task
-	for _, t := range tasks {
-		switch node, old := x.requiredNode(s, t), x.predecessor(s, t); {
-		case old == nil && (node == "" || s.mode.perNode()):
-			others = append(others, t)
-		case node != "":
-			bound = append(bound, t)
-		default:
-			free = append(free, t)
-		}
-	}
 	// A task that waits for its predecessor may use what the predecessor has. The two count as one on a common node,
 	// but only here: other tasks must not get what the predecessor still uses.
 	var lenders []*cluster.Task
-	schedule := func(t *cluster.Task, preferred string, why *scheduler.Decision) {
+	schedule := func(t *cluster.Task, v volumeplace.Verdict, preferred string, why *scheduler.Decision) {
 		old := x.predecessor(s, t)
 		if old == nil || !waitsFor(t, old) {
-			x.scheduleOne(s, t, preferred, why)
+			x.scheduleOne(s, t, v, preferred, why)
 			return
 		}
 		x.accounts.SetTask(old, nil)
-		if x.scheduleOne(s, t, preferred, why) == old.NodeID {
+		if x.scheduleOne(s, t, v, preferred, why) == old.NodeID {
 			lenders = append(lenders, old)
 		} else {
 			x.accounts.SetTask(nil, old)
 		}
 	}
-	for _, t := range bound {
-		schedule(t, "", nil)
+	var free []*cluster.Task
+	alike := false // the volumes leave the remaining tasks without a home to the scheduler
+	for _, t := range tasks {
+		var v volumeplace.Verdict
+		if !alike || len(t.Labels) > 0 {
+			v = x.verdict(s, t)
+			alike = alike || v.Alike && len(v.Avoid) == 0
+		}
+		// The first task of a job decides for the others, which need the same volume.
+		byVolumes := v.Node != "" || v.Wait != "" || v.Prefer != "" || len(v.Avoid)+len(v.Suit) > 0 ||
+			s.mode == replicatedJob && volumeplace.Stays(s.obj)
+		switch node, old := x.requiredNode(s, t), x.predecessor(s, t); {
+		case byVolumes || old != nil && node != "":
+			schedule(t, v, v.Prefer, nil)
+		case old == nil:
+			others = append(others, t)
+		default:
+			free = append(free, t)
+		}
 	}
 	if len(free) > 0 {
 		x.countAgain(lenders)
 		lenders = nil
 		nodes, why := x.evenNodes(s, free)
 		for i, t := range free {
-			schedule(t, nodes[i], why)
+			schedule(t, volumeplace.Verdict{}, nodes[i], why)
 		}
 	}
 	x.countAgain(lenders)
@@ -121,34 +128,51 @@ func (x *pass) evenNodes(s *service, tasks []*cluster.Task) ([]string, *schedule
 	return nodes, &res.Decision
 }
 
-// bookNode books a node for one task: its required node, or else the preferred one if the task fits there, or else the
-// best one. The decision is nil unless the scheduler chose. If no node is booked, lack says why.
+// bookNode books a node for one task: that of its volumes or its required node, or else the preferred one if the task
+// fits there, or else the best one. The decision is nil unless the scheduler chose. If no node is booked, lack says
+// why.
 func (x *pass) bookNode(
-	s *service, t *cluster.Task, preferred string,
+	s *service, t *cluster.Task, v volumeplace.Verdict, preferred string,
 ) (pl scheduler.Placement, d *scheduler.Decision, lack string) {
-	if node := x.volumeNode(s, t); node != "" {
-		pl, lack = x.bookVolumeNode(s, t, x.nodes[node])
+	switch node := x.requiredNode(s, t); {
+	case v.Wait != "":
+		return pl, nil, v.Wait
+	case s.mode.perNode():
+		pl, lack = x.bookOwnNode(t)
+		return pl, nil, lack
+	case v.Node != "":
+		pl, lack = x.bookVolumeNode(s, t, v)
+		return pl, nil, lack
+	case node != "":
+		pl, lack = x.accounts.Check(constrained(t, v.Avoid), node, x.now)
 		return pl, nil, lack
 	}
-	if node := x.requiredNode(s, t); node != "" {
-		pl, lack = x.accounts.Check(t, node, x.now)
-		return pl, nil, lack
-	}
-	if pl, lack = x.accounts.Check(t, preferred, x.now); lack == "" {
+	t = constrained(t, v.Avoid)
+	if pl, lack = x.check(t, preferred); lack == "" {
 		return pl, nil, ""
 	}
-	res := x.accounts.Place(scheduler.Group{Task: t, N: 1}, x.now)
+	res := x.accounts.Place(scheduler.Group{Task: constrained(t, v.Suit), N: 1}, x.now)
+	if len(res.Placements) == 0 && len(v.Suit) > 0 {
+		res = x.accounts.Place(scheduler.Group{Task: t, N: 1}, x.now)
+	}
 	if len(res.Placements) > 0 {
 		pl = res.Placements[0]
+	} else if len(v.Avoid) > 0 {
+		res.Explanation += "; it must avoid the nodes on which its volume is outdated, see 'miniswarm volume ls'"
 	}
 	return pl, &res.Decision, res.Explanation
 }
 
 // scheduleOne assigns a task to a node and returns the node, "" if the task stays pending. why explains the preferred
 // node.
-func (x *pass) scheduleOne(s *service, t *cluster.Task, preferred string, why *scheduler.Decision) string {
-	pl, decision, lack := x.bookNode(s, t, preferred)
+func (x *pass) scheduleOne(
+	s *service, t *cluster.Task, v volumeplace.Verdict, preferred string, why *scheduler.Decision,
+) string {
+	pl, decision, lack := x.bookNode(s, t, v, preferred)
 	if lack != "" {
+		if t.Labels[cluster.LabelVolumeNode] == "" && !s.mode.job() {
+			x.assumeVolumes(t, v.Node, false) // the next replica must not wait for the same volume
+		}
 		x.keepPending(s, t, swarm.TaskStatePending, messagePending, lack)
 		if t.CreatedAt.IsZero() {
 			x.record(Decision{Kind: Wait, ServiceID: s.id, Tasks: []string{t.ID}, Reason: lack, Placement: decision})
@@ -163,8 +187,8 @@ func (x *pass) scheduleOne(s *service, t *cluster.Task, preferred string, why *s
 		message = messagePreassigned
 	case moved(t):
 		reason += " by a rebalance"
-	case x.volumeNode(s, t) != "":
-		reason += ", which has its volume " + s.volume
+	case v.Node != "":
+		reason += ", which has its volume " + v.Volume
 	}
 	if err := x.assign(t, pl, x.networksOf(s, t), message); err != "" {
 		x.accounts.Unbook([]scheduler.Placement{pl})

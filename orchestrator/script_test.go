@@ -86,6 +86,8 @@ func (s *sim) command(f []string) (string, error) {
 		return "", s.nodeCommand(args)
 	case "network":
 		return "", s.networkCommand(args)
+	case "volume":
+		return "", s.volumeCommand(args)
 	case "service":
 		if args[0] == "rm" {
 			s.commit(cluster.RemoveOf(s.state.Snapshot().ServiceNamed(args[1])))
@@ -257,6 +259,10 @@ func (s *sim) nodeCommand(args []string) error {
 			s.editNode(id, func(n *cluster.Node) { n.Status.State, n.DownSince = swarm.NodeStateReady, time.Time{} })
 		case "drain", "pause", "active":
 			s.editNode(id, func(n *cluster.Node) { n.Spec.Availability = swarm.NodeAvailability(args[0]) })
+		case "upgrade": // from now on the node reports its volumes
+			s.editNode(id, func(n *cluster.Node) {
+				n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
+			})
 		case "rm":
 			s.down[id] = true
 			s.removeNode(id)
@@ -392,7 +398,13 @@ func editService(c *cluster.Service, args []string) error {
 		case "image":
 			tmpl.ContainerSpec = withImage(tmpl.ContainerSpec, v)
 		case "volume":
-			tmpl.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: v, Target: "/data"}}
+			tmpl.ContainerSpec.Mounts = nil
+			for name := range strings.SplitSeq(v, ",") {
+				tmpl.ContainerSpec.Mounts = append(tmpl.ContainerSpec.Mounts,
+					mount.Mount{Type: mount.TypeVolume, Source: name, Target: "/" + name})
+			}
+		case "force":
+			tmpl.ForceUpdate++
 		case cluster.LabelStayWithVolumes, cluster.LabelSchedule:
 			spec.Labels = map[string]string{k: v}
 		case "spread":

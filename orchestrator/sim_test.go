@@ -148,6 +148,7 @@ func (s *sim) agents() []cluster.Change {
 		if s.down[n.ID] {
 			continue
 		}
+		reports = append(reports, s.reportVolumes(n)...)
 		for t := range s.state.Snapshot().TasksOfNode(n.ID) {
 			if status, ok := s.step(t); ok {
 				status.Timestamp = s.now
@@ -187,7 +188,7 @@ func (s *sim) step(t *cluster.Task) (swarm.TaskStatus, bool) {
 		}
 		return to(swarm.TaskStateReady, "prepared", "")
 	case swarm.TaskStateReady:
-		if t.DesiredState == swarm.TaskStateReady {
+		if t.DesiredState == swarm.TaskStateReady || s.awaitsReport(t) {
 			return st, false
 		}
 		return to(swarm.TaskStateStarting, "starting", "")

@@ -129,6 +129,7 @@ func (x *pass) reconcileSlot(s *service, num int, stored []*cluster.Task) {
 	}
 	x.withdrawUnstarted(&sl)
 	switch {
+	case x.vacateNode(&sl):
 	case s.mode.job():
 		x.reconcileJobSlot(&sl)
 	case sl.node != nil:

@@ -85,11 +85,12 @@ func (s *service) nothingStarted() bool {
 
 // mayFindNode reports whether a pending task fits somewhere now, or may fit on a node that is down.
 func (x *pass) mayFindNode(s *service, t *cluster.Task) bool {
-	if pl, _, lack := x.bookNode(s, t, ""); lack == "" {
+	v := x.verdict(s, t)
+	if pl, _, lack := x.bookNode(s, t, v, ""); lack == "" {
 		x.accounts.Unbook([]scheduler.Placement{pl})
 		return true
 	}
-	if x.requiredNode(s, t) != "" {
+	if x.requiredNode(s, t) != "" || v.Node != "" || v.Wait != "" {
 		return false
 	}
 	for _, n := range x.nodes {

@@ -14,6 +14,15 @@ var (
 	NoSuitableNode = code("no suitable node", `^no suitable node`)
 )
 
+// Errors of tasks that wait because of their volumes. Only the first one ends without a person.
+var (
+	VolumeMoving    = code("its volume %s is being moved", `^its volume \S+ is being moved`)
+	VolumeUndecided = code("cannot tell where its data is: %s", `^cannot tell where its data is: `)
+	VolumeLost      = code("its volume %s was on node %s, which was removed; %s", `^its volume \S+ was on node `)
+	VolumeExcluded  = code("waits for node %s, which has its volume %s: the node does not meet the constraints; %s",
+		`^waits for node .*: the node does not meet the constraints`)
+)
+
 // The scheduler's filters. Each takes a number of nodes in words, which Swarm's text for MaxReplicas does not show.
 var (
 	NotReady    = code("%s not available for new tasks", ` not available for new tasks`)

@@ -18,6 +18,8 @@ var all = map[*Code][]any{
 	NodeOutOfMemory: nil, Unhealthy: nil, NoBindSource: nil, PullRefused: nil, InProgress: {"update"},
 	UpdateWaits: {"update", "no room"}, Paused: {"update"}, Completed: {"rollback"}, RolledBack: nil,
 	TaskFailed: {"t1"}, NodeDown: {"vm1"}, NodeDrained: {"vm1"}, EngineLost: {"vm1"},
+	VolumeMoving: {"data"}, VolumeUndecided: {"why"}, VolumeLost: {"data", "vm1", "advice"},
+	VolumeExcluded: {"vm1", "data", "advice"},
 }
 
 func TestTextsHaveTheirCodes(t *testing.T) {

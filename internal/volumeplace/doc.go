@@ -1,0 +1,19 @@
+// Package volumeplace decides where a task with local volumes may run. Each node has its own volumes, so on a node
+// that lacks the volume a task would start without its data.
+//
+// An [Index] knows where the volumes are: from the reports of nodes, and from tasks, which show a volume before its
+// node has reported it and on nodes that report nothing. [Index.Decide] returns the node for a task, or why it waits.
+// The orchestrator acts on that, and the API's warnings predict it, see [Warnings].
+//
+// The rules:
+//
+//   - A replica stays on the node on which it has run, and follows its volume when that is moved. Each task passes
+//     the node on to the next one, see [Labels].
+//   - A job or a replica that has not run yet goes to the node that has its volumes. Replicas of one service that
+//     mount the same name have a volume each: a new one takes a volume that the others do not use, if there is one.
+//   - A task leaves its data behind only for a change of its own service, because only the answer to such a request
+//     can warn. So a constraint that names nodes sends it away, and one on labels, which change silently, does not.
+//   - No task uses a volume that is outdated or is being moved, see [Barred].
+//
+// The package does no I/O, and its results do not depend on the order of maps.
+package volumeplace

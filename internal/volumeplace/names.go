@@ -1,0 +1,97 @@
+package volumeplace
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/template"
+)
+
+// First returns the source of a container's first local volume, with its templates, "" if it has none.
+func First(c *swarm.ContainerSpec) string {
+	if c != nil {
+		if i := slices.IndexFunc(c.Mounts, IsLocal); i >= 0 {
+			return c.Mounts[i].Source
+		}
+	}
+	return ""
+}
+
+// IsLocal reports whether a mount is a volume whose data is on the node and outlives the task.
+func IsLocal(m mount.Mount) bool {
+	ofOneTask := m.Source == "" || strings.Contains(m.Source, ".Task.ID") || strings.Contains(m.Source, ".Task.Name")
+	return m.Type == mount.TypeVolume && !ofOneTask && onLocalDisk(m.VolumeOptions)
+}
+
+// diskTypes are the values of the local driver's option "type" that mean a directory or disk of the node. The driver
+// also mounts nfs, cifs, tmpfs and whatever else the kernel knows.
+var diskTypes = []string{"", "none", "bind", "btrfs", "ext2", "ext3", "ext4", "f2fs", "xfs", "zfs"}
+
+func onLocalDisk(o *mount.VolumeOptions) bool {
+	if o == nil || o.DriverConfig == nil {
+		return true
+	}
+	d := o.DriverConfig
+	return cmp.Or(d.Name, "local") == "local" && slices.Contains(diskTypes, d.Options["type"])
+}
+
+// Names returns the names of the local volumes that a task has on a node. If n is nil, the names that depend on the
+// node are left out.
+func Names(t *cluster.Task, n *cluster.Node) (names []string) {
+	for _, v := range volumesOf(t, n) {
+		names = append(names, v.name)
+	}
+	return names
+}
+
+// volume is a local volume of a task.
+type volume struct {
+	name string
+	// ofSlot is set if no other replica of the service has this name.
+	ofSlot bool
+}
+
+func volumesOf(t *cluster.Task, n *cluster.Node) (volumes []volume) {
+	if t.Spec.ContainerSpec == nil {
+		return nil
+	}
+	for _, m := range t.Spec.ContainerSpec.Mounts {
+		if !IsLocal(m) {
+			continue
+		}
+		v := volume{name: m.Source}
+		if strings.Contains(m.Source, "{{") {
+			v = volume{expand(m.Source, t, n), strings.Contains(m.Source, ".Task.Slot")}
+		}
+		if v.name != "" && !slices.Contains(volumes, v) {
+			volumes = append(volumes, v)
+		}
+	}
+	return volumes
+}
+
+// expand returns "" for a name that is not known without the node, and for a template that the node will reject.
+func expand(source string, t *cluster.Task, n *cluster.Node) string {
+	if n == nil {
+		if strings.Contains(source, ".Node") {
+			return ""
+		}
+		n = &cluster.Node{}
+	}
+	c := template.ContextOf(t, n.ID, n.Description)
+	name, _ := c.Text(source, nil)
+	return name
+}
+
+// Sample returns a task as the service would get it for a slot.
+func Sample(s *cluster.Service, slot int) *cluster.Task {
+	t := &cluster.Task{SpecVersion: s.SpecVersion, ServiceAnnotations: s.Spec.Annotations}
+	t.ServiceID, t.Spec, t.Slot, t.Numbered = s.ID, s.Spec.TaskTemplate, slot, s.Spec.Mode.ReplicatedJob != nil
+	t.DesiredState, t.Status.State = swarm.TaskStateRunning, swarm.TaskStateNew
+	return t
+}

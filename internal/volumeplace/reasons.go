@@ -1,0 +1,102 @@
+package volumeplace
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// maxNamed is how many nodes or volumes a text names.
+const maxNamed = 6
+
+// sized returns the name of a volume's node, with the volume's size if that is known.
+func sized(snap *cluster.Snapshot, p Place) string {
+	n := snap.Node(p.Node)
+	if n == nil {
+		return nodeName(snap, p.Node) + " (removed)"
+	}
+	if v, ok := n.Volume(p.Volume); ok && v.Size != cluster.UnknownSize {
+		return nodeName(snap, p.Node) + " (" + scheduler.FormatBytes(v.Size) + ")"
+	}
+	return nodeName(snap, p.Node)
+}
+
+// list joins the first few of the items, sorted.
+func list(items []string) string {
+	items = slices.Compact(slices.SortedFunc(slices.Values(items), scheduler.CompareNames))
+	if more := len(items) - maxNamed; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:maxNamed], ", "), more)
+	}
+	return strings.Join(items, ", ")
+}
+
+func nodesWith(snap *cluster.Snapshot, name string, nodes []string) string {
+	var items []string
+	for _, id := range nodes {
+		items = append(items, sized(snap, Place{name, id}))
+	}
+	return list(items)
+}
+
+func placesText(snap *cluster.Snapshot, places []Place) string {
+	var items []string
+	for _, p := range places {
+		items = append(items, p.Volume+" on "+sized(snap, p))
+	}
+	return list(items)
+}
+
+// ambiguous says that several nodes have a volume of the name.
+func (d *decision) ambiguous(name string, nodes []string) string {
+	return statuscode.VolumeUndecided.Text(fmt.Sprintf("there is a volume %s on each of %s; choose one with the "+
+		"constraint node.hostname==NODE, or remove the others with 'miniswarm volume rm --node NODE %[1]s'",
+		name, nodesWith(d.snap, name, nodes)))
+}
+
+// apart says that no node has all of the task's volumes.
+func (d *decision) apart(all []Place) string {
+	return statuscode.VolumeUndecided.Text("no node has all its volumes: " + placesText(d.snap, all) +
+		"; bring them together with 'miniswarm volume move VOLUME NODE', or start without some of them " +
+		"with the constraint node.hostname==NODE")
+}
+
+// excluded says that the node with the data does not meet the task's constraints.
+func (d *decision) excluded(p Place) string {
+	return statuscode.VolumeExcluded.Text(sized(d.snap, p), p.Volume, fmt.Sprintf("take the data to a node that does "+
+		"with 'miniswarm volume move %s NODE', or start without it with 'miniswarm service update "+
+		"--stay-with-volumes=false %s'", p.Volume, d.service.Spec.Name))
+}
+
+// lost says that the node with the data was removed.
+func (d *decision) lost(p Place) string {
+	start := "to start without the data"
+	others := slices.DeleteFunc(d.holders(d.snap, p.Volume), func(id string) bool { return d.snap.Node(id) == nil })
+	if len(others) > 0 && !severalReplicas(d.service) {
+		start = "to go on with the volume of that name on " + nodesWith(d.snap, p.Volume, others)
+	}
+	advice := fmt.Sprintf("%s, run 'miniswarm service update --force %s'", start, d.service.Spec.Name)
+	if restore := fromCopy(d.snap, p); restore != "" {
+		advice = "to go on from its spare copy, run " + restore + "; " + advice
+	}
+	return statuscode.VolumeLost.Text(p.Volume, nodeName(d.snap, p.Node), advice)
+}
+
+// fromCopy returns the command that goes on from the newest spare copy of a volume, "" if there is none.
+func fromCopy(snap *cluster.Snapshot, p Place) string {
+	var newest cluster.SpareCopy
+	if v := snap.Volume(p.Volume); v != nil {
+		for _, c := range v.Copies {
+			if v.Follow(c.From) == p.Node && c.Node != p.Node && snap.Node(c.Node) != nil && c.Taken.After(newest.Taken) {
+				newest = c
+			}
+		}
+	}
+	if newest.Node == "" {
+		return ""
+	}
+	return fmt.Sprintf("'miniswarm volume move --from-copy %s %s'", p.Volume, nodeName(snap, newest.Node))
+}
