@@ -13,6 +13,7 @@
 //	witness exit CODE        end with that code
 //	witness terminal         print the terminal's size whenever it changes, until a line of input is "end"
 //	witness work TIME [CODE] do nothing for that long, and end with that exit code
+//	witness count DIR        serve, and write a growing number to three files there
 //	witness hold HOST:PORT   listen there, and hang up on whoever calls, until killed
 //
 // VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM, and ALSO is a
@@ -85,6 +86,8 @@ func run(args []string) error {
 			return err
 		}
 		os.Exit(code)
+	case args[0] == "count" && len(args) == 2:
+		return countAndServe(args[1])
 	case args[0] == "terminal":
 		return watchTerminal()
 	case args[0] == "work" && (len(args) == 2 || len(args) == 3):
