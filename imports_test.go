@@ -37,6 +37,7 @@ var mayImport = map[string][]string{
 	"internal/hostrange":     {"cluster"},
 	"internal/volumereport":  {"cluster"},
 	"internal/volumelist":    {"cluster", "internal/volumereport", "internal/jobschedule", "orchestrator"},
+	"internal/portforward":   {"internal/api"},
 	"internal/plural":        {},
 	"internal/retry":         {},
 	"internal/wakeup":        {},
@@ -80,6 +81,7 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile",
 	},
 	"agent": {
+		"internal/portforward",
 		"internal/volumereport",
 		"internal/handshakequeue",
 		"internal/dualstack", "internal/hostrange", "internal/resolvconf",
@@ -87,7 +89,7 @@ var mayImport = map[string][]string{
 		"internal/tasklog",
 	},
 	"manager/identity":   {"cluster", "internal/safefile"},
-	"manager/dispatcher": {"cluster", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
+	"manager/dispatcher": {"cluster", "orchestrator", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
 		"internal/autoscale", "internal/verdict",
@@ -117,6 +119,7 @@ var mayImport = map[string][]string{
 	"test":             {"lab"},
 	"internal/compose": {"internal/bridgeoptions", "internal/inputfile", "cluster"},
 	"cmd/miniswarm": {
+		"internal/portforward",
 		"internal/autoscale", "internal/verdict",
 		"internal/volumelist",
 		"internal/inputfile", "internal/imagepin", "internal/advice", "internal/api/daemonclient",

@@ -24,6 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/portforward"
 	"github.com/miniswarm/miniswarm/internal/volumereport"
 	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
@@ -133,6 +134,8 @@ type Agent struct {
 	inventory *volumereport.Tracker
 	attached  *attachedContainers
 	worker    *worker
+	survivors runningTasks
+	forwards  *portforward.Handler
 	dataPlane *dataplane.Syncer
 	cleaner   *cleaner
 	noSession logthrottle.Failure
@@ -224,6 +227,7 @@ func New(cfg Config) (*Agent, error) {
 	if cfg.Mesh == nil {
 		a.cleaner.networks = a.networks
 	}
+	a.forwards = portforward.NewHandler(a.worker.dialTask)
 	return a, nil
 }
 

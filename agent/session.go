@@ -103,7 +103,7 @@ func (a *Agent) serve(ctx context.Context, conn net.Conn, leader string, seeks u
 	changes := a.descriptionChanges.Load()
 	unblock := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer unblock()
-	welcome, err := s.greet()
+	welcome, err := s.greet(a.survivors.list(ctx, a.worker, a.cfg.Engine, a.cfg.NodeID))
 	if err != nil {
 		return err
 	}
@@ -171,9 +171,9 @@ func (a *Agent) Redescribe() {
 }
 
 // greet sends the node's description and waits for the leader's welcome.
-func (s *session) greet() (*protocol.Welcome, error) {
+func (s *session) greet(running []string) (*protocol.Welcome, error) {
 	_ = s.conn.SetDeadline(time.Now().Add(welcomeLimit))
-	if err := s.sendHello(); err != nil {
+	if err := s.sendHello(running...); err != nil {
 		return nil, err
 	}
 	var m protocol.ToAgent
@@ -197,7 +197,7 @@ func (s *session) greet() (*protocol.Welcome, error) {
 	return m.Welcome, nil
 }
 
-func (s *session) sendHello() error {
+func (s *session) sendHello(running ...string) error {
 	s.describing.Lock()
 	defer s.describing.Unlock()
 	cfg := s.a.cfg
@@ -216,6 +216,7 @@ func (s *session) sendHello() error {
 		FromDataAddr:   s.fromDataAddr(),
 		BackendChanges: true,
 		MeshDigest:     s.a.dataPlane.Digest(),
+		Running:        running,
 	}})
 }
 

@@ -41,14 +41,19 @@ type deadPeers struct {
 // check pings the peers, if that is due, and applies the result. It returns the pause until the next check.
 func (s *deadPeers) check(ctx context.Context, now time.Time) (time.Duration, error) {
 	var all, suspect []netip.Addr
+	dead := map[netip.Addr]bool{}
+	kept := map[netip.Addr]bool{} // these peers are down, so they count as dead unless they answer
 	s.m.mu.Lock()
 	for _, p := range s.m.input.Peers {
 		if s.m.indirect(p) && (s.m.tunnel.Reached(p.ID) || p.Underlay.Is6() != s.m.input.Self.Underlay.Is6()) {
+			if p.Kept {
+				dead[p.Underlay] = true
+			}
 			continue // nothing is sent to its address, which may belong to another machine here
 		}
 		all = append(all, p.Underlay)
-		if p.Suspect && p.Alive {
-			suspect = append(suspect, p.Underlay)
+		if p.Suspect && p.Alive || p.Kept {
+			suspect, kept[p.Underlay] = append(suspect, p.Underlay), p.Kept
 		}
 	}
 	s.m.mu.Unlock()
@@ -58,7 +63,7 @@ func (s *deadPeers) check(ctx context.Context, now time.Time) (time.Duration, er
 		addrs = all
 	}
 	if len(addrs) == 0 {
-		return suspectInterval, s.m.setDeadPeers(ctx, nil)
+		return suspectInterval, s.m.setDeadPeers(ctx, dead)
 	}
 	alive, err := ping.Answering(ctx, addrs)
 	if err != nil {
@@ -67,12 +72,11 @@ func (s *deadPeers) check(ctx context.Context, now time.Time) (time.Duration, er
 	for a := range alive {
 		s.answered[a] = true
 	}
-	dead := map[netip.Addr]bool{}
 	var unknown []netip.Addr // peers that have never answered, perhaps because of a firewall
 	for _, a := range suspect {
 		switch {
 		case alive[a]:
-		case s.answered[a]:
+		case s.answered[a], kept[a]:
 			dead[a] = true
 		default:
 			unknown = append(unknown, a)
@@ -158,8 +162,8 @@ func (m *Mesh) setDeadPeers(ctx context.Context, dead map[netip.Addr]bool) error
 // markDead marks dead peers as not alive. When a manager hears of a peer again, the peer is no longer suspect.
 func (m *Mesh) markDead(peers []plan.Node) []plan.Node {
 	for i := range peers {
-		if peers[i].Suspect && m.dead[peers[i].Underlay] {
-			peers[i].Alive = false
+		if p := &peers[i]; (p.Suspect || p.Kept) && m.dead[p.Underlay] {
+			p.Alive, p.Kept = false, false
 		}
 	}
 	return peers

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -70,7 +69,7 @@ func newIPv6(log *slog.Logger, stateDir string, kernel *overlay.Kernel, table *n
 		kernel:     kernel.IPv6(),
 		table:      table.IPv6(),
 		tracked:    conntrack.IPv6(),
-		dial:       new(net.Dialer).DialContext,
+		dial:       proxy.DialFrom,
 		repairs:    repairs{family: "ip6"},
 		proxies:    map[plan.PortKey]*proxy.Proxy{},
 	}

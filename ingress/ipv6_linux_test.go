@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/ingress/internal/proxy"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
@@ -32,8 +33,10 @@ func newDualCluster(t testing.TB, hosts int) dualCluster {
 	for _, h := range c.hosts {
 		h.run("ip", "addr", "add", fmt.Sprintf("2001:db8::%d/64", h.number), "dev", "eth0", "nodad")
 		h.run("ip", "addr", "add", fmt.Sprintf("fe80::%d/64", h.number), "dev", "eth0", "nodad")
-		h.mesh.ipv6.dial = func(_ context.Context, network, to string) (conn net.Conn, err error) {
-			h.background(func(context.Context) error { conn, err = net.Dial(network, to); return nil })()
+		h.mesh.ipv6.dial = func(ctx context.Context, network string, from netip.Addr, to netip.AddrPort) (
+			conn net.Conn, err error,
+		) {
+			h.background(func(context.Context) error { conn, err = proxy.DialFrom(ctx, network, from, to); return nil })()
 			return conn, err
 		}
 	}

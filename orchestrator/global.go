@@ -46,7 +46,7 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		// No other node can do this node's work. The task may still run, and its result counts when the node is back.
 		return
 	case n.lost():
-		x.stopOnNode(sl, fmt.Sprintf("node %s is down; the task stops if the node returns", hostname(n)))
+		x.stopOnNode(sl, fmt.Sprintf("node %s is down; the task continues if the node returns with it", hostname(n)))
 		return
 	case !n.keepsTasks():
 		x.stopOnNode(sl, fmt.Sprintf("node %s is drained; global tasks do not move to other nodes", hostname(n)))

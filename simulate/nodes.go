@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -177,7 +178,14 @@ func (w *World) appendNodeStatus(changes []cluster.Change, n *cluster.Node) []cl
 	if status.State == n.Status.State {
 		return changes
 	}
-	return append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))
+	var running []string
+	for t := range w.Snapshot().TasksOfNode(n.ID) {
+		if (t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting) && !w.killed[t.ID] {
+			running = append(running, t.ID)
+		}
+	}
+	changes = append(changes, cluster.PatchNode(n.ID, cluster.NodePatch{Status: &status}))
+	return append(changes, orchestrator.Resume(w.Snapshot(), n.ID, running)...)
 }
 
 // UpdateNodes changes the specs of nodes. edit gets a copy with its own labels. A new role takes effect at once.

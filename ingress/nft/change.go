@@ -116,9 +116,9 @@ func (t *Table) changePort(conn *nftables.Conn, b *batch, p plan.PortChange) err
 	if err := inParts(conn.SetAddElements, slots, add); err != nil {
 		return err
 	}
-	if p.Before != p.After {
+	if p.Before != p.After || p.Rebalanced {
 		conn.FlushChain(chain)
-		for _, r := range t.portRules(p.PortKey, p.After) {
+		for _, r := range t.slotRules(p.PortKey, p.After, p.BySource) {
 			addRule(conn, chain, r)
 		}
 	}

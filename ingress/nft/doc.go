@@ -11,6 +11,7 @@
 // the whole ruleset first, which takes 23 ms with 1000 services.
 //
 // Connections use the slots in turn (numgen inc) and not at random, which distributes a few long connections evenly.
+// A port that balances by source has "jhash ip saddr" with a fixed seed in place of numgen, and a fixed number of slots.
 // Only the first packet of a TCP connection is translated. A packet of an unknown connection gets a reset, so that its
 // client connects again at once.
 //

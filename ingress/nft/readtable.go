@@ -155,7 +155,7 @@ func (t *Table) readPorts(ctx context.Context, have *plan.Table, exists map[stri
 	if !slices.Equal(virtuals, kept) {
 		return false, nil
 	}
-	backends := map[plan.PortKey][]netip.AddrPort{}
+	backends := map[plan.PortKey]plan.Port{}
 	for _, k := range dispatched {
 		if err := ctx.Err(); err != nil {
 			return false, err
@@ -163,15 +163,15 @@ func (t *Table) readPorts(ctx context.Context, have *plan.Table, exists map[stri
 		if !exists[portName(k)] {
 			return false, nil
 		}
-		slots, ok, err := t.readSlots(k)
+		port, ok, err := t.readSlots(k)
 		if err != nil || !ok {
 			return false, err
 		}
-		backends[k] = slots
+		backends[k] = port
 	}
 	take := func(keys []plan.PortKey) (ports []plan.Port) {
 		for _, k := range keys {
-			ports = append(ports, plan.Port{PortKey: k, Backends: backends[k]})
+			ports = append(ports, plan.Port{PortKey: k, Backends: backends[k].Backends, BySource: backends[k].BySource})
 			delete(backends, k)
 		}
 		return ports
@@ -180,22 +180,26 @@ func (t *Table) readPorts(ctx context.Context, have *plan.Table, exists map[stri
 	return len(backends) == 0 && len(exists) == len(t.sets())+len(dispatched), nil
 }
 
-func (t *Table) readSlots(k plan.PortKey) (slots []netip.AddrPort, ok bool, err error) {
+func (t *Table) readSlots(k plan.PortKey) (p plan.Port, ok bool, err error) {
 	elements, err := t.conn.GetSetElements(t.portMap(k))
 	if err != nil {
-		return nil, false, fmt.Errorf("read the nftables map of port %s: %w", k, err)
+		return p, false, fmt.Errorf("read the nftables map of port %s: %w", k, err)
 	}
-	slots = make([]netip.AddrPort, len(elements))
+	slots := make([]netip.AddrPort, len(elements))
 	for _, e := range elements {
 		i, a, err := parseSlot(e)
 		if err != nil {
-			return nil, false, fmt.Errorf("the map of port %s has a malformed entry (%w)%s", k, err, adviceBadEntry)
+			return p, false, fmt.Errorf("the map of port %s has a malformed entry (%w)%s", k, err, adviceBadEntry)
 		}
 		if i >= len(slots) {
-			return nil, false, nil
+			return p, false, nil
 		}
 		slots[i] = a
 	}
-	same, err := t.sameRules(t.portChain(k), t.portRules(k, len(slots)))
-	return slots, same && len(slots) > 0, err
+	for _, bySource := range []bool{false, true} {
+		if same, err := t.sameRules(t.portChain(k), t.slotRules(k, len(slots), bySource)); same || err != nil {
+			return plan.Port{PortKey: k, Backends: slots, BySource: bySource}, same && len(slots) > 0, err
+		}
+	}
+	return p, false, nil
 }

@@ -302,14 +302,26 @@ func (f *family) portMap(k plan.PortKey) *nftables.Set {
 }
 
 // portRules returns the rules that distribute the connections of a port or virtual address over its n slots.
-func (f *family) portRules(k plan.PortKey, n int) []rule {
+func (f *family) portRules(k plan.PortKey, n int) []rule { return f.slotRules(k, n, false) }
+
+// sourceSeed makes all nodes hash an address alike. Without a seed, the kernel draws one for each rule.
+const sourceSeed = 0x6d696e69
+
+// slotRules is portRules with a choice: the slots are used in turn, or by a hash of the client's address.
+func (f *family) slotRules(k plan.PortKey, n int, bySource bool) []rule {
+	comment := fmt.Sprintf("slots: %d", n)
+	slot := []expr.Any{&expr.Numgen{Register: reg, Modulus: uint32(n), Type: unix.NFT_NG_INCREMENTAL}}
+	if bySource {
+		comment += ", by source"
+		slot = []expr.Any{f.loadSource(reg), &expr.Hash{
+			SourceRegister: reg, DestRegister: reg, Length: f.addrType.Bytes,
+			Modulus: uint32(n), Seed: sourceSeed, Type: expr.HashTypeJenkins,
+		}}
+	}
 	to := func(mark uint32, nat *expr.NAT, first ...[]expr.Any) rule {
 		nat.Type, nat.Family, nat.RegAddrMin = expr.NATTypeDestNAT, uint32(f.table.Family), reg
-		return rule{fmt.Sprintf("slots: %d", n), match(append(first, []expr.Any{
-			value(host32(mark)), markConnection(),
-			&expr.Numgen{Register: reg, Modulus: uint32(n), Type: unix.NFT_NG_INCREMENTAL},
-			mapped(portName(k)), nat,
-		})...)}
+		return rule{comment, match(match(first...),
+			[]expr.Any{value(host32(mark)), markConnection()}, slot, []expr.Any{mapped(portName(k)), nat})}
 	}
 	switch {
 	case k.Virtual.IsValid(): // the port stays

@@ -56,6 +56,8 @@ type PortChange struct {
 	// After.
 	Set []Slot
 	Cut []netip.AddrPort
+	// BySource is that of the new Port. Rebalanced is set if the old Port had the other value.
+	BySource, Rebalanced bool
 }
 
 // Slot is one slot of a port, with its new and its old backend. From is invalid if the slot was empty.
@@ -124,12 +126,13 @@ func changePorts(from, to []Port) (changes []PortChange) {
 			i++
 		case i == len(from) || ComparePorts(from[i], to[j]) > 0:
 			c := compareSlots(nil, to[j].Backends)
-			c.PortKey, c.New = to[j].PortKey, true
+			c.PortKey, c.New, c.BySource = to[j].PortKey, true, to[j].BySource
 			changes = append(changes, c)
 			j++
 		default:
-			if c := compareSlots(from[i].Backends, to[j].Backends); len(c.Set) > 0 || c.Before != c.After {
-				c.PortKey = to[j].PortKey
+			c := compareSlots(from[i].Backends, to[j].Backends)
+			c.PortKey, c.BySource, c.Rebalanced = to[j].PortKey, to[j].BySource, from[i].BySource != to[j].BySource
+			if len(c.Set) > 0 || c.Before != c.After || c.Rebalanced {
 				changes = append(changes, c)
 			}
 			i, j = i+1, j+1

@@ -55,6 +55,9 @@ func (c *Incremental) patch(in Input, s State) (_ State, ok bool) {
 		changed.addOn(peers, *now[i])
 	}
 	from, to := changed.only(c.last), changed.only(in)
+	if balancesBySource(from) || balancesBySource(to) {
+		return s, false // such slots depend on all backends
+	}
 	needed := maps.Clone(peers)
 	for _, list := range slices.Concat(backendLists(from), backendLists(to)) {
 		for _, b := range *list {
@@ -245,10 +248,10 @@ func refill(slots, before, after []netip.AddrPort) []netip.AddrPort {
 func sameServices(a, b Input) bool {
 	same := slices.EqualFunc(a.Ports, b.Ports, func(x, y PublishedPort) bool {
 		return x.ServiceID == y.ServiceID && x.Protocol == y.Protocol && x.Published == y.Published &&
-			x.Target == y.Target && x.Addr == y.Addr
+			x.Target == y.Target && x.Addr == y.Addr && x.BySource == y.BySource
 	}) &&
 		slices.EqualFunc(a.Virtuals, b.Virtuals, func(x, y Virtual) bool {
-			return x.ServiceID == y.ServiceID && x.NetworkID == y.NetworkID && x.Addr == y.Addr
+			return x.ServiceID == y.ServiceID && x.NetworkID == y.NetworkID && x.Addr == y.Addr && x.BySource == y.BySource
 		})
 	a.Peers, a.Ports, a.Virtuals = nil, nil, nil
 	b.Peers, b.Ports, b.Virtuals = nil, nil, nil
@@ -257,7 +260,7 @@ func sameServices(a, b Input) bool {
 
 // sameNode compares what a plan depends on, except the gateways.
 func sameNode(a, b Node) bool {
-	return a.ID == b.ID && a.Underlay == b.Underlay && a.Alive == b.Alive &&
+	return a.ID == b.ID && a.Underlay == b.Underlay && a.Alive == b.Alive && a.Kept == b.Kept &&
 		a.TunnelAddr == b.TunnelAddr && a.TunnelOnly == b.TunnelOnly && a.public() == b.public() &&
 		(a.Direct == b.Direct || a.Direct != nil && b.Direct != nil && *a.Direct == *b.Direct)
 }

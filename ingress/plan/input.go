@@ -47,6 +47,9 @@ type Node struct {
 	// Suspect is set for a peer whose daemon does not answer. The machine may still be alive: the mesh pings it, and
 	// clears Alive if it does not answer either.
 	Suspect bool
+	// Kept is set for a peer that is not Alive, but has replicas that can run nowhere else. They keep their traffic while
+	// the machine answers pings; otherwise the mesh clears Kept.
+	Kept bool
 	// Direct is set if the node is on a network segment that this machine shares. The cluster does not know that;
 	// the Mesh finds out.
 	Direct *Direct
@@ -103,6 +106,8 @@ type PublishedPort struct {
 	Addr netip.Addr
 	// Backends are the replicas with an address, in any order.
 	Backends []Backend
+	// BySource is set if a client's address chooses the backend.
+	BySource bool
 }
 
 // Virtual is the virtual address of a service on one overlay network. A connection from a container to any port of
@@ -114,6 +119,8 @@ type Virtual struct {
 	Addr            netip.Addr
 	// Backends are the replicas with their addresses on that network, in any order.
 	Backends []Backend
+	// BySource is set if a client's address chooses the backend.
+	BySource bool
 }
 
 // Backend is one replica of a service.
@@ -127,6 +134,8 @@ type Backend struct {
 	IPv6 bool
 	// Target replaces the target of the published port for this replica, unless it is 0.
 	Target uint16
+	// Replica is the same for all tasks that follow each other as one replica. It is needed for BySource only.
+	Replica string
 }
 
 // Protocol is a transport protocol. The value is its IP protocol number.

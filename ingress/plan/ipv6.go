@@ -198,6 +198,10 @@ func (b *builder6) port(four Port, backends []Backend, s dualstack.Subnets, node
 			without[e.Addr] = true
 		}
 	}
+	if four.BySource {
+		four.Backends = slotsBySource6(four, backends)
+		six.BySource = len(four.Backends) > 0
+	}
 	six.Backends = slices.Grow(six.Backends, len(four.Backends))
 	for _, slot := range four.Backends {
 		if !without[slot.Addr()] {

@@ -18,7 +18,9 @@ func (b *builder) published(prev *State) {
 	before := map[PortKey][]netip.AddrPort{}
 	if prev != nil {
 		for _, p := range prev.Table.Ports {
-			before[p.PortKey] = p.Backends
+			if !p.BySource {
+				before[p.PortKey] = p.Backends
+			}
 		}
 	}
 	sorted := slices.SortedFunc(slices.Values(b.in.Ports), func(x, y PublishedPort) int {
@@ -62,7 +64,7 @@ func (b *builder) published(prev *State) {
 				}
 				far[e.Addr] = peer
 			}
-			if isPeer && !peer.Alive {
+			if isPeer && !peer.Alive && !peer.Kept {
 				continue
 			}
 			b.out.Backends = append(b.out.Backends, e.Addr)
@@ -70,8 +72,7 @@ func (b *builder) published(prev *State) {
 				serving = append(serving, e)
 			}
 		}
-		b.out.Table.Ports = append(b.out.Table.Ports,
-			Port{PortKey: key, Backends: slots(b.in.Self.ID, serving, p.Target, before[key])})
+		b.out.Table.Ports = append(b.out.Table.Ports, b.port4(key, p.BySource, serving, p.Target, before[key]))
 	}
 	b.out.Routes = slices.Grow(b.out.Routes, len(far))
 	b.out.Table.Loops = make([]Loop, 0, len(far))
@@ -91,6 +92,14 @@ func (b *builder) published(prev *State) {
 			b.out.Table.Loops = append(b.out.Table.Loops, Loop{Src: peer.Underlay, Dst: addr})
 		}
 	}
+}
+
+// port4 returns a published port or a virtual address with its slots.
+func (b *builder) port4(key PortKey, bySource bool, serving []Backend, target uint16, before []netip.AddrPort) Port {
+	if bySource && len(serving) > 0 {
+		return Port{PortKey: key, Backends: slotsBySource(serving, target), BySource: true}
+	}
+	return Port{PortKey: key, Backends: slots(b.in.Self.ID, serving, target, before)}
 }
 
 // slots assigns backends to slots. A backend from before keeps its slot if possible. Gaps are filled by backends

@@ -208,4 +208,7 @@ type Port struct {
 	// Backends has one backend for each slot. New connections use the slots in turn. If it is empty, connections are
 	// refused.
 	Backends []netip.AddrPort
+	// BySource is set if a hash of the client's address chooses the slot instead. A backend then has many slots. It is
+	// never set without backends.
+	BySource bool
 }

@@ -17,12 +17,14 @@ func (b *builder) virtuals(prev *State) {
 	}
 	alive := map[string]bool{b.in.Self.ID: true}
 	for _, p := range b.in.Peers {
-		alive[p.ID] = p.Alive
+		alive[p.ID] = p.Alive || p.Kept
 	}
 	before := map[netip.Addr][]netip.AddrPort{}
 	if prev != nil {
 		for _, v := range prev.Table.Virtuals {
-			before[v.Virtual] = v.Backends
+			if !v.BySource {
+				before[v.Virtual] = v.Backends
+			}
 		}
 	}
 	sorted := slices.SortedFunc(slices.Values(b.in.Virtuals), func(x, y Virtual) int {
@@ -58,6 +60,6 @@ func (b *builder) virtuals(prev *State) {
 		}
 		b.out.Addresses = append(b.out.Addresses, Address{Device: o.Bridge, Addr: v.Addr})
 		b.out.Table.Virtuals = append(b.out.Table.Virtuals,
-			Port{PortKey: PortKey{Virtual: v.Addr}, Backends: slots(b.in.Self.ID, serving, 0, before[v.Addr])})
+			b.port4(PortKey{Virtual: v.Addr}, v.BySource, serving, 0, before[v.Addr]))
 	}
 }

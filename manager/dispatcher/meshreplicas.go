@@ -5,12 +5,14 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // replica is a running task with an address. A replica that is stopping gets no new connections, but keeps those it
 // has until it ends, so that requests complete.
 type replica struct {
-	backend           protocol.Backend // without Draining and Own
+	backend           protocol.Backend // without Draining, Own and Slot
+	slot              string
 	group             *replicaGroup
 	stopping, suspect bool
 }
@@ -30,7 +32,11 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 		return
 	}
 	n := snap.Node(t.NodeID)
-	if n == nil || n.Status.State == swarm.NodeStateDown || n.NoDataPlane {
+	if n == nil || n.NoDataPlane {
+		return
+	}
+	down := n.Status.State == swarm.NodeStateDown
+	if down && (protocol.Unhealthy(t.Status) || !orchestrator.Kept(snap, t)) {
 		return
 	}
 	b := protocol.Backend{TaskID: t.ID, NodeID: t.NodeID}
@@ -43,8 +49,9 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 	s.replicas[id] = &replica{
 		backend:  b,
 		group:    s.groupOf(taskEndpoints(t, s.obj)),
-		stopping: stopping(t),
-		suspect:  suspects[n.ID],
+		slot:     t.SlotName(),
+		stopping: stopping(t) && !down,
+		suspect:  suspects[n.ID] || down,
 	}
 	s.count(s.replicas[id], 1)
 }
@@ -64,6 +71,9 @@ func (s *meshService) backend(taskID string, all *protocol.Endpoints) *protocol.
 	}
 	b := r.backend
 	b.Draining = r.stopping || s.early[taskID] || r.suspect && !s.lastResort
+	if s.bySource {
+		b.Slot = r.slot
+	}
 	if !r.group.endpoints.Equal(all) {
 		b.Own = &r.group.endpoints
 	}

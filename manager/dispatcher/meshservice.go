@@ -15,6 +15,7 @@ import (
 // it was started with, so during an update the service has those of several specs.
 type meshService struct {
 	obj      *cluster.Service
+	bySource bool                // see protocol.MeshService
 	replicas map[string]*replica // by task id
 	groups   []*replicaGroup
 	kept     []publishedPort // the service's entries in portClaims.kept
@@ -95,7 +96,7 @@ func (s *meshService) addChanges(u *meshUpdate, all protocol.Endpoints, changed 
 	}
 	slices.Sort(changed)
 	changed = slices.Compact(changed)
-	entry := &protocol.MeshService{ServiceID: id, Name: s.obj.Spec.Name, Ports: all.Ports}
+	entry := &protocol.MeshService{ServiceID: id, Name: s.obj.Spec.Name, Ports: all.Ports, BySource: s.bySource}
 	for _, n := range all.Networks {
 		n.VIP = virtualIP(s.obj, n.NetworkID)
 		entry.Networks = append(entry.Networks, n)

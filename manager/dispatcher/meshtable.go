@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // meshTable computes the routing table of the whole cluster. Store events only mark objects as changed. advance then
@@ -18,6 +19,7 @@ type meshTable struct {
 	ackSeq   uint64
 	services map[string]*meshService // by id
 	suspects map[string]bool         // ids of suspect nodes
+	stranded strandedTasks
 	ports    portClaims
 	// keyRotation is the value of the cluster's label for new WireGuard keys.
 	keyRotation string
@@ -38,6 +40,7 @@ func newMeshTable(snap *cluster.Snapshot) *meshTable {
 		ackSeq:   1,
 		services: map[string]*meshService{},
 		suspects: map[string]bool{},
+		stranded: strandedTasks{},
 		ports:    portClaims{specs: map[publishedPort]int{}, kept: map[publishedPort]string{}},
 	}
 	m.forgetChanges()
@@ -73,6 +76,9 @@ func (m *meshTable) marked() int {
 
 // observe marks the object of an event.
 func (m *meshTable) observe(ev cluster.Event) {
+	for _, t := range m.stranded.affectedBy(ev) {
+		m.urgent = m.markTask(t) || m.urgent
+	}
 	switch ev.Kind {
 	case cluster.KindTask:
 		before, _ := ev.Old.(*cluster.Task)
@@ -184,6 +190,7 @@ func (m *meshTable) advance(snap *cluster.Snapshot) *protocol.Mesh {
 		if serviceID == "" {
 			u.setService(id, attachedContainer(snap.Task(id)))
 		} else {
+			m.stranded.read(snap, serviceID, id)
 			tasks[serviceID] = append(tasks[serviceID], id)
 			m.changedServices[serviceID] = true
 		}
@@ -229,6 +236,7 @@ func (m *meshTable) readService(id string, snap *cluster.Snapshot) {
 		return
 	}
 	s.obj, m.services[id] = obj, s
+	s.bySource = settings.Balance.Text(obj.Spec.Labels) == "source"
 	m.ports.count(obj, 1)
 	for _, p := range obj.Endpoint.Ports {
 		if other := m.ports.kept[publishedPortOf(p)]; other != "" {

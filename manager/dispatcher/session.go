@@ -277,8 +277,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 		NoDataPlane: &noDataPlane,
 		Instance:    h.Instance,
 	}
-	txn := &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.PatchNode(s.nodeID, patch)}}
-	if _, err := s.d.cfg.Store.Propose(ctx, txn); err != nil {
+	if err := s.storeReturn(ctx, cluster.PatchNode(s.nodeID, patch), h.Running); err != nil {
 		return explainedError{fmt.Errorf("cannot mark node %s as Ready: %w", s.nodeID, err)}
 	}
 	return nil

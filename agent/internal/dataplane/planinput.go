@@ -55,7 +55,7 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 			})
 		}
 	}
-	in.Peers = peers
+	in.Peers = markKept(peers, services)
 	if self != nil {
 		in.Self.WireGuard = self.WireGuard
 		if !in.Self.Underlay.IsValid() {
@@ -69,6 +69,28 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 		errs = append(errs, err)
 	}
 	return in, errors.Join(errs...)
+}
+
+// markKept returns the peers, with Kept set for those that are down and still have replicas in the table.
+func markKept(peers []plan.Node, services []protocol.MeshService) []plan.Node {
+	down := map[string]int{} // index by node id
+	for i := range peers {
+		if !peers[i].Alive {
+			down[peers[i].ID] = i
+		}
+	}
+	if len(down) == 0 {
+		return peers
+	}
+	peers = slices.Clone(peers)
+	for _, s := range services {
+		for j := range s.Backends {
+			if i, ok := down[s.Backends[j].NodeID]; ok {
+				peers[i].Kept = true
+			}
+		}
+	}
+	return peers
 }
 
 // parsedPeers keeps the peers of the last table in the form of the data plane. Most updates change no peer.
@@ -167,6 +189,7 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 			Target:    uint16(p.TargetPort),
 			Addr:      cluster.HostAddress(p),
 			Backends:  withTargets(backends, own, p),
+			BySource:  s.BySource,
 		})
 	}
 	markIPv6(ports, s.Backends)
@@ -193,7 +216,7 @@ func virtualAddresses(s protocol.MeshService) (out []plan.Virtual) {
 		if err != nil {
 			continue // endpoint mode dnsrr
 		}
-		v := plan.Virtual{ServiceID: s.ServiceID, Name: s.Name, NetworkID: n.NetworkID, Addr: vip}
+		v := plan.Virtual{ServiceID: s.ServiceID, Name: s.Name, NetworkID: n.NetworkID, Addr: vip, BySource: s.BySource}
 		for _, b := range s.Backends {
 			if addr := addrOn(b, n.NetworkID); addr.IsValid() {
 				if v.Backends == nil {
@@ -210,5 +233,5 @@ func virtualAddresses(s protocol.MeshService) (out []plan.Virtual) {
 }
 
 func backend(b *protocol.Backend, addr netip.Addr) plan.Backend {
-	return plan.Backend{TaskID: b.TaskID, NodeID: b.NodeID, Addr: addr, Draining: b.Draining}
+	return plan.Backend{TaskID: b.TaskID, NodeID: b.NodeID, Addr: addr, Draining: b.Draining, Replica: b.Slot}
 }

@@ -5,6 +5,7 @@ package proxy
 import (
 	"context"
 	"errors"
+	"hash/fnv"
 	"io"
 	"net"
 	"net/netip"
@@ -15,8 +16,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Dial connects to an address, like [net.Dialer.DialContext].
-type Dial func(ctx context.Context, network, address string) (net.Conn, error)
+// Dial connects from an address of this machine to another one. network is tcp4 or udp4.
+type Dial func(ctx context.Context, network string, from netip.Addr, to netip.AddrPort) (net.Conn, error)
+
+// DialFrom is the usual [Dial].
+func DialFrom(ctx context.Context, network string, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
+	local := netip.AddrPortFrom(from, 0)
+	d := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(local)}
+	if network == "udp4" {
+		d.LocalAddr = net.UDPAddrFromAddrPort(local)
+	}
+	return d.DialContext(ctx, network, to.String())
+}
+
+// standIn returns the loopback address from which a client is passed on, the same on every node. If all clients had one
+// address, a port that balances by source would send them all to one replica.
+func standIn(client netip.Addr) netip.Addr {
+	h := fnv.New32a()
+	h.Write(client.AsSlice())
+	n := h.Sum32()
+	return netip.AddrFrom4([4]byte{127, 64 | byte(n>>16)%64, byte(n >> 8), byte(n)})
+}
 
 const (
 	// maxClients limits the TCP connections or UDP flows of a port, so that clients cannot use up the daemon's files.
@@ -29,7 +49,7 @@ const (
 // Proxy serves one port.
 type Proxy struct {
 	listener io.Closer
-	connect  func() (net.Conn, error)
+	connect  func(client netip.Addr) (net.Conn, error)
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 }
@@ -37,10 +57,10 @@ type Proxy struct {
 // Listen serves an IPv6 address, which may be :: or one that the machine does not have yet. protocol is tcp or udp.
 func Listen(protocol string, at, to netip.AddrPort, dial Dial) (*Proxy, error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &Proxy{cancel: cancel, connect: func() (net.Conn, error) {
+	p := &Proxy{cancel: cancel, connect: func(client netip.Addr) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, dialLimit)
 		defer cancel()
-		return dial(ctx, protocol+"4", to.String())
+		return dial(ctx, protocol+"4", standIn(client), to)
 	}}
 	listen := p.listenTCP
 	if protocol == "udp" {
@@ -100,7 +120,7 @@ func (p *Proxy) listenTCP(ctx context.Context, at netip.AddrPort) error {
 // serve copies in both directions. It passes an end on as an end, and a failure as a reset.
 func (p *Proxy) serve(ctx context.Context, client *net.TCPConn) {
 	defer client.Close()
-	conn, err := p.connect()
+	conn, err := p.connect(client.RemoteAddr().(*net.TCPAddr).AddrPort().Addr())
 	if err != nil {
 		reset(client)
 		return

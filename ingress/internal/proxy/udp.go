@@ -109,7 +109,7 @@ func (u *udpProxy) forward(ctx context.Context, data []byte, key flowKey) {
 				break
 			}
 		}
-		conn, err := u.connect()
+		conn, err := u.connect(key.client.Addr())
 		if err != nil {
 			return
 		}

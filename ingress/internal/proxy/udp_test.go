@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"net"
+	"net/netip"
 	"strconv"
 	"testing"
 )
@@ -17,7 +18,7 @@ func TestPortsShareLimitOfFlows(t *testing.T) {
 	allFlows.Store(ofOtherPorts)
 	defer allFlows.Store(0)
 	u := &udpProxy{flows: map[flowKey]*net.UDPConn{}, Proxy: &Proxy{
-		connect: func() (net.Conn, error) { return net.Dial("udp4", replica.LocalAddr().String()) },
+		connect: func(netip.Addr) (net.Conn, error) { return net.Dial("udp4", replica.LocalAddr().String()) },
 	}}
 	ctx, cancel := context.WithCancel(t.Context())
 	for i := range 10 {

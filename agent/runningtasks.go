@@ -1,0 +1,65 @@
+package agent
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+)
+
+// survivorsLimit is how long the first session waits for the engine's list of containers.
+const survivorsLimit = time.Second
+
+// runningTasks tells the leader which tasks can continue, if it has given the node up for a while.
+type runningTasks struct {
+	once sync.Once
+	// lost has the tasks whose containers ended while no agent ran, as in a reboot. Their runners find that out too, but
+	// perhaps after the first Hello.
+	lost map[string]bool
+}
+
+// list returns the ids of the tasks whose containers run and were not told to stop.
+func (rt *runningTasks) list(ctx context.Context, w *worker, engine docker.Engine, nodeID string) (ids []string) {
+	w.mu.Lock()
+	runners := slices.Collect(maps.Values(w.tasks))
+	w.mu.Unlock()
+	for _, r := range runners {
+		t, st := r.current()
+		started := st.State == swarm.TaskStateRunning || st.State == swarm.TaskStateStarting
+		if started && t.Wanted() && !t.Attachment() && !r.isRemoved() {
+			ids = append(ids, t.ID)
+		}
+	}
+	rt.once.Do(func() { rt.lost = withoutContainer(ctx, engine, nodeID, ids) })
+	return slices.DeleteFunc(ids, func(id string) bool { return rt.lost[id] })
+}
+
+// withoutContainer returns those of the tasks that have no running container. It returns none if the engine does not
+// answer: containers may run without it.
+func withoutContainer(ctx context.Context, engine docker.Engine, nodeID string, tasks []string) map[string]bool {
+	if len(tasks) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, survivorsLimit)
+	defer cancel()
+	containers, err := engine.List(ctx, docker.LabelNodeID, nodeID)
+	if err != nil {
+		return nil
+	}
+	lost := make(map[string]bool)
+	for _, id := range tasks {
+		lost[id] = true
+	}
+	for _, c := range containers {
+		if c.State == container.StateRunning || c.State == container.StatePaused {
+			delete(lost, c.Labels[docker.LabelTaskID])
+		}
+	}
+	return lost
+}

@@ -1,0 +1,38 @@
+package specs
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// BalanceWarnings says where a service that asks for balancing by source does not get it. Old nodes are no reason to
+// refuse the service: they serve it, and they keep clients with their replicas as soon as they are upgraded.
+func BalanceWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec) (warnings []string) {
+	if settings.Balance.Text(spec.Labels) != "source" {
+		return nil
+	}
+	if e := spec.EndpointSpec; e != nil && e.Mode == swarm.ResolutionModeDNSRR &&
+		!slices.ContainsFunc(e.Ports, func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }) {
+		return []string{"--balance source has no effect with endpoint mode dnsrr, in which clients choose a replica " +
+			"themselves; use endpoint mode vip"}
+	}
+	var old []string
+	for n := range snap.Nodes() {
+		// A node has no description before its first session.
+		if n.FeatureLevel() == cluster.BaseFeatureLevel && n.Status.State != swarm.NodeStateUnknown {
+			old = append(old, cmp.Or(n.Description.Hostname, n.ID))
+		}
+	}
+	if len(old) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("--balance source needs a newer miniswarm on %s: connections through an older node go to "+
+		"the replicas in turn, and all do while an older manager leads; upgrade miniswarm there", simulate.List(old))}
+}

@@ -1,0 +1,58 @@
+package dispatcher
+
+import (
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// strandedTasks has the tasks that ran when their node went down, by service id and task id. The table keeps those that
+// nothing can replace, because the machine may still serve them. That depends on more than the task itself, see
+// orchestrator.Kept.
+type strandedTasks map[string]map[string]*cluster.Task
+
+// read adds or removes a task.
+func (all strandedTasks) read(snap *cluster.Snapshot, serviceID, id string) {
+	if t := snap.Task(id); t != nil && t.Status.State == swarm.TaskStateRunning {
+		if n := snap.Node(t.NodeID); n != nil && n.Status.State == swarm.NodeStateDown {
+			if all[serviceID] == nil {
+				all[serviceID] = map[string]*cluster.Task{}
+			}
+			all[serviceID][id] = t
+			return
+		}
+	}
+	if delete(all[serviceID], id); len(all[serviceID]) == 0 {
+		delete(all, serviceID)
+	}
+}
+
+// affectedBy returns the tasks of which an event may change whether they are kept.
+func (all strandedTasks) affectedBy(ev cluster.Event) (affected []*cluster.Task) {
+	add := func(tasks map[string]*cluster.Task, matches func(*cluster.Task) bool) {
+		for _, t := range tasks {
+			if matches(t) {
+				affected = append(affected, t)
+			}
+		}
+	}
+	changed := ev.New
+	if changed == nil {
+		changed = ev.Old
+	}
+	switch o := changed.(type) {
+	case *cluster.Task:
+		add(all[o.ServiceID], func(t *cluster.Task) bool { return t.Slot == o.Slot && (t.Slot != 0 || t.NodeID == o.NodeID) })
+	case *cluster.Service:
+		add(all[o.ID], func(*cluster.Task) bool { return true })
+	case *cluster.Node:
+		for _, tasks := range all {
+			add(tasks, func(t *cluster.Task) bool { return t.NodeID == o.ID })
+		}
+	case *cluster.Volume:
+		for _, tasks := range all {
+			add(tasks, func(t *cluster.Task) bool { return len(t.Spec.ContainerSpec.Mounts) > 0 })
+		}
+	}
+	return affected
+}

@@ -1,0 +1,85 @@
+package dispatcher
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+)
+
+// strand lets n1 go down with the only replica, t1, and does what the orchestrator does then: t2 waits for a node. It
+// returns the agent of n2.
+func (w *world) strand() *fakeAgent {
+	w.editWeb(func(s *cluster.Service) {
+		s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id==n1"}}
+	})
+	w.assign("t1", "n1", 1)
+	old := *w.task("t1")
+	old.Spec.ContainerSpec = &swarm.ContainerSpec{}
+	w.commit(cluster.UpdateOf(&old))
+	a, b := w.connect("n1"), w.connect("n2")
+	a.report("t1", swarm.TaskStateRunning)
+	a.close()
+	time.Sleep(4 * time.Second)
+	w.expectRoutes(b, "t1 ", "before the orchestrator has acted")
+	next := &cluster.Task{Replaces: "t1"}
+	next.ID, next.ServiceID, next.Slot = "t2", webService, 1
+	next.DesiredState, next.Status.State = swarm.TaskStateRunning, swarm.TaskStatePending
+	w.commit(cluster.PatchTask("t1", cluster.TaskPatch{DesiredState: swarm.TaskStateShutdown}), cluster.CreateOf(next))
+	w.expectRoutes(b, "t1 ", "while the replacement waits")
+	return b
+}
+
+func (w *world) expectRoutes(a *fakeAgent, want, when string) {
+	w.t.Helper()
+	time.Sleep(500 * time.Millisecond)
+	synctest.Wait()
+	if got := a.routes(); got != want {
+		w.t.Errorf("%s: routes %q, want %q", when, got, want)
+	}
+}
+
+func TestNodeReturnsWithOrWithoutItsTask(t *testing.T) {
+	for want, running := range map[swarm.TaskState][]string{swarm.TaskStateRunning: {"t1"}, swarm.TaskStateShutdown: nil} {
+		inWorld(t, func(w *world) {
+			b := w.strand()
+			defer b.close()
+			a := w.connectWithHello("n1", protocol.Hello{DataPlane: true, Running: running})
+			defer a.close()
+			time.Sleep(10 * time.Second)
+			if got := a.desired("t1"); got != want || (w.task("t2") == nil) != (running != nil) {
+				w.t.Errorf("a node that runs %v is told %q, want %q; the replacement is %v", running, got, want, w.task("t2"))
+			}
+		})
+	}
+}
+
+func TestKeptReplicaLosesItsRouteWhenItWillNotContinue(t *testing.T) {
+	for name, change := range map[string]func(*world){
+		"replaced": func(w *world) {
+			assigned := &swarm.TaskStatus{State: swarm.TaskStateAssigned}
+			w.commit(cluster.PatchTask("t2", cluster.TaskPatch{NodeID: "n2", Status: assigned}))
+		},
+		"drained": func(w *world) {
+			n := *w.store.Snapshot().Node("n1")
+			n.Spec.Availability = swarm.NodeAvailabilityDrain
+			w.commit(cluster.UpdateOf(&n))
+		},
+		"excluded": func(w *world) {
+			w.editWeb(func(s *cluster.Service) {
+				s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id==n3"}}
+			})
+		},
+	} {
+		inWorld(t, func(w *world) {
+			b := w.strand()
+			defer b.close()
+			change(w)
+			w.expectRoutes(b, "", name)
+		})
+	}
+}

@@ -1,0 +1,97 @@
+package orchestrator
+
+import (
+	"slices"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// The tasks of a node that is down are told to stop, and their replacements start wherever they can. But the node may
+// only be silent, and then it does not hear that order. If it returns before a replacement has found a node, the order
+// is taken back: to stop a healthy container and start an equal one in its place would gain nothing.
+//
+// So nothing counts such a task as running while nobody can tell, and no rule has to predict whether a replica can
+// start elsewhere. Managers of earlier versions see nothing new; as leaders they restart the task.
+
+// Resume returns the changes that let the tasks of a node that is down continue. running has the ids of the tasks that
+// the node still runs. The changes belong into the transaction that marks the node as Ready, because the node must not
+// hear the order to stop. They conflict with any change that gives a replacement its node.
+func Resume(snap *cluster.Snapshot, nodeID string, running []string) (changes []cluster.Change) {
+	for t := range snap.TasksOfNode(nodeID) {
+		if !slices.Contains(running, t.ID) {
+			continue
+		}
+		waiting, ok := resumable(snap, t)
+		if !ok {
+			continue
+		}
+		resumed := *t
+		resumed.DesiredState = swarm.TaskStateRunning
+		changes = append(changes, cluster.UpdateOf(&resumed))
+		for _, next := range waiting {
+			changes = append(changes, cluster.RemoveSeen(next))
+		}
+	}
+	return changes
+}
+
+// Kept reports whether the task is on a node that is down, and is expected to continue if the node returns with it.
+func Kept(snap *cluster.Snapshot, t *cluster.Task) bool {
+	if !t.Wanted() {
+		_, ok := resumable(snap, t)
+		return ok
+	}
+	// The next pass finds out whether the task can start elsewhere. Most tasks obviously can.
+	s := snap.Service(t.ServiceID)
+	return s != nil && isDown(snap.Node(t.NodeID)) && !modeOf(s).job() &&
+		(modeOf(s) == global || BindingVolume(s) != "" || len(constraints(s)) > 0)
+}
+
+func isDown(n *cluster.Node) bool { return n != nil && n.Status.State == swarm.NodeStateDown }
+
+// resumable reports whether the silence of its node is the only reason for a task to stop, and whether no other task
+// has taken its place. It returns the replacements that wait for a node.
+func resumable(snap *cluster.Snapshot, t *cluster.Task) (waiting []*cluster.Task, ok bool) {
+	s, n := snap.Service(t.ServiceID), snap.Node(t.NodeID)
+	if t.DesiredState != swarm.TaskStateShutdown || !t.Live() || s == nil || modeOf(s).job() || !isDown(n) ||
+		!belongsOn(snap, t, s, n) {
+		return nil, false
+	}
+	slot := snap.TasksOfSlot(s.ID, t.Slot)
+	if modeOf(s) == global {
+		slot = snap.TasksOfNode(n.ID)
+	}
+	for o := range slot {
+		switch {
+		case o.ID == t.ID || o.ServiceID != s.ID:
+		case unassigned(o):
+			// If the task before it is gone from the history, that one may have run elsewhere.
+			if before := snap.Task(o.Replaces); before == nil || before.ID != t.ID && before.NodeID != "" {
+				return nil, false
+			}
+			waiting = append(waiting, o)
+		case o.Wanted(), o.NodeID != "" && (o.Replaces == t.ID || o.CreatedAt.After(t.CreatedAt)):
+			return nil, false
+		}
+	}
+	return waiting, true
+}
+
+// belongsOn reports whether the task would stay on its node if the node were Ready.
+func belongsOn(snap *cluster.Snapshot, t *cluster.Task, s *cluster.Service, n *cluster.Node) bool {
+	if n.Spec.Availability == swarm.NodeAvailabilityDrain || diffSpec(t, s).different && !paused(s) {
+		return false
+	}
+	rules, _ := scheduler.ParseConstraints(constraints(s)) // constraints that do not parse exclude no node
+	if slices.ContainsFunc(rules, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {
+		return false
+	}
+	return t.Spec.ContainerSpec != nil && !slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, func(m mount.Mount) bool {
+		v := snap.Volume(m.Source)
+		return m.Type == mount.TypeVolume && (v.Held(n.ID) || v.OutdatedOn(n.ID))
+	})
+}

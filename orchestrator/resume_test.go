@@ -1,0 +1,70 @@
+package orchestrator
+
+import (
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// comeBack does what the dispatcher does when a node returns that was only silent.
+func (s *sim) comeBack(id string) {
+	delete(s.down, id)
+	snap := s.state.Snapshot()
+	var running []string
+	for t := range snap.TasksOfNode(id) {
+		if t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting {
+			running = append(running, t.ID)
+		}
+	}
+	ready := cluster.PatchNode(id, cluster.NodePatch{Status: &swarm.NodeStatus{State: swarm.NodeStateReady}})
+	s.commit(append(Resume(snap, id, running), ready)...)
+}
+
+// strandedDatabase returns a cluster whose only replica, with a volume, is on n1, which is down.
+func strandedDatabase(t *testing.T) (*sim, *cluster.Task) {
+	s := newSim(t)
+	for _, line := range [][]string{
+		{"node", "add", "n1"}, {"service", "db", "replicas=1", "volume=data"}, {"run", "1s"},
+		{"node", "add", "n2"}, {"node", "down", "n1"}, {"run", "1s"},
+	} {
+		if _, err := s.command(line); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for task := range s.state.Snapshot().TasksOfNode("n1") {
+		if Kept(s.state.Snapshot(), task) {
+			return s, task
+		}
+	}
+	t.Fatalf("no task is kept:\n%s", s.table())
+	return nil, nil
+}
+
+func TestTaskDoesNotResumeWithoutItsData(t *testing.T) {
+	for name, v := range map[string]*cluster.Volume{
+		"moved": {Name: "data", Outdated: []cluster.OutdatedVolume{{Node: "n1", MovedTo: "n2"}}},
+		"held":  {Name: "data", Transfer: &cluster.VolumeTransfer{From: "n1", To: "n2", Hold: true}},
+	} {
+		s, task := strandedDatabase(t)
+		s.commit(cluster.CreateOf(v))
+		if snap := s.state.Snapshot(); Kept(snap, task) || len(Resume(snap, "n1", []string{task.ID})) > 0 {
+			t.Errorf("the task continues with a volume that is %s", name)
+		}
+	}
+}
+
+// Otherwise the old task and its replacement would both run.
+func TestResumeConflictsWithTheAssignmentOfAReplacement(t *testing.T) {
+	s, task := strandedDatabase(t)
+	late := Resume(s.state.Snapshot(), "n1", []string{task.ID})
+	if _, err := s.command([]string{"service", "db", cluster.LabelStayWithVolumes + "=false"}); err != nil {
+		t.Fatal(err)
+	}
+	s.run(time.Second)
+	if _, err := s.state.Apply(&cluster.Txn{Time: s.now, Changes: late}, s.index+1); !cluster.Retryable(err) {
+		t.Errorf("got %v, want a conflict:\n%s", err, s.table())
+	}
+}
