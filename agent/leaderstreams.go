@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/internal/leaderconn"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/portforward"
 	"github.com/miniswarm/miniswarm/internal/tasklog"
 	"github.com/miniswarm/miniswarm/internal/volumereport"
 )
@@ -70,6 +71,7 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.HandleFunc("GET /image", a.serveImageQuery)
 	mux.HandleFunc("POST /missing-paths", serveMissingPaths)
 	mux.HandleFunc("POST /service-warnings/{id}", a.serveServiceWarnings)
+	mux.Handle(portforward.Pattern, a.forwards)
 	mux.Handle("/", &engineAccess{
 		engine: a.cfg.Engine, container: a.containerOf, allowed: a.node.allowed, nodeName: a.nodeName,
 		beforeCopy: a.restoreMountSources,

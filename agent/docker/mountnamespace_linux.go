@@ -12,25 +12,34 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inMountNamespace runs f on a thread that has the mounts and the root directory of a running container.
-func inMountNamespace(c container.InspectResponse, f func() error) error {
-	process, err := os.OpenRoot(fmt.Sprint("/proc/", c.State.Pid))
+// openNamespace returns a file descriptor of a namespace of a container's process. kind is its name in /proc/PID/ns.
+func openNamespace(containerID string, pid int, kind string) (int, error) {
+	process, err := os.OpenRoot(fmt.Sprint("/proc/", pid))
 	if err != nil {
-		return err
+		return -1, err
 	}
 	defer process.Close()
 	// If the engine is in another PID namespace, the number is that of some other process here.
-	if groups, err := process.ReadFile("cgroup"); err != nil || !strings.Contains(string(groups), c.ID) {
-		return fmt.Errorf("process %d is not the container's", c.State.Pid)
+	if groups, err := process.ReadFile("cgroup"); err != nil || !strings.Contains(string(groups), containerID) {
+		return -1, fmt.Errorf("process %d is not the container's", pid)
 	}
 	dir, err := process.Open(".")
 	if err != nil {
-		return err
+		return -1, err
 	}
 	defer dir.Close()
-	namespace, err := unix.Openat(int(dir.Fd()), "ns/mnt", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	namespace, err := unix.Openat(int(dir.Fd()), "ns/"+kind, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return fmt.Errorf("open the container's mount namespace: %w", err)
+		return -1, fmt.Errorf("open the container's %s namespace: %w", kind, err)
+	}
+	return namespace, nil
+}
+
+// inMountNamespace runs f on a thread that has the mounts and the root directory of a running container.
+func inMountNamespace(c container.InspectResponse, f func() error) error {
+	namespace, err := openNamespace(c.ID, c.State.Pid, "mnt")
+	if err != nil {
+		return err
 	}
 	defer unix.Close(namespace)
 	return onOwnThread(func() error {

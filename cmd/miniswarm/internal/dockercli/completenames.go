@@ -43,7 +43,7 @@ func completeByName(dc command.Cli, noun *cobra.Command) {
 		if keys := filterKeys[path]; keys != nil {
 			completeFlag(sub, "filter", cobra.FixedCompletions(keys, cobra.ShellCompDirectiveNoSpace))
 		}
-		if path == "service exec" {
+		if path == "service exec" || path == "service forward" {
 			sub.ValidArgsFunction = completeReplicas(dc)
 		}
 	}

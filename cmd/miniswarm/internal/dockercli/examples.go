@@ -52,6 +52,10 @@ var examples = map[string][]string{
 		"service exec -it web.3 sh",
 		"service exec -e DEBUG=1 -u nobody -w /srv web ./check --all",
 	},
+	"service forward": {
+		"service forward db 5432",
+		"service forward web.2 8080:80 :9090",
+	},
 	"service inspect": {
 		"service inspect --pretty web",
 		"service inspect --format '{{json .Endpoint}}' web",

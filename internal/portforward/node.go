@@ -1,0 +1,63 @@
+package portforward
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
+
+const (
+	// Pattern is the route of a [Handler] on a node.
+	Pattern = "POST /tasks/{task}/ports/{port}"
+	// upgrade names the stream's protocol in HTTP.
+	upgrade = "miniswarm-forward/1"
+	// maxConnections limits the forwarded connections of a node, so that streams remain for other commands.
+	maxConnections = 256
+)
+
+// Handler is the node's end. It never answers 404, which means that a node is too old to know the route.
+type Handler struct {
+	dial  func(ctx context.Context, task string, port uint16) (*net.TCPConn, error)
+	slots chan struct{}
+}
+
+// NewHandler returns a Handler. dial connects to a port inside a task's container; its error is shown to the user.
+func NewHandler(dial func(ctx context.Context, task string, port uint16) (*net.TCPConn, error)) *Handler {
+	return &Handler{dial: dial, slots: make(chan struct{}, maxConnections)}
+}
+
+// ServeHTTP implements http.Handler.
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	port, err := strconv.ParseUint(r.PathValue("port"), 10, 16)
+	if err != nil || port == 0 || r.Header.Get("Upgrade") != upgrade {
+		apierror.Write(w, apierror.New(http.StatusBadRequest,
+			"forwarding needs a port from 1 to 65535, and an upgrade to %s", upgrade))
+		return
+	}
+	select {
+	case h.slots <- struct{}{}:
+		defer func() { <-h.slots }()
+	default:
+		apierror.Write(w, apierror.New(http.StatusTooManyRequests,
+			"its node forwards %d connections already, which is the limit; close some", maxConnections))
+		return
+	}
+	conn, err := h.dial(r.Context(), r.PathValue("task"), uint16(port))
+	if err != nil {
+		apierror.Write(w, apierror.New(http.StatusConflict, "%s", err.Error()))
+		return
+	}
+	raw, buffered, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		reset(conn)
+		apierror.Write(w, apierror.New(http.StatusInternalServerError, "cannot upgrade the connection: %v", err))
+		return
+	}
+	// If this fails, so does the relay.
+	_, _ = fmt.Fprintf(raw, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", upgrade)
+	relay(r.Context(), conn, stream{buffered.Reader, raw}, false)
+}
