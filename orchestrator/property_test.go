@@ -74,6 +74,9 @@ func (c *chaos) act() string {
 		}
 		return do("rebalance")
 	}
+	if alive && c.down[node] && c.rand.IntN(3) == 0 {
+		return do("node back %s", node)
+	}
 	what := c.rand.IntN(16)
 	if name == "batch" || name == "scan" {
 		if did, acted := c.actOnJob(name, svc, do); acted {

@@ -257,6 +257,8 @@ func (s *sim) nodeCommand(args []string) error {
 		case "up":
 			delete(s.down, id)
 			s.editNode(id, func(n *cluster.Node) { n.Status.State, n.DownSince = swarm.NodeStateReady, time.Time{} })
+		case "back": // with its containers
+			s.comeBack(id)
 		case "drain", "pause", "active":
 			s.editNode(id, func(n *cluster.Node) { n.Spec.Availability = swarm.NodeAvailability(args[0]) })
 		case "upgrade": // from now on the node reports its volumes
