@@ -157,6 +157,7 @@ func (m *Manager) runOrchestrator(ctx context.Context) error {
 			now:       m.cfg.Now,
 			began:     m.beginPass,
 			ended:     m.endPass,
+			observer:  m.restarts.observe,
 		}
 		err := l.run(ctx, watch.Start)
 		watch.Close()

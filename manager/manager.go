@@ -73,6 +73,7 @@ type Manager struct {
 	decisions *decisionLog
 	subscribe chan *subscriber // read by the orchestrator loop
 	counters  dispatcher.Counters
+	restarts  restartCount
 	passBegan atomic.Int64 // when the current pass of the orchestrator loop began, in Unix ns; 0 between passes
 
 	mu         sync.Mutex

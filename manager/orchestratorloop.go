@@ -49,6 +49,7 @@ type orchestratorLoop struct {
 	// began and ended are called at the start and end of each pass; ended gets the number of planned changes.
 	began         func()
 	ended         func(changes int)
+	observer      func([]cluster.Event) // may be nil
 	commitFailure logthrottle.Failure
 	batch         int // how many changes are committed at once, unless that is too large for the store
 }
@@ -174,6 +175,9 @@ func lastModified(snap *cluster.Snapshot) uint64 {
 
 func (l *orchestratorLoop) observe(batch []cluster.Event) {
 	l.recorder.observe(batch)
+	if l.observer != nil {
+		l.observer(batch)
+	}
 	for _, ev := range batch {
 		l.planner.Observe(ev)
 		l.observed = max(l.observed, ev.Index)
