@@ -58,6 +58,9 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 		}
 		return h, failure
 	}
+	if err := l.limitCapacity(h); err != nil {
+		return h, fmt.Errorf("host %s did not get its capacity of %v CPUs: %w", h.Name, l.opts.CPUs, err)
+	}
 	if err := l.fabric().plug(ctx, h, h.Init); err != nil {
 		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}

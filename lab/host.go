@@ -142,7 +142,7 @@ func (l *Lab) Fail(ctx context.Context, host string) error {
 		if err := l.fabric().unplug(ctx, host); err != nil {
 			return withStep(fmt.Errorf("host %s was not turned off: %w", host, err), "Repeat the command.")
 		}
-		if err := errors.Join(endFaults(ctx, l.dir, h), h.Init.kill(ctx)); err != nil {
+		if err := errors.Join(endFaults(ctx, l.dir, h, 0), h.Init.kill(ctx)); err != nil {
 			return withStep(fmt.Errorf("host %s is disconnected, but may still be running: %w", host, err),
 				"Repeat the command.")
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"runtime"
 )
 
 // DefaultRoot is the directory below which labs live when no other is named.
@@ -41,6 +42,10 @@ type Options struct {
 	// DiskMiB gives the state directory of every daemon a file system of its own of that many MiB, at least 160: one
 	// that can be filled and made to hang (FillDisk, HangDisk). 0 keeps it on the file system of StateDir.
 	DiskMiB int
+
+	// CPUs is the capacity of each host, such as 0.5: its containers together get that many processors, and its node
+	// reports them. With 0, each host has all of the machine's.
+	CPUs float64
 
 	// Engine is a directory with dockerd and, if they are not to be the machine's, containerd and runc; or a version
 	// below EnginesDir, such as 28.5. Empty means the machine's own engine.
@@ -82,6 +87,9 @@ func (o Options) complete() (Options, error) {
 	}
 	if o.DiskMiB != 0 && o.DiskMiB < minDiskMiB {
 		return o, fmt.Errorf("a disk of %d MiB is too small: use at least %d MiB", o.DiskMiB, minDiskMiB)
+	}
+	if most := runtime.NumCPU(); o.CPUs != 0 && !(o.CPUs >= minCPUs && o.CPUs <= float64(most)) {
+		return o, fmt.Errorf("a host cannot have %v CPUs on this machine: use %v to %d", o.CPUs, minCPUs, most)
 	}
 	if !o.NoDaemon && o.MiniswarmBinary == "" {
 		return o, fmt.Errorf("lab %s: no miniswarm binary; set Options.MiniswarmBinary or Options.NoDaemon", o.Name)

@@ -62,7 +62,7 @@ const cpuPeriod = 100 * time.Millisecond
 
 // Starve limits all processes of a host together to a number of processors, such as 0.05.
 func (l *Lab) Starve(ctx context.Context, host string, cpus float64) error {
-	quota := time.Duration(cpus * float64(cpuPeriod))
+	quota := quotaOf(cpus)
 	if quota < time.Millisecond {
 		return fmt.Errorf("cannot starve %s: a limit of %v CPUs is too low: use at least 0.01", host, cpus)
 	}
@@ -88,7 +88,7 @@ func (l *Lab) Resume(ctx context.Context, host string) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(endFaults(ctx, l.dir, h), signalProcess(h.Daemon, sigCont),
+		if err := errors.Join(endFaults(ctx, l.dir, h, l.opts.CPUs), signalProcess(h.Daemon, sigCont),
 			signalProcess(h.Engine, sigCont)); err != nil {
 			return withStep(fmt.Errorf("cannot resume host %s, so some faults may remain: %w", host, err),
 				"Repeat the command.")
@@ -143,15 +143,15 @@ func (l *Lab) injectFault(ctx context.Context, host, fault string, do func(conte
 }
 
 // endFaults thaws the processes of a host and ends limits and blocked disks, so that the processes run or can be
-// killed.
-func endFaults(ctx context.Context, dir string, h hostRecord) error {
+// killed. The host keeps a capacity of cpus, unless that is 0.
+func endFaults(ctx context.Context, dir string, h hostRecord, cpus float64) error {
 	var errs []error
 	if h.Init.alive() && slices.Contains(h.Faults, diskHangs) {
 		errs = append(errs, holdWrites(innerPath(h, filepath.Join(dir, h.Name, stateDir)), false))
 	}
 	for controller, free := range map[string]func(at string, unified bool) error{
 		"freezer": func(at string, unified bool) error { return freeze(ctx, at, unified, false) },
-		"cpu":     func(at string, unified bool) error { return limitCPU(at, unified, 0) },
+		"cpu":     func(at string, unified bool) error { return limitCPU(at, unified, quotaOf(cpus)) },
 	} {
 		root, unified := hierarchy(controller)
 		at := filepath.Join(root, hostGroup(dir, h.Name))
@@ -175,14 +175,15 @@ func hierarchy(controller string) (root string, unified bool) {
 	return filepath.Join(cgroupRoot, controller), false
 }
 
-// moveToCgroup moves the processes of a host that are in no container into a control group beside those of the
-// containers. It returns the group that contains all of them.
-func (l *Lab) moveToCgroup(ctx context.Context, h hostRecord, controller string) (at string, unified bool, err error) {
+// ownGroup is the control group of a host's processes, beside those of its containers.
+const ownGroup = "host"
+
+// makeCgroup creates the control group of a host with ownGroup in it, and returns the host's.
+func (l *Lab) makeCgroup(h hostRecord, controller string) (at string, unified bool, err error) {
 	root, unified := hierarchy(controller)
 	at = filepath.Join(root, hostGroup(l.dir, h.Name))
-	own := filepath.Join(at, "host")
-	if err := os.MkdirAll(own, 0o755); err != nil {
-		step := "This fault needs writable control groups in " + cgroupRoot + "."
+	if err := os.MkdirAll(filepath.Join(at, ownGroup), 0o755); err != nil {
+		step := "This needs writable control groups in " + cgroupRoot + "."
 		if errors.Is(err, syscall.EAGAIN) {
 			step = "This machine allows no more control groups. Raise cgroup.max.descendants or cgroup.max.depth."
 		}
@@ -192,10 +193,20 @@ func (l *Lab) moveToCgroup(ctx context.Context, h hostRecord, controller string)
 		for _, parent := range []string{root, filepath.Join(root, groupsRoot), filepath.Dir(at)} {
 			if err := os.WriteFile(filepath.Join(parent, "cgroup.subtree_control"), []byte("+cpu"), 0); err != nil {
 				return "", false, withStep(fmt.Errorf("enable the CPU controller of control groups: %w", err),
-					"Containers often do not allow that; 'miniswarm lab starve' then needs a virtual or real machine.")
+					"Containers often do not allow that; a limit of CPUs then needs a virtual or real machine.")
 			}
 		}
 	}
+	return at, unified, nil
+}
+
+// moveToCgroup moves the processes of a host that are in no container into a control group beside those of the
+// containers. It returns the group that contains all of them.
+func (l *Lab) moveToCgroup(ctx context.Context, h hostRecord, controller string) (at string, unified bool, err error) {
+	if at, unified, err = l.makeCgroup(h, controller); err != nil {
+		return "", false, err
+	}
+	own := filepath.Join(at, ownGroup)
 	space, err := os.Readlink(filepath.Join("/proc", strconv.Itoa(h.Init.PID), "ns/pid"))
 	if err != nil {
 		return "", false, err

@@ -83,6 +83,10 @@ func labUp(e *env) *cli.Command {
 		Usage:     "Start a lab",
 		UsageText: "miniswarm lab up --nodes 5 --managers 3\nminiswarm lab up --no-cluster --name blank",
 		Flags: labFlags(
+			&cli.Float64Flag{
+				Name: "cpus", DefaultText: "all of the machine's",
+				Usage: "Processors that the containers of each host get, such as 0.5; its node reports them",
+			},
 			&cli.IntFlag{
 				Name: "disk",
 				Usage: "Size in MiB (160 or more) of a separate disk for each daemon's data; " +
@@ -119,6 +123,7 @@ func labUp(e *env) *cli.Command {
 				Managers:        c.Int("managers"),
 				MiniswarmBinary: e.executable,
 				Cluster:         !c.Bool("no-cluster"),
+				CPUs:            c.Float64("cpus"),
 				DiskMiB:         c.Int("disk"),
 				Engine:          engine,
 				HostEngines:     hostEngines,
