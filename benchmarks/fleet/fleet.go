@@ -19,10 +19,11 @@ import (
 
 // fleet is all agents.
 type fleet struct {
-	addr   string // of the leader's cluster port
-	spread time.Duration
-	agents []*agent
-	tables tables
+	addr    string // of the leader's cluster port
+	spread  time.Duration
+	samples bool // agents report what they use
+	agents  []*agent
+	tables  tables
 
 	received atomic.Int64 // bytes, without TLS
 	changes  atomic.Int64 // routing updates and assignments

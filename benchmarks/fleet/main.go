@@ -24,6 +24,7 @@ type options struct {
 	dir               string
 	rest, limit       time.Duration
 	heartbeat, spread time.Duration
+	samples           bool
 	profiles          string
 }
 
@@ -48,6 +49,7 @@ func run(ctx context.Context) error {
 	flag.DurationVar(&o.limit, "limit", 2*time.Minute, "longest time that a phase may take")
 	flag.DurationVar(&o.heartbeat, "heartbeat", 0, "heartbeat period; 0 means the default")
 	flag.DurationVar(&o.spread, "spread", 0, "containers take up to this much longer to start")
+	flag.BoolVar(&o.samples, "samples", true, "agents report what they use; turn it off to compare")
 	flag.StringVar(&o.profiles, "profiles", "", "directory for profiles of leader and agents in each phase")
 	flag.Parse()
 	if o.nodes < 10 || o.spread < 0 || flag.NArg() > 0 {

@@ -48,7 +48,7 @@ func measure(ctx context.Context, o options) error {
 	t := &trial{
 		options: o,
 		leader:  &leader{dir: dir},
-		fleet:   &fleet{spread: o.spread, agents: make([]*agent, o.nodes)},
+		fleet:   &fleet{spread: o.spread, samples: o.samples, agents: make([]*agent, o.nodes)},
 		out:     io.MultiWriter(os.Stdout, results),
 	}
 	if err := t.leader.start(); err != nil {

@@ -54,7 +54,7 @@ type session struct {
 	acking atomic.Bool
 	routed bool // a routing table has arrived
 
-	preparingDelay atomic.Int64
+	preparingDelay, usagePeriod atomic.Int64
 
 	batch    uint64    // guarded by mu; number of the last report
 	reportAt time.Time // guarded by mu; when the next report is due, zero if there is none
@@ -170,7 +170,7 @@ func (s *session) handle(ctx context.Context, line []byte) error {
 		return s.handleMesh(line)
 	}
 	var m struct {
-		Welcome     *struct{ HeartbeatPeriod, ReconnectWindow, PreparingDelay time.Duration }
+		Welcome     *struct{ HeartbeatPeriod, ReconnectWindow, PreparingDelay, UsagePeriod time.Duration }
 		Assignments *assignments
 		StatusAck   *protocol.StatusAck
 	}
@@ -180,6 +180,9 @@ func (s *session) handle(ctx context.Context, line []byte) error {
 	case m.Welcome != nil:
 		s.window = m.Welcome.ReconnectWindow
 		s.preparingDelay.Store(int64(m.Welcome.PreparingDelay))
+		if s.usagePeriod.Swap(int64(m.Welcome.UsagePeriod)) == 0 && m.Welcome.UsagePeriod > 0 && s.fleet.samples {
+			go s.sendSamples(ctx)
+		}
 		if s.period.Swap(int64(m.Welcome.HeartbeatPeriod)) == 0 {
 			_ = s.conn.SetReadDeadline(time.Time{})
 			s.setSession(s)
