@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -19,12 +20,13 @@ const topInterval = 250 * time.Millisecond
 
 func topCommand(e *env) *cli.Command {
 	return &cli.Command{
-		Name: "top", Usage: "Show nodes, their tasks and what fails, live", Category: groupHealth,
+		Name: "top", Usage: "Show nodes, their load, their tasks and what fails, live", Category: groupHealth,
 		Description: `Each service gets a letter, and each of its tasks is shown as that letter:
 uppercase while it runs, lowercase while it starts. A dot is a task that is
-stopping, and ? is a task on a node that is down. The bars show the reserved
-CPUs and memory. * marks the leader, + the other managers. Nodes that do not fit
-on the screen are shown in groups. Ctrl-C ends the command.`,
+stopping, and ? is a task on a node that is down. The bars show the CPUs and
+memory in use, and RESERVED what tasks have reserved of both. * marks the leader,
++ the other managers. Nodes that do not fit on the screen are shown in groups.
+Ctrl-C ends the command.`,
 		UsageText: "miniswarm top\nminiswarm top --once",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "once", Usage: "Print once and exit (the default without a terminal)"},
@@ -42,8 +44,14 @@ func runTop(e *env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	cl, err := newClient(c)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
 	width, _ := s.Size()
-	_, err = io.WriteString(e.stdout, (&topView{frame: f}).text(f.Time, width, math.MaxInt32))
+	view := topView{frame: f, use: readTopUse(c.Context, cl)}
+	_, err = io.WriteString(e.stdout, view.text(f.Time, width, math.MaxInt32))
 	return err
 }
 
@@ -52,8 +60,13 @@ func followTop(c *cli.Context, s *screen.Screen) error {
 		frame simulate.Frame
 		err   error
 	}
+	cl, err := newClient(c)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
 	ctx, stop := context.WithCancel(c.Context)
-	updates := make(chan update)
+	updates, uses := make(chan update), make(chan topUse)
 	var reader sync.WaitGroup
 	defer reader.Wait()
 	defer stop()
@@ -65,6 +78,14 @@ func followTop(c *cli.Context, s *screen.Screen) error {
 			}
 		}
 	})
+	reader.Go(func() {
+		for more := true; more; more = retry.Sleep(ctx, time.Second) {
+			select {
+			case uses <- readTopUse(ctx, cl):
+			case <-ctx.Done():
+			}
+		}
+	})
 	var view topView
 	var received time.Time
 	var draw <-chan time.Time
@@ -72,6 +93,7 @@ func followTop(c *cli.Context, s *screen.Screen) error {
 		select {
 		case <-ctx.Done():
 			return nil
+		case view.use = <-uses:
 		case u := <-updates:
 			if view.lost = u.err; u.err == nil {
 				view.observe(u.frame)

@@ -13,10 +13,11 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
+	"github.com/miniswarm/miniswarm/internal/usage"
 )
 
 func TestTopFitsTheScreenAndShowsWhatFails(t *testing.T) {
-	for nodes, row := range map[int]string{4: `node1 \* +ready +###--- +50% .* AA`,
+	for nodes, row := range map[int]string{4: `node1 \* +ready +unknown +unknown +50% +0% .* AA`,
 		500: `node1\.\.node\d+ +1 down .* A\d+`} {
 		s, err := scenario.Parse("top", fmt.Appendf(nil, `nodes: %d
 subnet_size: 16
@@ -77,6 +78,39 @@ events: [`+events+"]"))
 			if text := view.text(w.Now(), 80, 23); second >= 60 && strings.Contains(text, "PROBLEMS") != listed {
 				t.Fatalf("%s: after %d s:\n%s", events, second, text)
 			}
+		}
+	}
+}
+
+func TestTopShowsUseBeforeReservations(t *testing.T) {
+	s, err := scenario.Parse("top", []byte("nodes: 2\nstack: {services: {web: {image: a}}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, err := s.World()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var view topView
+	for f := range w.Until(w.Now().Add(time.Minute)) {
+		view.observe(f)
+	}
+	snap, now, known := view.frame.Snapshot, w.Now(), usage.Known
+	history := usage.NewHistory(now)
+	for range 15 {
+		now = now.Add(time.Second)
+		history.Add(snap, now, snap.Matches(cluster.KindNode, "node1")[0].ObjectID(), usage.Report{Node: usage.Node{
+			CPUs: known(2), Busy: known(2), ReplicaCPU: known(1.9), Memory: known(1), MemoryTotal: known(2),
+		}})
+	}
+	view.use = newTopUse(history.Stats(snap, now, nil))
+	text := view.text(now, 80, 23)
+	for _, want := range []string{
+		`node1 \* +ready +###### 100% ###--- +50% +0% +0% `, `node2 +ready +unknown +unknown +0% +0% `,
+		`PROBLEMS\nnode1: the processors are full`,
+	} {
+		if !regexp.MustCompile(want).MatchString(text) {
+			t.Errorf("no %s in\n%s", want, text)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -25,15 +26,16 @@ const (
 	// topStable is how long a replica must run after repeated failures to count as repaired.
 	topStable = 30 * time.Second
 	// topRow has the columns of a node. topRowWidth is their width without the name and the tasks.
-	topRow      = "%s %-9s %-11s %-11s %5s %s"
-	topRowWidth = 41
+	topRow      = "%s %-9s %-11s %-11s %10s %5s %s"
+	topRowWidth = 52
 	// topKey explains the table of nodes.
-	topKey = "(bars: reserved; letters: tasks of the services below; * leader, + manager)"
+	topKey = "(bars: used; reserved: CPUs, memory; letters: tasks; * leader, + manager)"
 )
 
 // topView is the picture of "miniswarm top".
 type topView struct {
 	frame  simulate.Frame
+	use    topUse
 	recent []string
 	// lost says why the frame may be out of date, nil while frames arrive.
 	lost error
@@ -71,6 +73,9 @@ func (v *topView) text(now time.Time, width, height int) string {
 		for _, p := range found {
 			problems = append(problems, fillLines(strings.Fields(cutMiddle(p, 7*width/4)), " ", "  ", width)...)
 		}
+	}
+	if v.use.err != nil {
+		problems = append(problems, fillLines(strings.Fields(v.use.whyUnknown()), " ", "  ", width)...)
 	}
 	below := slices.Concat([]string{topKey, ""}, firstLines(v.legend(services, letters, width), height/6),
 		[]string{""}, firstLines(problems, height/3))
@@ -156,7 +161,7 @@ func (v *topView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte,
 		names[i] = v.groupName(g)
 		nameWidth = max(nameWidth, min(len(names[i]), width/4))
 	}
-	rows := []string{fmt.Sprintf(topRow, screen.Fit("NODE", nameWidth), "STATE", "CPUS", "MEMORY", "TASKS", "")}
+	rows := []string{fmt.Sprintf(topRow, screen.Fit("NODE", nameWidth), "STATE", "CPUS", "MEMORY", "RESERVED", "TASKS", "")}
 	for i, g := range groups {
 		var total, reserved scheduler.Resources
 		var marks []byte
@@ -175,8 +180,9 @@ func (v *topView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte,
 				state = fmt.Sprint(states[worse], " ", worse)
 			}
 		}
-		rows = append(rows, fmt.Sprintf(topRow, screen.Fit(names[i], nameWidth), state,
-			shareBar(reserved.NanoCPUs, total.NanoCPUs), shareBar(reserved.MemoryBytes, total.MemoryBytes),
+		cpus, memory := v.use.shares(g)
+		rows = append(rows, fmt.Sprintf(topRow, screen.Fit(names[i], nameWidth), state, shareBar(cpus), shareBar(memory),
+			sharePercent(reserved.NanoCPUs, total.NanoCPUs)+sharePercent(reserved.MemoryBytes, total.MemoryBytes),
 			fmt.Sprint(len(marks)), fitMarks(marks, width-nameWidth-topRowWidth)))
 	}
 	return rows
@@ -227,12 +233,19 @@ func fitMarks(marks []byte, width int) string {
 	return strings.Join(counts, " ")
 }
 
-func shareBar(part, total int64) string {
-	const cells = 6
+func sharePercent(part, total int64) string {
 	if total <= 0 {
 		return ""
 	}
-	share := float64(part) / float64(total)
+	return fmt.Sprintf("%4.0f%%", 100*float64(part)/float64(total))
+}
+
+func shareBar(used usage.Value) string {
+	const cells = 6
+	share, known := used.Get()
+	if !known {
+		return "unknown"
+	}
 	filled := max(0, min(cells, int(share*cells+0.5)))
 	return fmt.Sprintf("%s%s%4.0f%%", strings.Repeat("#", filled), strings.Repeat("-", cells-filled), 100*share)
 }
@@ -257,6 +270,9 @@ func (v *topView) problems(nodes []scheduler.NodeUsage, services []*cluster.Serv
 		if !m.Reachable {
 			found = append(found, m.Hostname+": manager unreachable; boot it, or run 'miniswarm doctor' there")
 		}
+	}
+	for _, p := range v.use.problems {
+		found = append(found, p.Text+". "+p.Advice)
 	}
 	snap := v.frame.Snapshot
 	for _, s := range services {

@@ -19,7 +19,7 @@ const watchInterval = time.Second
 // addWatchFlags adds --watch to the subcommands that print lists.
 func addWatchFlags(dc *command.DockerCli, noun *cobra.Command, e Env) {
 	for _, sub := range noun.Commands() {
-		if !slices.Contains([]string{"ls", "ps", "services"}, sub.Name()) {
+		if !slices.Contains([]string{"ls", "ps", "services", "stats"}, sub.Name()) {
 			continue
 		}
 		watches, run := sub.Flags().BoolP("watch", "w", false, "Keep the list up to date until Ctrl-C"), sub.RunE

@@ -1,0 +1,148 @@
+package dockercli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-units"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// unknownFigure stands for a figure that was not measured.
+const unknownFigure = "?"
+
+// printServiceStats prints a table of services, one of their replicas if there are any, and the verdicts.
+func printServiceStats(w io.Writer, stats *usage.Stats) error {
+	const titles = "CPUS\tTHROTTLED\tWAITING\tMEMORY\tCONNS\tNEW/S\tAGE"
+	services, replicas := []string{"NAME\tREPLICAS\t" + titles + "\tVERDICT"}, []string{"REPLICA\tNODE\t" + titles}
+	var verdicts, notes []string
+	for _, s := range stats.Services {
+		name, figures := screen.Plain(s.Name), replicaFigures(s.Replica, s.AgeSeconds)
+		if s.Running == 0 {
+			figures = "-" + strings.Repeat("\t-", strings.Count(titles, "\t"))
+		}
+		services = append(services, fmt.Sprintf("%s\t%d\t%s\t%s", name, s.Running, figures, s.Verdict))
+		for _, r := range s.Replicas {
+			replicas = append(replicas, fmt.Sprintf("%s\t%s\t%s", screen.Plain(r.Name), screen.Plain(r.Hostname),
+				replicaFigures(r.Replica, r.AgeSeconds)))
+			if kills := r.Kills.Or(0); kills > 0 {
+				notes = append(notes, fmt.Sprintf("%s: the kernel has killed %.0f of its processes for lack of memory.",
+					r.Name, kills))
+			}
+		}
+		for _, sentence := range []string{strings.TrimSpace(s.Verdict.Text + " " + s.Verdict.Advice), s.Autoscale} {
+			if sentence != "" {
+				verdicts = append(verdicts, s.Name+": "+sentence)
+			}
+		}
+		if 0 < s.Sampled && s.Sampled < s.Running {
+			notes = append(notes, fmt.Sprintf("%s: the figures are those of %d of its %d replicas.",
+				s.Name, s.Sampled, s.Running))
+		}
+	}
+	if len(replicas) == 1 {
+		replicas = nil
+	}
+	return printBlocks(w, [][]string{services, replicas}, verdicts, append(notes, sampleNotes(stats)...))
+}
+
+// replicaFigures returns the cells of a replica or a service.
+func replicaFigures(r usage.Replica, age usage.Value) string {
+	return strings.Join([]string{
+		ofLimit(r.CPU, r.CPULimit, cores), figure(r.Throttled, percent), figure(r.Waiting, percent),
+		ofLimit(r.Memory, r.MemoryLimit, byteSize), figure(r.OpenConnections, wholeNumber),
+		figure(r.NewConnections, rate), figure(age, seconds),
+	}, "\t")
+}
+
+// printNodeStats prints a table of nodes, and the problems.
+func printNodeStats(w io.Writer, stats *usage.Stats) error {
+	rows := []string{"HOSTNAME\tSTATE\tREPLICAS\tCPUS\tBY REPLICAS\tSTEAL\tWAITING\tMEMORY\tDISK FREE\tAGE"}
+	for _, n := range stats.Nodes {
+		free := n.DiskFree
+		if !free.Known() || n.StateFree.Known() && n.StateFree.Or(0) < free.Or(0) {
+			free = n.StateFree
+		}
+		rows = append(rows, strings.Join([]string{
+			screen.Plain(cmp.Or(n.Hostname, n.ID)), screen.Plain(n.State), fmt.Sprint(n.Running),
+			ofLimit(n.Busy, n.CPUs, cores), figure(n.ReplicaCPU, cores), figure(n.Steal.Per(n.CPUs), percent),
+			figure(n.Waiting, percent), ofLimit(n.Memory, n.MemoryTotal, byteSize), figure(free, byteSize),
+			figure(n.AgeSeconds, seconds),
+		}, "\t"))
+	}
+	var problems []string
+	for _, p := range stats.Problems {
+		problems = append(problems, p.Text+". "+p.Advice)
+	}
+	return printBlocks(w, [][]string{rows}, problems, sampleNotes(stats))
+}
+
+// sampleNotes says why samples are missing.
+func sampleNotes(stats *usage.Stats) (notes []string) {
+	history := stats.Time.Sub(stats.Since)
+	if history < usage.Detail {
+		notes = append(notes, fmt.Sprintf("The history began anew %s ago, when the leader was elected.",
+			history.Round(time.Second)))
+	}
+	var silent []string
+	for _, n := range stats.Nodes {
+		if n.State == string(swarm.NodeStateReady) && !n.AgeSeconds.Known() {
+			silent = append(silent, cmp.Or(n.Hostname, n.ID))
+		}
+	}
+	if len(silent) > 0 && history.Seconds() > 3*stats.PeriodSeconds {
+		notes = append(notes, "No samples from "+simulate.List(silent)+
+			", so the use is unknown. A node sends none while it runs an older version of miniswarm.")
+	}
+	return notes
+}
+
+// printBlocks prints tables and then paragraphs, with an empty line before each but the first.
+func printBlocks(w io.Writer, tables [][]string, paragraphs ...[]string) error {
+	t := tabwriter.NewWriter(w, 0, 8, 3, ' ', 0)
+	for i, block := range append(tables, paragraphs...) {
+		if i > 0 && len(block) > 0 {
+			fmt.Fprintln(t)
+		}
+		for _, line := range block {
+			if i >= len(tables) {
+				line = screen.Plain(line)
+			}
+			fmt.Fprintln(t, line)
+		}
+	}
+	return t.Flush()
+}
+
+func figure(v usage.Value, format func(float64) string) string {
+	if x, known := v.Get(); known {
+		return format(x)
+	}
+	return unknownFigure
+}
+
+// ofLimit returns a figure with its limit, if it has one.
+func ofLimit(v, limit usage.Value, format func(float64) string) string {
+	if limit.Or(0) == 0 {
+		return figure(v, format)
+	}
+	return figure(v, format) + " of " + figure(limit, format)
+}
+
+func cores(x float64) string       { return fmt.Sprintf("%.2f", x) }
+func percent(x float64) string     { return fmt.Sprintf("%.0f%%", 100*x) }
+func wholeNumber(x float64) string { return fmt.Sprintf("%.0f", x) }
+func rate(x float64) string        { return fmt.Sprintf("%.1f", x) }
+func byteSize(x float64) string    { return units.BytesSize(x) }
+
+func seconds(x float64) string {
+	return time.Duration(x * float64(time.Second)).Round(time.Second).String()
+}
