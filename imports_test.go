@@ -49,6 +49,7 @@ var mayImport = map[string][]string{
 	"cluster":                {},
 	"internal/verdict":       {"cluster", "scheduler", "internal/plural"},
 	"internal/autoscale":     {"cluster", "scheduler", "internal/verdict", "internal/plural"},
+	"internal/meter":         {"internal/usage"},
 	"internal/usage":         {"cluster"},
 	"internal/jobschedule":   {"cluster"},
 	"cluster/protocol":       {"cluster"},
@@ -81,6 +82,7 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile",
 	},
 	"agent": {
+		"internal/meter",
 		"internal/portforward",
 		"internal/volumereport",
 		"internal/handshakequeue",
@@ -107,6 +109,7 @@ var mayImport = map[string][]string{
 	},
 	"node/role": {"cluster/protocol", "raftstore", "manager/identity", "internal/logthrottle"},
 	"node": {
+		"internal/meter",
 		"internal/autoscale",
 		"internal/volumereport", "internal/volumelist",
 		"internal/handshakequeue",

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/api/types/system"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
@@ -87,6 +88,11 @@ type Config struct {
 	ForgetClosed func(ctx context.Context, addrs []netip.Addr) error
 	// HostRanges returns the addresses that overlay networks must avoid on this machine. It may be nil.
 	HostRanges func() []hostrange.Range
+	// Meter measures what the node and its containers use; nil: the leader does not learn that.
+	Meter Meter
+	// CPULimit is called with each description of the engine. It returns the cores to which the whole node is limited, 0
+	// for no limit. It may be nil.
+	CPULimit func(system.Info) float64
 	// WireGuard returns the public keys of the data plane. Call [Agent.Redescribe] when they change. It may be nil.
 	WireGuard func() cluster.WireGuard
 	// Hostname describes the node until the engine has been reached.
@@ -143,6 +149,8 @@ type Agent struct {
 	descriptionChanges atomic.Uint64
 	// reconnectWindow is the ReconnectWindow of the last leader's welcome, or follows from a busy leader's refusal.
 	reconnectWindow atomic.Int64
+	// usagePeriod is the UsagePeriod of the last leader's welcome.
+	usagePeriod atomic.Int64
 	// next is the connection that a session has opened for its successor, or nil.
 	next atomic.Pointer[leaderConn]
 
@@ -183,6 +191,7 @@ func New(cfg Config) (*Agent, error) {
 	a.node = newNodeState(a.recorder)
 	a.describer = newDescriber(cfg.Engine, cfg.Hostname, cfg.TLSInfo, a.log, a.Redescribe)
 	a.describer.hostRanges = cfg.HostRanges
+	a.describer.cpuLimit = cfg.CPULimit
 	a.inventory = volumereport.NewTracker(cfg.VolumeList, a.Redescribe)
 	a.watcher = docker.NewWatcher(cfg.Engine, cfg.NodeID, a.log)
 	a.presence = docker.NewPresence(cfg.Engine, cfg.Ping, a.engineChanged)
@@ -318,6 +327,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.dataPlane.Run(ctx) })
 	g.Go(func() error { return a.cleaner.run(ctx) })
 	g.Go(func() error { return a.attached.run(ctx) })
+	g.Go(func() error { return a.reportUsage(ctx) })
 	g.Go(func() error { return a.runSessions(ctx) })
 
 	// The recorder ends last, so that the last changes of the other parts are saved.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -67,6 +68,8 @@ type describer struct {
 	changed func() // called after each change
 	// hostRanges may be nil.
 	hostRanges func() []hostrange.Range
+	// cpuLimit is Config.CPULimit.
+	cpuLimit func(system.Info) float64
 
 	mu      sync.Mutex
 	current swarm.NodeDescription // guarded by mu
@@ -140,6 +143,11 @@ func (d *describer) ask(ctx context.Context) error {
 		return err
 	}
 	next := describe(info)
+	if d.cpuLimit != nil {
+		if limit := int64(math.Round(d.cpuLimit(info) * 1e9)); limit > 0 {
+			next.Resources.NanoCPUs = min(next.Resources.NanoCPUs, limit)
+		}
+	}
 	if d.hostRanges != nil {
 		next = hostrange.With(next, d.hostRanges())
 	}

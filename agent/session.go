@@ -150,6 +150,7 @@ func (a *Agent) handleWelcome(w *protocol.Welcome) {
 	a.reconnectWindow.Store(int64(max(w.ReconnectWindow, 0)))
 	a.reporter.preparingDelay.Store(int64(w.PreparingDelay))
 	a.worker.drainLimit.Store(int64(w.DrainLimit))
+	a.usagePeriod.Store(int64(w.UsagePeriod))
 	if w.Managers != nil {
 		a.setManagers(w.Managers)
 	}

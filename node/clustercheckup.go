@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
@@ -65,6 +66,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		return strings.Compare(a.Hostname+a.NodeID, b.Hostname+b.NodeID)
 	})
 	now := time.Now()
+	lm.manager.Usage(func(h *usage.History) { c.Findings = append(c.Findings, checkup.Load(h, snap, now)...) })
 	c.Findings = slices.Concat(
 		checkup.Quorum(lm.store.Status(), snap),
 		checkup.Nodes(snap),

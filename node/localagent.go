@@ -67,6 +67,7 @@ func (m *membership) prepareAgent() error {
 		OnRefused:  m.onRefused,
 		OnAlone:    m.onNoSession,
 	}
+	measureUsage(&cfg)
 	if m.node.cfg.DataPlane {
 		if err := m.openDataPlane(&cfg, networks); err != nil {
 			return errors.Join(err, engine.Close())

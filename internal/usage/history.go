@@ -17,21 +17,26 @@ const (
 	// MaxSeries is the greatest number of nodes, replicas and services with a history. Further replicas and services
 	// are unknown.
 	MaxSeries = 50_000
-	// samplesPerSecond limits what the leader receives: in a larger cluster, nodes send less often.
-	samplesPerSecond = 2000
+	// samplesPerSecond limits what the leader receives: in a larger cluster, nodes send less often. A node counts as
+	// nodeWeight samples, because it sends a message.
+	samplesPerSecond, nodeWeight = 2000, 4
 	// maxMeans is the number of older points that all series share. A mean covers at least minStep.
 	maxMeans = 200_000
 	minStep  = 10 * time.Second
 )
 
-// PeriodFor returns the time between two reports of a node, in a cluster with that many nodes and tasks. It is a second
-// times a power of two, so that it seldom changes.
-func PeriodFor(nodesAndTasks int) time.Duration {
-	seconds := 1
-	for seconds*samplesPerSecond < nodesAndTasks && seconds < 32 {
-		seconds *= 2
+// nextPeriod returns the time between two reports of a node. It is a second times a power of two. Every node is told of
+// a change, so it gets shorter only when the cluster is clearly smaller.
+func nextPeriod(period time.Duration, nodes, tasks int) time.Duration {
+	periodFor := func(samples int) time.Duration {
+		seconds := 1
+		for seconds*samplesPerSecond < samples && seconds < 32 {
+			seconds *= 2
+		}
+		return time.Duration(seconds) * time.Second
 	}
-	return time.Duration(seconds) * time.Second
+	samples := nodeWeight*nodes + tasks
+	return min(max(period, periodFor(samples)), periodFor(samples+samples/4))
 }
 
 // History has the samples that one leader has received. It is not safe for concurrent use; queries change nothing, and
@@ -88,7 +93,7 @@ func (h *History) add(all map[string]*series, id string, now time.Time, r row) b
 	case s == nil:
 		s = &series{}
 		all[id] = s
-	case at-s.recent[len(s.recent)-1].at < h.period.Milliseconds()/2:
+	case at-s.recent[len(s.recent)-1].at < h.period.Milliseconds()/3:
 		return false
 	}
 	s.add(entry{at, r}, max(minStep, Retention/maxMeans*time.Duration(h.size())))
@@ -112,7 +117,7 @@ func (h *History) Advance(snap *cluster.Snapshot, now time.Time) {
 	}
 	maps.DeleteFunc(h.services, func(id string, _ *series) bool { return snap.Service(id) == nil })
 	maps.DeleteFunc(h.nodes, func(id string, _ *series) bool { return snap.Node(id) == nil })
-	h.period = PeriodFor(h.size())
+	h.period = nextPeriod(h.period, snap.Len(cluster.KindNode), len(h.tasks))
 }
 
 // Node returns the samples of a node after a time, the oldest first. Those of the last [Detail] are single samples, and

@@ -19,6 +19,8 @@ type Stats struct {
 	PeriodSeconds float64
 	Nodes         []NodeStats
 	Services      []ServiceStats
+	// Problems are those of the whole cluster.
+	Problems []Problem `json:",omitempty"`
 }
 
 // Smoothing is the time over which [Stats] averages rates.
@@ -81,15 +83,15 @@ type Series[S Sample] struct {
 	Points []Point[S]
 }
 
-// Stats returns the use of all nodes, sorted by name, and of the services, with their replicas but without verdicts.
+// Stats returns the use of all nodes, and of the services, with their replicas but without verdicts.
 func (h *History) Stats(snap *cluster.Snapshot, now time.Time, services []*cluster.Service) Stats {
 	stats := Stats{
 		Time: now, Since: h.began, PeriodSeconds: h.period.Seconds(), Nodes: []NodeStats{}, Services: []ServiceStats{},
+		Problems: h.Problems(snap, now),
 	}
 	for n := range snap.Nodes() {
 		stats.Nodes = append(stats.Nodes, h.NodeStats(snap, now, n))
 	}
-	slices.SortStableFunc(stats.Nodes, func(a, b NodeStats) int { return cmp.Compare(a.Hostname, b.Hostname) })
 	for _, s := range services {
 		stats.Services = append(stats.Services, h.ServiceStats(snap, now, s))
 	}

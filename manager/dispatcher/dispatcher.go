@@ -88,6 +88,7 @@ type Dispatcher struct {
 	starting           chan struct{}               // has an element for each session that is starting; see admit
 	inFlight           *semaphore.Weighted         // bytes; see reserveInFlight
 	overload           overload
+	usage              *usageSamples
 	rejoinWait         rejoinWait
 	storeStatusFailure logthrottle.Failure // failures to store which nodes are down
 
@@ -103,6 +104,8 @@ type Dispatcher struct {
 	silent   int                       // guarded by mu; ready nodes that were silent at the last check
 	waiting  map[string]int            // guarded by mu; by node id; see keepWaiting
 	managers []protocol.ManagerAddr    // guarded by mu; as agents are told; replaced, never modified
+	// usagePeriod is how often nodes are to send samples. Guarded by mu.
+	usagePeriod time.Duration
 	// duplicatesLogged has when a duplicate node was last logged, by node id. Guarded by mu.
 	duplicatesLogged map[string]time.Time
 	// countedFrom is the earliest time from which silence counts, except for the former leader. Guarded by mu.
@@ -135,6 +138,7 @@ func New(cfg Config) *Dispatcher {
 		meshChanged:      make(chan struct{}, 1),
 		starting:         make(chan struct{}, maxStarting),
 		inFlight:         semaphore.NewWeighted(maxInFlight),
+		usage:            newUsageSamples(),
 		waiting:          map[string]int{},
 		sessions:         map[string]*session{},
 		drains:           map[string]*drain{},
@@ -150,8 +154,9 @@ func New(cfg Config) *Dispatcher {
 // Run serves until ctx ends or events is closed, then ends every session and waits for it. events must continue from
 // the state in start.
 func (d *Dispatcher) Run(ctx context.Context, start *cluster.Snapshot, events <-chan []cluster.Event) error {
-	managers := d.cfg.Managers()
+	managers, usagePeriod := d.cfg.Managers(), d.usage.advance(start)
 	d.mu.Lock()
+	d.usagePeriod = usagePeriod
 	d.mesh, d.countedFrom = newMeshTable(start), time.Now()
 	d.meshes.Store(newMeshHistory(d.mesh.current))
 	d.timing, d.managers = timing{d.periodOf(start.Cluster()), clusterSize(start)}, managers
@@ -163,6 +168,7 @@ func (d *Dispatcher) Run(ctx context.Context, start *cluster.Snapshot, events <-
 	g.Go(func() error { return d.watchLiveness(ctx) })
 	g.Go(func() error { return d.watchDrains(ctx) })
 	g.Go(func() error { return d.publishMeshes(ctx) })
+	g.Go(func() error { return d.usage.run(ctx, d.cfg.Store, usagePeriod, d.setUsagePeriod) })
 	err := g.Wait()
 	d.mu.Lock()
 	d.closing = true

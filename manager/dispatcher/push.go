@@ -19,14 +19,15 @@ const (
 
 // sessionSettings are what an agent is told about its session.
 type sessionSettings struct {
-	timing   timing
-	managers []protocol.ManagerAddr
+	timing      timing
+	managers    []protocol.ManagerAddr
+	usagePeriod time.Duration
 }
 
 func (d *Dispatcher) sessionSettings() sessionSettings {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return sessionSettings{d.timing, d.managers}
+	return sessionSettings{d.timing, d.managers, d.usagePeriod}
 }
 
 // write sends the node everything that it does not have yet, whenever the session is woken.
@@ -101,7 +102,7 @@ func (s *session) sendSettings(sent *sessionSettings) error {
 	now := s.d.sessionSettings()
 	var m protocol.ToAgent
 	switch {
-	case now.timing != sent.timing:
+	case now.timing != sent.timing, now.usagePeriod != sent.usagePeriod:
 		snap := s.d.cfg.Store.Snapshot()
 		m.Welcome = &protocol.Welcome{
 			SessionID:       s.id,
@@ -111,6 +112,7 @@ func (s *session) sendSettings(sent *sessionSettings) error {
 			PreparingDelay:  now.timing.preparingDelay(),
 			Managers:        now.managers,
 			DrainLimit:      s.d.cfg.AckTimeout + now.timing.ackDelay() + s.d.cfg.Linger,
+			UsagePeriod:     now.usagePeriod,
 		}
 		if c := snap.Cluster(); c != nil {
 			m.Welcome.ClusterID, m.Welcome.Epoch = c.ID, c.Epoch

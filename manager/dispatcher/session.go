@@ -391,6 +391,8 @@ func (s *session) read(ctx context.Context) error {
 			if err := s.storeMessage(ctx, m); err != nil {
 				return err
 			}
+		case m.Usage != nil:
+			s.d.usage.receive(s.nodeID, m.Usage.Samples)
 		case m.MeshAck != nil:
 			s.handleMeshAck(*m.MeshAck)
 		case m.LogChunk != nil:

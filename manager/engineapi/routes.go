@@ -8,6 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/usage"
 )
 
 // addRoutes adds the endpoints to both muxes. A GET pattern answers HEAD too. The node's socket passes all other
@@ -28,6 +29,11 @@ func (s *Server) addRoutes() {
 
 		api.Resources: listResources,
 		api.PlanNodes: asDryRun(takesJSON(s.dryRunNodes)),
+
+		api.Stats:         showStats,
+		api.ServiceSeries: showSeries(cluster.KindService, (*usage.History).Service),
+		api.TaskSeries:    showSeries(cluster.KindTask, (*usage.History).Replica),
+		api.NodeSeries:    showSeries(cluster.KindNode, (*usage.History).Node),
 
 		"GET /services":              listServices,
 		"POST /services/create":      takesJSON(s.createService),

@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/usage"
 )
 
 const (
-	// Free space below failureSpace is a failure, below warningSpace or warningShare a warning. The raft log has about
-	// ten MB. The engine's images are usually on the same file system and fill it.
-	failureSpace, warningSpace = 64 << 20, 512 << 20
-	warningShare               = 0.05
+	// Free space below failureSpace is a failure. The raft log has about ten MB. The engine's images are usually on the
+	// same file system and fill it.
+	failureSpace = 64 << 20
 	// The disk's latency is the median of so many writes.
 	latencyWrites                  = 5
 	warningLatency, failureLatency = 100 * time.Millisecond, time.Second
@@ -73,7 +74,7 @@ func space(check, dir string, advice func() string, consequence string) (out []F
 	switch says := fmt.Sprintf("%s free of %s at %s", formatBytes(free), formatBytes(total), dir); {
 	case free < failureSpace:
 		out = append(out, Broken(check, advice(), "%s; %s", says, consequence).About("full"+dir))
-	case free < warningSpace || float64(free) < warningShare*float64(total):
+	case usage.DiskNearlyFull(float64(free), float64(total)):
 		out = append(out, Bad(check, advice(), "%s", says).About("full"+dir))
 	default:
 		out = append(out, Good(check, "%s", says))

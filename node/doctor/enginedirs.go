@@ -18,6 +18,9 @@ var (
 	tomlRoot  = regexp.MustCompile(`(?m)^\s*root\s*=\s*["']([^"']*)["']`)
 )
 
+// EngineDirs returns where the engine on this machine keeps its data.
+func EngineDirs(info system.Info) []string { return engineDirs(info, containerdConfig) }
+
 // engineDirs returns where the engine keeps its data, first images and containers. With the containerd image store,
 // these are in containerd's directory, which the engine's data-root does not move. config is containerd's file.
 func engineDirs(info system.Info, config string) []string {

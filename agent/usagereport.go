@@ -1,0 +1,59 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/meter"
+	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/usage"
+)
+
+// Meter measures what the node and its containers use; *meter.Meter implements it.
+type Meter interface {
+	Sample([]meter.Container) usage.Report
+	Release()
+}
+
+// reportUsage sends samples to leaders that ask for them, until ctx ends. It is no part of a session, so that a
+// kernel that is slow to answer holds up nothing else.
+func (a *Agent) reportUsage(ctx context.Context) error {
+	m := a.cfg.Meter
+	if m == nil {
+		return nil
+	}
+	defer m.Release()
+	for {
+		began := time.Now()
+		a.mu.Lock()
+		s := a.session
+		a.mu.Unlock()
+		period := time.Duration(a.usagePeriod.Load()) // after the session, so that it is not from an earlier leader
+		if s == nil || period <= 0 {
+			m.Release()
+		} else {
+			report := m.Sample(a.worker.containersToSample())
+			_ = s.send(protocol.FromAgent{Usage: &protocol.Usage{Samples: report.Encode()}}) // the session notices too
+		}
+		// After a delay the next sample does not catch up: over a short time, rates mean little.
+		if period = max(period, time.Second); !retry.Sleep(ctx, max(period-time.Since(began), period/2)) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// containersToSample returns the containers of the running tasks.
+func (w *worker) containersToSample() (running []meter.Container) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id, r := range w.tasks {
+		_, st := r.current()
+		if c := st.ContainerStatus; st.State == swarm.TaskStateRunning && c != nil && c.PID > 0 && c.ContainerID != "" {
+			running = append(running, meter.Container{TaskID: id, ID: c.ContainerID, PID: c.PID})
+		}
+	}
+	return running
+}

@@ -1,0 +1,127 @@
+package usage
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// Problem is something that has run out, or is about to.
+type Problem struct {
+	// Code is one of the constants below.
+	Code string
+	// Text names the nodes or replicas, and Advice says what helps.
+	Text, Advice string
+}
+
+// The codes of problems.
+const (
+	ProblemNodesFull     = "nodes-full"
+	ProblemNodeMemory    = "node-memory"
+	ProblemDisk          = "disk"
+	ProblemReplicaMemory = "replica-memory"
+)
+
+const (
+	// fullShare is the share of a capacity or a limit from which it counts as used up. A node's memory has no caches in
+	// it, and counts from fullMemoryShare.
+	fullShare, fullMemoryShare = 0.9, 0.95
+	// A replica suffers if it waits for a processor for that share of the time, and not because of its own limit.
+	sufferingShare, throttledShare = 0.25, 0.1
+)
+
+// DiskNearlyFull reports whether a file system with that many free bytes deserves a warning.
+func DiskNearlyFull(free, total float64) bool { return free < 512<<20 || free < 0.05*total }
+
+// Problems returns what has run out at present. There is one problem for each kind, and for memory one for each
+// service.
+func (h *History) Problems(snap *cluster.Snapshot, now time.Time) (found []Problem) {
+	if p, full := h.FullNodes(snap, now, 2*Smoothing); full {
+		found = append(found, p)
+	}
+	var memory, disks []string
+	for n := range snap.Nodes() {
+		last, _, _ := h.present(h.nodes[n.ID], now)
+		use, name := sampleOf[Node](last), n.Description.Hostname
+		if use.Memory.Per(use.MemoryTotal).Or(0) >= fullMemoryShare {
+			memory = append(memory, name)
+		}
+		if free, known := use.DiskFree.Get(); known && DiskNearlyFull(free, use.DiskTotal.Or(0)) {
+			disks = append(disks, fmt.Sprintf("%s (%s free for the engine)", name, units.BytesSize(free)))
+		} else if free, known := use.StateFree.Get(); known && DiskNearlyFull(free, use.StateTotal.Or(0)) {
+			disks = append(disks, fmt.Sprintf("%s (%s free for the daemon)", name, units.BytesSize(free)))
+		}
+	}
+	if len(memory) > 0 {
+		found = append(found, Problem{ProblemNodeMemory, list(memory) + ": memory is nearly full",
+			"Add nodes, or give the services memory limits and reservations."})
+	}
+	if len(disks) > 0 {
+		found = append(found, Problem{ProblemDisk, list(disks) + ": the disk is nearly full",
+			"'miniswarm doctor' says how to free space."})
+	}
+	for s := range snap.Services() {
+		var names []string
+		for t := range snap.TasksOfService(s.ID) {
+			last, _, _ := h.present(h.tasks[t.ID], now)
+			if use := sampleOf[Replica](last); Sampled(t) && use.Memory.Per(use.MemoryLimit).Or(0) >= fullShare {
+				names = append(names, fmt.Sprintf("%s.%s (%s of %s)", s.Spec.Name, t.SlotName(),
+					units.BytesSize(use.Memory.Or(0)), units.BytesSize(use.MemoryLimit.Or(0))))
+			}
+		}
+		if len(names) > 0 {
+			found = append(found, Problem{ProblemReplicaMemory, list(names) + ": at the memory limit",
+				"Raise --limit-memory, or look for a leak."})
+		}
+	}
+	return found
+}
+
+// FullNodes names the nodes whose processors have been full for a time, if there are any. A node counts only if that
+// matters to the cluster: its replicas use half of the processors, or one of them has to wait.
+func (h *History) FullNodes(snap *cluster.Snapshot, now time.Time, lasting time.Duration) (p Problem, found bool) {
+	lasting = max(lasting, 2*h.period)
+	var names []string
+	for n := range snap.Nodes() {
+		if last, _, _ := h.present(h.nodes[n.ID], now); last == (row{}) {
+			continue
+		}
+		points := h.Node(n.ID, now.Add(-lasting))
+		if len(points) == 0 || now.Sub(points[0].Time) < lasting-2*h.period {
+			continue
+		}
+		use := Mean(points)
+		if use.Busy.Per(use.CPUs).Or(0) >= fullShare &&
+			(use.ReplicaCPU.Per(use.CPUs).Or(0) >= 0.5 || h.replicaSuffers(snap, n.ID, now.Add(-lasting))) {
+			names = append(names, n.Description.Hostname)
+		}
+	}
+	return Problem{ProblemNodesFull, list(names) + ": the processors are full",
+		"More replicas there will not help. 'miniswarm service stats' shows what would."}, len(names) > 0
+}
+
+func (h *History) replicaSuffers(snap *cluster.Snapshot, nodeID string, after time.Time) bool {
+	samples := len(h.Node(nodeID, after))
+	for t := range snap.TasksOfNode(nodeID) {
+		points := h.Replica(t.ID, after)
+		use := Mean(points) // of a replica that has just started, it says little
+		if 2*len(points) > samples && use.Waiting.Or(0) >= sufferingShare && use.Throttled.Or(0) < throttledShare {
+			return true
+		}
+	}
+	return false
+}
+
+// list returns the first few names in order.
+func list(names []string) string {
+	const most = 5
+	if slices.Sort(names); len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}

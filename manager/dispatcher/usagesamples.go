@@ -1,0 +1,105 @@
+package dispatcher
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
+)
+
+// maxSamplesSize bounds one report of a node. It has room for 3,000 replicas.
+const maxSamplesSize = 256 << 10
+
+// usageSamples keeps what nodes say they use. Sessions only leave their reports here, so a reader of the history never
+// delays their heartbeats.
+type usageSamples struct {
+	arrived wakeup.Signal
+
+	pendingMu sync.Mutex
+	pending   map[string]pendingSamples // guarded by pendingMu; the latest of each node
+
+	mu      sync.RWMutex
+	history *usage.History // guarded by mu
+}
+
+type pendingSamples struct {
+	data []byte
+	at   time.Time
+}
+
+func newUsageSamples() *usageSamples {
+	return &usageSamples{
+		arrived: wakeup.New(), pending: map[string]pendingSamples{}, history: usage.NewHistory(time.Now()),
+	}
+}
+
+func (u *usageSamples) receive(nodeID string, data []byte) {
+	if len(data) > maxSamplesSize {
+		return
+	}
+	u.pendingMu.Lock()
+	u.pending[nodeID] = pendingSamples{data, time.Now()}
+	u.pendingMu.Unlock()
+	u.arrived.Send()
+}
+
+// store moves the pending reports into the history. It drops those that it cannot read: their nodes are unknown.
+func (u *usageSamples) store(snap *cluster.Snapshot) {
+	u.pendingMu.Lock()
+	pending := u.pending
+	u.pending = map[string]pendingSamples{}
+	u.pendingMu.Unlock()
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for nodeID, p := range pending {
+		if report, err := usage.Decode(p.data); err == nil {
+			u.history.Add(snap, p.at, nodeID, report)
+		}
+	}
+}
+
+// advance lets time pass for the history, and returns its period.
+func (u *usageSamples) advance(snap *cluster.Snapshot) time.Duration {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.history.Advance(snap, time.Now())
+	return u.history.Period()
+}
+
+// run keeps the history until ctx ends. It calls setPeriod when nodes are to send at another rate.
+func (u *usageSamples) run(ctx context.Context, store Store, period time.Duration, setPeriod func(time.Duration)) error {
+	tick := time.NewTicker(period)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-u.arrived:
+			u.store(store.Snapshot())
+		case <-tick.C:
+			if next := u.advance(store.Snapshot()); next != period {
+				period = next
+				tick.Reset(period)
+				setPeriod(period)
+			}
+		}
+	}
+}
+
+func (d *Dispatcher) setUsagePeriod(period time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.usagePeriod = period
+	d.wakeAllLocked()
+}
+
+// Usage calls read with what nodes and replicas have used in this term. No samples are stored meanwhile. read must
+// neither change the history nor keep it, nor call Usage.
+func (d *Dispatcher) Usage(read func(*usage.History)) {
+	d.usage.mu.RLock()
+	defer d.usage.mu.RUnlock()
+	read(d.usage.history)
+}

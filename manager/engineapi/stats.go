@@ -1,0 +1,100 @@
+package engineapi
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// UsageSource is a [Control] that knows what nodes and replicas use.
+type UsageSource interface {
+	// Usage calls read with the leader's history, which read must not keep. It returns false if this manager does not
+	// lead.
+	Usage(read func(*usage.History)) bool
+}
+
+// readUsage calls read with the leader's history.
+func readUsage(c Control, read func(*usage.History)) error {
+	if leader, ok := c.(leaderControl); ok {
+		c = leader.Control
+	}
+	if source, ok := c.(UsageSource); !ok || !source.Usage(read) {
+		return apierror.Unavailable("only the leader knows what nodes and replicas use: try again when there is one")
+	}
+	return nil
+}
+
+// showStats answers with what all nodes, and all or the named services, use now.
+func showStats(c Control, w http.ResponseWriter, r *http.Request) error {
+	replicas, err1 := httpapi.Bool(r, "replicas")
+	nodesOnly, err2 := httpapi.Bool(r, "nodes-only")
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	var services []*cluster.Service
+	for _, ref := range r.URL.Query()["service"] {
+		s, err := objects.Find[*cluster.Service](snap, cluster.KindService, ref)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(services, s) {
+			services = append(services, s)
+		}
+	}
+	if len(services) == 0 && !nodesOnly {
+		services = slices.SortedFunc(snap.Services(), func(a, b *cluster.Service) int {
+			return strings.Compare(a.Spec.Name, b.Spec.Name)
+		})
+	}
+	var stats usage.Stats
+	if err := readUsage(c, func(h *usage.History) { stats = h.Stats(snap, time.Now(), services) }); err != nil {
+		return err
+	}
+	slices.SortStableFunc(stats.Nodes, func(a, b usage.NodeStats) int {
+		return scheduler.CompareNames(a.Hostname, b.Hostname)
+	})
+	if !replicas {
+		for i := range stats.Services {
+			stats.Services[i].Replicas = nil
+		}
+	}
+	return reply(w, http.StatusOK, stats)
+}
+
+// showSeries returns an endpoint that answers with the history of the object that the path names.
+func showSeries[S usage.Sample](k cluster.Kind, points func(*usage.History, string, time.Time) []usage.Point[S]) endpoint {
+	return func(c Control, w http.ResponseWriter, r *http.Request) error {
+		since := usage.Retention
+		if text := r.URL.Query().Get("since"); text != "" {
+			var err error
+			if since, err = time.ParseDuration(text); err != nil || since <= 0 {
+				return httpapi.Errorf(http.StatusBadRequest, "invalid since %q: use a duration such as 10m", text)
+			}
+		}
+		_, o, err := readObject[cluster.Object](r.Context(), c, k, r.PathValue("id"))
+		if err != nil {
+			return err
+		}
+		series := usage.Series[S]{Time: time.Now(), Points: []usage.Point[S]{}}
+		if err := readUsage(c, func(h *usage.History) {
+			series.Since = h.Began()
+			series.Points = append(series.Points, points(h, o.ObjectID(), series.Time.Add(-min(since, usage.Retention)))...)
+		}); err != nil {
+			return err
+		}
+		return reply(w, http.StatusOK, series)
+	}
+}
