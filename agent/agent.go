@@ -20,6 +20,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/internal/dataplane"
+	"github.com/miniswarm/miniswarm/agent/internal/volumehost"
 	"github.com/miniswarm/miniswarm/agent/taskdb"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
@@ -55,6 +56,8 @@ type Config struct {
 	Ping func(context.Context) error
 	// VolumeList finds the node's volumes, normally with the [docker.Adapter]; nil: the node reports none.
 	VolumeList volumereport.Engine
+	// VolumeCopies is the engine for moves, copies, exports and imports of volumes; nil: the node refuses them.
+	VolumeCopies *docker.Adapter
 	// Processes finds the processes of containers while the engine is gone; nil: their tasks wait for the engine.
 	Processes docker.Processes
 	// Dial opens a mutually authenticated connection to a manager's cluster port. Required.
@@ -138,6 +141,7 @@ type Agent struct {
 	node      *nodeState
 	describer *describer
 	inventory *volumereport.Tracker
+	copies    *volumehost.Host // may be nil
 	attached  *attachedContainers
 	worker    *worker
 	survivors runningTasks
@@ -192,6 +196,9 @@ func New(cfg Config) (*Agent, error) {
 	a.describer = newDescriber(cfg.Engine, cfg.Hostname, cfg.TLSInfo, a.log, a.Redescribe)
 	a.describer.hostRanges = cfg.HostRanges
 	a.describer.cpuLimit = cfg.CPULimit
+	if cfg.VolumeCopies != nil {
+		a.copies = volumehost.New(docker.CopyEngine{Adapter: cfg.VolumeCopies}, cfg.StateDir, a.log)
+	}
 	a.inventory = volumereport.NewTracker(cfg.VolumeList, a.Redescribe)
 	a.watcher = docker.NewWatcher(cfg.Engine, cfg.NodeID, a.log)
 	a.presence = docker.NewPresence(cfg.Engine, cfg.Ping, a.engineChanged)
@@ -329,6 +336,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.attached.run(ctx) })
 	g.Go(func() error { return a.reportUsage(ctx) })
 	g.Go(func() error { return a.runSessions(ctx) })
+	if a.copies != nil {
+		g.Go(func() error { return a.copies.Run(ctx) })
+	}
 
 	// The recorder ends last, so that the last changes of the other parts are saved.
 	recording, stop := context.WithCancel(context.WithoutCancel(ctx))

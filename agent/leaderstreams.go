@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/portforward"
 	"github.com/miniswarm/miniswarm/internal/tasklog"
+	"github.com/miniswarm/miniswarm/internal/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volumereport"
 )
 
@@ -68,6 +69,9 @@ func (a *Agent) streamHandler() http.Handler {
 		mux.Handle(protocol.PathNode+"/", http.StripPrefix(protocol.PathNode, a.cfg.About))
 	}
 	mux.Handle("GET "+volumereport.Path, a.inventory)
+	if a.copies != nil {
+		mux.Handle("POST "+volumecopy.Path, a.copies)
+	}
 	mux.HandleFunc("GET /image", a.serveImageQuery)
 	mux.HandleFunc("POST /missing-paths", serveMissingPaths)
 	mux.HandleFunc("POST /service-warnings/{id}", a.serveServiceWarnings)
