@@ -37,8 +37,9 @@ func newRenewal(t *testing.T, dir string, seed int) renewal {
 	s := begin(t, from, NewTarget(old, dir))
 	s.pass()
 	n := renewal{old: old, was: listing(t, old)}
-	for range 3 {
+	for i := range 3 {
 		mutate(r, from, 10)
+		must(t, os.WriteFile(from+"/grown", noise(seeded(0), (600+i)<<10), 0o600))
 		n.passes = append(n.passes, s.send())
 	}
 	n.now = listing(t, from)

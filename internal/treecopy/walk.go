@@ -210,12 +210,12 @@ func (w *walker) entry(n *node, firstName string) (e entry, err error) {
 	}
 	e.path, e.mode, e.uid, e.gid = n.path, n.stat.Mode, n.stat.Uid, n.stat.Gid
 	e.mtime, e.atime = n.modified(), time.Unix(n.stat.Atim.Unix())
-	if e.xattrs, err = n.xattrs(); err != nil {
-		return e, vanished("read the attributes of", n.path, err)
-	}
-	// The attributes were read later than the mode, and the target cannot make an entry that contradicts itself.
-	if len(e.xattrs) > 0 && n.fd < 0 && n.changed() {
+	e.xattrs, err = n.xattrs()
+	// The attributes are read later than the mode, and the target cannot make an entry that contradicts itself.
+	if n.fd < 0 && (len(e.xattrs) > 0 || err != nil) && n.changed() {
 		return e, errVanished
+	} else if err != nil {
+		return e, vanished("read the attributes of", n.path, err)
 	}
 	e.takeModeFromACL()
 	return e, nil
