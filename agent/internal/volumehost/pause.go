@@ -203,9 +203,20 @@ func writeNote(path string, containers []noted) error {
 	return safefile.WriteUnsynced(path, text, 0o600)
 }
 
-// resumeNoted resumes the containers of a note and deletes it. It tries until ctx ends. A container that is not paused
-// is looked at again after patience, because a dead daemon's request to pause it may still be in the engine.
+// resumeNoted resumes the containers of a note, and deletes it.
 func resumeNoted(ctx context.Context, engine docker.CopyEngine, note string, patience time.Duration) error {
+	if err := resumeAll(ctx, engine, note, patience); err != nil {
+		return err
+	}
+	if err := os.Remove(note); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// resumeAll resumes the containers of a note, if there is one. It tries until ctx ends. A container that is not paused
+// is looked at again after patience, because a dead daemon's request to pause it may still be in the engine.
+func resumeAll(ctx context.Context, engine docker.CopyEngine, note string, patience time.Duration) error {
 	text, err := os.ReadFile(note)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -225,13 +236,7 @@ func resumeNoted(ctx context.Context, engine docker.CopyEngine, note string, pat
 		})
 	}
 	all.Wait()
-	if err := cmp.Or(errs...); err != nil {
-		return err
-	}
-	if err := os.Remove(note); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return cmp.Or(errs...)
 }
 
 func resume(ctx context.Context, engine docker.CopyEngine, c noted) (resumed bool, err error) {

@@ -139,11 +139,17 @@ func TestTheWatchdogResumes(t *testing.T) {
 				w.a.onPause = func(string) { _ = daemon.Process.Signal(signal) }
 				must(t, daemon.Start())
 			})
-			defer func() { _ = daemon.Process.Kill(); _ = daemon.Wait() }()
+			defer func() {
+				_, _ = daemon.Process.Kill(), daemon.Wait()
+				eventually(t, "the watchdog has ended its work", func() bool {
+					notes, _ := os.ReadDir(w.a.stateDir)
+					return len(notes) == 0
+				})
+			}()
 			eventually(t, "the container was paused and is resumed", func() (done bool) {
 				w.a.with(func() { done = db.pauses == 1 && !db.state.Paused })
 				notes, _ := os.ReadDir(w.a.stateDir)
-				return done && len(notes) == 0
+				return done && (len(notes) == 0) == (signal == syscall.SIGKILL)
 			})
 			if !w.a.paused("held") {
 				t.Error("a user's pause has ended")

@@ -51,13 +51,19 @@ func runWatchdog(address, note, limit string) error {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 	}()
 	fmt.Println("ready")
-	ctx, cancel := context.WithTimeout(context.Background(), wait+watchdogLife)
-	defer cancel()
-	select {
-	case <-ended:
-	case <-time.After(wait + watchdogMargin):
+	for {
+		select {
+		case <-ended:
+			ctx, cancel := context.WithTimeout(context.Background(), watchdogLife)
+			defer cancel()
+			return resumeNoted(ctx, docker.CopyEngine{Adapter: engine}, note, watchdogMargin)
+		case <-time.After(wait + watchdogMargin):
+			// The note stays: a daemon or engine that only hangs may still pause a container.
+			ctx, cancel := context.WithTimeout(context.Background(), resumeLimit)
+			_ = resumeAll(ctx, docker.CopyEngine{Adapter: engine}, note, 0) // the next round tries again
+			cancel()
+		}
 	}
-	return resumeNoted(ctx, docker.CopyEngine{Adapter: engine}, note, watchdogMargin)
 }
 
 // watchdog is a process that outlives the daemon. The systemd unit has KillMode=process, which leaves it alone.
