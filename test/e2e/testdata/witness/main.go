@@ -14,6 +14,8 @@
 //	witness terminal         print the terminal's size whenever it changes, until a line of input is "end"
 //	witness work TIME [CODE] do nothing for that long, and end with that exit code
 //	witness count DIR        serve, and write a growing number to three files there
+//	witness spin             keep one processor busy
+//	witness leak MIB         take that much memory, bit by bit, and keep it
 //	witness hold HOST:PORT   listen there, and hang up on whoever calls, until killed
 //
 // VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM, and ALSO is a
@@ -75,6 +77,10 @@ func run(args []string) error {
 		return nil
 	case args[0] == "flood" && len(args) == 3:
 		return flood(args[1], args[2])
+	case args[0] == "spin":
+		spin()
+	case args[0] == "leak" && len(args) == 2:
+		return leak(args[1])
 	case args[0] == "file":
 		return show(args[1:])
 	case args[0] == "cat":
