@@ -3,18 +3,40 @@ package dispatcher
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// resumeAttempts limits how often a node's return is proposed with the tasks that continue. After that they restart.
-const resumeAttempts = 3
+const (
+	// resumeAttempts limits how often a node's return is proposed with the tasks that continue. After that they restart.
+	resumeAttempts = 3
+	// stopOrdersLimit is how long a node's return waits for the orchestrator.
+	stopOrdersLimit = time.Second
+)
+
+// awaitStopOrders waits until the orchestrator has acted on a node that has just gone down. Orders to stop that are on
+// their way to the store would arrive after the node's return, and nothing would take them back.
+func (s *session) awaitStopOrders(ctx context.Context, running []string) {
+	for began := time.Now(); time.Since(began) < stopOrdersLimit; {
+		snap := s.d.cfg.Store.Snapshot()
+		due := slices.ContainsFunc(running, func(id string) bool {
+			t := snap.Task(id)
+			return t != nil && t.Wanted() && orchestrator.Kept(snap, t)
+		})
+		if !due || !retry.Sleep(ctx, minCheckInterval) {
+			return
+		}
+	}
+}
 
 // storeReturn stores the change that marks the node as Ready. If the node was Down, those of its running tasks continue
 // that have not been replaced.
 func (s *session) storeReturn(ctx context.Context, ready cluster.Change, running []string) error {
+	s.awaitStopOrders(ctx, running)
 	store := s.d.cfg.Store
 	for attempt := 0; ; attempt++ {
 		var resume []cluster.Change

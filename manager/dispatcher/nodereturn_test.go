@@ -11,9 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// strand lets n1 go down with the only replica, t1, and does what the orchestrator does then: t2 waits for a node. It
-// returns the agent of n2.
-func (w *world) strand() *fakeAgent {
+// loseOnlyReplica lets n1 go down with the only replica, t1. It returns the agent of n2.
+func (w *world) loseOnlyReplica() *fakeAgent {
 	w.editWeb(func(s *cluster.Service) {
 		s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id==n1"}}
 	})
@@ -26,10 +25,21 @@ func (w *world) strand() *fakeAgent {
 	a.close()
 	time.Sleep(4 * time.Second)
 	w.expectRoutes(b, "t1 ", "before the orchestrator has acted")
+	return b
+}
+
+// replaceLost does what the orchestrator does then: t1 is to stop, and t2 waits for a node.
+func (w *world) replaceLost() {
 	next := &cluster.Task{Replaces: "t1"}
 	next.ID, next.ServiceID, next.Slot = "t2", webService, 1
 	next.DesiredState, next.Status.State = swarm.TaskStateRunning, swarm.TaskStatePending
 	w.commit(cluster.PatchTask("t1", cluster.TaskPatch{DesiredState: swarm.TaskStateShutdown}), cluster.CreateOf(next))
+}
+
+// strand is loseOnlyReplica and replaceLost.
+func (w *world) strand() *fakeAgent {
+	b := w.loseOnlyReplica()
+	w.replaceLost()
 	w.expectRoutes(b, "t1 ", "while the replacement waits")
 	return b
 }
@@ -56,6 +66,20 @@ func TestNodeReturnsWithOrWithoutItsTask(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestNodeReturnsWhileTheOrderToStopIsBeingStored(t *testing.T) {
+	inWorld(t, func(w *world) {
+		b := w.loseOnlyReplica()
+		defer b.close()
+		time.AfterFunc(100*time.Millisecond, w.replaceLost)
+		a := w.connectWithHello("n1", protocol.Hello{DataPlane: true, Running: []string{"t1"}})
+		defer a.close()
+		time.Sleep(10 * time.Second)
+		if got := a.desired("t1"); got != swarm.TaskStateRunning {
+			w.t.Errorf("the node is told %q", got)
+		}
+	})
 }
 
 func TestKeptReplicaLosesItsRouteWhenItWillNotContinue(t *testing.T) {
