@@ -82,7 +82,7 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile",
 	},
 	"agent": {
-		"internal/meter",
+		"internal/meter", "internal/volumecopy",
 		"internal/portforward",
 		"internal/volumereport",
 		"internal/handshakequeue",
@@ -90,10 +90,15 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/logthrottle", "internal/enginedial",
 		"internal/tasklog",
 	},
+	"internal/carry": {
+		"cluster", "scheduler", "internal/api", "internal/admission", "internal/jobschedule", "internal/volumecopy",
+		"internal/volumeplace",
+	},
 	"manager/identity":   {"cluster", "internal/safefile"},
 	"manager/dispatcher": {"cluster", "orchestrator", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
+		"internal/carry",
 		"internal/autoscale", "internal/verdict",
 		"internal/volumereport", "internal/volumelist", "internal/volumecopy",
 		"internal/admission", "internal/api", "internal/imagepin",
@@ -103,12 +108,14 @@ var mayImport = map[string][]string{
 		"internal/enginedial", "internal/tasklog", "internal/plural",
 	},
 	"manager": {
+		"internal/carry", "internal/volumecopy",
 		"internal/autoscale",
 		"cluster", "cluster/protocol", "scheduler", "orchestrator", "raftstore", "manager/identity",
 		"manager/dispatcher", "internal/logthrottle", "simulate", "internal/jobschedule", "internal/dualstack",
 	},
 	"node/role": {"cluster/protocol", "raftstore", "manager/identity", "internal/logthrottle"},
 	"node": {
+		"internal/carry",
 		"internal/meter",
 		"internal/autoscale",
 		"internal/volumereport", "internal/volumelist",

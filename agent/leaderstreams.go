@@ -73,6 +73,7 @@ func (a *Agent) streamHandler() http.Handler {
 		mux.Handle("POST "+volumecopy.Path, a.copies)
 	}
 	mux.HandleFunc("GET /image", a.serveImageQuery)
+	mux.Handle("POST "+volumecopy.PathPull, serveImagePull(a.worker.runtime))
 	mux.HandleFunc("POST /missing-paths", serveMissingPaths)
 	mux.HandleFunc("POST /service-warnings/{id}", a.serveServiceWarnings)
 	mux.Handle(portforward.Pattern, a.forwards)

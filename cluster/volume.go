@@ -44,6 +44,8 @@ type SpareCopy struct {
 	Schedule string `json:",omitempty"`
 	// Timezone is that of Schedule, empty for UTC.
 	Timezone string `json:",omitempty"`
+	// MaxPause limits the pause of the volume's users, 0 for the default.
+	MaxPause time.Duration `json:",omitempty"`
 	// Tried is when the last attempt began. Error is why it failed, empty if it did not.
 	Tried time.Time `json:",omitzero"`
 	Error string    `json:",omitempty"`

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/carry"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -70,6 +71,7 @@ type Manager struct {
 	authority *identity.Authority
 	handler   http.Handler
 
+	carrier   *carry.Carrier
 	decisions *decisionLog
 	subscribe chan *subscriber // read by the orchestrator loop
 	counters  dispatcher.Counters
@@ -99,6 +101,7 @@ func New(cfg Config) (*Manager, error) {
 		decisions: newDecisionLog(),
 		subscribe: make(chan *subscriber),
 	}
+	m.carrier = newCarrier(m)
 	var err error
 	m.authority, err = identity.NewAuthority(identity.AuthorityConfig{
 		Store:  cfg.Credentials,

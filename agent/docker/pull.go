@@ -142,7 +142,16 @@ func (im *Images) leave(p *pull) {
 // as it is. Any other image is pulled, because the registry may have a newer one. If that fails and the node has an
 // image of this name, the image is used, and the error is returned as warning.
 func (im *Images) ensure(ctx context.Context, t *cluster.Task, offline bool) (warning, err error) {
-	ref, auth := t.Spec.ContainerSpec.Image, t.RegistryAuth
+	return im.get(ctx, t.Spec.ContainerSpec.Image, t.RegistryAuth, offline, !t.StartAfter.IsZero())
+}
+
+// Prefetch makes sure that the node has an image, by the rules for a task, before that task comes to the node.
+func (im *Images) Prefetch(ctx context.Context, ref, auth string, offline bool) error {
+	_, err := im.get(ctx, ref, auth, offline, true) // the task warns if it has to use the node's own image
+	return err
+}
+
+func (im *Images) get(ctx context.Context, ref, auth string, offline, isRestart bool) (warning, err error) {
 	_, missing := im.engine.Image(ctx, ref)
 	if errors.Is(missing, ErrUnavailable) || ctx.Err() != nil {
 		return nil, missing
@@ -151,7 +160,7 @@ func (im *Images) ensure(ctx context.Context, t *cluster.Task, offline bool) (wa
 		return nil, nil
 	}
 	var pullErr error
-	if isRestart := !t.StartAfter.IsZero(); missing == nil && !isRestart {
+	if missing == nil && !isRestart {
 		pullErr = im.fetch(ctx, pullKey{ref, auth}, answerLimit)
 	} else {
 		pullErr = im.Fetch(ctx, ref, auth, missing == nil)

@@ -41,6 +41,8 @@ type PlannedNode struct {
 	ID    string
 	Spec  *swarm.NodeSpec `json:",omitempty"`
 	Force bool            `json:",omitempty"`
+	// MoveVolumes moves the volumes that services use off the node first.
+	MoveVolumes bool `json:",omitempty"`
 }
 
 // RebalanceAnswer says which replicas move.

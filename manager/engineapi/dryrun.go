@@ -174,5 +174,11 @@ func applyToNode(ctx context.Context, c Control, w *simulate.World, p api.Planne
 			return err
 		}
 	}
+	if p.MoveVolumes {
+		if err := previewMoves(ctx, c, w, n.ID); err != nil {
+			return err
+		}
+		n = w.Snapshot().Node(n.ID)
+	}
 	return w.UpdateNodes(func(spec *swarm.NodeSpec) { *spec = *p.Spec }, n)
 }

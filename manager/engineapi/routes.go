@@ -75,6 +75,7 @@ func (s *Server) addRoutes() {
 	s.handleBoth(api.TaskEngine, handler(s.taskEngine))
 	s.swarm.Handle(string(api.RelayLog), s.forwarder.onLeaderWithoutLimit(relayTaskLog))
 	s.addNodePages()
+	addTransferRoutes(s.forwarder, s.handleBoth)
 	s.handleBoth(api.Record, s.forwarder.onLeaderWithoutLimit(streamFrames))
 	// The socket's handlers for networks decide whether a network is the cluster's, and then send the request here.
 	s.swarm.Handle("POST /networks/create", s.forwarder.onLeader(createNetwork))

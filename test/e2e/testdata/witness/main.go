@@ -9,6 +9,7 @@
 //	witness load URL         ask without pause, each time over a new connection, and show on 8000 how that goes
 //	witness say WORD...      print the words and end
 //	witness file PATH...     describe files and print what is in them
+//	witness journal FILE     append a numbered record for each request on 8000, and answer with its number
 //	witness cat              repeat the input until it ends
 //	witness exit CODE        end with that code
 //	witness terminal         print the terminal's size whenever it changes, until a line of input is "end"
@@ -94,6 +95,8 @@ func run(args []string) error {
 		os.Exit(code)
 	case args[0] == "count" && len(args) == 2:
 		return countAndServe(args[1])
+	case args[0] == "journal" && len(args) == 2:
+		return keepJournal(args[1])
 	case args[0] == "terminal":
 		return watchTerminal()
 	case args[0] == "work" && (len(args) == 2 || len(args) == 3):

@@ -1,0 +1,33 @@
+package agent
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/volumecopy"
+)
+
+// maxPullRequest leaves room for long credentials.
+const maxPullRequest = 1 << 20
+
+// serveImagePull gets the image of a replica that is about to come here with its volume.
+func serveImagePull(rt *docker.Runtime) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var image volumecopy.Image
+		if err := json.NewDecoder(io.LimitReader(r.Body, maxPullRequest)).Decode(&image); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		switch err := rt.Images.Prefetch(r.Context(), image.Name, image.Auth, rt.Offline); {
+		case err == nil:
+			w.WriteHeader(http.StatusNoContent)
+		case errors.Is(err, docker.ErrUnavailable) || r.Context().Err() != nil:
+			http.Error(w, err.Error(), http.StatusBadGateway)
+		default:
+			http.Error(w, err.Error(), http.StatusUnprocessableEntity)
+		}
+	}
+}

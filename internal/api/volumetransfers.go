@@ -1,0 +1,94 @@
+package api
+
+import (
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// The routes that move and copy volumes.
+const (
+	MoveVolume      Route = "POST /miniswarm/volumes/{name}/move"     // TransferRequest; TransferPlans
+	CopyVolume      Route = "POST /miniswarm/volumes/{name}/copy"     // the same
+	CancelTransfer  Route = "POST /miniswarm/volumes/{name}/cancel"   // no body; Transfer
+	MoveNodeVolumes Route = "POST /miniswarm/nodes/{id}/move-volumes" // TransferRequest with only DryRun; TransferPlans
+	InspectTransfer Route = "GET /miniswarm/transfers/{id}"           // Transfer
+)
+
+// TransferRequest asks for a move or a spare copy.
+type TransferRequest struct {
+	// Node is the target. From is the source, which is needed if several nodes have a volume of the name.
+	Node string `json:",omitempty"`
+	From string `json:",omitempty"`
+	// FromCopy makes a move go on from the copy that Node has.
+	FromCopy bool `json:",omitempty"`
+	// Force allows what loses data.
+	Force  bool `json:",omitempty"`
+	DryRun bool `json:",omitempty"`
+	// Schedule renews a copy. Nil keeps the schedule. The empty string ends it, and makes no copy.
+	Schedule *string `json:",omitempty"`
+	Timezone string  `json:",omitempty"`
+	// MaxPause limits the pause for this copy and its renewals. 0 keeps the limit.
+	MaxPause time.Duration `json:",omitempty"`
+}
+
+// TransferPlans says what a request has started, or would start.
+type TransferPlans struct {
+	Plans []TransferPlan
+	// Notes are sentences for people.
+	Notes []string `json:",omitempty"`
+}
+
+// TransferPlan is about volumes that travel together.
+type TransferPlan struct {
+	// ID is that of the transfer to follow. It is empty in a dry run, and if there is nothing to follow.
+	ID      string `json:",omitempty"`
+	Kind    cluster.TransferKind
+	Volumes []string
+	// From and To are host names.
+	From, To string
+	// Underway is set if an earlier request has started the transfer, Done if the data is on To already.
+	Underway bool `json:",omitempty"`
+	Done     bool `json:",omitempty"`
+	// Bytes is the size of the volumes. Free is the free space on To.
+	Bytes, Free int64
+	// Replicas stop for a move, or pause for a copy.
+	Replicas []string `json:",omitempty"`
+	// Taken is the moment whose data a restore goes on from.
+	Taken time.Time `json:",omitzero"`
+}
+
+// Transfer is the state of a move or copy.
+type Transfer struct {
+	ID      string
+	Kind    cluster.TransferKind
+	Volumes []string
+	// From and To are host names. FromRemoved is set if the source is no node of the cluster any more.
+	From, To    string
+	FromRemoved bool `json:",omitempty"`
+	Step        cluster.TransferStep
+	// Done of Total bytes were looked at in the pass with that number. Size is that of the volumes on disk.
+	Pass        int
+	Done, Total int64
+	Size        int64
+	// Waiting says what the step waits for, if not for data.
+	Waiting string `json:",omitempty"`
+	Ended   bool
+	// Error is why the transfer has ended without its result.
+	Error string `json:",omitempty"`
+	// Paused is for how long a copy has paused the volume's users.
+	Paused time.Duration `json:",omitempty"`
+	// Replicas are those that were stopped. They are listed when the transfer has ended.
+	Replicas []CarriedReplica `json:",omitempty"`
+}
+
+// CarriedReplica is the state of a replica after a move.
+type CarriedReplica struct {
+	Name    string
+	Running bool
+	// Away is the time from the beginning of the hold until the replica ran again.
+	Away time.Duration `json:",omitempty"`
+	// Problem says why the replica does not run yet. Stuck is set if waiting is unlikely to help.
+	Problem string `json:",omitempty"`
+	Stuck   bool   `json:",omitempty"`
+}
