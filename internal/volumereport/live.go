@@ -54,6 +54,8 @@ type Volume struct {
 	Disk  Disk
 	// Containers are the names of the containers that mount the volume and belong to no service.
 	Containers []string `json:",omitempty"`
+	// TaskContainers is the number of tasks' containers that mount the volume, running or not.
+	TaskContainers int `json:",omitempty"`
 }
 
 // Disk is the space of a file system in bytes, without the reserve for root. Total is 0 if it is unknown.
@@ -93,10 +95,11 @@ func (t *Tracker) answer(ctx context.Context, q Question) (a Answer, err error) 
 	defer cancel()
 	for _, v := range asked {
 		dir, _ := directory(v)
+		plain := plainContainers(users[v.Name])
 		a.Volumes = append(a.Volumes, Volume{
 			Name: v.Name, Directory: dir, CreatedAt: v.CreatedAt, Labels: v.Labels, Options: v.Options,
 			Disk:       within(ctx, t.disks, Disk{}, func() Disk { return diskOf(v) }),
-			Containers: plainContainers(users[v.Name]),
+			Containers: plain, TaskContainers: len(users[v.Name]) - len(plain),
 		})
 	}
 	var exact map[string]bool
@@ -121,7 +124,7 @@ func plainContainers(all []container.Summary) (names []string) {
 		}
 	}
 	slices.Sort(names)
-	return slices.Compact(names)
+	return names
 }
 
 // Dial opens a stream to a node's agent.

@@ -184,7 +184,9 @@ func (t *Tracker) users(ctx context.Context) (map[string][]container.Summary, er
 	users := map[string][]container.Summary{}
 	for _, c := range containers {
 		for _, m := range c.Mounts {
-			users[m.Name] = append(users[m.Name], c)
+			if known := users[m.Name]; len(known) == 0 || known[len(known)-1].ID != c.ID { // it may mount a volume twice
+				users[m.Name] = append(known, c)
+			}
 		}
 	}
 	return users, err
@@ -237,5 +239,10 @@ func reportable(v *volume.Volume) bool {
 	}
 	_, anonymous := v.Labels[anonymousLabel]
 	return !anonymous && !anonymousName.MatchString(v.Name) && !strings.HasPrefix(v.Name, ".") &&
-		v.Name != "lost+found" && v.Driver == "local" && slices.Contains(diskTypes, v.Options["type"])
+		v.Name != "lost+found" && OnDisk(v.Driver, v.Options)
+}
+
+// OnDisk reports whether a volume with this driver and these options keeps its data on its node.
+func OnDisk(driver string, options map[string]string) bool {
+	return cmp.Or(driver, "local") == "local" && slices.Contains(diskTypes, options["type"])
 }

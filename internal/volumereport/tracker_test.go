@@ -162,8 +162,8 @@ func TestAskMeasuresLikeDu(t *testing.T) {
 	server := httptest.NewServer(NewTracker(&fakeEngine{
 		volumes: []*volume.Volume{local("db", dir), unmounted},
 		containers: []container.Summary{
-			{Names: []string{"/shell"}, Mounts: mounts},
-			{Names: []string{"/db.1.x"}, Mounts: mounts, Labels: map[string]string{taskLabel: "x"}},
+			{ID: "1", Names: []string{"/shell"}, Mounts: mounts},
+			{ID: "2", Names: []string{"/db.1.x"}, Mounts: mounts, Labels: map[string]string{taskLabel: "x"}},
 		},
 	}, func() {}))
 	defer server.Close()
@@ -178,6 +178,7 @@ func TestAskMeasuresLikeDu(t *testing.T) {
 		return a.Volumes[0]
 	}
 	if v := ask("db"); !v.Exact || v.Size < 1<<20 || v.Size > 1<<20+64<<10 || v.Disk.Total == 0 ||
+		v.TaskContainers != 1 ||
 		!slices.Equal(v.Containers, []string{"shell"}) {
 		t.Errorf("got %+v, want 1 MiB, a disk and the container shell", v)
 	}

@@ -94,6 +94,7 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 			showHostAddresses(rc, sub)
 			listPausedUpdates(rc, sub)
 		case "rm":
+			tellKeptVolumes(rc, sub)
 			adaptRemove(rc, sub, waitForServices)
 		}
 	}
@@ -112,6 +113,7 @@ func adaptStack(rc *recordingCLI, cmd *cobra.Command) {
 			listPausedUpdates(rc, sub)
 		case "rm":
 			describeFailedRemovals(rc, sub)
+			tellKeptVolumes(rc, sub)
 			adaptRemove(rc, sub, waitForStacks)
 		}
 	}

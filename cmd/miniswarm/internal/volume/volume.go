@@ -20,5 +20,6 @@ type CLI interface {
 // Command returns "volume".
 func Command(dc CLI) *cobra.Command {
 	cmd := &cobra.Command{Use: "volume", Short: "Manage volumes", Args: cli.NoArgs, RunE: command.ShowHelp(dc.Err())}
+	cmd.AddCommand(listCommand(dc), inspectCommand(dc), removeCommand(dc))
 	return cmd
 }

@@ -1,0 +1,277 @@
+package volumelist
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
+
+// RemoveRequest says what to remove of the things that have one name.
+type RemoveRequest struct {
+	// Nodes limits the request to these nodes, by name or id.
+	Nodes []string `json:",omitempty"`
+	// Outdated and Spare limit it to copies of these kinds.
+	Outdated, Spare bool `json:",omitempty"`
+	// Force accepts what [Choose] otherwise refuses with the advice to give --force.
+	Force  bool `json:",omitempty"`
+	DryRun bool `json:",omitempty"`
+}
+
+// RemoveAnswer says what was removed, or would be.
+type RemoveAnswer struct {
+	Removed []Entry
+	// Notes tell what follows from the removal.
+	Notes []string `json:",omitempty"`
+	// Error is why the rest of the request failed, after something was removed.
+	Error string `json:",omitempty"`
+}
+
+// ErrStopping is part of a refusal that ends when tasks have stopped.
+var ErrStopping = errors.New("is still stopping")
+
+// Unreachable reports whether the entry's data cannot be deleted. The cluster can only forget it.
+func (e Entry) Unreachable() bool { return e.Doubt == NodeDown || e.Doubt == NodeRemoved }
+
+// Choose returns the entries of the list that a request means. It refuses the whole request if one must stay. The list
+// has the entries of one name.
+func Choose(snap *cluster.Snapshot, l *List, name string, req RemoveRequest) (a RemoveAnswer, err error) {
+	if len(l.Volumes) == 0 {
+		return a, apierror.NotFound.Mark(apierror.New(http.StatusNotFound,
+			"volume %s not found; 'miniswarm volume ls' shows the volumes of all nodes", name))
+	}
+	if err := checkNoTransfer(snap, name); err != nil {
+		return a, err
+	}
+	if a.Removed, err = meant(l, name, req); err != nil {
+		return a, err
+	}
+	stays := slices.DeleteFunc(slices.Clone(l.Volumes), func(e Entry) bool {
+		return slices.ContainsFunc(a.Removed, func(r Entry) bool { return r.NodeID == e.NodeID && r.State == e.State })
+	})
+	for _, e := range a.Removed {
+		if err := checkUnused(snap, e); err != nil {
+			return a, err
+		}
+		if !req.Force {
+			if err := checkWithoutForce(e, stays); err != nil {
+				return a, err
+			}
+		}
+		a.Notes = append(a.Notes, consequences(e, stays)...)
+	}
+	return a, nil
+}
+
+func refuse(format string, args ...any) error {
+	return apierror.New(http.StatusConflict, format, args...)
+}
+
+func checkNoTransfer(snap *cluster.Snapshot, name string) error {
+	if v := snap.Volume(name); v != nil && v.Transfer != nil {
+		return refuse("a %s of volume %s to %s is going on; wait until it has ended ('miniswarm volume ls' shows it)",
+			cmp.Or(v.Transfer.Kind, cluster.TransferMove), name, nodeName(snap, v.Transfer.To))
+	}
+	return nil
+}
+
+// meant returns the entries that a request names. It never guesses.
+func meant(l *List, name string, req RemoveRequest) (chosen []Entry, err error) {
+	byKind := req.Outdated || req.Spare
+	nodes := req.Nodes
+	if len(nodes) == 0 {
+		nodes = []string{""}
+	}
+	for _, node := range nodes {
+		found := slices.DeleteFunc(slices.Clone(l.Volumes), func(e Entry) bool {
+			return node != "" && !e.IsOn(node) ||
+				byKind && !(req.Outdated && e.State == Outdated || req.Spare && e.State == Spare)
+		})
+		// Two nodes may have one host name. Of a node with a volume and a spare copy, the copy goes first.
+		switch {
+		case len(found) == 0:
+			return nil, apierror.NotFound.Mark(apierror.New(http.StatusNotFound,
+				"volume %s has nothing that fits these options; it has:%s", name, choices(l)))
+		case len(found) > 1 && !byKind:
+			return nil, refuse("volume %s is in several places; say which one to remove:%s", name, choices(l))
+		}
+		for _, e := range found {
+			if !slices.ContainsFunc(chosen, func(c Entry) bool { return c.NodeID == e.NodeID && c.State == e.State }) {
+				chosen = append(chosen, e)
+			}
+		}
+	}
+	return chosen, nil
+}
+
+// IsOn reports whether ref names the entry's node: by its host name in any case, or by its id.
+func (e Entry) IsOn(ref string) bool {
+	const shortID = 8 // a shorter beginning of an id could be a misspelled host name
+	return strings.EqualFold(e.Node, ref) || e.NodeID == ref || len(ref) >= shortID && strings.HasPrefix(e.NodeID, ref)
+}
+
+// choices returns a line for each entry, with the options that name it.
+func choices(l *List) (text string) {
+	const most = 20
+	for _, e := range l.Volumes[:min(len(l.Volumes), most)] {
+		options := "--node " + e.Node
+		if slices.ContainsFunc(l.Volumes, func(o Entry) bool { return o.NodeID != e.NodeID && o.IsOn(e.Node) }) {
+			options = "--node " + e.NodeID
+		}
+		if e.State != Current {
+			options += " --" + string(e.State)
+		}
+		text += fmt.Sprintf("\n  %-26s  %s, %s", options, e.SizeText(), e.Status(l.Time))
+		if users := e.Users(); len(users) > 0 {
+			text += ", used by " + strings.Join(users, ", ")
+		}
+	}
+	if len(l.Volumes) > most {
+		text += "\n  and more, see 'miniswarm volume ls'"
+	}
+	return text
+}
+
+// checkUnused refuses an entry that is in use, or whose node cannot say so.
+func checkUnused(snap *cluster.Snapshot, e Entry) error {
+	switch {
+	case len(e.Services) > 0:
+		return refuse("%s is used by service %s; remove that service or its mount first", e, e.Services[0].Name)
+	case len(e.Containers) > 0:
+		return refuse("%s is used by container %s, which belongs to no service; run 'docker rm %[2]s' on %s first",
+			e, e.Containers[0], e.Node)
+	case e.Doubt == NodeTooOld:
+		return refuse("node %s runs an older miniswarm, which cannot remove volumes; run 'docker volume rm %s' there",
+			e.Node, e.Name)
+	case e.Doubt == NoAnswer:
+		return apierror.New(http.StatusServiceUnavailable,
+			"node %s or its Docker Engine does not answer; try again, and if this repeats, run 'miniswarm doctor'", e.Node)
+	case e.State == Spare || e.Unreachable():
+		return nil
+	}
+	for t := range snap.TasksOfNode(e.NodeID) {
+		if !t.Live() || !slices.Contains(mountedBy(snap, t), e.Name) {
+			continue
+		}
+		replica := t.ServiceAnnotations.Name + "." + t.SlotName()
+		if t.Wanted() && snap.Service(t.ServiceID) != nil && e.State == Current {
+			return refuse("%s is used by replica %s; remove its service, or wait until its update has ended", e, replica)
+		}
+		return fmt.Errorf("%s is used by replica %s, which %w; try again when it has stopped", e, replica, ErrStopping)
+	}
+	return nil
+}
+
+// checkWithoutForce refuses a removal that does something else than the user may think.
+func checkWithoutForce(e Entry, stays []Entry) error {
+	sound := func(o Entry) bool { return o.State == Current && (o.Doubt == "" || o.Doubt == NodeTooOld) }
+	lost := slices.IndexFunc(stays, func(o Entry) bool { return o.State == Current && !sound(o) })
+	switch old := leftBehind(e, stays); {
+	case e.Doubt == NodeDown:
+		return refuse("node %s is down, so %s cannot be deleted; start the node, "+
+			"or add --force to make the cluster forget it, which leaves the data on that disk", e.Node, e)
+	case e.Doubt == NodeRemoved:
+		return refuse("node %s was removed from the cluster, so %s cannot be deleted; "+
+			"add --force to make the cluster forget it, which leaves the data on that disk", e.Node, e)
+	case len(old) > 0:
+		return refuse("without %s, %s would count as current again; remove that first with --outdated, "+
+			"or add --force to go on with the old data", e, old[0])
+	case e.State != Current && lost >= 0 && !slices.ContainsFunc(stays, sound):
+		return refuse("%s may be all that is left, because the current data is on %s; add --force to remove it anyway",
+			e, stays[lost].NodeText())
+	}
+	return nil
+}
+
+// leftBehind returns the outdated copies of the data of e.
+func leftBehind(e Entry, stays []Entry) []Entry {
+	return slices.DeleteFunc(slices.Clone(stays), func(o Entry) bool {
+		return e.State != Current || o.State != Outdated || o.MovedTo != e.Node
+	})
+}
+
+func consequences(e Entry, stays []Entry) (notes []string) {
+	switch {
+	case e.Doubt == NodeDown && e.State == Spare:
+		notes = append(notes, fmt.Sprintf("If %s returns, it deletes the copy.", e.Node))
+	case e.Doubt == NodeDown:
+		notes = append(notes, fmt.Sprintf("If %s returns, it reports the volume again.", e.Node))
+	}
+	for _, o := range leftBehind(e, stays) {
+		notes = append(notes, fmt.Sprintf("The outdated copy on %s counts as current from then on.", o.Node))
+	}
+	for _, o := range stays {
+		if e.State == Current && o.State == Spare && o.Copy.From == e.Node {
+			notes = append(notes, fmt.Sprintf("The spare copy on %s stays, and is not renewed; --spare removes it.", o.Node))
+		}
+	}
+	return notes
+}
+
+// Forget returns the changes that take an entry out of the cluster's state. Unless the entry is unreachable, its data
+// must be deleted, and its node's report must show that: otherwise outdated data would count as current.
+func Forget(snap *cluster.Snapshot, e Entry) (changes []cluster.Change, err error) {
+	if err := checkNoTransfer(snap, e.Name); err != nil {
+		return nil, err
+	}
+	if n := snap.Node(e.NodeID); n != nil && e.State != Spare {
+		if _, has := n.Volume(e.Name); has {
+			next := *n
+			next.Description = cluster.WithVolumes(n.Description,
+				slices.DeleteFunc(n.Volumes(), func(v cluster.NodeVolume) bool { return v.Name == e.Name }))
+			changes = append(changes, cluster.UpdateOf(&next))
+		}
+	}
+	v := snap.Volume(e.Name)
+	if v == nil {
+		return changes, nil
+	}
+	next := without(snap, *v, e)
+	others := slices.DeleteFunc(snap.VolumeNodes(e.Name), func(id string) bool { return id == e.NodeID })
+	if len(next.Outdated)+len(next.Copies)+len(next.Leftovers)+len(others) == 0 {
+		return append(changes, cluster.RemoveSeen(v)), nil
+	}
+	return append(changes, cluster.UpdateOf(&next)), nil
+}
+
+// without returns what is decided about a volume when an entry is gone.
+func without(snap *cluster.Snapshot, v cluster.Volume, e Entry) cluster.Volume {
+	v.Outdated, v.Copies = slices.Clone(v.Outdated), slices.Clone(v.Copies)
+	switch e.State {
+	case Spare:
+		v.Copies = slices.DeleteFunc(v.Copies, func(c cluster.SpareCopy) bool { return c.Node == e.NodeID })
+		if e.Doubt == NodeDown {
+			v.Leftovers = append(slices.Clip(v.Leftovers), cluster.VolumeLeftover{Node: e.NodeID, Copy: true})
+		}
+	case Outdated:
+		// A node that is down may return with the old data. A replica that last ran on the node finds its data by the mark.
+		unfinished := slices.ContainsFunc(v.Leftovers, func(l cluster.VolumeLeftover) bool { return l.Node == e.NodeID })
+		if e.Doubt != NodeDown && !unfinished && !isRemembered(snap, e) {
+			v.Outdated = slices.DeleteFunc(v.Outdated, func(o cluster.OutdatedVolume) bool { return o.Node == e.NodeID })
+		}
+	default: // the name is free again
+		v.Outdated = slices.DeleteFunc(v.Outdated, func(o cluster.OutdatedVolume) bool { return o.MovedTo == e.NodeID })
+		for i, c := range v.Copies {
+			if c.From == e.NodeID { // a new, empty volume of that name must not overwrite the copy
+				v.Copies[i].Schedule, v.Copies[i].Timezone, v.Copies[i].Error = "", "", ""
+			}
+		}
+	}
+	return v
+}
+
+// isRemembered reports whether a stored task has had its data in the entry.
+func isRemembered(snap *cluster.Snapshot, e Entry) bool {
+	for t := range snap.Tasks() {
+		if (t.NodeID == e.NodeID || t.Labels[cluster.LabelVolumeNode] == e.NodeID) &&
+			slices.Contains(mountedBy(snap, t), e.Name) {
+			return true
+		}
+	}
+	return false
+}

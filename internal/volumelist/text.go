@@ -1,0 +1,101 @@
+package volumelist
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// Bytes returns a size for people.
+func Bytes(n int64) string {
+	if n == cluster.UnknownSize {
+		return "unknown"
+	}
+	if n < 1024 {
+		return fmt.Sprintf("%d B", n)
+	}
+	return units.CustomSize("%.1f %s", float64(n), 1024, []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"})
+}
+
+// SizeText returns the size, with a tilde if it is rough.
+func (e Entry) SizeText() string {
+	if e.Exact || e.State == Spare || e.Size == cluster.UnknownSize {
+		return Bytes(e.Size)
+	}
+	return "~" + Bytes(e.Size)
+}
+
+// NodeText returns the node with the doubt about it.
+func (e Entry) NodeText() string {
+	if e.Doubt == "" {
+		return e.Node
+	}
+	return fmt.Sprintf("%s (%s)", e.Node, e.Doubt)
+}
+
+// Users returns the names of the services, and then the containers of no service.
+func (e Entry) Users() (users []string) {
+	for _, s := range e.Services {
+		users = append(users, s.Name)
+	}
+	for _, name := range e.Containers {
+		users = append(users, "container "+name)
+	}
+	return users
+}
+
+// Status says what the entry is, with ages at the time now.
+func (e Entry) Status(now time.Time) string {
+	var parts []string
+	switch {
+	case e.State == Outdated:
+		parts = append(parts, fmt.Sprintf("outdated, moved to %s %s", e.MovedTo, Ago(now, e.Since)))
+	case e.State == Arriving:
+		return fmt.Sprintf("arriving from %s", e.Transfer.From)
+	case e.State == Current:
+		parts = append(parts, "current")
+	case e.Copy.Taken.IsZero():
+		parts = append(parts, "spare copy, not whole yet")
+	default:
+		parts = append(parts, "spare copy, taken "+Ago(now, e.Copy.Taken))
+	}
+	if c := e.Copy; c != nil {
+		if c.Schedule != "" {
+			parts = append(parts, "schedule "+c.Schedule)
+		}
+		if c.Overdue {
+			parts = append(parts, "overdue")
+		}
+		if c.Error != "" {
+			parts = append(parts, "last attempt failed")
+		}
+	}
+	switch t := e.Transfer; {
+	case t == nil:
+	case e.State == Spare:
+		parts = append(parts, "copying now")
+	case t.Kind == cluster.TransferCopy:
+		parts = append(parts, "copying to "+t.To)
+	default:
+		parts = append(parts, fmt.Sprintf("moving to %s (step: %s)", t.To, t.Step))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// String names the entry in a sentence.
+func (e Entry) String() string {
+	what := map[State]string{Spare: "the spare copy of ", Outdated: "the outdated copy of "}[e.State]
+	if e.Size == cluster.UnknownSize {
+		return fmt.Sprintf("%svolume %s on %s", what, e.Name, e.Node)
+	}
+	return fmt.Sprintf("%svolume %s on %s (%s)", what, e.Name, e.Node, e.SizeText())
+}
+
+// Ago returns an age in Docker's words.
+func Ago(now, then time.Time) string {
+	return strings.ToLower(units.HumanDuration(now.Sub(then))) + " ago"
+}

@@ -1,0 +1,143 @@
+package engineapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volumereport"
+)
+
+const (
+	// stoppingLimit is how long the removal of a volume waits for replicas that stop, as they do after 'stack rm'.
+	stoppingLimit = 30 * time.Second
+	removalPoll   = 100 * time.Millisecond
+)
+
+// listVolumes answers with the volumes of all nodes.
+func listVolumes(c Control, w http.ResponseWriter, r *http.Request) error {
+	names, ask := r.URL.Query()["name"], r.URL.Query().Get("ask")
+	if ask != "" && ask != api.AskDisks && ask != api.AskSizes {
+		return httpapi.Errorf(http.StatusBadRequest, "invalid ask %q: use %s or %s", ask, api.AskDisks, api.AskSizes)
+	}
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	list := volumelist.Of(snap, time.Now(), names...)
+	if ask != "" {
+		list.Complete(r.Context(), c.Dial, volumereport.Question{Names: names, Measure: ask == api.AskSizes})
+	}
+	return reply(w, http.StatusOK, list)
+}
+
+// removeVolume removes a volume, or copies of it. Deleting many files takes long, so there is no time limit.
+func removeVolume(c Control, w http.ResponseWriter, r *http.Request, req volumelist.RemoveRequest) error {
+	ctx := r.Context()
+	plan, err := planVolumeRemoval(ctx, c, r.PathValue("name"), req)
+	if err != nil {
+		return err
+	}
+	for i, e := range plan.Removed {
+		if req.DryRun {
+			break
+		}
+		if err := removeVolumeEntry(ctx, c, e); err != nil && i == 0 {
+			return err
+		} else if err != nil {
+			return reply(w, http.StatusOK, volumelist.RemoveAnswer{Removed: plan.Removed[:i], Error: err.Error()})
+		}
+	}
+	return reply(w, http.StatusOK, plan)
+}
+
+func planVolumeRemoval(
+	ctx context.Context, c Control, name string, req volumelist.RemoveRequest,
+) (volumelist.RemoveAnswer, error) {
+	choose := func(ask bool) (volumelist.RemoveAnswer, error) {
+		ctx, cancel := context.WithTimeout(ctx, managerTimeout)
+		defer cancel()
+		snap, err := c.Read(ctx)
+		if err != nil {
+			return volumelist.RemoveAnswer{}, err
+		}
+		list := volumelist.Of(snap, time.Now(), name)
+		if ask {
+			list.Complete(ctx, c.Dial, volumereport.Question{Names: []string{name}, Measure: true})
+		}
+		return volumelist.Choose(snap, list, name, req)
+	}
+	waiting, cancel := context.WithTimeout(ctx, stoppingLimit)
+	defer cancel()
+	_, err := choose(false)
+	for errors.Is(err, volumelist.ErrStopping) && retry.Sleep(waiting, removalPoll) {
+		_, err = choose(false)
+	}
+	plan, err := choose(true)
+	if errors.Is(err, volumelist.ErrStopping) {
+		err = httpapi.Errorf(http.StatusConflict, "%v", err)
+	}
+	return plan, err
+}
+
+// removeVolumeEntry deletes the data of an entry if its node can be reached, and then what the cluster knows of it.
+func removeVolumeEntry(ctx context.Context, c Control, e volumelist.Entry) (err error) {
+	switch nodes := (volumecopy.Client{Dial: c.Dial}); {
+	case e.Unreachable():
+	case e.State == volumelist.Spare:
+		err = nodes.RemoveCopy(ctx, e.NodeID, e.Name)
+	default:
+		err = nodes.Remove(ctx, e.NodeID, e.Name)
+	}
+	if volumecopy.CodeOf(err) != "" {
+		return httpapi.Errorf(http.StatusConflict, "cannot remove %s: %v", e, err)
+	} else if err != nil {
+		return httpapi.Errorf(http.StatusServiceUnavailable,
+			"cannot remove %s: %v; 'miniswarm volume ls' shows whether it is still there", e, err)
+	}
+	// The data is gone, so the rest must happen even if the client has left.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), managerTimeout)
+	defer cancel()
+	if !e.Unreachable() && e.State != volumelist.Spare {
+		err = awaitReportWithout(ctx, c, e)
+	}
+	if err == nil {
+		_, err = c.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+			changes, err := volumelist.Forget(snap, e)
+			return &cluster.Txn{Time: time.Now(), Changes: changes}, err
+		})
+	}
+	if err != nil && !e.Unreachable() {
+		return httpapi.Errorf(http.StatusServiceUnavailable,
+			"%s was deleted, but the cluster may still list it: %v; if it does, run the command again", e, err)
+	}
+	return err
+}
+
+// awaitReportWithout waits until a node's stored report lacks a volume that the node has deleted.
+func awaitReportWithout(ctx context.Context, c Control, e volumelist.Entry) error {
+	for {
+		snap, err := c.Read(ctx)
+		if err != nil {
+			return err
+		}
+		n := snap.Node(e.NodeID)
+		if n == nil {
+			return nil
+		}
+		if _, has := n.Volume(e.Name); !has {
+			return nil
+		}
+		if !retry.Sleep(ctx, removalPoll/4) {
+			return fmt.Errorf("node %s has not reported that", e.Node)
+		}
+	}
+}

@@ -1,0 +1,160 @@
+package checkup
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volumereport"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+const (
+	volumesCheck = "volumes"
+	// The limits of free space are those of the node's own disks.
+	failureFree, warningFree = 64 << 20, 512 << 20
+	warningFreeShare         = 0.05
+	// maxVolumes is how many volumes a finding names.
+	maxVolumes = 5
+)
+
+// Volumes finds disks of volumes that fill, names that are on several nodes, and spare copies that are not renewed. It
+// says nothing about a cluster without volumes.
+func Volumes(snap *cluster.Snapshot, l *volumelist.List) []doctor.Finding {
+	if len(l.Volumes) == 0 {
+		return nil
+	}
+	found := slices.Concat(fullDisks(l), repeatedNames(snap, l), staleCopies(l))
+	for _, node := range slices.Sorted(maps.Keys(l.Omitted)) {
+		found = append(found, doctor.Bad(volumesCheck, "Remove volumes that you no longer need: 'docker volume ls' there.",
+			"node %s has %s beyond the %d that it reports; a new service does not find those",
+			node, plural.Count(l.Omitted[node], "unused volume"), volumereport.Limit))
+	}
+	if doctor.Worst(found) == doctor.Ok {
+		names := slices.CompactFunc(slices.Clone(l.Volumes), func(a, b volumelist.Entry) bool { return a.Name == b.Name })
+		found = append(found, doctor.Good(volumesCheck, "%s; no disk is known to fill", plural.Count(len(names), "volume")))
+	}
+	return found
+}
+
+// fullDisks has a finding for each disk with volumes and little space.
+func fullDisks(l *volumelist.List) (found []doctor.Finding) {
+	onDisk := map[string][]volumelist.Entry{}
+	for _, e := range l.Volumes {
+		if d := e.Disk; d.Total > 0 && (d.Free < min(warningFree, d.Total/4) ||
+			float64(d.Free) < warningFreeShare*float64(d.Total)) {
+			key := fmt.Sprint(e.Node, e.NodeID, d.Total)
+			onDisk[key] = append(onDisk[key], e)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(onDisk)) {
+		entries := onDisk[key]
+		slices.SortStableFunc(entries, func(a, b volumelist.Entry) int { return cmp.Compare(b.Size, a.Size) })
+		largest, report := entries[0], doctor.Bad
+		if largest.Disk.Free < failureFree {
+			report = doctor.Broken
+		}
+		cure := fmt.Sprintf("Free space on %s or enlarge the disk, or run 'miniswarm volume move %s NODE'.",
+			largest.Node, largest.Name)
+		if i := slices.IndexFunc(entries, func(e volumelist.Entry) bool { return e.State == volumelist.Outdated }); i >= 0 {
+			cure = fmt.Sprintf("Run 'miniswarm volume rm --outdated %s', or enlarge the disk.", entries[i].Name)
+		}
+		found = append(found, report(volumesCheck, cure, "a disk of %s has %s free of %s; it holds %s", largest.Node,
+			volumelist.Bytes(largest.Disk.Free), volumelist.Bytes(largest.Disk.Total),
+			someOf(entries, func(e volumelist.Entry) string { return "volume " + e.Name + " (" + e.SizeText() + ")" })))
+	}
+	return found
+}
+
+func someOf(entries []volumelist.Entry, text func(volumelist.Entry) string) string {
+	var parts []string
+	for _, e := range entries[:min(len(entries), maxVolumes)] {
+		parts = append(parts, text(e))
+	}
+	if rest := len(entries) - maxVolumes; rest > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", rest))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// repeatedNames has a finding for each name with current data on several nodes, unless that is plainly intended.
+func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.Finding) {
+	byName := map[string][]volumelist.Entry{}
+	for _, e := range l.Volumes {
+		if e.State == volumelist.Current {
+			byName[e.Name] = append(byName[e.Name], e)
+		}
+	}
+	var unused []volumelist.Entry
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		entries := byName[name]
+		switch {
+		case len(entries) < 2:
+		case !slices.ContainsFunc(entries, func(e volumelist.Entry) bool { return len(e.Users()) > 0 }):
+			unused = append(unused, entries[0])
+		case !intended(snap, entries):
+			found = append(found, doctor.Bad(volumesCheck, fmt.Sprintf("Find out which data is right, and remove the "+
+				"other: 'miniswarm volume rm --node NODE %s'. If both are needed, give them different names.", name),
+				"volume %s is on %d nodes, each with its own data: %s", name, len(entries), someOf(entries, placeText)))
+		}
+	}
+	if len(unused) > 0 {
+		found = append(found, doctor.Note(volumesCheck, "unused, and on several nodes with different data: %s; "+
+			"see 'miniswarm volume ls'", someOf(unused, func(e volumelist.Entry) string { return "volume " + e.Name })))
+	}
+	return found
+}
+
+func placeText(e volumelist.Entry) string {
+	if users := e.Users(); len(users) > 0 {
+		return fmt.Sprintf("%s (%s, used by %s)", e.Node, e.SizeText(), strings.Join(users, " and "))
+	}
+	return fmt.Sprintf("%s (%s, unused)", e.Node, e.SizeText())
+}
+
+// intended reports whether the services explain why several nodes have a name: one of them runs on several nodes or is
+// free of its volumes, or each node's volume belongs to containers or to services that a constraint has put there.
+func intended(snap *cluster.Snapshot, entries []volumelist.Entry) bool {
+	placed := true
+	for _, e := range entries {
+		placed = placed && len(e.Users()) > 0
+		for _, user := range e.Services {
+			spec := snap.Service(user.ID).Spec
+			r, p := spec.Mode.Replicated, spec.TaskTemplate.Placement
+			if spec.Mode.Global != nil || spec.Mode.GlobalJob != nil || r != nil && r.Replicas != nil && *r.Replicas > 1 ||
+				!settings.StayWithVolumes.Bool(spec.Labels) {
+				return true
+			}
+			placed = placed && p != nil && len(p.Constraints) > 0
+		}
+	}
+	return placed
+}
+
+// staleCopies has a finding for each spare copy whose last renewal has failed or is overdue.
+func staleCopies(l *volumelist.List) (found []doctor.Finding) {
+	for _, e := range l.Volumes {
+		c := e.Copy
+		if c == nil || c.Error == "" && !c.Overdue {
+			continue
+		}
+		has, why := "there is no whole copy yet", "is overdue"
+		if !c.Taken.IsZero() {
+			has = "its data is from " + volumelist.Ago(l.Time, c.Taken)
+		}
+		if c.Error != "" {
+			why = "has failed (" + c.Error + ")"
+		}
+		found = append(found, doctor.Bad(volumesCheck,
+			fmt.Sprintf("Run 'miniswarm volume copy %[1]s %[2]s' to try now, "+
+				"or 'miniswarm volume rm --spare --node %[2]s %[1]s' to give the copy up.", e.Name, e.Node),
+			"the renewal of the spare copy of volume %s on %s %s; %s", e.Name, e.NodeText(), why, has))
+	}
+	return found
+}
