@@ -27,6 +27,7 @@ func (s *Server) addRoutes() {
 		api.Notify:     takesJSON(setNotify),
 		api.NotifyTest: testNotify,
 
+		api.Volumes:   listVolumes,
 		api.Resources: listResources,
 		api.PlanNodes: asDryRun(takesJSON(s.dryRunNodes)),
 
@@ -74,6 +75,7 @@ func (s *Server) addRoutes() {
 	s.handleBoth(api.TaskLogs, handler(s.taskLogs))
 	s.handleBoth(api.TaskEngine, handler(s.taskEngine))
 	s.swarm.Handle(string(api.RelayLog), s.forwarder.onLeaderWithoutLimit(relayTaskLog))
+	s.handleBoth(api.RemoveVolume, s.forwarder.onLeaderWithoutLimit(takesJSON(removeVolume)))
 	s.addNodePages()
 	addTransferRoutes(s.forwarder, s.handleBoth)
 	s.handleBoth(api.Record, s.forwarder.onLeaderWithoutLimit(streamFrames))
