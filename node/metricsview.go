@@ -1,6 +1,10 @@
 package node
 
 import (
+	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 	"github.com/miniswarm/miniswarm/node/metrics"
 )
@@ -35,7 +39,11 @@ func (n *Node) metricsView() *metrics.View {
 			Snapshot: lm.store.Snapshot(),
 			Passing:  lm.manager.Passing(),
 			Clocks:   d.ClockOffsets(),
+			Restarts: lm.manager.Restarts(),
 		}
+		snap := v.Leader.Snapshot
+		services := slices.Collect(snap.Services())
+		d.Usage(func(h *usage.History) { v.Leader.Use = h.Stats(snap, time.Now(), services) })
 		v.Leader.Sessions, v.Leader.Holds = d.Load()
 	}
 	return v

@@ -43,6 +43,41 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The Docker Engine of {{ $labels.node }} does not answer"
+      # Only the leader has the series of services. "by" drops its name, so that an election begins no new alert.
+      - alert: ServiceHasNoReplica
+        expr: |
+          max by (service) (miniswarm_service_replicas{state="running"}) == 0
+          and max by (service) (miniswarm_service_replicas{state="wanted"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "No replica of {{ $labels.service }} runs: miniswarm service explain {{ $labels.service }}"
+      - alert: ServiceLacksReplicas
+        expr: |
+          max by (service) (miniswarm_service_replicas{state="running"}) > 0
+          and max by (service) (miniswarm_service_replicas{state="running"})
+            < max by (service) (miniswarm_service_replicas{state="wanted"})
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Only {{ $value }} replicas of {{ $labels.service }} run: miniswarm service explain {{ $labels.service }}"
+      - alert: ServiceKeepsCrashing
+        expr: sum by (service) (increase(miniswarm_service_restarts_total[5m])) > 3
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "Replicas of {{ $labels.service }} keep ending: miniswarm service logs {{ $labels.service }}"
+      - alert: JobFailed
+        expr: max by (service) (miniswarm_job_last_run{state="failed"}) == 1
+        labels: {severity: ticket}
+        annotations:
+          summary: "The last run of {{ $labels.service }} has failed: miniswarm service logs {{ $labels.service }}"
+      - alert: DiskAlmostFull
+        expr: min by (hostname) (miniswarm_cluster_disk_free_bytes / miniswarm_cluster_disk_size_bytes) < 0.05
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "A disk of {{ $labels.hostname }} has only {{ $value | humanizePercentage }} free"
       - alert: TasksFindNoNode
         expr: miniswarm_cluster_tasks_pending > 0
         for: 5m
@@ -50,7 +85,10 @@ groups:
         annotations:
           summary: "{{ $value }} tasks wait for a node: {{ $labels.reason }}"
       - alert: UpdatePaused
-        expr: sum(miniswarm_cluster_updates{state=~"paused|rollback_paused"}) > 0
+        # A job that has failed counts as a paused update, too.
+        expr: |
+          sum(miniswarm_cluster_updates{state=~"paused|rollback_paused"})
+          - (sum(miniswarm_job_last_run{state="failed"}) or vector(0)) > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} services stand between two versions; 'miniswarm service ls' names them"

@@ -71,3 +71,97 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: miniswarm, node: vm3, operation: list, reason: timeout}
             exp_annotations: {summary: The Docker Engine of vm3 does not answer}
+
+  - name: a node dies, and the database has no other
+    interval: 15s
+    input_series:
+      - series: up{job="miniswarm", node="vm3"}
+        values: 1x8 0x40
+      # The leader changes after three minutes.
+      - series: miniswarm_service_replicas{node="vm1", service="db", state="running"}
+        values: 1x8 0x2 stale
+      - series: miniswarm_service_replicas{node="vm1", service="db", state="wanted"}
+        values: 1x11 stale
+      - series: miniswarm_service_replicas{node="vm2", service="db", state="running"}
+        values: _x12 0x40
+      - series: miniswarm_service_replicas{node="vm2", service="db", state="wanted"}
+        values: _x12 1x40
+      - series: miniswarm_service_replicas{node="vm2", service="migrate", state="running"}
+        values: 0x60
+      - series: miniswarm_service_replicas{node="vm2", service="migrate", state="wanted"}
+        values: 0x60
+      - series: miniswarm_service_replicas{node="vm2", service="web", state="running"}
+        values: 3x8 2x60
+      - series: miniswarm_service_replicas{node="vm2", service="web", state="wanted"}
+        values: 3x68
+    alert_rule_test:
+      - {eval_time: 2m, alertname: ServiceHasNoReplica}
+      - {eval_time: 5m, alertname: ServiceLacksReplicas}
+      - eval_time: 3m30s
+        alertname: NodeDoesNotAnswer
+        exp_alerts:
+          - exp_labels: {severity: page, job: miniswarm, node: vm3}
+            exp_annotations:
+              summary: "vm3 does not show its metrics: its machine, its daemon or its way to a manager is gone"
+      - eval_time: 3m30s
+        alertname: ServiceHasNoReplica
+        exp_alerts:
+          - exp_labels: {severity: page, service: db}
+            exp_annotations: {summary: "No replica of db runs: miniswarm service explain db"}
+      - eval_time: 13m
+        alertname: ServiceLacksReplicas
+        exp_alerts:
+          - exp_labels: {severity: ticket, service: web}
+            exp_annotations: {summary: "Only 2 replicas of web run: miniswarm service explain web"}
+
+  - name: the nightly job fails
+    interval: 15s
+    input_series:
+      - series: miniswarm_job_last_run{node="vm1", service="backup", state="failed"}
+        values: 0x8 1x40
+      - series: miniswarm_cluster_updates{node="vm1", state="paused"}
+        values: _x9 1x10 2x20
+    alert_rule_test:
+      - {eval_time: 2m, alertname: JobFailed}
+      - {eval_time: 3m, alertname: UpdatePaused}
+      - eval_time: 3m
+        alertname: JobFailed
+        exp_alerts:
+          - exp_labels: {severity: ticket, service: backup}
+            exp_annotations: {summary: "The last run of backup has failed: miniswarm service logs backup"}
+      - eval_time: 6m
+        alertname: UpdatePaused
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations: {summary: "1 services stand between two versions; 'miniswarm service ls' names them"}
+
+  - name: a service crashes for three minutes, another one once
+    interval: 15s
+    input_series:
+      - series: miniswarm_service_restarts_total{node="vm1", service="web"}
+        values: 0x20 2+2x12 26x40
+      - series: miniswarm_service_restarts_total{node="vm1", service="worker"}
+        values: 0x20 1x50
+    alert_rule_test:
+      - {eval_time: 5m, alertname: ServiceKeepsCrashing}
+      - {eval_time: 14m, alertname: ServiceKeepsCrashing}
+      - eval_time: 7m
+        alertname: ServiceKeepsCrashing
+        exp_alerts:
+          - exp_labels: {severity: page, service: web}
+            exp_annotations: {summary: "Replicas of web keep ending: miniswarm service logs web"}
+
+  - name: a disk fills
+    interval: 1m
+    input_series:
+      - series: miniswarm_cluster_disk_free_bytes{node="vm1", hostname="vm2", id="n2", disk="engine"}
+        values: 20 10 4 2 1
+      - series: miniswarm_cluster_disk_size_bytes{node="vm1", hostname="vm2", id="n2", disk="engine"}
+        values: 100x4
+    alert_rule_test:
+      - {eval_time: 2m, alertname: DiskAlmostFull}
+      - eval_time: 4m
+        alertname: DiskAlmostFull
+        exp_alerts:
+          - exp_labels: {severity: page, hostname: vm2}
+            exp_annotations: {summary: "A disk of vm2 has only 1% free"}

@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -44,12 +45,12 @@ func TestDocsHaveEveryMetric(t *testing.T) {
 		"Every node serves these metrics for Prometheus at `/metrics`: see [how to scrape " +
 		"them](operations.md#monitoring).\n" +
 		"Metrics of the Go runtime (`go_...`) and the process (`process_...`) are there as well.\n\n" +
-		"Managers have the metrics in \"Raft\". Only the leader has those in \"Leader\" and \"Cluster\", except " +
-		"for totals.\n" +
-		"Labels never contain names or ids of services, tasks or nodes.\n\n" +
+		"Managers have the metrics in \"Raft\". Only the leader has those in \"Leader\", \"Cluster\" and " +
+		"\"Services\", except for totals.\n" +
+		"Labels name services and nodes, but never tasks, so deployments add no series.\n\n" +
 		"`go test ./node/metrics -run TestDocs -update` writes this page.\n")
 	all := described()
-	for _, group := range []string{"Node", "Agent", "Engine", "Data plane", "Raft", "Leader", "Cluster"} {
+	for _, group := range []string{"Node", "Agent", "Engine", "Data plane", "Raft", "Leader", "Cluster", "Services"} {
 		fmt.Fprintf(&b, "\n## %s\n\n| metric | type | labels | meaning |\n| --- | --- | --- | --- |\n", group)
 		for _, m := range all {
 			if m.group == group {
@@ -117,7 +118,7 @@ func busy(t *testing.T) *View {
 	}
 	s := &cluster.Service{}
 	s.ID, s.UpdateStatus = secretID+"s", &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
-	s.Spec.Name, s.Spec.Mode.Replicated = "private-name", &swarm.ReplicatedService{Replicas: &replicas}
+	s.Spec.Name, s.Spec.Mode.Replicated = "web", &swarm.ReplicatedService{Replicas: &replicas}
 	changes = append(changes, cluster.CreateOf(s))
 	for i, reason := range []string{
 		"no suitable node (insufficient resources on 2 nodes; scheduling constraints not satisfied on 1 node)",
@@ -125,6 +126,25 @@ func busy(t *testing.T) *View {
 		"",
 	} {
 		changes = append(changes, cluster.CreateOf(pendingTask(fmt.Sprint(secretID, i), s.ID, i, reason)))
+	}
+	for slot, node := range map[int]string{1: "a", 2: "b"} { // only one runs on a node that is up
+		running := pendingTask(fmt.Sprint(secretID, "r", slot), s.ID, slot, "")
+		running.NodeID, running.Status.State = secretID+node, swarm.TaskStateRunning
+		changes = append(changes, cluster.CreateOf(running))
+	}
+	for name, state := range map[string]swarm.TaskState{
+		"backup": swarm.TaskStateFailed, "report": swarm.TaskStateComplete, "import": swarm.TaskStateRunning,
+	} {
+		job := &cluster.Service{}
+		job.ID, job.Spec.Name, job.JobStatus = name, name, &swarm.JobStatus{LastExecution: time.Unix(1_600_000_000, 0)}
+		job.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{MaxConcurrent: new(uint64(1)), TotalCompletions: new(uint64(1))}
+		run := pendingTask(secretID+name, name, 0, "")
+		run.JobIteration, run.Status.State, run.DesiredState = &swarm.Version{}, state, swarm.TaskStateComplete
+		run.Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+		if state == swarm.TaskStateFailed {
+			run.DesiredState = swarm.TaskStateShutdown
+		}
+		changes = append(changes, cluster.CreateOf(job), cluster.CreateOf(run))
 	}
 	if _, err := state.Apply(&cluster.Txn{Time: time.Unix(1_700_000_000, 0), Changes: changes}, 7); err != nil {
 		t.Fatal(err)
@@ -158,6 +178,16 @@ func busy(t *testing.T) *View {
 			Snapshot: state.Snapshot(),
 			Sessions: 2,
 			Clocks:   map[string]time.Duration{"a": -3 * time.Second, "b": time.Second},
+			Restarts: map[string]uint64{s.ID: 4},
+			Use: usage.Stats{
+				Nodes: []usage.NodeStats{
+					{ID: "n1", Hostname: "vm1", Node: usage.Node{DiskFree: usage.Known(5), DiskTotal: usage.Known(9)}},
+					{ID: "n2", Hostname: "unknown"},
+				},
+				Services: []usage.ServiceStats{{Name: "unknown"}, {Name: "web", Replica: usage.Replica{
+					CPU: usage.Known(0.5), Throttled: usage.Known(0), Memory: usage.Known(7), OpenConnections: usage.Known(2),
+				}}},
+			},
 		},
 	}
 }
@@ -171,7 +201,7 @@ func pendingTask(id, serviceID string, slot int, reason string) *cluster.Task {
 }
 
 // What a busy leader shows keeps Prometheus' conventions, has all that is documented and nothing else, and names
-// nobody.
+// no task. What is unknown has no series.
 func TestLeaderShowsAllDocumentedMetrics(t *testing.T) {
 	v := busy(t)
 	m := New(func() *View { return v })
@@ -221,12 +251,21 @@ func TestLeaderShowsAllDocumentedMetrics(t *testing.T) {
 		`miniswarm_wireguard_peers{way="relayed"} 1`,
 		`miniswarm_wireguard_mtu_bytes 1278`,
 		`miniswarm_cluster_updates{state="paused"} 1`,
+		`miniswarm_cluster_disk_free_bytes{disk="engine",hostname="vm1",id="n1"} 5`,
+		`miniswarm_service_replicas{service="web",state="wanted"} 3`,
+		`miniswarm_service_replicas{service="web",state="running"} 1`,
+		`miniswarm_service_restarts_total{service="web"} 4`,
+		`miniswarm_service_cpu_cores{service="web"} 0.5`,
+		`miniswarm_job_last_run{service="backup",state="failed"} 1`,
+		`miniswarm_job_last_run{service="report",state="succeeded"} 1`,
+		`miniswarm_job_last_run{service="import",state="running"} 1`,
+		`miniswarm_job_last_run_timestamp_seconds{service="backup"} 1.6e+09`,
 	} {
 		if !strings.Contains(w.Body.String(), line+"\n") {
 			t.Errorf("not shown: %s", line)
 		}
 	}
-	for _, private := range []string{secretID, "private-name", "10.0.0.1"} {
+	for _, private := range []string{secretID, `"unknown"`, "10.0.0.1"} {
 		if strings.Contains(w.Body.String(), private) {
 			t.Errorf("%q is shown", private)
 		}

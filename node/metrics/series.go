@@ -12,7 +12,8 @@ import (
 )
 
 // table contains all series that are read when Prometheus asks.
-var table = slices.Concat(nodeSeries, agentSeries, resourceSeries, meshSeries, raftSeries, leaderSeries, clusterSeries)
+var table = slices.Concat(nodeSeries, agentSeries, resourceSeries, meshSeries, raftSeries, leaderSeries, clusterSeries,
+	diskSeries, serviceSeries)
 
 var nodeSeries = []series{
 	{

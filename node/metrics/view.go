@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -40,6 +41,10 @@ type Leader struct {
 	Passing time.Duration
 	// Clocks are the differences between the nodes' clocks and the leader's, by node id.
 	Clocks map[string]time.Duration
+	// Restarts counts the replicas that have ended by themselves, by the id of their service.
+	Restarts map[string]uint64
+	// Use is what nodes and services use now.
+	Use usage.Stats
 }
 
 // emit reports a value with the values of its labels.
