@@ -113,6 +113,7 @@ func (m *Manager) lead(ctx context.Context, former dispatcher.Former) error {
 	g.Go(func() error { return m.watchRotation(ctx, d) })
 	g.Go(func() error { return m.runRoleManager(ctx) })
 	g.Go(func() error { return m.runTimedWork(ctx) })
+	g.Go(func() error { return m.autoscaler.run(ctx, d.Usage) })
 	g.Go(func() error { return m.carrier.Run(ctx) })
 	return g.Wait()
 }
@@ -155,6 +156,7 @@ func (m *Manager) runOrchestrator(ctx context.Context) error {
 			logger:    m.cfg.Logger,
 			decisions: m.decisions,
 			subscribe: m.subscribe,
+			scalings:  m.autoscaler.steps,
 			now:       m.cfg.Now,
 			began:     m.beginPass,
 			ended:     m.endPass,

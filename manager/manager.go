@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/carry"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -71,12 +72,13 @@ type Manager struct {
 	authority *identity.Authority
 	handler   http.Handler
 
-	carrier   *carry.Carrier
-	decisions *decisionLog
-	subscribe chan *subscriber // read by the orchestrator loop
-	counters  dispatcher.Counters
-	restarts  restartCount
-	passBegan atomic.Int64 // when the current pass of the orchestrator loop began, in Unix ns; 0 between passes
+	carrier    *carry.Carrier
+	decisions  *decisionLog
+	subscribe  chan *subscriber // read by the orchestrator loop
+	autoscaler *autoscaler
+	counters   dispatcher.Counters
+	restarts   restartCount
+	passBegan  atomic.Int64 // when the current pass of the orchestrator loop began, in Unix ns; 0 between passes
 
 	mu         sync.Mutex
 	dispatcher *dispatcher.Dispatcher // guarded by mu; nil while this manager does not lead
@@ -95,11 +97,12 @@ func New(cfg Config) (*Manager, error) {
 		cfg.Now = time.Now
 	}
 	m := &Manager{
-		cfg:       cfg,
-		ids:       cluster.RandomIDs(rand.Reader),
-		client:    identity.NewClient(identity.ClientConfig{Now: cfg.Now}),
-		decisions: newDecisionLog(),
-		subscribe: make(chan *subscriber),
+		cfg:        cfg,
+		ids:        cluster.RandomIDs(rand.Reader),
+		client:     identity.NewClient(identity.ClientConfig{Now: cfg.Now}),
+		decisions:  newDecisionLog(),
+		subscribe:  make(chan *subscriber),
+		autoscaler: &autoscaler{store: cfg.Store, logger: cfg.Logger, steps: make(chan autoscale.Step, stepBuffer)},
 	}
 	m.carrier = newCarrier(m)
 	var err error

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -44,6 +45,7 @@ type orchestratorLoop struct {
 	logger    *slog.Logger
 	decisions *decisionLog
 	subscribe <-chan *subscriber
+	scalings  <-chan autoscale.Step // to be recorded
 	recorder  recorder
 	now       func() time.Time
 	// began and ended are called at the start and end of each pass; ended gets the number of planned changes.
@@ -67,6 +69,8 @@ func (l *orchestratorLoop) run(ctx context.Context, start *cluster.Snapshot) err
 		case <-timer.C:
 		case s := <-l.subscribe:
 			l.recorder.subscribers = append(l.recorder.subscribers, s)
+		case step := <-l.scalings:
+			l.recorder.scaled(step)
 		case batch, ok := <-l.watch.Events():
 			if !ok {
 				return errWatchEnded

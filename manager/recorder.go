@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/raftstore"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -53,6 +54,12 @@ type recorder struct {
 func (r *recorder) observe(batch []cluster.Event) {
 	if r.frame.Pass != nil {
 		r.frame.Changes = append(r.frame.Changes, batch...)
+	}
+}
+
+func (r *recorder) scaled(step autoscale.Step) {
+	if r.frame.Pass != nil {
+		r.frame.Autoscaling = append(r.frame.Autoscaling, step)
 	}
 }
 

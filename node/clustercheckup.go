@@ -74,6 +74,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.RootRotation(snap, now),
 		checkup.Versions(c.Nodes),
 		checkup.Services(snap, now),
+		checkup.Autoscaling(snap, lm.manager.Autoscaling),
 		checkup.Labels(snap),
 		checkup.Notifications(snap, lm.reporter.Refused()),
 		checkup.SpareCapacity(snap, now),

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -123,7 +124,7 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 		c.editService = func(spec *swarm.ServiceSpec) {
 			spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &replicas}
 		}
-		return err
+		return cmp.Or(err, autoscale.CheckByHand(&s.Spec, int(replicas)))
 	case "update":
 		if s.Spec.TaskTemplate.ContainerSpec == nil {
 			return fmt.Errorf("service %s runs no containers, so it has no image; choose another service", s.Spec.Name)

@@ -127,8 +127,8 @@ func (m *meter) add(samples []usage.Point[usage.Replica], age time.Duration, fai
 	m.measured++
 	m.total.CPU += demand(use)
 	busy := func(p usage.Point[usage.Replica]) bool {
-		return p.Use.OpenConnections.Or(1) > 0 || p.Use.NewConnections.Or(1) > 0 ||
-			m.policy.CPU > 0 && p.Use.CPU.Or(0) > m.policy.CPU/5
+		return p.Use.OpenConnections.Or(1) > 0 || p.Use.NewConnections.Or(0) > verdict.ProbeRate ||
+			m.policy.CPU > 0 && p.Use.CPU.Or(0) > m.policy.CPU/3
 	}
 	if n := len(samples); n >= calmSamples && !slices.ContainsFunc(samples[max(0, n-fastSteps):], busy) {
 		m.unused++

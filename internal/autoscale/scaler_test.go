@@ -360,7 +360,7 @@ func TestTheDelayBeginsAnewWithoutSamplesAndAfterAnElection(t *testing.T) {
 func TestItStopsWhenNewReplicasGetNoTraffic(t *testing.T) {
 	m := newModel(t, usual, 3)
 	m.edit = func(slot int, _ time.Duration, use *usage.Replica) bool {
-		*use = usage.Replica{CPU: usage.Known(0), NewConnections: usage.Known(0), OpenConnections: usage.Known(0)}
+		*use = usage.Replica{CPU: usage.Known(0), NewConnections: usage.Known(1), OpenConnections: usage.Known(0)}
 		if slot <= 2 {
 			use.CPU, use.OpenConnections = usage.Known(1.4), usage.Known(10)
 		}

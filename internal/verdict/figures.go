@@ -107,6 +107,9 @@ func (r replica) atLimit() bool {
 	return used >= 0.9
 }
 
+// ProbeRate is the most new connections in a second that may be a replica's own health checks, and not clients.
+const ProbeRate = 1.5
+
 // oneCore is the use from which a thread counts as always running.
 const oneCore = 0.85
 

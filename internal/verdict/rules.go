@@ -85,7 +85,7 @@ func (f *figures) uneven() (usage.Verdict, bool) {
 	top := slices.MaxFunc(f.replicas, func(a, b replica) int { return cmp.Compare(a.cpu, b.cpu) })
 	open := top.OpenConnections.Or(0)
 	unused, _ := f.those(func(r replica) bool {
-		return r.cpu <= top.cpu/5 && r.OpenConnections.Or(open) <= open/10 && r.NewConnections.Or(1) <= 0.5
+		return r.cpu <= top.cpu/3 && r.OpenConnections.Or(open) <= open/10 && r.NewConnections.Or(0) <= ProbeRate
 	})
 	if len(unused) == 0 || open < 0.5 || top.cpu < 0.1 && !top.atLimit() {
 		return usage.Verdict{}, false
@@ -219,7 +219,7 @@ func (f *figures) waiting() (usage.Verdict, bool) {
 func (r replica) keepsGettingConnections() bool {
 	var arrivals []int
 	for i, p := range r.samples {
-		if p.Use.NewConnections.Or(0) > 0 {
+		if p.Use.NewConnections.Or(0) > ProbeRate {
 			arrivals = append(arrivals, i)
 		}
 	}

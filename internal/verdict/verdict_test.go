@@ -91,7 +91,7 @@ func TestVerdicts(t *testing.T) {
 			if replica < 2 {
 				return busy
 			}
-			return use{limit: busy.limit}
+			return use{cpu: busy.cpu / 10, limit: busy.limit, arriving: 1} // its health check
 		}
 	}
 	for name, c := range map[string]struct {
@@ -151,6 +151,8 @@ func TestVerdicts(t *testing.T) {
 			Waiting, "ever more stay open", true},
 		"a database with idle pools": {
 			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.01, open: 200})}, Idle, "200 open", true},
+		"small pools and health checks": {
+			stage{nodes: 3, replicas: 3, use: each(use{cpu: 0.02, open: 5, arriving: 1})}, Idle, "15 open", true},
 		"pools and a few short connections": {
 			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.01, open: 200, arriving: 3})}, Idle, "200 open", true},
 		"a pool that has just been opened": {

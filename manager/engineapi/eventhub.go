@@ -185,6 +185,9 @@ func addServiceChanges(attributes map[string]string, old, new *cluster.Service) 
 		b.Replicas != nil {
 		addChange(attributes, "replicas", strconv.FormatUint(*a.Replicas, 10), strconv.FormatUint(*b.Replicas, 10))
 	}
+	if last, ok := new.JustScaled(); ok {
+		attributes["autoscale.reason"] = last.Reason
+	}
 	switch a, b := old.UpdateStatus, new.UpdateStatus; {
 	case b == nil:
 	case a == nil:

@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/usage"
 )
 
 // The bodies of GET /miniswarm/tasks/{id}/explain and GET /miniswarm/services/{id}/explain.
@@ -48,11 +49,19 @@ func (s *Server) explainService(c Control, w http.ResponseWriter, r *http.Reques
 	if err != nil {
 		return err
 	}
+	v, err := judge(c, snap, svc)
+	if err != nil { // the rest of the explanation needs no samples
+		v = usage.Verdict{}
+	}
+	state := autoscaleState(c, svc)
 	if httpapi.Flag(r, "summary") {
 		text := s.explainIndex.Load().Summary(snap, c.Decisions, svc, limit)
-		httpapi.WriteJSON(w, http.StatusOK, api.Summary{Text: text})
+		httpapi.WriteJSON(w, http.StatusOK, api.Summary{Text: text + loadText(v, state, svc)})
 	} else {
-		httpapi.WriteJSON(w, http.StatusOK, explain.New(snap, c.Decisions, time.Now()).Service(svc, limit, compact))
+		answer := explain.New(snap, c.Decisions, time.Now()).Service(svc, limit, compact)
+		answer.Verdict, answer.Autoscale, answer.Scalings = v, state, svc.Scalings
+		answer.Text += loadText(v, state, svc)
+		httpapi.WriteJSON(w, http.StatusOK, answer)
 	}
 	return nil
 }

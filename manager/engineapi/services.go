@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -100,12 +101,16 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 	if spec.Name == "" {
 		spec.Name = randomName()
 	}
+	asked := settings.Replicas(&spec)
 	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
 	}
 	warnings := append(s.pinImage(r, &spec, nil), specs.Warnings(spec)...)
 	if err := s.checkNewImage(r.Context(), c, nil, spec, r.Header.Get(headerRegistryAuth)); err != nil {
 		return err
+	}
+	if asked > 1 { // Docker's command asks for 1 if its user names no number
+		warnings = append(warnings, specs.ScaledOtherwise(asked, spec)...)
 	}
 	id := c.IDs().Next()
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
@@ -162,6 +167,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		creds.From != swarm.RegistryAuthFromPreviousSpec {
 		return httpapi.Errorf(http.StatusBadRequest, "invalid registryAuthFrom '%s'", creds.From)
 	}
+	asked := settings.Replicas(&spec)
 	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
 	}
@@ -188,6 +194,10 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		if err := specs.CheckImmutable(svc, resolved); err != nil {
 			return nil, err
 		}
+		version := version
+		if svc.OnlyScaledSince(version) { // clients cannot be expected to race with the autoscaler
+			version = svc.Version.Index
+		}
 		next := *svc
 		if rollback == "previous" {
 			err = specs.RollBack(&next)
@@ -204,6 +214,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		widened = specs.WidenedPorts(svc.Spec.EndpointSpec, next.Spec.EndpointSpec)
 		if rollback != "previous" {
 			widened = append(widened, specs.WidenedByRollback(svc.Spec.EndpointSpec, next.Spec)...)
+			widened = append(widened, specs.ScaledOtherwise(asked, next.Spec)...)
 		}
 		jobs.AfterUpdate(&next, svc)
 		if svc.Version.Index != version { // Docker checks the version last, too

@@ -66,9 +66,13 @@ func showStats(c Control, w http.ResponseWriter, r *http.Request) error {
 	slices.SortStableFunc(stats.Nodes, func(a, b usage.NodeStats) int {
 		return scheduler.CompareNames(a.Hostname, b.Hostname)
 	})
-	if !replicas {
-		for i := range stats.Services {
-			stats.Services[i].Replicas = nil
+	for i, svc := range services {
+		s := &stats.Services[i]
+		if s.Verdict, err = judge(c, snap, svc); err != nil {
+			return err
+		}
+		if s.Autoscale = autoscaleState(c, svc); !replicas {
+			s.Replicas = nil
 		}
 	}
 	return reply(w, http.StatusOK, stats)

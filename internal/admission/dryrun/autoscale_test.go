@@ -134,7 +134,6 @@ func TestDryRunsOfAutoscaling(t *testing.T) {
 		`{"Mode": {"Global": {}}}`:                                                "only a replicated service can have",
 		`{"Mode": {"ReplicatedJob": {}}}`:                                         "has the mode replicated-job",
 		`{"Labels": {"miniswarm.autoscale": "max=2"}}`:                            "a target is missing; use min=2,max=12",
-		`{"Labels": {"miniswarm.autoscale": "max=2,connections=5"}}`:              "this service has neither",
 		`{"Labels": {"miniswarm.autoscale": "off"}, "Mode": {"Global": {}}}`:      "would be created",
 		`{` + volume + `}`:                                                        "local volume data cannot have autoscaling",
 		`{` + volume + `, "Labels": {"miniswarm.stay-with-volumes": "false"}}`:    "it goes on from 2",

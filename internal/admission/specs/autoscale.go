@@ -29,21 +29,7 @@ func validateAutoscale(spec swarm.ServiceSpec) error {
 			"another node would start without the data; if the volume is only a cache, add --stay-with-volumes=false "+
 			"(the label %s)", volume, cluster.LabelStayWithVolumes)
 	}
-	if p.Connections > 0 && !hasCountedConnections(spec) {
-		return httpapi.InvalidArgumentf("autoscaling counts the connections through the routing mesh and through " +
-			"virtual IPs, and this service has neither: publish a port without mode=host, join a network, or use cpu=")
-	}
 	return nil
-}
-
-func hasCountedConnections(spec swarm.ServiceSpec) bool {
-	var e swarm.EndpointSpec
-	if spec.EndpointSpec != nil {
-		e = *spec.EndpointSpec
-	}
-	inMesh := func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }
-	return slices.ContainsFunc(e.Ports, inMesh) ||
-		e.Mode != swarm.ResolutionModeDNSRR && len(spec.TaskTemplate.Networks) > 0
 }
 
 // autoscaleWarnings names the parts of a policy that do not work as they are written.

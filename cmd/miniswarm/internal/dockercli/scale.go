@@ -11,6 +11,7 @@ import (
 // adaptScale makes "service scale" wait for the replicas. On a terminal it then lists the tasks that it has stopped.
 // Docker's own command sends the new number of replicas to the daemon, as an update of the service.
 func adaptScale(rc *recordingCLI, cmd *cobra.Command) {
+	adviseOnScale(rc, cmd)
 	waitForConvergence(rc, cmd)
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
 )
 
 // serviceUpdateAttempts limits how often the update of a service is tried.
@@ -23,7 +24,7 @@ type inspectedService struct {
 // updateBasis returns the parts of a service on which a command may have based its update, in a comparable form.
 func updateBasis(s swarm.Service) string {
 	paused := s.UpdateStatus != nil && s.UpdateStatus.State == swarm.UpdateStatePaused
-	text, _ := json.Marshal([]any{s.Spec, s.PreviousSpec, paused}) // cannot fail: the specs were read from JSON
+	text, _ := json.Marshal([]any{autoscale.Declared(s.Spec), s.PreviousSpec, paused}) // they were read from JSON
 	return string(text)
 }
 

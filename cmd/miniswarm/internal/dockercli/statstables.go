@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/verdict"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -38,7 +39,11 @@ func printServiceStats(w io.Writer, stats *usage.Stats) error {
 					r.Name, kills))
 			}
 		}
-		for _, sentence := range []string{strings.TrimSpace(s.Verdict.Text + " " + s.Verdict.Advice), s.Autoscale} {
+		autoscaling := ""
+		if s.Autoscale != "" {
+			autoscaling = "autoscaling " + s.Autoscale
+		}
+		for _, sentence := range []string{verdict.Sentence(s.Verdict), autoscaling} {
 			if sentence != "" {
 				verdicts = append(verdicts, s.Name+": "+sentence)
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/compose"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
 )
@@ -190,7 +191,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (err err
 func isUnchanged(old, now swarm.Service) bool {
 	u := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{})
 	none := &swarm.JobStatus{}
-	return reflect.DeepEqual(old.Spec, now.Spec) && !converge.IsUpdating(now) &&
+	return reflect.DeepEqual(autoscale.Declared(old.Spec), autoscale.Declared(now.Spec)) && !converge.IsUpdating(now) &&
 		u.State != swarm.UpdateStatePaused && u.State != swarm.UpdateStateRollbackPaused &&
 		cmp.Or(old.JobStatus, none).JobIteration == cmp.Or(now.JobStatus, none).JobIteration
 }

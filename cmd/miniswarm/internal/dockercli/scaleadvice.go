@@ -1,0 +1,55 @@
+package dockercli
+
+import (
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/verdict"
+)
+
+// adviseOnScale makes "service scale" refuse a service with autoscaling, and warn if more replicas cannot help. It
+// leaves all other errors to Docker's command.
+func adviseOnScale(rc *recordingCLI, cmd *cobra.Command) {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		ctx, cl := cmd.Context(), rc.recorder().APIClient
+		growing := url.Values{}
+		for _, arg := range args {
+			name, count, _ := strings.Cut(arg, "=")
+			replicas, err := strconv.ParseUint(count, 10, 31)
+			if err != nil {
+				continue
+			}
+			svc, _, err := cl.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
+			if err != nil {
+				continue
+			}
+			if err := autoscale.CheckByHand(&svc.Spec, int(replicas)); err != nil {
+				return err
+			}
+			if present := settings.Replicas(&svc.Spec); 0 < present && present < int(replicas) {
+				growing.Add("service", svc.ID)
+			}
+		}
+		if len(growing) > 0 {
+			stats, _ := daemonclient.Read[usage.Stats](ctx, cl, api.Stats, growing) // an older leader has no verdicts
+			for _, s := range stats.Services {
+				if s.Verdict.Futile {
+					fmt.Fprintf(rc.Err(), "Warning: more replicas will not make %s faster (%s): %s\n",
+						s.Name, s.Verdict, verdict.Sentence(s.Verdict))
+				}
+			}
+		}
+		return run(cmd, args)
+	}
+}

@@ -1,0 +1,59 @@
+package engineapi
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/verdict"
+)
+
+// AutoscaleSource is a [Control] that knows what the autoscaler does.
+type AutoscaleSource interface {
+	// Autoscaling returns the leader's latest decision about a service.
+	Autoscaling(serviceID string) (autoscale.Decision, bool)
+}
+
+// judge returns the verdict about a service. It locks the history only to copy the service's samples.
+func judge(c Control, snap *cluster.Snapshot, svc *cluster.Service) (usage.Verdict, error) {
+	var in verdict.Input
+	err := readUsage(c, func(h *usage.History) { in = verdict.Gather(h, snap, svc, time.Now()) })
+	return verdict.Of(in), err
+}
+
+// autoscaleState returns what the autoscaler does with a service, "" if the service has none.
+func autoscaleState(c Control, svc *cluster.Service) string {
+	if !settings.ScalingPolicyOf(&svc.Spec).On() {
+		return ""
+	}
+	if leader, ok := c.(leaderControl); ok {
+		c = leader.Control
+	}
+	replicas := settings.Replicas(&svc.Spec)
+	if source, ok := c.(AutoscaleSource); ok {
+		if d, ok := source.Autoscaling(svc.ID); ok && d.Replicas == replicas {
+			return d.String()
+		}
+	}
+	return autoscale.Decision{Replicas: replicas, Reason: "the next decision comes within a second"}.String()
+}
+
+// loadText returns the part of a service's explanation that says what limits it, and why it has its number of replicas.
+func loadText(v usage.Verdict, state string, svc *cluster.Service) string {
+	var b strings.Builder
+	if v.Text != "" {
+		fmt.Fprintf(&b, "\nLoad (%s): %s.\n", v, verdict.Sentence(v))
+	}
+	if state != "" {
+		fmt.Fprintf(&b, "\nAutoscaling (%s) %s.\n", settings.ScalingPolicyOf(&svc.Spec), state)
+		for _, change := range slices.Backward(svc.Scalings) {
+			fmt.Fprintf(&b, "  %s  %s\n", change.Time.UTC().Format(time.RFC3339), change)
+		}
+	}
+	return b.String()
+}
