@@ -113,7 +113,9 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 		warnings = append(warnings, specs.ScaledOtherwise(asked, spec)...)
 	}
 	id := c.IDs().Next()
+	var balance []string
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		balance = specs.BalanceWarnings(snap, spec)
 		resolved, changes, err := specs.Resolve(snap, spec, c.IDs())
 		if err != nil {
 			return nil, err
@@ -139,6 +141,7 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 	if err != nil {
 		return s.explainUnknownNetwork(r.Context(), err)
 	}
+	warnings = append(warnings, balance...)
 	return reply(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: id, Warnings: warnings})
 }
 
@@ -216,6 +219,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 			widened = append(widened, specs.WidenedByRollback(svc.Spec.EndpointSpec, next.Spec)...)
 			widened = append(widened, specs.ScaledOtherwise(asked, next.Spec)...)
 		}
+		widened = append(widened, specs.BalanceWarnings(snap, next.Spec)...)
 		jobs.AfterUpdate(&next, svc)
 		if svc.Version.Index != version { // Docker checks the version last, too
 			return nil, httpapi.ErrOutOfSequence
