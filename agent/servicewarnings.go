@@ -22,7 +22,7 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 	}
 	warnings := portWarnings(a.dataPlane.Status().Err, published)
 	for _, c := range a.worker.runningContainers(r.PathValue("id")) {
-		warnings = append(warnings, c.Warnings()...)
+		warnings = slices.Concat(warnings, c.Warnings(), c.VolumeWarnings(r.Context()))
 	}
 	slices.Sort(warnings)
 	_ = json.NewEncoder(w).Encode(slices.Compact(warnings)) // the leader does without an answer

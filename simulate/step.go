@@ -177,7 +177,7 @@ func (w *World) expireTimers() {
 			changes = w.appendReport(changes, snap.Task(t.id))
 		}
 	}
-	w.store(changes...)
+	w.store(append(volumeReports(snap, changes), changes...)...)
 }
 
 // pass runs the orchestrator once. A pass without new tasks leaves the seed, so that a clone draws the same ids.

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -220,6 +222,8 @@ func (e *Explanation) atPresent(f *Frame, t *cluster.Task) {
 	a.SetFailures(f.Failures)
 	e.Task, e.NodeID, e.Time, e.Decision = TaskName(f.Snapshot, t), t.NodeID, f.Time, a.Explain(t, f.Time)
 	node, winners := NodeName(f.Snapshot, t.NodeID), e.Decision.Winners
+	s := f.Snapshot.Service(t.ServiceID)
+	bound := s != nil && volumeplace.Stays(s) && (t.NodeID != "" || volumeplace.Waits(t.Status.Err))
 	switch {
 	case Waiting(t):
 		e.Summary = fmt.Sprintf("%s waits: %s.", e.Task, cmp.Or(t.Status.Err, e.Decision.Why))
@@ -227,6 +231,9 @@ func (e *Explanation) atPresent(f *Frame, t *cluster.Task) {
 		e.Summary = e.Task + " never ran: it was removed or replaced while it waited for a node."
 	case perNode(t):
 		e.Summary = fmt.Sprintf("%s is on %s because %s.", e.Task, node, globalReason)
+	case bound:
+		e.Summary = fmt.Sprintf("%s is on %s, and stays there with its volume %s.", e.Task, node,
+			strings.Join(volumeplace.Names(t, f.Snapshot.Node(t.NodeID)), ", "))
 	case len(winners) == 0:
 		e.Summary = fmt.Sprintf("%s was placed on %s earlier. A new task like it would now have to wait: %s. "+
 			"That alone does not stop %[1]s.", e.Task, node, cmp.Or(e.Decision.Explanation, e.Decision.Why))
@@ -236,7 +243,7 @@ func (e *Explanation) atPresent(f *Frame, t *cluster.Task) {
 	}
 	// A task that waits although a node fits lacks something else, such as an address. Nor can the scheduler
 	// move a task away from its volume.
-	if !perNode(t) && t.Labels[cluster.LabelVolumeNode] == "" && (!Waiting(t) || len(winners) == 0) {
+	if !perNode(t) && !bound && (!Waiting(t) || len(winners) == 0) {
 		a.SetTask(t, nil)
 		e.Alternatives = a.Alternatives(scheduler.Group{Task: t, N: 1}, 0, f.Time)
 	}

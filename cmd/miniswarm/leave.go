@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
@@ -23,11 +24,15 @@ daemon keeps running.`,
 		},
 		Action: withClient(e, func(e *env, c *cli.Context, cl *client.Client) error {
 			info := infoBeforeLeaving(c.Context, cl)
+			var containers []container.Summary
+			if lastManager := info.ControlAvailable && info.Managers == 1; info.NodeID != "" && !lastManager {
+				containers = containersOfServices(c.Context, cl)
+			}
 			if err := cl.SwarmLeave(c.Context, c.Bool("force")); err != nil {
 				return err
 			}
 			fmt.Fprintln(e.stdout, "Node left the cluster.")
-			fmt.Fprint(e.stderr, leftToRemove(info))
+			fmt.Fprint(e.stderr, volumesLeftBehind(containers), leftToRemove(info))
 			return nil
 		}),
 	}

@@ -19,6 +19,7 @@ const (
 	CheckImage      Route = "GET /miniswarm/images/check"             // only a status
 	Plan            Route = "POST /miniswarm/plan"                    // dryrun.Request; dryrun.Answer
 	PlanNodes       Route = "POST /miniswarm/plan/nodes"              // NodesRequest; dryrun.NodesAnswer
+	NodeWarnings    Route = "POST /miniswarm/plan/node-warnings"      // PlannedNode; NodeWarningsAnswer
 	Rebalance       Route = "POST /miniswarm/rebalance"               // RebalanceAnswer
 	Resources       Route = "GET /miniswarm/resources"                // []scheduler.NodeUsage
 	Stats           Route = "GET /miniswarm/stats"                    // usage.Stats

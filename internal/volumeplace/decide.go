@@ -171,7 +171,7 @@ func (d *decision) nodesFor(name string, sole bool) (nodes []string, wait string
 			return nil, statuscode.VolumeMoving.Text(name)
 		case home == d.home && n != nil && n.ReportsVolumes() && !d.uses[name][home].has(n):
 			// The volume is new in the spec, or was removed there.
-		case d.excludedByName(home):
+		case home == d.home && d.excludedByName(home): // nobody was told that a move would end in an empty volume
 			d.left = append(d.left, Place{name, home})
 		default:
 			return []string{home}, ""
@@ -294,7 +294,8 @@ func (d *decision) oneOf(nodes []string, all []Place) Verdict {
 		return Verdict{Wait: d.ambiguous(name, nodes)}
 	}
 	if !d.reports(Place{name, nodes[0]}) && d.home == "" { // another service is about to start there with nothing
-		d.left = append(d.left, slices.DeleteFunc(all, func(p Place) bool { return !d.reports(p) || p.Node == nodes[0] })...)
+		others := slices.DeleteFunc(all, func(p Place) bool { return !d.reports(p) || p.Node == nodes[0] })
+		d.left = append(d.left, others...)
 	}
 	return d.on(Place{name, nodes[0]})
 }
@@ -374,23 +375,4 @@ func (d *decision) lastUsed() string {
 		}
 	}
 	return ""
-}
-
-// constraintsOfSharers returns the constraints of the other services that mount the task's volumes, as far as some node
-// meets them together with the task's own.
-func (d *decision) constraintsOfSharers() (texts []string) {
-	together := d.constraints
-	for _, vol := range d.volumes {
-		for _, id := range slices.Sorted(maps.Keys(d.services[vol.name])) {
-			s := d.snap.Service(id)
-			if s == nil || id == d.service.ID || len(parsed(&s.Spec.TaskTemplate)) == 0 {
-				continue
-			}
-			more := slices.Concat(together, parsed(&s.Spec.TaskTemplate))
-			if d.anyNode(func(n *cluster.Node) bool { return takesTasks(n) && meets(n, more) }) {
-				together, texts = more, append(texts, constraintsOf(&s.Spec.TaskTemplate)...)
-			}
-		}
-	}
-	return texts
 }

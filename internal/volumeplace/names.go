@@ -24,8 +24,12 @@ func First(c *swarm.ContainerSpec) string {
 
 // IsLocal reports whether a mount is a volume whose data is on the node and outlives the task.
 func IsLocal(m mount.Mount) bool {
-	ofOneTask := m.Source == "" || strings.Contains(m.Source, ".Task.ID") || strings.Contains(m.Source, ".Task.Name")
-	return m.Type == mount.TypeVolume && !ofOneTask && onLocalDisk(m.VolumeOptions)
+	return m.Type == mount.TypeVolume && !ofOneTask(m) && onLocalDisk(m.VolumeOptions)
+}
+
+// ofOneTask reports whether each task gets a new volume.
+func ofOneTask(m mount.Mount) bool {
+	return m.Source == "" || strings.Contains(m.Source, ".Task.ID") || strings.Contains(m.Source, ".Task.Name")
 }
 
 // diskTypes are the values of the local driver's option "type" that mean a directory or disk of the node. The driver

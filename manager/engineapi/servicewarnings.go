@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
@@ -66,10 +67,12 @@ func serviceWarnings(proxy func(c Control, nodeID, operation string) *httputil.R
 }
 
 // nodesWithWarnings returns the nodes that may have warnings about a service: all for ports in the routing mesh, and
-// those with replicas for an image without a digest.
+// those with replicas for an image without a digest and for the options of volumes.
 func nodesWithWarnings(snap *cluster.Snapshot, svc *cluster.Service, inMesh bool) (ids []string) {
 	pulled := make(map[string]bool)
-	if !imagepin.HasDigest(svc.Spec.TaskTemplate) {
+	hasOptions := func(m mount.Mount) bool { return m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil }
+	c := svc.Spec.TaskTemplate.ContainerSpec
+	if !imagepin.HasDigest(svc.Spec.TaskTemplate) || c != nil && slices.ContainsFunc(c.Mounts, hasOptions) {
 		for t := range snap.TasksOfService(svc.ID) {
 			pulled[t.NodeID] = pulled[t.NodeID] || t.Running()
 		}

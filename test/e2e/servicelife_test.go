@@ -89,7 +89,7 @@ func TestANodeReturns(t *testing.T) {
 	c.typed(t, "service cp", writeFile(t, "note", "my data"), "db.1:/data/")
 	c.typed(t, "service scale db=0")
 	c.typed(t, "service scale db=1")
-	c.typed(t, "node update --wait --availability drain", home)
+	c.typed(t, "node update --availability drain", home)
 	c.untilPrinted(t, "service ps db", "waits for node "+home)
 	c.waitRunningElsewhere(t, "web", 3, home)
 	c.typed(t, "node update --availability active", home)

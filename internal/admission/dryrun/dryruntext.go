@@ -63,7 +63,9 @@ func (p *ServicePlan) writeText(b *strings.Builder) {
 			start = start[1:]
 		}
 	}
-	if p.Waiting > 0 {
+	if p.WaitsFor != "" {
+		fmt.Fprintf(b, "  %s would have to wait: %s\n", plural.Count(p.Waiting, "task"), p.WaitsFor)
+	} else if p.Waiting > 0 {
 		fmt.Fprintf(b, "  %s would have to wait, because no node can run more:\n", plural.Count(p.Waiting, "task"))
 		for _, why := range p.Lacking {
 			fmt.Fprintf(b, "    not on %s\n", why)

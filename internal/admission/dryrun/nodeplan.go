@@ -8,12 +8,15 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // NodesAnswer is the answer of POST /miniswarm/plan/nodes.
 type NodesAnswer struct {
 	Moves []simulate.Move
+	// Warnings name the replicas that the change parts from their volumes.
+	Warnings []string `json:",omitempty"`
 	// Settled and Text are as in [Answer].
 	Settled bool
 	Text    string
@@ -23,6 +26,7 @@ type NodesAnswer struct {
 func (s *Simulation) RunNodes(more func() bool) NodesAnswer {
 	var b strings.Builder
 	b.WriteString(nothingChanged)
+	var warnings []string
 	for old := range s.before.Nodes() {
 		name, n := simulate.NodeName(s.before, old.ID), s.World.Snapshot().Node(old.ID)
 		if n == old {
@@ -30,8 +34,10 @@ func (s *Simulation) RunNodes(more func() bool) NodesAnswer {
 		}
 		if n == nil {
 			fmt.Fprintf(&b, "node %s would be removed\n", name)
+			warnings = append(warnings, volumeplace.NodeWarnings(s.before, old, nil)...)
 			continue
 		}
+		warnings = append(warnings, volumeplace.NodeWarnings(s.World.Snapshot(), old, &n.Spec)...)
 		changes, verb := fieldChanges(old.Spec, n.Spec), "be updated"
 		if len(changes) == 0 {
 			verb = "not change"
@@ -52,10 +58,13 @@ func (s *Simulation) RunNodes(more func() bool) NodesAnswer {
 	for _, m := range moves {
 		fmt.Fprintf(&b, "  %s\n", m)
 	}
+	for _, warning := range warnings {
+		fmt.Fprintf(&b, "Warning: %s\n", warning)
+	}
 	if !result.Settled {
 		b.WriteString(notSettled)
 	}
-	return NodesAnswer{Moves: moves, Settled: result.Settled, Text: b.String()}
+	return NodesAnswer{Moves: moves, Warnings: warnings, Settled: result.Settled, Text: b.String()}
 }
 
 func countManagers(snap *cluster.Snapshot) (all, ready int) {

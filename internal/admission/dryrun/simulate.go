@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -88,6 +89,8 @@ type ServicePlan struct {
 	// Waiting counts the tasks that no node can run. Lacking has the reason for each node.
 	Waiting int
 	Lacking []string
+	// WaitsFor takes the place of Lacking if a task waits because of its volumes.
+	WaitsFor string `json:",omitempty"`
 	// Notes say what the service gets that its specification does not show, and what in it has no effect.
 	Notes []string `json:",omitempty"`
 }
@@ -225,6 +228,7 @@ func (s *Simulation) applyService(req Service) error {
 		}
 		notes := append(socketNotes(spec, nil), specs.Warnings(spec)...)
 		notes = append(notes, specs.BalanceWarnings(snap, spec)...)
+		notes = append(notes, volumeplace.Warnings(snap, nil, svc)...)
 		return s.plan(
 			ServicePlan{ID: svc.ID, Name: spec.Name, Action: "create", Notes: notes},
 			append(changes, cluster.CreateOf(svc))...)
@@ -254,6 +258,7 @@ func (s *Simulation) applyService(req Service) error {
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
 	p.Notes = append(socketNotes(next.Spec, old.Spec.TaskTemplate.ContainerSpec), specs.Warnings(next.Spec)...)
 	p.Notes = append(p.Notes, specs.BalanceWarnings(snap, next.Spec)...)
+	p.Notes = append(p.Notes, volumeplace.Warnings(snap, old, &next)...)
 	if len(p.Changes) == 0 {
 		p.Action = "none"
 	}
@@ -346,7 +351,7 @@ func (s *Simulation) Run(more func() bool) Answer {
 				if t := result.Snapshot.Task(id); t != nil {
 					why[id] = explain.SimulatedChoice(d.Placement, t.NodeID, t.Spec.Placement)
 				}
-			case why[id] == "":
+			case why[id] == "", d.Kind == orchestrator.Place && staysWithVolumes(result.Snapshot, d.ServiceID):
 				why[id] = d.Reason
 			}
 		}
@@ -397,10 +402,17 @@ func (s *Simulation) addTasks(plan *ServicePlan, result *history, why map[string
 	}
 	slices.SortFunc(plan.Stop, inOrder)
 	slices.SortFunc(plan.Start, inOrder)
-	if waiting != nil {
+	if waiting != nil && volumeplace.Waits(waiting.Status.Err) {
+		plan.WaitsFor = waiting.Status.Err
+	} else if waiting != nil {
 		d := scheduler.FromSnapshot(after).Explain(waiting, s.now)
 		plan.Lacking = explain.Unsuitable(&d)
 	}
+}
+
+func staysWithVolumes(snap *cluster.Snapshot, service string) bool {
+	s := snap.Service(service)
+	return s != nil && volumeplace.Stays(s)
 }
 
 // isLive reports whether a task runs or is to run.

@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -168,11 +169,19 @@ func (e *Explainer) whyThere(t *cluster.Task, recorded []orchestrator.Decision) 
 	for i := range recorded {
 		if d := &recorded[i]; d.Kind == orchestrator.Place && d.Placement != nil {
 			why = besideOldTask(e.snap, t, Choice(d.Placement, t.NodeID, t.Spec.Placement))
-		} else if d.Kind == orchestrator.Place && len(t.Labels) > 0 {
+		} else if d.Kind == orchestrator.Place && (len(t.Labels) > 0 || e.boundVolume(t) != "") {
 			why = d.Reason // a volume or a rebalance left no choice
 		}
 	}
 	return why
+}
+
+// boundVolume returns a volume that decides where the task's replica runs, "" if the scheduler does.
+func (e *Explainer) boundVolume(t *cluster.Task) string {
+	if s := e.snap.Service(t.ServiceID); s == nil || !volumeplace.Stays(s) {
+		return ""
+	}
+	return strings.Join(volumeplace.Names(t, e.snap.Node(t.NodeID)), ", ")
 }
 
 // taskText says what a task does, how it came about, and where it would go now.
@@ -190,6 +199,9 @@ func (e *Explainer) taskText(t *cluster.Task, shown *Task) string {
 			"it keeps only recent decisions, and none of an earlier leader.\n")
 	} else {
 		e.writeRecorded(&b, t, shown.Recorded)
+	}
+	if name := e.boundVolume(t); name != "" {
+		fmt.Fprintf(&b, "It runs on the node that has its volume %s, however the nodes rank.\n", name)
 	}
 	b.WriteByte('\n')
 	b.WriteString(scheduledAgain)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -60,7 +61,7 @@ func Nodes(snap *cluster.Snapshot) []doctor.Finding {
 			if n.Spec.Role == swarm.NodeRoleManager {
 				remove = removeManager(ref)
 			}
-			out = append(out, doctor.Bad(check, "If it will not come back, run "+remove+".",
+			out = append(out, doctor.Bad(check, "If it will not come back, run "+remove+"."+volumeplace.LossAdvice(snap, n),
 				"%s is drained and %s: %s", Name(n), n.Status.State, n.Status.Message))
 		default:
 			start, remove := startMachine, removeNode(ref)
@@ -69,7 +70,7 @@ func Nodes(snap *cluster.Snapshot) []doctor.Finding {
 			}
 			out = append(out, doctor.Broken(check,
 				fmt.Sprintf("1. %s 2. Make sure that it reaches the managers. 3. If the machine is lost, run %s.",
-					start, remove),
+					start, remove)+volumeplace.LossAdvice(snap, n),
 				"%s (%s) is %s: %s", Name(n), n.Status.Addr, n.Status.State, n.Status.Message).About(nodeSubject(n.ID)))
 		}
 		if n.Spec.Availability != swarm.NodeAvailabilityActive {

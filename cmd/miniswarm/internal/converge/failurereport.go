@@ -148,7 +148,7 @@ func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc sw
 		lines = append(lines, reasonLines(globalServiceReasons(ctx, cl, svc))...)
 	}
 	continues := errors.Is(err, errKeepsFailing) || errors.Is(err, errBlocked) || errors.Is(err, timeout.ErrExpired)
-	if continues || errors.Is(err, errNoRestart) {
+	if continues || errors.Is(err, errNoRestart) || errors.Is(err, errNeedsData) {
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
 	}
 	if found := pausedTwice.FindStringSubmatch(err.Error()); found != nil && statuscode.Paused.In(found[1]) {
@@ -181,6 +181,8 @@ func (m *serviceMonitor) taskToShow(svc swarm.Service, tasks []swarm.Task) *swar
 	for _, t := range tasks {
 		switch {
 		case isObsolete(svc, t):
+		case needsDecision(t):
+			return &t
 		case endedEarly(t):
 			recent := svc.JobStatus != nil || !t.UpdatedAt.Before(since)
 			if recent && (failed == nil || t.CreatedAt.After(failed.CreatedAt)) {
@@ -209,6 +211,8 @@ func describeTask(ctx context.Context, cl client.APIClient, service string, t sw
 	case endedEarly(t):
 		line = name + " exited with code 0 " +
 			"(if the program is meant to end, use the mode replicated-job or the restart condition on-failure)"
+	case needsDecision(t):
+		return []string{name + " is pending: " + t.Status.Err}
 	case t.Status.State == swarm.TaskStatePending:
 		line = name + " is pending: " + cmp.Or(t.Status.Err, t.Status.Message)
 		return append([]string{line}, reasonLines(pendingReasons(ctx, cl, t.ID))...)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // Without --timeout, these limits end the wait for a service that cannot run. See docs/services.md, Waiting for a
@@ -24,12 +25,15 @@ const (
 	minFailingTime = 10 * time.Second
 	// maxBlockedTime is how long replicas may wait for a node or a restart while nothing else happens.
 	maxBlockedTime = 30 * time.Second
+	// volumeGrace lets the services that were created together with a service show where a shared volume is.
+	volumeGrace = 2 * time.Second
 )
 
 var (
 	errKeepsFailing = errors.New("a replica keeps failing")
 	errNoRestart    = errors.New("a replica failed, and its restart policy allows no further attempt")
 	errBlocked      = errors.New("its replicas are stuck waiting to start")
+	errNeedsData    = errors.New("a replica does not start without its data")
 )
 
 // serviceMonitor follows the tasks of one service, and decides when it makes no sense to wait for them any longer.
@@ -99,6 +103,8 @@ func (m *serviceMonitor) observe(svc swarm.Service, tasks []swarm.Task, now time
 	case limited && !IsUpdating(svc) && svc.JobStatus == nil && quiet >= restartTimeout &&
 		slices.ContainsFunc(current, justFailed):
 		return errNoRestart
+	case quiet >= volumeGrace && slices.ContainsFunc(current, needsDecision):
+		return errNeedsData
 	case m.patient:
 		return nil
 	case failures >= maxFailures && now.Sub(m.failingSince) >= minFailingTime && (!limited || hasWindow(policy)):
@@ -107,6 +113,12 @@ func (m *serviceMonitor) observe(svc swarm.Service, tasks []swarm.Task, now time
 		return errBlocked
 	}
 	return nil
+}
+
+// needsDecision reports whether a task waits until a person says which data it is to start with.
+func needsDecision(t swarm.Task) bool {
+	return t.Status.State == swarm.TaskStatePending && statuscode.First(t.Status.Err,
+		statuscode.VolumeUndecided, statuscode.VolumeLost, statuscode.VolumeExcluded) != nil
 }
 
 // hasWindow reports whether a policy forgets attempts, and so may never use them up.

@@ -11,6 +11,8 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // attempts returns the tasks of a replica that ends in a state every five seconds. The history has some ended tasks.
@@ -39,6 +41,12 @@ func stays(state swarm.TaskState) func(int) []swarm.Task {
 	return func(int) []swarm.Task { return []swarm.Task{attempt(0, state)} }
 }
 
+func pendingWith(err string) func(int) []swarm.Task {
+	t := attempt(0, swarm.TaskStatePending)
+	t.Status.Err = err
+	return func(int) []swarm.Task { return []swarm.Task{t} }
+}
+
 func TestWhenTheWaitEnds(t *testing.T) {
 	const never = 600
 	failed := swarm.TaskStateFailed
@@ -49,16 +57,20 @@ func TestWhenTheWaitEnds(t *testing.T) {
 		want    error
 		second  int
 	}{
-		"crash loop":      {tasks: attempts(failed, 4, never), want: errKeepsFailing, second: 20},
-		"no task history": {tasks: attempts(failed, 0, never), want: errKeepsFailing, second: 20},
-		"rejected":        {tasks: attempts(swarm.TaskStateRejected, 1, never), want: errKeepsFailing, second: 20},
-		"exits with 0":    {tasks: attempts(swarm.TaskStateComplete, 4, never), want: errKeepsFailing, second: 20},
-		"recovers":        {tasks: attempts(failed, 4, 3), second: never},
-		"with --timeout":  {tasks: attempts(failed, 4, never), patient: true, second: never},
-		"no node":         {tasks: stays(swarm.TaskStatePending), want: errBlocked, second: 30},
-		"long delay":      {tasks: stays(swarm.TaskStateReady), want: errBlocked, second: 30},
-		"slow pull":       {tasks: stays(swarm.TaskStatePreparing), second: never},
-		"slow start":      {tasks: stays(swarm.TaskStateStarting), second: never},
+		"crash loop":       {tasks: attempts(failed, 4, never), want: errKeepsFailing, second: 20},
+		"no task history":  {tasks: attempts(failed, 0, never), want: errKeepsFailing, second: 20},
+		"rejected":         {tasks: attempts(swarm.TaskStateRejected, 1, never), want: errKeepsFailing, second: 20},
+		"exits with 0":     {tasks: attempts(swarm.TaskStateComplete, 4, never), want: errKeepsFailing, second: 20},
+		"recovers":         {tasks: attempts(failed, 4, 3), second: never},
+		"with --timeout":   {tasks: attempts(failed, 4, never), patient: true, second: never},
+		"no node":          {tasks: stays(swarm.TaskStatePending), want: errBlocked, second: 30},
+		"long delay":       {tasks: stays(swarm.TaskStateReady), want: errBlocked, second: 30},
+		"slow pull":        {tasks: stays(swarm.TaskStatePreparing), second: never},
+		"slow start":       {tasks: stays(swarm.TaskStateStarting), second: never},
+		"its volume moves": {tasks: pendingWith(statuscode.VolumeMoving.Text("data")), patient: true, second: never},
+		"its volume is on two nodes": {
+			tasks: pendingWith(statuscode.VolumeUndecided.Text("why")), patient: true, want: errNeedsData, second: 2,
+		},
 		"attempts allowed": {
 			tasks: attempts(failed, 4, 8), policy: swarm.RestartPolicy{MaxAttempts: new(uint64(9))}, second: never,
 		},

@@ -2,6 +2,8 @@ package converge
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -11,9 +13,14 @@ import (
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
-// Replacements waits until some slots of a service run on other nodes, or are not to run any more.
+// ErrStranded says that a replica cannot leave a node that has its volume.
+var ErrStranded = errors.New("a replica is stranded")
+
+// Replacements waits until some slots of a service run on other nodes, or are not to run any more. It returns
+// [ErrStranded] if that is so for all but those that wait for their volumes.
 func (w Waiter) Replacements(ctx context.Context, node, service string, slots []int) error {
 	monitor := newServiceMonitor(ctx)
+	var stranded error
 	err := Poll(ctx, func() (bool, error) {
 		svc, _, err := w.Client.ServiceInspectWithRaw(ctx, service, swarm.ServiceInspectOptions{})
 		if err != nil {
@@ -24,9 +31,11 @@ func (w Waiter) Replacements(ctx context.Context, node, service string, slots []
 			return false, err
 		}
 		tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool { return !slices.Contains(slots, t.Slot) })
+		stranded = nil
 		moving := func(t swarm.Task) bool {
 			if statuscode.WaitsForVolume.In(t.Status.Err) {
-				return false // the replica stays with its volume
+				stranded = fmt.Errorf("%w: %s %s", ErrStranded, tasklist.Name(svc.Spec.Name, t), t.Status.Err)
+				return false
 			}
 			wanted := t.DesiredState != swarm.TaskStateShutdown && t.DesiredState != swarm.TaskStateRemove
 			arrived := t.Status.State == swarm.TaskStateRunning && t.NodeID != node
@@ -38,6 +47,9 @@ func (w Waiter) Replacements(ctx context.Context, node, service string, slots []
 		}
 		return false, monitor.check(ctx, w, svc, tasks)
 	})
+	if err == nil {
+		return stranded
+	}
 	if cerrdefs.IsNotFound(err) {
 		return nil // the service was removed meanwhile
 	}

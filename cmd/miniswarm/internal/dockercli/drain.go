@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
@@ -14,6 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
 // addDrainWait adds --wait to "node update".
@@ -39,13 +42,16 @@ func addDrainWait(rc *recordingCLI, update *cobra.Command) {
 		if err := run(cmd, args); err != nil {
 			return err
 		}
-		return timeout.Advise(ctx, waitForDrain(ctx, rc, node.ID, tasks),
+		if err = waitForDrain(ctx, rc, node.ID, tasks); errors.Is(err, converge.ErrStranded) {
+			return err
+		}
+		return timeout.Advise(ctx, err,
 			"Node %[1]s was updated, but tasks may still run on it; 'miniswarm node ps %[1]s' shows them.", args[0])
 	}
 }
 
 // waitForDrain waits until the tasks that a node had run elsewhere and have ended there. It returns at once if the
-// node is not drained.
+// node is not drained. It fails if replicas cannot run because the node has their volumes.
 func waitForDrain(ctx context.Context, rc *recordingCLI, node string, tasks []swarm.Task) error {
 	rec := rc.recorder()
 	n, _, err := rec.NodeInspectWithRaw(ctx, node)
@@ -58,20 +64,32 @@ func waitForDrain(ctx context.Context, rc *recordingCLI, node string, tasks []sw
 			slots[t.ServiceID] = append(slots[t.ServiceID], t.Slot)
 		}
 	}
-	var errs []error
+	var errs, stranded []error
 	for _, service := range slices.Sorted(maps.Keys(slots)) {
-		if errs = append(errs, rc.Waiter().Replacements(ctx, node, service, slots[service])); ctx.Err() != nil {
+		if err := rc.Waiter().Replacements(ctx, node, service, slots[service]); errors.Is(err, converge.ErrStranded) {
+			stranded = append(stranded, err)
+		} else if errs = append(errs, err); ctx.Err() != nil {
 			break
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return converge.Poll(ctx, func() (bool, error) {
+	err = converge.Poll(ctx, func() (bool, error) {
 		n, _, err := rec.NodeInspectWithRaw(ctx, node)
 		if err != nil || n.Status.State == swarm.NodeStateDown { // such a node does not report that its tasks end
 			return true, err
 		}
 		return allEnded(ctx, rec, "node", node)
 	})
+	if err != nil {
+		return err
+	}
+	// The leader also knows the replicas that were stranded before this command. One of an earlier release does not.
+	warnings, _ := daemonclient.NodeWarnings(ctx, rec, api.PlannedNode{ID: node, Spec: &n.Spec})
+	if len(warnings) == 0 {
+		return errors.Join(stranded...)
+	}
+	return fmt.Errorf("node %s is drained, but %w:\n%s", n.Description.Hostname, converge.ErrStranded,
+		strings.Join(warnings, "\n"))
 }

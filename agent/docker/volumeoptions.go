@@ -1,0 +1,58 @@
+package docker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/volume"
+
+	"github.com/miniswarm/miniswarm/cluster/template"
+)
+
+// VolumeWarnings is like [Controller.Warnings] for volumes that existed with other options than the task asks for. The
+// engine then uses them as they are.
+func (c *Controller) VolumeWarnings(ctx context.Context) []string {
+	engine, ok := c.rt.Engine.(interface {
+		NamedVolumes(context.Context) ([]*volume.Volume, error)
+	})
+	spec := c.task.Spec.ContainerSpec
+	if !ok || spec == nil || !slices.ContainsFunc(spec.Mounts, hasDriverOptions) {
+		return nil
+	}
+	node := c.rt.Node()
+	templates := template.ContextOf(c.task, node.ID, node.Description)
+	fields, err := templates.Expand(spec)
+	if err != nil {
+		return nil // the task would have been rejected
+	}
+	volumes, _ := engine.NamedVolumes(ctx) // the user does without the warning
+	return staleOptions(fields.Mounts, volumes)
+}
+
+func hasDriverOptions(m mount.Mount) bool {
+	o := m.VolumeOptions
+	return m.Type == mount.TypeVolume && o != nil && o.DriverConfig != nil && len(o.DriverConfig.Options) > 0
+}
+
+// staleOptions names the options in which volumes differ from their mounts. Their values may be passwords.
+func staleOptions(mounts []mount.Mount, volumes []*volume.Volume) (warnings []string) {
+	for _, m := range mounts {
+		i := slices.IndexFunc(volumes, func(v *volume.Volume) bool { return v.Name == m.Source })
+		if i < 0 || !hasDriverOptions(m) {
+			continue
+		}
+		has, wants := volumes[i].Options, m.VolumeOptions.DriverConfig.Options
+		keys := slices.AppendSeq(slices.Collect(maps.Keys(has)), maps.Keys(wants))
+		keys = slices.DeleteFunc(keys, func(key string) bool { return has[key] == wants[key] })
+		if slices.Sort(keys); len(keys) > 0 {
+			warnings = append(warnings, fmt.Sprintf("volume %s was created with other driver options (%s), which stay "+
+				"in force; give the volume a new name, or remove the service and run 'docker volume rm %[1]s' on the "+
+				"node, which deletes what the volume has on its disk", m.Source, strings.Join(slices.Compact(keys), ", ")))
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,225 @@
+package dryrun
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// dataWorld has three nodes. The service db runs on node2, which has the label disk=ssd and the volume data.
+type dataWorld struct {
+	*simulate.World
+	t *testing.T
+}
+
+type edit = func(*swarm.ServiceSpec)
+
+func constrain(constraints ...string) edit {
+	return func(s *swarm.ServiceSpec) { s.TaskTemplate.Placement = &swarm.Placement{Constraints: constraints} }
+}
+
+func named(name string) edit { return func(s *swarm.ServiceSpec) { s.Name = name } }
+
+func withData(edits ...edit) swarm.ServiceSpec {
+	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db"}}
+	spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+		Image: "db:1", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}},
+	}
+	for _, e := range edits {
+		e(&spec)
+	}
+	return spec
+}
+
+func newDataWorld(t *testing.T) dataWorld {
+	w := dataWorld{simulate.New(simulate.Options{}), t}
+	machines := make([]simulate.Machine, 3)
+	machines[1].Spec.Labels = map[string]string{"disk": "ssd"}
+	w.must(w.Join(machines...))
+	w.deploy(constrain("node.labels.disk==ssd"))
+	return w
+}
+
+func (w dataWorld) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w dataWorld) settle() {
+	for range w.Until(w.Now().Add(time.Minute)) {
+	}
+}
+
+func (w dataWorld) node(name string) *cluster.Node {
+	nodes, err := simulate.FindNodes(w.Frame(), name)
+	w.must(err)
+	return nodes[0]
+}
+
+// deploy creates or updates a service, and returns the text of the dry run.
+func (w dataWorld) deploy(edits ...edit) string {
+	w.t.Helper()
+	s := Service{Spec: withData(edits...)}
+	if old := w.Snapshot().ServiceNamed(s.Spec.Name); old != nil {
+		s.ID = old.ID
+	}
+	w.must(specs.Normalize(&s.Spec, specs.MaxAPIVersion))
+	sim := In(w.World)
+	w.must(sim.Apply(&Request{Services: []Service{s}}))
+	return sim.Run(func() bool { return true }).Text
+}
+
+func (w dataWorld) removeDB() {
+	w.must(w.Commit(cluster.RemoveOf(w.Snapshot().ServiceNamed("db"))))
+	w.settle()
+}
+
+// changeNode2 updates the node, or removes it if change is nil, and returns the text of the dry run.
+func (w dataWorld) changeNode2(change func(*swarm.NodeSpec)) string {
+	sim := In(w.World)
+	if change == nil {
+		w.must(w.RemoveNodes(w.node("node2")))
+	} else {
+		w.must(w.UpdateNodes(change, w.node("node2")))
+	}
+	return sim.RunNodes(func() bool { return true }).Text
+}
+
+func TestDryRunsTellOfVolumes(t *testing.T) {
+	drain := func(s *swarm.NodeSpec) { s.Availability = swarm.NodeAvailabilityDrain }
+	force := func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }
+	startFirst := func(s *swarm.ServiceSpec) { s.UpdateConfig = &swarm.UpdateConfig{Order: "start-first"} }
+	options := func(size string) edit {
+		return func(s *swarm.ServiceSpec) {
+			s.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions = &mount.VolumeOptions{
+				DriverConfig: &mount.Driver{Options: map[string]string{"type": "tmpfs", "o": "size=" + size}},
+			}
+		}
+	}
+	// The parts of each want are separated by "|". One that begins with "!" must not be in the text.
+	for name, tc := range map[string]struct {
+		do   func(dataWorld) string
+		want string
+	}{
+		"deployed again": {
+			func(w dataWorld) string { w.removeDB(); return w.deploy() },
+			"start  db.1 on node2: assigned to node2, which has its volume data|!note:",
+		},
+		"updated": {func(w dataWorld) string { return w.deploy(force) }, "start  db.1 on node2|!note:"},
+		"sent to another node": {
+			func(w dataWorld) string { return w.deploy(constrain("node.hostname==node3")) },
+			"db.1 leaves the data of volume data on node2 behind, and starts with an empty volume|volume move data|" +
+				"start  db.1 on node3",
+		},
+		"sent back": {
+			func(w dataWorld) string {
+				w.deploy(constrain("node.hostname==node3"))
+				return w.deploy(constrain("node.hostname!=node3"))
+			},
+			"data on node3 behind, and starts with the volume data on node2|start  db.1 on node2",
+		},
+		"a constraint on labels": {
+			func(w dataWorld) string { return w.deploy(constrain("node.labels.disk!=ssd")) },
+			"db.1 will not start: waits for node node2|would have to wait: waits for node node2|!stop  ",
+		},
+		"the name on two nodes": {
+			func(w dataWorld) string { w.deploy(constrain("node.hostname==node3")); w.removeDB(); return w.deploy() },
+			"db.1 will not start: cannot tell|each of node2, node3|!start  ",
+		},
+		"set free": {
+			func(w dataWorld) string {
+				return w.deploy(func(s *swarm.ServiceSpec) {
+					s.Labels = map[string]string{cluster.LabelStayWithVolumes: "false"}
+				})
+			},
+			"db can start on any node, without the data of volume data on node2",
+		},
+		"scaled up": {
+			func(w dataWorld) string {
+				return w.deploy(func(s *swarm.ServiceSpec) {
+					s.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(2))}
+				})
+			},
+			"each node has its own volume data|!leaves",
+		},
+		"a job": {
+			func(w dataWorld) string {
+				return w.deploy(named("dump"), func(s *swarm.ServiceSpec) { s.Mode.ReplicatedJob = &swarm.ReplicatedJob{} })
+			},
+			"start  dump.0 on node2|!note:",
+		},
+		"start-first": {func(w dataWorld) string { return w.deploy(startFirst) }, "write to volume data at the same time"},
+		"start-first without a change": {
+			func(w dataWorld) string { w.deploy(startFirst); return w.deploy(startFirst) }, "!note:",
+		},
+		"new driver options": {
+			func(w dataWorld) string { w.deploy(options("1m")); return w.deploy(options("9m")) },
+			"volume data keeps its old driver options on |docker volume rm data",
+		},
+		"drained": {
+			func(w dataWorld) string { return w.changeNode2(drain) },
+			"Warning: db.1 cannot run: its volume data is on node2, which is drained|--move-volumes",
+		},
+		"drained again": {
+			func(w dataWorld) string { w.changeNode2(drain); return w.changeNode2(drain) }, "Warning: db.1 cannot run",
+		},
+		"paused": {
+			func(w dataWorld) string {
+				return w.changeNode2(func(s *swarm.NodeSpec) { s.Availability = swarm.NodeAvailabilityPause })
+			},
+			"!Warning",
+		},
+		"its label is removed": {
+			func(w dataWorld) string { return w.changeNode2(func(s *swarm.NodeSpec) { s.Labels = nil }) },
+			"which no longer meets the service's constraints|volume move data|db.1 from node2 must wait",
+		},
+		"its node is removed": {
+			func(w dataWorld) string { return w.changeNode2(nil) },
+			"db.1 waits for the data of its volume data|update --force db|db.1 from node2 must wait",
+		},
+		"its node is removed, and there is a spare copy": {
+			func(w dataWorld) string {
+				spare := cluster.SpareCopy{From: w.node("node2").ID, Node: w.node("node3").ID, Taken: w.Now()}
+				w.must(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Copies: []cluster.SpareCopy{spare}})))
+				return w.changeNode2(nil)
+			},
+			"; to go on from the spare copy, run 'miniswarm volume move --from-copy data node3'",
+		},
+		"the node of a removed service is removed": {
+			func(w dataWorld) string { w.removeDB(); return w.changeNode2(nil) }, "forgets the volumes|: data\n",
+		},
+		"forced after the removal": {
+			func(w dataWorld) string { w.changeNode2(nil); return w.deploy(force) },
+			"db.1 gives up the data that volume data had on a removed node, and starts with an empty volume|start  db.1",
+		},
+		"a service of a stack comes before one that shares its volume": {
+			func(w dataWorld) string {
+				files := func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].Source = "files" }
+				stack := []swarm.ServiceSpec{withData(files), withData(files, constrain("node.hostname==node3"))}
+				return w.deploy(named("app"), files, func(s *swarm.ServiceSpec) {
+					s.Labels = map[string]string{volumeplace.LabelSharers: volumeplace.Sharers(stack[0], stack)}
+				})
+			},
+			"start  app.1 on node3|!note:",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			text := tc.do(newDataWorld(t))
+			for part := range strings.SplitSeq(tc.want, "|") {
+				if part, absent := strings.CutPrefix(part, "!"); strings.Contains(text, part) == absent {
+					t.Errorf("%q is in the text: %t\n%s", part, absent, text)
+				}
+			}
+		})
+	}
+}

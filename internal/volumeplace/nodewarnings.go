@@ -1,0 +1,139 @@
+package volumeplace
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// dependent is a volume of a node, with the replicas and jobs of one service that can run only there.
+type dependent struct {
+	Place
+	service  *cluster.Service
+	replicas []string
+}
+
+// dependents returns what can run only on the node because of its volumes. It looks at the services that have volumes.
+func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
+	var ix *Index
+	for s := range snap.Services() {
+		if !Stays(s) {
+			continue
+		}
+		add := func(name string, slot int) {
+			i := slices.IndexFunc(all, func(d dependent) bool { return d.service == s && d.Volume == name })
+			if i < 0 {
+				i, all = len(all), append(all, dependent{Place: Place{name, n.ID}, service: s})
+			}
+			all[i].replicas = append(all[i].replicas, replicaName(s, slot))
+		}
+		for t := range snap.TasksOfService(s.ID) {
+			if !t.Wanted() || t.Status.State == swarm.TaskStateComplete && t.JobIteration != nil ||
+				t.NodeID != "" && t.NodeID != n.ID {
+				continue
+			}
+			if t.NodeID == "" {
+				if ix == nil {
+					ix = IndexOf(snap)
+				}
+				if ix.Decide(snap, s, t).Node != n.ID {
+					continue
+				}
+			}
+			for _, name := range Names(t, n) {
+				if !snap.Volume(name).OutdatedOn(n.ID) {
+					add(name, t.Slot)
+				}
+			}
+		}
+		if s.Spec.Labels[cluster.LabelSchedule] != "" { // its next run
+			for _, name := range Names(Sample(s, 0), n) {
+				if nodes := snap.VolumeNodes(name); len(nodes) == 1 && nodes[0] == n.ID {
+					add(name, 0)
+				}
+			}
+		}
+	}
+	return all
+}
+
+// howToKeep says how the data of a volume gets to another node.
+func howToKeep(snap *cluster.Snapshot, p Place) string {
+	move := "'miniswarm volume move " + p.Volume + " NODE'"
+	switch n, restore := snap.Node(p.Node), fromCopy(snap, p); {
+	case n != nil && n.Status.State == swarm.NodeStateReady:
+		return "to take the data to another node, run " + move
+	case restore != "":
+		return "if the machine is lost, go on from the spare copy with " + restore
+	}
+	return "there is no spare copy, so to keep the data, start that machine and run " + move
+}
+
+// NodeWarnings returns what a person must know about volumes before a node gets a new spec, or is removed if spec is
+// nil. For a node that is drained, it names the stranded replicas also if the node was drained before.
+func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec) (warnings []string) {
+	if spec == nil {
+		return removalWarnings(snap, n)
+	}
+	next := *n
+	next.Spec, next.Role = *spec, spec.Role
+	for _, d := range dependents(snap, n) {
+		head := fmt.Sprintf("%s cannot run: its volume %s is on %s, which ", list(d.replicas), d.Volume,
+			sized(snap, d.Place))
+		switch constraints := parsed(&d.service.Spec.TaskTemplate); {
+		case spec.Availability == swarm.NodeAvailabilityDrain:
+			text := head + "is drained; " + howToKeep(snap, d.Place)
+			if n.Status.State == swarm.NodeStateReady {
+				text += ", or drain with --move-volumes"
+			}
+			warnings = append(warnings, text)
+		case meets(n, constraints) && !meets(&next, constraints):
+			warnings = append(warnings, head+"no longer meets the service's constraints; "+howToKeep(snap, d.Place))
+		}
+	}
+	return fewOf(warnings)
+}
+
+func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string) {
+	needed := dependents(snap, n)
+	for _, d := range needed {
+		keep := "the data stays on that machine's disk, and 'miniswarm volume move " + d.Volume +
+			" NODE' can take it along only while the machine runs in the cluster"
+		if restore := fromCopy(snap, d.Place); restore != "" {
+			keep = "to go on from the spare copy, run " + restore
+		}
+		warnings = append(warnings, fmt.Sprintf("without node %s, %s waits for the data of its volume %s; %s; "+
+			"to start without the data, run 'miniswarm service update --force %s' after the removal",
+			sized(snap, d.Place), list(d.replicas), d.Volume, keep, d.service.Spec.Name))
+	}
+	warnings = fewOf(warnings)
+	var forgotten []string
+	for _, v := range n.Volumes() {
+		if !snap.Volume(v.Name).OutdatedOn(n.ID) &&
+			!slices.ContainsFunc(needed, func(d dependent) bool { return d.Volume == v.Name }) {
+			forgotten = append(forgotten, v.Name)
+		}
+	}
+	if len(forgotten) > 0 {
+		warnings = append(warnings, fmt.Sprintf("without node %s, the cluster forgets the volumes that stay on its disk, "+
+			"and a service that mounts one starts without that data: %s", nodeName(snap, n.ID), list(forgotten)))
+	}
+	return warnings
+}
+
+// LossAdvice returns sentences about the volumes of a node that may be lost, "" if no replica needs them.
+func LossAdvice(snap *cluster.Snapshot, n *cluster.Node) (advice string) {
+	var sentences []string
+	for _, d := range dependents(snap, n) {
+		sentences = append(sentences, fmt.Sprintf("%s waits for its volume %s, also after the node's removal: %s; "+
+			"to start it without the data after the removal, run 'miniswarm service update --force %s'",
+			list(d.replicas), placesText(snap, []Place{d.Place}), howToKeep(snap, d.Place), d.service.Spec.Name))
+	}
+	for _, s := range fewOf(sentences) {
+		advice += " Note: " + s + "."
+	}
+	return advice
+}

@@ -1,0 +1,19 @@
+package engineapi
+
+import (
+	"net/http"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
+)
+
+// nodeWarnings tells which replicas a change of a node would part from their volumes. Nothing is stored.
+func nodeWarnings(c Control, w http.ResponseWriter, r *http.Request, req api.PlannedNode) error {
+	snap, n, err := readObject[*cluster.Node](r.Context(), c, cluster.KindNode, req.ID)
+	if err != nil {
+		return err
+	}
+	warnings := append([]string{}, volumeplace.NodeWarnings(snap, n, req.Spec)...) // a list in JSON
+	return reply(w, http.StatusOK, api.NodeWarningsAnswer{Warnings: warnings})
+}

@@ -1,0 +1,44 @@
+package checkup
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+func TestAdviceForADeadNodeNamesItsVolumes(t *testing.T) {
+	s := &cluster.Service{}
+	s.ID, s.Spec.Name, s.Spec.Mode.Replicated = "db", "db", &swarm.ReplicatedService{}
+	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: "volume", Source: "data"}}}
+	w := simulate.New(simulate.Options{})
+	step := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range w.Until(w.Now().Add(time.Minute)) {
+		}
+	}
+	step(w.Join(make([]simulate.Machine, 2)...))
+	step(w.Commit(cluster.CreateOf(s)))
+	nodes, err := simulate.FindNodes(w.Frame(), "node1", "node2")
+	w.Fail(nodes[0])
+	step(err)
+	expect := func(want string) {
+		t.Helper()
+		if got := Nodes(w.Snapshot())[0].Cure; !strings.Contains(got, "db.1 waits for its volume data on node1") ||
+			!strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	expect("no spare copy")
+	spare := cluster.SpareCopy{From: nodes[0].ID, Node: nodes[1].ID, Taken: w.Now()}
+	step(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Copies: []cluster.SpareCopy{spare}})))
+	expect("volume move --from-copy data node2")
+}
