@@ -31,6 +31,9 @@ type clusterMap struct {
 	Managers []managerView `json:"managers,omitempty"`
 	// Down has the first of the nodes that are down.
 	Down []match `json:"down,omitempty"`
+	// Problems is only set for a real cluster.
+	Problems     []problem `json:"problems,omitempty"`
+	MoreProblems int       `json:"moreProblems"`
 	// Labels has the keys by which nodes can be grouped.
 	Labels []string `json:"labels,omitempty"`
 }
@@ -101,6 +104,9 @@ func (m *moment) clusterMap(query url.Values) clusterMap {
 				}
 			}
 		}
+	}
+	if m.before == nil && (m.source.Kind == kindLive || m.source.Kind == kindRecording) {
+		out.Problems, out.MoreProblems = limited(m.problems(out.Services), maxRows)
 	}
 	nodes := scheduler.Usage(m.snap)
 	labels := map[string]string{}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volumelist"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -44,8 +45,9 @@ type taskDetails struct {
 }
 
 type nodeDetails struct {
-	Kind string   `json:"kind"`
-	Node nodeView `json:"node"`
+	Kind    string      `json:"kind"`
+	Node    nodeView    `json:"node"`
+	Volumes volumesView `json:"volumes"`
 }
 
 type match struct {
@@ -119,7 +121,8 @@ func (m *moment) nodeDetails(id string) any {
 		return absent
 	}
 	usage := scheduler.UsageOf(m.snap, n)
-	return nodeDetails{"node", m.nodeView(&usage, maxRows)}
+	onNode := func(e volumelist.Entry) bool { return e.NodeID == id }
+	return nodeDetails{"node", m.nodeView(&usage, maxRows), volumesOf(m.volumes(), onNode)}
 }
 
 // find returns what has the text in its name or at the start of its id. The shortest names come first.

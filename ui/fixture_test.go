@@ -103,6 +103,8 @@ type fakeManager struct {
 	client.APIClient
 	cluster *source
 	streams sync.WaitGroup
+	// overloaded makes the stats show problems.
+	overloaded bool
 }
 
 func newFakeManager(t *testing.T) *fakeManager {
@@ -126,8 +128,14 @@ func (m *fakeManager) serve(t *testing.T, allowChanges bool) *site {
 }
 
 func (m *fakeManager) open(ctx context.Context, path string, _ http.Header) (io.ReadCloser, error) {
-	if strings.HasSuffix(path, "/metrics") {
-		return io.NopCloser(strings.NewReader("miniswarm_machine_memory_used_bytes 3.221225472e+09\n")), nil
+	if answer := m.answer(path); answer != nil {
+		return answer, nil
+	}
+	if strings.HasPrefix(path, "/miniswarm/tasks/") {
+		var logs bytes.Buffer
+		fmt.Fprintln(stdcopy.NewStdWriter(&logs, stdcopy.Stdout), "a=b listening on :5432")
+		fmt.Fprintln(stdcopy.NewStdWriter(&logs, stdcopy.Stdout), "a=b GET", markup)
+		return io.NopCloser(&logs), nil
 	}
 	if id, _, ok := strings.Cut(strings.TrimPrefix(path, "/miniswarm/services/"), "/logs?"); ok {
 		return m.logs(id), nil

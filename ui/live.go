@@ -2,28 +2,16 @@ package ui
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"regexp"
 	"strings"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
-	"github.com/docker/docker/pkg/stdcopy"
 
-	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/study/recording"
-	"github.com/miniswarm/miniswarm/simulate"
-)
-
-const (
-	maxLogLines = 50
-	maxLogBytes = 4 << 20
-	logsTimeout = 10 * time.Second
 )
 
 // Live is the connection to a manager of a real cluster.
@@ -90,50 +78,4 @@ func (l *Live) apply(ctx context.Context, c *change) (err error) {
 		return fmt.Errorf("the cluster did not confirm the change (%s): %w", c.title, err)
 	}
 	return nil
-}
-
-// logs returns the last lines that the tasks of a service wrote, each after the name of its task.
-func (l *Live) logs(ctx context.Context, snap *cluster.Snapshot, serviceID string) (string, error) {
-	s := snap.Service(serviceID)
-	if s == nil {
-		return "", errors.New("this service no longer exists")
-	}
-	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
-	defer cancel()
-	path := api.ServiceLogs.Path(s.ID) + fmt.Sprintf("?stdout=1&stderr=1&details=1&tail=%d", maxLogLines)
-	stream, err := l.Open(ctx, path, http.Header{})
-	if err != nil {
-		return "", fmt.Errorf("cannot read the logs of %s: %w", s.Spec.Name, err)
-	}
-	defer stream.Close()
-	log := logLines{snap: snap}
-	if _, err := stdcopy.StdCopy(&log, &log, io.LimitReader(stream, maxLogBytes)); err != nil {
-		log.lines = append(log.lines, fmt.Sprintf("(Some lines are missing: %s)", plainText(err)))
-	}
-	return strings.Join(log.lines, "\n"), nil
-}
-
-var (
-	taskDetail = regexp.MustCompile(`com\.docker\.swarm\.task\.id=([^,]+)`)
-	colorCode  = regexp.MustCompile(`\x1b\[[0-9;]*m`)
-)
-
-// logLines collects the lines that the manager has merged, and names their tasks as the map does.
-type logLines struct {
-	snap  *cluster.Snapshot
-	lines []string
-}
-
-// Write takes one frame: Docker's details, a space, and a line.
-func (l *logLines) Write(frame []byte) (int, error) {
-	details, line, _ := strings.Cut(string(frame), " ")
-	if id := taskDetail.FindStringSubmatch(details); id != nil {
-		name := id[1]
-		if t := l.snap.Task(name); t != nil {
-			name = simulate.TaskName(l.snap, t)
-		}
-		line = name + " | " + line
-	}
-	l.lines = append(l.lines, colorCode.ReplaceAllString(strings.TrimRight(line, "\r\n"), ""))
-	return len(frame), nil
 }

@@ -180,7 +180,7 @@ func TestPageChangesALiveClusterAfterAConfirmation(t *testing.T) {
 	t.Parallel()
 	manager := newFakeManager(t)
 	b := browse(manager.serve(t, true))
-	b.see(".used", "3 used")
+	b.see(".used", "3 of 8 GiB used")
 	b.click(".chip", "db")
 	b.see("#logs", "db.1 | GET "+markup)
 	b.checkView("live")

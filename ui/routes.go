@@ -5,13 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 )
 
 var errReadOnly = errors.New("this view can preview changes but not make them; " +
 	"to change a live cluster, run 'miniswarm ui --allow-changes'")
+
+var errNoAnswerYet = errors.New("the cluster has not answered yet; the page keeps trying")
 
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
@@ -25,13 +29,7 @@ func (s *Server) routes() http.Handler {
 		return kindRecording, s.AddRecording(r.Context(), r.URL.Query().Get("name"), r.Body)
 	}))
 	if s.live != nil {
-		mux.Handle("GET /api/logs", endpoint(func(r *http.Request) (any, error) {
-			return s.live.logs(r.Context(), s.source(kindLive).latest(), r.FormValue("service"))
-		}))
-		mux.Handle("GET /api/usage", endpoint(func(r *http.Request) (any, error) {
-			nodes := strings.Split(r.FormValue("nodes"), ",")
-			return s.usage.measure(r.Context(), s.live, s.source(kindLive).latest(), nodes), nil
-		}))
+		s.addLiveRoutes(mux)
 	}
 	mux.Handle("GET /api/sources/{source}/timeline", s.withSource(func(r *http.Request, src *source) (any, error) {
 		after, err1 := intParameter(r, "after")
@@ -46,6 +44,7 @@ func (s *Server) routes() http.Handler {
 		"find":    func(r *http.Request, m *moment) any { return m.find(r.FormValue("text")) },
 		"node":    func(r *http.Request, m *moment) any { return m.nodeDetails(r.FormValue("id")) },
 		"service": func(r *http.Request, m *moment) any { return m.serviceDetails(r.FormValue("id")) },
+		"volumes": func(_ *http.Request, m *moment) any { return volumesOf(m.volumes(), nil) },
 		"task": func(r *http.Request, m *moment) any {
 			return m.taskDetails(r.FormValue("id"), r.FormValue("nodeFilter"))
 		},
@@ -67,6 +66,33 @@ func (s *Server) routes() http.Handler {
 		return sandbox.ID, nil
 	}))
 	return mux
+}
+
+// addLiveRoutes adds what only a live cluster has, and only for the present.
+func (s *Server) addLiveRoutes(mux *http.ServeMux) {
+	about := func(r *http.Request) selection { return selection{r.FormValue("kind"), r.FormValue("id")} }
+	for name, answer := range map[string]endpoint{
+		"logs": func(r *http.Request) (any, error) {
+			return s.live.logs(r.Context(), s.source(kindLive).latest(), about(r), r.FormValue("search"))
+		},
+		"load": func(r *http.Request) (any, error) {
+			return s.live.load(r.Context(), strings.Split(r.FormValue("nodes"), ","))
+		},
+		"volumes": func(r *http.Request) (any, error) { return s.live.volumes(r.Context()) },
+		"charts": func(r *http.Request) (any, error) {
+			minutes, err := intParameter(r, "minutes")
+			if err != nil {
+				return nil, err
+			}
+			m := s.source(kindLive).at(math.MaxInt)
+			if m == nil {
+				return nil, errNoAnswerYet
+			}
+			return s.live.charts(r.Context(), m, about(r), time.Duration(minutes)*time.Minute)
+		},
+	} {
+		mux.Handle("GET /api/"+name, answer)
+	}
 }
 
 // endpoint answers with JSON, or with an error as plain text that the page shows.
@@ -104,7 +130,7 @@ func (s *Server) withMoment(answer func(*http.Request, *moment) (any, error)) en
 		}
 		m := src.at(number)
 		if m == nil {
-			return nil, errors.New("the cluster has not answered yet; the page keeps trying")
+			return nil, errNoAnswerYet
 		}
 		return answer(r, m)
 	})

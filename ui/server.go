@@ -42,7 +42,6 @@ type Options struct {
 type Server struct {
 	secret  string
 	live    *Live
-	usage   usageMeter
 	lessons []*lesson
 
 	mu sync.Mutex

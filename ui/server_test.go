@@ -2,17 +2,13 @@ package ui
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -288,33 +284,10 @@ func TestErrorsOfTheDaemonArePlain(t *testing.T) {
 	expectEqual(t, "the error", w.Body.String(), "another change came first, so this one was not made; try again\n")
 }
 
-func TestLogLinesAreNamed(t *testing.T) {
+func TestLogLinesAreNamedAndSearched(t *testing.T) {
 	manager := newFakeManager(t)
-	got := call[string](manager.serve(t, false), "logs?service="+manager.cluster.latest().ServiceNamed("db").ID, nil)
-	expectEqual(t, "logs", got, "db.2 | GET "+markup+"\ndb.1 | GET "+markup)
-}
-
-func TestUsageIsTheDifferenceOfTwoSamples(t *testing.T) {
-	m := newFakeManager(t).cluster.at(maxSteps)
-	node := m.find("node1")[0].ID
-	synctest.Test(t, func(t *testing.T) {
-		var meter usageMeter
-		const cpu, memory = "miniswarm_machine_cpu_seconds_total ", "\nminiswarm_machine_memory_used_bytes "
-		for _, c := range []struct {
-			metrics string
-			want    usage
-		}{
-			{"go_goroutines 3", usage{-1, -1}},
-			{cpu + "100" + memory + "2e+03", usage{-1, 2000}},
-			{cpu + "103" + memory + "NaN", usage{1.5e9, -1}},
-			{cpu + "1", usage{-1, -1}}, // the machine has restarted
-		} {
-			live := &Live{Open: func(context.Context, string, http.Header) (io.ReadCloser, error) {
-				return io.NopCloser(strings.NewReader(c.metrics)), nil
-			}}
-			got := meter.measure(t.Context(), live, m.snap, []string{node, "unknown"})
-			expectEqual(t, c.metrics, got, map[string]usage{node: c.want})
-			time.Sleep(2 * time.Second)
-		}
-	})
+	s, query := manager.serve(t, false), "logs?kind=service&id="+manager.cluster.latest().ServiceNamed("db").ID
+	expectEqual(t, "logs", call[logs](s, query, nil).Lines, []string{"db.2 | GET " + markup, "db.1 | GET " + markup})
+	expectEqual(t, "the search", call[logs](s, query+"&search=DB.1+|+get", nil),
+		logs{Lines: []string{"db.1 | GET " + markup}, Read: 2, Found: 1})
 }

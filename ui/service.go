@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
+	"github.com/miniswarm/miniswarm/internal/volumelist"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -43,6 +44,7 @@ type serviceDetails struct {
 	Tasks         []taskRow   `json:"tasks,omitempty"`
 	MoreTasks     int         `json:"moreTasks"`
 	Failures      []taskRow   `json:"failures,omitempty"`
+	Volumes       volumesView `json:"volumes"`
 }
 
 func (m *moment) serviceView(s *cluster.Service) serviceView {
@@ -153,6 +155,9 @@ func (m *moment) serviceDetails(id string) any {
 	if s.UpdateStatus != nil {
 		d.UpdateMessage = s.UpdateStatus.Message
 	}
+	d.Volumes = volumesOf(m.volumes(), func(e volumelist.Entry) bool {
+		return slices.ContainsFunc(e.Services, func(user volumelist.Service) bool { return user.ID == id })
+	})
 	var failures []*cluster.Task
 	for t := range m.snap.TasksOfService(id) {
 		switch {

@@ -1,101 +1,96 @@
 package ui
 
 import (
-	"bufio"
 	"context"
-	"maps"
-	"strconv"
-	"strings"
-	"sync"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/verdict"
 )
 
-const (
-	usageTimeout  = 3 * time.Second
-	usageRequests = 8
-	// sampleLifetime limits the time over which the use of processors is averaged.
-	sampleLifetime = time.Minute
-)
+// answerTimeout limits the wait for the leader's answers about the present.
+const answerTimeout = 5 * time.Second
 
-// usage is what a machine uses, in nano CPUs and bytes. -1 stands for unknown.
-type usage struct {
-	CPU    int64 `json:"cpu"`
-	Memory int64 `json:"memory"`
+// load is what the cluster uses now. The leader keeps that in its memory only, so it is not in frames.
+type load struct {
+	// Nodes and Services are by id. Total is of all nodes whose use is known, and Sampled is their number.
+	Nodes    map[string]use         `json:"nodes"`
+	Services map[string]serviceLoad `json:"services"`
+	Total    use                    `json:"total"`
+	Sampled  int                    `json:"sampled"`
+	Problems []problem              `json:"problems,omitempty"`
 }
 
-// sample has the values of a node's metrics. Nodes of older versions lack them; the values are -1 then.
-type sample struct {
-	time               time.Time
-	cpuSeconds, memory float64
+// use is in nano CPUs and bytes, like reservations. What is unknown is null.
+type use struct {
+	CPU    usage.Value `json:"cpu"`
+	Memory usage.Value `json:"memory"`
 }
 
-// usageMeter asks nodes what they use. The leader does not know that, so it is not in frames.
-type usageMeter struct {
-	mu   sync.Mutex
-	last map[string]sample
+type serviceLoad struct {
+	use
+	Running   int    `json:"running"`
+	Sampled   int    `json:"sampled"`
+	Verdict   string `json:"verdict"`
+	Text      string `json:"text"`
+	Advice    string `json:"advice"`
+	Autoscale string `json:"autoscale"`
 }
 
-// measure returns the usage of the nodes that answer in time, by id.
-func (u *usageMeter) measure(ctx context.Context, live *Live, snap *cluster.Snapshot, nodes []string) map[string]usage {
-	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
-	defer cancel()
-	nodes, _ = limited(nodes, maxNodes)
-	samples := make([]sample, len(nodes))
-	var requests errgroup.Group
-	requests.SetLimit(usageRequests)
-	for i, id := range nodes {
-		if snap.Node(id) != nil {
-			requests.Go(func() (err error) {
-				samples[i], err = readSample(ctx, live, id)
-				return err
-			})
-		}
-	}
-	_ = requests.Wait() // the map shows no usage for a node that does not answer
+func useOf(cores, memory usage.Value) use { return use{usage.Known(1e9 * cores.Or(-1)), memory} }
 
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.last == nil {
-		u.last = map[string]sample{}
-	}
-	maps.DeleteFunc(u.last, func(_ string, s sample) bool { return time.Since(s.time) > sampleLifetime })
-	out := map[string]usage{}
-	for i, now := range samples {
-		if now.time.IsZero() {
-			continue
-		}
-		used := usage{CPU: -1, Memory: int64(now.memory)}
-		before, ok := u.last[nodes[i]]
-		if ok && before.cpuSeconds >= 0 && now.cpuSeconds >= before.cpuSeconds && now.time.After(before.time) {
-			used.CPU = int64(1e9 * (now.cpuSeconds - before.cpuSeconds) / now.time.Sub(before.time).Seconds())
-		}
-		out[nodes[i]], u.last[nodes[i]] = used, now
-	}
-	return out
-}
+// limiting are the verdicts that name a problem of the service. Full nodes and memory are problems of their own.
+var limiting = []string{verdict.Throttled, verdict.Uneven}
 
-func readSample(ctx context.Context, live *Live, nodeID string) (sample, error) {
-	body, err := live.Open(ctx, api.NodePage.Path(nodeID, "metrics"), nil)
+// load returns the present use of all services, and of some nodes.
+func (l *Live) load(ctx context.Context, nodes []string) (load, error) {
+	stats, err := read[usage.Stats](ctx, l, api.Stats.Path())
 	if err != nil {
-		return sample{}, err
+		return load{}, fmt.Errorf("use is unknown: %w", err)
+	}
+	out := load{Nodes: map[string]use{}, Services: map[string]serviceLoad{}}
+	nodes, _ = limited(nodes, maxNodes+1) // those of the map, and the selected one
+	for _, n := range stats.Nodes {
+		u := useOf(n.Busy, n.Memory)
+		if slices.Contains(nodes, n.ID) {
+			out.Nodes[n.ID] = u
+		}
+		if u.CPU.Known() && u.Memory.Known() {
+			out.Sampled++
+			out.Total.CPU = usage.Known(out.Total.CPU.Or(0) + u.CPU.Or(0))
+			out.Total.Memory = usage.Known(out.Total.Memory.Or(0) + u.Memory.Or(0))
+		}
+	}
+	for _, p := range stats.Problems {
+		out.Problems = append(out.Problems, problem{Text: p.Text, Advice: p.Advice})
+	}
+	for _, s := range stats.Services {
+		v := s.Verdict
+		out.Services[s.ID] = serviceLoad{useOf(s.CPU, s.Memory), s.Running, s.Sampled, v.String(), v.Text, v.Advice, s.Autoscale}
+		if slices.Contains(limiting, v.Code) {
+			out.Problems = append(out.Problems, problem{About: match{"service", s.ID, s.Name}, Text: v.Text, Advice: v.Advice})
+		}
+	}
+	return out, nil
+}
+
+// read returns the leader's answer to a request.
+func read[A any](ctx context.Context, l *Live, path string) (answer A, err error) {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	body, err := l.Open(ctx, path, http.Header{})
+	if apierror.NoSuchRoute.Caused(err) {
+		return answer, errors.New("this manager or the leader runs an older miniswarm")
+	} else if err != nil {
+		return answer, err
 	}
 	defer body.Close()
-	s := sample{time.Now(), -1, -1}
-	wanted := map[string]*float64{
-		"miniswarm_machine_cpu_seconds_total": &s.cpuSeconds,
-		"miniswarm_machine_memory_used_bytes": &s.memory,
-	}
-	lines := bufio.NewScanner(body)
-	for lines.Scan() {
-		name, text, _ := strings.Cut(lines.Text(), " ")
-		if value, err := strconv.ParseFloat(text, 64); wanted[name] != nil && err == nil && value >= 0 {
-			*wanted[name] = value
-		}
-	}
-	return s, lines.Err()
+	return answer, json.NewDecoder(body).Decode(&answer)
 }

@@ -53,8 +53,12 @@ func TestUI(t *testing.T) {
 	expect(live("apply"), scale, "@this", "web is scaled to 2")
 	task := expect(live("find")+"&text=web.2", "", "0.kind", "task").Get("0.id").String()
 	node := expect(live("task")+"&id="+task, "", "answer", "web.2 went to "+foreseen).Get("task.nodeID").String()
-	expect("logs?service="+service, "", "@this", "web.2 | time=")
-	expect("usage?nodes="+node, "", "@values.#(memory>0)#|#(cpu>=0)", "memory")
+	expect("logs?kind=service&id="+service, "", "lines", "web.2 | time=")
+	expect("logs?kind=task&search=TIME&id="+task, "", "lines.0", "time=")
+	expect("load?nodes="+node, "", "nodes.@values.#(memory>0)#|#(cpu>=0)", "memory")
+	expect("charts?minutes=5&kind=service&id="+service, "", "marks.0.text", "web scaled from 1 to 2")
+	expect("charts?minutes=5&kind=task&id="+task, "", "charts.#.title", "Memory")
+	expect("charts?minutes=5&kind=node&id="+node, "", "charts.#.title", "Free disk")
 
 	// The page only sees masked values. They must not end up in the service.
 	s, _, err := c.swarm("vm1").ServiceInspectWithRaw(t.Context(), "web", swarm.ServiceInspectOptions{})

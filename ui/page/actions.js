@@ -2,7 +2,7 @@
 
 import { get, messageOf, post } from './api.js';
 import { byID } from './dom.js';
-import { firstStep, lastStep, reuseUnchanged, set, sourceState, state, stepAt } from './state.js';
+import { firstStep, isPresent, lastStep, reuseUnchanged, set, sourceState, state, stepAt } from './state.js';
 
 /** Ends the requests of the open source. */
 let requests = new AbortController();
@@ -44,7 +44,7 @@ export async function openSource(id) {
     document.title = `${source.title} · miniswarm`;
     showMap();
     followTimeline(signal);
-    if (source.kind === 'live') followUsageAndLogs(signal);
+    if (source.kind === 'live') followPresent(signal);
   } catch (error) {
     if (!signal.aborted) showError(error);
   }
@@ -92,22 +92,48 @@ function addSteps({ revision, first, start, problem, unsettled, steps = [] }) {
  * Loads what is not part of the cluster's state, and so not on the time line.
  * @param {AbortSignal} signal
  */
-async function followUsageAndLogs(signal) {
+async function followPresent(signal) {
   while (!signal.aborted) {
-    const nodes = (state.map?.nodes ?? []).filter(node => node.state !== 'down').map(node => node.id);
+    const { map, selection } = state;
+    const nodes = (map?.nodes ?? []).map(node => node.id).concat(selection?.kind === 'node' ? selection.id : []);
     if (!document.hidden) {
-      const usage = get('usage', { nodes: nodes.join(',') }, { signal }).catch(() => ({}));
-      await Promise.all([usage.then(usage => signal.aborted || set({ usage })), loadLogs(), load()]);
+      const use = get('load', { nodes: nodes.join(',') }, { signal })
+        .then(load => ({ load, loadError: '' }), error => ({ load: null, loadError: messageOf(error) }));
+      // The logs of a node that has died take long to fail. The rest does not wait for them.
+      if (logRequests === 0) loadLogs();
+      await Promise.all([use.then(changes => signal.aborted || set(changes)), loadHistory(), loadVolumes(), load()]);
     }
-    await sleep(state.map ? 3000 + 50 * nodes.length : 200);
+    await sleep(map ? 2000 + Math.min(8000, 10 * map.totals.nodes) : 200);
   }
 }
 
-async function loadLogs() {
-  const { selection } = state;
-  if (state.source.kind !== 'live' || selection?.kind !== 'service' || state.tab !== 'details') return;
-  const logs = await get('logs', { service: selection.id }).catch(messageOf);
-  if (state.selection === selection) set({ logs: logs || 'The service has written nothing.' });
+const showsLiveDetails = () => state.source.kind === 'live' && state.tab === 'details';
+
+let logRequests = 0;
+
+export async function loadLogs() {
+  const { selection, logSearch } = state;
+  if (!showsLiveDetails() || !selection || selection.kind === 'node') return;
+  logRequests++;
+  const logs = await get('logs', { kind: selection.kind, id: selection.id, search: logSearch }).catch(messageOf);
+  logRequests--;
+  if (state.selection === selection && state.logSearch === logSearch) set({ logs });
+}
+
+export async function loadHistory() {
+  const { selection, minutes } = state;
+  if (!showsLiveDetails() || !selection) return;
+  const charts = await get('charts', { kind: selection.kind, id: selection.id, minutes }).catch(messageOf);
+  if (state.selection === selection && state.minutes === minutes) set({ charts });
+}
+
+/** Loads the volumes of the current step. For the present, the nodes add their free space if they can be asked. */
+export async function loadVolumes() {
+  const { source, step } = state;
+  if (state.tab !== 'volumes' || step < 0) return;
+  const reported = () => get(sourcePath('volumes'), { step });
+  const volumes = await (isPresent() ? get('volumes').catch(reported) : reported()).catch(showError);
+  if (volumes && source === state.source && (step === state.step || isPresent())) set({ volumes });
 }
 
 let loading = false;
@@ -143,6 +169,7 @@ function show(step) {
     set({ revealed: true, ...selection && { tab: 'details', details: null, selection } });
   }
   load();
+  if (!isPresent()) loadVolumes();
 }
 
 /**
@@ -198,9 +225,11 @@ export const runOn = () =>
 
 /** @param {import('./types.js').Selection|null} selection */
 export function select(selection) {
-  set({ selection, details: null, logs: '', nodeFilter: '', preview: null, tab: 'details', search: '', matches: null });
+  set({ selection, details: null, nodeFilter: '', preview: null, tab: 'details', search: '', matches: null });
+  set({ logs: '', charts: '', pointedAt: 0, ...!selection && { logSearch: '' } });
   load();
   loadLogs();
+  loadHistory();
   if (selection) showSide();
 }
 

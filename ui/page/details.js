@@ -1,10 +1,13 @@
 // The details of what is selected: the whole cluster, a node or a service. Those of a task are in why.js.
 
 import { copyToSandbox, openSource } from './actions.js';
+import { chartsView } from './charts.js';
 import { h } from './dom.js';
-import { count, cpus, gibibytes, number, sentence } from './format.js';
-import { clock, isPresent, isSimulated, state } from './state.js';
+import { bytes, count, cpus, gibibytes, number, sentence } from './format.js';
+import { logsView } from './logs.js';
+import { clock, isPresent, isSimulated, state, usageOf } from './state.js';
 import { managersView } from './timeline.js';
+import { volumeSection } from './volumes.js';
 import { ask } from './whatif.js';
 import { whyView } from './why.js';
 import { bar, button, colorClass, facts, link, meters, more, swatch, table } from './widgets.js';
@@ -13,21 +16,35 @@ export function detailsView() {
   const { selection, details, map } = state;
   if (!selection) return map ? clusterView(map) : [];
   switch (details?.kind) {
-    case 'task': return whyView(details);
-    case 'node': return nodeView(details.node);
+    case 'task': return taskView(details);
+    case 'node': return nodeView(details);
     case 'service': return serviceView(details);
     case 'absent': return [h('p.answer', {}, `This ${selection.kind} does not exist at ${clock(state.step)}.`)];
     default: return [h('p.dim', {}, 'Loading…')];
   }
 }
 
+const isLive = () => state.source.kind === 'live';
+
+/** @param {import('./types.js').TaskDetails} details */
+function taskView(details) {
+  const { name, node, error, state } = details.task;
+  if (!isLive() || !node) return whyView(details);
+  const [context, ...why] = whyView({ ...details, task: { ...details.task, error: '' } });
+  return [
+    context, h('h2', {}, name), error && h('p.callout.problem', {}, error),
+    ['running', 'stopping', 'lost'].includes(state) && chartsView(), logsView(), ...why,
+  ];
+}
+
 /** @param {import('./types.js').ClusterMap} map */
 function clusterView({ totals, down, services = [] }) {
-  const troubled = services.filter(service => service.problem);
+  // The problems of a real cluster are above the map.
+  const troubled = services.filter(service => service.problem && isSimulated());
   return [
     h('h2', {}, `${count(totals.running, 'task')} running, ${count(totals.nodes - totals.down, 'node')} up`),
     h('p.answer', {}, 'Select a task to see why it is there, or a node to see what happens if it fails.'),
-    down && h('p.callout.problem', {}, h('b', {}, `${count(totals.down, 'node')} down`),
+    isSimulated() && down && h('p.callout.problem', {}, h('b', {}, `${count(totals.down, 'node')} down`),
       down.map(({ id, name }, i) => [i > 0 && ', ', link('node', id, name)]), totals.down > down.length && ', …'),
     troubled.slice(0, 20).map(({ id, name, problem }) =>
       h('p.callout.problem', {}, h('b', {}, link('service', id, name)), problem)),
@@ -37,6 +54,7 @@ function clusterView({ totals, down, services = [] }) {
       h('div.actions', {},
         button('Start the first lesson', () => openSource(state.catalog.lessons[0].id), { class: 'primary' }),
         button('Fail a node', () => ask({ kind: 'fail' })))),
+    isPresent() && loadView(totals, services),
     h('h3', {}, 'Capacity of the nodes that take tasks'),
     meters(totals),
     managersView(),
@@ -49,8 +67,48 @@ function clusterView({ totals, down, services = [] }) {
   ];
 }
 
-/** @param {import('./types.js').ClusterNode} node */
-function nodeView(node) {
+/**
+ * Shows what the nodes use together, and the services that use most.
+ * @param {import('./types.js').ClusterMap['totals']} totals @param {import('./types.js').Service[]} services
+ */
+function loadView(totals, services) {
+  const { load, loadError } = state;
+  if (!load) return loadError && h('p.dim', {}, sentence(loadError));
+  const { cpu, memory } = load.total;
+  const busiest = services.filter(({ id }) => load.services[id]?.running)
+    .sort((a, b) => (load.services[b.id].cpu ?? -1) - (load.services[a.id].cpu ?? -1)).slice(0, 10);
+  return h('section', { id: 'load' }, h('h3', {}, 'Use'),
+    h('p', {}, cpu === null || memory === null ? 'Unknown: no node has sent a sample.'
+      : [`${cpus(cpu)} CPU and ${bytes(memory)} are in use`,
+        load.sampled < totals.nodes && ` on ${number(load.sampled)} of ${count(totals.nodes, 'node')}`, '.']),
+    busiest.length > 0 && table(['Service', 'CPU', 'Memory', 'Verdict'], busiest.map(({ id, name, color }) => {
+      const { cpu, memory, verdict, text } = load.services[id];
+      return h('tr', { key: id }, h('td', {}, swatch(color), link('service', id, name)),
+        h('td', {}, cpu === null ? 'unknown' : cpus(cpu)), h('td', {}, memory === null ? 'unknown' : bytes(memory)),
+        h('td', { title: text, class: isLimit(verdict) ? 'warn' : 'dim' }, verdict));
+    })));
+}
+
+/** @param {string} verdict */
+const isLimit = verdict => verdict !== 'idle' && verdict !== 'unknown';
+
+/**
+ * Says what limits a service at present, and what its autoscaler does.
+ * @param {string} id
+ */
+function verdictView(id) {
+  const load = isPresent() ? state.load?.services[id] : undefined;
+  return load && [
+    load.running > 0 && h('div.callout', { id: 'verdict', class: isLimit(load.verdict) && 'limited' },
+      h('b', {}, `Verdict: ${load.verdict}`), load.text && sentence(load.text), load.advice && ` ${sentence(load.advice)}`,
+      load.sampled < load.running &&
+        h('div.dim', {}, `The use of ${count(load.running - load.sampled, 'replica')} is unknown.`)),
+    load.autoscale && h('div.callout', { id: 'autoscale' }, h('b', {}, 'Autoscaling'), sentence(load.autoscale)),
+  ];
+}
+
+/** @param {import('./types.js').NodeDetails} details */
+function nodeView({ node, volumes }) {
   const { name, cpu, memory, tasks = [] } = node;
   /** @param {string} text @param {string} kind */
   const question = (text, kind) => button(text, () => ask({ kind, node: node.id }, kind !== 'label'));
@@ -68,8 +126,10 @@ function nodeView(node) {
     h('p.context', {}, `${node.role} · ${node.state}`),
     h('h2', {}, name),
     h('p.answer', {}, answers[node.state] ?? `The leader has not heard from ${name} yet.`),
-    meters(node, isPresent() ? state.usage[node.id] : undefined, tasks),
+    meters(node, usageOf(node.id), tasks),
     h('p.dim', {}, 'The scheduler counts what tasks reserve, not what they use.'),
+    isLive() && chartsView(),
+    volumeSection(volumes),
     h('h3', {}, 'What if it…'),
     h('div.actions', {},
       ['down', 'silent'].includes(node.state) ? question('comes back', 'recover') : question('fails', 'fail'),
@@ -95,6 +155,8 @@ function serviceView(details) {
     service.update && h('div.callout', { key: 'update', class: colorClass(service.color) },
       h('b', {}, `Update: ${service.update}`), bar(updated, wanted),
       `${number(updated)} of ${number(wanted)} run the wanted version.`, h('div.dim', {}, details.updateMessage)),
+    verdictView(id),
+    isLive() && chartsView(),
     h('h3', {}, 'What if it…'),
     h('div.actions', {},
       service.mode === 'replicated' &&
@@ -103,10 +165,8 @@ function serviceView(details) {
       button('is removed', () => ask({ kind: 'remove', service: id }))),
     failures && [h('h3', {}, 'Latest failures'), ...failures.map(task =>
       h('p', {}, link('task', task.id, task.name), ` on ${task.node}: `, h('span.bad', {}, task.error)))],
-    h('h3', {}, 'Last log lines'),
-    state.source.kind === 'live'
-      ? h('pre', { id: 'logs', tabindex: 0 }, h('span', {}, state.logs || 'Loading…'))
-      : h('p.dim', {}, isSimulated() ? 'Simulated tasks write no logs.' : 'A recording has no logs.'),
+    logsView(),
+    volumeSection(details.volumes),
     h('h3', {}, 'Definition'),
     facts(details.facts),
     tasks && [h('h3', {}, 'Replicas'), table(['Task', 'Node', 'State'], tasks.map(task => h('tr', { key: task.id },

@@ -15,6 +15,19 @@ export const cpus = nanoCPUs => number(nanoCPUs / 1e9);
 /** @param {number} bytes */
 export const gibibytes = bytes => number(bytes / 2 ** 30);
 
+const sizes = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
+
+/** @param {number} n */
+export function bytes(n) {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, n)) / 10));
+  return `${sizes.format(n / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
+}
+
+const clockTimes = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+
+/** @param {number} time In Unix milliseconds. */
+export const timeOfDay = time => clockTimes.format(time);
+
 /** @param {number} part @param {number} whole */
 export const percent = (part, whole) => `${whole > 0 ? Math.min(100, 100 * part / whole).toFixed(1) : 0}%`;
 

@@ -4,6 +4,7 @@ import { openRecording, openSource, select, showError, sourcePath } from './acti
 import { get } from './api.js';
 import { byID, h } from './dom.js';
 import { count } from './format.js';
+import { loadProblems } from './problems.js';
 import { isPresent, set, state, stepAt } from './state.js';
 import { button, iconButton, input, menu } from './widgets.js';
 
@@ -45,7 +46,8 @@ function healthView() {
     totals.down > 0 && `${count(totals.down, 'node')} down`,
     missing > 0 && `${count(missing, 'replica')} missing`,
   ].filter(Boolean).join(' · ');
-  const text = isPresent() && state.problem ? 'not connected' : problems;
+  const others = (state.map.problems?.length ?? 0) + loadProblems().length;
+  const text = isPresent() && state.problem ? 'not connected' : problems || others > 0 && count(others, 'problem');
   return button(text || (services.length ? 'All replicas run' : 'No services'), () => select(null),
     { id: 'health', class: text ? 'bad' : 'good' });
 }

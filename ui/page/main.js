@@ -1,13 +1,15 @@
 // Draws the parts of the page and handles the keys that work everywhere.
 
-import { goTo, openSource, select, togglePlay } from './actions.js';
+import { goTo, loadVolumes, openSource, select, togglePlay } from './actions.js';
 import { detailsView } from './details.js';
 import { byID, h, render } from './dom.js';
 import { headerView } from './header.js';
 import { lessonListView, lessonView } from './lessons.js';
 import { drawMap } from './map.js';
+import { problemsView } from './problems.js';
 import { onChange, set, state } from './state.js';
 import { playerView, timelineView } from './timeline.js';
+import { volumesView } from './volumes.js';
 import { whatIfView } from './whatif.js';
 import { button } from './widgets.js';
 
@@ -15,14 +17,21 @@ import { button } from './widgets.js';
 const tabs = {
   details: { text: 'Details', view: detailsView },
   whatif: { text: 'What if?', view: whatIfView },
+  volumes: { text: 'Volumes', view: volumesView },
   timeline: { text: 'Time line', view: timelineView },
   lessons: { text: 'Lessons', view: lessonListView },
 };
 
+/** @param {string} tab */
+function openTab(tab) {
+  set({ tab, preview: null });
+  loadVolumes();
+}
+
 function sideView() {
   return [
     h('nav', { 'aria-label': 'Views' }, Object.entries(tabs).map(([tab, { text }]) =>
-      button(text, () => set({ tab, preview: null }), { 'aria-current': tab === state.tab }))),
+      button(text, () => openTab(tab), { 'aria-current': tab === state.tab }))),
     h('div', { id: 'panel', key: `${state.tab} ${state.selection?.id}`, tabindex: -1 }, ...tabs[state.tab].view()),
   ];
 }
@@ -32,6 +41,7 @@ function noticesView() {
   return [
     problem && h('p.notice.problem', { role: 'alert' }, problem),
     error && h('p.notice.problem', { role: 'alert' }, error, button('Dismiss', () => set({ error: '' }))),
+    problemsView(),
     lesson && lessonView(lesson),
     preview && h('p.notice', {}, h('span', {}, h('b', {}, `Preview: ${preview.title}.`), ' Nothing has changed yet.'),
       button('Close', () => set({ preview: null }))),

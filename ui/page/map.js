@@ -2,9 +2,9 @@
 
 import { load, select } from './actions.js';
 import { byID, h, memoize, render } from './dom.js';
-import { count, number } from './format.js';
+import { count, cpus, number } from './format.js';
 import { animate, findMoves } from './moves.js';
-import { isPresent, set, state } from './state.js';
+import { isPresent, set, state, usageOf } from './state.js';
 import { ask } from './whatif.js';
 import { button, colorClass, menu, meters, swatch } from './widgets.js';
 
@@ -27,7 +27,7 @@ let drawnMap = null;
 /** Draws the map if it has changed, and returns whether it has. */
 export function drawMap() {
   const map = state.preview?.map ?? state.map;
-  const inputs = [map, state.selection, state.details, state.usage];
+  const inputs = [map, state.selection, state.details, state.load];
   if (inputs.every((value, i) => value === drawnFrom[i])) return false;
   const moves = map && drawnMap ? findMoves(drawnMap, map) : [];
   render(byID('map'), map ? mapView(map) : h('p.dim', {}, 'Loading…'));
@@ -52,7 +52,9 @@ function mapView(map) {
       h('div.tasks', {}, waiting.map((task, i) => taskTile(task, i === 0)))),
     groups ? h('div.groups', {}, groups.map(groupCard)) : sections(nodes)),
     groups ? groupLegend() : taskLegend(),
-    nodes.length > maxLargeCards && h('p.caption', {}, 'The bars of a node show its reserved CPUs and memory.'),
+    nodes.length > maxLargeCards && h('p.caption', {}, usageOf('') && !state.preview
+      ? 'The bars of a node show its CPUs and memory: what is used, and below that what is reserved.'
+      : 'The bars of a node show its reserved CPUs and memory.'),
   ];
 }
 
@@ -70,10 +72,12 @@ function layoutOf({ nodes = [], waiting = [], totals }) {
 /** @param {import('./types.js').Service} service */
 function serviceChip({ id, name, color, running, wanted, problem, update }) {
   const selected = state.selection?.id === id;
+  const used = isPresent() && !state.preview ? state.load?.services[id]?.cpu ?? null : null;
   return h('button.chip', {
     key: id, 'aria-pressed': selected, title: problem || name,
     onclick: () => select(selected ? null : { kind: 'service', id }),
   }, swatch(color), h('b', {}, name), h('span', { class: problem ? 'bad' : 'dim' }, running, '/', wanted),
+  used !== null && h('span.dim', {}, `${cpus(used)} CPU`),
   /updating|started|paused/.test(update) && h('span.warn', {}, update));
 }
 
@@ -119,7 +123,7 @@ function resultOf(node) {
 
 /** @param {ClusterNode} node @param {boolean} tabStop @param {boolean} large */
 function nodeCard(node, tabStop, large) {
-  const usage = isPresent() && !state.preview ? state.usage[node.id] : undefined;
+  const usage = state.preview ? undefined : usageOf(node.id);
   const result = resultOf(node);
   return memoize(node, [tabStop, large, usage, result, state.selection],
     () => describeNode(node, tabStop, large, result, usage));

@@ -1,6 +1,6 @@
 // Everything that the page shows. Views read the state; set changes it and has the page drawn again.
 
-import { elapsed } from './format.js';
+import { elapsed, timeOfDay } from './format.js';
 
 /** Returns the part of the state that starts afresh with each source. */
 export const sourceState = () => ({
@@ -13,12 +13,19 @@ export const sourceState = () => ({
   map: /** @type {import('./types.js').ClusterMap|null} */ (null),
   groupBy: '',
   openGroups: /** @type {import('./types.js').Group[]} */ ([]),
-  usage: /** @type {Record<string, import('./types.js').Usage>} */ ({}),
+  load: /** @type {import('./types.js').Load|null} */ (null),
+  loadError: '',
+  volumes: /** @type {import('./types.js').Volumes|null} */ (null),
+  allProblems: false,
   selection: /** @type {import('./types.js').Selection|null} */ (null),
   details: /** @type {import('./types.js').Details|null} */ (null),
   nodeFilter: '',
   eventFilter: '',
-  logs: '',
+  // A text says why there are no logs or charts; it is empty while they load.
+  logs: /** @type {import('./types.js').Logs|string} */ (''),
+  charts: /** @type {import('./types.js').Charts|string} */ (''),
+  logSearch: '',
+  pointedAt: 0,
   search: '',
   matches: /** @type {import('./types.js').Match[]|null} */ (null),
   change: /** @type {import('./types.js').Change} */ ({ kind: 'fail' }),
@@ -38,6 +45,7 @@ export const state = {
   source: /** @type {import('./types.js').Source} */ ({ id: '', kind: 'sandbox', title: '', canChange: false }),
   tab: 'details',
   speed: 1,
+  minutes: 5,
   ...sourceState(),
 };
 
@@ -95,7 +103,14 @@ export const isSimulated = () => state.source.kind === 'sandbox' || state.source
 
 export const isPresent = () => state.source.kind === 'live' && state.step === lastStep();
 
-const timeOfDay = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+const unknown = { cpu: null, memory: null };
+
+/**
+ * Returns what a node uses, or nothing if the step that is shown is not the present.
+ * @param {string} id
+ * @returns {import('./types.js').Usage|undefined}
+ */
+export const usageOf = id => isPresent() ? state.load?.nodes[id] ?? unknown : undefined;
 
 /**
  * Returns the time of a step: since the start in a simulation, else the time of day.
@@ -103,5 +118,5 @@ const timeOfDay = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
  */
 export function clock(number) {
   const time = stepAt(number)?.time ?? state.start;
-  return isSimulated() ? elapsed(time - state.start) : timeOfDay.format(time);
+  return isSimulated() ? elapsed(time - state.start) : timeOfDay(time);
 }

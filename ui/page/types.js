@@ -12,7 +12,8 @@
  *   steps?: Step[]}} Timeline
  *
  * @typedef {{total: number, reserved: number}} Resource
- * @typedef {{cpu: number, memory: number}} Usage
+ * @typedef {{cpu: number|null, memory: number|null}} Usage What is unknown is null.
+ * @typedef {{about?: Match, text: string, advice?: string}} Problem
  * @typedef {{name: string, leader: boolean, reachable: boolean, index: number}} Manager
  *
  * @typedef {object} Task
@@ -62,6 +63,8 @@
  * @property {Task[]} [waiting]
  * @property {Manager[]} [managers]
  * @property {Match[]} [down]
+ * @property {Problem[]} [problems]
+ * @property {number} moreProblems
  * @property {string[]} [labels]
  *
  * @typedef {object} Candidate
@@ -92,7 +95,7 @@
  * @property {Candidate[]} [candidates]
  * @property {number} moreCandidates
  *
- * @typedef {{kind: 'node', node: ClusterNode}} NodeDetails
+ * @typedef {{kind: 'node', node: ClusterNode, volumes: Volumes}} NodeDetails
  *
  * @typedef {object} ServiceDetails
  * @property {'service'} kind
@@ -102,6 +105,35 @@
  * @property {TaskRow[]} [tasks]
  * @property {number} moreTasks
  * @property {TaskRow[]} [failures]
+ * @property {Volumes} volumes
+ *
+ * @typedef {Usage & {running: number, sampled: number, verdict: string, text: string, advice: string,
+ *   autoscale: string}} ServiceLoad
+ * @typedef {{nodes: Record<string, Usage>, services: Record<string, ServiceLoad>, total: Usage, sampled: number,
+ *   problems?: Problem[]}} Load
+ *
+ * @typedef {{title: string, unit: 'cores'|'bytes'|'share'|'count', values: (number|null)[], limits?: (number|null)[],
+ *   limitName?: string}} Chart
+ * @typedef {{time: number, kind: 'scale'|'update', text: string}} Mark
+ * @typedef {{from: number, to: number, since: number, latest: number, times: number[], charts: Chart[],
+ *   marks: Mark[]}} Charts
+ * @typedef {{lines: string[], read: number, found: number, problem: string}} Logs
+ *
+ * @typedef {object} Volume A volume, or a copy of it, on one node.
+ * @property {string} name
+ * @property {'current'|'arriving'|'spare'|'outdated'} state
+ * @property {Match} node
+ * @property {string} doubt
+ * @property {string} size
+ * @property {string} free
+ * @property {string} status
+ * @property {string} error
+ * @property {boolean} troubled
+ * @property {boolean} busy
+ * @property {Match[]} [services]
+ * @property {string[]} [containers]
+ *
+ * @typedef {{volumes?: Volume[], more: number, unknown?: string[]}} Volumes
  *
  * @typedef {TaskDetails|NodeDetails|ServiceDetails|{kind: 'absent'}} Details
  *

@@ -43,14 +43,14 @@ export const bar = (part, whole) => h('span.bar', {}, h('i', { style: `width:${p
 const resources = /** @type {const} */ ([['cpu', 'CPU', cpus], ['memory', 'GiB', gibibytes]]);
 
 /**
- * Shows what is reserved, used and free.
+ * Shows what is used, if usage is given, and then what is reserved and free.
  * @param {Record<'cpu'|'memory', import('./types.js').Resource>} owner
- * @param {import('./types.js').Usage} [usage] A negative value is not known.
+ * @param {import('./types.js').Usage} [usage]
  * @param {import('./types.js').Task[]} [tasks] Each gets its own piece of the bar, if they are few.
  */
 export const meters = (owner, usage, tasks) => resources.map(([name, unit, format]) => {
   const { total, reserved } = owner[name];
-  const used = usage?.[name] ?? -1;
+  const used = usage?.[name] ?? null;
   const free = format(Math.max(0, total - reserved));
   const share = `${format(reserved)} of ${format(total)} ${unit}`;
   /** @param {number} part */
@@ -59,12 +59,21 @@ export const meters = (owner, usage, tasks) => resources.map(([name, unit, forma
     class: colorClass(task.color), style: width(task[name] ?? 0),
     title: `${task.name} reserves ${format(task[name] ?? 0)} ${unit}`,
   }));
-  return h('div.meter', { title: `${share} reserved, ${free} free` },
+  const reservations = pieces ? h('span.bar', {}, pieces) : bar(reserved, total);
+  const title = `${share} reserved, ${free} free`;
+  if (usage) {
+    return h('div.meter.used', { title, class: total > 0 && (used ?? 0) >= 0.9 * total && 'full' },
+      h('span.caption', {},
+        h('b', {}, used === null ? `${name === 'cpu' ? 'CPU' : 'Memory'} use unknown`
+          : [`${format(used)} of ${format(total)} ${unit}`, h('span.optional', {}, ' used')]),
+        h('span', { class: total > 0 && reserved >= 0.9 * total && 'warn' }, `${format(reserved)} reserved`)),
+      bar(used ?? 0, total), reservations);
+  }
+  return h('div.meter', { title },
     h('span.caption', {},
       h('span', {}, share, h('span.optional', {}, ' reserved')),
       h('span', { class: total > 0 && reserved >= 0.9 * total && 'warn' }, `${free} free`)),
-    pieces ? h('span.bar', {}, pieces) : bar(reserved, total),
-    used >= 0 && h('div.used', {}, bar(used, total), h('span.caption', {}, `${format(used)} used`)));
+    reservations);
 });
 
 /** @param {string[][]} pairs */
