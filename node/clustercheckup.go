@@ -16,6 +16,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volumereport"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
@@ -65,6 +67,8 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 	slices.SortFunc(c.Nodes, func(a, b doctor.Report) int {
 		return strings.Compare(a.Hostname+a.NodeID, b.Hostname+b.NodeID)
 	})
+	volumes := volumelist.Of(snap, time.Now())
+	volumes.Complete(ctx, lm.manager.Dial, volumereport.Question{})
 	now := time.Now()
 	lm.manager.Usage(func(h *usage.History) { c.Findings = append(c.Findings, checkup.Load(h, snap, now)...) })
 	c.Findings = slices.Concat(
@@ -75,6 +79,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.Versions(c.Nodes),
 		checkup.Services(snap, now),
 		checkup.Autoscaling(snap, lm.manager.Autoscaling),
+		checkup.Volumes(snap, volumes),
 		checkup.Labels(snap),
 		checkup.Notifications(snap, lm.reporter.Refused()),
 		checkup.SpareCapacity(snap, now),
