@@ -165,7 +165,8 @@ func TestProblemsBeginWithTheirCauses(t *testing.T) {
 	_, s := serveIncident(t)
 	problems := call[clusterMap](s, "sources/live/map"+atEnd, nil).Problems
 	first, last := problems[0], problems[len(problems)-1]
-	if first.About.Name != "node5" || !strings.HasSuffix(first.Text, "with 1 volume") || last.Advice != markup {
+	if first.About.Name != "node5" || !strings.HasSuffix(first.Text, "with 1 volume") ||
+		!strings.Contains(last.Text, "taken 3 hours ago") || last.Advice != markup {
 		t.Errorf("the problems are %+v", problems)
 	}
 }
@@ -176,7 +177,7 @@ func TestServiceThatKeepsFailingIsAProblemWhileItRuns(t *testing.T) {
 	state := cluster.NewState()
 	for _, id := range []string{"a", "b", "c"} {
 		task := &cluster.Task{}
-		task.ID, task.ServiceID, task.UpdatedAt = id, web.ID, at.now().Add(-time.Minute)
+		task.ID, task.ServiceID, task.UpdatedAt = id, web.ID, at.now.Add(-time.Minute)
 		task.Status = swarm.TaskStatus{State: swarm.TaskStateFailed, Err: "exit 3"}
 		expectEqual(t, "the problem before failure "+id, at.serviceProblem(serviceView{ID: web.ID}), "")
 		state.Restore(task)

@@ -25,14 +25,6 @@ type problem struct {
 	Advice string `json:"advice,omitempty"`
 }
 
-// now returns the time of the moment. The last step of a live cluster lasts until the present.
-func (m *moment) now() time.Time {
-	if m.source.Kind == kindLive && m.source.at(m.number+1).number == m.number {
-		return time.Now()
-	}
-	return m.frame().Time
-}
-
 // problems returns what is wrong, causes before their effects: managers, nodes, services, spare copies.
 func (m *moment) problems(services []serviceView) (found []problem) {
 	if len(m.managers) > 0 && !slices.ContainsFunc(m.managers, func(m simulate.Manager) bool { return m.Leader }) {
@@ -67,7 +59,7 @@ func (m *moment) nodeProblems() (found []problem) {
 		case nodeState(n) == "down":
 			p.Text = "down"
 			if !n.DownSince.IsZero() {
-				p.Text = "went down " + volumelist.Ago(m.now(), n.DownSince)
+				p.Text = "went down " + volumelist.Ago(m.now, n.DownSince)
 			}
 			if volumes := len(n.Volumes()); volumes > 0 {
 				p.Text += ", with " + plural.Count(volumes, "volume")
@@ -92,7 +84,7 @@ func (m *moment) serviceProblem(s serviceView) string {
 		return fmt.Sprintf("%d of %d run; %s", s.Running, s.Wanted, s.Problem)
 	}
 	var last *cluster.Task
-	failures, since := 0, m.now().Add(-failureSpan)
+	failures, since := 0, m.now.Add(-failureSpan)
 	for t := range m.snap.TasksOfService(s.ID) {
 		if failed(t) && t.UpdatedAt.After(since) {
 			if failures++; last == nil || t.UpdatedAt.After(last.UpdatedAt) {
@@ -103,5 +95,5 @@ func (m *moment) serviceProblem(s serviceView) string {
 	if failures < repeatedFailures {
 		return ""
 	}
-	return fmt.Sprintf("keeps failing, last %s: %s", volumelist.Ago(m.now(), last.UpdatedAt), last.Status.Err)
+	return fmt.Sprintf("keeps failing, last %s: %s", volumelist.Ago(m.now, last.UpdatedAt), last.Status.Err)
 }

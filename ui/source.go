@@ -47,6 +47,8 @@ type source struct {
 	frames []simulate.Frame
 	steps  []step
 	status sourceStatus
+	// added is when the last step was added, by this machine's clock.
+	added time.Time
 	// colors numbers the services as they appear, so that each keeps its colour at all steps.
 	colors map[string]int
 	// changed is closed and replaced when there is news.
@@ -102,7 +104,7 @@ func (s *source) add(f simulate.Frame) (number int) {
 			s.status.First += forget
 		}
 		s.frames, s.steps = append(s.frames, f), append(s.steps, next)
-		s.status.Problem = ""
+		s.status.Problem, s.added = "", time.Now()
 	})
 	return number
 }
@@ -173,6 +175,8 @@ type moment struct {
 	frames   []simulate.Frame
 	snap     *cluster.Snapshot
 	managers []simulate.Manager
+	// now is the time of the step. The last step of a live cluster lasts until the present, by the leader's clock.
+	now time.Time
 	// before is set in a preview: the cluster without the change.
 	before *cluster.Snapshot
 }
@@ -185,9 +189,13 @@ func (s *source) at(number int) *moment {
 		return nil
 	}
 	i := min(max(0, number-s.status.First), len(s.steps)-1)
+	now := s.frames[i].Time
+	if s.Kind == kindLive && i == len(s.steps)-1 {
+		now = now.Add(time.Since(s.added))
+	}
 	return &moment{
 		source: s, number: s.steps[i].Number, frames: s.frames[: i+1 : i+1], snap: s.frames[i].Snapshot,
-		managers: s.steps[i].managers,
+		managers: s.steps[i].managers, now: now,
 	}
 }
 

@@ -34,7 +34,7 @@ type volumeView struct {
 }
 
 // volumes returns the volumes as the nodes had reported them at the moment.
-func (m *moment) volumes() *volumelist.List { return volumelist.Of(m.snap, m.now()) }
+func (m *moment) volumes() *volumelist.List { return volumelist.Of(m.snap, m.now) }
 
 // volumes returns the volumes with what their nodes add: free space, and containers of no service.
 func (l *Live) volumes(ctx context.Context) (volumesView, error) {
