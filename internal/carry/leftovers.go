@@ -19,9 +19,9 @@ func nextForLeftover(
 	case n == nil:
 	case a.done.IsZero():
 		return decision{call: absence(snap, n.ID) == ""}
-	case a.activated && removesVolume(v, left):
+	case removesVolume(v, left):
 		// Without the mark, a report that still has the volume would make it current data.
-		if _, has := n.Volume(v.Name); has || now.Sub(a.done) < reportDelay {
+		if _, has := n.Volume(v.Name); has && a.activated || now.Sub(a.done) < reportDelay {
 			return decision{}
 		}
 	}

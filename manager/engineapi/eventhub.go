@@ -150,6 +150,10 @@ func eventMessage(ev *cluster.Event, now time.Time) (m events.Message, ok bool) 
 		m.Type = events.SecretEventType
 	case *cluster.Config:
 		m.Type = events.ConfigEventType
+	case *cluster.Volume:
+		m.Type = events.VolumeEventType
+		m.Action, ok = transferEvent(ev, m.Actor.Attributes)
+		return m, ok
 	default:
 		return m, false
 	}

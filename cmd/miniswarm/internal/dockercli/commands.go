@@ -64,6 +64,9 @@ func adaptNode(rc *recordingCLI, cmd *cobra.Command) {
 		case "update", "rm", "promote", "demote":
 			addNodeDryRun(rc, sub)
 		}
+		if sub.Name() == "update" {
+			addMoveVolumes(rc, sub) // after the dry run, which mutes the output
+		}
 	}
 }
 

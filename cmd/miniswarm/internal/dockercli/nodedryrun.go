@@ -14,11 +14,12 @@ import (
 // nodePlanner collects changes of nodes instead of making them.
 type nodePlanner struct {
 	client.APIClient
-	nodes []api.PlannedNode
+	nodes       []api.PlannedNode
+	moveVolumes bool
 }
 
 func (p *nodePlanner) NodeUpdate(_ context.Context, id string, _ swarm.Version, spec swarm.NodeSpec) error {
-	p.nodes = append(p.nodes, api.PlannedNode{ID: id, Spec: &spec})
+	p.nodes = append(p.nodes, api.PlannedNode{ID: id, Spec: &spec, MoveVolumes: p.moveVolumes})
 	return nil
 }
 
@@ -37,6 +38,7 @@ func addNodeDryRun(rc *recordingCLI, cmd *cobra.Command) {
 		}
 		_ = cmd.Flags().Set(flagWait, "false") // not every command has the flag
 		planner := &nodePlanner{APIClient: rc.recorder().APIClient}
+		planner.moveVolumes, _ = cmd.Flags().GetBool(flagMoveVolumes) // nor this one
 		rc.recorder().APIClient = planner
 		if err := run(cmd, args); err != nil {
 			return err

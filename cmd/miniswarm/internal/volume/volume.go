@@ -21,5 +21,6 @@ type CLI interface {
 func Command(dc CLI) *cobra.Command {
 	cmd := &cobra.Command{Use: "volume", Short: "Manage volumes", Args: cli.NoArgs, RunE: command.ShowHelp(dc.Err())}
 	cmd.AddCommand(listCommand(dc), inspectCommand(dc), removeCommand(dc))
+	cmd.AddCommand(moveCommand(dc), copyCommand(dc))
 	return cmd
 }

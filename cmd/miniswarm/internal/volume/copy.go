@@ -1,0 +1,42 @@
+package volume
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+func copyCommand(dc CLI) *cobra.Command {
+	var o transferOptions
+	var schedule string
+	cmd := &cobra.Command{
+		Use: "copy [OPTIONS] VOLUME NODE", Short: "Make or renew a spare copy of a volume on another node",
+		Args: o.args, ValidArgsFunction: completeTransfer(dc),
+		Example: "  miniswarm volume copy shop_db vm3\n  miniswarm volume copy shop_db vm3 --schedule '*/15 * * * *'\n" +
+			"  miniswarm volume copy shop_db vm3 --schedule none",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("schedule") {
+				if o.Schedule = &schedule; strings.EqualFold(strings.TrimSpace(schedule), "none") {
+					schedule = ""
+				}
+			}
+			switch {
+			case o.Timezone != "" && schedule == "":
+				return errors.New("--schedule-timezone needs --schedule")
+			case o.MaxPause <= 0 && cmd.Flags().Changed("max-pause"):
+				return errors.New("--max-pause must be more than 0, such as 30s")
+			}
+			return o.run(cmd.Context(), dc, api.CopyVolume, args)
+		},
+	}
+	f := cmd.Flags()
+	o.addFlags(f)
+	f.StringVar(&schedule, "schedule", "", `Renew the copy at the times of a cron expression; "none" ends that`)
+	f.StringVar(&o.Timezone, "schedule-timezone", "", "Time zone of the schedule, such as Europe/Berlin (default UTC)")
+	f.DurationVar(&o.MaxPause, "max-pause", 0, "Pause the volume's users for at most this long (default 10s)")
+	f.BoolVarP(&o.Force, "force", "f", false, "Overwrite a copy that has the data of another node")
+	return cmd
+}

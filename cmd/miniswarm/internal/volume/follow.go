@@ -1,0 +1,156 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/retry"
+)
+
+const (
+	transferPoll = 200 * time.Millisecond
+	// managerPatience is how long the command outlasts an election, or a restart of its daemon.
+	managerPatience = time.Minute
+)
+
+// followPlans shows the progress of transfers, and reports their ends.
+func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet bool) error {
+	var errs []error
+	for i, plan := range plans {
+		if plan.ID == "" {
+			continue
+		}
+		line := progressLine{out: dc.Terminal(), screen: screen.New(dc.Terminal())}
+		t, err := awaitTransfer(ctx, dc, plan.ID, func(t api.Transfer) {
+			if !quiet {
+				line.show(t)
+			}
+		})
+		line.clear()
+		if err != nil {
+			fmt.Fprint(dc.Err(), goesOnText(plans[i:]))
+			return errors.Join(append(errs, err)...)
+		}
+		errs = append(errs, reportEnd(dc.Out(), t, plan.Done))
+	}
+	return errors.Join(errs...)
+}
+
+// awaitTransfer returns the transfer when it has ended, and its replicas run or are stuck.
+func awaitTransfer(ctx context.Context, dc CLI, id string, show func(api.Transfer)) (api.Transfer, error) {
+	starting := func(r api.CarriedReplica) bool { return !r.Running && !r.Stuck }
+	for answered := time.Now(); ; {
+		t, err := daemonclient.Read[api.Transfer](ctx, dc.Client(), api.InspectTransfer, nil, id)
+		refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
+		switch {
+		case err == nil && t.Ended && !slices.ContainsFunc(t.Replicas, starting):
+			return t, nil
+		case err == nil:
+			answered = time.Now()
+			show(t)
+		case refused && refusal.Status == http.StatusNotFound, time.Since(answered) > managerPatience:
+			return t, err
+		}
+		if !retry.Sleep(ctx, transferPoll) {
+			return t, context.Cause(ctx)
+		}
+	}
+}
+
+// reportEnd returns an error unless the data has arrived and the replicas run with it. earlier is set if another
+// command has seen the end.
+func reportEnd(out io.Writer, t api.Transfer, earlier bool) error {
+	volumes := volumesText(t.Volumes)
+	switch {
+	case t.Error != "" && t.Kind == cluster.TransferCopy:
+		return advice.Add(fmt.Errorf("%s was not copied to %s: %s", volumes, t.To, t.Error),
+			"An earlier copy there is still whole; 'miniswarm volume ls' shows its age.")
+	case t.Error != "":
+		err := fmt.Errorf("the move of %s to %s failed: %s", volumes, t.To, t.Error)
+		if t.Kind == cluster.TransferRestore {
+			return advice.Add(err, "Nothing was given up. Remove the cause, then repeat the command.")
+		}
+		return errors.Join(advice.Add(err, "The data stays on %s. Remove the cause, then repeat the command.", t.From),
+			reportReplicas(out, t, t.From))
+	case t.Kind == cluster.TransferCopy:
+		fmt.Fprintf(out, "%s has a spare copy of %s (%s).", t.To, volumes, bytesText(t.Size))
+		if t.Paused > 0 {
+			fmt.Fprintf(out, " Its users were paused for %s.", secondsText(t.Paused))
+		}
+		fmt.Fprintln(out)
+		return nil
+	case earlier:
+		return reportReplicas(io.Discard, t, t.To)
+	}
+	fmt.Fprintf(out, "The data of %s is now on %s.\n", volumes, t.To)
+	err := reportReplicas(out, t, t.To)
+	if !t.FromRemoved {
+		fmt.Fprintf(out, "What is left on %s is outdated, and no replica uses it. To remove it, run:\n"+
+			"    miniswarm volume rm --outdated %s\n", t.From, strings.Join(t.Volumes, " "))
+	}
+	return err
+}
+
+func reportReplicas(out io.Writer, t api.Transfer, node string) error {
+	var errs []error
+	for _, r := range t.Replicas {
+		switch service := r.Name[:max(0, strings.LastIndex(r.Name, "."))]; {
+		case !r.Running:
+			errs = append(errs, advice.Add(fmt.Errorf("%s does not run on %s: %s", r.Name, node, r.Problem),
+				"'miniswarm service ps %s' shows its tasks.", service))
+		case t.Kind == cluster.TransferRestore: // it may have been away for long before
+			fmt.Fprintf(out, "%s runs on %s.\n", r.Name, node)
+		default:
+			fmt.Fprintf(out, "%s runs on %s; it was away for %s.\n", r.Name, node, secondsText(r.Away))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// goesOnText says what becomes of transfers for which the command no longer waits.
+func goesOnText(plans []api.TransferPlan) string {
+	var b strings.Builder
+	for _, p := range plans {
+		if !p.Done {
+			fmt.Fprintf(&b, "Stopped waiting. The %[1]s of %[2]s to %[3]s goes on. Repeat the command to follow it, "+
+				"or give it up with:\n    miniswarm volume %[1]s %[4]s --cancel\n",
+				verb(p.Kind), volumesText(p.Volumes), p.To, p.Volumes[0])
+		}
+	}
+	return b.String()
+}
+
+// progressLine shows a transfer: in place on a terminal, and otherwise with a line for each step.
+type progressLine struct {
+	out    io.Writer
+	screen *screen.Screen
+	last   string
+}
+
+func (l *progressLine) show(t api.Transfer) {
+	text := t.Volumes[0] + ": " + stepText(t)
+	if l.screen.Terminal() {
+		width, _ := l.screen.Size()
+		fmt.Fprint(l.out, "\r\x1b[2K"+screen.Cut(text+barText(t), width-1))
+	} else if text != l.last {
+		fmt.Fprintln(l.out, screen.Plain(text))
+	}
+	l.last = text
+}
+
+func (l *progressLine) clear() {
+	if l.screen.Terminal() && l.last != "" {
+		fmt.Fprint(l.out, "\r\x1b[2K")
+	}
+}
