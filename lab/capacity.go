@@ -1,9 +1,7 @@
 package lab
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -25,28 +23,28 @@ func (l *Lab) limitCapacity(h hostRecord) error {
 	if l.opts.CPUs == 0 {
 		return nil
 	}
-	at, unified, err := l.makeCgroup(h, "cpu")
-	if err != nil {
-		return err
-	}
-	groups := []string{at}
-	if !unified { // these count the time and the pressure
-		for _, other := range []string{"cpuacct", "unified"} {
-			if _, err := os.Stat(filepath.Join(cgroupRoot, other)); errors.Is(err, fs.ErrNotExist) {
-				continue
-			}
-			group, _, err := l.makeCgroup(h, other)
-			if err != nil {
-				return err
-			}
-			groups = append(groups, group)
+	for _, controller := range append(cpuAccounting(), "cpu") {
+		at, _, err := l.makeCgroup(h, controller)
+		if err != nil {
+			return err
 		}
-	}
-	for _, group := range groups {
-		procs := filepath.Join(group, ownGroup, "cgroup.procs")
+		procs := filepath.Join(at, ownGroup, "cgroup.procs")
 		if err := os.WriteFile(procs, []byte(strconv.Itoa(h.Init.PID)), 0); err != nil {
 			return fmt.Errorf("move the host to its control group: %w", err)
 		}
 	}
-	return limitCPU(at, unified, quotaOf(l.opts.CPUs))
+	root, unified := hierarchy("cpu")
+	return limitCPU(filepath.Join(root, hostGroup(l.dir, h.Name)), unified, quotaOf(l.opts.CPUs))
+}
+
+// cpuAccounting returns the hierarchies beside that of "cpu" in which version 1 counts processor time and pressure.
+func cpuAccounting() (controllers []string) {
+	for _, name := range []string{"cpuacct", "unified"} {
+		if root, unified := hierarchy(name); !unified {
+			if _, err := os.Stat(root); err == nil {
+				controllers = append(controllers, name)
+			}
+		}
+	}
+	return controllers
 }

@@ -69,6 +69,11 @@ func (l *Lab) Starve(ctx context.Context, host string, cpus float64) error {
 	const unit = " cpus"
 	fault := fmt.Sprintf("%v%s", cpus, unit)
 	return l.injectFault(ctx, host, fault, func(ctx context.Context, h hostRecord) error {
+		for _, controller := range cpuAccounting() { // so that the node sees how much of the limit is used
+			if _, _, err := l.moveToCgroup(ctx, h, controller); err != nil {
+				return err
+			}
+		}
 		at, unified, err := l.moveToCgroup(ctx, h, "cpu")
 		if err != nil {
 			return err
