@@ -35,6 +35,7 @@ var mayImport = map[string][]string{
 	"internal/tasklog":       {"cluster/protocol"},
 	"internal/volumecopy":    {},
 	"internal/hostrange":     {"cluster"},
+	"internal/volumearchive": {"cluster", "internal/api", "internal/admission", "internal/volumecopy"},
 	"internal/volumereport":  {"cluster"},
 	"internal/volumelist":    {"cluster", "internal/volumereport", "internal/jobschedule", "orchestrator"},
 	"internal/portforward":   {"internal/api"},
@@ -82,6 +83,7 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile",
 	},
 	"agent": {
+		"internal/volumecopy", "internal/treecopy", "internal/safefile",
 		"internal/meter", "internal/volumecopy",
 		"internal/portforward",
 		"internal/volumereport",
@@ -98,6 +100,7 @@ var mayImport = map[string][]string{
 	"manager/dispatcher": {"cluster", "orchestrator", "cluster/protocol", "internal/logthrottle", "internal/tasklog"},
 	"manager/backup":     {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
+		"internal/volumearchive",
 		"internal/carry",
 		"internal/autoscale", "internal/verdict",
 		"internal/volumereport", "internal/volumelist", "internal/volumecopy",
@@ -129,6 +132,7 @@ var mayImport = map[string][]string{
 	"test":             {"lab"},
 	"internal/compose": {"internal/bridgeoptions", "internal/inputfile", "cluster"},
 	"cmd/miniswarm": {
+		"internal/volumecopy", "internal/safefile",
 		"internal/portforward",
 		"internal/autoscale", "internal/verdict",
 		"internal/volumelist",

@@ -76,6 +76,8 @@ func (s *Server) addRoutes() {
 	s.handleBoth(api.TaskEngine, handler(s.taskEngine))
 	s.swarm.Handle(string(api.RelayLog), s.forwarder.onLeaderWithoutLimit(relayTaskLog))
 	s.handleBoth(api.RemoveVolume, s.forwarder.onLeaderWithoutLimit(takesJSON(removeVolume)))
+	s.handleBoth(api.ExportVolume, s.forwarder.onLeaderWithoutLimit(exportVolume))
+	s.handleBoth(api.ImportVolume, s.forwarder.onLeaderWithoutLimit(importVolume))
 	s.addNodePages()
 	addTransferRoutes(s.forwarder, s.handleBoth)
 	s.handleBoth(api.Record, s.forwarder.onLeaderWithoutLimit(streamFrames))

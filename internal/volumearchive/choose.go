@@ -1,0 +1,128 @@
+// Package volumearchive is the leader's part of 'volume export' and 'volume import': it chooses the node, refuses what
+// would lose or confuse data, and relays the archive between the command and the node.
+package volumearchive
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
+
+// origin is what an export reads.
+type origin struct {
+	node  string
+	spare bool
+}
+
+// chooseOrigin never takes old data unless its node was named. ref may be empty.
+func chooseOrigin(snap *cluster.Snapshot, name, ref string, spare bool) (origin, error) {
+	v := snap.Volume(name)
+	var copies []string
+	if v != nil {
+		for _, c := range v.Copies {
+			if !c.Taken.IsZero() {
+				copies = append(copies, c.Node)
+			}
+		}
+	}
+	if ref != "" {
+		n, err := objects.Find[*cluster.Node](snap, cluster.KindNode, ref)
+		if err != nil {
+			return origin{}, err
+		}
+		_, has := n.Volume(name)
+		return origin{n.ID, spare || !has && slices.Contains(copies, n.ID)}, checkReachable(snap, n.ID)
+	}
+	nodes, what := snap.VolumeNodes(name), "volume "+name
+	if spare {
+		nodes, what = copies, "a spare copy of "+what
+	}
+	hint := ""
+	if !spare && len(copies) > 0 {
+		hint = fmt.Sprintf("; to export the spare copy, add --spare --node %s", objects.NodeName(snap, copies[0]))
+	}
+	switch len(nodes) {
+	case 0:
+		return origin{}, apierror.New(http.StatusNotFound,
+			"no node has reported %s; 'miniswarm volume ls' shows all volumes%s", what, hint)
+	case 1:
+		if err := checkReachable(snap, nodes[0]); err != nil {
+			return origin{}, apierror.Unavailable("cannot export %s: %v%s", what, err, hint)
+		}
+		return origin{nodes[0], spare}, nil
+	}
+	return origin{}, apierror.Conflict("%s is on several nodes (%s); choose one with --node", what, names(snap, nodes))
+}
+
+func names(snap *cluster.Snapshot, nodes []string) string {
+	var all []string
+	for _, id := range nodes {
+		all = append(all, objects.NodeName(snap, id))
+	}
+	slices.Sort(all)
+	return strings.Join(all, ", ")
+}
+
+func checkReachable(snap *cluster.Snapshot, id string) error {
+	switch n := snap.Node(id); {
+	case n == nil:
+		return apierror.Unavailable("node %s was removed from the cluster", id)
+	case n.Status.State == swarm.NodeStateDown:
+		return apierror.Unavailable("node %s is down", objects.NodeName(snap, id))
+	}
+	return nil
+}
+
+// checkImport returns why the cluster's state does not allow an import.
+func checkImport(snap *cluster.Snapshot, name, node string) error {
+	if v := snap.Volume(name); v != nil {
+		left := slices.ContainsFunc(v.Leftovers, func(l cluster.VolumeLeftover) bool { return l.Node == node })
+		if v.Transfer != nil || left {
+			return apierror.Conflict("volume %s is being moved or copied; try again when that has ended, "+
+				"which 'miniswarm volume inspect %[1]s' shows", name)
+		}
+	}
+	return checkReachable(snap, node)
+}
+
+// elsewhere returns a warning if other nodes have current data under the name, and otherwise "".
+func elsewhere(snap *cluster.Snapshot, name, node string) string {
+	others := slices.DeleteFunc(snap.VolumeNodes(name), func(id string) bool { return id == node || snap.Node(id) == nil })
+	if len(others) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Volume %s also has data on %s, and replicas that use it there stay there. To use only the "+
+		"imported data, remove the other with 'miniswarm volume rm --node %s %[1]s'.",
+		name, names(snap, others), objects.NodeName(snap, others[0]))
+}
+
+// afterImport makes the node's volume current, also in place of data that went with a removed node. It returns nil if
+// nothing changes.
+func afterImport(snap *cluster.Snapshot, name, node string, now time.Time) *cluster.Txn {
+	v := snap.Volume(name)
+	if v == nil {
+		return nil
+	}
+	next := *v
+	next.Outdated = nil
+	for _, o := range v.Outdated {
+		if snap.Node(o.MovedTo) == nil {
+			o.MovedTo = node
+		}
+		if o.Node != node {
+			next.Outdated = append(next.Outdated, o)
+		}
+	}
+	if slices.Equal(next.Outdated, v.Outdated) {
+		return nil
+	}
+	return &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.UpdateOf(&next)}}
+}

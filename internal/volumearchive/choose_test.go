@@ -1,0 +1,103 @@
+package volumearchive
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// state has the nodes a, b and c. Those in has report the volume db, and those in down are down.
+func state(t *testing.T, has, down string, v *cluster.Volume) *cluster.Snapshot {
+	txn := &cluster.Txn{Time: time.Now()}
+	for _, id := range []string{"a", "b", "c"} {
+		n := &cluster.Node{}
+		n.ID, n.Description.Hostname, n.Status.State = id, id, swarm.NodeStateReady
+		if strings.Contains(has, id) {
+			n.Description = cluster.WithVolumes(n.Description, []cluster.NodeVolume{{Name: "db"}})
+		}
+		if strings.Contains(down, id) {
+			n.Status.State = swarm.NodeStateDown
+		}
+		txn.Changes = append(txn.Changes, cluster.CreateOf(n))
+	}
+	if v != nil {
+		v.Name = "db"
+		txn.Changes = append(txn.Changes, cluster.CreateOf(v))
+	}
+	return apply(t, cluster.NewState().Snapshot(), txn)
+}
+
+func apply(t *testing.T, snap *cluster.Snapshot, txn *cluster.Txn) *cluster.Snapshot {
+	s := cluster.NewState()
+	for n := range snap.Nodes() {
+		s.Restore(n)
+	}
+	for v := range snap.Volumes() {
+		s.Restore(v)
+	}
+	if _, err := s.Apply(txn, snap.Index()+1); err != nil {
+		t.Fatal(err)
+	}
+	return s.Snapshot()
+}
+
+func moved(from, to string) []cluster.OutdatedVolume {
+	return []cluster.OutdatedVolume{{Node: from, MovedTo: to}}
+}
+
+func TestAnExportTakesOldDataOnlyWhenAsked(t *testing.T) {
+	v := &cluster.Volume{Outdated: moved("a", "b"), Copies: []cluster.SpareCopy{{Node: "c", Taken: time.Now()}}}
+	for _, c := range []struct {
+		snap    *cluster.Snapshot
+		ref     string
+		spare   bool
+		want    origin
+		refusal string
+	}{
+		{snap: state(t, "b", "", nil), want: origin{node: "b"}},
+		{snap: state(t, "", "", nil), refusal: "no node has reported"},
+		{snap: state(t, "ab", "a", nil), refusal: "(a, b); choose one with --node"},
+		{snap: state(t, "ab", "", v), want: origin{node: "b"}},
+		{snap: state(t, "ab", "b", v), refusal: "node b is down; to export the spare copy"},
+		{snap: state(t, "ab", "b", v), ref: "a", want: origin{node: "a"}},
+		{snap: state(t, "ab", "b", v), ref: "c", want: origin{"c", true}},
+		{snap: state(t, "ab", "b", v), spare: true, want: origin{"c", true}},
+	} {
+		got, err := chooseOrigin(c.snap, "db", c.ref, c.spare)
+		if got != c.want || (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+			t.Errorf("got %+v, %v; want %+v, %q", got, err, c.want, c.refusal)
+		}
+	}
+}
+
+func TestAnImportBecomesCurrent(t *testing.T) {
+	for _, c := range []struct {
+		outdated []cluster.OutdatedVolume
+		has, on  string
+		current  []string
+	}{
+		{moved("a", "b"), "ab", "a", []string{"a", "b"}},
+		{moved("a", "removed"), "a", "a", []string{"a"}},
+		{moved("a", "removed"), "ac", "c", []string{"c"}},
+	} {
+		snap := state(t, c.has, "", &cluster.Volume{Outdated: c.outdated})
+		if warning := elsewhere(snap, "db", c.on); (warning != "") != (len(c.current) > 1) {
+			t.Errorf("%+v: the warning is %q", c, warning)
+		}
+		if got := apply(t, snap, afterImport(snap, "db", c.on, time.Now())).VolumeNodes("db"); !slices.Equal(got, c.current) {
+			t.Errorf("%+v: the data is on %v", c, got)
+		}
+	}
+	if txn := afterImport(state(t, "a", "", nil), "db", "a", time.Now()); txn != nil {
+		t.Errorf("a plain import stores %+v", txn)
+	}
+	moving := state(t, "a", "", &cluster.Volume{Transfer: &cluster.VolumeTransfer{From: "a", To: "b"}})
+	if checkImport(moving, "db", "b") == nil || checkImport(moving, "other", "b") != nil {
+		t.Error("only the volume that moves must be refused")
+	}
+}

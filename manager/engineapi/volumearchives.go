@@ -1,0 +1,15 @@
+package engineapi
+
+import (
+	"net/http"
+
+	"github.com/miniswarm/miniswarm/internal/volumearchive"
+)
+
+func exportVolume(c Control, w http.ResponseWriter, r *http.Request) error {
+	return volumearchive.Export(c, w, r)
+}
+
+func importVolume(c Control, w http.ResponseWriter, r *http.Request) error {
+	return volumearchive.Import(c, w, r)
+}
