@@ -28,7 +28,8 @@ services:
 	says := func(want string, args ...string) {
 		t.Helper()
 		eventually(t, "miniswarm "+strings.Join(args, " "), stepTimeout, func() error {
-			if out, _ := c.tryMiniswarm(t, "vm1", args...); !strings.Contains(out, want) {
+			bothStreams := []string{"sh", "-c", `"$@" 2>&1`, "sh", c.binary}
+			if out, _ := c.Output(t.Context(), "vm1", append(bothStreams, args...)...); !strings.Contains(out, want) {
 				return fmt.Errorf("want %q in:\n%s", want, out)
 			}
 			return nil
