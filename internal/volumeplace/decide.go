@@ -186,7 +186,8 @@ func (d *decision) nodesFor(name string, sole bool) (nodes []string, wait string
 	}
 	var kept []string
 	for _, id := range nodes {
-		if !d.excludedByName(id) && !d.keptApart(name, id) {
+		// A job runs again long after any warning, and its work is on the data of the service.
+		if d.job && len(d.users(name, id)) > 0 || !d.excludedByName(id) && !d.keptApart(name, id) {
 			kept = append(kept, id)
 		}
 	}

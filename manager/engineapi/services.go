@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -113,9 +114,9 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 		warnings = append(warnings, specs.ScaledOtherwise(asked, spec)...)
 	}
 	id := c.IDs().Next()
-	var balance []string
+	var ofCluster []string
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
-		balance = specs.BalanceWarnings(snap, spec)
+		ofCluster = specs.BalanceWarnings(snap, spec)
 		resolved, changes, err := specs.Resolve(snap, spec, c.IDs())
 		if err != nil {
 			return nil, err
@@ -129,6 +130,7 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 		svc := &cluster.Service{RegistryAuth: r.Header.Get(headerRegistryAuth)}
 		svc.ID, svc.Spec = id, resolved
 		jobs.StartRun(svc)
+		ofCluster = append(ofCluster, volumeplace.Warnings(snap, nil, svc)...)
 		if resolved.EndpointSpec != nil {
 			svc.Endpoint.Spec = *resolved.EndpointSpec
 		}
@@ -141,7 +143,7 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 	if err != nil {
 		return s.explainUnknownNetwork(r.Context(), err)
 	}
-	warnings = append(warnings, balance...)
+	warnings = append(warnings, ofCluster...)
 	return reply(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: id, Warnings: warnings})
 }
 
@@ -174,7 +176,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
 	}
-	var warnings, widened []string
+	var warnings, ofChange []string
 	if rollback != "previous" { // a rollback ignores the specification in the request
 		old := serviceBeforeUpdate(c, r.PathValue("id"))
 		warnings = append(s.pinImage(r, &spec, old), specs.Warnings(spec)...)
@@ -214,12 +216,13 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		if err := specs.CheckTaskLimit(snap, next.Spec, svc); err != nil { // a rollback may add tasks, too
 			return nil, err
 		}
-		widened = specs.WidenedPorts(svc.Spec.EndpointSpec, next.Spec.EndpointSpec)
+		ofChange = specs.WidenedPorts(svc.Spec.EndpointSpec, next.Spec.EndpointSpec)
 		if rollback != "previous" {
-			widened = append(widened, specs.WidenedByRollback(svc.Spec.EndpointSpec, next.Spec)...)
-			widened = append(widened, specs.ScaledOtherwise(asked, next.Spec)...)
+			ofChange = append(ofChange, specs.WidenedByRollback(svc.Spec.EndpointSpec, next.Spec)...)
+			ofChange = append(ofChange, specs.ScaledOtherwise(asked, next.Spec)...)
 		}
-		widened = append(widened, specs.BalanceWarnings(snap, next.Spec)...)
+		ofChange = append(ofChange, specs.BalanceWarnings(snap, next.Spec)...)
+		ofChange = append(ofChange, volumeplace.Warnings(snap, svc, &next)...)
 		jobs.AfterUpdate(&next, svc)
 		if svc.Version.Index != version { // Docker checks the version last, too
 			return nil, httpapi.ErrOutOfSequence
@@ -233,7 +236,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	if err != nil {
 		return s.explainUnknownNetwork(r.Context(), err)
 	}
-	return reply(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: append(warnings, widened...)})
+	return reply(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: append(warnings, ofChange...)})
 }
 
 func removeService(c Control, w http.ResponseWriter, r *http.Request) error {

@@ -137,7 +137,7 @@ func (d *deployment) printWarnings(warnings []string) {
 
 // writeService creates or updates a service.
 func (d *deployment) writeService(ctx context.Context, step deployStep) (err error) {
-	spec, c := step.spec, step.spec.TaskTemplate.ContainerSpec
+	spec, c := d.withSharers(step.spec), step.spec.TaskTemplate.ContainerSpec
 	old, exists := d.deployed[spec.Name]
 	if step.releasesPorts {
 		fmt.Fprintf(d.dc.Out(), "Updating service %s first, to free published ports that move to another service\n",
