@@ -13,17 +13,13 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/notify"
+	"github.com/miniswarm/miniswarm/internal/volumelist"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/checkup"
 )
 
-const (
-	// reportLifetime is how long the report of a node is used. Its checks write to the disk and try the kernel.
-	reportLifetime = time.Minute
-	// recheckAfter replaces reportLifetime when a report differs from the one before, so that a passing failure is
-	// found to be over before it is told.
-	recheckAfter = notify.Patience / 3
-)
+// reportLifetime is how long the report of a node is used. Its checks write to the disk and try the kernel.
+const reportLifetime = time.Minute
 
 func newReporter(lm *localManager) *notify.Reporter {
 	s := &surveyor{lm: lm}
@@ -43,7 +39,14 @@ type surveyor struct {
 func (s *surveyor) survey(ctx context.Context) notify.Survey {
 	s.askNodes(ctx, s.lm.store.Snapshot())
 	snap, now := s.lm.store.Snapshot(), time.Now()
-	return checkup.Problems(snap, s.lm.store.Status(), nil, s.reports, now)
+	survey := checkup.Problems(snap, s.lm.store.Status(), checkup.StaleCopies(volumelist.Of(snap, now)), s.reports, now)
+	// A report that is about to cause a message is renewed each time, so that nothing is told that is already over.
+	for _, key := range notify.Changing(snap.Notifier(), survey) {
+		if id, ok := checkup.ReportingNode(key); ok {
+			delete(s.due, id)
+		}
+	}
+	return survey
 }
 
 // askNodes renews the reports that are due longest. It asks only so many nodes, so a large cluster takes longer.
@@ -70,12 +73,7 @@ func (s *surveyor) askNodes(ctx context.Context, snap *cluster.Snapshot) {
 			checkup.NamePeers(snap, r.Findings)
 			mu.Lock()
 			defer mu.Unlock()
-			lifetime := reportLifetime
-			same := func(a, b doctor.Finding) bool { return a.Check == b.Check && a.Level == b.Level }
-			if err == nil && !slices.EqualFunc(r.Findings, s.reports[id].Findings, same) {
-				lifetime = recheckAfter
-			}
-			s.reports[id], s.due[id] = r, time.Now().Add(lifetime)
+			s.reports[id], s.due[id] = r, time.Now().Add(reportLifetime)
 			if err != nil {
 				delete(s.reports, id)
 			}

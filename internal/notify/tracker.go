@@ -27,6 +27,28 @@ type Survey struct {
 	Unknown func(key string) bool
 }
 
+// Changing returns the keys for which a message is due if the survey stays as it is. n may be nil.
+func Changing(n *cluster.Notifier, s Survey) (keys []string) {
+	open := map[string]bool{}
+	if n != nil {
+		for _, a := range n.Alerts {
+			open[a.Key] = a.Ended.IsZero()
+		}
+	}
+	for _, p := range s.Problems {
+		if !open[p.Key] {
+			keys = append(keys, p.Key)
+		}
+		delete(open, p.Key)
+	}
+	for key, isOpen := range open {
+		if isOpen && (s.Unknown == nil || !s.Unknown(key)) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
 // tracker remembers since when surveys have disagreed with the stored alerts, by key.
 type tracker map[string]time.Time
 

@@ -92,7 +92,10 @@ func TestNotify(t *testing.T) {
 		t.Errorf("the metrics have %q restarts", restarts)
 	}
 
-	node := "node/" + strings.TrimSpace(c.miniswarm(t, other, "node", "inspect", "-f", "{{.ID}}", leader))
+	idOf := func(host string) string {
+		return strings.TrimSpace(c.miniswarm(t, other, "node", "inspect", "-f", "{{.ID}}", host))
+	}
+	node := "node/" + idOf(leader)
 	if err := c.KillDaemon(t.Context(), leader); err != nil {
 		t.Fatal(err)
 	}
@@ -103,6 +106,7 @@ func TestNotify(t *testing.T) {
 	c.miniswarm(t, other, "service", "rm", "web")
 	r.await(t, node, "began", "ended")
 	r.await(t, "service/web", "began", "ended")
+	r.await(t, "on/"+idOf(other)+"/managers") // the others have missed that manager, too
 
 	doctor, err := c.tryMiniswarm(t, other, "doctor", "--all")
 	expectParts(t, fmt.Sprint(doctor, err), "failures are reported to "+c.MachineAddr().String())

@@ -47,12 +47,18 @@ func Problems(
 		}
 	}
 	return notify.Survey{Problems: problems, Unknown: func(key string) bool {
-		rest, ok := strings.CutPrefix(key, onNode)
-		id, _, _ := strings.Cut(rest, "/")
+		id, ok := ReportingNode(key)
 		_, answered := reports[id]
 		n := snap.Node(id)
 		return ok && n != nil && (!answered || seen[nodeSubject(id)])
 	}}
+}
+
+// ReportingNode returns the id of the node whose own checks have found the problem with this key.
+func ReportingNode(key string) (id string, ok bool) {
+	rest, ok := strings.CutPrefix(key, onNode)
+	id, _, _ = strings.Cut(rest, "/")
+	return id, ok
 }
 
 func nodeSubject(id string) string { return "node/" + id }

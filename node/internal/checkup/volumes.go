@@ -30,7 +30,7 @@ func Volumes(snap *cluster.Snapshot, l *volumelist.List) []doctor.Finding {
 	if len(l.Volumes) == 0 {
 		return nil
 	}
-	found := slices.Concat(fullDisks(l), repeatedNames(snap, l), staleCopies(l))
+	found := slices.Concat(fullDisks(l), repeatedNames(snap, l), StaleCopies(l))
 	for _, node := range slices.Sorted(maps.Keys(l.Omitted)) {
 		found = append(found, doctor.Bad(volumesCheck, "Remove volumes that you no longer need: 'docker volume ls' there.",
 			"node %s has %s beyond the %d that it reports; a new service does not find those",
@@ -137,8 +137,8 @@ func intended(snap *cluster.Snapshot, entries []volumelist.Entry) bool {
 	return placed
 }
 
-// staleCopies has a finding for each spare copy whose last renewal has failed or is overdue.
-func staleCopies(l *volumelist.List) (found []doctor.Finding) {
+// StaleCopies has a finding for each spare copy whose last renewal has failed or is overdue.
+func StaleCopies(l *volumelist.List) (found []doctor.Finding) {
 	for _, e := range l.Volumes {
 		c := e.Copy
 		if c == nil || c.Error == "" && !c.Overdue {
@@ -154,7 +154,8 @@ func staleCopies(l *volumelist.List) (found []doctor.Finding) {
 		found = append(found, doctor.Bad(volumesCheck,
 			fmt.Sprintf("Run 'miniswarm volume copy %[1]s %[2]s' to try now, "+
 				"or 'miniswarm volume rm --spare --node %[2]s %[1]s' to give the copy up.", e.Name, e.Node),
-			"the renewal of the spare copy of volume %s on %s %s; %s", e.Name, e.NodeText(), why, has))
+			"the renewal of the spare copy of volume %s on %s %s; %s", e.Name, e.NodeText(), why, has,
+		).About("copy/"+e.Name+"/"+e.NodeID))
 	}
 	return found
 }
