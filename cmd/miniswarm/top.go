@@ -24,9 +24,9 @@ func topCommand(e *env) *cli.Command {
 		Description: `Each service gets a letter, and each of its tasks is shown as that letter:
 uppercase while it runs, lowercase while it starts. A dot is a task that is
 stopping, and ? is a task on a node that is down. The bars show the CPUs and
-memory in use, and RESERVED what tasks have reserved of both. * marks the leader,
-+ the other managers. Nodes that do not fit on the screen are shown in groups.
-Ctrl-C ends the command.`,
+memory in use, and RESERVED what tasks have reserved of both. * marks the
+leader, + the other managers. Nodes that do not fit on the screen are shown in
+groups. Ctrl-C ends the command.`,
 		UsageText: "miniswarm top\nminiswarm top --once",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "once", Usage: "Print once and exit (the default without a terminal)"},

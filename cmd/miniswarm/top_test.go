@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
@@ -112,6 +115,23 @@ func TestTopShowsUseBeforeReservations(t *testing.T) {
 		if !regexp.MustCompile(want).MatchString(text) {
 			t.Errorf("no %s in\n%s", want, text)
 		}
+	}
+}
+
+func TestTopSaysThatAnOlderLeaderKnowsNoLoad(t *testing.T) {
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusNotFound)
+		fmt.Fprint(w, `{"message":"page not found"}`)
+	}))
+	defer old.Close()
+	cl, err := client.NewClientWithOpts(client.WithHost("tcp://" + old.Listener.Addr().String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	if why := readTopUse(t.Context(), cl).whyUnknown(); !strings.Contains(why, "upgraded") {
+		t.Errorf("got %q", why)
 	}
 }
 

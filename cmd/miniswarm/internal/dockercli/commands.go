@@ -30,10 +30,15 @@ type Noun struct {
 // Nouns returns all nouns, in the order of the help.
 func Nouns() []Noun {
 	return []Noun{
-		{Name: "node", Usage: "Manage the nodes of the cluster", new: node.NewNodeCommand, adapt: adaptNode},
+		{
+			Name: "node", Usage: "Manage the nodes of the cluster", new: node.NewNodeCommand, adapt: adaptNode,
+			extra: []func(command.Cli) *cobra.Command{nodeStats},
+		},
 		{
 			Name: "service", Usage: "Manage services", new: service.NewServiceCommand, adapt: adaptService,
-			extra: []func(command.Cli) *cobra.Command{explainService, execService, copyService, restartService, listRuns},
+			extra: []func(command.Cli) *cobra.Command{
+				explainService, execService, copyService, restartService, listRuns, serviceStats,
+			},
 		},
 		{Name: "stack", Usage: "Deploy and manage Compose files", new: newStackCommand, adapt: adaptStack},
 		{Name: "task", Usage: "Show the tasks of services", new: newTaskCommand},

@@ -60,7 +60,7 @@ func nodeStats(dc command.Cli) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		stats, err := ReadNodeStats(cmd.Context(), dc.Client())
 		if err != nil {
-			return err
+			return adviseUpgrade(err)
 		}
 		if len(args) > 0 {
 			stats.Problems = nil // they are about all nodes
@@ -78,8 +78,7 @@ func nodeStats(dc command.Cli) *cobra.Command {
 
 // ReadNodeStats returns what the nodes use, and the cluster's problems.
 func ReadNodeStats(ctx context.Context, cl client.APIClient) (usage.Stats, error) {
-	stats, err := daemonclient.Read[usage.Stats](ctx, cl, api.Stats, url.Values{"nodes-only": {"true"}})
-	return stats, adviseUpgrade(err)
+	return daemonclient.Read[usage.Stats](ctx, cl, api.Stats, url.Values{"nodes-only": {"true"}})
 }
 
 // namedNodes returns the nodes that refs name, as in Docker's commands: by name, by id, or as "self".
