@@ -22,5 +22,6 @@ func Command(dc CLI) *cobra.Command {
 	cmd := &cobra.Command{Use: "volume", Short: "Manage volumes", Args: cli.NoArgs, RunE: command.ShowHelp(dc.Err())}
 	cmd.AddCommand(listCommand(dc), inspectCommand(dc), removeCommand(dc))
 	cmd.AddCommand(moveCommand(dc), copyCommand(dc))
+	cmd.AddCommand(exportCommand(dc), importCommand(dc))
 	return cmd
 }

@@ -1,0 +1,82 @@
+package volume
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/term"
+
+	"github.com/miniswarm/miniswarm/internal/safefile"
+)
+
+var errArchiveOnTerminal = errors.New("cannot write a tar archive to the terminal; " +
+	"name a file with -o, or redirect standard output")
+
+// archiveFile is a file that gets its name when it is whole.
+type archiveFile struct {
+	*os.File
+	// partial is empty for a device or pipe, which is written as it is.
+	name, partial string
+	replace       bool
+}
+
+func fileExists(name string) error {
+	return fmt.Errorf("%s exists; use another name, or --force to replace it", name)
+}
+
+// createArchiveFile fails early if the file cannot be written. A dry run opens no pipe, which would end its reader.
+func createArchiveFile(name string, replace, dryRun bool) (f *archiveFile, err error) {
+	f = &archiveFile{name: name, replace: replace}
+	switch info, err := os.Stat(name); {
+	case err != nil:
+	case info.IsDir():
+		return nil, fmt.Errorf("%s is a directory; name a file in it, such as %s", name, filepath.Join(name, "volume.tar"))
+	case !info.Mode().IsRegular() && dryRun:
+		return f, nil
+	case !replace && (info.Mode().IsRegular() || info.Mode().Type() == fs.ModeDevice):
+		return nil, fileExists(name)
+	case !info.Mode().IsRegular():
+		if f.File, err = os.OpenFile(name, os.O_WRONLY, 0); err == nil && term.IsTerminal(int(f.Fd())) {
+			f.discard()
+			err = errArchiveOnTerminal
+		}
+		return f, err
+	default:
+		if f.name, err = filepath.EvalSymlinks(name); err != nil {
+			return nil, err
+		}
+	}
+	if f.File, err = os.CreateTemp(filepath.Dir(f.name), "."+filepath.Base(f.name)+".*.partial"); err != nil {
+		return nil, fmt.Errorf("cannot write %s: %w", name, errors.Unwrap(err))
+	}
+	f.partial = f.Name()
+	return f, nil
+}
+
+func (f *archiveFile) commit() error {
+	if f.partial == "" {
+		return f.Close()
+	}
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		return fmt.Errorf("cannot write %s: %w", f.name, err)
+	}
+	if _, err := os.Lstat(f.name); err == nil && !f.replace { // it was made during the export
+		return fileExists(f.name)
+	}
+	if err := os.Rename(f.partial, f.name); err != nil {
+		return fmt.Errorf("cannot write %s: %w", f.name, err)
+	}
+	_ = safefile.SyncDir(filepath.Dir(f.name)) // not every file system can, and the directory may be write-only
+	return nil
+}
+
+// discard does nothing after commit.
+func (f *archiveFile) discard() {
+	_ = f.Close()
+	if f.partial != "" {
+		_ = os.Remove(f.partial)
+	}
+}

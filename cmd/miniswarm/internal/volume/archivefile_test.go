@@ -1,0 +1,45 @@
+package volume
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+func TestAnArchiveFileReplacesNothingSilently(t *testing.T) {
+	dir := t.TempDir()
+	name, link, pipe := filepath.Join(dir, "db.tar"), filepath.Join(dir, "link"), filepath.Join(dir, "pipe")
+	write := func(path string, replace bool, meanwhile func()) error {
+		f, err := createArchiveFile(path, replace, false)
+		if err != nil {
+			return err
+		}
+		defer f.discard()
+		_, _ = f.WriteString("new")
+		meanwhile()
+		return f.commit()
+	}
+	content := func() string { text, _ := os.ReadFile(name); return string(text) }
+	if write(name, false, func() { _ = os.WriteFile(name, []byte("old"), 0o644) }) == nil ||
+		write(name, false, func() { t.Error("the refusal comes late") }) == nil || content() != "old" {
+		t.Fatalf("the file has %q", content())
+	}
+	_ = os.Symlink(name, link)
+	if err := write(link, true, func() {}); err != nil || content() != "new" {
+		t.Fatalf("the file has %q: %v", content(), err)
+	}
+	if info, _ := os.Stat(name); info.Mode() != 0o600 {
+		t.Errorf("the mode is %s", info.Mode())
+	}
+	_ = syscall.Mkfifo(pipe, 0o600)
+	reader, _ := os.OpenFile(pipe, os.O_RDWR, 0)
+	defer reader.Close()
+	err := write(pipe, true, func() {})
+	if info, _ := os.Stat(pipe); err != nil || info.Mode().IsRegular() {
+		t.Errorf("the pipe is now %s: %v", info.Mode(), err)
+	}
+	if left, _ := os.ReadDir(dir); len(left) != 3 {
+		t.Errorf("the directory has %v", left)
+	}
+}

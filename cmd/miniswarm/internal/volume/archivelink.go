@@ -1,0 +1,93 @@
+package volume
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/docker/cli/cli/streams"
+	"github.com/docker/go-units"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/volumecopy"
+)
+
+// openArchive begins an export or import, and prints its warnings. A dry run has no link.
+func openArchive(
+	ctx context.Context, dc CLI, route api.Route, name string, query url.Values, dryRun bool,
+) (plan api.ArchivePlan, link *volumecopy.Link, err error) {
+	if name == "" || name == "." || name == ".." { // they would change the path of the request
+		return plan, nil, fmt.Errorf("%q is not the name of a volume; see 'miniswarm volume ls'", name)
+	}
+	header := http.Header{"Connection": {"Upgrade"}, "Upgrade": {volumecopy.Protocol}}
+	if dryRun {
+		header = http.Header{}
+		query.Set("dry-run", "true")
+	}
+	body, err := daemonclient.Open(ctx, dc.Client(), route.Method(), route.URL(query, name), header, nil)
+	if err != nil {
+		return plan, nil, explainOldLeader(err)
+	}
+	if conn, ok := body.(io.ReadWriteCloser); ok && !dryRun {
+		link = volumecopy.NewLink(ctx, conn, conn)
+		if err = link.Receive(&plan, nil); err != nil {
+			link.Close()
+		}
+	} else {
+		defer body.Close()
+		if err = json.NewDecoder(body).Decode(&plan); err == nil && !dryRun {
+			err = fmt.Errorf("the connection was not upgraded to %s", volumecopy.Protocol)
+		}
+	}
+	if err != nil {
+		return plan, nil, fmt.Errorf("cannot read the daemon's answer: %w", err)
+	}
+	plan.Node = screen.Plain(plan.Node)
+	for _, warning := range plan.Warnings {
+		fmt.Fprintln(dc.Err(), "Warning:", screen.Plain(warning))
+	}
+	return plan, link, nil
+}
+
+// statusLine shows one line that changes, on a terminal only.
+type statusLine struct {
+	out   *streams.Out
+	shown time.Time
+}
+
+// show skips a text that comes soon after the last one.
+func (s *statusLine) show(what string, done, total int64) {
+	if time.Since(s.shown) < 100*time.Millisecond {
+		return
+	}
+	text := what + ": " + archiveSize(done)
+	if total > 0 {
+		text += fmt.Sprintf(" of %s (%d%%)", archiveSize(total), min(100, done*100/total))
+	}
+	s.print(text)
+}
+
+func (s *statusLine) print(text string) {
+	if !s.out.IsTerminal() {
+		return
+	}
+	s.shown = time.Now()
+	if _, width := s.out.GetTtySize(); width > 0 {
+		text = screen.Cut(text, int(width)-1)
+	}
+	fmt.Fprint(s.out, "\r"+text+"\x1b[K")
+}
+
+func (s *statusLine) clear() {
+	if !s.shown.IsZero() {
+		fmt.Fprint(s.out, "\r\x1b[K")
+	}
+}
+
+func archiveSize(bytes int64) string { return units.BytesSize(float64(bytes)) }

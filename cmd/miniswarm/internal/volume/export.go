@@ -1,0 +1,125 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/docker/cli/cli"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/volumecopy"
+)
+
+type exportOptions struct {
+	output, node         string
+	spare, force, dryRun bool
+	maxPause             time.Duration
+}
+
+func exportCommand(dc CLI) *cobra.Command {
+	var o exportOptions
+	cmd := &cobra.Command{
+		Use:   "export [OPTIONS] VOLUME",
+		Short: "Save a volume as a tar archive",
+		Long: `Save a volume as a tar archive, with the data of one moment, as after a power cut.
+
+If containers write to the volume, its node makes a copy first, and pauses them
+while it reads the last changes. The file appears only when it is whole.`,
+		Args: cli.ExactArgs(1), ValidArgsFunction: completeVolumes(dc),
+		Example: "  miniswarm volume export shop_db -o db.tar\n  miniswarm volume export shop_db -o - | gzip > db.tar.gz",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("node") && o.node == "" {
+				return errors.New("--node is empty; give the name or id of a node")
+			}
+			if cmd.Flags().Changed("output") && o.output == "" {
+				return errors.New("--output is empty; name a file, or - for standard output")
+			}
+			return export(cmd.Context(), dc, args[0], o)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVarP(&o.output, "output", "o", "-", "Write to this file, or with - to standard output")
+	f.StringVar(&o.node, "node", "", "Take it from this node, even if its data is outdated or a spare copy")
+	f.BoolVar(&o.spare, "spare", false, "Take the spare copy")
+	f.BoolVarP(&o.force, "force", "f", false, "Replace the file if it exists")
+	f.DurationVar(&o.maxPause, "max-pause", volumecopy.DefaultMaxPause, "Longest pause of the volume's containers")
+	f.BoolVar(&o.dryRun, "dry-run", false, "Show the size and which containers would be paused, but do nothing")
+	return cmd
+}
+
+func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
+	var out io.Writer = dc.Out()
+	var file *archiveFile
+	if o.output != "-" {
+		var err error
+		if file, err = createArchiveFile(o.output, o.force, o.dryRun); err != nil {
+			return err
+		}
+		defer file.discard()
+		out = file
+	} else if dc.Out().IsTerminal() && !o.dryRun {
+		return errArchiveOnTerminal
+	}
+	query := url.Values{"node": {o.node}, "spare": {strconv.FormatBool(o.spare)}, "max-pause": {o.maxPause.String()}}
+	plan, link, err := openArchive(ctx, dc, api.ExportVolume, name, query, o.dryRun)
+	if err != nil {
+		return err
+	}
+	if o.dryRun {
+		fmt.Fprintf(dc.Out(), "Would export volume %s from %s (%s).\n", name, plan.Node, archiveSize(plan.Bytes))
+		if len(plan.Pauses) > 0 {
+			fmt.Fprintf(dc.Out(), "Would copy it on %s first (%s free), and pause %s for at most %s.\n", plan.Node,
+				archiveSize(plan.Free), screen.Plain(strings.Join(plan.Pauses, ", ")), o.maxPause)
+		}
+		return nil
+	}
+	defer link.Close()
+	status := statusLine{out: dc.Err()}
+	a, err := link.Await(out, func(p volumecopy.Progress) {
+		switch {
+		case p.Paused:
+			status.print("Reading the last changes in a pause")
+		case p.Pass > 0:
+			status.show(fmt.Sprintf("Copying on %s, pass %d", plan.Node, p.Pass), p.Done, plan.Bytes)
+		default:
+			status.show("Exporting", p.Done, plan.Bytes)
+		}
+	})
+	status.clear()
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return ctx.Err()
+	case err != nil && (file == nil || file.partial == ""):
+		return advice.Add(err, "The archive is not whole; do not use it.")
+	case err != nil:
+		return advice.Add(err, "%s was not written.", o.output)
+	case file != nil:
+		if err := file.commit(); err != nil {
+			return err
+		}
+	}
+	fmt.Fprint(dc.Err(), exportText(name, plan, a.Result))
+	return nil
+}
+
+func exportText(name string, plan api.ArchivePlan, r volumecopy.Result) string {
+	text := fmt.Sprintf("Exported volume %s from %s (%s).", name, plan.Node, archiveSize(r.Bytes))
+	if r.Paused > 0 {
+		text += fmt.Sprintf(" Its containers were paused for %s.", r.Paused.Round(time.Millisecond))
+	}
+	if r.OutsideLinks > 0 {
+		text += fmt.Sprintf("\nIt has %s to outside of the volume, so its import needs --keep-outside-links.",
+			plural.Count(r.OutsideLinks, "symbolic link"))
+	}
+	return text + "\n"
+}

@@ -1,0 +1,141 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"strconv"
+
+	"github.com/docker/cli/cli"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volumecopy"
+)
+
+type importOptions struct {
+	input                       string
+	force, outsideLinks, dryRun bool
+}
+
+func importCommand(dc CLI) *cobra.Command {
+	var o importOptions
+	cmd := &cobra.Command{
+		Use:   "import [OPTIONS] VOLUME NODE",
+		Short: "Make a volume on a node from a tar archive",
+		Long: `Make a volume on a node from a tar archive, which may be compressed with gzip.
+
+The node unpacks the archive beside the volume, and then exchanges the two. An
+import that fails or is interrupted before that changes nothing.`,
+		Args: cli.ExactArgs(2),
+		Example: "  miniswarm volume import shop_db vm2 -i db.tar\n" +
+			"  tar -C /srv/site -c . | miniswarm volume import site vm1 -i -",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return importArchive(cmd.Context(), dc, args[0], args[1], o)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVarP(&o.input, "input", "i", "-", "Read this file, or with - standard input")
+	f.BoolVarP(&o.force, "force", "f", false, "Delete the data that the volume has on the node")
+	f.BoolVar(&o.outsideLinks, "keep-outside-links", false,
+		"Accept symbolic links that lead out of the volume; the import never follows them")
+	f.BoolVar(&o.dryRun, "dry-run", false, "Check the volume and the node, but send nothing")
+	return cmd
+}
+
+// openInput returns the archive and its size, 0 if that is not known.
+func openInput(dc CLI, o importOptions) (io.ReadCloser, int64, error) {
+	if o.input == "-" {
+		if dc.In().IsTerminal() && !o.dryRun {
+			return nil, 0, errors.New("cannot read a tar archive from the terminal; " +
+				"name a file with -i, or redirect standard input")
+		}
+		return io.NopCloser(dc.In()), 0, nil
+	}
+	info, err := os.Stat(o.input)
+	if err != nil {
+		return nil, 0, fmt.Errorf("cannot read the archive %q: %w", o.input, errors.Unwrap(err))
+	}
+	if info.IsDir() {
+		return nil, 0, fmt.Errorf("%s is a directory; to import its files, run "+
+			"'tar -C %[1]s -c . | miniswarm volume import VOLUME NODE'", o.input)
+	}
+	f, err := os.Open(o.input)
+	if err != nil {
+		return nil, 0, fmt.Errorf("cannot read the archive: %w", err)
+	}
+	return f, info.Size(), nil
+}
+
+func importArchive(ctx context.Context, dc CLI, name, node string, o importOptions) error {
+	in, size, err := openInput(dc, o)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	query := url.Values{"node": {node}, "force": {strconv.FormatBool(o.force)}, "size": {fmt.Sprint(size)},
+		"keep-outside-links": {strconv.FormatBool(o.outsideLinks)}}
+	plan, link, err := openArchive(ctx, dc, api.ImportVolume, name, query, o.dryRun)
+	if err != nil {
+		return err
+	}
+	replaced := ""
+	if plan.Replaces {
+		replaced = fmt.Sprintf(", in place of the data that was there (%s)", archiveSize(plan.Bytes))
+	}
+	if o.dryRun {
+		fmt.Fprintf(dc.Out(), "Would import volume %s on %s (%s free)%s.\n", name, plan.Node, archiveSize(plan.Free),
+			replaced)
+		return nil
+	}
+	defer link.Close()
+	status, sent := statusLine{out: dc.Terminal()}, false
+	a, err := link.Feed(func(w io.Writer) error {
+		err := sendInput(link.Context(), w, in, func(done int64) { status.show("Importing", done, size) })
+		sent = err == nil
+		return err
+	}, nil)
+	status.clear()
+	switch answered := a.Refusal != nil || a.Error != ""; {
+	case err == nil:
+		fmt.Fprintf(dc.Out(), "Imported volume %s on %s (%s)%s.\n", name, plan.Node, archiveSize(a.Result.Bytes), replaced)
+		return nil
+	case volumecopy.CodeOf(err) == volumecopy.OutsideLink:
+		return advice.Add(err, "If the volume's containers need such links, add --keep-outside-links.")
+	case answered:
+		return err
+	case sent:
+		return fmt.Errorf("the import did not report its end: %v\nThe volume has either its old data or the archive's; "+
+			"run the command again", err)
+	case ctx.Err() != nil:
+		return ctx.Err()
+	}
+	return fmt.Errorf("cannot import volume %s: %w; nothing was changed", name, err)
+}
+
+// sendInput returns when ctx ends, even while the input is silent. The goroutine then ends with the next read, or with
+// the process.
+func sendInput(ctx context.Context, w io.Writer, in io.Reader, progress func(done int64)) error {
+	r, pipe := io.Pipe()
+	defer r.Close()
+	defer context.AfterFunc(ctx, func() { pipe.CloseWithError(context.Cause(ctx)) })()
+	go func() { pipe.CloseWithError(volumecopy.CopyData(pipe, in)) }()
+	return volumecopy.CopyData(&countingWriter{w: w, progress: progress}, r)
+}
+
+type countingWriter struct {
+	w        io.Writer
+	done     int64
+	progress func(int64)
+}
+
+func (c *countingWriter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	c.done += int64(n)
+	c.progress(c.done)
+	return n, err
+}
