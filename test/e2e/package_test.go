@@ -158,6 +158,7 @@ func testSSH(t *testing.T, c *testCluster) {
 		expectParts(t, c.shell(t, `"$1" --host ssh://member@127.0.0.1 `+command, c.binary), want)
 	}
 	expectParts(t, c.shell(t, `! "$1" --host ssh://guest@127.0.0.1 info`, c.binary), "works there without sudo")
+	testForwardOverSSH(t, c)
 
 	// Before version 24, docker accepts no path in an ssh URL. A forwarded socket works with every version.
 	c.shell(t,
