@@ -83,6 +83,7 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile",
 	},
 	"agent": {
+		"internal/volumeplace",
 		"internal/volumecopy", "internal/treecopy", "internal/safefile",
 		"internal/meter", "internal/volumecopy",
 		"internal/portforward",

@@ -47,6 +47,8 @@ type runner struct {
 	// stopFirst makes run stop the container before anything else. The task had ended before the agent's restart, but
 	// its container may run.
 	stopFirst bool
+	// confirmed is closed when the container may be started. It is nil if the container may be started at once.
+	confirmed <-chan struct{}
 	// cannotStop limits the log lines about a container that does not stop.
 	cannotStop logthrottle.Failure
 
@@ -268,7 +270,9 @@ func (r *runner) perform(ctx context.Context, s step) error {
 	case stepPrepare:
 		err = r.ctl.Prepare(ctx)
 	case stepStart:
-		err = r.ctl.Start(ctx)
+		if err = r.awaitConfirmation(ctx); err == nil {
+			err = r.ctl.Start(ctx)
+		}
 	case stepWait:
 		err = r.ctl.Wait(ctx)
 	}
@@ -276,6 +280,17 @@ func (r *runner) perform(ctx context.Context, s step) error {
 		return errDesiredChanged
 	}
 	return err
+}
+
+func (r *runner) awaitConfirmation(ctx context.Context) error {
+	if r.confirmed == nil {
+		return nil
+	}
+	select {
+	case <-r.confirmed:
+	case <-ctx.Done():
+	}
+	return ctx.Err()
 }
 
 // advance sets the state that the task has reached.

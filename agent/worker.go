@@ -9,6 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/internal/dataplane"
 	"github.com/miniswarm/miniswarm/agent/taskdb"
@@ -43,6 +44,8 @@ type worker struct {
 	routes *dataplane.Syncer
 	// drainLimit is the DrainLimit of the last leader's welcome.
 	drainLimit atomic.Int64
+	// informed is closed when the first complete list has been applied.
+	informed chan struct{}
 
 	mu    sync.Mutex         // guards all fields below
 	tasks map[string]*runner // by task id
@@ -59,6 +62,7 @@ func newWorker(parts workerParts) *worker {
 		tasks:       map[string]*runner{},
 		returning:   map[string]*cluster.Task{},
 		added:       make(chan struct{}),
+		informed:    make(chan struct{}),
 	}
 }
 
@@ -108,6 +112,9 @@ func (w *worker) apply(a *protocol.Assignments) {
 				w.removeLocked(id)
 			}
 		}
+		if !w.complete {
+			close(w.informed)
+		}
 		w.complete = true
 	}
 	if a.Complete || networkRemoved {
@@ -142,6 +149,10 @@ func (w *worker) runLocked(t *cluster.Task, st swarm.TaskStatus) {
 	known.Status = st
 	r := newRunner(t, st, nil, log, report)
 	r.failures = &w.failures
+	if volumeplace.First(t.Spec.ContainerSpec) != "" {
+		// While this node was off, its replica may have gone on from a copy elsewhere. There must be no second writer.
+		r.confirmed = w.informed
+	}
 	var err error
 	if t.Attachment() {
 		// An ended attachment is not stopped again: another container may have its address by now.

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+// serveMove serves a daemon that begins a move of the volume data. state answers the nth question about it; nil stands
+// for an election. A change of a node fails the test.
+func serveMove(t *testing.T, state func(n int) *api.Transfer) (host string) {
+	t.Helper()
+	socket := filepath.Join(t.TempDir(), "d.sock")
+	ln, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var asked atomic.Int32
+	volumes := []string{"data"}
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var answer any = struct{}{}
+		switch path := r.URL.Path; {
+		case strings.HasSuffix(path, "/move"), strings.HasSuffix(path, "/move-volumes"):
+			answer = api.TransferPlans{Plans: []api.TransferPlan{
+				{ID: "t", Kind: cluster.TransferMove, Volumes: volumes, From: "vm1", To: "vm2"},
+			}}
+		case path == api.InspectTransfer.Path("t"):
+			s := state(int(asked.Add(1)))
+			if answer = s; s == nil {
+				http.Error(w, "no leader", http.StatusServiceUnavailable)
+				return
+			}
+			s.Kind, s.Volumes, s.From, s.To = cluster.TransferMove, volumes, "vm1", "vm2"
+		case strings.HasSuffix(path, "/update"):
+			t.Errorf("the command sent %s", path)
+		}
+		_ = json.NewEncoder(w).Encode(answer)
+	})}
+	go func() { _ = server.Serve(ln) }()
+	t.Cleanup(func() { _ = server.Close() })
+	return "unix://" + socket
+}
+
+func TestVolumeMoveSucceedsOnlyWhenTheReplicasRun(t *testing.T) {
+	ended := func(why string, r api.CarriedReplica) *api.Transfer {
+		r.Name = "db.1"
+		return &api.Transfer{Ended: true, Error: why, Replicas: []api.CarriedReplica{r}}
+	}
+	runs := api.CarriedReplica{Running: true, Away: 1500 * time.Millisecond}
+	const move, drain = "volume move data vm2", "node update --availability drain --move-volumes vm1"
+	for _, c := range []struct {
+		command string
+		states  []*api.Transfer // Ctrl-C comes after the last
+		code    int
+		want    []string
+	}{
+		{move, []*api.Transfer{nil, ended("", api.CarriedReplica{}), ended("", runs)}, 0,
+			[]string{"db.1 runs on vm2; it was away for 1.5 s", "volume rm --outdated data"}},
+		{move, []*api.Transfer{ended("", api.CarriedReplica{Stuck: true, Problem: "exit 1"})}, exitFailed,
+			[]string{"is now on vm2", "db.1 does not run on vm2: exit 1", "service ps db'"}},
+		{move, []*api.Transfer{ended("vm2 is down", runs)}, exitFailed,
+			[]string{"failed: vm2 is down", "stays on vm1", "db.1 runs on vm1"}},
+		{move, nil, exitInterrupted, []string{"goes on", "volume move data --cancel"}},
+		{drain, []*api.Transfer{ended("vm2 is down", runs)}, exitFailed, []string{"vm1 was not drained"}},
+		{drain, nil, exitInterrupted, []string{"goes on", "vm1 was not drained"}},
+		{"node update --move-volumes vm1", nil, exitFailed, []string{"needs --availability drain"}},
+	} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		host := serveMove(t, func(n int) *api.Transfer {
+			if n > len(c.states) {
+				interrupt()
+				return nil
+			}
+			return c.states[n-1]
+		})
+		code, out, errs := call(ctx, append([]string{"--host", host}, strings.Fields(c.command)...)...)
+		for _, want := range c.want {
+			if code != c.code || !strings.Contains(out+errs, want) {
+				t.Errorf("%s: code %d, want %d and %q:\n%s%s", c.command, code, c.code, want, out, errs)
+			}
+		}
+		interrupt()
+	}
+}
+
+func TestVolumeMoveAndCopyRefuseWrongFlags(t *testing.T) {
+	for command, want := range map[string]string{
+		"volume move data vm2 --force":                   "only applies to --from-copy",
+		"volume move data":                               "requires 2 arguments",
+		"volume move .. vm2":                             "not the name of a volume",
+		"volume copy data vm2 --schedule-timezone UTC":   "needs --schedule",
+		"volume copy data vm2 --max-pause 0s":            "more than 0",
+		"volume move data vm2 --from vm1 --from-copy -d": "does not apply",
+	} {
+		args := append([]string{"--host", serveMove(t, nil)}, strings.Fields(command)...)
+		if code, _, errs := call(t.Context(), args...); code == 0 || !strings.Contains(errs, want) {
+			t.Errorf("%s: code %d, %q; want %q", command, code, errs, want)
+		}
+	}
+}
