@@ -161,7 +161,9 @@ func (v *topView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte,
 		names[i] = v.groupName(g)
 		nameWidth = max(nameWidth, min(len(names[i]), width/4))
 	}
-	rows := []string{fmt.Sprintf(topRow, screen.Fit("NODE", nameWidth), "STATE", "CPUS", "MEMORY", "RESERVED", "TASKS", "")}
+	rows := []string{
+		fmt.Sprintf(topRow, screen.Fit("NODE", nameWidth), "STATE", "CPUS", "MEMORY", "RESERVED", "TASKS", ""),
+	}
 	for i, g := range groups {
 		var total, reserved scheduler.Resources
 		var marks []byte
@@ -181,7 +183,8 @@ func (v *topView) nodeRows(nodes []scheduler.NodeUsage, letters map[string]byte,
 			}
 		}
 		cpus, memory := v.use.shares(g)
-		rows = append(rows, fmt.Sprintf(topRow, screen.Fit(names[i], nameWidth), state, shareBar(cpus), shareBar(memory),
+		rows = append(rows, fmt.Sprintf(topRow, screen.Fit(names[i], nameWidth), state,
+			shareBar(cpus), shareBar(memory),
 			sharePercent(reserved.NanoCPUs, total.NanoCPUs)+sharePercent(reserved.MemoryBytes, total.MemoryBytes),
 			fmt.Sprint(len(marks)), fitMarks(marks, width-nameWidth-topRowWidth)))
 	}

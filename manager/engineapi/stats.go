@@ -79,7 +79,9 @@ func showStats(c Control, w http.ResponseWriter, r *http.Request) error {
 }
 
 // showSeries returns an endpoint that answers with the history of the object that the path names.
-func showSeries[S usage.Sample](k cluster.Kind, points func(*usage.History, string, time.Time) []usage.Point[S]) endpoint {
+func showSeries[S usage.Sample](
+	k cluster.Kind, points func(*usage.History, string, time.Time) []usage.Point[S],
+) endpoint {
 	return func(c Control, w http.ResponseWriter, r *http.Request) error {
 		since := usage.Retention
 		if text := r.URL.Query().Get("since"); text != "" {
@@ -93,9 +95,10 @@ func showSeries[S usage.Sample](k cluster.Kind, points func(*usage.History, stri
 			return err
 		}
 		series := usage.Series[S]{Time: time.Now(), Points: []usage.Point[S]{}}
+		after := series.Time.Add(-min(since, usage.Retention))
 		if err := readUsage(c, func(h *usage.History) {
 			series.Since = h.Began()
-			series.Points = append(series.Points, points(h, o.ObjectID(), series.Time.Add(-min(since, usage.Retention)))...)
+			series.Points = append(series.Points, points(h, o.ObjectID(), after)...)
 		}); err != nil {
 			return err
 		}

@@ -74,7 +74,8 @@ func TestStatsShowWhatReplicasAndNodesUse(t *testing.T) {
 		return inRange(s.CPU, 0.2, 0.33) && s.Throttled == usage.Known(0) && s.Waiting.Or(1) > 0.5
 	})
 	awaitStats(t, c, "node", "vm2", func(n usage.NodeStats) bool {
-		return n.CPUs == usage.Known(0.3) && inRange(n.Busy, 0.27, 0.31) && n.DiskFree.Known() && inRange(n.AgeSeconds, 0, 3)
+		return n.CPUs == usage.Known(0.3) && inRange(n.Busy, 0.27, 0.31) &&
+			n.DiskFree.Known() && inRange(n.AgeSeconds, 0, 3)
 	})
 	c.expectOutput(t, "300000000", "node", "inspect", "--format", "{{.Description.Resources.NanoCPUs}}", "vm2")
 	c.expectOutput(t, "vm2: the processors are full", "top")

@@ -41,7 +41,8 @@ func serviceStats(dc command.Cli) *cobra.Command {
 		if *format == "" || *format == formatter.TableFormatKey {
 			return printServiceStats(dc.Out(), &stats)
 		}
-		return formatRows(dc.Out(), *format, stats.Services, func(s usage.ServiceStats) serviceRow { return serviceRow{s} })
+		return formatRows(dc.Out(), *format, stats.Services,
+			func(s usage.ServiceStats) serviceRow { return serviceRow{s} })
 	}
 	return cmd
 }
