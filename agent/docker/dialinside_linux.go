@@ -45,8 +45,8 @@ func DialInside(ctx context.Context, containerID string, pid int, port uint16) (
 	return conn, err
 }
 
-// dialOwnAddresses connects to the first address of the thread's network namespace that has a listener. The kernel lists
-// the loopback addresses first.
+// dialOwnAddresses connects to the first address of the thread's network namespace that has a listener. The kernel
+// lists the loopback addresses first.
 func dialOwnAddresses(ctx context.Context, port uint16) (*net.TCPConn, error) {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {

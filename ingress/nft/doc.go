@@ -11,9 +11,9 @@
 // the whole ruleset first, which takes 23 ms with 1000 services.
 //
 // Connections use the slots in turn (numgen inc) and not at random, which distributes a few long connections evenly.
-// A port that balances by source has "jhash ip saddr" with a fixed seed in place of numgen, and a fixed number of slots.
-// Only the first packet of a TCP connection is translated. A packet of an unknown connection gets a reset, so that its
-// client connects again at once.
+// A port that balances by source has "jhash ip saddr" with a fixed seed in place of numgen, and a fixed number of
+// slots. Only the first packet of a TCP connection is translated. A packet of an unknown connection gets a reset, so
+// that its client connects again at once.
 //
 // A client may use one port for connections through several entry nodes. If they reach the same replica, its node
 // distinguishes them by conntrack zones, one for each entry node (zones.go).

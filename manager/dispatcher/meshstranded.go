@@ -42,7 +42,9 @@ func (all strandedTasks) affectedBy(ev cluster.Event) (affected []*cluster.Task)
 	}
 	switch o := changed.(type) {
 	case *cluster.Task:
-		add(all[o.ServiceID], func(t *cluster.Task) bool { return t.Slot == o.Slot && (t.Slot != 0 || t.NodeID == o.NodeID) })
+		add(all[o.ServiceID], func(t *cluster.Task) bool {
+			return t.Slot == o.Slot && (t.Slot != 0 || t.NodeID == o.NodeID)
+		})
 	case *cluster.Service:
 		add(all[o.ID], func(*cluster.Task) bool { return true })
 	case *cluster.Node:

@@ -18,8 +18,8 @@ func BalanceWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec) (warnings [
 	if settings.Balance.Text(spec.Labels) != "source" {
 		return nil
 	}
-	if e := spec.EndpointSpec; e != nil && e.Mode == swarm.ResolutionModeDNSRR &&
-		!slices.ContainsFunc(e.Ports, func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }) {
+	inMesh := func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }
+	if e := spec.EndpointSpec; e != nil && e.Mode == swarm.ResolutionModeDNSRR && !slices.ContainsFunc(e.Ports, inMesh) {
 		return []string{"--balance source has no effect with endpoint mode dnsrr, in which clients choose a replica " +
 			"themselves; use endpoint mode vip"}
 	}
@@ -33,6 +33,6 @@ func BalanceWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec) (warnings [
 	if len(old) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("--balance source needs a newer miniswarm on %s: connections through an older node go to "+
-		"the replicas in turn, and all do while an older manager leads; upgrade miniswarm there", simulate.List(old))}
+	return []string{fmt.Sprintf("--balance source needs a newer miniswarm on %s: connections through an older node "+
+		"go to the replicas in turn, and all do while an older manager leads; upgrade miniswarm there", simulate.List(old))}
 }
