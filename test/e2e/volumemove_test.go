@@ -244,12 +244,15 @@ func (c *carryCluster) moveWithFault(t *testing.T, victim, step string) {
 		}
 	}
 	await(step)
+	began := time.Now()
 	c.check(t, fault())
+	injected := time.Since(began)
 	end, want := await("done", "failed"), to
 	if end["step"] == "failed" {
 		want = from
 	}
-	t.Logf("the move ended as %s %s", end["step"], end["error"])
+	t.Logf("the fault took %s; after %s the move ended as %s %s", injected.Round(time.Millisecond),
+		time.Since(began).Round(time.Millisecond), end["step"], end["error"])
 	if victim == "leader" && want != to {
 		t.Error("the new leader did not finish the move")
 	}
@@ -273,12 +276,15 @@ func (c *carryCluster) smallDisk(t *testing.T, host string) (fill, free func() e
 		_, err := c.Output(ctx, host, "sh", "-c", script, "sh", info.DockerRootDir+"/volumes")
 		return err
 	}
-	if shell(`mountpoint -q "$1"`) != nil {
-		c.check(t, c.StopEngine(ctx, host))
-		c.check(t, shell(`mv "$1" "$1.old" && mkdir "$1" && mount -t tmpfs -o size=200m tmpfs "$1" && `+
-			`cp -a "$1.old/." "$1"`))
-		c.check(t, c.StartEngine(ctx, host))
-		c.waitAllReady(t)
+	// The engine runs meanwhile: when it starts, it mounts its directory anew, which hides the mounts below.
+	const isSmall = `[ "$(stat -f -c %T "$1")" = tmpfs ] && mountpoint -q "$1"`
+	if shell(isSmall) != nil {
+		c.check(t, shell(`cp -a "$1" "$1.old" && mount -t tmpfs -o size=500m tmpfs "$1" && cp -a "$1.old/." "$1"`))
 	}
-	return func() error { return shell(`! cat /dev/zero >"$1/filler"`) }, func() error { return shell(`rm "$1/filler"`) }
+	// The file system shrinks, and the filler is bounded, so that it can never fill the machine's own disk.
+	fill = func() error {
+		return shell(isSmall + ` && mount -o remount,size=$(($(df -k --output=used "$1" | tail -1) + 2048))k "$1" && ` +
+			`! head -c 16M /dev/zero >"$1/filler"`)
+	}
+	return fill, func() error { return shell(`rm "$1/filler" && mount -o remount,size=500m "$1"`) }
 }
