@@ -27,9 +27,10 @@ func (s *Server) addRoutes() {
 		api.Notify:     takesJSON(setNotify),
 		api.NotifyTest: testNotify,
 
-		api.Volumes:   listVolumes,
-		api.Resources: listResources,
-		api.PlanNodes: asDryRun(takesJSON(s.dryRunNodes)),
+		api.Volumes:      listVolumes,
+		api.Resources:    listResources,
+		api.PlanNodes:    asDryRun(takesJSON(s.dryRunNodes)),
+		api.NodeWarnings: takesJSON(nodeWarnings),
 
 		api.Stats:         showStats,
 		api.ServiceSeries: showSeries(cluster.KindService, (*usage.History).Service),

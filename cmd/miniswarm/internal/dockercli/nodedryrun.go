@@ -28,15 +28,17 @@ func (p *nodePlanner) NodeRemove(_ context.Context, id string, opts swarm.NodeRe
 	return nil
 }
 
-// addNodeDryRun adds --dry-run to a command that changes nodes.
+// addNodeDryRun adds --dry-run to a command that changes nodes. The real command prints the same warnings.
 func addNodeDryRun(rc *recordingCLI, cmd *cobra.Command) {
 	addDryRunFlag(cmd)
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !rc.StartDryRun(cmd) {
+			waits, _ := cmd.Flags().GetBool(flagWait) // not every command has the flag
+			rc.recorder().APIClient = nodeWarner{rc.recorder().APIClient, rc.Err(), waits}
 			return run(cmd, args)
 		}
-		_ = cmd.Flags().Set(flagWait, "false") // not every command has the flag
+		_ = cmd.Flags().Set(flagWait, "false")
 		planner := &nodePlanner{APIClient: rc.recorder().APIClient}
 		planner.moveVolumes, _ = cmd.Flags().GetBool(flagMoveVolumes) // nor this one
 		rc.recorder().APIClient = planner

@@ -4,14 +4,17 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
-	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
+
+// nodeWarningsTimeout keeps managers that do not answer from doubling the time until a command fails.
+const nodeWarningsTimeout = 5 * time.Second
 
 // nodeWarner prints which replicas a change of a node parts from their volumes. Docker's answers have no place for it.
 type nodeWarner struct {
@@ -35,6 +38,8 @@ func (w nodeWarner) NodeRemove(ctx context.Context, id string, opts swarm.NodeRe
 
 // warn asks before the change, because the cluster forgets a removed node's volumes.
 func (w nodeWarner) warn(ctx context.Context, node api.PlannedNode, change func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, nodeWarningsTimeout)
+	defer cancel()
 	warnings, _ := daemonclient.NodeWarnings(ctx, w.APIClient, node) // leaders of earlier releases do not answer
 	if err := change(); err != nil {
 		return err
@@ -43,15 +48,4 @@ func (w nodeWarner) warn(ctx context.Context, node api.PlannedNode, change func(
 		fmt.Fprintln(w.out, "Warning:", warning)
 	}
 	return nil
-}
-
-// addNodeWarnings makes a command that changes nodes warn about their volumes. A dry run has the warnings in its plan.
-func addNodeWarnings(rc *recordingCLI, cmd *cobra.Command) {
-	runBefore(cmd, func(cmd *cobra.Command) error {
-		waits, _ := cmd.Flags().GetBool(flagWait) // not every command has the flag
-		if dry, _ := cmd.Flags().GetBool(flagDryRun); !dry {
-			rc.recorder().APIClient = nodeWarner{rc.recorder().APIClient, rc.Err(), waits}
-		}
-		return nil
-	})
 }
