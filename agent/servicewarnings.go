@@ -4,8 +4,10 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"sync"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/api/types/volume"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
@@ -21,8 +23,14 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	warnings := portWarnings(a.dataPlane.Status().Err, published)
+	volumes := sync.OnceValue(func() (list []*volume.Volume) {
+		if a.cfg.VolumeList != nil {
+			list, _ = a.cfg.VolumeList.NamedVolumes(r.Context()) // the user does without these warnings
+		}
+		return list
+	})
 	for _, c := range a.worker.runningContainers(r.PathValue("id")) {
-		warnings = slices.Concat(warnings, c.Warnings(), c.VolumeWarnings(r.Context()))
+		warnings = slices.Concat(warnings, c.Warnings(), c.VolumeWarnings(volumes))
 	}
 	slices.Sort(warnings)
 	_ = json.NewEncoder(w).Encode(slices.Compact(warnings)) // the leader does without an answer

@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,13 +13,10 @@ import (
 )
 
 // VolumeWarnings is like [Controller.Warnings] for volumes that existed with other options than the task asks for. The
-// engine then uses them as they are.
-func (c *Controller) VolumeWarnings(ctx context.Context) []string {
-	engine, ok := c.rt.Engine.(interface {
-		NamedVolumes(context.Context) ([]*volume.Volume, error)
-	})
+// engine then uses them as they are. volumes lists those of the node.
+func (c *Controller) VolumeWarnings(volumes func() []*volume.Volume) []string {
 	spec := c.task.Spec.ContainerSpec
-	if !ok || spec == nil || !slices.ContainsFunc(spec.Mounts, hasDriverOptions) {
+	if spec == nil || !slices.ContainsFunc(spec.Mounts, hasDriverOptions) {
 		return nil
 	}
 	node := c.rt.Node()
@@ -29,8 +25,7 @@ func (c *Controller) VolumeWarnings(ctx context.Context) []string {
 	if err != nil {
 		return nil // the task would have been rejected
 	}
-	volumes, _ := engine.NamedVolumes(ctx) // the user does without the warning
-	return staleOptions(fields.Mounts, volumes)
+	return staleOptions(fields.Mounts, volumes())
 }
 
 func hasDriverOptions(m mount.Mount) bool {

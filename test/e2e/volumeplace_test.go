@@ -60,10 +60,12 @@ services:
 		says(out, err, true, "found_db.1 cannot run: its volume found_data is on vm3", "--move-volumes")
 	}
 	c.untilPrinted(t, "node update --availability drain --dry-run vm3", "Warning: found_db.1 cannot run")
+	out, err := c.Output(t.Context(), "vm1", "sh", "-c", c.binary+" node update --availability drain vm3 2>&1")
+	says(out, err, false, "Warning: found_db.1 cannot run")
 	c.typed(t, "node update --availability active vm3")
 
 	// A constraint that names another node is obeyed with a warning. After that, the name is on two nodes.
-	out, err := try("service update --dry-run --constraint-add node.hostname==vm2 found_db")
+	out, err = try("service update --dry-run --constraint-add node.hostname==vm2 found_db")
 	says(out, err, false, "leaves the data of volume found_data on vm3")
 	out, err = c.Output(t.Context(), "vm1", "sh", "-c",
 		c.binary+" service update --constraint-add node.hostname==vm2 found_db 2>&1")
@@ -71,6 +73,9 @@ services:
 	c.typed(t, "stack rm found")
 	out, err = try("stack deploy found -c", stack(""))
 	says(out, err, true, "does not start without its data", "found_data on each of vm2", "vm3")
+	c.typed(t, "volume rm --force --node vm2 found_data")
+	c.untilPrinted(t, "service exec found_db /witness file /data/note", "my data")
+	c.typed(t, "stack rm found")
 
 	// The node knows the options with which it has created a volume.
 	c.docker(t, "vm1", "volume", "create", "-o", "type=tmpfs", "-o", "device=tmpfs", "-o", "o=size=1m", "found_tmp")
@@ -78,4 +83,10 @@ services:
 		"--constraint node.hostname==vm1 --mount source=found_tmp,target=/tmp,volume-driver=local,"+
 		"volume-opt=type=tmpfs,volume-opt=device=tmpfs,volume-opt=o=size=9m "+c.witness+":1 2>&1")
 	says(out, err, false, "volume found_tmp was created with other driver options (o)")
+	c.typed(t, "service rm cache")
+	for host, name := range map[string]string{"vm1": "found_tmp", "vm3": "found_data"} {
+		eventually(t, "the containers with volume "+name+" are gone", stepTimeout, func() error {
+			return c.engine(host).VolumeRemove(t.Context(), name, false)
+		})
+	}
 }
