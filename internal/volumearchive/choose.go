@@ -95,7 +95,8 @@ func checkImport(snap *cluster.Snapshot, name, node string) error {
 
 // elsewhere returns a warning if other nodes have current data under the name, and otherwise "".
 func elsewhere(snap *cluster.Snapshot, name, node string) string {
-	others := slices.DeleteFunc(snap.VolumeNodes(name), func(id string) bool { return id == node || snap.Node(id) == nil })
+	others := slices.DeleteFunc(snap.VolumeNodes(name),
+		func(id string) bool { return id == node || snap.Node(id) == nil })
 	if len(others) == 0 {
 		return ""
 	}

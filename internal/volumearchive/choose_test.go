@@ -69,7 +69,8 @@ func TestAnExportTakesOldDataOnlyWhenAsked(t *testing.T) {
 		{snap: state(t, "ab", "b", v), spare: true, want: origin{"c", true}},
 	} {
 		got, err := chooseOrigin(c.snap, "db", c.ref, c.spare)
-		if got != c.want || (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+		if got != c.want || (err == nil) != (c.refusal == "") ||
+			err != nil && !strings.Contains(err.Error(), c.refusal) {
 			t.Errorf("got %+v, %v; want %+v, %q", got, err, c.want, c.refusal)
 		}
 	}
@@ -89,7 +90,8 @@ func TestAnImportBecomesCurrent(t *testing.T) {
 		if warning := elsewhere(snap, "db", c.on); (warning != "") != (len(c.current) > 1) {
 			t.Errorf("%+v: the warning is %q", c, warning)
 		}
-		if got := apply(t, snap, afterImport(snap, "db", c.on, time.Now())).VolumeNodes("db"); !slices.Equal(got, c.current) {
+		snap = apply(t, snap, afterImport(snap, "db", c.on, time.Now()))
+		if got := snap.VolumeNodes("db"); !slices.Equal(got, c.current) {
 			t.Errorf("%+v: the data is on %v", c, got)
 		}
 	}

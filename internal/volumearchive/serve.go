@@ -11,8 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/go-units"
-
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -20,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/internal/volumecopy"
+	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 const (
@@ -182,7 +181,7 @@ func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, spare boo
 	return nil
 }
 
-func size(bytes int64) string { return units.BytesSize(float64(bytes)) }
+func size(bytes int64) string { return scheduler.FormatBytes(bytes) }
 
 // Import answers [api.ImportVolume].
 func Import(l Leader, w http.ResponseWriter, r *http.Request) error {
@@ -248,7 +247,8 @@ func (j *job) planImport(snap *cluster.Snapshot, info volumecopy.Info, archive i
 	case len(running) > 0:
 		return j.refuse("container %s uses it; stop it on the node with 'docker stop'", running[0].Name)
 	case !info.Empty && !force:
-		return j.refuse("it has data there (%s); add --force to delete that data, or use another name", size(info.Bytes))
+		return j.refuse("it has data there (%s); add --force to delete that data, or use another name",
+			size(info.Bytes))
 	case archive > info.Free:
 		return j.refuse("the archive has %s, but the node has only %s free; free some space there",
 			size(archive), size(info.Free))

@@ -80,7 +80,8 @@ func (c Client) open(ctx context.Context, node string) (_ *peer, err error) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	in := bufio.NewReader(conn)
 	var resp *http.Response
-	const request = "POST " + Path + " HTTP/1.1\r\nHost: node\r\nConnection: Upgrade\r\nUpgrade: " + Protocol + "\r\n\r\n"
+	const request = "POST " + Path + " HTTP/1.1\r\nHost: node\r\n" +
+		"Connection: Upgrade\r\nUpgrade: " + Protocol + "\r\n\r\n"
 	if _, err = io.WriteString(conn, request); err == nil {
 		resp, err = http.ReadResponse(in, nil)
 	}

@@ -14,7 +14,10 @@ func TestTheWindowKeepsQueuesShort(t *testing.T) {
 	for _, path := range []struct {
 		bytesPerSecond float64
 		trip           time.Duration
-	}{{125e3, 20 * time.Millisecond}, {1.25e6, time.Millisecond}, {12.5e6, 100 * time.Millisecond}, {125e6, time.Millisecond}} {
+	}{
+		{125e3, 20 * time.Millisecond}, {1.25e6, time.Millisecond},
+		{12.5e6, 100 * time.Millisecond}, {125e6, time.Millisecond},
+	} {
 		var w window
 		var acks []time.Time
 		var longest time.Duration

@@ -21,8 +21,8 @@ type Passes interface {
 	Begin() error
 	// Pass copies what has changed, and returns the number of bytes.
 	Pass() (sent int64, err error)
-	// Capture pauses the writers and keeps their changes for the next Pass. It refuses with [TooBusy] if another attempt
-	// may succeed.
+	// Capture pauses the writers and keeps their changes for the next Pass. It refuses with [TooBusy] if another
+	// attempt may succeed.
 	Capture() error
 }
 

@@ -13,9 +13,10 @@ import (
 
 func TestExportAndImportOfAVolumeInUse(t *testing.T) {
 	c := sharedCluster(t)
-	// sh runs a script in a directory of the host. $M is miniswarm, and $V is the volume's directory.
+	dir := t.TempDir()
+	// sh runs a script in a host. $M is miniswarm, and $V is the volume's directory.
 	sh := func(host, script string) (string, error) {
-		return c.Output(t.Context(), host, "sh", "-ec", "mkdir -p /tmp/archives; cd /tmp/archives; M="+c.binary+
+		return c.Output(t.Context(), host, "sh", "-ec", "cd "+dir+"; M="+c.binary+
 			"; V=$(docker info -f '{{.DockerRootDir}}')/volumes/ledger/_data; "+script)
 	}
 	works := func(host, script string) string {
@@ -38,7 +39,8 @@ func TestExportAndImportOfAVolumeInUse(t *testing.T) {
 	before := c.waitRunning(t, "ledger", 1)
 	works("vm2", `cd $V; mkdir -m 2750 d; echo kept > d/f; ln d/f d/hard; ln -s f d/soft; ln -s /etc/hosts d/out
 		truncate -s 1G d/holes; mkfifo d/pipe; chown -hR 70:71 d; chown 70:71 .; chmod 700 .`)
-	const describe = `cd $V; stat -c '%a %u:%g' .; find d -printf '%p %y %m %U:%G %n %T@ %l\n' | sort; du -k d/holes; cat d/f`
+	const describe = `cd $V; stat -c '%a %u:%g' .; find d -printf '%p %y %m %U:%G %n %T@ %l\n' | sort
+		du -k d/holes; cat d/f`
 	original := works("vm2", describe)
 	eventually(t, "the volume is reported", stepTimeout, func() error {
 		_, err := sh("vm1", "$M volume export --dry-run ledger | grep 'pause ledger.1'")
@@ -114,5 +116,5 @@ func TestExportAndImportOfAVolumeInUse(t *testing.T) {
 		return err
 	})
 	expectSameContainers(t, before, c.waitRunning(t, "ledger", 1))
-	works("vm1", "$M service rm ledger; $M volume rm --node vm2 --node vm3 ledger; rm ledger.tar")
+	works("vm1", "$M service rm ledger; $M volume rm --node vm2 --node vm3 ledger")
 }

@@ -52,7 +52,8 @@ func findDisk(ctx context.Context, engine docker.CopyEngine) (d disk, err error)
 			"containers; copy the volume with tar in a container"
 	case err != nil || strings.TrimSpace(string(id)) != info.ID:
 		d.unsupported = fmt.Sprintf("the miniswarm daemon cannot see the Docker Engine's files in %s; run the daemon "+
-			"as root on the engine's machine, and if it runs in a container, mount that directory at the same path", root)
+			"as root on the engine's machine, and if it runs in a container, mount that directory at the same path",
+			root)
 	default:
 		d.volumes, d.home = volumes, filepath.Join(root, homeName)
 		d.uid, d.gid = docker.RemappedRoot(info)

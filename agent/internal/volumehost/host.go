@@ -152,7 +152,9 @@ func (c *conversation) claimed(alone bool, f func() error) error {
 }
 
 // steps confirms the first request, and answers further ones until one fails or the link ends.
-func (c *conversation) steps(a volumecopy.Answer, step func(volumecopy.Request) (volumecopy.Answer, error)) (err error) {
+func (c *conversation) steps(
+	a volumecopy.Answer, step func(volumecopy.Request) (volumecopy.Answer, error),
+) (err error) {
 	for {
 		if err := c.link.Reply(a, err); err != nil {
 			return err

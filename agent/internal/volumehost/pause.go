@@ -33,8 +33,8 @@ const (
 	resumeLimit = 10 * time.Second
 )
 
-// whilePaused runs read while all containers that write the volumes are paused, for at most limit. It returns the length
-// of the pause, and refuses with TooBusy if what was read is not of one moment.
+// whilePaused runs read while all containers that write the volumes are paused, for at most limit. It returns the
+// length of the pause, and refuses with TooBusy if what was read is not of one moment.
 func (h *Host) whilePaused(
 	ctx context.Context, volumes []volume, limit time.Duration, read func(context.Context) (treecopy.Stats, error),
 ) (paused time.Duration, err error) {
@@ -82,8 +82,8 @@ func (h *Host) whilePaused(
 		return 0, work()
 	}
 	return h.pauser.during(writers, limit, work, func() {
-		still.cancel(volumecopy.Refuse(volumecopy.TooBusy, "the last changes of volume %s cannot be read in a pause of "+
-			"%s; try again when it is less busy, allow a longer pause, or stop its services", volumes[0].name, limit))
+		still.cancel(volumecopy.Refuse(volumecopy.TooBusy, "the last changes of volume %s cannot be read in a pause "+
+			"of %s; try again when it is less busy, allow a longer pause, or stop its services", volumes[0].name, limit))
 	})
 }
 

@@ -121,11 +121,11 @@ func TestTheWatchdogResumes(t *testing.T) {
 	if address := os.Getenv("VOLUMEHOST_ENGINE"); address != "" { // this process is the daemon
 		limit, _ := time.ParseDuration(os.Getenv("VOLUMEHOST_LIMIT"))
 		h := New(openEngine(t, address), os.Getenv("VOLUMEHOST_DIR"), slog.New(slog.DiscardHandler))
-		_, err := h.whilePaused(t.Context(), []volume{{name: "db"}}, limit, func(context.Context) (treecopy.Stats, error) {
-			time.Sleep(time.Hour)
+		hang := func(context.Context) (treecopy.Stats, error) {
+			time.Sleep(time.Minute)
 			return treecopy.Stats{}, nil
-		})
-		t.Fatal(err)
+		}
+		t.Fatal(h.whilePaused(t.Context(), []volume{{name: "db"}}, limit, hang))
 	}
 	for signal, limit := range map[syscall.Signal]string{syscall.SIGKILL: "1h", syscall.SIGSTOP: "10ms"} {
 		t.Run(signal.String(), func(t *testing.T) {

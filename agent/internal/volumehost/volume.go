@@ -46,8 +46,9 @@ func (h *Host) volume(ctx context.Context, name string) (volume, error) {
 		v.unsupported = fmt.Sprintf("volume %s belongs to the driver %s; copy it with that driver's tools",
 			name, have.Driver)
 	case have.Options["device"] != "":
-		v.unsupported = fmt.Sprintf("volume %s only mounts %s (its driver options), so its data is not in the engine's "+
-			"directory; copy the data where it is, or mount it on the other node too", name, have.Options["device"])
+		v.unsupported = fmt.Sprintf("volume %s only mounts %s (its driver options), so its data is not in the "+
+			"engine's directory; copy the data where it is, or mount it on the other node too",
+			name, have.Options["device"])
 	case len(have.Options) > 0:
 		v.unsupported = fmt.Sprintf("volume %s has driver options, which a copy would lose; "+
 			"copy it with tar in a container", name)

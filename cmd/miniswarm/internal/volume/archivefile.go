@@ -33,7 +33,8 @@ func createArchiveFile(name string, replace, dryRun bool) (f *archiveFile, err e
 	switch info, err := os.Stat(name); {
 	case err != nil:
 	case info.IsDir():
-		return nil, fmt.Errorf("%s is a directory; name a file in it, such as %s", name, filepath.Join(name, "volume.tar"))
+		return nil, fmt.Errorf("%s is a directory; name a file in it, such as %s", name,
+			filepath.Join(name, "volume.tar"))
 	case !info.Mode().IsRegular() && dryRun:
 		return f, nil
 	case !replace && (info.Mode().IsRegular() || info.Mode().Type() == fs.ModeDevice):

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/docker/cli/cli/streams"
-	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -66,9 +65,9 @@ func (s *statusLine) show(what string, done, total int64) {
 	if time.Since(s.shown) < 100*time.Millisecond {
 		return
 	}
-	text := what + ": " + archiveSize(done)
+	text := what + ": " + bytesText(done)
 	if total > 0 {
-		text += fmt.Sprintf(" of %s (%d%%)", archiveSize(total), min(100, done*100/total))
+		text += fmt.Sprintf(" of %s (%d%%)", bytesText(total), min(100, done*100/total))
 	}
 	s.print(text)
 }
@@ -89,5 +88,3 @@ func (s *statusLine) clear() {
 		fmt.Fprint(s.out, "\r\x1b[K")
 	}
 }
-
-func archiveSize(bytes int64) string { return units.BytesSize(float64(bytes)) }

@@ -36,7 +36,8 @@ func exportCommand(dc CLI) *cobra.Command {
 If containers write to the volume, its node makes a copy first, and pauses them
 while it reads the last changes. The file appears only when it is whole.`,
 		Args: cli.ExactArgs(1), ValidArgsFunction: completeVolumes(dc),
-		Example: "  miniswarm volume export shop_db -o db.tar\n  miniswarm volume export shop_db -o - | gzip > db.tar.gz",
+		Example: "  miniswarm volume export shop_db -o db.tar\n" +
+			"  miniswarm volume export shop_db -o - | gzip > db.tar.gz",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("node") && o.node == "" {
 				return errors.New("--node is empty; give the name or id of a node")
@@ -76,10 +77,10 @@ func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
 		return err
 	}
 	if o.dryRun {
-		fmt.Fprintf(dc.Out(), "Would export volume %s from %s (%s).\n", name, plan.Node, archiveSize(plan.Bytes))
+		fmt.Fprintf(dc.Out(), "Would export volume %s from %s (%s).\n", name, plan.Node, bytesText(plan.Bytes))
 		if len(plan.Pauses) > 0 {
 			fmt.Fprintf(dc.Out(), "Would copy it on %s first (%s free), and pause %s for at most %s.\n", plan.Node,
-				archiveSize(plan.Free), screen.Plain(strings.Join(plan.Pauses, ", ")), o.maxPause)
+				bytesText(plan.Free), screen.Plain(strings.Join(plan.Pauses, ", ")), o.maxPause)
 		}
 		return nil
 	}
@@ -113,7 +114,7 @@ func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
 }
 
 func exportText(name string, plan api.ArchivePlan, r volumecopy.Result) string {
-	text := fmt.Sprintf("Exported volume %s from %s (%s).", name, plan.Node, archiveSize(r.Bytes))
+	text := fmt.Sprintf("Exported volume %s from %s (%s).", name, plan.Node, bytesText(r.Bytes))
 	if r.Paused > 0 {
 		text += fmt.Sprintf(" Its containers were paused for %s.", r.Paused.Round(time.Millisecond))
 	}

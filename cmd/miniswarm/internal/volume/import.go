@@ -85,10 +85,10 @@ func importArchive(ctx context.Context, dc CLI, name, node string, o importOptio
 	}
 	replaced := ""
 	if plan.Replaces {
-		replaced = fmt.Sprintf(", in place of the data that was there (%s)", archiveSize(plan.Bytes))
+		replaced = fmt.Sprintf(", in place of the data that was there (%s)", bytesText(plan.Bytes))
 	}
 	if o.dryRun {
-		fmt.Fprintf(dc.Out(), "Would import volume %s on %s (%s free)%s.\n", name, plan.Node, archiveSize(plan.Free),
+		fmt.Fprintf(dc.Out(), "Would import volume %s on %s (%s free)%s.\n", name, plan.Node, bytesText(plan.Free),
 			replaced)
 		return nil
 	}
@@ -102,15 +102,16 @@ func importArchive(ctx context.Context, dc CLI, name, node string, o importOptio
 	status.clear()
 	switch answered := a.Refusal != nil || a.Error != ""; {
 	case err == nil:
-		fmt.Fprintf(dc.Out(), "Imported volume %s on %s (%s)%s.\n", name, plan.Node, archiveSize(a.Result.Bytes), replaced)
+		fmt.Fprintf(dc.Out(), "Imported volume %s on %s (%s)%s.\n", name, plan.Node, bytesText(a.Result.Bytes),
+			replaced)
 		return nil
 	case volumecopy.CodeOf(err) == volumecopy.OutsideLink:
 		return advice.Add(err, "If the volume's containers need such links, add --keep-outside-links.")
 	case answered:
 		return err
 	case sent:
-		return fmt.Errorf("the import did not report its end: %v\nThe volume has either its old data or the archive's; "+
-			"run the command again", err)
+		return fmt.Errorf("the import did not report its end: %v; the volume has either its old data or the "+
+			"archive's, so run the command again", err)
 	case ctx.Err() != nil:
 		return ctx.Err()
 	}
