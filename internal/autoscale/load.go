@@ -59,5 +59,9 @@ func (in *Input) describe(l Load) string {
 	if cpu, connections := in.byTarget(l); in.Policy.CPU == 0 || connections > cpu {
 		return fmt.Sprintf("a load of %.0f connections at %g for each replica", l.Connections, in.Policy.Connections)
 	}
-	return fmt.Sprintf("a load of %.2f cores at %.4g for each replica", l.CPU, in.Policy.CPU)
+	decimals := 2
+	if in.Policy.CPU < 0.1 {
+		decimals = 3
+	}
+	return fmt.Sprintf("a load of %.*f cores at %.4g for each replica", decimals, l.CPU, in.Policy.CPU)
 }

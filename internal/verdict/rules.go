@@ -198,7 +198,7 @@ func (f *figures) waiting() (usage.Verdict, bool) {
 	if _, steady := f.those(replica.keepsGettingConnections); !steady {
 		return usage.Verdict{}, false
 	}
-	text := fmt.Sprintf("%s only %.2f cores, but work piles up: %s and %.0f new ones a second",
+	text := fmt.Sprintf("%s only %.2f cores, but work piles up: %s and %.0f new a second",
 		f.subject(f.replicas, "use"), mean(f.replicas, cpuOf), connections(open), arriving)
 	// By Little's law, this is how long a connection lasts. One that lasts much longer is kept for later use.
 	switch seconds := open / arriving; {
@@ -243,7 +243,7 @@ func (f *figures) openRises() bool {
 func (f *figures) idle() usage.Verdict {
 	text := fmt.Sprintf("it keeps up: %s %.2f cores", f.subject(f.replicas, "use"), mean(f.replicas, cpuOf))
 	if open, known := f.total.OpenConnections.Get(); known {
-		text += fmt.Sprintf(", with %s and %.0f new ones a second in all", connections(open), f.total.NewConnections.Or(0))
+		text += fmt.Sprintf(", with %s and %.0f new a second in all", connections(open), f.total.NewConnections.Or(0))
 	}
 	return usage.Verdict{
 		Code: Idle, Futile: true, Text: text, Advice: "no more load arrives, so more replicas make it no faster",

@@ -65,7 +65,7 @@ services:
 	c.docker(t, "vm1", "stack", "deploy", "-c", file(policy), "s")
 	says("Service s_w is unchanged", "stack", "deploy", "--detach", "-c", file(policy), "s")
 	says("s_w was not scaled, because autoscaling", "service", "scale", "s_w=2")
-	says("s_w holds at 3", "doctor")
+	says("s_w holds at 3", "doctor", "--all")
 	c.docker(t, "vm1", "stack", "deploy", "-c", file(policy+", shrink-after=10s"), "s")
 	expectSameContainers(t, grown, c.waitRunning(t, "s_w", 3))
 
