@@ -39,7 +39,8 @@ func volumesFlags(f *flag.FlagSet) func(context.Context, *table) error {
 		if err := s.waitReady(ctx); err != nil {
 			return err
 		}
-		v := &volumeBenchmark{s: s, leader: s.hosts[0], from: s.hosts[1], to: s.hosts[2], out: out, rounds: *rounds}
+		v := &volumeBenchmark{s: s, binary: b.miniswarm, out: out, rounds: *rounds}
+		v.leader, v.from, v.to = s.hosts[0], s.hosts[1], s.hosts[2]
 		if err := v.startSSH(ctx); err != nil {
 			return err
 		}
@@ -55,6 +56,7 @@ func volumesFlags(f *flag.FlagSet) func(context.Context, *table) error {
 // volumeBenchmark carries volumes from one worker to another, so that the data also passes through the leader.
 type volumeBenchmark struct {
 	s                *system
+	binary           string
 	leader, from, to lab.Host
 	out              *table
 	rounds, volumes  int
@@ -142,7 +144,7 @@ func (v *volumeBenchmark) measure(ctx context.Context, what string, files, small
 			return err
 		}
 		if err := waitUntil(ctx, "the cluster knows "+name, func(ctx context.Context) (bool, error) {
-			_, err := v.shell(ctx, v.leader, "miniswarm volume inspect "+name)
+			_, err := v.s.Output(ctx, v.leader.Name, v.binary, "volume", "inspect", name)
 			return true, err
 		}); err != nil {
 			return err
@@ -159,7 +161,7 @@ func (v *volumeBenchmark) measure(ctx context.Context, what string, files, small
 		syncedRsyncs = append(syncedRsyncs, time.Since(begun))
 
 		begun = time.Now()
-		if _, err := v.shell(ctx, v.leader, fmt.Sprintf("miniswarm volume move %s %s", name, v.to.Name)); err != nil {
+		if _, err := v.s.Output(ctx, v.leader.Name, v.binary, "volume", "move", name, v.to.Name); err != nil {
 			return err
 		}
 		moves = append(moves, time.Since(begun))
@@ -170,6 +172,14 @@ func (v *volumeBenchmark) measure(ctx context.Context, what string, files, small
 			return err
 		} else if differences != "" {
 			return fmt.Errorf("the moved volume differs from rsync's copy:\n%.1000s", differences)
+		}
+		// The end of the lab has no time for the files of all rounds.
+		for h, volumes := range map[*lab.Host]string{&v.from: name, &v.to: name + " " + name + "-rsync"} {
+			script := fmt.Sprintf(`dirs=$(%s %s); for d in $dirs; do find "$d" -mindepth 1 -delete; done`,
+				mountpointOf, volumes)
+			if _, err := v.shell(ctx, *h, script); err != nil {
+				return err
+			}
 		}
 	}
 	ratio := func(to []time.Duration) float64 { return median(moves).Seconds() / median(to).Seconds() }
