@@ -196,7 +196,9 @@ func (m *moment) marks(services map[string]bool, after time.Time) []mark {
 			}
 		}
 	}
-	slices.SortFunc(marks, func(a, b mark) int { return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Text, b.Text)) })
+	slices.SortFunc(marks, func(a, b mark) int {
+		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Text, b.Text))
+	})
 	marks = slices.Compact(marks)
 	return marks[max(0, len(marks)-maxMarks):]
 }

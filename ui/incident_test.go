@@ -39,7 +39,8 @@ func (m *fakeManager) answer(path string) io.ReadCloser {
 	case strings.HasPrefix(path, api.Stats.Path()):
 		answer = seriesUntil(now, func(level float64) usage.Replica {
 			return usage.Replica{
-				CPU: usage.Known(2 * level), CPULimit: usage.Known(2), Memory: usage.Known((300 + 100*level) * (1 << 20)),
+				CPU: usage.Known(2 * level), CPULimit: usage.Known(2),
+				Memory:      usage.Known((300 + 100*level) * (1 << 20)),
 				MemoryLimit: usage.Known(0), Throttled: usage.Known(max(0, level-0.5)), Waiting: usage.Known(0),
 			}
 		})
@@ -62,12 +63,13 @@ func (m *fakeManager) stats(snap *cluster.Snapshot) (stats usage.Stats) {
 		stats.Nodes = append(stats.Nodes, s)
 	}
 	for svc := range snap.Services() {
-		s := usage.ServiceStats{ID: svc.ID, Name: svc.Spec.Name, Running: 2, Sampled: 2, Verdict: usage.Verdict{Code: "idle"}}
-		s.CPU, s.Memory = usage.Known(0.2), usage.Known(300<<20)
+		s := usage.ServiceStats{ID: svc.ID, Name: svc.Spec.Name, Running: 2, Sampled: 2}
+		s.CPU, s.Memory, s.Verdict.Code = usage.Known(0.2), usage.Known(300<<20), "idle"
 		if m.overloaded && s.Name == "web" {
 			s.CPU, s.Autoscale = usage.Known(1.9), "at its maximum of 12 replicas"
 			s.Verdict = usage.Verdict{
-				Code: "throttled", Text: "Its replicas meet their CPU limit 45% of the time.", Advice: "Raise --limit-cpu.",
+				Code: "throttled", Text: "Its replicas meet their CPU limit 45% of the time.",
+				Advice: "Raise --limit-cpu.",
 			}
 		}
 		stats.Services = append(stats.Services, s)
@@ -117,7 +119,9 @@ func serveIncident(t *testing.T) (*fakeManager, *site) {
 	changes = append(changes, cluster.UpdateOf(&db), cluster.CreateOf(&cluster.Volume{
 		Name:     "shop_db",
 		Outdated: []cluster.OutdatedVolume{{Node: id("node1"), MovedTo: id("node2"), Since: then}},
-		Copies:   []cluster.SpareCopy{{Node: id("node3"), From: id("node2"), Taken: then, Size: 1 << 30, Error: markup}},
+		Copies: []cluster.SpareCopy{{
+			Node: id("node3"), From: id("node2"), Taken: then, Size: 1 << 30, Error: markup,
+		}},
 		Transfer: &cluster.VolumeTransfer{
 			From: id("node2"), To: id("node4"), Kind: cluster.TransferMove, Step: cluster.StepCopy,
 		},

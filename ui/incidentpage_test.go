@@ -17,7 +17,7 @@ func TestPageServesInAnIncident(t *testing.T) {
 
 	b.click("#problems button", "web")
 	b.see("#verdict", "meet their CPU limit")
-	b.see("#autoscale", "at its maximum")
+	b.see("#autoscale", "At its maximum")
 	b.see(".chart figcaption", "limit 2 cores")
 	b.see("#charts", "web scaled from 8 to 12")
 	b.see("#charts", "The last sample is 1 s old.")

@@ -28,7 +28,7 @@ type problem struct {
 // problems returns what is wrong, causes before their effects: managers, nodes, services, spare copies.
 func (m *moment) problems(services []serviceView) (found []problem) {
 	if len(m.managers) > 0 && !slices.ContainsFunc(m.managers, func(m simulate.Manager) bool { return m.Leader }) {
-		found = append(found, problem{Text: "The cluster has no leader. Replicas keep running, but nothing is repaired"})
+		found = append(found, problem{Text: "The cluster has no leader. Replicas run on, but nothing is repaired"})
 	}
 	found = append(found, m.nodeProblems()...)
 	for _, s := range services {
@@ -44,7 +44,8 @@ func (m *moment) problems(services []serviceView) (found []problem) {
 	for _, e := range list.Volumes {
 		if c := e.Copy; c != nil && (c.Error != "" || c.Overdue) {
 			found = append(found, problem{
-				About: match{"node", e.NodeID, e.Node}, Text: "volume " + e.Name + ": " + e.Status(list.Time), Advice: c.Error,
+				About: match{"node", e.NodeID, e.Node},
+				Text:  "volume " + e.Name + ": " + e.Status(list.Time), Advice: c.Error,
 			})
 		}
 	}

@@ -73,9 +73,11 @@ func (l *Live) load(ctx context.Context, nodes []string) (load, error) {
 	}
 	for _, s := range stats.Services {
 		v := s.Verdict
-		out.Services[s.ID] = serviceLoad{useOf(s.CPU, s.Memory), s.Running, s.Sampled, v.String(), v.Text, v.Advice, s.Autoscale}
+		out.Services[s.ID] = serviceLoad{
+			useOf(s.CPU, s.Memory), s.Running, s.Sampled, v.String(), v.Text, v.Advice, s.Autoscale,
+		}
 		if slices.Contains(limiting, v.Code) {
-			out.Problems = append(out.Problems, problem{About: match{"service", s.ID, s.Name}, Text: v.Text, Advice: v.Advice})
+			out.Problems = append(out.Problems, problem{match{"service", s.ID, s.Name}, v.Text, v.Advice})
 		}
 	}
 	return out, nil

@@ -200,7 +200,8 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 		if e.NodeID == t.From && e.State == Current || e.State == Arriving ||
 			e.NodeID == t.To && e.State == Spare && t.Kind == cluster.TransferCopy {
 			entries[i].Transfer = &Transfer{
-				ID: t.ID, Kind: t.Kind, Step: t.Step, From: nodeName(snap, t.From), To: nodeName(snap, t.To), Began: t.Began,
+				ID: t.ID, Kind: t.Kind, Step: t.Step, Began: t.Began,
+				From: nodeName(snap, t.From), To: nodeName(snap, t.To),
 			}
 		}
 	}

@@ -92,7 +92,6 @@ func meant(l *List, name string, req RemoveRequest) (chosen []Entry, err error) 
 			return node != "" && !e.IsOn(node) ||
 				byKind && !(req.Outdated && e.State == Outdated || req.Spare && e.State == Spare)
 		})
-		// Two nodes may have one host name. Of a node with a volume and a spare copy, the copy goes first.
 		switch {
 		case len(found) == 0:
 			return nil, apierror.NotFound.Mark(apierror.New(http.StatusNotFound,
@@ -150,7 +149,8 @@ func checkUnused(snap *cluster.Snapshot, e Entry) error {
 			e.Node, e.Name)
 	case e.Doubt == NoAnswer:
 		return apierror.New(http.StatusServiceUnavailable,
-			"node %s or its Docker Engine does not answer; try again, and if this repeats, run 'miniswarm doctor'", e.Node)
+			"node %s or its Docker Engine does not answer; try again, and if this repeats, run 'miniswarm doctor'",
+			e.Node)
 	case e.State == Spare || e.Unreachable():
 		return nil
 	}
@@ -160,7 +160,8 @@ func checkUnused(snap *cluster.Snapshot, e Entry) error {
 		}
 		replica := t.ServiceAnnotations.Name + "." + t.SlotName()
 		if t.Wanted() && snap.Service(t.ServiceID) != nil && e.State == Current {
-			return refuse("%s is used by replica %s; remove its service, or wait until its update has ended", e, replica)
+			return refuse("%s is used by replica %s; remove its service, or wait until its update has ended",
+				e, replica)
 		}
 		return fmt.Errorf("%s is used by replica %s, which %w; try again when it has stopped", e, replica, ErrStopping)
 	}
@@ -207,7 +208,8 @@ func consequences(e Entry, stays []Entry) (notes []string) {
 	}
 	for _, o := range stays {
 		if e.State == Current && o.State == Spare && o.Copy.From == e.Node {
-			notes = append(notes, fmt.Sprintf("The spare copy on %s stays, and is not renewed; --spare removes it.", o.Node))
+			notes = append(notes,
+				fmt.Sprintf("The spare copy on %s stays, and is not renewed; --spare removes it.", o.Node))
 		}
 	}
 	return notes
@@ -249,10 +251,12 @@ func without(snap *cluster.Snapshot, v cluster.Volume, e Entry) cluster.Volume {
 			v.Leftovers = append(slices.Clip(v.Leftovers), cluster.VolumeLeftover{Node: e.NodeID, Copy: true})
 		}
 	case Outdated:
-		// A node that is down may return with the old data. A replica that last ran on the node finds its data by the mark.
-		unfinished := slices.ContainsFunc(v.Leftovers, func(l cluster.VolumeLeftover) bool { return l.Node == e.NodeID })
-		if e.Doubt != NodeDown && !unfinished && !isRemembered(snap, e) {
-			v.Outdated = slices.DeleteFunc(v.Outdated, func(o cluster.OutdatedVolume) bool { return o.Node == e.NodeID })
+		// A node that is down may return with the old data. A replica that last ran there follows the mark.
+		onNode := func(l cluster.VolumeLeftover) bool { return l.Node == e.NodeID }
+		if e.Doubt != NodeDown && !slices.ContainsFunc(v.Leftovers, onNode) && !isRemembered(snap, e) {
+			v.Outdated = slices.DeleteFunc(v.Outdated, func(o cluster.OutdatedVolume) bool {
+				return o.Node == e.NodeID
+			})
 		}
 	default: // the name is free again
 		v.Outdated = slices.DeleteFunc(v.Outdated, func(o cluster.OutdatedVolume) bool { return o.MovedTo == e.NodeID })

@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/template"
-	"github.com/miniswarm/miniswarm/internal/volumereport"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 )
 
 // use says where one service needs the volumes of one name.
@@ -69,8 +69,8 @@ func dataNode(t *cluster.Task) string {
 	return t.Labels[cluster.LabelVolumeNode]
 }
 
-// addServices names the services in the entries of one name. A service without replicas, such as a job between its runs,
-// uses the only data there is, or else that of its last task.
+// addServices names the services in the entries of one name. A service without replicas, such as a job between its
+// runs, uses the only data there is, or else that of its last task.
 func addServices(entries []Entry, v *cluster.Volume, uses []*use) {
 	current := 0
 	for _, e := range entries {
@@ -96,7 +96,7 @@ func localSources(c *swarm.ContainerSpec) (sources []string) {
 	}
 	for _, m := range c.Mounts {
 		if o := m.VolumeOptions; m.Type == mount.TypeVolume && m.Source != "" &&
-			(o == nil || o.DriverConfig == nil || volumereport.OnDisk(o.DriverConfig.Name, o.DriverConfig.Options)) {
+			(o == nil || o.DriverConfig == nil || volumeplace.OnDisk(o.DriverConfig.Name, o.DriverConfig.Options)) {
 			sources = append(sources, m.Source)
 		}
 	}

@@ -106,16 +106,20 @@ func TestList(t *testing.T) {
 				running("pg", "db", "A"), ended("pg", "db", "B")},
 			"db a ~2.0 KiB [pg] current\ndb b (down) ~2.0 KiB [] current",
 		},
-		"a job between its runs": {[]cluster.Object{up("a", "db"), service("dump", "db")}, "db a ~2.0 KiB [dump] current"},
+		"an idle job": {[]cluster.Object{up("a", "db"), service("dump", "db")}, "db a ~2.0 KiB [dump] current"},
 		"a template": {
-			[]cluster.Object{up("a", "d1", "d2"), service("s", "d{{.Task.Slot}}"), running("s", "d{{.Task.Slot}}", "A")},
+			[]cluster.Object{
+				up("a", "d1", "d2"), service("s", "d{{.Task.Slot}}"), running("s", "d{{.Task.Slot}}", "A"),
+			},
 			"d1 a ~2.0 KiB [s] current\nd2 a ~2.0 KiB [] current",
 		},
 		"an old node": {
 			[]cluster.Object{old, service("pg", "db"), running("pg", "db", "O")}, "db o (unknown) unknown [pg] current",
 		},
 		"copies": {
-			[]cluster.Object{up("a", "db"), up("b", "db"), up("c"), moved(hourly), service("pg", "db"), ended("pg", "db", "A")},
+			[]cluster.Object{
+				up("a", "db"), up("b", "db"), up("c"), moved(hourly), service("pg", "db"), ended("pg", "db", "A"),
+			},
 			"db b ~2.0 KiB [pg] current\n" +
 				"db c 1.0 KiB [] spare copy, taken 2 hours ago, schedule @hourly, overdue, last attempt failed\n" +
 				"db a ~2.0 KiB [] outdated, moved to b 3 hours ago",
@@ -155,16 +159,16 @@ func TestRemove(t *testing.T) {
 		refusal, current string
 		marks            int
 	}{
-		"unused":        {objects: objects{up("a", "db")}},
-		"unknown name":  {objects: objects{up("a", "DB")}, refusal: "volume db not found"},
-		"wrong node":    {objects: objects{up("a", "db"), up("b")}, req: on("b"), refusal: "it has:\n  --node a"},
-		"both nodes":    {objects: objects{up("a", "db"), up("b", "db")}, req: on("A", "b", "a")},
-		"two nodes":     {objects: objects{up("a", "db"), up("b", "db")}, refusal: "several places"},
-		"no outdated":   {objects: objects{up("a", "db")}, req: outdated, refusal: "nothing that fits"},
-		"scaled to 0":   {objects: objects{up("b", "db"), service("pg", "db")}, req: force, refusal: "used by service pg"},
-		"in a transfer": {objects: objects{up("a", "db"), up("b", "db"), copying}, req: outdated, refusal: "is going on"},
-		"down":          {objects: objects{down("b", "db")}, refusal: "add --force to make the cluster forget"},
-		"forgotten":     {objects: objects{down("b", "db")}, req: force},
+		"unused":       {objects: objects{up("a", "db")}},
+		"unknown name": {objects: objects{up("a", "DB")}, refusal: "volume db not found"},
+		"wrong node":   {objects: objects{up("a", "db"), up("b")}, req: on("b"), refusal: "it has:\n  --node a"},
+		"both nodes":   {objects: objects{up("a", "db"), up("b", "db")}, req: on("A", "b", "a")},
+		"two nodes":    {objects: objects{up("a", "db"), up("b", "db")}, refusal: "several places"},
+		"no outdated":  {objects: objects{up("a", "db")}, req: outdated, refusal: "nothing that fits"},
+		"no replicas":  {objects: objects{up("b", "db"), service("pg", "db")}, req: force, refusal: "service pg"},
+		"copying":      {objects: objects{up("a", "db"), up("b", "db"), copying}, req: outdated, refusal: "going on"},
+		"down":         {objects: objects{down("b", "db")}, refusal: "add --force to make the cluster forget"},
+		"forgotten":    {objects: objects{down("b", "db")}, req: force},
 		"still stopping": {
 			objects: objects{up("a", "db"), task("pg", "db", "A", swarm.TaskStateRemove, swarm.TaskStateRunning)},
 			refusal: "still stopping",

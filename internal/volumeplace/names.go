@@ -37,11 +37,12 @@ func ofOneTask(m mount.Mount) bool {
 var diskTypes = []string{"", "none", "bind", "btrfs", "ext2", "ext3", "ext4", "f2fs", "xfs", "zfs"}
 
 func onLocalDisk(o *mount.VolumeOptions) bool {
-	if o == nil || o.DriverConfig == nil {
-		return true
-	}
-	d := o.DriverConfig
-	return cmp.Or(d.Name, "local") == "local" && slices.Contains(diskTypes, d.Options["type"])
+	return o == nil || o.DriverConfig == nil || OnDisk(o.DriverConfig.Name, o.DriverConfig.Options)
+}
+
+// OnDisk reports whether a volume with this driver and these options keeps its data on its node.
+func OnDisk(driver string, options map[string]string) bool {
+	return cmp.Or(driver, "local") == "local" && slices.Contains(diskTypes, options["type"])
 }
 
 // Names returns the names of the local volumes that a task has on a node. If n is nil, the names that depend on the

@@ -46,7 +46,7 @@ func (t *Tracker) measureForever(ctx context.Context) error {
 	}
 }
 
-// measure measures the volumes with these names, or all for none, until ctx ends. It returns those that it has finished.
+// measure measures the volumes with these names, or all for none, until ctx ends. It returns those that are done.
 func (t *Tracker) measure(ctx context.Context, m meter, names []string) map[string]bool {
 	type job struct {
 		volume *volume.Volume

@@ -20,6 +20,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
@@ -52,7 +53,7 @@ type Engine interface {
 type Tracker struct {
 	engine  Engine
 	changed func()
-	// listing is full during a listing and the call of changed. Whoever has waited for it knows that the leader was told.
+	// listing is full during a listing and the call of changed. Who waits for it knows that the leader was told.
 	listing                   chan struct{}
 	listDue, sizesDue         wakeup.Signal
 	background, onCall, disks meter
@@ -184,7 +185,7 @@ func (t *Tracker) users(ctx context.Context) (map[string][]container.Summary, er
 	users := map[string][]container.Summary{}
 	for _, c := range containers {
 		for _, m := range c.Mounts {
-			if known := users[m.Name]; len(known) == 0 || known[len(known)-1].ID != c.ID { // it may mount a volume twice
+			if known := users[m.Name]; len(known) == 0 || known[len(known)-1].ID != c.ID { // it may have two mounts
 				users[m.Name] = append(known, c)
 			}
 		}
@@ -228,9 +229,6 @@ const anonymousLabel = "com.docker.volume.anonymous"
 
 var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// diskTypes are the values of the local driver's option "type" that mean a directory or disk of the node.
-var diskTypes = []string{"", "none", "bind", "btrfs", "ext2", "ext3", "ext4", "f2fs", "xfs", "zfs"}
-
 // reportable reports whether a volume has a name and keeps its data on this node. A name that begins with a dot is a
 // directory that the engine has found among its volumes, such as the staging place of copies.
 func reportable(v *volume.Volume) bool {
@@ -239,10 +237,5 @@ func reportable(v *volume.Volume) bool {
 	}
 	_, anonymous := v.Labels[anonymousLabel]
 	return !anonymous && !anonymousName.MatchString(v.Name) && !strings.HasPrefix(v.Name, ".") &&
-		v.Name != "lost+found" && OnDisk(v.Driver, v.Options)
-}
-
-// OnDisk reports whether a volume with this driver and these options keeps its data on its node.
-func OnDisk(driver string, options map[string]string) bool {
-	return cmp.Or(driver, "local") == "local" && slices.Contains(diskTypes, options["type"])
+		v.Name != "lost+found" && volumeplace.OnDisk(v.Driver, v.Options)
 }

@@ -12,8 +12,6 @@ import { button } from './widgets.js';
  */
 
 const width = 360, height = 56;
-/** A sample that is older, in seconds, says nothing about the present. Large clusters send samples rarely. */
-const freshFor = 30;
 const listedMarks = 4;
 
 /** @type {Record<Chart['unit'], (value: number) => string>} */
@@ -45,6 +43,8 @@ function historyView(all) {
       began)];
   }
   const age = Math.max(0, Math.round((all.to - all.latest) / 1000));
+  // Older samples say nothing about the present. In large clusters, samples are several seconds apart.
+  const freshFor = 7 + 3 * Math.min(10, (all.latest - (all.times.at(-2) ?? 0)) / 1000);
   return [
     all.charts.map(chart => chartView(all, chart, age <= freshFor)),
     h('div.caption', {}, h('span', {}, timeOfDay(all.from)), h('span', {}, timeOfDay(all.to))),

@@ -3,7 +3,7 @@
 import { copyToSandbox, openSource } from './actions.js';
 import { chartsView } from './charts.js';
 import { h } from './dom.js';
-import { bytes, count, cpus, gibibytes, number, sentence } from './format.js';
+import { bytes, capitalized, count, cpus, gibibytes, number, sentence } from './format.js';
 import { logsView } from './logs.js';
 import { clock, isPresent, isSimulated, state, usageOf } from './state.js';
 import { managersView } from './timeline.js';
@@ -100,10 +100,11 @@ function verdictView(id) {
   const load = isPresent() ? state.load?.services[id] : undefined;
   return load && [
     load.running > 0 && h('div.callout', { id: 'verdict', class: isLimit(load.verdict) && 'limited' },
-      h('b', {}, `Verdict: ${load.verdict}`), load.text && sentence(load.text), load.advice && ` ${sentence(load.advice)}`,
+      h('b', {}, `Verdict: ${load.verdict}`), load.text && sentence(load.text),
+      load.advice && ` ${capitalized(load.advice)}`,
       load.sampled < load.running &&
         h('div.dim', {}, `The use of ${count(load.running - load.sampled, 'replica')} is unknown.`)),
-    load.autoscale && h('div.callout', { id: 'autoscale' }, h('b', {}, 'Autoscaling'), sentence(load.autoscale)),
+    load.autoscale && h('div.callout', { id: 'autoscale' }, h('b', {}, 'Autoscaling'), capitalized(load.autoscale)),
   ];
 }
 
@@ -115,7 +116,7 @@ function nodeView({ node, volumes }) {
   /** @type {Record<string, string>} */
   const answers = {
     ready: `${name} has ${count(tasks.length + node.moreTasks, 'task')}. ${cpus(cpu.total - cpu.reserved)} CPU and ` +
-      `${gibibytes(memory.total - memory.reserved)} GiB are free for more.`,
+      `${gibibytes(memory.total - memory.reserved)} GiB are ${isPresent() ? 'not reserved' : 'free for more'}.`,
     down: `${name} does not answer. It gets no tasks until it is back.`,
     silent: `${name} has failed, but no leader has noticed yet. Its tasks still count as running.`,
     disconnected: `The Docker Engine of ${name} does not answer. The node keeps what still runs and gets no new tasks.`,

@@ -45,3 +45,9 @@ export function elapsed(milliseconds) {
  * @param {string} text
  */
 export const sentence = text => /[.?!]$/.test(text) ? text : `${text}.`;
+
+/**
+ * Makes a sentence of a text that does not begin with a name.
+ * @param {string} text
+ */
+export const capitalized = text => sentence(text.replace(/^[a-z](?=[a-z]* )/, letter => letter.toUpperCase()));

@@ -1,7 +1,7 @@
 // What is wrong in a real cluster, above the map.
 
 import { h } from './dom.js';
-import { sentence } from './format.js';
+import { capitalized, sentence } from './format.js';
 import { clock, isPresent, isSimulated, set, state } from './state.js';
 import { button, link } from './widgets.js';
 
@@ -20,7 +20,7 @@ export function problemsView() {
     h('h2', {}, isPresent() ? 'Wrong now' : `Wrong at ${clock(state.step)}`),
     h('ul', {}, shown.map(({ about, text, advice }) => h('li', {},
       about && [link(about.kind, about.id, about.name), ': '], sentence(text),
-      advice && h('span.dim', {}, ' ', sentence(advice))))),
+      advice && h('span.dim', {}, ' ', capitalized(advice))))),
     total > firstProblems && button(allProblems ? 'Show fewer' : `Show all ${total}`,
       () => set({ allProblems: !allProblems }), { class: 'link' }),
     allProblems && map.moreProblems > 0 && h('span.dim', {}, ` · ${map.moreProblems} more are not listed`));

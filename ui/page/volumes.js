@@ -37,7 +37,9 @@ function volumeList({ volumes = [], more: rest }) {
 
 /** @param {Volume} volume */
 function placeView({ state, node, doubt, size, free, status, error, troubled, busy, services = [], containers = [] }) {
-  const users = [...services.map(({ id, name }) => link('service', id, name)), ...containers.map(c => `container ${c}`)];
+  const users = [
+    ...services.map(({ id, name }) => link('service', id, name)), ...containers.map(name => `container ${name}`),
+  ];
   return h('div.place', { key: `${node.id} ${state}`, 'data-state': state },
     h('span', {}, doubt === 'removed' ? node.name : link('node', node.id, node.name),
       doubt && h('span.bad', {}, ` (${doubt})`)),

@@ -32,13 +32,15 @@ func Volumes(snap *cluster.Snapshot, l *volumelist.List) []doctor.Finding {
 	}
 	found := slices.Concat(fullDisks(l), repeatedNames(snap, l), StaleCopies(l))
 	for _, node := range slices.Sorted(maps.Keys(l.Omitted)) {
-		found = append(found, doctor.Bad(volumesCheck, "Remove volumes that you no longer need: 'docker volume ls' there.",
+		found = append(found, doctor.Bad(volumesCheck,
+			"Remove volumes that you no longer need: 'docker volume ls' there.",
 			"node %s has %s beyond the %d that it reports; a new service does not find those",
 			node, plural.Count(l.Omitted[node], "unused volume"), volumereport.Limit))
 	}
 	if doctor.Worst(found) == doctor.Ok {
-		names := slices.CompactFunc(slices.Clone(l.Volumes), func(a, b volumelist.Entry) bool { return a.Name == b.Name })
-		found = append(found, doctor.Good(volumesCheck, "%s; no disk is known to fill", plural.Count(len(names), "volume")))
+		sameName := func(a, b volumelist.Entry) bool { return a.Name == b.Name }
+		names := plural.Count(len(slices.CompactFunc(slices.Clone(l.Volumes), sameName)), "volume")
+		found = append(found, doctor.Good(volumesCheck, "%s; no disk is known to fill", names))
 	}
 	return found
 }
@@ -62,7 +64,8 @@ func fullDisks(l *volumelist.List) (found []doctor.Finding) {
 		}
 		cure := fmt.Sprintf("Free space on %s or enlarge the disk, or run 'miniswarm volume move %s NODE'.",
 			largest.Node, largest.Name)
-		if i := slices.IndexFunc(entries, func(e volumelist.Entry) bool { return e.State == volumelist.Outdated }); i >= 0 {
+		outdated := func(e volumelist.Entry) bool { return e.State == volumelist.Outdated }
+		if i := slices.IndexFunc(entries, outdated); i >= 0 {
 			cure = fmt.Sprintf("Run 'miniswarm volume rm --outdated %s', or enlarge the disk.", entries[i].Name)
 		}
 		found = append(found, report(volumesCheck, cure, "a disk of %s has %s free of %s; it holds %s", largest.Node,
@@ -127,8 +130,8 @@ func intended(snap *cluster.Snapshot, entries []volumelist.Entry) bool {
 		for _, user := range e.Services {
 			spec := snap.Service(user.ID).Spec
 			r, p := spec.Mode.Replicated, spec.TaskTemplate.Placement
-			if spec.Mode.Global != nil || spec.Mode.GlobalJob != nil || r != nil && r.Replicas != nil && *r.Replicas > 1 ||
-				!settings.StayWithVolumes.Bool(spec.Labels) {
+			if spec.Mode.Global != nil || spec.Mode.GlobalJob != nil ||
+				r != nil && r.Replicas != nil && *r.Replicas > 1 || !settings.StayWithVolumes.Bool(spec.Labels) {
 				return true
 			}
 			placed = placed && p != nil && len(p.Constraints) > 0

@@ -33,13 +33,14 @@ func tellKeptVolumes(rc *recordingCLI, cmd *cobra.Command) {
 	}
 }
 
-// keptVolumes returns the line about the volumes whose last service was removed, "" if there are none. The arguments are
-// the entries that services use.
+// keptVolumes returns the line about the volumes whose last service was removed, "" if there are none. The arguments
+// are the entries that services use.
 func keptVolumes(before, after []volumelist.Entry) string {
 	const most = 6
 	var kept []string
 	for _, e := range before {
-		if !slices.ContainsFunc(after, func(a volumelist.Entry) bool { return a.Name == e.Name && a.NodeID == e.NodeID }) {
+		same := func(a volumelist.Entry) bool { return a.Name == e.Name && a.NodeID == e.NodeID }
+		if !slices.ContainsFunc(after, same) {
 			kept = append(kept, e.Name+" on "+e.NodeText())
 		}
 	}
@@ -49,5 +50,6 @@ func keptVolumes(before, after []volumelist.Entry) string {
 	if len(kept) > most {
 		kept = append(kept[:most], fmt.Sprintf("and %d more", len(kept)-most))
 	}
-	return fmt.Sprintf("Volumes stay, with their data: %s. 'miniswarm volume rm' deletes them.\n", strings.Join(kept, ", "))
+	return fmt.Sprintf("Volumes stay, with their data: %s. 'miniswarm volume rm' deletes them.\n",
+		strings.Join(kept, ", "))
 }

@@ -73,7 +73,8 @@ func listCommand(dc CLI) *cobra.Command {
 
 // readList returns the volumes with these names, or all.
 func readList(ctx context.Context, dc CLI, ask string, names ...string) (volumelist.List, error) {
-	list, err := daemonclient.Read[volumelist.List](ctx, dc.Client(), api.Volumes, url.Values{"ask": {ask}, "name": names})
+	query := url.Values{"ask": {ask}, "name": names}
+	list, err := daemonclient.Read[volumelist.List](ctx, dc.Client(), api.Volumes, query)
 	return list, explainOldLeader(err)
 }
 
@@ -216,7 +217,8 @@ func inspectCommand(dc CLI) *cobra.Command {
 				return err
 			}
 			return inspect.Inspect(dc.Out(), args, format, func(name string) (any, []byte, error) {
-				places := slices.DeleteFunc(slices.Clone(list.Volumes), func(e volumelist.Entry) bool { return e.Name != name })
+				other := func(e volumelist.Entry) bool { return e.Name != name }
+				places := slices.DeleteFunc(slices.Clone(list.Volumes), other)
 				if len(places) == 0 {
 					printGaps(dc, list)
 					return nil, nil, fmt.Errorf("no node reports a volume %s; see 'miniswarm volume ls'", name)

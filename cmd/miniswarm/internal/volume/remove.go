@@ -41,7 +41,7 @@ func removeCommand(dc CLI) *cobra.Command {
 	f.BoolVar(&req.Outdated, "outdated", false, "Remove only what moves have left behind")
 	f.BoolVar(&req.Spare, "spare", false, "Remove only spare copies, with their schedules")
 	f.BoolVar(&req.DryRun, "dry-run", false, "Show what would be removed, but change nothing")
-	f.BoolVarP(&req.Force, "force", "f", false, "Forget it if its node is gone; accept the risks that are named otherwise")
+	f.BoolVarP(&req.Force, "force", "f", false, "Forget it if its node is gone; accept the risk that a refusal names")
 	return cmd
 }
 
