@@ -238,6 +238,15 @@ func TestNoTaskStartsWithoutItsData(t *testing.T) {
 			}
 			clear(k.hung)
 			k.run(3 * time.Hour)
+			// A task that was removed before it started may have left an empty volume, which a person must remove.
+			for n := range k.state.Snapshot().Nodes() {
+				for _, v := range n.Volumes() {
+					if k.data[v.Name] != n.ID && !k.state.Snapshot().Volume(v.Name).OutdatedOn(n.ID) {
+						k.do("volume rm %s %s", v.Name, n.ID)
+					}
+				}
+			}
+			k.run(time.Hour)
 			for task := range k.state.Snapshot().Tasks() {
 				if unassigned(task) {
 					t.Errorf("%s waits", k.describe(task))
