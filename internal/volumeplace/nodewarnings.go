@@ -105,9 +105,9 @@ func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string
 		if restore := fromCopy(snap, d.Place); restore != "" {
 			keep = "to go on from the spare copy, run " + restore
 		}
-		warnings = append(warnings, fmt.Sprintf("without node %s, %s waits for the data of its volume %s; %s; "+
+		warnings = append(warnings, fmt.Sprintf("%s waits for the data of its volume %s; %s; "+
 			"to start without the data, run 'miniswarm service update --force %s' after the removal",
-			sized(snap, d.Place), list(d.replicas), d.Volume, keep, d.service.Spec.Name))
+			list(d.replicas), placesText(snap, []Place{d.Place}), keep, d.service.Spec.Name))
 	}
 	warnings = fewOf(warnings)
 	var forgotten []string
