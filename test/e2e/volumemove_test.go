@@ -44,7 +44,7 @@ func TestCarryingVolumes(t *testing.T) {
 	defer func() { stop(); client.Wait() }()
 
 	scenarios := []scenario{{"there and back", c.thereAndBack}, {"drain", c.drain}, {"power loss", c.powerLoss}}
-	sample := []string{"target/finish", "leader/stop"}
+	sample := []string{"target/finish", "leader/stop", "disk/stop"}
 	for _, victim := range []string{"source", "target", "leader", "disk"} {
 		for _, step := range []string{"copy", "stop", "finish", "activate"} {
 			if name := victim + "/" + step; os.Getenv("MINISWARM_TEST_ALL") == "1" || slices.Contains(sample, name) {

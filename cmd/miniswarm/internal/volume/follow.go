@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/docker/cli/cli/streams"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
@@ -31,7 +34,7 @@ func followPlans(ctx context.Context, dc CLI, plans []api.TransferPlan, quiet bo
 		if plan.ID == "" {
 			continue
 		}
-		line := progressLine{out: dc.Terminal(), screen: screen.New(dc.Terminal())}
+		line := progressLine{out: dc.Terminal()}
 		t, err := awaitTransfer(ctx, dc, plan.ID, func(t api.Transfer) {
 			if !quiet {
 				line.show(t)
@@ -86,7 +89,7 @@ func reportEnd(out io.Writer, t api.Transfer, earlier bool) error {
 	case t.Kind == cluster.TransferCopy:
 		fmt.Fprintf(out, "%s has a spare copy of %s (%s).", t.To, volumes, bytesText(t.Size))
 		if t.Paused > 0 {
-			fmt.Fprintf(out, " Its users were paused for %s.", secondsText(t.Paused))
+			fmt.Fprintf(out, " Its users were paused for %s.", t.Paused.Round(time.Millisecond))
 		}
 		fmt.Fprintln(out)
 		return nil
@@ -133,16 +136,15 @@ func goesOnText(plans []api.TransferPlan) string {
 
 // progressLine shows a transfer: in place on a terminal, and otherwise with a line for each step.
 type progressLine struct {
-	out    io.Writer
-	screen *screen.Screen
-	last   string
+	out  *streams.Out
+	last string
 }
 
 func (l *progressLine) show(t api.Transfer) {
 	text := t.Volumes[0] + ": " + stepText(t)
-	if l.screen.Terminal() {
-		width, _ := l.screen.Size()
-		fmt.Fprint(l.out, "\r\x1b[2K"+screen.Cut(text+barText(t), width-1))
+	if l.out.IsTerminal() {
+		_, width := l.out.GetTtySize()
+		fmt.Fprint(l.out, "\r\x1b[2K"+screen.Cut(text+barText(t), int(cmp.Or(width, 80))-1))
 	} else if text != l.last {
 		fmt.Fprintln(l.out, screen.Plain(text))
 	}
@@ -150,7 +152,7 @@ func (l *progressLine) show(t api.Transfer) {
 }
 
 func (l *progressLine) clear() {
-	if l.screen.Terminal() && l.last != "" {
+	if l.out.IsTerminal() && l.last != "" {
 		fmt.Fprint(l.out, "\r\x1b[2K")
 	}
 }
