@@ -68,7 +68,7 @@ func (a *autoscaler) run(ctx context.Context, readUsage func(func(*usage.History
 	}
 }
 
-// apply stores and records a step, and returns what came of it. A change that fails is decided again with the next step.
+// apply stores and records a step, and returns what came of it. A change that fails is decided again.
 func (a *autoscaler) apply(ctx context.Context, svc *cluster.Service, step autoscale.Step) autoscale.Decision {
 	d, from := step.Decision, step.Input.Replicas
 	last, _ := a.decision(svc.ID)

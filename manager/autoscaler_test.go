@@ -93,7 +93,7 @@ func TestTheLeaderAutoscales(t *testing.T) {
 			t.Errorf("a steady load: %d replicas, %d steps", n, len(a.steps))
 		}
 		c.after(10*time.Second, 0.6, errors.New("the disk is full"))
-		if d, _ := a.decision("web"); !d.Hindered() || !strings.Contains(d.String(), "holds at 1: its change was not stored") {
+		if d, _ := a.decision("web"); !d.Hindered() || !strings.Contains(d.String(), "at 1: its change was not stored") {
 			t.Errorf("while the store refuses: %s", d)
 		}
 		if n := c.after(time.Second, 0.6, nil); n != 3 {

@@ -1,6 +1,6 @@
 // Package autoscale decides how many replicas a service should have. It has no I/O, clock or goroutines: once a second,
 // the caller turns samples into a [Situation] with [Observe], and gives it to [Decide] with the [Memory] of the last
-// call. An [Input] is all that a decision depends on, so recordings store it. docs/autoscaling.md has the rules in words.
+// call. An [Input] is all that a decision depends on, so recordings store it. docs/autoscaling.md has the rules.
 package autoscale
 
 import (
@@ -131,8 +131,8 @@ func (in *Input) remember() Memory {
 	}
 	// The first seconds of the delay do not count: the mean still has the load from before.
 	since := in.Clock - in.Policy.ShrinkAfter + fastSteps*Interval
-	m.Peaks = slices.DeleteFunc(slices.Clone(m.Peaks), func(p Peak) bool { return p.Replicas <= needed || p.Clock < since })
-	m.Peaks = append(m.Peaks, Peak{in.Clock, needed})
+	obsolete := func(p Peak) bool { return p.Replicas <= needed || p.Clock < since }
+	m.Peaks = append(slices.DeleteFunc(slices.Clone(m.Peaks), obsolete), Peak{in.Clock, needed})
 	return m
 }
 

@@ -159,7 +159,7 @@ func ScalingPolicyOf(spec *swarm.ServiceSpec) ScalingPolicy {
 	return p
 }
 
-// KeepScaled returns a new spec with the number of replicas that it gets: with autoscaling, that of the old spec, within
+// KeepScaled returns a new spec with its number of replicas: with autoscaling, that of the old spec, within
 // the new limits. A request for 0 replicas stops the service, and the next request for more starts it. old is nil for a
 // new service.
 func KeepScaled(spec swarm.ServiceSpec, old *swarm.ServiceSpec) swarm.ServiceSpec {

@@ -130,7 +130,8 @@ func TestVerdicts(t *testing.T) {
 			stage{nodes: 2, replicas: 2, use: each(use{cpu: 0.99, open: 50, arriving: 50})},
 			SingleThreaded, "each of 2 replicas uses one core (0.99)", false},
 		"one core each, with a limit above it and no pressure files": {
-			stage{nodes: 2, replicas: 2, use: each(use{cpu: 1, limit: 1.5, waiting: -1})}, SingleThreaded, "add replicas", false},
+			stage{nodes: 2, replicas: 2, use: each(use{cpu: 1, limit: 1.5, waiting: -1})},
+			SingleThreaded, "add replicas", false},
 		"one core on average is not one thread": {
 			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{cpu: 0.5 + float64(s%2)} }}, Idle, "1.00", true},
 		"two busy workers": {
@@ -138,13 +139,16 @@ func TestVerdicts(t *testing.T) {
 		"old replicas keep the clients": {
 			stage{nodes: 4, replicas: 4, use: old(use{cpu: 1, open: 20})}, Uneven, "2 of 4 replicas get next to nothing", true},
 		"also if they are throttled": {
-			stage{nodes: 4, replicas: 4, use: old(use{cpu: 0.05, limit: 0.05, throttled: 1, open: 20})}, Uneven, "20 open", true},
+			stage{nodes: 4, replicas: 4, use: old(use{cpu: 0.05, limit: 0.05, throttled: 1, open: 20})},
+			Uneven, "20 open", true},
 		"an unused pool on some replicas": {
 			stage{nodes: 4, replicas: 4, use: old(use{cpu: 0.01, open: 20})}, Idle, "40 open", true},
 		"a slow database behind it": {
 			stage{nodes: 2, replicas: 2, use: each(use{cpu: 0.02, open: 40, arriving: 20})}, Waiting, "about 2.0 s", true},
 		"clients that wait in waves": {
-			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{open: 40, arriving: 40 * float64(1-min(s%3, 1))} }},
+			stage{nodes: 1, replicas: 1, use: func(_, s int) use {
+				return use{open: 40, arriving: 40 * float64(1-min(s%3, 1))}
+			}},
 			Waiting, "40 open", true},
 		"nothing is answered any more": {
 			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{open: 10 * float64(s), arriving: 10} }},

@@ -40,7 +40,8 @@ func TestAnUpdateOutlastsAutoscalingButNoOtherChange(t *testing.T) {
 			return &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.UpdateOf(old.Scaled(replicas, "load", now))}}, nil
 		})
 		m, _ := eventMessage(&cluster.Event{Action: cluster.Update, Old: old, New: stored()}, time.Now())
-		if a := m.Actor.Attributes; err != nil || a["autoscale.reason"] != "load" || a["replicas.new"] != fmt.Sprint(replicas) {
+		a := m.Actor.Attributes
+		if err != nil || a["autoscale.reason"] != "load" || a["replicas.new"] != fmt.Sprint(replicas) {
 			t.Fatalf("the event has %v (%v)", a, err)
 		}
 	}

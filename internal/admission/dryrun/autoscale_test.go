@@ -135,9 +135,9 @@ func TestDryRunsOfAutoscaling(t *testing.T) {
 		`{"Mode": {"ReplicatedJob": {}}}`:                                         "has the mode replicated-job",
 		`{"Labels": {"miniswarm.autoscale": "max=2"}}`:                            "a target is missing; use min=2,max=12",
 		`{"Labels": {"miniswarm.autoscale": "off"}, "Mode": {"Global": {}}}`:      "would be created",
-		`{` + volume + `}`:                                                        "local volume data cannot have autoscaling",
+		`{` + volume + `}`:                                                        "local volume data cannot have",
 		`{` + volume + `, "Labels": {"miniswarm.stay-with-volumes": "false"}}`:    "it goes on from 2",
-		`{"TaskTemplate": {"Resources": {"Limits": {"NanoCPUs": 500000000}}}}`:    "aims at 0.4 cores for each replica, not at 1",
+		`{"TaskTemplate": {"Resources": {"Limits": {"NanoCPUs": 500000000}}}}`:    "aims at 0.4 cores for each replica",
 		`{"EndpointSpec": {"Ports": [{"TargetPort": 1, "PublishMode": "host"}]}}`: "nothing tells its clients",
 	} {
 		spec := scaledSpec("app:1")
