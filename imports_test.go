@@ -35,7 +35,7 @@ var mayImport = map[string][]string{
 	"internal/tasklog":       {"cluster/protocol"},
 	"internal/volumecopy":    {},
 	"internal/hostrange":     {"cluster"},
-	"internal/volumearchive": {"cluster", "internal/admission", "internal/api", "internal/volumecopy"},
+	"internal/volumearchive": {"cluster", "scheduler", "internal/admission", "internal/api", "internal/volumecopy"},
 	"internal/volumereport":  {"cluster", "internal/volumeplace"},
 	"internal/volumelist":    {"cluster", "internal/jobschedule", "internal/volumeplace", "internal/volumereport"},
 	"internal/portforward":   {"internal/api"},

@@ -31,7 +31,7 @@ func exportCommand(dc CLI) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export [OPTIONS] VOLUME",
 		Short: "Save a volume as a tar archive",
-		Long: `Save a volume as a tar archive, with the data of one moment, as after a power cut.
+		Long: `Save a volume as a tar archive of one moment, as after a power cut.
 
 If containers write to the volume, its node makes a copy first, and pauses them
 while it reads the last changes. The file appears only when it is whole.`,
