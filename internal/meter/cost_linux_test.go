@@ -16,7 +16,7 @@ func BenchmarkSample50(b *testing.B) {
 	var containers []Container
 	for i := range 50 {
 		c := Container{TaskID: fmt.Sprint(i), ID: fmt.Sprintf("miniswarm-benchmark-%d-%d", os.Getpid(), i)}
-		c.PID = startInGroups(b, m.cgroups, c.ID)
+		c.PID = startInGroups(b, m.cgroups, c.ID, "sleep", "3600")
 		containers = append(containers, c)
 	}
 	if use := m.Sample(containers).Tasks[49].Use; !use.Memory.Known() || !use.OpenConnections.Known() {
@@ -32,17 +32,17 @@ func BenchmarkSample50(b *testing.B) {
 }
 
 // startInGroups starts a process in a new network namespace and in new control groups with that name.
-func startInGroups(b *testing.B, h hierarchies, name string) (pid int) {
+func startInGroups(b testing.TB, h hierarchies, name string, argv ...string) (pid int) {
 	if os.Geteuid() != 0 {
 		b.Skip("needs root")
 	}
-	cmd, dirs := exec.Command("sleep", "3600"), map[string]bool{}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+	cmd, dirs := exec.Command(argv[0], argv[1:]...), map[string]bool{}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
-		b.Fatal(err)
+		b.Skipf("needs network namespaces: %v", err)
 	}
 	b.Cleanup(func() {
-		_ = cmd.Process.Kill()
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 		_ = cmd.Wait()
 		for dir := range dirs {
 			_ = os.Remove(dir)
@@ -53,7 +53,7 @@ func startInGroups(b *testing.B, h hierarchies, name string) (pid int) {
 			dir := m.dir + "/" + name
 			dirs[dir] = true
 			if err := os.MkdirAll(dir, 0o755); err != nil {
-				b.Fatal(err)
+				b.Skipf("needs writable control groups: %v", err)
 			}
 			if err := os.WriteFile(dir+"/cgroup.procs", fmt.Append(nil, cmd.Process.Pid), 0); err != nil {
 				b.Fatal(err)

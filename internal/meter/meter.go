@@ -79,7 +79,7 @@ func (m *Meter) Sample(containers []Container) usage.Report {
 	}
 	for c, r := range m.replicas {
 		if next[c] == nil {
-			r.files.close()
+			r.close()
 		}
 	}
 	m.replicas = next
@@ -94,7 +94,7 @@ func (m *Meter) Sample(containers []Container) usage.Report {
 // follows soon. The next sample is a first one.
 func (m *Meter) Release() {
 	for _, r := range m.replicas {
-		r.files.close()
+		r.close()
 	}
 	clear(m.replicas)
 	if m.machine != nil {

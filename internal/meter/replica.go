@@ -15,6 +15,7 @@ type replica struct {
 	group   group
 	threads file
 	tcp     connections
+	waiting unanswered
 
 	watch                                               stopwatch
 	used, throttled, periods, throttledPeriods, stalled counter
@@ -61,5 +62,11 @@ func (r *replica) sample(b *buffer, now time.Time, replicas int) usage.Replica {
 	}
 	accepted, open := r.tcp.sample(b, now, replicas)
 	use.NewConnections, use.OpenConnections = usage.Known(accepted/seconds), usage.Known(open)
+	use.Unanswered = usage.Known(r.waiting.sample(r.tcp.process, open, now, replicas))
 	return use
+}
+
+func (r *replica) close() {
+	r.files.close()
+	r.waiting.close()
 }

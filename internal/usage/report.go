@@ -64,7 +64,7 @@ var (
 	mostOfReplica = rowOf(Replica{
 		CPU: mostCores, CPULimit: mostCores, Throttled: whole, ThrottledTime: mostCores, Waiting: whole,
 		Memory: mostBytes, MemoryLimit: mostBytes, Kills: mostCount, Threads: mostCount,
-		NewConnections: mostCount, OpenConnections: mostCount,
+		NewConnections: mostCount, OpenConnections: mostCount, Unanswered: mostCount,
 	})
 	mostOfNode = rowOf(Node{
 		CPUs: mostCores, Busy: mostCores, Steal: mostCores, ReplicaCPU: mostCores, Waiting: whole,

@@ -25,6 +25,8 @@ type Replica struct {
 	Threads Value
 	// NewConnections, in each second, and OpenConnections are those through published ports and virtual IPs.
 	NewConnections, OpenConnections Value
+	// Unanswered estimates on how many of the open connections a client waits for an answer.
+	Unanswered Value
 }
 
 // Node is what one node has used since its last sample.
@@ -42,17 +44,18 @@ type Node struct {
 }
 
 // columns is the number of figures of a sample. Their order is part of the message: new ones go to the end.
-const columns = 11
+const columns = 12
 
 type row [columns]Value
 
 func (r *Replica) fields() [columns]*Value {
 	return [...]*Value{&r.CPU, &r.CPULimit, &r.Throttled, &r.ThrottledTime, &r.Waiting, &r.Memory, &r.MemoryLimit,
-		&r.Kills, &r.Threads, &r.NewConnections, &r.OpenConnections}
+		&r.Kills, &r.Threads, &r.NewConnections, &r.OpenConnections, &r.Unanswered}
 }
 
+// fields is nil for the columns that a node does not need.
 func (n *Node) fields() [columns]*Value {
-	return [...]*Value{&n.CPUs, &n.Busy, &n.Steal, &n.ReplicaCPU, &n.Waiting, &n.Memory, &n.MemoryTotal,
+	return [columns]*Value{&n.CPUs, &n.Busy, &n.Steal, &n.ReplicaCPU, &n.Waiting, &n.Memory, &n.MemoryTotal,
 		&n.DiskFree, &n.DiskTotal, &n.StateFree, &n.StateTotal}
 }
 
@@ -68,14 +71,18 @@ func fieldsOf[S Sample](s *S) [columns]*Value {
 
 func rowOf[S Sample](s S) (r row) {
 	for i, field := range fieldsOf(&s) {
-		r[i] = *field
+		if field != nil {
+			r[i] = *field
+		}
 	}
 	return r
 }
 
 func sampleOf[S Sample](r row) (s S) {
 	for i, field := range fieldsOf(&s) {
-		*field = r[i]
+		if field != nil {
+			*field = r[i]
+		}
 	}
 	return s
 }

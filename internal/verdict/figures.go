@@ -49,9 +49,19 @@ func (in *Input) figures(end time.Time) *figures {
 	span, enough := in.window()
 	from := end.Add(-span)
 	f := &figures{spare: in.Spare}
+	// What a node did before its replicas ran says nothing about them.
+	first := make(map[string]time.Time, len(in.Nodes))
+	for _, r := range in.Replicas {
+		samples := within(r.Samples, from, end)
+		i := slices.IndexFunc(samples, func(p usage.Point[usage.Replica]) bool { return p.Use.CPU.Known() })
+		if t, seen := first[r.NodeID]; i >= 0 && (!seen || samples[i].Time.Before(t)) {
+			first[r.NodeID] = samples[i].Time
+		}
+	}
 	nodes := make(map[string]*node, len(in.Nodes))
-	for id, n := range in.Nodes {
-		nodes[id] = &node{Node: usage.Mean(within(n.Samples, from, end)), name: n.Name}
+	for id, t := range first {
+		n := in.Nodes[id]
+		nodes[id] = &node{Node: usage.Mean(within(n.Samples, t.Add(-1), end)), name: n.Name}
 	}
 	var means []usage.Replica
 	for _, r := range in.Replicas {
@@ -90,6 +100,9 @@ func mean(replicas []replica, of func(replica) float64) (sum float64) {
 	return sum / float64(len(replicas))
 }
 
+// latest returns the replica's last sample.
+func (r replica) latest() usage.Replica { return r.samples[len(r.samples)-1].Use }
+
 func cpuOf(r replica) float64 { return r.cpu }
 
 // fullFrom is the share of its processors from which a node is full.
@@ -119,6 +132,13 @@ func (r replica) onOneCore() bool {
 	// A thread that shares its core for moments is still busy all the time.
 	busy := r.cpu >= oneCore || r.cpu >= 0.7 && r.cpu+r.Waiting.Or(0) >= 0.95
 	return busy && r.cpu <= 1.15 && !slices.ContainsFunc(r.samples, more)
+}
+
+// heldUp reports whether the replica is ready to run nearly all the time, and mostly gets no processor. Its node need
+// not be full for that: a limit may cover several containers, or it may be bound to some of the cores.
+func (r replica) heldUp() bool {
+	waiting := r.Waiting.Or(0)
+	return r.cpu >= 0.02 && waiting >= 0.5 && r.cpu+waiting >= 0.8
 }
 
 // starved reports whether the replica would use more processor time than its full node gives it.

@@ -52,6 +52,11 @@ const (
 	maxSpare = 3
 )
 
+func roomy(samples []usage.Point[usage.Node]) bool {
+	use := usage.Mean(samples)
+	return use.Busy.Per(use.CPUs).Or(1) < roomyBelow
+}
+
 // spareNodes returns some nodes that have processor time and meet the service's constraints.
 func spareNodes(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, after time.Time) (names []string) {
 	var constraints []scheduler.Constraint
@@ -63,7 +68,8 @@ func spareNodes(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, 
 			slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {
 			continue
 		}
-		if use := usage.Mean(h.Node(n.ID, after)); use.Busy.Per(use.CPUs).Or(1) < roomyBelow {
+		// The last samples alone show a node that has only just become full.
+		if samples := h.Node(n.ID, after); roomy(samples) && roomy(samples[max(0, len(samples)-3):]) {
 			if names = append(names, n.Description.Hostname); len(names) == maxSpare {
 				break
 			}

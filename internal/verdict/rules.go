@@ -64,17 +64,19 @@ func killed(tasks int) usage.Verdict {
 
 func (f *figures) memory() (usage.Verdict, bool) {
 	kills := func(r replica) bool {
-		return r.samples[len(r.samples)-1].Use.Kills.Or(0) > r.samples[0].Use.Kills.Or(0)
+		return r.latest().Kills.Or(0) > r.samples[0].Use.Kills.Or(0)
 	}
+	// The mean of memory that grows lags behind.
+	memoryOf := func(r replica) float64 { return max(r.Memory.Or(0), r.latest().Memory.Or(0)) }
 	at, _ := f.those(func(r replica) bool {
-		return r.Memory.Per(r.MemoryLimit).Or(0) >= 0.9 || r.MemoryLimit.Or(0) > 0 && kills(r)
+		limit := r.MemoryLimit.Or(0)
+		return limit > 0 && (memoryOf(r) >= 0.9*limit || kills(r))
 	})
 	if len(at) == 0 {
 		return usage.Verdict{}, false
 	}
 	text := fmt.Sprintf("%s the memory limit: %s of %s", f.subject(at, "meet"),
-		units.BytesSize(mean(at, func(r replica) float64 { return r.Memory.Or(0) })),
-		units.BytesSize(at[0].MemoryLimit.Or(0)))
+		units.BytesSize(mean(at, memoryOf)), units.BytesSize(at[0].MemoryLimit.Or(0)))
 	if slices.ContainsFunc(at, kills) {
 		text += ", and processes were killed"
 	}
@@ -175,6 +177,10 @@ func (f *figures) unclear() (usage.Verdict, bool) {
 	if some, _ := f.those(func(r replica) bool { return r.starved() || r.atLimit() || r.onOneCore() }); len(some) > 0 {
 		return unknown(fmt.Sprintf("%s more processor time, and the others do not", f.subject(some, "need")), look), true
 	}
+	if held, most := f.those(replica.heldUp); most {
+		return unknown(fmt.Sprintf("%s for a processor %.0f%% of the time, although there are free ones",
+			f.subject(held, "wait"), 100*mean(held, func(r replica) float64 { return r.Waiting.Or(0) })), look), true
+	}
 	workers, most := f.those(func(r replica) bool { return r.cpu > 1.5 && math.Abs(r.cpu-math.Round(r.cpu)) < 0.15 })
 	if most {
 		return unknown(fmt.Sprintf("%s %.2f cores", f.subject(workers, "use"), mean(workers, cpuOf)),
@@ -188,24 +194,30 @@ func (f *figures) unclear() (usage.Verdict, bool) {
 	return usage.Verdict{}, false
 }
 
-// waiting needs connections that keep arriving. Open ones alone may be a pool that nobody uses.
+// waiting needs requests without an answer. If the nodes do not tell which connections have one, it needs connections
+// that keep arriving: open ones alone may be a pool that nobody uses.
 func (f *figures) waiting() (usage.Verdict, bool) {
 	_, quiet := f.those(func(r replica) bool { return r.cpu < 0.5*min(cmp.Or(r.CPULimit.Or(0), 1), 1) })
 	open, arriving := f.total.OpenConnections.Or(0), f.total.NewConnections.Or(0)
-	if !quiet || open < 3*float64(len(f.replicas)) || arriving < 2 {
+	work, told := f.total.Unanswered.Get()
+	what, least := fmt.Sprintf("%.0f of %s wait for an answer", work, connections(open)), 3.0
+	if !told {
+		work, what, least = open, connections(open), 3*float64(len(f.replicas))
+	}
+	if !quiet || work < least {
 		return usage.Verdict{}, false
 	}
-	if _, steady := f.those(replica.keepsGettingConnections); !steady {
-		return usage.Verdict{}, false
-	}
-	text := fmt.Sprintf("%s only %.2f cores, but work piles up: %s and %.0f new a second",
-		f.subject(f.replicas, "use"), mean(f.replicas, cpuOf), connections(open), arriving)
-	// By Little's law, this is how long a connection lasts. One that lasts much longer is kept for later use.
-	switch seconds := open / arriving; {
-	case f.openRises():
-		text += ", and ever more stay open"
-	case 0.25 <= seconds && seconds <= 10:
-		text += fmt.Sprintf(", so each takes about %.1f s", seconds)
+	text := fmt.Sprintf("%s only %.2f cores, but work piles up: %s", f.subject(f.replicas, "use"),
+		mean(f.replicas, cpuOf), what)
+	_, steady := f.those(replica.keepsGettingConnections)
+	steady = steady && arriving >= 2
+	// By Little's law, this is how long a connection waits. One that lasts much longer is kept for later use.
+	switch seconds := work / arriving; {
+	case steady && f.openRises():
+		text += fmt.Sprintf(", %.0f new ones come in a second, and ever more stay open", arriving)
+	case steady && 0.25 <= seconds && seconds <= 10:
+		text += fmt.Sprintf(", and %.0f new ones come in a second, so each takes about %.1f s", arriving, seconds)
+	case told && work >= open/2 && (!steady || seconds > 10): // clients keep their connections, and mostly wait
 	default:
 		return usage.Verdict{}, false
 	}

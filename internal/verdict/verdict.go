@@ -69,7 +69,8 @@ func (in *Input) window() (span time.Duration, enough int) {
 // Of returns the verdict. A service at the edge between two verdicts keeps the one that it had.
 func Of(in Input) usage.Verdict {
 	present, judged := in.at(in.Now)
-	if !judged || in.Killed > 0 || in.Period > time.Second { // with longer periods, single samples are means already
+	// Lack of memory is urgent. With longer periods, single samples are means already.
+	if !judged || present.Code == Memory || in.Period > time.Second {
 		return present
 	}
 	newest := map[string]usage.Verdict{present.Code: present}
@@ -92,7 +93,7 @@ func Of(in Input) usage.Verdict {
 	if _, enough := in.at(in.Now.Add(-maxSteps * time.Second)); enough && len(newest) > 1 {
 		return unknown("the load changes too fast to name one limit", "")
 	}
-	return newest[last]
+	return present // the replicas are new, and have had no steady verdict yet
 }
 
 // Latest returns the verdict of the last seconds alone. It follows a change sooner than [Of], and is less steady.

@@ -17,14 +17,17 @@ import (
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // use is a replica's sample in plain numbers. A negative one is unknown.
-type use struct{ cpu, limit, throttled, waiting, memory, kills, arriving, open float64 }
+type use struct {
+	cpu, limit, throttled, waiting, memory, kills, arriving, open float64
+	unanswered                                                    usage.Value
+}
 
 func (u use) sample() usage.Replica {
 	k := usage.Known
 	return usage.Replica{
 		CPU: k(u.cpu), CPULimit: k(u.limit), Throttled: k(u.throttled), Waiting: k(u.waiting), Kills: k(u.kills),
 		Memory: k(u.memory * (1 << 20)), MemoryLimit: k(100 << 20), NewConnections: k(u.arriving),
-		OpenConnections: k(u.open),
+		OpenConnections: k(u.open), Unanswered: u.unanswered,
 	}
 }
 
@@ -37,6 +40,19 @@ type stage struct {
 	// silent reports whether a node sends nothing.
 	silent func(node, second int) bool
 	edit   func(*cluster.State, *cluster.Service)
+}
+
+// absent is a replica that does not run yet.
+var absent = use{cpu: -1}
+
+// from returns replicas that start in a second.
+func from(first int, u use) func(int, int) use {
+	return func(_, second int) use {
+		if second < first {
+			return absent
+		}
+		return u
+	}
 }
 
 func each(u use) func(int, int) use { return func(int, int) use { return u } }
@@ -69,6 +85,9 @@ func (s stage) play(seconds int) (verdicts []usage.Verdict) {
 			busy := 0.0
 			for i := n; i < s.replicas; i += s.nodes {
 				u := s.use(i, second)
+				if u == absent {
+					continue
+				}
 				busy += u.cpu
 				r.Tasks = append(r.Tasks, usage.TaskSample{ID: fmt.Sprint("task", i), Use: u.sample()})
 			}
@@ -153,6 +172,25 @@ func TestVerdicts(t *testing.T) {
 		"nothing is answered any more": {
 			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{open: 10 * float64(s), arriving: 10} }},
 			Waiting, "ever more stay open", true},
+		"an unused pool and quick requests": {
+			stage{nodes: 1, replicas: 1, use: each(use{open: 20, arriving: 20, unanswered: usage.Known(0)})},
+			Idle, "20 open", true},
+		"an unused pool and slow requests": {
+			stage{nodes: 1, replicas: 1, use: each(use{open: 500, arriving: 10, unanswered: usage.Known(20)})},
+			Waiting, "about 2.0 s", true},
+		"slow answers on kept connections": {
+			stage{nodes: 3, replicas: 12, use: each(use{open: 2, unanswered: usage.Known(1.5)})},
+			Waiting, "18 of 24 open connections wait for an answer", true},
+		"clients that have replied to a ping": {
+			stage{nodes: 1, replicas: 1, use: each(use{open: 1000, arriving: 3, unanswered: usage.Known(250)})},
+			Idle, "1000 open", true},
+		"replicas that have just filled their node": {
+			stage{nodes: 1, replicas: 4, use: from(34, use{cpu: 0.5, waiting: 0.5})}, NodesFull, "100% of 2 cores", true},
+		"no processor on a node that is not full": {
+			stage{nodes: 1, replicas: 2, use: each(use{cpu: 0.2, waiting: 0.8})}, Unknown, "80% of the time", false},
+		"memory has just grown to the limit": {
+			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{memory: 11 + 80*float64(s/40)} }},
+			Memory, "91MiB of 100MiB", false},
 		"a database with idle pools": {
 			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.01, open: 200})}, Idle, "200 open", true},
 		"small pools and health checks": {
