@@ -5,17 +5,37 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"testing"
 )
+
+// weightOfLabs returns the control group of all labs, the file with a group's weight, and its default.
+func weightOfLabs() (group, file string, usual int) {
+	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err == nil {
+		return "/sys/fs/cgroup/miniswarm-lab", "cpu.weight", 100
+	}
+	return "/sys/fs/cgroup/cpu/miniswarm-lab", "cpu.shares", 1024
+}
+
+// preferContainers lets the containers of a lab with Options.CPUs go before those of other labs, which the tests of
+// other packages may have.
+func (c *testCluster) preferContainers(t *testing.T) {
+	t.Helper()
+	groups, err := c.Output(t.Context(), "vm1", "cat", "/proc/1/cgroup")
+	id := between(groups, "/miniswarm-lab/", "/")
+	if err != nil || id == "" {
+		t.Fatalf("the lab has no control group (%v):\n%s", err, groups)
+	}
+	all, file, usual := weightOfLabs()
+	if err := os.WriteFile(filepath.Join(all, id, file), fmt.Append(nil, 100*usual), 0); err != nil {
+		t.Fatal(err)
+	}
+}
 
 // raiseContainerWeight gives the labs' containers a fair part of a busy machine, until restore is called. All of them
 // are in one control group. The kernel gives that group as much processor time as one engine, shim or daemon, each of
 // which has its own session (see autogroup in sched(7)). A container may then need seconds to open its port.
 func raiseContainerWeight() (restore func() error, err error) {
-	root, file, usual := "/sys/fs/cgroup/cpu", "cpu.shares", 1024
-	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err == nil {
-		root, file, usual = "/sys/fs/cgroup", "cpu.weight", 100
-	}
-	group := filepath.Join(root, "miniswarm-lab")
+	group, file, usual := weightOfLabs()
 	set := func(weight int) error { return os.WriteFile(filepath.Join(group, file), fmt.Append(nil, weight), 0) }
 	// A lab that ends removes the group if it is empty.
 	keep := filepath.Join(group, fmt.Sprint("e2e", os.Getpid()))

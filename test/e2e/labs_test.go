@@ -94,7 +94,14 @@ func ownCluster(t *testing.T, name string, opts lab.Options) *testCluster {
 	t.Helper()
 	needLab(t)
 	t.Parallel()
-	c, err := up(t.Context(), name, opts, "witness")
+	return soleCluster(t, name, opts, "witness")
+}
+
+// soleCluster is like ownCluster, for a test beside which no other may run.
+func soleCluster(t *testing.T, name string, opts lab.Options, programs ...string) *testCluster {
+	t.Helper()
+	needLab(t)
+	c, err := up(t.Context(), name, opts, programs...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,8 @@
 //	witness hold HOST:PORT   listen there, and hang up on whoever calls, until killed
 //
 // VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM, and ALSO is a
-// second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails.
+// second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails. One
+// for /slow/ takes a second.
 package main
 
 import (
@@ -186,6 +187,8 @@ func serve() error {
 	server := &http.Server{Addr: ":8000", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/sick/" {
 			sick.Store(true)
+		} else if r.URL.Path == "/slow/" {
+			time.Sleep(time.Second)
 		} else if r.URL.Path == "/healthz" && sick.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
