@@ -1,6 +1,6 @@
 // Command demo shows miniswarm on three hosts of a lab, with the real commands and their output: one overloaded
-// container, a cluster, four replicas, twelve replicas, a node that fails under load, and a load balancer whose clients
-// do not notice the failure.
+// container, a cluster, four replicas, twelve replicas and what limits them, a node that fails under load, a load
+// balancer whose clients do not notice the failure, and a service that grows and shrinks by itself.
 //
 //	make demo
 //	go run ./examples/prime/demo -miniswarm bin/miniswarm

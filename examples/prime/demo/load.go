@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -25,11 +26,23 @@ func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (pha
 		return phase{}, err
 	}
 	s.out.note("%d users request primes from %s, with pauses", s.set.users, strings.Join(targets, ", "))
-	ctx, stop := context.WithTimeout(ctx, spawnTime+s.set.steady)
-	defer stop()
-	arrived := time.AfterFunc(spawnTime, func() { g.Phase(name) })
-	defer arrived.Stop()
-	result, err := g.Run(ctx)
+	var v verdict
+	result, err := during(ctx, g, func() (err error) {
+		if err := sleep(ctx, spawnTime); err != nil {
+			return err
+		}
+		g.Phase(name)
+		if err := sleep(ctx, s.set.steady); err != nil || s.firstContainers == nil { // no service, no verdict
+			return err
+		}
+		g.Phase("verdict")
+		if err := sleep(ctx, verdictTime-s.set.steady); err != nil {
+			return err
+		}
+		s.out.endLive()
+		v, err = s.askVerdict(ctx)
+		return err
+	})
 	s.out.endLive()
 	if err != nil {
 		return phase{}, err
@@ -39,9 +52,23 @@ func (s *demo) putLoad(ctx context.Context, name string, targets ...string) (pha
 			"run the demo again when this machine is less busy", name)
 	}
 	p := s.report.phase(name, result.Phases[1])
+	p.Verdict = v
+	s.report.Phases[len(s.report.Phases)-1] = p
 	s.out.note("   %.0f responses/s from %d replicas, %d of %d requests failed, p50 %.0f ms, p95 %.0f ms",
 		p.RequestsPerSecond, p.Replicas, p.Failures, p.Answered+p.Failures, p.P50, p.P95)
 	return p, nil
+}
+
+// during lets the users send requests until f returns.
+func during(ctx context.Context, g *loadgen.Generator, f func() error) (loadgen.Result, error) {
+	ctx, stop := context.WithCancel(ctx)
+	failed := make(chan error, 1)
+	go func() {
+		defer stop()
+		failed <- f()
+	}()
+	result, err := g.Run(ctx)
+	return result, errors.Join(err, <-failed)
 }
 
 // measureLoad puts load on the targets and checks the result. It repeats a failed measurement once, because this

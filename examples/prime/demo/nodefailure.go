@@ -30,9 +30,9 @@ const (
 	failureUsers = 60
 )
 
-// loseNode is step 11: a worker fails under load.
+// loseNode is step 12: a worker fails under load.
 func (s *demo) loseNode(ctx context.Context) error {
-	s.out.step("11. A node fails", "Half of the users send requests directly to the three nodes, the others through "+
+	s.out.step("12. A node fails", "Half of the users send requests directly to the three nodes, the others through "+
 		"the load balancer 'miniswarm lb'.")
 	balancer := net.JoinHostPort(s.lab.MachineAddr().String(), lbPort)
 	stop, err := s.startBalancer(ctx, balancer)
@@ -263,13 +263,13 @@ func (s *demo) summary() {
 		s.out.note("   %-12s %6.0f requests/s answered, %5.1f %% failed, p95 %5.0f ms", p.Name, p.RequestsPerSecond,
 			100*p.failureRate(), p.P95)
 	}
-	s.out.note("   %d users with an average pause of %.0f s send at most %.0f requests a second. A result near "+
-		"that means that the replicas kept up",
-		s.set.users, userPause.Seconds(), float64(s.set.users)/userPause.Seconds())
+	s.out.note("   With twelve replicas %s", s.riddleAnswer())
 	sec := s.report.Seconds
 	s.out.note("   Deploying took %.1f s for 4 replicas and %.1f s for 12", sec.Converge4, sec.Converge12)
 	s.out.note("   After the node failed, its replicas were replaced within %.1f s, and connections through the "+
 		"other nodes stopped failing within %.2f s", sec.Replace, sec.Recover)
+	s.out.note("   By itself, the service grew within %.1f s and shrank within %.1f s", s.report.Autoscaling.Grow,
+		s.report.Autoscaling.Shrink)
 	s.out.note("   Total: %.0f s. Report: %s", since(s.report.Began), s.set.report)
 }
 

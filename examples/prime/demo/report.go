@@ -24,6 +24,12 @@ type report struct {
 	Phases   []phase         `json:"phases"`
 	Seconds  timings         `json:"seconds"`
 	Balancer *balancerResult `json:"lb,omitempty"`
+	// Autoscaling has the replicas after the first growth, and the times from the users' coming and going.
+	Autoscaling struct {
+		Replicas int     `json:"replicas"`
+		Grow     float64 `json:"grow"`
+		Shrink   float64 `json:"shrink"`
+	} `json:"autoscaling"`
 }
 
 type placement struct {
@@ -42,6 +48,7 @@ type phase struct {
 	P50               float64          `json:"p50_ms"`
 	P95               float64          `json:"p95_ms"`
 	Replicas          int              `json:"replicas"` // that responded
+	Verdict           verdict          `json:"verdict,omitzero"`
 }
 
 type timings struct {

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
+)
+
+const (
+	// verdictTime is how long a load must last until the verdict is about that load alone.
+	verdictTime = 14 * time.Second
+	// scaling is the policy of step 13. Without shrink-after, the service would wait five minutes before it shrinks.
+	scaling = "min=2,max=12,cpu=0.04,shrink-after=10s"
+	// fewest is the policy's minimum.
+	fewest = 2
+	// maxScaleTime is how long the service may take to grow, and to shrink.
+	maxScaleTime = 40 * time.Second
+)
+
+// verdict is what miniswarm says limits the service.
+type verdict struct {
+	Code string `json:"code"`
+	Text string `json:"text"`
+}
+
+// askVerdict shows "service stats", and returns its verdict.
+func (s *demo) askVerdict(ctx context.Context) (verdict, error) {
+	if _, err := s.runShown(ctx, "vm1", "miniswarm", "service", "stats"); err != nil {
+		return verdict{}, err
+	}
+	line, err := s.runQuietly(ctx, "vm1", "miniswarm", "service", "stats", "--format",
+		"{{.Verdict}} {{.Verdict.Text}}; {{.Verdict.Advice}}", serviceName)
+	code, text, _ := strings.Cut(line, " ")
+	return verdict{code, strings.TrimSuffix(text, ";")}, err
+}
+
+// answerRiddle is step 11.
+func (s *demo) answerRiddle(context.Context) error {
+	s.out.step("11. Why are twelve replicas not three times as fast as four?",
+		"miniswarm has named the limit during each load.")
+	for _, p := range []phase{s.four, s.twelve} {
+		s.out.note("   %s, %.0f requests/s: %s (%s)", p.Name, p.RequestsPerSecond, p.Verdict.Code, p.Verdict.Text)
+	}
+	answer := s.riddleAnswer()
+	if err := expect(answer != "", "the verdict for twelve replicas is %s: %s"+againHint, s.twelve.Verdict.Code,
+		s.twelve.Verdict.Text); err != nil {
+		return err
+	}
+	s.out.ok("%s", answer)
+	return nil
+}
+
+// riddleAnswer says what the verdict for twelve replicas means in this demo, "" if it explains nothing. Which one it is
+// depends on the machine and the number of users.
+func (s *demo) riddleAnswer() string {
+	return map[string]string{
+		"idle": "the users are the limit: they wait between requests, so they send at most " +
+			strconv.Itoa(s.set.users/int(userPause.Seconds())) + " a second, however many replicas there are",
+		"nodes-full": "the processors are the limit: all replicas share those of this machine",
+		"throttled":  "the limit of " + limit + " cores for each replica is still too low for these users",
+	}[s.twelve.Verdict.Code]
+}
+
+// autoscale is step 13: the service grows with its load, and shrinks after it.
+func (s *demo) autoscale(ctx context.Context) error {
+	s.out.step("13. The service chooses its own size", "It starts small. Users come, and go again.")
+	if err := s.run(ctx, "vm1", "miniswarm", "service", "scale", "--detach",
+		serviceName+"="+strconv.Itoa(fewest)); err != nil {
+		return err
+	}
+	small := func(n int) bool { return n == fewest }
+	if _, _, err := s.awaitReplicas(ctx, "shrink", small); err != nil {
+		return err
+	}
+	if err := s.run(ctx, "vm1", "miniswarm", "service", "update", "--detach", "--autoscale", scaling,
+		serviceName); err != nil {
+		return err
+	}
+	// New replicas get only new connections.
+	cfg := loadgen.Config{Targets: []string{"http://" + s.address("vm1"), "http://" + s.address("vm2")},
+		Users: max(1, s.set.users/2), Timeout: userTimeout, NewConnections: true, Seed: 3}
+	cfg.SpawnRate = float64(cfg.Users) / userPause.Seconds()
+	g, err := loadgen.New(cfg)
+	if err != nil {
+		return err
+	}
+	s.out.note("%d users arrive", cfg.Users)
+	result := &s.report.Autoscaling
+	if _, err := during(ctx, g, func() (err error) {
+		result.Replicas, result.Grow, err = s.awaitReplicas(ctx, "grow", func(n int) bool { return n > fewest })
+		return err
+	}); err != nil {
+		return err
+	}
+	s.out.ok("it has grown from %d to %d replicas after %.1f s", fewest, result.Replicas, result.Grow)
+	s.out.note("The users leave")
+	if _, result.Shrink, err = s.awaitReplicas(ctx, "shrink", small); err != nil {
+		return err
+	}
+	s.out.ok("it is back at %d replicas after %.1f s", fewest, result.Shrink)
+	return s.run(ctx, "vm1", "sh", "-c", "miniswarm service explain "+serviceName+" | grep -i autoscal")
+}
+
+// awaitReplicas waits until all replicas run and their number is right. It returns that number and the seconds.
+func (s *demo) awaitReplicas(ctx context.Context, verb string, right func(int) bool) (int, float64, error) {
+	for began := time.Now(); ; {
+		text, err := s.runQuietly(ctx, "vm1", "miniswarm", "service", "ls", "--format", "{{.Replicas}}")
+		if err != nil {
+			return 0, 0, err
+		}
+		counts, _, _ := strings.Cut(text, " ")
+		running, wanted, _ := strings.Cut(counts, "/")
+		if n, _ := strconv.Atoi(running); running == wanted && right(n) {
+			return n, since(began), nil
+		}
+		if err := errors.Join(expect(time.Since(began) < maxScaleTime,
+			"the service did not %s within %s: it has %s replicas"+againHint, verb, maxScaleTime, text),
+			sleep(ctx, 500*time.Millisecond)); err != nil {
+			return 0, 0, err
+		}
+	}
+}
