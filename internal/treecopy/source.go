@@ -49,10 +49,14 @@ func (s *Source) finish(err *error) {
 	s.mu.Unlock()
 }
 
-// Learn begins a session with what [Target.Describe] wrote.
+// Learn begins a session with what [Target.Describe] wrote. If that is what the last session left there, files that
+// have not changed since are not read again.
 func (s *Source) Learn(ctx context.Context, r io.Reader) (err error) {
 	s.mu.Lock()
 	defer s.finish(&err)
+	last := s.index
+	defer func() { last.close() }()
+	s.index = nil
 	s.reset()
 	frames, _, err := readFrames(r)
 	if err != nil {
@@ -69,8 +73,12 @@ func (s *Source) Learn(ctx context.Context, r io.Reader) (err error) {
 		})
 		return err
 	})
-	if err == nil && digest != s.index.digest {
+	switch {
+	case err != nil:
+	case digest != s.index.digest:
 		return malformed("a description has a wrong digest")
+	case last != nil && last.digest == digest:
+		s.index, last = last, s.index // the same index, but with stamps
 	}
 	return err
 }

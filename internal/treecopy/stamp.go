@@ -60,8 +60,12 @@ func settled(quiet time.Duration) trust {
 			}
 			known[n.inode().device] = reliable
 		}
-		return reliable && olderThanATick(n, now.Add(-quiet)) &&
-			unix.SyncFileRange(n.fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) == nil
+		if !reliable || !olderThanATick(n, now.Add(-quiet)) {
+			return false
+		}
+		// A slow disk can hold a write up for longer. Unlike a read, the search for data waits for the file's lock.
+		n.nextData(0)
+		return unix.SyncFileRange(n.fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) == nil
 	}
 }
 
