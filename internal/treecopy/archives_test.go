@@ -18,7 +18,7 @@ import (
 func export(t testing.TB, dir string) []byte {
 	t.Helper()
 	var archive bytes.Buffer
-	_, err := Export(t.Context(), dir, &archive, nil)
+	_, err := Export(t.Context(), dir, &archive, nil, nil)
 	must(t, err)
 	return archive.Bytes()
 }
@@ -181,7 +181,7 @@ func TestArchivesThatLeadOutsideAreRefused(t *testing.T) {
 				if err != nil {
 					t.Errorf("%q, keep %v: %v", c.entries, keep, err)
 				}
-				stats, err := Export(t.Context(), dir, io.Discard, nil)
+				stats, err := Export(t.Context(), dir, io.Discard, nil, nil)
 				if err != nil || stats.OutsideLinks > 0 != c.symlink {
 					t.Errorf("%q: the export counts %d outside links: %v", c.entries, stats.OutsideLinks, err)
 				}
@@ -219,6 +219,24 @@ func TestOtherFormatsAreNamed(t *testing.T) {
 			t.Errorf("%q: got %v", start, err)
 		}
 	}
+}
+
+// Go's reader ends at two blocks of zeros, whatever follows.
+func TestAnEarlyEndIsRefused(t *testing.T) {
+	one, padding := string(archiveOf(t, "a")), strings.Repeat("\x00", 17*tarBlock)
+	for name, c := range map[string]struct{ input, want string }{
+		"the output of a tar that failed": {padding, "no files"},
+		"a disk image":                    {padding + "\x53\xef", "no files"},
+		"joined archives":                 {one + one, "another"},
+		"joined archives with padding":    {one + padding + one, "another"},
+	} {
+		err := unpack(t, t.TempDir(), []byte(c.input), false)
+		if !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+	must(t, unpack(t, t.TempDir(), []byte(one+padding+"a signature"), false))
+	must(t, unpack(t, t.TempDir(), export(t, t.TempDir()), false))
 }
 
 func FuzzImport(f *testing.F) {

@@ -34,8 +34,10 @@ var tarKinds = map[uint32]byte{
 }
 
 // Export writes a tree that nobody changes as a tar archive in the pax format. Sockets are left out, because the format
-// has none. After an error the archive lacks its end.
-func Export(ctx context.Context, dir string, w io.Writer, progress Progress) (_ Stats, err error) {
+// has none. After an error the archive lacks its end. confirm may be nil; it can still refuse when all files are read.
+func Export(
+	ctx context.Context, dir string, w io.Writer, progress Progress, confirm func(Stats) error,
+) (_ Stats, err error) {
 	defer classify(&err)
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -44,7 +46,10 @@ func Export(ctx context.Context, dir string, w io.Writer, progress Progress) (_ 
 	defer root.Close()
 	x := &exporter{root: root, out: bufio.NewWriterSize(w, 128<<10)}
 	x.walker = walker{meter: &meter{ctx: ctx, progress: progress}, visit: x.add}
-	if err := x.walk(dir); err != nil {
+	if err = x.walk(dir); err == nil && confirm != nil {
+		err = confirm(x.Stats)
+	}
+	if err != nil {
 		return x.Stats, err
 	}
 	x.out.Write(zeros[:2*tarBlock])

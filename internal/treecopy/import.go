@@ -89,8 +89,14 @@ func (in *importer) unpack(r io.Reader) error {
 		}
 		h, err := archive.Next()
 		switch {
+		case err == io.EOF && in.Entries == 0:
+			return malformed("the input has no files: it is not a tar archive, or the command that made it has failed")
 		case err == io.EOF:
-			_, err := io.Copy(io.Discard, io.MultiReader(r, buffered)) // gzip's checksum, and the padding
+			rest := bufio.NewReader(r)
+			if err := skipPadding(rest); err != nil {
+				return err
+			}
+			_, err := io.Copy(io.Discard, io.MultiReader(rest, buffered)) // gzip's checksum
 			return err
 		case errors.Is(err, tar.ErrHeader) && in.Entries == 0:
 			return malformed("this is not a tar archive")
@@ -105,15 +111,31 @@ func (in *importer) unpack(r io.Reader) error {
 	}
 }
 
+// skipPadding reads the zeros after an archive's end, and refuses an archive that follows: its files would be missing.
+func skipPadding(rest *bufio.Reader) error {
+	for {
+		switch block, err := rest.Peek(tarBlock); {
+		case err != nil && err != io.EOF:
+			return err
+		case isTarHeader(block):
+			return malformed("another archive follows the end of the first; join archives with tar -A, not with cat")
+		case err == io.EOF || !isZero(block):
+			return nil
+		}
+		rest.Discard(tarBlock)
+	}
+}
+
+func isTarHeader(block []byte) bool { return len(block) >= 262 && string(block[257:262]) == "ustar" }
+
 func decompress(buffered *bufio.Reader) (io.Reader, error) {
 	start, err := buffered.Peek(tarBlock)
 	if err != nil && err != io.EOF {
 		return nil, err
 	}
 	begins := func(magic string) bool { return bytes.HasPrefix(start, []byte(magic)) }
-	isTar := len(start) >= 262 && string(start[257:262]) == "ustar"
 	switch {
-	case isTar:
+	case isTarHeader(start):
 		return buffered, nil
 	case begins("\x1f\x8b"):
 		z := &gzipReader{in: buffered}

@@ -157,10 +157,15 @@ func TestQuietFilesAreNotReadAgain(t *testing.T) {
 	_, err = unix.InotifyAddWatch(events, from+"/file", unix.IN_ACCESS)
 	must(t, err)
 	// A file that changed a moment ago is read in the next pass too.
+	stay := func() {}
+	beginAgain := func() { must(t, Begin(t.Context(), s.source, s.target)) } // as the last step of a move does
+	loseFile := func() { must(t, os.Remove(s.target.tree.dir+"/file")); beginAgain() }
 	for i, step := range []struct {
-		quiet time.Duration
-		read  bool
-	}{{time.Hour, true}, {0, true}, {0, false}} {
+		before func()
+		quiet  time.Duration
+		read   bool
+	}{{stay, time.Hour, true}, {stay, 0, true}, {stay, 0, false}, {beginAgain, 0, false}, {loseFile, 0, true}} {
+		step.before()
 		s.source.quiet = step.quiet
 		s.pass()
 		if n, _ := unix.Read(events, make([]byte, 1024)); n > 0 != step.read {
@@ -181,7 +186,10 @@ func TestWritesThroughMmapArrive(t *testing.T) {
 		defer unix.Munmap(memory)
 		to := subdir(t, fast)
 		s := begin(t, from, NewTarget(to, fast))
-		for range 3 {
+		for i := range 4 {
+			if i == 3 {
+				must(t, Begin(t.Context(), s.source, s.target))
+			}
 			memory[0]++ // a page that is dirty already gives the file no new time
 			nextTick()
 			s.pass()
@@ -356,7 +364,7 @@ func TestFullDiskAndCancellationHaveTheirErrors(t *testing.T) {
 		t.Errorf("a pass: got %v", err)
 	}
 	var archive bytes.Buffer
-	_, err := Export(t.Context(), from, &archive, nil)
+	_, err := Export(t.Context(), from, &archive, nil, nil)
 	must(t, err)
 	if _, err := Import(t.Context(), subdir(t, small), &archive, ImportOptions{}); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("an import: got %v", err)

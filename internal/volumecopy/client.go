@@ -50,13 +50,6 @@ func (c Client) RemoveCopy(ctx context.Context, node, volume string) error {
 	return err
 }
 
-// Tidy deletes what other transfers have staged on the node. Spare copies stay. Without Tidy, a node deletes a staging
-// place when the next transfer of that volume begins, and an unfinished one after a day.
-func (c Client) Tidy(ctx context.Context, node string, keep Keep) error {
-	_, err := c.call(ctx, node, Request{Op: OpTidy, Keep: keep})
-	return err
-}
-
 func (c Client) call(ctx context.Context, node string, req Request) (Answer, error) {
 	p, err := c.open(ctx, node)
 	if err != nil {

@@ -91,9 +91,3 @@ type Activation struct {
 	// Replace allows to delete data that the volume has. Set it only if that data is outdated.
 	Replace bool `json:",omitempty"`
 }
-
-// Keep is what the cluster still needs on a node.
-type Keep struct {
-	// Transfers are the ids of those that have not ended.
-	Transfers []string
-}

@@ -36,18 +36,9 @@ func (c Client) Finish(ctx context.Context, t Transfer, progress func(Progress))
 	})
 }
 
-// Copy makes or renews the spare copy on the target. It pauses the volume's writers for the last pass. Whatever
-// happens, the target keeps a whole copy if it had one, and the writers resume.
-func (c Client) Copy(ctx context.Context, t Transfer, progress func(Progress)) (Result, error) {
-	results, err := c.CopyTogether(ctx, []Transfer{t}, progress)
-	if err != nil {
-		return Result{}, err
-	}
-	return results[0], nil
-}
-
-// CopyTogether is Copy for volumes whose copies must be of the same moment. The transfers differ only in the volume.
-// After an error some copies may be renewed and others not, which their ids show.
+// CopyTogether makes or renews spare copies of one moment on the target. The transfers differ only in the volume. It
+// pauses the writers for the last pass. Whatever happens, the target keeps a whole copy if it had one, and the writers
+// resume. After an error some copies may be renewed and others not, which their ids show.
 func (c Client) CopyTogether(ctx context.Context, ts []Transfer, progress func(Progress)) ([]Result, error) {
 	var g group
 	for _, t := range ts {

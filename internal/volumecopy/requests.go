@@ -19,7 +19,6 @@ const (
 	OpDiscard    Op = "discard"
 	OpRemove     Op = "remove"
 	OpRemoveCopy Op = "remove-copy"
-	OpTidy       Op = "tidy"
 	OpExport     Op = "export" // sends data
 )
 
@@ -43,7 +42,6 @@ const (
 type Request struct {
 	Op Op
 	Activation
-	Keep Keep `json:",omitzero"`
 	// Volumes are captured in one pause. Each has a conversation with the same ID.
 	Volumes []string `json:",omitempty"`
 	// Spare says that the target or the export is the spare copy.

@@ -24,7 +24,7 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 		if err := c.recoverSpare(c.ctx, c.disk, c.place); err != nil {
 			return r, err
 		}
-		r, _, err = c.sendArchive(c.ctx, c.place.dir(spare))
+		r, err = c.sendArchive(c.ctx, c.place.dir(spare), nil)
 		r.Taken = kept.Taken
 		return r, err
 	}
@@ -49,12 +49,11 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 		still.stop()
 		return c.exportInUse(v, dir)
 	}
-	r, stats, err := c.sendArchive(still.ctx, dir)
-	if err != nil {
+	if r, err = c.sendArchive(still.ctx, dir, still.confirm); err != nil {
 		return r, cmp.Or(context.Cause(still.ctx), err)
 	}
 	r.Taken = time.Now()
-	return r, still.confirm(stats)
+	return r, nil
 }
 
 // exportInUse makes a copy first, so that the writers do not wait for the archive's reader.
@@ -81,19 +80,22 @@ func (c *conversation) exportInUse(v volume, dir string) (r volumecopy.Result, e
 	if err := volumecopy.Consistent(local); err != nil {
 		return r, err
 	}
-	r, _, err = c.sendArchive(c.ctx, staged)
+	r, err = c.sendArchive(c.ctx, staged, nil)
 	r.Taken, r.Paused, r.Passes = local.captured.Taken, local.captured.Paused, local.passes
 	return r, err
 }
 
-func (c *conversation) sendArchive(ctx context.Context, dir string) (r volumecopy.Result, s treecopy.Stats, err error) {
+func (c *conversation) sendArchive(
+	ctx context.Context, dir string, confirm func(treecopy.Stats) error,
+) (r volumecopy.Result, err error) {
+	var s treecopy.Stats
 	err = c.writeData(func(w io.Writer) (err error) {
-		s, err = treecopy.Export(ctx, dir, w, c.reporter(volumecopy.Progress{}))
+		s, err = treecopy.Export(ctx, dir, w, c.reporter(volumecopy.Progress{}), confirm)
 		return err
 	})
 	r = resultOf(s)
 	r.OutsideLinks = s.OutsideLinks
-	return r, s, err
+	return r, err
 }
 
 // localCopy copies from one directory of this node to another.

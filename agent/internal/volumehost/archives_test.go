@@ -61,6 +61,19 @@ func TestAStartSpoilsAnExportWithoutPause(t *testing.T) {
 	w.refused(err, volumecopy.InUse)
 }
 
+// In 'export | import', the import cannot see the exit code of the export.
+func TestASpoiledExportCannotBeImported(t *testing.T) {
+	w := newWorld(t)
+	w.a.set("db", files{"a": noise(6 << 20), "b": "gone"})
+	var archive bytes.Buffer
+	_, err := w.Export(t.Context(), "a", volumecopy.Export{ID: "e", Volume: "db"}, writerFunc(func(p []byte) {
+		_ = os.Remove(filepath.Join(w.a.dir("db"), "b"))
+		archive.Write(p)
+	}), nil)
+	w.refused(err, volumecopy.InUse)
+	w.refused(w.importOnB(&archive, volumecopy.Import{}), volumecopy.BadArchive)
+}
+
 func TestAFailedImportChangesNothing(t *testing.T) {
 	w := newWorld(t)
 	must(t, os.Symlink("/etc/passwd", filepath.Join(w.a.dir("db"), "link")))

@@ -73,6 +73,25 @@ func sameMount(a, b string) bool {
 		x.Mnt_id == y.Mnt_id && x.Dev_major == y.Dev_major && x.Dev_minor == y.Dev_minor
 }
 
+var unescapeMount = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+
+// mountBelow returns a mount point below a directory, or "".
+func mountBelow(dir string) (string, error) {
+	dir, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return "", nil // the directory is gone, or the engine's files cannot be seen
+	}
+	table, err := os.ReadFile("/proc/self/mounts")
+	for line := range strings.Lines(string(table)) {
+		if fields := strings.Split(line, " "); len(fields) > 1 {
+			if at := unescapeMount.Replace(fields[1]); strings.HasPrefix(at, dir+"/") {
+				return at, nil
+			}
+		}
+	}
+	return "", err
+}
+
 func (d disk) remap() string {
 	if d.uid == 0 && d.gid == 0 {
 		return ""

@@ -74,7 +74,7 @@ var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$`)
 
 func (c *conversation) serve() (a volumecopy.Answer, err error) {
 	op := c.req.Op
-	if op != volumecopy.OpTidy && !volumeName.MatchString(c.req.Volume) {
+	if !volumeName.MatchString(c.req.Volume) {
 		return a, volumecopy.Refuse(volumecopy.NoVolume, "%q is no name of a volume: use two or more letters, digits, "+
 			"'_', '.' and '-', and begin with a letter or digit", c.req.Volume)
 	}
@@ -93,8 +93,6 @@ func (c *conversation) serve() (a volumecopy.Answer, err error) {
 	case volumecopy.OpDiscard:
 		a.Activated, err = c.discard()
 		return a, err
-	case volumecopy.OpTidy:
-		return a, c.discardOthers()
 	}
 	if c.disk.unsupported != "" {
 		return a, volumecopy.Refuse(volumecopy.Unsupported, "%s", c.disk.unsupported)

@@ -203,6 +203,28 @@ func TestAFullDisk(t *testing.T) {
 	w.expect(w.b.dir("db"), first)
 }
 
+// Deleting the volume's files would go on in the other file system.
+func TestAMountInAVolumeIsKept(t *testing.T) {
+	w := newWorld(t)
+	must(t, errOf(w.Finish(t.Context(), aToB("m"), nil)))
+	w.b.with(func() { w.b.create("db", nil) })
+	share, at := t.TempDir(), filepath.Join(w.b.dir("db"), "my media")
+	must(t, errors.Join(os.WriteFile(share+"/photo", []byte("1"), 0o600), os.Mkdir(at, 0o700)))
+	if err := unix.Mount(share, at, "", unix.MS_BIND, ""); err != nil {
+		t.Skip("mounts need root:", err)
+	}
+	mounted, err := os.Open(at)
+	must(t, err)
+	t.Cleanup(func() { // wherever it is by then
+		_ = unix.Unmount(fmt.Sprint("/proc/self/fd/", mounted.Fd()), unix.MNT_DETACH)
+		mounted.Close()
+	})
+	w.refused(w.activate("m", true), volumecopy.Unsupported)
+	w.refused(errOf(w.Precopy(t.Context(), aToB("m2"), nil)), volumecopy.Unsupported)
+	w.refused(w.Remove(t.Context(), "b", "db"), volumecopy.Unsupported)
+	w.expect(share, files{"photo": "1"})
+}
+
 func TestLeftoversGo(t *testing.T) {
 	w := newWorld(t)
 	ctx, staged := t.Context(), func() bool { return w.b.place.has(string(incoming)) }
@@ -219,10 +241,9 @@ func TestLeftoversGo(t *testing.T) {
 	must(t, os.Mkdir(w.b.place.path(exportPrefix+"1"), 0o700))
 	w.b.restart()
 	eventually(t, "the export's copy is gone", func() bool { return !w.b.place.has(exportPrefix + "1") })
-	if must(t, w.Tidy(ctx, "b", volumecopy.Keep{Transfers: []string{"m2"}})); !staged() {
+	if !staged() {
 		t.Fatal("a whole copy that the cluster needs is gone")
 	}
-	eventually(t, "Tidy deletes it", func() bool { return w.Tidy(ctx, "b", volumecopy.Keep{}) == nil && !staged() })
 
 	must(t, errOf(w.Precopy(ctx, aToB("m3"), nil)))
 	must(t, os.Chtimes(w.b.place.path(incoming.file()), longAgo, longAgo))

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -69,7 +68,7 @@ func (h *Host) tidy(ctx context.Context) (left bool, err error) {
 	}
 	names, err := d.names()
 	for _, name := range names {
-		req := volumecopy.Request{Op: volumecopy.OpTidy, Activation: volumecopy.Activation{Volume: name}}
+		req := volumecopy.Request{Activation: volumecopy.Activation{Volume: name}}
 		_, release, busy := h.claims.take(ctx, req, true)
 		if busy != nil {
 			left = true
@@ -121,29 +120,4 @@ func (c *conversation) discard() (activated bool, err error) {
 		err = nil // another conversation has the volume, and nothing of this transfer is left
 	}
 	return c.place.activated(c.req.ID), err
-}
-
-// discardOthers deletes what transfers have staged that the cluster no longer has.
-func (c *conversation) discardOthers() error {
-	names, err := c.disk.names()
-	for _, name := range names {
-		c.req.Volume, c.place = name, c.disk.place(name)
-		unwanted := func() bool {
-			r, found := c.place.record(incoming)
-			return found && !slices.Contains(c.req.Keep.Transfers, r.ID)
-		}
-		if !unwanted() {
-			continue
-		}
-		failed := c.alone(func() error {
-			if unwanted() {
-				return c.place.clear(incoming)
-			}
-			return nil
-		})
-		if volumecopy.CodeOf(failed) != volumecopy.Busy {
-			err = errors.Join(err, failed)
-		}
-	}
-	return err
 }

@@ -77,7 +77,20 @@ func (v volume) replaceable(d disk) error {
 		return volumecopy.Refuse(volumecopy.Unsupported, "the directory %s of volume %s is a link or a mount of its "+
 			"own, so it cannot be replaced; remove the volume on that node first", v.dir, v.name)
 	}
-	return nil
+	return v.deletable()
+}
+
+// deletable refuses a volume with a mount below its directory. The other file system's files would be deleted too.
+func (v volume) deletable() error {
+	if !v.exists || v.unsupported != "" {
+		return nil
+	}
+	at, err := mountBelow(v.dir)
+	if at != "" {
+		return volumecopy.Refuse(volumecopy.Unsupported, "%s is mounted inside volume %s, and its files would be "+
+			"deleted with the volume's; unmount it on that node first", at, v.name)
+	}
+	return err
 }
 
 func isEmpty(dir string) (bool, error) {
@@ -203,6 +216,9 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 func (c *conversation) remove() error {
 	v, err := c.volume(c.ctx, c.req.Volume)
 	if err != nil || !v.exists {
+		return err
+	}
+	if err := v.deletable(); err != nil {
 		return err
 	}
 	users, err := c.users(c.ctx, v)

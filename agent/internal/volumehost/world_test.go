@@ -143,6 +143,13 @@ func (w *world) info(node string) volumecopy.Info {
 	return info
 }
 
+// Copy makes or renews the spare copy of one volume.
+func (w *world) Copy(
+	ctx context.Context, t volumecopy.Transfer, progress func(volumecopy.Progress),
+) ([]volumecopy.Result, error) {
+	return w.CopyTogether(ctx, []volumecopy.Transfer{t}, progress)
+}
+
 func aToB(id string) volumecopy.Transfer {
 	return volumecopy.Transfer{ID: id, Volume: "db", From: "a", To: "b"}
 }
