@@ -49,7 +49,7 @@ var mayImport = map[string][]string{
 	"internal/pipenet":       {},
 	"cluster":                {},
 	"internal/verdict":       {"cluster", "scheduler", "internal/plural"},
-	"internal/autoscale":     {"cluster", "scheduler", "internal/plural", "internal/verdict"},
+	"internal/autoscale":     {"cluster", "scheduler", "internal/plural", "internal/verdict", "internal/volumeplace"},
 	"internal/meter":         {"internal/usage"},
 	"internal/usage":         {"cluster"},
 	"internal/jobschedule":   {"cluster"},

@@ -79,6 +79,7 @@ const (
 	NoCPU     Code = "no-cpu"
 	NoTraffic Code = "no-traffic"
 	Failing   Code = "failing"
+	HasVolume Code = "has-volume"
 	NotStored Code = "not-stored" // set by a caller that could not store a change
 )
 
@@ -100,7 +101,7 @@ func (d Decision) String() string {
 
 // Hindered reports whether a person must act for the service to get what it needs.
 func (d Decision) Hindered() bool {
-	return slices.Contains([]Code{AtMax, NoNode, NoCPU, NoTraffic, Failing, NotStored}, d.Code)
+	return slices.Contains([]Code{AtMax, NoNode, NoCPU, NoTraffic, Failing, HasVolume, NotStored}, d.Code)
 }
 
 // Step is a decision about a service with its input, as a recording has it.
@@ -148,6 +149,8 @@ func (in *Input) decide() Decision {
 	switch {
 	case n == 0:
 		return in.hold(Stopped, "the service is stopped; scale it to 1 or more to start it again")
+	case in.Volume != "":
+		return in.hold(HasVolume, "its replicas keep data in the local volume %s, which a new one would lack", in.Volume)
 	case n < p.Min:
 		return Decision{p.Min, Grows, "that is the minimum"}
 	case n > p.Max:

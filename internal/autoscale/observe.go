@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/internal/verdict"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -39,11 +40,16 @@ type Situation struct {
 	Updating, Paused bool `json:",omitempty"`
 	// NodesFull has the verdict's text if the replicas lack processor time, and no node has any.
 	NodesFull string `json:",omitempty"`
+	// Volume names a local volume that binds the replicas. The API refuses that, but an older version stores any label.
+	Volume string `json:",omitempty"`
 }
 
 // Observe returns the situation of a service with autoscaling.
 func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now time.Time) Situation {
 	s := Situation{Replicas: settings.Replicas(&svc.Spec)}
+	if volumeplace.Stays(svc) {
+		s.Volume = volumeplace.First(svc.Spec.TaskTemplate.ContainerSpec)
+	}
 	if u := svc.UpdateStatus; u != nil {
 		s.Updating = u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted
 		s.Paused = u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused

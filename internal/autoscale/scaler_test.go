@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -268,6 +269,38 @@ func TestBusyStartsChangeNothing(t *testing.T) {
 	}
 	m.run(40, 1)
 	m.want(Fits, "holds at 4")
+}
+
+// With start-first, each slot has two tasks that run: the new one starts, and the old one finishes its work.
+func TestStartFirstChangesNothing(t *testing.T) {
+	m := newModel(t, "min=4,max=12,cpu=0.5", 4)
+	m.run(40, 2)
+	old := slices.Clone(m.tasks)
+	for slot := range old {
+		m.replace(slot+1, swarm.TaskStateRunning)
+	}
+	m.edit = busyStart
+	for range 60 {
+		for _, task := range old {
+			sample := usage.TaskSample{ID: task.ID, Use: usage.Replica{CPU: usage.Known(0.5)}}
+			m.h.Add(m.state.Snapshot(), m.now, task.NodeID, usage.Report{Tasks: []usage.TaskSample{sample}})
+		}
+		m.step(2)
+	}
+	m.want(Fits, "holds at 4")
+}
+
+// An older leader stores the label without a look at it.
+func TestReplicasWithLocalVolumesAreLeftAlone(t *testing.T) {
+	m := newModel(t, "max=12,cpu=0.5,shrink-after=10s", 3)
+	m.update(func(s *cluster.Service) {
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+			Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}},
+		}
+	})
+	m.run(40, 0.1)
+	m.run(40, 2.5)
+	m.want(HasVolume, "holds at 3: its replicas keep data in the local volume data")
 }
 
 func TestItGrowsButDoesNotShrinkDuringAnUpdate(t *testing.T) {

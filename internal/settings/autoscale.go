@@ -148,8 +148,8 @@ func (p ScalingPolicy) String() string {
 	return text
 }
 
-// ScalingPolicyOf returns the policy of a service. It is off for what the API refuses, which an older version may have
-// stored.
+// ScalingPolicyOf returns the policy of a service. It is off for a value or a mode that the API refuses, which an
+// older version may have stored.
 func ScalingPolicyOf(spec *swarm.ServiceSpec) ScalingPolicy {
 	text := spec.Labels[cluster.LabelAutoscale]
 	if r := spec.Mode.Replicated; text == "" || r == nil || r.Replicas == nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/usage"
 )
 
 func autoscaledSpec(image string) swarm.ServiceSpec {
@@ -57,4 +58,31 @@ func TestAnUpdateOutlastsAutoscalingButNoOtherChange(t *testing.T) {
 	contains(t, w.do("POST", path, autoscaledSpec("app:3")).message(), "out of sequence")
 	autoscale(7)
 	contains(t, w.do("POST", path, autoscaledSpec("app:3")).message(), "out of sequence")
+}
+
+// sampledControl has a history while it leads.
+type sampledControl struct{ *fakeControl }
+
+func (c sampledControl) Usage(read func(*usage.History)) bool {
+	self, _, _ := c.Leader()
+	if self {
+		read(usage.NewHistory(time.Now()))
+	}
+	return self
+}
+
+func TestStaleReadsOfLoadAndAutoscaling(t *testing.T) {
+	w := newWorld(t)
+	w.control.put(t, aCluster()...)
+	w.local.set(w.local.info, sampledControl{w.control}, nil)
+	must[swarm.ServiceCreateResponse](w, http.StatusCreated, "POST", "/services/create", autoscaledSpec("app:1"))
+	const stats, explain = "/miniswarm/stats?stale=true", "/miniswarm/services/web/explain?summary=1&stale=true"
+	contains(t, w.do("GET", stats, nil).body, `"Name":"web"`)
+	contains(t, w.do("GET", explain, nil).body, "Load (unknown)")
+
+	w.control.mu.Lock()
+	w.control.self, w.control.leader = false, ""
+	w.control.mu.Unlock()
+	contains(t, w.do("GET", stats, nil).message(), "only the leader knows", "without --stale")
+	contains(t, w.do("GET", explain, nil).body, "holds at 2: only a leader decides")
 }

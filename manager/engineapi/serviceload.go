@@ -31,16 +31,17 @@ func autoscaleState(c Control, svc *cluster.Service) string {
 	if !settings.ScalingPolicyOf(&svc.Spec).On() {
 		return ""
 	}
-	if leader, ok := c.(leaderControl); ok {
-		c = leader.Control
-	}
 	replicas := settings.Replicas(&svc.Spec)
-	if source, ok := c.(AutoscaleSource); ok {
+	if source, ok := unwrapped(c).(AutoscaleSource); ok {
 		if d, ok := source.Autoscaling(svc.ID); ok && d.Replicas == replicas {
 			return d.String()
 		}
 	}
-	return autoscale.Decision{Replicas: replicas, Reason: "the next decision comes within a second"}.String()
+	reason := "the next decision comes within a second"
+	if self, _, _ := c.Leader(); !self { // a stale read
+		reason = "only a leader decides, and knows the reason"
+	}
+	return autoscale.Decision{Replicas: replicas, Reason: reason}.String()
 }
 
 // loadText returns the part of a service's explanation that says what limits it, and why it has its number of replicas.

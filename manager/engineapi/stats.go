@@ -22,15 +22,27 @@ type UsageSource interface {
 	Usage(read func(*usage.History)) bool
 }
 
+// unwrapped returns the manager's own Control, which has the optional methods that a request's wrapper hides.
+func unwrapped(c Control) Control {
+	switch c := c.(type) {
+	case leaderControl:
+		return c.Control
+	case staleControl:
+		return c.Control
+	}
+	return c
+}
+
 // readUsage calls read with the leader's history.
 func readUsage(c Control, read func(*usage.History)) error {
-	if leader, ok := c.(leaderControl); ok {
-		c = leader.Control
+	if source, ok := unwrapped(c).(UsageSource); ok && source.Usage(read) {
+		return nil
 	}
-	if source, ok := c.(UsageSource); !ok || !source.Usage(read) {
-		return apierror.Unavailable("only the leader knows what nodes and replicas use: try again when there is one")
+	cure := "try again when there is one"
+	if _, stale := c.(staleControl); stale {
+		cure = "ask without --stale"
 	}
-	return nil
+	return apierror.Unavailable("only the leader knows what nodes and replicas use: %s", cure)
 }
 
 // showStats answers with what all nodes, and all or the named services, use now.

@@ -126,6 +126,20 @@ func TestAnAutomaticRollbackKeepsTheAutoscaledCount(t *testing.T) {
 	w.runs(5, "app:1")
 }
 
+func TestReplicasWithoutANodeGoFirst(t *testing.T) {
+	w, spec := newScaledWorld(t), scaledSpec("app:1")
+	spec.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1}
+	w.deploy(Service{Spec: spec})
+	w.autoscale(3)
+	placed := w.runs(3, "app:1")
+	w.autoscale(5)
+	w.wait(time.Minute)
+	w.autoscale(3)
+	if !maps.Equal(placed, w.runs(3, "app:1")) {
+		t.Error("a replica that ran was removed in place of one without a node")
+	}
+}
+
 func TestDryRunsOfAutoscaling(t *testing.T) {
 	const volume = `"TaskTemplate": {"ContainerSpec": {"Mounts": [{"Type": "volume", "Source": "data", "Target": "/d"}]}}`
 	for edit, want := range map[string]string{

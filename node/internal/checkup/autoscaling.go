@@ -15,6 +15,7 @@ var autoscaleCures = map[autoscale.Code]string{
 	autoscale.NoCPU:     "Add machines: 'miniswarm service stats SERVICE' says how many.",
 	autoscale.NoTraffic: "Let clients connect anew now and then, or put a proxy in front that balances requests.",
 	autoscale.Failing:   "Find the reason: 'miniswarm service ps SERVICE' and 'miniswarm service logs SERVICE'.",
+	autoscale.HasVolume: "Run 'miniswarm service update --autoscale off SERVICE'.",
 	autoscale.NotStored: "Read the leader's log.",
 }
 

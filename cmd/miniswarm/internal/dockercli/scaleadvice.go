@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/autoscale"
@@ -35,6 +36,9 @@ func adviseOnScale(rc *recordingCLI, cmd *cobra.Command) {
 				continue
 			}
 			if err := autoscale.CheckByHand(&svc.Spec, int(replicas)); err != nil {
+				if len(args) > 1 {
+					return advice.Add(err, "The other services were not scaled either.")
+				}
 				return err
 			}
 			if present := settings.Replicas(&svc.Spec); 0 < present && present < int(replicas) {
