@@ -3,10 +3,10 @@ package orchestrator
 import (
 	"slices"
 
-	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -65,17 +65,23 @@ func resumable(snap *cluster.Snapshot, t *cluster.Task) (waiting []*cluster.Task
 	if modeOf(s) == global {
 		slot = snap.TasksOfNode(n.ID)
 	}
+	elsewhere := func(o *cluster.Task) bool { return o.NodeID != "" && o.NodeID != n.ID }
 	for o := range slot {
 		switch {
 		case o.ID == t.ID || o.ServiceID != s.ID:
 		case unassigned(o):
 			// If the task before it is gone from the history, that one may have run elsewhere.
-			if before := snap.Task(o.Replaces); before == nil || before.ID != t.ID && before.NodeID != "" {
+			if before := snap.Task(o.Replaces); before == nil || elsewhere(before) {
 				return nil, false
 			}
 			waiting = append(waiting, o)
-		case o.Wanted(), o.NodeID != "" && (o.Replaces == t.ID || o.CreatedAt.After(t.CreatedAt)):
+		case o.Wanted():
 			return nil, false
+		case o.Replaces == t.ID || o.CreatedAt.After(t.CreatedAt):
+			// A failed update leaves newer tasks on the same node, which have ended or never started.
+			if elsewhere(o) || o.Status.State == swarm.TaskStateStarting || o.Status.State == swarm.TaskStateRunning {
+				return nil, false
+			}
 		}
 	}
 	return waiting, true
@@ -90,8 +96,6 @@ func belongsOn(snap *cluster.Snapshot, t *cluster.Task, s *cluster.Service, n *c
 	if slices.ContainsFunc(rules, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {
 		return false
 	}
-	return t.Spec.ContainerSpec != nil && !slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, func(m mount.Mount) bool {
-		v := snap.Volume(m.Source)
-		return m.Type == mount.TypeVolume && (v.Held(n.ID) || v.OutdatedOn(n.ID))
-	})
+	barred, _ := volumeplace.Barred(snap, t, n.ID)
+	return t.Spec.ContainerSpec != nil && barred == ""
 }

@@ -27,7 +27,7 @@ func (s *sim) comeBack(id string) {
 func strandedDatabase(t *testing.T) (*sim, *cluster.Task) {
 	s := newSim(t)
 	for _, line := range [][]string{
-		{"node", "add", "n1"}, {"service", "db", "replicas=1", "volume=data"}, {"run", "1s"},
+		{"node", "add", "n1"}, {"service", "db", "replicas=1", "volume=data{{.Task.Slot}}"}, {"run", "1s"},
 		{"node", "add", "n2"}, {"node", "down", "n1"}, {"run", "1s"},
 	} {
 		if _, err := s.command(line); err != nil {
@@ -45,8 +45,8 @@ func strandedDatabase(t *testing.T) (*sim, *cluster.Task) {
 
 func TestTaskDoesNotResumeWithoutItsData(t *testing.T) {
 	for name, v := range map[string]*cluster.Volume{
-		"moved": {Name: "data", Outdated: []cluster.OutdatedVolume{{Node: "n1", MovedTo: "n2"}}},
-		"held":  {Name: "data", Transfer: &cluster.VolumeTransfer{From: "n1", To: "n2", Hold: true}},
+		"moved": {Name: "data1", Outdated: []cluster.OutdatedVolume{{Node: "n1", MovedTo: "n2"}}},
+		"held":  {Name: "data1", Transfer: &cluster.VolumeTransfer{From: "n1", To: "n2", Hold: true}},
 	} {
 		s, task := strandedDatabase(t)
 		s.commit(cluster.CreateOf(v))
