@@ -2,7 +2,6 @@ package dispatcher
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -45,12 +44,12 @@ func (s *session) storeReturn(ctx context.Context, ready cluster.Change, running
 		}
 		_, err := store.Propose(ctx, &cluster.Txn{Time: time.Now(), Changes: append([]cluster.Change{ready}, resume...)})
 		switch {
-		case len(resume) == 0:
+		case len(resume) == 0: // whatever has refused the tasks, such as their size, must not keep the node Down
 			return err
 		case err == nil:
 			s.d.cfg.Logger.Info("returned node keeps its tasks", "node", s.nodeID)
 			return nil
-		case !cluster.Retryable(err) && !errors.Is(err, cluster.ErrNotExist):
+		case ctx.Err() != nil:
 			return err
 		}
 	}

@@ -82,6 +82,20 @@ func TestNodeReturnsWhileTheOrderToStopIsBeingStored(t *testing.T) {
 	})
 }
 
+func TestNodeReturnsAlthoughItsTasksAreTooLargeToStore(t *testing.T) {
+	inWorld(t, func(w *world) {
+		b := w.strand()
+		defer b.close()
+		w.store.set(func() { w.store.maxChanges = 1 })
+		a := w.connectWithHello("n1", protocol.Hello{DataPlane: true, Running: []string{"t1"}})
+		defer a.close()
+		time.Sleep(10 * time.Second)
+		if got := a.desired("t1"); got != swarm.TaskStateShutdown {
+			w.t.Errorf("the node is told %q", got)
+		}
+	})
+}
+
 func TestKeptReplicaLosesItsRouteWhenItWillNotContinue(t *testing.T) {
 	for name, change := range map[string]func(*world){
 		"replaced": func(w *world) {

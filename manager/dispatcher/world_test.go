@@ -34,6 +34,8 @@ type fakeStore struct {
 	stall chan struct{}
 	// busy does the same to snapshots.
 	busy chan struct{}
+	// maxChanges makes larger transactions fail; 0 means no limit.
+	maxChanges int
 }
 
 func (s *fakeStore) Snapshot() *cluster.Snapshot {
@@ -73,6 +75,9 @@ func (s *fakeStore) Propose(ctx context.Context, txn *cluster.Txn) (uint64, erro
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.maxChanges > 0 && len(txn.Changes) > s.maxChanges {
+		return 0, errors.New("too large")
+	}
 	index := s.state.Index() + 1
 	ev, err := s.state.Apply(txn, index)
 	if err == nil && len(ev) > 0 {
