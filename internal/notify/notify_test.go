@@ -202,6 +202,10 @@ func TestReceiverIsAwayAcrossAnElection(t *testing.T) {
 		if got := w.expect("a began", "a ended", "a began"); got[0].ID == got[1].ID || got[0].ID == got[2].ID {
 			t.Errorf("different messages have one id: %+v", got)
 		}
+		w.during(time.Minute, func() { w.leader = 1 })
+		if err := first.Refused(); err != nil {
+			t.Errorf("everything was delivered, but doctor would say: %v", err)
+		}
 	})
 }
 

@@ -67,6 +67,9 @@ func (r *Reporter) Run(ctx context.Context) {
 			r.url, r.pauses, r.nextPost = n.URL, retry.Pauses{Min: interval, Max: maxPause}, time.Time{}
 			r.setRefused(nil)
 		}
+		if due(n.Alerts) < 0 && due(r.ownAlerts) < 0 { // another leader has delivered what was refused here
+			r.setRefused(nil)
+		}
 		r.reportLeaderless(ctx, snap.Cluster().ID)
 		if !r.Leads() {
 			r.stored = nil
