@@ -227,7 +227,7 @@ func (s *Simulation) applyService(req Service) error {
 			svc.Endpoint.Spec = *spec.EndpointSpec
 		}
 		notes := append(socketNotes(spec, nil), specs.Warnings(spec)...)
-		notes = append(notes, specs.BalanceWarnings(snap, spec)...)
+		notes = append(notes, specs.BalanceNotes(snap, spec)...)
 		notes = append(notes, volumeplace.Warnings(snap, nil, svc)...)
 		return s.plan(
 			ServicePlan{ID: svc.ID, Name: spec.Name, Action: "create", Notes: notes},
@@ -257,7 +257,7 @@ func (s *Simulation) applyService(req Service) error {
 	}
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
 	p.Notes = append(socketNotes(next.Spec, old.Spec.TaskTemplate.ContainerSpec), specs.Warnings(next.Spec)...)
-	p.Notes = append(p.Notes, specs.BalanceWarnings(snap, next.Spec)...)
+	p.Notes = append(p.Notes, specs.BalanceNotes(snap, next.Spec)...)
 	p.Notes = append(p.Notes, volumeplace.Warnings(snap, old, &next)...)
 	if len(p.Changes) == 0 {
 		p.Action = "none"

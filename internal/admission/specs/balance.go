@@ -12,6 +12,14 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
+// BalanceNotes says what balancing by source does to a service that asks for it, or where it has no effect.
+func BalanceNotes(snap *cluster.Snapshot, spec swarm.ServiceSpec) []string {
+	if warnings := BalanceWarnings(snap, spec); warnings != nil || settings.Balance.Text(spec.Labels) != "source" {
+		return warnings
+	}
+	return []string{"each client address stays with one replica, and so do all clients behind one proxy"}
+}
+
 // BalanceWarnings says where a service that asks for balancing by source does not get it. Old nodes are no reason to
 // refuse the service: they serve it, and they keep clients with their replicas as soon as they are upgraded.
 func BalanceWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec) (warnings []string) {

@@ -32,5 +32,9 @@ func TestBalanceWarnings(t *testing.T) {
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%+v: got %q", c, got)
 		}
+		notes := strings.Join(BalanceNotes(state.Snapshot(), spec), "\n")
+		if !strings.Contains(notes, c.want) || (notes == "") != (c.balance == "round-robin") {
+			t.Errorf("%+v: a dry run says %q", c, notes)
+		}
 	}
 }
