@@ -34,6 +34,8 @@ type clusterMap struct {
 	// Problems is only set for a real cluster.
 	Problems     []problem `json:"problems,omitempty"`
 	MoreProblems int       `json:"moreProblems"`
+	// Notifies is set if the cluster reports its failures to a URL.
+	Notifies bool `json:"notifies,omitempty"`
 	// Labels has the keys by which nodes can be grouped.
 	Labels []string `json:"labels,omitempty"`
 }
@@ -90,7 +92,7 @@ type managerView struct {
 
 // clusterMap returns the map. The query selects the nodes, see selectNodes.
 func (m *moment) clusterMap(query url.Values) clusterMap {
-	var out clusterMap
+	out := clusterMap{Notifies: m.snap.Notifier() != nil}
 	byName := func(a, b *cluster.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) }
 	for _, service := range slices.SortedFunc(m.snap.Services(), byName) {
 		out.Services = append(out.Services, m.serviceView(service))

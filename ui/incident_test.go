@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -116,6 +117,7 @@ func serveIncident(t *testing.T) (*fakeManager, *site) {
 	db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
 		Image: "db:1", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "shop_db"}},
 	}
+	db.Spec.Labels = map[string]string{cluster.LabelBalance: "source"}
 	changes = append(changes, cluster.UpdateOf(&db), cluster.CreateOf(&cluster.Volume{
 		Name:     "shop_db",
 		Outdated: []cluster.OutdatedVolume{{Node: id("node1"), MovedTo: id("node2"), Since: then}},
@@ -126,11 +128,20 @@ func serveIncident(t *testing.T) (*fakeManager, *site) {
 			From: id("node2"), To: id("node4"), Kind: cluster.TransferMove, Step: cluster.StepCopy,
 		},
 	}))
+	changes = append(changes, cluster.CreateOf(&cluster.Notifier{ID: cluster.NotifierID, URL: "http://receiver.invalid"}))
 	frame, err := simulate.FromFrame(at.frame(), simulate.Options{}).Do(
 		simulate.EventFunc(func(w *simulate.World) error { return w.Commit(changes...) }))
 	must(t, err)
 	m.cluster.add(frame)
 	return m, m.serve(t, false)
+}
+
+func TestFactsNameBalancingBySource(t *testing.T) {
+	m, _ := serveIncident(t)
+	for name, want := range map[string]bool{"db": true, "web": false} {
+		facts := factsOf(m.cluster.latest().ServiceNamed(name))
+		expectEqual(t, name, slices.ContainsFunc(facts, func(f [2]string) bool { return f[0] == "Connections" }), want)
+	}
 }
 
 func TestLoadKeepsUnknownApartFromZero(t *testing.T) {

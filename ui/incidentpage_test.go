@@ -13,6 +13,7 @@ func TestPageServesInAnIncident(t *testing.T) {
 	b.see(".used.full", "3.9 of 4 CPU used")
 	b.see(".used", "CPU use unknown")
 	b.see("#load", "on 3 of 5 nodes")
+	b.see("#notify", "Failures are reported to")
 	b.checkView("incident")
 
 	b.click("#problems button", "web")

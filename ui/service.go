@@ -12,6 +12,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volumelist"
 	"github.com/miniswarm/miniswarm/orchestrator"
@@ -216,6 +217,9 @@ func factsOf(s *cluster.Service) [][2]string {
 			published = netip.AddrPortFrom(addr, uint16(port.PublishedPort)).String()
 		}
 		add("Port", "%s → %d/%s", published, port.TargetPort, cluster.Transport(port))
+	}
+	if settings.Balance.Text(s.Spec.Labels) == "source" {
+		add("Connections", "each client address stays with one replica")
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.Spec.Labels)) {
 		add("Label", "%s=%s", key, s.Spec.Labels[key])

@@ -38,7 +38,7 @@ function taskView(details) {
 }
 
 /** @param {import('./types.js').ClusterMap} map */
-function clusterView({ totals, down, services = [] }) {
+function clusterView({ totals, down, notifies, services = [] }) {
   // The problems of a real cluster are above the map.
   const troubled = services.filter(service => service.problem && isSimulated());
   return [
@@ -58,6 +58,8 @@ function clusterView({ totals, down, services = [] }) {
     h('h3', {}, 'Capacity of the nodes that take tasks'),
     meters(totals),
     managersView(),
+    isLive() && h('p.dim', { id: 'notify' }, notifies ? 'Failures are reported to a URL.'
+      : "Failures are not reported to a URL; 'miniswarm update --notify URL' sets one."),
     state.source.kind !== 'sandbox' && h('div.actions', {}, button('Copy this moment to a sandbox', copyToSandbox)),
     h('h3.keys', {}, 'Keys'),
     h('dl.keys', {}, [

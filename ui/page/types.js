@@ -65,6 +65,7 @@
  * @property {Match[]} [down]
  * @property {Problem[]} [problems]
  * @property {number} moreProblems
+ * @property {boolean} [notifies]
  * @property {string[]} [labels]
  *
  * @typedef {object} Candidate
