@@ -165,6 +165,11 @@ func (p *planner) beginMove(c cargo, kind cluster.TransferKind, to string, free 
 				name, p.name(to), schedule)
 		}
 	}
+	for _, u := range c.users {
+		if note := slowCheckNote(u, p.snap.Node(to)); note != "" && !slices.Contains(p.answer.Notes, note) {
+			p.notef("%s", note)
+		}
+	}
 	return p.begin(c, kind, to, free)
 }
 
