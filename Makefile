@@ -110,6 +110,7 @@ bench: ## the bars of docs/benchmarks.md, then the benchmarks of the packages (r
 	bin/benchmarks cluster
 	bin/benchmarks idle
 	bin/benchmarks volumes
+	$(ON_ENGINE) bin/benchmarks database
 	go build -o bin/fleet ./benchmarks/fleet
 	for n in 100 500 1000 2000 5000; do bin/fleet -nodes $$n || exit; done
 	go test -run '^$$' -bench LargeTable -benchtime 100x ./ingress ./agent/internal/dataplane

@@ -8,6 +8,7 @@
 //	go run ./benchmarks cluster              real hosts: scaling, failures, lost requests, beside Docker Swarm (root)
 //	go run ./benchmarks idle                 what daemons take that have nothing to do (root)
 //	go run ./benchmarks volumes              moving a volume, beside rsync (root)
+//	go run ./benchmarks database             how long Postgres is away in a move, and paused in a copy (root)
 //	go run ./benchmarks/fleet                one leader with thousands of agents
 //
 // The other benchmarks are next to what they measure: `go test -bench` in scheduler, orchestrator, raftstore and

@@ -33,6 +33,7 @@ var measurements = []measurement{
 	{"churn", churnFlags},
 	{"idle", idleFlags},
 	{"volumes", volumesFlags},
+	{"database", databaseFlags},
 }
 
 // children are the measurements' parts that run in processes of their own, and print JSON.

@@ -90,7 +90,7 @@ func newSwarm(ctx context.Context, b built, hosts, managers int) (*system, error
 }
 
 func (s *system) up(ctx context.Context, b built, opts lab.Options) (err error) {
-	opts.Ephemeral = true
+	opts.Ephemeral, opts.Engine = true, os.Getenv(lab.EngineVariable)
 	var said strings.Builder
 	if s.Lab, err = lab.Up(ctx, opts, &said); err != nil {
 		return fmt.Errorf("%w\n%s", err, said.String())
