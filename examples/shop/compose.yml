@@ -29,10 +29,8 @@ services:
       test: pg_isready --host 127.0.0.1 --username shop
       interval: 5s
       start_period: 2m
-    deploy:
-      # Workaround: after "stack rm", the database could start on another node, empty.
-      placement: &beside-the-data
-        constraints: [node.labels.shop.data == true]
+      # The database gets connections when its first check passes. Without this, that is after 5 s.
+      start_interval: 250ms
 
   migrate:
     <<: *app
@@ -50,6 +48,7 @@ services:
       test: [CMD, python, -c, "import urllib.request as r; r.urlopen('http://127.0.0.1:8000/')"]
       interval: 5s
       start_period: 2m
+      start_interval: 1s
     deploy:
       replicas: 2
 
@@ -80,8 +79,6 @@ services:
       labels:
         miniswarm.schedule: "0 3 * * *"
       restart_policy: {condition: on-failure, max_attempts: 2}
-      # Workaround: a job does not stay with its volume, so the dumps would be scattered over the nodes.
-      placement: *beside-the-data
 
 volumes:
   data:

@@ -17,12 +17,8 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-const (
-	// shopDataHost has the database and its backups.
-	shopDataHost = "vm2"
-	// releaseLimit is the time limit of a build or a deployment of the whole shop.
-	releaseLimit = 5 * time.Minute
-)
+// releaseLimit is the time limit of a build or a deployment of the whole shop.
+const releaseLimit = 5 * time.Minute
 
 // shop is examples/shop on a cluster of its own. shopChapters has its story.
 type shop struct {
@@ -31,6 +27,10 @@ type shop struct {
 	version  string // of the last deployment that succeeded
 	customer *customer
 	orders   []string // acknowledged in earlier chapters, as "ID|ITEM"
+	dumps    []string // the files that backups have written
+	benched  []pgbenchRun
+	spare    spareCopy
+	deadHost string // has lost power
 }
 
 // newShop starts three managers. The lab's registry stands in for Docker Hub.
@@ -101,12 +101,29 @@ func (s *shop) mustDeploy(t *testing.T, version string) {
 // query returns the rows of a query, with | between the columns.
 func (s *shop) query(t *testing.T, sql string) []string {
 	t.Helper()
-	return strings.Fields(s.miniswarm(t, "vm1", "service", "exec", "shop_db", "psql", "-U", "shop", "-Atc", sql))
+	return strings.Fields(s.inDatabase(t, "psql", "-U", "shop", "-Atc", sql))
+}
+
+// inDatabase runs a command in the database's container.
+func (s *shop) inDatabase(t *testing.T, argv ...string) string {
+	t.Helper()
+	return s.miniswarm(t, s.leader(), append([]string{"service", "exec", "shop_db"}, argv...)...)
+}
+
+// dataHost returns the host of the database, which must run exactly once.
+func (s *shop) dataHost(t *testing.T) string {
+	t.Helper()
+	return s.waitRunning(t, "shop_db", 1)[0].host
+}
+
+// hostBut returns another host than these.
+func (s *shop) hostBut(not ...string) string {
+	return s.managers[slices.IndexFunc(s.managers, func(h string) bool { return !slices.Contains(not, h) })]
 }
 
 func (s *shop) service(t *testing.T, name string) swarm.Service {
 	t.Helper()
-	svc, _, err := s.swarm("vm1").ServiceInspectWithRaw(t.Context(), name, swarm.ServiceInspectOptions{})
+	svc, _, err := s.swarm(s.leader()).ServiceInspectWithRaw(t.Context(), name, swarm.ServiceInspectOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +133,7 @@ func (s *shop) service(t *testing.T, name string) swarm.Service {
 // allTasks returns the tasks of a service, also those that have ended.
 func (s *shop) allTasks(t *testing.T, service string) []swarm.Task {
 	t.Helper()
-	tasks, err := s.swarm("vm1").TaskList(t.Context(), swarm.TaskListOptions{
+	tasks, err := s.swarm(s.leader()).TaskList(t.Context(), swarm.TaskListOptions{
 		Filters: filters.NewArgs(filters.Arg("service", service)),
 	})
 	if err != nil {
@@ -150,26 +167,23 @@ func (s *shop) expectVersion(t *testing.T, version string, replicas int) {
 	}
 }
 
-// takeStock ends a chapter. It checks that the site was never down, that the database has every order that was ever
-// acknowledged, and that the worker ships them.
-func (s *shop) takeStock(t *testing.T, chapter string, began time.Time) {
+// takeStock ends a chapter. It checks that the site takes orders and was down only if the chapter allows it, that the
+// database has every order that was ever acknowledged, and that the worker ships them.
+func (s *shop) takeStock(t *testing.T, chapter string, allowed harm, began time.Time) {
 	t.Helper()
-	enough := s.customer.finished() + 2*len(s.hosts)
-	eventually(t, "the customer orders through every host", stepTimeout, func() error {
-		if n := s.customer.finished(); n < enough {
-			return fmt.Errorf("%d orders are missing", enough-n)
-		}
-		return nil
-	})
+	s.waitForOrders(t)
 	seen := s.customer.take()
 	s.orders = append(s.orders, seen.acknowledged...)
 	lost := s.missing(t, "select id, item from orders")
 	t.Logf("%-24s %5.1f s, %4d orders, %d failed requests, %d lost orders", chapter+":", time.Since(began).Seconds(),
 		len(seen.acknowledged), len(seen.failed), len(lost))
-	for _, err := range seen.failed[:min(len(seen.failed), 10)] {
+	for _, err := range seen.failed[:min(len(seen.failed), 5)] {
 		t.Log(err)
 	}
-	if seen.turnedAway > 0 {
+	if len(seen.failed) > 0 && allowed < failedRequests {
+		t.Errorf("%s: %d requests failed", chapter, len(seen.failed))
+	}
+	if seen.turnedAway > 0 && allowed < databaseAway {
 		t.Errorf("%s: the site was down: %d orders failed on every host", chapter, seen.turnedAway)
 	}
 	if len(lost) > 0 {
@@ -178,6 +192,19 @@ func (s *shop) takeStock(t *testing.T, chapter string, began time.Time) {
 	eventually(t, "the worker ships the orders", stepTimeout, func() error {
 		if waiting := s.missing(t, "select id, item from orders where shipped"); len(waiting) > 0 {
 			return fmt.Errorf("%d orders wait", len(waiting))
+		}
+		return nil
+	})
+}
+
+// waitForOrders waits until the customer has begun two more orders at every host, and none was turned away.
+func (s *shop) waitForOrders(t *testing.T) {
+	t.Helper()
+	before := len(s.customer.peek().acknowledged)
+	eventually(t, "the customer orders through every host", stepTimeout, func() error {
+		seen := s.customer.peek()
+		if n := min(len(seen.acknowledged)-before, seen.inARow); n < 2*len(s.hosts) {
+			return fmt.Errorf("%d orders in a row; the last failures: %v", n, seen.failed[max(len(seen.failed)-3, 0):])
 		}
 		return nil
 	})

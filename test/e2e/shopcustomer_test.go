@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"sync"
 	"testing"
@@ -15,7 +16,13 @@ const (
 	orderPause = 50 * time.Millisecond
 	// orderLimit is the time limit of a request. A busy machine may be slow to commit an order.
 	orderLimit = 30 * time.Second
+	// connectLimit is how long the customer waits for a host that has no power.
+	connectLimit = 2 * time.Second
 )
+
+var customerClient = &http.Client{Transport: &http.Transport{
+	DialContext: (&net.Dialer{Timeout: connectLimit}).DialContext,
+}}
 
 // customer places orders with the shop, one after the other, through each host in turn. If a request fails, the
 // customer tries the next host, as a browser does with the addresses of a name.
@@ -32,6 +39,8 @@ type purchases struct {
 	failed []error
 	// turnedAway counts the orders that failed on every host: the site was down.
 	turnedAway int
+	// inARow counts the orders that were acknowledged since one was turned away.
+	inARow int
 }
 
 // startCustomer places orders at the addresses until the test ends.
@@ -55,12 +64,14 @@ func (c *customer) order(ctx context.Context, addrs []string, n int) {
 		c.mu.Lock()
 		if err == nil {
 			c.seen.acknowledged = append(c.seen.acknowledged, fmt.Sprintf("%d|%s", id, item))
+			c.seen.inARow++
 			c.mu.Unlock()
 			return
 		}
 		c.seen.failed = append(c.seen.failed, fmt.Errorf("%s %w", time.Now().Format("15:04:05.000"), err))
 		if i == len(addrs)-1 {
 			c.seen.turnedAway++
+			c.seen.inARow = 0
 		}
 		c.mu.Unlock()
 	}
@@ -75,7 +86,7 @@ func postOrder(ctx context.Context, addr, item string) (id int, err error) {
 		return 0, err
 	}
 	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := customerClient.Do(req)
 	if err != nil {
 		return 0, err
 	}
@@ -88,11 +99,11 @@ func postOrder(ctx context.Context, addr, item string) (id int, err error) {
 	return order.ID, err
 }
 
-// finished returns the number of orders that were acknowledged or turned away since the last call of take.
-func (c *customer) finished() int {
+// peek returns what the customer has seen since the last call of take.
+func (c *customer) peek() purchases {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.seen.acknowledged) + c.seen.turnedAway
+	return c.seen
 }
 
 // take returns what the customer has seen since the last call.

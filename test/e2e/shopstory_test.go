@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -13,37 +14,57 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// harm is the worst that the customer may see in a chapter.
+type harm int
+
+const (
+	noHarm         harm = iota
+	failedRequests      // but another host takes the order
+	databaseAway        // orders fail on every host, until the shop recovers by itself
+)
+
 // shopChapters is the story of examples/shop. Each chapter begins where the one before has ended.
 var shopChapters = []struct {
-	name string
-	play func(*shop, *testing.T)
+	name    string
+	play    func(*shop, *testing.T)
+	allowed harm
 }{
-	{"first deployment", (*shop).firstDeployment},
-	{"the database is private", (*shop).privateDatabase},
-	{"new version", (*shop).newVersion},
-	{"unchanged deployment", (*shop).unchangedDeployment},
-	{"bad version", (*shop).badVersion},
-	{"retry", (*shop).deployBadVersion},
-	{"rollback", (*shop).rollback},
-	{"restart of every daemon", (*shop).restartDaemons},
-	{"backup", (*shop).backup},
+	{"first deployment", (*shop).firstDeployment, failedRequests},
+	{"the database is private", (*shop).privateDatabase, failedRequests},
+	{"new version", (*shop).newVersion, failedRequests},
+	{"unchanged deployment", (*shop).unchangedDeployment, failedRequests},
+	{"bad version", (*shop).badVersion, failedRequests},
+	{"retry", (*shop).deployBadVersion, failedRequests},
+	{"rollback", (*shop).rollback, failedRequests},
+	{"restart of every daemon", (*shop).restartDaemons, failedRequests},
+	{"backup", (*shop).backup, noHarm},
+	{"more backups", (*shop).moreBackups, noHarm},
+	{"removal and deployment", (*shop).removeAndDeploy, databaseAway},
+	{"silent daemon", (*shop).silentDaemon, noHarm},
+	{"move", (*shop).moveDatabase, databaseAway},
+	{"drain", (*shop).drainDatabase, databaseAway},
+	{"spare copy", (*shop).keepSpareCopy, noHarm},
+	{"power loss", (*shop).powerLoss, databaseAway},
+	{"the node returns", (*shop).nodeReturns, failedRequests},
+	{"load", (*shop).load, noHarm},
 }
 
 // A shop lives through the ordinary commands of its owner, on three managers with default settings, while a customer
-// places orders. The site is never down, and no acknowledged order is lost.
+// places orders. The site is down only while its database is away. No acknowledged order is lost, except those that
+// the owner gives up by going on from a spare copy.
 func TestShop(t *testing.T) {
 	s := newShop(t)
 	for _, chapter := range shopChapters {
 		began := time.Now()
 		passed := t.Run(chapter.name, func(t *testing.T) { chapter.play(s, t) })
 		if !passed {
-			t.Log("\n" + s.miniswarm(t, "vm1", "stack", "ps", "shop"))
+			t.Log("\n" + s.miniswarm(t, s.leader(), "stack", "ps", "shop"))
 		}
 		if passed && s.customer == nil { // the shop has opened
 			s.customer = startCustomer(t, s.sites())
 		}
 		if s.customer != nil {
-			s.takeStock(t, chapter.name, began)
+			s.takeStock(t, chapter.name, chapter.allowed, began)
 		}
 		if !passed {
 			return
@@ -52,7 +73,6 @@ func TestShop(t *testing.T) {
 }
 
 func (s *shop) firstDeployment(t *testing.T) {
-	s.miniswarm(t, "vm1", "node", "update", "--label-add", "shop.data=true", shopDataHost)
 	s.write(t, "db_password.txt", "it's a secret\n")
 	s.build(t, "1")
 	s.mustDeploy(t, "1")
@@ -66,8 +86,9 @@ func (s *shop) privateDatabase(t *testing.T) {
 		_, err := s.Output(t.Context(), from, "timeout", "20", "bash", "-c", open)
 		return err
 	}
-	if err := connect(shopDataHost, "127.0.0.1:5432"); err != nil {
-		t.Errorf("%s does not reach the database at 127.0.0.1:5432: %v", shopDataHost, err)
+	dataHost := s.dataHost(t)
+	if err := connect(dataHost, "127.0.0.1:5432"); err != nil {
+		t.Errorf("%s does not reach the database at 127.0.0.1:5432: %v", dataHost, err)
 	}
 	for i, host := range s.managers {
 		if conn, err := net.DialTimeout("tcp", s.addr(host, 5432), askLimit); err == nil {
@@ -165,7 +186,8 @@ func (s *shop) restartDaemons(t *testing.T) {
 	expectSameContainers(t, containers, s.containers(t))
 }
 
-// The owner does not wait for the night. The dump has every order that was acknowledged before.
+// The owner does not wait for the night. The dump has every order that was acknowledged before, and lies beside
+// the earlier dumps.
 func (s *shop) backup(t *testing.T) {
 	s.miniswarm(t, "vm1", "service", "update", "--force", "shop_backup")
 	run := s.service(t, "shop_backup").JobStatus.JobIteration // at 3:00, the schedule adds a run of its own
@@ -187,4 +209,39 @@ func (s *shop) backup(t *testing.T) {
 			t.Fatalf("%s lacks the order %s", name, order)
 		}
 	}
+	s.dumps = append(s.dumps, name)
+	for _, name := range s.dumps {
+		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
+			t.Errorf("the backup has not run beside the earlier dumps: %v", err)
+		}
+	}
+}
+
+// Every service gets a verdict. The site scales by itself, and a deployment does not take that back.
+func (s *shop) load(t *testing.T) {
+	file := readFile(t, filepath.Join(s.dir, "compose.yml"))
+	deployWith := func(policy string) {
+		t.Helper()
+		const replicas = "      replicas: 2\n"
+		label := "      labels: {miniswarm.autoscale: '" + policy + "'}\n"
+		s.write(t, "compose.yml", strings.Replace(file, replicas, replicas+label, 1))
+		s.mustDeploy(t, s.version)
+	}
+	deployWith("min=3,max=4,connections=100")
+	grown := s.waitRunning(t, "shop_web", 3)
+	deployWith("min=2,max=4,connections=100")
+	expectSameContainers(t, grown, s.waitRunning(t, "shop_web", 3))
+	s.expectOutput(t, "Autoscaling (min=2,max=4,connections=100) holds at 3", "service", "explain", "shop_web")
+
+	verdicts := []string{"memory", "uneven", "nodes-full", "throttled", "single-threaded", "waiting", "idle"}
+	for _, service := range []string{"shop_db", "shop_web", "shop_worker"} {
+		eventually(t, service+" has a verdict", stepTimeout, func() error {
+			got := s.miniswarm(t, "vm1", "service", "stats", "--format", "{{.Verdict}}", service)
+			if !slices.Contains(verdicts, strings.TrimSpace(got)) {
+				return fmt.Errorf("it is %q", got)
+			}
+			return nil
+		})
+	}
+	t.Log("\n" + s.miniswarm(t, "vm1", "service", "stats"))
 }
