@@ -94,8 +94,9 @@ func (d *databaseBenchmark) start(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	create := []string{"service", "create", "--name", "db", "--publish", "5432:5432", "--env", "POSTGRES_PASSWORD=bench",
-		"--mount", "src=data,dst=/var/lib/postgresql/data", "--health-interval", "5s", "--health-start-period", "2m",
+	create := []string{"service", "create", "--name", "db", "--publish", "5432:5432",
+		"--env", "POSTGRES_PASSWORD=bench", "--mount", "src=data,dst=/var/lib/postgresql/data",
+		"--health-interval", "5s", "--health-start-period", "2m",
 		"--health-cmd", "pg_isready --host 127.0.0.1 --username postgres"}
 	if d.startInterval > 0 {
 		create = append(create, "--health-start-interval", d.startInterval.String())
