@@ -212,11 +212,10 @@ func (k *keeper) needed(node string) bool {
 // TestNoTaskStartsWithoutItsData removes and deploys services, drains and kills nodes and moves volumes at random. Each
 // plan must also equal that of a new leader, and in the end everything must run.
 func TestNoTaskStartsWithoutItsData(t *testing.T) {
-	seeds := 20
-	if testAll {
-		seeds = 200
-	}
-	for seed := range seeds {
+	for seed := range 200 {
+		if seed >= 20 && seed != 88 && !testAll { // 88 drains the node of a job that has not started yet
+			continue
+		}
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			k := &keeper{newChaos(t, uint64(seed)), make(map[string]string), make(map[string]bool)}
 			k.cut, k.compare, k.loose = seed%2 == 1, true, true
@@ -238,15 +237,6 @@ func TestNoTaskStartsWithoutItsData(t *testing.T) {
 			}
 			clear(k.hung)
 			k.run(3 * time.Hour)
-			// A task that was removed before it started may have left an empty volume, which a person must remove.
-			for n := range k.state.Snapshot().Nodes() {
-				for _, v := range n.Volumes() {
-					if k.data[v.Name] != n.ID && !k.state.Snapshot().Volume(v.Name).OutdatedOn(n.ID) {
-						k.do("volume rm %s %s", v.Name, n.ID)
-					}
-				}
-			}
-			k.run(time.Hour)
 			for task := range k.state.Snapshot().Tasks() {
 				if unassigned(task) {
 					t.Errorf("%s waits", k.describe(task))

@@ -23,17 +23,18 @@ type Index struct {
 // use is what is known about a volume on one node.
 type use struct {
 	reported bool
-	// live counts the tasks that use the volume or are about to, ended those that have used it.
-	live, ended int
+	// live counts the tasks that use the volume or are about to, ended those that have used it. Those in withdrawn were
+	// told to stop before their start, and may still create it.
+	live, withdrawn, ended int
 	// claims counts by service the wanted tasks that are on the node or wait for it.
 	claims map[string]int
 }
 
 // evidence is what one task says about its volumes.
 type evidence struct {
-	names               []string
-	node, service       string
-	live, ended, claims bool
+	names                          []string
+	node, service                  string
+	live, withdrawn, ended, claims bool
 }
 
 // NewIndex returns the index of an empty cluster.
@@ -72,7 +73,7 @@ func (ix *Index) edit(name, node string, change func(*use)) {
 		u = &use{claims: make(map[string]int)}
 		ix.uses[name][node] = u
 	}
-	if change(u); !u.reported && u.live+u.ended+len(u.claims) == 0 {
+	if change(u); !u.reported && u.live+u.withdrawn+u.ended+len(u.claims) == 0 {
 		if delete(ix.uses[name], node); len(ix.uses[name]) == 0 {
 			delete(ix.uses, name)
 		}
@@ -117,7 +118,8 @@ func (ix *Index) SetTask(id string, t *cluster.Task) (changed bool) {
 	if t != nil && First(t.Spec.ContainerSpec) != "" {
 		is = evidenceOf(t)
 	}
-	if is.node == was.node && is.live == was.live && is.ended == was.ended && is.claims == was.claims {
+	if is.node == was.node && is.live == was.live && is.withdrawn == was.withdrawn && is.ended == was.ended &&
+		is.claims == was.claims {
 		return false
 	}
 	if is.names = was.names; !known {
@@ -138,7 +140,7 @@ func evidenceOf(t *cluster.Task) evidence {
 	}
 	if e.node == t.NodeID {
 		e.live = t.Live() && (t.Wanted() || !cluster.Before(t.Status.State, swarm.TaskStateStarting))
-		e.ended = cluster.Terminal(t.Status.State)
+		e.withdrawn, e.ended = t.Live() && !e.live, cluster.Terminal(t.Status.State)
 	}
 	e.claims = t.Wanted() && t.Status.State != swarm.TaskStateComplete
 	return e
@@ -161,6 +163,9 @@ func (ix *Index) count(e evidence, delta int) {
 			if e.live {
 				u.live += delta
 			}
+			if e.withdrawn {
+				u.withdrawn += delta
+			}
 			if e.ended {
 				u.ended += delta
 			}
@@ -182,8 +187,10 @@ func (ix *Index) InUse(names []string, node string) bool {
 }
 
 // has reports whether the node has or had the volume. Of a node that reports nothing, all tasks are evidence.
+// Nothing waits for a node that is down because of a task that never started there.
 func (u *use) has(n *cluster.Node) bool {
-	return u != nil && (u.reported || u.live > 0 || n == nil || !n.ReportsVolumes())
+	return u != nil && (u.reported || u.live > 0 || n == nil || !n.ReportsVolumes() ||
+		u.withdrawn > 0 && n.Status.State != swarm.NodeStateDown)
 }
 
 // holders returns the ordered ids of the nodes that have current data under the name. Some may have been removed.
