@@ -196,7 +196,21 @@ func (d *decision) nodesFor(name string, sole bool) (nodes []string, wait string
 			d.left = append(d.left, Place{name, id})
 		}
 	}
-	return kept, ""
+	return d.inUse(name, kept), ""
+}
+
+// inUse returns those of the nodes on which a service with one replica uses the volume and the task may run, or all if
+// there are none. What earlier tasks have left under the name elsewhere is not that service's data.
+func (d *decision) inUse(name string, nodes []string) []string {
+	used := slices.DeleteFunc(slices.Clone(nodes), func(id string) bool {
+		n := d.snap.Node(id)
+		return n != nil && !meets(n, d.constraints) ||
+			!slices.ContainsFunc(d.users(name, id), func(s *cluster.Service) bool { return !severalReplicas(s) })
+	})
+	if len(used) == 0 {
+		return nodes
+	}
+	return used
 }
 
 // existing returns the holders of a volume. A removed node counts while it is the only holder or another service waits
@@ -270,22 +284,17 @@ func (d *decision) oneOf(nodes []string, all []Place) Verdict {
 			nodes = kept
 		}
 	}
-	usedBy := func(several bool) func(string) bool {
-		return func(id string) bool {
-			return slices.ContainsFunc(d.volumes, func(v volume) bool {
-				return slices.ContainsFunc(d.users(v.name, id), func(s *cluster.Service) bool {
-					return severalReplicas(s) == several
-				})
-			})
-		}
+	usedBySeveral := func(id string) bool {
+		return slices.ContainsFunc(d.volumes, func(v volume) bool {
+			return slices.ContainsFunc(d.users(v.name, id), severalReplicas)
+		})
 	}
 	if len(nodes) > 1 {
 		narrow(func(id string) bool { n := d.snap.Node(id); return n == nil || meets(n, d.constraints) })
-		narrow(usedBy(false))
 		narrow(func(id string) bool { return id == d.snap.Volume(name).Follow(d.home) })
 	}
 	// A service on several nodes has made a volume on each. Those that have stayed empty are no rivals.
-	if len(nodes) > 1 && !slices.ContainsFunc(nodes, func(id string) bool { return !usedBy(true)(id) }) {
+	if len(nodes) > 1 && !slices.ContainsFunc(nodes, func(id string) bool { return !usedBySeveral(id) }) {
 		if narrow(func(id string) bool { return d.size(id) > 0 }); d.size(nodes[0]) == 0 {
 			narrow(func(id string) bool { return takesTasks(d.snap.Node(id)) })
 			nodes = nodes[:1]
