@@ -106,7 +106,8 @@ func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string
 			keep = "to go on from the spare copy, run " + restore
 		}
 		warnings = append(warnings, fmt.Sprintf("%s waits for the data of its volume %s; %s; "+
-			"to start without the data, run 'miniswarm service update --force %s' after the removal",
+			"to start without the data, run 'miniswarm service update --force %s' after the removal; "+
+			"if you remove the service and deploy it again, it may not wait",
 			list(d.replicas), placesText(snap, []Place{d.Place}), keep, d.service.Spec.Name))
 	}
 	warnings = fewOf(warnings)

@@ -66,9 +66,18 @@ func (d *decision) apart(all []Place) string {
 
 // excluded says that the node with the data does not meet the task's constraints.
 func (d *decision) excluded(p Place) string {
-	return statuscode.VolumeExcluded.Text(sized(d.snap, p), p.Volume, fmt.Sprintf("take the data to a node that does "+
-		"with 'miniswarm volume move %s NODE', or start without it with 'miniswarm service update "+
-		"--stay-with-volumes=false %s'", p.Volume, d.service.Spec.Name))
+	advice := fmt.Sprintf("take the data to a node that does with 'miniswarm volume move %s NODE', or start without it "+
+		"with 'miniswarm service update --stay-with-volumes=false %s'", p.Volume, d.service.Spec.Name)
+	// A person may have copied the data by hand, and a move refuses such a target.
+	others := slices.DeleteFunc(d.holders(d.snap, p.Volume), func(id string) bool {
+		n := d.snap.Node(id)
+		return n == nil || !meets(n, d.constraints)
+	})
+	if len(others) > 0 && !severalReplicas(d.service) {
+		advice += "; to go on with the volume of that name on " + nodesWith(d.snap, p.Volume, others) +
+			", add the constraint node.hostname==NODE"
+	}
+	return statuscode.VolumeExcluded.Text(sized(d.snap, p), p.Volume, advice)
 }
 
 // lost says that the node with the data was removed.

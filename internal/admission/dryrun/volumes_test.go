@@ -119,6 +119,7 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		"sent to another node": {
 			func(w dataWorld) string { return w.deploy(constrain("node.hostname==node3")) },
 			"db.1 leaves the data of volume data on node2 behind, and starts with an empty volume|volume move data|" +
+				"to return to it, use the constraint node.hostname==node2|" +
 				"start  db.1 on node3",
 		},
 		"sent back": {
@@ -131,6 +132,15 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		"a constraint on labels": {
 			func(w dataWorld) string { return w.deploy(constrain("node.labels.disk!=ssd")) },
 			"db.1 will not start: waits for node node2|would have to wait: waits for node node2|!stop  ",
+		},
+		"copied by hand to the node that gets the label": {
+			func(w dataWorld) string {
+				n := *w.node("node3")
+				n.Description = cluster.WithVolumes(n.Description, []cluster.NodeVolume{{Name: "data", Size: 1024}})
+				w.must(w.Commit(cluster.UpdateOf(&n)))
+				return w.deploy(constrain("node.labels.disk!=ssd"))
+			},
+			"db.1 will not start|go on with the volume of that name on node3 (1 KiB)|constraint node.hostname==NODE",
 		},
 		"the name on two nodes": {
 			func(w dataWorld) string { w.deploy(constrain("node.hostname==node3")); w.removeDB(); return w.deploy() },
@@ -185,7 +195,7 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		},
 		"its node is removed": {
 			func(w dataWorld) string { return w.changeNode2(nil) },
-			"db.1 waits for the data of its volume data|update --force db|db.1 from node2 must wait",
+			"db.1 waits for the data of its volume data|update --force db|deploy it again|db.1 from node2 must wait",
 		},
 		"its node is removed, and there is a spare copy": {
 			func(w dataWorld) string {
