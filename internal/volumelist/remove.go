@@ -8,8 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 )
 
 // RemoveRequest says what to remove of the things that have one name.
@@ -64,6 +67,14 @@ func Choose(snap *cluster.Snapshot, l *List, name string, req RemoveRequest) (a 
 			}
 		}
 		a.Notes = append(a.Notes, consequences(e, stays)...)
+		for _, node := range awayWithOldData(snap, e, stays) {
+			text := fmt.Sprintf("%s is down and may have an outdated copy, which counts as current if it returns", node)
+			if !req.Force {
+				return a, refuse("without %s, the cluster forgets the move; %s; start that node and remove its copy "+
+					"first, or add --force", e, text)
+			}
+			a.Notes = append(a.Notes, "Node "+text+".")
+		}
 	}
 	return a, nil
 }
@@ -196,6 +207,22 @@ func leftBehind(e Entry, stays []Entry) []Entry {
 	})
 }
 
+// awayWithOldData returns the nodes that are down and have outdated copies of e which the cluster was told to forget.
+// Only the record of the move, which ends with e, says that these are outdated.
+func awayWithOldData(snap *cluster.Snapshot, e Entry, stays []Entry) (nodes []string) {
+	v := snap.Volume(e.Name)
+	if v == nil || e.State != Current {
+		return nil
+	}
+	for _, o := range v.Outdated {
+		listed := slices.ContainsFunc(stays, func(s Entry) bool { return s.NodeID == o.Node && s.State == Outdated })
+		if n := snap.Node(o.Node); o.MovedTo == e.NodeID && !listed && n != nil && n.Status.State == swarm.NodeStateDown {
+			nodes = append(nodes, nodeName(snap, o.Node))
+		}
+	}
+	return nodes
+}
+
 func consequences(e Entry, stays []Entry) (notes []string) {
 	switch {
 	case e.Doubt == NodeDown && e.State == Spare:
@@ -269,11 +296,12 @@ func without(snap *cluster.Snapshot, v cluster.Volume, e Entry) cluster.Volume {
 	return v
 }
 
-// isRemembered reports whether a stored task has had its data in the entry.
+// isRemembered reports whether the next task of a slot would look for its data in the entry. Tasks that are only history
+// do not count: the mark keeps all tasks with that name away from the node, and nothing shows it once the data is gone.
 func isRemembered(snap *cluster.Snapshot, e Entry) bool {
 	for t := range snap.Tasks() {
-		if (t.NodeID == e.NodeID || t.Labels[cluster.LabelVolumeNode] == e.NodeID) &&
-			slices.Contains(mountedBy(snap, t), e.Name) {
+		if volumeplace.Home(t) == e.NodeID && slices.Contains(mountedBy(snap, t), e.Name) &&
+			volumeplace.Record(slices.Collect(snap.TasksOfSlot(t.ServiceID, t.Slot))) == t {
 			return true
 		}
 	}

@@ -185,6 +185,15 @@ func TestRemove(t *testing.T) {
 			objects: objects{up("a", "db"), up("b", "db"), moved(), service("pg", "db"), ended("pg", "db", "A")},
 			req:     outdated, current: "B", marks: 1,
 		},
+		"outdated, and the replica has run on the target since": {
+			objects: objects{
+				up("a", "db"), up("b", "db"), moved(), service("pg", "db"), ended("pg", "db", "A"), running("pg", "db", "B"),
+			},
+			req: outdated, current: "B",
+		},
+		"current after a forgotten outdated one": {
+			objects: objects{down("a"), up("b", "db"), moved()}, refusal: "a is down and may have an outdated copy",
+		},
 		"outdated on a node that may return": {
 			objects: objects{down("a", "db"), up("b", "db"), moved()}, req: RemoveRequest{Outdated: true, Force: true},
 			current: "B", marks: 1,
