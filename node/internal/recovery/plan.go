@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/carry"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
@@ -194,7 +195,9 @@ func (m *Machine) makeOnlyManager(p *Plan, former *statedir.State, snap *cluster
 	c.Epoch = m.nextEpoch(&c, former)
 	changes := append([]cluster.Change{cluster.UpdateOf(&c)}, p.otherNodes(snap, m.Now())...)
 	changes = append(changes, p.ownNode(snap.Node(r.NodeID)))
-	txn := &cluster.Txn{Time: m.Now(), Changes: changes}
+	moves, warnings := carry.GiveUpMoves(snap, m.Now())
+	r.Warnings = append(r.Warnings, warnings...)
+	txn := &cluster.Txn{Time: m.Now(), Changes: append(changes, moves...)}
 	if _, err := p.salvaged.State.Apply(txn, p.salvaged.Index+1); err != nil {
 		return fmt.Errorf("make this machine the only manager: %w", err)
 	}
