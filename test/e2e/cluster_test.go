@@ -165,7 +165,30 @@ func (c *testCluster) restore(ctx context.Context) error {
 	if err := retryUntil(ctx, stepTimeout, func() error { return c.removeServices(ctx) }); err != nil {
 		return fmt.Errorf("left over: %w", err)
 	}
+	if err := retryUntil(ctx, stepTimeout, func() error { return c.removeVolumes(ctx) }); err != nil {
+		return fmt.Errorf("left over: %w", err)
+	}
 	return nil
+}
+
+// removeVolumes removes the volumes that the cluster knows, which would draw the replicas of later tests to their nodes.
+// It returns an error unless there were none.
+func (c *testCluster) removeVolumes(ctx context.Context) error {
+	out, err := c.Output(ctx, c.leader(), c.binary, "volume", "ls", "--format", "{{.Name}} {{.Hostname}} {{.State}}")
+	errs := []error{err}
+	for line := range strings.Lines(out) {
+		var name, node, state string
+		if _, err := fmt.Sscan(line, &name, &node, &state); err != nil {
+			return fmt.Errorf("the list of volumes has the line %q: %w", line, err)
+		}
+		argv := []string{c.binary, "volume", "rm", "--force", "--node", node, name}
+		if state != "current" {
+			argv = append(argv, "--"+state)
+		}
+		_, err := c.Output(ctx, c.leader(), argv...)
+		errs = append(errs, fmt.Errorf("volume %s on %s", name, node), err)
+	}
+	return errors.Join(errs...)
 }
 
 // activate makes every node Active. It returns an error unless all nodes are Ready.

@@ -84,9 +84,7 @@ services:
 		"volume-opt=type=tmpfs,volume-opt=device=tmpfs,volume-opt=o=size=9m "+c.witness+":1 2>&1")
 	says(out, err, false, "volume found_tmp was created with other driver options (o)")
 	c.typed(t, "service rm cache")
-	for host, name := range map[string]string{"vm1": "found_tmp", "vm3": "found_data"} {
-		eventually(t, "the containers with volume "+name+" are gone", stepTimeout, func() error {
-			return c.engine(host).VolumeRemove(t.Context(), name, false)
-		})
-	}
+	eventually(t, "the container with the volume is gone", stepTimeout, func() error {
+		return c.engine("vm1").VolumeRemove(t.Context(), "found_tmp", false) // the cluster does not know it
+	})
 }
