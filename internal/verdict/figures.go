@@ -134,11 +134,11 @@ func (r replica) onOneCore() bool {
 	return busy && r.cpu <= 1.15 && !slices.ContainsFunc(r.samples, more)
 }
 
-// heldUp reports whether the replica is ready to run nearly all the time, and mostly gets no processor. Its node need
+// heldUp reports whether the replica is ready to run nearly all the time, and often gets no processor. Its node need
 // not be full for that: a limit may cover several containers, or it may be bound to some of the cores.
 func (r replica) heldUp() bool {
 	waiting := r.Waiting.Or(0)
-	return r.cpu >= 0.02 && waiting >= 0.5 && r.cpu+waiting >= 0.8
+	return r.cpu >= 0.02 && waiting >= 0.25 && r.cpu+waiting >= 0.8
 }
 
 // starved reports whether the replica would use more processor time than its full node gives it.

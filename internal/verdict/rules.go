@@ -252,6 +252,16 @@ func (f *figures) openRises() bool {
 	return most
 }
 
+// behind finds a service that is too busy to be called waiting, and does not keep up either.
+func (f *figures) behind() (usage.Verdict, bool) {
+	work, open := f.total.Unanswered.Or(0), f.total.OpenConnections.Or(0)
+	if work < 3*float64(len(f.replicas)) || work < open/2 {
+		return usage.Verdict{}, false
+	}
+	return unknown(fmt.Sprintf("%s %.2f cores, and %.0f of %s wait for an answer", f.subject(f.replicas, "use"),
+		mean(f.replicas, cpuOf), work, connections(open)), "try more replicas, and look at what it calls"), true
+}
+
 func (f *figures) idle() usage.Verdict {
 	text := fmt.Sprintf("it keeps up: %s %.2f cores", f.subject(f.replicas, "use"), mean(f.replicas, cpuOf))
 	if open, known := f.total.OpenConnections.Get(); known {

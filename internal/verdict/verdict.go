@@ -112,7 +112,7 @@ func (in *Input) at(end time.Time) (v usage.Verdict, judged bool) {
 		return v, false
 	}
 	for _, rule := range []func() (usage.Verdict, bool){
-		f.memory, f.uneven, f.nodesFull, f.throttled, f.singleThreaded, f.unclear, f.waiting,
+		f.memory, f.uneven, f.nodesFull, f.throttled, f.singleThreaded, f.unclear, f.waiting, f.behind,
 	} {
 		if v, ok := rule(); ok {
 			return f.withUnknown(v), true

@@ -185,7 +185,13 @@ func TestVerdicts(t *testing.T) {
 			stage{nodes: 1, replicas: 1, use: each(use{open: 1000, arriving: 3, unanswered: usage.Known(250)})},
 			Idle, "1000 open", true},
 		"replicas that have just filled their node": {
-			stage{nodes: 1, replicas: 4, use: from(34, use{cpu: 0.5, waiting: 0.5})}, NodesFull, "100% of 2 cores", true},
+			stage{nodes: 1, replicas: 4, use: from(34, use{cpu: 0.5, waiting: 0.5})},
+			NodesFull, "100% of 2 cores", true},
+		"one thread that gets half a core": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.54, waiting: 0.45})}, Unknown, "45% of the time", false},
+		"busy, and most requests wait": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.6, open: 40, unanswered: usage.Known(38)})},
+			Unknown, "38 of 40", false},
 		"no processor on a node that is not full": {
 			stage{nodes: 1, replicas: 2, use: each(use{cpu: 0.2, waiting: 0.8})}, Unknown, "80% of the time", false},
 		"memory has just grown to the limit": {

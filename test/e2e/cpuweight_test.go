@@ -16,8 +16,8 @@ func weightOfLabs() (group, file string, usual int) {
 	return "/sys/fs/cgroup/cpu/miniswarm-lab", "cpu.shares", 1024
 }
 
-// preferContainers lets the containers of a lab with Options.CPUs go before those of other labs, which the tests of
-// other packages may have.
+// preferContainers lets the containers of a lab with Options.CPUs go before all else on this machine, until the test
+// ends. The tests of other packages may be running, with compilers and labs of their own.
 func (c *testCluster) preferContainers(t *testing.T) {
 	t.Helper()
 	groups, err := c.Output(t.Context(), "vm1", "cat", "/proc/1/cgroup")
@@ -26,8 +26,16 @@ func (c *testCluster) preferContainers(t *testing.T) {
 		t.Fatalf("the lab has no control group (%v):\n%s", err, groups)
 	}
 	all, file, usual := weightOfLabs()
-	if err := os.WriteFile(filepath.Join(all, id, file), fmt.Append(nil, 100*usual), 0); err != nil {
-		t.Fatal(err)
+	for _, path := range []string{filepath.Join(all, file), filepath.Join(all, id, file)} {
+		before := readFile(t, path)
+		if err := os.WriteFile(path, fmt.Append(nil, 100*usual), 0); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			if err := os.WriteFile(path, []byte(before), 0); err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }
 

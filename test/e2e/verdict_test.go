@@ -42,7 +42,9 @@ func TestVerdicts(t *testing.T) {
 		t.Helper()
 		c.waitRunning(t, service, replicas)
 		base := "http://" + c.addr("vm1", port)
-		eventually(t, service+" answers", stepTimeout, func() error { return fetch(t.Context(), newConnections, base+"/healthz") })
+		eventually(t, service+" answers", stepTimeout, func() error {
+			return fetch(t.Context(), newConnections, base+"/healthz")
+		})
 		return base
 	}
 	// The story's users keep their connections, and wait 1 to 5 s between requests.
