@@ -101,7 +101,7 @@ func elsewhere(snap *cluster.Snapshot, name, node string) string {
 		return ""
 	}
 	return fmt.Sprintf("Volume %s also has data on %s, and replicas that use it there stay there. To use only the "+
-		"imported data, remove the other with 'miniswarm volume rm --node %s %[1]s'.",
+		"imported data, scale its services to 0, and run 'miniswarm volume rm --force --node %s %[1]s'.",
 		name, names(snap, others), objects.NodeName(snap, others[0]))
 }
 

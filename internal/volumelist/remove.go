@@ -58,7 +58,7 @@ func Choose(snap *cluster.Snapshot, l *List, name string, req RemoveRequest) (a 
 		return slices.ContainsFunc(a.Removed, func(r Entry) bool { return r.NodeID == e.NodeID && r.State == e.State })
 	})
 	for _, e := range a.Removed {
-		if err := checkUnused(snap, e); err != nil {
+		if err := checkUnused(snap, e, stays); err != nil {
 			return a, err
 		}
 		if !req.Force {
@@ -147,10 +147,14 @@ func choices(l *List) (text string) {
 	return text
 }
 
-// checkUnused refuses an entry that is in use, or whose node cannot say so.
-func checkUnused(snap *cluster.Snapshot, e Entry) error {
+// sound reports whether an entry is current data that can be reached.
+func sound(e Entry) bool { return e.State == Current && (e.Doubt == "" || e.Doubt == NodeTooOld) }
+
+// checkUnused refuses an entry that is in use, or whose node cannot say so. A service that does not run can do without
+// the entry if another node has the name, as after an import.
+func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
 	switch {
-	case len(e.Services) > 0:
+	case len(e.Services) > 0 && (e.Doubt != "" || !slices.ContainsFunc(stays, sound)):
 		return refuse("%s is used by service %s; remove that service or its mount first", e, e.Services[0].Name)
 	case len(e.Containers) > 0:
 		return refuse("%s is used by container %s, which belongs to no service; run 'docker rm %[2]s' on %s first",
@@ -171,7 +175,7 @@ func checkUnused(snap *cluster.Snapshot, e Entry) error {
 		}
 		replica := t.ServiceAnnotations.Name + "." + t.SlotName()
 		if t.Wanted() && snap.Service(t.ServiceID) != nil && e.State == Current {
-			return refuse("%s is used by replica %s; remove its service, or wait until its update has ended",
+			return refuse("%s is used by replica %s; stop or remove its service, or wait until its update has ended",
 				e, replica)
 		}
 		return fmt.Errorf("%s is used by replica %s, which %w; try again when it has stopped", e, replica, ErrStopping)
@@ -181,7 +185,6 @@ func checkUnused(snap *cluster.Snapshot, e Entry) error {
 
 // checkWithoutForce refuses a removal that does something else than the user may think.
 func checkWithoutForce(e Entry, stays []Entry) error {
-	sound := func(o Entry) bool { return o.State == Current && (o.Doubt == "" || o.Doubt == NodeTooOld) }
 	lost := slices.IndexFunc(stays, func(o Entry) bool { return o.State == Current && !sound(o) })
 	switch old := leftBehind(e, stays); {
 	case e.Doubt == NodeDown:
@@ -190,6 +193,10 @@ func checkWithoutForce(e Entry, stays []Entry) error {
 	case e.Doubt == NodeRemoved:
 		return refuse("node %s was removed from the cluster, so %s cannot be deleted; "+
 			"add --force to make the cluster forget it, which leaves the data on that disk", e.Node, e)
+	case len(e.Services) > 0:
+		return refuse("%s is used by service %s, which does not run there now; add --force to delete that data, "+
+			"so that only the volume of that name on %s is left", e, e.Services[0].Name,
+			stays[slices.IndexFunc(stays, sound)].Node)
 	case len(old) > 0:
 		return refuse("without %s, %s would count as current again; remove that first with --outdated, "+
 			"or add --force to go on with the old data", e, old[0])
@@ -229,6 +236,9 @@ func consequences(e Entry, stays []Entry) (notes []string) {
 		notes = append(notes, fmt.Sprintf("If %s returns, it deletes the copy.", e.Node))
 	case e.Doubt == NodeDown:
 		notes = append(notes, fmt.Sprintf("If %s returns, it reports the volume again.", e.Node))
+	}
+	for _, s := range e.Services {
+		notes = append(notes, fmt.Sprintf("Service %s starts without that data from then on.", s.Name))
 	}
 	for _, o := range leftBehind(e, stays) {
 		notes = append(notes, fmt.Sprintf("The outdated copy on %s counts as current from then on.", o.Node))

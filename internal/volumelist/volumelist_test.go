@@ -176,6 +176,18 @@ func TestRemove(t *testing.T) {
 		"one of two that a service cannot choose from": {
 			objects: objects{up("a", "db"), up("b", "db"), service("pg", "db")}, req: on("b"), current: "A",
 		},
+		"the old one of a stopped service, after an import": {
+			objects: objects{up("a", "db"), up("b", "db"), service("pg", "db"), ended("pg", "db", "B")},
+			req:     force, current: "A",
+		},
+		"the same without force": {
+			objects: objects{up("a", "db"), up("b", "db"), service("pg", "db"), ended("pg", "db", "B")},
+			req:     on("b"), refusal: "add --force",
+		},
+		"the same while it runs": {
+			objects: objects{up("a", "db"), up("b", "db"), service("pg", "db"), running("pg", "db", "B")},
+			req:     force, refusal: "used by replica pg.1",
+		},
 		"may mean the copy": {
 			objects: objects{up("a", "db"), up("b", "db"), moved()}, req: RemoveRequest{Force: true},
 			refusal: "--node a --outdated",

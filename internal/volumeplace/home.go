@@ -67,8 +67,14 @@ func Labels(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []
 	home := Home(record)
 	// Only a change that comes after the loss was shown gives up the data.
 	waited := record.NodeID == "" && (statuscode.VolumeLost.In(record.Status.Err) || snap.Node(home) == nil)
-	changed := t.Spec.ForceUpdate > record.Spec.ForceUpdate ||
-		!slices.Equal(constraintsOf(&t.Spec), constraintsOf(&record.Spec))
+	forced := t.Spec.ForceUpdate > record.Spec.ForceUpdate
+	changed := forced || !slices.Equal(constraintsOf(&t.Spec), constraintsOf(&record.Spec))
+	// Between its runs, a job has no task that waits. A forced run begins at once, so it comes after the loss.
+	if forced && s.Spec.Mode.ReplicatedJob != nil && cluster.Terminal(record.Status.State) {
+		waited = waited || slices.ContainsFunc(Names(t, nil), func(name string) bool {
+			return snap.Node(snap.Volume(name).Follow(home)) == nil
+		})
+	}
 	switch {
 	case !Stays(s):
 		if home == "" || !slices.ContainsFunc(Names(t, nil), func(name string) bool { return snap.Volume(name) != nil }) {

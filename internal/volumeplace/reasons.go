@@ -54,7 +54,21 @@ func placesText(snap *cluster.Snapshot, places []Place) string {
 func (d *decision) ambiguous(name string, nodes []string) string {
 	return statuscode.VolumeUndecided.Text(fmt.Sprintf("there is a volume %s on each of %s; choose one with the "+
 		"constraint node.hostname==NODE, or remove the others with 'miniswarm volume rm --node NODE %[1]s'",
-		name, nodesWith(d.snap, name, nodes)))
+		name, nodesWith(d.snap, name, nodes)) + RejoinHint(d.snap, name))
+}
+
+// RejoinHint helps to choose among the nodes that have a name. A machine that joins again is a new node, so the cluster
+// cannot tell that its data is what a move has left behind. The text begins with a semicolon, or is empty.
+func RejoinHint(snap *cluster.Snapshot, name string) string {
+	if v := snap.Volume(name); v != nil {
+		for _, o := range v.Outdated {
+			if snap.Node(o.Node) == nil && snap.Node(o.MovedTo) != nil {
+				return "; the data was moved to " + nodeName(snap, o.MovedTo) + " from a node that was removed, " +
+					"so if that machine has joined again, its volume is outdated"
+			}
+		}
+	}
+	return ""
 }
 
 // apart says that no node has all of the task's volumes.

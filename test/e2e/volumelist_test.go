@@ -49,7 +49,7 @@ func TestVolumesAreListedAndRemoved(t *testing.T) {
 		return nil
 	})
 	expect(1, "--node vm3", "volume", "rm", "listed_db")
-	expect(1, "used by service db", "volume", "rm", "--force", "--node", "vm2", "listed_db")
+	expect(1, "used by replica db.1", "volume", "rm", "--force", "--node", "vm2", "listed_db")
 	expect(1, "used by container stray", "volume", "rm", "--node", "vm3", "listed_db")
 	if err := c.engine("vm3").ContainerRemove(ctx, stray.ID, container.RemoveOptions{}); err != nil {
 		t.Fatal(err)

@@ -212,6 +212,30 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 			func(w dataWorld) string { w.changeNode2(nil); return w.deploy(force) },
 			"db.1 gives up the data that volume data had on a removed node, and starts with an empty volume|start  db.1",
 		},
+		"a job is forced after the removal": {
+			func(w dataWorld) string {
+				job := func(s *swarm.ServiceSpec) { s.Mode.ReplicatedJob = &swarm.ReplicatedJob{} }
+				w.removeDB()
+				w.deploy(job)
+				for t := range w.Snapshot().Tasks() {
+					done := swarm.TaskStatus{State: swarm.TaskStateComplete, Timestamp: w.Now()}
+					w.must(w.Commit(cluster.PatchTask(t.ID, cluster.TaskPatch{Status: &done, AppliedAt: w.Now()})))
+				}
+				w.changeNode2(nil)
+				return w.deploy(job, force)
+			},
+			"db gives up the data that volume data had on a removed node|!will not start",
+		},
+		"a removed node has joined again with data that had moved": {
+			func(w dataWorld) string {
+				w.deploy(constrain("node.hostname==node3"))
+				w.removeDB()
+				old := cluster.OutdatedVolume{Node: "gone", MovedTo: w.node("node3").ID}
+				w.must(w.Commit(cluster.CreateOf(&cluster.Volume{Name: "data", Outdated: []cluster.OutdatedVolume{old}})))
+				return w.deploy()
+			},
+			"each of node2, node3|the data was moved to node3 from a node that was removed",
+		},
 		"a service of a stack comes before one that shares its volume": {
 			func(w dataWorld) string {
 				files := func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].Source = "files" }

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/internal/volumereport"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -104,7 +105,8 @@ func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.F
 		case !intended(snap, entries):
 			found = append(found, doctor.Bad(volumesCheck, fmt.Sprintf("Find out which data is right, and remove the "+
 				"other: 'miniswarm volume rm --node NODE %s'. If both are needed, give them different names.", name),
-				"volume %s is on %d nodes, each with its own data: %s", name, len(entries), someOf(entries, placeText)))
+				"volume %s is on %d nodes, each with its own data: %s%s", name, len(entries), someOf(entries, placeText),
+				volumeplace.RejoinHint(snap, name)))
 		}
 	}
 	if len(unused) > 0 {
