@@ -20,6 +20,9 @@ type Volume struct {
 	Outdated []OutdatedVolume `json:",omitempty"`
 	// Copies are spare copies. A node does not report them as volumes, and no task uses them.
 	Copies []SpareCopy `json:",omitempty"`
+	// Hostnames has the names of the nodes in Outdated and of the sources of Copies, by id, because nodes are removed.
+	// A name is empty once a machine of that name has joined again.
+	Hostnames map[string]string `json:",omitempty"`
 	// Transfer is the move or copy that is going on, nil if there is none.
 	Transfer *VolumeTransfer `json:",omitempty"`
 	// Ended has the last few transfers, the newest last.
