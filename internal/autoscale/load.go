@@ -2,9 +2,11 @@ package autoscale
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -57,7 +59,8 @@ func (in *Input) needs(l Load) float64 {
 // describe names the figure of a load that decides, with its target.
 func (in *Input) describe(l Load) string {
 	if cpu, connections := in.byTarget(l); in.Policy.CPU == 0 || connections > cpu {
-		return fmt.Sprintf("a load of %.0f connections at %g for each replica", l.Connections, in.Policy.Connections)
+		return fmt.Sprintf("a load of %s at %g for each replica",
+			plural.Count(int(math.RoundToEven(l.Connections)), "connection"), in.Policy.Connections)
 	}
 	decimals := 2
 	if in.Policy.CPU < 0.1 {

@@ -127,6 +127,9 @@ func (c *Carrier) look(ctx context.Context, calls *sync.WaitGroup) time.Duration
 		changes = followRejoins(snap)
 	}
 	if changes == nil {
+		changes = followGivenUp(snap)
+	}
+	if changes == nil {
 		changes = renewal(snap, now, c.cfg.IDs)
 	}
 	if changes == nil {

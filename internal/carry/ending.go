@@ -34,6 +34,8 @@ func switchVolume(v *cluster.Volume, now time.Time) {
 		dropSpare(v, t.To)
 		v.Leftovers = append(v.Leftovers, cluster.VolumeLeftover{Node: t.To, Transfer: t.ID, Copy: true})
 	}
+	// If the target goes on with data of its own, a whole copy may be the last of the source's, and newer.
+	unrelated := t.InPlace && !v.OutdatedOn(t.To)
 	dropOutdated(v, t.To)
 	for i, o := range v.Outdated {
 		if slices.Contains(sources, o.MovedTo) {
@@ -45,7 +47,7 @@ func switchVolume(v *cluster.Volume, now time.Time) {
 		v.Outdated = append(v.Outdated, cluster.OutdatedVolume{Node: node, MovedTo: t.To, Since: now})
 	}
 	for i, c := range v.Copies {
-		if slices.Contains(sources, c.From) {
+		if slices.Contains(sources, c.From) && (!unrelated || c.Taken.IsZero()) {
 			v.Copies[i].From = t.To
 		}
 	}

@@ -37,7 +37,7 @@ func (p *planner) move(volume, fromRef, to string) error {
 		return err
 	}
 	if from == to {
-		return p.arrived(volume, to)
+		return p.settled(volume, to)
 	}
 	c, err := p.movable(volume, from)
 	if err != nil {

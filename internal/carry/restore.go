@@ -50,19 +50,28 @@ func (p *planner) restore(volume, to string, force bool) error {
 		return err
 	}
 	first, err := p.copyOn(volume, to)
+	if err == nil && first == nil {
+		first, err = p.inPlaceOfRival(volume, to)
+	}
 	switch {
 	case err != nil:
 		return err
 	case first == nil && slices.Contains(p.snap.VolumeNodes(volume), to):
-		return p.arrived(volume, to)
+		return p.settled(volume, to)
 	case first == nil && p.copyAdvice(volume) != "":
 		return apierror.Conflict("%s has no copy of volume %s; %s", p.name(to), volume, p.copyAdvice(volume))
 	case first == nil:
 		return apierror.Conflict("%s has no copy of volume %s; 'miniswarm volume ls' shows the copies", p.name(to), volume)
 	}
-	c := cargo{from: p.successor(volume, first.of, to), infos: map[string]volumecopy.Info{}}
+	c := cargo{from: p.successor(volume, first, to), infos: map[string]volumecopy.Info{}}
 	c.volumes, c.users = tied(slices.Concat(usersOn(p.snap, c.from), usersOn(p.snap, to)), volume)
-	if !dead(p.snap, c.from) && !force {
+	own := first.transfer == ownMoment
+	switch {
+	case dead(p.snap, c.from) || force:
+	case own:
+		return apierror.Conflict("%s is not down, and has its own data in volume %s; to give that up for the data on %s, "+
+			"add --force", p.name(c.from), volume, p.name(to))
+	default:
 		return apierror.Conflict("%[1]s is not down, and has newer data in volume %[2]s than the copy on %[3]s; "+
 			"to keep that data, leave out --from-copy; to give it up, add --force", p.name(c.from), volume, p.name(to))
 	}
@@ -75,13 +84,17 @@ func (p *planner) restore(volume, to string, force bool) error {
 	if err := p.runsUsers(usersOf(p.snap, c.from, c.volumes), to); err != nil {
 		return err
 	}
-	return p.beginRestore(c, to, force)
+	return p.beginRestore(c, to, own, force)
 }
 
 // successor returns the node that has taken the place of the one whose data was copied. After the removal of a node,
 // its replica may have started with an empty volume on another one.
-func (p *planner) successor(volume, of, to string) string {
-	if p.snap.Node(of) != nil {
+func (p *planner) successor(volume string, found *held, to string) string {
+	of := found.of
+	if moved := p.snap.Volume(volume).Follow(of); moved != to {
+		of = moved
+	}
+	if p.snap.Node(of) != nil || found.transfer == ownMoment {
 		return of
 	}
 	others := slices.DeleteFunc(p.snap.VolumeNodes(volume), func(id string) bool { return id == of || id == to })
@@ -91,12 +104,16 @@ func (p *planner) successor(volume, of, to string) string {
 	return of
 }
 
-func (p *planner) beginRestore(c cargo, to string, force bool) error {
+// beginRestore goes on from the target's copies. If own is set, its own data also counts as one.
+func (p *planner) beginRestore(c cargo, to string, own, force bool) error {
 	var oldest time.Time
 	var moments []string
 	inPlace, replace := map[string]bool{}, false
 	for _, name := range c.volumes {
 		found, err := p.copyOn(name, to)
+		if err == nil && found == nil && own {
+			found, err = p.ownData(name, to)
+		}
 		if err != nil {
 			return err
 		}
@@ -110,16 +127,19 @@ func (p *planner) beginRestore(c cargo, to string, force bool) error {
 		case found == nil:
 			p.notef("%s has no copy of volume %s, so its users start without its data.", p.name(to), name)
 			found = &held{taken: oldest, inPlace: true}
+		case found.transfer == ownMoment:
+			taken = false
+			p.noteKeptCopies(name, c.from)
 		case taken && !force:
-			return apierror.Conflict("%s has a volume %s of its own besides the copy; to delete its data, add --force",
-				p.name(to), name)
+			return apierror.Conflict("%[1]s has a volume %[2]s of its own besides the copy; to delete its data, add --force; "+
+				"to go on with it, run 'miniswarm volume rm --spare --node %[1]s %[2]s' first", p.name(to), name)
 		case taken:
 			p.notef("The data that %s has in volume %s now is deleted.", p.name(to), name)
 		}
 		if found.transfer != "" && !slices.Contains(moments, found.transfer) {
 			moments = append(moments, found.transfer)
 		}
-		if oldest.IsZero() || found.taken.Before(oldest) {
+		if oldest.IsZero() || !found.taken.IsZero() && found.taken.Before(oldest) {
 			oldest = found.taken
 		}
 		c.infos[name], inPlace[name], replace = volumecopy.Info{Bytes: found.bytes}, found.inPlace, replace || taken

@@ -100,9 +100,17 @@ func elsewhere(snap *cluster.Snapshot, name, node string) string {
 	if len(others) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("Volume %s also has data on %s, and replicas that use it there stay there. To use only the "+
-		"imported data, scale its services to 0, and run 'miniswarm volume rm --force --node %s %[1]s'.",
-		name, names(snap, others), objects.NodeName(snap, others[0]))
+	here := objects.NodeName(snap, node)
+	advice := fmt.Sprintf("'miniswarm volume move %s %s --from-copy", name, here)
+	if !slices.ContainsFunc(others, func(id string) bool { return checkReachable(snap, id) != nil }) {
+		advice += " --force"
+	}
+	onNode := func(c cluster.SpareCopy) bool { return c.Node == node }
+	if v := snap.Volume(name); v != nil && slices.ContainsFunc(v.Copies, onNode) { // the move would take the copy
+		advice = fmt.Sprintf("'miniswarm volume rm --spare --node %s %s', and then %s", here, name, advice)
+	}
+	return fmt.Sprintf("Volume %s also has data on %s, and replicas that use it there stay there. To give that up "+
+		"and go on with the imported data, run %s'.", name, names(snap, others), advice)
 }
 
 // afterImport makes the node's volume current, also in place of data that went with a removed node. It returns nil if

@@ -103,3 +103,16 @@ func TestAnImportBecomesCurrent(t *testing.T) {
 		t.Error("only the volume that moves must be refused")
 	}
 }
+
+func TestAnImportSaysHowToUseItsData(t *testing.T) {
+	spare := &cluster.Volume{Copies: []cluster.SpareCopy{{Node: "b", From: "a"}}}
+	for want, snap := range map[string]*cluster.Snapshot{
+		"run 'miniswarm volume move db b --from-copy'":         state(t, "a", "a", nil),
+		"run 'miniswarm volume move db b --from-copy --force'": state(t, "a", "", nil),
+		"rm --spare --node b db', and then":                    state(t, "a", "a", spare),
+	} {
+		if got := elsewhere(snap, "db", "b"); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -154,6 +154,10 @@ func sound(e Entry) bool { return e.State == Current && (e.Doubt == "" || e.Doub
 // the entry if another node has the name, as after an import.
 func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
 	switch {
+	case len(e.Services) > 0 && e.Unreachable() && slices.ContainsFunc(stays, sound):
+		return refuse("%s is used by service %s; to give it up and go on with the data on %s, run "+
+			"'miniswarm volume move %s %[3]s --from-copy'",
+			e, e.Services[0].Name, stays[slices.IndexFunc(stays, sound)].Node, e.Name)
 	case len(e.Services) > 0 && (e.Doubt != "" || !slices.ContainsFunc(stays, sound)):
 		return refuse("%s is used by service %s; remove that service or its mount first", e, e.Services[0].Name)
 	case len(e.Containers) > 0:
@@ -207,8 +211,18 @@ func checkWithoutForce(e Entry, stays []Entry) error {
 	return nil
 }
 
-// leftBehind returns the outdated copies of the data of e.
+// superseded reports whether e is out of reach, and other current data stays. Its outdated copies then stay outdated.
+func superseded(e Entry, stays []Entry) bool {
+	return e.Unreachable() && slices.ContainsFunc(stays, func(o Entry) bool {
+		return o.State == Current && o.Doubt != NodeRemoved
+	})
+}
+
+// leftBehind returns the outdated copies that count as current without e.
 func leftBehind(e Entry, stays []Entry) []Entry {
+	if superseded(e, stays) {
+		return nil
+	}
 	return slices.DeleteFunc(slices.Clone(stays), func(o Entry) bool {
 		return e.State != Current || o.State != Outdated || o.MovedTo != e.Node
 	})
@@ -218,7 +232,7 @@ func leftBehind(e Entry, stays []Entry) []Entry {
 // Only the record of the move, which ends with e, says that these are outdated.
 func awayWithOldData(snap *cluster.Snapshot, e Entry, stays []Entry) (nodes []string) {
 	v := snap.Volume(e.Name)
-	if v == nil || e.State != Current {
+	if v == nil || e.State != Current || superseded(e, stays) {
 		return nil
 	}
 	for _, o := range v.Outdated {
@@ -295,7 +309,15 @@ func without(snap *cluster.Snapshot, v cluster.Volume, e Entry) cluster.Volume {
 				return o.Node == e.NodeID
 			})
 		}
-	default: // the name is free again
+	default: // the name is free again, unless the entry is superseded
+		others := slices.DeleteFunc(snap.VolumeNodes(e.Name), func(id string) bool {
+			return id == e.NodeID || snap.Node(id) == nil
+		})
+		for i, o := range v.Outdated {
+			if o.MovedTo == e.NodeID && e.Unreachable() && len(others) > 0 {
+				v.Outdated[i].MovedTo = others[0]
+			}
+		}
 		v.Outdated = slices.DeleteFunc(v.Outdated, func(o cluster.OutdatedVolume) bool { return o.MovedTo == e.NodeID })
 		for i, c := range v.Copies {
 			if c.From == e.NodeID { // a new, empty volume of that name must not overwrite the copy

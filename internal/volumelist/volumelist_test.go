@@ -216,6 +216,14 @@ func TestRemove(t *testing.T) {
 		"current before outdated": {
 			objects: objects{up("a", "db"), up("b", "db"), moved()}, req: on("b"), refusal: "count as current again",
 		},
+		"a removed node's, while another has current data": {
+			objects: objects{up("a", "db"), up("c", "db"), moved()}, req: RemoveRequest{Nodes: []string{"B"}, Force: true},
+			current: "C", marks: 1,
+		},
+		"what a replica waits for, after an import": {
+			objects: objects{down("a", "db"), up("b", "db"), service("pg", "db"), running("pg", "db", "A")},
+			req:     on("a"), refusal: "volume move db b --from-copy",
+		},
 		"back to the old data":   {objects: objects{up("a", "db"), moved()}, req: force, current: "A"},
 		"the name is free again": {objects: objects{up("a"), up("b", "db"), moved()}},
 	} {

@@ -9,6 +9,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -194,7 +195,10 @@ func classify(err error) error {
 	case err == nil, volumecopy.CodeOf(err) != "", errors.Is(err, docker.ErrUnavailable):
 		return err
 	case isFull(err):
-		return volumecopy.Refuse(volumecopy.NoSpace, "the node's disk is full: %v; free some space and try again", err)
+		if !errors.Is(err, treecopy.ErrNoSpace) { // which says so itself
+			err = fmt.Errorf("%w: %w", treecopy.ErrNoSpace, err)
+		}
+		return volumecopy.Refuse(volumecopy.NoSpace, "%v; free some space on the node and try again", err)
 	case path, link, errors.Is(err, treecopy.ErrDiffers), errors.As(err, new(syscall.Errno)):
 		return volumecopy.Refuse(volumecopy.Failed, "%v", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -157,4 +158,21 @@ func failedTask(id, serviceID string) *cluster.Task {
 	t := &cluster.Task{}
 	t.ID, t.ServiceID, t.Slot, t.Status.State = id, serviceID, 1, swarm.TaskStateFailed
 	return t
+}
+
+func TestTheNextReplicaDoesNotLeaveItsVolume(t *testing.T) {
+	svc, n := &cluster.Service{}, &cluster.Node{}
+	svc.ID, svc.Spec.Mode.Replicated = "db", &swarm.ReplicatedService{Replicas: new(uint64(1))}
+	svc.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: "volume", Source: "data"}}}
+	n.ID, n.Status.State, n.Spec.Availability = "vm1", swarm.NodeStateReady, swarm.NodeAvailabilityActive
+	state, txn := cluster.NewState(), &cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(svc), cluster.CreateOf(n)}}
+	if _, err := state.Apply(txn, 1); err != nil {
+		t.Fatal(err)
+	}
+	for _, compact := range []bool{true, false} {
+		text := New(state.Snapshot(), nil, time.Now()).Service(svc, 1, compact).Text
+		if strings.Contains(text, "next replica") || !strings.Contains(text, "only on that volume's node") {
+			t.Errorf("got\n%s", text)
+		}
+	}
 }

@@ -36,7 +36,7 @@ func (e *Explainer) compactText(svc *cluster.Service, s *Service) string {
 	}
 	writeOmitted(&b, s)
 	writeWithout(&b, s)
-	writeNext(&b, s)
+	writeNext(&b, s, volumeplace.Stays(svc))
 	return b.String()
 }
 
@@ -65,11 +65,17 @@ func (e *Explainer) fullText(svc *cluster.Service, s *Service) string {
 	}
 	writeWithout(&b, s)
 	if s.Next != nil {
-		b.WriteString("For the next replica:\n")
+		if volumeplace.Stays(svc) {
+			b.WriteString(staysText + "For a further replica with a new, empty volume:\n")
+		} else {
+			b.WriteString("For the next replica:\n")
+		}
 		b.WriteString(indent(s.Next.Text()))
 	}
 	return b.String()
 }
+
+const staysText = "A replica that has a volume runs only on that volume's node.\n"
 
 const scheduledAgain = "If this task were scheduled again:\n"
 
@@ -93,12 +99,14 @@ func writeWithout(b *strings.Builder, s *Service) {
 }
 
 // writeNext says where the next replica would go, and which nodes cannot run a task of the service.
-func writeNext(b *strings.Builder, s *Service) {
+func writeNext(b *strings.Builder, s *Service, stays bool) {
 	switch d := s.Next; {
 	case d == nil:
 		return
 	case len(d.Winners) == 0:
 		fmt.Fprintf(b, "The next replica would have to wait: %s\n", d.Why)
+	case stays:
+		fmt.Fprintf(b, "%sA further replica with a new, empty volume would go to %s\n", staysText, nextNode(d))
 	default:
 		fmt.Fprintf(b, "The next replica would go to %s\n", nextNode(d))
 	}

@@ -87,6 +87,7 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 			}
 			acceptHostAddresses(rc, sub)
 			acceptIDsForRemoval(rc, sub)
+			noteIgnoredStartInterval(rc, sub)
 			waitForConvergence(rc, sub)
 			if sub.Name() == "create" {
 				runBefore(sub, keepEmptyEntrypoint)

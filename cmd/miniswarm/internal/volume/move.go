@@ -55,7 +55,7 @@ func moveCommand(dc CLI) *cobra.Command {
 	}
 	f := cmd.Flags()
 	o.addFlags(f)
-	f.BoolVar(&o.FromCopy, "from-copy", false, "Go on from the copy that NODE has, and give up what was written since")
+	f.BoolVar(&o.FromCopy, "from-copy", false, "Go on from the copy or import that NODE has, and give up newer data")
 	f.BoolVarP(&o.Force, "force", "f", false, "With --from-copy: also if the volume's node is not down")
 	return cmd
 }

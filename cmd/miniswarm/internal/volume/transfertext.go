@@ -38,6 +38,10 @@ func planText(p api.TransferPlan, dryRun bool, now time.Time) string {
 		return fmt.Sprintf("The data of %s is on %s already.", volumes, p.To)
 	case p.Underway:
 		return fmt.Sprintf("The %s of %s from %s to %s is going on already.", verb(p.Kind), volumes, p.From, p.To)
+	case p.Kind == cluster.TransferRestore && p.Taken.IsZero():
+		text = fmt.Sprintf("%s with the data that %s has in %s (%s).\nThe data on %s %s given up.",
+			tense("Going on", "Would go on"), p.To, volumes, bytesText(p.Bytes), p.From, tense("is", "would be"))
+		then = "start on " + p.To
 	case p.Kind == cluster.TransferRestore:
 		text = fmt.Sprintf("%s from the copy of %s on %s (%s). It is from %s, %s ago.\n"+
 			"What was written on %s since then %s given up.", tense("Going on", "Would go on"), volumes, p.To,
