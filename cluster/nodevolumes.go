@@ -20,6 +20,9 @@ type NodeVolume struct {
 // UnknownSize is the size of a volume that has not been measured.
 const UnknownSize = -1
 
+// MaxNodeVolumes is the number of volumes that a node reports at most.
+const MaxNodeVolumes = 500
+
 // labelVolumePrefix begins an engine label for each volume; the value is its size. Nodes report their volumes without
 // being asked, so the report must fit into fields that managers of the base level can store. Otherwise an upgrade alone
 // would keep a cluster with a database from being downgraded.
@@ -35,6 +38,12 @@ func (n *Node) Volume(name string) (v NodeVolume, ok bool) {
 		return v, false
 	}
 	return nodeVolume(name, size), true
+}
+
+// LacksVolume reports whether the node's last report would have the volume if the node had it, and does not.
+func (n *Node) LacksVolume(name string) bool {
+	_, has := n.Volume(name)
+	return !has && n.ReportsVolumes() && !n.EngineGone() && len(n.Volumes()) < MaxNodeVolumes
 }
 
 // Volumes returns the node's volumes, ordered by name.

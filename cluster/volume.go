@@ -23,6 +23,9 @@ type Volume struct {
 	// Hostnames has the names of the nodes in Outdated and of the sources of Copies, by id, because nodes are removed.
 	// A name is empty once a machine of that name has joined again.
 	Hostnames map[string]string `json:",omitempty"`
+	// Reported has those of the [Volume.Originals] that have reported the volume. So a report without it says that the
+	// volume is gone, and does not merely lag.
+	Reported []string `json:",omitempty"`
 	// Transfer is the move or copy that is going on, nil if there is none.
 	Transfer *VolumeTransfer `json:",omitempty"`
 	// Ended has the last few transfers, the newest last.
@@ -87,7 +90,8 @@ type VolumeTransfer struct {
 	Step TransferStep `json:",omitempty"`
 	// Size is the number of bytes on disk.
 	Size int64 `json:",omitempty"`
-	// Replace allows a restore to delete current data on To. InPlace makes it go on with the volume that To has.
+	// Replace allows a restore to delete current data on To, and a copy to overwrite that of another volume.
+	// InPlace makes a restore go on with the volume that To has.
 	Replace bool `json:",omitempty"`
 	InPlace bool `json:",omitempty"`
 	// Began, Held and Ended are times by the leader's clock. Held is the beginning of the hold.
@@ -139,6 +143,34 @@ func (v *Volume) Follow(node string) string {
 	return node
 }
 
+// Originals returns the ordered ids of the nodes of whose data there are spare or outdated copies.
+func (v *Volume) Originals() (nodes []string) {
+	if v == nil {
+		return nil
+	}
+	for _, o := range v.Outdated {
+		nodes = append(nodes, o.MovedTo)
+	}
+	for _, c := range v.Copies {
+		if !c.Taken.IsZero() {
+			nodes = append(nodes, v.Follow(c.From))
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// Expected returns those of the originals that are known to have had the volume.
+func (v *Volume) Expected() []string {
+	return slices.DeleteFunc(v.Originals(), func(id string) bool { return !slices.Contains(v.Reported, id) })
+}
+
+// VolumeMissing reports whether a volume that was moved to the node, or copied from it, has since gone from there.
+func (s *Snapshot) VolumeMissing(name, node string) bool {
+	n := s.Node(node)
+	return n != nil && slices.Contains(s.Volume(name).Expected(), node) && n.LacksVolume(name)
+}
+
 // Volume returns what was decided about the volumes of that name, nil if nothing was.
 func (s *Snapshot) Volume(name string) *Volume { return get[*Volume](s, KindVolume, name) }
 
@@ -146,11 +178,13 @@ func (s *Snapshot) Volume(name string) *Volume { return get[*Volume](s, KindVolu
 func (s *Snapshot) Volumes() iter.Seq[*Volume] { return all[*Volume](s, KindVolume) }
 
 // VolumeNodes returns the ordered ids of the nodes that have current data under this name. It looks at every node. A
-// node to which the data has moved counts before it has reported the volume, and after it was removed.
+// node to which the data has moved counts before it has reported the volume, and after it was removed. So does
+// one whose volume is missing.
 func (s *Snapshot) VolumeNodes(name string) (nodes []string) {
 	v := s.Volume(name)
 	for n := range s.Nodes() {
-		if _, has := n.Volume(name); has && !v.OutdatedOn(n.ID) && !v.arrivesOn(n.ID) {
+		if _, has := n.Volume(name); has && !v.OutdatedOn(n.ID) && !v.arrivesOn(n.ID) ||
+			v != nil && s.VolumeMissing(name, n.ID) {
 			nodes = append(nodes, n.ID)
 		}
 	}

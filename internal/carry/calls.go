@@ -113,14 +113,18 @@ func (c *Carrier) copySpare(ctx context.Context, w *work, g group) error {
 	var transfers []volumecopy.Transfer
 	for _, v := range g.volumes {
 		t := g.transferOf(v)
+		t.Replace = v.Transfer.Replace
 		if spare := spareOn(v, g.To); spare != nil {
 			t.MaxPause = spare.MaxPause
 		}
 		transfers = append(transfers, t)
 	}
 	results, err := c.cfg.Nodes.CopyTogether(ctx, transfers, func(p volumecopy.Progress) { c.advanced(w, p) })
-	if volumecopy.CodeOf(err) == volumecopy.TooBusy {
+	switch volumecopy.CodeOf(err) {
+	case volumecopy.TooBusy:
 		return fmt.Errorf("%w; 'miniswarm volume copy --max-pause' allows a longer pause", err)
+	case volumecopy.OtherVolume:
+		return fmt.Errorf("%w; %s", err, otherVolumeAdvice(g.volumes[0].Name, nodeName(c.cfg.Store.Snapshot(), g.To)))
 	}
 	if err != nil {
 		return err

@@ -124,6 +124,9 @@ func (c *Carrier) look(ctx context.Context, calls *sync.WaitGroup) time.Duration
 	}
 	c.forget(current)
 	if changes == nil {
+		changes = noteReports(snap)
+	}
+	if changes == nil {
 		changes = followRejoins(snap)
 	}
 	if changes == nil {

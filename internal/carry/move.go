@@ -53,6 +53,9 @@ func (p *planner) move(volume, fromRef, to string) error {
 
 // arrived answers that the data is on the node already. The command then waits for the replicas of the last move.
 func (p *planner) arrived(volume, to string) error {
+	if p.snap.VolumeMissing(volume, to) {
+		return apierror.Conflict("%s", missingText(p.snap, volume, to))
+	}
 	if !slices.Contains(p.snap.VolumeNodes(volume), to) && len(usersOf(p.snap, to, []string{volume})) == 0 {
 		_, err := p.measure(volume, to)
 		if err != nil {
@@ -116,6 +119,11 @@ func (p *planner) takes(c cargo, to string) (free int64, err error) {
 		case taken:
 			return 0, apierror.Conflict("%[1]s has a volume %[2]s of its own; choose another node, or, if its data "+
 				"is not needed, run 'miniswarm volume rm %[2]s --node %[1]s' first", p.name(to), name)
+		}
+		if spare := spareOn(p.snap.Volume(name), to); spare != nil && spare.From == c.from { // the move ends it
+			if err := p.checkSpare(c, name, to); err != nil {
+				return 0, err
+			}
 		}
 	}
 	if err := p.runsUsers(c.users, to); err != nil {

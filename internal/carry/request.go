@@ -282,6 +282,8 @@ func (p *planner) measure(volume, from string) (c cargo, err error) {
 			return c, err
 		case info.Exists:
 			c.volumes, c.infos[name] = append(c.volumes, name), info
+		case p.snap.VolumeMissing(name, from):
+			return c, apierror.Conflict("%s", missingText(p.snap, name, from))
 		case name == volume:
 			return c, apierror.NotFound.Mark(apierror.New(http.StatusNotFound,
 				"%s has no volume %s; 'miniswarm volume ls' shows which nodes have", p.name(from), name))

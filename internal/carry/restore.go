@@ -67,7 +67,7 @@ func (p *planner) restore(volume, to string, force bool) error {
 	c.volumes, c.users = tied(slices.Concat(usersOn(p.snap, c.from), usersOn(p.snap, to)), volume)
 	own := first.transfer == ownMoment
 	switch {
-	case dead(p.snap, c.from) || force:
+	case dead(p.snap, c.from) || force || p.lacks(c.from, volume):
 	case own:
 		return apierror.Conflict("%s is not down, and has its own data in volume %s; to give that up for the data on %s, "+
 			"add --force", p.name(c.from), volume, p.name(to))
@@ -85,6 +85,15 @@ func (p *planner) restore(volume, to string, force bool) error {
 		return err
 	}
 	return p.beginRestore(c, to, own, force)
+}
+
+// lacks reports whether the node says that it does not have the volume.
+func (p *planner) lacks(node, volume string) bool {
+	if p.reachable(node) != nil {
+		return false
+	}
+	info, err := p.inspect(node, volume)
+	return err == nil && !info.Exists
 }
 
 // successor returns the node that has taken the place of the one whose data was copied. After the removal of a node,

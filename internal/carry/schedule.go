@@ -54,6 +54,8 @@ func renew(snap *cluster.Snapshot, g group, c cluster.SpareCopy, id string, now 
 	for _, v := range g.volumes {
 		if v.OutdatedOn(c.From) {
 			why = "the data on " + nodeName(snap, c.From) + " is outdated"
+		} else if snap.VolumeMissing(v.Name, c.From) {
+			why = missingText(snap, v.Name, c.From)
 		}
 	}
 	return g.change(func(v *cluster.Volume) {

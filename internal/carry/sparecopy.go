@@ -71,6 +71,9 @@ func (p *planner) spareCopy(volume, to string, req api.TransferRequest) ([]strin
 			return nil, apierror.Conflict("the copy of volume %s on %s has the data of %s, not of %s; "+
 				"choose another node, or add --force to overwrite it", name, p.name(to), p.name(spare.From), p.name(from))
 		}
+		if err := p.checkSpare(c, name, to); err != nil && !req.Force {
+			return nil, err
+		}
 	}
 	free, err := p.room(c, to, cluster.TransferCopy)
 	if err != nil {
@@ -82,6 +85,7 @@ func (p *planner) spareCopy(volume, to string, req api.TransferRequest) ([]strin
 		if spareOn(v, to) == nil {
 			v.Copies = append(v.Copies, cluster.SpareCopy{Node: to})
 		}
+		v.Transfer.Replace = req.Force
 		spare := spareOn(v, to)
 		spare.MaxPause = cmp.Or(max(0, req.MaxPause), spare.MaxPause)
 		if spare.Tried = p.now; spare.Taken.IsZero() {
@@ -89,6 +93,16 @@ func (p *planner) spareCopy(volume, to string, req api.TransferRequest) ([]strin
 		}
 	}
 	return c.volumes, nil
+}
+
+// checkSpare refuses to overwrite a spare copy with a volume that it was not made of.
+func (p *planner) checkSpare(c cargo, name, to string) error {
+	there, err := p.inspect(to, name)
+	if err == nil && there.Copy.OfOther(c.infos[name]) {
+		return apierror.Conflict("the spare copy on %s is of an earlier volume %s, not of the one that %s has now; %s",
+			p.name(to), name, p.name(c.from), otherVolumeAdvice(name, p.name(to)))
+	}
+	return err
 }
 
 func (p *planner) setSchedule(volumes []string, to string, s *jobschedule.Schedule) {

@@ -19,7 +19,9 @@ var (
 	VolumeMoving    = code("its volume %s is being moved", `^its volume \S+ is being moved`)
 	VolumeUndecided = code("cannot tell where its data is: %s", `^cannot tell where its data is: `)
 	VolumeLost      = code("its volume %s was on node %s, which was removed; %s", `^its volume \S+ was on node `)
-	VolumeExcluded  = code("waits for node %s, which has its volume %s: the node does not meet the constraints; %s",
+	VolumeMissing   = code("its volume %s was on node %s, which no longer has it; %s",
+		`^its volume \S+ was on node \S+, which no longer has it`) // it also has the code VolumeLost
+	VolumeExcluded = code("waits for node %s, which has its volume %s: the node does not meet the constraints; %s",
 		`^waits for node .*: the node does not meet the constraints`)
 )
 

@@ -19,7 +19,7 @@ var all = map[*Code][]any{
 	UpdateWaits: {"update", "no room"}, Paused: {"update"}, Completed: {"rollback"}, RolledBack: nil,
 	TaskFailed: {"t1"}, NodeDown: {"vm1"}, NodeDrained: {"vm1"}, EngineLost: {"vm1"},
 	VolumeMoving: {"data"}, VolumeUndecided: {"why"}, VolumeLost: {"data", "vm1", "advice"},
-	VolumeExcluded: {"vm1", "data", "advice"},
+	VolumeExcluded: {"vm1", "data", "advice"}, VolumeMissing: {"data", "vm1", "advice"},
 }
 
 func TestTextsHaveTheirCodes(t *testing.T) {

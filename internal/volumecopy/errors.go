@@ -17,6 +17,7 @@ const (
 	InUse       Code = "in-use"       // containers that use the volume run
 	HasData     Code = "has-data"     // the volume on the target has data
 	NotWhole    Code = "not-whole"    // there is no whole copy to activate
+	OtherVolume Code = "other-volume" // the spare copy was made of another volume of the name
 	TooBusy     Code = "too-busy"     // the volume changes too fast for a short pause
 	Busy        Code = "busy"         // another transfer, export or import has the volume
 	Discarded   Code = "discarded"    // the transfer was discarded on this node

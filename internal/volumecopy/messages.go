@@ -10,6 +10,8 @@ type Transfer struct {
 	From, To string
 	// MaxPause limits the pause of a spare copy. It is 0 for [DefaultMaxPause].
 	MaxPause time.Duration
+	// Replace allows to overwrite a spare copy of another origin.
+	Replace bool
 }
 
 // Info is what a node has under a volume's name.
@@ -23,6 +25,9 @@ type Info struct {
 	// Free is the free space on the file system of the node's volumes.
 	Free   int64
 	Labels map[string]string `json:",omitempty"`
+	// Origin tells the volume from one that is made under its name after its deletion. Moves and restores take it
+	// along, and an import keeps that of the volume which it replaces.
+	Origin string `json:",omitempty"`
 	// Users are the containers that mount the volume, running or not.
 	Users []User `json:",omitempty"`
 	// Copy is the whole spare copy, nil if there is none.
@@ -59,6 +64,13 @@ type Copy struct {
 	// Taken is the moment whose data it has, by the clock of the source.
 	Taken        time.Time
 	Bytes, Files int64
+	// Origin is that of the volume, see [Info].
+	Origin string `json:",omitempty"`
+}
+
+// OfOther reports whether the copy is known to be of another volume than the source. c may be nil.
+func (c *Copy) OfOther(source Info) bool {
+	return c != nil && c.Origin != "" && c.Origin != source.Origin
 }
 
 // Progress is the state of the running pass.

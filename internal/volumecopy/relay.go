@@ -153,7 +153,7 @@ func (c Client) openRelay(ctx context.Context, t Transfer, req Request, progress
 	}
 	context.AfterFunc(target.ctx, func() { source.cancel(context.Cause(target.ctx)) })
 	r := &relay{source: source, target: target, progress: progress}
-	r.result.ID, req.ID, req.Volume, req.Op = t.ID, t.ID, t.Volume, OpSource
+	r.result.ID, req.ID, req.Volume, req.Replace, req.Op = t.ID, t.ID, t.Volume, t.Replace, OpSource
 	a, err := source.ask(req, nil, nil)
 	if err == nil {
 		req.Op, req.Source, r.total = OpTarget, a.Info, a.Info.Data

@@ -52,7 +52,7 @@ const (
 	NodeRemoved Doubt = "removed"
 	NodeTooOld  Doubt = "unknown" // the node does not report volumes
 	NoAnswer    Doubt = "no answer"
-	Missing     Doubt = "missing" // the data has moved to the node, but the node does not report it
+	Missing     Doubt = "missing" // the node should have the volume, but does not report it
 )
 
 // Entry is a volume, or a copy of it, on one node.
@@ -63,6 +63,8 @@ type Entry struct {
 	// Node is the host name, or the id of a removed node.
 	Node  string
 	Doubt Doubt `json:",omitempty"`
+	// Gone says that the volume is missing for certain: it is not the node's report that lags.
+	Gone bool `json:",omitempty"`
 	// Size is in bytes, -1 if it is unknown. It is rough unless Exact is set.
 	Size  int64
 	Exact bool
@@ -167,6 +169,11 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 	for _, o := range v.Outdated {
 		nodes = append(nodes, o.MovedTo)
 	}
+	for _, node := range v.Expected() {
+		if snap.VolumeMissing(name, node) {
+			nodes = append(nodes, node)
+		}
+	}
 	if t.To != "" && arrivesOn(t.To) {
 		nodes = append(nodes, t.To)
 	}
@@ -181,6 +188,7 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 		case e.Doubt == "" && !slices.Contains(reported, node):
 			e.Doubt = Missing
 		}
+		e.Gone = e.State == Current && snap.VolumeMissing(name, node)
 		entries = append(entries, e)
 	}
 	copies := v.Copies

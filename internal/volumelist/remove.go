@@ -158,7 +158,7 @@ func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
 		return refuse("%s is used by service %s; to give it up and go on with the data on %s, run "+
 			"'miniswarm volume move %s %[3]s --from-copy'",
 			e, e.Services[0].Name, stays[slices.IndexFunc(stays, sound)].Node, e.Name)
-	case len(e.Services) > 0 && (e.Doubt != "" || !slices.ContainsFunc(stays, sound)):
+	case len(e.Services) > 0 && (e.Doubt != "" && !e.Gone || !slices.ContainsFunc(stays, sound)):
 		return refuse("%s is used by service %s; remove that service or its mount first", e, e.Services[0].Name)
 	case len(e.Containers) > 0:
 		return refuse("%s is used by container %s, which belongs to no service; run 'docker rm %[2]s' on %s first",
@@ -310,6 +310,7 @@ func without(snap *cluster.Snapshot, v cluster.Volume, e Entry) cluster.Volume {
 			})
 		}
 	default: // the name is free again, unless the entry is superseded
+		v.Reported = slices.DeleteFunc(slices.Clone(v.Reported), func(id string) bool { return id == e.NodeID })
 		others := slices.DeleteFunc(snap.VolumeNodes(e.Name), func(id string) bool {
 			return id == e.NodeID || snap.Node(id) == nil
 		})

@@ -56,6 +56,8 @@ func (e Entry) Status(now time.Time) string {
 		parts = append(parts, fmt.Sprintf("outdated, moved to %s %s", e.MovedTo, Ago(now, e.Since)))
 	case e.State == Arriving:
 		return fmt.Sprintf("arriving from %s", e.Transfer.From)
+	case e.Gone:
+		parts = append(parts, "gone from its node, see 'miniswarm doctor'")
 	case e.State == Current:
 		parts = append(parts, "current")
 	case e.Copy.Taken.IsZero():

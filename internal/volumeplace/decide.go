@@ -169,7 +169,8 @@ func (d *decision) nodesFor(name string, sole bool) (nodes []string, wait string
 		switch {
 		case v.Held(home):
 			return nil, statuscode.VolumeMoving.Text(name)
-		case home == d.home && n != nil && n.ReportsVolumes() && !d.uses[name][home].has(n):
+		case home == d.home && n != nil && n.ReportsVolumes() && !d.uses[name][home].has(n) &&
+			!(slices.Contains(v.Expected(), home) && WayBack(d.snap, Place{name, home}) != ""):
 			// The volume is new in the spec, or was removed there.
 		case home == d.home && d.excludedByName(home): // nobody was told that a move would end in an empty volume
 			d.left = append(d.left, Place{name, home})
@@ -216,7 +217,7 @@ func (d *decision) inUse(name string, nodes []string) []string {
 // existing returns the holders of a volume. A removed node counts while it is the only holder or another service waits
 // for it, and until the user gives up its data.
 func (d *decision) existing(name string) []string {
-	nodes := d.holders(d.snap, name)
+	nodes := d.withoutMissing(name, d.holders(d.snap, name))
 	removed := func(id string) bool { return d.snap.Node(id) == nil }
 	if home := d.snap.Volume(name).Follow(d.home); len(nodes) == 0 && d.job && home != "" && removed(home) {
 		nodes = []string{home}
@@ -369,6 +370,8 @@ func (d *decision) on(p Place) Verdict {
 		v.Wait = why
 	case n == nil:
 		v.Wait = d.lost(p)
+	case d.missing(p.Node) != "":
+		v.Wait = d.missing(p.Node)
 	case !meets(n, d.constraints):
 		v.Wait = d.excluded(p)
 	}

@@ -205,6 +205,7 @@ func (ix *Index) holders(snap *cluster.Snapshot, name string) (nodes []string) {
 		for _, o := range v.Outdated {
 			nodes = append(nodes, o.MovedTo)
 		}
+		nodes = append(nodes, v.Expected()...)
 		for _, c := range v.Copies {
 			if from := v.Follow(c.From); !c.Taken.IsZero() && snap.Node(from) == nil {
 				nodes = append(nodes, from)

@@ -19,6 +19,9 @@ func sized(snap *cluster.Snapshot, p Place) string {
 	if n == nil {
 		return nodeName(snap, p.Node) + " (removed)"
 	}
+	if snap.VolumeMissing(p.Volume, p.Node) {
+		return nodeName(snap, p.Node) + " (missing)"
+	}
 	if v, ok := n.Volume(p.Volume); ok && v.Size != cluster.UnknownSize {
 		return nodeName(snap, p.Node) + " (" + scheduler.FormatBytes(v.Size) + ")"
 	}

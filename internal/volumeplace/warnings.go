@@ -71,6 +71,7 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 		t, slot := Sample(s, num), slices.Collect(snap.TasksOfSlot(s.ID, num))
 		t.Labels = Labels(snap, s, t, slot)
 		v := ix.Decide(snap, s, t)
+		vanished := ix.vanished(snap, t, slot, v)
 		if v.Node != "" && s.Spec.Mode.Replicated != nil {
 			ix.Assume(t, v.Node, false)
 		}
@@ -81,6 +82,10 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 		case statuscode.VolumeMoving.In(v.Wait):
 		case v.Wait != "":
 			text = "will not start: " + v.Wait
+		case vanished != "":
+			text = vanished
+		case gaveUp(t) && !gaveUp(Record(slot)) && statuscode.VolumeMissing.In(Record(slot).Status.Err):
+			text = "gives up the missing data of volume " + firstName(t) + ", and starts " + with(snap, v)
 		case gaveUp(t) && !gaveUp(Record(slot)):
 			text = "gives up the data that volume " + firstName(t) + " had on a removed node, and starts " + with(snap, v)
 		case len(left) > 0:

@@ -25,7 +25,7 @@ import (
 )
 
 // Limit is the number of volumes that a node reports at most.
-const Limit = 500
+const Limit = cluster.MaxNodeVolumes
 
 const (
 	// listLimit is how long the engine may take to list its volumes.

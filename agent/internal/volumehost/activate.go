@@ -27,6 +27,8 @@ type activation struct {
 	ID    string
 	Slot  slot
 	Inode uint64
+	// Origin is what the volume inherits.
+	Origin string `json:",omitempty"`
 	// Created says that the engine had no such volume before.
 	Created bool
 	Done    bool
@@ -93,7 +95,10 @@ func (c *conversation) activate() error {
 	if err := c.checkTarget(ctx, v); err != nil {
 		return err
 	}
-	a := activation{ID: c.req.ID, Slot: s, Created: !v.exists}
+	a := activation{ID: c.req.ID, Slot: s, Origin: r.Origin, Created: !v.exists}
+	if r.Import && v.exists {
+		a.Origin, _ = c.place.origin(v.dir) // without it, spare copies are renewed only with --force
+	}
 	if a.Inode, err = inode(c.place.dir(s)); err != nil {
 		return err
 	}
@@ -177,6 +182,9 @@ func (h *Host) settle(ctx context.Context, p place) error {
 	if now != a.Inode {
 		if v.exists {
 			if err := safefile.SyncDir(filepath.Dir(v.dir)); err != nil {
+				return err
+			}
+			if err := p.inherit(v.dir, a.Origin); err != nil {
 				return err
 			}
 		}

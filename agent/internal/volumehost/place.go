@@ -17,6 +17,7 @@ import (
 //	spare/, spare.json         the spare copy
 //	journal/                   changes of the spare copy that are not applied yet
 //	activation.json            the last activation
+//	origin.json                the origin that the volume has inherited
 //	export-*/                  copies for exports that run
 //
 // A directory without its record is rubbish. The empty place has nothing, and stands for a disk that cannot be seen.
@@ -33,6 +34,7 @@ const (
 	asideDir       = "aside"
 	exportPrefix   = "export-"
 	activationFile = "activation.json"
+	originFile     = "origin.json"
 )
 
 // record describes a slot.

@@ -24,6 +24,9 @@ func (c *conversation) serveSource() error {
 		return err
 	}
 	info := volumecopy.Info{Exists: true, Labels: v.labels, Remap: c.disk.remap()}
+	if info.Origin, err = c.place.origin(dir); err != nil {
+		return err
+	}
 	var still *stillness
 	if c.req.Unused { // the service waits, so nothing is measured
 		if still, err = c.watch(c.ctx, volumecopy.InUse, v); err != nil {
@@ -57,7 +60,9 @@ func (c *conversation) serveSource() error {
 				last, err = e.source.Send(c.ctx, w, c.reporter(volumecopy.Progress{}))
 				return err
 			})
-			a.Result = resultOf(last)
+			if a.Result = resultOf(last); err == nil && c.req.Spare {
+				err = c.checkOrigin(dir, info.Origin)
+			}
 		case req.Op == volumecopy.OpCapture:
 			a.Result, err = c.captureTogether(req)
 		case req.Op == volumecopy.OpConfirm && still != nil:

@@ -21,6 +21,10 @@ func (c *conversation) serveTarget() (err error) {
 	}
 	old, _ := c.place.record(spare)
 	renews := c.req.Spare && old.Whole
+	if renews && old.OfOther(c.req.Source) && !c.req.Replace {
+		return volumecopy.Refuse(volumecopy.OtherVolume,
+			"the copy is of an earlier volume %s, which was deleted or replaced", c.req.Volume)
+	}
 	c.ends.forgetVolume(c.req.Volume, c.req.ID)
 	if renews {
 		// The growth needs room in the journal, and then in the copy.
@@ -60,6 +64,7 @@ func (c *conversation) serveTarget() (err error) {
 			if err := e.target.Commit(c.ctx); err != nil {
 				return a, err
 			}
+			req.Copy.Origin = c.req.Source.Origin
 			return a, c.commit(record{Copy: req.Copy, Labels: c.req.Source.Labels, Whole: true}, renews)
 		}
 		return a, errUnknownRequest

@@ -203,6 +203,9 @@ func (c *conversation) inspect() (info volumecopy.Info, err error) {
 	if err != nil {
 		return info, err
 	}
+	if info.Origin, err = c.place.origin(dir); err != nil {
+		return info, err
+	}
 	size, err := treecopy.Measure(c.ctx, dir)
 	if err != nil {
 		return info, err
@@ -244,5 +247,5 @@ func (c *conversation) remove() error {
 	} else if err != nil {
 		return err
 	}
-	return c.place.remove(activationFile)
+	return errors.Join(c.place.remove(activationFile), c.place.remove(originFile))
 }

@@ -25,13 +25,13 @@ const (
 	maxVolumes = 5
 )
 
-// Volumes finds disks of volumes that fill, names that are on several nodes, and spare copies that are not renewed. It
-// says nothing about a cluster without volumes.
+// Volumes finds missing volumes, disks that fill, names that are on several nodes, and spare copies that are not
+// renewed. It says nothing about a cluster without volumes.
 func Volumes(snap *cluster.Snapshot, l *volumelist.List) []doctor.Finding {
 	if len(l.Volumes) == 0 {
 		return nil
 	}
-	found := slices.Concat(fullDisks(l), repeatedNames(snap, l), StaleCopies(l))
+	found := slices.Concat(MissingVolumes(snap, l), fullDisks(l), repeatedNames(snap, l), StaleCopies(l))
 	for _, node := range slices.Sorted(maps.Keys(l.Omitted)) {
 		found = append(found, doctor.Bad(volumesCheck,
 			"Remove volumes that you no longer need: 'docker volume ls' there.",
@@ -42,6 +42,28 @@ func Volumes(snap *cluster.Snapshot, l *volumelist.List) []doctor.Finding {
 		sameName := func(a, b volumelist.Entry) bool { return a.Name == b.Name }
 		names := plural.Count(len(slices.CompactFunc(slices.Clone(l.Volumes), sameName)), "volume")
 		found = append(found, doctor.Good(volumesCheck, "%s; no disk is known to fill", names))
+	}
+	return found
+}
+
+// MissingVolumes has a finding for each volume that has gone from its node after it was moved or copied.
+func MissingVolumes(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.Finding) {
+	for _, e := range l.Volumes {
+		if !e.Gone {
+			continue
+		}
+		report := doctor.Bad
+		cure := fmt.Sprintf("If it was deleted on purpose, run 'miniswarm volume rm --node %s %s'", e.Node, e.Name)
+		if len(e.Services) > 0 {
+			report = doctor.Broken
+			cure = fmt.Sprintf("To start without the data, run 'miniswarm service update --force %s'",
+				e.Services[0].Name)
+		}
+		if back := volumeplace.WayBack(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID}); back != "" {
+			cure = strings.ToUpper(back[:1]) + back[1:] + ". " + cure
+		}
+		found = append(found, report(volumesCheck, cure+".", "volume %s is missing: node %s no longer has it",
+			e.Name, e.Node).About("missing/"+e.Name+"/"+e.NodeID))
 	}
 	return found
 }
@@ -91,7 +113,7 @@ func someOf(entries []volumelist.Entry, text func(volumelist.Entry) string) stri
 func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.Finding) {
 	byName := map[string][]volumelist.Entry{}
 	for _, e := range l.Volumes {
-		if e.State == volumelist.Current {
+		if e.State == volumelist.Current && !e.Gone {
 			byName[e.Name] = append(byName[e.Name], e)
 		}
 	}

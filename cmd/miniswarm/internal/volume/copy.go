@@ -37,6 +37,6 @@ func copyCommand(dc CLI) *cobra.Command {
 	f.StringVar(&schedule, "schedule", "", `Renew the copy at the times of a cron expression; "none" ends that`)
 	f.StringVar(&o.Timezone, "schedule-timezone", "", "Time zone of the schedule, such as Europe/Berlin (default UTC)")
 	f.DurationVar(&o.MaxPause, "max-pause", 0, "Pause the volume's users for at most this long (default 10s)")
-	f.BoolVarP(&o.Force, "force", "f", false, "Overwrite a copy that has the data of another node")
+	f.BoolVarP(&o.Force, "force", "f", false, "Overwrite a copy of another node's volume, or of a deleted one")
 	return cmd
 }
