@@ -160,7 +160,7 @@ func (m *Manager) runOrchestrator(ctx context.Context) error {
 			now:       m.cfg.Now,
 			began:     m.beginPass,
 			ended:     m.endPass,
-			observer:  m.restarts.observe,
+			observer:  m.observe,
 		}
 		err := l.run(ctx, watch.Start)
 		watch.Close()
@@ -169,6 +169,17 @@ func (m *Manager) runOrchestrator(ctx context.Context) error {
 		}
 		m.cfg.Logger.Warn("orchestrator fell behind; rereading cluster state",
 			"todo", "if this repeats, check this manager's load")
+	}
+}
+
+// observe is called with each batch of changes that the orchestrator sees.
+func (m *Manager) observe(batch []cluster.Event) {
+	m.restarts.observe(batch)
+	for _, ev := range batch {
+		was, _ := ev.Old.(*cluster.Node)
+		if is, _ := ev.New.(*cluster.Node); was != nil && is != nil && orchestrator.NodeChanged(was, is) {
+			m.nodeChanged.Store(true)
+		}
 	}
 }
 

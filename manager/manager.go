@@ -78,7 +78,9 @@ type Manager struct {
 	autoscaler *autoscaler
 	counters   dispatcher.Counters
 	restarts   restartCount
-	passBegan  atomic.Int64 // when the current pass of the orchestrator loop began, in Unix ns; 0 between passes
+	// nodeChanged is set by the orchestrator loop, and taken back by the timed work.
+	nodeChanged atomic.Bool
+	passBegan   atomic.Int64 // when the current pass of the orchestrator loop began, in Unix ns; 0 between passes
 
 	mu         sync.Mutex
 	dispatcher *dispatcher.Dispatcher // guarded by mu; nil while this manager does not lead

@@ -24,6 +24,9 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 			return context.Cause(ctx)
 		case <-tick.C:
 		}
+		if m.nodeChanged.Swap(false) { // the node may have been drained and activated again since the last tick
+			rebalancer = orchestrator.AutoRebalancer{}
+		}
 		snap, now := m.cfg.Store.Snapshot(), m.cfg.Now()
 		// Work whose commit fails stays due.
 		commit := func(changes ...cluster.Change) error {

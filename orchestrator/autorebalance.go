@@ -28,7 +28,8 @@ type AutoRebalancer struct {
 	changed, since time.Time
 }
 
-// Due returns the moves that are due at the time now. The caller calls it regularly and commits the moves.
+// Due returns the moves that are due at the time now. The caller calls it regularly and commits the moves. It cannot
+// see a change that was undone since the last call, so a caller that learns of a [NodeChanged] takes a new rebalancer.
 func (a *AutoRebalancer) Due(snap *cluster.Snapshot, now time.Time) []Move {
 	var quiet time.Duration
 	if c := snap.Cluster(); c != nil {
@@ -75,11 +76,16 @@ func (a *AutoRebalancer) nodesChanged(snap *cluster.Snapshot) bool {
 	for n := range snap.Nodes() {
 		nodes[n.ID] = n
 		if old := a.nodes[n.ID]; !changed && old != n {
-			changed = old == nil || changesOf(withoutVolumes(old), withoutVolumes(n))&^nodeAttachments != 0
+			changed = old == nil || NodeChanged(old, n)
 		}
 	}
 	a.nodes, a.seen = nodes, snap.Modified(cluster.KindNode)
 	return changed
+}
+
+// NodeChanged reports whether the change of a node begins the quiet time of automatic rebalancing again.
+func NodeChanged(was, is *cluster.Node) bool {
+	return changesOf(withoutVolumes(was), withoutVolumes(is))&^nodeAttachments != 0
 }
 
 // withoutVolumes returns a node without its report of volumes. A volume that appears or grows makes no move useful.
