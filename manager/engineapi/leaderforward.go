@@ -58,6 +58,7 @@ var (
 type forwarder struct {
 	local  Local
 	logger *slog.Logger
+	stale  staleConnections
 }
 
 // onLeader returns a handler that runs an endpoint on the leader: here, or by forwarding the request.
@@ -183,6 +184,8 @@ func (f *forwarder) forward(c Control, id, addr string, w http.ResponseWriter, r
 	watcher.Go(func() { watchLeader(ctx, c, id, cancel) })
 	defer func() { cancel(nil); watcher.Wait() }()
 
+	transport := c.Forward(id)
+	f.stale.dropBefore(r.Method, transport, time.Now())
 	var failed error
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
@@ -190,7 +193,7 @@ func (f *forwarder) forward(c Control, id, addr string, w http.ResponseWriter, r
 			p.Out.URL.RawQuery = p.In.URL.RawQuery
 			p.Out.Header.Set(headerForwarded, f.local.Info().NodeID)
 		},
-		Transport:     c.Forward(id),
+		Transport:     transport,
 		FlushInterval: -1,
 		ErrorLog:      slog.NewLogLogger(f.logger.Handler(), slog.LevelDebug),
 		ModifyResponse: func(resp *http.Response) error {
