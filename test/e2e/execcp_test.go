@@ -155,8 +155,10 @@ func TestReach(t *testing.T) {
 	t.Run("a terminal", func(t *testing.T) {
 		record := filepath.Join(t.TempDir(), "record")
 		// script provides a terminal and records its output. The size of the terminal changes while the command runs.
+		// It changes until that is seen: Docker's command listens for changes only after it has sent the first size.
 		inside := fmt.Sprintf(`stty rows 33 cols 77; `+
-			`(until grep -q "size 77x3[3]" %[1]s; do sleep 0.1; done; stty rows 44 cols 88 </dev/tty) & `+
+			`(until grep -q "size 77x3[3]" %[1]s; do sleep 0.1; done; until grep -q "size 88x4[4]" %[1]s; do `+
+			`stty rows 45 </dev/tty; stty rows 44 cols 88 </dev/tty; sleep 0.5; done) & `+
 			`%[2]s service exec -it %[3]s /witness terminal; echo "code $?"`, record, c.binary, slot("vm3"))
 		outside := fmt.Sprintf(`touch %[1]s; (until grep -q "size 88x4[4]" %[1]s; do sleep 0.1; done; echo end; `+
 			`until grep -q "code [0]" %[1]s; do sleep 0.1; done) | script -qfec '%[2]s' %[1]s`, record, inside)
