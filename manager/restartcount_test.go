@@ -32,7 +32,8 @@ func TestRestartsAreCounted(t *testing.T) {
 		if got := m.Restarts()["s"]; got != tc.want {
 			t.Errorf("%s: %d restarts", name, got)
 		}
-		m.restarts.observe([]cluster.Event{{Kind: cluster.KindService, Old: &cluster.Service{Service: swarm.Service{ID: "s"}}}})
+		removed := &cluster.Service{Service: swarm.Service{ID: "s"}}
+		m.restarts.observe([]cluster.Event{{Kind: cluster.KindService, Old: removed}})
 		if left := m.Restarts(); len(left) > 0 {
 			t.Errorf("%s: a removed service has %v", name, left)
 		}

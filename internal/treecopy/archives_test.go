@@ -111,8 +111,9 @@ func TestArchivesAsPeopleMakeThem(t *testing.T) {
 	for command, kept := range map[string][]string{
 		"tar -c .": withDirs, "tar -cS *": withDirs, "tar -cz .": withDirs,
 		"tar -c . | split -b 1M --filter=gzip": withDirs,
-		"tar -c --format=ustar .":              withDirs, "tar -c --format=v7 .": withDirs, "tar -c -V label . hard": withDirs,
-		"tar -c --acls -S .": all, "tar -c --acls -S --sparse-version=0.1 .": all, "bsdtar -cf - --format=pax .": all,
+		"tar -c --format=ustar .":              withDirs, "tar -c --format=v7 .": withDirs,
+		"tar -c -V label . hard": withDirs,
+		"tar -c --acls -S .":     all, "tar -c --acls -S --sparse-version=0.1 .": all, "bsdtar -cf - --format=pax .": all,
 		"bsdtar -czf - .": all, "find . ! -type d | tar -c -T -": files, "tar -c -g ../snapshot .": withDirs,
 		"find . -depth | tar -c --acls --no-recursion -T -": all,
 	} {

@@ -124,7 +124,8 @@ func (t *total) mean() (r row) {
 	return r
 }
 
-// Sum returns what replicas use together, as far as that is known. Shares are means. A limit is 0 if a replica has none.
+// Sum returns what replicas use together, as far as that is known. Shares are means.
+// A limit is 0 if a replica has none.
 func Sum(replicas []Replica) Replica {
 	var t total
 	var noCPULimit, noMemoryLimit bool

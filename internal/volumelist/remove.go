@@ -329,8 +329,9 @@ func without(snap *cluster.Snapshot, v cluster.Volume, e Entry) cluster.Volume {
 	return v
 }
 
-// isRemembered reports whether the next task of a slot would look for its data in the entry. Tasks that are only history
-// do not count: the mark keeps all tasks with that name away from the node, and nothing shows it once the data is gone.
+// isRemembered reports whether the next task of a slot would look for its data in the entry.
+// Tasks that are only history do not count: the mark keeps all tasks with that name away from the node, and nothing
+// shows it once the data is gone.
 func isRemembered(snap *cluster.Snapshot, e Entry) bool {
 	for t := range snap.Tasks() {
 		if volumeplace.Home(t) == e.NodeID && slices.Contains(mountedBy(snap, t), e.Name) &&

@@ -70,7 +70,9 @@ func (u *usageSamples) advance(snap *cluster.Snapshot) time.Duration {
 }
 
 // run keeps the history until ctx ends. It calls setPeriod when nodes are to send at another rate.
-func (u *usageSamples) run(ctx context.Context, store Store, period time.Duration, setPeriod func(time.Duration)) error {
+func (u *usageSamples) run(
+	ctx context.Context, store Store, period time.Duration, setPeriod func(time.Duration),
+) error {
 	tick := time.NewTicker(period)
 	defer tick.Stop()
 	for {

@@ -171,7 +171,8 @@ func (c *testCluster) restore(ctx context.Context) error {
 	return nil
 }
 
-// removeVolumes removes the volumes that the cluster knows, which would draw the replicas of later tests to their nodes.
+// removeVolumes removes the volumes that the cluster knows, which would draw the replicas of later tests to their
+// nodes.
 // It returns an error unless there were none.
 func (c *testCluster) removeVolumes(ctx context.Context) error {
 	out, err := c.Output(ctx, c.leader(), c.binary, "volume", "ls", "--format", "{{.Name}} {{.Hostname}} {{.State}}")

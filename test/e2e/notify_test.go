@@ -88,7 +88,8 @@ func TestNotify(t *testing.T) {
 	page := c.miniswarm(t, leader, "metrics")
 	expectParts(t, page, `miniswarm_service_replicas{service="web",state="wanted"} 1`,
 		`miniswarm_cluster_disk_free_bytes{disk="engine",hostname="`+other+`"`)
-	if restarts := between(page, `miniswarm_service_restarts_total{service="web"} `, "\n"); restarts == "" || restarts == "0" {
+	restarts := between(page, `miniswarm_service_restarts_total{service="web"} `, "\n")
+	if restarts == "" || restarts == "0" {
 		t.Errorf("the metrics have %q restarts", restarts)
 	}
 

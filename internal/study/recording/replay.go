@@ -13,7 +13,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// Replay gives this program's orchestrator and autoscaler what a leader saw, and compares the decisions. The zero value is ready.
+// Replay gives this program's orchestrator and autoscaler what a leader saw, and compares the decisions.
+// The zero value is ready.
 type Replay struct {
 	// Passes and Decisions count what was compared and found equal.
 	Passes, Decisions int
