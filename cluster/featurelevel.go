@@ -57,6 +57,7 @@ var specFeatures = []struct {
 		Feature{2, "a schedule with a step beyond its range"},
 		func(p specParts) bool { return hasLongStep(p.labels[LabelSchedule]) },
 	},
+	{FeatureImages, func(p specParts) bool { return len(KeptImages(p.task)) > 0 }},
 }
 
 func (p specParts) feature() (newest Feature) {

@@ -22,6 +22,8 @@ const (
 	KindConfig
 	KindVolume
 	KindNotifier
+	KindImage
+	KindRelease
 
 	kindEnd
 )
@@ -36,6 +38,8 @@ var kindNames = [...]string{
 	KindConfig:   "config",
 	KindVolume:   "volume",
 	KindNotifier: "notifier",
+	KindImage:    "image",
+	KindRelease:  "release",
 }
 
 func (k Kind) String() string {
@@ -49,11 +53,12 @@ func (k Kind) String() string {
 func Kinds() []Kind {
 	return []Kind{
 		KindCluster, KindNode, KindNetwork, KindSecret, KindConfig, KindService, KindTask, KindVolume, KindNotifier,
+		KindImage, KindRelease,
 	}
 }
 
 // Object is one record of a table. Its dynamic type is one of *Cluster, *Node, *Service, *Task, *Network, *Secret,
-// *Config, *Volume and *Notifier. Objects in tables are immutable.
+// *Config, *Volume, *Notifier, *Image and *Release. Objects in tables are immutable.
 type Object interface {
 	// Kind is the table the object belongs to.
 	Kind() Kind
@@ -90,6 +95,10 @@ func NewObject(k Kind) (Object, error) {
 		return new(Volume), nil
 	case KindNotifier:
 		return new(Notifier), nil
+	case KindImage:
+		return new(Image), nil
+	case KindRelease:
+		return new(Release), nil
 	}
 	return nil, fmt.Errorf("unknown object kind %d", k)
 }

@@ -155,7 +155,9 @@ func (m masker) object(o cluster.Object) cluster.Object {
 		return m.network(o)
 	case *cluster.Notifier:
 		return &cluster.Notifier{ID: o.ID, Meta: o.Meta}
-	case *cluster.Volume:
+	case *cluster.Release:
+		return &cluster.Release{ID: o.ID, Meta: o.Meta, Stack: o.Stack, Number: o.Number}
+	case *cluster.Volume, *cluster.Image:
 		return o
 	case *cluster.Service:
 		s := *o

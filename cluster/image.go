@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// ImageHost stands in the place of a registry in the name of an image that the cluster keeps itself, as in
+// "miniswarm.internal/shop_web:latest@sha256:...". Nobody looks it up: a node gets such an image from the managers.
+const ImageHost = "miniswarm.internal"
+
+// FeatureImages is needed of managers that keep images, and of nodes that run them.
+var FeatureImages = Feature{Level: 2, Name: "an image that the cluster keeps"}
+
+// Image is an image that the managers keep. Its bytes are on their disks, beside the log.
+type Image struct {
+	// ID is the digest of its manifest or index, as "sha256:...".
+	ID string
+	swarm.Meta
+	// Names are without [ImageHost], as "shop_web:latest". A name stands for the image that was pushed under it last.
+	Names []ImageName
+	// Platforms is empty for a project's files, which are kept like an image.
+	Platforms []swarm.Platform `json:",omitempty"`
+	// Blobs has all its parts: index, manifests, configurations and layers.
+	Blobs []Blob
+	// Holders has the ordered ids of the managers that have all blobs.
+	Holders []string
+}
+
+// ImageName is a name under which an image was pushed.
+type ImageName struct {
+	Name   string
+	Pushed time.Time
+}
+
+// Blob is a file of an image.
+type Blob struct {
+	Digest    string
+	MediaType string
+	Size      int64
+}
+
+// KeptImage returns the [Image.ID] that the image of a spec names, if it is one that the cluster keeps.
+func KeptImage(ref string) (id string, ok bool) {
+	if !strings.HasPrefix(ref, ImageHost+"/") {
+		return "", false
+	}
+	_, id, ok = strings.Cut(ref, "@")
+	return id, ok
+}
+
+// KeptImages returns the ids of the images that a task needs from the managers.
+func KeptImages(spec *swarm.TaskSpec) (ids []string) {
+	if c := spec.ContainerSpec; c != nil {
+		if id, ok := KeptImage(c.Image); ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// Image returns the image with that digest, nil if there is none.
+func (s *Snapshot) Image(id string) *Image { return get[*Image](s, KindImage, id) }
+
+// Images yields the images that the cluster keeps.
+func (s *Snapshot) Images() iter.Seq[*Image] { return all[*Image](s, KindImage) }
+
+// Kind implements Object.
+func (*Image) Kind() Kind { return KindImage }
+
+// ObjectID implements Object.
+func (i *Image) ObjectID() string { return i.ID }
+
+// ObjectName implements Object.
+func (i *Image) ObjectName() string { return "" }
+
+// ObjectMeta implements Object.
+func (i *Image) ObjectMeta() swarm.Meta { return i.Meta }
+
+func (i *Image) copied() Object     { c := *i; return &c }
+func (i *Image) stamp(m swarm.Meta) { i.Meta = m }
