@@ -145,9 +145,12 @@ func (l *Lab) writeHostFiles(h hostRecord) error {
 // startEngine starts dockerd unless it runs, and waits until it answers.
 func (l *Lab) startEngine(ctx context.Context, h hostRecord) error {
 	if !h.Engine.alive() {
+		if err := awaitEngineReaped(ctx, h); err != nil {
+			return fmt.Errorf("cannot start the engine on %s: %w", h.Name, err)
+		}
 		args := append(engineCommand(h.EngineDir, l.opts.EngineEnv),
 			"--host", "unix://"+l.path(h.Name, engineSocket), "--host", "unix:///run/docker.sock",
-			"--data-root", l.path(h.Name, "docker"), "--exec-root", "/run/docker", "--pidfile", "/run/docker.pid",
+			"--data-root", l.path(h.Name, "docker"), "--exec-root", "/run/docker", "--pidfile", enginePIDFile,
 			"--insecure-registry", l.subnet.String(),
 			"--exec-opt", "native.cgroupdriver=cgroupfs", "--cgroup-parent", hostGroup(l.dir, h.Name),
 		)
@@ -166,6 +169,25 @@ func (l *Lab) startEngine(ctx context.Context, h hostRecord) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, gaveUp(engineTimeout))
 	defer cancel()
 	return l.waitForAPI(ctx, h.Engine, "engine", h.Name, engineSocket, engineLog)
+}
+
+// enginePIDFile is a path inside a host.
+const enginePIDFile = "/run/docker.pid"
+
+// awaitEngineReaped waits until the process in the engine's pid file is gone. A killed engine leaves that file, and the
+// next one refuses to start as long as the pid exists, even as a zombie.
+func awaitEngineReaped(ctx context.Context, h hostRecord) error {
+	text, _ := os.ReadFile(innerPath(h, enginePIDFile))
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		return nil // no engine was killed
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, gaveUp(engineTimeout))
+	defer cancel()
+	return until(ctx, 5*time.Millisecond, func() (bool, error) {
+		_, err := os.Stat(innerPath(h, "/proc/"+strconv.Itoa(pid)))
+		return err != nil, nil
+	}, func() error { return fmt.Errorf("the previous engine, process %d of the host, has not ended", pid) })
 }
 
 // startDaemon starts the miniswarm daemon unless it runs, and waits until the daemon answers. A daemon that is ending
