@@ -69,7 +69,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/api":              {"cluster"},
 	"internal/advice":           {},
-	"internal/api/daemonclient": {"internal/admission", "internal/advice", "internal/api"},
+	"internal/api/daemonclient": {"cluster", "internal/admission", "internal/advice", "internal/api"},
 	"internal/admission": {
 		"cluster", "cluster/protocol", "orchestrator", "scheduler", "simulate", "internal/api", "internal/autoscale",
 		"internal/bridgeoptions", "internal/dualstack", "internal/hostrange", "internal/jobschedule",

@@ -28,6 +28,9 @@ type Image struct {
 	Blobs []Blob
 	// Holders has the ordered ids of the managers that have all blobs.
 	Holders []string
+	// Pushed is the time of its last push. Push is the id of that push.
+	Pushed time.Time
+	Push   string
 }
 
 // ImageName is a name under which an image was pushed.
@@ -42,6 +45,9 @@ type Blob struct {
 	MediaType string
 	Size      int64
 }
+
+// KeptRef returns what a spec calls the image with that id. name has a tag.
+func KeptRef(name, id string) string { return ImageHost + "/" + name + "@" + id }
 
 // KeptImage returns the [Image.ID] that the image of a spec names, if it is one that the cluster keeps.
 func KeptImage(ref string) (id string, ok bool) {

@@ -1,0 +1,60 @@
+package daemonclient
+
+import (
+	"context"
+	"crypto/rand"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+// Push sends one image to the cluster. The managers keep the blobs that it has asked about or uploaded until its
+// commit, or for an hour after its last request. Its methods may be called concurrently.
+type Push struct {
+	cl client.APIClient
+	id string
+}
+
+// NewPush returns a push. It sends nothing yet.
+func NewPush(cl client.APIClient) *Push { return &Push{cl, rand.Text()} }
+
+// Missing returns the blobs that must be uploaded. It may be called many times. It fails if the cluster cannot keep
+// images, or if the manager has no room for these blobs.
+func (p *Push) Missing(ctx context.Context, blobs ...cluster.Blob) ([]cluster.Blob, error) {
+	r := api.MissingBlobs
+	missing, err := call[api.Blobs](ctx, p.cl, r.Method(), r.Path(p.id), api.Blobs{Blobs: blobs}, "push")
+	return missing.Blobs, err
+}
+
+// Upload sends a blob as a stream. The daemon checks its size and digest.
+func (p *Push) Upload(ctx context.Context, b cluster.Blob, content io.Reader) error {
+	path := api.UploadBlob.URL(url.Values{"size": {strconv.FormatInt(b.Size, 10)}}, p.id, b.Digest)
+	header := http.Header{"Content-Type": {"application/octet-stream"}}
+	answer, err := Open(ctx, p.cl, api.UploadBlob.Method(), path, header, io.NopCloser(content))
+	if err != nil {
+		return err
+	}
+	return answer.Close()
+}
+
+// Commit ends the push. It returns when a majority of the managers has the image.
+func (p *Push) Commit(ctx context.Context, root cluster.Blob, names ...string) (api.CommitAnswer, error) {
+	r, req := api.CommitImage, api.CommitRequest{Root: root, Names: names}
+	return call[api.CommitAnswer](ctx, p.cl, r.Method(), r.Path(p.id), req, "push")
+}
+
+// Images lists the images that the cluster keeps, the last push first.
+func Images(ctx context.Context, cl client.APIClient) ([]api.Image, error) {
+	return Read[[]api.Image](ctx, cl, api.Images, nil)
+}
+
+// RemoveImage removes a name, or the image whose id begins with ref. The daemon refuses to remove a needed image.
+func RemoveImage(ctx context.Context, cl client.APIClient, ref string) (api.RemovedImage, error) {
+	return Read[api.RemovedImage](ctx, cl, api.RemoveImage, url.Values{"image": {ref}})
+}
