@@ -140,9 +140,10 @@ var mayImport = map[string][]string{
 		"cluster", "cluster/protocol", "examples", "ingress", "ingress/plan", "lab", "manager", "manager/identity",
 		"node", "orchestrator", "raftstore", "scheduler", "internal/handshakequeue",
 	},
-	"internal/handshakequeue": {},
-	"trouble":                 {"internal/logthrottle"},
-	"internal/notify":         {"cluster", "internal/logthrottle"},
+	"internal/handshakequeue":  {},
+	"internal/contentversions": {"cluster"},
+	"trouble":                  {"internal/logthrottle"},
+	"internal/notify":          {"cluster", "internal/logthrottle"},
 	"internal/volumeplace": {
 		"cluster", "cluster/template", "scheduler", "internal/settings", "internal/statuscode",
 	},
@@ -152,7 +153,7 @@ var mayImport = map[string][]string{
 const errorsOfTheAPI = "internal/api/apierror"
 
 // vocabulary may be imported by every package that may import cluster.
-var vocabulary = []string{"internal/settings", "internal/statuscode", "internal/usage"}
+var vocabulary = []string{"internal/contentversions", "internal/settings", "internal/statuscode", "internal/usage"}
 
 // tools may be imported by every package that is not pure.
 var tools = []string{"internal/retry", "internal/wakeup"}

@@ -256,10 +256,21 @@ func (n *Network) Local() bool {
 const overlayDriver = "overlay"
 
 // Secret is a secret with its data; the API never returns the data.
-type Secret struct{ swarm.Secret }
+type Secret struct {
+	swarm.Secret
+	// Replaced is set in an earlier version: another object has the name now.
+	Replaced bool `json:",omitempty"`
+}
 
 // Config is a config with its data.
-type Config struct{ swarm.Config }
+type Config struct {
+	swarm.Config
+	// Replaced is as in [Secret].
+	Replaced bool `json:",omitempty"`
+}
+
+// FeatureVersions is needed to store a replaced secret or config.
+var FeatureVersions = Feature{2, "new content for a secret or config"}
 
 // Kind implements Object.
 func (*Cluster) Kind() Kind { return KindCluster }
@@ -318,11 +329,18 @@ func (o *Task) ObjectName() string { return "" }
 // ObjectName implements Object.
 func (o *Network) ObjectName() string { return o.Spec.Name }
 
-// ObjectName implements Object.
-func (o *Secret) ObjectName() string { return o.Spec.Name }
+// ObjectName implements Object; only the current version has the name.
+func (o *Secret) ObjectName() string { return nameUnless(o.Replaced, o.Spec.Name) }
 
-// ObjectName implements Object.
-func (o *Config) ObjectName() string { return o.Spec.Name }
+// ObjectName implements Object; only the current version has the name.
+func (o *Config) ObjectName() string { return nameUnless(o.Replaced, o.Spec.Name) }
+
+func nameUnless(replaced bool, name string) string {
+	if replaced {
+		return ""
+	}
+	return name
+}
 
 // ObjectMeta implements Object.
 func (o *Cluster) ObjectMeta() swarm.Meta { return o.Meta }

@@ -139,11 +139,11 @@ func (m masker) object(o cluster.Object) cluster.Object {
 		c.Spec.Name, c.Spec.Labels = o.Spec.Name, m.labels(o.Spec.Labels)
 		return c
 	case *cluster.Secret:
-		s := &cluster.Secret{}
+		s := &cluster.Secret{Replaced: o.Replaced}
 		s.ID, s.Meta, s.Spec.Name = o.ID, o.Meta, o.Spec.Name
 		return s
 	case *cluster.Config:
-		c := &cluster.Config{}
+		c := &cluster.Config{Replaced: o.Replaced}
 		c.ID, c.Meta, c.Spec.Name = o.ID, o.Meta, o.Spec.Name
 		return c
 	case *cluster.Node: // its labels stay, because constraints read them

@@ -7,6 +7,8 @@ import "github.com/miniswarm/miniswarm/cluster"
 // fields, and TestEveryStoredFieldHasALevel finds one that is in neither list.
 var laterFields = map[string]cluster.Feature{
 	"cluster.Cluster.FeatureLevel": {Level: 2, Name: "raising the cluster's feature level"},
+	"cluster.Secret.Replaced":      cluster.FeatureVersions,
+	"cluster.Config.Replaced":      cluster.FeatureVersions,
 	"cluster.Service.Scalings":     cluster.FeatureAutoscale,
 	"cluster.Scaling.Time":         cluster.FeatureAutoscale,
 	"cluster.Scaling.From":         cluster.FeatureAutoscale,
