@@ -26,6 +26,7 @@ var mayImport = map[string][]string{
 	"internal/statuscode":    {},
 	"internal/bridgeoptions": {},
 	"internal/imagepin":      {},
+	"internal/imagepush":     {"cluster", "internal/api"},
 	"internal/inputfile":     {},
 	"internal/dualstack":     {},
 	"internal/enginedial":    {},
@@ -125,6 +126,7 @@ var mayImport = map[string][]string{
 	"cmd/miniswarm": {
 		"cluster", "ingress/lb", "lab", "manager/backup", "manager/identity", "node", "orchestrator", "scheduler",
 		"simulate", "ui", "internal/admission", "internal/advice", "internal/api", "internal/api/daemonclient",
+		"internal/imagepush",
 		"internal/autoscale", "internal/compose", "internal/imagepin", "internal/inputfile", "internal/jobschedule",
 		"internal/notify", "internal/plural", "internal/portforward", "internal/protoconflict", "internal/safefile",
 		"internal/study/recording", "internal/study/scenario", "internal/verdict", "internal/volumecopy",

@@ -48,6 +48,8 @@ type Image struct {
 	FormerNames []string `json:",omitempty"`
 	// Platforms is empty for a project's files.
 	Platforms []swarm.Platform `json:",omitempty"`
+	// Blobs has all its parts. With them, a client sees that the cluster has an image without reading it.
+	Blobs []cluster.Blob
 	// Size counts all blobs, also those that other images share.
 	Size   int64
 	Pushed time.Time

@@ -1,0 +1,145 @@
+package imagepush
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/opencontainers/go-digest"
+	"github.com/opencontainers/image-spec/specs-go"
+	oci "github.com/opencontainers/image-spec/specs-go/v1"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+// Target is one push to the cluster, as daemonclient.NewPush returns it.
+type Target interface {
+	Missing(ctx context.Context, blobs ...cluster.Blob) ([]cluster.Blob, error)
+	Upload(ctx context.Context, b cluster.Blob, content io.Reader) error
+	Commit(ctx context.Context, root cluster.Blob, names ...string) (api.CommitAnswer, error)
+}
+
+// Result describes a push that has succeeded.
+type Result struct {
+	api.CommitAnswer
+	// Sent is the size of the blobs that the cluster lacked.
+	Sent int64
+}
+
+// Progress is told how many bytes are done. total is 0 if it is not known. Calls do not overlap.
+type Progress func(done, total int64)
+
+// parallelUploads is small, because over ssh each connection is a login.
+const parallelUploads = 2
+
+// part is a blob and its bytes. content is nil if the cluster has said that it has them.
+type part struct {
+	cluster.Blob
+	content io.ReaderAt
+}
+
+func partOf(mediaType string, content []byte) part {
+	b := cluster.Blob{Digest: digest.FromBytes(content).String(), MediaType: mediaType, Size: int64(len(content))}
+	return part{b, bytes.NewReader(content)}
+}
+
+func jsonPart(mediaType string, v any) part {
+	content, _ := json.Marshal(v) // the types of the OCI have nothing that fails
+	return partOf(mediaType, content)
+}
+
+func (p part) descriptor() oci.Descriptor {
+	return oci.Descriptor{MediaType: p.MediaType, Digest: digest.Digest(p.Digest), Size: p.Size}
+}
+
+func manifestOf(config part, layers ...part) part {
+	m := oci.Manifest{
+		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: oci.MediaTypeImageManifest,
+		Config: config.descriptor(), Layers: []oci.Descriptor{},
+	}
+	for _, l := range layers {
+		m.Layers = append(m.Layers, l.descriptor())
+	}
+	return jsonPart(m.MediaType, m)
+}
+
+// Archive is a tar archive as an image without platforms: a manifest, an empty configuration, and one layer.
+type Archive struct{ manifest, config, layer part }
+
+// Files reads a tar archive once. The same bytes give the same id.
+func Files(tar io.ReaderAt, size int64) (Archive, error) {
+	sum, err := digest.FromReader(io.NewSectionReader(tar, 0, size))
+	if err != nil {
+		return Archive{}, fmt.Errorf("read the archive: %w", err)
+	}
+	config := partOf(oci.MediaTypeImageConfig, []byte("{}"))
+	layer := part{cluster.Blob{Digest: sum.String(), MediaType: oci.MediaTypeImageLayer, Size: size}, tar}
+	return Archive{manifestOf(config, layer), config, layer}, nil
+}
+
+// ID returns the id that the cluster keeps the archive under.
+func (a Archive) ID() string { return a.manifest.Digest }
+
+// Push sends the archive, unless the cluster has it.
+func (a Archive) Push(ctx context.Context, to Target) (Result, error) {
+	return send(ctx, to, []part{a.manifest, a.config, a.layer}, nil, nil)
+}
+
+// send uploads the parts that the cluster lacks, and commits the first one under the names.
+func send(ctx context.Context, to Target, parts []part, names []string, progress Progress) (Result, error) {
+	var blobs []cluster.Blob
+	contents := make(map[string]io.ReaderAt)
+	for _, p := range parts {
+		if _, seen := contents[p.Digest]; !seen {
+			blobs, contents[p.Digest] = append(blobs, p.Blob), p.content
+		}
+	}
+	missing, err := to.Missing(ctx, blobs...)
+	if err != nil {
+		return Result{}, err
+	}
+	if i := slices.IndexFunc(missing, func(b cluster.Blob) bool { return contents[b.Digest] == nil }); i >= 0 {
+		return Result{}, fmt.Errorf("the cluster has lost blob %s during the push; run the command again",
+			missing[i].Digest)
+	}
+	sent := &counter{progress: progress}
+	for _, b := range missing {
+		sent.total += b.Size
+	}
+	g, uploading := errgroup.WithContext(ctx)
+	g.SetLimit(parallelUploads)
+	for _, b := range missing {
+		g.Go(func() error {
+			return to.Upload(uploading, b, io.TeeReader(io.NewSectionReader(contents[b.Digest], 0, b.Size), sent))
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return Result{}, err
+	}
+	answer, err := to.Commit(ctx, parts[0].Blob, names...)
+	return Result{answer, sent.total}, err
+}
+
+// counter reports how many bytes were written to it.
+type counter struct {
+	progress Progress // may be nil
+	total    int64
+
+	mu   sync.Mutex
+	done int64 // guarded by mu
+}
+
+func (c *counter) Write(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.done += int64(len(p)); c.progress != nil {
+		c.progress(c.done, c.total)
+	}
+	return len(p), nil
+}
