@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/agent/internal/blobfetch"
 	"github.com/miniswarm/miniswarm/agent/internal/dataplane"
 	"github.com/miniswarm/miniswarm/agent/internal/volumehost"
 	"github.com/miniswarm/miniswarm/agent/taskdb"
@@ -142,6 +143,7 @@ type Agent struct {
 	describer *describer
 	inventory *volumereport.Tracker
 	copies    *volumehost.Host // may be nil
+	blobs     *blobfetch.Fetcher
 	attached  *attachedContainers
 	worker    *worker
 	survivors runningTasks
@@ -204,6 +206,7 @@ func New(cfg Config) (*Agent, error) {
 	a.presence = docker.NewPresence(cfg.Engine, cfg.Ping, a.engineChanged)
 	a.watcher.Opened, a.watcher.Broken = triggers.Verify.Send, a.presence.Lose
 	a.attached = newAttachedContainers(cfg.Engine, a.networks, a.node, triggers.Clients, a.log)
+	a.blobs = blobfetch.New(cfg.Dial, a.imageSources)
 	secrets := newSecretStore()
 	a.worker = newWorker(workerParts{
 		log:      a.log,

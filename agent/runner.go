@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/agent/internal/blobfetch"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
@@ -227,6 +228,7 @@ func (r *runner) take(ctx context.Context, s step) bool {
 // retryable reports whether a step that failed with err may succeed later.
 func retryable(err error) bool {
 	return errors.Is(err, docker.ErrUnavailable) || errors.Is(err, docker.ErrOccupied) ||
+		errors.Is(err, blobfetch.ErrUnreachable) ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 

@@ -1,0 +1,182 @@
+package blobfetch
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+)
+
+var validDigest = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+
+// Blob is the content of a blob, read from one manager after the other. It is for one goroutine.
+type Blob struct {
+	// Size is the length in bytes.
+	Size int64
+
+	f      *Fetcher
+	ctx    context.Context
+	digest string
+
+	hash   hash.Hash
+	offset int64
+	err    error // ends reading
+
+	from    *answer // nil between two managers
+	addr    string  // of from
+	senders []string
+	queue   []string         // managers that were not asked in this round
+	causes  map[string]error // why the others did not serve
+	// roundBegan is the offset at the beginning of the round. Only a round without progress ends reading.
+	roundBegan int64
+	patient    bool // all managers have failed once
+}
+
+// Open opens a blob. The blob must be closed, and ends with ctx. Its Read returns [ErrDamaged] in the place of io.EOF
+// if the bytes were wrong; opening it again then begins with another manager.
+func (f *Fetcher) Open(ctx context.Context, digest string) (*Blob, error) {
+	if !validDigest.MatchString(digest) {
+		return nil, fmt.Errorf("%q is not a digest of the form sha256:HEX", digest)
+	}
+	b := &Blob{f: f, ctx: ctx, digest: digest, hash: sha256.New(), queue: f.order(), causes: map[string]error{}}
+	if err := b.connect(); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// Read implements io.Reader.
+func (b *Blob) Read(p []byte) (n int, err error) {
+	for n == 0 && b.err == nil && len(p) > 0 {
+		switch {
+		case b.offset == b.Size:
+			b.err = b.verify()
+		case b.from == nil:
+			b.err = b.connect()
+		default:
+			n = b.receive(p)
+		}
+	}
+	return n, b.err
+}
+
+// Close ends the connection.
+func (b *Blob) Close() {
+	if b.from != nil {
+		b.from.close()
+		b.from = nil
+	}
+}
+
+func (b *Blob) receive(p []byte) int {
+	n, err := b.from.Read(p)
+	b.hash.Write(p[:n])
+	b.offset += int64(n)
+	if n > 0 && !slices.Contains(b.senders, b.addr) {
+		b.senders = append(b.senders, b.addr)
+	}
+	if err != nil && b.offset < b.Size {
+		b.Close()
+		b.failed(b.addr, err)
+	}
+	return n
+}
+
+// connect finds a manager that sends the rest.
+func (b *Blob) connect() error {
+	for b.ctx.Err() == nil {
+		if len(b.queue) == 0 && !b.nextRound() {
+			return b.failure()
+		}
+		b.addr, b.queue = b.queue[0], b.queue[1:]
+		r := request{method: http.MethodGet, path: protocol.PathBlobs + b.digest, offset: b.offset,
+			want: http.StatusOK, patience: shortPatience}
+		if b.offset > 0 {
+			r.want = http.StatusPartialContent
+		}
+		if b.patient {
+			r.patience = longPatience
+		}
+		a, err := b.f.ask(b.ctx, b.addr, r)
+		if err == nil && a.response.ContentLength < 0 {
+			a.close()
+			err = errors.New("its answer has no length")
+		}
+		if err == nil {
+			b.from, b.Size = a, b.offset+a.response.ContentLength
+			return nil
+		}
+		b.failed(b.addr, err)
+	}
+	return context.Cause(b.ctx)
+}
+
+// nextRound reports whether asking all managers again may help.
+func (b *Blob) nextRound() bool {
+	slow := slices.Contains(slices.Collect(maps.Values(b.causes)), errSlow)
+	if b.offset == b.roundBegan && (b.patient || !slow) {
+		return false
+	}
+	b.queue, b.roundBegan, b.patient = b.f.order(), b.offset, true
+	return len(b.queue) > 0
+}
+
+func (b *Blob) failed(addr string, err error) {
+	b.causes[addr] = err
+	if !lacks(err) && b.ctx.Err() == nil {
+		b.f.blame(addr)
+	}
+}
+
+// lacks reports whether a manager has answered that it has no such blob, or one that is too short.
+func lacks(err error) bool {
+	r, ok := errors.AsType[*refusal](err)
+	return ok && (r.status == http.StatusNotFound || r.status == http.StatusRequestedRangeNotSatisfiable)
+}
+
+// failure says why no manager serves the blob.
+func (b *Blob) failure() error {
+	var causes []string
+	for _, addr := range slices.Sorted(maps.Keys(b.causes)) {
+		if err := b.causes[addr]; !lacks(err) {
+			causes = append(causes, fmt.Sprintf("manager %s: %v", addr, err))
+		}
+	}
+	switch {
+	case len(b.causes) == 0:
+		causes = []string{"this node knows no manager"}
+	case len(causes) == 0:
+		return fmt.Errorf("blob %.19s: %w", b.digest, ErrMissing)
+	}
+	return fmt.Errorf("blob %.19s: %w (%s)", b.digest, ErrUnreachable, strings.Join(causes, "; "))
+}
+
+// verify returns io.EOF if the bytes were right.
+func (b *Blob) verify() error {
+	b.Close()
+	if fmt.Sprintf("sha256:%x", b.hash.Sum(nil)) == b.digest {
+		return io.EOF
+	}
+	if len(b.senders) == 0 { // its copy is empty
+		b.senders = []string{b.addr}
+	}
+	// A sender that has broken off is the more likely cause, and is asked last.
+	for _, addr := range slices.Backward(b.senders) {
+		b.f.blame(addr)
+		// The next reader reports the damage again if this report is lost.
+		if a, err := b.f.ask(b.ctx, addr, request{method: http.MethodPost, path: protocol.PathDamaged + b.digest,
+			want: http.StatusNoContent, patience: shortPatience}); err == nil {
+			a.close()
+		}
+	}
+	return fmt.Errorf("blob %.19s from %s: %w", b.digest, strings.Join(b.senders, " and "), ErrDamaged)
+}
