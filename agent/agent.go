@@ -21,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/internal/blobfetch"
 	"github.com/miniswarm/miniswarm/agent/internal/dataplane"
+	"github.com/miniswarm/miniswarm/agent/internal/imageclean"
 	"github.com/miniswarm/miniswarm/agent/internal/volumehost"
 	"github.com/miniswarm/miniswarm/agent/taskdb"
 	"github.com/miniswarm/miniswarm/cluster"
@@ -59,6 +60,9 @@ type Config struct {
 	VolumeList volumereport.Engine
 	// VolumeCopies is the engine for moves, copies, exports and imports of volumes; nil: the node refuses them.
 	VolumeCopies *docker.Adapter
+	// ImageStore names and removes the engine's images; nil: the node cannot run images that the cluster keeps, and
+	// removes none.
+	ImageStore docker.ImageStore
 	// Processes finds the processes of containers while the engine is gone; nil: their tasks wait for the engine.
 	Processes docker.Processes
 	// Dial opens a mutually authenticated connection to a manager's cluster port. Required.
@@ -144,6 +148,7 @@ type Agent struct {
 	inventory *volumereport.Tracker
 	copies    *volumehost.Host // may be nil
 	blobs     *blobfetch.Fetcher
+	pulled    *imageclean.Cleaner // may be nil
 	attached  *attachedContainers
 	worker    *worker
 	survivors runningTasks
@@ -207,6 +212,7 @@ func New(cfg Config) (*Agent, error) {
 	a.watcher.Opened, a.watcher.Broken = triggers.Verify.Send, a.presence.Lose
 	a.attached = newAttachedContainers(cfg.Engine, a.networks, a.node, triggers.Clients, a.log)
 	a.blobs = blobfetch.New(cfg.Dial, a.imageSources)
+	a.pulled = newImageCleaner(cfg, a.blobs)
 	secrets := newSecretStore()
 	a.worker = newWorker(workerParts{
 		log:      a.log,
@@ -264,12 +270,16 @@ func (a *Agent) engineChanged(gone bool) {
 
 // newRuntime returns what the controllers of all tasks share.
 func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
+	puller := a.cfg.Engine
+	if a.pulled != nil {
+		puller = a.pulled
+	}
 	return &docker.Runtime{
-		Engine:       reportingEngine{a.cfg.Engine, a.inventory},
+		Engine:       reportingEngine{docker.LimitLogs(a.cfg.Engine, a.watcher.Epoch), a.inventory},
 		Watcher:      a.watcher,
 		Presence:     a.presence,
 		Processes:    a.cfg.Processes,
-		Images:       docker.NewImages(a.cfg.Engine),
+		Images:       docker.NewImages(puller),
 		Networks:     a.networks,
 		Node:         a.containerNode,
 		Attachment:   a.node.waitForAddress,
@@ -339,6 +349,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.attached.run(ctx) })
 	g.Go(func() error { return a.reportUsage(ctx) })
 	g.Go(func() error { return a.runSessions(ctx) })
+	if a.pulled != nil {
+		g.Go(func() error { return a.pulled.Run(ctx) })
+	}
 	if a.copies != nil {
 		g.Go(func() error { return a.copies.Run(ctx) })
 	}

@@ -3,7 +3,25 @@ package agent
 import (
 	"math/rand/v2"
 	"slices"
+
+	"github.com/miniswarm/miniswarm/agent/internal/blobfetch"
+	"github.com/miniswarm/miniswarm/agent/internal/imageclean"
+	"github.com/miniswarm/miniswarm/agent/internal/imageproxy"
 )
+
+// newImageCleaner returns the engine through which tasks get their images, or nil without an image store.
+func newImageCleaner(cfg Config, blobs *blobfetch.Fetcher) *imageclean.Cleaner {
+	if cfg.ImageStore == nil {
+		return nil
+	}
+	return imageclean.New(imageclean.Config{
+		Engine:   imageproxy.New(cfg.Engine, cfg.ImageStore, blobs, cfg.Logger),
+		Store:    cfg.ImageStore,
+		Needed:   blobs.Needed,
+		StateDir: cfg.StateDir,
+		Logger:   cfg.Logger,
+	})
+}
 
 // imageSources returns the addresses of the managers for reading images: this node's own first, and the others in
 // random order, which spreads the load.

@@ -12,8 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
-// Leave removes everything that this node has from the cluster: containers, their files, networks and the task
-// database. Run must have ended.
+// Leave removes everything that this node has from the cluster: containers, their files, networks, the images that
+// the cluster keeps, and the task database. Run must have ended.
 //
 // Leave needs the engine, and waits for it until ctx ends. The error names what could not be removed; Leave may be
 // called again. The files of secrets are removed in any case. Containers that still run keep the files that they have
@@ -25,6 +25,9 @@ func (a *Agent) Leave(ctx context.Context) error {
 		if !errors.Is(err, docker.ErrUnavailable) || !retry.Sleep(ctx, maxRetry) {
 			break
 		}
+	}
+	if a.pulled != nil && err == nil {
+		a.pulled.Leave(ctx)
 	}
 	if a.cfg.Files != nil {
 		err = errors.Join(err, a.cfg.Files.Close())

@@ -68,7 +68,7 @@ func (m *membership) prepareAgent() error {
 		OnAlone:    m.onNoSession,
 	}
 	measureUsage(&cfg)
-	cfg.VolumeCopies = engine
+	cfg.VolumeCopies, cfg.ImageStore = engine, docker.NewImageStore(engine)
 	if m.node.cfg.DataPlane {
 		if err := m.openDataPlane(&cfg, networks); err != nil {
 			return errors.Join(err, engine.Close())

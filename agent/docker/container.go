@@ -95,7 +95,7 @@ func Translate(t *cluster.Task, n Node, networks map[string]string) (*Container,
 	c := &Container{
 		Name: t.FullName(),
 		Config: container.Config{
-			Image:        imageName(spec.Image),
+			Image:        imageName(EngineName(spec.Image)),
 			Labels:       labels(t, n.ID),
 			Env:          append(x.env, resourceEnv(t.GenericResources)...),
 			Hostname:     x.hostname,

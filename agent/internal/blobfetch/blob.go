@@ -54,16 +54,13 @@ func (f *Fetcher) Open(ctx context.Context, digest string) (*Blob, error) {
 	return b, nil
 }
 
-// Read implements io.Reader.
+// Read implements io.Reader. The last bytes come together with the result of the check.
 func (b *Blob) Read(p []byte) (n int, err error) {
 	for n == 0 && b.err == nil && len(p) > 0 {
-		switch {
-		case b.offset == b.Size:
-			b.err = b.verify()
-		case b.from == nil:
+		if b.from == nil {
 			b.err = b.connect()
-		default:
-			n = b.receive(p)
+		} else if n = b.receive(p); b.offset == b.Size {
+			b.err = b.verify()
 		}
 	}
 	return n, b.err

@@ -1,0 +1,93 @@
+package docker
+
+import (
+	"context"
+	"maps"
+	"sync"
+
+	"github.com/docker/docker/api/types/container"
+)
+
+// jsonFile is the engine's default log driver, and the only one that fills a disk without a limit.
+const jsonFile = "json-file"
+
+// logLimit is the limit that Docker's driver "local" has by default.
+var logLimit = map[string]string{"max-size": "20m", "max-file": "5"}
+
+// LimitLogs returns an engine whose new containers have logs of a limited size, unless the container or the engine's
+// settings choose a size or another driver. epoch is [Watcher.Epoch].
+//
+// An engine does not tell its log options, except in a container that it has created. So the first container after
+// each start of the engine or the agent is inspected, and created again if it needs the limit.
+func LimitLogs(e Engine, epoch func() uint64) Engine {
+	return &logLimiter{Engine: e, epoch: epoch, answers: map[string]logAnswer{}}
+}
+
+type logLimiter struct {
+	Engine
+	epoch func() uint64
+
+	mu      sync.Mutex
+	answers map[string]logAnswer // by the driver that a container names, "" for none; guarded by mu
+}
+
+// logAnswer is what an engine did with a container that chose no size.
+type logAnswer struct {
+	epoch     uint64
+	unlimited bool
+}
+
+func (l *logLimiter) Create(ctx context.Context, c *Container) (string, error) {
+	asked := c.Host.LogConfig
+	if asked.Type != "" && asked.Type != jsonFile || choosesSize(asked) {
+		return l.Engine.Create(ctx, c)
+	}
+	epoch := l.epoch()
+	l.mu.Lock()
+	answer := l.answers[asked.Type]
+	l.mu.Unlock()
+	if epoch == 0 || answer.epoch != epoch {
+		id, unlimited, err := l.try(ctx, c)
+		if err != nil {
+			return "", err
+		}
+		answer = logAnswer{epoch, unlimited}
+		l.mu.Lock()
+		l.answers[asked.Type] = answer
+		l.mu.Unlock()
+		if !unlimited {
+			return id, nil
+		}
+	}
+	if answer.unlimited {
+		c = withLogLimit(c)
+	}
+	return l.Engine.Create(ctx, c)
+}
+
+// try creates a container, and removes it again if its log would have no limit.
+func (l *logLimiter) try(ctx context.Context, c *Container) (id string, unlimited bool, err error) {
+	if id, err = l.Engine.Create(ctx, c); err != nil {
+		return "", false, err
+	}
+	have, err := l.Inspect(ctx, id)
+	if err != nil {
+		return "", false, err
+	}
+	if h := have.HostConfig; h == nil || h.LogConfig.Type != jsonFile || choosesSize(h.LogConfig) {
+		return id, false, nil
+	}
+	return "", true, l.Remove(ctx, id)
+}
+
+func choosesSize(log container.LogConfig) bool {
+	return log.Config["max-size"] != "" || log.Config["max-file"] != ""
+}
+
+func withLogLimit(c *Container) *Container {
+	limited := *c
+	limited.Host.LogConfig.Config = map[string]string{}
+	maps.Copy(limited.Host.LogConfig.Config, c.Host.LogConfig.Config)
+	maps.Copy(limited.Host.LogConfig.Config, logLimit)
+	return &limited
+}
