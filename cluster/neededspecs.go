@@ -16,7 +16,8 @@ func (s *Snapshot) NeededSpecs() iter.Seq[*swarm.TaskSpec] {
 			}
 		}
 		for t := range s.Tasks() {
-			if !Terminal(t.Status.State) && !yield(&t.Spec) {
+			// The replacement of a task that has just ended may get its spec.
+			if (!Terminal(t.Status.State) || t.Wanted()) && !yield(&t.Spec) {
 				return
 			}
 		}

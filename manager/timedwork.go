@@ -6,16 +6,19 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/contentversions"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // runTimedWork makes the changes that a user could make by hand at the right time: it starts the runs of jobs with a
 // schedule, and automatic rebalances. They are not part of the orchestrator's pass, so that a dry run comes to an end.
+// It also removes the versions of secrets and configs that nothing needs.
 func (m *Manager) runTimedWork(ctx context.Context) error {
 	const todo = "the leader tries again if it is still due; if this repeats, run 'miniswarm doctor'"
 	worthWarning := func(err error) bool { return ctx.Err() == nil && !cluster.Retryable(err) }
 	jobs := jobStarter{logger: m.cfg.Logger}
 	var rebalancer orchestrator.AutoRebalancer
+	var versions contentversions.Sweeper
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -39,6 +42,11 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 			} else if worthWarning(err) {
 				m.cfg.Logger.Warn("start of scheduled run not confirmed", "service", job.Spec.Name, "err", err,
 					"todo", todo)
+			}
+		}
+		if txn := versions.Due(snap, now); txn != nil {
+			if _, err := m.cfg.Store.Propose(ctx, txn); err != nil && worthWarning(err) {
+				m.cfg.Logger.Warn("removal of replaced content not confirmed", "err", err, "todo", todo)
 			}
 		}
 		for moves := range slices.Chunk(rebalancer.Due(snap, now), maxBatch) {

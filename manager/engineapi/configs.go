@@ -2,7 +2,6 @@ package engineapi
 
 import (
 	"net/http"
-	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -25,7 +24,7 @@ func listConfigs(c Control, w http.ResponseWriter, r *http.Request) error {
 	}
 	out := []swarm.Config{}
 	for o := range snap.Configs() {
-		if matchesPrefix(args, "name", o.Spec.Name) &&
+		if !o.Replaced && matchesPrefix(args, "name", o.Spec.Name) &&
 			matchesPrefix(args, "id", o.ID) &&
 			matchesLabels(args, "label", o.Spec.Labels) {
 			out = append(out, objects.ClientConfig(o))
@@ -62,9 +61,5 @@ func updateConfig(c Control, w http.ResponseWriter, r *http.Request, spec swarm.
 }
 
 func removeConfig(c Control, w http.ResponseWriter, r *http.Request) error {
-	return removeSecretOrConfig[*cluster.Config](c, w, r, cluster.KindConfig, usesConfig)
-}
-
-func usesConfig(cs *swarm.ContainerSpec, id string) bool {
-	return slices.ContainsFunc(cs.Configs, func(ref *swarm.ConfigReference) bool { return ref.ConfigID == id })
+	return removeSecretOrConfig(c, w, r, cluster.KindConfig)
 }

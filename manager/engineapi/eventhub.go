@@ -148,8 +148,10 @@ func eventMessage(ev *cluster.Event, now time.Time) (m events.Message, ok bool) 
 		m.Type = events.NetworkEventType
 	case *cluster.Secret:
 		m.Type = events.SecretEventType
+		return versionEvent(ev, m)
 	case *cluster.Config:
 		m.Type = events.ConfigEventType
+		return versionEvent(ev, m)
 	case *cluster.Volume:
 		m.Type = events.VolumeEventType
 		m.Action, ok = transferEvent(ev, m.Actor.Attributes)

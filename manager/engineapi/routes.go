@@ -58,6 +58,9 @@ func (s *Server) addRoutes() {
 		"POST /configs/{id}/update": takesJSON(updateConfig),
 		"DELETE /configs/{id}":      removeConfig,
 
+		api.SecretContent: setContent(cluster.KindSecret),
+		api.ConfigContent: setContent(cluster.KindConfig),
+
 		api.ExplainTask:    explainTask,
 		api.ExplainService: s.explainService,
 		api.CheckImage:     s.checkImage,

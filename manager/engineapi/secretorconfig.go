@@ -4,7 +4,6 @@ import (
 	"crypto/subtle"
 	"net/http"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/contentversions"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -82,33 +82,37 @@ func checkOnlyLabels(name, newName string, data, newData []byte) error {
 	return nil
 }
 
-// removeSecretOrConfig removes a secret or config that no service uses.
-func removeSecretOrConfig[T cluster.Object](
-	c Control, w http.ResponseWriter, r *http.Request, k cluster.Kind, uses func(*swarm.ContainerSpec, string) bool,
-) error {
-	txn := func(snap *cluster.Snapshot, o T) (*cluster.Txn, error) {
-		var users []string
-		for svc := range snap.Services() {
-			if cs := svc.Spec.TaskTemplate.ContainerSpec; cs != nil && uses(cs, o.ObjectID()) {
-				users = append(users, svc.Spec.Name)
-			}
+// removeSecretOrConfig removes a secret or config that no service uses, with all its versions. The id of an earlier
+// version removes only that.
+func removeSecretOrConfig(c Control, w http.ResponseWriter, r *http.Request, k cluster.Kind) error {
+	txn := func(snap *cluster.Snapshot, o cluster.Object) (*cluster.Txn, error) {
+		named := contentversions.Of(o)
+		if err := checkReference(o, r.PathValue("id")); err != nil && named.Replaced { // no list shows it
+			return nil, err
 		}
+		goes := func(id string) bool { return id == named.ID || !named.Replaced }
+		users := usersOf(snap, k, named.Spec.Name, goes)
 		if len(users) > 0 {
-			slices.Sort(users)
 			noun := "service"
 			if len(users) > 1 {
 				noun = "services"
 			}
 			return nil, apierror.ObjectInUse.Mark(
-				httpapi.InvalidArgumentf("%s '%s' is in use by the following %s: %s", k, o.ObjectName(), noun,
+				httpapi.InvalidArgumentf("%s '%s' is in use by the following %s: %s", k, named.Spec.Name, noun,
 					strings.Join(users, ", ")))
 		}
-		// The transaction fails if a service starts to use the object in the meantime.
-		return &cluster.Txn{
+		// The transaction fails if a service starts to use the object in the meantime, or if it gets a new version.
+		txn := &cluster.Txn{
 			Time:    time.Now(),
 			Guards:  []cluster.Guard{{Kind: cluster.KindService, Index: snap.Index()}},
 			Changes: []cluster.Change{cluster.RemoveSeen(o)},
-		}, nil
+		}
+		for v := range contentversions.Named(snap, k, named.Spec.Name) {
+			if v.ID != named.ID && goes(v.ID) {
+				txn.Changes = append(txn.Changes, cluster.RemoveOf(v.Object()))
+			}
+		}
+		return txn, nil
 	}
 	return changeObject(c, w, r, k, http.StatusNoContent, txn)
 }

@@ -2,7 +2,6 @@ package engineapi
 
 import (
 	"net/http"
-	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -25,7 +24,7 @@ func listSecrets(c Control, w http.ResponseWriter, r *http.Request) error {
 	}
 	out := []swarm.Secret{}
 	for o := range snap.Secrets() {
-		if matchesPrefix(args, "name", o.Spec.Name) &&
+		if !o.Replaced && matchesPrefix(args, "name", o.Spec.Name) &&
 			matchesPrefix(args, "id", o.ID) &&
 			matchesLabels(args, "label", o.Spec.Labels) &&
 			(!args.Contains("names") || args.ExactMatch("names", o.Spec.Name)) {
@@ -69,9 +68,5 @@ func updateSecret(c Control, w http.ResponseWriter, r *http.Request, spec swarm.
 }
 
 func removeSecret(c Control, w http.ResponseWriter, r *http.Request) error {
-	return removeSecretOrConfig[*cluster.Secret](c, w, r, cluster.KindSecret, usesSecret)
-}
-
-func usesSecret(cs *swarm.ContainerSpec, id string) bool {
-	return slices.ContainsFunc(cs.Secrets, func(ref *swarm.SecretReference) bool { return ref.SecretID == id })
+	return removeSecretOrConfig(c, w, r, cluster.KindSecret)
 }

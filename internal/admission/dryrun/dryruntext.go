@@ -23,6 +23,9 @@ func (a *Answer) text() string {
 			fmt.Fprintf(&b, "%s %s would be created\n", created.noun, name)
 		}
 	}
+	for _, what := range a.NewContent {
+		fmt.Fprintf(&b, "%s would get new content\n", what)
+	}
 	if len(a.Services) == 0 {
 		b.WriteString("no service would change\n")
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/contentversions"
 	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -25,7 +26,7 @@ import (
 
 // Request is the body of POST /miniswarm/plan: the changes to simulate.
 type Request struct {
-	// Networks, Secrets and Configs are created before the services.
+	// Networks, Secrets and Configs are created before the services. A secret or config that exists gets a version.
 	Networks []network.CreateRequest
 	Secrets  []Object
 	Configs  []Object
@@ -68,7 +69,9 @@ func (r *Request) MaxTasks(nodes int) (n uint64) {
 type Answer struct {
 	// Networks, Secrets and Configs are the names of the objects that would be created before the services.
 	Networks, Secrets, Configs []string `json:",omitempty"`
-	Services                   []ServicePlan
+	// NewContent has the secrets and configs that would get new content, each as its kind, a space and its name.
+	NewContent []string `json:",omitempty"`
+	Services   []ServicePlan
 	// Settled is set if the simulation came to its end, and not to its limit.
 	Settled bool
 	// Text says all of this in words.
@@ -140,18 +143,12 @@ func (s *Simulation) Apply(req *Request) error {
 		}
 	}
 	for _, x := range req.Secrets {
-		o := &cluster.Secret{}
-		o.ID, o.Spec.Name = x.ID, x.Name
-		s.answer.Secrets = append(s.answer.Secrets, x.Name)
-		if err := s.World.Commit(cluster.CreateOf(o)); err != nil {
+		if err := s.setContent(cluster.KindSecret, x, &s.answer.Secrets); err != nil {
 			return err
 		}
 	}
 	for _, x := range req.Configs {
-		o := &cluster.Config{}
-		o.ID, o.Spec.Name = x.ID, x.Name
-		s.answer.Configs = append(s.answer.Configs, x.Name)
-		if err := s.World.Commit(cluster.CreateOf(o)); err != nil {
+		if err := s.setContent(cluster.KindConfig, x, &s.answer.Configs); err != nil {
 			return err
 		}
 	}
@@ -171,6 +168,19 @@ func (s *Simulation) Apply(req *Request) error {
 		}
 	}
 	return nil
+}
+
+// setContent creates a secret or config and adds its name to created, or gives the one that exists another version.
+func (s *Simulation) setContent(k cluster.Kind, x Object, created *[]string) error {
+	snap := s.World.Snapshot()
+	if _, exists := contentversions.Current(snap, k, x.Name); exists {
+		s.answer.NewContent = append(s.answer.NewContent, k.String()+" "+x.Name)
+	} else {
+		*created = append(*created, x.Name)
+	}
+	v := contentversions.Of(snap.Object(k, x.ID))
+	v.Kind, v.ID, v.Spec.Name = k, x.ID, x.Name
+	return s.World.Commit(contentversions.MakeCurrent(snap, v)...)
 }
 
 func (s *Simulation) createNetwork(spec swarm.NetworkSpec) error {

@@ -44,8 +44,8 @@ func Nouns() []Noun {
 		{Name: "task", Usage: "Show the tasks of services", new: newTaskCommand},
 		{Name: "network", Usage: "Manage networks", new: network.NewNetworkCommand, adapt: adaptNetwork},
 		{Name: "volume", Usage: "Show, move and copy the volumes of all nodes", new: newVolumeCommand},
-		{Name: "secret", Usage: "Manage secrets", new: secret.NewSecretCommand},
-		{Name: "config", Usage: "Manage configs", new: config.NewConfigCommand},
+		{Name: "secret", Usage: "Manage secrets", new: secret.NewSecretCommand, adapt: addContentUpdate},
+		{Name: "config", Usage: "Manage configs", new: config.NewConfigCommand, adapt: addContentUpdate},
 	}
 }
 

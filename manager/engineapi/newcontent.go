@@ -1,0 +1,111 @@
+package engineapi
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/events"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/contentversions"
+)
+
+// setContent returns the endpoint that gives a secret or config new content.
+func setContent(k cluster.Kind) endpoint {
+	return takesJSON(func(c Control, w http.ResponseWriter, r *http.Request, req api.ContentRequest) error {
+		var answer api.ContentAnswer
+		_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+			old, next, err := versionFor(snap, k, r, req)
+			if err != nil {
+				return nil, err
+			}
+			if next.ID == "" && !req.DryRun {
+				next.ID = c.IDs().Next()
+			}
+			answer = api.ContentAnswer{
+				ID: next.ID, Name: next.Spec.Name, Stack: next.Stack(), Changed: next.ID != old.ID,
+				Outdated: usersOf(snap, k, next.Spec.Name, func(id string) bool { return id != next.ID }),
+			}
+			switch {
+			case req.DryRun && answer.Changed:
+				return &cluster.Txn{}, snap.CheckFeature(cluster.FeatureVersions)
+			case req.DryRun, !answer.Changed && req.Labels == nil:
+				return &cluster.Txn{}, nil
+			}
+			return &cluster.Txn{
+				Time: time.Now(), Guards: specGuards(snap), Changes: contentversions.MakeCurrent(snap, next),
+			}, nil
+		})
+		if err != nil {
+			return err
+		}
+		return reply(w, http.StatusOK, answer)
+	})
+}
+
+// versionFor returns the current version of what a request names, and the version that it asks for.
+func versionFor(
+	snap *cluster.Snapshot, k cluster.Kind, r *http.Request, req api.ContentRequest,
+) (old, next contentversions.Version, err error) {
+	named, err := objects.Find[cluster.Object](snap, k, r.PathValue("id"))
+	if err == nil {
+		err = checkReference(named, r.PathValue("id"))
+	}
+	if err != nil {
+		return old, next, err
+	}
+	old, _ = contentversions.Current(snap, k, contentversions.Of(named).Spec.Name) // every version has a current one
+	spec := old.Spec
+	if spec.Data = req.Data; req.Labels != nil {
+		spec.Labels, spec.Templating = req.Labels, req.Templating
+	}
+	next = contentversions.WithContent(snap, k, spec)
+	if next.Stack() != old.Stack() {
+		return old, next, apierror.Conflict("%s %s exists with other content, and is not part of this stack; "+
+			"use another name, declare it as external, or change it with 'miniswarm %[1]s update'", k, spec.Name)
+	}
+	if secret, ok := next.Object().(*cluster.Secret); ok {
+		return old, next, validateSecret(r, secret.Spec)
+	}
+	return old, next, validateConfig(r, spec)
+}
+
+// checkReference refuses a short text that only happens to begin the id of an object: it may be a mistyped name.
+func checkReference(o cluster.Object, ref string) error {
+	const minIDPrefix = 8
+	if o.ObjectName() != ref && len(ref) < minIDPrefix {
+		return apierror.NotFound.Mark(httpapi.Errorf(http.StatusNotFound, "%s %s not found", o.Kind(), ref))
+	}
+	return nil
+}
+
+// versionEvent makes the events of secrets and configs agree with their lists, which have only current versions.
+func versionEvent(ev *cluster.Event, m events.Message) (_ events.Message, ok bool) {
+	was, is := ev.Old != nil && ev.Old.ObjectName() != "", ev.New != nil && ev.New.ObjectName() != ""
+	switch {
+	case was && !is:
+		m.Action, m.Actor.Attributes["name"] = events.ActionRemove, ev.Old.ObjectName()
+	case is && !was:
+		m.Action = events.ActionCreate
+	}
+	return m, was || is
+}
+
+// usersOf returns the sorted names of the services that use a secret or config in a version whose id counts.
+func usersOf(snap *cluster.Snapshot, k cluster.Kind, name string, counts func(id string) bool) (users []string) {
+	for svc := range snap.Services() {
+		for ref := range contentversions.References(&svc.Spec.TaskTemplate) {
+			if ref.Kind == k && ref.Name == name && counts(ref.ID) {
+				users = append(users, svc.Spec.Name)
+				break
+			}
+		}
+	}
+	slices.Sort(users)
+	return users
+}
