@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -89,7 +90,11 @@ services:
 	t.Logf("1 replica is left after %.1f s", time.Since(unloaded).Seconds())
 	stop()
 
-	says("autoscaled from 1 to 3: a load of 27 connections at 10 for each replica", "service", "explain", "s_w")
+	// The load is a mean of five samples. It is below 27 if the first one came while the client was connecting.
+	grew := regexp.MustCompile(`autoscaled from 1 to 3: a load of 2[4-7] connections at 10 for each replica`)
+	if out := c.printed(t, "service", "explain", "s_w"); !grew.MatchString(out) {
+		t.Errorf("service explain does not say why it grew:\n%s", out)
+	}
 	events := c.docker(t, "vm1", "events", "--filter", "type=service", "--since", began.Format(time.RFC3339Nano),
 		"--until", time.Now().Format(time.RFC3339Nano))
 	if strings.Count(events, "autoscale.reason=") != 2 || !strings.Contains(events, "no more were needed for 10s") {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
 )
 
 // A stack that was open on all addresses is deployed again with host addresses, and then changed by both commands.
@@ -59,6 +61,8 @@ services:
 		return err
 	})
 
+	// Docker's command fails as "out of sequence" if the last update ends between its two requests.
+	c.waitUpdateState(t, "shop_db", swarm.UpdateStateCompleted)
 	c.docker(t, "vm1", "service", "update", "--detach", "--publish-add", "8084:8003", "shop_db")
 	c.miniswarm(t, "vm1", "service", "update", "--detach", "--publish-rm", "8002/udp",
 		"--publish-add", "127.0.0.2:8085:8000", "shop_db")
