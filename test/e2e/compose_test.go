@@ -49,8 +49,8 @@ services:
 
 	out := c.miniswarm(t, "vm1", "stack", "deploy", "-c", file)
 	for _, says := range []string{
-		`shop_db: reached service_healthy, 1 out of 1 tasks`,
-		`shop_migrate: reached service_completed_successfully, 1 out of 1 tasks`,
+		`Creating service shop_db: 1/1 running`,
+		`Creating service shop_migrate: 1/1 complete`,
 	} {
 		if !strings.Contains(out, says) {
 			t.Errorf("stack deploy does not print %q:\n%s", says, out)

@@ -40,19 +40,9 @@ func (w Waiter) Service(ctx context.Context, id string, quiet bool) error {
 	}
 	err := w.waitUntilConverged(ctx, id, quiet)
 	if err == nil {
-		w.printNodeWarnings(ctx, id)
+		w.printWarnings(id, w.nodeWarnings(ctx, id))
 	}
 	return err
-}
-
-// IsStable reports whether a service needs no wait. If so, it prints the warnings that [Waiter.Service] would print.
-func (w Waiter) IsStable(ctx context.Context, id string) bool {
-	svc, tasks, err := readService(ctx, w.Client, id)
-	if err != nil || !isStable(svc, tasks) {
-		return false
-	}
-	w.printNodeWarnings(ctx, id)
-	return true
 }
 
 func (w Waiter) waitUntilConverged(ctx context.Context, id string, quiet bool) error {

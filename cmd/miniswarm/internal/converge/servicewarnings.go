@@ -10,14 +10,18 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
 
-// printNodeWarnings prints what nodes know to be wrong with a service that has converged: a port that a program holds,
+// nodeWarnings returns what nodes know to be wrong with a service that has converged: a port that a program holds,
 // a replica that does not listen, an image that could not be pulled.
-func (w Waiter) printNodeWarnings(ctx context.Context, id string) {
+func (w Waiter) nodeWarnings(ctx context.Context, id string) []api.ServiceWarning {
 	answer, err := daemonclient.Read[api.WarningsAnswer](ctx, w.Client, api.ServiceWarnings, nil, id)
 	if err != nil {
-		return // the change has succeeded all the same, and earlier releases have no such page
+		return nil // the change has succeeded all the same, and earlier releases have no such page
 	}
-	for _, warning := range answer.Warnings {
+	return answer.Warnings
+}
+
+func (w Waiter) printWarnings(id string, warnings []api.ServiceWarning) {
+	for _, warning := range warnings {
 		nodes := strings.Join(warning.Nodes[:min(len(warning.Nodes), maxReasons)], ", ")
 		if len(warning.Nodes) > maxReasons {
 			nodes += fmt.Sprintf(" and %d more", len(warning.Nodes)-maxReasons)

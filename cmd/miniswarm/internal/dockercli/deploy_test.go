@@ -79,7 +79,7 @@ func (d *oneService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = d.service
 	case path == "/tasks":
 		status := swarm.TaskStatus{State: swarm.TaskStateRunning, Timestamp: time.Now().Add(-time.Hour)}
-		answer = []swarm.Task{{ID: "task", Slot: 1, DesiredState: swarm.TaskStateRunning, Status: status}}
+		answer = []swarm.Task{{ID: "task", ServiceID: "id", Slot: 1, DesiredState: status.State, Status: status}}
 	}
 	_ = json.NewEncoder(w).Encode(answer)
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
@@ -39,7 +38,7 @@ type CLI interface {
 
 // DeployCommand returns "stack deploy".
 func DeployCommand(dc CLI) *cobra.Command {
-	d := &deployment{dc: dc, services: make(map[string]string), ids: make(map[[2]string]string)}
+	d := &deployment{dc: dc, ids: make(map[[2]string]string)}
 	cmd := &cobra.Command{
 		Use: "deploy [OPTIONS] [STACK]", Aliases: []string{"up"},
 		Short: "Deploy a new stack or update an existing stack",
@@ -73,14 +72,10 @@ type deployment struct {
 	name  string
 	stack *compose.Stack
 	specs *compose.Specs
-	// services has the ids of the services deployed so far, by their keys in the Compose file.
-	services map[string]string
 	// ids has the ids of secrets and configs, by kind and name.
 	ids map[[2]string]string
 	// deployed has the services that the stack had before, by their names in the cluster.
 	deployed map[string]swarm.Service
-	// unchanged has the ids of those services that the deployment has left as they were.
-	unchanged []string
 	// variables has the variables of those services, as NAME=VALUE.
 	variables map[string]bool
 }
@@ -140,26 +135,13 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 			return advisePartialDeploy(err, dry)
 		}
 	}
-	for _, step := range steps {
-		if d.detach || dry {
-			step.after = nil
-		}
-		for _, dep := range step.after {
-			if err := d.waitForDependency(ctx, dep); err != nil {
-				return err
-			}
-		}
-		if err := d.writeService(ctx, step); err != nil {
-			return advisePartialDeploy(err, dry)
-		}
+	if !dry && !d.detach {
+		return d.rollOut(ctx, steps)
 	}
-	if dry {
-		return d.dc.PrintPlan(ctx)
+	if err := d.writeAll(ctx, steps, dry); err != nil || !dry {
+		return err
 	}
-	if d.detach {
-		return nil
-	}
-	return d.waitForAll(ctx, slices.Concat(waves...))
+	return d.dc.PrintPlan(ctx)
 }
 
 // advisePartialDeploy adds to the error of a failed write what has become of the stack.
@@ -175,41 +157,6 @@ func advisePartialDeploy(err error, dry bool) error {
 		step = "Run 'miniswarm doctor', then deploy again:\nthe command checks what already exists and does the rest."
 	}
 	return advice.Add(err, "The deployment stopped here; earlier changes are kept. %s", step)
-}
-
-func (d *deployment) waitForAll(ctx context.Context, keys []string) error {
-	var errs []error
-	for _, key := range keys {
-		if id := d.services[key]; slices.Contains(d.unchanged, id) && d.dc.Waiter().IsStable(ctx, id) {
-			continue
-		}
-		if len(keys) > 1 && !d.quiet {
-			fmt.Fprintf(d.dc.Out(), "service %s_%s:\n", d.name, key)
-		}
-		if err := d.dc.Waiter().Service(ctx, d.services[key], d.quiet); err != nil {
-			name := d.name + "_" + key
-			headline, _, _ := strings.Cut(err.Error(), "\n")
-			if !strings.Contains(headline, "service "+name+" ") && !strings.Contains(headline, "service "+name+":") {
-				err = fmt.Errorf("%s: %w", name, err)
-			}
-			errs = append(errs, err)
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// dependencies returns what the services of a wave depend on, without duplicates.
-func (d *deployment) dependencies(wave []string) []compose.Dependency {
-	var all []compose.Dependency
-	for _, name := range wave {
-		for _, dep := range d.stack.Depends[name] {
-			same := func(o compose.Dependency) bool { return o.Service == dep.Service && o.Condition == dep.Condition }
-			if !slices.ContainsFunc(all, same) {
-				all = append(all, dep)
-			}
-		}
-	}
-	return all
 }
 
 func (d *deployment) listDeployed(ctx context.Context) error {
@@ -250,19 +197,6 @@ func (d *deployment) prune(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// waitForDependency waits for a condition of depends_on, and says what has become of the stack if that fails.
-func (d *deployment) waitForDependency(ctx context.Context, dep compose.Dependency) error {
-	name := d.name + "_" + dep.Service
-	err := d.dc.Waiter().Dependency(ctx, d.services[dep.Service], name, dep, d.quiet)
-	step := "once " + name + " works, deploy again"
-	if errors.Is(err, converge.ErrRemoved) {
-		step = "to recreate " + name + ", deploy again"
-	}
-	return timeout.Advise(ctx, err,
-		"The services that depend on %s, and any others still to come, were not deployed.\n"+
-			"Earlier changes are kept; %s.", name, step)
 }
 
 // ValidNames refuses empty names. It checks the arguments of a command.

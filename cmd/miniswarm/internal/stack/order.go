@@ -16,6 +16,8 @@ type deployStep struct {
 	spec swarm.ServiceSpec
 	// after has the conditions to wait for.
 	after []compose.Dependency
+	// follows has the names of the services whose earlier steps must be done, because they free ports.
+	follows []string
 	// releasesPorts is set if spec is the deployed one without ports that another service takes.
 	releasesPorts bool
 }
@@ -42,8 +44,10 @@ func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 		}
 		delete(ready, key)
 		wanted := specs[key].EndpointSpec.Ports
+		step := deployStep{spec: specs[key], after: d.stack.Depends[key]}
 		for _, p := range wanted {
 			for _, other := range holders[p.PublishedPort] {
+				step.follows = append(step.follows, specs[other].Name)
 				if other == key || !conflicts(held[other], p) || conflicts(specs[other].EndpointSpec.Ports, p) {
 					continue // the check names a port that both services want
 				}
@@ -54,23 +58,34 @@ func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 				held[other] = slices.DeleteFunc(slices.Clone(held[other]), isWanted)
 				spec := d.deployed[specs[other].Name].Spec
 				spec.EndpointSpec = &swarm.EndpointSpec{Mode: spec.EndpointSpec.Mode, Ports: held[other]}
-				steps = append(steps, deployStep{spec: spec, releasesPorts: true})
+				steps = append(steps, deployStep{spec: spec, after: step.after, releasesPorts: true})
 			}
 		}
 		delete(held, key)
-		steps = append(steps, deployStep{spec: specs[key]})
+		steps = append(steps, step)
 	}
 	for _, wave := range waves {
-		first := len(steps)
 		for _, key := range wave {
 			ready[key] = true
 		}
 		for _, key := range wave {
 			add(key)
 		}
-		steps[first].after = d.dependencies(wave)
 	}
 	return steps
+}
+
+// nextStep returns the index of the first of the remaining steps that need not wait, or -1.
+func nextStep(steps []deployStep, isMet func(compose.Dependency) bool) int {
+	waiting := make(map[string]bool) // the services of the steps before
+	for i, step := range steps {
+		if !waiting[step.spec.Name] && !slices.ContainsFunc(step.follows, func(s string) bool { return waiting[s] }) &&
+			!slices.ContainsFunc(step.after, func(dep compose.Dependency) bool { return !isMet(dep) }) {
+			return i
+		}
+		waiting[step.spec.Name] = true
+	}
+	return -1
 }
 
 // conflicts reports whether a service with these ports keeps another from publishing p.

@@ -33,7 +33,22 @@ func TestPortsAreReleasedBeforeTheyAreTaken(t *testing.T) {
 		}
 		d := deployment{name: "s", stack: &compose.Stack{}, specs: &compose.Specs{Services: deal()}, deployed: now}
 		waves := slices.Collect(slices.Chunk(keys, 1+random.IntN(len(keys))))
-		for _, step := range d.steps(waves) {
+		// Each service waits for something of its own, which comes at a random time.
+		d.stack.Depends = make(map[string][]compose.Dependency)
+		for _, key := range keys {
+			d.stack.Depends[key] = []compose.Dependency{{Service: key}}
+		}
+		met := make(map[string]bool)
+		for steps := d.steps(waves); len(steps) > 0; {
+			i := nextStep(steps, func(dep compose.Dependency) bool { return met[dep.Service] })
+			if i < 0 && len(met) == len(keys) {
+				t.Fatalf("seed %d: the steps wait for each other", seed)
+			} else if i < 0 {
+				met[keys[random.IntN(len(keys))]] = true
+				continue
+			}
+			step := steps[i]
+			steps = slices.Delete(steps, i, i+1)
 			if step.releasesPorts && ports == 1 && len(waves) == 1 {
 				t.Fatalf("seed %d: one port needs no extra step", seed)
 			}
@@ -51,5 +66,21 @@ func TestPortsAreReleasedBeforeTheyAreTaken(t *testing.T) {
 				t.Fatalf("seed %d: %s does not end with its new ports", seed, want.Name)
 			}
 		}
+	}
+}
+
+func TestAServiceWaitsOnlyForItsOwnDependencies(t *testing.T) {
+	d := deployment{name: "s", specs: &compose.Specs{}, stack: &compose.Stack{Depends: map[string][]compose.Dependency{
+		"api": {{Service: "db"}}, "web": {{Service: "cache"}},
+	}}}
+	for _, key := range []string{"api", "cache", "db", "web"} {
+		name := swarm.Annotations{Name: "s_" + key}
+		d.specs.Services = append(d.specs.Services,
+			swarm.ServiceSpec{Annotations: name, EndpointSpec: &swarm.EndpointSpec{}})
+	}
+	steps := d.steps([][]string{{"cache", "db"}, {"api", "web"}})[2:]
+	i := nextStep(steps, func(dep compose.Dependency) bool { return dep.Service == "cache" })
+	if i < 0 || steps[i].spec.Name != "s_web" {
+		t.Errorf("step %d is next while only the cache is ready", i)
 	}
 }

@@ -135,55 +135,52 @@ func (d *deployment) printWarnings(warnings []string) {
 	}
 }
 
-// writeService creates or updates a service.
-func (d *deployment) writeService(ctx context.Context, step deployStep) (err error) {
+// writeService creates or updates a service, and returns what it has done.
+func (d *deployment) writeService(ctx context.Context, step deployStep) (done converge.Written, err error) {
 	spec, c := d.withSharers(step.spec), step.spec.TaskTemplate.ContainerSpec
 	old, exists := d.deployed[spec.Name]
+	done = converge.Written{ID: old.ID, Name: spec.Name}
 	if step.releasesPorts {
-		fmt.Fprintf(d.dc.Out(), "Updating service %s first, to free published ports that move to another service\n",
-			spec.Name)
-		return d.updateService(ctx, old.ID, spec, swarm.ServiceUpdateOptions{})
+		done.Headline = "Updating service " + spec.Name + " first, to free published ports that move to another service"
+		return done, d.updateService(ctx, old.ID, spec, swarm.ServiceUpdateOptions{})
 	}
 	d.setIDs(c)
 	var auth string
 	if d.sendAuth {
 		if auth, err = command.RetrieveAuthTokenFromImage(d.dc.ConfigFile(), c.Image); err != nil {
-			return fmt.Errorf("cannot read the registry login for image %s: %w", c.Image, err)
+			return done, fmt.Errorf("cannot read the registry login for image %s: %w", c.Image, err)
 		}
 	}
 	resolve := d.resolveImage != "never"
 	if !exists {
-		fmt.Fprintln(d.dc.Out(), "Creating service", spec.Name)
 		opts := swarm.ServiceCreateOptions{EncodedRegistryAuth: auth, QueryRegistry: resolve}
 		created, err := d.dc.Client().ServiceCreate(ctx, spec, opts)
 		if err != nil {
-			return adviseIfNameTaken(fmt.Errorf("failed to create service %s: %w", spec.Name, err), "service")
+			return done, adviseIfNameTaken(fmt.Errorf("failed to create service %s: %w", spec.Name, err), "service")
 		}
 		// As with Docker, a first deployment is silent about a missing digest: no other version of the image runs.
 		noDigest := func(warning string) bool { return warning == imagepin.NoDigestWarning(c.Image) }
 		d.printWarnings(slices.DeleteFunc(created.Warnings, noDigest))
-		d.services[d.key(spec.Name)] = created.ID
-		return nil
+		done.ID, done.Headline = created.ID, "Creating service "+spec.Name
+		return done, nil
 	}
 	if d.resolveImage != "always" && c.Image == old.Spec.Labels[compose.LabelImage] {
 		c.Image, resolve = old.Spec.TaskTemplate.ContainerSpec.Image, false // with its digest
 		imagepin.KeepPlatforms(&spec.TaskTemplate, old.Spec.TaskTemplate)
 	}
 	keepSpelling(&spec, old.Spec)
-	d.services[d.key(spec.Name)] = old.ID
 	opts := swarm.ServiceUpdateOptions{EncodedRegistryAuth: auth, QueryRegistry: resolve}
 	// An unchanged service is sent too: that renews its registry login, and makes the cluster retry what has failed.
 	if err := d.updateService(ctx, old.ID, spec, opts); err != nil {
-		return err
+		return done, err
 	}
 	now, _, err := d.dc.Client().ServiceInspectWithRaw(ctx, old.ID, swarm.ServiceInspectOptions{})
 	if err == nil && isUnchanged(old, now) { // the wait for the service reports an error
-		d.unchanged = append(d.unchanged, old.ID)
-		fmt.Fprintf(d.dc.Out(), "Service %s is unchanged\n", spec.Name)
+		done.Unchanged, done.Headline = true, "Service "+spec.Name+" is unchanged"
 	} else {
-		fmt.Fprintf(d.dc.Out(), "Updating service %s (id: %s)\n", spec.Name, old.ID)
+		done.Headline = fmt.Sprintf("Updating service %s (id: %s)", spec.Name, old.ID)
 	}
-	return nil
+	return done, nil
 }
 
 // isUnchanged reports whether an update has neither changed a service, nor retried it, nor run it as a job.

@@ -1,0 +1,120 @@
+package converge
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+)
+
+// slowAfter is how long a service may take before a log, which cannot show progress in place, is told why.
+const slowAfter = 10 * time.Second
+
+// board prints the line of each service of a [Rollout] when its wait ends. Below these lines, a terminal shows in place
+// how far the other services are.
+type board struct {
+	w     Waiter
+	quiet bool
+	// size returns the rows and columns of the terminal. It is nil for other output.
+	size func() (rows, columns uint)
+
+	inPlace  []string          // the rows that the next output replaces
+	logged   map[string]string // the last status of each slow service
+	failures *progressPrinter
+}
+
+func newBoard(w Waiter, quiet bool) *board {
+	b := &board{w: w, quiet: quiet, logged: make(map[string]string)}
+	b.failures = &progressPrinter{write: b, printed: make(map[string]string)}
+	if w.Out.IsTerminal() {
+		b.size = w.Terminal.GetTtySize
+	}
+	return b
+}
+
+// Write prints lines that stay.
+func (b *board) Write(p []byte) (int, error) {
+	b.erase()
+	return b.w.Out.Write(p)
+}
+
+func (b *board) add(f *followed) {
+	if b.quiet {
+		fmt.Fprintln(b, f.Headline)
+	}
+}
+
+func (b *board) finish(f *followed) {
+	if !b.quiet {
+		fmt.Fprintln(b, strings.TrimSuffix(f.Headline+": "+screen.Plain(f.status), ": "))
+	}
+}
+
+// showFailures prints why tasks of a service fail, each reason once.
+func (b *board) showFailures(ctx context.Context, f *followed, svc swarm.Service, tasks []swarm.Task) {
+	if b.quiet || !slices.ContainsFunc(tasks, tasklist.HasFailed) {
+		return
+	}
+	if b.failures.nodes == nil {
+		b.failures.nodes = uniqueHostnames(ctx, b.w.Client)
+	}
+	(&taskFailures{service: f.Name, since: svc.UpdatedAt}).print(tasks, b.failures)
+}
+
+// show says how far the services are that the command still waits for.
+func (b *board) show(open []*followed) {
+	switch {
+	case b.quiet:
+	case b.size != nil:
+		b.draw(open)
+	default:
+		for _, f := range open {
+			if time.Since(f.added) >= slowAfter && b.logged[f.ID] != f.status {
+				b.logged[f.ID] = f.status
+				fmt.Fprintf(b, "Waiting for service %s: %s\n", f.Name, screen.Plain(f.status))
+			}
+		}
+	}
+}
+
+// draw replaces the rows in place. They must not wrap or scroll away, or the cursor would not find the first again.
+func (b *board) draw(open []*followed) {
+	height, width := b.size()
+	if height < 3 || width < 2 { // not known
+		height, width = 24, 80
+	}
+	var rows []string
+	for i, f := range open {
+		if len(open) >= int(height) && i == int(height)-2 {
+			rows = append(rows, screen.Cut(fmt.Sprintf("  and %d more", len(open)-i), int(width)-1))
+			break
+		}
+		rows = append(rows, screen.Cut("  "+f.Name+": "+f.status, int(width)-1))
+	}
+	if !slices.Equal(rows, b.inPlace) {
+		b.replace(rows)
+	}
+}
+
+func (b *board) erase() {
+	if len(b.inPlace) > 0 {
+		b.replace(nil)
+	}
+}
+
+func (b *board) replace(rows []string) {
+	const upAndClear = "\x1b[A\r\x1b[2K"
+	text := strings.Repeat(upAndClear, len(b.inPlace))
+	for _, row := range rows {
+		text += row + "\n"
+	}
+	b.inPlace = rows
+	_, _ = io.WriteString(b.w.Terminal, text)
+}

@@ -1,0 +1,70 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/compose"
+)
+
+// writeAll writes the services in their order, and waits for nothing.
+func (d *deployment) writeAll(ctx context.Context, steps []deployStep, dry bool) error {
+	for _, step := range steps {
+		written, err := d.writeService(ctx, step)
+		if err != nil {
+			return advisePartialDeploy(err, dry)
+		}
+		fmt.Fprintln(d.dc.Out(), written.Headline)
+	}
+	return nil
+}
+
+// rollOut writes each service as soon as what it depends on is ready, and waits until all run.
+func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
+	rollout := d.dc.Waiter().Rollout(d.quiet, daemonclient.ParallelRequests(d.dc.DockerEndpoint().Host))
+	defer rollout.Close()
+	awaited := make(map[string][]compose.Dependency) // by the name of the service that others wait for
+	for _, step := range steps {
+		for _, dep := range step.after {
+			awaited[d.name+"_"+dep.Service] = append(awaited[d.name+"_"+dep.Service], dep)
+		}
+	}
+	isMet := func(dep compose.Dependency) bool { return rollout.Met(d.name+"_"+dep.Service, dep.Condition) }
+	for steps = slices.Clone(steps); len(steps) > 0; {
+		i := nextStep(steps, isMet)
+		if i < 0 {
+			if name, err := rollout.Until(ctx, func() bool { return nextStep(steps, isMet) >= 0 }); err != nil {
+				return adviseNotDeployed(ctx, err, name)
+			}
+			continue
+		}
+		written, err := d.writeService(ctx, steps[i])
+		if err != nil {
+			return advisePartialDeploy(err, false)
+		}
+		if steps[i].releasesPorts {
+			fmt.Fprintln(d.dc.Out(), written.Headline)
+		} else {
+			written.Awaited = awaited[written.Name]
+			rollout.Add(ctx, written)
+		}
+		steps = slices.Delete(steps, i, i+1)
+	}
+	return rollout.Wait(ctx)
+}
+
+// adviseNotDeployed says what has become of the stack after the wait for a condition of depends_on has failed.
+func adviseNotDeployed(ctx context.Context, err error, name string) error {
+	step := "once " + name + " works, deploy again"
+	if errors.Is(err, converge.ErrRemoved) {
+		step = "to recreate " + name + ", deploy again"
+	}
+	return timeout.Advise(ctx, err,
+		"The services that depend on %s, and any others still to come, were not deployed.\n"+
+			"Earlier changes are kept; %s.", name, step)
+}
