@@ -93,6 +93,9 @@ var mayImport = map[string][]string{
 		"cluster", "scheduler", "internal/admission", "internal/api", "internal/jobschedule", "internal/volumecopy",
 		"internal/volumeplace",
 	},
+	"internal/imagestore": {
+		"cluster", "cluster/protocol", "internal/admission", "internal/api", "internal/logthrottle", "internal/safefile",
+	},
 	"manager/identity": {"cluster", "internal/safefile"},
 	"manager/dispatcher": {
 		"cluster", "cluster/protocol", "orchestrator", "internal/logthrottle", "internal/tasklog",
@@ -105,11 +108,12 @@ var mayImport = map[string][]string{
 		"internal/jobschedule", "internal/notify", "internal/plural", "internal/resolvconf",
 		"internal/study/recording", "internal/tasklog", "internal/verdict", "internal/volumearchive",
 		"internal/volumecopy", "internal/volumelist", "internal/volumeplace", "internal/volumereport",
+		"internal/imagestore",
 	},
 	"manager": {
 		"cluster", "cluster/protocol", "manager/dispatcher", "manager/identity", "orchestrator", "raftstore",
 		"scheduler", "simulate", "internal/autoscale", "internal/carry", "internal/dualstack", "internal/jobschedule",
-		"internal/logthrottle", "internal/volumecopy",
+		"internal/imagestore", "internal/logthrottle", "internal/volumecopy",
 	},
 	"node/role": {"cluster/protocol", "manager/identity", "raftstore", "internal/logthrottle"},
 	"node": {
@@ -119,6 +123,7 @@ var mayImport = map[string][]string{
 		"internal/handshakequeue", "internal/hostrange", "internal/logthrottle", "internal/meter", "internal/notify",
 		"internal/plural", "internal/safefile", "internal/volumelist", "internal/volumeplace",
 		"internal/volumereport",
+		"internal/imagestore",
 	},
 	"lab":              {"internal/safefile"},
 	"test":             {"lab"},

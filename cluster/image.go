@@ -24,7 +24,7 @@ type Image struct {
 	Names []ImageName
 	// Platforms is empty for a project's files, which are kept like an image.
 	Platforms []swarm.Platform `json:",omitempty"`
-	// Blobs has all its parts: index, manifests, configurations and layers.
+	// Blobs has all its parts, beginning with the one that ID names: index, manifests, configurations and layers.
 	Blobs []Blob
 	// Holders has the ordered ids of the managers that have all blobs.
 	Holders []string
@@ -37,6 +37,8 @@ type Image struct {
 type ImageName struct {
 	Name   string
 	Pushed time.Time
+	// Former is set if the name was removed, or another image was pushed under it since.
+	Former bool `json:",omitempty"`
 }
 
 // Blob is a file of an image.
@@ -46,8 +48,15 @@ type Blob struct {
 	Size      int64
 }
 
-// KeptRef returns what a spec calls the image with that id. name has a tag.
-func KeptRef(name, id string) string { return ImageHost + "/" + name + "@" + id }
+// KeptRef returns what a spec calls the image with that id. name has a tag. A registry in the name becomes a part of
+// the path, where neither a port's colon nor capitals are allowed.
+func KeptRef(name, id string) string {
+	if host, rest, ok := strings.Cut(name, "/"); ok {
+		parts := strings.FieldsFunc(strings.ToLower(host), func(r rune) bool { return strings.ContainsRune(":[]", r) })
+		name = strings.Join(parts, "-") + "/" + rest
+	}
+	return ImageHost + "/" + name + "@" + id
+}
 
 // KeptImage returns the [Image.ID] that the image of a spec names, if it is one that the cluster keeps.
 func KeptImage(ref string) (id string, ok bool) {

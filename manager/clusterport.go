@@ -67,6 +67,13 @@ func (m *Manager) newHandler() (http.Handler, error) {
 		engine := http.StripPrefix(protocol.PathEngine, m.cfg.EngineAPI)
 		handle(protocol.PathEngine+"/", guard, allowLongBody(engine), managers)
 	}
+	if m.cfg.Images != nil {
+		images := m.cfg.Images.Handler()
+		handle(protocol.PathImages+"/", guard, images, managers)
+		for _, path := range []string{protocol.PathBlobs, protocol.PathDamaged, protocol.PathNeeded} {
+			handle(path, guard, images, nodes)
+		}
+	}
 	return limitStrangers(mux), nil
 }
 

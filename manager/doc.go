@@ -12,6 +12,7 @@
 //	/session                     workers, managers  the session of an agent; a follower answers 421 and names the leader
 //	/streams/...                 workers, managers  streams that the leader has requested from an agent
 //	/attachments                 workers, managers  an address for a container that a person attaches to a network
+//	/images/...                  workers, managers  blobs of kept images by digest; managers also copy and count them
 //	/raft/members                managers           join the raft group
 //	/raft/...                    managers           messages and snapshots of the raft group
 //	/metrics, /healthz, /readyz  workers, managers  metrics and health of this manager

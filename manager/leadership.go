@@ -115,6 +115,9 @@ func (m *Manager) lead(ctx context.Context, former dispatcher.Former) error {
 	g.Go(func() error { return m.runTimedWork(ctx) })
 	g.Go(func() error { return m.autoscaler.run(ctx, d.Usage) })
 	g.Go(func() error { return m.carrier.Run(ctx) })
+	if m.cfg.Images != nil {
+		g.Go(func() error { m.cfg.Images.Lead(ctx); return nil })
+	}
 	return g.Wait()
 }
 

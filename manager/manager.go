@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/carry"
+	"github.com/miniswarm/miniswarm/internal/imagestore"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -52,6 +53,8 @@ type Config struct {
 	Bootstrap func() *cluster.Txn
 	// EngineAPI serves the Engine API's swarm endpoints for requests that other managers forward.
 	EngineAPI http.Handler
+	// Images has this manager's copies of the cluster's images; nil means that it keeps none.
+	Images *imagestore.Store
 	// HeartbeatPeriod overrides the cluster's setting if it is positive. Tests use it.
 	HeartbeatPeriod time.Duration
 	// Now is the clock of the orchestrator and of certificates; nil means time.Now.

@@ -163,7 +163,8 @@ func (n *Node) explainOldState(err error) error {
 
 // dataNames returns what a membership keeps in the state directory, besides state.json and its certificates.
 func dataNames() []string {
-	return append([]string{statedir.RaftDir, statedir.DataKeysFile, statedir.AgentDir}, recovery.Names()...)
+	names := []string{statedir.RaftDir, statedir.DataKeysFile, statedir.AgentDir, statedir.ImagesDir}
+	return append(names, recovery.Names()...)
 }
 
 // clearForNewMembership is deleteState before init or join. Nobody has asked to delete a log, so a copy is kept.

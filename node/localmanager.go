@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/handshakequeue"
+	"github.com/miniswarm/miniswarm/internal/imagestore"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/notify"
 	"github.com/miniswarm/miniswarm/manager"
@@ -40,6 +41,7 @@ type localManager struct {
 	transport  raftstore.Transport // of store
 	opened     time.Time
 	reporter   *notify.Reporter
+	images     *imagestore.Store
 }
 
 // openManager opens the store and prepares the manager. first returns the first objects of a new cluster, nil if the
@@ -82,6 +84,7 @@ func (m *membership) openManager(raftID uint64, first func() *cluster.Txn, peers
 	if err != nil {
 		return nil, fmt.Errorf("cannot start this node's manager: %w", err)
 	}
+	images := openImages(m, store)
 	mgr, err := manager.New(manager.Config{
 		NodeID:      m.nodeID,
 		Addr:        m.state.AdvertiseAddr,
@@ -90,6 +93,7 @@ func (m *membership) openManager(raftID uint64, first func() *cluster.Txn, peers
 		Logger:      m.logger,
 		Bootstrap:   first,
 		EngineAPI:   m.node.api.Cluster(),
+		Images:      images,
 		Now:         m.node.cfg.Now,
 		About:       m.node.pages,
 		Passed:      m.node.metrics.Pass,
@@ -97,7 +101,7 @@ func (m *membership) openManager(raftID uint64, first func() *cluster.Txn, peers
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	lm := &localManager{membership: m, store: store, manager: mgr, transport: transport, opened: time.Now()}
+	lm := &localManager{membership: m, store: store, manager: mgr, transport: transport, opened: time.Now(), images: images}
 	lm.reporter = newReporter(lm)
 	return lm, nil
 }
@@ -136,6 +140,7 @@ func (lm *localManager) Run(ctx context.Context) error {
 	parts.Go(func() error { return lm.manager.Run(pctx) })
 	parts.Go(func() error { return lm.followUnlockKey(pctx) })
 	parts.Go(func() error { lm.reporter.Run(pctx); return nil })
+	parts.Go(func() error { lm.images.Run(pctx); return nil })
 	parts.Go(func() error { lm.announceAddress(pctx); return nil })
 	parts.Go(func() error { lm.findConfiguredManagers(pctx); return nil })
 	parts.Go(func() error {

@@ -83,7 +83,8 @@ func (m machine) Removed(lm *localManager) {
 	m.removed.Store(search)
 }
 
-// Retire deletes what only a manager needs: the replica and the data keys. A worker's certificate does without them.
+// Retire deletes what only a manager needs: the replica, the images and the data keys. A worker's certificate does
+// without the keys.
 func (m machine) Retire() error {
 	m.lostLog.Store(false)
 	m.mu.Lock()
@@ -97,7 +98,8 @@ func (m machine) Retire() error {
 			return err
 		}
 	}
-	if err := errors.Join(m.deleteReplica(), m.node.keys.Delete()); err != nil || m.Role() != identity.Manager {
+	err := errors.Join(m.deleteReplica(), m.node.keys.Delete(), deleteImages(m.node.cfg.StateDir))
+	if err != nil || m.Role() != identity.Manager {
 		return err
 	}
 	// The node was promoted meanwhile, and the certificate's key was sealed with a data key that is deleted now.

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/keptimages"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/retry"
@@ -57,6 +58,10 @@ func checkDemotion(ctx context.Context, c Control, snap *cluster.Snapshot, n *cl
 			httpapi.FailedPreconditionf("attempting to demote the last manager of the swarm"))
 	}
 	if err := c.RollCall(ctx); err != nil {
+		return err
+	}
+	// A manager that is gone must not block the repair of the quorum.
+	if err := keptimages.CheckDemotion(snap, n); err != nil && c.Reachability(n.ID) == swarm.ReachabilityReachable {
 		return err
 	}
 	votes := false // a learner, or a manager that has not joined yet, can be demoted at any time

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/keptimages"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
@@ -73,6 +74,13 @@ func (s *Server) refuseMissingImage(ctx context.Context, c Control, image, auth 
 	tagged, ok := unpinned(image)
 	if !ok {
 		return nil // the client got the digest from the registry, and registries limit their requests
+	}
+	snap, _, _ := c.Stale()
+	if kept, _ := keptimages.Find(snap, image); kept != nil {
+		return nil
+	}
+	if keptimages.Internal(image) {
+		return keptimages.NotKept(http.StatusUnprocessableEntity, image)
 	}
 	ctx, cancel := context.WithTimeout(ctx, imageCheckTimeout)
 	defer cancel()

@@ -84,6 +84,7 @@ func (s *Server) addRoutes() {
 	s.handleBoth(api.ImportVolume, s.forwarder.onLeaderWithoutLimit(importVolume))
 	s.addNodePages()
 	addTransferRoutes(s.forwarder, s.handleBoth)
+	addImageRoutes(s.forwarder, s.socket, s.handleBoth)
 	s.handleBoth(api.Record, s.forwarder.onLeaderWithoutLimit(streamFrames))
 	// The socket's handlers for networks decide whether a network is the cluster's, and then send the request here.
 	s.swarm.Handle("POST /networks/create", s.forwarder.onLeader(createNetwork))
@@ -94,7 +95,7 @@ func (s *Server) addRoutes() {
 		"GET /version": s.version,
 		"GET /events":  s.streamEvents,
 
-		"GET /distribution/": s.engine.InspectDistribution,
+		"GET /distribution/": s.inspectDistribution,
 
 		"POST /swarm/init":   s.initSwarm,
 		"POST /swarm/join":   s.joinSwarm,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
+	"github.com/miniswarm/miniswarm/internal/admission/keptimages"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
@@ -106,6 +107,9 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
 	}
+	if err := pinKeptImage(c, &spec, nil); err != nil {
+		return err
+	}
 	warnings := append(s.pinImage(r, &spec, nil), specs.Warnings(spec)...)
 	if err := s.checkNewImage(r.Context(), c, nil, spec, r.Header.Get(headerRegistryAuth)); err != nil {
 		return err
@@ -127,6 +131,10 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 		if err := specs.CheckNewName(snap, resolved.Name); err != nil {
 			return nil, err
 		}
+		imageGuards, err := keptimages.Require(snap, &resolved)
+		if err != nil {
+			return nil, err
+		}
 		svc := &cluster.Service{RegistryAuth: r.Header.Get(headerRegistryAuth)}
 		svc.ID, svc.Spec = id, resolved
 		jobs.StartRun(svc)
@@ -136,7 +144,7 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 		}
 		return &cluster.Txn{
 			Time:    time.Now(),
-			Guards:  specGuards(snap),
+			Guards:  append(specGuards(snap), imageGuards...),
 			Changes: append(changes, cluster.CreateOf(svc)),
 		}, nil
 	})
@@ -179,6 +187,9 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	var warnings, ofChange []string
 	if rollback != "previous" { // a rollback ignores the specification in the request
 		old := serviceBeforeUpdate(c, r.PathValue("id"))
+		if err := pinKeptImage(c, &spec, old); err != nil {
+			return err
+		}
 		warnings = append(s.pinImage(r, &spec, old), specs.Warnings(spec)...)
 		if err := s.checkNewImage(r.Context(), c, old, spec, creds.Auth); err != nil {
 			return err
@@ -216,6 +227,10 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		if err := specs.CheckTaskLimit(snap, next.Spec, svc); err != nil { // a rollback may add tasks, too
 			return nil, err
 		}
+		imageGuards, err := keptimages.Require(snap, &next.Spec)
+		if err != nil {
+			return nil, err
+		}
 		ofChange = specs.WidenedPorts(svc.Spec.EndpointSpec, next.Spec.EndpointSpec)
 		if rollback != "previous" {
 			ofChange = append(ofChange, specs.WidenedByRollback(svc.Spec.EndpointSpec, next.Spec)...)
@@ -229,7 +244,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		}
 		return &cluster.Txn{
 			Time:    time.Now(),
-			Guards:  specGuards(snap),
+			Guards:  append(specGuards(snap), imageGuards...),
 			Changes: append(changes, cluster.UpdateOf(&next)),
 		}, nil
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
+	"github.com/miniswarm/miniswarm/internal/admission/keptimages"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/contentversions"
@@ -215,9 +216,12 @@ func (s *Simulation) applyService(req Service) error {
 		if old, err = objects.Find[*cluster.Service](snap, cluster.KindService, req.ID); err != nil {
 			return err
 		}
-		if !req.Resolved {
-			keepDigest(&req.Spec, old.Spec)
-		}
+	}
+	if err := keptimages.Pin(snap, &req.Spec, old); err != nil {
+		return err
+	}
+	if old != nil && !req.Resolved {
+		keepDigest(&req.Spec, old.Spec)
 	}
 	spec, changes, err := specs.Resolve(snap, req.Spec, s.ids)
 	if err != nil {

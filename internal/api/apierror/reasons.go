@@ -111,6 +111,12 @@ var (
 		"The endpoint mode must be vip or dnsrr.")
 	BadImage = reason("bad-image", FieldImage, "is not a valid repository/tag",
 		"Write the image as [REGISTRY/]NAME[:TAG], with the name in lowercase.")
+	ImageNotKept = reason("image-not-kept", FieldImage, "the cluster keeps no image",
+		"'miniswarm image ls' lists the images that it has; 'miniswarm image push' adds one.")
+	WrongPlatform = reasonLike("wrong-platform", FieldImage, `but the service's nodes are (\S+)$`,
+		"Build it with 'docker build --platform ${1}', and push it again.")
+	NoRoomForImage = reason("no-room-for-image", "", "stay free for the cluster's own data",
+		"Free space on that manager's disk, or remove images with 'miniswarm image rm'.")
 	MemoryTooSmall = reason("memory-too-small", FieldResources, "Must be at least 4MiB",
 		"A number without a unit means bytes. For 512 MiB, write 512M.")
 	DuplicateMount = reason("duplicate-mount", FieldMounts, "duplicate mount point",

@@ -197,6 +197,7 @@ func (m *Machine) makeOnlyManager(p *Plan, former *statedir.State, snap *cluster
 	changes = append(changes, p.ownNode(snap.Node(r.NodeID)))
 	moves, warnings := carry.GiveUpMoves(snap, m.Now())
 	r.Warnings = append(r.Warnings, warnings...)
+	r.Warnings = append(r.Warnings, imageWarnings(snap, m.StateDir)...)
 	txn := &cluster.Txn{Time: m.Now(), Changes: append(changes, moves...)}
 	if _, err := p.salvaged.State.Apply(txn, p.salvaged.Index+1); err != nil {
 		return fmt.Errorf("make this machine the only manager: %w", err)

@@ -19,6 +19,7 @@ const (
 	RaftDir      = "raft"
 	DataKeysFile = "raft.key"
 	AgentDir     = "agent"
+	ImagesDir    = "images"
 	LockFile     = "daemon.lock"
 )
 

@@ -1,0 +1,218 @@
+package keptimages
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distribution/reference"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// world has the manager m, which is amd64, and the worker w, which is arm64.
+type world struct {
+	*cluster.State
+	t   *testing.T
+	now time.Time
+}
+
+func newWorld(t *testing.T) *world {
+	w := &world{cluster.NewState(), t, time.Unix(1e9, 0)}
+	w.addNode("m", swarm.NodeRoleManager, "x86_64")
+	w.addNode("w", swarm.NodeRoleWorker, "aarch64")
+	return w
+}
+
+func (w *world) addNode(id string, role swarm.NodeRole, architecture string) {
+	n := &cluster.Node{}
+	n.ID, n.Spec.Role, n.Description.Platform = id, role, swarm.Platform{OS: "linux", Architecture: architecture}
+	w.apply(&cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(n)}})
+}
+
+func (w *world) apply(txn *cluster.Txn) {
+	w.t.Helper()
+	if _, err := w.Apply(txn, w.Snapshot().Index()+1); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func id(n int) string { return "sha256:" + strings.Repeat(fmt.Sprintf("%02d", n), 32) }
+
+func (w *world) push(n int, names ...string) []string {
+	w.now = w.now.Add(time.Second)
+	img := cluster.Image{ID: id(n), Holders: []string{"m"}, Platforms: []swarm.Platform{{OS: "linux", Architecture: "amd64"}}}
+	txn, notes := Record(w.Snapshot(), img, names, w.now)
+	w.apply(txn)
+	return notes
+}
+
+func service(image string, constraints ...string) *cluster.Service {
+	svc := &cluster.Service{}
+	svc.ID, svc.Spec.Name = "web", "web"
+	svc.Spec.TaskTemplate = swarm.TaskSpec{
+		ContainerSpec: &swarm.ContainerSpec{Image: image}, Placement: &swarm.Placement{Constraints: constraints},
+	}
+	return svc
+}
+
+func (w *world) run(image string) {
+	w.apply(&cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(service(image))}})
+}
+
+func TestPin(t *testing.T) {
+	w := newWorld(t)
+	w.push(1, "app:latest")
+	w.push(2, "app:latest", "10.0.0.1:5000/shop:1")
+	const app, shop = "miniswarm.internal/app:latest@", "miniswarm.internal/10.0.0.1-5000/shop:1"
+	for _, c := range []struct{ image, running, constraint, want string }{
+		{image: "app", want: app + id(2)},
+		{image: "docker.io/library/app:latest", want: app + id(2)},
+		{image: "miniswarm.internal/app", want: app + id(2)},
+		{image: "app:latest@" + id(1), want: app + id(1)},
+		{image: "app@" + id(1), want: app + id(1)},
+		{image: "app:latest@" + id(9), want: "app:latest@" + id(9)},
+		{image: "other@" + id(1), want: "other@" + id(1)},
+		{image: "app:2", want: "app:2"},
+		{image: "10.0.0.1:5000/shop:1", want: shop + "@" + id(2)},
+		{image: shop, want: shop + "@" + id(2)},
+		{image: "app:latest", running: "app:latest", want: "app:latest"},
+		{image: "app:latest", running: app + id(1), want: app + id(2)},
+		{image: "miniswarm.internal/app:2", want: "the cluster keeps no image miniswarm.internal/app:2"},
+		{
+			image: "app", constraint: "node.id==w",
+			want: "image 10.0.0.1:5000/shop:1 is for linux/amd64, but the service's nodes are linux/arm64",
+		},
+		{image: "app", constraint: "node.id==later", want: app + id(2)},
+	} {
+		given := service(c.image, strings.Fields(c.constraint)...)
+		spec := given.Spec
+		err := Pin(w.Snapshot(), &spec, service(c.running))
+		got := spec.TaskTemplate.ContainerSpec.Image
+		if err != nil {
+			got = err.Error()
+		} else if Internal(got) != (len(spec.TaskTemplate.Placement.Platforms) == 1) {
+			t.Errorf("%+v: got the platforms %v", c, spec.TaskTemplate.Placement.Platforms)
+		}
+		if got != c.want || given.Spec.TaskTemplate.ContainerSpec.Image != c.image {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+func TestNoSpecNamesARemovedImage(t *testing.T) {
+	w := newWorld(t)
+	w.push(1, "app:1")
+	svc := service(cluster.KeptRef("app:1", id(1)))
+	guards, err := Require(w.Snapshot(), &svc.Spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	removal, _, _ := Remove(w.Snapshot(), "app:1", w.now)
+	w.apply(removal)
+	creation := &cluster.Txn{Guards: guards, Changes: []cluster.Change{cluster.CreateOf(svc)}}
+	if _, err := w.Apply(creation, w.Snapshot().Index()+1); !cluster.Retryable(err) {
+		t.Errorf("a service was stored after its image had gone: %v", err)
+	}
+	if _, err := Require(w.Snapshot(), &svc.Spec); err == nil {
+		t.Error("a missing image is accepted")
+	}
+	if guards, _ := Require(w.Snapshot(), &service("nginx").Spec); guards != nil {
+		t.Error("an ordinary service has a guard that older managers cannot read")
+	}
+}
+
+func TestExpired(t *testing.T) {
+	w := newWorld(t)
+	w.push(50) // a project's files
+	w.push(51, "web:1")
+	w.push(52, "web:1")
+	w.push(53, "web:1")
+	w.run(cluster.KeptRef("web:1", id(51)))
+	for i := range keptTags + 1 {
+		notes := w.push(i, fmt.Sprint("app:", i))
+		if said := strings.Contains(strings.Join(notes, ""), "removes app:0 "); said != (i == keptTags) {
+			t.Errorf("push %d has the notes %q", i, notes)
+		}
+	}
+	for after, want := range map[time.Duration][]string{0: nil, replacedGrace: {id(52)}, grace: {id(0), id(50), id(52)}} {
+		var got []string
+		for _, img := range Expired(w.Snapshot(), w.now.Add(after)) {
+			got = append(got, img.ID)
+		}
+		if slices.Sort(got); !slices.Equal(got, want) {
+			t.Errorf("after %s: got %v, want %v", after, got, want)
+		}
+	}
+}
+
+func TestRemove(t *testing.T) {
+	w := newWorld(t)
+	w.push(1, "app:1")
+	w.push(2, "app:1", "app:2")
+	w.push(3, "web:1")
+	w.run(cluster.KeptRef("web:1", id(3)))
+	for _, step := range [][2]string{
+		{"app:1", "{[app:1] []}"},
+		{"app:1", "no such image"}, // the name does not return to the image before
+		{"app:2", "{[app:2] [" + id(2) + "]}"},
+		{"web:1", "it is used by web"},
+		{"01", "no such image"},
+		{"0101", "{[] [" + id(1) + "]}"},
+	} {
+		txn, removed, err := Remove(w.Snapshot(), step[0], w.now)
+		if got := fmt.Sprint(removed, err); !strings.Contains(got, step[1]) {
+			t.Fatalf("%s: got %s, want %s", step[0], got, step[1])
+		}
+		if err == nil {
+			w.apply(txn)
+		}
+	}
+}
+
+func TestNeeded(t *testing.T) {
+	for image, want := range map[string][]string{
+		"nginx:1@" + id(1):              {"nginx@" + id(1), id(1), "nginx:1"},
+		"docker.io/library/redis":       {"redis:latest"},
+		cluster.KeptRef("app:1", id(2)): {id(2)},
+	} {
+		w := newWorld(t)
+		w.run(image)
+		asked := []string{"nginx@" + id(1), id(1), "nginx:1", "nginx:2", "nginx:1@" + id(3), "redis:latest", id(2)}
+		if got := Needed(w.Snapshot(), asked); !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", image, got, want)
+		}
+	}
+}
+
+func TestLastHolderIsNotDemoted(t *testing.T) {
+	w := newWorld(t)
+	w.addNode("new", swarm.NodeRoleManager, "x86_64")
+	w.push(1, "app:1")
+	if CheckDemotion(w.Snapshot(), w.Snapshot().Node("m")) == nil {
+		t.Error("the only holder may be demoted")
+	}
+	img := *w.Snapshot().Image(id(1))
+	img.Holders = []string{"m", "new"}
+	w.apply(&cluster.Txn{Changes: []cluster.Change{cluster.UpdateOf(&img)}})
+	if err := CheckDemotion(w.Snapshot(), w.Snapshot().Node("m")); err != nil {
+		t.Error(err)
+	}
+}
+
+// Every accepted name makes a valid reference in a spec.
+func FuzzName(f *testing.F) {
+	for _, name := range []string{"app", "Host.example:5000/a/b:T", "[::1]:5000/a", "miniswarm.internal/a", "A", "a@b"} {
+		f.Add(name)
+	}
+	f.Fuzz(func(t *testing.T, typed string) {
+		if name, err := Name(typed); err == nil {
+			if _, err := reference.ParseNormalizedNamed(cluster.KeptRef(name, id(1))); err != nil {
+				t.Errorf("%q: %v", typed, err)
+			}
+		}
+	})
+}

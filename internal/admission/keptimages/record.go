@@ -1,0 +1,74 @@
+package keptimages
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// maxFormerNames bounds the record of an image that is pushed under ever new names.
+const maxFormerNames = 100
+
+// Record returns the transaction that stores a pushed image, and moves the names to it. The names are from [Name]. The
+// notes say which names are no longer kept because of it.
+func Record(snap *cluster.Snapshot, pushed cluster.Image, names []string, now time.Time) (*cluster.Txn, []string) {
+	txn := &cluster.Txn{Time: now, Guards: []cluster.Guard{{Kind: cluster.KindImage, Index: snap.Index()}}}
+	named := func(n cluster.ImageName) bool { return slices.Contains(names, n.Name) }
+	pushed.Pushed, pushed.Names = now, nil
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		pushed.Names = append(pushed.Names, cluster.ImageName{Name: name, Pushed: now})
+	}
+	after := []*cluster.Image{&pushed}
+	for img := range snap.Images() {
+		if img.ID == pushed.ID {
+			continue
+		}
+		if slices.ContainsFunc(img.Names, func(n cluster.ImageName) bool { return named(n) && !n.Former }) {
+			img = withFormer(img, named)
+			txn.Changes = append(txn.Changes, cluster.UpdateOf(img))
+		}
+		after = append(after, img)
+	}
+	if old := snap.Image(pushed.ID); old == nil {
+		txn.Changes = append(txn.Changes, cluster.CreateOf(&pushed))
+	} else {
+		pushed.Meta = old.Meta
+		for _, n := range old.Names {
+			if !named(n) && (!n.Former || len(pushed.Names) < maxFormerNames) {
+				pushed.Names = append(pushed.Names, n)
+			}
+		}
+		txn.Changes = append(txn.Changes, cluster.UpdateOf(&pushed))
+	}
+	return txn, displaced(slices.Collect(snap.Images()), after)
+}
+
+// withFormer returns a copy of an image for which some names no longer stand.
+func withFormer(img *cluster.Image, moved func(cluster.ImageName) bool) *cluster.Image {
+	next := *img
+	next.Names = slices.Clone(img.Names)
+	for i, n := range next.Names {
+		next.Names[i].Former = n.Former || moved(n)
+	}
+	return &next
+}
+
+// displaced has a sentence about the tags that a push has taken out of the newest ones.
+func displaced(before, after []*cluster.Image) []string {
+	was, is := newestTags(before), newestTags(after)
+	var names []string
+	for name := range was {
+		if !is[name] {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return []string{fmt.Sprintf("The cluster keeps the %d newest tags of a name; it removes %s when nothing needs it.",
+		keptTags, strings.Join(names, ", "))}
+}

@@ -1,0 +1,164 @@
+package keptimages
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
+
+const (
+	// keptTags is how many tags of one repository stay although nothing needs them.
+	keptTags = 10
+	// grace is how long any other image stays after its push, so that a deployment has time to name it.
+	grace = time.Hour
+	// replacedGrace is the same for an image whose names stand for others now.
+	replacedGrace = time.Minute
+	// minIDLength is how much of an id names an image.
+	minIDLength = 4
+)
+
+// neededIDs returns the ids of the images that run or can be rolled back to.
+func neededIDs(snap *cluster.Snapshot) map[string]bool {
+	ids := map[string]bool{}
+	for spec := range snap.NeededSpecs() {
+		for _, id := range cluster.KeptImages(spec) {
+			ids[id] = true
+		}
+	}
+	return ids
+}
+
+// Needed returns those of the references or ids that run or can be rolled back to. They may be of any registry.
+func Needed(snap *cluster.Snapshot, refs []string) []string {
+	needed, images := neededIDs(snap), map[string]bool{}
+	for spec := range snap.NeededSpecs() {
+		if c := spec.ContainerSpec; c != nil {
+			images[c.Image] = true
+		}
+	}
+	for image := range images {
+		tagged, _, _ := strings.Cut(image, "@") // an engine may know the image by its tag alone
+		needed[identity(image)], needed[identity(tagged)] = true, true
+	}
+	return slices.DeleteFunc(slices.Clone(refs), func(ref string) bool { return !needed[identity(ref)] })
+}
+
+// identity returns the digest of a reference, or else its short name with a tag.
+func identity(ref string) string {
+	if _, digest, ok := strings.Cut(ref, "@"); ok {
+		return digest
+	}
+	if name, err := Name(ref); err == nil && !Internal(ref) {
+		return name
+	}
+	return ref
+}
+
+// newestTags returns the names that are kept for their own sake.
+func newestTags(images []*cluster.Image) map[string]bool {
+	var names []cluster.ImageName
+	for _, img := range images {
+		names = append(names, img.Names...)
+	}
+	slices.SortFunc(names, func(a, b cluster.ImageName) int {
+		return cmp.Or(b.Pushed.Compare(a.Pushed), strings.Compare(a.Name, b.Name))
+	})
+	newest, count := map[string]bool{}, map[string]int{}
+	for _, n := range names {
+		if repo := repository(n.Name); !n.Former && count[repo] < keptTags {
+			newest[n.Name] = true
+			count[repo]++
+		}
+	}
+	return newest
+}
+
+// Expired returns the images that the cluster no longer keeps. Their removal needs the [RemovalGuards].
+func Expired(snap *cluster.Snapshot, now time.Time) []*cluster.Image {
+	images := slices.Collect(snap.Images())
+	newest := newestTags(images)
+	images = slices.DeleteFunc(images, func(img *cluster.Image) bool {
+		names, stays := currentNames(img), grace
+		if len(names) == 0 && len(img.Names) > 0 {
+			stays = replacedGrace
+		}
+		return now.Sub(img.Pushed) < stays || slices.ContainsFunc(names, func(n string) bool { return newest[n] })
+	})
+	if len(images) == 0 {
+		return nil
+	}
+	needed := neededIDs(snap)
+	return slices.DeleteFunc(images, func(img *cluster.Image) bool { return needed[img.ID] })
+}
+
+// RemovalGuards refuse a removal if something may have come to need the image. A new task needs only what its service
+// names.
+func RemovalGuards(snap *cluster.Snapshot) []cluster.Guard {
+	return []cluster.Guard{
+		{Kind: cluster.KindService, Index: snap.Index()}, {Kind: cluster.KindRelease, Index: snap.Index()},
+	}
+}
+
+// Remove returns the transaction that removes a name, or the image whose id begins with ref. An image goes with its
+// last name, unless it is needed.
+func Remove(snap *cluster.Snapshot, ref string, now time.Time) (*cluster.Txn, api.RemovedImage, error) {
+	img, name := Find(snap, ref)
+	if img == nil {
+		var err error
+		if img, err = findByID(snap, ref); err != nil {
+			return nil, api.RemovedImage{}, err
+		}
+	}
+	names := currentNames(img)
+	if len(names) > 1 && slices.Contains(names, name) {
+		next := withFormer(img, func(n cluster.ImageName) bool { return n.Name == name })
+		txn := &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.UpdateOf(next)}}
+		return txn, api.RemovedImage{Untagged: []string{name}}, nil
+	}
+	if neededIDs(snap)[img.ID] {
+		why := "a running task, a service's previous version or a stack's history needs it"
+		if users := servicesByImage(snap)[img.ID]; len(users) > 0 {
+			why = "it is used by " + strings.Join(users, ", ")
+		}
+		return nil, api.RemovedImage{}, apierror.Conflict(
+			"cannot remove image %s: %s; remove the service or the stack first", ref, why)
+	}
+	txn := &cluster.Txn{Time: now, Guards: RemovalGuards(snap), Changes: []cluster.Change{cluster.RemoveSeen(img)}}
+	return txn, api.RemovedImage{Untagged: names, Deleted: []string{img.ID}}, nil
+}
+
+func findByID(snap *cluster.Snapshot, ref string) (found *cluster.Image, err error) {
+	hex := strings.TrimPrefix(ref, "sha256:")
+	for img := range snap.Images() {
+		if len(hex) < minIDLength || !strings.HasPrefix(img.ID, "sha256:"+hex) {
+			continue
+		}
+		if found != nil {
+			return nil, apierror.BadRequest("the ids of several images begin with %s; give more of the id", hex)
+		}
+		found = img
+	}
+	if found == nil {
+		return nil, apierror.New(http.StatusNotFound, "no such image: %s; 'miniswarm image ls' lists them", ref)
+	}
+	return found, nil
+}
+
+// CheckDemotion refuses to demote a manager that has the only copy of an image: a worker deletes its copies.
+func CheckDemotion(snap *cluster.Snapshot, n *cluster.Node) error {
+	stays := func(id string) bool { return id != n.ID && isManager(snap.Node(id)) }
+	for img := range snap.Images() {
+		if slices.Contains(img.Holders, n.ID) && !slices.ContainsFunc(img.Holders, stays) {
+			return apierror.Conflict("cannot demote %s yet: no other manager has a copy of image %s. They fetch it "+
+				"if their disks have room; try again when 'miniswarm image ls' shows a second copy",
+				hostname(n), Title(img))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package imagestore
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
+
+// fetcher gets blobs from other managers.
+type fetcher struct {
+	disk  *disk
+	peers peers
+
+	mu      sync.Mutex
+	running map[string]chan struct{} // guarded by mu; by digest; closed at the end
+}
+
+// ensure fetches a blob unless the disk has it. It asks the managers with the given node ids first.
+func (f *fetcher) ensure(ctx context.Context, b cluster.Blob, first ...string) error {
+	for !f.disk.has(b) {
+		f.mu.Lock()
+		ended, busy := f.running[b.Digest]
+		if !busy {
+			ended = make(chan struct{})
+			f.running[b.Digest] = ended
+		}
+		f.mu.Unlock()
+		if !busy {
+			defer f.end(b.Digest)
+			return f.fetch(ctx, b, first)
+		}
+		select {
+		case <-ended:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+func (f *fetcher) end(digest string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	close(f.running[digest])
+	delete(f.running, digest)
+}
+
+func (f *fetcher) fetch(ctx context.Context, b cluster.Blob, first []string) error {
+	if err := f.disk.checkRoom(b.Size); err != nil {
+		return err
+	}
+	return f.fromAny(ctx, b, first, func(content io.Reader) error {
+		p, err := f.disk.create(b)
+		if err != nil {
+			return err
+		}
+		return p.fill(content, func(int64) {})
+	})
+}
+
+// fromAny passes the blob of one manager after the other to take, until take accepts one.
+func (f *fetcher) fromAny(ctx context.Context, b cluster.Blob, first []string, take func(io.Reader) error) error {
+	var causes []string
+	for _, m := range f.peers.others(first...) {
+		body, err := f.peers.open(ctx, m, http.MethodGet, pathCopy+b.Digest, nil)
+		if err == nil {
+			err = take(body)
+			_ = body.Close() // it was only read
+		}
+		switch {
+		case err == nil || ctx.Err() != nil || apierror.NoRoomForImage.Caused(err):
+			return err
+		case errors.Is(err, errWrongBytes):
+			_ = f.peers.post(ctx, m, protocol.PathDamaged+b.Digest, nil, nil) // its own checks find it later
+		case apierror.Of(err).Status == http.StatusNotFound:
+			continue
+		}
+		causes = append(causes, fmt.Sprintf("from %s: %v", f.peers.name(m.NodeID), err))
+	}
+	if len(causes) > 0 {
+		return apierror.Unavailable("cannot get blob %s (%s)", b.Digest, strings.Join(causes, "; "))
+	}
+	return apierror.Conflict("no manager has blob %s; push the image again", b.Digest)
+}
+
+// read returns a small blob without storing it, so that a leader with a full disk can commit.
+func (f *fetcher) read(ctx context.Context, b cluster.Blob) (content []byte, err error) {
+	take := func(r io.Reader) error {
+		if content, err = io.ReadAll(io.LimitReader(r, b.Size+1)); err != nil {
+			return err
+		}
+		if sum := sha256.Sum256(content); digestOf(sum[:]) != b.Digest || int64(len(content)) != b.Size {
+			return errWrongBytes
+		}
+		return nil
+	}
+	if own, err := os.Open(f.disk.path(b.Digest)); err == nil {
+		defer own.Close()
+		if take(own) == nil {
+			return content, nil
+		}
+		if _, err := f.disk.verify(ctx, b.Digest); err != nil {
+			return nil, err
+		}
+	}
+	err = f.fromAny(ctx, b, nil, take)
+	return content, err
+}

@@ -1,0 +1,114 @@
+package imagestore
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
+
+// The limits of an image. Its record must fit into the log, and its descriptions into memory.
+const (
+	maxDescription = 4 << 20
+	maxBlobs       = 2000
+	maxMediaType   = 255
+)
+
+// description has the fields of a manifest, an index and a configuration that matter here, in OCI's format or Docker's.
+// JSON's keys match those of [cluster.Blob] without regard to case.
+type description struct {
+	Manifests []cluster.Blob
+	Config    json.RawMessage // a blob in a manifest, something else in a configuration
+	Layers    []cluster.Blob
+
+	OS, Architecture string
+}
+
+// imageReader collects the blobs and platforms of an image.
+type imageReader struct {
+	read  func(cluster.Blob) ([]byte, error)
+	image cluster.Image
+	sizes map[string]int64
+}
+
+// readImage returns the record of the image with that manifest or index, without names and holders.
+func readImage(root cluster.Blob, read func(cluster.Blob) ([]byte, error)) (cluster.Image, error) {
+	r := imageReader{read: read, image: cluster.Image{ID: root.Digest}, sizes: map[string]int64{}}
+	err := r.manifest(root)
+	return r.image, err
+}
+
+// add reports whether the blob is new to the image.
+func (r *imageReader) add(b cluster.Blob) (bool, error) {
+	size, seen := r.sizes[b.Digest]
+	switch err := checkBlobs(b); {
+	case err != nil:
+		return false, err
+	case seen && size != b.Size:
+		return false, apierror.BadRequest("invalid image: it gives blob %s two sizes", b.Digest)
+	case seen:
+		return false, nil
+	case len(r.sizes) == maxBlobs:
+		return false, apierror.BadRequest("the image has more than %d blobs; push fewer platforms", maxBlobs)
+	case len(b.MediaType) > maxMediaType:
+		return false, apierror.BadRequest("invalid image: the media type of blob %s is too long", b.Digest)
+	}
+	r.sizes[b.Digest] = b.Size
+	r.image.Blobs = append(r.image.Blobs, b)
+	return true, nil
+}
+
+// describe adds a blob and returns what it says. It returns nil for a blob that the image has already.
+func (r *imageReader) describe(b cluster.Blob) (*description, error) {
+	if isNew, err := r.add(b); !isNew {
+		return nil, err
+	}
+	if b.Size > maxDescription {
+		return nil, apierror.BadRequest("invalid image: its manifest or configuration %s is larger than %d MiB",
+			b.Digest, maxDescription>>20)
+	}
+	content, err := r.read(b)
+	if err != nil {
+		return nil, err
+	}
+	var d description
+	if err := json.Unmarshal(content, &d); err != nil {
+		return nil, apierror.BadRequest("invalid image: cannot read its manifest or configuration %s: %v", b.Digest, err)
+	}
+	return &d, nil
+}
+
+func (r *imageReader) manifest(b cluster.Blob) error {
+	d, err := r.describe(b)
+	if d == nil {
+		return err
+	}
+	for _, child := range d.Manifests {
+		if err := r.manifest(child); err != nil {
+			return err
+		}
+	}
+	if len(d.Manifests) > 0 {
+		return nil
+	}
+	var config cluster.Blob
+	if json.Unmarshal(d.Config, &config) != nil || config.Digest == "" {
+		return apierror.BadRequest("invalid image: blob %s is neither a manifest nor an index with manifests", b.Digest)
+	}
+	for _, layer := range d.Layers {
+		if _, err := r.add(layer); err != nil {
+			return err
+		}
+	}
+	if d, err = r.describe(config); d == nil {
+		return err
+	}
+	p := swarm.Platform{OS: d.OS, Architecture: d.Architecture}
+	if p.OS != "" && p.OS != "unknown" && !slices.Contains(r.image.Platforms, p) { // attestations say "unknown"
+		r.image.Platforms = append(r.image.Platforms, p)
+	}
+	return nil
+}

@@ -1,0 +1,494 @@
+package imagestore
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
+
+// group is three managers with one state, on virtual time. The first one leads.
+type group struct {
+	t        *testing.T
+	managers []*testManager
+	noQuorum atomic.Bool
+
+	mu    sync.Mutex
+	state *cluster.State
+}
+
+type testManager struct {
+	*Store
+	free      atomic.Int64
+	off, mute atomic.Bool
+	conns     chan net.Conn
+	closed    chan struct{}
+}
+
+func (m *testManager) Accept() (net.Conn, error) {
+	select {
+	case c := <-m.conns:
+		return c, nil
+	case <-m.closed:
+		return nil, net.ErrClosed
+	}
+}
+func (m *testManager) Close() error   { close(m.closed); return nil }
+func (m *testManager) Addr() net.Addr { return &net.TCPAddr{} }
+
+func (g *group) Snapshot() *cluster.Snapshot {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.state.Snapshot()
+}
+
+func (g *group) Read(context.Context) (*cluster.Snapshot, error) {
+	if g.noQuorum.Load() {
+		return nil, errors.New("no quorum")
+	}
+	return g.Snapshot(), nil
+}
+
+func (g *group) Update(_ context.Context, fn func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	snap := g.state.Snapshot()
+	txn, err := fn(snap)
+	if err == nil && len(txn.Changes) > 0 {
+		_, err = g.state.Apply(txn, snap.Index()+1)
+	}
+	return 0, err
+}
+
+func (g *group) Members() []protocol.Member {
+	return []protocol.Member{{NodeID: "a", Addr: "a:1"}, {NodeID: "b", Addr: "b:1"}, {NodeID: "c", Addr: "c:1"}}
+}
+
+func (g *group) transport(id string) http.RoundTripper {
+	m := g.managers[id[0]-'a']
+	return &http.Transport{DisableKeepAlives: true, DialTLSContext: func(context.Context, string, string) (net.Conn, error) {
+		if m.off.Load() {
+			return nil, errors.New("connection refused")
+		}
+		near, far := net.Pipe()
+		if m.mute.Load() {
+			return near, nil
+		}
+		select {
+		case m.conns <- far:
+			return near, nil
+		case <-m.closed:
+			return nil, net.ErrClosed
+		}
+	}}
+}
+
+func inGroup(t *testing.T, test func(t *testing.T, g *group, a, b, c *testManager)) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &group{t: t, state: cluster.NewState()}
+		for _, member := range g.Members() {
+			n := &cluster.Node{}
+			n.ID, n.Spec.Role = member.NodeID, swarm.NodeRoleManager
+			n.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
+			g.change(cluster.CreateOf(n))
+			m := &testManager{conns: make(chan net.Conn), closed: make(chan struct{}), Store: Open(Config{
+				Dir: filepath.Join(t.TempDir(), "images"), NodeID: n.ID, State: g, Transport: g.transport,
+				Logger: slog.New(slog.DiscardHandler),
+			})}
+			m.free.Store(1 << 40)
+			m.disk.free = func(string) (int64, error) { return m.free.Load(), nil }
+			g.managers = append(g.managers, m)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		for _, m := range g.managers {
+			server := &http.Server{Handler: m.Handler(), BaseContext: func(net.Listener) context.Context { return ctx }}
+			defer server.Close()
+			running.Go(func() { _ = server.Serve(m) })
+			running.Go(func() { m.Run(ctx) })
+		}
+		defer cancel()
+		running.Go(func() { g.managers[0].Lead(ctx) })
+		synctest.Wait()
+		test(t, g, g.managers[0], g.managers[1], g.managers[2])
+	})
+}
+
+func (g *group) change(changes ...cluster.Change) {
+	g.t.Helper()
+	_, err := g.Update(g.t.Context(), func(*cluster.Snapshot) (*cluster.Txn, error) {
+		return &cluster.Txn{Time: time.Now(), Changes: changes}, nil
+	})
+	must(g.t, err)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantError(t *testing.T, err error, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if err == nil || !strings.Contains(err.Error(), part) {
+			t.Fatalf("got error %v, want one with %q", err, part)
+		}
+	}
+}
+
+// pass lets time go by, and the managers finish what they do.
+func pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// contents has the bytes of blobs.
+type contents map[cluster.Blob]string
+
+func (c contents) add(content string) cluster.Blob {
+	sum := sha256.Sum256([]byte(content))
+	b := cluster.Blob{Digest: digestOf(sum[:]), Size: int64(len(content))}
+	c[b] = content
+	return b
+}
+
+func (c contents) addJSON(v any) cluster.Blob {
+	encoded, _ := json.Marshal(v)
+	return c.add(string(encoded))
+}
+
+func (c contents) manifest(os, architecture string, layers ...string) cluster.Blob {
+	var blobs []cluster.Blob
+	for _, layer := range layers {
+		blobs = append(blobs, c.add(layer))
+	}
+	config := c.add(fmt.Sprintf(`{"os":%q,"architecture":%q,"config":{"Env":["A=1"]}}`, os, architecture))
+	return c.addJSON(map[string]any{"config": config, "layers": blobs})
+}
+
+func (c contents) read(b cluster.Blob) ([]byte, error) {
+	if content, ok := c[b]; ok {
+		return []byte(content), nil
+	}
+	return nil, errors.New("absent")
+}
+
+func blobOf(content string) cluster.Blob { return contents{}.add(content) }
+
+// upload sends what a manager lacks of an image, and returns its manifest and the number of uploads.
+func (g *group) upload(to *testManager, push string, layers ...string) (root cluster.Blob, uploads int) {
+	g.t.Helper()
+	c := contents{}
+	root = c.manifest("linux", "amd64", layers...)
+	for b, content := range c {
+		missing, err := to.Missing(push, []cluster.Blob{b})
+		must(g.t, err)
+		if len(missing) > 0 {
+			must(g.t, to.Upload(push, b, strings.NewReader(content)))
+			uploads++
+		}
+	}
+	return root, uploads
+}
+
+func (g *group) commit(push string, root cluster.Blob, names ...string) (api.CommitAnswer, error) {
+	return g.managers[0].Commit(g.t.Context(), push, api.CommitRequest{Root: root, Names: names})
+}
+
+func (g *group) push(to *testManager, push, name string, layers ...string) api.CommitAnswer {
+	g.t.Helper()
+	root, _ := g.upload(to, push, layers...)
+	answer, err := g.commit(push, root, name)
+	must(g.t, err)
+	synctest.Wait()
+	return answer
+}
+
+func (g *group) wantHolders(id, want string) {
+	g.t.Helper()
+	if got := strings.Join(g.Snapshot().Image(id).Holders, ""); got != want {
+		g.t.Fatalf("the holders are %q, want %q", got, want)
+	}
+}
+
+// wantOn checks which managers have a layer with the right bytes.
+func (g *group) wantOn(layer, want string) {
+	g.t.Helper()
+	got := ""
+	for _, m := range g.managers {
+		if content, _ := os.ReadFile(m.disk.path(blobOf(layer).Digest)); string(content) == layer {
+			got += m.cfg.NodeID
+		}
+	}
+	if got != want {
+		g.t.Fatalf("layer %.20q is on %q, want %q", layer, got, want)
+	}
+}
+
+func (m *testManager) damage(t *testing.T, layer string) {
+	must(t, os.WriteFile(m.disk.path(blobOf(layer).Digest), bytes.ToUpper([]byte(layer)), 0o600))
+}
+
+func (m *testManager) serve(method, path string, header ...string) *httptest.ResponseRecorder {
+	w, r := httptest.NewRecorder(), httptest.NewRequest(method, path, nil)
+	if len(header) == 2 {
+		r.Header.Set(header[0], header[1])
+	}
+	m.Handler().ServeHTTP(w, r)
+	return w
+}
+
+func TestPushReachesAllManagersAndOnlyNewBlobsTravel(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, b, _ *testManager) {
+		pass(time.Hour)
+		if _, err := os.Stat(a.cfg.Dir); err == nil {
+			t.Error("a cluster without images has a directory for them")
+		}
+		large := strings.Repeat("x", 2*syncEvery+1)
+		answer := g.push(b, "1", "app", large, "")
+		g.wantHolders(answer.Image.ID, "abc")
+		g.wantOn(large, "abc")
+		if want := "miniswarm.internal/app:latest@" + answer.Image.ID; !slices.Equal(answer.Refs, []string{want}) {
+			t.Errorf("got %v, want %s", answer.Refs, want)
+		}
+		if _, uploads := g.upload(a, "2", large, "new"); uploads != 2 {
+			t.Errorf("%d blobs were uploaded, want the layer and the manifest", uploads)
+		}
+	})
+}
+
+func TestOthersReadAnUploadWhileItArrives(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, b, _ *testManager) {
+		r, w := io.Pipe()
+		done := make(chan error)
+		go func() { done <- a.Upload("1", blobOf("first second"), r) }()
+		fmt.Fprint(w, "first")
+		synctest.Wait()
+		parts, _ := filepath.Glob(filepath.Join(b.cfg.Dir, partialPrefix+"*"))
+		if len(parts) != 1 {
+			t.Errorf("b has the partial files %v, want one", parts)
+		} else if got, _ := os.ReadFile(parts[0]); string(got) != "first" {
+			t.Errorf("b has %q so far", got)
+		}
+		fmt.Fprint(w, " second")
+		w.Close()
+		must(t, <-done)
+		synctest.Wait()
+		g.wantOn("first second", "abc")
+	})
+}
+
+func TestCommitNeedsAMajority(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, b, c *testManager) {
+		b.free.Store(reserve)
+		c.mute.Store(true)
+		root, _ := g.upload(a, "1", "layer")
+		_, err := g.commit("1", root, "app")
+		wantError(t, err, "2 of 3 managers", "b: no room", "c: ")
+		if !apierror.NoRoomForImage.Caused(err) || g.Snapshot().Image(root.Digest) != nil {
+			t.Fatalf("the refusal lacks its reason, or the image is recorded: %v", err)
+		}
+		b.free.Store(1 << 40)
+		_, err = g.commit("1", root, "app")
+		must(t, err)
+		pass(time.Minute)
+		g.wantHolders(root.Digest, "ab")
+		c.mute.Store(false)
+		pass(time.Minute)
+		g.wantHolders(root.Digest, "abc")
+		c.off.Store(true)
+		pass(time.Minute)
+		g.wantHolders(root.Digest, "abc") // it is only off
+	})
+}
+
+func TestLeaderWithAFullDiskCommits(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, b, _ *testManager) {
+		a.free.Store(0)
+		answer := g.push(b, "1", "app", "layer")
+		g.wantHolders(answer.Image.ID, "bc")
+		if len(answer.Notes) != 1 || !strings.Contains(answer.Notes[0], "a: no room") {
+			t.Errorf("the notes are %q", answer.Notes)
+		}
+	})
+}
+
+// filling makes a disk full when it is read.
+type filling struct{ m *testManager }
+
+func (f filling) Read([]byte) (int, error) { f.m.free.Store(reserve - 1); return 0, io.EOF }
+
+func TestRefusedUploadsLeaveNothing(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
+		for _, content := range []string{"LAYER", "laye", "layers"} {
+			wantError(t, a.Upload("1", blobOf("layer"), strings.NewReader(content)), "does not match")
+		}
+		wantError(t, a.Upload("1", cluster.Blob{Digest: "sha256:../x"}, strings.NewReader("")), "invalid digest")
+		large := strings.Repeat("x", syncEvery+1)
+		wantError(t, a.Upload("1", blobOf(large), io.MultiReader(filling{a}, strings.NewReader(large))), "no room")
+		_, err := a.Missing("1", []cluster.Blob{blobOf("layer")})
+		wantError(t, err, "manager a: no room")
+		synctest.Wait()
+		for _, m := range g.managers {
+			if left, _ := os.ReadDir(m.cfg.Dir); len(left) > 0 {
+				t.Errorf("%s has %v", m.cfg.NodeID, left)
+			}
+		}
+	})
+}
+
+func TestCommitRefusesAnImageWithoutALayer(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
+		c := contents{}
+		root := c.manifest("linux", "amd64", "layer")
+		delete(c, blobOf("layer"))
+		for b, content := range c {
+			must(t, a.Upload("1", b, strings.NewReader(content)))
+		}
+		_, err := g.commit("1", root, "app")
+		wantError(t, err, "no manager has blob "+blobOf("layer").Digest)
+	})
+}
+
+func TestOlderManagerRefusesAPush(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
+		old := *g.Snapshot().Node("c")
+		old.Description = swarm.NodeDescription{}
+		g.change(cluster.UpdateOf(&old))
+		_, err := a.Missing("1", nil)
+		wantError(t, err, "upgrade miniswarm on c")
+	})
+}
+
+func TestDamageIsMended(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, b, c *testManager) {
+		id := g.push(a, "1", "app", "layer").Image.ID
+		report := protocol.PathDamaged + blobOf("layer").Digest
+		a.damage(t, "layer")
+		b.damage(t, "layer")
+		a.serve("POST", report) // a asks b first, and tells it
+		pass(time.Minute)
+		g.wantOn("layer", "abc")
+
+		for _, m := range g.managers {
+			m.damage(t, "layer")
+		}
+		c.serve("POST", report)
+		pass(time.Minute)
+		g.wantHolders(id, "")
+		g.push(c, "2", "app", "layer")
+		g.wantOn("layer", "abc")
+
+		b.damage(t, "layer")
+		must(t, os.Chtimes(b.disk.path(blobOf("layer").Digest), time.Time{}, time.Now().Add(-verifyAfter)))
+		pass(time.Minute)
+		g.wantOn("layer", "abc")
+	})
+}
+
+func TestCleaningSparesAPushInProgress(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
+		g.push(a, "1", "old", "shared", "old")
+		root, _ := g.upload(a, "2", "shared", "new")
+		g.upload(a, "3", "abandoned")
+		_, err := a.Remove(t.Context(), "old")
+		must(t, err)
+		synctest.Wait()
+		g.wantOn("old", "")
+		pass(leaseTime / 2)
+		_, err = g.commit("2", root, "new")
+		must(t, err)
+		g.wantOn("abandoned", "abc")
+		g.noQuorum.Store(true)
+		pass(leaseTime)
+		g.wantOn("abandoned", "abc") // a record may name it
+		g.noQuorum.Store(false)
+		pass(time.Minute)
+		g.wantOn("abandoned", "")
+		g.wantOn("shared", "abc")
+	})
+}
+
+func TestManyPushesStayBounded(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, c *testManager) {
+		svc := &cluster.Service{}
+		svc.ID, svc.Spec.Name = "web", "web"
+		svc.PreviousSpec = &swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
+			ContainerSpec: &swarm.ContainerSpec{Image: g.push(a, "first", "app", "base", "first").Refs[0]},
+		}}
+		g.change(cluster.CreateOf(svc))
+		for i := range 10 {
+			g.push(a, fmt.Sprint(i), "app", "base", fmt.Sprint(i))
+		}
+		pass(2 * time.Minute)
+		g.wantOn("first", "abc")
+		g.wantOn("9", "abc")
+		if files, _ := c.disk.list(); len(files) != 6 {
+			t.Errorf("c has %d files, want the base, the configuration, two layers and two manifests", len(files))
+		}
+	})
+}
+
+func TestRestartKeepsBlobsOfAnOpenPush(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
+		g.upload(a, "1", "layer")
+		partial := filepath.Join(a.cfg.Dir, partialPrefix+"1")
+		must(t, os.WriteFile(partial, nil, 0o600))
+		restarted := Open(a.cfg)
+		files, _ := restarted.disk.list()
+		must(t, restarted.tidyOnce(t.Context(), files))
+		if _, err := os.Stat(partial); err == nil || !restarted.disk.has(blobOf("layer")) {
+			t.Error("the partial file is still there, or the blob is not")
+		}
+	})
+}
+
+func TestNodesReadBlobs(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, c *testManager) {
+		g.push(a, "1", "app", "layer")
+		if w := c.serve("GET", protocol.PathBlobs+blobOf("layer").Digest, "Range", "bytes=2-"); w.Body.String() != "yer" {
+			t.Errorf("got %d %q", w.Code, w.Body)
+		}
+		for digest, want := range map[string]int{blobOf("other").Digest: 404, "": 404, "sha256:..%2Fraft": 400} {
+			if got := c.serve("GET", protocol.PathBlobs+digest).Code; got != want {
+				t.Errorf("%q: got %d, want %d", digest, got, want)
+			}
+		}
+	})
+}
+
+func TestSurveySaysNothingAboutALaterPush(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
+		before, held := g.Snapshot(), a.askAll(t.Context())
+		g.push(a, "1", "app", "layer")
+		if txn := review(before, g.Snapshot(), held, time.Now()); len(txn.Changes) > 0 {
+			t.Errorf("got the changes %+v", txn.Changes)
+		}
+	})
+}

@@ -1,0 +1,166 @@
+package engineapi
+
+import (
+	"compress/gzip"
+	"context"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/docker/docker/api/types/registry"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/keptimages"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/imagestore"
+)
+
+// ImageSource is a [Control] that keeps images.
+type ImageSource interface {
+	Images() *imagestore.Store
+}
+
+// imageEndpoint is an endpoint that uses this manager's image store, and returns its answer.
+type imageEndpoint func(*imagestore.Store, *http.Request) (any, error)
+
+func (e imageEndpoint) serve(c Control, w http.ResponseWriter, r *http.Request) error {
+	if leader, ok := c.(leaderControl); ok {
+		c = leader.Control
+	}
+	source, ok := c.(ImageSource)
+	if !ok {
+		return apierror.Unavailable("this manager keeps no images")
+	}
+	answer, err := e(source.Images(), r)
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusOK, answer)
+}
+
+// addImageRoutes adds the routes of kept images. Blobs go to the manager behind the socket, which need not lead.
+func addImageRoutes(f *forwarder, socket *http.ServeMux, handleBoth func(api.Route, http.Handler)) {
+	for route, e := range map[api.Route]endpoint{
+		api.MissingBlobs: takesJSON(missingBlobs),
+		api.UploadBlob:   imageEndpoint(uploadBlob).serve,
+	} {
+		socket.Handle(string(route), handler(func(w http.ResponseWriter, r *http.Request) error {
+			c, err := f.local.Control()
+			if err != nil {
+				return err
+			}
+			return e(c, w, r)
+		}))
+	}
+	handleBoth(api.CommitImage, f.onLeaderWithoutLimit(takesJSON(commitImage)))
+	handleBoth(api.Images, f.onLeader(listImages))
+	handleBoth(api.RemoveImage, f.onLeader(imageEndpoint(removeImage).serve))
+}
+
+func missingBlobs(c Control, w http.ResponseWriter, r *http.Request, req api.Blobs) error {
+	if _, err := readSoon(r.Context(), c); err != nil { // without a leader the upload would be in vain
+		return err
+	}
+	return imageEndpoint(func(s *imagestore.Store, r *http.Request) (any, error) {
+		missing, err := s.Missing(r.PathValue("id"), req.Blobs)
+		return api.Blobs{Blobs: missing}, err
+	}).serve(c, w, r)
+}
+
+func readSoon(ctx context.Context, c Control) (*cluster.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
+	defer cancel()
+	return leaderControl{c}.Read(ctx)
+}
+
+func uploadBlob(s *imagestore.Store, r *http.Request) (any, error) {
+	size, err := strconv.ParseInt(r.URL.Query().Get("size"), 10, 64)
+	if err != nil {
+		return nil, apierror.BadRequest("the parameter size must be the blob's number of bytes")
+	}
+	content := io.Reader(r.Body)
+	switch encoding := r.Header.Get("Content-Encoding"); encoding {
+	case "":
+	case "gzip":
+		if content, err = gzip.NewReader(content); err != nil {
+			return nil, apierror.BadRequest("cannot decompress the blob: %v", err)
+		}
+	default:
+		return nil, apierror.BadRequest("unknown Content-Encoding %q: use gzip or none", encoding)
+	}
+	return struct{}{}, s.Upload(r.PathValue("id"), cluster.Blob{Digest: r.PathValue("digest"), Size: size}, content)
+}
+
+func commitImage(c Control, w http.ResponseWriter, r *http.Request, req api.CommitRequest) error {
+	return imageEndpoint(func(s *imagestore.Store, r *http.Request) (any, error) {
+		return s.Commit(r.Context(), r.PathValue("id"), req)
+	}).serve(c, w, r)
+}
+
+func listImages(c Control, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusOK, keptimages.List(snap))
+}
+
+func removeImage(s *imagestore.Store, r *http.Request) (any, error) {
+	return s.Remove(r.Context(), r.URL.Query().Get("image"))
+}
+
+// pinKeptImage is [keptimages.Pin] on the leader, which has every push that a client can know of.
+func pinKeptImage(c Control, spec *swarm.ServiceSpec, old *cluster.Service) error {
+	snap, _, _ := c.Stale()
+	return keptimages.Pin(snap, spec, old)
+}
+
+// inspectDistribution answers for the images that the cluster keeps as a registry would, and leaves others to the
+// engine. Docker's commands ask it for the digest before they create or update a service.
+func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) error {
+	ref := strings.TrimSuffix(strings.TrimPrefix(r.URL.Path, "/distribution/"), "/json")
+	img, err := findKeptImage(r.Context(), s.cfg.Local, ref)
+	if err != nil {
+		return err
+	}
+	if img == nil {
+		return s.engine.InspectDistribution(w, r)
+	}
+	root := img.Blobs[0]
+	answer := registry.DistributionInspect{
+		Descriptor: ocispec.Descriptor{MediaType: root.MediaType, Digest: digest.Digest(img.ID), Size: root.Size},
+	}
+	for _, p := range img.Platforms {
+		answer.Platforms = append(answer.Platforms, ocispec.Platform{OS: p.OS, Architecture: p.Architecture})
+	}
+	return reply(w, http.StatusOK, answer)
+}
+
+// findKeptImage returns nil and no error if the image's registry is to be asked.
+func findKeptImage(ctx context.Context, local Local, ref string) (img *cluster.Image, err error) {
+	c, err := local.Control()
+	if err == nil {
+		// This manager may not have applied the last push yet, and would name the image before it.
+		var snap *cluster.Snapshot
+		if snap, err = readSoon(ctx, c); err != nil {
+			snap, _, _ = c.Stale()
+		}
+		if id, pinned := cluster.KeptImage(ref); pinned {
+			img = snap.Image(id)
+		} else {
+			img, _ = keptimages.Find(snap, ref)
+		}
+	}
+	switch {
+	case img == nil && !keptimages.Internal(ref):
+		return nil, nil
+	case img == nil && err == nil:
+		return nil, keptimages.NotKept(http.StatusNotFound, ref)
+	}
+	return img, err
+}

@@ -1,0 +1,29 @@
+package node
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"github.com/miniswarm/miniswarm/internal/imagestore"
+	"github.com/miniswarm/miniswarm/node/internal/statedir"
+)
+
+// Images implements engineapi.ImageSource.
+func (c control) Images() *imagestore.Store { return c.lm.images }
+
+func openImages(m *membership, state imagestore.State) *imagestore.Store {
+	return imagestore.Open(imagestore.Config{
+		Dir: filepath.Join(m.node.cfg.StateDir, statedir.ImagesDir), NodeID: m.nodeID, State: state, Logger: m.logger,
+		Transport: func(nodeID string) http.RoundTripper { return m.transports.to(nodeID) },
+	})
+}
+
+// deleteImages deletes a former manager's copies of the cluster's images.
+func deleteImages(stateDir string) error {
+	if err := os.RemoveAll(filepath.Join(stateDir, statedir.ImagesDir)); err != nil {
+		return fmt.Errorf("cannot delete this machine's copies of the cluster's images: %w", err)
+	}
+	return nil
+}

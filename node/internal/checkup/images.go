@@ -1,0 +1,57 @@
+package checkup
+
+import (
+	"strings"
+
+	"github.com/docker/go-units"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/keptimages"
+	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+const (
+	imagesCheck = "images"
+	// maxImages is how many images a finding names.
+	maxImages = 5
+)
+
+// Images finds the images that no manager has, or not all. It says nothing about a cluster that keeps none.
+func Images(snap *cluster.Snapshot) (found []doctor.Finding) {
+	list := keptimages.List(snap)
+	var lost, few []string
+	reportLost := doctor.Bad
+	for _, img := range list {
+		switch title := keptimages.Title(snap.Image(img.ID)); {
+		case len(img.Holders) == 0:
+			if lost = append(lost, title); len(img.Services) > 0 {
+				reportLost = doctor.Broken
+			}
+		case len(img.Holders) < img.Managers:
+			few = append(few, title)
+		}
+	}
+	if len(lost) > 0 {
+		found = append(found, reportLost(imagesCheck,
+			"Push each again with 'miniswarm image push', or deploy its stack again from the project's folder.",
+			"no manager has all of %s; only nodes that have run it can start it", someImages(lost)).About("lost"))
+	}
+	if len(few) > 0 {
+		found = append(found, doctor.Bad(imagesCheck,
+			"Managers fetch what they lack. If this lasts, check that all of them run and have room on their disks.",
+			"not every manager has a copy of %s", someImages(few)).About("copies"))
+	}
+	if len(list) > 0 && len(found) == 0 {
+		found = append(found, doctor.Good(imagesCheck, "every manager has %s (%s)",
+			plural.Count(len(list), "image"), units.BytesSize(float64(keptimages.Size(snap)))))
+	}
+	return found
+}
+
+func someImages(titles []string) string {
+	if len(titles) <= maxImages {
+		return "image " + strings.Join(titles, ", ")
+	}
+	return "image " + strings.Join(titles[:maxImages], ", ") + " and " + plural.Count(len(titles)-maxImages, "other")
+}

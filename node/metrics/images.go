@@ -1,0 +1,31 @@
+package metrics
+
+import "github.com/miniswarm/miniswarm/internal/admission/keptimages"
+
+var imageSeries = []series{
+	{
+		group: "Cluster", name: "miniswarm_cluster_images", labels: []string{"copies"},
+		help: "Images that the cluster keeps, by whether all managers have a copy (all), only some (some), or none (none).",
+		read: leader(func(l *Leader, emit emit) {
+			var all, some, none float64
+			for _, img := range keptimages.List(l.Snapshot) {
+				switch len(img.Holders) {
+				case 0:
+					none++
+				case img.Managers:
+					all++
+				default:
+					some++
+				}
+			}
+			emit(all, "all")
+			emit(some, "some")
+			emit(none, "none")
+		}),
+	},
+	{
+		group: "Cluster", name: "miniswarm_cluster_images_bytes",
+		help: "Space that the cluster's images take on each manager.",
+		read: leader(func(l *Leader, emit emit) { emit(float64(keptimages.Size(l.Snapshot))) }),
+	},
+}
