@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 	"github.com/miniswarm/miniswarm/manager/identity"
+	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
@@ -68,7 +69,7 @@ func (m *membership) prepareAgent() error {
 		OnAlone:    m.onNoSession,
 	}
 	measureUsage(&cfg)
-	cfg.VolumeCopies, cfg.ImageStore = engine, docker.NewImageStore(engine)
+	cfg.VolumeCopies, cfg.ImageStore = engine, docker.NewImageStore(engine, doctor.EngineDirs)
 	if m.node.cfg.DataPlane {
 		if err := m.openDataPlane(&cfg, networks); err != nil {
 			return errors.Join(err, engine.Close())

@@ -47,10 +47,15 @@ func EngineName(ref string) string {
 	return repository + ":" + strings.TrimPrefix(id, "sha256:")
 }
 
-// NewImageStore returns the images of a real engine.
-func NewImageStore(a *Adapter) ImageStore { return imageStore{a} }
+// NewImageStore returns the images of a real engine. dirs returns the directories of an engine on this machine.
+func NewImageStore(a *Adapter, dirs func(system.Info) []string) ImageStore {
+	return imageStore{a, dirs}
+}
 
-type imageStore struct{ engine *Adapter }
+type imageStore struct {
+	engine *Adapter
+	dirs   func(system.Info) []string
+}
 
 func (s imageStore) Tag(ctx context.Context, ref, name string) error {
 	return s.engine.do(ctx, func(cli *client.Client) error { return cli.ImageTag(ctx, ref, name) })
@@ -99,15 +104,5 @@ func (s imageStore) Directories(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return imageDirectories(info), nil
-}
-
-// imageDirectories knows the directory of the machine's own containerd only by its default, which no API tells. A
-// containerd that the engine has started keeps its data in the engine's directory.
-func imageDirectories(info system.Info) []string {
-	if slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"}) &&
-		info.Containerd != nil && info.Containerd.Address == "/run/containerd/containerd.sock" {
-		return []string{info.DockerRootDir, "/var/lib/containerd"}
-	}
-	return []string{info.DockerRootDir}
+	return s.dirs(info), nil
 }

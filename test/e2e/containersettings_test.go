@@ -325,6 +325,11 @@ var settings = []setting{
 		},
 	},
 	{
+		name:  "loglimit",
+		set:   func(*swarm.ServiceSpec) {},
+		shows: map[string]string{"HostConfig.LogConfig": `{"Config":{"max-file":"5","max-size":"20m"},"Type":"json-file"}`},
+	},
+	{
 		name:  "nolog",
 		set:   func(s *swarm.ServiceSpec) { s.TaskTemplate.LogDriver = &swarm.Driver{Name: "none"} },
 		shows: map[string]string{"HostConfig.LogConfig.Type": `"none"`},
@@ -702,6 +707,9 @@ func differences(ours, docker containerSettings, meant map[string]string) []stri
 	keys := maps.Clone(ours.shown)
 	maps.Copy(keys, docker.shown)
 	for _, k := range slices.Sorted(maps.Keys(keys)) {
+		if strings.HasPrefix(k, "HostConfig.LogConfig.Config.max-") && docker.shown[k] == "" {
+			continue // miniswarm limits every log; the settings "loglimit" and "logging" check how
+		}
 		if ours.shown[k] != docker.shown[k] && meant[k] == "" {
 			out = append(out,
 				fmt.Sprintf("%s: miniswarm %s, Docker %s", k, cmp.Or(ours.shown[k], "nothing"),

@@ -22,8 +22,8 @@ import (
 const (
 	// maxDocument is the size up to which registries accept a manifest.
 	maxDocument = 4 << 20
-	// Attempts is how often a reader should begin a damaged blob. Each attempt starts with another manager.
-	Attempts = 4
+	// attempts is how often a damaged blob is read. Each attempt starts with another manager.
+	attempts = 4
 )
 
 var (
@@ -55,7 +55,7 @@ func New(dial func(ctx context.Context, addr string) (net.Conn, error), managers
 // Read has returned nil. After damage, use is called again with another manager's copy, and must start afresh.
 func (f *Fetcher) Read(ctx context.Context, digest string, use func(io.Reader) error) error {
 	for attempt := 1; ; attempt++ {
-		if err := f.readOnce(ctx, digest, use); !errors.Is(err, ErrDamaged) || attempt == Attempts {
+		if err := f.readOnce(ctx, digest, use); !errors.Is(err, ErrDamaged) || attempt == attempts {
 			return err
 		}
 	}

@@ -24,8 +24,8 @@ import (
 const (
 	// renameLimit limits the calls after a pull, which go on when its task has ended.
 	renameLimit = 30 * time.Second
-	// damagePause is the first pause after a damaged layer. containerd needs a moment to drop what it has got.
-	damagePause = 500 * time.Millisecond
+	// maxPulls is enough for two damaged copies, each of which containerd may try to finish once more.
+	maxPulls = 6
 )
 
 // Engine is an engine whose Image and Pull also work for the images that the cluster keeps.
@@ -34,11 +34,13 @@ type Engine struct {
 	store    docker.ImageStore
 	registry *registry
 	log      *slog.Logger
+	// damagePause is the first pause after a damaged layer. containerd needs a moment to drop what it has got.
+	damagePause time.Duration
 }
 
 // New returns an engine that reads kept images with blobs. It opens no port yet.
 func New(e docker.Engine, store docker.ImageStore, blobs *blobfetch.Fetcher, log *slog.Logger) *Engine {
-	return &Engine{Engine: e, store: store, registry: newRegistry(blobs), log: log}
+	return &Engine{Engine: e, store: store, registry: newRegistry(blobs), log: log, damagePause: time.Second / 2}
 }
 
 // Image implements docker.Engine.
@@ -67,7 +69,7 @@ func (e *Engine) Pull(ctx context.Context, ref, auth string, answered func()) er
 // pullUndamaged pulls again after a damaged layer. Damage shows at the layer's end, when the engine has the bytes.
 func (e *Engine) pullUndamaged(ctx context.Context, id, name string, answered func()) error {
 	before, _ := e.registry.lastDamage()
-	pauses := retry.Pauses{Min: damagePause, Max: 4 * damagePause}
+	pauses := retry.Pauses{Min: e.damagePause, Max: 4 * e.damagePause}
 	for attempt := 1; ; attempt++ {
 		err := e.pullOnce(ctx, id, name, answered)
 		// The engine shares a layer among pulls, so another pull may have met the damage.
@@ -76,7 +78,7 @@ func (e *Engine) pullUndamaged(ctx context.Context, id, name string, answered fu
 		case err == nil || count == before || ctx.Err() != nil || errors.Is(err, docker.ErrUnavailable) ||
 			errors.Is(err, blobfetch.ErrUnreachable):
 			return err
-		case attempt == blobfetch.Attempts:
+		case attempt == maxPulls:
 			return fmt.Errorf("%w (%v)", damage, err)
 		}
 		e.log.Warn("layer is damaged, pulling again", "image", name, "err", damage,
