@@ -96,6 +96,9 @@ var mayImport = map[string][]string{
 	"internal/imagestore": {
 		"cluster", "cluster/protocol", "internal/admission", "internal/api", "internal/logthrottle", "internal/safefile",
 	},
+	"internal/releases": {
+		"cluster", "orchestrator", "internal/admission", "internal/api", "internal/autoscale", "internal/volumeplace",
+	},
 	"manager/identity": {"cluster", "internal/safefile"},
 	"manager/dispatcher": {
 		"cluster", "cluster/protocol", "orchestrator", "internal/logthrottle", "internal/tasklog",
@@ -108,12 +111,12 @@ var mayImport = map[string][]string{
 		"internal/jobschedule", "internal/notify", "internal/plural", "internal/resolvconf",
 		"internal/study/recording", "internal/tasklog", "internal/verdict", "internal/volumearchive",
 		"internal/volumecopy", "internal/volumelist", "internal/volumeplace", "internal/volumereport",
-		"internal/imagestore",
+		"internal/imagestore", "internal/releases",
 	},
 	"manager": {
 		"cluster", "cluster/protocol", "manager/dispatcher", "manager/identity", "orchestrator", "raftstore",
 		"scheduler", "simulate", "internal/autoscale", "internal/carry", "internal/dualstack", "internal/jobschedule",
-		"internal/imagestore", "internal/logthrottle", "internal/volumecopy",
+		"internal/imagestore", "internal/logthrottle", "internal/releases", "internal/volumecopy",
 	},
 	"node/role": {"cluster/protocol", "manager/identity", "raftstore", "internal/logthrottle"},
 	"node": {

@@ -6,6 +6,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// FeatureReleases is needed of managers that keep the history of stacks.
+var FeatureReleases = Feature{Level: 2, Name: "the history of a stack"}
+
 // Release is one deployment of a stack, with all that is needed to bring it back.
 type Release struct {
 	ID string
@@ -13,9 +16,45 @@ type Release struct {
 	Stack string
 	// Number counts the stack's deployments, from 1.
 	Number int
-	// Services has the specs as the cluster stored them.
+	// Found is set if no deployment made this release: the next one found the stack so.
+	Found bool
+	// Restores is the number of the release that a rollback has brought back, 0 for any other release.
+	Restores int
+
+	State ReleaseState
+	// Reason says for people why it failed.
+	Reason string
+	// Written is set once the deployment has stored all its services.
+	Written bool
+	// Changes says for people what differs from the release before. It has no values of variables.
+	Changes []string
+
+	// Services has the specs as the cluster stored them, ordered by name.
 	Services []swarm.ServiceSpec
+	// Once names the services that run to their end at a deployment, as a migration does.
+	Once []string
+	// Logins has the [Service.RegistryAuth] of the services that have one, by name.
+	Logins map[string]string
+	// Networks has the specs of the networks that the services use, by id.
+	Networks map[string]swarm.NetworkSpec
 }
+
+// ReleaseState says how far a release has come, or how it ended. The values are stored, and shown to users.
+type ReleaseState string
+
+// The states of a release.
+const (
+	// ReleaseDeploying lasts while the command works and reports.
+	ReleaseDeploying ReleaseState = "deploying"
+	// ReleaseRollingOut means that no command waits any more. The leader finds the outcome.
+	ReleaseRollingOut ReleaseState = "rolling out"
+	ReleaseSucceeded  ReleaseState = "succeeded"
+	ReleaseFailed     ReleaseState = "failed"
+	// ReleaseInterrupted means that the command ended before it had stored all services.
+	ReleaseInterrupted ReleaseState = "interrupted"
+	// ReleaseSuperseded means that the stack was changed again before the release had an outcome.
+	ReleaseSuperseded ReleaseState = "superseded"
+)
 
 // Releases yields the deployments that the cluster remembers, of all stacks.
 func (s *Snapshot) Releases() iter.Seq[*Release] { return all[*Release](s, KindRelease) }

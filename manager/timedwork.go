@@ -7,12 +7,13 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/contentversions"
+	"github.com/miniswarm/miniswarm/internal/releases"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // runTimedWork makes the changes that a user could make by hand at the right time: it starts the runs of jobs with a
 // schedule, and automatic rebalances. They are not part of the orchestrator's pass, so that a dry run comes to an end.
-// It also removes the versions of secrets and configs that nothing needs.
+// It also removes the versions of secrets and configs that nothing needs, and finds the outcomes of releases.
 func (m *Manager) runTimedWork(ctx context.Context) error {
 	const todo = "the leader tries again if it is still due; if this repeats, run 'miniswarm doctor'"
 	worthWarning := func(err error) bool { return ctx.Err() == nil && !cluster.Retryable(err) }
@@ -47,6 +48,11 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 		if txn := versions.Due(snap, now); txn != nil {
 			if _, err := m.cfg.Store.Propose(ctx, txn); err != nil && worthWarning(err) {
 				m.cfg.Logger.Warn("removal of replaced content not confirmed", "err", err, "todo", todo)
+			}
+		}
+		for _, txn := range releases.Due(snap, now) {
+			if err := commit(txn.Changes...); err != nil && worthWarning(err) {
+				m.cfg.Logger.Warn("history of stack not updated", "err", err, "todo", todo)
 			}
 		}
 		for moves := range slices.Chunk(rebalancer.Due(snap, now), maxBatch) {

@@ -28,6 +28,10 @@ func (m *fakeManager) answer(path string) io.ReadCloser {
 	switch path, _, _ = strings.Cut(path, "?"); {
 	case path == api.Volumes.Path():
 		answer = volumelist.Of(at.snap, now)
+	case path == api.Stacks.Path():
+		answer = someStacks(at)
+	case path == api.Images.Path():
+		answer = someImages(now)
 	case path == api.Stats.Path():
 		answer = m.stats(at.snap)
 	case strings.HasPrefix(path, api.NodeSeries.Path()):

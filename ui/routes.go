@@ -79,6 +79,7 @@ func (s *Server) addLiveRoutes(mux *http.ServeMux) {
 			return s.live.load(r.Context(), strings.Split(r.FormValue("nodes"), ","))
 		},
 		"volumes": func(r *http.Request) (any, error) { return s.live.volumes(r.Context()) },
+		"stacks":  func(r *http.Request) (any, error) { return s.live.stacks(r.Context()) },
 		"charts": func(r *http.Request) (any, error) {
 			minutes, err := intParameter(r, "minutes")
 			if err != nil {

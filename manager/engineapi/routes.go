@@ -68,6 +68,12 @@ func (s *Server) addRoutes() {
 		api.Plan:           asDryRun(takesJSON(s.dryRun)),
 		api.Check:          takesJSON(s.checkObjects),
 
+		api.Stacks:        listStacks,
+		api.StackHistory:  stackHistory,
+		api.BeginRelease:  takesJSON(beginRelease),
+		api.ReportRelease: takesJSON(reportRelease),
+		api.RollBackStack: takesJSON(s.rollBackStack),
+
 		api.ServiceWarnings: serviceWarnings(s.nodeProxy),
 	} {
 		s.handleBoth(pattern, s.forwarder.onLeader(e))

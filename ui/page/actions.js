@@ -101,7 +101,9 @@ async function followPresent(signal) {
         .then(load => ({ load, loadError: '' }), error => ({ load: null, loadError: messageOf(error) }));
       // The logs of a node that has died take long to fail. The rest does not wait for them.
       if (logRequests === 0) loadLogs();
-      await Promise.all([use.then(changes => signal.aborted || set(changes)), loadHistory(), loadVolumes(), load()]);
+      await Promise.all([
+        use.then(changes => signal.aborted || set(changes)), loadHistory(), loadStacks(), loadVolumes(), load(),
+      ]);
     }
     await sleep(map ? 2000 + Math.min(8000, 10 * map.totals.nodes) : 200);
   }
@@ -125,6 +127,13 @@ export async function loadHistory() {
   if (!showsLiveDetails() || !selection) return;
   const charts = await get('charts', { kind: selection.kind, id: selection.id, minutes }).catch(messageOf);
   if (state.selection === selection && state.minutes === minutes) set({ charts });
+}
+
+export async function loadStacks() {
+  const { source } = state;
+  if (state.tab !== 'stacks' || source.kind !== 'live') return;
+  const stacks = await get('stacks').catch(messageOf);
+  if (source === state.source) set({ stacks });
 }
 
 /** Loads the volumes of the current step. For the present, the nodes add their free space if they can be asked. */

@@ -28,6 +28,11 @@ const clockTimes = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
 /** @param {number} time In Unix milliseconds. */
 export const timeOfDay = time => clockTimes.format(time);
 
+const dates = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeStyle: 'short' });
+
+/** @param {number} time In Unix milliseconds. */
+export const dayAndTime = time => dates.format(time);
+
 /** @param {number} part @param {number} whole */
 export const percent = (part, whole) => `${whole > 0 ? Math.min(100, 100 * part / whole).toFixed(1) : 0}%`;
 

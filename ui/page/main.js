@@ -1,12 +1,13 @@
 // Draws the parts of the page and handles the keys that work everywhere.
 
-import { goTo, loadVolumes, openSource, select, togglePlay } from './actions.js';
+import { goTo, loadStacks, loadVolumes, openSource, select, togglePlay } from './actions.js';
 import { detailsView } from './details.js';
 import { byID, h, render } from './dom.js';
 import { headerView } from './header.js';
 import { lessonListView, lessonView } from './lessons.js';
 import { drawMap } from './map.js';
 import { problemsView } from './problems.js';
+import { stacksView } from './stacks.js';
 import { onChange, set, state } from './state.js';
 import { playerView, timelineView } from './timeline.js';
 import { volumesView } from './volumes.js';
@@ -17,6 +18,7 @@ import { button } from './widgets.js';
 const tabs = {
   details: { text: 'Details', view: detailsView },
   whatif: { text: 'What if?', view: whatIfView },
+  stacks: { text: 'Stacks', view: stacksView },
   volumes: { text: 'Volumes', view: volumesView },
   timeline: { text: 'Time line', view: timelineView },
   lessons: { text: 'Lessons', view: lessonListView },
@@ -25,6 +27,7 @@ const tabs = {
 /** @param {string} tab */
 function openTab(tab) {
   set({ tab, preview: null });
+  loadStacks();
   loadVolumes();
 }
 

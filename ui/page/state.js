@@ -21,7 +21,8 @@ export const sourceState = () => ({
   details: /** @type {import('./types.js').Details|null} */ (null),
   nodeFilter: '',
   eventFilter: '',
-  // A text says why there are no logs or charts; it is empty while they load.
+  // A text says why there are no stacks, logs or charts; it is empty while they load.
+  stacks: /** @type {import('./types.js').Stacks|string} */ (''),
   logs: /** @type {import('./types.js').Logs|string} */ (''),
   charts: /** @type {import('./types.js').Charts|string} */ (''),
   logSearch: '',

@@ -136,6 +136,22 @@
  *
  * @typedef {{volumes?: Volume[], more: number, unknown?: string[]}} Volumes
  *
+ * @typedef {{number: number, time: number, origin: string, state: string, reason: string, changes?: string[]}} Release
+ * @typedef {{name: string, services?: Match[], more: number, releases?: Release[]}} Stack
+ *
+ * @typedef {object} KeptImage
+ * @property {string} id
+ * @property {string} name
+ * @property {string[]} [platforms]
+ * @property {number} size
+ * @property {number} pushed
+ * @property {number} holders
+ * @property {number} managers
+ * @property {string[]} [services]
+ * @property {boolean} needed
+ *
+ * @typedef {{stacks?: Stack[], moreStacks: number, images?: KeptImage[], moreImages: number, imagesError: string}} Stacks
+ *
  * @typedef {TaskDetails|NodeDetails|ServiceDetails|{kind: 'absent'}} Details
  *
  * @typedef {Record<string, string>} Change The fields of the form; "kind" says which others count.

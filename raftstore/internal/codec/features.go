@@ -22,5 +22,5 @@ var laterKinds = map[cluster.Kind]cluster.Feature{
 	cluster.KindVolume:   {Level: 2, Name: "moving or copying a volume"},
 	cluster.KindNotifier: {Level: 2, Name: "reporting failures to a URL"},
 	cluster.KindImage:    cluster.FeatureImages,
-	cluster.KindRelease:  {Level: 2, Name: "the history of a stack"},
+	cluster.KindRelease:  cluster.FeatureReleases,
 }

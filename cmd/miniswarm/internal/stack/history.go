@@ -1,0 +1,104 @@
+package stack
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command/formatter"
+	"github.com/docker/go-units"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+)
+
+const (
+	historyFormat = "table {{.Release}}\t{{.When}}\t{{.Outcome}}\t{{.Changes}}"
+	// changesColumns is where the table cuts the changes off.
+	changesColumns = 80
+)
+
+// HistoryCommand returns "stack history".
+func HistoryCommand(dc CLI) *cobra.Command {
+	var format string
+	var noTrunc bool
+	cmd := &cobra.Command{
+		Use: "history [OPTIONS] STACK", Short: "List the last ten deployments of a stack",
+		Args: cobra.MatchAll(cli.ExactArgs(1), ValidNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			stack, err := daemonclient.Read[api.Stack](cmd.Context(), dc.Client(), api.StackHistory, nil, args[0])
+			if err != nil {
+				return explainOldManager(err)
+			}
+			if len(stack.Releases) == 0 {
+				fmt.Fprintf(dc.Err(), "Stack %s has no history yet: it begins with the next 'miniswarm stack deploy', "+
+					"if no manager runs an older miniswarm.\n", stack.Name)
+			}
+			return printHistory(dc, stack.Releases, format, noTrunc)
+		},
+	}
+	cmd.Flags().StringVar(&format, "format", "", `Format output using a Go template, "table TEMPLATE" or "json"`)
+	cmd.Flags().BoolVar(&noTrunc, "no-trunc", false, "Do not truncate output")
+	return cmd
+}
+
+func printHistory(dc CLI, all []api.Release, format string, noTrunc bool) error {
+	plain := format == "" || format == formatter.TableFormatKey
+	if plain {
+		format = historyFormat
+	}
+	header := &releaseRow{}
+	header.Header = formatter.SubHeaderContext{
+		"Release": "RELEASE", "When": "WHEN", "Time": "TIME", "Outcome": "OUTCOME", "Reason": "REASON", "Changes": "CHANGES",
+	}
+	out := formatter.Context{Output: dc.Out(), Format: formatter.Format(format)}
+	err := out.Write(header, func(print func(formatter.SubContext) error) error {
+		for _, r := range all {
+			if err := print(&releaseRow{r: r, cuts: plain && !noTrunc}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	gap := "\n"
+	for _, r := range all {
+		if err == nil && plain && r.Reason != "" {
+			_, err = fmt.Fprintf(dc.Out(), "%sRelease %d failed: %s\n", gap, r.Number, r.Reason)
+			gap = ""
+		}
+	}
+	return err
+}
+
+// releaseRow has the fields of --format as its methods.
+type releaseRow struct {
+	formatter.HeaderContext
+	r    api.Release
+	cuts bool
+}
+
+func (r *releaseRow) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(r) }
+
+func (r *releaseRow) Release() int    { return r.r.Number }
+func (r *releaseRow) When() string    { return when(r.r) }
+func (r *releaseRow) Time() string    { return r.r.Time.Local().Format(time.RFC3339) }
+func (r *releaseRow) Outcome() string { return string(r.r.State) }
+func (r *releaseRow) Reason() string  { return r.r.Reason }
+
+func (r *releaseRow) Changes() string {
+	text := cmp.Or(strings.Join(r.r.Changes, "; "), "none")
+	if origin := r.r.Origin(); origin != "" {
+		text = "(" + origin + ") " + text
+	}
+	if r.cuts {
+		return formatter.Ellipsis(text, changesColumns)
+	}
+	return text
+}
+
+func when(r api.Release) string {
+	return strings.ToLower(units.HumanDuration(time.Since(r.Time))) + " ago"
+}

@@ -1,0 +1,96 @@
+package api
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// The routes of releases. A deployment begins one before it changes the stack, and reports until it ends.
+const (
+	Stacks        Route = "GET /miniswarm/stacks"                          // []Stack
+	StackHistory  Route = "GET /miniswarm/stacks/{id}/releases"            // Stack
+	BeginRelease  Route = "POST /miniswarm/stacks/{id}/releases"           // BeginRequest; Release
+	ReportRelease Route = "POST /miniswarm/stacks/{id}/releases/{release}" // ReleaseReport; Release
+	RollBackStack Route = "POST /miniswarm/stacks/{id}/rollback"           // RollbackRequest; RollbackAnswer
+)
+
+// ReportInterval is how often a deployment reports that it goes on.
+const ReportInterval = 10 * time.Second
+
+// Stack is a stack with its history.
+type Stack struct {
+	Name string
+	// Services are ordered by name, Releases by number.
+	Services []StackService
+	Releases []Release
+}
+
+// StackService is a service of a stack.
+type StackService struct{ ID, Name string }
+
+// Release is a deployment as clients see it; [cluster.Release] explains the fields.
+type Release struct {
+	ID       string
+	Number   int
+	Time     time.Time
+	Found    bool `json:",omitempty"`
+	Restores int  `json:",omitempty"`
+	State    cluster.ReleaseState
+	Reason   string   `json:",omitempty"`
+	Changes  []string `json:",omitempty"`
+}
+
+// Origin says what has made the release, "" for a deployment.
+func (r Release) Origin() string {
+	switch {
+	case r.Restores != 0:
+		return "rollback to " + strconv.Itoa(r.Restores)
+	case r.Found:
+		return "made by other commands"
+	}
+	return ""
+}
+
+// BeginRequest begins a release.
+type BeginRequest struct {
+	// Once names the services whose end others wait for. A rollback does not run them again.
+	Once []string `json:",omitempty"`
+}
+
+// ReleaseReport says how far a deployment has come. The answer has the number 0 if the history does not keep the
+// release, because it has changed nothing.
+type ReleaseReport struct {
+	// State is deploying, succeeded or failed; or interrupted, if the command ends without knowing the outcome.
+	State cluster.ReleaseState
+	// Reason says why it failed.
+	Reason string `json:",omitempty"`
+	// Written is set once all services are stored.
+	Written bool `json:",omitempty"`
+}
+
+// RollbackRequest brings back a release.
+type RollbackRequest struct {
+	// To is its number. 0 chooses the last one that succeeded before the newest.
+	To int `json:",omitempty"`
+	// Undo is the id of a release that has failed. The request is refused if another one has followed it.
+	Undo   string `json:",omitempty"`
+	DryRun bool   `json:",omitempty"`
+}
+
+// RollbackAnswer says what a rollback has changed.
+type RollbackAnswer struct {
+	// To is the release that is brought back.
+	To Release
+	// Release is the new one. It is nil after a dry run, and if there was nothing to change.
+	Release *Release `json:",omitempty"`
+	// Changed has the services that are created or updated, Kept those that were right already, and Removed the names
+	// of those that are removed. Services that would run again are in none of them.
+	Changed, Kept []StackService `json:",omitempty"`
+	Removed       []string       `json:",omitempty"`
+	// Notes are sentences for people.
+	Notes []string `json:",omitempty"`
+	// Plan is the text of a dry run.
+	Plan string `json:",omitempty"`
+}

@@ -1,0 +1,195 @@
+package releases
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// shop is a simulated cluster with the stack "shop". The image "bad" crashes, and "once:..." does its work and ends.
+type shop struct {
+	t *testing.T
+	*simulate.World
+}
+
+func newShop(t *testing.T) *shop {
+	s := &shop{t, simulate.New(simulate.Options{})}
+	s.must(s.Join(simulate.Machine{Spec: swarm.NodeSpec{Role: swarm.NodeRoleManager}}, simulate.Machine{}))
+	s.must(s.SetBehavior(simulate.Behavior{Image: "bad", Do: simulate.Crash}))
+	return s
+}
+
+func (s *shop) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func service(key, image string, edits ...func(*swarm.ServiceSpec)) swarm.ServiceSpec {
+	spec := swarm.ServiceSpec{
+		Annotations:  swarm.Annotations{Name: "shop_" + key, Labels: map[string]string{labelStack: "shop"}},
+		TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}},
+	}
+	for _, edit := range edits {
+		edit(&spec)
+	}
+	return spec
+}
+
+func replicas(n uint64) func(*swarm.ServiceSpec) {
+	return func(s *swarm.ServiceSpec) { s.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n} }
+}
+
+func port(n uint32) func(*swarm.ServiceSpec) {
+	return func(s *swarm.ServiceSpec) {
+		s.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 8000, PublishedPort: n}}}
+	}
+}
+
+func noRestart(s *swarm.ServiceSpec) {
+	s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+}
+
+func job(s *swarm.ServiceSpec) {
+	noRestart(s)
+	s.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
+}
+
+func goesBack(s *swarm.ServiceSpec) {
+	s.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionRollback, Monitor: 5 * time.Second}
+}
+
+func (s *shop) stack() *Stack { return Of(s.Snapshot(), "shop", s.Now()) }
+
+func (s *shop) commit(txn *cluster.Txn) {
+	s.t.Helper()
+	if len(txn.Changes) > 0 {
+		s.must(s.Commit(txn.Changes...))
+	}
+}
+
+// pass lets time go by, with the leader's look at every second.
+func (s *shop) pass(seconds int) {
+	s.t.Helper()
+	for range seconds {
+		for range s.Until(s.Now().Add(time.Second)) {
+		}
+		for t := range s.Snapshot().Tasks() {
+			if t.Running() && strings.HasPrefix(t.Spec.ContainerSpec.Image, "once:") {
+				done := &swarm.TaskStatus{State: swarm.TaskStateComplete, Timestamp: s.Now()}
+				s.must(s.Commit(cluster.PatchTask(t.ID, cluster.TaskPatch{Status: done})))
+			}
+		}
+		for _, txn := range Due(s.Snapshot(), s.Now()) {
+			s.commit(txn)
+		}
+	}
+}
+
+// write creates or updates services, as the API does.
+func (s *shop) write(specs ...swarm.ServiceSpec) {
+	s.t.Helper()
+	var req dryrun.Request
+	for _, spec := range specs {
+		svc := dryrun.Service{Spec: spec, Resolved: true}
+		if old := s.Snapshot().ServiceNamed(spec.Name); old != nil {
+			svc.ID = old.ID
+		}
+		req.Services = append(req.Services, svc)
+	}
+	s.must(dryrun.ApplyTo(s.World, &req))
+}
+
+func (s *shop) remove(key string) { s.must(s.Commit(cluster.RemoveOf(s.service(key)))) }
+
+func (s *shop) service(key string) *cluster.Service { return s.Snapshot().ServiceNamed("shop_" + key) }
+
+func (s *shop) begin(once ...string) (id string) {
+	stack := s.stack()
+	id = stack.Begin(api.BeginRequest{Once: once}, s.IDs()).ID
+	s.commit(stack.Txn())
+	return id
+}
+
+func (s *shop) report(id string, state cluster.ReleaseState, written bool) {
+	s.t.Helper()
+	stack := s.stack()
+	_, err := stack.Report(id, api.ReleaseReport{State: state, Written: written})
+	s.must(err)
+	s.commit(stack.Txn())
+}
+
+// deploy is a deployment with --detach, and the minute after it.
+func (s *shop) deploy(specs ...swarm.ServiceSpec) {
+	s.t.Helper()
+	s.finish(s.begin(), specs...)
+}
+
+func (s *shop) finish(id string, specs ...swarm.ServiceSpec) {
+	s.t.Helper()
+	s.write(specs...)
+	s.report(id, cluster.ReleaseInterrupted, true)
+	s.pass(60)
+}
+
+// rollBack makes a rollback, and lets a minute pass.
+func (s *shop) rollBack(to int) api.RollbackAnswer {
+	s.t.Helper()
+	stack := s.stack()
+	answer, err := stack.RollBack(api.RollbackRequest{To: to}, s.IDs())
+	s.must(err)
+	s.commit(stack.Txn())
+	s.pass(60)
+	return answer
+}
+
+func (s *shop) expectRefusal(req api.RollbackRequest, want string) {
+	s.t.Helper()
+	if _, err := s.stack().RollBack(req, s.IDs()); err == nil || !strings.Contains(err.Error(), want) {
+		s.t.Errorf("rollback %+v: got %v, want %q", req, err, want)
+	}
+}
+
+// expectHistory compares the beginning of each release's line.
+func (s *shop) expectHistory(want ...string) {
+	s.t.Helper()
+	var got []string
+	for _, r := range s.stack().View().Releases {
+		got = append(got, fmt.Sprintf("%d %s (%s) %s | %s", r.Number, r.State, r.Origin(), strings.Join(r.Changes, "; "),
+			r.Reason))
+	}
+	if !slices.EqualFunc(got, want, strings.HasPrefix) {
+		s.t.Errorf("the history is\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+// expectRunning compares the service and image of each running task.
+func (s *shop) expectRunning(want ...string) {
+	s.t.Helper()
+	var got []string
+	for t := range s.Snapshot().Tasks() {
+		if t.Running() {
+			got = append(got, strings.TrimPrefix(t.ServiceAnnotations.Name, "shop_")+" "+t.Spec.ContainerSpec.Image)
+		}
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		s.t.Errorf("running: %q, want %q", got, want)
+	}
+}
+
+func (s *shop) taskIDs(key string) (ids []string) {
+	for t := range s.Snapshot().TasksOfService(s.service(key).ID) {
+		ids = append(ids, t.ID)
+	}
+	return ids
+}

@@ -1,0 +1,334 @@
+package releases
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/jobs"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/contentversions"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+// RollBack gives the stack the services of an earlier release, as a new release. After an error the stack's edits must
+// not be committed.
+func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.RollbackAnswer, error) {
+	if err := s.checkRollback(req); err != nil {
+		return api.RollbackAnswer{}, err
+	}
+	s.closeNewest()
+	to, err := s.target(req)
+	if err != nil {
+		return api.RollbackAnswer{}, err
+	}
+	b := &rollback{Stack: s, to: to, ids: ids, answer: api.RollbackAnswer{To: viewOf(to)}}
+	after, err := b.plan()
+	if err != nil {
+		return api.RollbackAnswer{}, httpapi.Errorf(http.StatusConflict,
+			"cannot bring back release %d of stack %s: %s", to.Number, s.name, apierror.WithoutRPCCode(err.Error()))
+	}
+	if len(s.changes) == 0 {
+		return b.answer, nil
+	}
+	s.recordFound(ids) // so that the rollback can be taken back, too
+	r := s.next(ids)
+	r.Restores, r.State, r.Written, r.Once = to.Number, cluster.ReleaseRollingOut, true, to.Once
+	restored := Of(after, s.name, s.now)
+	restored.history = s.history
+	restored.capture(r)
+	s.push(r)
+	b.answer.Release = new(viewOf(r))
+	return b.answer, nil
+}
+
+func (s *Stack) checkRollback(req api.RollbackRequest) error {
+	last := s.newest()
+	switch {
+	case !s.Exists():
+		return NotFound(s.name)
+	case last == nil:
+		return httpapi.Errorf(http.StatusConflict, "stack %s has no history yet: "+
+			"it begins with the next 'miniswarm stack deploy'", s.name)
+	case req.Undo != "" && indexOf(s.history, req.Undo) < 0 && last.State == cluster.ReleaseFailed:
+		// The deployment has repeated the one that failed before, and shares its release.
+	case req.Undo != "" && req.Undo != last.ID:
+		return httpapi.Errorf(http.StatusConflict, "another deployment has changed stack %s in the meantime", s.name)
+	case last.State == cluster.ReleaseDeploying && s.now.Sub(last.UpdatedAt) <= abandonedAfter:
+		return httpapi.Errorf(http.StatusConflict, "release %d of stack %s is still being deployed: stop that command "+
+			"first; if it was killed, try again in %.0f seconds", last.Number, s.name,
+			(abandonedAfter-s.now.Sub(last.UpdatedAt)).Seconds()+1)
+	}
+	return nil
+}
+
+// NotFound returns the refusal for a stack that does not exist.
+func NotFound(stack string) error {
+	return httpapi.Errorf(http.StatusNotFound, "stack %s not found; 'miniswarm stack ls' lists the stacks", stack)
+}
+
+// target returns the release that a request asks for.
+func (s *Stack) target(req api.RollbackRequest) (*cluster.Release, error) {
+	if req.To != 0 {
+		if r := s.numbered(req.To); r != nil {
+			return r, nil
+		}
+		return nil, httpapi.Errorf(http.StatusNotFound, "the history of stack %s has no release %d; "+
+			"'miniswarm stack history %[1]s' lists those that are kept", s.name, req.To)
+	}
+	last := s.newest()
+	before := last.Number
+	if last.Restores != 0 && last.State == cluster.ReleaseSucceeded {
+		before = last.Restores // further back, not to the release that was just taken back
+	} else if r := s.numbered(last.Restores); r != nil && last.State != cluster.ReleaseFailed {
+		return r, nil // the command is repeated before its rollback has ended
+	}
+	for _, r := range slices.Backward(s.history) {
+		repeats := last.State == cluster.ReleaseSucceeded && sameServices(r.Services, last.Services)
+		if r.Number < before && r.State == cluster.ReleaseSucceeded && !repeats {
+			return r, nil
+		}
+	}
+	if len(s.history) == 1 && !s.hasDrifted(last) {
+		return nil, httpapi.Errorf(http.StatusConflict, "stack %s has no earlier release", s.name)
+	}
+	return nil, httpapi.Errorf(http.StatusConflict, "stack %s has no release before %d that succeeded; "+
+		"choose one from 'miniswarm stack history %[1]s', and name its number", s.name, before)
+}
+
+func (s *Stack) numbered(n int) *cluster.Release {
+	if i := slices.IndexFunc(s.history, func(r *cluster.Release) bool { return r.Number == n }); i >= 0 {
+		return s.history[i]
+	}
+	return nil
+}
+
+// rollback plans the changes that bring back one release.
+type rollback struct {
+	*Stack
+	to     *cluster.Release
+	ids    cluster.IDs
+	answer api.RollbackAnswer
+	// networks has the present ids of the release's networks, by the ids that they had then.
+	networks map[string]string
+	// written has the services that are created or updated.
+	written []*cluster.Service
+	// resets are the updates that only clear the status of a service that went back by itself.
+	resets []cluster.Change
+}
+
+// plan sets the stack's changes, and returns the cluster as it is after them, without tasks.
+func (b *rollback) plan() (*cluster.Snapshot, error) {
+	if len(b.to.Services) == 0 {
+		return nil, fmt.Errorf("it has no services; 'miniswarm stack rm %s' removes the stack", b.name)
+	}
+	wanted := slices.DeleteFunc(slices.Clone(b.to.Services), b.leavesOut)
+	var err error
+	if b.changes, err = contentversions.Restore(b.snap, b.name, wanted); err != nil {
+		return nil, err
+	}
+	b.noteSharedContent(wanted)
+	for _, svc := range b.services {
+		spec := specNamed(wanted, svc.Spec.Name)
+		if specNamed(b.to.Services, svc.Spec.Name) == nil ||
+			spec != nil && specs.ModeName(spec.Mode) != specs.ModeName(svc.Spec.Mode) {
+			b.remove(svc)
+		}
+	}
+	b.networks = make(map[string]string)
+	for _, spec := range wanted {
+		if err := b.write(spec); err != nil {
+			return nil, fmt.Errorf("service %s: %w", spec.Name, err)
+		}
+	}
+	if len(b.changes) > 0 {
+		b.changes = append(b.changes, b.resets...)
+	}
+	return b.validate()
+}
+
+func (b *rollback) notef(format string, args ...any) {
+	if note := fmt.Sprintf(format, args...); !slices.Contains(b.answer.Notes, note) {
+		b.answer.Notes = append(b.answer.Notes, note)
+	}
+}
+
+// leavesOut reports whether a service would run again if it were written, and notes that it is not.
+func (b *rollback) leavesOut(spec swarm.ServiceSpec) bool {
+	if !slices.Contains(b.to.Once, spec.Name) {
+		return false
+	}
+	if b.snap.ServiceNamed(spec.Name) == nil {
+		b.notef("%s is not created again, because it would run again.", spec.Name)
+	} else {
+		b.notef("%s is not run again, and what it has done to the data stays.", spec.Name)
+	}
+	return true
+}
+
+// noteSharedContent names the secrets and configs that do not go back.
+func (b *rollback) noteSharedContent(wanted []swarm.ServiceSpec) {
+	for i := range wanted {
+		then := slices.Collect(contentversions.References(&specNamed(b.to.Services, wanted[i].Name).TaskTemplate))
+		for ref := range contentversions.References(&wanted[i].TaskTemplate) {
+			if !slices.Contains(then, ref) {
+				b.notef("The %s %s keeps its present content, because it is not part of the stack.", ref.Kind, ref.Name)
+			}
+		}
+	}
+}
+
+func (b *rollback) remove(svc *cluster.Service) {
+	b.changes = append(b.changes, cluster.RemoveSeen(svc))
+	b.answer.Removed = append(b.answer.Removed, svc.Spec.Name)
+	if last := b.newest(); slices.Contains(last.Once, svc.Spec.Name) {
+		b.notef("What %s has done to the data stays.", svc.Spec.Name)
+	} else if volumeplace.First(svc.Spec.TaskTemplate.ContainerSpec) != "" {
+		b.notef("The volumes of %s stay; 'miniswarm volume ls' lists them.", svc.Spec.Name)
+	}
+}
+
+// write plans the creation or update of a service, as the API would make it.
+func (b *rollback) write(spec swarm.ServiceSpec) error {
+	spec.TaskTemplate.Networks = slices.Clone(spec.TaskTemplate.Networks)
+	for i := range spec.TaskTemplate.Networks {
+		a := &spec.TaskTemplate.Networks[i]
+		id, err := b.network(a.Target)
+		if err != nil {
+			return err
+		}
+		a.Target = id
+	}
+	old := b.snap.ServiceNamed(spec.Name)
+	switch {
+	case old == nil || slices.Contains(b.answer.Removed, spec.Name):
+		svc := &cluster.Service{RegistryAuth: b.to.Logins[spec.Name]}
+		svc.ID, svc.Spec = b.ids.Next(), spec
+		if spec.EndpointSpec != nil {
+			svc.Endpoint.Spec = *spec.EndpointSpec
+		}
+		jobs.StartRun(svc) // only a job with a schedule gets here, and it waits for its time
+		b.record(svc, nil, cluster.CreateOf(svc))
+		return nil
+	case old.Spec.Labels[labelStack] != b.name:
+		return errors.New("a service of this name exists, and is not part of the stack")
+	}
+	return b.update(old, spec)
+}
+
+func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
+	state := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{}).State
+	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
+	isRight := sameSpec(old.Spec, spec)
+	if isRight {
+		spec = old.Spec
+	}
+	spec.TaskTemplate.ForceUpdate = old.Spec.TaskTemplate.ForceUpdate // another value would replace the tasks
+	next := *old
+	if err := specs.Update(&next, spec, old.Version.Index, specs.Credentials{}); err != nil {
+		return err
+	}
+	if old.RegistryAuth == "" || !sameRegistry(&old.Spec, &spec) { // otherwise the newer login is the better one
+		next.RegistryAuth = b.to.Logins[spec.Name]
+	}
+	// Two services that exchange their ports would each wait for the other to give up its own.
+	next.Endpoint.Ports = slices.DeleteFunc(slices.Clone(old.Endpoint.Ports), func(p swarm.PortConfig) bool {
+		return b.goesToAnother(p, spec.Name)
+	})
+	specs.Redeploy(b.snap, &next, old, b.now)
+	jobs.AfterUpdate(&next, old)
+	if !isRight || !jobs.Is(spec.Mode) && (paused || orchestrator.NeedsRetry(b.snap, old, paused)) {
+		b.record(&next, old, cluster.UpdateOf(&next))
+		return nil
+	}
+	if state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackCompleted {
+		b.resets = append(b.resets, cluster.UpdateOf(&next)) // or the status would look like a failure of the rollback
+	}
+	b.answer.Kept = append(b.answer.Kept, api.StackService{ID: old.ID, Name: spec.Name})
+	return nil
+}
+
+// goesToAnother reports whether the release gives a service's port of the routing mesh to another service.
+func (b *rollback) goesToAnother(p swarm.PortConfig, holder string) bool {
+	overlaps := func(q swarm.PortConfig) bool { return cluster.PortsOverlap(p, q) }
+	return p.PublishMode != swarm.PortConfigPublishModeHost &&
+		slices.ContainsFunc(b.to.Services, func(spec swarm.ServiceSpec) bool {
+			return spec.Name != holder && spec.EndpointSpec != nil && slices.ContainsFunc(spec.EndpointSpec.Ports, overlaps)
+		})
+}
+
+// record adds the change of a service. old is nil for a new one.
+func (b *rollback) record(svc, old *cluster.Service, change cluster.Change) {
+	b.changes, b.written = append(b.changes, change), append(b.written, svc)
+	b.answer.Changed = append(b.answer.Changed, api.StackService{ID: svc.ID, Name: svc.Spec.Name})
+	warnings := volumeplace.Warnings(b.snap, old, svc)
+	if old != nil {
+		warnings = append(warnings, specs.WidenedPorts(old.Spec.EndpointSpec, svc.Spec.EndpointSpec)...)
+	}
+	for _, warning := range warnings {
+		b.notef("%s: %s", svc.Spec.Name, strings.TrimPrefix(warning, svc.Spec.Name+": "))
+	}
+}
+
+// network returns the present id of one of the release's networks, and creates it again if it was the stack's.
+func (b *rollback) network(id string) (string, error) {
+	spec, known := b.to.Networks[id]
+	switch n := b.snap.NetworkNamed(spec.Name); {
+	case b.snap.Network(id) != nil:
+		return id, nil
+	case b.networks[id] != "":
+		return b.networks[id], nil
+	case known && n != nil:
+		return n.ID, nil
+	case spec.Labels[labelStack] != b.name:
+		return "", fmt.Errorf("its network %s has been removed, and is not part of the stack: create it again",
+			cmp.Or(spec.Name, id))
+	}
+	if err := specs.ValidateNetwork(b.snap, spec); err != nil {
+		return "", fmt.Errorf("network %s: %w", spec.Name, err)
+	}
+	n := &cluster.Network{}
+	n.ID, n.Spec = b.ids.Next(), spec
+	b.changes, b.networks[id] = append(b.changes, cluster.CreateOf(n)), n.ID
+	return n.ID, nil
+}
+
+// validate checks the services against the cluster as it is after all changes, so that two may exchange their ports.
+func (b *rollback) validate() (*cluster.Snapshot, error) {
+	state := cluster.NewState()
+	for _, k := range cluster.Kinds() {
+		if k != cluster.KindTask {
+			for o := range b.snap.Objects(k) {
+				state.Restore(o)
+			}
+		}
+	}
+	if _, err := state.Apply(&cluster.Txn{Time: b.now, Changes: b.changes}, b.snap.Index()+1); err != nil {
+		return nil, err
+	}
+	after := state.Snapshot()
+	for _, svc := range b.written {
+		current := b.snap.Service(svc.ID)
+		if current == nil { // so that it does not conflict with itself
+			current = &cluster.Service{Service: swarm.Service{ID: svc.ID}}
+			current.Spec.TaskTemplate = svc.Spec.TaskTemplate
+		}
+		if err := specs.Validate(after, svc.Spec, current); err != nil {
+			return nil, fmt.Errorf("service %s: %w", svc.Spec.Name, err)
+		}
+	}
+	return after, nil
+}
+
+// Changes returns what a rollback changes besides the history.
+func (s *Stack) Changes() []cluster.Change { return s.changes }

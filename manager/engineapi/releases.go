@@ -1,0 +1,99 @@
+package engineapi
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/releases"
+)
+
+func listStacks(c Control, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	out := []api.Stack{}
+	for _, stack := range releases.All(snap, time.Now()) {
+		if stack.Exists() {
+			out = append(out, stack.View())
+		}
+	}
+	return reply(w, http.StatusOK, out)
+}
+
+func stackHistory(c Control, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	stack := releases.Of(snap, r.PathValue("id"), time.Now())
+	if !stack.Exists() {
+		return releases.NotFound(r.PathValue("id"))
+	}
+	return reply(w, http.StatusOK, stack.View())
+}
+
+// editStack commits what edit does to the stack that the request names, and answers with its result.
+func editStack[A any](c Control, w http.ResponseWriter, r *http.Request, edit func(*releases.Stack) (A, error)) error {
+	var answer A
+	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (txn *cluster.Txn, err error) {
+		if err := snap.CheckFeature(cluster.FeatureReleases); err != nil {
+			return nil, apierror.NoHistory.Mark(httpapi.Errorf(http.StatusConflict, "%v", err))
+		}
+		stack := releases.Of(snap, r.PathValue("id"), time.Now())
+		if answer, err = edit(stack); err != nil {
+			return nil, err
+		}
+		return stack.Txn(), nil
+	})
+	if err != nil {
+		return err
+	}
+	return reply(w, http.StatusOK, answer)
+}
+
+func beginRelease(c Control, w http.ResponseWriter, r *http.Request, req api.BeginRequest) error {
+	return editStack(c, w, r, func(s *releases.Stack) (api.Release, error) { return s.Begin(req, c.IDs()), nil })
+}
+
+func reportRelease(c Control, w http.ResponseWriter, r *http.Request, report api.ReleaseReport) error {
+	return editStack(c, w, r, func(s *releases.Stack) (api.Release, error) {
+		return s.Report(r.PathValue("release"), report)
+	})
+}
+
+func (s *Server) rollBackStack(c Control, w http.ResponseWriter, r *http.Request, req api.RollbackRequest) error {
+	if req.DryRun {
+		return asDryRun(func(c Control, w http.ResponseWriter, r *http.Request) error {
+			return s.simulations.run(r.Context(), c, func(snap *cluster.Snapshot) error {
+				return dryRunRollback(snap, c.IDs(), w, r, req)
+			})
+		})(c, w, r)
+	}
+	return editStack(c, w, r, func(s *releases.Stack) (api.RollbackAnswer, error) { return s.RollBack(req, c.IDs()) })
+}
+
+func dryRunRollback(
+	snap *cluster.Snapshot, ids cluster.IDs, w http.ResponseWriter, r *http.Request, req api.RollbackRequest,
+) error {
+	stack := releases.Of(snap, r.PathValue("id"), time.Now())
+	answer, err := stack.RollBack(req, ids)
+	if err != nil {
+		return err
+	}
+	sim, err := newDryRun(snap, 0) // the rollback has checked the limit of tasks
+	if err != nil {
+		return err
+	}
+	if err := sim.Commit(stack.Changes()); err != nil {
+		return err
+	}
+	return answerDryRun(w, r, func(goOn func() bool) api.RollbackAnswer {
+		answer.Release, answer.Plan = nil, sim.Run(goOn).Text
+		return answer
+	})
+}
