@@ -37,7 +37,7 @@ func (c *converter) spec() swarm.ServiceSpec {
 		Mode: c.mode(), EndpointSpec: c.endpoint(),
 		UpdateConfig: updateConfig(d.UpdateConfig), RollbackConfig: updateConfig(d.RollbackConfig),
 	}
-	spec.Labels[LabelImage] = c.Image
+	spec.Labels[LabelImage] = c.image(c.stackName)
 	if l := c.Logging; l != nil {
 		spec.TaskTemplate.LogDriver = &swarm.Driver{Name: l.Driver, Options: l.Options}
 	}
@@ -46,8 +46,8 @@ func (c *converter) spec() swarm.ServiceSpec {
 
 func (c *converter) container() *swarm.ContainerSpec {
 	out := &swarm.ContainerSpec{
-		Image: c.Image, Command: c.Entrypoint, Args: c.Command, Dir: c.WorkingDir, User: c.User, Hostname: c.Hostname,
-		Labels: stackLabels(c.stackName, c.Labels), Mounts: each(c.Volumes, c.mount),
+		Image: c.image(c.stackName), Command: c.Entrypoint, Args: c.Command, Dir: c.WorkingDir, User: c.User,
+		Hostname: c.Hostname, Labels: stackLabels(c.stackName, c.Labels), Mounts: each(c.Volumes, c.mount),
 		Init: c.Init, ReadOnly: c.ReadOnly, TTY: c.Tty, OpenStdin: c.StdinOpen, Privileges: &swarm.Privileges{},
 		StopSignal: c.StopSignal, StopGracePeriod: (*time.Duration)(c.StopGracePeriod), Healthcheck: c.healthCheck(),
 		Sysctls: c.Sysctls, OomScoreAdj: c.OomScoreAdj, Isolation: container.Isolation(c.Isolation),

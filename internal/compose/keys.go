@@ -62,7 +62,9 @@ var Keys = []Key{
 	newKey("models", Ignored, noModels),
 	newKey("jobs", Ignored, "for a job, declare a service with deploy.mode replicated-job"),
 
-	newKey("services.*.image", Honoured, "required"),
+	newKey("services.*.image", Honoured, "required, unless the service has `build`"),
+	newKey(buildPath, Added, "[built with your Docker](images.md#builds) and sent to the cluster; "+
+		"`provenance` and `sbom` have no effect"),
 	newKey("services.*.command", Honoured, "if it is empty, the image's command applies, as under Docker Compose"),
 	newKey("services.*.entrypoint", Honoured, "`[]` or `\"\"` removes the image's entrypoint"),
 	newKey("services.*.environment", Honoured, "variables without a value come from the command's environment"),
@@ -129,7 +131,6 @@ var Keys = []Key{
 	newKey("services.*.devices", Added, ifNodeAllows),
 	newKey("services.*.gpus", Added, ifNodeAllows),
 
-	newKey("services.*.build", Ignored, "stacks do not build images; run 'docker compose build --push' first"),
 	newKey("services.*.container_name", Ignored, "containers get names such as STACK_SERVICE.1.TASK_ID"),
 	newKey("services.*.expose", Ignored, reachAllPorts),
 	newKey("services.*.links", Ignored, "services on the same network can connect to each other by name"),
@@ -218,5 +219,5 @@ var keysByPath = func() map[string]*Key {
 // isUnused reports whether no specification gets anything from a key. Its value then need not have the right type.
 func isUnused(path string) bool {
 	key := keysByPath[path]
-	return key != nil && (key.Support == Ignored || key.Support == Refused)
+	return path == buildPath || key != nil && (key.Support == Ignored || key.Support == Refused)
 }

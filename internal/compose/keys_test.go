@@ -85,6 +85,9 @@ func TestCorpusAndKeysCoverTheSchema(t *testing.T) {
 			t.Errorf("Keys lacks %s", path)
 		}
 		covered := slices.ContainsFunc(written, func(p tree.Path) bool { return p.Matches(path) })
+		if strings.HasPrefix(string(path), buildPath) { // TestBuildsBecomeFlags has these keys
+			covered = len(parts) == 3 || slices.Contains(buildKeys, parts[3])
+		}
 		for p := path; p != ""; p = p.Parent() {
 			k := keysByPath[string(p)]
 			covered = covered || k != nil && (k.Support == Ignored || k.Support == Refused) && k.Explanation != ""

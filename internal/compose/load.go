@@ -43,6 +43,8 @@ type Options struct {
 	EnvFiles []string
 	// Name is the name of the stack. It overrides COMPOSE_PROJECT_NAME and the name in the files.
 	Name string
+	// NameAfterDir makes the name of Dir that of a stack that has no other.
+	NameAfterDir bool
 	// Profiles are the active profiles; "*" activates all. If Profiles is nil, COMPOSE_PROFILES names them.
 	Profiles []string
 	// SkipInterpolation keeps variables as they are written.

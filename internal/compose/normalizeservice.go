@@ -126,7 +126,6 @@ func (c *service) check() {
 	}
 	switch _, err := reference.ParseAnyReference(c.Image); {
 	case c.Image == "" && c.raw["build"] != nil:
-		c.fail(c.at(), "no image specified: build the image, push it to a registry, and add the key image")
 	case c.Image == "":
 		c.fail(c.at("image"), "no image specified: add the key image")
 	case err != nil:

@@ -87,6 +87,9 @@ func (s *Stack) chooseName() {
 	}
 	// In Compose the variable wins. That would deploy a stack of an earlier release a second time, with empty volumes.
 	s.Name = cmp.Or(s.opts.Name, inFiles.value, s.env[projectName])
+	if s.Name == "" && s.opts.NameAfterDir {
+		s.Name = loader.NormalizeProjectName(filepath.Base(s.opts.Dir))
+	}
 	if other := s.env[projectName]; s.opts.Name == "" && other != "" && other != s.Name {
 		s.note(inFiles, "the stack is named "+s.Name+", although "+projectName+" is "+other+
 			"; a stack name on the command line overrides both")

@@ -3,6 +3,7 @@ package imagepush
 import (
 	"bytes"
 	"context"
+	_ "crypto/sha256" // for package digest
 	"encoding/json"
 	"fmt"
 	"io"

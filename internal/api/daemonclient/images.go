@@ -1,6 +1,9 @@
 package daemonclient
 
 import (
+	"bufio"
+	"cmp"
+	"compress/gzip"
 	"context"
 	"crypto/rand"
 	"io"
@@ -17,12 +20,15 @@ import (
 // Push sends one image to the cluster. The managers keep the blobs that it has asked about or uploaded until its
 // commit, or for an hour after its last request. Its methods may be called concurrently.
 type Push struct {
+	// Compress makes uploads smaller and costs processor time. That pays on a slow line.
+	Compress bool
+
 	cl client.APIClient
 	id string
 }
 
 // NewPush returns a push. It sends nothing yet.
-func NewPush(cl client.APIClient) *Push { return &Push{cl, rand.Text()} }
+func NewPush(cl client.APIClient) *Push { return &Push{cl: cl, id: rand.Text()} }
 
 // Missing returns the blobs that must be uploaded. It may be called many times. It fails if the cluster cannot keep
 // images, or if the manager has no room for these blobs.
@@ -36,11 +42,29 @@ func (p *Push) Missing(ctx context.Context, blobs ...cluster.Blob) ([]cluster.Bl
 func (p *Push) Upload(ctx context.Context, b cluster.Blob, content io.Reader) error {
 	path := api.UploadBlob.URL(url.Values{"size": {strconv.FormatInt(b.Size, 10)}}, p.id, b.Digest)
 	header := http.Header{"Content-Type": {"application/octet-stream"}}
+	if p.Compress {
+		compressed := compress(content)
+		defer compressed.Close()
+		content = compressed
+		header.Set("Content-Encoding", "gzip")
+	}
 	answer, err := Open(ctx, p.cl, api.UploadBlob.Method(), path, header, io.NopCloser(content))
 	if err != nil {
 		return err
 	}
 	return answer.Close()
+}
+
+// compress returns content in the format of gzip. Its goroutine ends with content, or when the result is closed.
+func compress(content io.Reader) io.ReadCloser {
+	r, w := io.Pipe()
+	go func() {
+		buffered := bufio.NewWriterSize(w, 64<<10)            // gzip writes 240 bytes at a time
+		z, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
+		_, err := io.Copy(z, content)
+		w.CloseWithError(cmp.Or(err, z.Close(), buffered.Flush()))
+	}()
+	return r
 }
 
 // Commit ends the push. It returns when a majority of the managers has the image.

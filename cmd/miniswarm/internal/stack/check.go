@@ -150,7 +150,7 @@ func (d *deployment) missingImages(ctx context.Context, services []swarm.Service
 		isOff := mode != nil && mode.Replicas != nil && *mode.Replicas == 0
 		isScheduled := spec.Labels[cluster.LabelSchedule] != "" // the daemon would refuse it halfway
 		old, exists := d.deployed[spec.Name]
-		if seen[image] || image == old.Spec.Labels[compose.LabelImage] ||
+		if seen[image] || image == old.Spec.Labels[compose.LabelImage] || slices.Contains(d.unbuilt, image) ||
 			!exists && !isScheduled && (isOff || d.resolveImage == "never") {
 			continue
 		}

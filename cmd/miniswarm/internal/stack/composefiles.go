@@ -22,7 +22,8 @@ const stdinFile = "-"
 // addComposeFlags adds the flags of a command that reads Compose files.
 func addComposeFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringSliceP("compose-file", "c", nil, `Path to a Compose file, or "-" to read from stdin`)
+	f.StringSliceP("compose-file", "c", nil,
+		`Path to a Compose file, or "-" to read from stdin (default: this folder's, as with Docker Compose)`)
 	f.StringSlice("profile", nil, `Include the services of this profile; "*" means all (default $COMPOSE_PROFILES)`)
 	f.StringSlice("env-file", nil, "Read variables from this file instead of .env; those of the shell override them")
 }
@@ -77,6 +78,14 @@ func loadStack(dc command.Cli, cmd *cobra.Command, opts compose.Options) (*compo
 	for _, pair := range os.Environ() {
 		if name, value, ok := strings.Cut(pair, "="); ok && name != "" {
 			opts.Environment[name] = value
+		}
+	}
+	if opts.NameAfterDir = !f.Changed("compose-file"); opts.NameAfterDir {
+		if names, err = compose.FindFiles(opts); err != nil {
+			return nil, err
+		}
+		if len(names) > 1 { // an override may be meant for development
+			fmt.Fprintln(dc.Err(), "Reading", strings.Join(names, " and "))
 		}
 	}
 	for _, name := range names {

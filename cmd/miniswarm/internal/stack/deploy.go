@@ -13,19 +13,19 @@ import (
 	"sync"
 
 	"github.com/docker/cli/cli"
-	"github.com/docker/cli/cli/command"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/image"
 	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
 
 // CLI is the environment of "stack deploy".
 type CLI interface {
-	command.Cli
+	image.CLI
 	// StartDryRun makes the client collect changes instead of making them, if the command has --dry-run.
 	StartDryRun(*cobra.Command) bool
 	// PrintPlan prints what the collected changes would do.
@@ -53,6 +53,8 @@ func DeployCommand(dc CLI) *cobra.Command {
 	addComposeFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&d.sendAuth, "with-registry-auth", false, "Send registry authentication details to Swarm agents")
+	f.BoolVar(&d.rebuilds, "build", false,
+		"Build all services that have the key build, also if their image is to be had elsewhere")
 	f.BoolVar(&d.prunes, "prune", false,
 		"Remove services that the files no longer have, or whose profile is not active")
 	f.StringVar(&d.resolveImage, "resolve-image", "always",
@@ -68,12 +70,15 @@ type deployment struct {
 	dc                              CLI
 	resolveImage                    string
 	sendAuth, prunes, detach, quiet bool
+	rebuilds                        bool
 
 	name  string
 	stack *compose.Stack
 	specs *compose.Specs
 	// ids has the ids of secrets and configs, by kind and name.
 	ids map[[2]string]string
+	// unbuilt has the images that a dry run would build for the first time.
+	unbuilt []string
 	// deployed has the services that the stack had before, by their names in the cluster.
 	deployed map[string]swarm.Service
 	// variables has the variables of those services, as NAME=VALUE.
@@ -121,6 +126,9 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 	waves, err := d.stack.Waves()
 	if err != nil {
 		return err
+	}
+	if d.unbuilt, err = buildImages(ctx, d, waves, dry); err != nil {
+		return advice.Add(err, "No service was created or changed.")
 	}
 	steps := d.steps(waves)
 	if err := d.check(ctx, steps); err != nil {

@@ -151,7 +151,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 			return done, fmt.Errorf("cannot read the registry login for image %s: %w", c.Image, err)
 		}
 	}
-	resolve := d.resolveImage != "never"
+	resolve := d.resolveImage != "never" && !slices.Contains(d.unbuilt, c.Image)
 	if !exists {
 		opts := swarm.ServiceCreateOptions{EncodedRegistryAuth: auth, QueryRegistry: resolve}
 		created, err := d.dc.Client().ServiceCreate(ctx, spec, opts)

@@ -1,0 +1,277 @@
+package main
+
+import (
+	"archive/tar"
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+// fakeDockerScript notes its builds. The file "archive" is what it saves.
+const fakeDockerScript = `#!/bin/sh
+case "$1 $2" in
+"image inspect") echo sha256:0 ;;
+"image save") cat archive ;;
+*) echo "$*" >>builds; if [ -e broken ]; then echo "step 2 is wrong"; exit 1; fi ;;
+esac
+`
+
+// project is a folder "shop" with a docker command, and a cluster that keeps images. The fields are guarded by mu.
+type project struct {
+	*fakeDaemon
+	address             string
+	kept                []api.Image
+	inRegistry, onNodes string
+	asked               []string // of the registry
+}
+
+func newProject(t *testing.T, composeFile string) *project {
+	p, dir := &project{fakeDaemon: startFake(t, t.TempDir())}, filepath.Join(t.TempDir(), "shop")
+	p.member = true
+	p.nodes = []swarm.Node{{Description: swarm.NodeDescription{Platform: swarm.Platform{OS: "linux", Architecture: "x86_64"}}}}
+	if err := os.MkdirAll(filepath.Join(dir, "app"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(dir)
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	p.write(t, "docker", fakeDockerScript)
+	p.write(t, "compose.yaml", composeFile)
+	p.setSource(t, "1")
+	server := httptest.NewServer(p.imageRoutes(p.routes()))
+	t.Cleanup(server.Close)
+	p.address = "tcp://" + server.Listener.Addr().String()
+	return p
+}
+
+func (p *project) imageRoutes(others http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		p.mu.Lock()
+		answer, status := p.answer(r)
+		body, _ := json.Marshal(answer)
+		p.mu.Unlock()
+		if status == 0 {
+			others.ServeHTTP(w, r)
+			return
+		}
+		w.WriteHeader(status)
+		_, _ = w.Write(body)
+	})
+}
+
+func (p *project) answer(r *http.Request) (any, int) {
+	_, image, isDistribution := strings.Cut(strings.TrimSuffix(r.URL.Path, "/json"), "/distribution/")
+	switch {
+	case r.URL.Path == api.Images.Path():
+		return p.kept, http.StatusOK
+	case strings.HasSuffix(r.URL.Path, "/missing"):
+		return api.Blobs{}, http.StatusOK
+	case strings.HasSuffix(r.URL.Path, "/commit"):
+		var req api.CommitRequest
+		_ = json.NewDecoder(r.Body).Decode(&req)
+		answer := api.CommitAnswer{Image: api.Image{
+			ID: req.Root.Digest, Names: req.Names, Pushed: time.Now(), Platforms: make([]swarm.Platform, 1),
+		}}
+		for _, name := range req.Names {
+			answer.Refs = append(answer.Refs, cluster.KeptRef(name, req.Root.Digest))
+		}
+		p.kept = append(p.kept, answer.Image)
+		return answer, http.StatusOK
+	case r.URL.Query().Has("on-all-nodes") && r.URL.Query().Get("image") == p.onNodes:
+		return nil, http.StatusOK
+	case isDistribution && (image == p.inRegistry || strings.HasPrefix(image, cluster.ImageHost)):
+		return map[string]any{"Descriptor": map[string]string{"digest": "sha256:" + strings.Repeat("a", 64)}}, http.StatusOK
+	case isDistribution:
+		p.asked = append(p.asked, image)
+	}
+	return nil, 0
+}
+
+func (*project) write(t *testing.T, name, text string) {
+	t.Helper()
+	if err := os.WriteFile(name, []byte(text), 0o755); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// setSource changes what the next build gives.
+func (p *project) setSource(t *testing.T, source string) {
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	for name, text := range map[string]string{
+		"manifest.json": `[{"Config":"config"}]`, "config": fmt.Sprintf(`{"os":"%x"}`, sha256.Sum224([]byte(source))),
+	} {
+		_ = w.WriteHeader(&tar.Header{Name: name, Size: int64(len(text))})
+		_, _ = w.Write([]byte(text))
+	}
+	_ = w.Close()
+	p.write(t, "archive", archive.String())
+}
+
+// deploy returns the output, and the builds that it has caused.
+func (p *project) deploy(t *testing.T, wantCode int, flags ...string) (output string, builds []string) {
+	t.Helper()
+	p.write(t, "builds", "")
+	code, out, errs := callAt(t, p.address, append([]string{"stack", "deploy", "--detach"}, flags...)...)
+	if code != wantCode {
+		t.Fatalf("exit code %d:\n%s%s", code, out, errs)
+	}
+	noted, _ := os.ReadFile("builds")
+	return out + errs, slices.Collect(strings.Lines(string(noted)))
+}
+
+func (p *project) images() (images []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, s := range p.services {
+		images = append(images, s.Spec.TaskTemplate.ContainerSpec.Image)
+	}
+	return slices.Sorted(slices.Values(images))
+}
+
+func (p *project) change(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f()
+}
+
+func TestDeployBuildsWhatHasNoName(t *testing.T) {
+	p := newProject(t, "services: {web: {build: app}, worker: {build: app}}")
+	if out, builds := p.deploy(t, 0, "--dry-run"); len(builds)+len(p.kept)+len(p.asked) > 0 ||
+		!strings.Contains(out, "Would build shop_web:latest, shop_worker:latest from ./app for linux/amd64") {
+		t.Errorf("a dry run has built %q, pushed %v, asked for %q, and says:\n%s", builds, p.kept, p.asked, out)
+	}
+	_, builds := p.deploy(t, 0)
+	first := p.images()
+	if len(builds) != 1 || !strings.HasPrefix(first[1], cluster.ImageHost+"/shop_worker:latest@sha256:") {
+		t.Fatalf("built %q, deployed %q", builds, first)
+	}
+	if p.deploy(t, 0); !slices.Equal(p.images(), first) {
+		t.Errorf("unchanged files give %q, not %q", p.images(), first)
+	}
+	p.setSource(t, "2")
+	p.write(t, "broken", "")
+	if out, _ := p.deploy(t, 1); !slices.Equal(p.images(), first) ||
+		!strings.Contains(out, "compose.yaml:1: services.web.build: ") || !strings.Contains(out, "step 2 is wrong") {
+		t.Errorf("a failed build has deployed %q, and says:\n%s", p.images(), out)
+	}
+	_ = os.Remove("broken")
+	if p.deploy(t, 0); p.images()[0] == first[0] {
+		t.Error("a changed source is not deployed")
+	}
+}
+
+func TestDeployBuildsANamedImageOnlyIfItMust(t *testing.T) {
+	const file = "services: {web: {build: app, image: 'app:1'}, worker: {image: 'app:1'}}"
+	for _, c := range []struct {
+		name    string
+		prepare func(*project)
+		flag    string
+		says    string // if it is not built
+	}{
+		{"nowhere", func(*project) {}, "-d", ""},
+		{"in its registry", func(p *project) { p.inRegistry = "app:1" }, "-d", "from its registry"},
+		{"with --build", func(p *project) { p.inRegistry = "app:1" }, "--build", ""},
+		{"on the nodes", func(p *project) { p.onNodes = "app:1" }, "-d", "which every node has"},
+		{"kept", func(p *project) { p.kept = []api.Image{{Names: []string{"app:1"}}} }, "-d", "pushed to the cluster"},
+		{"no source", func(*project) { _ = os.Remove("app") }, "-d", "the folder ./app does not exist"},
+		{"not resolved", func(*project) {}, "--resolve-image=never", "--resolve-image never"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p := newProject(t, file)
+			p.change(func() { c.prepare(p) })
+			out, builds := p.deploy(t, 0, c.flag)
+			isBuilt, images := c.says == "", p.images()
+			if (len(builds) == 1) != isBuilt || images[0] != images[1] || !strings.Contains(out, c.says) ||
+				strings.HasPrefix(images[0], cluster.ImageHost) != isBuilt {
+				t.Errorf("built %q, deployed %q:\n%s", builds, images, out)
+			}
+		})
+	}
+	t.Run("its registry has gone", func(t *testing.T) {
+		p := newProject(t, file)
+		p.change(func() { p.inRegistry = "app:1" })
+		p.deploy(t, 0)
+		p.change(func() { p.inRegistry = "" })
+		_, same := p.deploy(t, 0)
+		p.write(t, "compose.yaml", strings.ReplaceAll(file, ":1", ":2"))
+		if _, next := p.deploy(t, 0); len(same)+len(next) > 0 {
+			t.Errorf("built %q and %q", same, next)
+		}
+	})
+}
+
+func TestDeployBuildsForTheNodesThatMayRunAService(t *testing.T) {
+	p := newProject(t, `
+services:
+  all: {build: {context: app, additional_contexts: {b: "service:base"}}}
+  base: {image: base, build: ., deploy: {placement: {constraints: [node.platform.arch==armv7l]}}}`)
+	p.change(func() {
+		p.nodes = append(p.nodes, swarm.Node{}, p.nodes[0])
+		p.nodes[2].Description.Platform.Architecture = "armv7l"
+	})
+	_, builds := p.deploy(t, 0)
+	for i, b := range builds {
+		builds[i] = strings.Join(strings.Fields(b)[1:3], " ")
+	}
+	slices.Sort(builds)
+	if want := []string{
+		"--platform=linux/amd64 --tag=base", "--platform=linux/amd64 --tag=shop_all:latest-linux-amd64",
+		"--platform=linux/arm/v7 --tag=base", "--platform=linux/arm/v7 --tag=base:latest",
+		"--platform=linux/arm/v7 --tag=shop_all:latest-linux-arm-v7",
+	}; !slices.Equal(builds, want) {
+		t.Errorf("got %q, want %q", builds, want)
+	}
+}
+
+func TestDeployRefusesBuildsThatCannotWork(t *testing.T) {
+	for services, want := range map[string]string{
+		"a: {build: nowhere}":                                 "nowhere does not exist",
+		"a: {build: app, image: x}, b: {build: ., image: x}":  "builds image x:latest in another way",
+		"a: {build: {additional_contexts: {a: 'service:a'}}}": "needs its own image",
+	} {
+		if out, builds := newProject(t, "services: {"+services+"}").deploy(t, 1); !strings.Contains(out, want) ||
+			len(builds) > 0 {
+			t.Errorf("%s: built %q:\n%s", services, builds, out)
+		}
+	}
+}
+
+func TestImagesBesideAnOldManager(t *testing.T) {
+	p := newProject(t, "services: {web: {build: app, image: 'app:1'}}")
+	p.address = p.host()
+	if out, builds := p.deploy(t, 0); len(builds) > 0 || !strings.Contains(out, "older miniswarm") {
+		t.Errorf("built %q:\n%s", builds, out)
+	}
+	if out, builds := p.deploy(t, 1, "--build"); len(builds) > 0 || !strings.Contains(out, "upgrade the managers") {
+		t.Errorf("built %q:\n%s", builds, out)
+	}
+}
+
+func TestImagePushAndList(t *testing.T) {
+	p := newProject(t, "")
+	for _, step := range [][2]string{
+		{"push docker.io/library/app", "app:latest ("},
+		{"push app@sha256:" + strings.Repeat("a", 64), "'docker tag' gives an image a name"},
+		{"push App", "write NAME[:TAG]"},
+		{"ls --format {{.Name}}|{{.Copies}}", "app:latest|0/0\n"},
+	} {
+		_, out, errs := callAt(t, p.address, strings.Fields("image "+step[0])...)
+		if !strings.Contains(out+errs, step[1]) {
+			t.Errorf("image %s:\n%s%s", step[0], out, errs)
+		}
+	}
+}

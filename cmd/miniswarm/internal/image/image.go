@@ -1,0 +1,69 @@
+// Package image has the command "miniswarm image", for the images that the cluster keeps, and builds and pushes the
+// images of a deployment.
+package image
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/distribution/reference"
+	"github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/streams"
+	"github.com/docker/docker/client"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+)
+
+// CLI is the environment of the subcommands.
+type CLI interface {
+	command.Cli
+	// Terminal is standard output for a display of progress. Out would spell out its escape codes.
+	Terminal() *streams.Out
+}
+
+// Command returns "image".
+func Command(dc CLI) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "image", Short: "Manage the images that the cluster keeps", Args: cli.NoArgs,
+		RunE: command.ShowHelp(dc.Err()),
+	}
+	cmd.AddCommand(pushCommand(dc), listCommand(dc), removeCommand(dc))
+	return cmd
+}
+
+// ErrOldManager is the error of a cluster that does not know the routes of images.
+var ErrOldManager = errors.New("this manager or the leader runs an older miniswarm, which keeps no images; " +
+	"upgrade the managers, or use a registry")
+
+// Kept returns the images that the cluster keeps.
+func Kept(ctx context.Context, cl client.APIClient) ([]api.Image, error) {
+	images, err := daemonclient.Images(ctx, cl)
+	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
+		return nil, ErrOldManager
+	}
+	return images, err
+}
+
+// Tagged returns a name with its tag, as Docker shows it.
+func Tagged(name string) (string, error) {
+	ref, err := reference.ParseAnyReference(name)
+	if err != nil {
+		return "", fmt.Errorf("invalid image %q: %w; write NAME[:TAG]", name, err)
+	}
+	named, isNamed := ref.(reference.Named)
+	if _, hasDigest := ref.(reference.Digested); hasDigest || !isNamed {
+		return "", fmt.Errorf("image %s has an id or a digest, but the cluster keeps images by NAME[:TAG]; "+
+			"'docker tag' gives an image a name", name)
+	}
+	return reference.FamiliarString(reference.TagNameOnly(named)), nil
+}
+
+// shortID returns the beginning of a digest, as Docker shows it.
+func shortID(digest string) string {
+	return digest[min(len("sha256:"), len(digest)):min(19, len(digest))]
+}

@@ -1,0 +1,122 @@
+package image
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command/formatter"
+	"github.com/docker/go-units"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+const listFormat = "table {{.Name}}\t{{.ID}}\t{{.Platforms}}\t{{.Size}}\t{{.PushedSince}}\t{{.Copies}}\t{{.UsedBy}}"
+
+func listCommand(dc CLI) *cobra.Command {
+	var (
+		all, quiet bool
+		format     string
+	)
+	cmd := &cobra.Command{
+		Use: "ls [OPTIONS]", Aliases: []string{"list"}, Short: "List the images that the cluster keeps",
+		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  miniswarm image ls\n  miniswarm image ls --all --format '{{.Digest}} {{.Bytes}} {{.Holders}}'",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			images, err := Kept(cmd.Context(), dc.Client())
+			if err != nil {
+				return err
+			}
+			list := rows(images, all)
+			if isDefault := format == "" || format == formatter.TableFormatKey; isDefault && quiet {
+				format, list = "{{.ID}}", slices.CompactFunc(list, func(a, b *row) bool { return a.ID() == b.ID() })
+			} else if isDefault {
+				format = listFormat
+			}
+			header := &row{}
+			header.Header = formatter.SubHeaderContext{
+				"Name": "NAME", "ID": "ID", "Digest": "DIGEST", "Platforms": "PLATFORMS", "Size": "SIZE",
+				"Bytes": "BYTES", "PushedSince": "PUSHED", "PushedAt": "PUSHED AT", "Copies": "COPIES",
+				"Holders": "HOLDERS", "UsedBy": "USED BY",
+			}
+			out := formatter.Context{Output: dc.Out(), Format: formatter.Format(format)}
+			return out.Write(header, func(print func(formatter.SubContext) error) error {
+				for _, r := range list {
+					if err := print(r); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVarP(&all, "all", "a", false, "Also show earlier images of a name that no service uses, and projects' files")
+	f.BoolVarP(&quiet, "quiet", "q", false, "Only display IDs")
+	f.StringVar(&format, "format", "", `Format output using a Go template, "table TEMPLATE" or "json"`)
+	return cmd
+}
+
+// rows returns a row for each name.
+func rows(images []api.Image, all bool) (list []*row) {
+	for _, image := range images {
+		names := image.Names
+		switch isFiles := len(image.Platforms) == 0; {
+		case len(names) > 0:
+		case !all && (isFiles || len(image.Services) == 0):
+		case isFiles:
+			names = []string{"<files>"}
+		case len(image.FormerNames) > 0:
+			names = []string{image.FormerNames[0] + " (earlier)"}
+		default:
+			names = []string{"<none>"}
+		}
+		for _, name := range names {
+			list = append(list, &row{name: name, image: image})
+		}
+	}
+	return list
+}
+
+// row has the fields of --format as its methods.
+type row struct {
+	formatter.HeaderContext
+	name  string
+	image api.Image
+}
+
+func (r *row) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(r) }
+
+func (r *row) Name() string        { return r.name }
+func (r *row) ID() string          { return shortID(r.image.ID) }
+func (r *row) Digest() string      { return r.image.ID }
+func (r *row) Size() string        { return scheduler.FormatBytes(r.image.Size) }
+func (r *row) Bytes() int64        { return r.image.Size }
+func (r *row) PushedAt() string    { return r.image.Pushed.Format(time.RFC3339) }
+func (r *row) PushedSince() string { return Age(r.image.Pushed) }
+func (r *row) Copies() string      { return fmt.Sprintf("%d/%d", len(r.image.Holders), r.image.Managers) }
+func (r *row) Holders() string     { return strings.Join(r.image.Holders, ",") }
+
+func (r *row) Platforms() string {
+	var names []string
+	for _, p := range r.image.Platforms {
+		names = append(names, p.OS+"/"+p.Architecture)
+	}
+	return strings.Join(names, ",")
+}
+
+func (r *row) UsedBy() string {
+	if len(r.image.Services) == 0 && r.image.Needed {
+		return "(a task or a rollback)"
+	}
+	return strings.Join(r.image.Services, ", ")
+}
+
+// Age returns a text such as "2 hours ago".
+func Age(t time.Time) string {
+	return strings.ToLower(units.HumanDuration(max(0, time.Since(t)))) + " ago"
+}

@@ -1,0 +1,86 @@
+package image
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/docker/cli/cli"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/imagepush"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+func pushCommand(dc CLI) *cobra.Command {
+	var quiet bool
+	cmd := &cobra.Command{
+		Use: "push [OPTIONS] IMAGE [IMAGE...]", Short: "Send images from your Docker to the cluster",
+		Long: `Send images from your Docker to the cluster, which keeps them on its managers.
+Services can then use them by name, without a registry. Only the layers that
+the cluster lacks are sent.`,
+		Args: cli.RequiresMinArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  miniswarm image push myapp:1\n  miniswarm -H ssh://deploy@vm1 image push myapp:1",
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			names := make([]string, len(args))
+			for i, arg := range args {
+				if names[i], err = Tagged(arg); err != nil {
+					return err
+				}
+			}
+			kept, err := Kept(cmd.Context(), dc.Client())
+			if err != nil {
+				return err
+			}
+			for _, name := range names {
+				pushed, err := Pusher{dc, kept, quiet}.Push(cmd.Context(), []string{name}, []string{name})
+				if err != nil {
+					return err
+				}
+				if quiet {
+					fmt.Fprintln(dc.Out(), pushed.Image.ID)
+				}
+			}
+			return nil
+		},
+	}
+	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "Only display the digests")
+	return cmd
+}
+
+// Pusher builds and pushes images, and shows how far it is.
+type Pusher struct {
+	CLI CLI
+	// Kept are the images of the cluster.
+	Kept []api.Image
+	// Quiet leaves only notes.
+	Quiet bool
+}
+
+// Push sends images of the user's Docker, one for each platform, to the cluster as one image with these names.
+func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitAnswer, error) {
+	what, line := strings.Join(names, ", "), p.statusLine()
+	to := daemonclient.NewPush(p.CLI.Client())
+	to.Compress = strings.HasPrefix(p.CLI.DockerEndpoint().Host, "ssh://")
+	pushed, err := imagepush.Push(ctx, imagepush.Docker{}, to, imagepush.Request{
+		Images: images, Names: names, Kept: p.Kept,
+		Reading: func(done, _ int64) { line.show("Reading %s: %s", names[0], scheduler.FormatBytes(done)) },
+		Sending: func(done, total int64) { line.show("Pushing %s %s", names[0], bar(done, total)) },
+	})
+	line.clear()
+	if err != nil {
+		return api.CommitAnswer{}, fmt.Errorf("cannot push image %s: %w", what, err)
+	}
+	if id := shortID(pushed.Image.ID); !p.Quiet && pushed.Sent == 0 {
+		fmt.Fprintf(p.CLI.Out(), "The cluster has %s (%s) already\n", what, id)
+	} else if !p.Quiet {
+		fmt.Fprintf(p.CLI.Out(), "Pushed %s (%s): %s of %s were new\n", what, id,
+			scheduler.FormatBytes(pushed.Sent), scheduler.FormatBytes(pushed.Image.Size))
+	}
+	for _, note := range pushed.Notes {
+		fmt.Fprintln(p.CLI.Err(), note)
+	}
+	return pushed.CommitAnswer, nil
+}

@@ -1,0 +1,137 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/containerd/platforms"
+	"github.com/distribution/reference"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/image"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/compose"
+	"github.com/miniswarm/miniswarm/internal/imagepin"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// imageSources finds out whether the image that a service names beside its key build is to be had without a build.
+type imageSources struct {
+	d    *deployment
+	kept []api.Image
+	// refusal says why the cluster takes no images; nil if it does.
+	refusal error
+	// inRegistry has the answers so far: a silent registry takes long.
+	inRegistry map[string]bool
+}
+
+func askSources(ctx context.Context, d *deployment) (*imageSources, error) {
+	s := &imageSources{d: d, inRegistry: make(map[string]bool)}
+	var err error
+	if s.kept, err = image.Kept(ctx, d.dc.Client()); errors.Is(err, image.ErrOldManager) {
+		s.refusal = err
+		return s, nil
+	} else if err != nil {
+		return nil, fmt.Errorf("cannot list the images of the cluster: %w", err)
+	}
+	_, s.refusal = daemonclient.NewPush(d.dc.Client()).Missing(ctx) // better now than after a long build
+	return s, nil
+}
+
+// find returns a phrase about where an image comes from, or "" if it is nowhere to be had. old is the deployed service.
+func (s *imageSources) find(ctx context.Context, written string, old swarm.Service, buildContext string) string {
+	name, err := image.Tagged(written)
+	if err != nil {
+		return "which names a digest"
+	}
+	for _, kept := range s.kept {
+		if slices.Contains(kept.Names, name) {
+			return "as it was pushed to the cluster " + image.Age(kept.Pushed)
+		}
+	}
+	switch had := imageOf(old); {
+	case s.d.resolveImage == "never":
+		return "because of --resolve-image never"
+	case had != "" && !isKept(had) && old.Spec.Labels[compose.LabelImage] == written:
+		return "as before"
+	case s.registryHas(ctx, written):
+		return "from its registry"
+	case s.refusal != nil:
+		return "because the cluster cannot keep images (" + s.d.dc.Describe(s.refusal) + ")"
+	case isAbsent(buildContext):
+		return "because the folder " + shownPath(buildContext) + " does not exist"
+	case imagepin.HasDigest(old.Spec.TaskTemplate) && repository(had) == repository(written):
+		// The registry has worked. It may be down, or want the login that the service has stored.
+		if missing, _ := checkImage(ctx, s.d.dc.Client(), written, s.login(written)); missing == nil {
+			return "from its registry"
+		}
+	}
+	everywhere := api.CheckImage.URL(url.Values{"image": {written}, "on-all-nodes": {"true"}})
+	if _, err := daemonclient.Do(ctx, s.d.dc.Client(), http.MethodGet, everywhere, nil); err == nil {
+		return "which every node has"
+	}
+	return ""
+}
+
+func (s *imageSources) registryHas(ctx context.Context, name string) bool {
+	if _, asked := s.inRegistry[name]; !asked {
+		_, err := s.d.dc.Client().DistributionInspect(ctx, name, s.login(name))
+		s.inRegistry[name] = err == nil
+	}
+	return s.inRegistry[name]
+}
+
+func (s *imageSources) login(name string) (auth string) {
+	if s.d.sendAuth {
+		auth, _ = command.RetrieveAuthTokenFromImage(s.d.dc.ConfigFile(), name) // the deployment reports an error
+	}
+	return auth
+}
+
+func repository(ref string) string {
+	named, err := reference.ParseNormalizedNamed(ref)
+	if err != nil {
+		return ""
+	}
+	return named.Name()
+}
+
+// kernelNames has the architectures that kernels and images call differently, and that package platforms lacks.
+var kernelNames = map[string]string{
+	"armv6l": "arm/v6", "armv7l": "arm/v7", "armv8l": "arm/v7", "i586": "386", "i686": "386", "loongarch64": "loong64",
+}
+
+// platformsFor returns the platforms of the nodes that meet a service's constraints, or of all if none does. Nodes that
+// are down or drained count, so that the image does not change with them. This machine's architecture is last: that
+// build keeps the image's name in the user's Docker.
+func platformsFor(nodes []swarm.Node, p *swarm.Placement) (found []string) {
+	constraints, _ := scheduler.ParseConstraints(cmp.Or(p, &swarm.Placement{}).Constraints) // the check reports it
+	for _, n := range nodes {
+		has := n.Description.Platform
+		fails := func(c scheduler.Constraint) bool { return !c.Matches(&cluster.Node{Node: n, Role: n.Spec.Role}) }
+		parsed, err := platforms.Parse(has.OS + "/" + cmp.Or(kernelNames[has.Architecture], has.Architecture))
+		if err == nil && !slices.ContainsFunc(constraints, fails) { // a node that has just joined has no platform
+			found = appendNew(found, platforms.Format(parsed))
+		}
+	}
+	own := "linux/" + runtime.GOARCH
+	switch {
+	case found == nil && len(constraints) > 0:
+		return platformsFor(nodes, nil)
+	case found == nil:
+		return []string{own}
+	}
+	key := func(platform string) string { return fmt.Sprint(platform == own, platform) }
+	slices.SortFunc(found, func(a, b string) int { return strings.Compare(key(a), key(b)) })
+	return found
+}

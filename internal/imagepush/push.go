@@ -1,0 +1,128 @@
+package imagepush
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/containerd/platforms"
+	"github.com/opencontainers/image-spec/specs-go"
+	oci "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+// Source has images. [Docker] is one.
+type Source interface {
+	// ID returns the id of an image: the digest of its configuration, or in the containerd store that of its root.
+	ID(ctx context.Context, image string) (string, error)
+	// Save passes the archive of an image to read.
+	Save(ctx context.Context, id string, read func(io.Reader) error) error
+}
+
+// Request describes a push.
+type Request struct {
+	// Images are names in the source. Several, for different platforms, become one image.
+	Images []string
+	// Names are what the cluster will call the image.
+	Names []string
+	// Kept are the images of the cluster. One that is among them need not be read.
+	Kept []api.Image
+	// Reading and Sending may be nil.
+	Reading, Sending Progress
+}
+
+// Push sends an image to the cluster.
+func Push(ctx context.Context, from Source, to Target, req Request) (Result, error) {
+	ids := make([]string, len(req.Images))
+	for i, image := range req.Images {
+		var err error
+		if ids[i], err = from.ID(ctx, image); err != nil {
+			return Result{}, err
+		}
+	}
+	if root, blobs := findKept(req.Kept, ids); blobs != nil {
+		if missing, err := to.Missing(ctx, blobs...); err != nil {
+			return Result{}, err
+		} else if len(missing) == 0 {
+			answer, err := to.Commit(ctx, root, req.Names...)
+			return Result{CommitAnswer: answer}, err
+		}
+	}
+	file, err := tempFile()
+	if err != nil {
+		return Result{}, err
+	}
+	defer file.Close()
+	s := &spool{file: file, has: func(b cluster.Blob) (bool, error) {
+		missing, err := to.Missing(ctx, b)
+		return len(missing) == 0, err
+	}}
+	var variants []variant
+	read := &counter{progress: req.Reading}
+	for _, id := range ids {
+		var files savedFiles
+		if err := from.Save(ctx, id, func(r io.Reader) (err error) {
+			files, err = s.read(io.TeeReader(r, read))
+			return err
+		}); err != nil {
+			return Result{}, err
+		}
+		found, err := files.variants(id)
+		if err != nil {
+			return Result{}, fmt.Errorf("cannot use the archive of docker save: %w", err)
+		}
+		variants = append(variants, found...)
+	}
+	return send(ctx, to, join(variants), req.Names, req.Sending)
+}
+
+// findKept returns the kept image that consists of just the images with these ids.
+func findKept(kept []api.Image, ids []string) (root cluster.Blob, blobs []cluster.Blob) {
+	for _, image := range kept {
+		index := func(id string) int {
+			return slices.IndexFunc(image.Blobs, func(b cluster.Blob) bool { return b.Digest == id })
+		}
+		lacks := func(id string) bool { return index(id) < 0 }
+		if len(image.Platforms) == len(ids) && !lacks(image.ID) && !slices.ContainsFunc(ids, lacks) {
+			return image.Blobs[index(image.ID)], image.Blobs
+		}
+	}
+	return root, nil
+}
+
+// tempFile returns a file without a name, which goes with the process. /tmp is often in memory, and images are large.
+func tempFile() (*os.File, error) {
+	f, err := os.CreateTemp(cmp.Or(os.Getenv("TMPDIR"), "/var/tmp"), "miniswarm-push-")
+	if err != nil && os.Getenv("TMPDIR") == "" {
+		f, err = os.CreateTemp("", "miniswarm-push-")
+	}
+	if err != nil {
+		return nil, spoolError(err)
+	}
+	_ = os.Remove(f.Name()) // at worst, the file stays
+	return f, nil
+}
+
+// join returns the parts of an image for these platforms, its root first. A single platform needs no index.
+func join(variants []variant) (parts []part) {
+	slices.SortStableFunc(variants, func(a, b variant) int {
+		return strings.Compare(platforms.Format(a.platform), platforms.Format(b.platform))
+	})
+	variants = slices.CompactFunc(variants, func(a, b variant) bool { return a.parts[0].Digest == b.parts[0].Digest })
+	if len(variants) == 1 {
+		return variants[0].parts
+	}
+	index := oci.Index{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: oci.MediaTypeImageIndex}
+	for _, v := range variants {
+		manifest := v.parts[0].descriptor()
+		manifest.Platform = &v.platform
+		index.Manifests, parts = append(index.Manifests, manifest), append(parts, v.parts...)
+	}
+	return append([]part{jsonPart(index.MediaType, index)}, parts...)
+}
