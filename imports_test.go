@@ -89,6 +89,7 @@ var mayImport = map[string][]string{
 		"internal/portforward", "internal/resolvconf", "internal/safefile", "internal/tasklog", "internal/treecopy",
 		"internal/volumecopy", "internal/volumeplace", "internal/volumereport",
 	},
+	"agent/internal/blobfetch/fakemanagers": {"agent", "cluster/protocol", "internal/pipenet"},
 	"internal/carry": {
 		"cluster", "scheduler", "internal/admission", "internal/api", "internal/jobschedule", "internal/volumecopy",
 		"internal/volumeplace",

@@ -17,8 +17,8 @@ import (
 type ImageStore interface {
 	// Tag gives an image a further name.
 	Tag(ctx context.Context, ref, name string) error
-	// RemoveName removes a name, and the image with its last name. An image without names is removed by its id. It never
-	// uses force, and it is no error if there is no such name.
+	// RemoveName removes a name, and the image with its last name. An image without names is removed by its id. It
+	// never uses force, and it is no error if there is no such name.
 	RemoveName(ctx context.Context, name string) error
 	// Images returns all images.
 	Images(ctx context.Context) ([]StoredImage, error)

@@ -77,7 +77,8 @@ func TestLogLimit(t *testing.T) {
 			t.Fatalf("%s: got id %q, error %v", step.name, id, err)
 		}
 		if got := fmt.Sprint(*engine.has); got != step.want || engine.created != step.created {
-			t.Errorf("%s: got %s with %d containers, want %s with %d", step.name, got, engine.created, step.want, step.created)
+			t.Errorf("%s: got %s with %d containers, want %s with %d",
+				step.name, got, engine.created, step.want, step.created)
 		}
 	}
 }

@@ -146,7 +146,8 @@ func TestManifests(t *testing.T) {
 			{"sha256:../needed", "", "is not a digest"},
 		} {
 			got, err := m.Fetcher().Manifest(t.Context(), c.digest)
-			if string(got) != c.content || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
+			if string(got) != c.content || (err == nil) != (c.err == "") ||
+				err != nil && !strings.Contains(err.Error(), c.err) {
 				t.Errorf("%s: got %.20q and error %v, want %q and %q", c.digest, got, err, c.content, c.err)
 			}
 		}

@@ -37,7 +37,8 @@ func openLedger(path string, log *slog.Logger) *ledger {
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		l.records = nil
-		log.Warn("cannot read list of pulled images", "err", err, "effect", "the images pulled so far are never removed",
+		log.Warn("cannot read list of pulled images", "err", err,
+			"effect", "the images pulled so far are never removed",
 			"todo", "'docker image prune --all' removes all images without a container")
 	}
 	return l

@@ -39,14 +39,15 @@ func TestRealEngines(t *testing.T) {
 			t.Parallel()
 			settings := filepath.Join(t.TempDir(), "daemon.json")
 			must(t, os.WriteFile(settings, []byte(c.settings), 0o644))
-			l := lab.ForTest(t,
-				lab.Options{Nodes: 1, NoDaemon: true, Engine: c.engine, EngineArgs: []string{"--config-file", settings}})
+			l := lab.ForTest(t, lab.Options{Nodes: 1, NoDaemon: true, Engine: c.engine,
+				EngineArgs: []string{"--config-file", settings}})
 			host, err := l.Host("vm1")
 			must(t, err)
 			self, err := os.Executable()
 			must(t, err)
 			must(t, l.Exec(t.Context(), "vm1",
-				[]string{"env", socketVariable + "=" + host.EngineSocket, self, "-test.v", "-test.run=^TestRealEngines$"},
+				[]string{"env", socketVariable + "=" + host.EngineSocket,
+					self, "-test.v", "-test.run=^TestRealEngines$"},
 				lab.Stdio{Out: t.Output(), Err: t.Output()}))
 		})
 	}
