@@ -83,6 +83,9 @@ var mayImport = map[string][]string{
 	},
 	"ingress/lb": {},
 	"raftstore":  {"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile"},
+	"agent/internal/projectmounts": {
+		"cluster", "internal/projectfiles", "internal/safefile", "internal/treecopy",
+	},
 	"agent": {
 		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/dualstack", "internal/enginedial",
 		"internal/handshakequeue", "internal/hostrange", "internal/logthrottle", "internal/meter",
@@ -135,7 +138,7 @@ var mayImport = map[string][]string{
 	"cmd/miniswarm": {
 		"cluster", "ingress/lb", "lab", "manager/backup", "manager/identity", "node", "orchestrator", "scheduler",
 		"simulate", "ui", "internal/admission", "internal/advice", "internal/api", "internal/api/daemonclient",
-		"internal/imagepush",
+		"internal/imagepush", "internal/projectfiles",
 		"internal/autoscale", "internal/compose", "internal/imagepin", "internal/inputfile", "internal/jobschedule",
 		"internal/notify", "internal/plural", "internal/portforward", "internal/protoconflict", "internal/safefile",
 		"internal/study/recording", "internal/study/scenario", "internal/verdict", "internal/volumecopy",
@@ -155,6 +158,7 @@ var mayImport = map[string][]string{
 	"internal/contentversions": {"cluster"},
 	"trouble":                  {"internal/logthrottle"},
 	"internal/notify":          {"cluster", "internal/logthrottle"},
+	"internal/projectfiles":    {"cluster", "scheduler", "internal/api", "internal/volumeplace"},
 	"internal/volumeplace": {
 		"cluster", "cluster/template", "scheduler", "internal/settings", "internal/statuscode",
 	},

@@ -22,6 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/internal/blobfetch"
 	"github.com/miniswarm/miniswarm/agent/internal/dataplane"
 	"github.com/miniswarm/miniswarm/agent/internal/imageclean"
+	"github.com/miniswarm/miniswarm/agent/internal/projectmounts"
 	"github.com/miniswarm/miniswarm/agent/internal/volumehost"
 	"github.com/miniswarm/miniswarm/agent/taskdb"
 	"github.com/miniswarm/miniswarm/cluster"
@@ -149,6 +150,7 @@ type Agent struct {
 	copies    *volumehost.Host // may be nil
 	blobs     *blobfetch.Fetcher
 	pulled    *imageclean.Cleaner // may be nil
+	project   *projectmounts.Store
 	attached  *attachedContainers
 	worker    *worker
 	survivors runningTasks
@@ -213,6 +215,7 @@ func New(cfg Config) (*Agent, error) {
 	a.attached = newAttachedContainers(cfg.Engine, a.networks, a.node, triggers.Clients, a.log)
 	a.blobs = blobfetch.New(cfg.Dial, a.imageSources)
 	a.pulled = newImageCleaner(cfg, a.blobs)
+	a.project = newProjectStore(cfg, a.blobs)
 	secrets := newSecretStore()
 	a.worker = newWorker(workerParts{
 		log:      a.log,
@@ -241,13 +244,14 @@ func New(cfg Config) (*Agent, error) {
 		a.worker.routes = a.dataPlane
 	}
 	a.cleaner = &cleaner{
-		nodeID: cfg.NodeID,
-		engine: cfg.Engine,
-		files:  cfg.Files,
-		local:  a.networks,
-		known:  a.worker.known,
-		wake:   cleanup,
-		log:    a.log,
+		nodeID:  cfg.NodeID,
+		engine:  cfg.Engine,
+		files:   cfg.Files,
+		project: a.project,
+		local:   a.networks,
+		known:   a.worker.known,
+		wake:    cleanup,
+		log:     a.log,
 	}
 	if cfg.Mesh == nil {
 		a.cleaner.networks = a.networks
@@ -285,6 +289,7 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 		Attachment:   a.node.waitForAddress,
 		Payloads:     secrets,
 		Files:        a.cfg.Files,
+		Project:      a.project,
 		Socket:       a.cfg.Socket,
 		Offline:      a.cfg.Offline,
 		Listeners:    a.cfg.Listeners,

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/agent/internal/projectmounts"
 	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
@@ -31,7 +32,8 @@ type cleaner struct {
 	// local has the networks that no data plane removes.
 	local *docker.Networks
 	// files is nil if tasks have no files.
-	files *docker.Files
+	files   *docker.Files
+	project *projectmounts.Store
 	// known returns the ids of the node's tasks and networks. ok is false until they are completely known.
 	known func() (tasks, networks map[string]bool, ok bool)
 	log   *slog.Logger
@@ -76,6 +78,7 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 			return err
 		}
 	}
+	withProject := c.project.Tasks()
 	// The known tasks must be read after the lists: an object that was made in between then belongs to a known task.
 	tasks, networks, _ := c.known()
 	var unknown []container.Summary
@@ -86,6 +89,9 @@ func (c *cleaner) cleanUp(ctx context.Context) error {
 	}
 	if err = removeContainers(ctx, c.engine, unknown, c.log); err == nil && c.files != nil {
 		err = c.files.Remove(slices.DeleteFunc(withFiles, func(id string) bool { return tasks[id] })...)
+	}
+	if err == nil {
+		err = c.project.Remove(slices.DeleteFunc(withProject, func(id string) bool { return tasks[id] })...)
 	}
 	if c.networks != nil {
 		err = errors.Join(err, c.networks.Keep(ctx, func(id string) bool { return networks[id] }))

@@ -48,6 +48,9 @@ func (a *Agent) removeAll(ctx context.Context) error {
 	if err := removeContainers(ctx, a.cfg.Engine, list, a.log); err != nil {
 		return err
 	}
+	if err := a.project.Remove(a.project.Tasks()...); err != nil {
+		return fmt.Errorf("remove the projects' files: %w", err)
+	}
 	if err := a.attached.disconnectAll(ctx, a.cfg.NodeID); err != nil {
 		return err
 	}

@@ -58,6 +58,9 @@ var specFeatures = []struct {
 		func(p specParts) bool { return hasLongStep(p.labels[LabelSchedule]) },
 	},
 	{FeatureImages, func(p specParts) bool { return len(KeptImages(p.task)) > 0 }},
+	{FeatureProjectMounts, func(p specParts) bool {
+		return p.task.ContainerSpec != nil && slices.ContainsFunc(p.task.ContainerSpec.Mounts, IsProjectMount)
+	}},
 }
 
 func (p specParts) feature() (newest Feature) {

@@ -73,6 +73,11 @@ func KeptImages(spec *swarm.TaskSpec) (ids []string) {
 		if id, ok := KeptImage(c.Image); ok {
 			ids = append(ids, id)
 		}
+		for _, m := range c.Mounts {
+			if id := keptFiles(m); id != "" {
+				ids = append(ids, id)
+			}
+		}
 	}
 	return ids
 }

@@ -73,6 +73,8 @@ type Runtime struct {
 	// rejected.
 	Payloads Payloads
 	Files    *Files
+	// Project is nil if tasks with a project's files are rejected.
+	Project ProjectMounts
 	// Socket is the daemon's socket. It may be nil.
 	Socket *DaemonSocket
 	// Offline skips pulls of images that the node has (DOCKER_SERVICE_PREFER_OFFLINE_IMAGE).
@@ -207,6 +209,9 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	c.askForIPv6(want, names)
 	c.adaptDNS(want, node)
 	if err := c.makeFiles(ctx); err != nil {
+		return err
+	}
+	if err := c.provideProjectMounts(ctx, want); err != nil {
 		return err
 	}
 	return c.explainMissingFiles(c.create(ctx, want))

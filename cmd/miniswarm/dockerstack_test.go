@@ -42,7 +42,8 @@ func (rec *recorder) ServeHTTP(w http.ResponseWriter, r *http.Request, to http.H
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	if r.Method != http.MethodGet && r.Method != http.MethodHead && r.URL.Path != "/miniswarm/check" {
+	onlyAsks := r.URL.Path == "/miniswarm/check" || r.URL.Path == "/miniswarm/plan/bind-sources"
+	if r.Method != http.MethodGet && r.Method != http.MethodHead && !onlyAsks {
 		var indented bytes.Buffer
 		if json.Indent(&indented, body, "", "  ") != nil {
 			indented.Write(body)

@@ -119,6 +119,7 @@ var Keys = []Key{
 	newKey("services.*.tmpfs", Added, "mounts of type tmpfs, with `size=`, `mode=` and `ro`; always `noexec`, "+
 		"`nosuid` and `nodev`; other options are refused if they confine, otherwise ignored"),
 	newKey("services.*.volumes.[].tmpfs.mode", Added, "an octal number, such as `0700`"),
+	newKey("services.*.volumes.[].bind.create_host_path", Added, "see [the project's files](project-files.md)"),
 	newKey("services.*.volumes.[].bind.recursive", Added, "`readonly` needs Docker Engine 25"),
 	newKey("services.*.network_mode", Added, "`host` and `none`, with which `ports` is ignored; `bridge` is ignored; "+
 		"`service:` and `container:` are refused"),
@@ -177,7 +178,6 @@ var Keys = []Key{
 
 	newKey("services.*.ports.[].name", Ignored, describesPort),
 	newKey("services.*.ports.[].app_protocol", Ignored, describesPort),
-	newKey("services.*.volumes.[].bind.create_host_path", Ignored, "create the source path on each node yourself"),
 	newKey("services.*.volumes.[].bind.selinux", Ignored, notForServices),
 	newKey("services.*.volumes.[].volume.labels", Ignored, "set the labels under the top-level volumes"),
 	newKey("services.*.networks.*.ipv4_address", Ignored, automaticAddresses),

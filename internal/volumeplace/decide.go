@@ -156,7 +156,7 @@ func (d *decision) withData() Verdict {
 	if !own {
 		return Verdict{Alike: d.home == ""}
 	}
-	return Verdict{Prefer: d.lastUsed(), Suit: d.constraintsOfSharers()}
+	return Verdict{Prefer: cmp.Or(d.lastUsed(), d.linkedNode()), Suit: d.constraintsOfSharers()}
 }
 
 // nodesFor returns the nodes whose volume of that name may be the task's. Unless the task is the sole replica with the

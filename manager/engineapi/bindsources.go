@@ -54,7 +54,13 @@ func (s *Server) checkBindSources(
 	g.SetLimit(bindQueries)
 	for n, paths := range missing {
 		if n.Status.State == swarm.NodeStateReady {
-			g.Go(func() error { return s.markMissingPaths(ctx, c, n.ID, paths) })
+			g.Go(func() error {
+				lacks, err := s.missingPaths(ctx, c, n.ID, slices.Collect(maps.Keys(paths)))
+				for _, path := range lacks {
+					paths[path] = true
+				}
+				return err
+			})
 		}
 	}
 	_ = g.Wait() // see bindCheckTimeout; nodes of earlier releases do not answer either
@@ -100,7 +106,7 @@ func bindMounts(spec swarm.ServiceSpec) (mounts []mount.Mount) {
 		return nil
 	}
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
-		isCreated := m.BindOptions != nil && m.BindOptions.CreateMountpoint
+		isCreated := m.BindOptions != nil && m.BindOptions.CreateMountpoint || cluster.IsProjectMount(m)
 		isCreated = isCreated || cluster.MountsDaemonSocket(spec.TaskTemplate.ContainerSpec, m)
 		if m.Type == mount.TypeBind && !isCreated && !strings.Contains(m.Source, "{{") {
 			mounts = append(mounts, m)
@@ -121,38 +127,40 @@ func mayBeCreated(path, service string, services []swarm.ServiceSpec) bool {
 
 // possibleNodes returns the nodes that meet the constraints of a service and are not drained.
 func possibleNodes(snap *cluster.Snapshot, spec swarm.ServiceSpec) (nodes []*cluster.Node) {
-	var constraints []scheduler.Constraint
+	var constraints []string
 	if p := spec.TaskTemplate.Placement; p != nil {
-		constraints, _ = scheduler.ParseConstraints(p.Constraints) // the specification is valid
+		constraints = p.Constraints
 	}
 	for n := range snap.Nodes() {
-		if n.Spec.Availability != swarm.NodeAvailabilityDrain &&
-			!slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) }) {
+		if n.Spec.Availability != swarm.NodeAvailabilityDrain && meetsConstraints(n, constraints) {
 			nodes = append(nodes, n)
 		}
 	}
 	return nodes
 }
 
-// markMissingPaths asks a node for the paths, and sets those that it lacks to true.
-func (s *Server) markMissingPaths(ctx context.Context, c Control, nodeID string, paths map[string]bool) error {
-	body, err := json.Marshal(slices.Collect(maps.Keys(paths)))
+// meetsConstraints takes a list that does not parse for an empty one, as the scheduler does.
+func meetsConstraints(n *cluster.Node, texts []string) bool {
+	constraints, _ := scheduler.ParseConstraints(texts)
+	return !slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) })
+}
+
+// missingPaths asks a node which of the paths it lacks.
+func (s *Server) missingPaths(ctx context.Context, c Control, nodeID string, paths []string) ([]string, error) {
+	body, err := json.Marshal(paths)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node/missing-paths", bytes.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	resp, err := s.nodeProxy(c, nodeID, "").Transport.RoundTrip(req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer resp.Body.Close()
 	var missing []string
 	err = localengine.DecodeAnswer(resp, &missing)
-	for _, path := range missing {
-		paths[path] = true
-	}
-	return err
+	return missing, err
 }

@@ -67,6 +67,7 @@ func (s *Server) addRoutes() {
 		api.Rebalance:      s.rebalance,
 		api.Plan:           asDryRun(takesJSON(s.dryRun)),
 		api.Check:          takesJSON(s.checkObjects),
+		api.BindSources:    takesJSON(s.nodeSources),
 
 		api.Stacks:        listStacks,
 		api.StackHistory:  stackHistory,

@@ -28,7 +28,7 @@ func TestStackIsCheckedBeforeItIsCreated(t *testing.T) {
     configs: [good]
     ports: ["8471:80"]
     volumes:
-      - /no/such/directory:/data
+      - /no/such/directory:/data:ro
       - /etc:/host:ro
   port: {image: "IMAGE:1", ports: ["8471:80"]}
   typo: {image: "IMAGE:no-such-tag", networks: [meet.jitsi]}

@@ -57,6 +57,8 @@ func DeployCommand(dc CLI) *cobra.Command {
 		"Build all services that have the key build, also if their image is to be had elsewhere")
 	f.BoolVar(&d.prunes, "prune", false,
 		"Remove services that the files no longer have, or whose profile is not active")
+	f.BoolVar(&d.sendFiles, "send-files", false,
+		"Send the project's files and read-only folders also if the nodes have them")
 	f.StringVar(&d.resolveImage, "resolve-image", "always",
 		`Query the registry to resolve image digest and supported platforms ("always", "changed", "never")`)
 	f.BoolVarP(&d.detach, "detach", "d", false,
@@ -70,7 +72,7 @@ type deployment struct {
 	dc                              CLI
 	resolveImage                    string
 	sendAuth, prunes, detach, quiet bool
-	rebuilds                        bool
+	rebuilds, sendFiles             bool
 
 	name  string
 	stack *compose.Stack
@@ -126,6 +128,9 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 	waves, err := d.stack.Waves()
 	if err != nil {
 		return err
+	}
+	if err := d.placeFiles(ctx, dry); err != nil {
+		return advice.Add(err, "Nothing was created or changed.")
 	}
 	if d.unbuilt, err = buildImages(ctx, d, waves, dry); err != nil {
 		return advice.Add(err, "No service was created or changed.")

@@ -1,0 +1,129 @@
+package projectmounts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/volume"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// Volumes is the part of the engine that makes volumes; docker.CopyEngine implements it.
+type Volumes interface {
+	InspectVolume(ctx context.Context, name string) (volume.Volume, error)
+	// CreateVolume returns an existing volume as it is.
+	CreateVolume(ctx context.Context, name string, labels map[string]string) (volume.Volume, error)
+}
+
+// seededMark is a file beside the data of a volume that has got its seed. The engine removes it with the volume.
+const seededMark = "miniswarm-seeded"
+
+func (s *Store) provideVolume(ctx context.Context, m mount.Mount, adapt Adapt) error {
+	if s.volumes == nil {
+		return errors.New("this node's daemon does not reach the files of its Docker Engine; use a named volume")
+	}
+	unlock, err := s.lock(ctx, m.Source)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if folder := cluster.CreatedFolder(m); folder != "" {
+		return s.createFolder(ctx, m.Source, folder, adapt)
+	}
+	v, err := s.volumes.CreateVolume(ctx, m.Source, m.VolumeOptions.Labels)
+	if err != nil || v.Driver != "local" || len(v.Options) > 0 { // then a person has made it, with data elsewhere
+		return err
+	}
+	if id, _ := cluster.Seed(m); id != "" {
+		if err := s.seed(ctx, id, v.Mountpoint, adapt); err != nil {
+			return fmt.Errorf("fill volume %s: %w", m.Source, err)
+		}
+	}
+	if m.VolumeOptions.Subpath == "" {
+		return nil
+	}
+	return createSubpath(v.Mountpoint, m.VolumeOptions.Subpath)
+}
+
+// createFolder creates the folder of a new volume. The folder of an existing one had data, perhaps on a disk that is
+// not mounted now.
+func (s *Store) createFolder(ctx context.Context, name, folder string, adapt Adapt) error {
+	if !filepath.IsAbs(folder) {
+		return fmt.Errorf("the folder %q of volume %s is not an absolute path", folder, name)
+	}
+	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	_, err := s.volumes.InspectVolume(ctx, name)
+	if err == nil {
+		return fmt.Errorf("the folder %s has gone from this node; restore it, or create it to start without its data",
+			folder)
+	}
+	if !cerrdefs.IsNotFound(err) {
+		return err
+	}
+	if err := os.MkdirAll(folder, 0o755); err != nil {
+		return err
+	}
+	return adaptFolder(folder, adapt)
+}
+
+// adaptFolder gives a new folder the mode that the engine would give it, whatever the daemon's umask is.
+func adaptFolder(path string, adapt Adapt) error {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.Chmod(path, 0o755), adapt(path, info))
+}
+
+// seed fills a volume once. A volume that came with data, by a move or an import, counts as filled.
+func (s *Store) seed(ctx context.Context, id, data string, adapt Adapt) error {
+	mark := filepath.Join(filepath.Dir(data), seededMark)
+	if _, err := os.Lstat(mark); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	dir, err := os.Open(data)
+	if err != nil {
+		return fmt.Errorf("the daemon does not see the files of its Docker Engine: %w", err)
+	}
+	defer dir.Close()
+	if _, err = dir.Readdirnames(1); err == io.EOF {
+		err = s.unpack(ctx, id, data, adapt)
+	}
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(mark, nil, 0o600)
+}
+
+// createSubpath creates a folder in a volume, to which containers may have added links.
+func createSubpath(data, subpath string) error {
+	root, err := os.OpenRoot(data)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if _, err := root.Lstat(subpath); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := root.MkdirAll(subpath, 0o755); err != nil {
+		return err
+	}
+	// It belongs to the volume's owner, which has been adapted. Paths below data are used only through the root.
+	info, err := root.Stat(".")
+	if err != nil {
+		return err
+	}
+	st := info.Sys().(*syscall.Stat_t)
+	return errors.Join(root.Chmod(subpath, 0o755), root.Lchown(subpath, int(st.Uid), int(st.Gid)))
+}

@@ -1,0 +1,37 @@
+package api
+
+// BindSources asks the nodes for paths, so that a deployment can decide what becomes of its bind mounts.
+const BindSources Route = "POST /miniswarm/plan/bind-sources" // SourcesRequest; SourcesAnswer
+
+// SourcesRequest names what a deployment must know of each node.
+type SourcesRequest struct {
+	Paths, Volumes []string
+	// Images has ids of images that the cluster should keep.
+	Images []string
+	// Constraints has those of each service, by its name.
+	Constraints map[string][]string
+}
+
+// SourcesAnswer has all nodes, ordered by name.
+type SourcesAnswer struct {
+	Nodes []NodeSources
+	// LostImages are those of the request that no manager has, as after a recovery.
+	LostImages []string `json:",omitempty"`
+	// Unsupported says why the cluster can neither keep files nor create folders yet.
+	Unsupported string `json:",omitempty"`
+}
+
+// NodeSources says which parts of a [SourcesRequest] apply to a node.
+type NodeSources struct {
+	ID, Name string
+	// Services are those whose constraints the node meets.
+	Services []string
+	Drained  bool `json:",omitempty"`
+	// Old is set if its version can neither receive files nor create folders.
+	Old bool `json:",omitempty"`
+	// Silent is set if the node has not answered. Otherwise it has all paths but the Missing ones.
+	Silent  bool     `json:",omitempty"`
+	Missing []string `json:",omitempty"`
+	// Volumes are from its last report.
+	Volumes []string `json:",omitempty"`
+}

@@ -1,0 +1,275 @@
+package projectfiles
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/mount"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+// fate is what becomes of a bind mount.
+type fate int
+
+const (
+	// stays leaves the mount as it is. The check of the deployment names the nodes that lack its source.
+	stays fate = iota
+	// sent makes it a bind mount of files that the cluster keeps.
+	sent
+	// created makes it a volume that stands for a folder which the node creates.
+	created
+	// seeded makes it a volume that begins with the content of the project's folder.
+	seeded
+	// refused ends the deployment.
+	refused
+)
+
+// decision is the fate of one bind mount.
+type decision struct {
+	*bind
+	fate fate
+	// node is the only one that has the source of a mount that stays. It may be nil.
+	node *api.NodeSources
+	// root is the folder that a seeded volume takes the place of: the source, or a folder above it.
+	root string
+	// exists is set if the volume is from an earlier deployment.
+	exists bool
+	// why is the reason for a refusal, or for a mount that stays although it should not.
+	why string
+}
+
+// holders sorts the nodes that meet the constraints of a service by what they say about a source.
+type holders struct {
+	// lack has no drained nodes, because no task needs the source there.
+	have, lack, silent []*api.NodeSources
+	// old are those of have and silent that can use only a bind mount.
+	old []*api.NodeSources
+	// excluded have the source, and do not meet the constraints.
+	excluded []*api.NodeSources
+}
+
+// decider has the facts for the decisions of one deployment.
+type decider struct {
+	*Project
+	api.SourcesAnswer
+}
+
+// Decide returns what becomes of the bind mounts.
+func (p *Project) Decide(nodes api.SourcesAnswer) *Plan {
+	plan := &Plan{decider: decider{p, nodes}}
+	for _, b := range p.binds {
+		d := plan.decide(b)
+		if d.fate == refused && replicas(b.service) == 0 && !cluster.IsProjectMount(p.deployedMount(b)) {
+			d = decision{} // no task needs the source yet
+		}
+		d.bind = b
+		plan.decisions = append(plan.decisions, d)
+	}
+	plan.nestVolumes()
+	plan.pinServices()
+	return plan
+}
+
+func (x *decider) decide(b *bind) decision {
+	at, isData := x.holdersOf(b), x.isData(b)
+	isContent := !isData && b.local.Kind != Missing && b.local.Kind != Other
+	_, wasBound := findMount(x.deployed(b.service), isBindOf(b.Source))
+	_, wasSent := cluster.SentFiles(x.deployedMount(b))
+	switch {
+	case isContent && x.SendAlways && x.Unsupported == "", isContent && wasSent && !wasBound:
+		return send(b)
+	case wasBound && (!isContent || len(at.have)+len(at.silent) > 0):
+		return decision{}
+	}
+	if d, ok := x.earlierVolume(b, at); ok && !wasBound && !(isContent && b.local.Kind != EmptyFolder) {
+		return d
+	}
+	switch {
+	case wasSent && b.ofProject && b.local.Kind == Missing && len(at.lack) > 0 && !x.wasSentEmpty(b):
+		return refuse("was sent with the last deployment, and does not exist now; restore it, or remove the mount")
+	case len(at.lack) == 0 && !wasSent:
+		return decision{}
+	}
+	var d decision
+	if isData {
+		d = x.decideData(b, at)
+	} else {
+		d = x.decideContent(b, at)
+	}
+	switch {
+	case d.fate == stays || wasSent:
+	case x.Unsupported != "":
+		return decision{why: x.Unsupported}
+	case len(at.old) > 0:
+		return decision{why: "miniswarm on " + names(at.old) + " is too old for anything else; upgrade it there"}
+	}
+	return d
+}
+
+// decideContent decides for a file or a read-only folder that some node lacks.
+func (x *decider) decideContent(b *bind, at holders) decision {
+	switch kind := b.local.Kind; {
+	case kind == Other, (kind == Missing || kind == EmptyFolder) && len(at.have) > 0:
+		return decision{}
+	case kind == Missing && !(b.relative && b.mayCreate && mayBeFolder(b.Source)):
+		return decision{}
+	case b.local.Err != nil && len(at.have)+len(at.silent) > 0:
+		return decision{why: "it cannot be sent: " + b.local.Err.Error()}
+	}
+	return send(b)
+}
+
+func send(b *bind) decision {
+	if b.local.Err != nil {
+		return refuse("cannot be sent: %v; put it into an image or a volume, or on the nodes", b.local.Err)
+	}
+	return decision{fate: sent}
+}
+
+// decideData decides for a folder that is written to, and that some node lacks.
+func (x *decider) decideData(b *bind, at holders) decision {
+	isHere := b.local.Kind == Folder || b.relative && b.local.Kind == EmptyFolder
+	old := x.deployedMount(b)
+	switch {
+	case len(at.have) == 1 && !isGlobal(b.service):
+		return decision{node: at.have[0]}
+	case len(at.have) > 0, b.BindOptions != nil: // a volume cannot pass mounts on
+		return decision{}
+	case !isHere && !(b.mayCreate && mayBeFolder(b.Source)), b.outside == File, b.outside == Other:
+		return decision{}
+	case b.ReadOnly && x.isInBoundFolder(b): // another service may be about to write it, as a file or as a folder
+		return decision{}
+	case len(at.silent) > 0:
+		return refuse("may have data on %s, which gives no answer; deploy when it does, "+
+			"or exclude it with the constraint node.hostname!=%s", names(at.silent), at.silent[0].Name)
+	case len(at.excluded) == 0 && x.isBoundNow(b.Source): // its data has vanished
+		return decision{}
+	case b.ofProject && old.Type == mount.TypeBind && !cluster.IsProjectMount(old) && !old.ReadOnly &&
+		strings.HasSuffix(path.Clean(old.Source), strings.TrimSuffix(path.Clean("/"+x.relative(b.Source)), "/")):
+		return refuse("is on no node, and the service has its data in %s now; "+
+			"deploy from the same directory as before, or write that path as the source", old.Source)
+	case !b.relative && !isHere, x.isInBoundFolder(b):
+		return decision{fate: created}
+	}
+	return decision{fate: seeded, root: b.Source}
+}
+
+func refuse(format string, args ...any) decision {
+	return decision{fate: refused, why: fmt.Sprintf(format, args...)}
+}
+
+// earlierVolume returns the volume that an earlier deployment has made of a source.
+func (x *decider) earlierVolume(b *bind, at holders) (decision, bool) {
+	exists := func(name string) bool {
+		if _, ok := findMount(x.deployed(b.service), isVolume(name)); ok {
+			return true
+		}
+		nodes := x.nodesWithVolume(name)
+		if len(at.have) > 0 && !slices.ContainsFunc(nodes, meets(b.service.Name)) && len(nodes) > 0 {
+			return false // that volume is for a service on other nodes, and this one has the folder
+		}
+		_, isMounted := x.deployedVolume(b.service, name)
+		return isMounted || len(nodes) > 0
+	}
+	if b.local.Kind == File {
+		return decision{}, false
+	}
+	if exists(x.folderName(b.Source)) {
+		return decision{fate: created, exists: true}, true
+	}
+	for _, root := range x.parts(b.Source) {
+		if b.ofProject && exists(x.volumeName(root)) {
+			return decision{fate: seeded, root: root, exists: true}, true
+		}
+	}
+	return decision{}, false
+}
+
+// isData reports whether a source is a folder that services of the stack write to, as a whole or in part.
+func (x *decider) isData(b *bind) bool {
+	return b.local.Kind != File && b.local.Kind != Other && slices.ContainsFunc(x.binds, func(w *bind) bool {
+		return !w.ReadOnly && w.local.Kind != File && w.local.Kind != Other && x.overlap(b.Source, w.Source)
+	})
+}
+
+// overlap reports whether two sources have data in common.
+func (x *decider) overlap(a, b string) bool {
+	return a == b || isBelow(a, b) && !x.isWhole(b) || isBelow(b, a) && !x.isWhole(a)
+}
+
+// isInBoundFolder reports whether the stack mounts a folder above the source that a node has.
+func (x *decider) isInBoundFolder(b *bind) bool {
+	return slices.ContainsFunc(x.binds, func(o *bind) bool {
+		return isBelow(b.Source, o.Source) && !x.isWhole(o.Source) && len(x.holdersOf(o).have) > 0
+	})
+}
+
+// isBoundNow reports whether a deployed service of the stack has a bind mount of the source.
+func (x *decider) isBoundNow(source string) bool {
+	for _, old := range x.Deployed {
+		if _, ok := findMount(&old.Spec, isBindOf(source)); ok {
+			return true
+		}
+	}
+	return false
+}
+
+// wasSentEmpty reports whether the last deployment has sent an empty folder for a missing source.
+func (x *decider) wasSentEmpty(b *bind) bool {
+	id, _ := cluster.SentFiles(x.deployedMount(b))
+	return x.deployedMount(b).Source == cluster.SentSource(emptyName, id)
+}
+
+func (x *decider) holdersOf(b *bind) (at holders) {
+	for i := range x.Nodes {
+		n := &x.Nodes[i]
+		lacks := slices.Contains(n.Missing, b.Source)
+		switch {
+		case !meets(b.service.Name)(n):
+			if !n.Silent && !lacks {
+				at.excluded = append(at.excluded, n)
+			}
+			continue
+		case n.Silent:
+			at.silent = append(at.silent, n)
+		case !lacks:
+			at.have = append(at.have, n)
+		case !n.Drained:
+			at.lack = append(at.lack, n)
+		}
+		if n.Old && !lacks && !n.Drained {
+			at.old = append(at.old, n)
+		}
+	}
+	return at
+}
+
+func (x *decider) nodesWithVolume(name string) (nodes []*api.NodeSources) {
+	for i, n := range x.Nodes {
+		if slices.Contains(n.Volumes, name) {
+			nodes = append(nodes, &x.Nodes[i])
+		}
+	}
+	return nodes
+}
+
+func meets(service string) func(*api.NodeSources) bool {
+	return func(n *api.NodeSources) bool { return slices.Contains(n.Services, service) }
+}
+
+// names lists the first few nodes.
+func names(nodes []*api.NodeSources) string {
+	const maxNames = 5
+	var list []string
+	for _, n := range nodes[:min(len(nodes), maxNames)] {
+		list = append(list, n.Name)
+	}
+	if len(nodes) > maxNames {
+		return fmt.Sprintf("%s and %d more", strings.Join(list, ", "), len(nodes)-maxNames)
+	}
+	return strings.Join(list, ", ")
+}

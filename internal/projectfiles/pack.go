@@ -1,0 +1,167 @@
+package projectfiles
+
+import (
+	"archive/tar"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"syscall"
+	"time"
+)
+
+// The limits of one source.
+const (
+	MaxBytes   = 100 << 20
+	MaxEntries = 20_000
+)
+
+// Root is the name that the source has in its archive.
+const Root = "content"
+
+// ErrTooLarge means that a source is beyond [MaxBytes] or [MaxEntries].
+var ErrTooLarge = fmt.Errorf("it has more than %d MiB or %d files", MaxBytes>>20, MaxEntries)
+
+// Kind says what a source is on the user's machine.
+type Kind int
+
+// The kinds. Other is a socket, a device or the like.
+const (
+	Missing Kind = iota
+	File
+	EmptyFolder
+	Folder
+	Other
+)
+
+// Local describes a source on the user's machine.
+type Local struct {
+	Kind  Kind
+	Bytes int64
+	// Err says why it cannot be sent.
+	Err error
+}
+
+// Inspect looks at a source. It reads no file, and stops at the limits. Unless the source may be sent, it does not look
+// into a folder.
+func Inspect(source string, maySend bool) Local {
+	info, err := os.Stat(source)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		return Local{}
+	case err != nil:
+		return Local{Kind: Folder, Err: err}
+	case !info.IsDir() && !info.Mode().IsRegular():
+		return Local{Kind: Other}
+	}
+	local := Local{Kind: File}
+	if info.IsDir() {
+		local.Kind = EmptyFolder
+	}
+	if !maySend {
+		return local
+	}
+	local.Err = walk(source, func(h *tar.Header, _ io.Reader) error {
+		if local.Bytes += h.Size; h.Name != Root {
+			local.Kind = Folder
+		}
+		return nil
+	})
+	if local.Err != nil && info.IsDir() {
+		local.Kind = Folder
+	}
+	return local
+}
+
+// Pack writes a source as a tar archive. The same names, content, owners and permissions give the same bytes. Links
+// inside a folder stay links, as in a bind mount. Sockets, devices and .git are left out. The source "" is an empty
+// folder.
+func Pack(w io.Writer, source string) error {
+	archive := tar.NewWriter(w)
+	add := func(h *tar.Header, content io.Reader) error {
+		h.ModTime, h.Format = time.Unix(0, 0), tar.FormatGNU // takes names in any encoding
+		if err := archive.WriteHeader(h); err != nil || h.Size == 0 {
+			return err
+		}
+		_, err := io.Copy(archive, content)
+		if errors.Is(err, tar.ErrWriteTooLong) || err == nil && archive.Flush() != nil {
+			return fmt.Errorf("%s has changed while it was read", source+h.Name[len(Root):])
+		}
+		return err
+	}
+	var err error
+	if source == "" {
+		err = add(&tar.Header{Typeflag: tar.TypeDir, Name: Root, Mode: 0o755}, nil)
+	} else {
+		err = walk(source, add)
+	}
+	if err != nil {
+		return err
+	}
+	return archive.Close()
+}
+
+// walk visits the entries of a source in the order of their names. Only a file has content.
+func walk(source string, visit func(h *tar.Header, content io.Reader) error) error {
+	root, err := filepath.EvalSymlinks(source)
+	if err != nil {
+		return err
+	}
+	entries, bytes := 0, int64(0)
+	return filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if name != root && entry.Name() == ".git" && entry.IsDir() { // every 'git fetch' would replace the tasks
+			return fs.SkipDir
+		}
+		info, err := entry.Info()
+		if err != nil {
+			return err
+		}
+		h := headerOf(path.Join(Root, name[len(root):]), info)
+		if entries, bytes = entries+1, bytes+h.Size; entries > MaxEntries || bytes > MaxBytes {
+			return ErrTooLarge
+		}
+		switch h.Typeflag {
+		case tar.TypeDir:
+			return visit(h, nil)
+		case tar.TypeSymlink:
+			if h.Linkname, err = os.Readlink(name); err != nil {
+				return err
+			}
+			return visit(h, nil)
+		case tar.TypeReg:
+			f, err := os.Open(name)
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			return visit(h, f)
+		}
+		return nil
+	})
+}
+
+// headerOf returns a header without a type for what an archive leaves out. It drops setuid and setgid.
+func headerOf(name string, info fs.FileInfo) *tar.Header {
+	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm())}
+	if info.Mode()&fs.ModeSticky != 0 {
+		h.Mode |= syscall.S_ISVTX
+	}
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		h.Uid, h.Gid = int(st.Uid), int(st.Gid)
+	}
+	switch info.Mode().Type() {
+	case 0:
+		h.Typeflag, h.Size = tar.TypeReg, info.Size()
+	case fs.ModeDir:
+		h.Typeflag = tar.TypeDir
+	case fs.ModeSymlink:
+		h.Typeflag = tar.TypeSymlink
+	}
+	return h
+}

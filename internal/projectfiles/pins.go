@@ -1,0 +1,121 @@
+package projectfiles
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+)
+
+// pinPrefix begins the constraint that keeps a service with its folder.
+const pinPrefix = "node.id=="
+
+// pinServices decides which services must stay on one node, because only that node has a folder of theirs.
+func (p *Plan) pinServices() {
+	p.pins = make(map[string]*api.NodeSources)
+	for i := range p.decisions {
+		if d := &p.decisions[i]; d.fate == stays && p.isData(d.bind) {
+			p.keepPin(d)
+		}
+	}
+	for i := range p.decisions {
+		d := &p.decisions[i]
+		if d.fate == created && !isGlobal(d.service) {
+			d.node = p.nodeOfOverlap(d)
+		}
+		if d.node == nil {
+			continue
+		}
+		if pin := p.pins[d.service.Name]; pin != nil && pin != d.node {
+			d.refuse("is only on %s, but another folder of the service is only on %s; bring them together",
+				d.node.Name, pin.Name)
+		} else if volume, nodes := p.volumeElsewhere(d); volume != "" {
+			d.refuse("is only on %s, but the service's volume %s is on %s; bring them together, "+
+				"as with 'miniswarm volume move %[2]s %[1]s'", d.node.Name, volume, names(nodes))
+		} else {
+			p.pins[d.service.Name] = d.node
+		}
+	}
+}
+
+// keepPin keeps a deployed service on its node, even if other nodes have got a folder of that name since.
+func (p *Plan) keepPin(d *decision) {
+	id := pinOf(p.deployed(d.service), d.service)
+	if _, wasBound := findMount(p.deployed(d.service), isBindOf(d.Source)); id == "" || !wasBound {
+		return
+	}
+	at := p.holdersOf(d.bind)
+	switch n := p.node(id); {
+	case n != nil && meets(d.service.Name)(n):
+		d.node = n
+		return
+	case n != nil:
+		d.why = "the constraints now exclude " + n.Name + ", where the service's data stays behind"
+	default:
+		d.why = "the node that had the service's data has been removed"
+	}
+	if len(at.have) == 1 && len(at.lack)+len(at.silent) > 0 {
+		d.node = at.have[0]
+	}
+}
+
+// node returns the node with an id, or nil.
+func (p *Plan) node(id string) *api.NodeSources {
+	if i := slices.IndexFunc(p.Nodes, func(n api.NodeSources) bool { return n.ID == id }); i >= 0 {
+		return &p.Nodes[i]
+	}
+	return nil
+}
+
+// pinOf returns the id of the node to which an earlier deployment has tied a service, "" if there is none.
+func pinOf(deployed, written *swarm.ServiceSpec) string {
+	for _, c := range constraintsOf(deployed) {
+		if id, ok := strings.CutPrefix(c, pinPrefix); ok && !slices.Contains(constraintsOf(written), c) {
+			return id
+		}
+	}
+	return ""
+}
+
+// nodeOfOverlap returns the only node with a folder that a created folder is a part of, or nil.
+func (p *Plan) nodeOfOverlap(d *decision) *api.NodeSources {
+	if d.exists { // its volume holds the service now, so the constraint only has to stay as it is
+		if n := p.node(pinOf(p.deployed(d.service), d.service)); n != nil && meets(d.service.Name)(n) {
+			return n
+		}
+		return nil
+	}
+	for _, o := range p.decisions {
+		if o.fate == stays && p.overlap(o.Source, d.Source) {
+			if have := p.holdersOf(o.bind).have; len(have) == 1 && meets(d.service.Name)(have[0]) {
+				return have[0]
+			}
+		}
+	}
+	return nil
+}
+
+// volumeElsewhere returns a volume that the service would leave behind on its way to the decision's node.
+func (p *Plan) volumeElsewhere(d *decision) (name string, nodes []*api.NodeSources) {
+	if pinOf(p.deployed(d.service), d.service) == d.node.ID {
+		return "", nil // it is there already
+	}
+	volumes := localVolumes(d.service)
+	for _, o := range p.decisions {
+		if o.service == d.service && (o.fate == created || o.fate == seeded) {
+			volumes = append(volumes, p.volumeOf(o))
+		}
+	}
+	for _, name := range volumes {
+		if nodes := p.nodesWithVolume(name); len(nodes) > 0 && !slices.Contains(nodes, d.node) {
+			return name, nodes
+		}
+	}
+	return "", nil
+}
+
+func (d *decision) refuse(format string, args ...any) {
+	d.fate, d.why = refused, refuse(format, args...).why
+}

@@ -1,0 +1,140 @@
+package projectfiles
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/docker/docker/api/types/mount"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// Level says how much a [Line] matters.
+type Level int
+
+// The levels. A deployment must not go on after a Refusal.
+const (
+	Outcome Level = iota
+	Warning
+	Refusal
+)
+
+// Line is a sentence about the mount of a service at a target.
+type Line struct {
+	Service, Target string
+	Level           Level
+	Text            string
+}
+
+// Lines says what becomes of each mount. It leaves out ordinary bind mounts of the nodes' paths.
+func (p *Plan) Lines() (lines []Line) {
+	for _, d := range p.decisions {
+		add := func(level Level, text string) {
+			lines = append(lines, Line{d.service.Name, d.Target, level, p.shown(d.bind) + " " + text})
+		}
+		if d.fate == refused {
+			add(Refusal, d.why)
+			continue
+		}
+		if text := p.outcome(d); text != "" {
+			add(Outcome, text)
+		}
+		for _, text := range p.warnings(d) {
+			add(Warning, text)
+		}
+	}
+	return lines
+}
+
+func (p *Plan) shown(b *bind) string {
+	if b.relative {
+		return p.relative(b.Source)
+	}
+	return b.Source
+}
+
+func (p *Plan) outcome(d decision) string {
+	switch size := scheduler.FormatBytes(d.local.Bytes); {
+	case d.fate == sent && d.local.Kind == Missing:
+		return "does not exist, so the service gets an empty folder"
+	case d.fate == sent && !d.ReadOnly:
+		return "is sent along (" + size + "); what a task writes to it ends with the task"
+	case d.fate == sent:
+		return "is sent along (" + size + ")"
+	case d.fate == created && d.exists:
+		return "is a folder" + p.where(d) + ", and holds its replica as volume " + p.volumeOf(d)
+	case d.fate == created:
+		return "is created on the service's node, and holds its replica as volume " + p.volumeOf(d)
+	case d.fate == seeded:
+		return p.volumeOutcome(d)
+	case d.node != nil && d.node.Drained:
+		return "is on " + d.node.Name + ", so the service waits while that node is drained"
+	case d.node != nil:
+		return "is on " + d.node.Name + ", so the service runs there"
+	case d.relative && d.why == "" && len(p.holdersOf(d.bind).have) > 0:
+		return "stays a bind mount of " + d.Source + " on the nodes"
+	}
+	return ""
+}
+
+func (p *Plan) volumeOutcome(d decision) string {
+	name := p.volumeOf(d)
+	switch {
+	case d.root != d.Source:
+		return "is a part of volume " + name + p.where(d)
+	case d.exists && d.local.Kind == Folder:
+		return "is volume " + name + p.where(d) + "; the folder is not copied again"
+	case d.exists:
+		return "is volume " + name + p.where(d)
+	case d.local.Kind == Folder:
+		return fmt.Sprintf("becomes volume %s, with a copy of the folder (%s); to send each change instead, add :ro",
+			name, scheduler.FormatBytes(d.local.Bytes))
+	}
+	return "becomes the new volume " + name
+}
+
+func (p *Plan) where(d decision) string {
+	if nodes := p.nodesWithVolume(p.volumeOf(d)); len(nodes) > 0 {
+		return " on " + names(nodes)
+	}
+	return ""
+}
+
+// warnings returns what the service will not see, although it would on one machine or did before.
+func (p *Plan) warnings(d decision) (texts []string) {
+	at, old := p.holdersOf(d.bind), p.deployedMount(d.bind)
+	isVolume := d.fate == created || d.fate == seeded
+	if d.fate == stays {
+		if d.why != "" {
+			texts = append(texts, "stays a bind mount: "+d.why)
+		} else if len(at.lack) > 0 && len(at.have) > 0 && !p.isData(d.bind) && d.local.Err == nil &&
+			(d.local.Kind == File || d.local.Kind == Folder) {
+			texts = append(texts, "was deployed as a bind mount; to send it to all nodes, add --send-files")
+		}
+	}
+	switch {
+	case old.Type == mount.TypeVolume && old.Source != "" && (!isVolume || old.Source != p.volumeOf(d)):
+		texts = append(texts, "takes the place of volume "+old.Source+", whose data stays where it is")
+	case isVolume && old.Type == mount.TypeBind && !old.ReadOnly && !cluster.IsProjectMount(old):
+		texts = append(texts, "takes the place of "+old.Source+", whose data stays where it is")
+	}
+	if !isVolume || d.exists {
+		return texts
+	}
+	if d.outside != Missing {
+		texts = append(texts, "on this machine is not sent, because it is not in the project's directory")
+	}
+	if len(at.excluded) > 0 {
+		texts = append(texts, "is also on "+names(at.excluded)+", which the constraints exclude; that data is not used")
+	}
+	if (replicas(d.service) > 1 || isGlobal(d.service)) && p.pins[d.service.Name] == nil && len(at.lack) > 1 {
+		texts = append(texts, "is not shared between nodes: each node with a replica has its own")
+	}
+	if i := slices.IndexFunc(p.decisions, func(o decision) bool {
+		return d.fate == seeded && isBelow(o.Source, d.Source) && !o.ReadOnly && o.fate != sent && o.root != d.root
+	}); i >= 0 {
+		texts = append(texts, "does not show what is written to "+p.shown(p.decisions[i].bind))
+	}
+	return texts
+}

@@ -1,0 +1,72 @@
+package engineapi
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// nodeSources answers which nodes have some paths and volumes.
+func (s *Server) nodeSources(c Control, w http.ResponseWriter, r *http.Request, req api.SourcesRequest) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	nodes := slices.Collect(snap.Nodes())
+	answer := api.SourcesAnswer{Nodes: make([]api.NodeSources, len(nodes))}
+	if err := snap.CheckFeature(cluster.FeatureProjectMounts); err != nil {
+		answer.Unsupported = err.Error()
+	}
+	answer.LostImages = slices.DeleteFunc(req.Images, func(id string) bool {
+		return snap.Image(id) != nil && len(snap.Image(id).Holders) > 0
+	})
+	ctx, cancel := context.WithTimeout(r.Context(), bindCheckTimeout)
+	defer cancel()
+	var g errgroup.Group
+	g.SetLimit(bindQueries)
+	for i, n := range nodes {
+		out := &answer.Nodes[i]
+		if *out = storedSources(snap, n, req); n.Status.State != swarm.NodeStateReady {
+			continue
+		}
+		g.Go(func() error {
+			missing, err := s.missingPaths(ctx, c, n.ID, req.Paths)
+			out.Missing, out.Silent = missing, err != nil
+			return nil
+		})
+	}
+	_ = g.Wait() // no function returns an error
+	slices.SortFunc(answer.Nodes, func(a, b api.NodeSources) int { return scheduler.CompareNames(a.Name, b.Name) })
+	httpapi.WriteJSON(w, http.StatusOK, answer)
+	return nil
+}
+
+// storedSources returns what is known of a node without asking it.
+func storedSources(snap *cluster.Snapshot, n *cluster.Node, req api.SourcesRequest) api.NodeSources {
+	out := api.NodeSources{
+		ID: n.ID, Name: objects.NodeName(snap, n.ID), Drained: n.Spec.Availability == swarm.NodeAvailabilityDrain,
+		Old: n.FeatureLevel() < cluster.FeatureProjectMounts.Level, Silent: true,
+	}
+	for _, service := range slices.Sorted(maps.Keys(req.Constraints)) {
+		if meetsConstraints(n, req.Constraints[service]) {
+			out.Services = append(out.Services, service)
+		}
+	}
+	for _, name := range req.Volumes {
+		// A volume that has gone from its node is still the service's, which waits for a copy of it.
+		if _, has := n.Volume(name); has && !snap.Volume(name).OutdatedOn(n.ID) || snap.VolumeMissing(name, n.ID) {
+			out.Volumes = append(out.Volumes, name)
+		}
+	}
+	return out
+}
