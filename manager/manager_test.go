@@ -18,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/imagestore"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -73,6 +74,7 @@ func newSolo(t *testing.T) *solo {
 		Logger:          logger,
 		Bootstrap:       s.bootstrap,
 		EngineAPI:       http.NotFoundHandler(),
+		Images:          imagestore.Open(imagestore.Config{Dir: t.TempDir(), State: s.store, Logger: logger}),
 		HeartbeatPeriod: time.Hour, // the agents of these tests send no heartbeats
 	})
 	if err != nil {
@@ -381,6 +383,10 @@ func TestClusterPortAccess(t *testing.T) {
 		{"session without an upgrade", asWorker, http.MethodGet, protocol.PathSession, http.StatusUpgradeRequired},
 		{"stream without a certificate", anonymous, http.MethodGet, protocol.PathStreams + "/id", http.StatusForbidden},
 		{"stream without an upgrade", asWorker, http.MethodGet, protocol.PathStreams + "/id", http.StatusUpgradeRequired},
+		{"blob without a certificate", anonymous, http.MethodGet, protocol.PathBlobs + "x", http.StatusForbidden},
+		{"invalid digest as a worker", asWorker, http.MethodGet, protocol.PathBlobs + "x", http.StatusBadRequest},
+		{"list of blobs as a worker", asWorker, http.MethodPost, protocol.PathImages + "/survey", http.StatusForbidden},
+		{"list of blobs as a manager", asManager, http.MethodPost, protocol.PathImages + "/survey", http.StatusOK},
 		{"Engine API as a worker", asWorker, http.MethodGet,
 			protocol.PathEngine + "/miniswarm/tasks/t/engine/containers/c/json",
 			http.StatusForbidden},

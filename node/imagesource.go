@@ -1,7 +1,7 @@
 package node
 
 import (
-	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -20,10 +20,9 @@ func openImages(m *membership, state imagestore.State) *imagestore.Store {
 	})
 }
 
-// deleteImages deletes a former manager's copies of the cluster's images.
-func deleteImages(stateDir string) error {
+// deleteImages deletes a former manager's copies of the cluster's images. What remains costs only space.
+func deleteImages(stateDir string, logger *slog.Logger) {
 	if err := os.RemoveAll(filepath.Join(stateDir, statedir.ImagesDir)); err != nil {
-		return fmt.Errorf("cannot delete this machine's copies of the cluster's images: %w", err)
+		logger.Warn("cannot delete a manager's images", "err", err, "todo", "delete the directory: a worker needs none")
 	}
-	return nil
 }

@@ -101,7 +101,9 @@ func (m *membership) openManager(raftID uint64, first func() *cluster.Txn, peers
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	lm := &localManager{membership: m, store: store, manager: mgr, transport: transport, opened: time.Now(), images: images}
+	lm := &localManager{
+		membership: m, store: store, manager: mgr, transport: transport, opened: time.Now(), images: images,
+	}
 	lm.reporter = newReporter(lm)
 	return lm, nil
 }

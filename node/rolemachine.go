@@ -98,8 +98,8 @@ func (m machine) Retire() error {
 			return err
 		}
 	}
-	err := errors.Join(m.deleteReplica(), m.node.keys.Delete(), deleteImages(m.node.cfg.StateDir))
-	if err != nil || m.Role() != identity.Manager {
+	deleteImages(m.node.cfg.StateDir, m.logger)
+	if err := errors.Join(m.deleteReplica(), m.node.keys.Delete()); err != nil || m.Role() != identity.Manager {
 		return err
 	}
 	// The node was promoted meanwhile, and the certificate's key was sealed with a data key that is deleted now.

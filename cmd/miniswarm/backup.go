@@ -39,8 +39,8 @@ func backupCommand(e *env) *cli.Command {
 		ArgsUsage: "FILE|-",
 		Category:  groupHealth,
 		Description: `Run it on any manager. The backup contains services, tasks, networks, secrets,
-configs, nodes, join tokens and the cluster's certificates, but not the data in
-volumes. To restore it, run 'miniswarm recover --from FILE'.
+configs, nodes, join tokens and the cluster's certificates, but no images and
+no data of volumes. To restore it, run 'miniswarm recover --from FILE'.
 
 Without --key-file, the command encrypts the backup with a random password, the
 recovery key, and prints that key once. Keep it: you need it to restore. The
@@ -267,9 +267,13 @@ func checkBackup(e *env, c *cli.Context) error {
 
 // describeBackup returns lines that say what a backup has.
 func describeBackup(m *backup.Manifest) string {
-	return fmt.Sprintf("  Cluster   %s, data version %d (higher is newer)\n"+
+	text := fmt.Sprintf("  Cluster   %s, data version %d (higher is newer)\n"+
 		"  Taken     %s on node %s (miniswarm %s)\n  Content   %s\n",
 		m.ClusterID, m.Index, m.Taken.Local().Format(time.RFC3339), m.NodeID, m.Version, countObjects(m.Objects))
+	if m.Objects[cluster.KindImage.String()] > 0 {
+		text += "  Images    only their names; if all managers are lost, push them or deploy their stacks again\n"
+	}
+	return text
 }
 
 // countObjects returns the number of objects of each kind, in the order of the kinds' numbers. It leaves out the

@@ -89,7 +89,7 @@ func (g *group) Members() []protocol.Member {
 
 func (g *group) transport(id string) http.RoundTripper {
 	m := g.managers[id[0]-'a']
-	return &http.Transport{DisableKeepAlives: true, DialTLSContext: func(context.Context, string, string) (net.Conn, error) {
+	dial := func(context.Context, string, string) (net.Conn, error) {
 		if m.off.Load() {
 			return nil, errors.New("connection refused")
 		}
@@ -103,7 +103,8 @@ func (g *group) transport(id string) http.RoundTripper {
 		case <-m.closed:
 			return nil, net.ErrClosed
 		}
-	}}
+	}
+	return &http.Transport{DisableKeepAlives: true, DialTLSContext: dial}
 }
 
 func inGroup(t *testing.T, test func(t *testing.T, g *group, a, b, c *testManager)) {
@@ -124,6 +125,7 @@ func inGroup(t *testing.T, test func(t *testing.T, g *group, a, b, c *testManage
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
+		defer synctest.Wait() // for the requests that the servers have cut off
 		defer running.Wait()
 		for _, m := range g.managers {
 			server := &http.Server{Handler: m.Handler(), BaseContext: func(net.Listener) context.Context { return ctx }}

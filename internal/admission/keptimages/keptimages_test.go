@@ -44,7 +44,8 @@ func id(n int) string { return "sha256:" + strings.Repeat(fmt.Sprintf("%02d", n)
 
 func (w *world) push(n int, names ...string) []string {
 	w.now = w.now.Add(time.Second)
-	img := cluster.Image{ID: id(n), Holders: []string{"m"}, Platforms: []swarm.Platform{{OS: "linux", Architecture: "amd64"}}}
+	img := cluster.Image{ID: id(n), Holders: []string{"m"}}
+	img.Platforms = []swarm.Platform{{OS: "linux", Architecture: "amd64"}}
 	txn, notes := Record(w.Snapshot(), img, names, w.now)
 	w.apply(txn)
 	return notes

@@ -1,0 +1,73 @@
+package engineapi
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/registry"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+func TestKeptImagesNeedNoRegistry(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	kept := func(digit, name, architecture string) *cluster.Image {
+		id := "sha256:" + strings.Repeat(digit, 64)
+		return &cluster.Image{
+			ID: id, Names: []cluster.ImageName{{Name: name}}, Blobs: []cluster.Blob{{Digest: id}},
+			Platforms: []swarm.Platform{{OS: "linux", Architecture: architecture}},
+		}
+	}
+	app, n := kept("1", "app:1", "amd64"), aNode("node2", "vm2")
+	n.Description.Platform = swarm.Platform{OS: "linux", Architecture: "x86_64"}
+	w.control.put(t, append(aCluster(), n, app, kept("2", "app:other", "s390x"))...)
+	for n := range w.control.snapshot().Nodes() {
+		upgraded := *n
+		upgraded.Description = cluster.WithFeatureLevel(n.Description, cluster.CurrentFeatureLevel)
+		w.control.put(t, &upgraded)
+	}
+	w.engine.mu.Lock()
+	w.engine.distribution = func(_ http.ResponseWriter, r *http.Request) { t.Errorf("the engine was asked %s", r.URL) }
+	w.engine.mu.Unlock()
+
+	got := must[registry.DistributionInspect](w, 200, "GET", "/v1.41/distribution/app:1/json", nil)
+	if got.Descriptor.Digest.String() != app.ID || len(got.Platforms) != 1 {
+		t.Errorf("got %+v", got)
+	}
+	spec := serviceSpec("web")
+	spec.TaskTemplate.ContainerSpec.Image = "app:1"
+	must[swarm.ServiceCreateResponse](w, 201, "POST", "/services/create", spec)
+	stored := must[swarm.Service](w, 200, "GET", "/services/web", nil)
+	if got, want := imageOf(stored.Spec), cluster.KeptRef("app:1", app.ID); got != want {
+		t.Errorf("the service has the image %s, want %s", got, want)
+	}
+	for _, c := range []struct {
+		method, path string
+		want         int
+	}{
+		{"GET", "/distribution/miniswarm.internal/app:2/json", 404},
+		{"GET", "/miniswarm/images/check?image=app:1", 204},
+		{"GET", "/miniswarm/images/check?image=miniswarm.internal/app:2", 422},
+	} {
+		if a := w.do(c.method, c.path, nil); a.status != c.want {
+			t.Errorf("%s: got %d %s, want %d", c.path, a.status, a.body, c.want)
+		}
+	}
+	for image, want := range map[string]string{
+		"app:other": "is for linux/s390x",
+		cluster.KeptRef("app:1", "sha256:"+strings.Repeat("3", 64)): "keeps no image",
+	} {
+		a := w.editWeb("", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = image })
+		if a.status != 422 || !strings.Contains(a.message(), want) {
+			t.Errorf("%s: got %d %s, want %q", image, a.status, a.body, want)
+		}
+	}
+	spec.TaskTemplate.ContainerSpec.Image = "app:other"
+	plan := PlanRequest{Services: []PlannedService{{ID: "web", Spec: spec}}}
+	if a := w.do("POST", "/miniswarm/plan", plan); a.status != 422 {
+		t.Errorf("the dry run accepts another platform: %d %s", a.status, a.body)
+	}
+}
