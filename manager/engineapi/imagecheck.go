@@ -27,13 +27,20 @@ const (
 	imageQueries = 32
 )
 
-// checkImage answers GET /miniswarm/images/check: 422 if the image is known to be missing, otherwise 204.
+// checkImage answers GET /miniswarm/images/check: 422 if the image is known to be missing, otherwise 204. With
+// on-all-nodes=true, it answers 204 only if every node that is up has the image.
 func (s *Server) checkImage(c Control, w http.ResponseWriter, r *http.Request) error {
 	image := r.URL.Query().Get("image")
 	if image == "" {
 		return httpapi.Errorf(http.StatusBadRequest, "the parameter image is missing")
 	}
-	if err := s.refuseMissingImage(r.Context(), c, image, r.Header.Get(headerRegistryAuth)); err != nil {
+	if r.URL.Query().Get("on-all-nodes") == "true" {
+		ctx, cancel := context.WithTimeout(r.Context(), imageCheckTimeout)
+		defer cancel()
+		if !s.allNodesSay(ctx, c, image, imageIsThere) {
+			return httpapi.Errorf(http.StatusUnprocessableEntity, "image %s is not on every node", image)
+		}
+	} else if err := s.refuseMissingImage(r.Context(), c, image, r.Header.Get(headerRegistryAuth)); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)
@@ -85,7 +92,7 @@ func (s *Server) refuseMissingImage(ctx context.Context, c Control, image, auth 
 	ctx, cancel := context.WithTimeout(ctx, imageCheckTimeout)
 	defer cancel()
 	_, err := s.engine.ImageDigest(ctx, tagged, auth)
-	if !isUnknownManifest(err) || !s.allNodesLack(ctx, c, image) {
+	if !isUnknownManifest(err) || !s.allNodesSay(ctx, c, image, imageIsMissing) {
 		return nil
 	}
 	return httpapi.Errorf(http.StatusUnprocessableEntity,
@@ -99,9 +106,14 @@ func isUnknownManifest(err error) bool {
 		(strings.Contains(err.Error(), "manifest unknown") || strings.Contains(err.Error(), "name unknown"))
 }
 
-// allNodesLack reports whether every node that is up says that it lacks the image. People also build images on a node
-// or load them there.
-func (s *Server) allNodesLack(ctx context.Context, c Control, image string) bool {
+// imageAnswer is what a node says about an image.
+type imageAnswer struct{ Missing bool }
+
+var imageIsThere, imageIsMissing = imageAnswer{}, imageAnswer{Missing: true}
+
+// allNodesSay reports whether every node that is up gives that answer. People also build images on a node or load them
+// there.
+func (s *Server) allNodesSay(ctx context.Context, c Control, image string, want imageAnswer) bool {
 	snap, _, _ := c.Stale()
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(imageQueries)
@@ -119,11 +131,11 @@ func (s *Server) allNodesLack(ctx context.Context, c Control, image string) bool
 				return err
 			}
 			defer resp.Body.Close()
-			var answer struct{ Missing bool }
-			if err := localengine.DecodeAnswer(resp, &answer); err != nil || answer.Missing {
+			var answer imageAnswer
+			if err := localengine.DecodeAnswer(resp, &answer); err != nil || answer == want {
 				return err
 			}
-			return errors.New("the node has the image")
+			return errors.New("the node gives the other answer")
 		})
 	}
 	return g.Wait() == nil
