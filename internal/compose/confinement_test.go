@@ -15,8 +15,8 @@ func TestNoIgnoredKeyConfines(t *testing.T) {
 	var classified []string
 	for _, keys := range map[string]string{
 		"grants more than the default": "pid uts oom_kill_disable device_cgroup_rules use_api_socket " +
-			"volumes[].bind.selinux links external_links expose",
-		"names or describes": "container_name domainname annotations ports[].name ports[].app_protocol " +
+			"volumes[].bind.selinux external_links expose",
+		"names or describes": "domainname annotations ports[].name ports[].app_protocol " +
 			"volumes[].volume.labels networks.*.interface_name networks.*.use_service_name_alias",
 		"chooses addresses or routes": "mac_address networks.*.mac_address networks.*.ipv4_address " +
 			"networks.*.ipv6_address networks.*.link_local_ips networks.*.gw_priority networks.*.priority " +
@@ -118,7 +118,7 @@ func TestWhatConfinesNothingGetsANote(t *testing.T) {
 	for _, line := range []string{
 		"cgroup: host", "userns_mode: host", "ipc: host", "runtime: nvidia", "cpu_shares: 2048", "cpuset: ''",
 		"umask: 0022", "umask: '002'", "memswap_limit: -1", "memswap_limit: 2g\n    mem_limit: 1g", "blkio_config: {}",
-		"security_opt: [systempaths=unconfined]", "tmpfs: /t:exec", "tmpfs: /t:uid=5,mode=1777", "command: []",
+		"security_opt: [systempaths=unconfined]", "tmpfs: /t:suid", "tmpfs: /t:uid=5,mode=1777", "command: []",
 		"volumes: [{type: tmpfs, target: /t, tmpfs: {mode: 1777}}]",
 		"ports: [80]\nnetworks: {default: {internal: true}}",
 	} {

@@ -29,7 +29,9 @@ type converter struct {
 func (c *converter) spec() swarm.ServiceSpec {
 	d := c.Deploy
 	spec := swarm.ServiceSpec{
-		Annotations: swarm.Annotations{Name: c.stackName + "_" + c.Name, Labels: stackLabels(c.stackName, d.Labels)},
+		Annotations: swarm.Annotations{
+			Name: ServiceName(c.stackName, c.Name), Labels: stackLabels(c.stackName, d.Labels),
+		},
 		TaskTemplate: swarm.TaskSpec{
 			ContainerSpec: c.container(), Networks: c.attachments(),
 			Resources: c.resources(), RestartPolicy: c.restartPolicy(), Placement: placement(d.Placement),
@@ -38,6 +40,7 @@ func (c *converter) spec() swarm.ServiceSpec {
 		UpdateConfig: updateConfig(d.UpdateConfig), RollbackConfig: updateConfig(d.RollbackConfig),
 	}
 	spec.Labels[LabelImage] = c.image(c.stackName)
+	c.addAlias(spec.Labels)
 	if l := c.Logging; l != nil {
 		spec.TaskTemplate.LogDriver = &swarm.Driver{Name: l.Driver, Options: l.Options}
 	}
@@ -47,7 +50,7 @@ func (c *converter) spec() swarm.ServiceSpec {
 func (c *converter) container() *swarm.ContainerSpec {
 	out := &swarm.ContainerSpec{
 		Image: c.image(c.stackName), Command: c.Entrypoint, Args: c.Command, Dir: c.WorkingDir, User: c.User,
-		Hostname: c.Hostname, Labels: stackLabels(c.stackName, c.Labels), Mounts: each(c.Volumes, c.mount),
+		Hostname: c.Hostname, Labels: stackLabels(c.stackName, c.Labels), Mounts: c.allMounts(),
 		Init: c.Init, ReadOnly: c.ReadOnly, TTY: c.Tty, OpenStdin: c.StdinOpen, Privileges: &swarm.Privileges{},
 		StopSignal: c.StopSignal, StopGracePeriod: (*time.Duration)(c.StopGracePeriod), Healthcheck: c.healthCheck(),
 		Sysctls: c.Sysctls, OomScoreAdj: c.OomScoreAdj, Isolation: container.Isolation(c.Isolation),
@@ -133,6 +136,10 @@ func (c *converter) addFiles(out *swarm.ContainerSpec) {
 	sortBy(out.Configs, func(r *swarm.ConfigReference) string { return r.ConfigName })
 }
 
+func (c *converter) allMounts() []mount.Mount {
+	return each(slices.Concat(c.Volumes, c.executable), c.mount)
+}
+
 func (c *converter) mount(v model.ServiceVolumeConfig) mount.Mount {
 	m := mount.Mount{
 		Type: mount.Type(v.Type), Source: v.Source, Target: v.Target,
@@ -157,6 +164,9 @@ func (c *converter) mount(v model.ServiceVolumeConfig) mount.Mount {
 		m.BindOptions = bindOptions(v.Bind)
 	case v.Tmpfs != nil:
 		m.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: int64(v.Tmpfs.Size), Mode: os.FileMode(v.Tmpfs.Mode)}
+		if v.Tmpfs.Extensions[execItem] != nil {
+			m.TmpfsOptions.Options = [][]string{{"exec"}}
+		}
 	case v.Image != nil:
 		m.ImageOptions = &mount.ImageOptions{Subpath: v.Image.SubPath}
 	case m.Type == mount.TypeCluster:
@@ -211,7 +221,7 @@ func (c *converter) attachments() (out []swarm.NetworkAttachmentConfig) {
 	for _, key := range sortedKeys(c.networksOrDefault()) {
 		n, name := orZero(c.Networks[key]), c.refer("networks", key)
 		if container.NetworkMode(name).IsUserDefined() { // host and bridge have no aliases
-			n.Aliases = append(slices.Clip(n.Aliases), c.Name)
+			n.Aliases = slices.Concat(n.Aliases, c.aliasesOn(key))
 		}
 		if key := "networks." + key + ".aliases"; c.isMerged(key) {
 			c.stack.noteOnce(c.at(key), "added to the aliases of an earlier file or extended service; "+

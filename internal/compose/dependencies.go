@@ -90,7 +90,7 @@ func (s *Stack) canComplete(svc *service) bool {
 	switch svc.Restart {
 	case "always", "unless-stopped":
 		return false
-	case "", "no":
+	case "":
 		svc.Deploy.RestartPolicy = &model.RestartPolicy{Condition: "none"}
 		s.note(s.find("services", svc.Name),
 			"gets the restart condition none, because other services wait for it to complete")

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"slices"
 
 	model "github.com/compose-spec/compose-go/v2/types"
@@ -28,10 +29,19 @@ func (s *Stack) Adjust(service string, spec *swarm.ServiceSpec) {
 		return
 	}
 	svc.addOptions(c)
-	own := converter{*svc, s.Name}
-	if svc.NetworkMode != "" {
+	own := converter{*svc, cmp.Or(spec.Labels[LabelStack], s.Name)}
+	hasDot := func(a swarm.NetworkAttachmentConfig) bool { return a.Target != withoutDots(a.Target) }
+	if svc.NetworkMode != "" || len(svc.linkedAs) > 0 || service != withoutDots(service) ||
+		slices.ContainsFunc(spec.TaskTemplate.Networks, hasDot) {
 		spec.TaskTemplate.Networks = own.attachments()
 	}
+	if service != withoutDots(service) {
+		spec.Name = ServiceName(own.stackName, service)
+	}
+	if spec.Labels != nil {
+		svc.addAlias(spec.Labels)
+	}
+	c.Mounts = append(c.Mounts, each(svc.executable, own.mount)...)
 	if slices.ContainsFunc(svc.Ports, func(p model.ServicePortConfig) bool { return p.HostIP != "" }) {
 		spec.EndpointSpec = own.endpoint()
 	}

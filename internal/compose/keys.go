@@ -104,6 +104,8 @@ var Keys = []Key{
 
 	newKey("services.*.depends_on", Added, "order of the deployment"),
 	newKey("services.*.depends_on.*.restart", Ignored, "an update of one service does not restart another"),
+	newKey("services.*.container_name", Added, "another [name of the service](#names), not of its containers"),
+	newKey("services.*.links", Added, "an alias becomes another [name of the service](#names); no order of deployment"),
 	newKey("services.*.cpus", Added, "same as `deploy.resources.limits.cpus`"),
 	newKey("services.*.cpu_quota", Added, quotaAsCPUs),
 	newKey("services.*.cpu_period", Added, quotaAsCPUs),
@@ -114,9 +116,8 @@ var Keys = []Key{
 	newKey("services.*.profiles", Added, "deployed only with `--profile` or `COMPOSE_PROFILES`"),
 	newKey("services.*.extends", Added, "takes the settings of another service, of this or another file"),
 	newKey("services.*.restart", Honoured, "used if `deploy.restart_policy` is not set: `always` and `unless-stopped` "+
-		"mean the condition `any`, and `on-failure` means `on-failure`; `no` is ignored unless another service "+
-		"waits for this one to complete, so to prevent restarts, set `deploy.restart_policy.condition` to `none`"),
-	newKey("services.*.tmpfs", Added, "mounts of type tmpfs, with `size=`, `mode=` and `ro`; always `noexec`, "+
+		"mean the condition `any`, `on-failure` means `on-failure`, and `no` means `none`; see [restarts](#restarts)"),
+	newKey("services.*.tmpfs", Added, "mounts of type tmpfs, with `size=`, `mode=`, `ro` and `exec`; always "+
 		"`nosuid` and `nodev`; other options are refused if they confine, otherwise ignored"),
 	newKey("services.*.volumes.[].tmpfs.mode", Added, "an octal number, such as `0700`"),
 	newKey("services.*.volumes.[].bind.create_host_path", Added, "see [the project's files](project-files.md)"),
@@ -132,9 +133,7 @@ var Keys = []Key{
 	newKey("services.*.devices", Added, ifNodeAllows),
 	newKey("services.*.gpus", Added, ifNodeAllows),
 
-	newKey("services.*.container_name", Ignored, "containers get names such as STACK_SERVICE.1.TASK_ID"),
 	newKey("services.*.expose", Ignored, reachAllPorts),
-	newKey("services.*.links", Ignored, "services on the same network can connect to each other by name"),
 	newKey("services.*.external_links", Ignored, "connect both services to the same external network"),
 	newKey("services.*.domainname", Ignored, notForServices),
 	newKey("services.*.mac_address", Ignored, ownMACAddress),
@@ -216,8 +215,11 @@ var keysByPath = func() map[string]*Key {
 	return m
 }()
 
-// isUnused reports whether no specification gets anything from a key. Its value then need not have the right type.
+// isUnused reports whether compose-go need not decode a key. Its value then need not have the right type.
 func isUnused(path string) bool {
+	if path == "services.*.container_name" || path == "services.*.links" { // see readOtherNames
+		return true
+	}
 	key := keysByPath[path]
 	return path == buildPath || key != nil && (key.Support == Ignored || key.Support == Refused)
 }

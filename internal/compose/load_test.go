@@ -77,7 +77,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"deploy: {replicas: -1}", "f:4: services.web.deploy.replicas: the number of replicas must not"},
 		{"scale: 1\n    deploy: {replicas: 2}",
 			"f:4: services.web.scale: is 1, but deploy.replicas is 2: remove one of the two"},
-		{"deploy: {restart_policy: {condition: always}}", "f:4: services.web.deploy.restart_policy.condition: unknown"},
+		{"deploy: {restart_policy: {condition: never}}", "f:4: services.web.deploy.restart_policy.condition: unknown"},
 		{"mem_limit: 1.5", "f:4: services.web.mem_limit: must be a whole number"},
 		{"oom_score_adj: 2000", "f:4: services.web.oom_score_adj: must be between -1000 and 1000"},
 		{"ulimits: {nofile: {soft: 1}}", "f:4: services.web.ulimits.nofile: must be a number, or"},
@@ -108,7 +108,7 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 		{"extends: {file: base.yml, service: base}", "base.yml:3: services.base.mem_limit: invalid size"},
 		{"extends: nobody", "f:4: services.web.extends: there is no service nobody in f"},
 		{"\ninclude: [loop.yml]", "loop.yml:1: include.0: the files include each other"},
-		{"\nsecrets: {a: {environment: A}}",
+		{"secrets: [a]\nsecrets: {a: {environment: A}}",
 			"f:5: secrets.a.environment: the variable A is not set: export it, or add it to .env"},
 	} {
 		for range 5 { // compose-go visits keys in a random order
@@ -117,19 +117,6 @@ func TestMistakesNameTheirPlace(t *testing.T) {
 				t.Errorf("%q:\n got %v\nwant %s", c[0], err, c[1])
 				break
 			}
-		}
-	}
-}
-
-func TestRestartNoIsNotedOnlyWhereIgnored(t *testing.T) {
-	for rest, want := range map[string]bool{
-		"": true,
-		"  next: {image: a, depends_on: {web: {condition: service_completed_successfully}}}\n": false,
-	} {
-		s := mustLoad(t, fileWith(web+"    restart: 'no'\n"+rest))
-		got := slices.ContainsFunc(s.Notes, func(n Note) bool { return strings.Contains(n.Text, `"no" is ignored`) })
-		if got != want {
-			t.Errorf("%q: notes %v", rest, s.Notes)
 		}
 	}
 }

@@ -18,10 +18,10 @@ const (
 
 var (
 	// tmpfsDefaults are the options that the engine gives every tmpfs.
-	tmpfsDefaults = []string{"", "defaults", "noexec", "nosuid", "nodev"}
+	tmpfsDefaults = []string{"", "defaults", "nosuid", "nodev"}
 	// tmpfsIgnored are the options that confine nothing.
 	tmpfsIgnored = []string{
-		"exec", "suid", "dev", "sync", "async", "dirsync", "atime", "noatime", "diratime", "nodiratime", "relatime",
+		"suid", "dev", "sync", "async", "dirsync", "atime", "noatime", "diratime", "nodiratime", "relatime",
 		"norelatime", "strictatime", "nostrictatime", "mand", "nomand", "private", "rprivate", "mpol", "huge",
 	}
 	// lostVolumeOptions are meant to confine, but compose-go drops them from the short form of a volume.
@@ -58,6 +58,10 @@ func (c *service) tmpfsMount(item string) model.ServiceVolumeConfig {
 			}
 		case option == "ro" || option == "rw":
 			m.ReadOnly = option == "ro"
+		case option == "exec":
+			o.Extensions = model.Extensions{execItem: item}
+		case option == "noexec":
+			o.Extensions = nil
 		case slices.Contains(tmpfsDefaults, option), option == "uid=0", option == "gid=0":
 		case name == "uid" || name == "gid":
 			owner = option
@@ -72,10 +76,24 @@ func (c *service) tmpfsMount(item string) model.ServiceVolumeConfig {
 		fail("the option %s is %s, so with the mode %04o only root could write to %s: remove the mode",
 			owner, notForServices, o.Mode, target)
 	}
-	if o.Size != 0 || o.Mode != 0 {
+	if o.Size != 0 || o.Mode != 0 || o.Extensions != nil {
 		m.Tmpfs = &o
 	}
 	return m
+}
+
+// execItem is the extension of a tmpfs with the option exec. It has the item of the key tmpfs.
+const execItem = "#exec"
+
+// setExecutableApart moves each tmpfs with the option exec back to the key tmpfs, where "stack config" can print it.
+func (c *service) setExecutableApart() {
+	c.Volumes = slices.DeleteFunc(c.Volumes, func(m model.ServiceVolumeConfig) bool {
+		item, ok := orZero(m.Tmpfs).Extensions[execItem].(string)
+		if ok {
+			c.Tmpfs, c.executable = append(c.Tmpfs, item), append(c.executable, m)
+		}
+		return ok
+	})
 }
 
 // checkVolumeOptions refuses the options of an item of volumes that confine, and would be lost.

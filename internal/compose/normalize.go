@@ -21,6 +21,8 @@ func (s *Stack) normalize() error {
 			}
 		}
 	}
+	first = cmp.Or(first, s.replaceDots())
+	s.addOtherNames()
 	for _, key := range sortedKeys(s.services) { // the conversion has errors and notes too
 		c := converter{*s.services[key], s.Name}
 		c.spec()
@@ -29,7 +31,7 @@ func (s *Stack) normalize() error {
 		first = cmp.Or(first, c.err)
 	}
 	first = cmp.Or(first, s.resolveDependencies())
-	s.noteIgnoredRestarts()
+	s.noteEndlessRestarts()
 	return first
 }
 
@@ -108,9 +110,29 @@ func (s *Stack) normalizeObject(section, key string, raw map[string]any) error {
 			o.Name = externalName(o.Name)
 		}
 		o.Extensions, s.files[section][key] = extensions(raw), o
-		return s.findContent(section, key, o, raw)
+		err := s.findContent(section, key, o, raw)
+		content, isGiven := s.data(section, key)
+		if (err != nil || isGiven && len(content) == 0) && !s.isUsed(section, key) {
+			delete(s.files[section], key) // it may be meant for a profile that is not active
+			s.note(s.find(section, key), "ignored: it has no content, and no service of this deployment uses it")
+			return nil
+		}
+		return err
 	}
 	return nil
+}
+
+// isUsed reports whether a service that is deployed has a secret or config.
+func (s *Stack) isUsed(section, key string) bool {
+	isSecret := func(r model.ServiceSecretConfig) bool { return r.Source == key }
+	isConfig := func(r model.ServiceConfigObjConfig) bool { return r.Source == key }
+	for _, c := range s.services {
+		if section == "secrets" && slices.ContainsFunc(c.Secrets, isSecret) ||
+			section == "configs" && (slices.ContainsFunc(c.Configs, isConfig) || orZero(c.CredentialSpec).Config == key) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Stack) normalizeNetwork(key string, n *model.NetworkConfig) {

@@ -26,6 +26,11 @@ type service struct {
 	err   error // the first one
 
 	privileges swarm.Privileges // from security_opt
+	// alias is from container_name. linkedAs has the names that the links of other services use, by network.
+	alias    string
+	linkedAs map[string][]string
+	// executable has the mounts for what remains in Tmpfs: an item of Volumes cannot say exec.
+	executable []model.ServiceVolumeConfig
 }
 
 func (c *service) at(keys ...string) place {
@@ -85,7 +90,7 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 		s.inactive[in.Name] = in.Profiles
 		return nil
 	}
-	c := &service{ServiceConfig: in, stack: s, raw: raw}
+	c := &service{ServiceConfig: in, stack: s, raw: raw, linkedAs: make(map[string][]string)}
 	if err := s.resolveEnvironment(in); err != nil {
 		return err
 	}
@@ -96,6 +101,7 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 	c.Secrets, c.Configs = fileReferences(c, "secrets", c.Secrets), fileReferences(c, "configs", c.Configs)
 	c.Ports = c.ports()
 	c.Volumes, c.Tmpfs, c.ShmSize = c.mounts(), nil, 0
+	c.setExecutableApart()
 	if orZero(c.HealthCheck).Disable {
 		c.HealthCheck = &model.HealthCheckConfig{Disable: true}
 	}
@@ -111,7 +117,8 @@ func (s *Stack) addService(in *model.ServiceConfig, raw map[string]any) error {
 	c.moveToDeploy()
 	c.applyCPUQuota()
 	c.addHostAccess()
-	c.noteRestart()
+	c.readRestart()
+	c.readOtherNames()
 	c.check()
 	s.services[c.Name] = c
 	return c.err
@@ -349,33 +356,6 @@ func either[T comparable](c *service, short string, a T, long string, b T) T {
 		return a
 	}
 	return b
-}
-
-// noteRestart says which restart policy the key restart becomes.
-func (c *service) noteRestart() {
-	text := "read as deploy.restart_policy with condition: " + strings.Replace(c.Restart, ":", ", max_attempts: ", 1)
-	switch {
-	case c.Restart == "":
-		return
-	case c.Deploy.RestartPolicy != nil:
-		text = "ignored: deploy.restart_policy is set"
-	case c.Restart == "always" || c.Restart == "unless-stopped":
-		text = restartsAnyTime
-	case c.Restart == "no":
-		return // see noteIgnoredRestarts
-	}
-	c.stack.note(c.at("restart"), text)
-}
-
-// noteIgnoredRestarts notes restart: "no" where it has no effect. That is known only once the dependencies are
-// resolved, because a service that others wait for gets a restart policy.
-func (s *Stack) noteIgnoredRestarts() {
-	for _, key := range sortedKeys(s.services) {
-		if c := s.services[key]; c.Restart == "no" && c.Deploy.RestartPolicy == nil {
-			s.note(c.at("restart"), `"no" is ignored, as in docker stack deploy; `+
-				"to prevent restarts, set deploy.restart_policy.condition to none")
-		}
-	}
 }
 
 // addHostAccess adds the labels that ask for privileges, devices and GPUs.

@@ -43,6 +43,8 @@ func (s *Stack) Specs(name string) (*Specs, error) {
 		}
 	}
 	for _, section := range []string{"secrets", "configs"} {
+		type content struct{ key, data string }
+		byName := make(map[string]content)
 		for _, key := range sortedKeys(s.files[section]) {
 			o := s.files[section][key]
 			if o.External {
@@ -56,6 +58,11 @@ func (s *Stack) Specs(name string) (*Specs, error) {
 				}
 			}
 			meta := swarm.Annotations{Name: s.nameOf(name, section, key), Labels: stackLabels(name, o.Labels)}
+			if other, ok := byName[meta.Name]; ok && other.data != string(data) {
+				text := section + "." + other.key + " has the same name and other content: rename one of the two"
+				return nil, s.errorAt(text, section, key, "name")
+			}
+			byName[meta.Name] = content{key, string(data)}
 			if t := driver(o.TemplateDriver, nil); section == "configs" {
 				specs.Configs = append(specs.Configs, swarm.ConfigSpec{Annotations: meta, Data: data, Templating: t})
 			} else {
@@ -93,6 +100,14 @@ func stackLabels(stack string, labels model.Labels) map[string]string {
 
 // nameOf returns the name that an object has in the cluster.
 func (s *Stack) nameOf(stack, section, key string) string {
+	if section == "networks" {
+		return withoutDots(s.writtenName(stack, section, key))
+	}
+	return s.writtenName(stack, section, key)
+}
+
+// writtenName returns the name that Compose gives an object.
+func (s *Stack) writtenName(stack, section, key string) string {
 	own, _ := mapping(mapping(s.model[section])[key])["name"].(string)
 	return cmp.Or(own, stack+"_"+key)
 }

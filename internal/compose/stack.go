@@ -39,6 +39,7 @@ type Stack struct {
 
 	model    map[string]any
 	services map[string]*service
+	dotted   map[string]string   // the keys of services that have dots, by the same without them
 	inactive map[string][]string // the profiles of the services that are left out
 	networks map[string]model.NetworkConfig
 	volumes  map[string]model.VolumeConfig

@@ -3,6 +3,7 @@ package settings
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -160,6 +161,16 @@ var (
 		Type: Choice, Choices: []string{"round-robin", "source"}, Default: "round-robin",
 		Help: `Send connections to the replicas in turn ("round-robin"), or each client address to one replica ("source")`,
 	})
+	Alias = add(Setting{
+		Name: "alias", Scope: Service, Label: "miniswarm.alias", Type: Text, When: NoFlag,
+		Help: "One more name of the service on all its networks; a change replaces no task",
+		Check: func(value string) error {
+			if !hostName.MatchString(value) {
+				return fmt.Errorf("label miniswarm.alias has the invalid value %q: use a host name", value)
+			}
+			return nil
+		},
+	})
 	StayWithVolumes = add(Setting{
 		Name: "stay-with-volumes", Scope: Service, Label: cluster.LabelStayWithVolumes, Type: Bool, Default: "true",
 		Help: "Keep each replica on the node that has its local volumes",
@@ -190,6 +201,8 @@ var (
 		Help: "What a mount of /var/run/docker.sock leads to: the cluster, or the node's Docker Engine",
 	})
 )
+
+var hostName = regexp.MustCompile(`^[\w-]{1,63}(\.[\w-]{1,63})*$`)
 
 // checkExactly is for a label that nodes compare letter by letter, so that "True" would have no effect.
 func checkExactly(label string, values ...string) func(string) error {

@@ -76,6 +76,9 @@ func (s *meshService) backend(taskID string, all *protocol.Endpoints) *protocol.
 	}
 	if !r.group.endpoints.Equal(all) {
 		b.Own = &r.group.endpoints
+		if s.alias != "" {
+			b.Own = &protocol.Endpoints{Ports: b.Own.Ports, Networks: withAlias(b.Own.Networks, s.alias)}
+		}
 	}
 	return &b
 }

@@ -16,6 +16,7 @@ import (
 type meshService struct {
 	obj      *cluster.Service
 	bySource bool                // see protocol.MeshService
+	alias    string              // see withAlias
 	replicas map[string]*replica // by task id
 	groups   []*replicaGroup
 	kept     []publishedPort // the service's entries in portClaims.kept
@@ -97,7 +98,7 @@ func (s *meshService) addChanges(u *meshUpdate, all protocol.Endpoints, changed 
 	slices.Sort(changed)
 	changed = slices.Compact(changed)
 	entry := &protocol.MeshService{ServiceID: id, Name: s.obj.Spec.Name, Ports: all.Ports, BySource: s.bySource}
-	for _, n := range all.Networks {
+	for _, n := range withAlias(all.Networks, s.alias) {
 		n.VIP = virtualIP(s.obj, n.NetworkID)
 		entry.Networks = append(entry.Networks, n)
 	}

@@ -18,33 +18,33 @@ func TestStackIsCheckedBeforeItIsCreated(t *testing.T) {
 		return fmt.Sprint(out, err)
 	}
 	out := deploy(`services:
-  api.v1: {image: "IMAGE:1"}
+  api-: {image: "IMAGE:1"}
   braces:
     image: IMAGE:1
     environment:
       FORMAT: "{{.Level}}"
   data:
     image: IMAGE:1
-    configs: [good]
+    configs: [good, empty]
     ports: ["8471:80"]
     volumes:
       - /no/such/directory:/data:ro
       - /etc:/host:ro
   port: {image: "IMAGE:1", ports: ["8471:80"]}
-  typo: {image: "IMAGE:no-such-tag", networks: [meet.jitsi]}
+  typo: {image: "IMAGE:no-such-tag", networks: [meet-]}
 networks:
-  meet.jitsi:
+  meet-:
 configs:
   good: {content: x}
   empty: {content: "", name: checked-empty}
 `)
 	for _, says := range []string{
-		"yml:2: services.api.v1: name must be valid",
+		"yml:2: services.api-: name must be valid",
 		"yml:6: services.braces.environment.FORMAT: expanding env",
 		`yml:12: services.data.volumes.0: bind mount "/data": the source /no/such/directory exists on no node`,
 		"yml:14: services.port.ports.0: port '8471' is already in use by service 'checked_data'",
 		"yml:15: services.typo.image: image " + c.witness + ":no-such-tag",
-		"yml:17: networks.meet.jitsi: name must be valid",
+		"yml:17: networks.meet-: name must be valid",
 		"yml:20: configs.empty: config data must be larger than 0",
 	} {
 		if !strings.Contains(out, says) || strings.Contains(out, "/host") {
@@ -72,9 +72,14 @@ configs: {good: {content: %s}}
 			t.Errorf("two services cannot swap their ports: %s", out)
 		}
 	}
-	out = deploy(fmt.Sprintf(valid, "", "", "other"))
-	if !strings.Contains(out, "yml:4: configs.good: ") || !strings.Contains(out, "name: checked_good_${VERSION}") {
+	if out := deploy(fmt.Sprintf(valid, "", "", "other")); out != "" {
 		t.Errorf("new content of a config: %s", out)
 	}
+	c.miniswarm(t, "vm1", "config", "create", "foreign", writeFile(t, "foreign", "x"))
+	out = deploy(fmt.Sprintf(valid, "", "", "other, name: foreign"))
+	if !strings.Contains(out, "yml:4: configs.good") || !strings.Contains(out, "is not part of this stack") {
+		t.Errorf("new content of another's config: %s", out)
+	}
+	c.miniswarm(t, "vm1", "config", "rm", "foreign")
 	c.miniswarm(t, "vm1", "stack", "rm", "--wait", "checked")
 }

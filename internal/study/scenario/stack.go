@@ -125,7 +125,7 @@ func (s *Stack) convert(files *compose.Stack) error {
 	}
 	order := make(map[string]int)
 	for i, service := range slices.Concat(waves...) {
-		order[name+"_"+service] = i
+		order[compose.ServiceName(name, service)] = i
 	}
 	slices.SortFunc(s.specs.Services, func(a, b swarm.ServiceSpec) int { return order[a.Name] - order[b.Name] })
 	for i := range s.specs.Services {

@@ -112,9 +112,10 @@ func (b *builder) choose(ctx context.Context, sources *imageSources, key string)
 	d, written := b.d, b.specs[key].TaskTemplate.ContainerSpec.Image
 	if _, isNamed := d.stack.HasBuild(key); isNamed && !d.rebuilds {
 		build, _ := d.stack.Build(d.name, key) // a mistake in it matters only if it is used
-		if where := sources.find(ctx, written, d.deployed[d.name+"_"+key], build.Context); where != "" {
-			fmt.Fprintf(d.dc.Err(), "Service %s_%s uses image %s, %s. To build it from your files, add --build.\n",
-				d.name, key, written, where)
+		name := compose.ServiceName(d.name, key)
+		if where := sources.find(ctx, written, d.deployed[name], build.Context); where != "" {
+			fmt.Fprintf(d.dc.Err(), "Service %s uses image %s, %s. To build it from your files, add --build.\n",
+				name, written, where)
 			return "", nil
 		}
 	}

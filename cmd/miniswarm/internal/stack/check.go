@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/docker/cli/cli/command"
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/versions"
@@ -116,7 +117,10 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]api.
 	if leader <= cluster.BaseFeatureLevel && versions.LessThan(d.dc.Client().ClientVersion(), "1.44") {
 		problems = append(problems, lostSecurityOptions(d.specs.Services)...)
 	}
-	return problems, nil
+	if leader <= cluster.BaseFeatureLevel {
+		problems = append(problems, lostAliases(d.specs.Services)...)
+	}
+	return d.findNewContent(ctx, problems)
 }
 
 // lostSecurityOptions names the services that an old leader would store less confined than written, if the request has
@@ -215,6 +219,8 @@ func (d *deployment) noteOldEngine(services []swarm.ServiceSpec) {
 		note(c.Healthcheck != nil && c.Healthcheck.StartInterval != 0, "healthcheck.start_interval", "1.44", 25)
 		isUnconfined := p.AppArmor != nil || p.Seccomp != nil && p.Seccomp.Mode == swarm.SeccompModeUnconfined
 		note(isUnconfined, "security_opt", "1.44", 25)
+		hasExec := func(m mount.Mount) bool { return m.TmpfsOptions != nil && len(m.TmpfsOptions.Options) > 0 }
+		note(slices.ContainsFunc(c.Mounts, hasExec), "tmpfs.exec", "1.46", 27)
 		note(c.OomScoreAdj != 0, "oom_score_adj", "1.46", 27)
 	}
 }

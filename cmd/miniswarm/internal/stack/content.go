@@ -16,7 +16,7 @@ var changedContent = regexp.MustCompile(
 )
 
 // explainChangedContent adds what to do to the error of a deployment that would change the content of a secret or
-// config.
+// config through a daemon that knows no versions.
 func explainChangedContent(err error, stack *compose.Stack, stackName string) error {
 	if err == nil {
 		return nil
@@ -33,5 +33,6 @@ func explainChangedContent(err error, stack *compose.Stack, stackName string) er
 	if strings.Contains(written, "$") {
 		step = fmt.Sprintf("Deploy with another value of the variable in its name, %q (%s).", written, where)
 	}
-	return advice.Add(err, "The cluster cannot store new content for %s %s under that name.\n%s", kind, name, step)
+	return advice.Add(err, "The cluster cannot store new content for %s %s under that name "+
+		"until miniswarm is upgraded on the managers.\n%s", kind, name, step)
 }

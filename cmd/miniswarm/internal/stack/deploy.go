@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/image"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
 
@@ -32,6 +33,8 @@ type CLI interface {
 	PrintPlan(context.Context) error
 	// Waiter waits for the services that the client has written so far.
 	Waiter() converge.Waiter
+	// SetContent gives a secret or config new content, or adds that to the dry run.
+	SetContent(ctx context.Context, kind, name string, req api.ContentRequest) (api.ContentAnswer, error)
 	// Describe words an error that is printed instead of returned.
 	Describe(error) string
 }
@@ -81,6 +84,8 @@ type deployment struct {
 	ids map[[2]string]string
 	// unbuilt has the images that a dry run would build for the first time.
 	unbuilt []string
+	// newContent is what the check has found.
+	newContent newContent
 	// deployed has the services that the stack had before, by their names in the cluster.
 	deployed map[string]swarm.Service
 	// variables has the variables of those services, as NAME=VALUE.
@@ -88,7 +93,7 @@ type deployment struct {
 }
 
 // key returns the key that a service has in the Compose file.
-func (d *deployment) key(service string) string { return strings.TrimPrefix(service, d.name+"_") }
+func (d *deployment) key(service string) string { return d.stack.ServiceKey(d.name, service) }
 
 // filter matches the objects of the stack.
 func (d *deployment) filter() filters.Args {

@@ -80,7 +80,7 @@ func awaitedToEnd(d *deployment) (names []string) {
 	for _, deps := range d.stack.Depends {
 		for _, dep := range deps {
 			if dep.Condition == compose.Completed {
-				names = append(names, d.name+"_"+dep.Service)
+				names = append(names, compose.ServiceName(d.name, dep.Service))
 			}
 		}
 	}

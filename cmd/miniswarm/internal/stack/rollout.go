@@ -31,10 +31,13 @@ func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 	awaited := make(map[string][]compose.Dependency) // by the name of the service that others wait for
 	for _, step := range steps {
 		for _, dep := range step.after {
-			awaited[d.name+"_"+dep.Service] = append(awaited[d.name+"_"+dep.Service], dep)
+			name := compose.ServiceName(d.name, dep.Service)
+			awaited[name] = append(awaited[name], dep)
 		}
 	}
-	isMet := func(dep compose.Dependency) bool { return rollout.Met(d.name+"_"+dep.Service, dep.Condition) }
+	isMet := func(dep compose.Dependency) bool {
+		return rollout.Met(compose.ServiceName(d.name, dep.Service), dep.Condition)
+	}
 	for steps = slices.Clone(steps); len(steps) > 0; {
 		i := nextStep(steps, isMet)
 		if i < 0 {

@@ -103,12 +103,15 @@ func (d *deployment) writeConfigs(ctx context.Context) error {
 	return nil
 }
 
-// writeContent creates a secret or config, or updates its labels.
+// writeContent creates a secret or config, or updates its content or its labels.
 func writeContent[Spec any, Response ~struct{ ID string }](
 	ctx context.Context, d *deployment, kind, name string, spec Spec,
 	create func(context.Context, Spec) (Response, error),
 	update func(context.Context, string, swarm.Version, Spec) error,
 ) error {
+	if req, ok := d.newContent[[2]string{kind, name}]; ok {
+		return d.writeNewContent(ctx, kind, name, req)
+	}
 	id, version, err := d.findContent(ctx, kind, name)
 	switch {
 	case errdefs.IsNotFound(err):

@@ -3,7 +3,7 @@ services:
   web:
     image: ${OTHER:-web}:${TAG-1}
     build: {context: ., args: {A: b}}
-    container_name: one
+    container_name: web
     expose: ["80"]
     links: [db]
     external_links: [other]
@@ -21,4 +21,3 @@ services:
     environment: [A=b, "C", D=]
   cache:
     image: cache
-    restart: "no"
