@@ -48,7 +48,7 @@ volumes:
 
 secrets:
   password:
-    # A new password is a new secret: deploy it with another VERSION.
+    # For docker stack deploy, a new password is a new secret: deploy it with another VERSION.
     name: notes_password_${VERSION:-1}
     file: ${PASSWORD_FILE:-./password.txt}
 
