@@ -170,6 +170,7 @@ func (f *fakeDaemon) routes() http.Handler {
 		"POST /miniswarm/plan":                 f.plan,
 		"GET /miniswarm/services/{id}/explain": f.explainService,
 		"GET /miniswarm/tasks/{id}/explain":    f.explainTask,
+		"POST /miniswarm/stacks/{id}/releases": func(*http.Request) (any, error) { return struct{}{}, nil },
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			f.mu.Lock()

@@ -115,7 +115,10 @@ func adaptStack(rc *recordingCLI, cmd *cobra.Command) {
 	deploy := stack.DeployCommand(rc)
 	deploy.ValidArgsFunction = completeWith(rc, stackNames)
 	addDryRunFlag(deploy)
-	cmd.AddCommand(deploy, stack.ConfigCommand(rc), stackLogs(rc))
+	history, rollback := stack.HistoryCommand(rc), stack.RollbackCommand(rc)
+	history.ValidArgsFunction, rollback.ValidArgsFunction = deploy.ValidArgsFunction, deploy.ValidArgsFunction
+	addDryRunFlag(rollback)
+	cmd.AddCommand(deploy, history, rollback, stack.ConfigCommand(rc), stackLogs(rc))
 	for _, sub := range cmd.Commands() {
 		switch sub.Name() {
 		case "services":

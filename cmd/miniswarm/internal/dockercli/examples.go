@@ -84,6 +84,8 @@ var examples = map[string][]string{
 		"stack deploy -c compose.yml shop",
 		"stack deploy -c compose.yml --detach shop",
 	},
+	"stack history":  {"stack history shop"},
+	"stack rollback": {"stack rollback shop", "stack rollback --dry-run shop 3"},
 	"stack ls":       {"stack ls"},
 	"stack ps":       {"stack ps shop"},
 	"stack rm":       {"stack rm shop"},

@@ -79,7 +79,7 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 	ran, err := root.ExecuteContextC(ctx)
 	if waits && interrupted.Err() != nil {
 		if dryRun, _ := ran.Flags().GetBool(flagDryRun); !dryRun { // not every command has the flag
-			n.printInterrupted(e.Stderr, objectNames(ran))
+			n.printInterrupted(e.Stderr, ran)
 		}
 		if err == nil { // Docker's progress display returns no error after Ctrl-C
 			err = context.Canceled
@@ -91,15 +91,19 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 	return daemonclient.WithAdvice(suggestCommand(err, ran, firstWord(args)), e.Host)
 }
 
-// printInterrupted says what becomes of a change after Ctrl-C. names are those of its services or its stack, or "".
-func (n Noun) printInterrupted(w io.Writer, names string) {
+// printInterrupted says what becomes of a change after Ctrl-C.
+func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command) {
+	names := objectNames(cmd)
+	if n.Name == "stack" {
+		names, _, _ = strings.Cut(names, " ") // without the number of a release
+	}
 	follow := "ps " + names
 	if names == "" {
 		follow = "ls"
 	}
 	fmt.Fprintf(w, "Stopped waiting. Any changes already sent continue; to follow them, run:\n    miniswarm %s %s\n",
 		n.Name, follow)
-	if n.Name == "stack" {
+	if cmd.Name() == "deploy" {
 		fmt.Fprintln(w, "If some services were not created or updated yet, deploy again.")
 	}
 }
@@ -172,7 +176,7 @@ func checkHostFirst(dc *command.DockerCli, noun *cobra.Command, opts *flags.Clie
 // waitingCommands wait until the cluster has done what they asked for.
 var waitingCommands = []string{
 	"service create", "service scale", "service update", "service rollback", "service restart",
-	"stack deploy", "stack up",
+	"stack deploy", "stack up", "stack rollback",
 }
 
 // objectNames returns the names of the services or the stack that a command line is about, or "" if it names none.
@@ -189,7 +193,7 @@ func objectNames(cmd *cobra.Command) string {
 }
 
 // readingCommands are the subcommands that accept --stale among their own flags, because they change nothing.
-var readingCommands = []string{"ls", "list", "ps", "inspect", "services", "explain"}
+var readingCommands = []string{"ls", "list", "ps", "inspect", "services", "explain", "history"}
 
 // takeStaleFlag returns whether stale answers are accepted, and the arguments without --stale.
 func takeStaleFlag(stale bool, args []string) (bool, []string) {

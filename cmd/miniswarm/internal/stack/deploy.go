@@ -47,6 +47,9 @@ func DeployCommand(dc CLI) *cobra.Command {
 		Short: "Deploy a new stack or update an existing stack",
 		Args:  cli.RequiresMaxArgs(1),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := d.release.readFlags(cmd); err != nil {
+				return err
+			}
 			if err := d.load(cmd); err != nil {
 				return err
 			}
@@ -54,6 +57,7 @@ func DeployCommand(dc CLI) *cobra.Command {
 		},
 	}
 	addComposeFlags(cmd)
+	d.release.addFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&d.sendAuth, "with-registry-auth", false, "Send registry authentication details to Swarm agents")
 	f.BoolVar(&d.rebuilds, "build", false,
@@ -80,6 +84,8 @@ type deployment struct {
 	name  string
 	stack *compose.Stack
 	specs *compose.Specs
+	// release records the deployment in the stack's history.
+	release release
 	// ids has the ids of secrets and configs, by kind and name.
 	ids map[[2]string]string
 	// unbuilt has the images that a dry run would build for the first time.
@@ -148,6 +154,14 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 		fmt.Fprintln(d.dc.Err(), "Because of --detach, the services are created in the order of depends_on, "+
 			"without waiting for its conditions.")
 	}
+	if dry {
+		return d.apply(ctx, steps, true)
+	}
+	return d.release.record(ctx, d, func(ctx context.Context) error { return d.apply(ctx, steps, false) })
+}
+
+// apply makes the changes of a stack that has been checked.
+func (d *deployment) apply(ctx context.Context, steps []deployStep, dry bool) error {
 	for _, do := range []func(context.Context) error{d.prune, d.createNetworks, d.writeSecrets, d.writeConfigs} {
 		if err := do(ctx); err != nil {
 			return advisePartialDeploy(err, dry)

@@ -58,6 +58,7 @@ func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
 		}
 		steps = slices.Delete(steps, i, i+1)
 	}
+	d.release.allWritten(ctx)
 	return rollout.Wait(ctx)
 }
 
