@@ -201,8 +201,8 @@ func listeners6(pid int, proto plan.Protocol) (map[uint16]bool, error) {
 	}
 	var sockets procfs.NetTCP
 	if proto == plan.TCP {
-		//lint:ignore SA1019 as in Listeners
-		sockets, err = fs.NetTCP6()
+		//lint:ignore SA1019 see tcpSockets
+		sockets, err = tcpSockets(fs.NetSockstat6, fs.NetTCP6)
 	} else {
 		var udp procfs.NetUDP
 		udp, err = fs.NetUDP6()

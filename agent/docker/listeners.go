@@ -38,13 +38,13 @@ func Listeners(pid int) (map[uint16]int, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the listening ports of process %d: %w", pid, err)
 	}
-	//lint:ignore SA1019 netlink, which is recommended instead, would have to enter the process's network namespace
-	four, err := fs.NetTCP()
+	//lint:ignore SA1019 see tcpSockets
+	four, err := tcpSockets(fs.NetSockstat, fs.NetTCP)
 	if err != nil {
 		return nil, fmt.Errorf("find the listening ports of process %d: %w", pid, err)
 	}
-	//lint:ignore SA1019 as above
-	six, err := fs.NetTCP6()
+	//lint:ignore SA1019 see tcpSockets
+	six, err := tcpSockets(fs.NetSockstat6, fs.NetTCP6)
 	if err != nil {
 		six = nil // a kernel without IPv6 has no such table
 	}
@@ -57,6 +57,21 @@ func Listeners(pid int) (map[uint16]int, error) {
 		}
 	}
 	return open, nil
+}
+
+// tcpSockets reads a table of TCP sockets, unless the namespace's counters say that it is empty. Even then the kernel
+// would walk the whole machine's hash table of connections, which takes milliseconds. netlink, which procfs recommends
+// instead, would have to enter the process's network namespace.
+func tcpSockets(
+	counters func() (*procfs.NetSockstat, error), table func() (procfs.NetTCP, error),
+) (procfs.NetTCP, error) {
+	isUnused := func(p procfs.NetSockstatProtocol) bool {
+		return (p.Protocol == "TCP" || p.Protocol == "TCP6") && p.InUse == 0
+	}
+	if stat, err := counters(); err == nil && slices.ContainsFunc(stat.Protocols, isUnused) {
+		return nil, nil
+	}
+	return table()
 }
 
 // waitForListeners waits until a container without a health check listens on its TCP ports in the routing mesh. A
