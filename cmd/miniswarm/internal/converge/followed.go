@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -31,7 +32,7 @@ type followed struct {
 // observe takes the service and its up-to-date tasks. It reports whether the service is ready, or why it never will be.
 func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time) (ready bool, err error) {
 	if schedule, _ := jobschedule.Parse(svc.Spec.Labels); schedule != nil && len(f.Awaited) == 0 {
-		f.status = NextRun(svc, schedule, now)
+		f.status = strings.TrimPrefix(NextRun(svc, schedule, now), f.Name+" ")
 		return true, nil
 	}
 	var update swarm.UpdateStatus
@@ -153,7 +154,8 @@ func currentTasks(svc swarm.Service, tasks []swarm.Task) (current []swarm.Task) 
 			slot = strconv.Itoa(t.Slot)
 		}
 		old, ok := bySlot[slot]
-		better := !ok || isWanted(t) && !isWanted(old) || isWanted(t) == isWanted(old) && old.CreatedAt.Before(t.CreatedAt)
+		better := !ok || isWanted(t) && !isWanted(old) ||
+			isWanted(t) == isWanted(old) && old.CreatedAt.Before(t.CreatedAt)
 		if better && !isObsolete(svc, t) {
 			bySlot[slot] = t
 		}

@@ -1,0 +1,312 @@
+package converge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/cli/cli/streams"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/compose"
+)
+
+// story tells what a service and its up-to-date tasks are like some time after the beginning.
+type story func(svc *swarm.Service, age time.Duration) []swarm.Task
+
+// storyDaemon answers for services whose ids are their names. A service without a story does not exist.
+type storyDaemon struct {
+	client.APIClient // fails every request
+	began            time.Time
+	stories          map[string]story
+	lists            int
+}
+
+func (d *storyDaemon) read(id string) (svc swarm.Service, tasks []swarm.Task, err error) {
+	if d.stories[id] == nil {
+		return svc, nil, cerrdefs.ErrNotFound
+	}
+	svc.ID, svc.Spec.Name, svc.UpdatedAt = id, id, d.began
+	svc.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
+	tasks = d.stories[id](&svc, time.Since(d.began))
+	for i := range tasks {
+		tasks[i].ServiceID = id
+	}
+	return svc, tasks, nil
+}
+
+func (d *storyDaemon) ServiceInspectWithRaw(
+	_ context.Context, id string, _ swarm.ServiceInspectOptions,
+) (swarm.Service, []byte, error) {
+	svc, _, err := d.read(id)
+	return svc, nil, err
+}
+
+func (d *storyDaemon) ServiceList(_ context.Context, o swarm.ServiceListOptions) (all []swarm.Service, _ error) {
+	d.lists++
+	for _, id := range o.Filters.Get("id") {
+		if svc, _, err := d.read(id); err == nil {
+			all = append(all, svc)
+		}
+	}
+	return all, nil
+}
+
+func (d *storyDaemon) TaskList(_ context.Context, o swarm.TaskListOptions) (all []swarm.Task, _ error) {
+	for _, id := range o.Filters.Get("service") {
+		_, tasks, err := d.read(id)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, tasks...)
+	}
+	return all, nil
+}
+
+func startRollout(t *testing.T, stories map[string]story) (*Rollout, *storyDaemon, *strings.Builder) {
+	refuse := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no such route") }
+	cl, err := client.NewClientWithOpts(client.WithHost("unix://"+t.TempDir()+"/s"), client.WithDialContext(refuse))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, out := &storyDaemon{APIClient: cl, began: time.Now(), stories: stories}, &strings.Builder{}
+	stream := streams.NewOut(out)
+	return Waiter{Client: d, Out: stream, Err: stream, Terminal: stream}.Rollout(false, 2), d, out
+}
+
+func written(name string) Written { return Written{ID: name, Name: name, Headline: name} }
+
+// task returns the nth task of slot 1. It has had its state since an offset from the service's last change.
+func task(svc *swarm.Service, n int, state swarm.TaskState, since time.Duration) swarm.Task {
+	t := attempt(n, state)
+	t.Status.Timestamp, t.UpdatedAt = svc.UpdatedAt.Add(since), svc.UpdatedAt.Add(since)
+	if state == swarm.TaskStateFailed {
+		t.DesiredState, t.Status.Err = swarm.TaskStateShutdown, "boom"
+	}
+	return t
+}
+
+func on(node string, t swarm.Task) swarm.Task {
+	t.Slot, t.NodeID = 0, node
+	return t
+}
+
+func runsAfter(start time.Duration) story {
+	return func(svc *swarm.Service, age time.Duration) []swarm.Task {
+		if age < start {
+			return []swarm.Task{task(svc, 0, swarm.TaskStatePreparing, 0)}
+		}
+		return []swarm.Task{task(svc, 0, swarm.TaskStateRunning, start)}
+	}
+}
+
+func keepsFailing(svc *swarm.Service, age time.Duration) (tasks []swarm.Task) {
+	for n := range int(age / time.Second) {
+		tasks = append(tasks, task(svc, n, swarm.TaskStateFailed, time.Duration(n)*time.Second))
+	}
+	return append(tasks, task(svc, len(tasks), swarm.TaskStateReady, age))
+}
+
+// rollsBack has a task that never starts, and after two seconds the old task again.
+func rollsBack(svc *swarm.Service, age time.Duration) []swarm.Task {
+	switch {
+	case age < 2*time.Second:
+		return runsAfter(time.Hour)(svc, age)
+	case age < 20*time.Second:
+		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted}
+	default:
+		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted, CompletedAt: &svc.UpdatedAt}
+	}
+	return runsAfter(-time.Hour)(svc, age)
+}
+
+func TestWhenARolloutEnds(t *testing.T) {
+	const s, running = time.Second, swarm.TaskStateRunning
+	global := swarm.ServiceMode{Global: &swarm.GlobalService{}}
+	for name, c := range map[string]struct {
+		story     story
+		unchanged bool
+		took      time.Duration
+		line, err string
+	}{
+		"new":                  {story: runsAfter(2 * s), took: 7 * s, line: "web: 1/1 running"},
+		"only a label changed": {story: runsAfter(-time.Hour), line: "web: 1/1 running"},
+		"unchanged":            {story: runsAfter(-time.Hour), unchanged: true, line: "web"},
+		"unchanged but young":  {story: runsAfter(-2 * s), unchanged: true, took: 3 * s, line: "web"},
+		"removed":              {line: "web: removed", err: "removed during the deployment"},
+		"keeps failing":        {story: keepsFailing, took: 11 * s, line: "web: failed", err: "keeps failing"},
+		"rolled back":          {story: rollsBack, took: 20 * s, line: "web: failed", err: "was rolled back"},
+		"rolled back earlier": {unchanged: true, line: "web",
+			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+				return rollsBack(svc, time.Hour)
+			}},
+		"the cluster's clock is behind": {took: 5 * s, line: "web: 1/1 running",
+			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+				svc.UpdatedAt = svc.UpdatedAt.Add(-time.Hour)
+				return []swarm.Task{task(svc, 0, running, s)}
+			}},
+		"replaced between two looks": {took: 9 * s, line: "web: 1/1 running",
+			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+				return []swarm.Task{task(svc, min(int(age/(4*s)), 1), running, 0)}
+			}},
+		"paused": {line: "web: failed", err: "update paused",
+			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+				return runsAfter(-time.Hour)(svc, age)
+			}},
+		"scaled to 0": {took: s, line: "web: 0/0 running",
+			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+				*svc.Spec.Mode.Replicated.Replicas = 0
+				old := task(svc, 0, running, -time.Hour)
+				if age >= s {
+					old.DesiredState = swarm.TaskStateRemove
+				}
+				return []swarm.Task{old}
+			}},
+		"a long job": {took: 8 * s, line: "web: 1/1 complete",
+			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+				svc.Spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{TotalCompletions: new(uint64(1))}}
+				svc.JobStatus = &swarm.JobStatus{}
+				run := task(svc, 0, running, 0)
+				if run.JobIteration = &svc.JobStatus.JobIteration; age >= 8*s {
+					run.Status.State = swarm.TaskStateComplete
+				}
+				return []swarm.Task{run}
+			}},
+		"global, with nodes that it has left": {unchanged: true, line: "web",
+			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+				svc.Spec.Mode = global
+				down := on("down", task(svc, 1, running, -time.Hour))
+				down.DesiredState = swarm.TaskStateShutdown
+				drained := on("drained", task(svc, 2, swarm.TaskStateFailed, -time.Hour))
+				return []swarm.Task{on("a", task(svc, 0, running, -time.Hour)), down, drained}
+			}},
+		"global, with a delay between nodes": {took: 35 * s, line: "web: 2/2 running",
+			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+				svc.Spec.Mode, svc.ServiceStatus = global, &swarm.ServiceStatus{DesiredTasks: 2}
+				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
+				tasks := []swarm.Task{on("a", task(svc, 0, running, 0)), on("b", task(svc, 1, running, 30*s))}
+				return tasks[:min(1+age/(30*s), 2)]
+			}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, d, out := startRollout(t, map[string]story{"web": c.story})
+				r.Add(t.Context(), Written{ID: "web", Name: "web", Headline: "web", Unchanged: c.unchanged})
+				err := r.Wait(t.Context())
+				r.Close()
+				if (err != nil) != (c.err != "") || !strings.Contains(fmt.Sprint(err), c.err) {
+					t.Errorf("the error is %v, want %q", err, c.err)
+				}
+				took := time.Since(d.began)
+				if took != c.took || !strings.HasSuffix("\n"+out.String(), "\n"+c.line+"\n") {
+					t.Errorf("after %s, want %s and %q:\n%s", took, c.took, c.line, out)
+				}
+			})
+		})
+	}
+}
+
+func TestServicesAreAwaitedSideBySide(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, d, out := startRollout(t, map[string]story{})
+		for i := range 8 {
+			d.stories[fmt.Sprint(i)] = runsAfter(time.Duration(8-i) * rolloutInterval)
+			r.Add(t.Context(), written(fmt.Sprint(i)))
+		}
+		err := r.Wait(t.Context())
+		r.Close()
+		took := time.Since(d.began)
+		if err != nil || took != defaultMonitor+8*rolloutInterval || d.lists != 1+int(took/rolloutInterval) ||
+			strings.Count(out.String(), "\n") != 8 {
+			t.Errorf("%v after %s and %d lists:\n%s", err, took, d.lists, out)
+		}
+	})
+}
+
+func TestWaitingForADependency(t *testing.T) {
+	for name, c := range map[string]struct {
+		db  story
+		err string
+	}{
+		"slow":        {db: runsAfter(50 * time.Second)},
+		"rolled back": {rollsBack, "was rolled back"},
+		"too slow":    {runsAfter(time.Hour), "service db is not ready: timed out"},
+		"failing":     {keepsFailing, "keeps failing"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeoutCause(t.Context(), time.Minute, timeout.ErrExpired)
+				defer cancel()
+				// The proxy fails until a service exists that is written later.
+				r, _, out := startRollout(t, map[string]story{"db": c.db, "proxy": keepsFailing})
+				db := written("db")
+				db.Awaited = []compose.Dependency{{Service: "db", Condition: compose.Healthy}}
+				r.Add(ctx, written("proxy"))
+				r.Add(ctx, db)
+				culprit, err := r.Until(ctx, func() bool { return r.Met("db", compose.Healthy) })
+				if (culprit == "db") != (c.err != "") || !strings.Contains(fmt.Sprint(err), c.err) {
+					t.Errorf("%q: %v, want %q", culprit, err, c.err)
+				}
+				r.Close()
+				if !strings.Contains(out.String(), "\nproxy: 0/1 running\n") ||
+					strings.Count(out.String(), "boom") != 1 {
+					t.Errorf("it printed:\n%s", out)
+				}
+			})
+		})
+	}
+}
+
+func TestTimeoutNamesEveryServiceThatIsNotReady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeoutCause(t.Context(), 12*time.Second, timeout.ErrExpired)
+		defer cancel()
+		r, _, out := startRollout(t, map[string]story{"a": runsAfter(time.Hour), "b": runsAfter(0), "c": keepsFailing})
+		for _, name := range []string{"a", "b", "c"} {
+			r.Add(timeout.MarkSet(ctx), written(name))
+		}
+		got := fmt.Sprint(r.Wait(ctx))
+		if strings.Count(got, "is not ready: timed out") != 2 || strings.Contains(got, "service b") ||
+			strings.Count(out.String(), "Waiting for service a: 0/1 running; preparing\n") != 1 {
+			t.Errorf("%s\nIt printed:\n%s", got, out)
+		}
+	})
+}
+
+func TestTerminalKeepsOneLineForEachService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, d, out := startRollout(t, map[string]story{})
+		r.board.size = func() (uint, uint) { return 4, 20 }
+		var want []string
+		for i := range 6 {
+			name := fmt.Sprint("s", i)
+			d.stories[name] = runsAfter(time.Duration(i) * 3 * time.Second)
+			r.Add(t.Context(), written(name))
+			want = append(want, name+": 1/1 running")
+		}
+		if err := r.Wait(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		var rows []string
+		for line := range strings.Lines(out.String()) {
+			parts := strings.Split(strings.TrimSuffix(line, "\n"), "\x1b[A\r\x1b[2K")
+			if erased := len(parts) - 1; erased > 3 || len(parts[erased]) >= 20 {
+				t.Fatalf("%q does not fit on the screen", line)
+			}
+			rows = append(rows[:len(rows)-len(parts)+1], parts[len(parts)-1])
+		}
+		if !slices.Equal(rows, want) || !strings.Contains(out.String(), "and 4 more") {
+			t.Errorf("the screen has %q", rows)
+		}
+	})
+}
