@@ -6,9 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"net/http"
-	"os"
-	"os/exec"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -92,7 +90,13 @@ type method struct {
 
 // measureScaling compares scaling from 4 to 12 with starting eight containers without a cluster.
 func (t *clusterBenchmark) measureScaling(ctx context.Context) error {
-	ways := []method{t.engines("8 parallel `docker run` on the engines", t.dockerRun),
+	for _, h := range t.ours.hosts {
+		if _, err := docker(ctx, h, "network", "create", "bench"); err != nil {
+			return err
+		}
+	}
+	ways := []method{t.engines("8 parallel `docker run` on the engines", t.dockerRun()),
+		t.engines("the same with a network and a published port", t.dockerRun("--network", "bench", "-p", "8000")),
 		t.engines("8 parallel create and start by the engines' API", t.createStart)}
 	service := func(s *system, name, suffix string, port uint32) error {
 		if err := s.create(ctx, name, 4, port); err != nil {
@@ -102,6 +106,9 @@ func (t *clusterBenchmark) measureScaling(ctx context.Context) error {
 			return func(ctx context.Context) error {
 				if err := s.scale(ctx, s.hosts[0], name, n); err != nil {
 					return err
+				}
+				if n == 12 {
+					return s.waitCount(ctx, name, n)
 				}
 				return s.waitRunning(ctx, s.hosts[0], name, int(n), "")
 			}
@@ -143,7 +150,8 @@ func (t *clusterBenchmark) measureScaling(ctx context.Context) error {
 	}
 	for i, w := range ways {
 		t.out.add(w.name, summary(times[i]),
-			fmt.Sprintf("%.2fx docker run", median(times[i]).Seconds()/median(times[0]).Seconds()))
+			fmt.Sprintf("%.2fx docker run", median(times[i]).Seconds()/median(times[0]).Seconds()),
+			fmt.Sprintf("%.2fx with a port", median(times[i]).Seconds()/median(times[1]).Seconds()))
 	}
 	for _, name := range []string{"plain", "published"} {
 		if err := t.ours.remove(ctx, name); err != nil {
@@ -181,13 +189,12 @@ func (t *clusterBenchmark) engines(name string, run func(ctx context.Context, h 
 		func(ctx context.Context) error { return all(ctx, remove) }}
 }
 
-func (t *clusterBenchmark) dockerRun(ctx context.Context, h lab.Host, name string) error {
-	cmd := exec.CommandContext(ctx, "docker", "run", "-d", "--name", name, t.ours.image)
-	cmd.Env = append(os.Environ(), "DOCKER_HOST=unix://"+h.EngineSocket)
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("docker run: %w: %s", err, strings.TrimSpace(string(said)))
+func (t *clusterBenchmark) dockerRun(options ...string) func(context.Context, lab.Host, string) error {
+	return func(ctx context.Context, h lab.Host, name string) error {
+		args := slices.Concat([]string{"run", "-d", "--name", name}, options, []string{t.ours.image})
+		_, err := docker(ctx, h, args...)
+		return err
 	}
-	return nil
 }
 
 func (t *clusterBenchmark) createStart(ctx context.Context, h lab.Host, name string) error {

@@ -6,6 +6,7 @@
 //	go run ./benchmarks scale                4 -> 12 among 10,000 nodes and 100,000 tasks
 //	go run ./benchmarks writes               committed updates a second, beside etcd
 //	go run ./benchmarks cluster              real hosts: scaling, failures, lost requests, beside Docker Swarm (root)
+//	go run ./benchmarks deploy               stacks and images, beside Docker Swarm and a registry (root)
 //	go run ./benchmarks idle                 what daemons take that have nothing to do (root)
 //	go run ./benchmarks volumes              moving a volume, beside rsync (root)
 //	go run ./benchmarks database             how long Postgres is away in a move, and paused in a copy (root)

@@ -29,6 +29,7 @@ var measurements = []measurement{
 	{"scale", scaleFlags},
 	{"writes", writesFlags},
 	{"cluster", clusterFlags},
+	{"deploy", deployFlags},
 	{"restart", restartFlags},
 	{"churn", churnFlags},
 	{"idle", idleFlags},

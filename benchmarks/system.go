@@ -271,6 +271,17 @@ func (s *system) waitRunning(ctx context.Context, via lab.Host, name string, n i
 	})
 }
 
+// waitCount waits until n tasks of the service run. It asks only for their number: listing them every pollEvery would
+// take processor time from the engines.
+func (s *system) waitCount(ctx context.Context, name string, n uint64) error {
+	path := "/services?status=true&filters=" + url.QueryEscape(fmt.Sprintf(`{"name":[%q]}`, name))
+	return waitUntil(ctx, fmt.Sprintf("%s: %d of %s run", s.name, n, name), func(ctx context.Context) (bool, error) {
+		var list []struct{ ServiceStatus swarm.ServiceStatus }
+		err := s.call(ctx, s.hosts[0], http.MethodGet, path, nil, &list)
+		return len(list) == 1 && list[0].ServiceStatus.RunningTasks == n, err
+	})
+}
+
 // waitReady waits until all hosts are ready nodes.
 func (s *system) waitReady(ctx context.Context) error {
 	return waitUntil(ctx, s.name+": all nodes are ready", func(ctx context.Context) (bool, error) {
