@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"sync"
 
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
+	"golang.org/x/sync/errgroup"
 
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
 )
 
@@ -18,7 +21,7 @@ import (
 type imageResolver struct {
 	// answers has one answer for each image and login: the services of a stack get the same digest, and wait only once
 	// for a silent registry.
-	answers map[[2]string]registryAnswer
+	answers sync.Map // registryAnswer by [2]string
 }
 
 type registryAnswer struct {
@@ -77,13 +80,26 @@ func (r *imageResolver) ask(
 	ctx context.Context, cl client.APIClient, image, auth string,
 ) (registry.DistributionInspect, error) {
 	key := [2]string{image, auth}
-	a, ok := r.answers[key]
-	if !ok {
-		if r.answers == nil {
-			r.answers = make(map[[2]string]registryAnswer)
-		}
-		a.found, a.err = cl.DistributionInspect(ctx, image, auth)
-		r.answers[key] = a
+	if known, ok := r.answers.Load(key); ok {
+		a := known.(registryAnswer)
+		return a.found, a.err
 	}
-	return a.found, a.err
+	found, err := cl.DistributionInspect(ctx, image, auth)
+	r.answers.Store(key, registryAnswer{found, err})
+	return found, err
+}
+
+// ResolveImages asks about several images at a time, so that the writes of their services find the answers.
+func (c *recordingCLI) ResolveImages(ctx context.Context, logins map[string]string) {
+	rec := c.recorder()
+	var g errgroup.Group
+	g.SetLimit(daemonclient.ParallelRequests(c.DockerEndpoint().Host))
+	for image, auth := range logins {
+		g.Go(func() error {
+			t := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}}
+			rec.images.resolve(ctx, rec.APIClient, &t, swarm.TaskSpec{}, auth) // the write prints the warnings
+			return nil
+		})
+	}
+	_ = g.Wait() // no function returns an error
 }

@@ -31,6 +31,8 @@ type CLI interface {
 	StartDryRun(*cobra.Command) bool
 	// PrintPlan prints what the collected changes would do.
 	PrintPlan(context.Context) error
+	// ResolveImages asks the registries about images, each with its login. The client keeps the answers.
+	ResolveImages(ctx context.Context, logins map[string]string)
 	// Waiter waits for the services that the client has written so far.
 	Waiter() converge.Waiter
 	// SetContent gives a secret or config new content, or adds that to the dry run.
@@ -148,6 +150,9 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 	}
 	steps := d.steps(waves)
 	if err := d.check(ctx, steps); err != nil {
+		return err
+	}
+	if err := d.askRegistries(ctx); err != nil {
 		return err
 	}
 	if d.detach && len(d.stack.Depends) > 0 && !dry {
