@@ -108,6 +108,7 @@ bench: ## the bars of docs/benchmarks.md, then the benchmarks of the packages (r
 	bin/benchmarks restart
 	bin/benchmarks churn
 	bin/benchmarks cluster
+	bin/benchmarks deploy
 	bin/benchmarks idle
 	bin/benchmarks volumes
 	$(ON_ENGINE) bin/benchmarks database
