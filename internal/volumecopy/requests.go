@@ -23,6 +23,7 @@ const (
 )
 
 // Requests that begin a conversation, each followed by its steps. An error ends the conversation, except in OpCapture.
+// So do OpCommit and OpActivate.
 const (
 	OpSource  Op = "source"
 	OpLearn   Op = "learn"   // reads data: what the target has

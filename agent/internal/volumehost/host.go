@@ -150,7 +150,8 @@ func (c *conversation) claimed(alone bool, f func() error) error {
 	return f()
 }
 
-// steps confirms the first request, and answers further ones until one fails or the link ends.
+// steps confirms the first request, and answers further ones until one fails or is the last, or the link ends. It
+// leaves the last answer to ServeHTTP, which gives it when the volume is free for the leader's next request.
 func (c *conversation) steps(
 	a volumecopy.Answer, step func(volumecopy.Request) (volumecopy.Answer, error),
 ) (err error) {
@@ -162,7 +163,9 @@ func (c *conversation) steps(
 		if err := c.link.Receive(&req, nil); err != nil {
 			return err
 		}
-		if a, err = step(req); err != nil && volumecopy.CodeOf(err) != volumecopy.TooBusy {
+		a, err = step(req)
+		last := req.Op == volumecopy.OpCommit || req.Op == volumecopy.OpActivate
+		if last || err != nil && volumecopy.CodeOf(err) != volumecopy.TooBusy {
 			return err
 		}
 	}
