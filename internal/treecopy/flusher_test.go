@@ -8,6 +8,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// imageDir returns a tmpfs for images. It may be busy at the end: a loop device closes its file some time after the
+// last unmount, and a mount namespace that another test has made meanwhile has a copy of the mount.
+func imageDir(t *testing.T) string {
+	dir := t.TempDir()
+	must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, ""))
+	t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	return dir
+}
+
 // mountImage mounts an ext4 image that commits nothing by itself while a test runs.
 func mountImage(t *testing.T, image string) string {
 	dir := t.TempDir()
@@ -21,14 +30,14 @@ func mountImage(t *testing.T, image string) string {
 // TestSuccessOutlastsAPowerCut copies the image of a mounted disk: the copy lacks all that was only in memory.
 func TestSuccessOutlastsAPowerCut(t *testing.T) {
 	needRoot(t, "mkfs.ext4", "mount")
-	fast := tmpfs(t, "")
-	shell(t, fast, "truncate -s 32M disk; mkfs.ext4 -q -b 4096 -I 256 disk")
-	disk, from := mountImage(t, fast+"/disk"), subdir(t, fast)
+	fast, images := tmpfs(t, ""), imageDir(t)
+	shell(t, images, "truncate -s 32M disk; mkfs.ext4 -q -b 4096 -I 256 disk")
+	disk, from := mountImage(t, images+"/disk"), subdir(t, fast)
 	shell(t, disk, "mkdir copy import; sync -f .")
 	check := func(dir string) {
 		t.Helper()
-		image := subdir(t, fast) + "/disk"
-		shell(t, fast, "cp --sparse=always disk "+image)
+		image := subdir(t, images) + "/disk"
+		shell(t, images, "cp --sparse=always disk "+image)
 		after := mountImage(t, image)
 		wantEqual(t, from, after+dir)
 		if _, err := os.Stat(after + "/journal"); err == nil {
