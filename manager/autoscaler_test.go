@@ -134,21 +134,18 @@ func TestAutoscalingIsRecordedAndReplayed(t *testing.T) {
 	s := newSolo(t)
 	n := &cluster.Node{}
 	n.ID, n.Status.State, n.Spec.Availability = "worker", swarm.NodeStateReady, swarm.NodeAvailabilityActive
-	self := *s.store.Snapshot().Node(soloNode)
-	self.Description = cluster.WithFeatureLevel(self.Description, cluster.CurrentFeatureLevel)
-	s.commit(cluster.CreateOf(n), cluster.UpdateOf(&self))
+	upgraded := cluster.WithFeatureLevel(swarm.NodeDescription{}, cluster.CurrentFeatureLevel)
+	s.commit(cluster.CreateOf(n), cluster.PatchNode(soloNode, cluster.NodePatch{Description: &upgraded}))
 	s.createService("web", 3)
 	frames, err := s.m.Frames(t.Context(), true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.store.Update(t.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+	s.update(func(snap *cluster.Snapshot) cluster.Change {
 		svc := *snap.Service("web")
 		svc.Spec.Labels = map[string]string{cluster.LabelAutoscale: "max=2,cpu=1"}
-		return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.UpdateOf(&svc)}}, nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+		return cluster.UpdateOf(&svc)
+	})
 	var file, lines strings.Builder
 	w := recording.NewWriter(&file, nil)
 	for f := range frames {

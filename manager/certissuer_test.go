@@ -23,9 +23,15 @@ func TestFailedJoinLeavesNoNode(t *testing.T) {
 	broken.Config.ErrorLog = log.New(io.Discard, "", 0)
 	broken.StartTLS()
 	defer broken.Close()
-	c := *s.store.Snapshot().Cluster()
-	c.Spec.CAConfig.ExternalCAs = []*swarm.ExternalCA{{Protocol: swarm.ExternalCAProtocolCFSSL, URL: broken.URL}}
-	s.commit(cluster.UpdateOf(&c))
+	setExternalCAs := func(all ...*swarm.ExternalCA) {
+		s.update(func(snap *cluster.Snapshot) cluster.Change {
+			next := *snap.Cluster()
+			next.Spec.CAConfig.ExternalCAs = all
+			return cluster.UpdateOf(&next)
+		})
+	}
+	setExternalCAs(&swarm.ExternalCA{Protocol: swarm.ExternalCAProtocolCFSSL, URL: broken.URL})
+	c := s.store.Snapshot().Cluster()
 	_, csr, err := identity.NewRequest()
 	if err != nil {
 		t.Fatal(err)
@@ -43,9 +49,7 @@ func TestFailedJoinLeavesNoNode(t *testing.T) {
 		}
 	}
 
-	back := *s.store.Snapshot().Cluster()
-	back.Spec.CAConfig.ExternalCAs = nil
-	s.commit(cluster.UpdateOf(&back))
+	setExternalCAs()
 	got, err := i.Issue(t.Context(), req, nil, "127.0.0.1:5")
 	if err != nil {
 		t.Fatal(err)
@@ -59,8 +63,8 @@ func TestFailedJoinLeavesNoNode(t *testing.T) {
 		t.Errorf("the repeated request returned %+v, %v", again, err)
 	}
 	// The root may be replaced after the certificate was signed and before the node is recorded.
-	old := back
-	old.RootCA = append([]byte("another "), back.RootCA...)
+	old := *s.store.Snapshot().Cluster()
+	old.RootCA = append([]byte("another "), old.RootCA...)
 	_, err = i.recordNode(t.Context(), &old, identity.Grant{NodeID: "new", Role: identity.Worker}, "", "")
 	if err == nil || !strings.Contains(err.Error(), "has just been rotated") {
 		t.Errorf("a node with a certificate of the old root: %v", err)

@@ -166,6 +166,16 @@ func (s *solo) commit(changes ...cluster.Change) {
 	}
 }
 
+// update applies a change of an object that the leader may change at any time, so it is read at the last moment.
+func (s *solo) update(change func(*cluster.Snapshot) cluster.Change) {
+	s.t.Helper()
+	if _, err := s.store.Update(s.t.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{change(snap)}}, nil
+	}); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
 // session opens a session for the node with these credentials. It returns nil after an error.
 func (s *solo) session(creds *identity.Store) net.Conn {
 	s.t.Helper()
@@ -317,14 +327,11 @@ func TestServiceRunsAndScales(t *testing.T) {
 
 func (s *solo) scale(id string, replicas uint64) {
 	s.t.Helper()
-	_, err := s.store.Update(s.t.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+	s.update(func(snap *cluster.Snapshot) cluster.Change {
 		next := *snap.Service(id)
 		next.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &replicas}
-		return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.UpdateOf(&next)}}, nil
+		return cluster.UpdateOf(&next)
 	})
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 // join adds a worker with the cluster's join token.
