@@ -16,8 +16,10 @@ type releasedPorts map[uint16]time.Time
 // open calls bind, and repeats it while a socket that was just closed may still hold the port.
 func (r releasedPorts) open(port uint16, bind func() error) error {
 	for {
-		err := bind()
-		if at, ok := r[port]; !ok || !errors.Is(err, syscall.EADDRINUSE) || time.Since(at) > releaseLimit {
+		// A call that fails takes long, because it looks for the port's owner. So the last one begins after the limit.
+		at, released := r[port]
+		last := !released || time.Since(at) > releaseLimit
+		if err := bind(); last || !errors.Is(err, syscall.EADDRINUSE) {
 			return err
 		}
 		time.Sleep(5 * time.Millisecond)

@@ -8,7 +8,10 @@ import (
 	"os/exec"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/ingress/ports"
@@ -41,4 +44,18 @@ func TestPortMovesToAnotherAddressWhileProcessesStart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+func TestSlowFailureIsNotTheLastAttemptAtAReleasedPort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls := 0
+		err := releasedPorts{80: time.Now()}.open(80, func() error {
+			calls++
+			time.Sleep(2 * releaseLimit)
+			return syscall.EADDRINUSE
+		})
+		if calls != 2 || err == nil {
+			t.Errorf("%d calls: %v", calls, err)
+		}
+	})
 }
