@@ -5,10 +5,15 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
+
+// sourcePorts counts the connections of replicasOf, each of which has a port of its own. The kernel would now and then
+// choose that of an earlier UDP flow, which keeps its replica.
+var sourcePorts atomic.Uint32
 
 // replicasOf returns which replica answers each of the addresses, which must be those of s. It fails unless that is the
 // same one over TCP and UDP and through all targets.
@@ -16,8 +21,8 @@ func (s *space) replicasOf(clients []netip.Addr, targets ...string) map[netip.Ad
 	s.t.Helper()
 	answers := map[netip.Addr]string{}
 	for _, client := range clients {
-		from := netip.AddrPortFrom(client, 0)
 		for _, to := range targets {
+			from := netip.AddrPortFrom(client, uint16(10000+sourcePorts.Add(1)%20000))
 			for _, local := range []net.Addr{net.TCPAddrFromAddrPort(from), net.UDPAddrFromAddrPort(from)} {
 				var conn net.Conn
 				s.must(func() (err error) {
