@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/internal/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volumecopy"
@@ -136,7 +137,13 @@ func TestTheWatchdogResumes(t *testing.T) {
 				"VOLUMEHOST_LIMIT="+limit)
 			w.a.with(func() {
 				held.state.Paused = true
-				w.a.onPause = func(string) { _ = daemon.Process.Signal(signal) }
+				w.a.onPause = func(string) {
+					_ = daemon.Process.Signal(signal)
+					// One thread takes the signal, and the others go on until it has done so.
+					const options = unix.WSTOPPED | unix.WEXITED | unix.WNOWAIT
+					for unix.Waitid(unix.P_PID, daemon.Process.Pid, new(unix.Siginfo), options, nil) == unix.EINTR {
+					}
+				}
 				must(t, daemon.Start())
 			})
 			defer func() {
