@@ -45,7 +45,7 @@ func TestRecoveryAwaitsAManagerThatIsAlive(t *testing.T) {
 	alive := c.nodes[0]
 	id, lost := alive.Info().NodeID, c.nodes[1].Info().NodeID
 	for _, n := range c.nodes {
-		awaitSession(t, alive, n)
+		c.awaitSession(n)
 	}
 	data := backUp(t, alive, secret)
 	c.stop(1)
