@@ -42,6 +42,12 @@ func TestFeatureLevels(t *testing.T) {
 		refusedFor("vm2", out, err)
 	}
 
+	// A stack is deployed without a history.
+	file := writeFile(t, "compose.yml", "services: {idle: {scale: 0, image: '"+c.witness+":1'}}")
+	out, err := c.tryMiniswarm(t, "vm1", "stack", "deploy", "--rollback-on-failure", "-c", file, "s")
+	refusedFor("vm2", out, err)
+	c.typed(t, "stack deploy --detach s -c", file)
+
 	// Nothing new is stored so far, so the manager that wrote the log can be downgraded.
 	c.typed(t, "service create --detach --name web --publish 80:8000", c.witness+":1")
 	c.waitRunning(t, "web", 1)
@@ -56,7 +62,7 @@ func TestFeatureLevels(t *testing.T) {
 	c.waitAllReady(t)
 	c.untilPrinted(t, "service explain db", "miniswarm is too old on 1 node")
 
-	out, err := c.tryMiniswarm(t, "vm1", "node", "promote", "vm3")
+	out, err = c.tryMiniswarm(t, "vm1", "node", "promote", "vm3")
 	refusedFor("vm3", out, err)
 	c.upgrade(t, "vm3", baseLevelRelease)
 	c.waitRunning(t, "db", 1)
