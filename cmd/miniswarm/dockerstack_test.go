@@ -43,7 +43,8 @@ func (rec *recorder) ServeHTTP(w http.ResponseWriter, r *http.Request, to http.H
 		return
 	}
 	onlyAsks := r.URL.Path == "/miniswarm/check" || r.URL.Path == "/miniswarm/plan/bind-sources"
-	if r.Method != http.MethodGet && r.Method != http.MethodHead && !onlyAsks {
+	ofHistory := strings.HasPrefix(r.URL.Path, "/miniswarm/stacks/") // Docker has no releases
+	if r.Method != http.MethodGet && r.Method != http.MethodHead && !onlyAsks && !ofHistory {
 		var indented bytes.Buffer
 		if json.Indent(&indented, body, "", "  ") != nil {
 			indented.Write(body)
