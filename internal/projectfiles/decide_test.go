@@ -195,13 +195,19 @@ func TestLaterDeployments(t *testing.T) {
 	w = newWorld()
 	expect("./a.conf:ro ./html /srv", "sent:v1 seeded:v1 created", "")
 	w.version, w.silent = "2", "vm2"
-	w.has = map[string]string{"/p/a.conf": "all", "/p/html": "all", "/srv": "all"}
+	w.has = map[string]string{"/p/a.conf": "all", "/p/html": "all", "/srv": "all", nameFor("s", "./html"): "vm2"}
 	expect("./a.conf:ro ./html /srv", "sent:v2 seeded:v1 created", "not copied again")
-	w.has, w.lost = map[string]string{}, []string{"v1"}
+	w.has, w.lost = map[string]string{nameFor("s", "./html"): "vm2"}, []string{"v1"}
 	expect("./a.conf:ro ./html", "sent:v2 seeded:v2", "")
 	expect("./a.conf:ro ./html:ro", "sent:v2 sent:v2", "takes the place of volume s_html-")
 	delete(w.local, "/p/html")
 	expect("./a.conf:ro ./html:ro", "refused", "does not exist now")
+
+	// A deployment whose tasks never started has filled no volume.
+	w = newWorld()
+	expect("./html", "seeded:v1", "")
+	w.version = "2"
+	expect("./html", "seeded:v2", "")
 
 	// After 'stack rm', from another directory, and while the node with the data is down. The names are stored data.
 	w = newWorld()

@@ -79,15 +79,16 @@ func (p *Plan) archiveOf(d decision) (source string, ok bool) {
 		return d.Source, true
 	case seeded:
 		_, isDeployed := p.deployedSeed(d)
-		return d.root, !isDeployed && slices.ContainsFunc(p.binds, func(b *bind) bool {
+		isFilled := isDeployed && len(p.nodesWithVolume(p.volumeOf(d))) > 0
+		return d.root, !isFilled && slices.ContainsFunc(p.binds, func(b *bind) bool {
 			return b.Source == d.root && b.local.Err == nil && (b.local.Kind == Folder || b.local.Kind == EmptyFolder)
 		})
 	}
 	return "", false
 }
 
-// deployedSeed returns the seed that a volume has in the stack now, which may be none. Another seed would replace the
-// tasks, and change nothing in the volume.
+// deployedSeed returns the seed that a volume has in the stack now, which may be none. Once a node has the volume,
+// another seed would replace the tasks, and change nothing in the volume.
 func (p *Plan) deployedSeed(d decision) (id string, ok bool) {
 	m, ok := p.deployedVolume(d.service, p.volumeOf(d))
 	if id, _ = cluster.Seed(m); slices.Contains(p.LostImages, id) {

@@ -83,10 +83,12 @@ func (p *Plan) volumeOutcome(d decision) string {
 	switch {
 	case d.root != d.Source:
 		return "is a part of volume " + name + p.where(d)
-	case d.exists && d.local.Kind == Folder:
+	case p.where(d) != "" && d.local.Kind == Folder:
 		return "is volume " + name + p.where(d) + "; the folder is not copied again"
-	case d.exists:
+	case p.where(d) != "":
 		return "is volume " + name + p.where(d)
+	case d.exists:
+		return "is volume " + name + ", which no node has now"
 	case d.local.Kind == Folder:
 		return fmt.Sprintf("becomes volume %s, with a copy of the folder (%s); to send each change instead, add :ro",
 			name, scheduler.FormatBytes(d.local.Bytes))

@@ -69,4 +69,8 @@ func TestProjectFilesTravel(t *testing.T) {
 	deploy()
 	expect(read("/data/db", "/made/note"), "seed-1", "written")
 	c.miniswarm(t, "vm1", "stack", "rm", "--wait", "project")
+
+	made := "project_etc-e2e-project-made-"
+	c.miniswarm(t, "vm1", "volume", "rm", made+between(c.miniswarm(t, "vm1", "volume", "ls"), made, " "))
+	expect(sh(web[0].host, "cat "+dir+"-made/note"), "written")
 }

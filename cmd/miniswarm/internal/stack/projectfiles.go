@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"path/filepath"
 
@@ -43,7 +44,7 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 		return fmt.Errorf("cannot use --send-files: %s", nodes.Unsupported)
 	}
 	plan := project.Decide(nodes)
-	if err := d.reportFiles(plan.Lines()); err != nil {
+	if err := d.reportFiles(plan.Lines(), dry); err != nil {
 		return err
 	}
 	ids := make(map[string]string)
@@ -57,7 +58,7 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 }
 
 // reportFiles returns the refusals. If there are none, it prints the other lines.
-func (d *deployment) reportFiles(lines []projectfiles.Line) error {
+func (d *deployment) reportFiles(lines []projectfiles.Line, dry bool) error {
 	located := func(l projectfiles.Line) error { return d.stack.VolumeError(d.key(l.Service), l.Target, l.Text) }
 	var refusals []error
 	for _, l := range lines {
@@ -68,11 +69,15 @@ func (d *deployment) reportFiles(lines []projectfiles.Line) error {
 	if len(refusals) > 0 {
 		return errors.Join(refusals...)
 	}
+	var out io.Writer = d.dc.Out()
+	if dry { // its standard output has only the plan
+		out = d.dc.Err()
+	}
 	for _, l := range lines {
 		if l.Level == projectfiles.Warning {
 			fmt.Fprintln(d.dc.Err(), located(l))
 		} else {
-			fmt.Fprintf(d.dc.Out(), "%s: %s\n", l.Service, l.Text)
+			fmt.Fprintf(out, "%s: %s\n", l.Service, l.Text)
 		}
 	}
 	return nil
