@@ -43,6 +43,8 @@ services:
 	deploy(stack(1, "say done", "[]"))
 	second := stack(2, "say done", "[]")
 	deploy(second)
+	// Docker's commands fail as "out of sequence" if an update ends between their two requests.
+	c.waitUpdateState(t, "s_web", swarm.UpdateStateCompleted)
 	c.docker(t, "vm1", "service", "update", "--detach", "s_web")
 	deploy(second)
 	if n := migrations(); n != 2 {
@@ -74,10 +76,21 @@ services:
 		t.Errorf("%d runs of the migration, want 4", n)
 	}
 	plain := writeFile(t, "plain.yml", strings.ReplaceAll(readFile(t, broken), "    depends_on", "#"))
+	deployWithDocker := func() {
+		// An update of the migration ends a monitor period after its task, so later than the deployment that failed.
+		eventually(t, "the migration is not being updated", stepTimeout, func() error {
+			s, _, err := c.swarm("vm1").ServiceInspectWithRaw(t.Context(), "s_migrate", swarm.ServiceInspectOptions{})
+			if err == nil && s.UpdateStatus != nil && s.UpdateStatus.State == swarm.UpdateStateUpdating {
+				return fmt.Errorf("its status is %+v", s.UpdateStatus)
+			}
+			return err
+		})
+		c.docker(t, "vm1", "stack", "deploy", "-c", plain, "s")
+	}
 	for name, retry := range map[string]func(){
 		"the same file":          func() { deployFails(broken) },
 		"another broken version": func() { deployFails(stack(4, "say done", "boom")) },
-		"the docker command":     func() { c.docker(t, "vm1", "stack", "deploy", "-c", plain, "s") },
+		"the docker command":     deployWithDocker,
 	} {
 		retry()
 		c.waitUpdateState(t, "s_web", swarm.UpdateStatePaused)
