@@ -72,7 +72,9 @@ func TestExportAndImportOfAVolumeInUse(t *testing.T) {
 		}
 		killed := time.Now()
 		hit = next().TimeNano > killed.UnixNano()
-		if err := <-exported; err == nil || works("vm1", "ls -A") != "" {
+		if err := <-exported; err == nil && !hit { // the kill came after the whole export
+			works("vm1", "rm killed.tar")
+		} else if err == nil || works("vm1", "ls -A") != "" {
 			t.Fatalf("the broken export: %v, files %q", err, works("vm1", "ls -A"))
 		}
 		cancel()
