@@ -58,7 +58,7 @@ func TestWhatIf(t *testing.T) {
 	out, err = c.Output(t.Context(), "vm1", "timeout", "90", "sh", "-ec", `"$1" record "$0" &
 until [ -s "$0" ]; do sleep 0.1; done
 "$1" node update --availability drain vm3
-until grep -q '"Kind":"release"' "$0"; do sleep 0.1; done
+until grep -q '"Decisions":.*"Kind":"release"' "$0"; do sleep 0.1; done
 kill $! && wait $! && cat "$0"`, recording, c.binary)
 	if err != nil || regexp.MustCompile("hunter2|SWMTKN").MatchString(out) {
 		t.Fatalf("the recording failed or has private values: %v\n%s", err, out)
