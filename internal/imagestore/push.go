@@ -1,6 +1,7 @@
 package imagestore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -94,15 +95,21 @@ func (s *Store) hold(ctx context.Context, req holdRequest) error {
 	defer s.leases.use(req.Push, req.Blobs...)()
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelFetches)
+	var lacking int64
 	for _, b := range req.Blobs {
 		if !s.disk.has(b) {
+			lacking += b.Size
 			g.Go(func() error {
 				defer s.tidy.Send() // as in Upload
 				return s.fetcher.ensure(ctx, b, req.From)
 			})
 		}
 	}
-	return g.Wait()
+	err := g.Wait()
+	if apierror.NoRoomForImage.Caused(err) { // tell the size of all, not that of the blob which failed first
+		return cmp.Or(s.disk.checkRoom(lacking), err)
+	}
+	return err
 }
 
 // Commit records an image when a majority of the managers has its blobs. Only the leader can do that.

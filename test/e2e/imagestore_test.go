@@ -1,0 +1,86 @@
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/lab"
+)
+
+// A pushed image outlives the Docker that it came from, a manager, and damage on the others.
+func TestManagersKeepImages(t *testing.T) {
+	needLab(t)
+	t.Parallel()
+	c := soleCluster(t, "imagestore", lab.Options{Nodes: 4})
+	ctx := t.Context()
+	run := func(host string, argv ...string) string {
+		t.Helper()
+		out, err := c.Output(ctx, host, argv...)
+		if err != nil {
+			t.Fatalf("%v on %s: %v\n%s", argv, host, err, out)
+		}
+		return out
+	}
+	join := func(host, role string) {
+		token := strings.TrimSpace(c.miniswarm(t, "vm1", "token", "-q", role))
+		c.miniswarm(t, host, "join", "--token", token, c.addr("vm1", 2377))
+	}
+	heldBy := func(want ...string) (img api.Image) {
+		t.Helper()
+		eventually(t, fmt.Sprint(want, " have the image"), stepTimeout, func() error {
+			list, err := daemonclient.Images(ctx, c.swarm("vm1"))
+			if err != nil || len(list) != 1 || !slices.Equal(list[0].Holders, want) {
+				return fmt.Errorf("the images are %+v: %w", list, err)
+			}
+			img = list[0]
+			return nil
+		})
+		return img
+	}
+	damage := func(host string, b cluster.Blob) {
+		file := filepath.Join(c.Dir(), host, "miniswarm", "images", strings.TrimPrefix(b.Digest, "sha256:"))
+		run(host, "sh", "-c", "printf damage | dd conv=notrunc of="+file)
+	}
+	c.managers = []string{"vm1", "vm2", "vm3"}
+	c.miniswarm(t, "vm1", "init")
+	join("vm2", "manager")
+	join("vm3", "manager")
+	c.waitReachable(t, 3)
+	if err := c.StopDaemon(ctx, "vm3"); err != nil {
+		t.Fatal(err)
+	}
+
+	run("vm2", "docker", "pull", c.witness+":1")
+	run("vm2", "docker", "tag", c.witness+":1", "myapp:1")
+	c.miniswarm(t, "vm2", "image", "push", "myapp:1")
+	run("vm2", "docker", "rmi", c.witness+":1", "myapp:1")
+	img := heldBy("vm1", "vm2")
+
+	// Neither manager has all of the image now, whichever a node asks first.
+	damage("vm1", slices.MaxFunc(img.Blobs, func(a, b cluster.Blob) int { return cmp.Compare(a.Size, b.Size) }))
+	damage("vm2", img.Blobs[0])
+	join("vm4", "worker")
+	c.docker(t, "vm2", "service", "create", "-d", "--name", "w", "--constraint", "node.hostname==vm4", "myapp:1")
+	c.waitRunning(t, "w", 1)
+	if out, err := c.tryMiniswarm(t, "vm2", "image", "rm", "myapp:1"); err == nil {
+		t.Errorf("a service's image was removed: %s", out)
+	}
+
+	if err := c.StartDaemon(ctx, "vm3"); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "vm3 has fetched the image", stepTimeout, func() error {
+		out, _ := c.tryMiniswarm(t, "vm1", "doctor", "--all") // other findings may make it fail
+		if !strings.Contains(out, "every manager has 1 image") {
+			return fmt.Errorf("doctor says:\n%s", out)
+		}
+		return nil
+	})
+}
