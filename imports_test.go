@@ -91,6 +91,7 @@ var mayImport = map[string][]string{
 		"internal/handshakequeue", "internal/hostrange", "internal/logthrottle", "internal/meter",
 		"internal/portforward", "internal/resolvconf", "internal/safefile", "internal/tasklog", "internal/treecopy",
 		"internal/volumecopy", "internal/volumeplace", "internal/volumereport",
+		"agent/internal/projectmounts",
 	},
 	"agent/internal/blobfetch/fakemanagers": {"agent", "cluster/protocol", "internal/pipenet"},
 	"internal/carry": {

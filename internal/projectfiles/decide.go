@@ -84,14 +84,13 @@ func (x *decider) decide(b *bind) decision {
 		return send(b)
 	case wasBound && (!isContent || len(at.have)+len(at.silent) > 0):
 		return decision{}
+	case wasSent && b.ofProject && b.local.Kind == Missing && len(at.lack) > 0 && !x.wasSentEmpty(b):
+		return refuse("was sent with the last deployment, and does not exist now; restore it, or remove the mount")
 	}
 	if d, ok := x.earlierVolume(b, at); ok && !wasBound && !(isContent && b.local.Kind != EmptyFolder) {
 		return d
 	}
-	switch {
-	case wasSent && b.ofProject && b.local.Kind == Missing && len(at.lack) > 0 && !x.wasSentEmpty(b):
-		return refuse("was sent with the last deployment, and does not exist now; restore it, or remove the mount")
-	case len(at.lack) == 0 && !wasSent:
+	if len(at.lack) == 0 && !wasSent {
 		return decision{}
 	}
 	var d decision

@@ -238,13 +238,12 @@ func TestDryRunsTellOfVolumes(t *testing.T) {
 		},
 		"a service of a stack joins a volume that a later one mounts beside its own": {
 			func(w dataWorld) string {
-				w.deploy(constrain("node.hostname==node3"))
 				return w.deploy(named("app"), func(s *swarm.ServiceSpec) {
 					s.TaskTemplate.ContainerSpec.Mounts[0].Source = "files"
 					s.Labels = map[string]string{volumeplace.LabelLinked: "data,files"}
 				})
 			},
-			"start  app.1 on node3",
+			"start  app.1 on node2: assigned to node2",
 		},
 		"a service of a stack comes before one that shares its volume": {
 			func(w dataWorld) string {
