@@ -37,7 +37,7 @@ func deployFlags(f *flag.FlagSet) func(context.Context, *table) error {
 	parts := map[string]func(context.Context) error{
 		"stack": d.measureStack, "scale": d.measureScaling, "image": d.measureImage, "disk": d.measureDisk,
 	}
-	only := f.String("parts", "stack,scale,image,disk", "which `parts` to measure")
+	only := f.String("parts", "stack,scale,disk,image", "which `parts` to measure")
 	return func(ctx context.Context, out *table) (err error) {
 		names := strings.Split(*only, ",")
 		if slices.ContainsFunc(names, func(name string) bool { return parts[name] == nil }) {
