@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
@@ -23,8 +24,23 @@ func KeepManager(stateDir string) error {
 			err = linkTree(stateDir, dir, name)
 		}
 	}
+	if err == nil {
+		err = linkImages(stateDir, dir)
+	}
 	if err != nil {
 		return fmt.Errorf("cannot keep a copy of this manager's data: %w", err)
+	}
+	return nil
+}
+
+// linkImages keeps the images with a copy of the log: no backup has them. Those on a disk of their own cannot be
+// linked, and a copy might fill the log's disk.
+func linkImages(stateDir, to string) error {
+	if !statedir.Exists(filepath.Join(stateDir, statedir.ImagesDir)) {
+		return nil
+	}
+	if err := linkTree(stateDir, to, statedir.ImagesDir); !errors.Is(err, syscall.EXDEV) {
+		return err
 	}
 	return nil
 }

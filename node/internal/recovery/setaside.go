@@ -58,6 +58,9 @@ func KeepStrayLog(stateDir string) (dir string, err error) {
 			err = linkTree(stateDir, dir, name)
 		}
 	}
+	if err == nil {
+		err = linkImages(stateDir, dir)
+	}
 	if err != nil {
 		return "", fmt.Errorf("cannot keep the cluster data that is on this machine: %w", err)
 	}
