@@ -161,10 +161,9 @@ func (n *Node) explainOldState(err error) error {
 		err, n.cfg.StateDir, strings.Join(left, ", "))
 }
 
-// dataNames returns what a membership keeps in the state directory, besides state.json and its certificates.
+// dataNames returns what a membership keeps in the state directory, besides state.json, certificates and images.
 func dataNames() []string {
-	names := []string{statedir.RaftDir, statedir.DataKeysFile, statedir.AgentDir, statedir.ImagesDir}
-	return append(names, recovery.Names()...)
+	return append([]string{statedir.RaftDir, statedir.DataKeysFile, statedir.AgentDir}, recovery.Names()...)
 }
 
 // clearForNewMembership is deleteState before init or join. Nobody has asked to delete a log, so a copy is kept.
@@ -191,6 +190,7 @@ func (n *Node) deleteState() error {
 		return fmt.Errorf("cannot delete this node's old state: %w", err)
 	}
 	n.keys.Unload()
+	deleteImages(n.cfg.StateDir, n.cfg.Logger)
 	errs := []error{n.credentials.Clear()}
 	for _, name := range dataNames() {
 		errs = append(errs, os.RemoveAll(filepath.Join(n.cfg.StateDir, name)))

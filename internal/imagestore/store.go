@@ -11,11 +11,15 @@
 package imagestore
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
+	"os"
 	"slices"
 	"sync"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
@@ -81,4 +85,17 @@ func Lacking(dir string, snap *cluster.Snapshot) (n int) {
 		}
 	}
 	return n
+}
+
+// Delete removes the files of a store that is not open, and its directory if nothing else is in it. The directory may
+// be a link or a mount point that gives the images a disk of their own; that stays.
+func Delete(dir string) error {
+	d := disk{dir: dir}
+	d.removePartial()
+	files, err := d.list()
+	for digest := range files {
+		err = cmp.Or(err, ignoreMissing(os.Remove(d.path(digest))))
+	}
+	_ = unix.Rmdir(dir) // fails for what should stay
+	return err
 }

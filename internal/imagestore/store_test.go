@@ -494,3 +494,20 @@ func TestSurveySaysNothingAboutALaterPush(t *testing.T) {
 		}
 	})
 }
+
+func TestDeleteRemovesOnlyTheStoresFiles(t *testing.T) {
+	disk := disk{dir: t.TempDir()}
+	link, foreign := filepath.Join(t.TempDir(), "images"), filepath.Join(disk.dir, "holiday.jpg")
+	must(t, os.Symlink(disk.dir, link))
+	for _, path := range []string{disk.path(blobOf("layer").Digest), filepath.Join(disk.dir, partialPrefix), foreign} {
+		must(t, os.WriteFile(path, nil, 0o600))
+	}
+	must(t, Delete(link))
+	if left, err := os.ReadDir(link); len(left) != 1 || left[0].Name() != filepath.Base(foreign) {
+		t.Fatalf("behind the link are %v (%v), want only the foreign file", left, err)
+	}
+	must(t, errors.Join(os.Remove(foreign), Delete(disk.dir), Delete(disk.dir)))
+	if _, err := os.Stat(disk.dir); err == nil {
+		t.Error("the empty directory is still there")
+	}
+}
