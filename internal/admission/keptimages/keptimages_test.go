@@ -150,6 +150,22 @@ func TestExpired(t *testing.T) {
 	}
 }
 
+func TestEverNewTagsOfOneImageStayBounded(t *testing.T) {
+	w := newWorld(t)
+	w.push(1, "other:1")
+	for i := range 2 * maxNames {
+		w.push(1, fmt.Sprint("app:", i))
+	}
+	if got := len(w.Snapshot().Image(id(1)).Names); got != maxNames+1 {
+		t.Errorf("the image has %d names, want %d", got, maxNames+1)
+	}
+	for _, name := range []string{"other:1", fmt.Sprint("app:", 2*maxNames-keptTags)} {
+		if img, _ := Find(w.Snapshot(), name); img == nil {
+			t.Errorf("%s is gone, though it is among the newest tags of its name", name)
+		}
+	}
+}
+
 func TestRemove(t *testing.T) {
 	w := newWorld(t)
 	w.push(1, "app:1")

@@ -9,8 +9,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// maxFormerNames bounds the record of an image that is pushed under ever new names.
-const maxFormerNames = 100
+// maxNames bounds the record of an image that is pushed under ever new tags. Beyond it, only newest tags stay.
+const maxNames = 100
 
 // Record returns the transaction that stores a pushed image, and moves the names to it. The names are from [Name]. The
 // notes say which names are no longer kept because of it.
@@ -21,8 +21,8 @@ func Record(snap *cluster.Snapshot, pushed cluster.Image, names []string, now ti
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		pushed.Names = append(pushed.Names, cluster.ImageName{Name: name, Pushed: now})
 	}
-	after := []*cluster.Image{&pushed}
-	for img := range snap.Images() {
+	before, after := slices.Collect(snap.Images()), []*cluster.Image{&pushed}
+	for _, img := range before {
 		if img.ID == pushed.ID {
 			continue
 		}
@@ -36,14 +36,15 @@ func Record(snap *cluster.Snapshot, pushed cluster.Image, names []string, now ti
 		txn.Changes = append(txn.Changes, cluster.CreateOf(&pushed))
 	} else {
 		pushed.Meta = old.Meta
+		newest := newestTags(before)
 		for _, n := range old.Names {
-			if !named(n) && (!n.Former || len(pushed.Names) < maxFormerNames) {
+			if !named(n) && (len(pushed.Names) < maxNames || !n.Former && newest[n.Name]) {
 				pushed.Names = append(pushed.Names, n)
 			}
 		}
 		txn.Changes = append(txn.Changes, cluster.UpdateOf(&pushed))
 	}
-	return txn, displaced(slices.Collect(snap.Images()), after)
+	return txn, displaced(before, after)
 }
 
 // withFormer returns a copy of an image for which some names no longer stand.
