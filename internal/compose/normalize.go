@@ -127,8 +127,8 @@ func (s *Stack) isUsed(section, key string) bool {
 	isSecret := func(r model.ServiceSecretConfig) bool { return r.Source == key }
 	isConfig := func(r model.ServiceConfigObjConfig) bool { return r.Source == key }
 	for _, c := range s.services {
-		if section == "secrets" && slices.ContainsFunc(c.Secrets, isSecret) ||
-			section == "configs" && (slices.ContainsFunc(c.Configs, isConfig) || orZero(c.CredentialSpec).Config == key) {
+		hasConfig := slices.ContainsFunc(c.Configs, isConfig) || orZero(c.CredentialSpec).Config == key
+		if section == "secrets" && slices.ContainsFunc(c.Secrets, isSecret) || section == "configs" && hasConfig {
 			return true
 		}
 	}

@@ -93,7 +93,8 @@ func (o nameOwners) other(c *service, networks []string, name string) string {
 // addOtherNames makes container_name and the aliases in links names of services. Such a name is known to a whole
 // network, so it is left out if another service has it: clients would reach either.
 func (s *Stack) addOtherNames() {
-	owners, services := make(nameOwners), each(sortedKeys(s.services), func(key string) *service { return s.services[key] })
+	owners := make(nameOwners)
+	services := each(sortedKeys(s.services), func(key string) *service { return s.services[key] })
 	for _, c := range services {
 		for network, n := range c.networksOrDefault() {
 			for _, name := range append([]string{c.Name, withoutDots(c.Name), c.Hostname}, orZero(n).Aliases...) {
@@ -156,7 +157,8 @@ func (c *service) resolveLinks() (links []link) {
 			c.stack.note(at, "ignored: the service "+key+" is not deployed")
 			continue
 		}
-		shared := slices.DeleteFunc(sortedKeys(c.networksOrDefault()), func(n string) bool { return !to.hasName(n, key) })
+		lacksTarget := func(network string) bool { return !to.hasName(network, key) }
+		shared := slices.DeleteFunc(sortedKeys(c.networksOrDefault()), lacksTarget)
 		if len(shared) == 0 {
 			c.stack.note(at, "ignored: "+c.Name+" and "+key+" share no network")
 			continue

@@ -75,7 +75,8 @@ func (d *deployment) writeNewContent(ctx context.Context, kind, name string, req
 	}
 	if len(version.Outdated) > 0 {
 		fmt.Fprintf(d.dc.Err(), "Services outside this deployment keep the earlier content of %s %s: %s. "+
-			"To update them, run 'miniswarm %[1]s update %[2]s FILE'.\n", kind, name, strings.Join(version.Outdated, ", "))
+			"To update them, run 'miniswarm %[1]s update %[2]s FILE'.\n",
+			kind, name, strings.Join(version.Outdated, ", "))
 	}
 	return nil
 }
