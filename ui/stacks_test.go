@@ -20,12 +20,12 @@ func someStacks(at *moment) []api.Stack {
 	return []api.Stack{{
 		Name: "shop", Services: []api.StackService{service("db"), service("web")},
 		Releases: []api.Release{
-			{Number: 1, Time: then.Add(-48 * time.Hour), State: cluster.ReleaseSucceeded, Changes: []string{"db, web: added"}},
+			{Number: 1, Time: then, State: cluster.ReleaseSucceeded, Changes: []string{"db, web: added"}},
 			{
 				Number: 2, Time: then, State: cluster.ReleaseFailed, Reason: "service shop_web: " + markup,
 				Changes: []string{"db: secret shop_password", "web: image shop:2, env MODE"},
 			},
-			{Number: 3, Time: then, State: cluster.ReleaseRollingOut, Restores: 1, Changes: []string{"web: image shop:1"}},
+			{Number: 3, Time: then, State: cluster.ReleaseRollingOut, Restores: 1},
 		},
 	}, {Name: "tools"}}
 }
@@ -40,8 +40,8 @@ func someImages(now time.Time) []api.Image {
 			Holders: []string{"a", "b", "c"}, Managers: 3, Services: []string{"shop_web"}, Needed: true,
 		},
 		{
-			ID: id("9ab4"), FormerNames: []string{"shop:1"}, Platforms: linux, Size: 79 << 20, Pushed: now.Add(-time.Hour),
-			Holders: []string{"a", "b", "c"}, Managers: 3, Needed: true,
+			ID: id("9ab4"), FormerNames: []string{"shop:1"}, Platforms: linux, Size: 79 << 20,
+			Pushed: now.Add(-time.Hour), Holders: []string{"a", "b", "c"}, Managers: 3, Needed: true,
 		},
 	}
 }

@@ -165,8 +165,8 @@ func (s *shop) expectHistory(want ...string) {
 	s.t.Helper()
 	var got []string
 	for _, r := range s.stack().View().Releases {
-		got = append(got, fmt.Sprintf("%d %s (%s) %s | %s", r.Number, r.State, r.Origin(), strings.Join(r.Changes, "; "),
-			r.Reason))
+		got = append(got, fmt.Sprintf("%d %s (%s) %s | %s", r.Number, r.State, r.Origin(),
+			strings.Join(r.Changes, "; "), r.Reason))
 	}
 	if !slices.EqualFunc(got, want, strings.HasPrefix) {
 		s.t.Errorf("the history is\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

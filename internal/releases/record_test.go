@@ -165,7 +165,8 @@ func TestChangesNameNoValues(t *testing.T) {
 	with := func(value string) func(*swarm.ServiceSpec) {
 		return func(s *swarm.ServiceSpec) {
 			c := s.TaskTemplate.ContainerSpec
-			c.Image, c.Env, c.Args = "host:5000/app:1@sha256:0123456789"+value, []string{"A=1", "KEY=" + value}, []string{value}
+			c.Image = "host:5000/app:1@sha256:0123456789" + value
+			c.Env, c.Args = []string{"A=1", "KEY=" + value}, []string{value}
 			c.Secrets = []*swarm.SecretReference{{SecretName: "key", SecretID: value}}
 			c.Mounts, c.User = []mount.Mount{{Target: "/etc/app", Source: value}}, value
 		}

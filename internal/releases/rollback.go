@@ -263,7 +263,8 @@ func (b *rollback) goesToAnother(p swarm.PortConfig, holder string) bool {
 	overlaps := func(q swarm.PortConfig) bool { return cluster.PortsOverlap(p, q) }
 	return p.PublishMode != swarm.PortConfigPublishModeHost &&
 		slices.ContainsFunc(b.to.Services, func(spec swarm.ServiceSpec) bool {
-			return spec.Name != holder && spec.EndpointSpec != nil && slices.ContainsFunc(spec.EndpointSpec.Ports, overlaps)
+			return spec.Name != holder && spec.EndpointSpec != nil &&
+				slices.ContainsFunc(spec.EndpointSpec.Ports, overlaps)
 		})
 }
 

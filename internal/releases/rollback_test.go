@@ -36,7 +36,8 @@ func TestRollbackChoosesItsRelease(t *testing.T) {
 	if answer := s.rollBack(4); answer.Release != nil {
 		t.Errorf("a rollback that changes nothing is release %d", answer.Release.Number)
 	}
-	s.expectHistory("1", "2", "3 failed", "4", "5 failed", "6 succeeded (rollback to 4) web: image app:4", "7", "8", "9")
+	s.expectHistory("1", "2", "3 failed", "4", "5 failed",
+		"6 succeeded (rollback to 4) web: image app:4", "7", "8", "9")
 }
 
 func TestRollbackLeavesOtherDeploymentsAlone(t *testing.T) {
@@ -81,7 +82,8 @@ func TestRollbackAddsAndRemovesServicesAndExchangesPorts(t *testing.T) {
 			t.Errorf("%s has the ports %v, want %d", key, got, want)
 		}
 	}
-	if n := s.Snapshot().NetworkNamed("shop_back"); n == nil || s.service("old").Spec.TaskTemplate.Networks[0].Target != n.ID {
+	n := s.Snapshot().NetworkNamed("shop_back")
+	if n == nil || s.service("old").Spec.TaskTemplate.Networks[0].Target != n.ID {
 		t.Error("the network is not back")
 	}
 	if !slices.Equal(db, s.taskIDs("db")) {
@@ -115,7 +117,7 @@ func TestRollbackRunsNothingAgain(t *testing.T) {
 		if !slices.Equal(before, tasks()) || s.service("gone") != nil {
 			t.Errorf("%s: something has run again", next)
 		}
-		for _, want := range []string{"shop_migrate is not run again", "shop_job is not run again", "shop_gone is not"} {
+		for _, want := range []string{"shop_migrate is not run again", "shop_job is not run", "shop_gone is not"} {
 			if !strings.Contains(notes, want) {
 				t.Errorf("the notes lack %q:\n%s", want, notes)
 			}

@@ -13,7 +13,7 @@ func TestStackHistoryAndRollback(t *testing.T) {
 	deploy := func(version, program, flag string) (string, error) {
 		key := writeFile(t, "key", "key "+version)
 		defer os.Remove(key)
-		return c.tryMiniswarm(t, "vm1", "stack", "deploy", flag, "-c", writeFile(t, "compose.yml", fmt.Sprintf(`name: back
+		file := writeFile(t, "compose.yml", fmt.Sprintf(`name: back
 services:
   migrate:
     image: %[1]s:1
@@ -27,7 +27,8 @@ services:
     deploy: {update_config: {monitor: 1ms}}
 secrets:
   key: {file: %[4]s}
-`, c.witness, version, program, key)))
+`, c.witness, version, program, key))
+		return c.tryMiniswarm(t, "vm1", "stack", "deploy", flag, "-c", file)
 	}
 	expectKey := func(want string) {
 		t.Helper()

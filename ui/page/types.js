@@ -150,7 +150,12 @@
  * @property {string[]} [services]
  * @property {boolean} needed
  *
- * @typedef {{stacks?: Stack[], moreStacks: number, images?: KeptImage[], moreImages: number, imagesError: string}} Stacks
+ * @typedef {object} Stacks
+ * @property {Stack[]} [stacks]
+ * @property {number} moreStacks
+ * @property {KeptImage[]} [images]
+ * @property {number} moreImages
+ * @property {string} imagesError
  *
  * @typedef {TaskDetails|NodeDetails|ServiceDetails|{kind: 'absent'}} Details
  *

@@ -20,7 +20,8 @@ func (s *Simulation) Commit(changes []cluster.Change) error {
 		case old == nil:
 			p.Name, p.Action = svc.Spec.Name, "create"
 		default:
-			if p.Name, p.Action, p.Changes = svc.Spec.Name, "update", fieldChanges(old.Spec, svc.Spec); p.Changes == nil {
+			p.Name, p.Action, p.Changes = svc.Spec.Name, "update", fieldChanges(old.Spec, svc.Spec)
+			if p.Changes == nil {
 				p.Action = "none"
 			}
 		}

@@ -52,7 +52,8 @@ func printHistory(dc CLI, all []api.Release, format string, noTrunc bool) error 
 	}
 	header := &releaseRow{}
 	header.Header = formatter.SubHeaderContext{
-		"Release": "RELEASE", "When": "WHEN", "Time": "TIME", "Outcome": "OUTCOME", "Reason": "REASON", "Changes": "CHANGES",
+		"Release": "RELEASE", "When": "WHEN", "Time": "TIME", "Outcome": "OUTCOME", "Reason": "REASON",
+		"Changes": "CHANGES",
 	}
 	out := formatter.Context{Output: dc.Out(), Format: formatter.Format(format)}
 	err := out.Write(header, func(print func(formatter.SubContext) error) error {

@@ -124,7 +124,8 @@ func (r *release) keepReporting(ctx context.Context) (stop func()) {
 			case <-ctx.Done():
 				return
 			case <-tick.C:
-				_, _ = r.send(ctx, api.ReleaseReport{State: cluster.ReleaseDeploying}) // the next report makes up for it
+				// The next report makes up for one that fails.
+				_, _ = r.send(ctx, api.ReleaseReport{State: cluster.ReleaseDeploying})
 			}
 		}
 	})

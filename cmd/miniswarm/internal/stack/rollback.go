@@ -31,7 +31,8 @@ func RollbackCommand(dc CLI) *cobra.Command {
 			if b.stack = args[0]; len(args) > 1 {
 				b.request.To, err = strconv.Atoi(strings.TrimLeft(args[1], "#v"))
 				if err != nil || b.request.To < 1 {
-					return fmt.Errorf("invalid release %q: use a number from 'miniswarm stack history %s'", args[1], b.stack)
+					return fmt.Errorf("invalid release %q: use a number from 'miniswarm stack history %s'",
+						args[1], b.stack)
 				}
 			}
 			b.request.DryRun, _ = cmd.Flags().GetBool("dry-run")
