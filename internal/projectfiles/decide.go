@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -118,6 +119,9 @@ func (x *decider) decideContent(b *bind, at holders) decision {
 		return decision{}
 	case b.local.Err != nil && len(at.have)+len(at.silent) > 0:
 		return decision{why: "it cannot be sent: " + b.local.Err.Error()}
+	case kind == File && !b.ReadOnly && len(at.have) == 0 && x.hasMoved(b):
+		return refuse("would take the place of %s, to which the service may have written; "+
+			"write that path as the source, or add --send-files to use this machine's file", x.writtenPath(b))
 	}
 	return send(b)
 }
@@ -132,7 +136,6 @@ func send(b *bind) decision {
 // decideData decides for a folder that is written to, and that some node lacks.
 func (x *decider) decideData(b *bind, at holders) decision {
 	isHere := b.local.Kind == Folder || b.relative && b.local.Kind == EmptyFolder
-	old := x.deployedMount(b)
 	switch {
 	case len(at.have) == 1 && !isGlobal(b.service):
 		return decision{node: at.have[0]}
@@ -147,14 +150,23 @@ func (x *decider) decideData(b *bind, at holders) decision {
 			"or exclude it with the constraint node.hostname!=%s", names(at.silent), at.silent[0].Name)
 	case len(at.excluded) == 0 && x.isBoundNow(b.Source): // its data has vanished
 		return decision{}
-	case b.ofProject && old.Type == mount.TypeBind && !cluster.IsProjectMount(old) && !old.ReadOnly &&
-		strings.HasSuffix(path.Clean(old.Source), strings.TrimSuffix(path.Clean("/"+x.relative(b.Source)), "/")):
-		return refuse("is on no node, and the service has its data in %s now; "+
-			"deploy from the same directory as before, or write that path as the source", old.Source)
+	case x.hasMoved(b):
+		return refuse("is on no node, and the service has its data in %s now; write that path as the source, "+
+			"or remove the service to start without its data", x.writtenPath(b))
 	case !b.relative && !isHere, x.isInBoundFolder(b):
 		return decision{fate: created}
 	}
 	return decision{fate: seeded, root: b.Source}
+}
+
+// hasMoved reports whether the service writes to a path that ends like the source. Then the files are probably as they
+// were, and only the project's directory or the user's home is another one.
+func (x *decider) hasMoved(b *bind) bool {
+	old, end := x.writtenPath(b), path.Base(b.Source)
+	if b.ofProject {
+		end = x.relative(b.Source)
+	}
+	return old != "" && old != b.Source && strings.HasSuffix(old, strings.TrimSuffix(path.Clean("/"+end), "/"))
 }
 
 func refuse(format string, args ...any) decision {
@@ -190,9 +202,28 @@ func (x *decider) earlierVolume(b *bind, at holders) (decision, bool) {
 
 // isData reports whether a source is a folder that services of the stack write to, as a whole or in part.
 func (x *decider) isData(b *bind) bool {
-	return b.local.Kind != File && b.local.Kind != Other && slices.ContainsFunc(x.binds, func(w *bind) bool {
+	writes := func(w *bind) bool {
 		return !w.ReadOnly && w.local.Kind != File && w.local.Kind != Other && x.overlap(b.Source, w.Source)
-	})
+	}
+	return b.local.Kind != File && b.local.Kind != Other && (slices.ContainsFunc(x.binds, writes) || x.hasOtherWriter(b))
+}
+
+// hasOtherWriter reports whether a service that the files leave out, as for its profile, can write to what the service
+// has at the mount's target.
+func (x *decider) hasOtherWriter(b *bind) bool {
+	old := x.deployedMount(b)
+	if !isBindOf(b.Source)(old) && !slices.ContainsFunc(x.parts(b.Source), func(root string) bool {
+		return isVolume(x.volumeName(root))(old)
+	}) {
+		return false
+	}
+	for name, other := range x.Deployed {
+		_, writes := findMount(&other.Spec, func(m mount.Mount) bool { return !m.ReadOnly && m.Source == old.Source })
+		if writes && !slices.ContainsFunc(x.Services, func(s swarm.ServiceSpec) bool { return s.Name == name }) {
+			return true
+		}
+	}
+	return false
 }
 
 // overlap reports whether two sources have data in common.

@@ -239,6 +239,40 @@ func TestLaterDeployments(t *testing.T) {
 	expect("/srv @vm1", "bind", "stays behind")
 }
 
+// Each case changes the world after a first deployment, in a way that would part a service from its data.
+func TestDataIsNotLeftSilently(t *testing.T) {
+	elsewhere := func(w *world) {
+		w.dir, w.local = "/q", map[string]Local{"/q/a.conf": {Kind: File}, "/q/html": {Kind: Folder}}
+	}
+	nothing := func(*world) {}
+	for _, c := range []struct {
+		first, onVM1       string
+		change             func(*world)
+		second, want, says string
+	}{
+		{"/p/data", "", elsewhere, "/q/data", "refused", "has its data in /p/data"}, // as ${PWD}/data
+		{"/home/a/data", "/home/a/data", nothing, "/home/b/data", "refused", "has its data in /home/a/data"},
+		{"/home/a/data", "", nothing, "/home/b/data", "refused", "has its data in /home/a/data"},
+		{"./a.conf @vm1", "/p/a.conf", elsewhere, "./a.conf @vm1", "refused", "--send-files"},
+		{"./a.conf:ro @vm1", "/p/a.conf", elsewhere, "./a.conf:ro @vm1", "sent:v1", ""},
+		{"./a.conf @vm1", "/p/a.conf", func(w *world) { elsewhere(w); w.always = true },
+			"./a.conf @vm1", "sent:v1", "takes the place of /p/a.conf"},
+		{"./html", "/p/html", func(w *world) { elsewhere(w); w.has["/q/html"] = "vm2" },
+			"./html", "bind on vm2", "takes the place of /p/html"},
+		{"./html:ro | ./html", "", nothing, "./html:ro", "seeded:v1", ""}, // the writer's profile is not active
+		{"./html:ro | ./html", "/p/html", nothing, "./html:ro", "bind on vm1", ""},
+		{"/other", "/srv", func(w *world) { w.silent = "vm2" }, "/srv", "bind on vm1", "may also be on vm2"},
+	} {
+		w := newWorld()
+		w.has[c.onVM1] = "vm1"
+		w.deploy(strings.Split(c.first, "|")...)
+		c.change(w)
+		if got := w.deploy(c.second); got != c.want || !strings.Contains(w.lines, c.says) {
+			t.Errorf("%s, then %s: got %q, %s; want %q, %q", c.first, c.second, got, w.lines, c.want, c.says)
+		}
+	}
+}
+
 func TestServicesLearnOfLinkedVolumes(t *testing.T) {
 	w := newWorld()
 	w.deploy("/a", "/b", "/a /b", "/b/in", "/alone", "volume=x", "volume=x volume=y")

@@ -104,6 +104,18 @@ func (p *Project) deployedMount(b *bind) mount.Mount {
 	return m
 }
 
+// writtenPath returns the path of its node that the service can write to at the same target now, "" if there is none.
+func (p *Project) writtenPath(b *bind) string {
+	switch old := p.deployedMount(b); {
+	case old.ReadOnly:
+		return ""
+	case old.Type == mount.TypeBind && !cluster.IsProjectMount(old):
+		return path.Clean(old.Source)
+	default:
+		return cluster.CreatedFolder(old)
+	}
+}
+
 // deployedVolume returns a mount of a volume in the stack as it is now, that of the service if it has one.
 func (p *Project) deployedVolume(s *swarm.ServiceSpec, name string) (m mount.Mount, ok bool) {
 	if m, ok := findMount(p.deployed(s), isVolume(name)); ok {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -115,11 +114,14 @@ func (p *Plan) warnings(d decision) (texts []string) {
 			texts = append(texts, "was deployed as a bind mount; to send it to all nodes, add --send-files")
 		}
 	}
-	switch {
+	if d.node != nil && len(at.silent) > 0 && pinOf(p.deployed(d.service), d.service) != d.node.ID {
+		texts = append(texts, "may also be on "+names(at.silent)+", which gives no answer; that data is not used")
+	}
+	switch written := p.writtenPath(d.bind); {
 	case old.Type == mount.TypeVolume && old.Source != "" && (!isVolume || old.Source != p.volumeOf(d)):
 		texts = append(texts, "takes the place of volume "+old.Source+", whose data stays where it is")
-	case isVolume && old.Type == mount.TypeBind && !old.ReadOnly && !cluster.IsProjectMount(old):
-		texts = append(texts, "takes the place of "+old.Source+", whose data stays where it is")
+	case old.Type == mount.TypeBind && written != "" && (d.fate != stays || d.ofProject && written != d.Source):
+		texts = append(texts, "takes the place of "+written+", whose data stays where it is")
 	}
 	if !isVolume || d.exists {
 		return texts
