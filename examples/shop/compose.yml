@@ -1,4 +1,4 @@
-# A small shop. README.md says how to deploy it, and explains what is marked as a workaround.
+# A small shop. README.md says how to deploy it.
 name: shop
 
 x-app: &app
@@ -6,9 +6,7 @@ x-app: &app
     context: app
     args:
       HUB: ${HUB:-docker.io}
-      VERSION: ${TAG:-1}
-  # Workaround: the nodes get the image from a registry.
-  image: ${REGISTRY:?name a registry that all nodes reach}/shop:${TAG:-1}
+      VERSION: ${VERSION:-dev}
   environment: &database
     PGHOST: db
     PGUSER: shop
@@ -56,6 +54,7 @@ services:
     <<: *app
     command: python worker.py
     init: true
+    configs: [carrier]
     restart: unless-stopped
     depends_on:
       migrate: {condition: service_completed_successfully}
@@ -83,6 +82,10 @@ services:
 volumes:
   data:
   backups:
+
+configs:
+  carrier:
+    file: carrier.txt
 
 secrets:
   db_password:

@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/lab"
 )
 
-// releaseLimit is the time limit of a build or a deployment of the whole shop.
+// releaseLimit is the time limit of a deployment of the whole shop, with its build.
 const releaseLimit = 5 * time.Minute
 
 // shop is examples/shop on a cluster of its own. shopChapters has its story.
@@ -25,6 +25,7 @@ type shop struct {
 	*testCluster
 	dir      string // the owner's copy of examples/shop
 	version  string // of the last deployment that succeeded
+	image    string // of version 2, as the engines call it
 	customer *customer
 	orders   []string // acknowledged in earlier chapters, as "ID|ITEM"
 	dumps    []string // the files that backups have written
@@ -33,7 +34,7 @@ type shop struct {
 	deadHost string // has lost power
 }
 
-// newShop starts three managers. The lab's registry stands in for Docker Hub.
+// newShop starts three managers. The lab's registry stands in for Docker Hub, and never has the shop's image.
 func newShop(t *testing.T) *shop {
 	c := ownCluster(t, "shop", lab.Options{Nodes: 3, Managers: 3, Cluster: true})
 	c.managers = []string{"vm1", "vm2", "vm3"}
@@ -41,7 +42,7 @@ func newShop(t *testing.T) *shop {
 	if out, err := standIns.CombinedOutput(); err != nil {
 		t.Fatalf("scripts/stand-ins.sh: %v\n%s", err, out)
 	}
-	s := &shop{testCluster: c.withEnv("HUB="+c.Registry(), "REGISTRY="+c.Registry()), dir: t.TempDir()}
+	s := &shop{testCluster: c.withEnv("HUB=" + c.Registry()), dir: t.TempDir()}
 	if err := os.CopyFS(s.dir, os.DirFS("../../examples/shop")); err != nil {
 		t.Fatal(err)
 	}
@@ -65,29 +66,12 @@ func (s *shop) write(t *testing.T, name, text string) {
 	}
 }
 
-// release runs a command on vm1 that may take long.
-func (s *shop) release(t *testing.T, env string, argv ...string) (string, error) {
+// deploy builds and deploys the owner's copy as that version, as the example's README does.
+func (s *shop) deploy(t *testing.T, version string) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), releaseLimit)
 	defer cancel()
-	return s.withEnv(env).Output(ctx, "vm1", argv...)
-}
-
-// build builds and pushes a version, as the example's README does.
-func (s *shop) build(t *testing.T, version string) {
-	t.Helper()
-	image := s.Registry() + "/shop:" + version
-	for _, argv := range [][]string{
-		{"docker", "build", "--build-arg", "HUB", "--build-arg", "VERSION=" + version, "-t", image, s.dir + "/app"},
-		{"docker", "push", image},
-	} {
-		if out, err := s.release(t, "DOCKER_BUILDKIT=0", argv...); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-	}
-}
-
-func (s *shop) deploy(t *testing.T, version string) (string, error) {
-	return s.release(t, "TAG="+version, s.binary, "stack", "deploy", "-c", s.dir+"/compose.yml")
+	return s.withEnv("VERSION="+version, "DOCKER_BUILDKIT=0").
+		Output(ctx, "vm1", "env", "--chdir", s.dir, s.binary, "stack", "deploy")
 }
 
 func (s *shop) mustDeploy(t *testing.T, version string) {

@@ -36,6 +36,7 @@ var shopChapters = []struct {
 	{"bad version", (*shop).badVersion, failedRequests},
 	{"retry", (*shop).deployBadVersion, failedRequests},
 	{"rollback", (*shop).rollback, failedRequests},
+	{"another carrier", (*shop).anotherCarrier, failedRequests},
 	{"restart of every daemon", (*shop).restartDaemons, failedRequests},
 	{"backup", (*shop).backup, noHarm},
 	{"more backups", (*shop).moreBackups, noHarm},
@@ -74,7 +75,6 @@ func TestShop(t *testing.T) {
 
 func (s *shop) firstDeployment(t *testing.T) {
 	s.write(t, "db_password.txt", "it's a secret\n")
-	s.build(t, "1")
 	s.mustDeploy(t, "1")
 	s.expectVersion(t, "1", 2)
 }
@@ -109,9 +109,9 @@ func (s *shop) privateDatabase(t *testing.T) {
 func (s *shop) newVersion(t *testing.T) {
 	db := s.replicas(t, "shop_db")
 	s.write(t, "app/migrations/002-notes.sql", "alter table orders add column note text;\n")
-	s.build(t, "2")
 	s.mustDeploy(t, "2")
 	s.expectVersion(t, "2", 2)
+	s.image = s.waitRunning(t, "shop_worker", 1)[0].image
 	s.query(t, "select note from orders limit 1")
 	expectSameContainers(t, db, s.replicas(t, "shop_db"))
 }
@@ -126,10 +126,11 @@ func (s *shop) unchangedDeployment(t *testing.T) {
 	}
 }
 
+const badImport = "import forgotten\n"
+
 // The site of version 3 crashes at its start.
 func (s *shop) badVersion(t *testing.T) {
-	s.write(t, "app/web.py", readFile(t, filepath.Join(s.dir, "app/web.py"))+"import forgotten\n")
-	s.build(t, "3")
+	s.write(t, "app/web.py", readFile(t, filepath.Join(s.dir, "app/web.py"))+badImport)
 	s.deployBadVersion(t)
 }
 
@@ -147,21 +148,40 @@ func (s *shop) deployBadVersion(t *testing.T) {
 	s.expectVersion(t, "2", 1)
 }
 
-// The replica that has served all along stays.
+// One command takes the site and the worker back. The replica that has served all along stays.
 func (s *shop) rollback(t *testing.T) {
+	digest := func(image string) string { return image[strings.LastIndex(image, ":"):] }
 	survivor := slices.DeleteFunc(s.replicas(t, "shop_web"), func(r replica) bool {
-		return !strings.Contains(r.image, "/shop:2")
+		return digest(r.image) != digest(s.image)
 	})
 	if len(survivor) != 1 {
 		t.Fatalf("replicas of version 2: %+v", survivor)
 	}
-	s.miniswarm(t, "vm1", "service", "rollback", "shop_web")
+	s.miniswarm(t, "vm1", "stack", "rollback", "shop")
 	s.expectVersion(t, "2", 2)
-	s.mustDeploy(t, "2") // for the other services
 	expectSameContainers(t, survivor, s.replicas(t, "shop_web"))
-	if worker := s.waitRunning(t, "shop_worker", 1); !strings.Contains(worker[0].image, "/shop:2") {
-		t.Errorf("the worker runs %s", worker[0].image)
+	if worker := s.waitRunning(t, "shop_worker", 1); worker[0].image != s.image {
+		t.Errorf("the worker runs %s, not %s", worker[0].image, s.image)
 	}
+	s.write(t, "app/web.py", strings.TrimSuffix(readFile(t, filepath.Join(s.dir, "app/web.py")), badImport))
+}
+
+// A config gets new content under its name, and a rollback brings the old content back. The site notices neither.
+func (s *shop) anotherCarrier(t *testing.T) {
+	web, first := s.waitRunning(t, "shop_web", 2), readFile(t, filepath.Join(s.dir, "carrier.txt"))
+	expectCarrier := func(want string) {
+		t.Helper()
+		if got := s.miniswarm(t, "vm1", "service", "exec", "shop_worker", "cat", "/carrier"); got != want {
+			t.Errorf("the worker ships by %q, not by %q", got, want)
+		}
+	}
+	s.write(t, "carrier.txt", "pigeon\n")
+	s.mustDeploy(t, s.version)
+	expectCarrier("pigeon\n")
+	s.miniswarm(t, "vm1", "stack", "rollback", "shop")
+	expectCarrier(first)
+	s.write(t, "carrier.txt", first)
+	expectSameContainers(t, web, s.replicas(t, "shop_web"))
 }
 
 // As in an upgrade, one daemon after the other restarts. No container does.
