@@ -26,7 +26,7 @@ const fakeDockerScript = `#!/bin/sh
 case "$1 $2" in
 "image inspect") echo sha256:0 ;;
 "image save") cat archive ;;
-*) echo "$*" >>builds; if [ -e broken ]; then echo "step 2 is wrong"; exit 1; fi ;;
+*) echo "$*" >>builds; if [ -e broken ]; then echo Cannot connect to the Docker daemon at x; exit 1; fi ;;
 esac
 `
 
@@ -42,7 +42,8 @@ type project struct {
 func newProject(t *testing.T, composeFile string) *project {
 	p, dir := &project{fakeDaemon: startFake(t, t.TempDir())}, filepath.Join(t.TempDir(), "shop")
 	p.member = true
-	p.nodes = []swarm.Node{{Description: swarm.NodeDescription{Platform: swarm.Platform{OS: "linux", Architecture: "x86_64"}}}}
+	p.nodes = make([]swarm.Node, 1)
+	p.nodes[0].Description.Platform = swarm.Platform{OS: "linux", Architecture: "x86_64"}
 	if err := os.MkdirAll(filepath.Join(dir, "app"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +94,8 @@ func (p *project) answer(r *http.Request) (any, int) {
 	case r.URL.Query().Has("on-all-nodes") && r.URL.Query().Get("image") == p.onNodes:
 		return nil, http.StatusOK
 	case isDistribution && (image == p.inRegistry || strings.HasPrefix(image, cluster.ImageHost)):
-		return map[string]any{"Descriptor": map[string]string{"digest": "sha256:" + strings.Repeat("a", 64)}}, http.StatusOK
+		found := map[string]string{"digest": "sha256:" + strings.Repeat("a", 64)}
+		return map[string]any{"Descriptor": found}, http.StatusOK
 	case isDistribution:
 		p.asked = append(p.asked, image)
 	}
@@ -165,7 +167,7 @@ func TestDeployBuildsWhatHasNoName(t *testing.T) {
 	p.setSource(t, "2")
 	p.write(t, "broken", "")
 	if out, _ := p.deploy(t, 1); !slices.Equal(p.images(), first) ||
-		!strings.Contains(out, "compose.yaml:1: services.web.build: ") || !strings.Contains(out, "step 2 is wrong") {
+		!strings.Contains(out, "compose.yaml:1: services.web.build: ") || !strings.Contains(out, "your Docker at x") {
 		t.Errorf("a failed build has deployed %q, and says:\n%s", p.images(), out)
 	}
 	_ = os.Remove("broken")

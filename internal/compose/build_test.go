@@ -11,7 +11,8 @@ import (
 func loadBuilds(t *testing.T, text string) *Stack {
 	t.Helper()
 	s, err := Load(Options{
-		Files: []File{{"compose.yml", []byte(text)}}, Dir: "/p", Environment: map[string]string{"TOKEN": "t", "ON": "true"},
+		Files: []File{{"compose.yml", []byte(text)}}, Dir: "/p",
+		Environment: map[string]string{"TOKEN": "t", "ON": "true"},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -71,8 +71,10 @@ func (d Docker) read(ctx context.Context, read func(io.Reader) error, args ...st
 	case err == nil || running.Err() != nil:
 		return readErr
 	case message != "":
-		// The text is quoted: unquoted, Docker's "Cannot connect" would be taken for news about the cluster's daemon.
-		return fmt.Errorf("docker %s %s says %q", args[0], args[1], message)
+		return fmt.Errorf("docker %s %s: %s", args[0], args[1], OwnDocker(message))
 	}
 	return fmt.Errorf("docker %s %s: %w", args[0], args[1], err)
 }
+
+// OwnDocker rewords a message of the docker command. As it is, it would be taken for one about the cluster's daemon.
+var OwnDocker = strings.NewReplacer("the Docker daemon", "your Docker", "Error response from daemon: ", "").Replace

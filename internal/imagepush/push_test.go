@@ -251,7 +251,7 @@ func TestAnIndexHasWhatExists(t *testing.T) {
 		"[{amd64 linux} {arm64 linux}]" {
 		t.Errorf("two platforms: got %+v", two.Image)
 	}
-	if _, _, err := c.push(t, containerd("")); err == nil || !strings.Contains(err.Error(), "layers of every platform") {
+	if _, _, err := c.push(t, containerd("")); err == nil || !strings.Contains(err.Error(), "lacks layers") {
 		t.Errorf("no platform: %v", err)
 	}
 }
@@ -259,7 +259,8 @@ func TestAnIndexHasWhatExists(t *testing.T) {
 func TestImagesOfSeveralPlatformsBecomeOne(t *testing.T) {
 	c, amd, arm := newCluster(), docker20("amd64", "a"), docker20("arm64", "b")
 	both, _ := c.mustPush(t, amd, arm)
-	if other, _ := newCluster().mustPush(t, arm, amd); other.Image.ID != both.Image.ID || len(both.Image.Platforms) != 2 {
+	other, _ := newCluster().mustPush(t, arm, amd)
+	if other.Image.ID != both.Image.ID || len(both.Image.Platforms) != 2 {
 		t.Errorf("got %+v and %+v", both.Image, other.Image)
 	}
 	if one, _ := c.mustPush(t, amd); len(one.Image.Platforms) != 1 {

@@ -59,8 +59,7 @@ func buildImages(ctx context.Context, d *deployment, waves [][]string, dry bool)
 		}
 		answer, err := b.run(ctx, job)
 		if err != nil {
-			key := job.keys[0]
-			return nil, fmt.Errorf("%s: services.%s.build: %w", d.stack.Position("services", key, "build"), key, err)
+			return nil, b.locate(job.keys[0], err)
 		}
 		for i, name := range job.names {
 			if refs[name] = ""; i < len(answer.Refs) {
@@ -83,7 +82,7 @@ func (b *builder) plan(ctx context.Context, keys []string) (jobs []*buildJob, er
 	for _, key := range keys {
 		name, err := b.choose(ctx, sources, key)
 		if err != nil {
-			return nil, fmt.Errorf("%s: services.%s.build: %w", d.stack.Position("services", key, "build"), key, err)
+			return nil, b.locate(key, err)
 		}
 		if name == "" {
 			continue
@@ -101,10 +100,15 @@ func (b *builder) plan(ctx context.Context, keys []string) (jobs []*buildJob, er
 			build.Platforms = platformsFor(nodes, b.specs[key].TaskTemplate.Placement)
 		}
 		if jobs, err = addJob(jobs, build, key, name); err != nil {
-			return nil, fmt.Errorf("%s: services.%s.build: %w", d.stack.Position("services", key, "build"), key, err)
+			return nil, b.locate(key, err)
 		}
 	}
 	return jobs, nil
+}
+
+// locate adds the place of a service's key build to an error.
+func (b *builder) locate(key string, err error) error {
+	return fmt.Errorf("%s: services.%s.build: %w", b.d.stack.Position("services", key, "build"), key, err)
 }
 
 // choose returns the name under which a service's image is built, or "" if it is to be had elsewhere.
@@ -179,7 +183,8 @@ func (b *builder) run(ctx context.Context, job *buildJob) (answer api.CommitAnsw
 	}
 	var images []string
 	for _, platform := range job.Platforms {
-		fmt.Fprintf(out, "Building %s from %s for %s\n", strings.Join(job.names, ", "), shownPath(job.Context), platform)
+		fmt.Fprintf(out, "Building %s from %s for %s\n", strings.Join(job.names, ", "), shownPath(job.Context),
+			platform)
 		tags := job.names
 		if len(job.Platforms) > 1 { // the next build takes the names
 			tags = append([]string{tags[0] + "-" + strings.ReplaceAll(platform, "/", "-")}, tags...)
