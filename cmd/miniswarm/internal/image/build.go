@@ -31,7 +31,8 @@ func (p Pusher) Build(ctx context.Context, b compose.Build, platform string, tag
 	if err := cmd.Run(); ctx.Err() != nil {
 		return ctx.Err()
 	} else if err != nil {
-		return fmt.Errorf("docker build has failed for %s (%w):\n%s", platform, err, imagepush.OwnDocker(log.String()))
+		// Wrapped, docker's exit code would become this command's.
+		return fmt.Errorf("docker build has failed for %s (%v):\n%s", platform, err, imagepush.OwnDocker(log.String()))
 	}
 	return nil
 }
