@@ -205,7 +205,8 @@ func (x *decider) isData(b *bind) bool {
 	writes := func(w *bind) bool {
 		return !w.ReadOnly && w.local.Kind != File && w.local.Kind != Other && x.overlap(b.Source, w.Source)
 	}
-	return b.local.Kind != File && b.local.Kind != Other && (slices.ContainsFunc(x.binds, writes) || x.hasOtherWriter(b))
+	return b.local.Kind != File && b.local.Kind != Other &&
+		(slices.ContainsFunc(x.binds, writes) || x.hasOtherWriter(b))
 }
 
 // hasOtherWriter reports whether a service that the files leave out, as for its profile, can write to what the service
