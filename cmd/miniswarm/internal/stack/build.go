@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/image"
+	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
@@ -191,7 +192,7 @@ func (b *builder) run(ctx context.Context, job *buildJob) (answer api.CommitAnsw
 		}
 		if err := b.build(ctx, job.Build, platform, tags, job.keys); err != nil {
 			if len(job.Platforms) > 1 && ctx.Err() == nil {
-				err = fmt.Errorf("%w\nTo build for fewer platforms, list them in the key platforms.", err)
+				err = advice.Add(err, "To build for fewer platforms, list them in the key platforms.")
 			}
 			return answer, err
 		}
