@@ -62,7 +62,8 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 	case len(f.Awaited) > 0:
 		f.status += "; others wait for " + string(f.Awaited[0].Condition)
 		return false, nil
-	case steady || update.State == swarm.UpdateStateCompleted: // an update may tolerate some failures
+	// An update may tolerate failures, but a service without a working replica is not ready.
+	case steady || update.State == swarm.UpdateStateCompleted && c.steady+c.complete > 0:
 		if f.Unchanged {
 			f.status = ""
 		}

@@ -163,6 +163,17 @@ func TestWhenARolloutEnds(t *testing.T) {
 				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 				return runsAfter(-time.Hour)(svc, age)
 			}},
+		"an update has tolerated the failure of every replica": {took: 11 * s, line: "web: failed", err: "keeps failing",
+			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateCompleted}
+				return keepsFailing(svc, age)
+			}},
+		"an update has tolerated the failure of one replica": {line: "web: 1/2 running",
+			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+				*svc.Spec.Mode.Replicated.Replicas = 2
+				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateCompleted}
+				return []swarm.Task{task(svc, 0, running, -time.Hour)}
+			}},
 		"scaled to 0": {took: s, line: "web: 0/0 running",
 			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
 				*svc.Spec.Mode.Replicated.Replicas = 0
