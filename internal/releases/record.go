@@ -139,7 +139,10 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 	r := s.next(ids)
 	r.Found, r.Written = true, true
 	if last != nil {
-		r.Once = last.Once
+		r.Once = slices.DeleteFunc(slices.Clone(last.Once), func(name string) bool {
+			spec, svc := specNamed(last.Services, name), s.snap.ServiceNamed(name)
+			return spec == nil || svc == nil || !sameSpec(*spec, svc.Spec)
+		})
 	}
 	s.capture(r)
 	if r.State, r.Reason = s.judge(r, 0); r.State == cluster.ReleaseRollingOut {
@@ -219,7 +222,9 @@ func (s *Stack) capture(r *cluster.Release) {
 			}
 		}
 	}
-	r.Once = s.once(r)
+	if r.State != cluster.ReleaseDeploying || r.Written { // until then, a service may have the spec of an earlier release
+		r.Once = s.once(r)
+	}
 	var before []swarm.ServiceSpec
 	if last := s.newest(); last != nil {
 		before = last.Services
@@ -269,10 +274,11 @@ func (s *Stack) once(r *cluster.Release) []string {
 	return slices.Compact(names)
 }
 
-// isDone reports whether all replicas of a service have done their work.
+// isDone reports whether all replicas of a service have done their work, with its present spec.
 func (s *Stack) isDone(svc *cluster.Service) bool {
 	ended := orchestrator.EndedReplicas(s.snap, svc)
-	if len(ended.Done) == 0 || len(ended.GivenUp) > 0 {
+	current := func(t *cluster.Task) bool { different, _ := t.Differs(svc); return !different }
+	if !slices.ContainsFunc(ended.Done, current) || len(ended.GivenUp) > 0 {
 		return false
 	}
 	for t := range s.snap.TasksOfService(svc.ID) {

@@ -24,6 +24,12 @@ import (
 // RollBack gives the stack the services of an earlier release, as a new release. After an error the stack's edits must
 // not be committed.
 func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.RollbackAnswer, error) {
+	if last := s.newest(); last != nil && last.ID == req.Undo && last.State == cluster.ReleaseDeploying {
+		// The report of the failure was lost, perhaps with a leader.
+		if _, err := s.Report(last.ID, api.ReleaseReport{State: cluster.ReleaseFailed}); err != nil {
+			return api.RollbackAnswer{}, err
+		}
+	}
 	if err := s.checkRollback(req); err != nil {
 		return api.RollbackAnswer{}, err
 	}
@@ -275,6 +281,12 @@ func (b *rollback) record(svc, old *cluster.Service, change cluster.Change) {
 	warnings := volumeplace.Warnings(b.snap, old, svc)
 	if old != nil {
 		warnings = append(warnings, specs.WidenedPorts(old.Spec.EndpointSpec, svc.Spec.EndpointSpec)...)
+	}
+	for _, id := range cluster.KeptImages(&svc.Spec.TaskTemplate) {
+		if img := b.snap.Image(id); img == nil || len(img.Holders) == 0 { // as after a recovery from a backup
+			warnings = append(warnings, "no manager has the image or the files of this release, so it starts only on "+
+				"nodes that still have them; if it does not, deploy that version from its folder")
+		}
 	}
 	for _, warning := range warnings {
 		b.notef("%s: %s", svc.Spec.Name, strings.TrimPrefix(warning, svc.Spec.Name+": "))

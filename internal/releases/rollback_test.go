@@ -134,6 +134,50 @@ func TestRollbackBringsBackAWorkerThatQuit(t *testing.T) {
 	s.expectRunning("worker app:1")
 }
 
+func TestRollbackBringsBackAWorkerThatQuitInAnEarlierRelease(t *testing.T) {
+	for _, byHand := range []bool{false, true} {
+		s := newShop(t)
+		s.deploy(service("worker", "once:1", noRestart))
+		if mended := service("worker", "app:2", noRestart); byHand {
+			s.write(mended)
+			s.pass(60)
+		} else {
+			s.deploy(mended)
+		}
+		s.deploy(service("worker", "bad", noRestart))
+		s.rollBack(0)
+		s.expectRunning("worker app:2")
+	}
+}
+
+func TestCommandUndoesItsReleaseThoughItsLastReportWasLost(t *testing.T) {
+	s := newShop(t)
+	s.deploy(service("web", "app:1"))
+	id := s.begin()
+	s.write(service("web", "bad"))
+	s.pass(10)
+	stack := s.stack()
+	_, err := stack.RollBack(api.RollbackRequest{Undo: id}, s.IDs())
+	s.must(err)
+	s.commit(stack.Txn())
+	s.pass(60)
+	s.expectHistory("1 succeeded", "2 failed () web: image bad", "3 succeeded (rollback to 1)")
+}
+
+func TestRollbackNamesAnImageThatNoManagerHas(t *testing.T) {
+	for want, holders := range map[bool][]string{true: nil, false: {"manager"}} {
+		s := newShop(t)
+		img := &cluster.Image{ID: "sha256:" + strings.Repeat("a", 64), Holders: holders}
+		img.Platforms = []swarm.Platform{{OS: "linux"}}
+		s.must(s.Commit(cluster.CreateOf(img)))
+		s.deploy(service("web", cluster.KeptRef("app:1", img.ID)))
+		s.deploy(service("web", "app:2"))
+		if notes := s.rollBack(1).Notes; strings.Contains(strings.Join(notes, "\n"), "no manager has") != want {
+			t.Errorf("with the holders %q, the notes are %q", holders, notes)
+		}
+	}
+}
+
 func TestRollbackAfterAServiceWentBackByItself(t *testing.T) {
 	s := newShop(t)
 	s.deploy(service("web", "app:1", goesBack), service("worker", "app:1"))
