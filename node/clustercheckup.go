@@ -80,7 +80,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.Services(snap, now),
 		checkup.Autoscaling(snap, lm.manager.Autoscaling),
 		checkup.Volumes(snap, volumes),
-		checkup.Images(snap),
+		checkup.Images(snap, now),
 		checkup.Labels(snap),
 		checkup.Balancing(snap),
 		checkup.Notifications(snap, lm.reporter.Refused()),

@@ -20,7 +20,7 @@ var logLimit = map[string]string{"max-size": "20m", "max-file": "5"}
 // An engine does not tell its log options, except in a container that it has created. So the first container after
 // each start of the engine or the agent is inspected, and created again if it needs the limit.
 func LimitLogs(e Engine, epoch func() uint64) Engine {
-	return &logLimiter{Engine: e, epoch: epoch, answers: map[string]logAnswer{}}
+	return &logLimiter{Engine: e, epoch: epoch, answers: map[string]logAnswer{}, trials: map[string]string{}}
 }
 
 type logLimiter struct {
@@ -29,6 +29,8 @@ type logLimiter struct {
 
 	mu      sync.Mutex
 	answers map[string]logAnswer // by the driver that a container names, "" for none; guarded by mu
+	// trials has the ids of containers that may lack the limit and could not be removed, by name; guarded by mu.
+	trials map[string]string
 }
 
 // logAnswer is what an engine did with a container that chose no size.
@@ -44,8 +46,13 @@ func (l *logLimiter) Create(ctx context.Context, c *Container) (string, error) {
 	}
 	epoch := l.epoch()
 	l.mu.Lock()
-	answer := l.answers[asked.Type]
+	answer, left := l.answers[asked.Type], l.trials[c.Name]
 	l.mu.Unlock()
+	if left != "" {
+		if err := l.discard(ctx, c.Name, left); err != nil {
+			return "", err
+		}
+	}
 	if epoch == 0 || answer.epoch != epoch {
 		id, unlimited, err := l.try(ctx, c)
 		if err != nil {
@@ -72,12 +79,24 @@ func (l *logLimiter) try(ctx context.Context, c *Container) (id string, unlimite
 	}
 	have, err := l.Inspect(ctx, id)
 	if err != nil {
+		_ = l.discard(ctx, c.Name, id) // the next attempt repeats it
 		return "", false, err
 	}
 	if h := have.HostConfig; h == nil || h.LogConfig.Type != jsonFile || choosesSize(h.LogConfig) {
 		return id, false, nil
 	}
-	return "", true, l.Remove(ctx, id)
+	return "", true, l.discard(ctx, c.Name, id)
+}
+
+// discard removes a trial container, or notes it for the next attempt, which would otherwise take it over as it is.
+func (l *logLimiter) discard(ctx context.Context, name, id string) error {
+	err := l.Remove(ctx, id)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if delete(l.trials, name); err != nil {
+		l.trials[name] = id
+	}
+	return err
 }
 
 func choosesSize(log container.LogConfig) bool {

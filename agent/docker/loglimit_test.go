@@ -17,6 +17,8 @@ type loggingEngine struct {
 	defaults container.LogConfig
 	has      *container.LogConfig
 	created  int
+	// failures is how many of the next inspections and removals fail.
+	failures int
 }
 
 func (e *loggingEngine) Create(_ context.Context, c *Container) (string, error) {
@@ -33,11 +35,17 @@ func (e *loggingEngine) Create(_ context.Context, c *Container) (string, error) 
 }
 
 func (e *loggingEngine) Inspect(context.Context, string) (container.InspectResponse, error) {
+	if e.failures--; e.failures >= 0 {
+		return container.InspectResponse{}, errors.New("no answer")
+	}
 	base := &container.ContainerJSONBase{HostConfig: &container.HostConfig{LogConfig: *e.has}}
 	return container.InspectResponse{ContainerJSONBase: base}, nil
 }
 
 func (e *loggingEngine) Remove(context.Context, string) error {
+	if e.failures--; e.failures >= 0 {
+		return errors.New("no answer")
+	}
 	e.has = nil
 	return nil
 }
@@ -79,6 +87,19 @@ func TestLogLimit(t *testing.T) {
 		if got := fmt.Sprint(*engine.has); got != step.want || engine.created != step.created {
 			t.Errorf("%s: got %s with %d containers, want %s with %d",
 				step.name, got, engine.created, step.want, step.created)
+		}
+	}
+}
+
+func TestLogLimitAfterAFailedTrial(t *testing.T) {
+	for _, failures := range []int{1, 2} {
+		engine := &loggingEngine{defaults: container.LogConfig{Type: jsonFile}, failures: failures}
+		limited, c := LimitLogs(engine, func() uint64 { return 1 }), &Container{Name: "web.1"}
+		if _, err := limited.Create(t.Context(), c); err == nil {
+			t.Fatal("the failure is not reported")
+		}
+		if _, err := limited.Create(t.Context(), c); err != nil || !choosesSize(*engine.has) {
+			t.Errorf("after %d failures: the log is %v, error %v", failures, engine.has, err)
 		}
 	}
 }

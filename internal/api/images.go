@@ -61,9 +61,11 @@ type Image struct {
 	Needed   bool     `json:",omitempty"`
 }
 
-// RemovedImage says what a removal has done. An image goes with its last name.
+// RemovedImage says what a removal has done. An image goes with its last name, unless it is needed.
 type RemovedImage struct {
 	Untagged []string `json:",omitempty"`
 	// Deleted has ids.
 	Deleted []string `json:",omitempty"`
+	// Notes are sentences for people.
+	Notes []string `json:",omitempty"`
 }

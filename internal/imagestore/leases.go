@@ -77,6 +77,18 @@ func (ls *leases) settle(snap *cluster.Snapshot) {
 	}
 }
 
+// anyPush reports whether a push has a lease that has not run out.
+func (ls *leases) anyPush() bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for push, l := range ls.byPush {
+		if push != beforeStart && (l.requests > 0 || time.Now().Before(l.until)) {
+			return true
+		}
+	}
+	return false
+}
+
 // unlessLeased calls remove if no push has the blob. No push can take the blob meanwhile.
 func (ls *leases) unlessLeased(digest string, remove func() error) error {
 	ls.mu.Lock()

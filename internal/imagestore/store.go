@@ -23,6 +23,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/admission/keptimages"
 	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
@@ -81,6 +82,19 @@ func Lacking(dir string, snap *cluster.Snapshot) (n int) {
 	d := disk{dir: dir}
 	for img := range snap.Images() {
 		if slices.ContainsFunc(img.Blobs, func(b cluster.Blob) bool { return !d.has(b) }) {
+			n++
+		}
+	}
+	return n
+}
+
+// Unrecorded returns how many files in a store's directory belong to no image. The store removes them an hour after it
+// is opened.
+func Unrecorded(dir string, snap *cluster.Snapshot) (n int) {
+	files, _ := (&disk{dir: dir}).list() // what cannot be listed is not removed
+	wanted := keptimages.Blobs(snap)
+	for digest := range files {
+		if _, ok := wanted[digest]; !ok {
 			n++
 		}
 	}

@@ -35,6 +35,8 @@ type group struct {
 	t        *testing.T
 	managers []*testManager
 	noQuorum atomic.Bool
+	// interrupt makes the next update fail at once, and take effect a second later.
+	interrupt atomic.Bool
 
 	mu    sync.Mutex
 	state *cluster.State
@@ -73,6 +75,10 @@ func (g *group) Read(context.Context) (*cluster.Snapshot, error) {
 }
 
 func (g *group) Update(_ context.Context, fn func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error) {
+	if g.interrupt.Swap(false) {
+		time.AfterFunc(time.Second, func() { _, _ = g.Update(context.Background(), fn) })
+		return 0, context.Canceled
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	snap := g.state.Snapshot()
@@ -327,6 +333,19 @@ func TestCommitNeedsAMajority(t *testing.T) {
 		c.off.Store(true)
 		pass(time.Minute)
 		g.wantHolders(root.Digest, "abc") // it is only off
+	})
+}
+
+func TestLeaderLooksAfterAnInterruptedFirstPush(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, c *testManager) {
+		c.off.Store(true)
+		root, _ := g.upload(a, "1", "layer")
+		g.interrupt.Store(true)
+		_, err := g.commit("1", root, "app")
+		wantError(t, err, "canceled")
+		c.off.Store(false)
+		pass(time.Minute)
+		g.wantHolders(root.Digest, "abc")
 	})
 }
 

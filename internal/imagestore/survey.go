@@ -17,6 +17,9 @@ const surveyInterval = 5 * time.Second
 func (s *Store) Lead(ctx context.Context) {
 	for {
 		var again <-chan time.Time
+		if s.leases.anyPush() { // the record of an interrupted commit may still arrive
+			again = time.After(surveyInterval)
+		}
 		if before := s.cfg.State.Snapshot(); before.Modified(cluster.KindImage) > 0 {
 			held := s.askAll(ctx)
 			_, err := s.cfg.State.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {

@@ -60,9 +60,9 @@ func checkDemotion(ctx context.Context, c Control, snap *cluster.Snapshot, n *cl
 	if err := c.RollCall(ctx); err != nil {
 		return err
 	}
-	// A manager that is gone must not block the repair of the quorum.
-	if err := keptimages.CheckDemotion(snap, n); err != nil && c.Reachability(n.ID) == swarm.ReachabilityReachable {
-		return err
+	answers := func(id string) bool { return c.Reachability(id) == swarm.ReachabilityReachable }
+	if err := keptimages.CheckDemotion(snap, n, answers); err != nil {
+		return quorumError{err} // a new leader may be about to hear from another holder
 	}
 	votes := false // a learner, or a manager that has not joined yet, can be demoted at any time
 	remain, reachable, learners := 0, 0, 0
@@ -76,7 +76,7 @@ func checkDemotion(ctx context.Context, c Control, snap *cluster.Snapshot, n *cl
 			learners++
 		default:
 			remain++
-			if c.Reachability(m.NodeID) == swarm.ReachabilityReachable {
+			if answers(m.NodeID) {
 				reachable++
 			}
 		}

@@ -115,9 +115,10 @@ func removeImage(s *imagestore.Store, r *http.Request) (any, error) {
 }
 
 // pinKeptImage is [keptimages.Pin] on the leader, which has every push that a client can know of.
-func pinKeptImage(c Control, spec *swarm.ServiceSpec, old *cluster.Service) error {
+func pinKeptImage(c Control, spec *swarm.ServiceSpec, old *cluster.Service) (warnings []string, err error) {
 	snap, _, _ := c.Stale()
-	return keptimages.Pin(snap, spec, old)
+	warnings = keptimages.Notes(snap, spec, old)
+	return warnings, keptimages.Pin(snap, spec, old)
 }
 
 // inspectDistribution answers for the images that the cluster keeps as a registry would, and leaves others to the

@@ -22,6 +22,7 @@ func TestKeptImagesNeedNoRegistry(t *testing.T) {
 		}
 	}
 	app, n := kept("1", "app:1", "amd64"), aNode("node2", "vm2")
+	app.Names = append(app.Names, cluster.ImageName{Name: "registry:5000/app:1"})
 	n.Description.Platform = swarm.Platform{OS: "linux", Architecture: "x86_64"}
 	w.control.put(t, append(aCluster(), n, app, kept("2", "app:other", "s390x"))...)
 	for n := range w.control.snapshot().Nodes() {
@@ -63,6 +64,17 @@ func TestKeptImagesNeedNoRegistry(t *testing.T) {
 		a := w.editWeb("", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = image })
 		if a.status != 422 || !strings.Contains(a.message(), want) {
 			t.Errorf("%s: got %d %s, want %q", image, a.status, a.body, want)
+		}
+	}
+	other := serviceSpec("other")
+	other.TaskTemplate.ContainerSpec.Image = "registry:5000/app:1"
+	for what, a := range map[string]answer{
+		"create":  w.do("POST", "/services/create", other),
+		"update":  w.editWeb("", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = imageOf(other) }),
+		"dry run": w.do("POST", "/miniswarm/plan", PlanRequest{Services: []PlannedService{{ID: "other", Spec: other}}}),
+	} {
+		if !strings.Contains(a.body, "miniswarm image rm registry:5000/app:1") {
+			t.Errorf("%s is silent about the registry: %d %s", what, a.status, a.body)
 		}
 	}
 	spec.TaskTemplate.ContainerSpec.Image = "app:other"

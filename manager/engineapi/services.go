@@ -107,10 +107,12 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {
 		return err
 	}
-	if err := pinKeptImage(c, &spec, nil); err != nil {
+	warnings, err := pinKeptImage(c, &spec, nil)
+	if err != nil {
 		return err
 	}
-	warnings := append(s.pinImage(r, &spec, nil), specs.Warnings(spec)...)
+	warnings = append(warnings, s.pinImage(r, &spec, nil)...)
+	warnings = append(warnings, specs.Warnings(spec)...)
 	if err := s.checkNewImage(r.Context(), c, nil, spec, r.Header.Get(headerRegistryAuth)); err != nil {
 		return err
 	}
@@ -119,7 +121,7 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 	}
 	id := c.IDs().Next()
 	var ofCluster []string
-	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		ofCluster = specs.BalanceWarnings(snap, spec)
 		resolved, changes, err := specs.Resolve(snap, spec, c.IDs())
 		if err != nil {
@@ -187,10 +189,11 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	var warnings, ofChange []string
 	if rollback != "previous" { // a rollback ignores the specification in the request
 		old := serviceBeforeUpdate(c, r.PathValue("id"))
-		if err := pinKeptImage(c, &spec, old); err != nil {
+		if warnings, err = pinKeptImage(c, &spec, old); err != nil {
 			return err
 		}
-		warnings = append(s.pinImage(r, &spec, old), specs.Warnings(spec)...)
+		warnings = append(warnings, s.pinImage(r, &spec, old)...)
+		warnings = append(warnings, specs.Warnings(spec)...)
 		if err := s.checkNewImage(r.Context(), c, old, spec, creds.Auth); err != nil {
 			return err
 		}

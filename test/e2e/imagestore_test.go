@@ -69,7 +69,7 @@ func TestManagersKeepImages(t *testing.T) {
 	join("vm4", "worker")
 	c.docker(t, "vm2", "service", "create", "-d", "--name", "w", "--constraint", "node.hostname==vm4", "myapp:1")
 	c.waitRunning(t, "w", 1)
-	if out, err := c.tryMiniswarm(t, "vm2", "image", "rm", "myapp:1"); err == nil {
+	if out, err := c.tryMiniswarm(t, "vm2", "image", "rm", img.ID); err == nil {
 		t.Errorf("a service's image was removed: %s", out)
 	}
 

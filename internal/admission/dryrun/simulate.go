@@ -217,6 +217,7 @@ func (s *Simulation) applyService(req Service) error {
 			return err
 		}
 	}
+	ofImage := keptimages.Notes(snap, &req.Spec, old)
 	if err := keptimages.Pin(snap, &req.Spec, old); err != nil {
 		return err
 	}
@@ -242,6 +243,7 @@ func (s *Simulation) applyService(req Service) error {
 		}
 		notes := append(socketNotes(spec, nil), specs.Warnings(spec)...)
 		notes = append(notes, specs.BalanceNotes(snap, spec)...)
+		notes = append(notes, ofImage...)
 		notes = append(notes, volumeplace.Warnings(snap, nil, svc)...)
 		return s.plan(
 			ServicePlan{ID: svc.ID, Name: spec.Name, Action: "create", Notes: notes},
@@ -272,6 +274,7 @@ func (s *Simulation) applyService(req Service) error {
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
 	p.Notes = append(socketNotes(next.Spec, old.Spec.TaskTemplate.ContainerSpec), specs.Warnings(next.Spec)...)
 	p.Notes = append(p.Notes, specs.BalanceNotes(snap, next.Spec)...)
+	p.Notes = append(p.Notes, ofImage...)
 	p.Notes = append(p.Notes, volumeplace.Warnings(snap, old, &next)...)
 	if len(p.Changes) == 0 {
 		p.Action = "none"

@@ -173,12 +173,15 @@ func TestRemove(t *testing.T) {
 	w.push(3, "web:1")
 	w.run(cluster.KeptRef("web:1", id(3)))
 	for _, step := range [][2]string{
-		{"app:1", "{[app:1] []}"},
+		{"app:1", "{[app:1] [] []}"},
 		{"app:1", "no such image"}, // the name does not return to the image before
-		{"app:2", "{[app:2] [" + id(2) + "]}"},
-		{"web:1", "it is used by web"},
+		{"app:2", "{[app:2] [" + id(2) + "] []}"},
+		{"0303", "cannot remove image 0303: it is used by web"},
+		{"web:1", "{[web:1] [] [The name is free, but image 030303030303 stays while it is needed: it is used by web"},
+		{"web:1", "no such image"},
+		{"web:1@" + id(3), "cannot remove image"},
 		{"01", "no such image"},
-		{"0101", "{[] [" + id(1) + "]}"},
+		{"0101", "{[] [" + id(1) + "] []}"},
 	} {
 		txn, removed, err := Remove(w.Snapshot(), step[0], w.now)
 		if got := fmt.Sprint(removed, err); !strings.Contains(got, step[1]) {
@@ -187,6 +190,38 @@ func TestRemove(t *testing.T) {
 		if err == nil {
 			w.apply(txn)
 		}
+	}
+}
+
+func TestNameGoesBackToItsRegistry(t *testing.T) {
+	const name = "registry:5000/app:1"
+	w := newWorld(t)
+	w.push(1, name, "app:1")
+	kept := cluster.KeptRef(name, id(1))
+	w.run(kept)
+	for image, want := range map[string]bool{name: true, name + "@" + id(1): true, kept: false, "app:1": false} {
+		notes := Notes(w.Snapshot(), &service(image).Spec, service(kept))
+		if strings.Contains(fmt.Sprint(notes), "'miniswarm image rm "+name+"'") != want || !want && notes != nil {
+			t.Errorf("%s: got the notes %q", image, notes)
+		}
+	}
+	for _, name := range []string{"app:1", name} {
+		txn, _, err := Remove(w.Snapshot(), name, w.now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.apply(txn)
+	}
+	spec := service(name).Spec
+	if err := Pin(w.Snapshot(), &spec, service(kept)); err != nil || spec.TaskTemplate.ContainerSpec.Image != name {
+		t.Errorf("got %s, %v", spec.TaskTemplate.ContainerSpec.Image, err)
+	}
+	if len(Expired(w.Snapshot(), w.now.Add(grace))) != 0 {
+		t.Error("the image expires while a service has it")
+	}
+	w.apply(&cluster.Txn{Changes: []cluster.Change{cluster.RemoveSeen(w.Snapshot().Service("web"))}})
+	if len(Expired(w.Snapshot(), w.now.Add(grace))) != 1 {
+		t.Error("the image stays without a name and a service")
 	}
 }
 
@@ -209,14 +244,23 @@ func TestLastHolderIsNotDemoted(t *testing.T) {
 	w := newWorld(t)
 	w.addNode("new", swarm.NodeRoleManager, "x86_64")
 	w.push(1, "app:1")
-	if CheckDemotion(w.Snapshot(), w.Snapshot().Node("m")) == nil {
+	demote := func(dead string) error {
+		return CheckDemotion(w.Snapshot(), w.Snapshot().Node("m"), func(id string) bool { return id != dead })
+	}
+	if err := demote("m"); err != nil {
+		t.Errorf("a dead manager cannot be demoted: %v", err)
+	}
+	if demote("") == nil {
 		t.Error("the only holder may be demoted")
 	}
 	img := *w.Snapshot().Image(id(1))
 	img.Holders = []string{"m", "new"}
 	w.apply(&cluster.Txn{Changes: []cluster.Change{cluster.UpdateOf(&img)}})
-	if err := CheckDemotion(w.Snapshot(), w.Snapshot().Node("m")); err != nil {
+	if err := demote(""); err != nil {
 		t.Error(err)
+	}
+	if demote("new") == nil {
+		t.Error("the only reachable holder may be demoted")
 	}
 }
 

@@ -2,10 +2,12 @@ package keptimages
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -21,10 +23,7 @@ func Pin(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) 
 	if task.ContainerSpec == nil {
 		return nil
 	}
-	ref, running := task.ContainerSpec.Image, ""
-	if old != nil && old.Spec.TaskTemplate.ContainerSpec != nil {
-		running = old.Spec.TaskTemplate.ContainerSpec.Image
-	}
+	ref, running := task.ContainerSpec.Image, runningImage(old)
 	if ref == running && !Internal(ref) {
 		return nil // scaling a service must not exchange its image for one that was pushed since
 	}
@@ -48,6 +47,33 @@ func Pin(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) 
 		return nil
 	}
 	return checkPlatforms(snap, img, placement)
+}
+
+// Notes says so if [Pin] is about to take a kept image for a name that has a registry's host: whoever pushes to that
+// registry would otherwise believe that the service gets that image.
+func Notes(snap *cluster.Snapshot, spec *swarm.ServiceSpec, old *cluster.Service) []string {
+	c := spec.TaskTemplate.ContainerSpec
+	if c == nil || c.Image == runningImage(old) {
+		return nil
+	}
+	img, name := Find(snap, c.Image)
+	if img == nil || !slices.Contains(currentNames(img), name) || !hasRegistry(name) {
+		return nil
+	}
+	return []string{fmt.Sprintf("service %s gets image %s as it was pushed to the cluster, not from its registry; "+
+		"to use the registry's, run 'miniswarm image rm %[2]s' and update or deploy again", spec.Name, name)}
+}
+
+func hasRegistry(name string) bool {
+	named, err := reference.ParseNormalizedNamed(name)
+	return err == nil && reference.Domain(named) != "docker.io"
+}
+
+func runningImage(old *cluster.Service) string {
+	if old == nil || old.Spec.TaskTemplate.ContainerSpec == nil {
+		return ""
+	}
+	return old.Spec.TaskTemplate.ContainerSpec.Image
 }
 
 // NotKept returns the error about an image that the cluster does not have.

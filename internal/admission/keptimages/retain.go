@@ -2,6 +2,7 @@ package keptimages
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -97,6 +98,30 @@ func Expired(snap *cluster.Snapshot, now time.Time) []*cluster.Image {
 	return slices.DeleteFunc(images, func(img *cluster.Image) bool { return needed[img.ID] })
 }
 
+// Unused returns the ordered names that stay although nothing needs any tag of their repository, as after the removal
+// of a stack. It leaves out fresh pushes, and what expires.
+func Unused(snap *cluster.Snapshot, now time.Time) (names []string) {
+	images := slices.Collect(snap.Images())
+	if len(images) == 0 {
+		return nil
+	}
+	needed, inUse := neededIDs(snap), map[string]bool{}
+	for _, img := range images {
+		for _, n := range img.Names {
+			if needed[img.ID] || now.Sub(img.Pushed) < grace {
+				inUse[repository(n.Name)] = true
+			}
+		}
+	}
+	for name := range newestTags(images) {
+		if !inUse[repository(name)] {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // RemovalGuards refuse a removal if something may have come to need the image. A new task needs only what its service
 // names.
 func RemovalGuards(snap *cluster.Snapshot) []cluster.Guard {
@@ -106,7 +131,7 @@ func RemovalGuards(snap *cluster.Snapshot) []cluster.Guard {
 }
 
 // Remove returns the transaction that removes a name, or the image whose id begins with ref. An image goes with its
-// last name, unless it is needed.
+// last name. If it is needed, only the name goes, and the image expires later.
 func Remove(snap *cluster.Snapshot, ref string, now time.Time) (*cluster.Txn, api.RemovedImage, error) {
 	img, name := Find(snap, ref)
 	if img == nil {
@@ -115,22 +140,30 @@ func Remove(snap *cluster.Snapshot, ref string, now time.Time) (*cluster.Txn, ap
 			return nil, api.RemovedImage{}, err
 		}
 	}
-	names := currentNames(img)
-	if len(names) > 1 && slices.Contains(names, name) {
+	names, needed := currentNames(img), neededIDs(snap)[img.ID]
+	if (len(names) > 1 || needed) && slices.Contains(names, name) {
 		next := withFormer(img, func(n cluster.ImageName) bool { return n.Name == name })
 		txn := &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.UpdateOf(next)}}
-		return txn, api.RemovedImage{Untagged: []string{name}}, nil
-	}
-	if neededIDs(snap)[img.ID] {
-		why := "a running task, a service's previous version or a stack's history needs it"
-		if users := servicesByImage(snap)[img.ID]; len(users) > 0 {
-			why = "it is used by " + strings.Join(users, ", ")
+		removed := api.RemovedImage{Untagged: []string{name}}
+		if needed {
+			removed.Notes = []string{fmt.Sprintf("The name is free, but image %s stays while it is needed: %s.",
+				shortID(img.ID), whyNeeded(snap, img))}
 		}
+		return txn, removed, nil
+	}
+	if needed {
 		return nil, api.RemovedImage{}, apierror.Conflict(
-			"cannot remove image %s: %s; remove the service or the stack first", ref, why)
+			"cannot remove image %s: %s; remove the service or the stack first", ref, whyNeeded(snap, img))
 	}
 	txn := &cluster.Txn{Time: now, Guards: RemovalGuards(snap), Changes: []cluster.Change{cluster.RemoveSeen(img)}}
 	return txn, api.RemovedImage{Untagged: names, Deleted: []string{img.ID}}, nil
+}
+
+func whyNeeded(snap *cluster.Snapshot, img *cluster.Image) string {
+	if users := servicesByImage(snap)[img.ID]; len(users) > 0 {
+		return "it is used by " + strings.Join(users, ", ")
+	}
+	return "a running task, a service's previous version or a stack's history needs it"
 }
 
 func findByID(snap *cluster.Snapshot, ref string) (found *cluster.Image, err error) {
@@ -150,13 +183,17 @@ func findByID(snap *cluster.Snapshot, ref string) (found *cluster.Image, err err
 	return found, nil
 }
 
-// CheckDemotion refuses to demote a manager that has the only copy of an image: a worker deletes its copies.
-func CheckDemotion(snap *cluster.Snapshot, n *cluster.Node) error {
-	stays := func(id string) bool { return id != n.ID && isManager(snap.Node(id)) }
+// CheckDemotion refuses to demote a manager that has the only reachable copy of an image: a worker deletes its
+// copies. A manager that is gone may always be demoted, so that a quorum can be repaired.
+func CheckDemotion(snap *cluster.Snapshot, n *cluster.Node, reachable func(nodeID string) bool) error {
+	if !reachable(n.ID) {
+		return nil
+	}
+	stays := func(id string) bool { return id != n.ID && isManager(snap.Node(id)) && reachable(id) }
 	for img := range snap.Images() {
 		if slices.Contains(img.Holders, n.ID) && !slices.ContainsFunc(img.Holders, stays) {
-			return apierror.Conflict("cannot demote %s yet: no other manager has a copy of image %s. They fetch it "+
-				"if their disks have room; try again when 'miniswarm image ls' shows a second copy",
+			return apierror.Conflict("cannot demote %s yet: no other manager that can be reached has image %s. "+
+				"They fetch it if they run and have room; try again when 'miniswarm image ls' shows another copy",
 				hostname(n), Title(img))
 		}
 	}

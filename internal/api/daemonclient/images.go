@@ -78,7 +78,7 @@ func Images(ctx context.Context, cl client.APIClient) ([]api.Image, error) {
 	return Read[[]api.Image](ctx, cl, api.Images, nil)
 }
 
-// RemoveImage removes a name, or the image whose id begins with ref. The daemon refuses to remove a needed image.
+// RemoveImage removes a name, or the image whose id begins with ref. A needed image can only lose its names.
 func RemoveImage(ctx context.Context, cl client.APIClient, ref string) (api.RemovedImage, error) {
 	return Read[api.RemovedImage](ctx, cl, api.RemoveImage, url.Values{"image": {ref}})
 }

@@ -2,6 +2,7 @@ package checkup
 
 import (
 	"strings"
+	"time"
 
 	"github.com/docker/go-units"
 
@@ -17,8 +18,9 @@ const (
 	maxImages = 5
 )
 
-// Images finds the images that no manager has, or not all. It says nothing about a cluster that keeps none.
-func Images(snap *cluster.Snapshot) (found []doctor.Finding) {
+// Images finds the images that no manager has, or not all, and those that nothing uses. It says nothing about a cluster
+// that keeps none.
+func Images(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
 	list := keptimages.List(snap)
 	var lost, few []string
 	reportLost := doctor.Bad
@@ -45,6 +47,10 @@ func Images(snap *cluster.Snapshot) (found []doctor.Finding) {
 	if len(list) > 0 && len(found) == 0 {
 		found = append(found, doctor.Good(imagesCheck, "every manager has %s (%s)",
 			plural.Count(len(list), "image"), units.BytesSize(float64(keptimages.Size(snap)))))
+	}
+	if unused := keptimages.Unused(snap, now); len(unused) > 0 {
+		found = append(found, doctor.Note(imagesCheck,
+			"nothing uses %s; 'miniswarm image rm' frees the managers' disks", someImages(unused)).About("unused"))
 	}
 	return found
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -25,14 +26,33 @@ func TestImages(t *testing.T) {
 			txn.Changes = append(txn.Changes, cluster.CreateOf(n))
 		}
 		state := cluster.NewState()
-		if found := Images(state.Snapshot()); found != nil {
+		if found := Images(state.Snapshot(), time.Time{}); found != nil {
 			t.Errorf("without images: %v", found)
 		}
 		if _, err := state.Apply(txn, 1); err != nil {
 			t.Fatal(err)
 		}
-		if found := Images(state.Snapshot()); len(found) != 1 || !strings.Contains(fmt.Sprint(found), want) {
+		found := Images(state.Snapshot(), time.Time{})
+		if len(found) != 1 || !strings.Contains(fmt.Sprint(found), want) {
 			t.Errorf("holders %q: got %v, want %q", holders, found, want)
 		}
+	}
+}
+
+func TestImagesOfARemovedStackAreNamed(t *testing.T) {
+	now, svc, state := time.Unix(1e9, 0), &cluster.Service{}, cluster.NewState()
+	svc.ID = "web"
+	svc.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: cluster.KeptRef("app:2", "sha256:app:2")}
+	txn := &cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(svc)}}
+	for name, pushed := range map[string]time.Time{"gone_web:latest": {}, "app:1": {}, "app:2": {}, "new:1": now} {
+		img := &cluster.Image{ID: "sha256:" + name, Names: []cluster.ImageName{{Name: name}}, Pushed: pushed}
+		txn.Changes = append(txn.Changes, cluster.CreateOf(img))
+	}
+	if _, err := state.Apply(txn, 1); err != nil {
+		t.Fatal(err)
+	}
+	found := Images(state.Snapshot(), now)
+	if last := found[len(found)-1]; !last.Notable || !strings.Contains(last.Says, "uses image gone_web:latest;") {
+		t.Errorf("got %v", found)
 	}
 }

@@ -10,14 +10,18 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
-// imageWarnings says how many of the cluster's images this machine lacks.
-func imageWarnings(snap *cluster.Snapshot, stateDir string) []string {
+// imageWarnings says how many of the cluster's images this machine lacks, and what it has of others.
+func imageWarnings(snap *cluster.Snapshot, stateDir string) (warnings []string) {
 	dir := filepath.Join(stateDir, statedir.ImagesDir)
-	lacking := imagestore.Lacking(dir, snap)
-	if lacking == 0 {
-		return nil
+	if n := imagestore.Lacking(dir, snap); n > 0 {
+		warnings = append(warnings, fmt.Sprintf("this machine lacks %s that the cluster keeps, and a backup has none: "+
+			"push them or deploy their stacks again, or copy the files in %s from a former manager before it rejoins",
+			plural.Count(n, "image"), dir))
 	}
-	return []string{fmt.Sprintf("this machine lacks %s that the cluster keeps, and a backup has none: push them or "+
-		"deploy their stacks again, or copy the files in %s from a former manager before it rejoins",
-		plural.Count(lacking, "image"), dir)}
+	if n := imagestore.Unrecorded(dir, snap); n > 0 {
+		warnings = append(warnings, fmt.Sprintf("%s has %s of images that the recovered cluster does not know, such "+
+			"as those pushed after the backup; they are deleted an hour after the daemon starts: "+
+			"push them or deploy their stacks again, or copy the directory first", dir, plural.Count(n, "file")))
+	}
+	return warnings
 }

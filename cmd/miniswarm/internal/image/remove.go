@@ -15,7 +15,7 @@ func removeCommand(dc CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "rm IMAGE [IMAGE...]", Aliases: []string{"remove"}, Short: "Remove images from the cluster",
 		Long: `Remove images from the cluster, by name or ID. An image goes with its last name.
-One that a service or a rollback needs cannot be removed.`,
+One that a service or a rollback needs only loses the name, and goes later.`,
 		Args:    cli.RequiresMinArgs(1),
 		Example: "  miniswarm image rm myapp:1",
 		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) (names []string, _ cobra.ShellCompDirective) {
@@ -37,6 +37,9 @@ One that a service or a rollback needs cannot be removed.`,
 				}
 				for _, id := range removed.Deleted {
 					fmt.Fprintln(dc.Out(), "Deleted:", id)
+				}
+				for _, note := range removed.Notes {
+					fmt.Fprintln(dc.Err(), note)
 				}
 				errs = append(errs, err)
 			}
