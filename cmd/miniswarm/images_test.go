@@ -3,6 +3,7 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -275,5 +276,53 @@ func TestImagePushAndList(t *testing.T) {
 		if !strings.Contains(out+errs, step[1]) {
 			t.Errorf("image %s:\n%s%s", step[0], out, errs)
 		}
+	}
+}
+
+// intercept lets a function see each request first. It returns whether it has answered.
+func (p *project) intercept(t *testing.T, answered func(http.ResponseWriter, *http.Request) bool) {
+	others := p.imageRoutes(p.routes())
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !answered(w, r) {
+			others.ServeHTTP(w, r)
+		}
+	}))
+	t.Cleanup(server.Close)
+	p.address = "tcp://" + server.Listener.Addr().String()
+}
+
+func TestFailedDeploymentNamesWhatWasNotBuilt(t *testing.T) {
+	p := newProject(t, "services: {web: {build: app, image: 'app:1'}}")
+	p.change(func() { p.inRegistry = "app:1" })
+	p.intercept(t, func(w http.ResponseWriter, r *http.Request) bool {
+		refuses := strings.HasSuffix(r.URL.Path, "/services/create")
+		if refuses {
+			http.Error(w, "refused", http.StatusConflict)
+		}
+		return refuses
+	})
+	const advice = "No image was built for shop_web: to deploy a change of your files, add --build."
+	for flag, want := range map[string]bool{"-d": true, "--build": false} {
+		if out, _ := p.deploy(t, 1, flag); strings.Contains(out, advice) != want {
+			t.Errorf("with %s:\n%s", flag, out)
+		}
+	}
+}
+
+func TestInterruptedBuildChangesNothing(t *testing.T) {
+	p := newProject(t, "services: {web: {build: app}}")
+	p.write(t, "broken", "") // Ctrl-C reaches docker too
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	p.intercept(t, func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path == api.Images.Path() { // the builds are being planned
+			interrupt()
+		}
+		return false
+	})
+	code, _, errs := call(ctx, "--host", p.address, "stack", "deploy")
+	if code != exitInterrupted || !strings.Contains(errs, "nothing in the stack was changed") ||
+		strings.Contains(errs, "Stopped waiting") || len(p.images()) > 0 {
+		t.Errorf("code %d, deployed %q:\n%s", code, p.images(), errs)
 	}
 }

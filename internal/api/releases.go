@@ -89,6 +89,8 @@ type RollbackAnswer struct {
 	// of those that are removed. Services that would run again are in none of them.
 	Changed, Kept []StackService `json:",omitempty"`
 	Removed       []string       `json:",omitempty"`
+	// Unrestored names the services that would run again, and so keep another definition or one that has failed.
+	Unrestored []string `json:",omitempty"`
 	// Notes are sentences for people.
 	Notes []string `json:",omitempty"`
 	// Plan is the text of a dry run.

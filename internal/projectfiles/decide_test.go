@@ -283,3 +283,14 @@ func TestServicesLearnOfLinkedVolumes(t *testing.T) {
 		}
 	}
 }
+
+func TestBindMountOfContentNamesSendFiles(t *testing.T) {
+	for mounts, want := range map[string]bool{"./html:ro": true, "./a.conf": true, "./html": false} {
+		w := newWorld()
+		w.has = map[string]string{"/p/html": "all", "/p/a.conf": "all"}
+		const advice = "their own copies are used, and changes do not roll out; to send yours, add --send-files"
+		if got := w.deploy(mounts); got != "bind" || strings.Contains(w.lines, advice) != want {
+			t.Errorf("%s: got %q, %s", mounts, got, w.lines)
+		}
+	}
+}

@@ -72,7 +72,11 @@ func (p *Plan) outcome(d decision) string {
 	case d.node != nil:
 		return "is on " + d.node.Name + ", so the service runs there"
 	case d.relative && d.why == "" && len(p.holdersOf(d.bind).have) > 0:
-		return "stays a bind mount of " + d.Source + " on the nodes"
+		text := "stays a bind mount of " + d.Source + " on the nodes"
+		if !p.isData(d.bind) && p.Unsupported == "" && (d.local.Kind == File || d.local.Kind == Folder) {
+			text += ": their own copies are used, and changes do not roll out; to send yours, add --send-files"
+		}
+		return text
 	}
 	return ""
 }

@@ -44,7 +44,7 @@ func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.Rollback
 		return api.RollbackAnswer{}, httpapi.Errorf(http.StatusConflict,
 			"cannot bring back release %d of stack %s: %s", to.Number, s.name, apierror.WithoutRPCCode(err.Error()))
 	}
-	if len(s.changes) == 0 {
+	if !b.isRelease() {
 		return b.answer, nil
 	}
 	s.recordFound(ids) // so that the rollback can be taken back, too
@@ -157,10 +157,17 @@ func (b *rollback) plan() (*cluster.Snapshot, error) {
 			return nil, fmt.Errorf("service %s: %w", spec.Name, err)
 		}
 	}
-	if len(b.changes) > 0 {
+	if b.isRelease() {
 		b.changes = append(b.changes, b.resets...)
 	}
 	return b.validate()
+}
+
+// isRelease reports whether the history gets the rollback. One that can change nothing, because the services that
+// differ must not run again, is recorded once.
+func (b *rollback) isRelease() bool {
+	last := b.newest()
+	return len(b.changes) > 0 || len(b.answer.Unrestored) > 0 && last.ID != b.to.ID && last.Restores != b.to.Number
 }
 
 func (b *rollback) notef(format string, args ...any) {
@@ -174,11 +181,21 @@ func (b *rollback) leavesOut(spec swarm.ServiceSpec) bool {
 	if !slices.Contains(b.to.Once, spec.Name) {
 		return false
 	}
-	if b.snap.ServiceNamed(spec.Name) == nil {
+	svc := b.snap.ServiceNamed(spec.Name)
+	if svc == nil {
 		b.notef("%s is not created again, because it would run again.", spec.Name)
-	} else {
-		b.notef("%s is not run again, and what it has done to the data stays.", spec.Name)
+		return true
 	}
+	keeps := ""
+	if svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused {
+		keeps = " It keeps its failed definition until you deploy another."
+	} else if !sameSpec(svc.Spec, spec) {
+		keeps = " It keeps its present definition."
+	}
+	if keeps != "" {
+		b.answer.Unrestored = append(b.answer.Unrestored, spec.Name)
+	}
+	b.notef("%s is not run again, and what it has done to the data stays.%s", spec.Name, keeps)
 	return true
 }
 

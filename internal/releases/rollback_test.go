@@ -253,3 +253,18 @@ func TestRollbackRestoresOnlyTheStacksSecrets(t *testing.T) {
 		t.Errorf("notes: %q", notes)
 	}
 }
+
+func TestRollbackAfterAFailedOneOffService(t *testing.T) {
+	s := newShop(t)
+	s.deploy(service("web", "app:1"), service("init", "once:1", noRestart))
+	s.deploy(service("init", "bad", noRestart))
+	before := s.taskIDs("init")
+	for _, to := range []int{0, 1} { // the second one is no news
+		answer := s.rollBack(to)
+		if !slices.Equal(answer.Unrestored, []string{"shop_init"}) || !slices.Equal(before, s.taskIDs("init")) ||
+			!strings.Contains(strings.Join(answer.Notes, " "), "keeps its failed definition") {
+			t.Errorf("the answer is %+v", answer)
+		}
+		s.expectHistory("1 succeeded", "2 failed () init: image bad", "3 succeeded (rollback to 1)  |")
+	}
+}

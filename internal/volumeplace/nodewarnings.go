@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -60,8 +61,38 @@ func dependents(snap *cluster.Snapshot, n *cluster.Node) (all []dependent) {
 	return all
 }
 
-// howToKeep says how the data of a volume gets to another node.
-func howToKeep(snap *cluster.Snapshot, p Place) string {
+// folderOf returns the folder that a service's volume only mounts, "" for other volumes. Such a volume cannot be moved.
+func folderOf(s *cluster.Service, volume string) string {
+	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
+		if i := slices.IndexFunc(c.Mounts, func(m mount.Mount) bool { return m.Source == volume }); i >= 0 {
+			return cluster.CreatedFolder(c.Mounts[i])
+		}
+	}
+	return ""
+}
+
+func staysInFolder(folder string) string {
+	return "the data is in that machine's folder " + folder + ", which miniswarm cannot move"
+}
+
+// howToStart says how a replica comes to run whose volume is on a node that takes no tasks.
+func howToStart(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
+	n := snap.Node(p.Node)
+	if n == nil || n.Status.State == swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive {
+		return howToKeep(snap, s, p)
+	}
+	const start = "start that machine, and the replica starts by itself"
+	if fromCopy(snap, p) == "" {
+		return start
+	}
+	return start + "; " + howToKeep(snap, s, p)
+}
+
+// howToKeep says how the data of a service's volume gets to another node.
+func howToKeep(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
+	if folder := folderOf(s, p.Volume); folder != "" {
+		return staysInFolder(folder)
+	}
 	move := "'miniswarm volume move " + p.Volume + " NODE'"
 	switch n, restore := snap.Node(p.Node), fromCopy(snap, p); {
 	case n != nil && n.Status.State == swarm.NodeStateReady:
@@ -85,13 +116,14 @@ func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec)
 			sized(snap, d.Place))
 		switch constraints := parsed(&d.service.Spec.TaskTemplate); {
 		case spec.Availability == swarm.NodeAvailabilityDrain:
-			text := head + "is drained; " + howToKeep(snap, d.Place)
-			if n.Status.State == swarm.NodeStateReady {
+			text := head + "is drained; " + howToKeep(snap, d.service, d.Place)
+			if n.Status.State == swarm.NodeStateReady && folderOf(d.service, d.Volume) == "" {
 				text += ", or drain with --move-volumes"
 			}
 			warnings = append(warnings, text)
 		case meets(n, constraints) && !meets(&next, constraints):
-			warnings = append(warnings, head+"no longer meets the service's constraints; "+howToKeep(snap, d.Place))
+			warnings = append(warnings,
+				head+"no longer meets the service's constraints; "+howToKeep(snap, d.service, d.Place))
 		}
 	}
 	return fewOf(warnings)
@@ -104,6 +136,8 @@ func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string
 			" NODE' can take it along only while the machine runs in the cluster"
 		if restore := fromCopy(snap, d.Place); restore != "" {
 			keep = "to go on from the spare copy, run " + restore
+		} else if folder := folderOf(d.service, d.Volume); folder != "" {
+			keep = staysInFolder(folder)
 		}
 		warnings = append(warnings, fmt.Sprintf("%s waits for the data of its volume %s; %s; "+
 			"to start without the data, run 'miniswarm service update --force %s' after the removal; "+
@@ -131,7 +165,8 @@ func LossAdvice(snap *cluster.Snapshot, n *cluster.Node) (advice string) {
 	for _, d := range dependents(snap, n) {
 		sentences = append(sentences, fmt.Sprintf("%s waits for its volume %s, also after the node's removal: %s; "+
 			"to start it without the data after the removal, run 'miniswarm service update --force %s'",
-			list(d.replicas), placesText(snap, []Place{d.Place}), howToKeep(snap, d.Place), d.service.Spec.Name))
+			list(d.replicas), placesText(snap, []Place{d.Place}), howToKeep(snap, d.service, d.Place),
+			d.service.Spec.Name))
 	}
 	for _, s := range fewOf(sentences) {
 		advice += " Note: " + s + "."

@@ -85,6 +85,10 @@ func (d *decision) apart(all []Place) string {
 func (d *decision) excluded(p Place) string {
 	advice := fmt.Sprintf("take the data to a node that does with 'miniswarm volume move %s NODE', or start without it "+
 		"with 'miniswarm service update --stay-with-volumes=false %s'", p.Volume, d.service.Spec.Name)
+	if folder := folderOf(d.service, p.Volume); folder != "" {
+		advice = fmt.Sprintf("%s; change the constraints, or start without it with "+
+			"'miniswarm service update --stay-with-volumes=false %s'", staysInFolder(folder), d.service.Spec.Name)
+	}
 	// A person may have copied the data by hand, and a move refuses such a target.
 	others := slices.DeleteFunc(d.holders(d.snap, p.Volume), func(id string) bool {
 		n := d.snap.Node(id)

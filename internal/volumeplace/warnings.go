@@ -89,13 +89,16 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 		case gaveUp(t) && !gaveUp(Record(slot)):
 			text = "gives up the data that volume " + firstName(t) + " had on a removed node, and starts " + with(snap, v)
 		case len(left) > 0:
-			text = fmt.Sprintf("leaves the data of volume %s behind, and starts %s; the data stays where it is; "+
-				"to take it along, run 'miniswarm volume move %s NODE' before such a change; "+
+			along := "to take it along, run 'miniswarm volume move " + left[0].Volume + " NODE' before such a change; "
+			if folderOf(s, left[0].Volume) != "" {
+				along = ""
+			}
+			text = fmt.Sprintf("leaves the data of volume %s behind, and starts %s; the data stays where it is; %s"+
 				"to return to it, use the constraint node.hostname==%s",
-				placesText(snap, left), with(snap, v), left[0].Volume, nodeName(snap, left[0].Node))
+				placesText(snap, left), with(snap, v), along, nodeName(snap, left[0].Node))
 		case v.Node != "" && !takesTasks(snap.Node(v.Node)):
 			text = "can start only on node " + sized(snap, Place{v.Volume, v.Node}) + ", which has its volume " +
-				v.Volume + " and takes no tasks now; " + howToKeep(snap, Place{v.Volume, v.Node})
+				v.Volume + " and takes no tasks now; " + howToStart(snap, s, Place{v.Volume, v.Node})
 		}
 		if text != "" {
 			replicas[text] = append(replicas[text], replicaName(s, num))

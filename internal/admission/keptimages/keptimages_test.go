@@ -277,3 +277,23 @@ func FuzzName(f *testing.F) {
 		}
 	})
 }
+
+func TestRemoveWhileTasksStop(t *testing.T) {
+	w := newWorld(t)
+	w.push(1, "web:1", "init:1")
+	task := &cluster.Task{}
+	task.ID, task.ServiceID, task.Status.State = "t", "removed", swarm.TaskStateRunning
+	task.Spec = service(cluster.KeptRef("web:1", id(1))).Spec.TaskTemplate
+	w.apply(&cluster.Txn{Changes: []cluster.Change{cluster.CreateOf(task)}})
+	for _, ref := range []string{"web:1", "init:1", "0101"} {
+		txn, removed, err := Remove(w.Snapshot(), ref, w.now)
+		got := fmt.Sprint(removed, err)
+		if !strings.Contains(got, "still stopping") || strings.Contains(got, "first") ||
+			(err != nil) != (ref == "0101") {
+			t.Fatalf("%s: got %s", ref, got)
+		}
+		if err == nil {
+			w.apply(txn)
+		}
+	}
+}

@@ -141,29 +141,37 @@ func Remove(snap *cluster.Snapshot, ref string, now time.Time) (*cluster.Txn, ap
 		}
 	}
 	names, needed := currentNames(img), neededIDs(snap)[img.ID]
+	why, step := whyNeeded(snap, img)
 	if (len(names) > 1 || needed) && slices.Contains(names, name) {
 		next := withFormer(img, func(n cluster.ImageName) bool { return n.Name == name })
 		txn := &cluster.Txn{Time: now, Changes: []cluster.Change{cluster.UpdateOf(next)}}
 		removed := api.RemovedImage{Untagged: []string{name}}
 		if needed {
 			removed.Notes = []string{fmt.Sprintf("The name is free, but image %s stays while it is needed: %s.",
-				shortID(img.ID), whyNeeded(snap, img))}
+				shortID(img.ID), why)}
 		}
 		return txn, removed, nil
 	}
 	if needed {
-		return nil, api.RemovedImage{}, apierror.Conflict(
-			"cannot remove image %s: %s; remove the service or the stack first", ref, whyNeeded(snap, img))
+		return nil, api.RemovedImage{}, apierror.Conflict("cannot remove image %s: %s; %s", ref, why, step)
 	}
 	txn := &cluster.Txn{Time: now, Guards: RemovalGuards(snap), Changes: []cluster.Change{cluster.RemoveSeen(img)}}
 	return txn, api.RemovedImage{Untagged: names, Deleted: []string{img.ID}}, nil
 }
 
-func whyNeeded(snap *cluster.Snapshot, img *cluster.Image) string {
+// whyNeeded says what keeps an image that is needed, and how that ends.
+func whyNeeded(snap *cluster.Snapshot, img *cluster.Image) (why, step string) {
+	step = "remove the service or the stack first"
 	if users := servicesByImage(snap)[img.ID]; len(users) > 0 {
-		return "it is used by " + strings.Join(users, ", ")
+		return "it is used by " + strings.Join(users, ", "), step
 	}
-	return "a running task, a service's previous version or a stack's history needs it"
+	for t := range snap.Tasks() {
+		if snap.Service(t.ServiceID) == nil && !cluster.Terminal(t.Status.State) &&
+			slices.Contains(cluster.KeptImages(&t.Spec), img.ID) {
+			return "the tasks of a removed service are still stopping", "try again when they have stopped"
+		}
+	}
+	return "a running task, a service's previous version or a stack's history needs it", step
 }
 
 func findByID(snap *cluster.Snapshot, ref string) (found *cluster.Image, err error) {

@@ -42,6 +42,7 @@ func newBoard(w Waiter, quiet bool) *board {
 // Write prints lines that stay.
 func (b *board) Write(p []byte) (int, error) {
 	b.erase()
+	b.w.printed[strings.TrimSpace(string(p))] = true
 	return b.w.Out.Write(p)
 }
 

@@ -71,22 +71,22 @@ func (m *serviceMonitor) outcome(ctx context.Context, w Waiter, id string, err e
 	case svc.JobStatus != nil && update.State == swarm.UpdateStatePaused:
 		err = errors.New(update.Message) // Docker's display speaks of an update
 	}
-	return m.report(ctx, cl, svc, err)
+	return m.report(ctx, w, svc, err)
 }
 
 // explain returns the error of a wait for a service together with the reasons.
-func (m *serviceMonitor) explain(ctx context.Context, cl client.APIClient, id string, err error) error {
+func (m *serviceMonitor) explain(ctx context.Context, w Waiter, id string, err error) error {
 	if err == nil || errors.Is(err, context.Canceled) {
 		return err
 	}
 	err = cmp.Or(context.Cause(ctx), err)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 	defer cancel()
-	svc, _, inspectErr := cl.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
+	svc, _, inspectErr := w.Client.ServiceInspectWithRaw(ctx, id, swarm.ServiceInspectOptions{})
 	if inspectErr != nil {
 		return err
 	}
-	return m.report(ctx, cl, svc, err)
+	return m.report(ctx, w, svc, err)
 }
 
 // readService returns a service and the tasks that have its present spec.
@@ -135,15 +135,23 @@ func neededTasks(svc swarm.Service, fallback int) int {
 var pausedTwice = regexp.MustCompile(`(?s)^service \w+ paused: (.*)`)
 
 // report adds to err which task failed or waits and why, the end of its output, and what to do.
-func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc swarm.Service, err error) error {
-	name := svc.Spec.Name
+func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service, err error) error {
+	cl, name := w.Client, svc.Spec.Name
 	var lines []string
 	if IsUpdating(svc) {
 		lines = append(lines, "Update: "+svc.UpdateStatus.Message)
 	}
 	tasks, _ := tasklist.Get(ctx, cl, "service", svc.ID) // err matters more
-	if t := m.taskToShow(svc, tasks); t != nil {
-		lines = append(lines, describeTask(ctx, cl, name, *t)...)
+	t := m.taskToShow(svc, tasks)
+	if t != nil {
+		described := describeTask(ctx, cl, name, *t)
+		if w.printed[described[0]] {
+			described = described[1:]
+			if cause := strings.TrimSpace(t.Status.Err); !strings.Contains(err.Error(), cause) {
+				err = fmt.Errorf("%w; last error: %s", err, cause) // for those who read only the errors
+			}
+		}
+		lines = append(lines, described...)
 	} else if svc.Spec.Mode.Global != nil {
 		lines = append(lines, reasonLines(globalServiceReasons(ctx, cl, svc))...)
 	}
@@ -154,12 +162,17 @@ func (m *serviceMonitor) report(ctx context.Context, cl client.APIClient, svc sw
 	if found := pausedTwice.FindStringSubmatch(err.Error()); found != nil && statuscode.Paused.In(found[1]) {
 		err = fmt.Errorf("service %s: %s", name, found[1])
 	}
+	isPaused := svc.JobStatus == nil && svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused
 	switch {
+	case errors.Is(err, timeout.ErrExpired) && t != nil && statuscode.WaitsForVolume.In(t.Status.Err):
+		lines = append(lines, "The replica starts as soon as that node can take it.")
 	case errors.Is(err, timeout.ErrExpired):
 		lines = append(lines, "The cluster keeps trying. Next time, use a longer --timeout.")
 	case continues:
 		lines = append(lines, "The cluster keeps trying. To wait longer next time, set --timeout.")
-	case svc.JobStatus == nil && svc.UpdateStatus != nil && svc.UpdateStatus.State == swarm.UpdateStatePaused:
+	case isPaused && w.OfRelease:
+		lines = append(lines, "Fix the cause and deploy again.")
+	case isPaused:
 		lines = append(lines,
 			fmt.Sprintf("Fix the cause and update again, or go back with 'miniswarm service rollback %s'.", name))
 	case errors.Is(err, errNoRestart):

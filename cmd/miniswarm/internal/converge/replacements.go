@@ -53,5 +53,5 @@ func (w Waiter) Replacements(ctx context.Context, node, service string, slots []
 	if cerrdefs.IsNotFound(err) {
 		return nil // the service was removed meanwhile
 	}
-	return monitor.explain(ctx, w.Client, service, err)
+	return monitor.explain(ctx, w, service, err)
 }

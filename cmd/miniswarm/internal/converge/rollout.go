@@ -44,6 +44,7 @@ type Written struct {
 
 // Rollout returns a rollout without services, which may send that many requests at a time. The caller closes it.
 func (w Waiter) Rollout(quiet bool, parallel int) *Rollout {
+	w.printed = make(map[string]bool)
 	return &Rollout{w: w, parallel: parallel, board: newBoard(w, quiet)}
 }
 
@@ -80,7 +81,7 @@ func (r *Rollout) Until(ctx context.Context, ready func() bool) (culprit string,
 	}
 	f := r.services[i]
 	if ctx.Err() != nil {
-		err = f.monitor.explain(ctx, r.w.Client, f.ID, err)
+		err = f.monitor.explain(ctx, r.w, f.ID, err)
 	}
 	return f.Name, err
 }

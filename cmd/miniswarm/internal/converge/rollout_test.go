@@ -321,3 +321,22 @@ func TestTerminalKeepsOneLineForEachService(t *testing.T) {
 		}
 	})
 }
+
+func TestReportOfAFailedRelease(t *testing.T) {
+	paused := func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+		return []swarm.Task{task(svc, 0, swarm.TaskStateFailed, 0)}
+	}
+	for _, ofRelease := range []bool{false, true} {
+		for _, quiet := range []bool{false, true} {
+			r, _, out := startRollout(t, map[string]story{"web": paused})
+			r.w.OfRelease, r.board.quiet = ofRelease, quiet
+			r.Add(t.Context(), written("web"))
+			report := fmt.Sprint(r.Wait(t.Context()))
+			if strings.Count(out.String()+report, "web.1 failed: boom") != 1 || !strings.Contains(report, "boom") ||
+				strings.Contains(report, "miniswarm service rollback") == ofRelease {
+				t.Errorf("release %t, quiet %t:\n%s%s", ofRelease, quiet, out, report)
+			}
+		}
+	}
+}

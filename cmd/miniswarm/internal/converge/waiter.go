@@ -17,6 +17,11 @@ type Waiter struct {
 	Out, Err *streams.Out
 	// Terminal is standard output for the display of progress, which has escape codes of its own.
 	Terminal *streams.Out
+	// OfRelease is set if the services belong to a release of a stack, which is taken back as a whole.
+	OfRelease bool
+
+	// printed has the lines that a rollout has shown already.
+	printed map[string]bool
 }
 
 // Changes is what a command has done to services.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
 	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
@@ -78,10 +79,12 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 	root.SetArgs(append([]string{n.Name}, args...))
 	ran, err := root.ExecuteContextC(ctx)
 	if waits && interrupted.Err() != nil {
+		_, notBegun := errors.AsType[stack.NotBegun](err)
 		if dryRun, _ := ran.Flags().GetBool(flagDryRun); !dryRun { // not every command has the flag
-			n.printInterrupted(e.Stderr, ran)
+			n.printInterrupted(e.Stderr, ran, notBegun)
 		}
-		if err == nil { // Docker's progress display returns no error after Ctrl-C
+		// After Ctrl-C, Docker's progress display returns no error, and a build fails because it gets the signal too.
+		if err == nil || notBegun {
 			err = context.Canceled
 		}
 	}
@@ -92,7 +95,11 @@ func (n Noun) Run(ctx context.Context, e Env, args []string) error {
 }
 
 // printInterrupted says what becomes of a change after Ctrl-C.
-func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command) {
+func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command, notBegun bool) {
+	if notBegun {
+		fmt.Fprintln(w, "Stopped before the deployment began: nothing in the stack was changed.")
+		return
+	}
 	names := objectNames(cmd)
 	if n.Name == "stack" {
 		names, _, _ = strings.Cut(names, " ") // without the number of a release

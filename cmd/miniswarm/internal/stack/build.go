@@ -121,6 +121,9 @@ func (b *builder) choose(ctx context.Context, sources *imageSources, key string)
 		if where := sources.find(ctx, written, d.deployed[name], build.Context); where != "" {
 			fmt.Fprintf(d.dc.Err(), "Service %s uses image %s, %s. To build it from your files, add --build.\n",
 				name, written, where)
+			if sources.refusal == nil && !isAbsent(build.Context) {
+				d.reused = append(d.reused, name)
+			}
 			return "", nil
 		}
 	}
@@ -128,6 +131,15 @@ func (b *builder) choose(ctx context.Context, sources *imageSources, key string)
 		return "", sources.refusal
 	}
 	return image.Tagged(written)
+}
+
+// adviseBuild adds to the failure of a deployment that a mended source alone will not reach some services.
+func adviseBuild(err error, reused []string) error {
+	if len(reused) == 0 {
+		return err
+	}
+	return advice.Add(err, "No image was built for %s: to deploy a change of your files, add --build.",
+		strings.Join(reused, ", "))
 }
 
 // addJob adds a service to the job with the same build, or to a new one.

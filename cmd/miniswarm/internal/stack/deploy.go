@@ -92,6 +92,8 @@ type deployment struct {
 	ids map[[2]string]string
 	// unbuilt has the images that a dry run would build for the first time.
 	unbuilt []string
+	// reused has the services that got an existing image, and that --build would build.
+	reused []string
 	// newContent is what the check has found.
 	newContent newContent
 	// deployed has the services that the stack had before, by their names in the cluster.
@@ -134,26 +136,37 @@ func (d *deployment) load(cmd *cobra.Command) (err error) {
 	return list()
 }
 
-func (d *deployment) run(ctx context.Context, dry bool) error {
+// NotBegun marks the error of a deployment that has ended before its first change of the stack.
+type NotBegun struct{ error }
+
+func (e NotBegun) Unwrap() error { return e.error }
+
+// prepare sends files and images, and checks the stack.
+func (d *deployment) prepare(ctx context.Context, dry bool) ([]deployStep, error) {
 	if err := d.checkExternal(ctx); err != nil {
-		return advice.Add(err, "Nothing was created or changed.")
+		return nil, advice.Add(err, "Nothing was created or changed.")
 	}
 	waves, err := d.stack.Waves()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := d.placeFiles(ctx, dry); err != nil {
-		return advice.Add(err, "Nothing was created or changed.")
+		return nil, advice.Add(err, "Nothing was created or changed.")
 	}
 	if d.unbuilt, err = buildImages(ctx, d, waves, dry); err != nil {
-		return advice.Add(err, "No service was created or changed.")
+		return nil, advice.Add(err, "No service was created or changed.")
 	}
 	steps := d.steps(waves)
 	if err := d.check(ctx, steps); err != nil {
-		return err
+		return nil, err
 	}
-	if err := d.askRegistries(ctx); err != nil {
-		return err
+	return steps, d.askRegistries(ctx)
+}
+
+func (d *deployment) run(ctx context.Context, dry bool) error {
+	steps, err := d.prepare(ctx, dry)
+	if err != nil {
+		return NotBegun{err}
 	}
 	if d.detach && len(d.stack.Depends) > 0 && !dry {
 		fmt.Fprintln(d.dc.Err(), "Because of --detach, the services are created in the order of depends_on, "+
@@ -162,7 +175,9 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 	if dry {
 		return d.apply(ctx, steps, true)
 	}
-	return d.release.record(ctx, d, func(ctx context.Context) error { return d.apply(ctx, steps, false) })
+	return d.release.record(ctx, d, func(ctx context.Context) error {
+		return adviseBuild(d.apply(ctx, steps, false), d.reused)
+	})
 }
 
 // apply makes the changes of a stack that has been checked.

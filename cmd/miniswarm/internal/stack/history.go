@@ -3,6 +3,7 @@ package stack
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -17,9 +18,12 @@ import (
 
 const (
 	historyFormat = "table {{.Release}}\t{{.When}}\t{{.Outcome}}\t{{.Changes}}"
-	// changesColumns is where the table cuts the changes off.
-	changesColumns = 80
+	// The table leaves out images' digests if the changes are longer than shortChanges, and cuts them at longChanges.
+	shortChanges, longChanges = 80, 200
 )
+
+// imageWithDigest matches the change of an image whose name has stayed.
+var imageWithDigest = regexp.MustCompile(`: image \S+@[0-9a-f]+`)
 
 // HistoryCommand returns "stack history".
 func HistoryCommand(dc CLI) *cobra.Command {
@@ -94,8 +98,8 @@ func (r *releaseRow) Changes() string {
 	if origin := r.r.Origin(); origin != "" {
 		text = "(" + origin + ") " + text
 	}
-	if r.cuts {
-		return formatter.Ellipsis(text, changesColumns)
+	if r.cuts && len(text) > shortChanges {
+		return formatter.Ellipsis(imageWithDigest.ReplaceAllString(text, ": image"), longChanges)
 	}
 	return text
 }

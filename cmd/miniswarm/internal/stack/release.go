@@ -188,7 +188,8 @@ func (r *release) undo(ctx context.Context, failure error, quiet bool) error {
 	err := r.limit.Run(ctx, b.run)
 	switch {
 	case err == nil:
-		err = fmt.Errorf("the deployment failed; stack %s runs release %d again", r.stack, b.answer.To.Number)
+		err = fmt.Errorf("the deployment failed; stack %s runs release %d again%s",
+			r.stack, b.answer.To.Number, b.exceptions())
 	case b.answer.To.Number == 0:
 		err = fmt.Errorf("the deployment failed, and was not rolled back: %w", err)
 	default:

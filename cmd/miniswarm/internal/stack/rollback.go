@@ -64,7 +64,7 @@ func (b *rollback) run(ctx context.Context) (err error) {
 	case b.request.DryRun:
 		fmt.Fprintf(out, "Stack %s would go back to %s.\n", b.stack, to)
 	case b.answer.Release == nil:
-		fmt.Fprintf(out, "Nothing to change: stack %s has the services of %s.\n", b.stack, to)
+		fmt.Fprintf(out, "Nothing to change: stack %s has the services of %s%s.\n", b.stack, to, b.exceptions())
 	default:
 		fmt.Fprintf(out, "Rolling back stack %s to %s\n", b.stack, to)
 	}
@@ -92,8 +92,17 @@ func (b *rollback) run(ctx context.Context) (err error) {
 	return err
 }
 
+// exceptions continues a sentence which says that the stack is as in the release.
+func (b *rollback) exceptions() string {
+	if len(b.answer.Unrestored) == 0 {
+		return ""
+	}
+	return ", except for the definition of " + strings.Join(b.answer.Unrestored, ", ")
+}
+
 func (b *rollback) wait(ctx context.Context) error {
 	w := b.dc.Waiter()
+	w.OfRelease = true
 	// If nothing was changed, a service may have gone back by itself. That is what was asked for.
 	w.Changes = converge.Changes{Rollback: b.answer.Release == nil}
 	rollout := w.Rollout(b.quiet, daemonclient.ParallelRequests(b.dc.DockerEndpoint().Host))

@@ -26,7 +26,9 @@ func (d *deployment) writeAll(ctx context.Context, steps []deployStep, dry bool)
 
 // rollOut writes each service as soon as what it depends on is ready, and waits until all run.
 func (d *deployment) rollOut(ctx context.Context, steps []deployStep) error {
-	rollout := d.dc.Waiter().Rollout(d.quiet, daemonclient.ParallelRequests(d.dc.DockerEndpoint().Host))
+	w := d.dc.Waiter()
+	w.OfRelease = d.release.id != ""
+	rollout := w.Rollout(d.quiet, daemonclient.ParallelRequests(d.dc.DockerEndpoint().Host))
 	defer rollout.Close()
 	awaited := make(map[string][]compose.Dependency) // by the name of the service that others wait for
 	for _, step := range steps {
