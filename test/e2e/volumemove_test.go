@@ -282,9 +282,13 @@ func (c *carryCluster) smallDisk(t *testing.T, host string) (fill, free func() e
 		c.check(t, shell(`cp -a "$1" "$1.old" && mount -t tmpfs -o size=500m tmpfs "$1" && cp -a "$1.old/." "$1"`))
 	}
 	// The file system shrinks, and the filler is bounded, so that it can never fill the machine's own disk.
+	// The move writes and deletes meanwhile, so the size that was just measured may be too small or too large.
 	fill = func() error {
-		return shell(isSmall + ` && mount -o remount,size=$(($(df -k --output=used "$1" | tail -1) + 2048))k "$1" && ` +
-			`! head -c 16M /dev/zero >"$1/filler"`)
+		return shell(isSmall + ` && for attempt in $(seq 100); do
+			rm -f "$1/filler"
+			mount -o remount,size=$(($(df -k --output=used "$1" | tail -1) + 2048))k "$1" &&
+				! head -c 16M /dev/zero >"$1/filler" && exit 0
+		done; exit 1`)
 	}
 	return fill, func() error { return shell(`rm "$1/filler" && mount -o remount,size=500m "$1"`) }
 }
