@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -129,13 +130,17 @@ func needLab(t *testing.T) {
 	}
 }
 
+// labsMade numbers the labs, so that two tests that choose the same name can run side by side.
+var labsMade atomic.Int64
+
 // up starts a lab and puts the images of the programs on its hosts.
 func up(ctx context.Context, name string, opts lab.Options, programs ...string) (*testCluster, error) {
 	dir, err := builtOnce()
 	if err != nil {
 		return nil, err
 	}
-	opts.Name, opts.Ephemeral, opts.MiniswarmBinary = labPrefix(dir)+name, true, filepath.Join(dir, "miniswarm")
+	opts.Name = fmt.Sprintf("%s%d-%s", labPrefix(dir), labsMade.Add(1), name)
+	opts.Ephemeral, opts.MiniswarmBinary = true, filepath.Join(dir, "miniswarm")
 	opts.Engine = cmp.Or(opts.Engine, os.Getenv(lab.EngineVariable))
 	opts.EngineEnv = lab.TestEngineEnv()
 	var progress strings.Builder
