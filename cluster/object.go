@@ -24,22 +24,24 @@ const (
 	KindNotifier
 	KindImage
 	KindRelease
+	KindCertificate
 
 	kindEnd
 )
 
 var kindNames = [...]string{
-	KindCluster:  "cluster",
-	KindNode:     "node",
-	KindService:  "service",
-	KindTask:     "task",
-	KindNetwork:  "network",
-	KindSecret:   "secret",
-	KindConfig:   "config",
-	KindVolume:   "volume",
-	KindNotifier: "notifier",
-	KindImage:    "image",
-	KindRelease:  "release",
+	KindCluster:     "cluster",
+	KindNode:        "node",
+	KindService:     "service",
+	KindTask:        "task",
+	KindNetwork:     "network",
+	KindSecret:      "secret",
+	KindConfig:      "config",
+	KindVolume:      "volume",
+	KindNotifier:    "notifier",
+	KindImage:       "image",
+	KindRelease:     "release",
+	KindCertificate: "certificate",
 }
 
 func (k Kind) String() string {
@@ -53,12 +55,12 @@ func (k Kind) String() string {
 func Kinds() []Kind {
 	return []Kind{
 		KindCluster, KindNode, KindNetwork, KindSecret, KindConfig, KindService, KindTask, KindVolume, KindNotifier,
-		KindImage, KindRelease,
+		KindImage, KindRelease, KindCertificate,
 	}
 }
 
 // Object is one record of a table. Its dynamic type is one of *Cluster, *Node, *Service, *Task, *Network, *Secret,
-// *Config, *Volume, *Notifier, *Image and *Release. Objects in tables are immutable.
+// *Config, *Volume, *Notifier, *Image, *Release and *Certificate. Objects in tables are immutable.
 type Object interface {
 	// Kind is the table the object belongs to.
 	Kind() Kind
@@ -99,6 +101,8 @@ func NewObject(k Kind) (Object, error) {
 		return new(Image), nil
 	case KindRelease:
 		return new(Release), nil
+	case KindCertificate:
+		return new(Certificate), nil
 	}
 	return nil, fmt.Errorf("unknown object kind %d", k)
 }

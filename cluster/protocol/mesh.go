@@ -52,6 +52,8 @@ type MeshService struct {
 	Networks []MeshNetwork `json:",omitempty"`
 	// BySource is set if a client's address chooses the replica. Otherwise connections go to the replicas in turn.
 	BySource bool `json:",omitempty"`
+	// Domains lead to the replicas that have an address on the ingress network.
+	Domains []cluster.Domain `json:",omitempty"`
 	// Backends are sorted by task id.
 	Backends []Backend
 }
@@ -84,6 +86,8 @@ type Backend struct {
 	IPv6 IPv6 `json:",omitempty"`
 	// Slot is the name of the task's slot if its service has BySource. Clients stay with the slot when its task changes.
 	Slot string `json:",omitempty"`
+	// ExposedPort is the only TCP port that the replica's image exposes, 0 if there is not exactly one.
+	ExposedPort uint16 `json:",omitempty"`
 }
 
 // Endpoints are the published ports, networks and aliases by which replicas are reached. The networks have no VIP.
@@ -133,7 +137,7 @@ type BackendAddr struct{ NetworkID, Addr string }
 func (b Backend) Equal(o Backend) bool {
 	return b.TaskID == o.TaskID && b.NodeID == o.NodeID && b.Addr == o.Addr && b.Draining == o.Draining &&
 		slices.Equal(b.Networks, o.Networks) && slices.Equal(b.Names, o.Names) && b.Own.Equal(o.Own) &&
-		b.IPv6 == o.IPv6 && b.Slot == o.Slot
+		b.IPv6 == o.IPv6 && b.Slot == o.Slot && b.ExposedPort == o.ExposedPort
 }
 
 // Equal reports whether all fields are equal.

@@ -19,8 +19,9 @@ var laterFields = map[string]cluster.Feature{
 
 // laterKinds has the kinds of objects that managers of the base feature level do not know.
 var laterKinds = map[cluster.Kind]cluster.Feature{
-	cluster.KindVolume:   {Level: 2, Name: "moving or copying a volume"},
-	cluster.KindNotifier: {Level: 2, Name: "reporting failures to a URL"},
-	cluster.KindImage:    cluster.FeatureImages,
-	cluster.KindRelease:  cluster.FeatureReleases,
+	cluster.KindVolume:      {Level: 2, Name: "moving or copying a volume"},
+	cluster.KindNotifier:    {Level: 2, Name: "reporting failures to a URL"},
+	cluster.KindImage:       cluster.FeatureImages,
+	cluster.KindRelease:     cluster.FeatureReleases,
+	cluster.KindCertificate: cluster.FeatureDomains,
 }

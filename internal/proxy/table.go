@@ -1,0 +1,56 @@
+package proxy
+
+import (
+	"net/netip"
+	"time"
+)
+
+// Table is all that a proxy needs to know. Each one replaces the one before.
+type Table struct {
+	Routes []Route
+	Sites  []Site
+	// Trusted has the proxies in front, whose forwarded headers and PROXY protocol count.
+	Trusted []netip.Prefix `json:",omitempty"`
+}
+
+// Route sends the requests for a name and a path to a service. The longest path that matches whole segments wins.
+type Route struct {
+	// Name and Path are as in cluster.Domain.
+	Name, Path string
+	ServiceID  string
+	// BySource is set if the client's address chooses the replica.
+	BySource bool `json:",omitempty"`
+	Replicas []Replica
+}
+
+// Replica is one place to which the requests of a route can go.
+type Replica struct {
+	TaskID string
+	Addr   netip.AddrPort
+	// Slot is set if the route has BySource. Clients stay with the slot when its task changes.
+	Slot string `json:",omitempty"`
+	// Draining is set if the replica gets no new requests. Open ones continue.
+	Draining bool `json:",omitempty"`
+	// Unreachable is set while its node is taken for dead. Its open requests end, and are repeated where that is safe.
+	Unreachable bool `json:",omitempty"`
+}
+
+// Site has what TLS needs for one name.
+type Site struct {
+	Name string
+	// Chain and Key are in PEM, and empty while there is no certificate.
+	Chain, Key []byte `json:",omitempty"`
+	// Thumbprint is as in cluster.Certificate. While it is empty, challenges are requests like all others.
+	Thumbprint string `json:",omitempty"`
+}
+
+// Counts are the requests that one proxy has sent to one replica since the counts were last taken.
+type Counts struct {
+	TaskID string
+	// Requests have been answered or have failed. Errors are those of them with a status from 500 or without an answer.
+	Requests, Errors uint64
+	// Time is the sum of their times until the head of the answer, and Longest the longest of them.
+	Time, Longest time.Duration
+	// Open is how many are under way.
+	Open int
+}
