@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"iter"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 )
 
 // Certificate is what the proxy presents for one name, and how far the next one is.
 type Certificate struct {
+	// ID is the name.
 	ID string
 	swarm.Meta
 	// Name is as in [Domain].
@@ -17,6 +19,60 @@ type Certificate struct {
 	// Thumbprint is that of the ACME account that orders for this name, empty if none does. With it every node can
 	// answer the CA's challenges.
 	Thumbprint string `json:",omitempty"`
+
+	// Source and Origin say where Chain came from. Origin is the URL of an ACME directory, or the id of a secret.
+	Source CertificateSource `json:",omitempty"`
+	Origin string            `json:",omitempty"`
+	// Issuer, NotBefore and NotAfter repeat what Chain says.
+	Issuer              string    `json:",omitempty"`
+	NotBefore, NotAfter time.Time `json:",omitzero"`
+	// RenewAt is the time that the CA suggests for the renewal, zero if it suggests none. AskAt is when it is asked again.
+	RenewAt, AskAt time.Time `json:",omitzero"`
+	// UnusedSince is set while no service has the name. Such a certificate is only kept for the name's return.
+	UnusedSince time.Time `json:",omitzero"`
+	// Problem is what the leader has found to be in the way of the next certificate.
+	Problem CertificateProblem `json:",omitzero"`
+	// Ordering is the state of the work with an ACME directory.
+	Ordering Ordering `json:",omitzero"`
+	// Issued has the certificates that CAs have issued for the name in the last week, oldest first.
+	Issued []Issuance `json:",omitempty"`
+}
+
+// CertificateSource is a way to get a certificate.
+type CertificateSource string
+
+// The sources of certificates.
+const (
+	SourceACME    CertificateSource = "acme"
+	SourceCluster CertificateSource = "cluster"
+	SourceSecret  CertificateSource = "secret"
+)
+
+// CertificateProblem says what is wrong and what to do. Programs compare Code.
+type CertificateProblem struct{ Code, Says, Cure string }
+
+// Ordering is all that a new leader needs to continue an order, or to continue waiting.
+type Ordering struct {
+	// Directory is the URL of the CA to which the other fields apply.
+	Directory string
+	// Key is the key of the next certificate, in PEM. It is stored before the order is placed, and URL after that.
+	Key []byte `json:",omitempty"`
+	URL string `json:",omitempty"`
+	// Doubted is when the leader's own check of the name first failed.
+	Doubted time.Time `json:",omitzero"`
+	// Refusals counts the attempts in a row that the CA has refused, Outages those that it has not answered.
+	Refusals, Outages int `json:",omitempty"`
+	// Failure describes the last attempt, and Circumstances is a digest of the settings and DNS records that it had.
+	Failure       CertificateProblem `json:",omitzero"`
+	Circumstances string             `json:",omitempty"`
+	// RetryAt is the time of the next attempt. Other circumstances bring it forward, but not before Earliest.
+	RetryAt, Earliest time.Time `json:",omitzero"`
+}
+
+// Issuance is a certificate that counts against the limits of a CA.
+type Issuance struct {
+	Directory string
+	Time      time.Time
 }
 
 // Certificate returns the certificate with an id, or nil.

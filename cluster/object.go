@@ -25,6 +25,7 @@ const (
 	KindImage
 	KindRelease
 	KindCertificate
+	KindIssuer
 
 	kindEnd
 )
@@ -42,6 +43,7 @@ var kindNames = [...]string{
 	KindImage:       "image",
 	KindRelease:     "release",
 	KindCertificate: "certificate",
+	KindIssuer:      "issuer",
 }
 
 func (k Kind) String() string {
@@ -55,12 +57,12 @@ func (k Kind) String() string {
 func Kinds() []Kind {
 	return []Kind{
 		KindCluster, KindNode, KindNetwork, KindSecret, KindConfig, KindService, KindTask, KindVolume, KindNotifier,
-		KindImage, KindRelease, KindCertificate,
+		KindImage, KindRelease, KindCertificate, KindIssuer,
 	}
 }
 
 // Object is one record of a table. Its dynamic type is one of *Cluster, *Node, *Service, *Task, *Network, *Secret,
-// *Config, *Volume, *Notifier, *Image, *Release and *Certificate. Objects in tables are immutable.
+// *Config, *Volume, *Notifier, *Image, *Release, *Certificate and *Issuer. Objects in tables are immutable.
 type Object interface {
 	// Kind is the table the object belongs to.
 	Kind() Kind
@@ -103,6 +105,8 @@ func NewObject(k Kind) (Object, error) {
 		return new(Release), nil
 	case KindCertificate:
 		return new(Certificate), nil
+	case KindIssuer:
+		return new(Issuer), nil
 	}
 	return nil, fmt.Errorf("unknown object kind %d", k)
 }

@@ -157,6 +157,8 @@ func (m masker) object(o cluster.Object) cluster.Object {
 		return &cluster.Notifier{ID: o.ID, Meta: o.Meta}
 	case *cluster.Release:
 		return &cluster.Release{ID: o.ID, Meta: o.Meta, Stack: o.Stack, Number: o.Number}
+	case *cluster.Issuer:
+		return &cluster.Issuer{ID: o.ID, Meta: o.Meta}
 	case *cluster.Certificate:
 		return &cluster.Certificate{ID: o.ID, Meta: o.Meta, Name: o.Name}
 	case *cluster.Volume, *cluster.Image:

@@ -24,4 +24,5 @@ var laterKinds = map[cluster.Kind]cluster.Feature{
 	cluster.KindImage:       cluster.FeatureImages,
 	cluster.KindRelease:     cluster.FeatureReleases,
 	cluster.KindCertificate: cluster.FeatureDomains,
+	cluster.KindIssuer:      cluster.FeatureDomains,
 }
