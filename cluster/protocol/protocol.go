@@ -11,6 +11,7 @@
 //	  GET /session (Upgrade)  ->    certificate says which node this is
 //	  Hello                   ->    node becomes READY once the store has it
 //	                          <-  Welcome (session id, heartbeat period, managers), again when the period changes
+//	                          <-  Sites, Complete (certificates of domains)
 //	                          <-  Mesh, Complete (published ports, peers, networks) or Resumed
 //	                          <-  Assignments, Complete (everything for this node)
 //	  Heartbeat every period  ->    a node that stays silent is suspect, then DOWN
@@ -61,13 +62,14 @@ const (
 
 // FromAgent is one message of an agent; exactly one field is set.
 type FromAgent struct {
-	Hello     *Hello      `json:",omitempty"`
-	Heartbeat *Heartbeat  `json:",omitempty"`
-	Status    *Status     `json:",omitempty"`
-	MeshAck   *MeshAck    `json:",omitempty"`
-	LogChunk  *LogMessage `json:",omitempty"`
-	LogEnd    *LogEnd     `json:",omitempty"`
-	Usage     *Usage      `json:",omitempty"`
+	Hello     *Hello       `json:",omitempty"`
+	Heartbeat *Heartbeat   `json:",omitempty"`
+	Status    *Status      `json:",omitempty"`
+	MeshAck   *MeshAck     `json:",omitempty"`
+	LogChunk  *LogMessage  `json:",omitempty"`
+	LogEnd    *LogEnd      `json:",omitempty"`
+	Usage     *Usage       `json:",omitempty"`
+	Proxy     *ProxyStatus `json:",omitempty"`
 }
 
 // Usage says what a node and its replicas use. An agent sends it only if the leader's [Welcome] asks for it.
@@ -88,6 +90,7 @@ type ToAgent struct {
 	Managers    []ManagerAddr  `json:",omitempty"`
 	Leave       *LeaveRequired `json:",omitempty"`
 	Trust       *Trust         `json:",omitempty"`
+	Sites       *Sites         `json:",omitempty"`
 	// Refused refuses a session.
 	Refused *Refused `json:",omitempty"`
 	// Heartbeat answers a heartbeat at once. A leader that answers the first one must answer all. If the answers stop
@@ -121,6 +124,8 @@ type Hello struct {
 	LogStream bool `json:",omitempty"`
 	// BackendChanges says that the agent understands Mesh.Backends. Other agents are sent whole services.
 	BackendChanges bool `json:",omitempty"`
+	// Proxy says that the agent runs a proxy if there are domains. Other agents are sent no [Sites].
+	Proxy bool `json:",omitempty"`
 	// MeshDigest is the Mesh.Digest of the table that the agent has from its last session, 0 if there is none.
 	MeshDigest uint64 `json:",omitempty"`
 	// Running has the ids of the tasks whose containers run and were not told to stop. If the node was Down, those that
