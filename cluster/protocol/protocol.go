@@ -76,6 +76,8 @@ type FromAgent struct {
 type Usage struct {
 	// Samples is an encoded report of package internal/usage.
 	Samples []byte
+	// Requests is an encoded report of the node's proxy, of the same package. It is empty if no proxy runs.
+	Requests []byte `json:",omitempty"`
 }
 
 // ToAgent is one message of the leader; exactly one field is set.

@@ -18,8 +18,8 @@ import (
 // ScalingPolicy is the value of the setting [Autoscale]. The zero value is "off".
 type ScalingPolicy struct {
 	Min, Max int
-	// CPU, in cores, and Connections are the targets for each replica. At least one is not 0.
-	CPU, Connections float64 `json:",omitempty"`
+	// CPU, in cores, Connections and Requests, in a second, are the targets for each replica. At least one is not 0.
+	CPU, Connections, Requests float64 `json:",omitempty"`
 	// ShrinkAfter is how long fewer replicas must have been enough.
 	ShrinkAfter time.Duration
 }
@@ -33,8 +33,8 @@ const (
 	// maxPolicyLength bounds the work of the parser, which runs for every service each second.
 	maxPolicyLength = 256
 
-	policyForm = "use min=2,max=12,cpu=0.5 (cores for each replica) or min=2,max=12,connections=50, " +
-		"optionally with shrink-after=5m; or off"
+	policyForm = "use min=2,max=12,cpu=0.5 (cores for each replica) or min=2,max=12,connections=50 " +
+		"or min=2,max=12,requests=100 (in a second), optionally with shrink-after=5m; or off"
 )
 
 var (
@@ -86,7 +86,7 @@ func parsePolicy(text string) (p ScalingPolicy, err error) {
 		return p, errors.New("max is missing")
 	case p.Min > p.Max:
 		return p, fmt.Errorf("min (%d) is greater than max (%d)", p.Min, p.Max)
-	case p.CPU == 0 && p.Connections == 0:
+	case p.CPU == 0 && p.Connections == 0 && p.Requests == 0:
 		return p, errors.New("a target is missing")
 	}
 	return p, nil
@@ -112,6 +112,9 @@ func (p *ScalingPolicy) set(key, value string) (err error) {
 	case "connections":
 		p.Connections, err = strconv.ParseFloat(value, 64)
 		valid, want = 1 <= p.Connections && p.Connections <= math.MaxInt32, "a number of at least 1"
+	case "requests":
+		p.Requests, err = strconv.ParseFloat(strings.TrimSuffix(value, "/s"), 64)
+		valid, want = 0.1 <= p.Requests && p.Requests <= math.MaxInt32, "a number of at least 0.1, in a second"
 	case "shrink-after":
 		p.ShrinkAfter, err = time.ParseDuration(value)
 		valid, want = minShrinkAfter <= p.ShrinkAfter && p.ShrinkAfter <= maxShrinkAfter, "a duration from 10s to 24h"
@@ -141,6 +144,9 @@ func (p ScalingPolicy) String() string {
 	}
 	if p.Connections > 0 {
 		text += ",connections=" + strconv.FormatFloat(p.Connections, 'f', -1, 64)
+	}
+	if p.Requests > 0 {
+		text += ",requests=" + strconv.FormatFloat(p.Requests, 'f', -1, 64)
 	}
 	if p.ShrinkAfter != DefaultShrinkAfter {
 		text += ",shrink-after=" + p.ShrinkAfter.String()

@@ -68,6 +68,16 @@ var (
 	TaskFailed  = code("due to failure or early termination of task %s", `failure or early termination of task (\w+)`)
 )
 
+// Parts of the messages of updates with a greatest error rate. AnswersWorse is why one has failed. The others are notes
+// of one that goes on or is completed; ErrorRateNote matches each of them.
+var (
+	AnswersWorse      = code("because the new replicas answer worse: %s", `because the new replicas answer worse`)
+	ErrorRateNote     = code("", `(error rate: [^;]*)`)
+	ErrorRateFine     = code("error rate: within the limit", `error rate: within the limit`)
+	ErrorRateShared   = code("error rate: high in old and new replicas alike", `error rate: high in old and new`)
+	ErrorRateUnjudged = code("error rate: not judged, too few requests", `error rate: not judged`)
+)
+
 // Reasons for which a task is replaced.
 var (
 	NodeDown    = code("node %s is down", `^node .* is down`)

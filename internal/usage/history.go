@@ -45,6 +45,7 @@ type History struct {
 	began                  time.Time
 	period                 time.Duration
 	nodes, tasks, services map[string]*series
+	traffic                traffic
 }
 
 // NewHistory returns an empty history that begins now.
@@ -71,6 +72,9 @@ func (h *History) Add(snap *cluster.Snapshot, now time.Time, nodeID string, r Re
 	}
 	for _, sample := range r.Tasks {
 		if t := snap.Task(sample.ID); Sampled(t) && t.NodeID == nodeID {
+			if requests, known := h.traffic.ofTask(t); known {
+				sample.Use = sample.Use.withRequests(requests)
+			}
 			h.add(h.tasks, t.ID, now, rowOf(sample.Use))
 		}
 	}
@@ -93,7 +97,7 @@ func (h *History) add(all map[string]*series, id string, now time.Time, r row) b
 	case s == nil:
 		s = &series{}
 		all[id] = s
-	case at-s.recent[len(s.recent)-1].at < h.period.Milliseconds()/3:
+	case at-s.recent.last().at < h.period.Milliseconds()/3:
 		return false
 	}
 	s.add(entry{at, r}, max(minStep, Retention/maxMeans*time.Duration(h.size())))
@@ -103,9 +107,13 @@ func (h *History) add(all map[string]*series, id string, now time.Time, r row) b
 // Advance is called once in each [History.Period]. It adds a point to the series of each service, forgets ended tasks
 // and removed services and nodes, and adapts the period to the size of the cluster.
 func (h *History) Advance(snap *cluster.Snapshot, now time.Time) {
+	h.traffic.advance(snap, now, h.period)
 	byService := map[string][]Replica{}
+	for id := range h.traffic.services {
+		byService[id] = nil // it gets requests also without a replica
+	}
 	for id, s := range h.tasks {
-		t, last := snap.Task(id), s.recent[len(s.recent)-1]
+		t, last := snap.Task(id), s.recent.last()
 		if !Sampled(t) {
 			delete(h.tasks, id)
 		} else if h.at(now)-last.at <= h.MaxAge().Milliseconds() {
@@ -113,7 +121,11 @@ func (h *History) Advance(snap *cluster.Snapshot, now time.Time) {
 		}
 	}
 	for id, replicas := range byService {
-		h.add(h.services, id, now, rowOf(Sum(replicas)))
+		sum := Sum(replicas)
+		if requests, known := h.traffic.services[id]; known {
+			sum = sum.withRequests(requests.figures())
+		}
+		h.add(h.services, id, now, rowOf(sum))
 	}
 	maps.DeleteFunc(h.services, func(id string, _ *series) bool { return snap.Service(id) == nil })
 	maps.DeleteFunc(h.nodes, func(id string, _ *series) bool { return snap.Node(id) == nil })

@@ -21,7 +21,7 @@ type TaskSample struct {
 // Encode returns the report as a node sends it: the number of columns, the node's row, and for each task the length of
 // its id, the id and its row. A figure takes four bytes.
 func (r Report) Encode() []byte {
-	data := appendRow(append(make([]byte, 0, (1+len(r.Tasks))*(32+4*columns)), columns), rowOf(r.Node))
+	data := appendRow(append(make([]byte, 0, (1+len(r.Tasks))*(32+4*measured)), measured), rowOf(r.Node))
 	for _, t := range r.Tasks {
 		if len(t.ID) <= math.MaxUint8 {
 			data = appendRow(append(append(data, byte(len(t.ID))), t.ID...), rowOf(t.Use))
@@ -31,7 +31,7 @@ func (r Report) Encode() []byte {
 }
 
 func appendRow(data []byte, r row) []byte {
-	for _, v := range r {
+	for _, v := range r[:measured] {
 		data = binary.BigEndian.AppendUint32(data, ^v.inverted)
 	}
 	return data
@@ -74,7 +74,7 @@ var (
 )
 
 func readRow(data []byte, most *row) (r row) {
-	for i := range min(columns, len(data)/4) {
+	for i := range min(measured, len(data)/4) {
 		if x := float64(math.Float32frombits(binary.BigEndian.Uint32(data[4*i:]))); x <= most[i].Or(0) {
 			r[i] = Known(x)
 		}

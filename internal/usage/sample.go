@@ -27,6 +27,32 @@ type Replica struct {
 	NewConnections, OpenConnections Value
 	// Unanswered estimates on how many of the open connections a client waits for an answer.
 	Unanswered Value
+
+	// The other figures are known only for a service with a domain. They are sums over the proxies of all nodes.
+
+	// Requests have ended, in each second. Errors are those of them with a status from 500 or without an answer.
+	Requests, Errors Value `json:",omitzero"`
+	// RequestMillis is their mean time until the answer began, and LongestMillis the longest. Both are unknown without
+	// requests.
+	RequestMillis, LongestMillis Value `json:",omitzero"`
+	// OpenRequests are under way. That includes streams and WebSockets.
+	OpenRequests Value `json:",omitzero"`
+}
+
+// Clients returns how many clients the replica serves at once: its open connections, or with a domain its open
+// requests, because the proxies keep connections that nobody uses. Clients that come another way count while they wait.
+func (r Replica) Clients() Value {
+	if open, proxied := r.OpenRequests.Get(); proxied {
+		return Known(max(open, r.Unanswered.Or(0)))
+	}
+	return r.OpenConnections
+}
+
+// withRequests returns r with the proxies' figures of another sample.
+func (r Replica) withRequests(from Replica) Replica {
+	r.Requests, r.Errors, r.OpenRequests = from.Requests, from.Errors, from.OpenRequests
+	r.RequestMillis, r.LongestMillis = from.RequestMillis, from.LongestMillis
+	return r
 }
 
 // Node is what one node has used since its last sample.
@@ -43,14 +69,20 @@ type Node struct {
 	DiskFree, DiskTotal, StateFree, StateTotal Value
 }
 
-// columns is the number of figures of a sample. Their order is part of the message: new ones go to the end.
-const columns = 12
+const (
+	// columns is the number of figures of a sample. The first of them are measured by the node. Their order is part of
+	// its message: new ones go to their end.
+	columns, measured = measured + 5, 12
+	// These columns of a replica are no plain sums or means.
+	requestsColumn, millisColumn, longestColumn = measured, measured + 1, measured + 2
+)
 
 type row [columns]Value
 
 func (r *Replica) fields() [columns]*Value {
 	return [...]*Value{&r.CPU, &r.CPULimit, &r.Throttled, &r.ThrottledTime, &r.Waiting, &r.Memory, &r.MemoryLimit,
-		&r.Kills, &r.Threads, &r.NewConnections, &r.OpenConnections, &r.Unanswered}
+		&r.Kills, &r.Threads, &r.NewConnections, &r.OpenConnections, &r.Unanswered,
+		&r.Requests, &r.RequestMillis, &r.LongestMillis, &r.Errors, &r.OpenRequests}
 }
 
 // fields is nil for the columns that a node does not need.
@@ -93,7 +125,8 @@ type Point[S Sample] struct {
 	Use  S
 }
 
-// Mean returns the mean of each figure over the points that know it.
+// Mean returns the mean of each figure over the points that know it. Times of requests are the mean and the longest
+// of all requests.
 func Mean[S Sample](points []Point[S]) S {
 	var t total
 	for _, p := range points {
@@ -106,20 +139,34 @@ func Mean[S Sample](points []Point[S]) S {
 type total struct {
 	sums   [columns]float64
 	counts [columns]int32
+	// timed is the sum of the requests whose times are in sums.
+	timed float64
 }
 
 func (t *total) add(r row) {
 	for i, v := range r {
-		if x, known := v.Get(); known {
+		x, known := v.Get()
+		switch {
+		case !known:
+			continue
+		case i == millisColumn:
+			requests := r[requestsColumn].Or(0)
+			t.sums[i], t.timed = t.sums[i]+x*requests, t.timed+requests
+		case i == longestColumn:
+			t.sums[i] = max(t.sums[i], x)
+		default:
 			t.sums[i] += x
-			t.counts[i]++
 		}
+		t.counts[i]++
 	}
 }
 
 func (t *total) mean() (r row) {
 	for i, sum := range t.sums {
 		r[i] = Known(sum / float64(t.counts[i]))
+	}
+	if r[millisColumn] = Known(t.sums[millisColumn] / t.timed); t.counts[longestColumn] > 0 {
+		r[longestColumn] = Known(t.sums[longestColumn])
 	}
 	return r
 }
@@ -141,7 +188,7 @@ func Sum(replicas []Replica) Replica {
 		}
 	}
 	sum, mean := sampleOf[Replica](sums), sampleOf[Replica](t.mean())
-	sum.Throttled, sum.Waiting = mean.Throttled, mean.Waiting
+	sum.Throttled, sum.Waiting, sum.RequestMillis = mean.Throttled, mean.Waiting, mean.RequestMillis
 	if noCPULimit {
 		sum.CPULimit = Known(0)
 	}

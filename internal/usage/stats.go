@@ -10,8 +10,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// Stats is the answer of the stats route: what is used now. Figures of processors and new connections are means over
-// [Smoothing]; the others are the latest.
+// Stats is the answer of the stats route: what is used now. Figures of processors, new connections and requests are
+// means over [Smoothing]; the others are the latest.
 type Stats struct {
 	// Time is the leader's time. Since is when its history began.
 	Time, Since time.Time
@@ -41,6 +41,8 @@ type NodeStats struct {
 // ServiceStats is the [Sum] of a service's replicas.
 type ServiceStats struct {
 	ID, Name string
+	// HasDomain is set if the figures of requests apply to it.
+	HasDomain bool `json:",omitempty"`
 	// Running counts the replicas, and Sampled those whose use is known.
 	Running, Sampled int
 	// AgeSeconds is the greatest age of the replicas' last samples.
@@ -131,12 +133,15 @@ func (h *History) ServiceStats(snap *cluster.Snapshot, now time.Time, s *cluster
 		}
 	}
 	slices.SortStableFunc(tasks, func(a, b *cluster.Task) int { return cmp.Compare(a.Slot, b.Slot) })
-	stats := ServiceStats{ID: s.ID, Name: s.Spec.Name, Running: len(tasks), Verdict: Verdict{Code: "unknown"}}
+	stats := ServiceStats{
+		ID: s.ID, Name: s.Spec.Name, HasDomain: HasDomain(&s.Spec), Running: len(tasks), Verdict: Verdict{Code: "unknown"},
+	}
 	var known []Replica
 	for _, t := range tasks {
 		last, mean, age := h.present(h.tasks[t.ID], now)
 		use, m := sampleOf[Replica](last), sampleOf[Replica](mean)
 		use.CPU, use.Throttled, use.ThrottledTime, use.Waiting = m.CPU, m.Throttled, m.ThrottledTime, m.Waiting
+		use = use.withRequests(m)
 		use.NewConnections = m.NewConnections
 		stats.Replicas = append(stats.Replicas, ReplicaStats{
 			ID: t.ID, Name: s.Spec.Name + "." + t.SlotName(), NodeID: t.NodeID,
@@ -150,6 +155,11 @@ func (h *History) ServiceStats(snap *cluster.Snapshot, now time.Time, s *cluster
 		}
 	}
 	stats.Sampled, stats.Replica = len(known), Sum(known)
+	// The service's own series also has the requests that found no replica, or one of unknown use.
+	if _, proxied := h.traffic.services[s.ID]; proxied {
+		_, mean, _ := h.present(h.services[s.ID], now)
+		stats.Replica = stats.withRequests(sampleOf[Replica](mean))
+	}
 	return stats
 }
 
@@ -158,14 +168,14 @@ func (h *History) present(s *series, now time.Time) (last, mean row, age Value) 
 	if s == nil {
 		return
 	}
-	newest := s.recent[len(s.recent)-1]
+	newest := s.recent.last()
 	elapsed := time.Duration(max(0, h.at(now)-newest.at)) * time.Millisecond
 	if age = Known(elapsed.Seconds()); elapsed > h.MaxAge() {
 		return
 	}
 	var t total
-	for _, e := range s.recent[firstAfter(s.recent, newest.at-(Smoothing-time.Second/2).Milliseconds()):] {
-		t.add(e.row)
+	for i := s.recent.firstAfter(newest.at - (Smoothing - time.Second/2).Milliseconds()); i < s.recent.len(); i++ {
+		t.add(s.recent.get(i).row)
 	}
 	return newest.row, t.mean(), age
 }

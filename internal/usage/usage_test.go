@@ -8,7 +8,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-	"unsafe"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -79,8 +78,8 @@ func TestReportsPassBetweenVersions(t *testing.T) {
 	if got, err := Decode(sent.Encode()); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("absurd figures: got %+v, %v", got, err)
 	}
-	two, unknown := []byte{0x40, 0, 0, 0}, slices.Repeat([]byte{0xff}, 4*columns)
-	for _, data := range [][]byte{slices.Concat([]byte{1}, two), slices.Concat([]byte{columns + 1}, two, unknown)} {
+	two, unknown := []byte{0x40, 0, 0, 0}, slices.Repeat([]byte{0xff}, 4*measured)
+	for _, data := range [][]byte{slices.Concat([]byte{1}, two), slices.Concat([]byte{measured + 1}, two, unknown)} {
 		if got, err := Decode(data); err != nil || got.Node != want.Node {
 			t.Errorf("%d columns: got %+v, %v", data[0], got, err)
 		}
@@ -159,13 +158,13 @@ func TestHistoryKeepsAnHourAndForgetsWhatIsGone(t *testing.T) {
 func TestLargeClusterSendsLessOftenAndStaysSmall(t *testing.T) {
 	w := newWorld(t, 1000)
 	w.pass(70*time.Minute, 1000, Node{}, Replica{})
-	entries := 0
+	size := 0
 	for _, all := range []map[string]*series{w.nodes, w.tasks} {
 		for _, s := range all {
-			entries += cap(s.recent) + cap(s.older)
+			size += 8*(cap(s.recent.times)+cap(s.older.times)) + 4*(cap(s.recent.values)+cap(s.older.values))
 		}
 	}
-	if size := entries * int(unsafe.Sizeof(entry{})); size > 16<<20 || w.Period() != 4*time.Second {
+	if size > 16<<20 || w.Period() != 4*time.Second {
 		t.Errorf("%d MiB with a sample in %s", size>>20, w.Period())
 	}
 	for tasks, want := range map[int]time.Duration{1900: 2 * time.Second, 1500: time.Second, 1e6: 32 * time.Second} {
