@@ -51,6 +51,7 @@ var mayImport = map[string][]string{
 	"cluster":                {},
 	"internal/verdict":       {"cluster", "scheduler", "internal/plural"},
 	"internal/autoscale":     {"cluster", "scheduler", "internal/plural", "internal/verdict", "internal/volumeplace"},
+	"internal/domain":        {"cluster"},
 	"internal/meter":         {"internal/usage"},
 	"internal/usage":         {"cluster"},
 	"internal/jobschedule":   {"cluster"},
@@ -169,7 +170,9 @@ var mayImport = map[string][]string{
 const errorsOfTheAPI = "internal/api/apierror"
 
 // vocabulary may be imported by every package that may import cluster.
-var vocabulary = []string{"internal/contentversions", "internal/settings", "internal/statuscode", "internal/usage"}
+var vocabulary = []string{
+	"internal/contentversions", "internal/domain", "internal/settings", "internal/statuscode", "internal/usage",
+}
 
 // tools may be imported by every package that is not pure.
 var tools = []string{"internal/retry", "internal/wakeup"}
@@ -179,7 +182,7 @@ var tools = []string{"internal/retry", "internal/wakeup"}
 var pure = []string{
 	"internal/dualstack", "internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan",
 	"internal/settings", "internal/plural", "internal/statuscode", "internal/usage",
-	"internal/verdict", "internal/autoscale",
+	"internal/domain", "internal/verdict", "internal/autoscale",
 }
 
 var pureImports = []string{
@@ -189,7 +192,7 @@ var pureImports = []string{
 	"strings", "text/tabwriter", "text/template", "text/template/parse", "time", "unicode", "unicode/utf8", "unsafe",
 	"github.com/docker/docker/api/types/container", "github.com/docker/docker/api/types/mount",
 	"github.com/docker/docker/api/types/network", "github.com/docker/docker/api/types/swarm",
-	"github.com/docker/go-units", "github.com/tidwall/btree", "github.com/xrash/smetrics",
+	"github.com/docker/go-units", "github.com/tidwall/btree", "github.com/xrash/smetrics", "golang.org/x/net/idna",
 }
 
 // importers lists, for each foreign package that must stay behind one of ours, who may import it.

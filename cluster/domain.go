@@ -1,5 +1,13 @@
 package cluster
 
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
 // FeatureDomains is needed to give a service a domain, and to store certificates.
 var FeatureDomains = Feature{2, "a domain"}
 
@@ -14,4 +22,29 @@ type Domain struct {
 	Path string `json:",omitempty"`
 	// Port is the port of the replicas, 0 for the only one that their image exposes.
 	Port uint16 `json:",omitempty"`
+}
+
+// String returns the domain as users write it: NAME[/PATH][:PORT].
+func (d Domain) String() string {
+	if d.Port == 0 {
+		return d.Name + d.Path
+	}
+	return d.Name + d.Path + ":" + strconv.Itoa(int(d.Port))
+}
+
+// URL returns the address that clients open.
+func (d Domain) URL() string { return "https://" + d.Name + d.Path }
+
+// SameRoute reports whether two domains get the same requests.
+func (d Domain) SameRoute(other Domain) bool { return d.Name == other.Name && d.Path == other.Path }
+
+// HasDomain reports whether the labels of a service, or their copy in a task, list a domain.
+func HasDomain(labels map[string]string) bool { return strings.TrimSpace(labels[LabelDomain]) != "" }
+
+// NeedsIngress reports whether the task gets an address on the ingress network: its service had a domain or a port on
+// the routing mesh when the task was created.
+func (t *Task) NeedsIngress() bool {
+	onMesh := func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }
+	return HasDomain(t.ServiceAnnotations.Labels) || t.Endpoint != nil &&
+		(slices.ContainsFunc(t.Endpoint.Ports, onMesh) || slices.ContainsFunc(t.Endpoint.Spec.Ports, onMesh))
 }

@@ -57,6 +57,7 @@ var specFeatures = []struct {
 		Feature{2, "a schedule with a step beyond its range"},
 		func(p specParts) bool { return hasLongStep(p.labels[LabelSchedule]) },
 	},
+	{FeatureDomains, func(p specParts) bool { return HasDomain(p.labels) }},
 	{FeatureImages, func(p specParts) bool { return len(KeptImages(p.task)) > 0 }},
 	{FeatureProjectMounts, func(p specParts) bool {
 		return p.task.ContainerSpec != nil && slices.ContainsFunc(p.task.ContainerSpec.Mounts, IsProjectMount)

@@ -21,6 +21,9 @@ func (t *Task) Differs(s *Service) (different, placement bool) {
 	if !sameEndpoint(was, s.Spec.EndpointSpec) || !reflect.DeepEqual(a, b) {
 		return true, false
 	}
+	if HasDomain(s.Spec.Labels) && !t.NeedsIngress() { // the proxy cannot reach the task
+		return true, false
+	}
 	return false, !reflect.DeepEqual(t.Spec.Placement, s.Spec.TaskTemplate.Placement)
 }
 

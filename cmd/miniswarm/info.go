@@ -103,7 +103,10 @@ func printSettings(w io.Writer, cl *swarm.ClusterInfo) {
 	fmt.Fprintf(w, " Root Rotation In Progress: %v\n", cl.RootRotationInProgress)
 	fmt.Fprintln(w, " Settings of miniswarm:")
 	for _, s := range settings.Of(settings.Cluster) {
-		if s.Label != "" && s.Default != "" {
+		switch {
+		case s.Type == settings.PEM && cl.Spec.Labels[s.Label] != "":
+			fmt.Fprintf(w, "  %s: set\n", s.Name)
+		case s.Label != "" && s != settings.KeyRotation && s.Text(cl.Spec.Labels) != "":
 			fmt.Fprintf(w, "  %s: %s\n", s.Name, s.Text(cl.Spec.Labels))
 		}
 	}

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"bytes"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"strings"
 	"time"
@@ -8,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/internal/inputfile"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
@@ -50,7 +54,7 @@ func applySettings(c *cli.Context, info *swarm.ClusterInfo) error {
 		if s.Type == settings.List {
 			text = strings.Join(c.StringSlice(s.Name), ",")
 		}
-		value, err := s.ValueOfFlag(text, time.Now())
+		value, err := valueOfFlag(s, text)
 		if err != nil {
 			return err
 		}
@@ -62,4 +66,27 @@ func applySettings(c *cli.Context, info *swarm.ClusterInfo) error {
 		}
 	}
 	return nil
+}
+
+// valueOfFlag returns what to store for the text of a flag, which may name a file.
+func valueOfFlag(s *settings.Setting, text string) (string, error) {
+	value, err := s.ValueOfFlag(text, time.Now())
+	if s.Type != settings.PEM || err == nil && value == "" {
+		return value, err
+	}
+	data, err := inputfile.ReadFile(text)
+	if err != nil {
+		return "", fmt.Errorf("cannot read --%s: %w", s.Name, err)
+	}
+	// Only the certificates are stored: the file may have comments, or a key.
+	var found []byte
+	for block, rest := pem.Decode(bytes.TrimPrefix(data, []byte("\ufeff"))); block != nil; block, rest = pem.Decode(rest) {
+		if _, err := x509.ParseCertificate(block.Bytes); err == nil {
+			found = append(found, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: block.Bytes})...)
+		}
+	}
+	if found == nil {
+		return "", usageError("invalid --%s: %s has no certificate in PEM", s.Name, text)
+	}
+	return s.ValueOfFlag(string(found), time.Now())
 }

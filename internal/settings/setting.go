@@ -35,6 +35,8 @@ const (
 	Duration Type = "duration"
 	Int      Type = "number"
 	Uint     Type = "number, 0 or more"
+	// PEM is the content of the file that the flag names.
+	PEM Type = "certificates in PEM"
 )
 
 // When says which commands have the flag of a setting.

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/domain"
 )
 
 // Settings of the cluster for which Docker has a field. The defaults are Swarm's, except for the faster heartbeat.
@@ -110,6 +111,31 @@ var (
 	})
 )
 
+// Settings of the cluster for domains.
+var (
+	ACMEEmail = add(Setting{
+		Name: "acme-email", Scope: Cluster, Label: "miniswarm.acme.email", Type: Text,
+		Help:  `Order certificates for domains with this contact address, and accept the CA's terms; or "off"`,
+		Check: checkedBy("miniswarm.acme.email", parseEmail), FromFlag: orOff(parseEmail),
+	})
+	ACMEDirectory = add(Setting{
+		Name: "acme-directory", Scope: Cluster, Label: "miniswarm.acme.directory", Type: Text,
+		Default: "https://acme-v02.api.letsencrypt.org/directory",
+		Help:    "URL of the ACME server that issues certificates for domains",
+		Check:   checkedBy("miniswarm.acme.directory", parseDirectory), FromFlag: orOff(parseDirectory),
+	})
+	ACMERoot = add(Setting{
+		Name: "acme-root", Scope: Cluster, Label: "miniswarm.acme.root", Type: PEM,
+		Help:  `File with the root certificate by which a private ACME server is trusted, or "none"`,
+		Check: checkedBy("miniswarm.acme.root", parseRoots), FromFlag: orOff(parseRoots),
+	})
+	TrustedProxies = add(Setting{
+		Name: "trusted-proxies", Scope: Cluster, Label: "miniswarm.trusted-proxies", Type: List,
+		Help:  `Addresses or ranges of proxies in front of the domains, which may name the client; or "none"`,
+		Check: checkedBy("miniswarm.trusted-proxies", parseProxies), FromFlag: orOff(parseProxies),
+	})
+)
+
 // Settings of a node.
 var (
 	Allow = add(Setting{
@@ -174,6 +200,24 @@ var (
 	StayWithVolumes = add(Setting{
 		Name: "stay-with-volumes", Scope: Service, Label: cluster.LabelStayWithVolumes, Type: Bool, Default: "true",
 		Help: "Keep each replica on the node that has its local volumes",
+	})
+)
+
+// Settings of a service for domains.
+var (
+	Domain = add(Setting{
+		Name: "domain", Scope: Service, Label: cluster.LabelDomain, Type: List,
+		Help:  "Set the domains at which every node serves the replicas over HTTPS, NAME[/PATH][:PORT]",
+		Check: checkedBy(cluster.LabelDomain, domain.Parse), FromFlag: domainsFromFlag,
+	})
+	DomainCertificate = add(Setting{
+		Name: "domain-certificate", Scope: Service, Label: "miniswarm.domain.certificate", Type: List,
+		Help: "Set the secrets that have your own certificates for the domains, each with chain and key in PEM",
+	})
+	UpdateMaxErrorRate = add(Setting{
+		Name: "update-max-error-rate", Scope: Service, Label: "miniswarm.update.max-error-rate", Type: Text,
+		Help:  `Fail an update whose new replicas fail this much more of the domains' requests, such as 2%; or "off"`,
+		Check: checkedBy("miniswarm.update.max-error-rate", parseErrorRate), FromFlag: orOff(parseErrorRate),
 	})
 )
 

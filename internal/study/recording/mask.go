@@ -31,7 +31,7 @@ func (m masker) text(s string) string {
 
 // privateLabel matches the key of a label that may hold a credential, privateValue such a value.
 var (
-	privateLabel = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|auth|credential|header|hook|dsn`)
+	privateLabel = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|auth|credential|header|hook|dsn|^miniswarm\.acme\.`)
 	privateValue = regexp.MustCompile(`(?i)://[^/]*@|(pass\w*|secret|token|key)\W?[=:]|SWM(TKN|KEY)-|PRIVATE KEY|bearer `)
 )
 

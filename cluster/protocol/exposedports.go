@@ -1,0 +1,54 @@
+package protocol
+
+import (
+	"strconv"
+	"strings"
+)
+
+// ExposedPorts are the TCP ports that the image of a running task exposes, which only its node knows. Agents report
+// them for tasks on the ingress network in the status message, before [IPv6]: a domain may come later, and until then
+// the cluster must store nothing that an older manager cannot read.
+type ExposedPorts []uint16
+
+const (
+	exposedSeparator = "; exposes "
+	// MaxExposedPorts is how many ports a message has. An image may expose a range of thousands.
+	MaxExposedPorts = 8
+)
+
+// CutExposedPorts splits the message of a task's status. plain has neither the ports nor [IPv6].
+func CutExposedPorts(message string) (plain string, ports ExposedPorts) {
+	message, _ = CutIPv6(message)
+	plain, list, _ := strings.Cut(message, exposedSeparator)
+	for word := range strings.SplitSeq(list, ", ") {
+		if port, err := strconv.ParseUint(word, 10, 16); err == nil {
+			ports = append(ports, uint16(port))
+		}
+	}
+	return plain, ports
+}
+
+// Message returns the message of a task's status with these ports in place of earlier ones, and without [IPv6].
+func (p ExposedPorts) Message(message string) string {
+	if message, _ = CutExposedPorts(message); len(p) > 0 {
+		message += exposedSeparator + p.String()
+	}
+	return message
+}
+
+// String returns the first ports, as in "80, 443".
+func (p ExposedPorts) String() string {
+	var words []string
+	for _, port := range p[:min(len(p), MaxExposedPorts)] {
+		words = append(words, strconv.Itoa(int(port)))
+	}
+	return strings.Join(words, ", ")
+}
+
+// Only returns the port if there is exactly one, and otherwise 0.
+func (p ExposedPorts) Only() uint16 {
+	if len(p) != 1 {
+		return 0
+	}
+	return p[0]
+}

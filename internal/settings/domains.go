@@ -1,0 +1,133 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/miniswarm/miniswarm/internal/domain"
+)
+
+// This file reads the values of the settings for domains, their certificates and the proxy.
+
+// Items splits the value of a list at commas, spaces and lines.
+func Items(value string) []string {
+	return strings.FieldsFunc(value, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+}
+
+// checkedBy returns a Check whose error names the label, and wraps that of parse.
+func checkedBy[T any](label string, parse func(string) (T, error)) func(string) error {
+	return func(value string) error {
+		if _, err := parse(value); err != nil {
+			return fmt.Errorf("label %s: %w", label, err)
+		}
+		return nil
+	}
+}
+
+// orOff returns a FromFlag that removes the label for a word such as "off", and otherwise stores what parse accepts.
+func orOff[T any](parse func(string) (T, error)) func(string, time.Time) (string, error) {
+	return func(value string, _ time.Time) (string, error) {
+		if value = strings.TrimSpace(value); isOff(value) {
+			return "", nil
+		}
+		_, err := parse(value)
+		return value, err
+	}
+}
+
+func isOff(value string) bool {
+	return slices.Contains(wordsForOff, strings.ToLower(strings.TrimSpace(value)))
+}
+
+func domainsFromFlag(value string, _ time.Time) (string, error) {
+	domains, err := domain.Parse(value)
+	return domain.Format(domains), err
+}
+
+var (
+	emailAddress = regexp.MustCompile(`^[^\s\pC@,;:<>?"]{1,64}@[\pL\pN-]{1,63}(\.[\pL\pN-]{1,63}){1,8}$`)
+	httpsURL     = regexp.MustCompile(`^(?i:https)://[^\s\pC/@?#]+(/[^\s\pC]*)?$`)
+	certificates = regexp.MustCompile(
+		`^(\s*-----BEGIN CERTIFICATE-----[\sA-Za-z0-9+/=]+-----END CERTIFICATE-----)+\s*$`)
+)
+
+// maxRoots is the size of [ACMERoot] in bytes. Every change of the cluster's object writes it to the log.
+const maxRoots = 32 << 10
+
+func parseEmail(value string) (string, error) {
+	if !emailAddress.MatchString(strings.TrimSpace(value)) {
+		return "", fmt.Errorf("%.80q is no e-mail address: give one such as me@example.com", value)
+	}
+	return value, nil
+}
+
+func parseDirectory(value string) (string, error) {
+	if len(value) > 2048 || !httpsURL.MatchString(strings.TrimSpace(value)) {
+		return "", fmt.Errorf("%.80q is no URL of an ACME directory: "+
+			"give one that begins with https:// and has no password", value)
+	}
+	return value, nil
+}
+
+func parseRoots(value string) (string, error) {
+	switch {
+	case len(value) > maxRoots:
+		return "", fmt.Errorf("the certificates are larger than %d KiB: give only the root of the ACME server", maxRoots>>10)
+	case !certificates.MatchString(value):
+		return "", errors.New("the root of the ACME server must be certificates in PEM, and nothing else")
+	}
+	return value, nil
+}
+
+const maxTrustedProxies = 256
+
+func parseProxies(value string) (ranges []netip.Prefix, err error) {
+	for _, item := range Items(value) {
+		p, err := netip.ParsePrefix(item)
+		if addr, errAddr := netip.ParseAddr(item); errAddr == nil {
+			p, err = addr.Unmap().Prefix(addr.Unmap().BitLen())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%.80q is no IP address or range: give one such as 192.0.2.7 or 10.1.0.0/16", item)
+		}
+		if ranges = append(ranges, p.Masked()); len(ranges) > maxTrustedProxies {
+			return nil, fmt.Errorf("at most %d addresses and ranges can be trusted", maxTrustedProxies)
+		}
+	}
+	return ranges, nil
+}
+
+// TrustedProxiesOf returns the value of [TrustedProxies] in the labels of the cluster.
+func TrustedProxiesOf(labels map[string]string) []netip.Prefix {
+	ranges, _ := parseProxies(labels[TrustedProxies.Label]) // none for a value that an older version has stored
+	return ranges
+}
+
+// parseErrorRate returns a share from 0 to 1, or -1 for a word such as "off".
+func parseErrorRate(value string) (float64, error) {
+	if isOff(value) {
+		return -1, nil
+	}
+	number, percent := strings.CutSuffix(strings.TrimSpace(value), "%")
+	rate, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
+	if percent {
+		rate /= 100
+	}
+	if err != nil || !(0 <= rate && rate < 1) {
+		return 0, fmt.Errorf("%.80q is no share of requests: give one below 100%%, such as 2%% or 0.02, or off", value)
+	}
+	return rate, nil
+}
+
+// MaxErrorRateOf returns the value of [UpdateMaxErrorRate] in the labels of a service, as a share from 0 to 1.
+func MaxErrorRateOf(labels map[string]string) (rate float64, set bool) {
+	rate, err := parseErrorRate(labels[UpdateMaxErrorRate.Label])
+	return max(rate, 0), err == nil && rate >= 0
+}
