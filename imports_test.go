@@ -65,9 +65,13 @@ var mayImport = map[string][]string{
 		"cluster", "orchestrator", "scheduler", "simulate", "internal/api", "internal/autoscale",
 	},
 	"internal/protoconflict": {},
+	"internal/jobstarter":    {"cluster", "orchestrator", "internal/jobschedule"},
+	"internal/study/duties": {
+		"cluster", "orchestrator", "simulate", "internal/carry", "internal/jobstarter", "internal/plural",
+	},
 	"internal/study/scenario": {
 		"cluster", "scheduler", "simulate", "internal/admission", "internal/compose", "internal/inputfile",
-		"internal/protoconflict",
+		"internal/protoconflict", "internal/api", "internal/study/duties", "orchestrator",
 	},
 	"internal/api":              {"cluster"},
 	"internal/advice":           {},
@@ -121,7 +125,7 @@ var mayImport = map[string][]string{
 	},
 	"manager": {
 		"cluster", "cluster/protocol", "manager/dispatcher", "manager/identity", "orchestrator", "raftstore",
-		"scheduler", "simulate", "internal/autoscale", "internal/carry", "internal/dualstack", "internal/jobschedule",
+		"scheduler", "simulate", "internal/autoscale", "internal/carry", "internal/dualstack", "internal/jobstarter",
 		"internal/imagestore", "internal/logthrottle", "internal/releases", "internal/volumecopy",
 	},
 	"node/role": {"cluster/protocol", "manager/identity", "raftstore", "internal/logthrottle"},

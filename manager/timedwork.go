@@ -7,6 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/contentversions"
+	"github.com/miniswarm/miniswarm/internal/jobstarter"
 	"github.com/miniswarm/miniswarm/internal/releases"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -17,7 +18,7 @@ import (
 func (m *Manager) runTimedWork(ctx context.Context) error {
 	const todo = "the leader tries again if it is still due; if this repeats, run 'miniswarm doctor'"
 	worthWarning := func(err error) bool { return ctx.Err() == nil && !cluster.Retryable(err) }
-	jobs := jobStarter{logger: m.cfg.Logger}
+	var jobs jobstarter.Starter
 	var rebalancer orchestrator.AutoRebalancer
 	var versions contentversions.Sweeper
 	tick := time.NewTicker(time.Second)
@@ -37,7 +38,13 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 			_, err := m.cfg.Store.Propose(ctx, &cluster.Txn{Time: now, Changes: changes})
 			return err
 		}
-		for _, job := range jobs.due(snap, now) {
+		started, skipped := jobs.Due(snap, now)
+		for _, job := range skipped {
+			m.cfg.Logger.Warn("scheduled run skipped", "service", job.Spec.Name,
+				"reason", "the last run is still going",
+				"todo", "to start such runs late instead, use 'miniswarm service update --schedule-overlap queue'")
+		}
+		for _, job := range started {
 			if err := commit(cluster.UpdateOf(job)); err == nil {
 				m.cfg.Logger.Info("scheduled run started", "service", job.Spec.Name, "run", job.JobStatus.JobIteration.Index)
 			} else if worthWarning(err) {

@@ -66,6 +66,15 @@ func (a *AutoRebalancer) Due(snap *cluster.Snapshot, now time.Time) []Move {
 	return r.Moves
 }
 
+// Next returns when the quiet time ends that the last call of Due has seen, zero if nothing is left to do.
+func (a *AutoRebalancer) Next(snap *cluster.Snapshot) time.Time {
+	if a.since.IsZero() {
+		return noTime
+	}
+	quiet, _ := RebalanceAfter(snap.Cluster().Spec.Labels)
+	return a.since.Add(quiet)
+}
+
 // nodesChanged reports whether anything that the scheduler looks at has changed in a node since the last call.
 func (a *AutoRebalancer) nodesChanged(snap *cluster.Snapshot) bool {
 	if a.nodes != nil && a.seen == snap.Modified(cluster.KindNode) {

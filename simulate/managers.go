@@ -72,6 +72,7 @@ func (w *World) elect() {
 	winner.Leader = true
 	w.Notef("%s is elected leader", winner.Hostname)
 	w.planner.Reset(w.Snapshot())
+	w.duty.reset()
 	w.passDue = true
 	w.checkLeader()
 }

@@ -166,10 +166,10 @@ const (
 // NoLeaderWarning is the sentence for a world that ends without a leader.
 const NoLeaderWarning = "The managers would have no majority: nothing can be replaced or changed until enough are back."
 
-// Preview returns what the events would lead to, without the scheduled events. The world does not change.
+// Preview returns what the events would lead to, without the scheduled events and the duty. The world does not change.
 func (w *World) Preview(events ...Event) (Outcome, error) {
 	c := w.Clone()
-	c.agenda = nil
+	c.agenda, c.duty = nil, duty{}
 	for _, e := range events {
 		if _, err := c.Do(e); err != nil {
 			return Outcome{}, err

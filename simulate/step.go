@@ -55,14 +55,14 @@ func (w *World) Until(t time.Time) iter.Seq[Frame] {
 }
 
 // Settled reports whether nothing is under way. It does not count that the tasks of a lost node are given up after a
-// day; [World.Until] plays that too.
+// day, or that a [Duty] has a schedule; [World.Until] plays those too.
 func (w *World) Settled() bool {
 	switch {
 	case len(w.agenda) > 0 || w.nextTimer() != nil:
 		return false
 	case !w.hasLeader():
 		return true
-	case w.passDue:
+	case w.passDue || w.duty.busy:
 		return false
 	case w.wake.IsZero():
 		return true
@@ -130,6 +130,9 @@ func (w *World) nextTime() (next time.Time, ok bool) {
 	} else if w.hasLeader() && !w.wake.IsZero() {
 		consider(w.wake)
 	}
+	if w.hasLeader() && !w.duty.again.IsZero() {
+		consider(w.duty.again)
+	}
 	return next, ok
 }
 
@@ -154,6 +157,7 @@ func (w *World) advance(at time.Time) (Frame, bool) {
 		}
 	default:
 		w.pass()
+		w.doDuty()
 	}
 	if len(w.frame.Changes) == 0 && len(w.frame.Notes) == 0 && w.frame.Err == nil {
 		return Frame{}, false

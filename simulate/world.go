@@ -94,6 +94,7 @@ type model struct {
 
 	agenda    []scheduled // by time
 	timers    timers
+	duty      duty
 	behaviors []Behavior
 	// managers is empty in a world without elections, which always has a leader.
 	managers []Manager
@@ -108,6 +109,7 @@ type model struct {
 func (m model) clone() model {
 	m.agenda, m.behaviors, m.managers = slices.Clone(m.agenda), slices.Clone(m.behaviors), slices.Clone(m.managers)
 	m.timers, m.killed = m.timers.clone(), maps.Clone(m.killed)
+	m.duty = m.duty.clone()
 	return m
 }
 

@@ -124,16 +124,7 @@ func (c *Carrier) look(ctx context.Context, calls *sync.WaitGroup) time.Duration
 	}
 	c.forget(current)
 	if changes == nil {
-		changes = noteReports(snap)
-	}
-	if changes == nil {
-		changes = followRejoins(snap)
-	}
-	if changes == nil {
-		changes = followGivenUp(snap)
-	}
-	if changes == nil {
-		changes = renewal(snap, now, c.cfg.IDs)
+		changes = upkeep(snap, now, c.cfg.IDs)
 	}
 	if changes == nil {
 		return pause
@@ -144,6 +135,16 @@ func (c *Carrier) look(ctx context.Context, calls *sync.WaitGroup) time.Duration
 	}
 	c.logEnds(snap, changes)
 	return 0
+}
+
+// upkeep returns the first changes that are due outside of transfers.
+func upkeep(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) []cluster.Change {
+	for _, find := range []func(*cluster.Snapshot) []cluster.Change{noteReports, followRejoins, followGivenUp} {
+		if changes := find(snap); changes != nil {
+			return changes
+		}
+	}
+	return renewal(snap, now, ids)
 }
 
 // workOn returns the work on a step, and what is known about it now.

@@ -15,5 +15,5 @@
 //
 // The decisions are pure functions: next.go has the steps, ending.go what an end changes, leftovers.go the cleaning,
 // and schedule.go the renewals. move.go, restore.go, sparecopy.go and drain.go check requests. A [Carrier] makes the
-// calls to the nodes, see package volumecopy, and commits what was decided.
+// calls to the nodes, see package volumecopy, and commits what was decided. [Simulated] models the nodes.
 package carry

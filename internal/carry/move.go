@@ -12,7 +12,11 @@ import (
 
 // Move begins to move a volume, and all that is tied to it. It refuses what is bound to fail, before anything stops.
 func (c *Carrier) Move(ctx context.Context, volume string, req api.TransferRequest) (api.TransferPlans, error) {
-	return c.request(ctx, req.DryRun, func(p *planner) error {
+	return c.request(ctx, req.DryRun, planMove(volume, req))
+}
+
+func planMove(volume string, req api.TransferRequest) func(*planner) error {
+	return func(p *planner) error {
 		to, err := p.findNode(req.Node)
 		if err != nil {
 			return err
@@ -21,7 +25,7 @@ func (c *Carrier) Move(ctx context.Context, volume string, req api.TransferReque
 			return p.restore(volume, to, req.Force)
 		}
 		return p.move(volume, req.From, to)
-	})
+	}
 }
 
 func (p *planner) move(volume, fromRef, to string) error {

@@ -16,14 +16,19 @@ func parseSchedule(expression, zone string) (*jobschedule.Schedule, error) {
 	return jobschedule.Parse(map[string]string{cluster.LabelSchedule: expression, cluster.LabelScheduleTimezone: zone})
 }
 
-// due reports whether a spare copy is to be renewed. However many times were missed, that is so once.
-func due(c cluster.SpareCopy, now time.Time) bool {
+// nextRenewal returns when a spare copy is to be renewed, zero for never.
+func nextRenewal(c cluster.SpareCopy) time.Time {
 	schedule, _ := parseSchedule(c.Schedule, c.Timezone) // requests with invalid schedules are refused
 	if schedule == nil {
-		return false
+		return time.Time{}
 	}
-	at := schedule.Next(c.Tried)
-	return !at.IsZero() && !now.Before(at) || c.Tried.After(now.Add(maxClockLead))
+	return schedule.Next(c.Tried)
+}
+
+// due reports whether a spare copy is to be renewed. However many times were missed, that is so once.
+func due(c cluster.SpareCopy, now time.Time) bool {
+	at := nextRenewal(c)
+	return !at.IsZero() && !now.Before(at) || c.Schedule != "" && c.Tried.After(now.Add(maxClockLead))
 }
 
 // renewal returns the changes that begin the first renewal that is due, or record why it cannot begin.

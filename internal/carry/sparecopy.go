@@ -14,14 +14,22 @@ import (
 
 // Copy begins to make or renew a spare copy of a volume and all that is tied to it, or ends its schedule.
 func (c *Carrier) Copy(ctx context.Context, volume string, req api.TransferRequest) (api.TransferPlans, error) {
+	plan, err := planCopy(volume, req)
+	if err != nil {
+		return api.TransferPlans{}, err
+	}
+	return c.request(ctx, req.DryRun, plan)
+}
+
+func planCopy(volume string, req api.TransferRequest) (func(*planner) error, error) {
 	var schedule *jobschedule.Schedule
 	if req.Schedule != nil {
 		var err error
 		if schedule, err = parseSchedule(strings.TrimSpace(*req.Schedule), req.Timezone); err != nil {
-			return api.TransferPlans{}, apierror.BadRequest("%v", err)
+			return nil, apierror.BadRequest("%v", err)
 		}
 	}
-	return c.request(ctx, req.DryRun, func(p *planner) error {
+	return func(p *planner) error {
 		to, err := p.findNode(req.Node)
 		switch {
 		case err != nil:
@@ -34,7 +42,7 @@ func (c *Carrier) Copy(ctx context.Context, volume string, req api.TransferReque
 			p.setSchedule(volumes, to, schedule)
 		}
 		return err
-	})
+	}, nil
 }
 
 // spareCopy plans a copy, and returns its volumes.

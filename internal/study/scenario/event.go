@@ -25,9 +25,10 @@ import (
 type Event struct {
 	At time.Duration `yaml:"at"`
 
-	Strategy string `yaml:"strategy"`
-	Join     *Nodes `yaml:"join"`
-	Tasks    *Tasks `yaml:"tasks"`
+	Strategy  string `yaml:"strategy"`
+	Rebalance string `yaml:"rebalance"`
+	Join      *Nodes `yaml:"join"`
+	Tasks     *Tasks `yaml:"tasks"`
 
 	Deploy   *Stack            `yaml:"deploy"`
 	Scale    map[string]uint64 `yaml:"scale"`
@@ -45,6 +46,9 @@ type Event struct {
 	RemoveNode Names  `yaml:"remove_node"`
 	Disconnect Names  `yaml:"disconnect"`
 	Fail       Names  `yaml:"fail"`
+
+	Copy *Copy `yaml:"copy"`
+	Move *Move `yaml:"move"`
 }
 
 // Label changes the labels of nodes.
@@ -85,7 +89,8 @@ func (e *Event) prepare(dir string) error {
 // Apply implements [simulate.Event].
 func (e Event) Apply(w *simulate.World) error {
 	for _, step := range []func(*simulate.World) error{
-		e.setStrategy, e.join, e.Tasks.apply, e.Deploy.deploy, e.changeServices, e.changeNodes, checkSize,
+		e.setStrategy, e.setRebalance, e.join, e.Tasks.apply, e.Deploy.deploy, e.changeServices, e.changeNodes,
+		e.Copy.apply, e.Move.apply, checkSize,
 	} {
 		if err := step(w); err != nil {
 			return err

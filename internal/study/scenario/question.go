@@ -24,12 +24,15 @@ type Question struct {
 	Ask      string        `yaml:"ask"`
 	Choices  []string      `yaml:"choices"`
 
-	// Exactly one of these is set. Where names a replica, the other strings a service.
+	// Exactly one of these is set. Where names a replica, Volume and CopyAge a volume, the others a service.
 	Where   string `yaml:"where"`
 	Running string `yaml:"running"`
 	Waiting string `yaml:"waiting"`
 	Spread  string `yaml:"spread"`
 	Update  string `yaml:"update"`
+	Runs    string `yaml:"runs"`
+	Volume  string `yaml:"volume"`
+	CopyAge string `yaml:"copy_age"`
 	Leader  bool   `yaml:"leader"`
 
 	// Nodes and Image narrow Running and Spread. By is the label by whose values Spread counts instead of by node.
@@ -56,6 +59,8 @@ func (q Question) facts() (all []string) {
 	for _, f := range [][2]string{
 		{q.Where, "Where is %s?"}, {q.Running, "How many tasks of %s run?"}, {q.Waiting, "How many tasks of %s wait?"},
 		{q.Spread, "How is %s spread?"}, {q.Update, "What is the state of the update of %s?"},
+		{q.Runs, "How often has %s been started?"}, {q.Volume, "Which node has the volume %s?"},
+		{q.CopyAge, "How old is the spare copy of %s?"},
 	} {
 		if f[0] != "" {
 			all = append(all, fmt.Sprintf(f[1], f[0]))
@@ -74,7 +79,8 @@ func (q Question) Text() string {
 
 func (q Question) check() error {
 	if len(q.facts()) != 1 {
-		return errors.New("use exactly one of the keys where, running, waiting, spread, update and leader")
+		return errors.New("use exactly one of the keys where, running, waiting, spread, update, runs, volume, " +
+			"copy_age and leader")
 	}
 	return nil
 }
@@ -91,6 +97,12 @@ func (q Question) Answer(frames []simulate.Frame) (Answer, error) {
 	switch {
 	case q.Leader:
 		return Answer{Value: cmp.Or(f.Leader(), "nobody")}, nil
+	case q.Runs != "":
+		return runsOf(f.Snapshot, q.Runs)
+	case q.Volume != "":
+		return placeOf(f.Snapshot, q.Volume)
+	case q.CopyAge != "":
+		return copyAgeOf(f.Snapshot, q.CopyAge, f.Time)
 	case q.Where != "":
 		t, err := findTask(f.Snapshot, q.Where)
 		if err != nil {

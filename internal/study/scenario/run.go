@@ -103,7 +103,11 @@ func (r *Result) answer(at time.Duration) (err error) {
 		if q.AnswerAt != at {
 			continue
 		}
-		r.Answers[i], err = q.Answer(append(slices.Clip(r.decided), r.Last))
+		present := r.Last
+		if at > 0 { // time has passed since the last frame
+			present.Time = r.began.Add(at)
+		}
+		r.Answers[i], err = q.Answer(append(slices.Clip(r.decided), present))
 		switch {
 		case err != nil && q.Where != "": // also asked by --why
 			return fmt.Errorf("cannot explain the placement of %q: %w", q.Where, err)

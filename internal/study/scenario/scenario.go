@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/inputfile"
+	"github.com/miniswarm/miniswarm/internal/study/duties"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -108,6 +109,7 @@ func (s *Scenario) World() (*simulate.World, error) {
 	default:
 		w = simulate.New(opts)
 	}
+	duties.Add(w)
 	if len(s.Nodes) > 0 {
 		if _, err := w.Do(simulate.EventFunc(s.Nodes.join)); err != nil {
 			return nil, err

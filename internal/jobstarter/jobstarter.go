@@ -1,7 +1,7 @@
-package manager
+// Package jobstarter decides when jobs with a schedule run, for real leaders and simulated ones.
+package jobstarter
 
 import (
-	"log/slog"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -11,11 +11,10 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// jobStarter decides when jobs with a schedule run. A new leader counts from the last change of each job, so it makes
-// up once for the runs that were due while no manager led.
-type jobStarter struct {
-	logger *slog.Logger
-	jobs   []*scheduledJob
+// Starter is what a leader remembers about schedules. The zero value is a new leader's, which counts from the last
+// change of each job, and so makes up once for the runs that were due while no manager led.
+type Starter struct {
+	jobs []*scheduledJob
 	// seen is the log index of the last change of services that jobs includes.
 	seen uint64
 }
@@ -27,14 +26,15 @@ type scheduledJob struct {
 	next time.Time
 }
 
-// due returns the jobs whose next run starts now, as they are to be stored.
-func (s *jobStarter) due(snap *cluster.Snapshot, now time.Time) (started []*cluster.Service) {
+// Due returns the jobs whose next run starts now, as they are to be stored, and those whose run is left out because the
+// last one is still going.
+func (s *Starter) Due(snap *cluster.Snapshot, now time.Time) (started, skipped []*cluster.Service) {
 	if index := snap.Modified(cluster.KindService); index != s.seen {
 		s.seen = index
 		s.readJobs(snap, now)
 	}
 	if len(s.jobs) > 0 && allDrained(snap) {
-		return nil // as in the trial of a backup; the runs stay due
+		return nil, nil // as in the trial of a backup; the runs stay due
 	}
 	for _, j := range s.jobs {
 		if j.next.IsZero() || now.Before(j.next) {
@@ -47,13 +47,30 @@ func (s *jobStarter) due(snap *cluster.Snapshot, now time.Time) (started []*clus
 			job.JobStatus, job.UpdateStatus = &swarm.JobStatus{JobIteration: run, LastExecution: now.UTC()}, nil
 			started = append(started, &job)
 		case j.schedule.Overlap == jobschedule.Skip:
-			s.logger.Warn("scheduled run skipped", "service", j.service.Spec.Name,
-				"reason", "the last run is still going",
-				"todo", "to start such runs late instead, use 'miniswarm service update --schedule-overlap queue'")
+			skipped = append(skipped, j.service)
 			j.next = j.schedule.Next(now)
 		}
 	}
-	return started
+	return started, skipped
+}
+
+// Next returns the first time after now at which a run is due, zero if there is none.
+func (s *Starter) Next(now time.Time) (next time.Time) {
+	for _, j := range s.jobs {
+		if j.next.After(now) && (next.IsZero() || j.next.Before(next)) {
+			next = j.next
+		}
+	}
+	return next
+}
+
+// Clone returns an independent copy.
+func (s *Starter) Clone() Starter {
+	c := Starter{seen: s.seen}
+	for _, j := range s.jobs {
+		c.jobs = append(c.jobs, new(*j))
+	}
+	return c
 }
 
 // allDrained reports whether the cluster has nodes, and all of them are drained.
@@ -67,7 +84,7 @@ func allDrained(snap *cluster.Snapshot) bool {
 }
 
 // readJobs finds the jobs with a schedule. A job keeps its next time until it has run or its schedule changes.
-func (s *jobStarter) readJobs(snap *cluster.Snapshot, now time.Time) {
+func (s *Starter) readJobs(snap *cluster.Snapshot, now time.Time) {
 	known := make(map[string]*scheduledJob, len(s.jobs))
 	for _, j := range s.jobs {
 		known[j.service.ID] = j

@@ -1,7 +1,6 @@
-package manager
+package jobstarter
 
 import (
-	"log/slog"
 	"slices"
 	"strconv"
 	"testing"
@@ -39,7 +38,7 @@ func TestJobStarter(t *testing.T) {
 		job.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
 		job.Spec.Labels = map[string]string{cluster.LabelSchedule: "*/10 * * * *", cluster.LabelScheduleOverlap: c.overlap}
 		commit(cluster.CreateOf(job))
-		starter := jobStarter{logger: slog.New(slog.DiscardHandler)}
+		starter := Starter{}
 		var got []int
 		for minute := 1; minute < 45; minute++ {
 			now = now.Add(time.Minute)
@@ -48,10 +47,10 @@ func TestJobStarter(t *testing.T) {
 				commit(cluster.PatchTask(strconv.Itoa(minute-c.takes), done))
 			}
 			if minute >= c.noLeader[0] && minute < c.noLeader[1] {
-				starter = jobStarter{logger: starter.logger}
+				starter = Starter{}
 				continue
 			}
-			for _, run := range starter.due(state.Snapshot(), now) {
+			for _, run := range started(&starter, state.Snapshot(), now) {
 				task := &cluster.Task{}
 				task.ID, task.ServiceID, task.JobIteration = strconv.Itoa(minute), run.ID, &run.JobStatus.JobIteration
 				task.DesiredState, task.Status.State = swarm.TaskStateComplete, swarm.TaskStateRunning
@@ -79,9 +78,14 @@ func TestNoJobStartsWhileAllNodesAreDrained(t *testing.T) {
 		if _, err := state.Apply(txn, 1); err != nil {
 			t.Fatal(err)
 		}
-		starter := jobStarter{logger: slog.New(slog.DiscardHandler)}
-		if got := len(starter.due(state.Snapshot(), now.Add(time.Hour))); got != want {
+		starter := Starter{}
+		if got := len(started(&starter, state.Snapshot(), now.Add(time.Hour))); got != want {
 			t.Errorf("%s: %d runs start, want %d", availability, got, want)
 		}
 	}
+}
+
+func started(s *Starter, snap *cluster.Snapshot, now time.Time) []*cluster.Service {
+	jobs, _ := s.Due(snap, now)
+	return jobs
 }

@@ -1,0 +1,170 @@
+package scenario
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/study/duties"
+	"github.com/miniswarm/miniswarm/orchestrator"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// Copy makes a spare copy of a volume, as "volume copy" does.
+type Copy struct {
+	Volume   string  `yaml:"volume"`
+	To       string  `yaml:"to"`
+	Schedule *string `yaml:"schedule"`
+	Force    bool    `yaml:"force"`
+}
+
+// Move moves a volume, as "volume move" does.
+type Move struct {
+	Volume   string `yaml:"volume"`
+	To       string `yaml:"to"`
+	From     string `yaml:"from"`
+	FromCopy bool   `yaml:"from_copy"`
+	Force    bool   `yaml:"force"`
+}
+
+func (c *Copy) apply(w *simulate.World) error {
+	if c == nil {
+		return nil
+	}
+	req := api.TransferRequest{Node: c.To, Schedule: c.Schedule, Force: c.Force}
+	if c.Schedule != nil && strings.EqualFold(*c.Schedule, "none") {
+		req.Schedule = new("")
+	}
+	return transfer(w, duties.Volumes(w).Copy, c.Volume, req)
+}
+
+func (m *Move) apply(w *simulate.World) error {
+	if m == nil {
+		return nil
+	}
+	req := api.TransferRequest{Node: m.To, From: m.From, FromCopy: m.FromCopy, Force: m.Force}
+	return transfer(w, duties.Volumes(w).Move, m.Volume, req)
+}
+
+func transfer(
+	w *simulate.World, plan func(string, api.TransferRequest) ([]cluster.Change, error),
+	ref string, req api.TransferRequest,
+) error {
+	if ref == "" || req.Node == "" {
+		return errors.New(`"copy" and "move" need a volume and a node, as in {volume: data, to: node2}`)
+	}
+	volume, err := findVolume(w.Snapshot(), ref)
+	if err != nil {
+		return err
+	}
+	changes, err := plan(volume, req)
+	if err != nil {
+		return err
+	}
+	return duties.Begin(w, changes)
+}
+
+// findVolume returns the full name of a volume. The name of the stack may be left out if the rest is unique.
+func findVolume(snap *cluster.Snapshot, ref string) (string, error) {
+	all := make(map[string]bool)
+	for n := range snap.Nodes() {
+		for _, v := range n.Volumes() {
+			all[v.Name] = true
+		}
+	}
+	for v := range snap.Volumes() {
+		all[v.Name] = true
+	}
+	names := slices.Sorted(maps.Keys(all))
+	found := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.HasSuffix(name, "_"+ref) })
+	switch {
+	case all[ref]:
+		return ref, nil
+	case len(found) == 1:
+		return found[0], nil
+	case len(found) > 1:
+		return "", fmt.Errorf("several stacks have a volume %q: use its full name, such as %s", ref, found[0])
+	case len(names) == 0:
+		return "", fmt.Errorf("there is no volume %q: a node creates a volume when the first task with it starts", ref)
+	}
+	return "", fmt.Errorf("there is no volume %q; the cluster has %s", ref, simulate.List(names))
+}
+
+// setRebalance turns automatic rebalancing on or off. A duration is its quiet time, and turns it on.
+func (e Event) setRebalance(w *simulate.World) error {
+	if e.Rebalance == "" {
+		return nil
+	}
+	c := *w.Snapshot().Cluster()
+	c.Spec.Labels = make(map[string]string)
+	maps.Copy(c.Spec.Labels, w.Snapshot().Cluster().Spec.Labels)
+	c.Spec.Labels[cluster.LabelRebalance] = strings.ToLower(e.Rebalance)
+	if quiet, err := ParseDuration(e.Rebalance); err == nil {
+		c.Spec.Labels[cluster.LabelRebalance], c.Spec.Labels[cluster.LabelRebalanceAfter] = "auto", quiet.String()
+	}
+	switch quiet, err := orchestrator.RebalanceAfter(c.Spec.Labels); {
+	case err != nil:
+		return fmt.Errorf("invalid rebalance %q: use auto, off, or a quiet time of at least 1s", e.Rebalance)
+	case quiet == 0:
+		w.Notef("automatic rebalancing is off")
+	default:
+		w.Notef("the cluster rebalances when no node has changed for %s", quiet)
+	}
+	return w.Commit(cluster.UpdateOf(&c))
+}
+
+// runsOf answers how many runs of a job have begun.
+func runsOf(snap *cluster.Snapshot, ref string) (Answer, error) {
+	s, err := findService(snap, ref)
+	if err != nil {
+		return Answer{}, err
+	}
+	if s.JobStatus == nil {
+		return Answer{}, fmt.Errorf("%s is no job, so it has no runs: ask with \"running\"", s.Spec.Name)
+	}
+	runs := s.JobStatus.JobIteration.Index
+	if s.Spec.Labels[cluster.LabelSchedule] == "" { // its first run has the number 0
+		runs++
+	}
+	return Answer{Value: strconv.FormatUint(runs, 10)}, nil
+}
+
+// placeOf answers which nodes have the current data of a volume.
+func placeOf(snap *cluster.Snapshot, ref string) (Answer, error) {
+	volume, err := findVolume(snap, ref)
+	var nodes []string
+	for _, id := range snap.VolumeNodes(volume) {
+		nodes = append(nodes, simulate.NodeName(snap, id))
+	}
+	if len(nodes) == 0 {
+		return Answer{Value: "nowhere"}, err
+	}
+	return Answer{Value: simulate.List(nodes)}, err
+}
+
+// copyAgeOf answers how old the newest spare copy of a volume is, in whole minutes.
+func copyAgeOf(snap *cluster.Snapshot, ref string, now time.Time) (Answer, error) {
+	volume, err := findVolume(snap, ref)
+	var newest cluster.SpareCopy
+	if v := snap.Volume(volume); v != nil {
+		for _, c := range v.Copies {
+			if c.Taken.After(newest.Taken) {
+				newest = c
+			}
+		}
+	}
+	if newest.Taken.IsZero() {
+		return Answer{Value: "none"}, err
+	}
+	age := now.Sub(newest.Taken)
+	return Answer{
+		Value: fmt.Sprintf("%d min", age.Round(time.Minute)/time.Minute),
+		Why:   fmt.Sprintf("The copy on %s is %s old.", simulate.NodeName(snap, newest.Node), age.Round(time.Second)),
+	}, nil
+}
