@@ -324,7 +324,11 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	if ctl, ok := r.ctl.(interface{ IPv6() protocol.IPv6 }); ok && st.State == swarm.TaskStateRunning {
 		ipv6 = ctl.IPv6()
 	}
-	st.Message = ipv6.Message(st.Message)
+	var exposed protocol.ExposedPorts
+	if ctl, ok := r.ctl.(*docker.Controller); ok && st.State == swarm.TaskStateRunning {
+		exposed = ctl.ExposedPorts()
+	}
+	st.Message = ipv6.Message(exposed.Message(st.Message))
 	st.Timestamp = time.Now().UTC()
 	if r.ctl != nil && !cluster.Before(st.State, swarm.TaskStateStarting) && st.State != swarm.TaskStateRejected {
 		cs, ports := r.ctl.Status()

@@ -9,10 +9,10 @@ import (
 )
 
 // Done reports whether a task has done its work, as a migration does: it has exited with 0, and its restart policy
-// leaves it at that. A task that publishes ports is meant to serve them, so it is never done.
+// leaves it at that. A task with published ports or domains is meant to serve them, so it is never done.
 func Done(t *cluster.Task) bool {
 	p := t.Spec.RestartPolicy
-	if !hasCompleted(t) || p == nil || t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0 {
+	if !hasCompleted(t) || p == nil || t.NeedsIngress() || t.Endpoint != nil && len(t.Endpoint.Spec.Ports) > 0 {
 		return false
 	}
 	return p.Condition == swarm.RestartPolicyConditionNone || p.Condition == swarm.RestartPolicyConditionOnFailure

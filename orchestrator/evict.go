@@ -41,7 +41,7 @@ func (x *pass) evict(n *node) {
 		if !x.meetsConstraints(s.obj, n) && !x.meetsOwnConstraints(t, n) {
 			why = "no longer meets the constraints"
 			status += ": the task needs a node with " + strings.Join(t.Spec.Placement.Constraints, " and ")
-		} else if !x.hasDataPlaneFor(n, t.Spec.Networks, t.Endpoint) {
+		} else if !x.hasDataPlaneFor(n, t.ServiceAnnotations.Labels, t.Spec.Networks, t.Endpoint) {
 			why = "no longer serves published ports and overlay networks, which the task needs; " +
 				"'miniswarm doctor --all' says why"
 			status = "assigned node " + why

@@ -54,7 +54,7 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 	case !x.meetsConstraints(sl.obj, n):
 		x.stopOnNode(sl, fmt.Sprintf("node %s does not meet the service's constraints", hostname(n)))
 		return
-	case !x.hasDataPlaneFor(n, sl.obj.Spec.TaskTemplate.Networks, x.endpoint(sl.service)):
+	case !x.hasDataPlaneFor(n, sl.obj.Spec.Labels, sl.obj.Spec.TaskTemplate.Networks, x.endpoint(sl.service)):
 		x.stopOnNode(sl, fmt.Sprintf("the task needs published ports or overlay networks, which node %s "+
 			"does not serve; 'miniswarm doctor --all' says why", hostname(n)))
 		return
@@ -117,9 +117,11 @@ func (x *pass) stopUnstartedTasks(sl *slot, why string) {
 	}
 }
 
-// hasDataPlaneFor reports whether the node can connect tasks that have these networks and ports.
-func (x *pass) hasDataPlaneFor(n *node, networks []swarm.NetworkAttachmentConfig, e *swarm.Endpoint) bool {
-	return !n.obj.NoDataPlane || !x.accounts.NeedsDataPlane(networks, e)
+// hasDataPlaneFor reports whether the node can connect tasks that have these labels, networks and ports.
+func (x *pass) hasDataPlaneFor(
+	n *node, labels map[string]string, networks []swarm.NetworkAttachmentConfig, e *swarm.Endpoint,
+) bool {
+	return !n.obj.NoDataPlane || !x.accounts.NeedsDataPlane(networks, e) && !cluster.HasDomain(labels)
 }
 
 // meetsConstraints reports whether the node meets the present constraints of the service.

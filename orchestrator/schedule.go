@@ -228,7 +228,7 @@ func (x *pass) fillEndpoints(s *service, tasks []*cluster.Task) {
 // networksOf returns the networks on which tasks of t's spec version need addresses, ingress first.
 func (x *pass) networksOf(s *service, t *cluster.Task) []*network {
 	var nets []*network
-	if t.Endpoint != nil && usesMesh(t.Endpoint.Ports) {
+	if t.Endpoint != nil && usesMesh(t.Endpoint.Ports) || cluster.HasDomain(t.ServiceAnnotations.Labels) {
 		if n := x.networks[x.ingress]; n != nil {
 			nets = append(nets, n)
 		}

@@ -7,13 +7,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // allocateVIPs adds one virtual IP for each of the service's networks to ep, ingress first.
 func (x *pass) allocateVIPs(s *service, ep swarm.Endpoint) (swarm.Endpoint, string) {
 	var nets []*network
-	if usesMesh(ep.Spec.Ports) {
+	if usesMesh(ep.Spec.Ports) || cluster.HasDomain(s.obj.Spec.Labels) {
 		n := x.networks[x.ingress]
 		if n == nil {
 			return ep, errNoIngress

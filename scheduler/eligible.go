@@ -174,7 +174,8 @@ func pluginsOf(t *cluster.Task) []plugin {
 
 // eligibleFor returns the eligible nodes for a task and updates them if needed.
 func (a *Accounts) eligibleFor(t *cluster.Task) *eligibleNodes {
-	plugins, dataPlane := a.withWireGuard(pluginsOf(t), t), a.NeedsDataPlane(t.Spec.Networks, t.Endpoint)
+	plugins := a.withWireGuard(pluginsOf(t), t)
+	dataPlane := a.NeedsDataPlane(t.Spec.Networks, t.Endpoint) || cluster.HasDomain(t.ServiceAnnotations.Labels)
 	key := eligibleKey(t, plugins, dataPlane)
 	at := slices.IndexFunc(a.eligible, func(v *eligibleNodes) bool { return v.key == key })
 	if at < 0 {

@@ -15,7 +15,7 @@ var wireGuardPlugin = plugin{pluginNetwork, "wireguard"}
 func (a *Accounts) withWireGuard(plugins []plugin, t *cluster.Task) []plugin {
 	for id, ingress := range a.encrypted {
 		attached := func(n swarm.NetworkAttachmentConfig) bool { return n.Target == id }
-		if slices.ContainsFunc(t.Spec.Networks, attached) || ingress && a.NeedsDataPlane(nil, t.Endpoint) {
+		if slices.ContainsFunc(t.Spec.Networks, attached) || ingress && t.NeedsIngress() {
 			return append(plugins, wireGuardPlugin)
 		}
 	}

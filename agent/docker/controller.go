@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -112,7 +113,7 @@ type Controller struct {
 	// Drain is called before Wait stops an unhealthy container. It returns when the container gets no new connections.
 	// It may be nil.
 	Drain func(context.Context) error
-	// IPv6Changed is called during Wait when the result of IPv6 has changed. It may be nil.
+	// IPv6Changed is called during Wait when the result of IPv6 or ExposedPorts has changed. It may be nil.
 	IPv6Changed func()
 
 	rt   *Runtime
@@ -126,10 +127,11 @@ type Controller struct {
 	unhealthy  bool // see wasUnhealthy; only steps use it
 	process    mainProcess
 
-	mu     sync.Mutex
-	status swarm.ContainerStatus // guarded by mu
-	ports  swarm.PortStatus      // guarded by mu
-	ipv6   protocol.IPv6         // guarded by mu
+	mu      sync.Mutex
+	status  swarm.ContainerStatus // guarded by mu
+	ports   swarm.PortStatus      // guarded by mu
+	ipv6    protocol.IPv6         // guarded by mu
+	exposed protocol.ExposedPorts // guarded by mu
 
 	hasIPv6Addresses bool  // guarded by mu
 	pullErr          error // why the container has the node's own image; guarded by mu
@@ -151,6 +153,7 @@ func NewController(rt *Runtime, t *cluster.Task) (*Controller, error) {
 	c.process = mainProcess{pid: c.status.PID, mayRun: !cluster.Before(t.Status.State, swarm.TaskStateStarting)}
 	c.ports = t.Status.PortStatus
 	_, c.ipv6 = protocol.CutIPv6(t.Status.Message)
+	_, c.exposed = protocol.CutExposedPorts(t.Status.Message)
 	return c, nil
 }
 
@@ -214,7 +217,10 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	if err := c.provideProjectMounts(ctx, want); err != nil {
 		return err
 	}
-	return c.explainMissingFiles(c.create(ctx, want))
+	if err := c.create(ctx, want); err != nil {
+		return c.explainMissingFiles(err)
+	}
+	return c.checkDomainPorts(ctx)
 }
 
 func (c *Controller) create(ctx context.Context, want *Container) error {
@@ -392,7 +398,7 @@ func (c *Controller) waitForExit(ctx context.Context) error {
 	sub := c.rt.Watcher.Subscribe(c.task.ID)
 	defer sub.Close()
 	for {
-		epoch := c.rt.Watcher.Epoch()
+		epoch, reported := c.rt.Watcher.Epoch(), c.ExposedPorts()
 		have, err := c.inspect(ctx)
 		if err != nil {
 			return err
@@ -401,6 +407,9 @@ func (c *Controller) waitForExit(ctx context.Context) error {
 			return c.exit(ctx, have)
 		}
 		c.runningEpoch = epoch
+		if c.IPv6Changed != nil && !slices.Equal(reported, c.ExposedPorts()) { // an older agent has started the container
+			c.IPv6Changed()
+		}
 		if health(have) == container.Unhealthy || c.wasUnhealthy() {
 			return c.drainAndStop(ctx)
 		}
@@ -546,6 +555,7 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.status = swarm.ContainerStatus{ContainerID: have.ID, PID: have.State.Pid, ExitCode: have.State.ExitCode}
+	c.exposed = exposedPorts(c.task, have)
 	if have.State.Running {
 		c.ports, c.hasIPv6Addresses = portStatus(c.task, have), hasIPv6Addresses(c.task, have)
 	}

@@ -78,7 +78,7 @@ func tcpSockets(
 // task gets connections as soon as it is RUNNING. waitForListeners returns early if the container ends, if it has no
 // such ports, and if the kernel does not tell.
 func (c *Controller) waitForListeners(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
-	ports := meshPorts(c.task)
+	ports := c.servedPorts()
 	if c.rt.Listeners == nil || len(ports) == 0 || have.State.Pid == 0 {
 		return nil
 	}

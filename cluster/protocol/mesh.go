@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -88,6 +89,19 @@ type Backend struct {
 	Slot string `json:",omitempty"`
 	// ExposedPort is the only TCP port that the replica's image exposes, 0 if there is not exactly one.
 	ExposedPort uint16 `json:",omitempty"`
+	// OwnDomains has those domains of its MeshService that the replica serves at another port, until it is replaced.
+	OwnDomains []cluster.Domain `json:",omitempty"`
+}
+
+// DomainPort returns the port at which the replica serves a domain of its service, or 0 if it does not serve it.
+func (b *Backend) DomainPort(d cluster.Domain) uint16 {
+	if b.Addr == "" {
+		return 0
+	}
+	if i := slices.IndexFunc(b.OwnDomains, d.SameRoute); i >= 0 {
+		d = b.OwnDomains[i]
+	}
+	return cmp.Or(d.Port, b.ExposedPort)
 }
 
 // Endpoints are the published ports, networks and aliases by which replicas are reached. The networks have no VIP.
@@ -137,7 +151,7 @@ type BackendAddr struct{ NetworkID, Addr string }
 func (b Backend) Equal(o Backend) bool {
 	return b.TaskID == o.TaskID && b.NodeID == o.NodeID && b.Addr == o.Addr && b.Draining == o.Draining &&
 		slices.Equal(b.Networks, o.Networks) && slices.Equal(b.Names, o.Names) && b.Own.Equal(o.Own) &&
-		b.IPv6 == o.IPv6 && b.Slot == o.Slot && b.ExposedPort == o.ExposedPort
+		b.IPv6 == o.IPv6 && b.Slot == o.Slot && b.ExposedPort == o.ExposedPort && slices.Equal(b.OwnDomains, o.OwnDomains)
 }
 
 // Equal reports whether all fields are equal.

@@ -47,6 +47,7 @@ var (
 var (
 	NonZeroExit     = code("task: non-zero exit (%d)", `non-zero exit`)
 	OverMemoryLimit = code("out of memory (limit %s)", `out of memory \(limit`)
+	NoDomainPort    = code("the domain %s names no port, and the image exposes %s", `names no port, and the image exposes`)
 	NodeOutOfMemory = code("out of memory on its node (the service has no limit)", `out of memory on`)
 )
 

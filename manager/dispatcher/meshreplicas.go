@@ -11,7 +11,8 @@ import (
 // replica is a running task with an address. A replica that is stopping gets no new connections, but keeps those it
 // has until it ends, so that requests complete.
 type replica struct {
-	backend           protocol.Backend // without Draining, Own and Slot
+	backend           protocol.Backend // without Draining, Own, Slot and the ports of domains
+	task              *cluster.Task
 	slot              string
 	group             *replicaGroup
 	stopping, suspect bool
@@ -48,6 +49,7 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 	}
 	s.replicas[id] = &replica{
 		backend:  b,
+		task:     t,
 		group:    s.groupOf(taskEndpoints(t, s.obj)),
 		slot:     t.SlotName(),
 		stopping: stopping(t) && !down,
@@ -74,6 +76,7 @@ func (s *meshService) backend(taskID string, all *protocol.Endpoints) *protocol.
 	if s.bySource {
 		b.Slot = r.slot
 	}
+	s.domains.addPorts(&b, r.task)
 	if !r.group.endpoints.Equal(all) {
 		b.Own = &r.group.endpoints
 		if s.alias != "" {

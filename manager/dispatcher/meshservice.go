@@ -15,8 +15,9 @@ import (
 // it was started with, so during an update the service has those of several specs.
 type meshService struct {
 	obj      *cluster.Service
-	bySource bool                // see protocol.MeshService
-	alias    string              // see withAlias
+	bySource bool   // see protocol.MeshService
+	alias    string // see withAlias
+	domains  serviceDomains
 	replicas map[string]*replica // by task id
 	groups   []*replicaGroup
 	kept     []publishedPort // the service's entries in portClaims.kept
@@ -86,7 +87,12 @@ func withNetwork(list []protocol.MeshNetwork, n protocol.MeshNetwork) []protocol
 // addChanges adds the changed tasks to an update, or the whole service if its endpoints have changed.
 func (s *meshService) addChanges(u *meshUpdate, all protocol.Endpoints, changed []string) {
 	id := s.obj.ID
-	if len(all.Ports)+len(all.Networks) == 0 {
+	if s.domains.obj != s.obj {
+		if s.domains = domainsOf(s.obj); len(s.domains.list) > 0 { // the spec decides which replicas keep their own ports
+			changed = slices.AppendSeq(changed, maps.Keys(s.replicas))
+		}
+	}
+	if len(all.Ports)+len(all.Networks)+len(s.domains.list) == 0 {
 		u.setService(id, nil)
 		return
 	}
@@ -98,6 +104,7 @@ func (s *meshService) addChanges(u *meshUpdate, all protocol.Endpoints, changed 
 	slices.Sort(changed)
 	changed = slices.Compact(changed)
 	entry := &protocol.MeshService{ServiceID: id, Name: s.obj.Spec.Name, Ports: all.Ports, BySource: s.bySource}
+	entry.Domains = s.domains.list
 	for _, n := range withAlias(all.Networks, s.alias) {
 		n.VIP = virtualIP(s.obj, n.NetworkID)
 		entry.Networks = append(entry.Networks, n)

@@ -13,7 +13,7 @@ import (
 func ClientTask(t *cluster.Task) swarm.Task {
 	out := t.Task
 	out.Spec = specs.WithValidNameservers(out.Spec)
-	out.Status.Message, _ = protocol.CutIPv6(out.Status.Message)
+	out.Status.Message, _ = protocol.CutExposedPorts(out.Status.Message)
 	out.NetworksAttachments = withIPv6Addresses(out.NetworksAttachments)
 	if out.Labels == nil {
 		out.Labels = map[string]string{}

@@ -1,0 +1,63 @@
+package docker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/domain"
+)
+
+// exposedPorts returns the TCP ports that a task's container exposes, sorted. The engine has taken them from the image,
+// and has added the targets of ports in host mode. It returns none for a task that no domain can lead to.
+func exposedPorts(t *cluster.Task, have container.InspectResponse) (ports protocol.ExposedPorts) {
+	if have.Config == nil || !t.NeedsIngress() {
+		return nil
+	}
+	for port := range have.Config.ExposedPorts {
+		if first, last, err := port.Range(); err == nil && first > 0 && port.Proto() == string(swarm.PortConfigProtocolTCP) {
+			ports = append(ports, uint16(first), uint16(last))
+		}
+	}
+	slices.Sort(ports)
+	ports = slices.Compact(ports)
+	return ports[:min(len(ports), protocol.MaxExposedPorts)]
+}
+
+// ExposedPorts returns the TCP ports that the container exposes, if it is on the ingress network.
+func (c *Controller) ExposedPorts() protocol.ExposedPorts {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.exposed
+}
+
+// checkDomainPorts returns an error if a domain of the task leads to no port of its new container. It is part of the
+// preparation, so an update fails before it has stopped a replica that works.
+func (c *Controller) checkDomainPorts(ctx context.Context) error {
+	domains := domain.InLabels(c.task.ServiceAnnotations.Labels)
+	if !slices.ContainsFunc(domains, func(d cluster.Domain) bool { return d.Port == 0 }) {
+		return nil
+	}
+	if _, err := c.inspect(ctx); err != nil {
+		return err
+	}
+	return domain.CheckPorts(domains, c.ExposedPorts())
+}
+
+// servedPorts returns the TCP ports of the container to which the routing mesh or the proxy sends clients.
+func (c *Controller) servedPorts() []uint16 {
+	ports := meshPorts(c.task)
+	for _, d := range domain.InLabels(c.task.ServiceAnnotations.Labels) {
+		if d.Port == 0 {
+			d.Port = c.ExposedPorts().Only()
+		}
+		if d.Port != 0 && !slices.Contains(ports, d.Port) {
+			ports = append(ports, d.Port)
+		}
+	}
+	return ports
+}
