@@ -52,6 +52,7 @@ var mayImport = map[string][]string{
 	"internal/verdict":       {"cluster", "scheduler", "internal/plural"},
 	"internal/autoscale":     {"cluster", "scheduler", "internal/plural", "internal/verdict", "internal/volumeplace"},
 	"internal/domain":        {"cluster"},
+	"internal/errorrate":     {"cluster"},
 	"internal/meter":         {"internal/usage"},
 	"internal/usage":         {"cluster"},
 	"internal/jobschedule":   {"cluster"},
@@ -176,6 +177,7 @@ const errorsOfTheAPI = "internal/api/apierror"
 // vocabulary may be imported by every package that may import cluster.
 var vocabulary = []string{
 	"internal/contentversions", "internal/domain", "internal/settings", "internal/statuscode", "internal/usage",
+	"internal/errorrate",
 }
 
 // tools may be imported by every package that is not pure.
@@ -187,6 +189,7 @@ var pure = []string{
 	"internal/dualstack", "internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan",
 	"internal/settings", "internal/plural", "internal/statuscode", "internal/usage",
 	"internal/domain", "internal/verdict", "internal/autoscale",
+	"internal/errorrate",
 }
 
 var pureImports = []string{

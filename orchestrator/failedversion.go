@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/errorrate"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
@@ -98,6 +99,9 @@ func whyNotTried(s *service, obstacle string) string {
 func NeverWorked(snap *cluster.Snapshot, s *cluster.Service, now time.Time) bool {
 	if updateState(s) != swarm.UpdateStatePaused || modeOf(s).job() {
 		return false
+	}
+	if errorrate.Failed(&s.Service) {
+		return true
 	}
 	monitor, worked := updateConfig(&service{obj: s}).Monitor, false
 	for t := range snap.TasksOfService(s.ID) {

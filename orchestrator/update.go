@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/errorrate"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
@@ -112,8 +113,12 @@ func (x *pass) advanceUpdate(s *service) {
 	x.stopDue(s, trials, config.Parallelism)
 	next := trials.end
 	working := s.replacing.Len() - trials.waitingWorkers(s)
+	pause := config.Delay
+	if !s.rollingBack() {
+		pause = max(pause, errorrate.Watch(&s.obj.Spec)) // requests have to show how the new task answers
+	}
 	for num, since := range s.busy {
-		end := x.clampTime(since).Add(config.Delay)
+		end := x.clampTime(since).Add(pause)
 		switch {
 		case s.replacing.Has(num):
 		case x.now.Before(end):
@@ -289,6 +294,10 @@ func (x *pass) completeUpdate(s *service) {
 		if why := s.obj.UpdateStatus.Message; statuscode.RolledBack.In(why) {
 			status.Message += ": " + why
 		}
+	} else if errorrate.Judging(&s.obj.Service) {
+		// Without a note, no leader has judged it.
+		note := statuscode.ErrorRateNote.Object(s.obj.UpdateStatus.Message)
+		status.Message += "; " + cmp.Or(note, statuscode.ErrorRateUnjudged.Text())
 	}
 	x.editService(s).UpdateStatus = &status
 	x.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})

@@ -89,24 +89,37 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 		return false
 	}
 	c := x.editService(s)
-	status := *s.obj.UpdateStatus
+	failUpdate(c, config.FailureAction == swarm.UpdateFailureActionRollback && !x.onlyRetried(s, last),
+		statuscode.TaskFailed.Text(last.ID))
+	x.record(Decision{Kind: Update, ServiceID: s.id, Tasks: []string{last.ID}, Reason: c.UpdateStatus.Message})
+	return true
+}
+
+// FailUpdate returns a service whose update is under way with that update paused or rolled back, as its settings say.
+// It is for failures that tasks do not show. why continues the words "update paused".
+func FailUpdate(s *cluster.Service, why string) *cluster.Service {
+	failed := *s
+	failUpdate(&failed, updateConfig(&service{obj: s}).FailureAction == swarm.UpdateFailureActionRollback, why)
+	return &failed
+}
+
+func failUpdate(c *cluster.Service, rollBack bool, why string) {
+	status := *c.UpdateStatus
 	did := statuscode.Paused.Text("update")
 	switch {
-	case s.rollingBack():
+	case status.State == swarm.UpdateStateRollbackStarted:
 		did = statuscode.Paused.Text("rollback")
 		status.State = swarm.UpdateStateRollbackPaused
-	case config.FailureAction == swarm.UpdateFailureActionRollback && c.PreviousSpec != nil && !x.onlyRetried(s, last):
+	case rollBack && c.PreviousSpec != nil:
 		did = statuscode.RolledBack.Text()
 		status.State = swarm.UpdateStateRollbackStarted
-		c.Spec = settings.KeepScaled(*c.PreviousSpec, &s.obj.Spec)
+		c.Spec = settings.KeepScaled(*c.PreviousSpec, &c.Spec)
 		c.SpecVersion, c.RegistryAuth = c.PreviousSpecVersion, c.PreviousRegistryAuth
 		c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth = nil, swarm.Version{}, ""
 	default:
 		// Without a previous spec there is nothing to roll back to. Swarm leaves such an update "updating" for ever.
 		status.State = swarm.UpdateStatePaused
 	}
-	status.Message = did + " " + statuscode.TaskFailed.Text(last.ID)
+	status.Message = did + " " + why
 	c.UpdateStatus = &status
-	x.record(Decision{Kind: Update, ServiceID: s.id, Tasks: []string{last.ID}, Reason: status.Message})
-	return true
 }

@@ -13,8 +13,8 @@ import (
 // Load is the demand on all replicas together. The number of replicas follows from it, not from their mean, so replicas
 // that get nothing or fail cannot drive that number up.
 type Load struct {
-	// CPU is in cores.
-	CPU, Connections float64 `json:",omitempty"`
+	// CPU is in cores, and Requests in a second. With a domain, Connections are open requests.
+	CPU, Connections, Requests float64 `json:",omitempty"`
 }
 
 // meanOf returns the mean of the last n loads, or of all if there are fewer.
@@ -22,8 +22,10 @@ func meanOf(loads []Load, n int) (mean Load) {
 	loads = loads[max(0, len(loads)-n):]
 	for _, l := range loads {
 		mean.CPU, mean.Connections = mean.CPU+l.CPU, mean.Connections+l.Connections
+		mean.Requests += l.Requests
 	}
-	return Load{mean.CPU / float64(len(loads)), mean.Connections / float64(len(loads))}
+	count := float64(len(loads))
+	return Load{mean.CPU / count, mean.Connections / count, mean.Requests / count}
 }
 
 // ofLimit is the highest CPU target as a share of the replicas' limit. Nearer to the limit, they are throttled at their
@@ -40,25 +42,33 @@ func PolicyOf(spec *swarm.ServiceSpec) settings.ScalingPolicy {
 }
 
 // byTarget returns the replicas that a load needs by each target, 0 by one that is not set.
-func (in *Input) byTarget(l Load) (cpu, connections float64) {
+func (in *Input) byTarget(l Load) (cpu, connections, requests float64) {
 	if in.Policy.CPU > 0 {
 		cpu = l.CPU / in.Policy.CPU
 	}
 	if in.Policy.Connections > 0 {
 		connections = l.Connections / in.Policy.Connections
 	}
-	return cpu, connections
+	if in.Policy.Requests > 0 {
+		requests = l.Requests / in.Policy.Requests
+	}
+	return cpu, connections, requests
 }
 
 // needs returns how many replicas meet their targets under a load.
 func (in *Input) needs(l Load) float64 {
-	cpu, connections := in.byTarget(l)
-	return max(cpu, connections)
+	cpu, connections, requests := in.byTarget(l)
+	return max(cpu, connections, requests)
 }
 
 // describe names the figure of a load that decides, with its target.
 func (in *Input) describe(l Load) string {
-	if cpu, connections := in.byTarget(l); in.Policy.CPU == 0 || connections > cpu {
+	cpu, connections, requests := in.byTarget(l)
+	if in.Policy.Requests > 0 && requests >= max(cpu, connections) {
+		return fmt.Sprintf("a load of %g requests a second at %g for each replica", math.Round(10*l.Requests)/10,
+			in.Policy.Requests)
+	}
+	if in.Policy.CPU == 0 || connections > cpu {
 		return fmt.Sprintf("a load of %s at %g for each replica",
 			plural.Count(int(math.RoundToEven(l.Connections)), "connection"), in.Policy.Connections)
 	}

@@ -119,13 +119,15 @@ func (m *meter) add(samples []usage.Point[usage.Replica], age time.Duration, fai
 	if n := len(samples); n > 0 && m.now.Sub(samples[n-1].Time) <= m.fresh {
 		use = samples[n-1].Use
 	}
-	if m.policy.CPU > 0 && !use.CPU.Known() || m.policy.Connections > 0 && !use.OpenConnections.Known() {
+	if m.policy.CPU > 0 && !use.CPU.Known() || m.policy.Connections > 0 && !use.Clients().Known() ||
+		m.policy.Requests > 0 && !use.Requests.Known() {
 		if age > m.fresh {
 			m.silent++
 		}
 		return
 	}
-	m.total.Connections += use.OpenConnections.Or(0)
+	m.total.Connections += use.Clients().Or(0)
+	m.total.Requests += use.Requests.Or(0)
 	if failing || m.policy.CPU > 0 && age < warmUp && !m.wasCalm(samples) {
 		m.starting = append(m.starting, demand(use))
 		return
@@ -133,7 +135,7 @@ func (m *meter) add(samples []usage.Point[usage.Replica], age time.Duration, fai
 	m.measured++
 	m.total.CPU += demand(use)
 	busy := func(p usage.Point[usage.Replica]) bool {
-		return p.Use.OpenConnections.Or(1) > 0 || p.Use.NewConnections.Or(0) > verdict.ProbeRate ||
+		return p.Use.Clients().Or(1) > 0 || p.Use.Requests.Or(0) > 0 || p.Use.NewConnections.Or(0) > verdict.ProbeRate ||
 			m.policy.CPU > 0 && p.Use.CPU.Or(0) > m.policy.CPU/3
 	}
 	if n := len(samples); n >= calmSamples && !slices.ContainsFunc(samples[max(0, n-fastSteps):], busy) {

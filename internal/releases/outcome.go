@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/jobs"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -50,6 +51,8 @@ func (s *Stack) judgeService(
 ) (ready bool, failure string) {
 	update := cmp.Or(svc.UpdateStatus, &swarm.UpdateStatus{})
 	switch {
+	case wentBack(svc, r) && statuscode.AnswersWorse.In(update.Message):
+		return false, "its update was rolled back, because the new replicas answered worse"
 	case wentBack(svc, r):
 		return false, "its update failed and was rolled back"
 	case update.State == swarm.UpdateStatePaused, update.State == swarm.UpdateStateRollbackPaused:

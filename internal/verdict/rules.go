@@ -85,18 +85,23 @@ func (f *figures) memory() (usage.Verdict, bool) {
 
 func (f *figures) uneven() (usage.Verdict, bool) {
 	top := slices.MaxFunc(f.replicas, func(a, b replica) int { return cmp.Compare(a.cpu, b.cpu) })
-	open := top.OpenConnections.Or(0)
+	open := top.Clients().Or(0)
 	unused, _ := f.those(func(r replica) bool {
-		return r.cpu <= top.cpu/3 && r.OpenConnections.Or(open) <= open/10 && r.NewConnections.Or(0) <= ProbeRate
+		return r.cpu <= top.cpu/3 && r.Clients().Or(open) <= open/10 && r.NewConnections.Or(0) <= ProbeRate &&
+			r.Requests.Or(0) <= top.Requests.Or(0)/10
 	})
 	if len(unused) == 0 || open < 0.5 || top.cpu < 0.1 && !top.atLimit() {
 		return usage.Verdict{}, false
+	}
+	advice := "let clients connect anew now and then, or put a proxy in front that balances requests"
+	if f.proxied() {
+		advice = "streams and WebSockets stay with their replica, and with --balance source all requests of a client"
 	}
 	return usage.Verdict{
 		Code: Uneven, Futile: true,
 		Text: fmt.Sprintf("%s next to nothing, while the busiest uses %.2f cores for %s: clients keep their connections",
 			f.subject(unused, "get"), top.cpu, connections(open)),
-		Advice: "let clients connect anew now and then, or put a proxy in front that balances requests",
+		Advice: advice,
 	}, true
 }
 
@@ -194,10 +199,17 @@ func (f *figures) unclear() (usage.Verdict, bool) {
 	return usage.Verdict{}, false
 }
 
+const (
+	lookElsewhere = "it waits for something else, such as a database, a disk or a lock: look there first"
+	tryReplicas   = "try more replicas, and look at what it calls"
+)
+
+func (r replica) quiet() bool { return r.cpu < 0.5*min(cmp.Or(r.CPULimit.Or(0), 1), 1) }
+
 // waiting needs requests without an answer. If the nodes do not tell which connections have one, it needs connections
 // that keep arriving: open ones alone may be a pool that nobody uses.
 func (f *figures) waiting() (usage.Verdict, bool) {
-	_, quiet := f.those(func(r replica) bool { return r.cpu < 0.5*min(cmp.Or(r.CPULimit.Or(0), 1), 1) })
+	_, quiet := f.those(replica.quiet)
 	open, arriving := f.total.OpenConnections.Or(0), f.total.NewConnections.Or(0)
 	work, told := f.total.Unanswered.Get()
 	what, least := fmt.Sprintf("%.0f of %s wait for an answer", work, connections(open)), 3.0
@@ -221,10 +233,7 @@ func (f *figures) waiting() (usage.Verdict, bool) {
 	default:
 		return usage.Verdict{}, false
 	}
-	return usage.Verdict{
-		Code: Waiting, Futile: true, Text: text,
-		Advice: "it waits for something else, such as a database, a disk or a lock: look there first",
-	}, true
+	return usage.Verdict{Code: Waiting, Futile: true, Text: text, Advice: lookElsewhere}, true
 }
 
 // keepsGettingConnections is false for a pool that was opened at once. Clients that wait come in waves, with pauses.
@@ -259,12 +268,12 @@ func (f *figures) behind() (usage.Verdict, bool) {
 		return usage.Verdict{}, false
 	}
 	return unknown(fmt.Sprintf("%s %.2f cores, and %.0f of %s wait for an answer", f.subject(f.replicas, "use"),
-		mean(f.replicas, cpuOf), work, connections(open)), "try more replicas, and look at what it calls"), true
+		mean(f.replicas, cpuOf), work, connections(open)), tryReplicas), true
 }
 
 func (f *figures) idle() usage.Verdict {
 	text := fmt.Sprintf("it keeps up: %s %.2f cores", f.subject(f.replicas, "use"), mean(f.replicas, cpuOf))
-	if open, known := f.total.OpenConnections.Get(); known {
+	if open, known := f.total.OpenConnections.Get(); known && !f.proxied() {
 		text += fmt.Sprintf(", with %s and %.0f new a second in all", connections(open), f.total.NewConnections.Or(0))
 	}
 	return usage.Verdict{

@@ -111,14 +111,18 @@ func (in *Input) at(end time.Time) (v usage.Verdict, judged bool) {
 	if v, lacks := f.tooFewSamples(); lacks {
 		return v, false
 	}
-	for _, rule := range []func() (usage.Verdict, bool){
-		f.memory, f.uneven, f.nodesFull, f.throttled, f.singleThreaded, f.unclear, f.waiting, f.behind,
-	} {
+	rules := []func() (usage.Verdict, bool){f.memory, f.uneven, f.nodesFull, f.throttled, f.singleThreaded, f.unclear}
+	if f.proxied() {
+		rules = append(rules, f.requestsWait, f.requestsFail)
+	} else {
+		rules = append(rules, f.waiting, f.behind)
+	}
+	for _, rule := range rules {
 		if v, ok := rule(); ok {
-			return f.withUnknown(v), true
+			return f.withUnknown(f.withRequests(v)), true
 		}
 	}
-	return f.withUnknown(f.idle()), true
+	return f.withUnknown(f.withRequests(f.idle())), true
 }
 
 // Sentence returns a verdict as one line for people.

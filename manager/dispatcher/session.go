@@ -392,7 +392,7 @@ func (s *session) read(ctx context.Context) error {
 				return err
 			}
 		case m.Usage != nil:
-			s.d.usage.receive(s.nodeID, m.Usage.Samples)
+			s.d.usage.receive(s.nodeID, *m.Usage)
 		case m.MeshAck != nil:
 			s.handleMeshAck(*m.MeshAck)
 		case m.LogChunk != nil:

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
-// maxSamplesSize bounds one report of a node. It has room for 3,000 replicas.
+// maxSamplesSize bounds one report of a node. It has room for 3,000 replicas. Their requests may take twice as much.
 const maxSamplesSize = 256 << 10
 
 // usageSamples keeps what nodes say they use. Sessions only leave their reports here, so a reader of the history never
@@ -26,8 +27,8 @@ type usageSamples struct {
 }
 
 type pendingSamples struct {
-	data []byte
-	at   time.Time
+	protocol.Usage
+	at time.Time
 }
 
 func newUsageSamples() *usageSamples {
@@ -36,12 +37,15 @@ func newUsageSamples() *usageSamples {
 	}
 }
 
-func (u *usageSamples) receive(nodeID string, data []byte) {
-	if len(data) > maxSamplesSize {
+func (u *usageSamples) receive(nodeID string, m protocol.Usage) {
+	if len(m.Requests) > 2*maxSamplesSize {
+		m.Requests = nil
+	}
+	if len(m.Samples) > maxSamplesSize {
 		return
 	}
 	u.pendingMu.Lock()
-	u.pending[nodeID] = pendingSamples{data, time.Now()}
+	u.pending[nodeID] = pendingSamples{m, time.Now()}
 	u.pendingMu.Unlock()
 	u.arrived.Send()
 }
@@ -55,7 +59,12 @@ func (u *usageSamples) store(snap *cluster.Snapshot) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for nodeID, p := range pending {
-		if report, err := usage.Decode(p.data); err == nil {
+		if len(p.Requests) > 0 {
+			if report, err := usage.DecodeProxyReport(p.Requests); err == nil {
+				u.history.AddRequests(snap, p.at, nodeID, report)
+			}
+		}
+		if report, err := usage.Decode(p.Samples); err == nil {
 			u.history.Add(snap, p.at, nodeID, report)
 		}
 	}

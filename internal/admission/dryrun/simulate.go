@@ -202,6 +202,7 @@ func (s *Simulation) createNetwork(spec swarm.NetworkSpec) error {
 func (s *Simulation) plan(p ServicePlan, changes ...cluster.Change) error {
 	if svc, ok := changes[len(changes)-1].Object.(*cluster.Service); ok {
 		p.Notes = append(p.Notes, specs.AutoscaleNotes(svc.Spec)...)
+		p.Notes = append(p.Notes, specs.ErrorRateNotes(svc.Spec)...)
 	}
 	s.answer.Services = append(s.answer.Services, p)
 	return s.World.Commit(changes...)

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -23,6 +24,10 @@ func validateAutoscale(spec swarm.ServiceSpec) error {
 	if spec.Mode.Replicated == nil {
 		return httpapi.InvalidArgumentf("only a replicated service can have autoscaling, and this one has the mode %s: "+
 			"remove --autoscale, or the label %s", ModeName(spec.Mode), cluster.LabelAutoscale)
+	}
+	if p.Requests > 0 && !usage.HasDomain(&spec) {
+		return httpapi.InvalidArgumentf("autoscaling by requests needs a domain, because only the proxy counts them: " +
+			"give the service one (--domain), or scale by cpu or connections")
 	}
 	if volume := orchestrator.BindingVolume(&cluster.Service{Service: swarm.Service{Spec: spec}}); volume != "" {
 		return httpapi.InvalidArgumentf("a service with the local volume %s cannot have autoscaling: a new replica on "+

@@ -112,6 +112,7 @@ func Warnings(spec swarm.ServiceSpec) (warnings []string) {
 	}
 	warnings = append(warnings, settings.Warnings(settings.Service, spec.Labels)...)
 	warnings = append(warnings, autoscaleWarnings(spec)...)
+	warnings = append(warnings, errorRateWarnings(spec)...)
 	if c := spec.TaskTemplate.ContainerSpec; c != nil {
 		warnings = append(warnings, settings.Warnings(settings.Container, c.Labels)...)
 	}

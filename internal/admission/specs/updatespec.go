@@ -108,6 +108,8 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
 	was, is := replicas(old.Spec), replicas(svc.Spec)
 	switch {
+	case answersAsBefore(svc, old):
+		svc.UpdateStatus = old.UpdateStatus
 	case was != is && sameButReplicas(old.Spec, svc.Spec):
 		// Scaling down removes the replicas that have failed. The update would go on with the healthy ones.
 		if paused && 0 < is && is < was {

@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/errorrate"
 )
 
 const (
@@ -70,6 +71,9 @@ func (w Waiter) waitUntilConverged(ctx context.Context, id string, quiet bool) e
 	monitor := newServiceMonitor(ctx)
 	watchers.Go(func() { stop(w.watchTasks(ctx, id, out, monitor)) })
 	err := explainPausedUpdate(ctx, cl, progress.ServiceProgress(ctx, cl, id, writer))
+	if err == nil && ctx.Err() == nil && monitor.judged.Load() {
+		err = w.awaitJudgement(ctx, id)
+	}
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -106,6 +110,9 @@ func (w Waiter) watchTasks(ctx context.Context, id string, out *progressPrinter,
 		svc, tasks, err := readService(requests, cl, id)
 		if err != nil || ctx.Err() != nil {
 			continue // Docker's display reports it
+		}
+		if errorrate.Judging(&svc) {
+			monitor.judged.Store(true)
 		}
 		if failures == nil {
 			failures = &taskFailures{service: svc.Spec.Name, since: svc.UpdatedAt}

@@ -23,6 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/errorrate"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
@@ -65,7 +66,7 @@ func (m *serviceMonitor) outcome(ctx context.Context, w Waiter, id string, err e
 	switch {
 	case err == nil && !w.Rollback &&
 		(update.State == swarm.UpdateStateRollbackStarted || update.State == swarm.UpdateStateRollbackCompleted):
-		err = fmt.Errorf("the update of service %s failed and was rolled back", svc.Spec.Name)
+		err = rolledBack(svc.Spec.Name, update)
 	case err == nil:
 		return nil
 	case svc.JobStatus != nil && update.State == swarm.UpdateStatePaused:
@@ -170,6 +171,11 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 		lines = append(lines, "The cluster keeps trying. Next time, use a longer --timeout.")
 	case continues:
 		lines = append(lines, "The cluster keeps trying. To wait longer next time, set --timeout.")
+	case errorrate.Failed(&svc) && !w.OfRelease:
+		lines = append(lines, fmt.Sprintf("The new replicas still get requests. Go back with 'miniswarm service rollback "+
+			"%s', or fix the cause and update again; --update-max-error-rate off accepts them.", name))
+	case errorrate.Failed(&svc):
+		lines = append(lines, "The new replicas still get requests. Roll back, or fix the cause and deploy again.")
 	case isPaused && w.OfRelease:
 		lines = append(lines, "Fix the cause and deploy again.")
 	case isPaused:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/internal/compose"
+	"github.com/miniswarm/miniswarm/internal/errorrate"
 	"github.com/miniswarm/miniswarm/internal/jobschedule"
 )
 
@@ -25,6 +26,7 @@ type followed struct {
 	// runningSince says by this machine's clock since when each task runs. It is nil before the first look.
 	runningSince map[string]time.Time
 	status       string // the end of the service's line
+	warning      string // is printed when it is ready
 	ended        bool
 	err          error
 }
@@ -47,7 +49,7 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 	case swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackCompleted:
 		f.status = "rolling back, " + f.status
 		if update.State == swarm.UpdateStateRollbackCompleted {
-			err = fmt.Errorf("the update of service %s failed and was rolled back", f.Name)
+			err = rolledBack(f.Name, &update)
 		}
 		return false, err
 	}
@@ -62,10 +64,14 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 	case len(f.Awaited) > 0:
 		f.status += "; others wait for " + string(f.Awaited[0].Condition)
 		return false, nil
+	case errorrate.Judging(&svc):
+		f.status += "; watching the error rate"
 	// An update may tolerate failures, but a service without a working replica is not ready.
 	case steady || update.State == swarm.UpdateStateCompleted && c.steady+c.complete > 0:
 		if f.Unchanged {
 			f.status = ""
+		} else {
+			f.warning = errorRateWarning(svc)
 		}
 		return true, nil
 	case svc.JobStatus == nil && c.running+c.complete == c.needed:

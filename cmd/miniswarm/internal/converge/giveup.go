@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -38,6 +39,8 @@ var (
 
 // serviceMonitor follows the tasks of one service, and decides when it makes no sense to wait for them any longer.
 type serviceMonitor struct {
+	// judged is set once an update was seen that is judged by its error rate.
+	judged atomic.Bool
 	// patient ends the wait only for failures that are final.
 	patient bool
 

@@ -221,6 +221,9 @@ func (r *Rollout) succeed(ctx context.Context, ready []*followed) {
 		f.ended = true
 		r.board.finish(f)
 		r.w.printWarnings(f.ID, warnings[i])
+		if f.warning != "" {
+			fmt.Fprintln(r.w.Err, f.warning)
+		}
 	}
 }
 

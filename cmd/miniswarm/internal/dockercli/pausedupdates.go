@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/compose/convert"
@@ -11,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/internal/errorrate"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
@@ -70,6 +72,9 @@ func printPausedUpdate(w io.Writer, svc swarm.Service) {
 		what = "update paused"
 		steps = fmt.Sprintf("  To undo the update:       miniswarm service rollback %[1]s\n"+
 			"  To continue the update:   miniswarm service update %[1]s\n", name)
+		if errorrate.Failed(&svc) {
+			steps = strings.Replace(steps, "service update ", "service update --update-max-error-rate off ", 1)
+		}
 	case swarm.UpdateStateRollbackPaused:
 		what = "rollback paused"
 		steps = fmt.Sprintf("  To continue the rollback: miniswarm service update %s\n", name)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -22,18 +23,29 @@ const unknownFigure = "?"
 
 // printServiceStats prints a table of services, one of their replicas if there are any, and the verdicts.
 func printServiceStats(w io.Writer, stats *usage.Stats) error {
-	const titles = "CPUS\tTHROTTLED\tWAITING\tMEMORY\tCONNS\tNEW/S\tAGE"
+	titles := "CPUS\tTHROTTLED\tWAITING\tMEMORY\tCONNS\tNEW/S\tAGE"
+	anyDomain := slices.ContainsFunc(stats.Services, func(s usage.ServiceStats) bool { return s.HasDomain })
+	if anyDomain {
+		titles += "\tREQ/S\tERRORS\tTIME\tLONGEST\tOPEN"
+	}
 	services, replicas := []string{"NAME\tREPLICAS\t" + titles + "\tVERDICT"}, []string{"REPLICA\tNODE\t" + titles}
 	var verdicts, notes []string
 	for _, s := range stats.Services {
+		requests := func(r usage.Replica) string {
+			if !anyDomain {
+				return ""
+			}
+			return requestFigures(r, s.HasDomain)
+		}
 		name, figures := screen.Plain(s.Name), replicaFigures(s.Replica, s.AgeSeconds)
 		if s.Running == 0 {
-			figures = "-" + strings.Repeat("\t-", strings.Count(titles, "\t"))
+			figures = "-" + strings.Repeat("\t-", strings.Count(figures, "\t"))
 		}
+		figures += requests(s.Replica) // also those that find no replica
 		services = append(services, fmt.Sprintf("%s\t%d\t%s\t%s", name, s.Running, figures, s.Verdict))
 		for _, r := range s.Replicas {
 			replicas = append(replicas, fmt.Sprintf("%s\t%s\t%s", screen.Plain(r.Name), screen.Plain(r.Hostname),
-				replicaFigures(r.Replica, r.AgeSeconds)))
+				replicaFigures(r.Replica, r.AgeSeconds)+requests(r.Replica)))
 			if kills := r.Kills.Or(0); kills > 0 {
 				notes = append(notes, fmt.Sprintf("%s: the kernel has killed %.0f of its processes for lack of memory.",
 					r.Name, kills))
@@ -66,6 +78,19 @@ func replicaFigures(r usage.Replica, age usage.Value) string {
 		ofLimit(r.Memory, r.MemoryLimit, byteSize), figure(r.OpenConnections, wholeNumber),
 		figure(r.NewConnections, rate), figure(age, seconds),
 	}, "\t")
+}
+
+// requestFigures returns the further cells of a table with domains.
+func requestFigures(r usage.Replica, hasDomain bool) string {
+	cells := []string{"", "-", "-", "-", "-", "-"}
+	if hasDomain {
+		cells[1], cells[5] = figure(r.Requests, rate), figure(r.OpenRequests, wholeNumber)
+	}
+	if hasDomain && r.Requests != usage.Known(0) {
+		cells[2] = figure(r.Errors.Per(r.Requests), errorShare)
+		cells[3], cells[4] = figure(r.RequestMillis, millis), figure(r.LongestMillis, millis)
+	}
+	return strings.Join(cells, "\t")
 }
 
 // printNodeStats prints a table of nodes, and the problems.
@@ -147,6 +172,24 @@ func percent(x float64) string     { return fmt.Sprintf("%.0f%%", 100*x) }
 func wholeNumber(x float64) string { return fmt.Sprintf("%.0f", x) }
 func rate(x float64) string        { return fmt.Sprintf("%.1f", x) }
 func byteSize(x float64) string    { return units.BytesSize(x) }
+
+// errorShare shows no error as none.
+func errorShare(x float64) string {
+	if x == 0 {
+		return "0%"
+	}
+	return fmt.Sprintf("%.1f%%", max(0.1, 100*x))
+}
+
+func millis(x float64) string {
+	switch {
+	case x < 9.95:
+		return fmt.Sprintf("%.1fms", x)
+	case x < 999.5:
+		return fmt.Sprintf("%.0fms", x)
+	}
+	return fmt.Sprintf("%.1fs", x/1000)
+}
 
 func seconds(x float64) string {
 	return time.Duration(x * float64(time.Second)).Round(time.Second).String()

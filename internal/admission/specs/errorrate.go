@@ -1,0 +1,46 @@
+package specs
+
+import (
+	"fmt"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/errorrate"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/usage"
+)
+
+// errorRateWarnings says why a greatest error rate has no effect.
+func errorRateWarnings(spec swarm.ServiceSpec) []string {
+	_, set := settings.MaxErrorRateOf(spec.Labels)
+	switch _, judged := errorrate.Limit(&spec); {
+	case !set || judged:
+		return nil
+	case !usage.HasDomain(&spec):
+		return []string{"--update-max-error-rate has no effect: only requests to a domain are counted, " +
+			"and the service has none (--domain)"}
+	}
+	return []string{"--update-max-error-rate has no effect with --update-failure-action continue"}
+}
+
+// ErrorRateNotes says in a dry run how an update is judged.
+func ErrorRateNotes(spec swarm.ServiceSpec) []string {
+	limit, judged := errorrate.Limit(&spec)
+	if !judged {
+		return nil
+	}
+	return []string{fmt.Sprintf("an update watches each new replica for %s, and fails if the error rate is more than %s "+
+		"above that of the old ones; a dry run has no requests", errorrate.Watch(&spec), errorrate.Percent(limit))}
+}
+
+// answersAsBefore reports whether an update asks again for replicas that have answered worse, with the same limit. To
+// go on would cost another good replica, or call the bad ones a success.
+func answersAsBefore(svc, old *cluster.Service) bool {
+	was, _ := errorrate.Limit(&old.Spec)
+	is, judged := errorrate.Limit(&svc.Spec)
+	template := func(s *cluster.Service) swarm.ServiceSpec {
+		return swarm.ServiceSpec{TaskTemplate: s.Spec.TaskTemplate, EndpointSpec: s.Spec.EndpointSpec}
+	}
+	return errorrate.Failed(&old.Service) && judged && is == was && sameMeaning(template(svc), template(old))
+}
