@@ -87,8 +87,10 @@ var mayImport = map[string][]string{
 		"cluster", "ingress/plan", "internal/dualstack", "internal/hostrange", "internal/logthrottle",
 		"internal/resolvconf", "internal/safefile",
 	},
-	"ingress/lb": {},
-	"raftstore":  {"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile"},
+	"internal/forward": {},
+	"internal/proxy":   {"internal/forward"},
+	"ingress/lb":       {"internal/forward"},
+	"raftstore":        {"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile"},
 	"agent/internal/projectmounts": {
 		"cluster", "internal/projectfiles", "internal/safefile", "internal/treecopy",
 	},

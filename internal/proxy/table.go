@@ -46,6 +46,8 @@ type Site struct {
 
 // Counts are the requests that one proxy has sent to one replica since the counts were last taken.
 type Counts struct {
+	ServiceID string
+	// TaskID is empty for the requests that found no replica. Those that are still waiting for one are open.
 	TaskID string
 	// Requests have been answered or have failed. Errors are those of them with a status from 500 or without an answer.
 	Requests, Errors uint64

@@ -1,0 +1,127 @@
+package proxy
+
+import (
+	"cmp"
+	"encoding/binary"
+	"hash/fnv"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// maxCompared limits how many replicas are compared for one request. The best of so many is as good as the best of all.
+const maxCompared = 32
+
+// route chooses among the replicas that serve one path of one name.
+type route struct {
+	path     string
+	bySource bool
+	members  []member // sorted by task
+	nobody   *replica // only counts: the requests that find no replica
+
+	mu    sync.Mutex // guards next, picks and member.picked
+	next  int        // where the comparison begins, so that equal replicas take turns
+	picks int
+}
+
+type member struct {
+	*replica
+	seed   uint64 // of its slot
+	picked int    // route.picks when it was last chosen
+}
+
+func newRoute(listed Route, replicaOf replicaFinder) *route {
+	r := &route{path: listed.Path, bySource: listed.BySource, nobody: replicaOf(listed.ServiceID, Replica{})}
+	byTask := func(a, b Replica) int { return strings.Compare(a.TaskID, b.TaskID) }
+	for _, e := range slices.SortedFunc(slices.Values(listed.Replicas), byTask) {
+		if replica := replicaOf(listed.ServiceID, e); e.serves() {
+			h := fnv.New64a()
+			h.Write([]byte(cmp.Or(e.Slot, e.TaskID)))
+			r.members = append(r.members, member{replica: replica, seed: mix(h.Sum64())})
+		}
+	}
+	if len(r.members) > 0 {
+		r.next = rand.IntN(len(r.members)) // or every table, on every node, would begin with the same one
+	}
+	return r
+}
+
+// choose returns a replica that is not in tried, or nil. It counts the request as open there.
+func (r *route) choose(client netip.Addr, tried map[*replica]bool, now time.Time) *replica {
+	if r.bySource {
+		return r.ofSource(client, tried, now)
+	}
+	return r.leastBusy(tried, now)
+}
+
+func (r *route) leastBusy(tried map[*replica]bool, now time.Time) *replica {
+	const hadItsShare, avoided = 1 << 40, 1 << 41 // weigh more than any number of open requests
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.picks++
+	n, best, least := len(r.members), -1, int64(0)
+	for i, compared := 0, 0; i < n && compared < maxCompared; i++ {
+		at := (r.next + i) % n
+		m := &r.members[at]
+		if tried[m.replica] {
+			continue
+		}
+		load := m.open.Load()
+		switch {
+		case m.avoided(now):
+			load += avoided
+		case m.failing.Load() && r.picks-m.picked < n:
+			// A replica that fails at once never has an open request, and would get them all. It still gets its
+			// share, because only requests can show that it is bad, or good again.
+			load += hadItsShare
+		default:
+			compared++
+		}
+		if best < 0 || load < least {
+			best, least = at, load
+		}
+		if load == 0 {
+			break
+		}
+	}
+	if best < 0 {
+		return nil
+	}
+	m := &r.members[best]
+	r.next, m.picked = best+1, r.picks
+	m.open.Add(1)
+	return m.replica
+}
+
+// ofSource chooses by rendezvous hashing: the slot with the highest score for the address wins. So all nodes agree, a
+// new task gets the clients of the one that it replaces, and a replica that comes or goes moves no clients but its own.
+func (r *route) ofSource(client netip.Addr, tried map[*replica]bool, now time.Time) *replica {
+	bytes := client.As16()
+	source := mix(mix(binary.BigEndian.Uint64(bytes[:8])) + binary.BigEndian.Uint64(bytes[8:]))
+	var best *replica
+	var highest uint64
+	for i := range r.members {
+		m := &r.members[i]
+		score := mix(m.seed+source) >> 1
+		if !m.avoided(now) {
+			score |= 1 << 63
+		}
+		if !tried[m.replica] && (best == nil || score > highest) {
+			best, highest = m.replica, score
+		}
+	}
+	if best != nil {
+		best.open.Add(1)
+	}
+	return best
+}
+
+// mix is the output function of SplitMix64. Nodes of all versions must compute the same.
+func mix(x uint64) uint64 {
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}

@@ -1,0 +1,74 @@
+package proxy
+
+import (
+	"context"
+	"math/bits"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/forward"
+)
+
+// avoidFor is how long a replica that could not be reached is the last choice.
+const avoidFor = 2 * time.Second
+
+type replicaKey struct {
+	service, task string
+	addr          netip.AddrPort
+}
+
+// replica is what the proxy knows of one port of one task. All routes and tables that list it share it.
+type replica struct {
+	backend *forward.Backend
+	listed  bool // in the present table; guarded by Proxy.mu
+
+	open    atomic.Int64
+	failing atomic.Bool               // at least two of the last eight requests were errors
+	missed  atomic.Pointer[time.Time] // when it could not be reached; nil after an answer
+
+	mu     sync.Mutex // guards the fields below
+	counts Counts
+	recent uint8 // a bit for each of the last requests, set for an error
+}
+
+// dialLimit is the key under which a context has the time.Duration that connecting may take.
+type dialLimit struct{}
+
+func newReplica(key replicaKey) *replica {
+	addr := key.addr.String()
+	return &replica{backend: &forward.Backend{Addr: addr, Dial: func(ctx context.Context) (net.Conn, error) {
+		limit, _ := ctx.Value(dialLimit{}).(time.Duration)
+		return (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", addr)
+	}}}
+}
+
+func (r *replica) avoided(now time.Time) bool {
+	missed := r.missed.Load()
+	return missed != nil && now.Sub(*missed) < avoidFor
+}
+
+// count records a request that was answered or has failed.
+func (r *replica) count(took time.Duration, failed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.counts.Requests++
+	r.counts.Time += took
+	r.counts.Longest = max(r.counts.Longest, took)
+	r.recent <<= 1
+	if failed {
+		r.counts.Errors++
+		r.recent |= 1
+	}
+	r.failing.Store(bits.OnesCount8(r.recent) >= 2)
+}
+
+func (r *replica) takeCounts() Counts {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c := r.counts
+	r.counts, c.Open = Counts{}, int(r.open.Load())
+	return c
+}

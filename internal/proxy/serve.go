@@ -1,0 +1,120 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// maxHead limits the head of a request. Large cookies and Kerberos tickets fit.
+const maxHead = 64 << 10
+
+// connKey is the key under which a request's context has its *clientConn.
+type connKey struct{}
+
+// Serve accepts HTTP on plain and HTTPS on secure, which are TCP listeners, until ctx ends or one of them fails. Then
+// it closes them, and returns when all connections have ended. It interrupts no request, stream or WebSocket. The
+// next answer on a kept connection tells the client to make a new one, which a successor on the same sockets gets.
+func (p *Proxy) Serve(ctx context.Context, plain, secure []net.Listener) error {
+	var stopping atomic.Bool
+	server := p.newServer(&stopping)
+	serving, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var accepting, open sync.WaitGroup
+	listeners, config := slices.Concat(plain, secure), p.tlsConfig()
+	for i, ln := range listeners {
+		ln = listener{Listener: ln, proxy: p, open: &open}
+		if i >= len(plain) {
+			ln = tls.NewListener(ln, config)
+		}
+		accepting.Go(func() { stop(fmt.Errorf("accept on %s: %w", ln.Addr(), server.Serve(ln))) })
+	}
+	<-serving.Done()
+	var err error
+	if ctx.Err() == nil {
+		err = context.Cause(serving)
+	}
+
+	// Server.Shutdown would close idle connections at once, and drop requests that it has just read.
+	stopping.Store(true)
+	for _, ln := range listeners {
+		_ = ln.Close() // fails only if it is closed already
+	}
+	accepting.Wait()
+	p.awaitEnd(server, &open)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range p.replicas {
+		r.backend.CloseIdle()
+	}
+	return err
+}
+
+// awaitEnd waits for the open connections of a server that no longer accepts.
+func (p *Proxy) awaitEnd(server *http.Server, open *sync.WaitGroup) {
+	ctx, ended := context.WithCancel(context.Background())
+	go func() {
+		defer ended()
+		open.Wait()
+	}()
+	if p.linger > 0 {
+		select {
+		case <-time.After(p.linger):
+			_ = server.Shutdown(ctx) // fails only when ctx ends
+		case <-ctx.Done():
+		}
+	}
+	<-ctx.Done()
+}
+
+func (p *Proxy) newServer(stopping *atomic.Bool) *http.Server {
+	return &http.Server{
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if stopping.Load() {
+				w.Header().Set("Connection", "close") // in HTTP/2, net/http sends GOAWAY instead
+			}
+			p.handle(w, r, r.Context().Value(connKey{}).(*clientConn))
+		}),
+		BaseContext: func(net.Listener) context.Context {
+			return context.WithValue(context.Background(), dialLimit{}, p.limits.dial)
+		},
+		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			if secure, ok := conn.(*tls.Conn); ok {
+				conn = secure.NetConn()
+			}
+			return context.WithValue(ctx, connKey{}, conn)
+		},
+		ReadHeaderTimeout: p.limits.head, // also limits the handshake
+		IdleTimeout:       p.limits.idle,
+		MaxHeaderBytes:    maxHead,
+		HTTP2:             &http.HTTP2Config{WriteByteTimeout: p.limits.silence},
+		ErrorLog:          slog.NewLogLogger(p.log.Handler(), slog.LevelDebug), // errors of clients
+	}
+}
+
+// tlsConfig returns the configuration for all names and all tables. It has the keys of session tickets.
+func (p *Proxy) tlsConfig() *tls.Config {
+	return &tls.Config{
+		MinVersion: tls.VersionTLS12,
+		CipherSuites: []uint16{ // of TLS 1.2: only those with forward secrecy and AEAD
+			tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+			tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+			tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+		},
+		NextProtos: []string{"h2", "http/1.1"},
+		// Without a certificate the client gets the alert "unrecognized name".
+		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			if s := p.routes.Load().sites[nameOf(hello.ServerName)]; s != nil {
+				return s.certificate, nil
+			}
+			return nil, nil
+		},
+	}
+}
