@@ -168,3 +168,22 @@ func (m *Mesh) markDead(peers []plan.Node) []plan.Node {
 	}
 	return peers
 }
+
+// unreachablePeers tells others which peers get no traffic.
+type unreachablePeers struct {
+	changed func(nodeIDs map[string]bool) // may be nil
+	told    map[string]bool
+}
+
+func (u *unreachablePeers) update(peers []plan.Node) {
+	ids := map[string]bool{}
+	for i := range peers {
+		if p := &peers[i]; !p.Alive && !p.Kept {
+			ids[p.ID] = true
+		}
+	}
+	if u.changed != nil && !maps.Equal(ids, u.told) {
+		u.told = ids
+		u.changed(ids)
+	}
+}

@@ -47,6 +47,9 @@ type Config struct {
 	Engine Networks
 	// AlwaysVXLAN disables direct routes between neighbours.
 	AlwaysVXLAN bool
+	// OnUnreachable is called with the ids of the peers that get no traffic, whenever they change. It must return
+	// quickly, and may be nil.
+	OnUnreachable func(nodeIDs map[string]bool)
 }
 
 // Mesh applies the cluster's routing table to one node. See the package comment for concurrency.
@@ -64,25 +67,26 @@ type Mesh struct {
 	// verifyInterval is how often Run verifies everything without a reason.
 	verifyInterval time.Duration
 
-	mu       sync.Mutex // guards all fields below, except firewall, which has its own lock
-	kernel   *overlay.Kernel
-	table    dataPlane
-	tracked  *conntrack.Conn
-	firewall firewall
-	tunnel   *wireguard.Tunnel
-	reserved map[plan.PortKey]*ports.Reservation
-	inUse    map[plan.PortKey]*ports.InUseError // owners of ports that could not be reserved, since the last Verify
-	bridges  map[string]BridgeNetwork           // the engine's networks, by id; nil if not known
-	hangErr  error                              // timeout of the engine, which is not asked again until it answers
-	input    plan.Input
-	planner  plan.Incremental
-	want     plan.State             // result of the last Build
-	have     plan.State             // state of the kernel, without the nftables table
-	known    bool                   // have is correct
-	applied  bool                   // Apply was called in this process
-	direct   map[string]plan.Direct // peers on shared network segments, by node id
-	dead     map[netip.Addr]bool    // suspect peers whose machines do not answer
-	retryUDP bool                   // dropping old UDP flows has failed and must be repeated
+	mu          sync.Mutex // guards all fields below, except firewall, which has its own lock
+	kernel      *overlay.Kernel
+	table       dataPlane
+	tracked     *conntrack.Conn
+	firewall    firewall
+	tunnel      *wireguard.Tunnel
+	reserved    map[plan.PortKey]*ports.Reservation
+	inUse       map[plan.PortKey]*ports.InUseError // owners of ports that could not be reserved, since the last Verify
+	bridges     map[string]BridgeNetwork           // the engine's networks, by id; nil if not known
+	hangErr     error                              // timeout of the engine, which is not asked again until it answers
+	input       plan.Input
+	planner     plan.Incremental
+	want        plan.State             // result of the last Build
+	have        plan.State             // state of the kernel, without the nftables table
+	known       bool                   // have is correct
+	applied     bool                   // Apply was called in this process
+	direct      map[string]plan.Direct // peers on shared network segments, by node id
+	dead        map[netip.Addr]bool    // suspect peers whose machines do not answer
+	unreachable unreachablePeers
+	retryUDP    bool // dropping old UDP flows has failed and must be repeated
 
 	repairs      repairs
 	disturbances uint64 // the table's Disturbances at the last verifyRules
@@ -132,6 +136,7 @@ func New(c Config) (*Mesh, error) {
 		engine:         c.Engine,
 		unlock:         unlock,
 		alwaysVXLAN:    c.AlwaysVXLAN,
+		unreachable:    unreachablePeers{changed: c.OnUnreachable},
 		stale:          newStaleConnections(c.Logger, conntrack.IPv4()),
 		verifyInterval: defaultVerifyInterval,
 		repairs:        repairs{family: "ip"},
@@ -251,6 +256,7 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 	}
 	in := m.input
 	in.Peers = m.markDead(m.addDirect(in.Peers))
+	m.unreachable.update(in.Peers)
 	errs = append(errs, m.applyTunnel(in))
 	in.Confined = plan.ConfinedServices(in.Ports) // also those whose port is in use on this node
 	in.Ports = m.reserve(in.Ports, &errs)

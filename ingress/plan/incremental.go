@@ -103,9 +103,12 @@ func replacePart(s, before, after State) State {
 	return s
 }
 
-// backendLists returns the backends of all ports and virtual addresses.
+// backendLists returns the backends of all ports, domains and virtual addresses.
 func backendLists(in Input) []*[]Backend {
-	lists := make([]*[]Backend, 0, len(in.Ports)+len(in.Virtuals))
+	lists := make([]*[]Backend, 0, len(in.Ports)+len(in.Proxied)+len(in.Virtuals))
+	for i := range in.Proxied {
+		lists = append(lists, &in.Proxied[i].Backends)
+	}
 	for i := range in.Ports {
 		lists = append(lists, &in.Ports[i].Backends)
 	}
@@ -171,7 +174,12 @@ func (c *changedBackends) only(in Input) Input {
 		return some
 	}
 	out := in
-	out.Ports, out.Virtuals = nil, nil
+	out.Ports, out.Proxied, out.Virtuals = nil, nil, nil
+	for _, p := range in.Proxied {
+		if p.Backends = filter(p.Backends); p.Backends != nil {
+			out.Proxied = append(out.Proxied, p)
+		}
+	}
 	for _, p := range in.Ports {
 		if p.Backends = filter(p.Backends); p.Backends != nil {
 			out.Ports = append(out.Ports, p)
@@ -250,11 +258,12 @@ func sameServices(a, b Input) bool {
 		return x.ServiceID == y.ServiceID && x.Protocol == y.Protocol && x.Published == y.Published &&
 			x.Target == y.Target && x.Addr == y.Addr && x.BySource == y.BySource
 	}) &&
+		slices.EqualFunc(a.Proxied, b.Proxied, func(x, y Proxied) bool { return x.ServiceID == y.ServiceID }) &&
 		slices.EqualFunc(a.Virtuals, b.Virtuals, func(x, y Virtual) bool {
 			return x.ServiceID == y.ServiceID && x.NetworkID == y.NetworkID && x.Addr == y.Addr && x.BySource == y.BySource
 		})
-	a.Peers, a.Ports, a.Virtuals = nil, nil, nil
-	b.Peers, b.Ports, b.Virtuals = nil, nil, nil
+	a.Peers, a.Ports, a.Proxied, a.Virtuals = nil, nil, nil, nil
+	b.Peers, b.Ports, b.Proxied, b.Virtuals = nil, nil, nil, nil
 	return same && reflect.DeepEqual(a, b)
 }
 
@@ -268,6 +277,7 @@ func sameNode(a, b Node) bool {
 func cloneInput(in Input) Input {
 	in.Self, in.Networks = cloneNode(in.Self), slices.Clone(in.Networks)
 	in.Peers, in.Ports, in.Virtuals = slices.Clone(in.Peers), slices.Clone(in.Ports), slices.Clone(in.Virtuals)
+	in.Proxied = slices.Clone(in.Proxied)
 	for i, p := range in.Peers {
 		in.Peers[i] = cloneNode(p)
 	}

@@ -22,6 +22,8 @@ type Input struct {
 	Networks []Network
 	// Ports are the ports that the routing mesh publishes. Every node answers them, with or without a replica.
 	Ports []PublishedPort
+	// Proxied are the services with domains. The node's own processes reach their replicas; nothing is translated.
+	Proxied []Proxied
 	// Confined are the ids of the services with a port on one host address. The Mesh sets it, see ConfinedServices.
 	Confined []string
 	// Virtuals are the virtual addresses of services. Those on other networks than this node's are ignored.
@@ -108,6 +110,14 @@ type PublishedPort struct {
 	Backends []Backend
 	// BySource is set if a client's address chooses the backend.
 	BySource bool
+}
+
+// Proxied is a service whose replicas get their requests from the nodes' proxies.
+type Proxied struct {
+	// ServiceID and Name identify the service in errors.
+	ServiceID, Name string
+	// Backends are the replicas with their addresses on the ingress network, in any order.
+	Backends []Backend
 }
 
 // Virtual is the virtual address of a service on one overlay network. A connection from a container to any port of

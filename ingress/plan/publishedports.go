@@ -8,7 +8,8 @@ import (
 	"slices"
 )
 
-// published adds the published ports, and a host route to each replica on another node.
+// published adds the published ports, and a host route to each replica on another node, also to those of
+// domains.
 func (b *builder) published(prev *State) {
 	owner := map[PortKey]string{}
 	peers := map[string]*Node{}
@@ -45,34 +46,15 @@ func (b *builder) published(prev *State) {
 			continue
 		}
 		owner[key] = cmp.Or(p.Name, p.ServiceID)
-		var serving []Backend
-		for _, e := range p.Backends {
-			if !b.ingress.Subnet.Contains(e.Addr) {
-				b.leaveOut("replica %s of service %s gets no connections through this node: "+
-					"its address %v is not on the current ingress network %v; "+
-					"if this lasts, replace the replica with 'miniswarm service update --force %s'",
-					e.TaskID, p.Name, e.Addr, b.ingress.Subnet, p.Name)
-				continue
-			}
-			peer, isPeer := peers[e.NodeID]
-			if e.NodeID != b.in.Self.ID && !isPeer {
-				continue // the node has left the cluster
-			}
-			if isPeer {
-				if _, ok := peer.Gateways[b.ingress.ID]; !ok {
-					continue
-				}
-				far[e.Addr] = peer
-			}
-			if isPeer && !peer.Alive && !peer.Kept {
-				continue
-			}
-			b.out.Backends = append(b.out.Backends, e.Addr)
-			if !e.Draining {
-				serving = append(serving, e)
-			}
-		}
+		serving := b.reach(p.Name, p.Backends, peers, far)
 		b.out.Table.Ports = append(b.out.Table.Ports, b.port4(key, p.BySource, serving, p.Target, before[key]))
+	}
+	for _, p := range b.in.Proxied {
+		if b.ingress == nil {
+			b.leaveOut("the domains of service %s do not work on this node: the node has no ingress network", p.Name)
+			continue
+		}
+		b.reach(p.Name, p.Backends, peers, far)
 	}
 	b.out.Routes = slices.Grow(b.out.Routes, len(far))
 	b.out.Table.Loops = make([]Loop, 0, len(far))
@@ -92,6 +74,40 @@ func (b *builder) published(prev *State) {
 			b.out.Table.Loops = append(b.out.Table.Loops, Loop{Src: peer.Underlay, Dst: addr})
 		}
 	}
+}
+
+// reach adds the backends of a service that can be reached, and returns those that get new connections. It adds to far
+// those on other nodes.
+func (b *builder) reach(
+	service string, backends []Backend, peers map[string]*Node, far map[netip.Addr]*Node,
+) (serving []Backend) {
+	for _, e := range backends {
+		if !b.ingress.Subnet.Contains(e.Addr) {
+			b.leaveOut("replica %s of service %s gets no connections through this node: "+
+				"its address %v is not on the current ingress network %v; "+
+				"if this lasts, replace the replica with 'miniswarm service update --force %s'",
+				e.TaskID, service, e.Addr, b.ingress.Subnet, service)
+			continue
+		}
+		peer, isPeer := peers[e.NodeID]
+		if e.NodeID != b.in.Self.ID && !isPeer {
+			continue // the node has left the cluster
+		}
+		if isPeer {
+			if _, ok := peer.Gateways[b.ingress.ID]; !ok {
+				continue
+			}
+			far[e.Addr] = peer
+		}
+		if isPeer && !peer.Alive && !peer.Kept {
+			continue
+		}
+		b.out.Backends = append(b.out.Backends, e.Addr)
+		if !e.Draining {
+			serving = append(serving, e)
+		}
+	}
+	return serving
 }
 
 // port4 returns a published port or a virtual address with its slots.

@@ -11,9 +11,9 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// owner returns the process that uses a port. It finds the port's sockets in /proc/net, and then the process that
+// Owner returns the process that uses a port. It finds the port's sockets in /proc/net, and then the process that
 // has one of them open. It returns zero if it finds none.
-func owner(k plan.PortKey) (pid int, name string) {
+func Owner(k plan.PortKey) (pid int, name string) {
 	inodes := map[string]bool{}
 	for _, family := range []string{"", "6"} {
 		// thread-self: the network namespace is that of the calling thread.

@@ -75,7 +75,7 @@ func ReserveAt(k plan.PortKey, known *InUseError, addrs []netip.Addr) (*Reservat
 			if known != nil {
 				return nil, known
 			}
-			pid, name := owner(k)
+			pid, name := Owner(k)
 			return nil, &InUseError{Port: k, PID: pid, Process: name}
 		}
 		return nil, fmt.Errorf("reserve port %s: %w", k, err)

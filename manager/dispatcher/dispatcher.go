@@ -89,6 +89,7 @@ type Dispatcher struct {
 	inFlight           *semaphore.Weighted         // bytes; see reserveInFlight
 	overload           overload
 	usage              *usageSamples
+	proxies            proxies
 	rejoinWait         rejoinWait
 	storeStatusFailure logthrottle.Failure // failures to store which nodes are down
 
@@ -155,6 +156,7 @@ func New(cfg Config) *Dispatcher {
 // the state in start.
 func (d *Dispatcher) Run(ctx context.Context, start *cluster.Snapshot, events <-chan []cluster.Event) error {
 	managers, usagePeriod := d.cfg.Managers(), d.usage.advance(start)
+	d.proxies.refresh(d.cfg.Store)
 	d.mu.Lock()
 	d.usagePeriod = usagePeriod
 	d.mesh, d.countedFrom = newMeshTable(start), time.Now()

@@ -65,6 +65,11 @@ func (s *session) write(ctx context.Context) error {
 		if err := s.sendRequests(); err != nil {
 			return err
 		}
+		if sites := s.proxy.update(&s.d.proxies); sites != nil {
+			if err := s.send(protocol.ToAgent{Sites: sites}); err != nil {
+				return err
+			}
+		}
 		// The mesh comes before the assignments: a node must stop sending to a replica before others wait for it.
 		if err := s.sendMesh(ctx); err != nil {
 			return err

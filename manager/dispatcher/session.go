@@ -69,6 +69,7 @@ type session struct {
 	logStream     atomic.Bool // the agent serves logs on a stream
 	engineGone    atomic.Bool // from the latest hello
 	logs          tasklog.Client
+	proxy         sessionProxy
 
 	mu       sync.Mutex
 	outbox   []protocol.ToAgent // guarded by mu; requests to the agent
@@ -267,6 +268,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	if _, err := netip.ParseAddr(h.DataAddr); err == nil {
 		s.addr = h.DataAddr
 	}
+	s.proxy.exists = h.Proxy
 	s.logStream.Store(h.LogStream)
 	s.engineGone.Store(h.EngineGone)
 	noDataPlane := !h.DataPlane
@@ -393,6 +395,8 @@ func (s *session) read(ctx context.Context) error {
 			}
 		case m.Usage != nil:
 			s.d.usage.receive(s.nodeID, *m.Usage)
+		case m.Proxy != nil:
+			s.proxy.receive(m.Proxy)
 		case m.MeshAck != nil:
 			s.handleMeshAck(*m.MeshAck)
 		case m.LogChunk != nil:

@@ -19,6 +19,11 @@ func (d *Dispatcher) followStore(ctx context.Context, events <-chan []cluster.Ev
 			if !ok {
 				return ErrStopped
 			}
+			if slices.ContainsFunc(batch, changesSites) && d.proxies.refresh(d.cfg.Store) {
+				d.mu.Lock()
+				d.wakeAllLocked()
+				d.mu.Unlock()
+			}
 			d.observe(batch)
 			if slices.ContainsFunc(batch, managerChanged) {
 				// Agents must hear of new managers at once: the managers that they know may be about to leave.

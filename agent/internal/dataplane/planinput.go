@@ -64,6 +64,9 @@ func planInput(nodeID, dataAddr string, node *cluster.Node, networks []*cluster.
 	}
 	for _, s := range services {
 		in.Virtuals = append(in.Virtuals, virtualAddresses(s)...)
+		if len(s.Domains) > 0 {
+			in.Proxied = append(in.Proxied, proxied(s))
+		}
 		ports, err := publishedPorts(s)
 		in.Ports = append(in.Ports, ports...)
 		errs = append(errs, err)
@@ -194,6 +197,17 @@ func publishedPorts(s protocol.MeshService) (ports []plan.PublishedPort, err err
 	}
 	markIPv6(ports, s.Backends)
 	return ports, errors.Join(errs...)
+}
+
+// proxied returns a service with domains, and its replicas on the ingress network.
+func proxied(s protocol.MeshService) plan.Proxied {
+	p := plan.Proxied{ServiceID: s.ServiceID, Name: s.Name}
+	for i := range s.Backends {
+		if addr, err := netip.ParseAddr(s.Backends[i].Addr); err == nil {
+			p.Backends = append(p.Backends, backend(&s.Backends[i], addr))
+		}
+	}
+	return p
 }
 
 // withTargets returns the backends of one published port, each with the target port that it was started with.

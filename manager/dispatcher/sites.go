@@ -1,0 +1,200 @@
+package dispatcher
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+const (
+	// checkPause is how often CheckProxies looks for the answers.
+	checkPause = 10 * time.Millisecond
+	// maxProblemText bounds what is kept of a node's message.
+	maxProblemText = 500
+)
+
+// siteTable has what all proxies get besides the mesh. It is never modified.
+type siteTable struct {
+	sites   map[string]protocol.Site // by name
+	trusted []netip.Prefix
+}
+
+func sitesOf(snap *cluster.Snapshot) *siteTable {
+	t := &siteTable{sites: map[string]protocol.Site{}}
+	for c := range snap.Certificates() {
+		if c.UnusedSince.IsZero() {
+			t.sites[c.Name] = protocol.Site{Name: c.Name, Chain: c.Chain, Key: c.Key, Thumbprint: c.Thumbprint}
+		}
+	}
+	if c := snap.Cluster(); c != nil {
+		t.trusted = settings.TrustedProxiesOf(c.Spec.Labels)
+	}
+	return t
+}
+
+// since returns the message for a node that has the table sent, and whether it changes anything. sent may be nil.
+func (t *siteTable) since(sent *siteTable) (m protocol.Sites, changed bool) {
+	m = protocol.Sites{Complete: sent == nil, Trusted: t.trusted}
+	if sent == t {
+		return m, false
+	}
+	sent = cmp.Or(sent, &siteTable{})
+	for _, name := range slices.Sorted(maps.Keys(t.sites)) {
+		now := t.sites[name]
+		if old, had := sent.sites[name]; !had || old.Thumbprint != now.Thumbprint ||
+			!bytes.Equal(old.Chain, now.Chain) || !bytes.Equal(old.Key, now.Key) {
+			m.Put = append(m.Put, now)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(sent.sites)) {
+		if _, has := t.sites[name]; !has {
+			m.Remove = append(m.Remove, name)
+		}
+	}
+	return m, m.Complete || len(m.Put)+len(m.Remove) > 0 || !slices.Equal(t.trusted, sent.trusted)
+}
+
+// proxies has what the leader wants of the nodes' proxies.
+type proxies struct {
+	checks atomic.Uint64 // number of the last check
+
+	mu    sync.Mutex
+	table *siteTable // guarded by mu; nil before Run
+}
+
+// refresh reads the sites, and reports whether they have changed.
+func (p *proxies) refresh(store Store) (changed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	next := sitesOf(store.Snapshot())
+	if _, changed = next.since(p.table); changed {
+		p.table = next
+	}
+	return changed
+}
+
+func (p *proxies) current() *siteTable {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.table
+}
+
+func changesSites(ev cluster.Event) bool {
+	return ev.Kind == cluster.KindCertificate || ev.Kind == cluster.KindCluster
+}
+
+// sessionProxy is what a session knows about the proxy of its node.
+type sessionProxy struct {
+	exists bool // from the hello
+	// Only the writer uses these.
+	sent      *siteTable
+	sentCheck uint64
+
+	asked    atomic.Uint64 // the last check that is meant for this session
+	answered atomic.Uint64
+	status   atomic.Pointer[protocol.ProxyStatus]
+}
+
+// update returns what the node has to be sent, or nil.
+func (p *sessionProxy) update(all *proxies) *protocol.Sites {
+	if !p.exists {
+		return nil
+	}
+	check := p.asked.Load() // before the table, so that the table is not older than the check
+	table := all.current()
+	m, changed := table.since(p.sent)
+	if check != p.sentCheck {
+		m.Check = check
+	} else if !changed {
+		return nil
+	}
+	p.sent, p.sentCheck = table, check
+	return &m
+}
+
+func (p *sessionProxy) receive(st *protocol.ProxyStatus) {
+	st.Err = strings.ToValidUTF8(st.Err[:min(len(st.Err), maxProblemText)], "")
+	p.status.Store(st)
+	p.answered.Store(max(p.answered.Load(), st.Check))
+}
+
+// ProxyProblem says why a node does not serve domains, or would not.
+type ProxyProblem struct {
+	NodeID, Hostname string
+	// Text is a sentence without the node's name and without a final dot.
+	Text string
+	// PortTaken is set if another process has port 80 or 443, NoProxy if the node's daemon never runs a proxy, and Silent
+	// if the node has not answered.
+	PortTaken, NoProxy, Silent bool
+}
+
+// CheckProxies waits until the proxy of every connected node has the sites that are in the store now, or ctx ends.
+// Nodes without domains test whether they could open the ports.
+func (d *Dispatcher) CheckProxies(ctx context.Context) []ProxyProblem {
+	d.proxies.refresh(d.cfg.Store)
+	d.mu.Lock()
+	check := d.proxies.checks.Add(1)
+	var waiting []*session
+	for _, s := range d.sessions {
+		if s.proxy.exists {
+			s.proxy.asked.Store(check)
+			s.wakeWriter()
+			waiting = append(waiting, s)
+		}
+	}
+	d.mu.Unlock()
+	for {
+		d.mu.Lock()
+		waiting = slices.DeleteFunc(waiting, func(s *session) bool {
+			return s.proxy.answered.Load() >= check || d.sessions[s.nodeID] != s
+		})
+		d.mu.Unlock()
+		if len(waiting) == 0 || !retry.Sleep(ctx, checkPause) {
+			return d.proxyProblems(check)
+		}
+	}
+}
+
+// ProxyProblems returns what the nodes have said last, by host name. Nodes that are Down are left out.
+func (d *Dispatcher) ProxyProblems() []ProxyProblem { return d.proxyProblems(0) }
+
+func (d *Dispatcher) proxyProblems(check uint64) (all []ProxyProblem) {
+	d.mu.Lock()
+	sessions := maps.Clone(d.sessions)
+	d.mu.Unlock()
+	for n := range d.cfg.Store.Snapshot().Nodes() {
+		p := ProxyProblem{NodeID: n.ID, Hostname: cmp.Or(n.Description.Hostname, n.ID)}
+		switch s := sessions[n.ID]; {
+		case n.Status.State != swarm.NodeStateReady, s == nil && check == 0:
+		case s != nil && !s.dataPlane:
+			p.Text, p.NoProxy = "its daemon runs without the routing mesh, and so without a proxy", true
+		case s != nil && !s.proxy.exists:
+			p.Text, p.NoProxy = "its version of miniswarm has no proxy: upgrade it", true
+		case s == nil || s.proxy.answered.Load() < check:
+			p.Text, p.Silent = "it has not answered in time", true
+		default:
+			if st := s.proxy.status.Load(); st != nil {
+				p.Text, p.PortTaken = st.Err, st.PortTaken
+			}
+		}
+		if p.Text != "" {
+			all = append(all, p)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b ProxyProblem) int { return cmp.Compare(a.Hostname, b.Hostname) })
+	return all
+}
