@@ -59,8 +59,11 @@ var mayImport = map[string][]string{
 	"cluster/protocol":       {"cluster"},
 	"scheduler":              {"cluster"},
 	"orchestrator":           {"cluster", "scheduler", "internal/hostrange", "internal/volumeplace"},
+	"internal/queueing":      {},
+	"internal/simload":       {"cluster", "internal/autoscale", "internal/queueing", "internal/verdict"},
 	"simulate": {
 		"cluster", "orchestrator", "scheduler", "internal/autoscale", "internal/plural", "internal/volumeplace",
+		"internal/queueing", "internal/simload",
 	},
 	"internal/study/recording": {
 		"cluster", "orchestrator", "scheduler", "simulate", "internal/api", "internal/autoscale",
@@ -73,6 +76,7 @@ var mayImport = map[string][]string{
 	"internal/study/scenario": {
 		"cluster", "scheduler", "simulate", "internal/admission", "internal/compose", "internal/inputfile",
 		"internal/protoconflict", "internal/api", "internal/study/duties", "orchestrator",
+		"internal/queueing", "internal/simload", "internal/verdict",
 	},
 	"internal/api":              {"cluster"},
 	"internal/advice":           {},
@@ -179,7 +183,7 @@ const errorsOfTheAPI = "internal/api/apierror"
 // vocabulary may be imported by every package that may import cluster.
 var vocabulary = []string{
 	"internal/contentversions", "internal/domain", "internal/settings", "internal/statuscode", "internal/usage",
-	"internal/errorrate",
+	"internal/errorrate", "internal/queueing", "internal/simload",
 }
 
 // tools may be imported by every package that is not pure.
@@ -191,11 +195,12 @@ var pure = []string{
 	"internal/dualstack", "internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan",
 	"internal/settings", "internal/plural", "internal/statuscode", "internal/usage",
 	"internal/domain", "internal/verdict", "internal/autoscale",
-	"internal/errorrate",
+	"internal/errorrate", "internal/queueing", "internal/simload",
 }
 
 var pureImports = []string{
 	"bytes", "cmp", "container/heap", "crypto/sha256", "encoding/base32", "encoding/base64", "encoding/binary",
+	"encoding/csv",
 	"encoding/hex", "encoding/json", "errors", "fmt", "hash/fnv", "hash/maphash", "io", "iter", "maps", "math",
 	"math/big", "math/bits", "math/rand/v2", "net", "net/netip", "reflect", "regexp", "slices", "sort", "strconv",
 	"strings", "text/tabwriter", "text/template", "text/template/parse", "time", "unicode", "unicode/utf8", "unsafe",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/autoscale"
+	"github.com/miniswarm/miniswarm/internal/simload"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -33,10 +34,12 @@ type Frame struct {
 	Silent map[string]bool
 	// Err says why a scheduled event was refused.
 	Err error
+	// Traffic has the simulated loads and what has become of them up to this frame. It is nil without any.
+	Traffic *simload.State
 
 	// Pass has the inputs from which a real leader made Decisions, nil if its orchestrator did not run.
 	Pass *Pass
-	// Autoscaling has the steps in which a real leader's autoscaler changed a number of replicas, or the reason for it.
+	// Autoscaling has the steps in which the leader's autoscaler changed a number of replicas, or the reason for it.
 	Autoscaling []autoscale.Step
 	// Replayable is set in a full frame from which a real leader's orchestrator has started anew.
 	Replayable bool

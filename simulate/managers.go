@@ -39,6 +39,7 @@ func (w *World) hasQuorum() bool { return w.reachableManagers() > len(w.managers
 
 // checkLeader ends the term of a leader that is silent or has no majority, and starts an election if one can succeed.
 func (w *World) checkLeader() {
+	w.traffic = w.traffic.Stirred(w.now) // machines or managers have changed
 	for i := range w.managers {
 		w.managers[i].Reachable = !w.silent[w.managers[i].NodeID]
 	}
@@ -73,6 +74,7 @@ func (w *World) elect() {
 	w.Notef("%s is elected leader", winner.Hostname)
 	w.planner.Reset(w.Snapshot())
 	w.duty.reset()
+	w.traffic = w.player.Elected(w.traffic.Stirred(w.now))
 	w.passDue = true
 	w.checkLeader()
 }

@@ -166,10 +166,11 @@ const (
 // NoLeaderWarning is the sentence for a world that ends without a leader.
 const NoLeaderWarning = "The managers would have no majority: nothing can be replaced or changed until enough are back."
 
-// Preview returns what the events would lead to, without the scheduled events and the duty. The world does not change.
+// Preview returns what the events would lead to, without the scheduled events, the duty and the loads. The world does
+// not change.
 func (w *World) Preview(events ...Event) (Outcome, error) {
 	c := w.Clone()
-	c.agenda, c.duty = nil, duty{}
+	c.agenda, c.duty, c.traffic = nil, duty{}, nil
 	for _, e := range events {
 		if _, err := c.Do(e); err != nil {
 			return Outcome{}, err

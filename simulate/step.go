@@ -57,8 +57,8 @@ func (w *World) Until(t time.Time) iter.Seq[Frame] {
 // Settled reports whether nothing is under way. It does not count that the tasks of a lost node are given up after a
 // day, or that a [Duty] has a schedule; [World.Until] plays those too.
 func (w *World) Settled() bool {
-	switch {
-	case len(w.agenda) > 0 || w.nextTimer() != nil:
+	switch _, moving := w.traffic.Due(); {
+	case len(w.agenda) > 0 || w.nextTimer() != nil || moving:
 		return false
 	case !w.hasLeader():
 		return true
@@ -125,6 +125,9 @@ func (w *World) nextTime() (next time.Time, ok bool) {
 	if t := w.nextTimer(); t != nil {
 		consider(t.at)
 	}
+	if due, moving := w.traffic.Due(); moving {
+		consider(due)
+	}
 	if w.hasLeader() && w.passDue {
 		consider(w.now)
 	} else if w.hasLeader() && !w.wake.IsZero() {
@@ -136,11 +139,15 @@ func (w *World) nextTime() (next time.Time, ok bool) {
 	return next, ok
 }
 
-// advance does the first thing that is due at a time: timers, then scheduled events, then a pass of the orchestrator.
-// It returns false if that has changed nothing.
+// advance does the first thing that is due at a time: the second of traffic that ends then, timers, scheduled events, a
+// pass of the orchestrator. It returns false if that has changed nothing.
 func (w *World) advance(at time.Time) (Frame, bool) {
 	w.now = at
 	switch t := w.nextTimer(); {
+	case w.trafficDue():
+		if w.playTraffic() {
+			return w.takeFrame(), true
+		}
 	case t != nil && !t.at.After(at):
 		w.expireTimers()
 	case len(w.agenda) > 0 && !w.agenda[0].at.After(at):

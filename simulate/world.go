@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/simload"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -77,7 +78,8 @@ type World struct {
 	state   *cluster.State
 	planner *orchestrator.Planner
 	// frame collects what has happened since the last frame was returned.
-	frame Frame
+	frame  Frame
+	player simload.Player
 	model
 }
 
@@ -104,6 +106,9 @@ type model struct {
 	killed map[string]bool
 	// joined counts the nodes that were added.
 	joined int
+	// traffic is nil until a service gets a load. loadSet is when that last happened.
+	traffic *simload.State
+	loadSet time.Time
 }
 
 func (m model) clone() model {
@@ -135,6 +140,7 @@ func FromFrame(f Frame, opts Options) *World {
 		seed:   opts.Seed*0x9e3779b97f4a7c15 + snap.Index()<<32,
 		timers: newTimers(), managers: slices.Clone(f.Managers),
 		silent: make(map[string]bool), killed: make(map[string]bool), joined: snap.Len(cluster.KindNode),
+		traffic: f.Traffic, loadSet: f.Time,
 	}}
 	w.load(snap, f.Failures)
 	for n := range snap.Nodes() {
@@ -172,7 +178,7 @@ func (w *World) load(snap *cluster.Snapshot, failures []scheduler.Failures) {
 
 // Clone returns an independent copy of the world. Its cost grows with the size of the cluster.
 func (w *World) Clone() *World {
-	c := &World{model: w.clone()}
+	c := &World{model: w.clone(), player: w.player.Clone()}
 	c.load(w.Snapshot(), w.planner.Failures())
 	return c
 }
@@ -197,6 +203,7 @@ func (w *World) takeFrame() Frame {
 
 func (w *World) complete(f Frame) Frame {
 	f.Time, f.Snapshot, f.Managers, f.Silent, f.Mask = w.now, w.Snapshot(), slices.Clone(w.managers), w.silent, w.mask
+	f.Traffic = w.traffic
 	return f
 }
 
@@ -277,6 +284,7 @@ func (w *World) apply(changes []cluster.Change) error {
 		}
 	}
 	w.replicate()
+	w.traffic = w.traffic.Stirred(w.now)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package autoscale
 
 import (
+	"maps"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -14,6 +15,13 @@ type Scaler struct {
 	services []*cluster.Service
 	seen     uint64
 	memories map[string]Memory
+}
+
+// Clone returns a copy that decides independently.
+func (s *Scaler) Clone() Scaler {
+	c := *s
+	c.memories = maps.Clone(s.memories)
+	return c
 }
 
 // Services returns the services with autoscaling. It costs nothing while no service changes.

@@ -72,6 +72,12 @@ func normalize(n *yaml.Node, t reflect.Type) error {
 		return normalizeMapping(n, t)
 	case n.Kind != yaml.ScalarNode:
 		return fmt.Errorf("line %d: a single value is expected here, not a list or pairs of KEY: VALUE", n.Line)
+	case kind == reflect.Float64:
+		number, err := strconv.ParseFloat(strings.ReplaceAll(n.Value, "_", ""), 64)
+		if err != nil || !(number >= 0 && number < 1e15) {
+			return fmt.Errorf("line %d: %q: a number such as 200 or 0.5 is expected here", n.Line, n.Value)
+		}
+		n.Tag, n.Style, n.Value = "!!float", 0, strconv.FormatFloat(number, 'e', -1, 64)
 	case kind != reflect.String && kind != reflect.Bool:
 		number, err := strconv.ParseUint(strings.ReplaceAll(n.Value, "_", ""), 10, t.Bits()-1)
 		if errors.Is(err, strconv.ErrRange) {

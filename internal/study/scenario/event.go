@@ -49,6 +49,8 @@ type Event struct {
 
 	Copy *Copy `yaml:"copy"`
 	Move *Move `yaml:"move"`
+
+	Load Loads `yaml:"load"`
 }
 
 // Label changes the labels of nodes.
@@ -83,14 +85,14 @@ func (e *Event) prepare(dir string) error {
 	case e.Label != nil && len(e.Label.Nodes) == 0:
 		return errors.New(`the action "label" names no node: add a key such as "nodes: node2" below "label:"`)
 	}
-	return e.Deploy.load(dir)
+	return cmp.Or(e.Deploy.load(dir), e.Load.Prepare(dir))
 }
 
 // Apply implements [simulate.Event].
 func (e Event) Apply(w *simulate.World) error {
 	for _, step := range []func(*simulate.World) error{
 		e.setStrategy, e.setRebalance, e.join, e.Tasks.apply, e.Deploy.deploy, e.changeServices, e.changeNodes,
-		e.Copy.apply, e.Move.apply, checkSize,
+		e.Copy.apply, e.Move.apply, e.Load.Apply, checkSize,
 	} {
 		if err := step(w); err != nil {
 			return err

@@ -34,6 +34,15 @@ type Question struct {
 	Volume  string `yaml:"volume"`
 	CopyAge string `yaml:"copy_age"`
 	Leader  bool   `yaml:"leader"`
+	// These are about a service's load in the last second, and FailedInAll about all seconds.
+	Answered    string `yaml:"answered"`
+	Failed      string `yaml:"failed"`
+	FailedInAll string `yaml:"failed_in_all"`
+	MeanMS      string `yaml:"mean_ms"`
+	P95MS       string `yaml:"p95_ms"`
+	Replicas    string `yaml:"replicas"`
+	Verdict     string `yaml:"verdict"`
+	Autoscaling string `yaml:"autoscaling"`
 
 	// Nodes and Image narrow Running and Spread. By is the label by whose values Spread counts instead of by node.
 	Nodes Names  `yaml:"nodes"`
@@ -61,6 +70,12 @@ func (q Question) facts() (all []string) {
 		{q.Spread, "How is %s spread?"}, {q.Update, "What is the state of the update of %s?"},
 		{q.Runs, "How often has %s been started?"}, {q.Volume, "Which node has the volume %s?"},
 		{q.CopyAge, "How old is the spare copy of %s?"},
+		{q.Answered, "How many requests a second does %s answer?"}, {q.Failed, "How many requests a second fail at %s?"},
+		{q.FailedInAll, "How many requests to %s have failed in all?"},
+		{q.MeanMS, "How many milliseconds does an answer of %s take?"},
+		{q.P95MS, "Within how many milliseconds does %s give 95 %% of its answers?"},
+		{q.Replicas, "How many replicas should %s have?"}, {q.Verdict, "What limits %s?"},
+		{q.Autoscaling, "What does the autoscaler do with %s?"},
 	} {
 		if f[0] != "" {
 			all = append(all, fmt.Sprintf(f[1], f[0]))
@@ -80,15 +95,15 @@ func (q Question) Text() string {
 func (q Question) check() error {
 	if len(q.facts()) != 1 {
 		return errors.New("use exactly one of the keys where, running, waiting, spread, update, runs, volume, " +
-			"copy_age and leader")
+			"copy_age, leader, answered, failed, failed_in_all, mean_ms, p95_ms, replicas, verdict and autoscaling")
 	}
 	return nil
 }
 
-// Accepts reports whether a value is the expected one. Case and spaces do not matter.
+// Accepts reports whether a value is the expected one, or in its range. Case and spaces do not matter.
 func (q Question) Accepts(value string) bool {
 	plain := func(s string) string { return strings.Join(strings.Fields(s), "") }
-	return q.Expect == "" || strings.EqualFold(plain(q.Expect), plain(value))
+	return q.Expect == "" || strings.EqualFold(plain(q.Expect), plain(value)) || inRange(value, plain(q.Expect))
 }
 
 // Answer looks the fact up in the last frame. The earlier frames give the reasons.
@@ -97,6 +112,8 @@ func (q Question) Answer(frames []simulate.Frame) (Answer, error) {
 	switch {
 	case q.Leader:
 		return Answer{Value: cmp.Or(f.Leader(), "nobody")}, nil
+	case q.loadService() != "":
+		return q.answerAboutLoad(f)
 	case q.Runs != "":
 		return runsOf(f.Snapshot, q.Runs)
 	case q.Volume != "":

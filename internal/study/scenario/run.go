@@ -227,8 +227,11 @@ func (s *Scenario) play(ctx context.Context, w *simulate.World, r *Result) error
 }
 
 func (r *Result) settle(ctx context.Context, w *simulate.World) error {
-	limit := w.Now().Add(maxSettle)
-	for f, ok := w.StepBefore(limit); ok; f, ok = w.StepBefore(limit) {
+	began := w.Now()
+	limit := func() time.Time { // a load may change for longer
+		return began.Add(max(0, w.Traffic().End().Sub(began)) + maxSettle)
+	}
+	for f, ok := w.StepBefore(limit()); ok; f, ok = w.StepBefore(limit()) {
 		if err := r.take(ctx, f); err != nil {
 			return err
 		}

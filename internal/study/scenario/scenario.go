@@ -26,6 +26,7 @@ type Scenario struct {
 	Timing    simulate.Timing `yaml:"timing"`
 	Nodes     NodeList        `yaml:"nodes"`
 	Stack     *Stack          `yaml:"stack"`
+	Load      Loads           `yaml:"load"`
 	Events    []Event         `yaml:"events"`
 	Questions []Question      `yaml:"questions"`
 
@@ -68,6 +69,9 @@ func (s *Scenario) prepare(dir string) error {
 		}
 	}
 	if err := s.Stack.load(dir); err != nil {
+		return err
+	}
+	if err := s.Load.Prepare(dir); err != nil {
 		return err
 	}
 	for i := range s.Events {
@@ -118,6 +122,7 @@ func (s *Scenario) World() (*simulate.World, error) {
 	if s.Stack != nil {
 		w.Schedule(w.Now(), Event{Deploy: s.Stack})
 	}
+	s.scheduleLoad(w)
 	for _, e := range s.Events {
 		w.Schedule(w.Now().Add(e.At), e)
 	}
