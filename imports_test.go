@@ -116,7 +116,8 @@ var mayImport = map[string][]string{
 	"internal/releases": {
 		"cluster", "orchestrator", "internal/admission", "internal/api", "internal/autoscale", "internal/volumeplace",
 	},
-	"manager/identity": {"cluster", "internal/safefile"},
+	"internal/certificates": {"cluster", "internal/api", "internal/logthrottle"},
+	"manager/identity":      {"cluster", "internal/safefile"},
 	"manager/dispatcher": {
 		"cluster", "cluster/protocol", "orchestrator", "internal/logthrottle", "internal/tasklog",
 	},
@@ -129,11 +130,13 @@ var mayImport = map[string][]string{
 		"internal/study/recording", "internal/tasklog", "internal/verdict", "internal/volumearchive",
 		"internal/volumecopy", "internal/volumelist", "internal/volumeplace", "internal/volumereport",
 		"internal/imagestore", "internal/releases",
+		"internal/certificates",
 	},
 	"manager": {
 		"cluster", "cluster/protocol", "manager/dispatcher", "manager/identity", "orchestrator", "raftstore",
 		"scheduler", "simulate", "internal/autoscale", "internal/carry", "internal/dualstack", "internal/jobstarter",
 		"internal/imagestore", "internal/logthrottle", "internal/releases", "internal/volumecopy",
+		"internal/certificates",
 	},
 	"node/role": {"cluster/protocol", "manager/identity", "raftstore", "internal/logthrottle"},
 	"node": {
@@ -144,6 +147,7 @@ var mayImport = map[string][]string{
 		"internal/plural", "internal/safefile", "internal/volumelist", "internal/volumeplace",
 		"internal/volumereport",
 		"internal/imagestore",
+		"internal/certificates",
 	},
 	"lab":              {"internal/safefile"},
 	"test":             {"lab"},
@@ -220,6 +224,7 @@ var importers = map[string][]string{
 	"github.com/miekg/dns":                  {"ingress", "lab"},
 	"go.etcd.io/raft/v3":                    {"raftstore"},
 	"go.etcd.io/etcd/server/v3/storage/wal": {"raftstore"},
+	"github.com/mholt/acmez/v3/acme":        {"internal/certificates"},
 	"go.etcd.io/bbolt":                      {"agent"},
 	"github.com/urfave/cli/v2":              {"cmd/miniswarm"},
 	"github.com/docker/cli":                 {"cmd/miniswarm", "internal/compose", "internal/api/daemonclient"},

@@ -417,7 +417,8 @@ func (l *Lab) reap(cmd *exec.Cmd) {
 
 // environment is that of the lab's own long-lived processes.
 func (l *Lab) environment() []string {
-	env := append(baseEnv(), dirVariable+"="+l.dir)
+	// No lab orders from a public CA, whatever its cluster is told.
+	env := append(baseEnv(), dirVariable+"="+l.dir, "MINISWARM_ACME_LOCAL_ONLY=1")
 	for _, e := range l.opts.Env {
 		if name, _, _ := strings.Cut(e, "="); name != dirVariable {
 			env = append(env, e)

@@ -115,6 +115,7 @@ func (m *Manager) lead(ctx context.Context, former dispatcher.Former) error {
 	g.Go(func() error { return m.runTimedWork(ctx) })
 	g.Go(func() error { return m.autoscaler.run(ctx, d.Usage) })
 	g.Go(func() error { return m.carrier.Run(ctx) })
+	g.Go(func() error { m.keepCertificates(ctx, d); return nil })
 	if m.cfg.Images != nil {
 		g.Go(func() error { m.cfg.Images.Lead(ctx); return nil })
 	}
@@ -165,6 +166,7 @@ func (m *Manager) runOrchestrator(ctx context.Context) error {
 			ended:     m.endPass,
 			observer:  m.observe,
 		}
+		m.certificates.Wake() // for what has changed without a watch
 		err := l.run(ctx, watch.Start)
 		watch.Close()
 		if !errors.Is(err, errWatchEnded) || !errors.Is(watch.Err(), raftstore.ErrLagged) {
@@ -178,6 +180,7 @@ func (m *Manager) runOrchestrator(ctx context.Context) error {
 // observe is called with each batch of changes that the orchestrator sees.
 func (m *Manager) observe(batch []cluster.Event) {
 	m.restarts.observe(batch)
+	m.certificates.Observe(batch)
 	for _, ev := range batch {
 		was, _ := ev.Old.(*cluster.Node)
 		if is, _ := ev.New.(*cluster.Node); was != nil && is != nil && orchestrator.NodeChanged(was, is) {

@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/carry"
+	"github.com/miniswarm/miniswarm/internal/certificates"
 	"github.com/miniswarm/miniswarm/internal/imagestore"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -75,6 +76,8 @@ type Manager struct {
 	authority *identity.Authority
 	handler   http.Handler
 
+	certificates *certificates.Keeper // of domains
+
 	carrier    *carry.Carrier
 	decisions  *decisionLog
 	subscribe  chan *subscriber // read by the orchestrator loop
@@ -110,6 +113,7 @@ func New(cfg Config) (*Manager, error) {
 		autoscaler: &autoscaler{store: cfg.Store, logger: cfg.Logger, steps: make(chan autoscale.Step, stepBuffer)},
 	}
 	m.carrier = newCarrier(m)
+	m.certificates = certificates.NewKeeper(cfg.Store, cfg.Logger)
 	var err error
 	m.authority, err = identity.NewAuthority(identity.AuthorityConfig{
 		Store:  cfg.Credentials,

@@ -1,0 +1,111 @@
+package certificates
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+const (
+	lookupTimeout = 5 * time.Second
+	probeTimeout  = 3 * time.Second
+	maxProbes     = 16
+)
+
+// sighting is how a name looks from the leader.
+type sighting struct {
+	// missing is set if the name has no address. If the resolver has failed, nothing is known.
+	missing bool
+	addrs   []netip.Addr
+	// silent has the addresses at which no proxy of this cluster has answered a challenge.
+	silent []netip.Addr
+}
+
+// look does what the CA will do: it asks each address of a name for a challenge.
+func (n network) look(ctx context.Context, name, thumbprint string) (s sighting) {
+	lookupCtx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	addrs, err := n.lookup(lookupCtx, "ip", name+".")
+	if dns, ok := errors.AsType[*net.DNSError](err); ok {
+		s.missing = dns.IsNotFound
+	}
+	for _, a := range addrs {
+		s.addrs = append(s.addrs, a.Unmap())
+	}
+	slices.SortFunc(s.addrs, netip.Addr.Compare)
+	answered := make([]bool, min(len(s.addrs), maxProbes))
+	var probes sync.WaitGroup
+	for i := range answered {
+		probes.Go(func() { answered[i] = n.answers(ctx, s.addrs[i], name, thumbprint) })
+	}
+	probes.Wait()
+	for i, ok := range answered {
+		if !ok {
+			s.silent = append(s.silent, s.addrs[i])
+		}
+	}
+	return s
+}
+
+func (n network) answers(ctx context.Context, addr netip.Addr, name, thumbprint string) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	token := rand.Text()
+	url := "http://" + netip.AddrPortFrom(addr, 80).String() + "/.well-known/acme-challenge/" + token
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return false
+	}
+	req.Host = name
+	resp, err := (&http.Transport{DialContext: n.dial, DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 256)) // a part does not match
+	return string(body) == token+"."+thumbprint
+}
+
+// doubt returns what speaks against an order, the zero problem if nothing does.
+func (s sighting) doubt(snap *cluster.Snapshot, name string) problem {
+	if s.missing {
+		return problemf(codeNoRecord, "Add an A record with the public address of a node. The order follows by itself.",
+			"%s has no A or AAAA record", name)
+	}
+	var closed problem
+	for _, addr := range s.silent {
+		record := "A"
+		if addr.Is6() {
+			record = "AAAA"
+		}
+		node := nodeWith(snap, addr)
+		if node == nil {
+			return problemf(codeWrongRecord, "Point the record to a node, or remove it; the order follows by itself. "+
+				"If the address leads to the cluster through NAT or a CDN, make sure that its port 80 does.",
+				"the %s record points to %s, which is no node", record, addr)
+		}
+		closed = problemf(codeNoAnswer, "Open port 80 of that node to the internet, and run 'miniswarm doctor'.",
+			"the %s record points to node %s (%s), whose port 80 does not answer the challenge", record,
+			cmp.Or(node.Description.Hostname, node.ID), addr)
+	}
+	return closed
+}
+
+func nodeWith(snap *cluster.Snapshot, addr netip.Addr) *cluster.Node {
+	for n := range snap.Nodes() {
+		if text := addr.String(); n.Status.Addr == text || n.DataAddr == text {
+			return n
+		}
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package certificates
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/mholt/acmez/v3/acme"
+)
+
+// maxAnswer bounds what is read of a CA's answer.
+const maxAnswer = 1 << 20
+
+// connection is a client of the CA for one goroutine. It keeps what acmez does not tell about the last answer.
+type connection struct {
+	*acme.Client
+	transport *http.Transport
+	now       func() time.Time
+
+	status     int // 0 without an answer
+	retryAfter time.Time
+	links      []string
+	body       []byte
+}
+
+func (j *job) connect() *connection {
+	c := &connection{now: j.now, transport: &http.Transport{DialContext: j.net.dial, Proxy: j.net.proxy}}
+	if j.settings.root != "" {
+		roots, err := x509.SystemCertPool()
+		if err != nil {
+			roots = x509.NewCertPool()
+		}
+		roots.AppendCertsFromPEM([]byte(j.settings.root))
+		c.transport.TLSClientConfig = &tls.Config{RootCAs: roots}
+	}
+	c.Client = &acme.Client{
+		Directory: j.settings.directory, UserAgent: "miniswarm", PollInterval: j.poll,
+		HTTPClient: &http.Client{Transport: c, Timeout: 30 * time.Second},
+	}
+	return c
+}
+
+func (c *connection) close() { c.transport.CloseIdleConnections() }
+
+// RoundTrip implements http.RoundTripper.
+func (c *connection) RoundTrip(req *http.Request) (*http.Response, error) {
+	if c.toldToWait() { // acmez would repeat a request after a quarter of a second
+		return nil, errors.New("it has answered " + strconv.Itoa(c.status) + " " + http.StatusText(c.status))
+	}
+	c.status, c.retryAfter = 0, time.Time{}
+	resp, err := c.transport.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if c.body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer)); err != nil {
+		return nil, err
+	}
+	resp.Body = io.NopCloser(bytes.NewReader(c.body))
+	c.status, c.links = resp.StatusCode, resp.Header.Values("Link")
+	after := resp.Header.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(after, 10, 31); err == nil {
+		c.retryAfter = c.now().Add(time.Duration(seconds) * time.Second)
+	} else if at, err := http.ParseTime(after); err == nil {
+		c.retryAfter = at
+	}
+	return resp, nil
+}
+
+// toldToWait reports whether the last answer asks for a pause.
+func (c *connection) toldToWait() bool {
+	return c.status == http.StatusTooManyRequests || c.status == http.StatusServiceUnavailable && !c.retryAfter.IsZero()
+}
+
+// refusal ends an order, whatever its HTTP status was. accountError comes before there is one.
+type (
+	refusal      struct{ error }
+	accountError struct{ error }
+)
+
+func (r refusal) Unwrap() error      { return r.error }
+func (e accountError) Unwrap() error { return e.error }
+
+// failure says what the error of an attempt means.
+func (c *connection) failure(err error) (f failure) {
+	cause := err.Error()
+	p, isProblem := errors.AsType[acme.Problem](err)
+	if isProblem {
+		cause = cmp.Or(p.Detail, p.Title, p.Type, cause)
+	} else if u, ok := errors.AsType[*url.Error](err); ok {
+		cause = u.Err.Error()
+	}
+	_, refused := errors.AsType[refusal](err)
+	_, ofAccount := errors.AsType[accountError](err)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	objects := isProblem && c.status/100 == 4 && p.Type != acme.ProblemTypeBadNonce
+	switch {
+	case !refused && (c.status == http.StatusTooManyRequests || p.Type == acme.ProblemTypeRateLimited):
+		f.problem = problemf(codeRateLimited, "Wait, or bring a certificate with --domain-certificate.",
+			"the CA's rate limit is reached: %s", cause)
+	case objects && ofAccount:
+		f.problem = problemf(codeNoAccount, "Check --acme-email and --acme-directory in 'miniswarm info'.",
+			"the CA refuses the account: %s", cause)
+	case objects || refused:
+		f.problem = problemf(codeRefused, "Make sure that each A and AAAA record of the name leads to port 80 of a "+
+			"node from the internet, and that its CAA records allow this CA.", "the CA refused: %s", cause)
+	case untrusted:
+		f.problem = problemf(codeUnreachable, "Give its root with 'miniswarm update --acme-root FILE'.",
+			"the CA at %s is not trusted: %s", c.Directory, cause)
+	default:
+		f.problem = problemf(codeUnreachable, "Make sure that the managers reach it, and check --acme-directory.",
+			"no answer from the CA at %s: %s", c.Directory, cause)
+	}
+	if c.status >= http.StatusBadRequest {
+		f.retryAfter = c.retryAfter
+	}
+	return f
+}

@@ -1,0 +1,161 @@
+package certificates
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/mholt/acmez/v3/acme"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// attemptTimeout bounds the work with the CA. An order that takes longer is continued by the next attempt.
+const attemptTimeout = 3 * time.Minute
+
+// job is the work with the CA for one name, as long as its settings and its account stay the same.
+type job struct {
+	*Keeper
+	name, thumbprint string
+	settings         acmeSettings
+	awaitSites       func(context.Context)
+	// cancel belongs to the term. It is set while run runs.
+	cancel context.CancelFunc
+
+	// These belong to run while it runs.
+	announced bool      // the proxies have the thumbprint
+	rest      time.Time // run has nothing to do before
+}
+
+func (j *job) dueAt(c *cluster.Certificate) time.Time {
+	return later(j.rest, earlier(wantedAt(c), c.AskAt))
+}
+
+// run takes the step that is due.
+func (j *job) run(ctx context.Context) {
+	// Each later step relies on what this one reads, and an Update without changes reads the newest state.
+	c, err := j.edit(ctx, func(*cluster.Certificate) {})
+	switch {
+	case err != nil:
+	case c.Thumbprint != j.thumbprint || j.settings.email == "" || settingsOf(j.store.Snapshot()) != j.settings:
+		j.rest = j.now().Add(storePause) // the term replaces this job
+	case j.now().Before(wantedAt(c)):
+		err = j.askForRenewal(ctx, c)
+	default:
+		err = j.obtain(ctx)
+	}
+	if err != nil {
+		j.rest = j.now().Add(storePause)
+		if ctx.Err() == nil {
+			j.logger.Debug("step of order not stored", "domain", j.name, "err", err)
+		}
+	}
+}
+
+func (j *job) askForRenewal(ctx context.Context, c *cluster.Certificate) error {
+	var info *acme.RenewalInfo
+	if leaf, err := parseLeaf(c.Chain); err == nil {
+		ca := j.connect()
+		defer ca.close()
+		askCtx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		if got, err := ca.GetRenewalInfo(askCtx, leaf); err == nil { // else what is known decides
+			info = &got
+		}
+	}
+	_, err := j.edit(ctx, func(c *cluster.Certificate) { followSuggestion(c, info, j.now()) })
+	return err
+}
+
+// obtain checks the name, and makes an attempt if it is time for one.
+func (j *job) obtain(ctx context.Context) error {
+	if !j.announced {
+		j.awaitSites(ctx)
+		j.announced = true
+	}
+	seen := j.net.look(ctx, j.name, j.thumbprint)
+	doubt := seen.doubt(j.store.Snapshot(), j.name)
+	c, err := j.edit(ctx, func(c *cluster.Certificate) { noteDoubt(c, doubt, j.now()) })
+	if err != nil || c.Thumbprint != j.thumbprint {
+		return err
+	}
+	circumstances := digest(j.settings, j.thumbprint, seen)
+	account := j.store.Snapshot().Issuer(j.settings.accountID())
+	if account == nil { // another job has given it up
+		return errNotStored
+	}
+	if at := attemptAt(c, account, circumstances); j.now().Before(at) {
+		pause := j.lookPause
+		if c.Ordering.Refusals > 3 { // nobody is waiting at a terminal any more
+			pause *= 4
+		}
+		j.rest = earlier(at, j.now().Add(pause))
+		return nil
+	}
+	ca := j.connect()
+	defer ca.close()
+	attemptCtx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	err = (&attempt{job: j, ca: ca}).run(attemptCtx, c, account)
+	if err == nil || ctx.Err() != nil || errors.Is(err, errNotStored) {
+		return err
+	}
+	f := ca.failure(err)
+	if c, err = j.edit(ctx, func(c *cluster.Certificate) { backOff(c, f, circumstances, j.now()) }); err == nil {
+		j.logger.Warn("certificate not issued", "domain", j.name, "err", f.Says,
+			"retry", c.Ordering.RetryAt.Sub(j.now()).Round(time.Second), "todo", "see 'miniswarm domain ls'")
+	}
+	return err
+}
+
+// noteDoubt stores the result of the leader's own check.
+func noteDoubt(c *cluster.Certificate, doubt problem, now time.Time) {
+	if c.Thumbprint != "" && (doubt.Code != "" || isDoubt(c.Problem)) {
+		c.Problem = doubt
+	}
+	if doubt.Code == "" {
+		c.Ordering.Doubted = time.Time{}
+	} else if c.Ordering.Doubted.IsZero() {
+		c.Ordering.Doubted = now
+	}
+}
+
+// edit changes the stored certificate, and returns it. also adds changes to the same transaction.
+func (j *job) edit(
+	ctx context.Context, change func(*cluster.Certificate), also ...func(*cluster.Snapshot) []cluster.Change,
+) (*cluster.Certificate, error) {
+	var next cluster.Certificate
+	_, err := j.store.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		old := snap.Certificate(j.name)
+		if old == nil || old.Ordering.Directory != j.settings.directory || ctx.Err() != nil {
+			return nil, errors.New("the order is no longer wanted")
+		}
+		next = *old
+		txn := &cluster.Txn{Time: j.now()}
+		if change(&next); !reflect.DeepEqual(old, &next) {
+			txn.Changes = append(txn.Changes, cluster.UpdateOf(new(next)))
+		}
+		for _, more := range also {
+			txn.Changes = append(txn.Changes, more(snap)...)
+		}
+		return txn, nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errNotStored, err)
+	}
+	return &next, nil
+}
+
+// countOrder returns the change that counts an order against the account's limit.
+func (j *job) countOrder(snap *cluster.Snapshot) []cluster.Change {
+	account := snap.Issuer(j.settings.accountID())
+	if account == nil {
+		return nil
+	}
+	next := *account
+	next.Orders = lastOf(append(slices.Clone(next.Orders), j.now()), maxOrders)
+	return []cluster.Change{cluster.UpdateOf(&next)}
+}

@@ -1,0 +1,47 @@
+package certificates
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// The codes of problems. They are stored, and part of the API.
+const (
+	// The planner finds these.
+	codeNoEmail    = "no-email"
+	codeNoSecret   = "no-secret"
+	codeBadSecret  = "bad-secret"
+	codeNotCovered = "not-covered"
+	// The leader's own check of a name finds these.
+	codeNoRecord    = "no-record"
+	codeWrongRecord = "wrong-record"
+	codeNoAnswer    = "no-answer"
+	// An attempt ends with these.
+	codeRefused     = "refused"
+	codeRateLimited = "rate-limited"
+	codeNoAccount   = "no-account"
+	codeUnreachable = "ca-unreachable"
+	// List finds these.
+	codeExpiresSoon = "expires-soon"
+	codeHeldBack    = "held-back"
+)
+
+// maxSays bounds a stored text, which may quote a CA or a certificate.
+const maxSays = 600
+
+type problem = cluster.CertificateProblem
+
+func problemf(code, cure, says string, args ...any) problem {
+	says = strings.Join(strings.Fields(fmt.Sprintf(says, args...)), " ")
+	if len(says) > maxSays {
+		says = says[:maxSays] + "..."
+	}
+	return problem{Code: code, Says: strings.ToValidUTF8(says, ""), Cure: cure}
+}
+
+// isDoubt reports whether the leader's own check has found the problem. The CA may well see the name otherwise.
+func isDoubt(p problem) bool {
+	return p.Code == codeNoRecord || p.Code == codeWrongRecord || p.Code == codeNoAnswer
+}

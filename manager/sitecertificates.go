@@ -1,0 +1,20 @@
+package manager
+
+import (
+	"context"
+	"time"
+
+	"github.com/miniswarm/miniswarm/manager/dispatcher"
+)
+
+// sitesTimeout is how long an order waits for the nodes' proxies. The CA may never ask a late one.
+const sitesTimeout = 5 * time.Second
+
+// keepCertificates keeps the certificates of domains until ctx ends.
+func (m *Manager) keepCertificates(ctx context.Context, d *dispatcher.Dispatcher) {
+	m.certificates.Run(ctx, func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, sitesTimeout)
+		defer cancel()
+		d.CheckProxies(ctx)
+	})
+}
