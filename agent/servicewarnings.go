@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -15,7 +16,7 @@ import (
 )
 
 // serveServiceWarnings tells the leader what only this node knows to be wrong with a service that counts as running.
-// The request has the service's ports in the routing mesh.
+// The request has the service's ports in the routing mesh, and in its query those of the domains.
 func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 	var published []swarm.PortConfig
 	if err := json.NewDecoder(r.Body).Decode(&published); err != nil {
@@ -29,8 +30,14 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 		}
 		return list
 	})
+	var domainPorts []uint16
+	for _, text := range r.URL.Query()["domain-port"] {
+		if port, err := strconv.ParseUint(text, 10, 16); err == nil {
+			domainPorts = append(domainPorts, uint16(port))
+		}
+	}
 	for _, c := range a.worker.runningContainers(r.PathValue("id")) {
-		warnings = slices.Concat(warnings, c.Warnings(), c.VolumeWarnings(volumes))
+		warnings = slices.Concat(warnings, c.Warnings(), c.DomainWarnings(domainPorts), c.VolumeWarnings(volumes))
 	}
 	slices.Sort(warnings)
 	_ = json.NewEncoder(w).Encode(slices.Compact(warnings)) // the leader does without an answer

@@ -22,7 +22,7 @@ func judgeUpdates(
 		readUsage(func(h *usage.History) { tallies = h.Tallies(svc.ID) })
 		switch j := errorrate.Judge(snap, svc, tallies, now); {
 		case j.Failure != "":
-			changed = append(changed, orchestrator.FailUpdate(svc, j.Failure))
+			changed = append(changed, orchestrator.FailUpdate(snap, svc, j.Failure))
 		case j.Message != "":
 			next, status := *svc, *svc.UpdateStatus
 			status.Message, next.UpdateStatus = j.Message, &status

@@ -89,7 +89,7 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 		return false
 	}
 	c := x.editService(s)
-	failUpdate(c, config.FailureAction == swarm.UpdateFailureActionRollback && !x.onlyRetried(s, last),
+	failUpdate(x.snap, c, config.FailureAction == swarm.UpdateFailureActionRollback && !x.onlyRetried(s, last),
 		statuscode.TaskFailed.Text(last.ID))
 	x.record(Decision{Kind: Update, ServiceID: s.id, Tasks: []string{last.ID}, Reason: c.UpdateStatus.Message})
 	return true
@@ -97,15 +97,15 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 
 // FailUpdate returns a service whose update is under way with that update paused or rolled back, as its settings say.
 // It is for failures that tasks do not show. why continues the words "update paused".
-func FailUpdate(s *cluster.Service, why string) *cluster.Service {
+func FailUpdate(snap *cluster.Snapshot, s *cluster.Service, why string) *cluster.Service {
 	failed := *s
-	failUpdate(&failed, updateConfig(&service{obj: s}).FailureAction == swarm.UpdateFailureActionRollback, why)
+	failUpdate(snap, &failed, updateConfig(&service{obj: s}).FailureAction == swarm.UpdateFailureActionRollback, why)
 	return &failed
 }
 
-func failUpdate(c *cluster.Service, rollBack bool, why string) {
+func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why string) {
 	status := *c.UpdateStatus
-	did := statuscode.Paused.Text("update")
+	did, note := statuscode.Paused.Text("update"), ""
 	switch {
 	case status.State == swarm.UpdateStateRollbackStarted:
 		did = statuscode.Paused.Text("rollback")
@@ -114,12 +114,13 @@ func failUpdate(c *cluster.Service, rollBack bool, why string) {
 		did = statuscode.RolledBack.Text()
 		status.State = swarm.UpdateStateRollbackStarted
 		c.Spec = settings.KeepScaled(*c.PreviousSpec, &c.Spec)
+		note = dropTakenDomains(snap, c)
 		c.SpecVersion, c.RegistryAuth = c.PreviousSpecVersion, c.PreviousRegistryAuth
 		c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth = nil, swarm.Version{}, ""
 	default:
 		// Without a previous spec there is nothing to roll back to. Swarm leaves such an update "updating" for ever.
 		status.State = swarm.UpdateStatePaused
 	}
-	status.Message = did + " " + why
+	status.Message = did + " " + why + note
 	c.UpdateStatus = &status
 }

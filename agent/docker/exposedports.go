@@ -1,7 +1,10 @@
 package docker
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/docker/docker/api/types/container"
@@ -60,4 +63,36 @@ func (c *Controller) servedPorts() []uint16 {
 		}
 	}
 	return ports
+}
+
+// DomainWarnings names the ports of domains on which the running container does not listen. 0 stands for the image's
+// port. The task's own copy of the domains may be outdated, because a new port replaces no task.
+func (c *Controller) DomainWarnings(ports []uint16) (warnings []string) {
+	st, _ := c.Status()
+	if c.rt.Listeners == nil || st.PID == 0 || len(ports) == 0 {
+		return nil
+	}
+	open, err := c.rt.Listeners(st.PID)
+	if err != nil {
+		return nil // the container has just ended, or the kernel does not tell
+	}
+	for _, port := range ports {
+		port = cmp.Or(port, c.ExposedPorts().Only())
+		if _, ok := open[port]; ok {
+			continue
+		}
+		advice := fmt.Sprintf("give a slow program a health check, or check that it listens on 0.0.0.0:%d", port)
+		if len(open) > 0 {
+			advice = fmt.Sprintf("it listens on %s; name the right port, as in NAME:%d",
+				protocol.ExposedPorts(slices.Sorted(maps.Keys(open))), slices.Min(slices.Collect(maps.Keys(open))))
+		}
+		if port == 0 {
+			warnings = append(warnings, "a replica gets no requests for a domain without a port, because its image "+
+				"does not expose exactly one: write the domain as NAME:PORT")
+		} else {
+			warnings = append(warnings, fmt.Sprintf("a replica is not listening on port %d, "+
+				"so requests for its domain fail: %s", port, advice))
+		}
+	}
+	return warnings
 }

@@ -59,7 +59,11 @@ type ReplicaMove struct{ Replica, From, To, ServiceID, TaskID string }
 type SkippedService struct{ Service, Reason string }
 
 // WarningsAnswer has the warnings about a service.
-type WarningsAnswer struct{ Warnings []ServiceWarning }
+type WarningsAnswer struct {
+	Warnings []ServiceWarning
+	// URLs are the addresses of the service's domains.
+	URLs []string `json:",omitempty"`
+}
 
 // ServiceWarning is something that is wrong with a running service, and that only its nodes know.
 type ServiceWarning struct {

@@ -172,7 +172,7 @@ var fieldSubjects = map[string]string{
 	apierror.FieldPorts: "port", apierror.FieldRestartPolicy: "restart", apierror.FieldResources: "memory",
 	apierror.FieldConstraints: "constraint", apierror.FieldNetworks: "network", apierror.FieldImage: "image",
 	apierror.FieldMounts: "mount", apierror.FieldSecrets: "secret", apierror.FieldConfigs: "config",
-	apierror.FieldIPAM: "ipam",
+	apierror.FieldIPAM: "ipam", apierror.FieldLabels: "label",
 }
 
 var quoted = regexp.MustCompile(`"(.*?)"|'(.*?)'`)

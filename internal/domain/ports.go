@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
@@ -21,4 +23,10 @@ func CheckPorts(domains []cluster.Domain, exposed []uint16) error {
 	}
 	return fmt.Errorf("%s: write the domain as %s:PORT, with the port on which the containers listen",
 		statuscode.NoDomainPort.Text(domains[i], has), domains[i])
+}
+
+// OnProxyPort reports whether a published port is one of the two on which the proxy listens.
+func OnProxyPort(p swarm.PortConfig) bool {
+	return (p.PublishedPort == 80 || p.PublishedPort == 443) &&
+		strings.EqualFold(string(cluster.Transport(p)), string(swarm.PortConfigProtocolTCP))
 }

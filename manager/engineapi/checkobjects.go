@@ -3,6 +3,7 @@ package engineapi
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -46,6 +47,9 @@ func (s *Server) checkObjects(c Control, w http.ResponseWriter, r *http.Request,
 		}
 		check.problems = append(check.problems, s.checkBindSources(r.Context(), c, snap, valid)...)
 		check.problems = append(check.problems, checkSocketMounts(snap, valid)...)
+		if i := slices.IndexFunc(valid, func(s swarm.ServiceSpec) bool { return cluster.HasDomain(s.Labels) }); i >= 0 {
+			check.add("service", valid[i].Name, checkProxyPorts(r.Context(), c, valid[i]))
+		}
 	}
 	httpapi.WriteJSON(w, http.StatusOK, api.CheckAnswer{
 		Problems: check.problems, FeatureLevel: cluster.CurrentFeatureLevel,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -78,6 +79,12 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request, req d
 			old = serviceBeforeUpdate(c, svc.ID)
 		}
 		if err := s.checkNewImage(images, c, old, svc.Spec, svc.RegistryAuth); err != nil {
+			return err
+		}
+	}
+	hasDomain := func(svc dryrun.Service) bool { return cluster.HasDomain(svc.Spec.Labels) }
+	if i := slices.IndexFunc(req.Services, hasDomain); i >= 0 {
+		if err := checkProxyPorts(r.Context(), c, req.Services[i].Spec); err != nil {
 			return err
 		}
 	}

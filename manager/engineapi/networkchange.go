@@ -199,7 +199,7 @@ func taskOwner(snap *cluster.Snapshot, t *cluster.Task) string {
 
 func publishesOnIngress(svc *cluster.Service) bool {
 	e := svc.Spec.EndpointSpec
-	return e != nil &&
+	return cluster.HasDomain(svc.Spec.Labels) || e != nil &&
 		slices.ContainsFunc(e.Ports,
 			func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost })
 }

@@ -116,6 +116,9 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 	if err := s.checkNewImage(r.Context(), c, nil, spec, r.Header.Get(headerRegistryAuth)); err != nil {
 		return err
 	}
+	if err := checkProxyPorts(r.Context(), c, spec); err != nil {
+		return err
+	}
 	if asked > 1 { // Docker's command asks for 1 if its user names no number
 		warnings = append(warnings, specs.ScaledOtherwise(asked, spec)...)
 	}
@@ -140,6 +143,7 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 		svc := &cluster.Service{RegistryAuth: r.Header.Get(headerRegistryAuth)}
 		svc.ID, svc.Spec = id, resolved
 		jobs.StartRun(svc)
+		ofCluster = append(ofCluster, specs.DomainWarnings(snap, resolved, nil)...)
 		ofCluster = append(ofCluster, volumeplace.Warnings(snap, nil, svc)...)
 		if resolved.EndpointSpec != nil {
 			svc.Endpoint.Spec = *resolved.EndpointSpec
@@ -197,6 +201,9 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		if err := s.checkNewImage(r.Context(), c, old, spec, creds.Auth); err != nil {
 			return err
 		}
+		if err := checkProxyPorts(r.Context(), c, spec); err != nil {
+			return err
+		}
 	}
 	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		svc, err := objects.Find[*cluster.Service](snap, cluster.KindService, r.PathValue("id"))
@@ -219,7 +226,9 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		}
 		next := *svc
 		if rollback == "previous" {
-			err = specs.RollBack(&next)
+			if err = specs.RollBack(&next); err == nil {
+				err = specs.CheckDomains(snap, next.Spec, svc)
+			}
 		} else {
 			err = specs.Update(&next, resolved, version, creds)
 			specs.Redeploy(snap, &next, svc, time.Now())
@@ -240,6 +249,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 			ofChange = append(ofChange, specs.ScaledOtherwise(asked, next.Spec)...)
 		}
 		ofChange = append(ofChange, specs.BalanceWarnings(snap, next.Spec)...)
+		ofChange = append(ofChange, specs.DomainWarnings(snap, next.Spec, svc)...)
 		ofChange = append(ofChange, volumeplace.Warnings(snap, svc, &next)...)
 		jobs.AfterUpdate(&next, svc)
 		if svc.Version.Index != version { // Docker checks the version last, too

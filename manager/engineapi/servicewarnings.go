@@ -7,7 +7,9 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httputil"
+	"net/url"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -18,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -45,9 +48,20 @@ func serviceWarnings(proxy func(c Control, nodeID, operation string) *httputil.R
 		nodes := make(map[string][]string) // by message; guarded by mu
 		var g errgroup.Group
 		g.SetLimit(warningQueries)
+		domains := domain.Of(&svc.Spec)
+		g.Go(func() error {
+			warnings := proxyWarnings(ctx, c, svc)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, w := range warnings {
+				m := "its domains are not served there: " + w.Message
+				nodes[m] = append(nodes[m], w.Nodes...)
+			}
+			return nil
+		})
 		for _, id := range nodesWithWarnings(snap, svc, len(ports) > 0) {
 			g.Go(func() error {
-				messages, err := askForWarnings(ctx, proxy(c, id, "").Transport, svc.ID, ports)
+				messages, err := askForWarnings(ctx, proxy(c, id, "").Transport, svc.ID, ports, domains)
 				mu.Lock()
 				defer mu.Unlock()
 				for _, m := range messages {
@@ -62,17 +76,18 @@ func serviceWarnings(proxy func(c Control, nodeID, operation string) *httputil.R
 			slices.Sort(nodes[m])
 			warnings = append(warnings, api.ServiceWarning{Nodes: nodes[m], Message: m})
 		}
-		return reply(w, http.StatusOK, api.WarningsAnswer{Warnings: warnings})
+		return reply(w, http.StatusOK, api.WarningsAnswer{Warnings: warnings, URLs: domain.URLs(domains)})
 	}
 }
 
 // nodesWithWarnings returns the nodes that may have warnings about a service: all for ports in the routing mesh, and
-// those with replicas for an image without a digest and for the options of volumes.
+// those with replicas for an image without a digest, for domains and for the options of volumes.
 func nodesWithWarnings(snap *cluster.Snapshot, svc *cluster.Service, inMesh bool) (ids []string) {
 	pulled := make(map[string]bool)
 	hasOptions := func(m mount.Mount) bool { return m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil }
 	c := svc.Spec.TaskTemplate.ContainerSpec
-	if !imagepin.HasDigest(svc.Spec.TaskTemplate) || c != nil && slices.ContainsFunc(c.Mounts, hasOptions) {
+	if !imagepin.HasDigest(svc.Spec.TaskTemplate) || cluster.HasDomain(svc.Spec.Labels) ||
+		c != nil && slices.ContainsFunc(c.Mounts, hasOptions) {
 		for t := range snap.TasksOfService(svc.ID) {
 			pulled[t.NodeID] = pulled[t.NodeID] || t.Running()
 		}
@@ -86,14 +101,18 @@ func nodesWithWarnings(snap *cluster.Snapshot, svc *cluster.Service, inMesh bool
 }
 
 func askForWarnings(
-	ctx context.Context, node http.RoundTripper, serviceID string, ports []swarm.PortConfig,
+	ctx context.Context, node http.RoundTripper, serviceID string, ports []swarm.PortConfig, domains []cluster.Domain,
 ) (messages []string, err error) {
 	body, err := json.Marshal(ports)
 	if err != nil {
 		return nil, err
 	}
-	url := "http://node/service-warnings/" + serviceID
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
+	query := url.Values{}
+	for _, d := range domains {
+		query.Add("domain-port", strconv.Itoa(int(d.Port)))
+	}
+	page := url.URL{Scheme: "http", Host: "node", Path: "/service-warnings/" + serviceID, RawQuery: query.Encode()}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, page.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

@@ -244,6 +244,7 @@ func (s *Simulation) applyService(req Service) error {
 		}
 		notes := append(socketNotes(spec, nil), specs.Warnings(spec)...)
 		notes = append(notes, specs.BalanceNotes(snap, spec)...)
+		notes = append(notes, specs.DomainNotes(snap, spec, nil)...)
 		notes = append(notes, ofImage...)
 		notes = append(notes, volumeplace.Warnings(snap, nil, svc)...)
 		return s.plan(
@@ -266,6 +267,11 @@ func (s *Simulation) applyService(req Service) error {
 	if err := specs.CheckTaskLimit(snap, next.Spec, old); err != nil { // a rollback may add tasks, too
 		return err
 	}
+	if req.Rollback {
+		if err := specs.CheckDomains(snap, next.Spec, old); err != nil {
+			return err
+		}
+	}
 	s.startRun(&next, old)
 	// A service that first gives up a port is updated twice. It gets one plan with all its changes.
 	if first := s.before.Service(old.ID); first != nil && first.Version != old.Version {
@@ -275,6 +281,7 @@ func (s *Simulation) applyService(req Service) error {
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
 	p.Notes = append(socketNotes(next.Spec, old.Spec.TaskTemplate.ContainerSpec), specs.Warnings(next.Spec)...)
 	p.Notes = append(p.Notes, specs.BalanceNotes(snap, next.Spec)...)
+	p.Notes = append(p.Notes, specs.DomainNotes(snap, next.Spec, old)...)
 	p.Notes = append(p.Notes, ofImage...)
 	p.Notes = append(p.Notes, volumeplace.Warnings(snap, old, &next)...)
 	if len(p.Changes) == 0 {

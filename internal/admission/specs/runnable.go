@@ -96,7 +96,9 @@ func validateLabels(spec swarm.ServiceSpec) error {
 	case schedule != nil && !jobs.Is(spec.Mode):
 		return httpapi.InvalidArgumentf("only a job can have a schedule: use the mode replicated-job or global-job")
 	}
-	for _, label := range []string{cluster.LabelAutoscale, cluster.LabelSchedule, cluster.LabelStayWithVolumes} {
+	for _, label := range []string{
+		cluster.LabelAutoscale, cluster.LabelDomain, cluster.LabelSchedule, cluster.LabelStayWithVolumes,
+	} {
 		if spec.TaskTemplate.ContainerSpec.Labels[label] != "" && spec.Labels[label] == "" {
 			return httpapi.InvalidArgumentf("%s must be a label of the service, not of its containers: "+
 				"use --label, or deploy.labels in a Compose file", label)

@@ -64,6 +64,7 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 		func() error { return validateEndpoint(spec.EndpointSpec) },
 		func() error { return validateNetworks(snap, t.Networks) },
 		func() error { return validatePorts(snap, spec.EndpointSpec, current) },
+		func() error { return CheckDomains(snap, spec, current) },
 		func() error { return validateReferences(snap, t.ContainerSpec) },
 		func() error { return CheckTaskLimit(snap, spec, current) },
 		func() error { return validateFeature(snap, &spec, current) },

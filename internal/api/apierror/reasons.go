@@ -14,6 +14,7 @@ const (
 	FieldMounts        = "TaskTemplate.ContainerSpec.Mounts"
 	FieldSecrets       = "TaskTemplate.ContainerSpec.Secrets"
 	FieldConfigs       = "TaskTemplate.ContainerSpec.Configs"
+	FieldLabels        = "Labels"
 	FieldIPAM          = "IPAM"
 )
 
@@ -141,6 +142,17 @@ var (
 		"The container for the command has probably stopped or been replaced. Try again.")
 	EmptyStack = reason("empty-stack", "", "nothing found in stack",
 		"'miniswarm stack ls' lists the stacks.")
+
+	// Domains.
+	DomainInUse = reasonLike("domain-in-use", FieldLabels, `the domain (\S+) belongs to service (\S+)`,
+		"Use another name or path, or free this one: 'miniswarm service update --domain-rm ${1} ${2}'.")
+	DomainUnservable = reason("domain-unservable", FieldLabels, " cannot have a domain, because ", "")
+	PortOfDomains    = reason("port-of-domains", FieldPorts, "cannot be published beside a domain",
+		"Serve this service by a domain (--domain NAME:PORT) in place of the port, or publish another port.")
+	ProxyPortPublished = reason("proxy-port-published", FieldLabels, "of every node, but service ",
+		"Give that service a domain in place of the port:\n"+
+			"'miniswarm service update --publish-rm ${2} --domain NAME:PORT ${1}'.")
+	ProxyPortTaken = reason("proxy-port-taken", FieldLabels, "of every node, but on ", "")
 
 	// Ports and networks.
 	PortInUse = reason("port-in-use", FieldPorts, "is already in use by service",

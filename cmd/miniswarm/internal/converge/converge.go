@@ -41,7 +41,7 @@ func (w Waiter) Service(ctx context.Context, id string, quiet bool) error {
 	}
 	err := w.waitUntilConverged(ctx, id, quiet)
 	if err == nil {
-		w.printWarnings(id, w.nodeWarnings(ctx, id))
+		w.printWarnings(id, w.nodeWarnings(ctx, id), quiet)
 	}
 	return err
 }

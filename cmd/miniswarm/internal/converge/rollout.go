@@ -207,7 +207,7 @@ func (r *Rollout) read(
 
 // succeed ends the wait for services, and prints what nodes know to be wrong with them.
 func (r *Rollout) succeed(ctx context.Context, ready []*followed) {
-	warnings := make([][]api.ServiceWarning, len(ready))
+	warnings := make([]api.WarningsAnswer, len(ready))
 	var g errgroup.Group // a silent node delays each answer
 	g.SetLimit(r.parallel)
 	for i, f := range ready {
@@ -220,7 +220,7 @@ func (r *Rollout) succeed(ctx context.Context, ready []*followed) {
 	for i, f := range ready {
 		f.ended = true
 		r.board.finish(f)
-		r.w.printWarnings(f.ID, warnings[i])
+		r.w.printWarnings(f.ID, warnings[i], r.board.quiet)
 		if f.warning != "" {
 			fmt.Fprintln(r.w.Err, f.warning)
 		}

@@ -12,16 +12,20 @@ import (
 
 // nodeWarnings returns what nodes know to be wrong with a service that has converged: a port that a program holds,
 // a replica that does not listen, an image that could not be pulled.
-func (w Waiter) nodeWarnings(ctx context.Context, id string) []api.ServiceWarning {
+func (w Waiter) nodeWarnings(ctx context.Context, id string) api.WarningsAnswer {
 	answer, err := daemonclient.Read[api.WarningsAnswer](ctx, w.Client, api.ServiceWarnings, nil, id)
 	if err != nil {
-		return nil // the change has succeeded all the same, and earlier releases have no such page
+		return api.WarningsAnswer{} // the change has succeeded all the same, and earlier releases have no such page
 	}
-	return answer.Warnings
+	return answer
 }
 
-func (w Waiter) printWarnings(id string, warnings []api.ServiceWarning) {
-	for _, warning := range warnings {
+// printWarnings prints the addresses of a service that has converged, and then what is wrong with it.
+func (w Waiter) printWarnings(id string, answer api.WarningsAnswer, quiet bool) {
+	if urls := strings.Join(answer.URLs, ", "); urls != "" && !quiet {
+		fmt.Fprintln(w.Out, screen.WithoutControls("Address of "+w.ServiceName(id)+": "+urls))
+	}
+	for _, warning := range answer.Warnings {
 		nodes := strings.Join(warning.Nodes[:min(len(warning.Nodes), maxReasons)], ", ")
 		if len(warning.Nodes) > maxReasons {
 			nodes += fmt.Sprintf(" and %d more", len(warning.Nodes)-maxReasons)

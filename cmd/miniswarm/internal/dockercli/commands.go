@@ -83,6 +83,7 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 		case "create", "update":
 			addSettingFlags(sub, settings.Container)
 			addSettingFlags(sub, settings.Service)
+			addDomainFlags(rc, sub)
 			if sub.Name() == "create" {
 				scheduleMakesAJob(sub)
 			}
@@ -98,10 +99,13 @@ func adaptService(rc *recordingCLI, cmd *cobra.Command) {
 			adaptScale(rc, sub)
 		case "rollback", "restart":
 			waitForConvergence(rc, sub)
+		case "inspect":
+			showDomains(rc, sub)
 		case "logs":
 			adaptLogs(rc, sub)
 		case "ls":
 			showHostAddresses(rc, sub)
+			showDomains(rc, sub)
 			listPausedUpdates(rc, sub)
 		case "rm":
 			tellKeptVolumes(rc, sub)
@@ -123,6 +127,7 @@ func adaptStack(rc *recordingCLI, cmd *cobra.Command) {
 		switch sub.Name() {
 		case "services":
 			showHostAddresses(rc, sub)
+			showDomains(rc, sub)
 			listPausedUpdates(rc, sub)
 		case "rm":
 			describeFailedRemovals(rc, sub)

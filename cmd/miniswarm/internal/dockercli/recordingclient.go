@@ -89,7 +89,9 @@ type recordingClient struct {
 	nodeSpecs map[string]json.RawMessage
 	// inspected has an inspectedService for each service that a command has read, by id.
 	inspected sync.Map
-	images    imageResolver
+	// domains has the domains of the services that a command has read or listed, by short id.
+	domains sync.Map
+	images  imageResolver
 }
 
 func (r *recordingClient) ServiceCreate(

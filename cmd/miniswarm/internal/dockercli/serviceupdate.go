@@ -34,6 +34,7 @@ func (r *recordingClient) ServiceInspectWithRaw(
 ) (swarm.Service, []byte, error) {
 	s, raw, err := r.APIClient.ServiceInspectWithRaw(ctx, id, opts)
 	if err == nil {
+		r.rememberDomains(&s)
 		r.inspected.Store(s.ID, inspectedService{s.Version, opts, updateBasis(s), imageAndForce(s.Spec.TaskTemplate)})
 	}
 	return s, raw, err

@@ -119,6 +119,7 @@ func (d *deployment) askCluster(ctx context.Context, steps []deployStep) ([]api.
 	}
 	if leader <= cluster.BaseFeatureLevel {
 		problems = append(problems, lostAliases(d.specs.Services)...)
+		problems = append(problems, lostDomains(d.specs.Services)...)
 	}
 	return d.findNewContent(ctx, problems)
 }

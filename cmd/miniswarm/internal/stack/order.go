@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -16,26 +15,27 @@ type deployStep struct {
 	spec swarm.ServiceSpec
 	// after has the conditions to wait for.
 	after []compose.Dependency
-	// follows has the names of the services whose earlier steps must be done, because they free ports.
+	// follows has the names of the services whose earlier steps must be done, because they free ports or domains.
 	follows []string
-	// releasesPorts is set if spec is the deployed one without ports that another service takes.
+	// releasesPorts is set if spec is the deployed one without the ports and domains that another service takes.
 	releasesPorts bool
 }
 
-// steps returns the order of a deployment. A service that gives up a published port comes before the service that takes
-// it. If it cannot, because two services swap ports or because of depends_on, an extra step only releases the port.
+// steps returns the order of a deployment. A service that gives up a published port or a domain comes before the
+// service that takes it. If it cannot, because two services swap them or because of depends_on, an extra step only
+// releases the port or the domain.
 func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 	specs := make(map[string]swarm.ServiceSpec)
-	held := make(map[string][]swarm.PortConfig) // by the key of a service that is not yet updated
-	holders := make(map[uint32][]string)        // by published port
+	held := make(map[string]swarm.ServiceSpec) // by the key of a service that is not yet updated
+	holders := make(map[string][]string)       // by the key of a claim
 	for _, spec := range d.specs.Services {
 		key := d.key(spec.Name)
-		specs[key], held[key] = spec, cmp.Or(d.deployed[spec.Name].Spec.EndpointSpec, &swarm.EndpointSpec{}).Ports
-		for _, p := range held[key] {
-			holders[p.PublishedPort] = append(holders[p.PublishedPort], key)
+		specs[key], held[key] = spec, d.deployed[spec.Name].Spec
+		own, _ := claimsOf(held[key]).keys()
+		for _, claim := range own {
+			holders[claim] = append(holders[claim], key)
 		}
 	}
-	delete(holders, 0)
 	ready := make(map[string]bool) // the services of the wave that are not yet begun
 	var add func(key string)
 	add = func(key string) {
@@ -43,22 +43,19 @@ func (d *deployment) steps(waves [][]string) (steps []deployStep) {
 			return
 		}
 		delete(ready, key)
-		wanted := specs[key].EndpointSpec.Ports
+		wanted := claimsOf(specs[key])
 		step := deployStep{spec: specs[key], after: d.stack.Depends[key]}
-		for _, p := range wanted {
-			for _, other := range holders[p.PublishedPort] {
+		_, rivals := wanted.keys()
+		for _, claim := range rivals {
+			for _, other := range holders[claim] {
 				step.follows = append(step.follows, specs[other].Name)
-				if other == key || !conflicts(held[other], p) || conflicts(specs[other].EndpointSpec.Ports, p) {
-					continue // the check names a port that both services want
+				if other == key || !wanted.clashes(held[other]) || wanted.clashes(specs[other]) {
+					continue // the check names what both services want
 				}
-				if add(other); held[other] == nil {
-					continue
+				if add(other); wanted.clashes(held[other]) {
+					held[other] = wanted.takenFrom(held[other])
+					steps = append(steps, deployStep{spec: held[other], after: step.after, releasesPorts: true})
 				}
-				isWanted := func(p swarm.PortConfig) bool { return conflicts(wanted, p) }
-				held[other] = slices.DeleteFunc(slices.Clone(held[other]), isWanted)
-				spec := d.deployed[specs[other].Name].Spec
-				spec.EndpointSpec = &swarm.EndpointSpec{Mode: spec.EndpointSpec.Mode, Ports: held[other]}
-				steps = append(steps, deployStep{spec: spec, after: step.after, releasesPorts: true})
 			}
 		}
 		delete(held, key)

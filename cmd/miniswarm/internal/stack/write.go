@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/compose"
+	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
 )
 
@@ -144,7 +145,11 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 	old, exists := d.deployed[spec.Name]
 	done = converge.Written{ID: old.ID, Name: spec.Name}
 	if step.releasesPorts {
-		done.Headline = "Updating service " + spec.Name + " first, to free published ports that move to another service"
+		what := "published ports that move to another service"
+		if !slices.Equal(domain.Of(&spec), domain.Of(&old.Spec)) {
+			what = "domains or ports that another service needs"
+		}
+		done.Headline = "Updating service " + spec.Name + " first, to free " + what
 		return done, d.updateService(ctx, old.ID, spec, swarm.ServiceUpdateOptions{})
 	}
 	d.setIDs(c)

@@ -1,0 +1,174 @@
+package dockercli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/streams"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/stack"
+	"github.com/miniswarm/miniswarm/internal/domain"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+const flagDomainAdd, flagDomainRemove = "domain-add", "domain-rm"
+
+// addDomainFlags gives "service update" the flags that edit the list of --domain. Both that command and "service
+// create" refuse a domain that the leader would store and ignore.
+func addDomainFlags(rc *recordingCLI, cmd *cobra.Command) {
+	f := cmd.Flags()
+	runBefore(cmd, func(cmd *cobra.Command) error {
+		if domains, _ := domain.Parse(flagText(f.Lookup(settings.Domain.Name))); len(domains) == 0 {
+			return nil // the flag's own check reports an error
+		}
+		return stack.RequireDomains(cmd.Context(), rc.Client())
+	})
+	if cmd.Name() != "update" {
+		return
+	}
+	f.StringArray(flagDomainAdd, nil, "Add a domain or change its port, NAME[/PATH][:PORT]")
+	f.StringArray(flagDomainRemove, nil, "Remove a domain, NAME[/PATH]")
+	runBefore(cmd, func(cmd *cobra.Command) error {
+		if !f.Changed(flagDomainAdd) && !f.Changed(flagDomainRemove) {
+			return nil
+		}
+		if f.Changed(settings.Domain.Name) {
+			return flagError("--domain", errors.New("it sets all domains: leave out --domain-add and --domain-rm"))
+		}
+		add, err := domain.Parse(flagText(f.Lookup(flagDomainAdd)))
+		if err != nil {
+			return flagError("--"+flagDomainAdd, err)
+		}
+		remove, err := domain.Parse(flagText(f.Lookup(flagDomainRemove)))
+		if err != nil {
+			return flagError("--"+flagDomainRemove, err)
+		}
+		svc, _, err := rc.Client().ServiceInspectWithRaw(cmd.Context(), f.Arg(0), swarm.ServiceInspectOptions{})
+		if err != nil {
+			return err
+		}
+		domains, err := editDomains(domain.Of(&svc.Spec), add, remove)
+		if err != nil {
+			return fmt.Errorf("service %s %w", svc.Spec.Name, err)
+		}
+		return f.Set(settings.Domain.Name, domain.Format(domains))
+	})
+}
+
+// editDomains refuses to remove a domain that is not there: after a typing error, the site would stay open.
+func editDomains(have, add, remove []cluster.Domain) ([]cluster.Domain, error) {
+	domains := slices.Clone(have)
+	for _, d := range remove {
+		if len(have) == 0 {
+			return nil, errors.New("has no domain to remove")
+		}
+		if !slices.ContainsFunc(have, d.SameRoute) {
+			return nil, fmt.Errorf("has no domain %s, only %s", domain.Route(d), domain.Format(have))
+		}
+		domains = slices.DeleteFunc(domains, d.SameRoute)
+	}
+	for _, d := range add {
+		if i := slices.IndexFunc(domains, d.SameRoute); i >= 0 {
+			domains[i] = d
+		} else {
+			domains = append(domains, d)
+		}
+	}
+	return domains, nil
+}
+
+// ServiceList remembers the domains of the services for showDomains.
+func (r *recordingClient) ServiceList(ctx context.Context, opts swarm.ServiceListOptions) ([]swarm.Service, error) {
+	services, err := r.APIClient.ServiceList(ctx, opts)
+	for i := range services {
+		r.rememberDomains(&services[i])
+	}
+	return services, err
+}
+
+// shortID is the length of the ids in Docker's tables.
+const shortID = 12
+
+func (r *recordingClient) rememberDomains(s *swarm.Service) {
+	if domains := domain.Of(&s.Spec); len(domains) > 0 {
+		r.domains.Store(s.ID[:min(len(s.ID), shortID)], domains)
+	}
+}
+
+// domainsOf returns the domains of the service whose id begins a text, if the command has read that service.
+func (r *recordingClient) domainsOf(text string) []cluster.Domain {
+	stored, _ := r.domains.Load(text[:min(len(text), shortID)])
+	domains, _ := stored.([]cluster.Domain)
+	return domains
+}
+
+// showDomains adds the addresses of services to what a list or "service inspect --pretty" prints for people.
+func showDomains(rc *recordingCLI, cmd *cobra.Command) {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		edit := withDomainsInRows
+		if pretty, _ := cmd.Flags().GetBool("pretty"); pretty { // only "service inspect" has the flag
+			edit = withDomainsInDetails
+		} else if !isForPeople(rc, cmd) {
+			return run(cmd, args)
+		}
+		var text bytes.Buffer
+		out, former := rc.Out(), rc.out
+		rc.out = streams.NewOut(&text)
+		err := run(cmd, args)
+		if rc.out = former; text.Len() == 0 {
+			return err
+		}
+		_, writeErr := fmt.Fprint(out, edit(text.String(), rc.recorder().domainsOf))
+		return cmp.Or(err, writeErr)
+	}
+}
+
+// withDomainsInRows puts the addresses into the last column of Docker's table, which has the ports.
+func withDomainsInRows(table string, domainsOf func(string) []cluster.Domain) string {
+	const most = 2
+	rows := strings.Split(table, "\n")
+	for i, row := range rows {
+		urls := domain.URLs(domainsOf(row))
+		if len(urls) > most+1 {
+			urls = append(urls[:most], fmt.Sprintf("%d more domains", len(urls)-most))
+		}
+		if len(urls) > 0 && !strings.HasSuffix(row, " ") {
+			row += ", "
+		}
+		rows[i] = row + strings.Join(urls, ", ")
+	}
+	return strings.Join(rows, "\n")
+}
+
+// withDomainsInDetails puts the addresses below the id and the name of each service.
+func withDomainsInDetails(text string, domainsOf func(string) []cluster.Domain) string {
+	var b strings.Builder
+	var domains []cluster.Domain
+	for line := range strings.Lines(text) {
+		b.WriteString(line)
+		if len(domains) > 0 {
+			b.WriteString("Domains:\n")
+		}
+		for _, d := range domains {
+			port := "the image's port"
+			if d.Port != 0 {
+				port = fmt.Sprint("port ", d.Port)
+			}
+			fmt.Fprintf(&b, " %s -> %s\n", d.URL(), port)
+		}
+		domains = nil
+		if id, found := strings.CutPrefix(line, "ID:"); found {
+			domains = domainsOf(strings.TrimSpace(id))
+		}
+	}
+	return b.String()
+}

@@ -1,0 +1,232 @@
+package specs
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/admission/jobs"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/domain"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// CheckDomains refuses domains that cannot work, and published ports that the domains of the cluster need. spec is
+// resolved. current is the service that is updated, or nil.
+func CheckDomains(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service) error {
+	old := cmp.Or(current, &cluster.Service{})
+	domains := domain.Of(&spec)
+	changed := !slices.Equal(domains, domain.Of(&old.Spec))
+	if changed || !reflect.DeepEqual(spec.EndpointSpec, old.Spec.EndpointSpec) {
+		if err := checkProxyPorts(snap, spec, old.ID); err != nil {
+			return err
+		}
+	}
+	if len(domains) == 0 {
+		return nil
+	}
+	if err := checkServable(snap, spec); err != nil || !changed {
+		return err
+	}
+	owners := domain.Owners(snap, old.ID)
+	for _, d := range domains {
+		if route := domain.Route(d); owners[route] != nil {
+			other := owners[route].Spec.Name
+			return apierror.DomainInUse.Mark(
+				httpapi.InvalidArgumentf("the domain %s belongs to service %s", route, other), route.String(), other)
+		}
+	}
+	return checkRunningImage(snap, spec, old)
+}
+
+// checkProxyPorts refuses a service after which the cluster would have a domain, and port 80 or 443 published.
+func checkProxyPorts(snap *cluster.Snapshot, spec swarm.ServiceSpec, id string) error {
+	own := cmp.Or(spec.EndpointSpec, &swarm.EndpointSpec{}).Ports
+	at, hasDomain := slices.IndexFunc(own, domain.OnProxyPort), cluster.HasDomain(spec.Labels)
+	switch {
+	case at >= 0 && hasDomain:
+		return apierror.PortOfDomains.Mark(httpapi.InvalidArgumentf(
+			"port %d cannot be published beside a domain: the proxy needs 80 and 443", own[at].PublishedPort))
+	case at < 0 && !hasDomain:
+		return nil
+	}
+	for other := range snap.Services() {
+		if other.ID == id {
+			continue
+		}
+		if at >= 0 && cluster.HasDomain(other.Spec.Labels) {
+			return apierror.PortOfDomains.Mark(httpapi.InvalidArgumentf("port %d cannot be published beside a domain: "+
+				"the proxy needs 80 and 443 for service %s", own[at].PublishedPort, other.Spec.Name))
+		}
+		if held := heldPorts(other); hasDomain && slices.ContainsFunc(held, domain.OnProxyPort) {
+			p := held[slices.IndexFunc(held, domain.OnProxyPort)]
+			remove := fmt.Sprint(p.TargetPort)
+			if !onMesh(p) {
+				remove = "target=" + remove + ",mode=host"
+			}
+			return apierror.ProxyPortPublished.Mark(httpapi.InvalidArgumentf(
+				"a domain needs ports 80 and 443 of every node, but service %s publishes %d", other.Spec.Name,
+				p.PublishedPort), other.Spec.Name, remove)
+		}
+	}
+	return nil
+}
+
+// checkServable refuses a service that the proxy cannot send requests to.
+func checkServable(snap *cluster.Snapshot, spec swarm.ServiceSpec) error {
+	if jobs.Is(spec.Mode) {
+		return apierror.DomainUnservable.Mark(httpapi.InvalidArgumentf(
+			"a job cannot have a domain, because its tasks end: use the mode replicated or global"))
+	}
+	for _, a := range spec.TaskTemplate.Networks {
+		// Resolve creates a predefined network together with its first service.
+		if n := snap.Network(a.Target); n == nil || n.Spec.Labels[LabelPredefined] == "true" {
+			return apierror.DomainUnservable.Mark(httpapi.InvalidArgumentf("a service on the network host, bridge " +
+				"or none cannot have a domain, because the proxy cannot reach it there: leave that network out"))
+		}
+	}
+	if !hasIngress(snap) {
+		return apierror.NoIngress.Mark(
+			httpapi.FailedPreconditionf("service needs ingress network, but no ingress network is present"))
+	}
+	return nil
+}
+
+// checkRunningImage refuses a domain without a port if replicas that will stay have none for it. New replicas are
+// checked by their nodes, which alone know the image.
+func checkRunningImage(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Service) error {
+	domains, next := domain.Of(&spec), &cluster.Service{}
+	next.Spec = spec
+	if old.ID == "" || domain.CheckPorts(domains, nil) == nil {
+		return nil
+	}
+	for t := range snap.TasksOfService(old.ID) {
+		if t.Status.State != swarm.TaskStateRunning || !t.Wanted() {
+			continue
+		}
+		_, exposed := protocol.CutExposedPorts(t.Status.Message)
+		err := domain.CheckPorts(domains, exposed)
+		if replaced, _ := t.Differs(next); replaced || err == nil {
+			continue
+		}
+		if n := snap.Node(t.NodeID); n != nil && n.FeatureLevel() < cluster.FeatureDomains.Level {
+			err = fmt.Errorf("miniswarm on %s is too old to find the port of a domain: upgrade it, "+
+				"or write the domain as NAME:PORT", n.Description.Hostname)
+		}
+		return apierror.DomainUnservable.Mark(httpapi.InvalidArgumentf("%v", err))
+	}
+	return nil
+}
+
+// OpensProxyPorts reports whether a service with these labels would be the first with a domain, and ports 80 and 443
+// should be free by now. They need not be while the replicas of a service that gives them up still run.
+func OpensProxyPorts(snap *cluster.Snapshot, labels map[string]string) bool {
+	if !cluster.HasDomain(labels) || len(domain.Owners(snap, "")) > 0 {
+		return false
+	}
+	for s := range snap.Services() {
+		if slices.ContainsFunc(s.Endpoint.Ports, domain.OnProxyPort) {
+			return false
+		}
+	}
+	for t := range snap.Tasks() {
+		if t.Endpoint != nil && !cluster.Terminal(t.Status.State) &&
+			slices.ContainsFunc(t.Endpoint.Ports, domain.OnProxyPort) {
+			return false
+		}
+	}
+	return true
+}
+
+// newDomains returns the names and paths that a service gains. old is nil for a new service.
+func newDomains(spec swarm.ServiceSpec, old *cluster.Service) []cluster.Domain {
+	was := domain.Of(&cmp.Or(old, &cluster.Service{}).Spec)
+	return slices.DeleteFunc(domain.Of(&spec), func(d cluster.Domain) bool { return slices.ContainsFunc(was, d.SameRoute) })
+}
+
+// issuerOf says where the certificate of a name comes from. It returns "" if the name gets none.
+func issuerOf(snap *cluster.Snapshot, spec swarm.ServiceSpec, name string) (issuer string) {
+	labels := cmp.Or(snap.Cluster(), &cluster.Cluster{}).Spec.Labels
+	if domain.Private(name) {
+		issuer = "the cluster's own CA ('miniswarm domain ca' prints its root)"
+	} else if settings.ACMEEmail.Text(labels) != "" {
+		issuer = settings.ACMEDirectory.Text(labels)
+	}
+	switch secrets := settings.DomainCertificate.Text(spec.Labels); {
+	case secrets == "":
+		return issuer
+	case issuer == "":
+		return "the secret " + secrets
+	default:
+		return "the secret " + secrets + " if that has the name, otherwise from " + issuer
+	}
+}
+
+// DomainWarnings says what a user does not expect of the domains that a service gains. old is nil for a new service.
+func DomainWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Service) (warnings []string) {
+	added := newDomains(spec, old)
+	if len(added) == 0 {
+		return nil
+	}
+	var without []string
+	for _, d := range added {
+		if issuerOf(snap, spec, d.Name) == "" && !slices.Contains(without, d.Name) {
+			without = append(without, d.Name)
+		}
+	}
+	if len(without) > 0 {
+		warnings = append(warnings, "no certificate is ordered for "+simulate.List(without)+
+			", so HTTPS does not work yet: run 'miniswarm update --acme-email ADDRESS'")
+	}
+	isOpen := func(a swarm.NetworkAttachmentConfig) bool {
+		n := snap.Network(a.Target)
+		return n == nil || !n.Spec.Internal
+	}
+	if nets := spec.TaskTemplate.Networks; len(nets) > 0 && !slices.ContainsFunc(nets, isOpen) {
+		warnings = append(warnings, "all networks of service "+spec.Name+" are internal, but a domain connects it to "+
+			"the outside, in both directions; to keep it inside, remove its domains")
+	}
+	return warnings
+}
+
+// DomainNotes says, for a dry run, what the change of a service's domains does. old is nil for a new service.
+func DomainNotes(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Service) (notes []string) {
+	added, now := newDomains(spec, old), domain.Of(&spec)
+	for _, d := range added {
+		note := d.URL() + " leads to the only port that the image exposes"
+		if d.Port != 0 {
+			note = fmt.Sprintf("%s leads to port %d", d.URL(), d.Port)
+		}
+		if issuer := issuerOf(snap, spec, d.Name); issuer != "" {
+			note += ", with a certificate from " + issuer
+		}
+		notes = append(notes, note)
+	}
+	if len(added) > 0 && len(domain.Owners(snap, "")) == 0 {
+		notes = append(notes, "every node opens ports 80 and 443 for the proxy")
+	}
+	if old != nil {
+		for _, d := range domain.Of(&old.Spec) {
+			if !slices.ContainsFunc(now, d.SameRoute) {
+				notes = append(notes, d.URL()+" no longer leads to this service")
+			}
+		}
+	}
+	var tooOld []string
+	for n := range snap.Nodes() {
+		if n.FeatureLevel() < cluster.FeatureDomains.Level && n.Status.State != swarm.NodeStateUnknown {
+			tooOld = append(tooOld, cmp.Or(n.Description.Hostname, n.ID))
+		}
+	}
+	if len(added) > 0 && len(tooOld) > 0 {
+		notes = append(notes, "miniswarm on "+simulate.List(tooOld)+" is too old to serve domains or to run their replicas")
+	}
+	return append(notes, DomainWarnings(snap, spec, old)...)
+}

@@ -1,0 +1,45 @@
+package domain
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// Owners returns the service of each name and path, without the service with the id except. The keys have no port.
+func Owners(snap *cluster.Snapshot, except string) map[cluster.Domain]*cluster.Service {
+	owners := map[cluster.Domain]*cluster.Service{}
+	for s := range snap.Services() {
+		for _, d := range Of(&s.Spec) {
+			if s.ID != except {
+				owners[Route(d)] = s
+			}
+		}
+	}
+	return owners
+}
+
+// Route returns a domain without its port: what only one service can have.
+func Route(d cluster.Domain) cluster.Domain { return cluster.Domain{Name: d.Name, Path: d.Path} }
+
+// Without returns the labels of a service without the domains for which drop is true. It does not modify labels.
+func Without(labels map[string]string, drop func(cluster.Domain) bool) map[string]string {
+	domains := InLabels(labels)
+	if !slices.ContainsFunc(domains, drop) {
+		return labels
+	}
+	labels = maps.Clone(labels)
+	if labels[cluster.LabelDomain] = Format(slices.DeleteFunc(domains, drop)); !cluster.HasDomain(labels) {
+		delete(labels, cluster.LabelDomain)
+	}
+	return labels
+}
+
+// URLs returns the addresses that clients open.
+func URLs(domains []cluster.Domain) (urls []string) {
+	for _, d := range domains {
+		urls = append(urls, d.URL())
+	}
+	return urls
+}
