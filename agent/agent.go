@@ -30,6 +30,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/hostrange"
 	"github.com/miniswarm/miniswarm/internal/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/portforward"
+	"github.com/miniswarm/miniswarm/internal/proxyhost"
 	"github.com/miniswarm/miniswarm/internal/volumereport"
 	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
@@ -78,6 +79,8 @@ type Config struct {
 	// Mesh is the node's data plane; nil if another daemon on this machine has it. Without a data plane the engine
 	// chooses the addresses of containers, and published ports do not lead to them.
 	Mesh Mesh
+	// Proxy serves the domains; nil: the node serves none. The agent runs it.
+	Proxy *proxyhost.Host
 	// Names is the DNS server of the node's containers; nil: they use the engine's DNS only.
 	Names Names
 	// Networks creates the engine's networks. Use the same value as the data plane. Nil: the agent makes its own.
@@ -229,7 +232,7 @@ func New(cfg Config) (*Agent, error) {
 		cleanup:  cleanup,
 	})
 	a.networks.ProtectNeeded(a.worker.needsNetwork)
-	a.dataPlane = dataplane.New(dataplane.Config{
+	planeConfig := dataplane.Config{
 		NodeID:   cfg.NodeID,
 		DataAddr: cfg.DataAddr,
 		Mesh:     cfg.Mesh,
@@ -239,7 +242,11 @@ func New(cfg Config) (*Agent, error) {
 		Clients:  a.worker.dnsClients,
 		Record:   a.recorder.PutMesh,
 		Logger:   a.log,
-	})
+	}
+	if cfg.Proxy != nil {
+		planeConfig.Proxy = cfg.Proxy.SetServices
+	}
+	a.dataPlane = dataplane.New(planeConfig)
 	if cfg.Mesh != nil {
 		a.worker.routes = a.dataPlane
 	}
@@ -258,6 +265,14 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a.forwards = portforward.NewHandler(a.worker.dialTask)
 	return a, nil
+}
+
+// Proxy returns the state of the node's proxy.
+func (a *Agent) Proxy() proxyhost.Status {
+	if a.cfg.Proxy == nil {
+		return proxyhost.Status{}
+	}
+	return a.cfg.Proxy.Status()
 }
 
 // engineChanged tells the leader that the engine is gone or back.
@@ -356,6 +371,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.runSessions(ctx) })
 	if a.pulled != nil {
 		g.Go(func() error { return a.pulled.Run(ctx) })
+	}
+	if a.cfg.Proxy != nil {
+		g.Go(func() error { return a.cfg.Proxy.Run(ctx) })
 	}
 	if a.copies != nil {
 		g.Go(func() error { return a.copies.Run(ctx) })

@@ -12,14 +12,17 @@ import (
 	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
-// Leave removes everything that this node has from the cluster: containers, their files, networks, the images that
-// the cluster keeps, and the task database. Run must have ended.
+// Leave removes everything that this node has from the cluster: the proxy, containers, their files, networks, the
+// images that the cluster keeps, and the task database. Run must have ended.
 //
 // Leave needs the engine, and waits for it until ctx ends. The error names what could not be removed; Leave may be
 // called again. The files of secrets are removed in any case. Containers that still run keep the files that they have
 // open.
 func (a *Agent) Leave(ctx context.Context) error {
-	var err error
+	var err, proxyErr error
+	if a.cfg.Proxy != nil {
+		proxyErr = a.cfg.Proxy.Remove(ctx)
+	}
 	for {
 		err = a.removeAll(ctx)
 		if !errors.Is(err, docker.ErrUnavailable) || !retry.Sleep(ctx, maxRetry) {
@@ -36,7 +39,7 @@ func (a *Agent) Leave(ctx context.Context) error {
 	if rmErr != nil && !errors.Is(rmErr, fs.ErrNotExist) {
 		err = errors.Join(err, fmt.Errorf("remove the task database: %w", rmErr))
 	}
-	return err
+	return errors.Join(err, proxyErr)
 }
 
 // removeAll removes the containers and networks of this node from the engine.

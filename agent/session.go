@@ -216,6 +216,7 @@ func (s *session) sendHello(running ...string) error {
 		WireGuard:      s.a.wireGuard(),
 		FromDataAddr:   s.fromDataAddr(),
 		BackendChanges: true,
+		Proxy:          cfg.Proxy != nil,
 		MeshDigest:     s.a.dataPlane.Digest(),
 		Running:        running,
 	}})
@@ -324,6 +325,10 @@ func (s *session) handle(ctx context.Context, m *protocol.ToAgent) error {
 		return s.handleAssignments(m.Assignments)
 	case m.Mesh != nil:
 		return s.handleMesh(m.Mesh)
+	case m.Sites != nil && s.a.cfg.Proxy != nil:
+		s.a.cfg.Proxy.UpdateSites(m.Sites, func(st protocol.ProxyStatus) {
+			_ = s.send(protocol.FromAgent{Proxy: &st}) // needless if the session has ended
+		})
 	case m.StatusAck != nil:
 		s.a.reporter.ack(m.StatusAck.Seq)
 	case m.LogRequest != nil:

@@ -18,6 +18,9 @@ func (m *Mesh) CheckFirewalls(ctx context.Context, manager netip.AddrPort) ([]Bl
 	if port := m.tunnel.Status().Port; port != 0 {
 		n.WireGuard = netip.AddrPortFrom(m.input.Self.Underlay, port)
 	}
+	if len(m.input.Proxied) > 0 {
+		n.Proxy = m.input.Self.Underlay
+	}
 	for _, p := range m.input.Peers {
 		n.Peers = append(n.Peers, p.Underlay)
 	}

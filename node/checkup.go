@@ -155,7 +155,8 @@ func (m *membership) checkDataPlane(ctx context.Context) []doctor.Finding {
 	if m.mesh == nil {
 		return checkup.NoDataPlane(!m.node.cfg.DataPlane)
 	}
-	return append(checkup.DataPlane(ctx, m.mesh, m.agent), m.checkHostNetwork(ctx)...)
+	return slices.Concat(
+		checkup.DataPlane(ctx, m.mesh, m.agent), checkup.Proxy(m.agent.Proxy()), m.checkHostNetwork(ctx))
 }
 
 // askManagers asks the cluster ports of all other managers, at the same time.

@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/internal/handshakequeue"
+	"github.com/miniswarm/miniswarm/internal/proxyhost"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
@@ -83,8 +84,11 @@ func (m *membership) prepareAgent() error {
 
 // openDataPlane opens the routing mesh. If another daemon on this machine has it, this one runs without.
 func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks) error {
-	mesh, err := ingress.New(
-		ingress.Config{Logger: m.logger, StateDir: cfg.StateDir, RunDir: m.node.cfg.RunDir, Engine: networks})
+	proxy := proxyhost.New(proxyhost.Config{Dir: filepath.Join(m.node.cfg.RunDir, "proxy"), Logger: m.logger})
+	mesh, err := ingress.New(ingress.Config{
+		Logger: m.logger, StateDir: cfg.StateDir, RunDir: m.node.cfg.RunDir, Engine: networks,
+		OnUnreachable: proxy.SetUnreachable,
+	})
 	if errors.Is(err, ingress.ErrTaken) {
 		m.logger.Warn("daemon runs without routing mesh", "err", err,
 			"todo", "nothing if that is intended; otherwise stop the other daemon and restart this one")
@@ -99,7 +103,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 	}
 	m.mesh, cfg.Mesh, cfg.Listeners = mesh, m.node.metrics.Mesh(mesh), docker.Listeners
 	m.names = names.New(names.Config{Logger: m.logger})
-	cfg.Names, cfg.WireGuard = m.names, m.wireGuard
+	cfg.Names, cfg.WireGuard, cfg.Proxy = m.names, m.wireGuard, proxy
 	cfg.HostRanges, networks.Check = m.node.hostRanges, ingress.CheckNewBridge
 	networks.HasDevice = docker.HasDevice
 	networks.IPv6, cfg.ForgetClosed = mesh.IPv6(), mesh.ForgetClosed

@@ -22,7 +22,7 @@ func (n *Node) metricsView() *metrics.View {
 		v.Root = checkup.RootExpiry(c.Root.PEM())
 	}
 	st := m.agent.Status()
-	v.Agent = &st
+	v.Agent, v.Proxy = &st, m.agent.Proxy()
 	v.Total, v.Reserved = m.agent.Resources()
 	if m.mesh != nil {
 		stats := m.mesh.Stats()

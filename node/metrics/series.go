@@ -183,6 +183,25 @@ var meshSeries = []series{
 		read:  ofTunnel(tunnelKeyCreated),
 	},
 	{
+		group: "Data plane",
+		name:  "miniswarm_proxy_up",
+		help:  "1 if this node's proxy runs on ports 80 and 443. Only while there are domains.",
+		read:  ofProxy(proxyUp),
+	},
+	{
+		group:   "Data plane",
+		name:    "miniswarm_proxy_restarts_total",
+		help:    "Times that the proxy has died or hung.",
+		counter: true,
+		read:    ofProxy(proxyRestarts),
+	},
+	{
+		group: "Data plane",
+		name:  "miniswarm_proxy_predecessors",
+		help:  "Proxies of earlier versions that still have connections.",
+		read:  ofProxy(proxyPredecessors),
+	},
+	{
 		group:   "Data plane",
 		name:    "miniswarm_mesh_repairs_total",
 		help:    "Repairs after another program had changed rules, routes or devices.",

@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/proxyhost"
 	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -23,6 +24,7 @@ type View struct {
 	Certificate, Root time.Time
 	Agent             *agent.Status
 	DataPlane         *ingress.Stats
+	Proxy             proxyhost.Status
 	// Total is what this node has, Reserved what its tasks reserve.
 	Total, Reserved swarm.Resources
 	// Raft and Counters exist on a manager.

@@ -71,7 +71,9 @@ type Config struct {
 	// Mesh is nil on a node without a data plane.
 	Mesh Mesh
 	// Names is nil on a node without a DNS server for its containers.
-	Names    Names
+	Names Names
+	// Proxy gives the services to the node's proxy, and calls done when it has them. It is nil on a node without one.
+	Proxy    func(services []protocol.MeshService, done func())
 	Triggers Triggers
 	// Node returns the node and the networks that it takes part in. The node is nil until it is known.
 	Node func() (*cluster.Node, []*cluster.Network)
@@ -306,12 +308,19 @@ func (s *Syncer) Sync(ctx context.Context) (err error) {
 	if held {
 		s.nameServices(services) // also after a failure, which may concern another service and last long
 	}
-	switch {
-	case !answerable:
-	case ingress.RoutesApplied(err):
-		s.answer(session, table.Seq, nil) // stopping replicas on other nodes must not wait for the rest
-	default:
-		s.answer(session, table.Seq, err)
+	failure := err
+	if ingress.RoutesApplied(err) {
+		failure = nil // stopping replicas on other nodes must not wait for the rest
+	}
+	answer := func() {
+		if answerable {
+			s.answer(session, table.Seq, failure)
+		}
+	}
+	if s.cfg.Proxy == nil {
+		answer()
+	} else {
+		s.cfg.Proxy(services, answer) // after the kernel, which needs the routes to new replicas first
 	}
 	return err
 }

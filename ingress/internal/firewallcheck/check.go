@@ -23,6 +23,8 @@ type Node struct {
 	Manager netip.AddrPort
 	// WireGuard is the address of the tunnels' port; invalid on a node without tunnels.
 	WireGuard netip.AddrPort
+	// Proxy is an address at which clients reach the proxy; invalid without domains.
+	Proxy netip.Addr
 	// Overlays are the node's networks.
 	Overlays []plan.Overlay
 	// Peers are the data path addresses of other nodes. Without any, a neighbour's address stands for them.
@@ -98,6 +100,7 @@ const (
 	dataPath
 	nameServer
 	toReplica
+	toProxy
 )
 
 // flow is a connection that arrives through a device.
@@ -118,6 +121,8 @@ func (f flow) String() string {
 		return fmt.Sprintf("%s from %v, on which other nodes reach this manager", f.port(), f.from)
 	case dataPath:
 		return fmt.Sprintf("%s from %v, which carries traffic between containers on different nodes", f.port(), f.from)
+	case toProxy:
+		return f.port() + ", on which clients reach the domains"
 	case nameServer:
 		return fmt.Sprintf("%s on %s, where containers look up names", f.port(), f.device)
 	}
@@ -168,6 +173,9 @@ func (n Node) flows(h host) (all []flow) {
 		}
 	}
 	fromNodes(flow{purpose: clusterPort, protocol: plan.TCP, to: n.Manager}, managerPeers)
+	for _, port := range []uint16{80, 443} {
+		fromNodes(flow{purpose: toProxy, protocol: plan.TCP, to: netip.AddrPortFrom(n.Proxy, port)}, []netip.Addr{client})
+	}
 	return all
 }
 

@@ -1,0 +1,235 @@
+package proxyhost
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/proxy"
+	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
+)
+
+// countLimit is how long TakeCounts waits for the proxies.
+const countLimit = 500 * time.Millisecond
+
+// Config has the settings of a [Host].
+type Config struct {
+	// Dir has the control sockets. It exists only while there are domains, and should not outlive a boot.
+	Dir    string
+	Logger *slog.Logger
+
+	// Tests set these.
+	plain, secure []netip.AddrPort
+	binary        string
+	tick          time.Duration // see patience
+}
+
+// Status is the state of a node's proxy.
+type Status struct {
+	// Wanted is set if there are domains.
+	Wanted bool
+	// PID is that of the proxy that accepts connections, 0 if none does.
+	PID int
+	// Predecessors is the number of earlier proxies that still have connections.
+	Predecessors int
+	// Restarts counts the proxies that have died since the daemon started.
+	Restarts uint64
+	// Err says what does not work. PortTaken is set if that is a port which is not free.
+	Err       error
+	PortTaken bool
+}
+
+// Host runs the proxy of one node while there are domains. Its methods may be called from any goroutine. All but
+// TakeCounts and Remove return at once.
+type Host struct {
+	cfg  Config
+	wake wakeup.Signal
+
+	mu          sync.Mutex // guards all fields below
+	next        round
+	hasServices bool
+	unreachable map[string]bool
+	status      Status
+	counts      map[countKey]proxy.Counts // not taken yet
+	// report tells the leader of the last session about the proxy, and reported is the last such message.
+	report   func(protocol.ProxyStatus)
+	reported protocol.ProxyStatus
+}
+
+// round is the work of one pass of Run.
+type round struct {
+	table    table
+	services []protocol.MeshService
+	count    bool     // take the counts
+	check    uint64   // see protocol.Sites
+	done     []func() // called at the end, in this order
+}
+
+// New returns a Host. It does nothing before Run.
+func New(cfg Config) *Host {
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	cfg.binary, cfg.tick = cmp.Or(cfg.binary, binaryID()), cmp.Or(cfg.tick, time.Second)
+	if cfg.plain == nil {
+		cfg.plain, cfg.secure = everywhere(80), everywhere(443)
+	}
+	return &Host{cfg: cfg, wake: wakeup.New(), counts: map[countKey]proxy.Counts{}}
+}
+
+// Run supervises the proxy until ctx ends. The proxy goes on after that.
+func (h *Host) Run(ctx context.Context) error {
+	s := &supervisor{cfg: h.cfg, changed: h.wake, pauses: retry.Pauses{Min: minPause, Max: maxPause}}
+	defer s.readers.Wait()
+	defer s.sockets.close()
+	if running := s.adopt(ctx); running != nil {
+		h.change(func() { h.next.table.assume(*running) })
+	}
+	for {
+		h.mu.Lock()
+		r := h.next
+		h.next.count, h.next.check, h.next.done = false, 0, nil
+		h.mu.Unlock()
+		counts := s.converge(ctx, &r)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		h.finish(&r, s.status(r.table), counts)
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-h.wake:
+		case <-s.retryIn(r.table):
+		}
+	}
+}
+
+// finish records the result of a round, and tells those who wait for it.
+func (h *Host) finish(r *round, st Status, counts []proxy.Counts) {
+	err := st.Err
+	if r.check != 0 && !st.Wanted {
+		err = testPorts(slices.Concat(h.cfg.plain, h.cfg.secure), publishedPorts(r.services))
+	}
+	var message protocol.ProxyStatus
+	if err != nil {
+		message.Err = err.Error()
+		_, message.PortTaken = errors.AsType[*portTakenError](err)
+	}
+	h.mu.Lock()
+	h.status = st
+	if r.count {
+		addCounts(h.counts, counts)
+	}
+	report, news := h.report, message != h.reported
+	h.reported = message
+	h.mu.Unlock()
+	if message.Check = r.check; report != nil && (news || r.check != 0) {
+		report(message)
+	}
+	for _, done := range r.done {
+		done()
+	}
+}
+
+type countKey struct{ serviceID, taskID string }
+
+// addCounts adds one answer of each proxy to sums. Open is no sum over time.
+func addCounts(sums map[countKey]proxy.Counts, counts []proxy.Counts) {
+	for id, sum := range sums {
+		sum.Open = 0
+		sums[id] = sum
+	}
+	for _, c := range counts {
+		key := countKey{c.ServiceID, c.TaskID}
+		sum := sums[key]
+		sums[key] = proxy.Counts{
+			ServiceID: c.ServiceID, TaskID: c.TaskID, Requests: sum.Requests + c.Requests, Errors: sum.Errors + c.Errors,
+			Time: sum.Time + c.Time, Longest: max(sum.Longest, c.Longest), Open: sum.Open + c.Open,
+		}
+	}
+}
+
+func (h *Host) change(f func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f()
+	h.wake.Send()
+}
+
+// SetServices replaces the routes. done is called when no proxy has older ones: also if none can run.
+func (h *Host) SetServices(services []protocol.MeshService, done func()) {
+	h.change(func() {
+		h.next.services, h.hasServices, h.next.done = services, true, append(h.next.done, done)
+		h.next.table.setRoutes(routesOf(services, h.unreachable))
+	})
+}
+
+// SetUnreachable replaces the ids of the nodes that are taken for dead.
+func (h *Host) SetUnreachable(nodeIDs map[string]bool) {
+	h.change(func() {
+		if h.unreachable = nodeIDs; h.hasServices {
+			h.next.table.setRoutes(routesOf(h.next.services, nodeIDs))
+		}
+	})
+}
+
+// UpdateSites applies a leader's message. report gets the answer to a check, and every later change of the status.
+func (h *Host) UpdateSites(update *protocol.Sites, report func(protocol.ProxyStatus)) {
+	h.change(func() {
+		if update.Complete { // a new session
+			h.reported, h.next.check = protocol.ProxyStatus{}, 0
+		}
+		h.next.table.updateSites(update)
+		h.report, h.next.check = report, max(h.next.check, update.Check)
+	})
+}
+
+// TakeCounts returns the requests that this node's proxies have sent since the last call, with one entry for each task.
+// What a slow proxy has counted comes with the next call. h may be nil.
+func (h *Host) TakeCounts() []proxy.Counts {
+	if h == nil || h.Status().PID == 0 {
+		return nil
+	}
+	counted := make(chan struct{})
+	h.change(func() { h.next.count, h.next.done = true, append(h.next.done, func() { close(counted) }) })
+	select {
+	case <-counted:
+	case <-time.After(countLimit):
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	defer clear(h.counts)
+	return slices.Collect(maps.Values(h.counts))
+}
+
+// Status returns the state after the last change.
+func (h *Host) Status() Status {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.status
+}
+
+// Remove ends all proxies at once, and removes their directory. Run must have ended.
+func (h *Host) Remove(ctx context.Context) error {
+	for _, p := range find(h.cfg.Dir) {
+		_ = p.Kill() // it may have ended already
+		// The connection ends when the kernel closes the files of the process.
+		release := context.AfterFunc(ctx, func() { p.conn.Close() })
+		_, _ = io.Copy(io.Discard, p.conn)
+		release()
+		p.forget()
+	}
+	if err := os.RemoveAll(h.cfg.Dir); err != nil {
+		return fmt.Errorf("remove the proxy's directory: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,33 @@
+package checkup
+
+import (
+	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/proxyhost"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+// Proxy checks this node's proxy. A node without domains has none.
+func Proxy(st proxyhost.Status) []doctor.Finding {
+	const (
+		check   = "proxy"
+		readLog = "Read the daemon's log on this node: 'journalctl -u miniswarm' or /var/log/miniswarm.log."
+	)
+	var f doctor.Finding
+	switch {
+	case !st.Wanted:
+		return nil
+	case st.PortTaken:
+		f = doctor.Broken(check, "Stop what has the port, or move it to another one. The proxy then starts by itself.",
+			"this node serves no domains: %v", st.Err)
+	case st.PID == 0:
+		f = doctor.Broken(check, readLog+" The daemon keeps trying.", "this node serves no domains: %v", st.Err)
+	case st.Err != nil:
+		f = doctor.Bad(check, readLog, "the proxy runs (pid %d), but: %v", st.PID, st.Err)
+	case st.Restarts > 0:
+		f = doctor.Note(check, "runs (pid %d); it has died %s since the daemon started, and the daemon's log says when",
+			st.PID, plural.Count(int(st.Restarts), "time"))
+	default:
+		f = doctor.Good(check, "serves the domains on ports 80 and 443 (pid %d)", st.PID)
+	}
+	return []doctor.Finding{f}
+}
