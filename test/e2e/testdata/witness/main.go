@@ -185,6 +185,10 @@ func serve() error {
 
 	var sick atomic.Bool
 	server := &http.Server{Addr: ":8000", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Upgrade") != "" {
+			echoAfterUpgrade(w, r)
+			return
+		}
 		if r.URL.Path == "/sick/" {
 			sick.Store(true)
 		} else if r.URL.Path == "/slow/" {
