@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the expected output in testdata")
@@ -96,6 +97,8 @@ func (s *sim) command(f []string) (string, error) {
 		var err error
 		s.setService(args[0], func(c *cluster.Service) { err = editService(c, args[1:]) })
 		return "", err
+	case "answers-worse":
+		s.commit(cluster.UpdateOf(FailUpdate(s.state.Snapshot().ServiceNamed(args[0]), "because of its answers")))
 	case "rollback":
 		s.rollBack(args[0])
 	case "history":
@@ -480,6 +483,8 @@ func editService(c *cluster.Service, args []string) error {
 			for _, target := range strings.Split(v, ",") {
 				tmpl.Networks = append(tmpl.Networks, swarm.NetworkAttachmentConfig{Target: target})
 			}
+		case "error-rate":
+			spec.Labels = map[string]string{cluster.LabelDomain: "a.test:80", settings.UpdateMaxErrorRate.Label: v}
 		case "label":
 			spec.Labels = map[string]string{"label": v}
 		default:

@@ -20,7 +20,7 @@ const MinWatch = 3 * time.Second
 
 // Limit returns the greatest error rate of a service, and whether its updates are judged by it.
 func Limit(spec *swarm.ServiceSpec) (limit float64, judged bool) {
-	if !usage.HasDomain(spec) {
+	if !cluster.HasDomain(spec.Labels) {
 		return 0, false
 	}
 	limit, set := settings.MaxErrorRateOf(spec.Labels)

@@ -13,6 +13,7 @@ var policySpellings = map[string]string{
 	"min=2,max=12,cpu=0.5":                       "min=2,max=12,cpu=0.5",
 	" MIN = 2, Max=12 ,CPU = 500m, ":             "min=2,max=12,cpu=0.5",
 	"cpus=.5 max=12; min=2":                      "min=2,max=12,cpu=0.5",
+	"max=3,requests=2.5/s":                       "min=1,max=3,requests=2.5",
 	"max=3,connections=50":                       "min=1,max=3,connections=50",
 	"max=3,connections=50,cpu=2,shrink_after=1M": "min=1,max=3,cpu=2,connections=50,shrink-after=1m0s",
 	"Off":   "off",

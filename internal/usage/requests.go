@@ -8,13 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/cluster"
 )
-
-// HasDomain reports whether the proxies count the requests of a service.
-func HasDomain(spec *swarm.ServiceSpec) bool { return spec.Labels[cluster.LabelDomain] != "" }
 
 // ProxyReport has what the proxy of one node has counted since its last report.
 type ProxyReport struct {
@@ -161,7 +156,7 @@ func (tr *traffic) advance(snap *cluster.Snapshot, now time.Time, period time.Du
 	}
 	tr.tasks, tr.services = map[string]rates{}, map[string]rates{}
 	for s := range snap.Services() {
-		if HasDomain(&s.Spec) {
+		if cluster.HasDomain(s.Spec.Labels) {
 			tr.services[s.ID] = rates{}
 		}
 	}

@@ -111,12 +111,18 @@ func rowOf[S Sample](s S) (r row) {
 }
 
 func sampleOf[S Sample](r row) (s S) {
-	for i, field := range fieldsOf(&s) {
-		if field != nil {
-			*field = r[i]
+	fill(&s, r[:])
+	return s
+}
+
+// fill sets the first figures of a sample.
+func fill[S Sample](s *S, values []Value) {
+	fields := fieldsOf(s)
+	for i, v := range values {
+		if fields[i] != nil {
+			*fields[i] = v
 		}
 	}
-	return s
 }
 
 // Point is a sample with the time at which the leader received it.
@@ -139,35 +145,35 @@ func Mean[S Sample](points []Point[S]) S {
 type total struct {
 	sums   [columns]float64
 	counts [columns]int32
-	// timed is the sum of the requests whose times are in sums.
-	timed float64
+	// timed is the sum of the requests whose times are known, and millis that of their times.
+	timed, millis float64
 }
 
 func (t *total) add(r row) {
-	for i, v := range r {
-		x, known := v.Get()
-		switch {
-		case !known:
-			continue
-		case i == millisColumn:
-			requests := r[requestsColumn].Or(0)
-			t.sums[i], t.timed = t.sums[i]+x*requests, t.timed+requests
-		case i == longestColumn:
-			t.sums[i] = max(t.sums[i], x)
-		default:
-			t.sums[i] += x
-		}
-		t.counts[i]++
+	longest := max(t.sums[longestColumn], r[longestColumn].Or(0))
+	if millis, known := r[millisColumn].Get(); known {
+		requests := r[requestsColumn].Or(0)
+		t.timed, t.millis = t.timed+requests, t.millis+millis*requests
 	}
+	for i := range r {
+		if r[i].Known() {
+			t.sums[i] += r[i].Or(0)
+			t.counts[i]++
+		}
+	}
+	t.sums[longestColumn] = longest
 }
 
 func (t *total) mean() (r row) {
-	for i, sum := range t.sums {
-		r[i] = Known(sum / float64(t.counts[i]))
+	for i, n := range &t.counts {
+		if n > 0 {
+			r[i] = Known(t.sums[i] / float64(n))
+		}
 	}
-	if r[millisColumn] = Known(t.sums[millisColumn] / t.timed); t.counts[longestColumn] > 0 {
+	if t.counts[longestColumn] > 0 {
 		r[longestColumn] = Known(t.sums[longestColumn])
 	}
+	r[millisColumn] = Known(t.millis / t.timed)
 	return r
 }
 

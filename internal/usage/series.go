@@ -107,8 +107,8 @@ func points[S Sample](s *series, began time.Time, after int64) []Point[S] {
 	out := make([]Point[S], 0, max(0, olderEnd-older)+s.recent.len()-recent)
 	add := func(l *entries, from, to int) {
 		for i := from; i < to; i++ {
-			e := l.get(i)
-			out = append(out, Point[S]{began.Add(time.Duration(e.at) * time.Millisecond), sampleOf[S](e.row)})
+			out = append(out, Point[S]{Time: began.Add(time.Duration(l.times[i]) * time.Millisecond)})
+			fill(&out[len(out)-1].Use, l.values[i*l.width:(i+1)*l.width])
 		}
 	}
 	add(&s.older, older, olderEnd)

@@ -134,7 +134,8 @@ func (h *History) ServiceStats(snap *cluster.Snapshot, now time.Time, s *cluster
 	}
 	slices.SortStableFunc(tasks, func(a, b *cluster.Task) int { return cmp.Compare(a.Slot, b.Slot) })
 	stats := ServiceStats{
-		ID: s.ID, Name: s.Spec.Name, HasDomain: HasDomain(&s.Spec), Running: len(tasks), Verdict: Verdict{Code: "unknown"},
+		ID: s.ID, Name: s.Spec.Name, HasDomain: cluster.HasDomain(s.Spec.Labels), Running: len(tasks),
+		Verdict: Verdict{Code: "unknown"},
 	}
 	var known []Replica
 	for _, t := range tasks {

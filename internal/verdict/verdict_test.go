@@ -20,6 +20,8 @@ var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 type use struct {
 	cpu, limit, throttled, waiting, memory, kills, arriving, open float64
 	unanswered                                                    usage.Value
+	// proxied has the figures of the proxies.
+	proxied usage.Replica
 }
 
 func (u use) sample() usage.Replica {
@@ -27,7 +29,8 @@ func (u use) sample() usage.Replica {
 	return usage.Replica{
 		CPU: k(u.cpu), CPULimit: k(u.limit), Throttled: k(u.throttled), Waiting: k(u.waiting), Kills: k(u.kills),
 		Memory: k(u.memory * (1 << 20)), MemoryLimit: k(100 << 20), NewConnections: k(u.arriving),
-		OpenConnections: k(u.open), Unanswered: u.unanswered,
+		OpenConnections: k(u.open), Unanswered: u.unanswered, Requests: u.proxied.Requests, Errors: u.proxied.Errors,
+		RequestMillis: u.proxied.RequestMillis, OpenRequests: u.proxied.OpenRequests,
 	}
 }
 
@@ -285,5 +288,38 @@ func TestTheVerdictFollowsTheLoad(t *testing.T) {
 	all := stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{cpu: float64(min(s/30, 1))} }}.play(45)
 	if all[28].Code != Idle || all[44].Code != SingleThreaded || changes(all[10:]) != 1 {
 		t.Errorf("verdicts: %v", all)
+	}
+}
+
+func TestVerdictsWithRequests(t *testing.T) {
+	// The proxies always keep 100 connections.
+	with := func(cpu, requests, errors, millis, open float64) use {
+		k := usage.Known
+		return use{cpu: cpu, open: 100, unanswered: k(0), proxied: usage.Replica{
+			Requests: k(requests), Errors: k(errors), RequestMillis: k(millis), OpenRequests: k(open),
+		}}
+	}
+	for name, c := range map[string]struct {
+		first, second use
+		code, says    string
+	}{
+		"quick":       {with(0.2, 1000, 1, 5, 5), use{}, Idle, "0.20 cores (2000 requests a second take 5.0 ms, and 0.1% fail)"},
+		"slow":        {with(0.1, 10, 0, 800, 8), use{}, Waiting, "16 requests wait"},
+		"slow, busy":  {with(0.6, 10, 0, 800, 8), use{}, Unknown, "try more replicas"},
+		"WebSockets":  {with(0.1, 10, 0, 5, 500), use{}, Idle, "keeps up"},
+		"none ends":   {with(0, 0, 0, -1, 25), use{}, Unknown, "none of 50 open requests ends"},
+		"errors":      {with(0.1, 10, 5, 2, 0), use{}, Unknown, "50% fail"},
+		"a full core": {with(1, 10, 0, 800, 8), use{}, SingleThreaded, "take 800 ms"},
+		"one client":  {with(0.6, 100, 0, 20, 2), with(0, 0, 0, -1, 0), Uneven, "--balance source"},
+	} {
+		v := stage{nodes: 2, replicas: 2, use: func(replica, _ int) use {
+			if replica == 1 && c.second != (use{}) {
+				return c.second
+			}
+			return c.first
+		}}.play(15)[14]
+		if v.Code != c.code || !strings.Contains(Sentence(v), c.says) {
+			t.Errorf("%s: %s: %s\nwant %s: ...%s...", name, v.Code, Sentence(v), c.code, c.says)
+		}
 	}
 }

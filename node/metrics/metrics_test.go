@@ -186,6 +186,8 @@ func busy(t *testing.T) *View {
 				},
 				Services: []usage.ServiceStats{{Name: "unknown"}, {Name: "web", Replica: usage.Replica{
 					CPU: usage.Known(0.5), Throttled: usage.Known(0), Memory: usage.Known(7), OpenConnections: usage.Known(2),
+					Requests: usage.Known(9), Errors: usage.Known(1), RequestMillis: usage.Known(250),
+					LongestMillis: usage.Known(500), OpenRequests: usage.Known(3),
 				}}},
 			},
 		},

@@ -11,7 +11,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -25,7 +24,7 @@ func validateAutoscale(spec swarm.ServiceSpec) error {
 		return httpapi.InvalidArgumentf("only a replicated service can have autoscaling, and this one has the mode %s: "+
 			"remove --autoscale, or the label %s", ModeName(spec.Mode), cluster.LabelAutoscale)
 	}
-	if p.Requests > 0 && !usage.HasDomain(&spec) {
+	if p.Requests > 0 && !cluster.HasDomain(spec.Labels) {
 		return httpapi.InvalidArgumentf("autoscaling by requests needs a domain, because only the proxy counts them: " +
 			"give the service one (--domain), or scale by cpu or connections")
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/errorrate"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/usage"
 )
 
 // errorRateWarnings says why a greatest error rate has no effect.
@@ -17,7 +16,7 @@ func errorRateWarnings(spec swarm.ServiceSpec) []string {
 	switch _, judged := errorrate.Limit(&spec); {
 	case !set || judged:
 		return nil
-	case !usage.HasDomain(&spec):
+	case !cluster.HasDomain(spec.Labels):
 		return []string{"--update-max-error-rate has no effect: only requests to a domain are counted, " +
 			"and the service has none (--domain)"}
 	}

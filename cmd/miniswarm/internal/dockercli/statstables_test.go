@@ -50,3 +50,28 @@ func TestStatsTellUnknownFromZero(t *testing.T) {
 		}
 	}
 }
+
+func TestStatsShowRequestsOfServicesWithADomain(t *testing.T) {
+	k := usage.Known
+	busy := usage.Replica{
+		Requests: k(200), Errors: k(0.01), RequestMillis: k(3.21), LongestMillis: k(1500), OpenRequests: k(4),
+	}
+	var out strings.Builder
+	err := printServiceStats(&out, &usage.Stats{Services: []usage.ServiceStats{
+		{Name: "db", Running: 1},
+		{Name: "down", HasDomain: true, Replica: usage.Replica{Requests: k(2), Errors: k(2)}},
+		{Name: "shop", HasDomain: true, Running: 2, Replica: busy, Replicas: []usage.ReplicaStats{
+			{Name: "shop.1", Hostname: "a", Replica: usage.Replica{Requests: k(0), Errors: k(0), OpenRequests: k(0)}},
+			{Name: "shop.2", Hostname: "b"},
+		}},
+	}})
+	text := regexp.MustCompile(" +").ReplaceAllString(out.String(), " ")
+	for _, want := range []string{
+		`AGE REQ/S ERRORS TIME LONGEST OPEN VERDICT`, `db 1( \?){7}( -){5} unknown`, `down 0( -){7} 2.0 100.0% `,
+		`shop 2( \?){7} 200.0 0.1% 3.2ms 1.5s 4 `, `shop.1 a( \?){7} 0.0 - - - 0\n`, `shop.2 b( \?){12}\n`,
+	} {
+		if err != nil || !regexp.MustCompile(want).MatchString(text) {
+			t.Errorf("no %s in\n%s(%v)", want, &out, err)
+		}
+	}
+}

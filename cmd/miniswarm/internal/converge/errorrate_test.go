@@ -1,0 +1,51 @@
+package converge
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
+)
+
+func TestCommandsAwaitTheErrorRate(t *testing.T) {
+	worse := statuscode.AnswersWorse.Text("9 of 9 requests failed")
+	for want, end := range map[string]swarm.UpdateStatus{
+		"too few requests to judge": {State: swarm.UpdateStateCompleted, Message: statuscode.ErrorRateUnjudged.Text()},
+		"old and new replicas":      {State: swarm.UpdateStateCompleted, Message: statuscode.ErrorRateShared.Text()},
+		"still get requests":        {State: swarm.UpdateStatePaused, Message: "update paused " + worse},
+		"rolled back " + worse:      {State: swarm.UpdateStateRollbackCompleted, Message: "update rolled back " + worse},
+	} {
+		// The replica is steady long before the update ends.
+		judged := func(svc *swarm.Service, age time.Duration) []swarm.Task {
+			svc.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test", settings.UpdateMaxErrorRate.Label: "2%"}
+			if svc.UpdateStatus = &end; age < 8*time.Second {
+				svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &svc.UpdatedAt}
+			}
+			return runsAfter(0)(svc, age)
+		}
+		for command, wait := range map[string]func(*testing.T, *Rollout) error{
+			"stack deploy": func(t *testing.T, r *Rollout) error {
+				r.Add(t.Context(), written("web"))
+				return r.Wait(t.Context())
+			},
+			"service update": func(t *testing.T, r *Rollout) error {
+				return newServiceMonitor(t.Context()).outcome(t.Context(), r.w, "web", r.w.awaitJudgement(t.Context(), "web"))
+			},
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				r, _, out := startRollout(t, map[string]story{"web": judged})
+				err := wait(t, r)
+				if (err == nil) != (end.State == swarm.UpdateStateCompleted) || !strings.Contains(fmt.Sprint(out, err), want) {
+					t.Errorf("%s: no %q in %s%v", command, want, out, err)
+				}
+			})
+		}
+	}
+}

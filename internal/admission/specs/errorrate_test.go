@@ -1,0 +1,65 @@
+package specs
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
+)
+
+func judgedSpec(image, rate string) swarm.ServiceSpec {
+	spec := webSpec(image, 2)
+	spec.Labels = map[string]string{cluster.LabelDomain: "a.test:80", settings.UpdateMaxErrorRate.Label: rate}
+	return spec
+}
+
+func TestRepeatingAnUpdateThatAnswersWorse(t *testing.T) {
+	for _, c := range []struct {
+		spec swarm.ServiceSpec
+		want swarm.UpdateState
+	}{
+		{judgedSpec("app:2", "2%"), swarm.UpdateStatePaused},
+		{judgedSpec("app:2", "off"), ""},
+		{judgedSpec("app:2", "50%"), ""},
+		{judgedSpec("app:3", "2%"), ""},
+	} {
+		old := secondVersion(swarm.UpdateStatePaused)
+		old.Spec, old.UpdateStatus.Message = judgedSpec("app:2", "2%"), statuscode.AnswersWorse.Text("all fail")
+		task := &cluster.Task{AppliedAt: time.Now().Add(-time.Hour)}
+		task.ID, task.ServiceID, task.Slot, task.Spec = "task", old.ID, 1, old.Spec.TaskTemplate
+		task.Status.State, task.DesiredState = swarm.TaskStateRunning, swarm.TaskStateRunning
+		state, svc := cluster.NewState(), *old
+		state.Restore(task)
+		if err := Update(&svc, c.spec, 3, Credentials{}); err != nil {
+			t.Fatal(err)
+		}
+		Redeploy(state.Snapshot(), &svc, old, time.Now())
+		if previous := svc.PreviousSpec.TaskTemplate.ContainerSpec.Image; updateState(&svc) != c.want || previous != "app:1" {
+			t.Errorf("%v: the state is %q, and a rollback returns to %s", c.spec.Labels, updateState(&svc), previous)
+		}
+	}
+}
+
+func TestRequestsNeedADomain(t *testing.T) {
+	spec := judgedSpec("app:1", "2%")
+	spec.Labels[cluster.LabelAutoscale] = "max=3,requests=100"
+	if err, warnings := validateAutoscale(spec), errorRateWarnings(spec); err != nil || warnings != nil {
+		t.Errorf("with a domain: %v, %v", err, warnings)
+	}
+	spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionContinue}
+	if warnings := strings.Join(Warnings(spec), ";"); !strings.Contains(warnings, "no effect with --update-failure-action") {
+		t.Errorf("warnings: %s", warnings)
+	}
+	delete(spec.Labels, cluster.LabelDomain)
+	if err := validateAutoscale(spec); err == nil || !strings.Contains(err.Error(), "needs a domain") {
+		t.Errorf("got %v", err)
+	}
+	if warnings := strings.Join(Warnings(spec), ";"); !strings.Contains(warnings, "the service has none") {
+		t.Errorf("warnings: %s", warnings)
+	}
+}
