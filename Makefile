@@ -24,7 +24,7 @@ lint test test-all test-short: export GOGC ?= 400
 lint test test-all test-short: export GOMEMLIMIT ?= 2GiB
 
 .DEFAULT_GOAL := build
-.PHONY: build install uninstall packages test test-all test-short oracle sim fuzz demo lint vuln bench clean help
+.PHONY: build install uninstall packages site test test-all test-short oracle sim fuzz demo lint vuln bench clean help
 
 build: ## the one static binary, bin/miniswarm
 	$(BUILD) -o bin/miniswarm ./cmd/miniswarm
@@ -48,6 +48,10 @@ packages: build ## .deb, .rpm, tarball and checksums for ARCHS, in out/packages
 	rm -rf out/packages
 	go -C packaging run . -version $(VERSION) -time $(SOURCE_DATE_EPOCH) $(foreach a,$(ARCHS),$(a)=../out/$(a)/miniswarm)
 
+site: ## the sandbox and the lessons as static files for any web server, in out/site
+	rm -rf out/site
+	go -C packaging run ./site
+
 test: ## the tests of all packages, samples of the long ones, and the story on three real engines (root; installs what is missing)
 	scripts/setup.sh test
 	$(TESTRUN) -steps 2 "go test ./..." "go -C scheduler/swarmkit test -parallel 100 ." "MINISWARM_LAB=1 $(LAB_TEST) ./test/e2e -run ^TestStory$$"
@@ -56,7 +60,7 @@ test-all: ## adds the race detector, every end-to-end test, the page in Chromium
 	scripts/setup.sh test-all
 	$(TESTRUN) -steps 2 "$(ON_ENGINE) MINISWARM_TEST_ALL=1 $(LAB_TEST) -timeout 60m -parallel 3 ./test/e2e" \
 		"MINISWARM_TEST_ALL=1 go test -p 1 -timeout 40m ./test/sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
-		"go -C scheduler/swarmkit test -timeout 40m -parallel 100 -seeds 3000 ." "go -C packaging test ." wait \
+		"go -C scheduler/swarmkit test -timeout 40m -parallel 100 -seeds 3000 ." "go -C packaging test ./..." wait \
 		"$(ON_OLDEST) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)" \
 		"MINISWARM_LAB=1 go test -tags browser ./ui -run TestPage" wait \
 		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./test/e2e -run $(OLDEST_SAMPLE)" \
@@ -90,7 +94,8 @@ lint: ## gofmt, vet, staticcheck, shellcheck, tsc, known vulnerabilities
 	scripts/setup.sh lint
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then echo "gofmt -w $$unformatted"; exit 1; fi
 	go vet -tags browser ./...
-	go -C packaging vet .
+	go -C packaging vet ./...
+	go -C packaging run ./site -vet
 	go tool staticcheck -tags browser ./...
 	shellcheck packaging/*.sh node/testdata/*.sh scripts/*.sh lab/*.sh .ci/run
 	tsc -p ui

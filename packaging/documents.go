@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/miniswarm/miniswarm/packaging/internal/notices"
 )
 
 const docDir = "share/doc/miniswarm/"
@@ -46,12 +48,12 @@ miniswarm: bogus-mail-host-in-debian-changelog
 func (r release) writeDocuments(dir, format, arch string) error {
 	license, licenseErr := os.ReadFile("../LICENSE")
 	changes, changesErr := os.ReadFile("../CHANGELOG.md")
-	notices, noticesErr := thirdPartyNotices(arch)
+	others, noticesErr := notices.Of("..", "./cmd/miniswarm", "linux", arch)
 	if err := errors.Join(licenseErr, changesErr, noticesErr); err != nil {
 		return err
 	}
 	documents := map[string][]byte{
-		docDir + "copyright": license, docDir + "CHANGELOG.md": changes, docDir + "THIRD-PARTY-NOTICES": notices,
+		docDir + "copyright": license, docDir + "CHANGELOG.md": changes, docDir + "THIRD-PARTY-NOTICES": others,
 	}
 	if format == "deb" {
 		documents[docDir+"copyright"] = fmt.Appendf(nil, debianCopyright, r.time.Year())

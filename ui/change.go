@@ -29,6 +29,7 @@ type form map[string]string
 
 // change is a checked form. A simulation and a live cluster get the same edit, so a preview shows what will be done.
 type change struct {
+	form              form
 	kind, title       string
 	nodeID, serviceID string
 	editNode          func(*swarm.NodeSpec)
@@ -54,7 +55,7 @@ func readChange(r io.Reader, snap *cluster.Snapshot) (*change, error) {
 
 func (f form) change(snap *cluster.Snapshot) (c *change, err error) {
 	c = &change{kind: f["kind"], behavior: simulate.Behavior{Image: f["image"], Do: simulate.Action(f["behavior"])}}
-	switch c.kind {
+	switch c.form = f; c.kind {
 	case "fail", "recover", "drain", "activate", "label":
 		err = c.readNodeChange(f, snap)
 	case "scale", "update", "remove":

@@ -47,8 +47,17 @@ type tab struct {
 	ctx context.Context
 }
 
-// browse opens the page, at its highest speed. An exception or a request to another address fails the test.
+// browse opens the page, at its highest speed.
 func browse(s *site) *tab {
+	s.t.Helper()
+	b := openTab(s, "")
+	b.see("#map", "node")
+	b.fill("#speed", "16")
+	return b
+}
+
+// openTab opens an address below that of a site. An exception or a request to another address fails the test.
+func openTab(s *site, address string) *tab {
 	t := s.t
 	t.Helper()
 	must(t, startBrowser())
@@ -57,16 +66,15 @@ func browse(s *site) *tab {
 		case *runtime.EventExceptionThrown:
 			t.Errorf("the page throws %+v", e.ExceptionDetails.Exception)
 		case *network.EventRequestWillBeSent:
-			if url := e.Request.URL; !strings.HasPrefix(url, s.url) && !strings.HasPrefix(url, "data:") {
+			url := e.Request.URL
+			if !strings.HasPrefix(url, s.url) && !strings.HasPrefix(url, "data:") && !strings.HasPrefix(url, "blob:") {
 				t.Errorf("the page requests %s", url)
 			}
 		}
 	}))
 	t.Cleanup(closeTab)
 	b := &tab{t, ctx}
-	b.do(chromedp.EmulateViewport(1280, 760), chromedp.Navigate(s.url))
-	b.see("#map", "node")
-	b.fill("#speed", "16")
+	b.do(chromedp.EmulateViewport(1280, 760), chromedp.Navigate(s.url+address))
 	return b
 }
 
@@ -137,7 +145,7 @@ func (b *tab) checkView(name string) {
 	b.t.Helper()
 	for _, width := range []int64{400, 1280} {
 		b.do(chromedp.EmulateViewport(width, 760))
-		b.wait(`return document.getAnimations().length === 0 && document.images.length === 1 &&
+		b.wait(`return document.getAnimations().length === 0 && document.images.length <= 1 &&
 			[...document.querySelectorAll('html, main, #panel')].every(e => e.scrollWidth <= e.clientWidth)`)
 		if *screenshots == "" {
 			continue

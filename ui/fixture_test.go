@@ -34,6 +34,18 @@ func must(t testing.TB, err error) {
 	}
 }
 
+func runLessons(t testing.TB) (all []*lesson) {
+	t.Helper()
+	files, err := listLessons()
+	must(t, err)
+	for _, file := range files {
+		l, err := file.run()
+		must(t, err)
+		all = append(all, l)
+	}
+	return all
+}
+
 // site is a running server.
 type site struct {
 	*Server

@@ -1,10 +1,14 @@
 package ui
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
+
+	"go.yaml.in/yaml/v4"
 
 	"github.com/miniswarm/miniswarm/examples/lessons"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
@@ -39,17 +43,37 @@ type lessonPart struct {
 	Show  selection `json:"show,omitzero"`
 }
 
-func loadLessons() ([]*lesson, error) {
+// lessonFile is a lesson that is run when it is first opened, so that no lesson waits for the others.
+type lessonFile struct {
+	lessonInfo
+	run func() (*lesson, error)
+}
+
+func listLessons() ([]lessonFile, error) {
 	files, err := lessons.Files.ReadDir(".")
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the lessons: %w; this is a bug in miniswarm, please report it", err)
 	}
-	all := make([]*lesson, len(files))
+	all := make([]lessonFile, len(files))
 	for i, file := range files {
-		if all[i], err = loadLesson(file.Name()); err != nil {
-			return nil, fmt.Errorf("this build of miniswarm has a faulty lesson (report it, unless you wrote it): "+
+		faulty := func(err error) error {
+			return fmt.Errorf("this build of miniswarm has a faulty lesson (report it, unless you wrote it): "+
 				"examples/lessons/%s: %w", file.Name(), err)
 		}
+		var head struct{ Title, Description string }
+		text, err := lessons.Files.ReadFile(file.Name())
+		if err := cmp.Or(err, yaml.Unmarshal(text, &head)); err != nil {
+			return nil, faulty(err)
+		}
+		summary, _, _ := strings.Cut(head.Description, "\n")
+		all[i].lessonInfo = lessonInfo{strings.TrimSuffix(file.Name(), ".yml"), head.Title, summary}
+		all[i].run = sync.OnceValues(func() (*lesson, error) {
+			l, err := loadLesson(file.Name())
+			if err != nil {
+				return nil, faulty(err)
+			}
+			return l, nil
+		})
 	}
 	return all, nil
 }

@@ -1,18 +1,20 @@
+//go:build !js
+
 package ui
 
 import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
-	"regexp"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
-
-	"github.com/miniswarm/miniswarm/internal/study/recording"
 )
+
+// maxRecordingBytes sets no limit: maxSteps does. A browser has one.
+const maxRecordingBytes = math.MaxInt64
 
 // Live is the connection to a manager of a real cluster.
 type Live struct {
@@ -21,33 +23,6 @@ type Live struct {
 	Open func(ctx context.Context, path string, header http.Header) (io.ReadCloser, error)
 	// AllowChanges lets the page change nodes and services.
 	AllowChanges bool
-}
-
-// follow adds the cluster's frames to src until ctx ends.
-func (l *Live) follow(ctx context.Context, src *source) {
-	for frame, err := range recording.Follow(ctx, l.Open) {
-		if err == nil {
-			src.observe(frame)
-			continue
-		}
-		src.update(func() {
-			src.status.Problem = "The map may be outdated. Trying to reach the leader again: " + plainText(err)
-		})
-	}
-}
-
-// dockerPrefix matches what Docker's API and client put before the cause of an error.
-var dockerPrefix = regexp.MustCompile(`Error response from daemon: |rpc error: code = \w+ desc = |` +
-	`error from daemon in stream: |Error grabbing logs: |` +
-	`warning: incomplete log stream\. some logs could not be retrieved for the following reasons: `)
-
-var plainWords = strings.NewReplacer(
-	"update out of sequence", "another change came first, so this one was not made; try again",
-	context.DeadlineExceeded.Error(), "no answer in time")
-
-// plainText returns an error as the page shows it.
-func plainText(err error) string {
-	return strings.TrimSpace(plainWords.Replace(dockerPrefix.ReplaceAllString(err.Error(), "")))
 }
 
 // apply makes a change in the cluster. It edits specs as the leader has them, because those in frames are masked.

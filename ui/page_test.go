@@ -130,7 +130,7 @@ func TestPageTeachesAllLessons(t *testing.T) {
 	b.click("nav button", "Lessons")
 	b.checkView("lessons")
 	b.click(".lesson-link", "Four replicas")
-	for n, l := range s.lessons {
+	for n, l := range runLessons(t) {
 		for i, part := range l.Parts {
 			if n+i > 0 {
 				b.click("#lesson button", "Next")

@@ -14,7 +14,7 @@ import (
 func (s *Server) AddRecording(ctx context.Context, name string, r io.Reader) error {
 	src := newSource(sourceInfo{ID: kindRecording, Kind: kindRecording, Title: "Recording: " + name})
 	var damage error
-	for frame, err := range recording.Read(r) {
+	for frame, err := range recording.ReadAtMost(r, maxRecordingBytes) {
 		if damage = errors.Join(err, ctx.Err()); damage != nil {
 			break
 		}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math"
 	"net/http"
@@ -21,12 +22,27 @@ func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
 	page, _ := fs.Sub(pageFiles, "page") // fails only for an invalid name
 	mux.Handle("GET /", http.FileServerFS(page))
+	mux.Handle("GET /api/", s.API())
+	mux.Handle("POST /api/", s.API())
+	return mux
+}
+
+// API returns the handler of the page's requests, whose paths begin with /api/. Unlike Serve, it answers anybody.
+func (s *Server) API() http.Handler {
+	mux := http.NewServeMux()
 	mux.Handle("GET /api/catalog", endpoint(s.catalog))
 	for _, l := range s.lessons {
-		mux.Handle("GET /api/lessons/"+l.ID, endpoint(func(*http.Request) (any, error) { return l, nil }))
+		mux.Handle("GET /api/lessons/"+l.ID, endpoint(func(*http.Request) (any, error) { return l.run() }))
 	}
 	mux.Handle("POST /api/recording", endpoint(func(r *http.Request) (any, error) {
 		return kindRecording, s.AddRecording(r.Context(), r.URL.Query().Get("name"), r.Body)
+	}))
+	mux.Handle("POST /api/link", endpoint(func(r *http.Request) (any, error) {
+		text, err := io.ReadAll(io.LimitReader(r.Body, maxLinkLength+1))
+		if err != nil {
+			return nil, err
+		}
+		return s.openLink(r.Context(), string(text))
 	}))
 	if s.live != nil {
 		s.addLiveRoutes(mux)

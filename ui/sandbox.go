@@ -3,6 +3,7 @@ package ui
 import (
 	"context"
 	"maps"
+	"runtime"
 	"slices"
 	"strconv"
 	"time"
@@ -18,6 +19,9 @@ const (
 	maxRunSteps   = 1000
 	maxRunChanges = 500_000
 )
+
+// copyID is the id of a sandbox that began as a copy.
+const copyID = "copy"
 
 // maxCheckpoints limits the memory of a sandbox: each checkpoint is as large as the cluster.
 const maxCheckpoints = 16
@@ -56,18 +60,24 @@ func newSandbox(ctx context.Context, nodes int) (*source, error) {
 		s.add(frame)
 		s.run(ctx, world)
 	}
+	s.link.nodes = nodes
+	s.publishLink()
 	return s, nil
 }
 
 // copyToSandbox returns a sandbox that has the history up to the moment.
 func (m *moment) copyToSandbox() *source {
 	title := "Sandbox (copy of " + m.source.Title + ")"
-	s := newSource(sourceInfo{ID: "copy", Kind: kindSandbox, Title: title, CanChange: true})
+	s := newSource(sourceInfo{ID: copyID, Kind: kindSandbox, Title: title, CanChange: true})
 	s.status.First = m.number + 1 - len(m.frames)
 	for i := range m.frames {
 		s.add(m.frames[i])
 	}
 	_, s.status.Unsettled = simulate.FromFrame(m.frame(), simulate.Options{}).Step()
+	if m.source.Kind == kindLesson {
+		s.link = link{lesson: m.source.ID, at: m.number}
+	}
+	s.publishLink()
 	m.source.mu.Lock()
 	defer m.source.mu.Unlock()
 	s.colors = maps.Clone(m.source.colors)
@@ -98,6 +108,10 @@ func (s *source) apply(ctx context.Context, number int, c *change) error {
 	if err != nil {
 		return err
 	}
+	if err := m.remember(c, frame); err != nil {
+		return err
+	}
+	defer s.publishLink()
 	s.truncate(m.number)
 	s.checkpoints = slices.DeleteFunc(s.checkpoints, func(c checkpoint) bool { return c.step > m.number })
 	s.checkpoints = append(s.checkpoints, checkpoint{s.add(frame), world})
@@ -110,6 +124,7 @@ func (s *source) apply(ctx context.Context, number int, c *change) error {
 func (s *source) run(ctx context.Context, world *simulate.World) {
 	end := world.Now().Add(maxRunTime)
 	for steps, changes := 0, 0; steps < maxRunSteps && changes < maxRunChanges && world.Now().Before(end); steps++ {
+		runtime.Gosched() // WebAssembly has one thread, which the timer of ctx needs too
 		frame, ok := world.Step()
 		if !ok || ctx.Err() != nil {
 			break

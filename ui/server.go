@@ -5,6 +5,9 @@
 // cluster after it. The page chooses a step and asks for views of it, so the server keeps nothing for a browser. The
 // views have bounded sizes, however large the cluster is. The page is in the folder page: ES modules without a build
 // step. page/types.js describes the answers of this package.
+//
+// The package also builds for WebAssembly. "make site" puts it behind the same page, with the folders site and
+// internal/engine.
 package ui
 
 import (
@@ -42,7 +45,7 @@ type Options struct {
 type Server struct {
 	secret  string
 	live    *Live
-	lessons []*lesson
+	lessons []lessonFile
 
 	mu sync.Mutex
 	// sources has at most one source with each id. The page opens the first.
@@ -53,7 +56,7 @@ type Server struct {
 func New(ctx context.Context, opts Options) (*Server, error) {
 	s := &Server{secret: strings.ToLower(rand.Text()), live: opts.Live}
 	var err error
-	if s.lessons, err = loadLessons(); err != nil {
+	if s.lessons, err = listLessons(); err != nil {
 		return nil, err
 	}
 	sandbox, err := newSandbox(ctx, opts.SandboxNodes)
@@ -136,8 +139,11 @@ func (s *Server) put(src *source) {
 // source returns the source with an id, nil if there is none.
 func (s *Server) source(id string) *source {
 	for _, l := range s.lessons {
-		if l.ID == id {
-			return l.source
+		if l.ID != id {
+			continue
+		}
+		if lesson, err := l.run(); err == nil { // the page got the error when it opened the lesson
+			return lesson.source
 		}
 	}
 	s.mu.Lock()

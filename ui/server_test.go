@@ -223,8 +223,7 @@ func TestGroupsLeadToEveryNodeOnce(t *testing.T) {
 }
 
 func TestLessonsAgreeWithTheScheduler(t *testing.T) {
-	all, err := loadLessons()
-	must(t, err)
+	all := runLessons(t)
 	expectEqual(t, "lessons", len(all), 6)
 	for _, l := range all {
 		text, err := lessons.Files.ReadFile(l.ID + ".yml")

@@ -38,9 +38,12 @@ type sourceInfo struct {
 type source struct {
 	sourceInfo
 
-	// simulating guards checkpoints. It is held during a whole change of a sandbox, and is taken before mu.
+	// simulating guards checkpoints and link. It is held during a whole change of a sandbox, and is taken before mu.
 	simulating  sync.Mutex
 	checkpoints []checkpoint
+	link        link
+	// restoring is set while the changes come from a link, and so must stay within its limits.
+	restoring bool
 
 	mu sync.Mutex
 	// frames has a frame for each step. Moments share the array, so its elements are never overwritten.
@@ -65,6 +68,9 @@ type sourceStatus struct {
 	Problem string `json:"problem"`
 	// Unsettled is set if more would happen in a sandbox after its last step.
 	Unsettled bool `json:"unsettled"`
+	// Link is the fragment of an address that restores a sandbox. NoLink says why there is none.
+	Link   string `json:"link"`
+	NoLink string `json:"noLink"`
 }
 
 type timeline struct {

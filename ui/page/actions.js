@@ -23,11 +23,27 @@ export const mapQuery = () => ({
   ...Object.fromEntries(new URLSearchParams(state.openGroups.map(group => group.filter).join('&'))),
 });
 
+/** Whether the address is to be corrected, because the open source came from it. */
+let replacesAddress = false;
+
+/** Each source, and each change of a sandbox, becomes an entry for the back button. */
+function writeAddress() {
+  const fragment = `#${state.link || state.source.id}`;
+  const shown = replacesAddress ? location.hash.replace(/&step=\d+$/, '') : location.hash;
+  if (fragment !== shown) history[replacesAddress ? 'replaceState' : 'pushState'](null, '', fragment);
+  replacesAddress = false;
+}
+
+/** Stops following the open source, which another is about to replace. */
+export const leaveSource = () => requests.abort();
+
 /**
  * Opens a source or a lesson; for an unknown id, the first source.
  * @param {string} id
+ * @param {{fromAddress?: boolean, step?: number}} [options]
  */
-export async function openSource(id) {
+export async function openSource(id, options = {}) {
+  const { fromAddress = false, step = -1 } = options;
   requests.abort();
   const { signal } = requests = new AbortController();
   try {
@@ -39,8 +55,9 @@ export async function openSource(id) {
     const source = lesson
       ? { id, kind: 'lesson', title: lesson.title, canChange: false }
       : catalog.sources.find(s => s.id === id) ?? catalog.sources[0];
-    set({ ...sourceState(), catalog, source, lesson, tab: 'details', playing: source.kind === 'live' });
-    history.replaceState(null, '', `#${source.id}`);
+    set({ ...sourceState(), catalog, source, lesson, step, tab: 'details', playing: source.kind === 'live' });
+    replacesAddress = fromAddress;
+    if (source.kind !== 'sandbox') writeAddress();
     document.title = `${source.title} · miniswarm`;
     showMap();
     followTimeline(signal);
@@ -77,11 +94,15 @@ async function followTimeline(signal) {
 }
 
 /** @param {import('./types.js').Timeline} timeline */
-function addSteps({ revision, first, start, problem, unsettled, steps = [] }) {
+function addSteps({ revision, first, start, problem, unsettled, link, noLink, steps = [] }) {
   const following = state.source.kind === 'live' && state.playing && state.step >= lastStep();
   const rewritten = revision !== state.revision;
   const kept = rewritten ? [] : state.steps.filter(step => step.number >= first);
   set({ revision, start, problem, unsettled, steps: kept.concat(steps) });
+  if (link !== state.link || noLink !== state.noLink) {
+    set({ link, noLink, shared: null });
+    writeAddress();
+  }
   if (state.steps.length === 0) return;
   if (state.step < 0) show(state.source.kind === 'recording' ? first : lastStep());
   else if (following) show(lastStep());

@@ -4,6 +4,7 @@ import { openRecording, openSource, select, showError, sourcePath } from './acti
 import { get } from './api.js';
 import { byID, h } from './dom.js';
 import { count } from './format.js';
+import { copyLink } from './link.js';
 import { loadProblems } from './problems.js';
 import { isPresent, set, state, stepAt } from './state.js';
 import { button, iconButton, input, menu } from './widgets.js';
@@ -16,6 +17,7 @@ export function headerView() {
       sources.map(({ id, title }) => [id, title]), openSource),
     healthView(),
     searchView(),
+    state.source.kind === 'sandbox' && button('Copy link', copyLink, { id: 'share', class: 'quiet' }),
     button('Open recording', () => byID('file').click(), { id: 'open', class: 'quiet' }),
     h('input', { id: 'file', type: 'file', hidden: true, onchange: openChosenFile }),
     iconButton('Light or dark', 'M8 1a7 7 0 100 14A7 7 0 008 1zm0 1.5a5.5 5.5 0 010 11z', toggleTheme,

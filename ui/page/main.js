@@ -1,10 +1,11 @@
 // Draws the parts of the page and handles the keys that work everywhere.
 
-import { goTo, loadStacks, loadVolumes, openSource, select, togglePlay } from './actions.js';
+import { goTo, loadStacks, loadVolumes, openRecording, select, togglePlay } from './actions.js';
 import { detailsView } from './details.js';
 import { byID, h, render } from './dom.js';
 import { headerView } from './header.js';
 import { lessonListView, lessonView } from './lessons.js';
+import { openAddress, sharedView } from './link.js';
 import { drawMap } from './map.js';
 import { problemsView } from './problems.js';
 import { stacksView } from './stacks.js';
@@ -44,6 +45,7 @@ function noticesView() {
   return [
     problem && h('p.notice.problem', { role: 'alert' }, problem),
     error && h('p.notice.problem', { role: 'alert' }, error, button('Dismiss', () => set({ error: '' }))),
+    sharedView(),
     problemsView(),
     lesson && lessonView(lesson),
     preview && h('p.notice', {}, h('span', {}, h('b', {}, `Preview: ${preview.title}.`), ' Nothing has changed yet.'),
@@ -89,5 +91,13 @@ addEventListener('keydown', event => {
   keys[event.key]();
 });
 
-addEventListener('hashchange', () => openSource(location.hash.slice(1)));
-openSource(location.hash.slice(1));
+addEventListener('dragover', event => event.dataTransfer?.types.includes('Files') && event.preventDefault());
+addEventListener('drop', event => {
+  const file = event.dataTransfer?.files[0];
+  if (!file) return;
+  event.preventDefault();
+  openRecording(file);
+});
+
+addEventListener('hashchange', openAddress);
+openAddress();

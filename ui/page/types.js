@@ -9,7 +9,10 @@
  * @typedef {{kind: 'change'|'decision'|'status'|'problem', text: string, about?: Selection}} Line
  * @typedef {{number: number, time: number, leader: string, lines?: Line[]}} Step
  * @typedef {{revision: number, first: number, start: number, problem: string, unsettled: boolean,
- *   steps?: Step[]}} Timeline
+ *   link: string, noLink: string, steps?: Step[]}} Timeline
+ *
+ * @typedef {{method?: string, body?: string|Blob, signal?: AbortSignal}} SendOptions
+ * @typedef {(address: string, options: SendOptions) => Promise<Response>} Send
  *
  * @typedef {{total: number, reserved: number}} Resource
  * @typedef {{cpu: number|null, memory: number|null}} Usage What is unknown is null.

@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"math"
+	"net/http"
 	"reflect"
 	"slices"
 
@@ -29,9 +31,12 @@ var (
 )
 
 // Read yields the frames of a recording, which may be compressed with gzip. An error is the last thing that it yields.
-func Read(r io.Reader) iter.Seq2[simulate.Frame, error] {
+func Read(r io.Reader) iter.Seq2[simulate.Frame, error] { return ReadAtMost(r, math.MaxInt64) }
+
+// ReadAtMost is like Read, but fails after a number of bytes, counted without compression.
+func ReadAtMost(r io.Reader, limit int64) iter.Seq2[simulate.Frame, error] {
 	return func(yield func(simulate.Frame, error) bool) {
-		rd, err := newReader(r)
+		rd, err := newReader(r, limit)
 		for err == nil {
 			var f simulate.Frame
 			if f, err = rd.frame(); err == nil && !yield(f, nil) {
@@ -55,7 +60,7 @@ type reader struct {
 	templates  map[int]*template
 }
 
-func newReader(r io.Reader) (*reader, error) {
+func newReader(r io.Reader, limit int64) (*reader, error) {
 	buffered := bufio.NewReader(r)
 	r = buffered
 	if magic, _ := buffered.Peek(2); string(magic) == "\x1f\x8b" {
@@ -64,6 +69,7 @@ func newReader(r io.Reader) (*reader, error) {
 			return nil, err
 		}
 	}
+	r = http.MaxBytesReader(nil, io.NopCloser(r), limit)
 	r = transform.NewReader(r, unicode.BOMOverride(transform.Nop)) // editors and shells add a byte order mark
 	rd := &reader{lines: bufio.NewScanner(r), templates: make(map[int]*template)}
 	rd.lines.Buffer(nil, maxLine)
@@ -88,6 +94,8 @@ func (r *reader) decode(v any) error {
 		switch err := json.Unmarshal(r.lines.Bytes(), v); {
 		case err == nil:
 			return nil
+		case r.unfinished && r.excess() != nil:
+			return r.excess()
 		case errors.Is(err, errors.ErrUnsupported): // a value of a newer version
 			return fmt.Errorf("line %d: %w", r.number, err)
 		case r.state == nil:
@@ -101,7 +109,15 @@ func (r *reader) decode(v any) error {
 	if errors.Is(r.lines.Err(), io.ErrUnexpectedEOF) {
 		return ErrCutOff
 	}
-	return cmp.Or(r.lines.Err(), io.EOF)
+	return cmp.Or(r.excess(), r.lines.Err(), io.EOF)
+}
+
+// excess returns an error if the recording is longer than the limit.
+func (r *reader) excess() error {
+	if e, ok := errors.AsType[*http.MaxBytesError](r.lines.Err()); ok {
+		return fmt.Errorf("it has more than %d MiB; 'miniswarm ui' reads all of it", e.Limit>>20)
+	}
+	return nil
 }
 
 func (r *reader) frame() (simulate.Frame, error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -76,7 +77,7 @@ func (s *Stack) load(dir string) (err error) {
 	}
 	const inline = "the stack"
 	opts := compose.Options{Name: s.Name, Environment: make(map[string]string)}
-	if dir == "" {
+	if dir == "" && runtime.GOOS != "js" { // a browser has no files, not even this one
 		opts.EnvFiles = []string{os.DevNull} // a lesson must not depend on a file .env in the working directory
 	}
 	if s.file != "" {

@@ -1,4 +1,4 @@
-package main
+package notices
 
 import (
 	"strings"
@@ -6,7 +6,7 @@ import (
 )
 
 func TestNoticesAreThoseOfLinkedModules(t *testing.T) {
-	notices, err := thirdPartyNotices("amd64")
+	notices, err := Of("../../..", "./cmd/miniswarm", "linux", "amd64")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,5 @@
-package main
+// Package notices collects the licenses of what a program contains.
+package notices
 
 import (
 	"bytes"
@@ -18,11 +19,11 @@ It also contains Go's standard library, which has the license and patent grant o
 
 var noticeName = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|notice|patents)([-_.].*)?$`)
 
-// thirdPartyNotices returns the licenses and notices of the modules that are linked into the program.
-func thirdPartyNotices(arch string) ([]byte, error) {
+// Of returns the licenses and notices of the modules that are linked into a program of the module in the folder root.
+func Of(root, program, system, arch string) ([]byte, error) {
 	const format = "{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}}\t{{.Dir}}\t{{$.Dir}}{{end}}{{end}}"
-	cmd := exec.Command("go", "-C", "..", "list", "-deps", "-f", format, "./cmd/miniswarm")
-	cmd.Env = append(os.Environ(), "GOOS=linux", "GOARCH="+arch, "CGO_ENABLED=0")
+	cmd := exec.Command("go", "-C", root, "list", "-deps", "-f", format, program)
+	cmd.Env = append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
@@ -34,8 +35,8 @@ func thirdPartyNotices(arch string) ([]byte, error) {
 		if len(fields) != 3 {
 			continue
 		}
-		module, root, pkg := fields[0], fields[1], fields[2]
-		paths, err := noticeFiles(root, pkg)
+		module, dir, pkg := fields[0], fields[1], fields[2]
+		paths, err := noticeFiles(dir, pkg)
 		if err != nil {
 			return nil, err
 		}
@@ -43,7 +44,7 @@ func thirdPartyNotices(arch string) ([]byte, error) {
 			return nil, fmt.Errorf("module %s has no license file, so it must not be shipped", module)
 		}
 		for _, path := range paths {
-			files[module+strings.TrimPrefix(path, root)] = path
+			files[module+strings.TrimPrefix(path, dir)] = path
 		}
 	}
 	notices := []byte(noticesHeader)

@@ -1,0 +1,89 @@
+// Command site writes the page of "miniswarm ui" as static files, with its Go code as WebAssembly. "make site" runs it,
+// in the folder packaging.
+package main
+
+import (
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/miniswarm/miniswarm/packaging/internal/notices"
+)
+
+// root is the folder of miniswarm's module.
+const root = ".."
+
+func main() {
+	out := flag.String("out", "../out/site", "directory for the site")
+	vet := flag.Bool("vet", false, "write nothing, and run go vet on the code that only the site has")
+	flag.Parse()
+	if err := run(*out, *vet); err != nil {
+		fmt.Fprintln(os.Stderr, "site:", err)
+		os.Exit(1)
+	}
+}
+
+func run(out string, vet bool) error {
+	c, err := newCompiler()
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	if vet {
+		return c.run("vet")
+	}
+	files, err := pageFiles()
+	if err != nil {
+		return err
+	}
+	var errs [4]error
+	files["engine.wasm.gz"], errs[0] = c.module()
+	files["wasm_exec.js"], errs[1] = os.ReadFile(filepath.Join(c.goroot, "lib/wasm/wasm_exec.js"))
+	files["LICENSE.txt"], errs[2] = os.ReadFile(filepath.Join(root, "LICENSE"))
+	files["THIRD-PARTY-NOTICES.txt"], errs[3] = notices.Of(root, engine, "js", "wasm")
+	if err := errors.Join(errs[:]...); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(out, 0o755); err != nil {
+		return err
+	}
+	size := 0
+	for name, content := range files {
+		if err := os.WriteFile(filepath.Join(out, name), content, 0o644); err != nil {
+			return err
+		}
+		size += len(content)
+	}
+	fmt.Printf("%d files, %.2f MB; the module has %.2f MB\n", len(files), float64(size)/1e6,
+		float64(len(files["engine.wasm.gz"]))/1e6)
+	return nil
+}
+
+// pageFiles returns the files of ui/page by name, with those of ui/site added or in their place.
+func pageFiles() (map[string][]byte, error) {
+	files := map[string][]byte{}
+	for _, dir := range []string{"ui/page", "ui/site"} {
+		entries, err := os.ReadDir(filepath.Join(root, dir))
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range entries {
+			if files[e.Name()], err = os.ReadFile(filepath.Join(root, dir, e.Name())); err != nil {
+				return nil, err
+			}
+		}
+	}
+	// The policy in head.html only holds for what follows it.
+	for name, after := range map[string]string{"head.html": "</title>\n", "body.html": "<body>\n"} {
+		first, rest, ok := bytes.Cut(files["index.html"], []byte(after))
+		if !ok {
+			return nil, fmt.Errorf("ui/page/index.html lacks %q, after which ui/site/%s belongs", after, name)
+		}
+		files["index.html"] = fmt.Appendf(nil, "%s%s%s%s", first, after, files[name], rest)
+		delete(files, name)
+	}
+	return files, nil
+}

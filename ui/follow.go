@@ -1,0 +1,36 @@
+package ui
+
+import (
+	"context"
+	"regexp"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/study/recording"
+)
+
+// follow adds the cluster's frames to src until ctx ends.
+func (l *Live) follow(ctx context.Context, src *source) {
+	for frame, err := range recording.Follow(ctx, l.Open) {
+		if err == nil {
+			src.observe(frame)
+			continue
+		}
+		src.update(func() {
+			src.status.Problem = "The map may be outdated. Trying to reach the leader again: " + plainText(err)
+		})
+	}
+}
+
+// dockerPrefix matches what Docker's API and client put before the cause of an error.
+var dockerPrefix = regexp.MustCompile(`Error response from daemon: |rpc error: code = \w+ desc = |` +
+	`error from daemon in stream: |Error grabbing logs: |` +
+	`warning: incomplete log stream\. some logs could not be retrieved for the following reasons: `)
+
+var plainWords = strings.NewReplacer(
+	"update out of sequence", "another change came first, so this one was not made; try again",
+	context.DeadlineExceeded.Error(), "no answer in time")
+
+// plainText returns an error as the page shows it.
+func plainText(err error) string {
+	return strings.TrimSpace(plainWords.Replace(dockerPrefix.ReplaceAllString(err.Error(), "")))
+}

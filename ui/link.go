@@ -1,0 +1,126 @@
+package ui
+
+import (
+	"bytes"
+	"compress/zlib"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+)
+
+// The limits of a link. Anybody can send one, so it must not cost its reader much time or memory.
+const (
+	maxLinkLength   = 8000
+	maxLinkBytes    = 64 << 10 // of its events, unpacked
+	maxLinkEvents   = 200
+	maxLinkNodes    = 1000
+	maxLinkReplicas = 5000
+	// maxLinkChanges limits the changes of objects on the time line before an event.
+	maxLinkChanges = 200_000
+)
+
+var (
+	errLinkDamaged = errors.New("it is damaged or cut off; ask for the whole link")
+	errLinkTooLong = fmt.Errorf("a link holds at most %d changes and %d characters", maxLinkEvents, maxLinkLength)
+)
+
+// link is how a sandbox came about. A simulation repeats itself exactly, so that is enough to restore it.
+type link struct {
+	// A sandbox begins with a number of nodes, or as a copy of a lesson at a step.
+	nodes  int
+	lesson string
+	at     int
+	events []event
+}
+
+// event is a change that the user has made.
+type event struct {
+	// After is the step that it follows.
+	After int  `json:"after"`
+	Form  form `json:"form"`
+	// Fresh is set if the simulation went on from the step's frame, without a checkpoint.
+	Fresh bool `json:"fresh,omitempty"`
+
+	// excess says which limit the sandbox exceeded with this event.
+	excess error
+}
+
+// encode returns the link as the fragment of an address, or says why it does not fit into one.
+func (l link) encode() (string, error) {
+	text := "nodes=" + strconv.Itoa(l.nodes)
+	switch {
+	case l.lesson != "":
+		text = fmt.Sprintf("lesson=%s&at=%d", url.QueryEscape(l.lesson), l.at)
+	case l.nodes == 0:
+		return "", errors.New("it began as a copy of a real cluster; send a recording instead")
+	case l.nodes > maxLinkNodes:
+		return "", errLinkTooLarge
+	}
+	if len(l.events) == 0 {
+		return text, nil
+	}
+	for _, e := range l.events {
+		if e.excess != nil {
+			return "", e.excess
+		}
+	}
+	events, _ := json.Marshal(l.events) // has only strings and numbers
+	if len(l.events) > maxLinkEvents || len(events) > maxLinkBytes {
+		return "", errLinkTooLong
+	}
+	var packed bytes.Buffer
+	w := zlib.NewWriter(&packed)
+	_, _ = w.Write(events) // a buffer takes everything
+	_ = w.Close()
+	if text += "&changes=" + base64.RawURLEncoding.EncodeToString(packed.Bytes()); len(text) > maxLinkLength {
+		return "", errLinkTooLong
+	}
+	return text, nil
+}
+
+// decodeLink reads the fragment of an address. It does not check the forms.
+func decodeLink(text string) (l link, err error) {
+	if len(text) > maxLinkLength {
+		return l, errLinkTooLong
+	}
+	values, err := url.ParseQuery(text)
+	if err != nil {
+		return l, errLinkDamaged
+	}
+	if l.lesson = values.Get("lesson"); l.lesson != "" {
+		if l.at, err = strconv.Atoi(values.Get("at")); err != nil || l.at < 0 {
+			return l, errLinkDamaged
+		}
+	} else if l.nodes, err = strconv.Atoi(values.Get("nodes")); err != nil || l.nodes < 1 || l.nodes > maxLinkNodes {
+		return l, fmt.Errorf("it needs a number of nodes from 1 to %d, as in #nodes=5", maxLinkNodes)
+	}
+	if values.Has("changes") {
+		l.events, err = unpackEvents(values.Get("changes"))
+	}
+	return l, err
+}
+
+func unpackEvents(text string) (events []event, err error) {
+	packed, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil {
+		return nil, errLinkDamaged
+	}
+	r, err := zlib.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		return nil, errLinkDamaged
+	}
+	plain, err := io.ReadAll(io.LimitReader(r, maxLinkBytes+1))
+	switch {
+	case len(plain) > maxLinkBytes:
+		return nil, errLinkTooLong
+	case err != nil || json.Unmarshal(plain, &events) != nil:
+		return nil, errLinkDamaged
+	case len(events) > maxLinkEvents:
+		return nil, errLinkTooLong
+	}
+	return events, nil
+}

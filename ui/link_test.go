@@ -1,0 +1,179 @@
+package ui
+
+import (
+	"bytes"
+	"compress/zlib"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"os/exec"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// changeAt makes a change in a sandbox after a step.
+func changeAt(t *testing.T, src *source, step int, f form) {
+	t.Helper()
+	c, err := f.change(src.at(step).snap)
+	must(t, err)
+	must(t, src.apply(t.Context(), step, c))
+}
+
+func newServer(t testing.TB, nodes int) *Server {
+	t.Helper()
+	s, err := New(t.Context(), Options{SandboxNodes: nodes})
+	must(t, err)
+	return s
+}
+
+// expectRestored opens the link of a sandbox on another server, and compares the time lines.
+func expectRestored(t *testing.T, src *source) {
+	t.Helper()
+	other := newServer(t, 1)
+	id, err := other.openLink(t.Context(), src.linkText())
+	must(t, err)
+	got := other.source(id)
+	expectEqual(t, "the source", got.sourceInfo, src.sourceInfo)
+	expectEqual(t, "the link", got.linkText(), src.linkText())
+	if !reflect.DeepEqual(got.steps, src.steps) {
+		t.Errorf("the link restores %d steps that differ from the sandbox's %d", len(got.steps), len(src.steps))
+	}
+}
+
+func TestLinkRestoresASandbox(t *testing.T) {
+	src := newServer(t, 3).source(kindSandbox)
+	expectEqual(t, "the link without changes", src.linkText(), "nodes=3")
+	changeAt(t, src, maxSteps, form{"kind": "deploy", "name": "bad", "image": "x", "replicas": "1", "behavior": "crash"})
+	crashing := src.at(maxSteps).number - 5
+	changeAt(t, src, maxSteps, form{"kind": "fail", "node": "node3"})
+	changeAt(t, src, crashing, form{"kind": "label", "node": "node1", "label": "a=" + markup})
+	expectEqual(t, "changes after one has replaced another", len(src.link.events), 2)
+	expectRestored(t, src)
+
+	// Without its checkpoint, the sandbox no longer knows that the tasks crash. The link must forget it too.
+	src.checkpoints = nil
+	changeAt(t, src, crashing, form{"kind": "continue"})
+	expectRestored(t, src)
+}
+
+func TestLinkRestoresACopyOfALesson(t *testing.T) {
+	s := newServer(t, 1)
+	src := s.source(s.lessons[0].ID).at(4).copyToSandbox()
+	changeAt(t, src, maxSteps, form{"kind": "add", "count": "2", "cpus": "1", "memory": "1G"})
+	expectRestored(t, src)
+}
+
+func TestSandboxSaysWhyItHasNoLink(t *testing.T) {
+	s := serve(t, Options{SandboxNodes: 1})
+	must(t, s.AddRecording(t.Context(), "a.rec", bytes.NewReader(s.record())))
+	expectError(t, errors.New(s.source(kindRecording).at(0).copyToSandbox().status.NoLink), "real cluster")
+
+	src := s.source(kindSandbox)
+	before := src.at(maxSteps).number
+	s.change(form{"kind": "add", "count": fmt.Sprint(maxLinkNodes)})
+	expectEqual(t, "the link", src.linkText(), "")
+	expectError(t, errors.New(src.status.NoLink), "1000 nodes")
+	changeAt(t, src, before, form{"kind": "pack"})
+	expectRestored(t, src)
+}
+
+func linkWith(events string) string {
+	var packed bytes.Buffer
+	w := zlib.NewWriter(&packed)
+	_, _ = w.Write([]byte(events))
+	_ = w.Close()
+	return "nodes=1&changes=" + base64.RawURLEncoding.EncodeToString(packed.Bytes())
+}
+
+func TestLinksHaveLimits(t *testing.T) {
+	s := newServer(t, 2)
+	good := linkWith(`[{"after":1,"form":{"kind":"pack"}}]`)
+	one := func(fields string) string { return linkWith(`[{"after":1,"form":{` + fields + `}}]`) }
+	for text, want := range map[string]string{
+		"":                                 "number of nodes",
+		"nodes=1001":                       "number of nodes",
+		"nodes=%":                          "damaged",
+		"lesson=sandbox&at=0":              "no lesson",
+		"lesson=../../go.mod&at=0":         "no lesson",
+		good[:len(good)-4]:                 "cut off",
+		good + strings.Repeat("A", 10_000): "8000 characters",
+
+		"lesson=" + s.lessons[0].ID + "&at=99999":                    "another version",
+		linkWith("[" + strings.Repeat(" ", 1<<20) + "]"):             "at most 200 changes",
+		linkWith("[{}" + strings.Repeat(",{}", maxLinkEvents) + "]"): "at most 200 changes",
+		linkWith(`[{"after":9999}]`):                                 "another version",
+		one(`"kind":"add","count":"1000"`):                           "1000 nodes",
+		one(`"kind":"scale","service":"web","replicas":"100000"`):    "5000 replicas",
+		one(`"kind":"fail","node":"node9"`):                          "change 1",
+	} {
+		_, err := s.openLink(t.Context(), text)
+		expectError(t, err, want)
+	}
+	late, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	_, err := s.openLink(late, good)
+	expectError(t, err, "takes more than")
+	expectEqual(t, "the sandbox after the refusals", s.source(kindSandbox).linkText(), "nodes=2")
+}
+
+func FuzzDecodeLink(f *testing.F) {
+	f.Add("lesson=a%20b&at=3")
+	f.Add(linkWith(`[{"after":1,"form":{"kind":"pack"},"fresh":true}]`))
+	f.Fuzz(func(t *testing.T, text string) {
+		l, err := decodeLink(text)
+		if err != nil {
+			return
+		}
+		if text, err = l.encode(); errors.Is(err, errLinkTooLong) {
+			return // JSON's escapes are longer than what they stand for
+		}
+		again, err := decodeLink(text)
+		same := func(a, b event) bool { return reflect.DeepEqual(a, b) }
+		if err != nil || again.nodes != l.nodes || again.lesson != l.lesson || again.at != l.at ||
+			!slices.EqualFunc(again.events, l.events, same) {
+			t.Fatalf("%+v became %+v (%v)", l, again, err)
+		}
+	})
+}
+
+// FuzzRestore begins behind the compression, whose checksum would stop nearly every input.
+func FuzzRestore(f *testing.F) {
+	for _, fields := range []form{
+		{"kind": "fail", "node": "node1"},
+		{"kind": "update", "service": "web", "image": "b", "behavior": "unhealthy"},
+		{"kind": "deploy", "name": "a", "image": "a", "replicas": "2", "cpus": "1", "label": "a=b", "spread": "a"},
+	} {
+		events, _ := json.Marshal([]event{{After: 3, Form: fields}})
+		f.Add(string(events))
+	}
+	s := newServer(f, 1)
+	f.Fuzz(func(t *testing.T, events string) {
+		if src, err := s.restore(t.Context(), linkWith(events)); err == nil {
+			src.at(math.MaxInt).clusterMap(nil)
+		}
+	})
+}
+
+// The site has a size to keep, and a browser has no sockets or files.
+func TestSiteImportsNothingThatOnlyAHostCanUse(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "./internal/engine")
+	cmd.Env, cmd.Stderr = append(os.Environ(), "GOOS=js", "GOARCH=wasm"), os.Stderr
+	out, err := cmd.Output()
+	must(t, err)
+	for _, forbidden := range []string{
+		"github.com/docker/docker/client", "go.opentelemetry.io/", "google.golang.org/", "go.etcd.io/",
+		"github.com/prometheus/", "golang.org/x/crypto/", "html/template", "net/http/httputil",
+		"github.com/miniswarm/miniswarm/raftstore", "github.com/miniswarm/miniswarm/manager",
+		"github.com/miniswarm/miniswarm/agent", "github.com/miniswarm/miniswarm/internal/api/daemonclient",
+	} {
+		if strings.Contains("\n"+string(out), "\n"+forbidden) {
+			t.Errorf("the site imports %s: use it only in files with the build constraint !js", forbidden)
+		}
+	}
+}

@@ -1,0 +1,18 @@
+package ui
+
+import (
+	"context"
+	"io"
+	"net/http"
+)
+
+// maxRecordingBytes keeps a recording within the memory of a tab.
+const maxRecordingBytes = 64 << 20
+
+// Live can only watch in a browser. Docker's client is left out there, because it is large and has no socket to use.
+type Live struct {
+	Open         func(ctx context.Context, path string, header http.Header) (io.ReadCloser, error)
+	AllowChanges bool
+}
+
+func (l *Live) apply(context.Context, *change) error { return errReadOnly }

@@ -1,0 +1,59 @@
+// The address of the page. Its fragment names a source, or has a whole sandbox.
+
+import { leaveSource, openSource, showError } from './actions.js';
+import { post } from './api.js';
+import { h } from './dom.js';
+import { lastStep, set, state } from './state.js';
+import { inBrowser } from './transport.js';
+import { button } from './widgets.js';
+
+/** Ends the request for an address that is no longer the page's. */
+let restoring = new AbortController();
+
+/** Opens what the address has. */
+export async function openAddress() {
+  leaveSource();
+  restoring.abort();
+  const { signal } = restoring = new AbortController();
+  const fragment = location.hash.slice(1);
+  if (!fragment.includes('=')) {
+    await openSource(fragment, { fromAddress: true });
+    if (inBrowser && !fragment) set({ tab: 'lessons' });
+    else if (fragment && state.source.id && state.source.id !== fragment && !signal.aborted) {
+      showError('What this address showed is not open now. If it was a recording, open its file again.');
+    }
+    return;
+  }
+  const [, link, step = -1] = /^(.*?)(?:&step=(\d{1,9}))?$/s.exec(fragment) ?? [];
+  try {
+    await openSource(await post('link', {}, new Blob([link]), signal), { fromAddress: true, step: Number(step) });
+  } catch (error) {
+    if (signal.aborted) return;
+    await openSource('', { fromAddress: true });
+    showError(error);
+  }
+}
+
+/** Copies the address, with the step if that is not the last. */
+export async function copyLink() {
+  if (!state.link) return showError(state.noLink);
+  const address = new URL(location.href);
+  address.hash = state.link + (state.step < lastStep() ? `&step=${state.step}` : '');
+  set({ shared: { address: address.href, copied: false } });
+  // A page that came without HTTPS has no clipboard, and the user may forbid it.
+  await navigator.clipboard?.writeText(address.href)
+    .then(() => set({ shared: { address: address.href, copied: true } }), () => {});
+}
+
+export function sharedView() {
+  if (!state.shared) return null;
+  const { address, copied } = state.shared;
+  /** @param {Event} event */
+  const onfocus = event => /** @type {HTMLInputElement} */ (event.target).select();
+  return h('div.notice', { id: 'shared', role: 'status' },
+    h('label', {}, h('b', {}, copied ? 'The link is copied. ' : 'Copy this link. '),
+      inBrowser ? 'It holds this sandbox with all your changes.'
+        : 'Send others only the part from # on. It opens this sandbox behind the address of their own page.',
+      h('input', { readonly: true, value: address, onfocus })),
+    button('Close', () => set({ shared: null })));
+}

@@ -1,0 +1,139 @@
+package ui
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// maxRestoreTime ends a link that is slow within its other limits.
+const maxRestoreTime = 20 * time.Second
+
+var (
+	errLinkTooLarge = fmt.Errorf("a link holds at most %d nodes and %d replicas", maxLinkNodes, maxLinkReplicas)
+	errLinkTooBusy  = fmt.Errorf("a link holds at most %d changes of tasks, nodes and services", maxLinkChanges)
+	errOtherVersion = errors.New("it is probably from another version of miniswarm")
+)
+
+// openLink restores the sandbox of a link, and returns its id. It replaces a sandbox with that id.
+func (s *Server) openLink(ctx context.Context, text string) (string, error) {
+	for _, id := range []string{kindSandbox, copyID} {
+		if src := s.source(id); src != nil && text != "" && src.linkText() == text {
+			return id, nil
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxRestoreTime)
+	defer cancel()
+	src, err := s.restore(ctx, text)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err = fmt.Errorf("its simulation takes more than %v here; try a faster machine", maxRestoreTime)
+	} else if err == nil {
+		err = ctx.Err() // the last steps may be missing
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot open the link: %w", err)
+	}
+	s.put(src)
+	return src.ID, nil
+}
+
+// restore makes the changes of a link again.
+func (s *Server) restore(ctx context.Context, text string) (*source, error) {
+	l, err := decodeLink(text)
+	if err != nil {
+		return nil, err
+	}
+	src, err := s.beginning(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	src.restoring = true
+	defer func() { src.restoring = false }()
+	for i, e := range l.events {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		m := src.at(e.After)
+		if m.number != e.After {
+			return nil, fmt.Errorf("change %d follows a step that does not exist; %w", i+1, errOtherVersion)
+		}
+		if e.Fresh {
+			src.checkpoints = nil
+		}
+		c, err := e.Form.change(m.snap)
+		if err == nil {
+			err = src.apply(ctx, e.After, c)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("change %d: %w", i+1, err)
+		}
+	}
+	return src, nil
+}
+
+// beginning returns the sandbox of a link before its events.
+func (s *Server) beginning(ctx context.Context, l link) (*source, error) {
+	if l.lesson == "" {
+		return newSandbox(ctx, l.nodes)
+	}
+	if lesson := s.source(l.lesson); lesson != nil && lesson.Kind == kindLesson {
+		if m := lesson.at(l.at); m.number == l.at {
+			return m.copyToSandbox(), nil
+		}
+	}
+	return nil, fmt.Errorf("there is no lesson %q with a step %d; %w", l.lesson, l.at, errOtherVersion)
+}
+
+// remember adds a change after a moment to the link of its sandbox, in place of the later ones. first is the change's
+// own frame. The caller holds source.simulating.
+func (m *moment) remember(c *change, first simulate.Frame) error {
+	s := m.source
+	e := event{After: m.number, Form: c.form, excess: linkExcess(m.frames, first.Snapshot)}
+	if s.restoring && e.excess != nil {
+		return e.excess
+	}
+	e.Fresh = !slices.ContainsFunc(s.checkpoints, func(c checkpoint) bool { return c.step <= m.number })
+	s.link.events = append(slices.DeleteFunc(s.link.events, func(e event) bool { return e.After >= m.number }), e)
+	return nil
+}
+
+// linkExcess returns the limit of links that a cluster or the frames before it exceed.
+func linkExcess(frames []simulate.Frame, snap *cluster.Snapshot) error {
+	nodes, replicas, changes := snap.Len(cluster.KindNode), 0, 0
+	for s := range snap.Services() {
+		if r := s.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
+			replicas += int(*r.Replicas)
+		}
+	}
+	for i := range frames {
+		changes += len(frames[i].Changes)
+	}
+	switch {
+	case nodes > maxLinkNodes || replicas > maxLinkReplicas:
+		return errLinkTooLarge
+	case changes > maxLinkChanges:
+		return errLinkTooBusy
+	}
+	return nil
+}
+
+// publishLink tells the pages the link of a sandbox. The caller holds simulating, or is the sandbox's only user.
+func (s *source) publishLink() {
+	text, err := s.link.encode()
+	s.update(func() {
+		if s.status.Link, s.status.NoLink = text, ""; err != nil {
+			s.status.NoLink = "This sandbox has no link: " + err.Error() + "."
+		}
+	})
+}
+
+func (s *source) linkText() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.status.Link
+}

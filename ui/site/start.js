@@ -1,0 +1,34 @@
+// Says why the site cannot run. This is no module and uses only old JavaScript, so that every browser runs it.
+
+(function () {
+  /** @param {string} id */
+  function byID(id) {
+    return /** @type {HTMLElement} */ (document.getElementById(id));
+  }
+
+  /** @param {string} text */
+  function refuse(text) {
+    if (byID('failure').textContent) return;
+    byID('failure').textContent = text;
+    byID('cover').hidden = byID('failed').hidden = false;
+    byID('loading').hidden = true;
+  }
+
+  byID('loading').hidden = false;
+  if (location.protocol === 'file:') {
+    refuse('Browsers do not run this page from a folder. Put the folder on any web server, for example with ' +
+      '"python3 -m http.server".');
+  } else if (!('WebAssembly' in window && 'Worker' in window && 'DecompressionStream' in window &&
+    CSS.supports('color', 'light-dark(red, red)'))) {
+    refuse('This browser cannot run the page. It needs WebAssembly, and Chrome 123, Firefox 120, Safari 17.5 or later.');
+  }
+  addEventListener('stopped', function (event) {
+    refuse(/** @type {CustomEvent} */ (event).detail + '. Reload the page: the address keeps your sandbox.');
+  });
+  addEventListener('error', function (event) {
+    if (!byID('cover').hidden) refuse('The page cannot start: ' + (event.message || 'one of its files is missing') + '.');
+  }, true);
+  byID('reload').onclick = function () {
+    location.reload();
+  };
+})();
