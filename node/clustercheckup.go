@@ -81,6 +81,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.Autoscaling(snap, lm.manager.Autoscaling),
 		checkup.Volumes(snap, volumes),
 		checkup.Images(snap, now),
+		checkup.Domains(snap, now),
 		checkup.Labels(snap),
 		checkup.Balancing(snap),
 		checkup.Notifications(snap, lm.reporter.Refused()),

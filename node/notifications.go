@@ -40,8 +40,9 @@ func (s *surveyor) survey(ctx context.Context) notify.Survey {
 	s.askNodes(ctx, s.lm.store.Snapshot())
 	snap, now := s.lm.store.Snapshot(), time.Now()
 	volumes := volumelist.Of(snap, now)
-	ofVolumes := append(checkup.MissingVolumes(snap, volumes), checkup.StaleCopies(volumes)...)
-	survey := checkup.Problems(snap, s.lm.store.Status(), ofVolumes, s.reports, now)
+	others := slices.Concat(
+		checkup.MissingVolumes(snap, volumes), checkup.StaleCopies(volumes), checkup.Domains(snap, now))
+	survey := checkup.Problems(snap, s.lm.store.Status(), others, s.reports, now)
 	// A report that is about to cause a message is renewed each time, so that nothing is told that is already over.
 	for _, key := range notify.Changing(snap.Notifier(), survey) {
 		if id, ok := checkup.ReportingNode(key); ok {

@@ -27,4 +27,6 @@ type ContentAnswer struct {
 	Changed bool
 	// Outdated has the names of the services that use another version, sorted.
 	Outdated []string
+	// Warnings name the domains for which the new certificate in a secret is of no use.
+	Warnings []string `json:",omitempty"`
 }

@@ -51,7 +51,7 @@ func namesInUse(snap *cluster.Snapshot) map[string][]string {
 	names := map[string][]string{}
 	for svc := range snap.Services() {
 		if domains := domain.Of(&svc.Spec); len(domains) > 0 {
-			secrets := SecretNames(snap, svc.Spec.Labels)
+			secrets := secretNames(snap, svc.Spec.Labels)
 			for _, d := range domains {
 				names[d.Name] = append(names[d.Name], secrets...)
 			}
@@ -102,6 +102,7 @@ func plan(snap *cluster.Snapshot, secrets secretCache, now time.Time) ([]cluster
 func (p *planner) provide(c *cluster.Certificate, secrets []string) error {
 	before := c.Problem
 	own, why := p.secrets.choose(p.snap, secrets, c.Name, p.now)
+	why.Says += insteadOf(why, c.Name, p.settings)
 	c.UnusedSince, c.Thumbprint, c.Problem = time.Time{}, "", why
 	switch {
 	case own.bundle != nil:

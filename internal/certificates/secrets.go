@@ -13,9 +13,9 @@ import (
 
 const labelStack = "com.docker.stack.namespace"
 
-// SecretNames returns the names of the secrets from which a service with these labels takes certificates. In a stack,
+// secretNames returns the names of the secrets from which a service with these labels takes certificates. In a stack,
 // a name means the stack's own secret if there is one.
-func SecretNames(snap *cluster.Snapshot, labels map[string]string) (names []string) {
+func secretNames(snap *cluster.Snapshot, labels map[string]string) (names []string) {
 	for _, name := range settings.Items(settings.DomainCertificate.Text(labels)) {
 		if stack := labels[labelStack]; stack != "" {
 			if _, ok := contentversions.Current(snap, cluster.KindSecret, stack+"_"+name); ok {
@@ -61,8 +61,8 @@ func (c secretCache) choose(snap *cluster.Snapshot, secrets []string, name strin
 		case b.err != nil:
 			broken = problemf(codeBadSecret, cure, "secret %s %v", secret, b.err)
 		case !b.covers(name):
-			uncovered = problemf(codeNotCovered, cure, "the certificate in secret %s does not cover %s, but %s", secret,
-				name, cmp.Or(strings.Join(b.leaf.DNSNames, ", "), "no name: it has no subjectAltName"))
+			uncovered = problemf(codeNotCovered, cure, "the certificate in secret %s does not cover %s (%s)", secret,
+				name, namesOf(b.bundle))
 		case now.Before(b.leaf.NotBefore):
 			broken = problemf(codeBadSecret, "It is used from then on.",
 				"the certificate in secret %s is not valid before %s", secret, stamp(b.leaf.NotBefore))
@@ -79,8 +79,17 @@ func (c secretCache) choose(snap *cluster.Snapshot, secrets []string, name strin
 	return best, cmp.Or(broken, uncovered)
 }
 
-func secretCure(verb, secret string) string {
-	return fmt.Sprintf("Run 'cat CHAIN.pem KEY.pem | miniswarm secret %s %s -'.", verb, secret)
+func namesOf(b *bundle) string {
+	if len(b.leaf.DNSNames) == 0 {
+		return "it has no subjectAltName"
+	}
+	return "it is for " + strings.Join(b.leaf.DNSNames, ", ")
+}
+
+func secretCure(verb, secret string) string { return "Run " + secretCommand(verb, secret) + "." }
+
+func secretCommand(verb, secret string) string {
+	return fmt.Sprintf("'cat CHAIN.pem KEY.pem | miniswarm secret %s %s -'", verb, secret)
 }
 
 func stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

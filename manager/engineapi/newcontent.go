@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/certificates"
 	"github.com/miniswarm/miniswarm/internal/contentversions"
 )
 
@@ -30,6 +31,11 @@ func setContent(k cluster.Kind) endpoint {
 			answer = api.ContentAnswer{
 				ID: next.ID, Name: next.Spec.Name, Stack: next.Stack(), Changed: next.ID != old.ID,
 				Outdated: usersOf(snap, k, next.Spec.Name, func(id string) bool { return id != next.ID }),
+			}
+			if k == cluster.KindSecret && answer.Changed {
+				if answer.Warnings, err = certificates.CheckContent(snap, next, time.Now()); err != nil {
+					return nil, httpapi.InvalidArgumentf("%v", err)
+				}
 			}
 			switch {
 			case req.DryRun && answer.Changed:

@@ -27,6 +27,9 @@ func (s *Server) addRoutes() {
 		api.Notify:     takesJSON(setNotify),
 		api.NotifyTest: testNotify,
 
+		api.Domains:  listDomains,
+		api.DomainCA: showDomainCA,
+
 		api.Volumes:      listVolumes,
 		api.Resources:    listResources,
 		api.PlanNodes:    asDryRun(takesJSON(s.dryRunNodes)),

@@ -4,6 +4,7 @@ import (
 	"crypto/subtle"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/certificates"
 	"github.com/miniswarm/miniswarm/internal/contentversions"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
@@ -92,6 +94,10 @@ func removeSecretOrConfig(c Control, w http.ResponseWriter, r *http.Request, k c
 		}
 		goes := func(id string) bool { return id == named.ID || !named.Replaced }
 		users := usersOf(snap, k, named.Spec.Name, goes)
+		if k == cluster.KindSecret && !named.Replaced {
+			users = append(users, certificates.Users(snap, named.Spec.Name)...)
+			users = slices.Compact(slices.Sorted(slices.Values(users)))
+		}
 		if len(users) > 0 {
 			noun := "service"
 			if len(users) > 1 {

@@ -136,6 +136,11 @@ func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request
 		if err := specs.CheckNewName(snap, resolved.Name); err != nil {
 			return nil, err
 		}
+		ofSecrets, err := checkCertificates(snap, resolved, nil)
+		if err != nil {
+			return nil, err
+		}
+		ofCluster = append(ofCluster, ofSecrets...)
 		imageGuards, err := keptimages.Require(snap, &resolved)
 		if err != nil {
 			return nil, err
@@ -250,6 +255,15 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		}
 		ofChange = append(ofChange, specs.BalanceWarnings(snap, next.Spec)...)
 		ofChange = append(ofChange, specs.DomainWarnings(snap, next.Spec, svc)...)
+		checked := svc
+		if rollback == "previous" { // a secret that is gone must not hold up a rollback
+			checked = &next
+		}
+		ofSecrets, err := checkCertificates(snap, next.Spec, checked)
+		if err != nil {
+			return nil, err
+		}
+		ofChange = append(ofChange, ofSecrets...)
 		ofChange = append(ofChange, volumeplace.Warnings(snap, svc, &next)...)
 		jobs.AfterUpdate(&next, svc)
 		if svc.Version.Index != version { // Docker checks the version last, too

@@ -43,6 +43,7 @@ func Nouns() []Noun {
 		{Name: "stack", Usage: "Deploy and manage Compose files", new: newStackCommand, adapt: adaptStack},
 		{Name: "task", Usage: "Show the tasks of services", new: newTaskCommand},
 		{Name: "image", Usage: "Manage the images that the cluster keeps", new: newImageCommand},
+		{Name: "domain", Usage: "Show the domains of services and their certificates", new: newDomainCommand},
 		{Name: "network", Usage: "Manage networks", new: network.NewNetworkCommand, adapt: adaptNetwork},
 		{Name: "volume", Usage: "Show, move and copy the volumes of all nodes", new: newVolumeCommand},
 		{Name: "secret", Usage: "Manage secrets", new: secret.NewSecretCommand, adapt: addContentUpdate},

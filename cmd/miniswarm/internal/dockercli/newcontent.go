@@ -84,6 +84,9 @@ func updateContent(ctx context.Context, rc *recordingCLI, kind cluster.Kind, nam
 		fmt.Fprintf(rc.Err(), "The %s belongs to stack %s, whose next deployment sets the content of its own files.\n",
 			kind, version.Stack)
 	}
+	for _, warning := range version.Warnings {
+		fmt.Fprintln(rc.Err(), warning)
+	}
 	var errs []error
 	for _, service := range version.Outdated {
 		to := contentversions.Reference{Kind: kind, ID: version.ID, Name: version.Name}

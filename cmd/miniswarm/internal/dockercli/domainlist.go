@@ -1,0 +1,160 @@
+package dockercli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/command/formatter"
+	"github.com/docker/go-units"
+	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+)
+
+const domainFormat = "table {{.Name}}\t{{.Service}}\t{{.Issuer}}\t{{.Expires}}\t{{.State}}"
+
+func newDomainCommand(dc command.Cli) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "domain", Short: "Show the domains of services and their certificates", Args: cli.NoArgs,
+		RunE: command.ShowHelp(dc.Err()),
+	}
+	cmd.AddCommand(listDomains(dc), showDomainCA(dc))
+	return cmd
+}
+
+func listDomains(dc command.Cli) *cobra.Command {
+	var (
+		quiet  bool
+		format string
+	)
+	cmd := &cobra.Command{
+		Use: "ls [OPTIONS]", Aliases: []string{"list"}, Short: "List domains, and say what their certificates wait for",
+		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  miniswarm domain ls\n  miniswarm domain ls --format '{{.Name}} {{.State}} {{.ExpiresAt}}'",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			list, err := readDomains[api.DomainList](cmd.Context(), dc, api.Domains)
+			if err != nil {
+				return err
+			}
+			if format != "" && format != formatter.TableFormatKey {
+				return printDomains(dc.Out(), list.Domains, format)
+			}
+			if quiet {
+				return printDomains(dc.Out(), list.Domains, "{{.Name}}")
+			}
+			err = printDomains(dc.Out(), list.Domains, domainFormat)
+			explainDomains(dc.Out(), list, time.Now())
+			return err
+		},
+	}
+	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "Only display names")
+	cmd.Flags().StringVar(&format, "format", "", `Format output using a Go template, "table TEMPLATE" or "json"`)
+	return cmd
+}
+
+func showDomainCA(dc command.Cli) *cobra.Command {
+	return &cobra.Command{
+		Use: "ca", Short: "Print the root certificate for private names",
+		Long: "Print the root certificate for private names.\n\n" +
+			"A browser that trusts it accepts the cluster's certificates for names that end\n" +
+			"in .internal, .test, .localhost or .home.arpa, and for no others.",
+		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  miniswarm domain ca > root.crt\n  curl --cacert root.crt https://shop.internal",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ca, err := readDomains[api.DomainRoot](cmd.Context(), dc, api.DomainCA)
+			if err == nil {
+				_, err = io.WriteString(dc.Out(), ca.Root)
+			}
+			return err
+		},
+	}
+}
+
+func readDomains[A any](ctx context.Context, dc command.Cli, route api.Route) (A, error) {
+	answer, err := daemonclient.Read[A](ctx, dc.Client(), route, nil)
+	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
+		err = errors.New("this manager or the leader runs an older miniswarm, which has no domains; upgrade the managers")
+	}
+	return answer, err
+}
+
+func printDomains(w io.Writer, domains []api.Domain, format string) error {
+	header := &domainRow{}
+	header.Header = formatter.SubHeaderContext{
+		"Name": "NAME", "Service": "SERVICE", "Source": "SOURCE", "Issuer": "ISSUER", "Expires": "EXPIRES",
+		"ExpiresAt": "EXPIRES AT", "State": "STATE", "Code": "CODE", "Says": "SAYS", "Cure": "CURE",
+	}
+	out := formatter.Context{Output: w, Format: formatter.Format(format)}
+	return out.Write(header, func(print func(formatter.SubContext) error) error {
+		for _, d := range domains {
+			if err := print(&domainRow{d: d}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// explainDomains says what to do, once for all names that have the same trouble.
+func explainDomains(w io.Writer, list api.DomainList, now time.Time) {
+	var texts []string
+	names := map[string][]string{}
+	for _, d := range list.Domains {
+		text := d.Says + "\n  " + d.Cure
+		if d.State != api.DomainValid && d.Next.After(now) {
+			text += "\n  The next attempt is in " + strings.ToLower(units.HumanDuration(d.Next.Sub(now))) + "."
+		}
+		if d.Says != "" && !slices.Contains(names[text], d.Name) {
+			if names[text] = append(names[text], d.Name); len(names[text]) == 1 {
+				texts = append(texts, text)
+			}
+		}
+	}
+	for _, text := range texts {
+		fmt.Fprintf(w, "\n%s: %s\n", strings.Join(names[text], ", "), strings.TrimSpace(text))
+	}
+	for _, text := range list.Warnings {
+		fmt.Fprintf(w, "\n%s\n", text)
+	}
+}
+
+// domainRow has the fields of --format as its methods.
+type domainRow struct {
+	formatter.HeaderContext
+	d api.Domain
+}
+
+func (r *domainRow) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(r) }
+
+func (r *domainRow) Name() string    { return r.d.Name + r.d.Path }
+func (r *domainRow) Service() string { return r.d.Service }
+func (r *domainRow) Source() string  { return r.d.Source }
+func (r *domainRow) Issuer() string  { return cmp.Or(r.d.Issuer, "-") }
+func (r *domainRow) State() string   { return string(r.d.State) }
+func (r *domainRow) Code() string    { return r.d.Code }
+func (r *domainRow) Says() string    { return r.d.Says }
+func (r *domainRow) Cure() string    { return r.d.Cure }
+
+func (r *domainRow) Expires() string {
+	if r.d.Expires.IsZero() {
+		return "-"
+	}
+	return r.d.Expires.Local().Format(time.DateOnly)
+}
+
+func (r *domainRow) ExpiresAt() string {
+	if r.d.Expires.IsZero() {
+		return ""
+	}
+	return r.d.Expires.Format(time.RFC3339)
+}

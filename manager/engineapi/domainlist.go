@@ -1,0 +1,71 @@
+package engineapi
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/certificates"
+)
+
+func listDomains(c Control, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	list := api.DomainList{Domains: certificates.List(snap, time.Now())}
+	if checker, ok := unwrapped(c).(ProxyChecker); ok && len(list.Domains) > 0 {
+		ctx, cancel := context.WithTimeout(r.Context(), proxyCheckTimeout)
+		defer cancel()
+		problems, _ := checker.CheckProxies(ctx)
+		for _, p := range problems {
+			list.Warnings = append(list.Warnings, strings.Join(p.Nodes, ", ")+" does not serve the domains: "+p.Message)
+		}
+	}
+	return reply(w, http.StatusOK, list)
+}
+
+func showDomainCA(c Control, w http.ResponseWriter, r *http.Request) error {
+	snap, err := c.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	ca := snap.Issuer(cluster.OwnIssuerID)
+	if ca == nil {
+		return httpapi.Errorf(http.StatusConflict, "the cluster has no CA for private names yet: it makes one when a "+
+			"service gets a domain that ends in .internal, .test, .localhost or .home.arpa")
+	}
+	return reply(w, http.StatusOK, api.DomainRoot{Root: string(ca.Root)})
+}
+
+// checkCertificates checks the secrets from which a service takes certificates. old is nil for a new service.
+func checkCertificates(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Service) ([]string, error) {
+	var before map[string]string
+	if old != nil {
+		before = old.Spec.Labels
+	}
+	warnings, err := certificates.CheckService(snap, &spec, before, time.Now())
+	if err != nil {
+		return nil, httpapi.InvalidArgumentf("%v", err)
+	}
+	return warnings, nil
+}
+
+// checkPlannedCertificates is checkCertificates for a dry run. It leaves out stacks, whose secrets may be yet to come.
+func checkPlannedCertificates(snap *cluster.Snapshot, services []dryrun.Service) error {
+	for _, svc := range services {
+		if !svc.Rollback && inSameStack(svc.Spec.Labels, nil) {
+			if _, err := checkCertificates(snap, svc.Spec, snap.Service(svc.ID)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

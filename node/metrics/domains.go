@@ -1,0 +1,30 @@
+package metrics
+
+import (
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/certificates"
+)
+
+var domainSeries = []series{
+	{
+		group: "Cluster", name: "miniswarm_domain_state", labels: []string{"domain", "state"},
+		help: "1 for the state of a name's certificate: valid, pending, at-risk, missing or expired.",
+		read: leader(func(l *Leader, emit emit) {
+			for _, d := range certificates.Names(l.Snapshot, time.Now()) {
+				emit(1, d.Name, string(d.State))
+			}
+		}),
+	},
+	{
+		group: "Cluster", name: "miniswarm_domain_certificate_expiry_timestamp_seconds", labels: []string{"domain"},
+		help: "When the certificate of a name expires. Missing if it has none.",
+		read: leader(func(l *Leader, emit emit) {
+			for _, d := range certificates.Names(l.Snapshot, time.Now()) {
+				if !d.Expires.IsZero() {
+					emit(float64(d.Expires.Unix()), d.Name)
+				}
+			}
+		}),
+	},
+}
