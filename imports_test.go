@@ -78,6 +78,10 @@ var mayImport = map[string][]string{
 		"internal/protoconflict", "internal/api", "internal/study/duties", "orchestrator",
 		"internal/queueing", "internal/simload", "internal/verdict",
 	},
+	"internal/study/sizing": {
+		"cluster", "simulate", "internal/autoscale", "internal/queueing", "internal/simload", "internal/study/scenario",
+		"internal/verdict",
+	},
 	"internal/api":              {"cluster"},
 	"internal/advice":           {},
 	"internal/api/daemonclient": {"cluster", "internal/admission", "internal/advice", "internal/api"},
@@ -156,7 +160,7 @@ var mayImport = map[string][]string{
 	"cmd/miniswarm": {
 		"cluster", "ingress/lb", "lab", "manager/backup", "manager/identity", "node", "orchestrator", "scheduler",
 		"simulate", "ui", "internal/admission", "internal/advice", "internal/api", "internal/api/daemonclient",
-		"internal/imagepush", "internal/projectfiles",
+		"internal/imagepush", "internal/projectfiles", "internal/queueing", "internal/study/sizing",
 		"internal/autoscale", "internal/compose", "internal/imagepin", "internal/inputfile", "internal/jobschedule",
 		"internal/notify", "internal/plural", "internal/portforward", "internal/protoconflict", "internal/safefile",
 		"internal/study/recording", "internal/study/scenario", "internal/verdict", "internal/volumecopy",
@@ -189,7 +193,7 @@ const errorsOfTheAPI = "internal/api/apierror"
 // vocabulary may be imported by every package that may import cluster.
 var vocabulary = []string{
 	"internal/contentversions", "internal/domain", "internal/settings", "internal/statuscode", "internal/usage",
-	"internal/errorrate", "internal/queueing", "internal/simload",
+	"internal/errorrate",
 }
 
 // tools may be imported by every package that is not pure.

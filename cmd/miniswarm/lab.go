@@ -286,7 +286,7 @@ func newLabRow(name string, h lab.Host) labRow {
 	return r
 }
 
-func choose(b bool, yes, no string) string {
+func choose[T any](b bool, yes, no T) T {
 	if b {
 		return yes
 	}

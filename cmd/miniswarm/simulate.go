@@ -30,12 +30,17 @@ No real cluster is changed, and only --from-cluster needs one.
 
 --add, --scale, --drain and --fail take effect once the simulated cluster has
 settled, or at --until. The simulation then continues to show their results.
-Name a node by its hostname, by a label such as zone=a, or as "leader".`,
+Name a node by its hostname, by a label such as zone=a, or as "leader".
+
+--rate and --users begin then too. They show what becomes of the requests, and
+how many replicas and machines the load needs; see docs/simulated-load.md.`,
 		UsageText: `miniswarm simulate -c compose.yml --nodes 100 --fail node7
 miniswarm simulate examples/scenarios/zone-fails.yml --why web.3
 miniswarm simulate --from-cluster --drain vm2 --add 1
+miniswarm simulate --from-cluster --rate web=2000
+miniswarm simulate -c compose.yml --rate web=requests.csv --policies
 miniswarm simulate --replay update.jsonl.gz`,
-		Flags: []cli.Flag{
+		Flags: slices.Concat([]cli.Flag{
 			&cli.StringSliceFlag{Name: "compose-file", Aliases: []string{"c"}, Usage: "Deploy this Compose file"},
 			&cli.StringFlag{Name: "stack", Usage: "Stack name for the Compose file"},
 			&cli.StringSliceFlag{Name: "profile", Usage: "Also deploy services of this Compose profile"},
@@ -61,6 +66,7 @@ miniswarm simulate --replay update.jsonl.gz`,
 			&cli.StringSliceFlag{Name: "scale", Usage: "Scale a service: SERVICE=REPLICAS"},
 			&cli.StringSliceFlag{Name: "drain", Usage: "Drain this node in the simulation"},
 			&cli.StringSliceFlag{Name: "fail", Usage: "Turn this node off in the simulation"},
+		}, simulatedLoadFlags(), []cli.Flag{
 			&cli.StringFlag{Name: "strategy", Usage: `Simulate only this strategy: "spread" or "pack"`},
 			&cli.DurationFlag{
 				Name:  "until",
@@ -69,7 +75,7 @@ miniswarm simulate --replay update.jsonl.gz`,
 			&cli.StringSliceFlag{Name: "why", Usage: "Show why this replica, such as web.3, runs on its node"},
 			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Usage: "Do not shorten long lists"},
 			formatFlag(),
-		},
+		}),
 		Action: func(c *cli.Context) error { return runSimulate(e, c) },
 	}
 }
@@ -96,6 +102,8 @@ func checkSimulateFlags(c *cli.Context) error {
 		case ownNodes && !c.IsSet("add") && !c.IsSet("nodes") && among("cpus", "memory", "label"):
 			return simulateUsage("--%s describes new nodes; use it with --add%s", name,
 				choose(c.Bool("from-cluster") || c.IsSet("from-recording"), "", " or --nodes"))
+		case c.Bool("policies") && among("why"):
+			return simulateUsage("--why cannot be used with --policies")
 		case !c.IsSet("compose-file") && among("stack", "profile", "env-file"):
 			return simulateUsage("--%s needs a Compose file (-c)", name)
 		}
@@ -122,13 +130,25 @@ func runSimulate(e *env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if then.Load, err = loadsOfFlags(c); err != nil {
+		return err
+	}
 	s, err := loadScenario(e, c, nodes)
+	if err == nil && then.Load != nil && c.Bool("from-cluster") {
+		err = measureLoads(e, c, s, then.Load)
+	}
 	if err != nil {
 		return err
+	}
+	if c.Bool("policies") {
+		return comparePolicies(e, c, s, then)
 	}
 	first, err := s.Run(c.Context, scenario.RunOptions{Then: then})
 	if err != nil {
 		return err
+	}
+	if then.Load != nil {
+		return cmp.Or(printSized(e, c, first, then.Load), first.Err())
 	}
 	results := []*scenario.Result{first}
 	if !c.IsSet("strategy") {

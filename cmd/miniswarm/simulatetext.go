@@ -29,6 +29,10 @@ type simulationText struct {
 	most int
 }
 
+func newSimulationText(out io.Writer, c *cli.Context) simulationText {
+	return simulationText{out, choose(c.Bool("all"), math.MaxInt/8, shortList)}
+}
+
 // printSimulation prints the first result, and the figures of all results side by side.
 func printSimulation(e *env, c *cli.Context, title string, results []*scenario.Result) error {
 	out := bufio.NewWriter(e.stdout)
@@ -40,10 +44,7 @@ func printSimulation(e *env, c *cli.Context, title string, results []*scenario.R
 		}
 		return out.Flush()
 	}
-	t, r := simulationText{out, shortList}, results[0]
-	if c.Bool("all") {
-		t.most = math.MaxInt / 8
-	}
+	t, r := newSimulationText(out, c), results[0]
 	if title != "" {
 		t.linef("%s", title)
 		t.linef("")
@@ -54,10 +55,18 @@ func printSimulation(e *env, c *cli.Context, title string, results []*scenario.R
 	_ = dockercli.PrintUsage(out, r.Nodes[:min(len(r.Nodes), t.most)]) // Flush reports errors
 	t.endList(len(r.Nodes) - t.most)
 	t.figures(results)
+	for _, l := range r.Loads {
+		t.linef("")
+		t.load(l)
+	}
+	t.answers(r, c)
+	return out.Flush()
+}
+
+func (t simulationText) answers(r *scenario.Result, c *cli.Context) {
 	for i, q := range r.Questions {
 		t.answer(q, r.Answers[i], i >= len(r.Questions)-len(c.StringSlice("why")))
 	}
-	return out.Flush()
 }
 
 func (t simulationText) linef(format string, args ...any) {

@@ -42,6 +42,8 @@ type Load struct {
 	Timeout time.Duration
 	// Cores is the most that a replica can use, 1 for a program with one thread, and 0 for all.
 	Cores float64
+	// Background marks a load that only stands for processor time that is in use. Its requests mean nothing.
+	Background bool
 }
 
 // Default returns a load without requests that has the defaults.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/queueing"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -113,7 +114,8 @@ func (p *Player) Play(s *State, c Cluster, now time.Time) (*State, []autoscale.S
 	if next.led, next.decisions = s.led+1, nil; !c.Led {
 		next.led = 0
 	}
-	if !c.Led || len(p.scaler.Services(c.Snapshot)) == 0 {
+	scaled := func(svc *cluster.Service) bool { return next.scales(svc.ID) }
+	if !c.Led || !slices.ContainsFunc(p.scaler.Services(c.Snapshot), scaled) {
 		p.history = nil
 		return &next, nil
 	}
@@ -125,10 +127,16 @@ func (p *Player) Play(s *State, c Cluster, now time.Time) (*State, []autoscale.S
 	return &next, p.scale(&next, s, c)
 }
 
+// scales reports whether the autoscaler may act on a service. Without a load it would see one that nobody uses.
+func (s *State) scales(serviceID string) bool {
+	i := indexOf(s.loads, serviceID)
+	return i >= 0 && !s.loads[i].load.Background
+}
+
 // scale sets the decisions of s, and returns the steps that differ from those before.
 func (p *Player) scale(s, before *State, c Cluster) (news []autoscale.Step) {
 	steps := slices.DeleteFunc(p.scaler.Observe(p.history, c.Snapshot, s.time),
-		func(step autoscale.Step) bool { return indexOf(s.loads, step.ServiceID) < 0 })
+		func(step autoscale.Step) bool { return !s.scales(step.ServiceID) })
 	p.scaler.Decide(c.Snapshot, steps, s.time)
 	s.decisions = make(map[string]autoscale.Decision, len(steps))
 	for _, step := range steps {

@@ -101,3 +101,18 @@ func (s *State) Stats(snap *cluster.Snapshot, now time.Time) usage.Stats {
 	}
 	return stats
 }
+
+// Samples returns the last sample of each working replica of a service, by the id of its task.
+func (s *State) Samples(serviceID string) map[string]usage.Replica {
+	samples := map[string]usage.Replica{}
+	if r := s.last(); r != nil {
+		if i := indexOf(r.loads, serviceID); i >= 0 {
+			for j, id := range r.tasks[i] {
+				if q := &r.services[i].Replicas[j]; !q.Dead {
+					samples[id] = r.sample(&r.services[i], q)
+				}
+			}
+		}
+	}
+	return samples
+}

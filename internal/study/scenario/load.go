@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/inputfile"
 	"github.com/miniswarm/miniswarm/internal/queueing"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -107,6 +108,7 @@ func (l Loads) Apply(w *simulate.World) error {
 // Changed returns a load, which has that level now, after the change. It has no curve if the change sets none.
 func (c *LoadChange) Changed(l queueing.Load, level float64) queueing.Load {
 	l.Think, l.Cost, l.Wait = *cmp.Or(c.Think, &l.Think), *cmp.Or(c.Cost, &l.Cost), *cmp.Or(c.Wait, &l.Wait)
+	l.Background = false
 	l.Timeout, l.Cores, l.Curve = *cmp.Or(c.Timeout, &l.Timeout), *cmp.Or(c.Cores, &l.Cores), c.curve
 	if to := cmp.Or(c.Users, c.Rate); to != nil {
 		if l.Users != (c.Users != nil) {
@@ -118,6 +120,11 @@ func (c *LoadChange) Changed(l queueing.Load, level float64) queueing.Load {
 		l.Users = c.Users != nil
 	}
 	return l
+}
+
+// FindService returns the service that a scenario would mean by that name.
+func FindService(snap *cluster.Snapshot, ref string) (*cluster.Service, error) {
+	return findService(snap, ref)
 }
 
 // hasLoad reports whether the scenario gives any service a load.

@@ -49,6 +49,7 @@ type Result struct {
 	Moves   []simulate.Move
 	Nodes   []scheduler.NodeUsage
 	Figures simulate.Figures
+	Loads   []LoadResult `json:",omitempty"`
 	// Seconds is when the last thing happened. Settled is false if more was under way at the end.
 	Seconds float64
 	Settled bool
@@ -120,7 +121,7 @@ func (r *Result) answer(at time.Duration) (err error) {
 
 // Finish computes the figures and the remaining answers after the last frame.
 func (r *Result) Finish() error {
-	r.Figures, r.Nodes = r.meter.Figures(), nodeUsage(r.Last)
+	r.Figures, r.Nodes, r.Loads = r.meter.Figures(), nodeUsage(r.Last), loadResults(r.Last)
 	err := r.answer(0)
 	r.decided, r.meter = nil, simulate.Meter{}
 	return err

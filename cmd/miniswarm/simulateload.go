@@ -1,0 +1,265 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/queueing"
+	"github.com/miniswarm/miniswarm/internal/study/scenario"
+	"github.com/miniswarm/miniswarm/internal/study/sizing"
+	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/verdict"
+)
+
+// loadDetails are the flags that describe the requests of --rate and --users.
+var loadDetails = []string{"times", "cost", "wait", "think", "timeout", "cores"}
+
+func simulatedLoadFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringSliceFlag{Name: "rate", Usage: "Requests a second: SERVICE=NUMBER, or SERVICE=FILE for a CSV file"},
+		&cli.Float64Flag{Name: "times", Value: 1, Usage: "Multiply the requests of the CSV file by this"},
+		&cli.StringSliceFlag{Name: "users", Usage: "Users who wait between requests: SERVICE=NUMBER"},
+		&cli.DurationFlag{Name: "think", Value: queueing.DefaultThink, Usage: "Time that a user waits between requests"},
+		&cli.DurationFlag{
+			Name: "cost", Usage: "Processor time of a request (default: measured with --from-cluster, otherwise 10ms)",
+		},
+		&cli.DurationFlag{Name: "wait", Usage: "Further time of a request that needs no processor"},
+		&cli.DurationFlag{Name: "timeout", Value: queueing.DefaultTimeout, Usage: "Time after which a request fails"},
+		&cli.Float64Flag{Name: "cores", Usage: "Most cores that a replica can use: 1 for one thread (default: all)"},
+		&cli.BoolFlag{Name: "policies", Usage: "Compare miniswarm's autoscaler, Kubernetes' and fixed counts on the load"},
+	}
+}
+
+// loadsOfFlags returns the loads of --rate and --users, nil if there are none.
+func loadsOfFlags(c *cli.Context) (loads scenario.Loads, err error) {
+	duration := func(name string) *time.Duration { return choose(c.IsSet(name), new(c.Duration(name)), nil) }
+	files := false
+	for _, flag := range []string{"rate", "users"} {
+		for _, pair := range c.StringSlice(flag) {
+			l := &scenario.LoadChange{
+				Think: duration("think"), Cost: duration("cost"), Wait: duration("wait"), Timeout: duration("timeout"),
+				Cores: choose(c.IsSet("cores"), new(c.Float64("cores")), nil),
+			}
+			service, value, _ := strings.Cut(pair, "=")
+			switch number, err := strconv.ParseFloat(strings.TrimSuffix(strings.TrimSpace(value), "/s"), 64); {
+			case service == "" || value == "" || err != nil && flag == "users":
+				return nil, simulateUsage("invalid --%s %q: use SERVICE=NUMBER, such as web=2000", flag, pair)
+			case loads[service] != nil:
+				return nil, simulateUsage("%s has two loads: give it one --rate or one --users", service)
+			case err != nil:
+				l.File, l.Times, files = value, new(c.Float64("times")), true
+			case flag == "users":
+				l.Users = &number
+			default:
+				l.Rate = &number
+			}
+			if loads == nil {
+				loads = scenario.Loads{}
+			}
+			loads[service] = l
+		}
+	}
+	switch i := slices.IndexFunc(loadDetails, c.IsSet); {
+	case c.IsSet("times") && !files:
+		return nil, simulateUsage("--times needs a CSV file, as in --rate web=requests.csv")
+	case c.IsSet("think") && !c.IsSet("users"):
+		return nil, simulateUsage("--think needs --users")
+	case i >= 0 && loads == nil:
+		return nil, simulateUsage("--%s describes a load; use it with --rate or --users", loadDetails[i])
+	}
+	return loads, loads.Prepare(".")
+}
+
+// measureLoads completes the loads by what the live cluster has measured, and says so. Other services go on using the
+// processor time that they use now.
+func measureLoads(e *env, c *cli.Context, s *scenario.Scenario, loads scenario.Loads) error {
+	cl, err := newClient(c)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	stats, err := daemonclient.Read[usage.Stats](c.Context, cl, api.Stats, nil)
+	if err != nil && !c.IsSet("cost") {
+		return fmt.Errorf("cannot measure the cost of a request: %w; give it with --cost, such as --cost 5ms", err)
+	} else if err != nil {
+		fmt.Fprintf(e.stderr, "The other services count as idle, because their use is unknown: %s\n", errorLine(err))
+	}
+	notes := choose[io.Writer](c.IsSet("format"), e.stderr, e.stdout)
+	for _, name := range slices.Sorted(maps.Keys(loads)) {
+		svc, err := scenario.FindService(s.From.Snapshot, name)
+		if c.IsSet("cost") {
+			continue
+		} else if err != nil {
+			return err
+		}
+		var now usage.ServiceStats
+		if i := slices.IndexFunc(stats.Services, func(s usage.ServiceStats) bool { return s.ID == svc.ID }); i >= 0 {
+			now = stats.Services[i]
+		}
+		query := url.Values{"since": {sizing.CostWindow.String()}}
+		series, err := daemonclient.Read[usage.Series[usage.Replica]](c.Context, cl, api.ServiceSeries, query, svc.ID)
+		if err != nil {
+			return fmt.Errorf("cannot read what %s has used: %w", name, err)
+		}
+		cost, enough := sizing.CostOf(series.Points, now.Running)
+		if !enough {
+			return fmt.Errorf("cannot measure the cost of a request: %s has had too little traffic in the last %.0f "+
+				"minutes; send it %d requests or more, at least %d a second, through its domain or on new connections, "+
+				"or give the cost with --cost, such as --cost 5ms", name, sizing.CostWindow.Minutes(),
+				sizing.MinRequests, 2*sizing.MinRate+2*now.Running)
+		}
+		loads[name].Cost = &cost.Each
+		fmt.Fprintf(notes, "A request to %s costs %s of processor time, measured over %d %s.\n", svc.Spec.Name,
+			scenario.Took(cost.Each.Seconds()), cost.Requests,
+			choose(cost.ByConnections, "new connections", "requests through the proxy"))
+		if cost.ByConnections {
+			fmt.Fprintln(notes, "If clients send several requests on one connection, a request costs less: use --cost.")
+		}
+		if !c.IsSet("cores") && now.Verdict.Code == verdict.SingleThreaded {
+			loads[name].Cores = new(1.0)
+			fmt.Fprintln(notes, "A replica uses one core at most, as its verdict says.")
+		}
+		fmt.Fprintln(notes)
+	}
+	others := slices.DeleteFunc(stats.Services, func(use usage.ServiceStats) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Keys(loads)), func(name string) bool {
+			svc, err := scenario.FindService(s.From.Snapshot, name)
+			return err == nil && svc.ID == use.ID
+		})
+	})
+	*s.From = sizing.WithPresentUse(*s.From, others)
+	return nil
+}
+
+// comparePolicies prints what the scenario's load leads to with each policy. then takes effect at the beginning.
+func comparePolicies(e *env, c *cli.Context, s *scenario.Scenario, then scenario.Event) error {
+	if s.Questions = nil; !then.Empty() {
+		s.Events = append(s.Events, then)
+	}
+	outcomes, err := sizing.Compare(c.Context, s)
+	if err != nil {
+		return err
+	}
+	out := bufio.NewWriter(e.stdout)
+	if format := c.String("format"); format != "" {
+		for _, o := range outcomes {
+			if err := printFormatted(out, format, o); err != nil {
+				return err
+			}
+		}
+		return out.Flush()
+	}
+	table := tabwriter.NewWriter(out, 0, 8, 3, ' ', 0)
+	fmt.Fprintln(table, "SERVICE\tPOLICY\tOVERLOADED\tREPLICA-SECONDS\tCHANGES\tFAILED\tMEAN TIME")
+	for _, o := range outcomes {
+		fmt.Fprintf(table, "%s\t%s\t%d of %d s\t%d\t%d\t%s\t%s\n", o.Service, o.Policy, o.OverloadedSeconds, o.Seconds,
+			o.ReplicaSeconds, o.Changes, failedShare(o.Answered, o.Failed), scenario.Took(o.MeanSeconds))
+	}
+	_ = table.Flush() // out.Flush reports errors
+	fmt.Fprintln(out, "\nIn an overloaded second, over 5 % of the requests fail or meet a replica that is over 95 % busy.")
+	fmt.Fprintln(out, `"kubernetes" is the formula of its HorizontalPodAutoscaler, with its defaults and the same targets.`)
+	return out.Flush()
+}
+
+func failedShare(answered, failed float64) string {
+	if failed < 0.5 {
+		return "0"
+	}
+	return fmt.Sprintf("%.0f (%.1f %%)", failed, 100*failed/(answered+failed))
+}
+
+// sizedResult is a result with what each load of the flags needs, by the name of its service.
+type sizedResult struct {
+	*scenario.Result
+	Needs map[string]sizing.Need
+}
+
+// printSized prints a simulation that has loads from flags: what became of them, and what they need.
+func printSized(e *env, c *cli.Context, r *scenario.Result, loads scenario.Loads) error {
+	sized := sizedResult{r, map[string]sizing.Need{}}
+	for name := range loads {
+		svc, err := scenario.FindService(r.Last.Snapshot, name)
+		if err == nil {
+			sized.Needs[svc.Spec.Name], err = sizing.Needs(c.Context, r.Last, svc.ID)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot find out what %s needs: %w", name, err)
+		}
+	}
+	out := bufio.NewWriter(e.stdout)
+	if format := c.String("format"); format != "" {
+		if err := printFormatted(out, format, sized); err != nil {
+			return err
+		}
+		return out.Flush()
+	}
+	t := newSimulationText(out, c)
+	t.timeline(r)
+	t.waiting(r.Last.Snapshot)
+	for i, l := range r.Loads {
+		if i > 0 {
+			t.linef("")
+		}
+		t.load(l)
+		if need, asked := sized.Needs[l.Service]; asked {
+			t.need(r, l, need)
+		}
+	}
+	t.answers(r, c)
+	return out.Flush()
+}
+
+func (t simulationText) load(l scenario.LoadResult) {
+	t.linef("The load on %s, for %s:", l.Service, time.Duration(l.Seconds)*time.Second)
+	t.linef("  In all:      %.0f requests answered, in %s on average; failed: %s; overloaded for %d s",
+		l.Answered, scenario.Took(l.MeanSeconds), failedShare(l.Answered, l.Failed), l.OverloadedSeconds)
+	if l.Last.Level == 0 {
+		return
+	}
+	t.linef("  At the end:  %s. %s", plural.Count(l.Last.Running, "replica"), scenario.DescribeSecond(l.Last))
+	t.linef("  Verdict:     %s", verdict.Sentence(l.Verdict))
+	if l.Autoscale != "" {
+		t.linef("  Autoscaling: %s", l.Autoscale)
+	}
+}
+
+func (t simulationText) need(r *scenario.Result, l scenario.LoadResult, need sizing.Need) {
+	load, _, _ := r.Last.Traffic.Load(l.ServiceID, r.Last.Time)
+	t.linef("")
+	if load.Users {
+		t.linef("If they need not wait, %.0f users send %.0f requests a second.", load.Curve.Peak(), need.Rate)
+	}
+	t.linef("%s%.0f requests a second at %s each take %.2f cores. To be at most %.0f %% busy, %s needs:",
+		choose(load.Curve.End() > 0, "At the peak, ", ""), need.Rate, scenario.Took(load.Cost.Seconds()), need.Cores,
+		100*sizing.Comfortable, l.Service)
+	for i, size := range []sizing.Size{need.Whole, need.OneLost} {
+		text := fmt.Sprintf("%s on the %s that the cluster has", plural.Count(size.Replicas, "replica"),
+			plural.Count(size.Machines, "machine"))
+		if size.Obstacle != "" {
+			text = "no number of machines was enough: " + size.Obstacle
+		} else if size.Added > 0 {
+			text = fmt.Sprintf("%s on %d machines: add %d like %s (%g %s)", plural.Count(size.Replicas, "replica"),
+				size.Machines, size.Added, need.Like, need.LikeCores, choose(need.LikeCores == 1, "CPU", "CPUs"))
+		}
+		t.linef("  %-19s %s", choose(i == 0, "With all nodes:", "With one node lost:"), text)
+	}
+	if n := len(r.Last.Managers); n == 1 || n == 2 {
+		t.linef("  If the lost node is a manager, nothing is replaced: that needs 3 managers, and the cluster has %d.", n)
+	}
+	if load.Cores == 0 && need.Cores > sizing.Comfortable*float64(need.Whole.Replicas) && need.Whole.Obstacle == "" {
+		t.linef("  This counts on replicas that use several cores. If the program has one thread, add --cores 1.")
+	}
+}
