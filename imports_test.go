@@ -175,6 +175,7 @@ var mayImport = map[string][]string{
 	"benchmarks": {
 		"cluster", "cluster/protocol", "examples", "ingress", "ingress/plan", "lab", "manager", "manager/identity",
 		"node", "orchestrator", "raftstore", "scheduler", "internal/handshakequeue",
+		"internal/api", "internal/study/scenario", "internal/usage",
 	},
 	"internal/proxyhost":       {"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/proxy"},
 	"internal/handshakequeue":  {},

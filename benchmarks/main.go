@@ -35,6 +35,8 @@ var measurements = []measurement{
 	{"idle", idleFlags},
 	{"volumes", volumesFlags},
 	{"database", databaseFlags},
+	{"proxy", proxyFlags},
+	{"prime", primeFlags},
 }
 
 // children are the measurements' parts that run in processes of their own, and print JSON.

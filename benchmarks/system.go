@@ -47,11 +47,7 @@ func build(ctx context.Context) (b built, err error) {
 	err = os.Mkdir(b.image, 0o755)
 	for out, pkg := range map[string]string{b.miniswarm: "./cmd/miniswarm",
 		filepath.Join(b.image, "prime"): "./examples/prime"} {
-		cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", out, pkg)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if said, e := cmd.CombinedOutput(); e != nil {
-			err = errors.Join(err, fmt.Errorf("build %s (run this in the repository): %w\n%s", pkg, e, said))
-		}
+		err = errors.Join(err, compile(ctx, pkg, out))
 	}
 	text, e := os.ReadFile("examples/prime/Dockerfile")
 	err = errors.Join(err, e, os.WriteFile(filepath.Join(b.image, "Dockerfile"), text, 0o644))
@@ -59,6 +55,16 @@ func build(ctx context.Context) (b built, err error) {
 		return b, errors.Join(err, b.remove())
 	}
 	return b, nil
+}
+
+// compile builds a package of this repository as a static program.
+func compile(ctx context.Context, pkg, out string) error {
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", out, pkg)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if said, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build %s (run this in the repository): %w\n%s", pkg, err, said)
+	}
+	return nil
 }
 
 func (b built) remove() error { return os.RemoveAll(b.dir) }
