@@ -170,6 +170,7 @@ var mayImport = map[string][]string{
 		"cluster", "examples", "orchestrator", "scheduler", "simulate", "internal/admission", "internal/api",
 		"internal/autoscale", "internal/plural", "internal/study/recording", "internal/study/scenario",
 		"internal/usage", "internal/verdict", "internal/volumelist",
+		"internal/queueing", "internal/simload", "internal/study/duties",
 	},
 	"examples": {"ingress/lb", "lab"},
 	"benchmarks": {

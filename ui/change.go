@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
@@ -18,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -39,6 +41,9 @@ type change struct {
 	strategy          scheduler.Strategy
 	// behavior says what the new tasks do in a simulation.
 	behavior simulate.Behavior
+	// event is a change of the traffic or the time. A sandbox plays it for at least as long as it lasts.
+	event simulate.Event
+	lasts time.Duration
 }
 
 func readChange(r io.Reader, snap *cluster.Snapshot) (*change, error) {
@@ -58,7 +63,7 @@ func (f form) change(snap *cluster.Snapshot) (c *change, err error) {
 	switch c.form = f; c.kind {
 	case "fail", "recover", "drain", "activate", "label":
 		err = c.readNodeChange(f, snap)
-	case "scale", "update", "remove":
+	case "scale", "update", "remove", "autoscale", "users", "rate":
 		err = c.readServiceChange(f, snap)
 	case "deploy":
 		err = c.readNewService(f)
@@ -66,6 +71,8 @@ func (f form) change(snap *cluster.Snapshot) (c *change, err error) {
 		err = c.readNewNodes(f, snap)
 	case string(scheduler.Spread), string(scheduler.Pack):
 		c.title, c.strategy = "new tasks are placed with the strategy "+c.kind, scheduler.Strategy(c.kind)
+	case "wait":
+		err = c.readWait(f)
 	case "continue":
 		c.title = `"Run on" simulates another minute`
 	default:
@@ -116,6 +123,10 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 	switch c.kind {
 	case "remove":
 		c.title += " is removed"
+	case "users", "rate":
+		return c.readLoad(f, s)
+	case "autoscale":
+		return c.readAutoscale(f["autoscale"])
 	case "scale":
 		if s.Spec.Mode.Replicated == nil {
 			return fmt.Errorf("%s cannot be scaled: it is a global service or a job", s.Spec.Name)
@@ -132,6 +143,25 @@ func (c *change) readServiceChange(f form, snap *cluster.Snapshot) error {
 		}
 		c.title += " gets the image " + f["image"]
 		c.editService = func(spec *swarm.ServiceSpec) { spec.TaskTemplate.ContainerSpec.Image = f["image"] }
+	}
+	return nil
+}
+
+func (c *change) readAutoscale(policy string) error {
+	off := strings.EqualFold(policy, "off")
+	switch {
+	case policy == "":
+		return errors.New(`write a policy like min=2,max=12,cpu=0.5, or "off"`)
+	case off:
+		c.title += " is no longer autoscaled"
+	default:
+		c.title += " is autoscaled with " + policy
+	}
+	c.editService = func(spec *swarm.ServiceSpec) {
+		spec.Labels = form{"label": settings.Autoscale.Label + "=" + policy}.addLabel(spec.Labels)
+		if off {
+			delete(spec.Labels, settings.Autoscale.Label)
+		}
 	}
 	return nil
 }
@@ -224,6 +254,8 @@ func (c *change) Apply(w *simulate.World) error {
 		}
 	}
 	switch {
+	case c.event != nil:
+		return c.event.Apply(w)
 	case c.editNode != nil:
 		return w.UpdateNodes(c.editNode, node)
 	case c.editService != nil:

@@ -31,7 +31,7 @@ type charts struct {
 
 type chart struct {
 	Title string `json:"title"`
-	// Unit is cores, bytes, share or count.
+	// Unit is cores, bytes, share, count or millis.
 	Unit   string        `json:"unit"`
 	Values []usage.Value `json:"values"`
 	// Limits are the limit or the capacity at each time, unknown or 0 for none.

@@ -38,6 +38,8 @@ type clusterMap struct {
 	Notifies bool `json:"notifies,omitempty"`
 	// Labels has the keys by which nodes can be grouped.
 	Labels []string `json:"labels,omitempty"`
+	// Load is set in a simulation with traffic.
+	Load *load `json:"load,omitempty"`
 }
 
 type totals struct {
@@ -124,6 +126,9 @@ func (m *moment) clusterMap(query url.Values) clusterMap {
 	nodes, out.Groups = m.selectNodes(nodes, query)
 	for i := range nodes {
 		out.Nodes = append(out.Nodes, m.nodeView(&nodes[i], maxTiles/len(nodes)))
+	}
+	if m.before == nil {
+		out.Load = m.simulatedLoad(out.Nodes)
 	}
 	for _, manager := range m.managers {
 		out.Managers = append(out.Managers,

@@ -34,7 +34,7 @@ type lessonPart struct {
 	Situation string   `json:"situation"`
 	Question  string   `json:"question"`
 	Choices   []string `json:"choices"`
-	// Answer comes from the simulation, not from the file.
+	// Answer comes from the simulation, not from the file. It is one of the choices.
 	Answer      string `json:"answer"`
 	Explanation string `json:"explanation"`
 	// AskAt and EndAt are the steps at which the question is asked and answered.
@@ -102,7 +102,7 @@ func loadLesson(name string) (*lesson, error) {
 		return last
 	}
 	for _, q := range s.Questions {
-		part := lessonPart{Choices: q.Choices, Explanation: q.Explanation}
+		part := lessonPart{Explanation: q.Explanation}
 		part.Situation, part.Question, _ = strings.Cut(q.Ask, "\n")
 		part.AskAt = runUntil(q.At - time.Nanosecond)
 		part.EndAt = runUntil(q.AnswerAt)
@@ -110,10 +110,33 @@ func loadLesson(name string) (*lesson, error) {
 		if err != nil {
 			return nil, err
 		}
-		if part.Answer = answer.Value; answer.TaskID != "" {
+		part.Answer = answer.Value
+		for _, choice := range q.Choices {
+			part.Choices = append(part.Choices, choiceText(choice))
+			if (scenario.Question{Expect: choice}).Accepts(answer.Value) {
+				part.Answer = choiceText(choice)
+			}
+		}
+		if loaded := world.Traffic().Services(); answer.TaskID != "" {
 			part.Show = selection{"task", answer.TaskID}
+		} else if len(loaded) > 0 {
+			part.Show = selection{"service", loaded[0]}
 		}
 		l.Parts = append(l.Parts, part)
 	}
 	return l, nil
+}
+
+// choiceText puts a range such as "500..700" into words.
+func choiceText(choice string) string {
+	switch low, high, isRange := strings.Cut(choice, ".."); {
+	case !isRange:
+		return choice
+	case low == "":
+		return "up to " + high
+	case high == "":
+		return low + " or more"
+	default:
+		return low + " to " + high
+	}
 }

@@ -34,6 +34,9 @@ func (m *moment) preview(c *change, query url.Values) (preview, error) {
 	world := m.world()
 	m.source.simulating.Unlock()
 	outcome, err := world.Preview(c)
+	if err == nil && (c.event != nil || world.Traffic() != nil) {
+		err = addTraffic(&outcome, world, c)
+	}
 	if err != nil {
 		return preview{}, err
 	}

@@ -68,6 +68,13 @@ func (s *Server) API() http.Handler {
 		mux.Handle("GET /api/sources/{source}/"+name,
 			s.withMoment(func(r *http.Request, m *moment) (any, error) { return view(r, m), nil }))
 	}
+	mux.Handle("GET /api/sources/{source}/charts", s.withMoment(func(r *http.Request, m *moment) (any, error) {
+		minutes, err := intParameter(r, "minutes")
+		if err != nil {
+			return nil, err
+		}
+		return m.simulatedCharts(selection{r.FormValue("kind"), r.FormValue("id")}, time.Duration(minutes)*time.Minute), nil
+	}))
 	mux.Handle("POST /api/sources/{source}/preview", s.withMoment(func(r *http.Request, m *moment) (any, error) {
 		c, err := readChange(r.Body, m.snap)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/study/duties"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -58,7 +59,7 @@ func newSandbox(ctx context.Context, nodes int) (*source, error) {
 			return nil, err
 		}
 		s.add(frame)
-		s.run(ctx, world)
+		s.run(ctx, world, maxRunTime)
 	}
 	s.link.nodes = nodes
 	s.publishLink()
@@ -73,7 +74,7 @@ func (m *moment) copyToSandbox() *source {
 	for i := range m.frames {
 		s.add(m.frames[i])
 	}
-	_, s.status.Unsettled = simulate.FromFrame(m.frame(), simulate.Options{}).Step()
+	_, s.status.Unsettled = m.newWorld().Step()
 	if m.source.Kind == kindLesson {
 		s.link = link{lesson: m.source.ID, at: m.number}
 	}
@@ -95,7 +96,11 @@ func (m *moment) world() *simulate.World {
 			return world
 		}
 	}
-	return simulate.FromFrame(m.frame(), simulate.Options{})
+	return m.newWorld()
+}
+
+func (m *moment) newWorld() *simulate.World {
+	return duties.Add(simulate.FromFrame(m.frame(), simulate.Options{}))
 }
 
 // apply makes a change in a sandbox after a step. What follows from it replaces the later steps.
@@ -116,13 +121,14 @@ func (s *source) apply(ctx context.Context, number int, c *change) error {
 	s.checkpoints = slices.DeleteFunc(s.checkpoints, func(c checkpoint) bool { return c.step > m.number })
 	s.checkpoints = append(s.checkpoints, checkpoint{s.add(frame), world})
 	s.checkpoints = slices.Delete(s.checkpoints, 0, max(0, len(s.checkpoints)-maxCheckpoints))
-	s.run(ctx, world.Clone()) // a clone has a new orchestrator, so only a clone's steps can be repeated by another one
+	// A clone has a new orchestrator, so only a clone's steps can be repeated by another one.
+	s.run(ctx, world.Clone(), max(maxRunTime, c.lasts))
 	return nil
 }
 
 // run adds the next steps of a world.
-func (s *source) run(ctx context.Context, world *simulate.World) {
-	end := world.Now().Add(maxRunTime)
+func (s *source) run(ctx context.Context, world *simulate.World, span time.Duration) {
+	end := world.Now().Add(span)
 	for steps, changes := 0, 0; steps < maxRunSteps && changes < maxRunChanges && world.Now().Before(end); steps++ {
 		runtime.Gosched() // WebAssembly has one thread, which the timer of ctx needs too
 		frame, ok := world.Step()

@@ -224,14 +224,14 @@ func TestGroupsLeadToEveryNodeOnce(t *testing.T) {
 
 func TestLessonsAgreeWithTheScheduler(t *testing.T) {
 	all := runLessons(t)
-	expectEqual(t, "lessons", len(all), 6)
+	expectEqual(t, "lessons", len(all), 9)
 	for _, l := range all {
 		text, err := lessons.Files.ReadFile(l.ID + ".yml")
 		must(t, err)
 		file, err := scenario.Parse(l.ID, text)
 		must(t, err)
 		for i, p := range l.Parts {
-			expectEqual(t, l.ID+": "+p.Question, p.Answer, file.Questions[i].Expect)
+			expectEqual(t, l.ID+": "+p.Question, p.Answer, choiceText(file.Questions[i].Expect))
 			if !slices.Contains(p.Choices, p.Answer) || p.EndAt <= p.AskAt || p.Question == "" || l.Exercise == "" {
 				t.Errorf("%s: the page cannot show %+v", l.ID, p)
 			}

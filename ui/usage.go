@@ -18,7 +18,7 @@ import (
 // answerTimeout limits the wait for the leader's answers about the present.
 const answerTimeout = 5 * time.Second
 
-// load is what the cluster uses now. The leader keeps that in its memory only, so it is not in frames.
+// load is what the cluster uses now. A real leader keeps that in its memory only, so it is not in its frames.
 type load struct {
 	// Nodes and Services are by id. Total is of all nodes whose use is known, and Sampled is their number.
 	Nodes    map[string]use         `json:"nodes"`
@@ -26,6 +26,9 @@ type load struct {
 	Total    use                    `json:"total"`
 	Sampled  int                    `json:"sampled"`
 	Problems []problem              `json:"problems,omitempty"`
+	// Only a simulation has Traffic and Tasks, by id.
+	Traffic map[string]traffic     `json:"traffic,omitempty"`
+	Tasks   map[string]taskTraffic `json:"tasks,omitempty"`
 }
 
 // use is in nano CPUs and bytes, like reservations. What is unknown is null.
@@ -55,6 +58,10 @@ func (l *Live) load(ctx context.Context, nodes []string) (load, error) {
 	if err != nil {
 		return load{}, fmt.Errorf("use is unknown: %w", err)
 	}
+	return loadOf(stats, nodes), nil
+}
+
+func loadOf(stats usage.Stats, nodes []string) load {
 	out := load{Nodes: map[string]use{}, Services: map[string]serviceLoad{}}
 	nodes, _ = limited(nodes, maxNodes+1) // those of the map, and the selected one
 	for _, n := range stats.Nodes {
@@ -80,7 +87,7 @@ func (l *Live) load(ctx context.Context, nodes []string) (load, error) {
 			out.Problems = append(out.Problems, problem{match{"service", s.ID, s.Name}, v.Text, v.Advice})
 		}
 	}
-	return out, nil
+	return out
 }
 
 // read returns the leader's answer to a request.

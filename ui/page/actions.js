@@ -2,7 +2,9 @@
 
 import { get, messageOf, post } from './api.js';
 import { byID } from './dom.js';
-import { firstStep, isPresent, lastStep, reuseUnchanged, set, sourceState, state, stepAt } from './state.js';
+import {
+  firstStep, isPresent, isSimulated, lastStep, reuseUnchanged, set, sourceState, state, stepAt,
+} from './state.js';
 
 /** Ends the requests of the open source. */
 let requests = new AbortController();
@@ -176,14 +178,18 @@ export async function load() {
   loading = true;
   while (outdated && state.step >= 0) {
     outdated = false;
-    const { source, selection, step, nodeFilter } = state;
+    const { source, selection, step, nodeFilter, minutes } = state;
+    const simulated = isSimulated();
     try {
-      const [map, details] = await Promise.all([
+      const [map, details, charts] = await Promise.all([
         get(sourcePath('map'), mapQuery()),
         selection && get(sourcePath(selection.kind), { step, id: selection.id, nodeFilter }),
+        selection && simulated && get(sourcePath('charts'), { step, ...selection, minutes }),
       ]);
       map.nodes = reuseUnchanged(state.map?.nodes, map.nodes);
-      if (source === state.source) set(selection === state.selection ? { map, details } : { map });
+      if (source !== state.source) continue;
+      set({ map, ...simulated && { load: map.load ?? null } });
+      if (selection === state.selection) set({ details, ...simulated && { charts: charts ?? '' } });
     } catch (error) {
       if (source === state.source) showError(error);
     }
@@ -196,7 +202,7 @@ function show(step) {
   set({ step: Math.max(firstStep(), Math.min(lastStep(), step)) });
   if (state.prediction && !state.revealed && state.step === lastStep()) {
     const selection = state.lesson?.parts[state.part].show;
-    set({ revealed: true, ...selection && { tab: 'details', details: null, selection } });
+    set({ revealed: true, ...selection && selection !== state.selection && { tab: 'details', details: null, selection } });
   }
   load();
   if (!isPresent()) loadVolumes();
@@ -225,7 +231,8 @@ export function play() {
   set({ playing: !ended || state.source.kind === 'live' });
   if (ended) return;
   const gap = (stepAt(state.step + 1)?.time ?? 0) - (stepAt(state.step)?.time ?? 0);
-  const delay = Math.max(350, Math.min(1200, gap)) / state.speed;
+  const onlyTraffic = state.load?.traffic && !stepAt(state.step + 1)?.lines;
+  const delay = (onlyTraffic ? 350 : Math.max(350, Math.min(1200, gap))) / state.speed;
   const stride = Math.ceil(80 / delay);
   timer = setTimeout(() => {
     if (!state.playing) return;

@@ -1,9 +1,9 @@
-// What a node, a service or a task of a live cluster uses: charts over time, with scalings and updates marked.
+// What a node, a service or a task uses: charts over time, with scalings and updates marked.
 
-import { loadHistory } from './actions.js';
+import { load, loadHistory } from './actions.js';
 import { h } from './dom.js';
-import { bytes, number, sentence, timeOfDay } from './format.js';
-import { set, state } from './state.js';
+import { bytes, millis, number, sentence } from './format.js';
+import { isSimulated, set, state, timeText } from './state.js';
 import { button } from './widgets.js';
 
 /**
@@ -20,24 +20,29 @@ const formats = {
   bytes,
   share: value => `${Math.round(100 * value)}%`,
   count: number,
+  millis,
 };
 
 export function chartsView() {
-  const { charts, minutes } = state;
+  const { charts, minutes, selection } = state;
+  if (state.source.kind !== 'live' && typeof charts === 'string') return null;
+  // A simulation keeps only the last seconds of nodes and tasks.
+  const spans = isSimulated() && selection?.kind !== 'service' ? [] : [5, 15, 60];
   /** @param {number} minutes */
   const choose = minutes => {
     set({ minutes });
-    loadHistory();
+    if (isSimulated()) load();
+    else loadHistory();
   };
   return h('section', { id: 'charts' },
-    h('div.heading', {}, h('h3', {}, 'Use'), [5, 15, 60].map(n =>
+    h('div.heading', {}, h('h3', {}, 'Use'), spans.map(n =>
       button(`${n} min`, () => choose(n), { class: 'quiet', 'aria-pressed': n === minutes }))),
     ...typeof charts === 'string' ? [h('p.dim', {}, sentence(charts || 'Loading'))] : historyView(charts));
 }
 
 /** @param {Charts} all */
 function historyView(all) {
-  const began = all.since > all.from && ` The leader has samples since ${timeOfDay(all.since)}.`;
+  const began = all.since > all.from && ` The leader has samples since ${timeText(all.since)}.`;
   if (all.charts.length === 0) {
     return [h('p.dim', {}, 'Unknown: there are no samples. Only what runs on a node with a recent miniswarm has any.',
       began)];
@@ -47,10 +52,11 @@ function historyView(all) {
   const freshFor = 7 + 3 * Math.min(10, (all.latest - (all.times.at(-2) ?? 0)) / 1000);
   return [
     all.charts.map(chart => chartView(all, chart, age <= freshFor)),
-    h('div.caption', {}, h('span', {}, timeOfDay(all.from)), h('span', {}, timeOfDay(all.to))),
-    h('p.caption', { class: age > freshFor && 'warn' }, `The last sample is ${number(age)} s old.`, began),
+    h('div.caption', {}, h('span', {}, timeText(all.from)), h('span', {}, timeText(all.to))),
+    !isSimulated() &&
+      h('p.caption', { class: age > freshFor && 'warn' }, `The last sample is ${number(age)} s old.`, began),
     all.marks.slice(-listedMarks).map(({ time, kind, text }) =>
-      h('p.change', { class: kind }, h('span.dim', {}, timeOfDay(time)), ' ', text)),
+      h('p.change', { class: kind }, h('span.dim', {}, timeText(time)), ' ', text)),
   ];
 }
 
@@ -103,7 +109,7 @@ function chartView({ from, to, times, marks }, { title, unit, values, limits = [
   return h('figure.chart', { key: title },
     h('figcaption', {}, h('span', {}, title, ' ', h('b', {}, reading),
       !!limit && h('span.dim', {}, `, ${limitName} ${format(limit)}`)),
-    h('span.dim', {}, pointedAt ? timeOfDay(pointedAt) : `peak ${format(peak)}`)),
+    h('span.dim', {}, pointedAt ? timeText(pointedAt) : `peak ${format(peak)}`)),
     h('svg', {
       viewBox: `0 0 ${width} ${height}`, preserveAspectRatio: 'none', role: 'img',
       'aria-label': `${title}: ${reading}, peak ${format(peak)}`,

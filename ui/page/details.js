@@ -5,12 +5,12 @@ import { chartsView } from './charts.js';
 import { h } from './dom.js';
 import { bytes, capitalized, count, cpus, gibibytes, number, sentence } from './format.js';
 import { logsView } from './logs.js';
-import { clock, isPresent, isSimulated, state, usageOf } from './state.js';
+import { clock, hasLoad, isPresent, isSimulated, state, usageOf } from './state.js';
 import { managersView } from './timeline.js';
 import { volumeSection } from './volumes.js';
 import { ask } from './whatif.js';
 import { whyView } from './why.js';
-import { bar, button, colorClass, facts, link, meters, more, swatch, table } from './widgets.js';
+import { bar, button, colorClass, facts, isLimit, link, meters, more, swatch, table } from './widgets.js';
 
 export function detailsView() {
   const { selection, details, map } = state;
@@ -29,7 +29,7 @@ const isLive = () => state.source.kind === 'live';
 /** @param {import('./types.js').TaskDetails} details */
 function taskView(details) {
   const { name, node, error, state } = details.task;
-  if (!isLive() || !node) return whyView(details);
+  if (!isLive() || !node) return [...whyView(details), chartsView()];
   const [context, ...why] = whyView({ ...details, task: { ...details.task, error: '' } });
   return [
     context, h('h2', {}, name), error && h('p.callout.problem', {}, error),
@@ -53,7 +53,8 @@ function clusterView({ totals, down, notifies, services = [] }) {
       'Nothing here can do harm. Every decision is made by the code that runs a real cluster.',
       h('div.actions', {},
         button('Start the first lesson', () => openSource(state.catalog.lessons[0].id), { class: 'primary' }),
-        button('Fail a node', () => ask({ kind: 'fail' })))),
+        button('Fail a node', () => ask({ kind: 'fail' })),
+        services.length > 0 && button('Send users', () => ask({ kind: 'users', service: usersGoTo(services) })))),
     isPresent() && loadView(totals, services),
     h('h3', {}, 'Capacity of the nodes that take tasks'),
     meters(totals),
@@ -68,6 +69,9 @@ function clusterView({ totals, down, notifies, services = [] }) {
     ].map(([keys, text]) => [h('dt', {}, keys.split(' ').map(key => h('kbd', {}, key))), h('dd', {}, text)])),
   ];
 }
+
+/** @param {import('./types.js').Service[]} services */
+const usersGoTo = services => (services.find(({ name }) => name.endsWith('web')) ?? services[0]).id;
 
 /**
  * Shows what the nodes use together, and the services that use most.
@@ -91,15 +95,12 @@ function loadView(totals, services) {
     })));
 }
 
-/** @param {string} verdict */
-const isLimit = verdict => verdict !== 'idle' && verdict !== 'unknown';
-
 /**
- * Says what limits a service at present, and what its autoscaler does.
+ * Says what limits a service, and what its autoscaler does.
  * @param {string} id
  */
 function verdictView(id) {
-  const load = isPresent() ? state.load?.services[id] : undefined;
+  const load = hasLoad() ? state.load?.services[id] : undefined;
   return load && [
     load.running > 0 && h('div.callout', { id: 'verdict', class: isLimit(load.verdict) && 'limited' },
       h('b', {}, `Verdict: ${load.verdict}`), load.text && sentence(load.text),
@@ -118,7 +119,7 @@ function nodeView({ node, volumes }) {
   /** @type {Record<string, string>} */
   const answers = {
     ready: `${name} has ${count(tasks.length + node.moreTasks, 'task')}. ${cpus(cpu.total - cpu.reserved)} CPU and ` +
-      `${gibibytes(memory.total - memory.reserved)} GiB are ${isPresent() ? 'not reserved' : 'free for more'}.`,
+      `${gibibytes(memory.total - memory.reserved)} GiB are ${hasLoad() ? 'not reserved' : 'free for more'}.`,
     down: `${name} does not answer. It gets no tasks until it is back.`,
     silent: `${name} has failed, but no leader has noticed yet. Its tasks still count as running.`,
     disconnected: `The Docker Engine of ${name} does not answer. The node keeps what still runs and gets no new tasks.`,
@@ -131,7 +132,7 @@ function nodeView({ node, volumes }) {
     h('p.answer', {}, answers[node.state] ?? `The leader has not heard from ${name} yet.`),
     meters(node, usageOf(node.id), tasks),
     h('p.dim', {}, 'The scheduler counts what tasks reserve, not what they use.'),
-    isLive() && chartsView(),
+    chartsView(),
     volumeSection(volumes),
     h('h3', {}, 'What if it…'),
     h('div.actions', {},
@@ -159,11 +160,13 @@ function serviceView(details) {
       h('b', {}, `Update: ${service.update}`), bar(updated, wanted),
       `${number(updated)} of ${number(wanted)} run the wanted version.`, h('div.dim', {}, details.updateMessage)),
     verdictView(id),
-    isLive() && chartsView(),
+    chartsView(),
     h('h3', {}, 'What if it…'),
     h('div.actions', {},
       service.mode === 'replicated' &&
         button('is scaled', () => ask({ kind: 'scale', service: id, replicas: String(wanted + 1) })),
+      isSimulated() && button('gets users', () => ask({ kind: 'users', service: id }, false)),
+      service.mode === 'replicated' && button('is autoscaled', () => ask({ kind: 'autoscale', service: id }, false)),
       button('gets a new image', () => ask({ kind: 'update', service: id, image: service.image }, false)),
       button('is removed', () => ask({ kind: 'remove', service: id }))),
     failures && [h('h3', {}, 'Latest failures'), ...failures.map(task =>

@@ -8,7 +8,7 @@ import { button } from './widgets.js';
 
 export function lessonListView() {
   return [
-    h('h2', {}, 'Learn how the scheduler decides'),
+    h('h2', {}, 'Learn how a cluster decides'),
     h('p.answer', {}, 'Predict what happens, watch it, and read why. A lesson takes about ten minutes.'),
     state.catalog.lessons.map(({ id, title, summary }, i) =>
       h('button.lesson-link', { 'aria-current': id === state.source.id, onclick: () => openSource(id) },
@@ -22,13 +22,22 @@ export function lessonListView() {
 function predict(prediction) {
   if (state.prediction) return;
   goTo(lastStep());
-  set({ prediction, tab: 'timeline', selection: null, details: null });
+  set({ prediction, tab: 'timeline' });
+  watch();
   play();
 }
 
 function nextQuestion() {
-  set({ part: state.part + 1, prediction: '', revealed: false, selection: null, details: null });
+  set({ part: state.part + 1, prediction: '', revealed: false });
+  watch();
   goToEnd();
+}
+
+/** If the question is about a load, the service's charts are beside the map. A task would give the answer away. */
+function watch() {
+  const show = state.lesson?.parts[state.part].show;
+  if (show?.kind !== 'service') set({ selection: null, details: null });
+  else set({ tab: 'details', selection: show, details: state.selection?.id === show.id ? state.details : null });
 }
 
 /**

@@ -2,9 +2,10 @@
 
 import { load, select } from './actions.js';
 import { byID, h, memoize, render } from './dom.js';
-import { count, cpus, number } from './format.js';
+import { count, cpus, number, whole } from './format.js';
 import { animate, findMoves } from './moves.js';
-import { isPresent, set, state, usageOf } from './state.js';
+import { hasLoad, set, state, usageOf } from './state.js';
+import { trafficView } from './traffic.js';
 import { ask } from './whatif.js';
 import { button, colorClass, menu, meters, swatch } from './widgets.js';
 
@@ -15,6 +16,8 @@ import { button, colorClass, menu, meters, swatch } from './widgets.js';
  */
 
 const maxLargeCards = 16;
+/** A replica that is busy for this percentage of the time has a queue that users notice. */
+const fullFrom = 95;
 
 /**
  * What the map was last drawn from.
@@ -27,7 +30,7 @@ let drawnMap = null;
 /** Draws the map if it has changed, and returns whether it has. */
 export function drawMap() {
   const map = state.preview?.map ?? state.map;
-  const inputs = [map, state.selection, state.details, state.load];
+  const inputs = [map, state.selection, state.details, state.load, state.dragged, state.load && state.playing];
   if (inputs.every((value, i) => value === drawnFrom[i])) return false;
   const moves = map && drawnMap ? findMoves(drawnMap, map) : [];
   render(byID('map'), map ? mapView(map) : h('p.dim', {}, 'Loading…'));
@@ -43,6 +46,7 @@ function mapView(map) {
   return [
     h('div.services', { key: 'services', role: 'group', 'aria-label': 'Services' }, services.map(serviceChip),
       !state.lesson && button('+ Service', () => ask({ kind: 'deploy' }, false), { class: 'quiet' })),
+    trafficView(),
     toolbar(map),
     h('div', {
       id: 'nodes', class: layoutOf(map), onclick: selectClicked, onkeydown: moveFocus,
@@ -52,8 +56,9 @@ function mapView(map) {
       h('div.tasks', {}, waiting.map((task, i) => taskTile(task, i === 0)))),
     groups ? h('div.groups', {}, groups.map(groupCard)) : sections(nodes)),
     groups ? groupLegend() : taskLegend(),
-    nodes.length > maxLargeCards && h('p.caption', {}, usageOf('') && !state.preview
+    nodes.length > maxLargeCards && h('p.caption', {}, usageOf('') && !state.load?.traffic && !state.preview
       ? 'The bars of a node show its CPUs and memory: what is used, and below that what is reserved.'
+      : state.load?.traffic && !state.preview ? 'The bars of a node show its busy CPUs, and what is reserved.'
       : 'The bars of a node show its reserved CPUs and memory.'),
   ];
 }
@@ -64,7 +69,7 @@ function mapView(map) {
  */
 function layoutOf({ nodes = [], waiting = [], totals }) {
   if (nodes.length > maxLargeCards) return 'dense compact';
-  if (state.lesson) return totals.memory.reserved > 0 ? 'named narrow' : 'named narrow no-meters';
+  if (state.lesson) return totals.memory.reserved > 0 || hasLoad() ? 'named narrow' : 'named narrow no-meters';
   const tasks = Math.max(waiting.length, ...nodes.map(node => node.tasks?.length ?? 0));
   return tasks > 60 ? 'dense' : tasks > 12 ? 'numbered' : 'named';
 }
@@ -72,7 +77,7 @@ function layoutOf({ nodes = [], waiting = [], totals }) {
 /** @param {import('./types.js').Service} service */
 function serviceChip({ id, name, color, running, wanted, problem, update }) {
   const selected = state.selection?.id === id;
-  const used = isPresent() && !state.preview ? state.load?.services[id]?.cpu ?? null : null;
+  const used = hasLoad() && !state.preview ? state.load?.services[id]?.cpu ?? null : null;
   return h('button.chip', {
     key: id, 'aria-pressed': selected, title: problem || name,
     onclick: () => select(selected ? null : { kind: 'service', id }),
@@ -125,7 +130,7 @@ function resultOf(node) {
 function nodeCard(node, tabStop, large) {
   const usage = state.preview ? undefined : usageOf(node.id);
   const result = resultOf(node);
-  return memoize(node, [tabStop, large, usage, result, state.selection],
+  return memoize(node, [tabStop, large, usage, result, state.selection, state.load?.tasks],
     () => describeNode(node, tabStop, large, result, usage));
 }
 
@@ -135,6 +140,7 @@ function nodeCard(node, tabStop, large) {
  */
 function describeNode(node, tabStop, large, result, usage) {
   const labels = Object.entries(node.labels ?? {}).map(([key, value]) => `${key}=${value}`).join(' · ');
+  const served = (node.tasks ?? []).flatMap(task => trafficOf(task)?.answered ?? []);
   return h('article.node', {
     key: node.id, 'data-node': node.id, 'data-state': node.state, 'data-result': result,
     class: state.selection?.id === node.id && 'selected',
@@ -142,6 +148,8 @@ function describeNode(node, tabStop, large, result, usage) {
   h('div.title', {}, h('button.name', { tabindex: tabStop ? 0 : -1, title: node.name }, node.name),
     node.role !== 'worker' && h('span.role', { class: node.role }, node.role),
     node.state !== 'ready' && h('span.state', {}, node.state),
+    served.length > 0 && !result &&
+      h('span.requests', { title: 'Requests answered a second' }, `${whole(served.reduce((a, b) => a + b))}/s`),
     result && h('span.tag', { class: result }, result)),
   labels && h('div.labels', { key: 'labels', title: labels }, labels),
   meters(node, usage, large ? node.tasks : undefined),
@@ -149,24 +157,34 @@ function describeNode(node, tabStop, large, result, usage) {
     node.moreTasks > 0 && h('span.dim', {}, `+${number(node.moreTasks)}`)));
 }
 
+/** @param {Task} task */
+const trafficOf = task => state.preview || task.state !== 'running' ? undefined : state.load?.tasks?.[task.id];
+
 /** @param {Task} task @param {boolean} tabStop */
 function taskTile(task, tabStop) {
   const { selection } = state;
   const selected = selection?.id === task.id;
   const faded = selection?.kind === 'service' && selection.id !== task.service;
-  return memoize(task, [tabStop, selected, faded], () => describeTask(task, tabStop, selected, faded));
+  const busy = trafficOf(task)?.busy;
+  return memoize(task, [tabStop, selected, faded, busy], () => describeTask(task, tabStop, selected, faded, busy));
 }
 
-/** @param {Task} task @param {boolean} tabStop @param {boolean} selected @param {boolean} faded */
-function describeTask(task, tabStop, selected, faded) {
-  const label = [task.name, task.preview ?? task.state, task.outdated && 'old version'].filter(Boolean).join(', ');
+/**
+ * @param {Task} task @param {boolean} tabStop @param {boolean} selected @param {boolean} faded
+ * @param {number} [busy] In percent.
+ */
+function describeTask(task, tabStop, selected, faded, busy) {
+  const share = busy !== undefined && `${busy}%`;
+  const label = [task.name, task.preview ?? task.state, task.outdated && 'old version', share && `${share} busy`]
+    .filter(Boolean).join(', ');
   const classes = [
     colorClass(task.color), task.preview ?? task.state, task.outdated && 'outdated',
-    selected && 'selected', faded && 'faded',
+    selected && 'selected', faded && 'faded', share && 'loaded', (busy ?? 0) >= fullFrom && 'full',
   ];
   return h('button.task', {
     id: `task-${task.id}`, 'data-task': task.id, 'data-slot': task.slot || '', title: label, 'aria-label': label,
     'data-name': task.name, tabindex: tabStop ? 0 : -1, class: classes.filter(Boolean).join(' '),
+    'data-busy': share, style: share ? `--busy:${share}` : undefined,
   });
 }
 
@@ -198,7 +216,8 @@ const groupLegend = () => legend([
 const taskLegend = () => legend(state.preview
   ? [['task', 'stays'], ['task arrives', 'would start'], ['task leaves', 'would stop'], ['task waiting', 'no node']]
   : [['task', 'running'], ['task starting', 'starting'], ['task stopping', 'stopping or lost'],
-    ['task failed', 'failed'], ['task waiting', 'no node'], ['task outdated', 'old version']]);
+    ['task failed', 'failed'], ['task waiting', 'no node'], ['task outdated', 'old version'],
+    ...state.load?.tasks ? [['task loaded', 'half busy'], ['task loaded full', 'full']] : []]);
 
 /** @param {MouseEvent} event */
 function selectClicked(event) {

@@ -18,6 +18,8 @@ export const sourceState = () => ({
   openGroups: /** @type {import('./types.js').Group[]} */ ([]),
   load: /** @type {import('./types.js').Load|null} */ (null),
   loadError: '',
+  // The level to which the slider of a service's traffic has been moved, until the sandbox has it.
+  dragged: /** @type {{service: string, level: number}|null} */ (null),
   volumes: /** @type {import('./types.js').Volumes|null} */ (null),
   allProblems: false,
   selection: /** @type {import('./types.js').Selection|null} */ (null),
@@ -107,20 +109,23 @@ export const isSimulated = () => state.source.kind === 'sandbox' || state.source
 
 export const isPresent = () => state.source.kind === 'live' && state.step === lastStep();
 
+/** A live cluster has a load at present only. A simulation has one at each step with traffic. */
+export const hasLoad = () => isPresent() || isSimulated() && state.load !== null;
+
 const unknown = { cpu: null, memory: null };
 
 /**
- * Returns what a node uses, or nothing if the step that is shown is not the present.
+ * Returns what a node uses, or nothing if the step that is shown has no load.
  * @param {string} id
  * @returns {import('./types.js').Usage|undefined}
  */
-export const usageOf = id => isPresent() ? state.load?.nodes[id] ?? unknown : undefined;
+export const usageOf = id => hasLoad() ? state.load?.nodes[id] ?? unknown : undefined;
 
 /**
- * Returns the time of a step: since the start in a simulation, else the time of day.
- * @param {number} number
+ * Returns a time since the start in a simulation, else as the time of day.
+ * @param {number} time
  */
-export function clock(number) {
-  const time = stepAt(number)?.time ?? state.start;
-  return isSimulated() ? elapsed(time - state.start) : timeOfDay(time);
-}
+export const timeText = time => isSimulated() ? elapsed(Math.max(0, time - state.start)) : timeOfDay(time);
+
+/** @param {number} step */
+export const clock = step => timeText(stepAt(step)?.time ?? state.start);

@@ -70,6 +70,7 @@
  * @property {number} moreProblems
  * @property {boolean} [notifies]
  * @property {string[]} [labels]
+ * @property {Load} [load]
  *
  * @typedef {object} Candidate
  * @property {string} node_id
@@ -114,10 +115,13 @@
  * @typedef {Usage & {running: number, sampled: number, verdict: string, text: string, advice: string,
  *   autoscale: string}} ServiceLoad
  * @typedef {{nodes: Record<string, Usage>, services: Record<string, ServiceLoad>, total: Usage, sampled: number,
- *   problems?: Problem[]}} Load
+ *   problems?: Problem[], traffic?: Record<string, Traffic>, tasks?: Record<string, TaskTraffic>}} Load
+ * @typedef {{kind: 'users'|'rate', level: number, cost: string, answered: number, failed: number,
+ *   millis: number}} Traffic
+ * @typedef {{busy: number, answered: number}} TaskTraffic
  *
- * @typedef {{title: string, unit: 'cores'|'bytes'|'share'|'count', values: (number|null)[], limits?: (number|null)[],
- *   limitName?: string}} Chart
+ * @typedef {{title: string, unit: 'cores'|'bytes'|'share'|'count'|'millis', values: (number|null)[],
+ *   limits?: (number|null)[], limitName?: string}} Chart
  * @typedef {{time: number, kind: 'scale'|'update', text: string}} Mark
  * @typedef {{from: number, to: number, since: number, latest: number, times: number[], charts: Chart[],
  *   marks: Mark[]}} Charts

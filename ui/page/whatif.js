@@ -1,6 +1,6 @@
 // What if? A form describes a change, a preview shows what would move, and a button makes the change.
 
-import { copyToSandbox, goToEnd, mapQuery, playChange, showMap, showSide, sourcePath } from './actions.js';
+import { copyToSandbox, goToEnd, mapQuery, playChange, select, showMap, showSide, sourcePath } from './actions.js';
 import { messageOf, post } from './api.js';
 import { byID, h, render } from './dom.js';
 import { isPresent, isSimulated, lastStep, reuseUnchanged, set, state } from './state.js';
@@ -21,6 +21,9 @@ const kinds = {
   add: { text: 'nodes are added', fields: { count: '1', label: '', cpus: '4', memory: '8G' } },
   scale: { text: 'a service is scaled', fields: { service: '', replicas: '10' }, real: true },
   update: { text: 'a service gets a new image', fields: { service: '', image: '', behavior: '' }, real: true },
+  autoscale: { text: 'a service is autoscaled', fields: { service: '', autoscale: 'min=2,max=30,cpu=0.5' }, real: true },
+  users: { text: 'a service gets users', fields: { service: '', users: '3000', cost: '10ms' } },
+  rate: { text: 'a service gets a rate of requests', fields: { service: '', rate: '1000', cost: '10ms' } },
   remove: { text: 'a service is removed', fields: { service: '' }, real: true },
   deploy: {
     text: 'a service is deployed',
@@ -32,6 +35,7 @@ const kinds = {
   },
   pack: { text: 'new tasks are packed onto few nodes', fields: {} },
   spread: { text: 'new tasks are spread over all nodes', fields: {} },
+  wait: { text: 'time passes', fields: { minutes: '5' } },
 };
 
 /**
@@ -42,7 +46,9 @@ const captions = {
   node: ['Node', 'node7'], service: ['Service'], label: ['Label', 'disk=ssd'], count: ['How many'],
   cpus: ['CPUs each', '0.5'], memory: ['Memory each', '512M'], replicas: ['Replicas'], name: ['Name'],
   image: ['Image', 'web:2'], constraint: ['Constraint', 'node.labels.zone==a'],
-  spread: ['Spread over', 'node.labels.zone'], behavior: ['Its tasks'],
+  spread: ['Spread over', 'node.labels.zone'], behavior: ['Its tasks'], minutes: ['Minutes'],
+  users: ['Users, who pause for 3 s'], rate: ['Requests a second'], cost: ['CPU time of a request', '5ms'],
+  autoscale: ['Policy, or "off"', 'min=2,max=12,cpu=0.5'],
 };
 
 /**
@@ -64,7 +70,8 @@ function currentChange() {
   const change = { kind };
   for (const [field, preset] of Object.entries(kinds[kind].fields)) {
     if (field === 'behavior' && !isSimulated()) continue;
-    change[field] = state.change[field] ?? choicesOf(field)?.at(field === 'node' ? -1 : 0)?.[0] ?? preset;
+    const present = field === 'cost' ? state.load?.traffic?.[change.service]?.cost : undefined;
+    change[field] = state.change[field] ?? present ?? choicesOf(field)?.at(field === 'node' ? -1 : 0)?.[0] ?? preset;
   }
   return change;
 }
@@ -101,7 +108,9 @@ async function apply() {
     await post(sourcePath('apply'), { step: state.step }, state.change);
     if (state.source.kind === 'live') goToEnd();
     else await playChange();
-    set({ preview: null, tab: 'timeline', change: { kind: state.change.kind } });
+    const { kind, service } = state.change;
+    set({ preview: null, tab: 'timeline', change: { kind } });
+    if (['users', 'rate', 'autoscale'].includes(kind)) select({ kind: 'service', id: service }); // for its charts
     showMap();
   } catch (error) {
     set({ changeError: messageOf(error) });

@@ -3,6 +3,7 @@
 import { select } from './actions.js';
 import { h, valueOf } from './dom.js';
 import { cpus, gibibytes, number, percent } from './format.js';
+import { isSimulated } from './state.js';
 
 /** @param {number} color */
 export const colorClass = color => `color${color % 8}`;
@@ -40,6 +41,9 @@ export const input = (props, action) => h('input', {
 /** @param {number} part @param {number} whole */
 export const bar = (part, whole) => h('span.bar', {}, h('i', { style: `width:${percent(part, whole)}` }));
 
+/** @param {string} verdict */
+export const isLimit = verdict => verdict !== 'idle' && verdict !== 'unknown';
+
 const resources = /** @type {const} */ ([['cpu', 'CPU', cpus], ['memory', 'GiB', gibibytes]]);
 
 /**
@@ -61,7 +65,7 @@ export const meters = (owner, usage, tasks) => resources.map(([name, unit, forma
   }));
   const reservations = pieces ? h('span.bar', {}, pieces) : bar(reserved, total);
   const title = `${share} reserved, ${free} free`;
-  if (usage) {
+  if (usage && (name === 'cpu' || !isSimulated())) { // a simulation knows nothing of the use of memory
     return h('div.meter.used', { title, class: total > 0 && (used ?? 0) >= 0.9 * total && 'full' },
       h('span.caption', {},
         h('b', {}, used === null ? `${name === 'cpu' ? 'CPU' : 'Memory'} use unknown`
@@ -69,7 +73,7 @@ export const meters = (owner, usage, tasks) => resources.map(([name, unit, forma
         h('span', { class: total > 0 && reserved >= 0.9 * total && 'warn' }, `${format(reserved)} reserved`)),
       bar(used ?? 0, total), reservations);
   }
-  return h('div.meter', { title },
+  return h('div.meter', { title, class: usage && reserved === 0 && 'unreserved' },
     h('span.caption', {},
       h('span', {}, share, h('span.optional', {}, ' reserved')),
       h('span', { class: total > 0 && reserved >= 0.9 * total && 'warn' }, `${free} free`)),

@@ -1,0 +1,93 @@
+title: Twelve replicas, and no faster
+description: >-
+  Two reasons why more replicas change nothing, and how to tell them apart.
+
+  Move the slider until the verdict changes. How many users do six machines serve, and how many are left if one fails?
+nodes:
+  - {count: 3, cpus: 2}
+stack:
+  services:
+    primes: {image: "primes:1", ports: ["80:8000"]}
+events:
+  - {at: 5s, load: {primes: {users: 2000, over: 10s, think: 3s, cost: 5ms, cores: 1}}}
+  - {at: 60s, scale: {primes: 4}}
+  - {at: 2m, scale: {primes: 12}}
+  - {at: 3m, load: {primes: {users: 6000, over: 20s}}}
+  - {at: 4m, scale: {primes: 24}}
+  - {at: 5m, join: {count: 3, cpus: 2}, rebalance: 5s}
+questions:
+  - at: 5s
+    answer_at: 55s
+    ask: >-
+      `primes` has one thread, and a request costs it 5 ms of processor time. One replica runs on a machine with two
+      cores. 2,000 users arrive. Each waits for its answer, thinks for three seconds, and asks again.
+
+      How many requests a second are answered?
+    choices: [..300, 300..500, 500..]
+    answered: primes
+    expect: ..300
+    explanation: >-
+      One thread has 1,000 ms in a second, which is 200 requests. The second core is of no use to it. The users want
+      more than three times that, so most of them stand in a queue, and an answer takes seconds.
+  - at: 60s
+    answer_at: 115s
+    ask: >-
+      You scale to four replicas. Each can answer 200 requests a second.
+
+      How many requests a second are answered now?
+    choices: [..500, 500..700, 700..]
+    answered: primes
+    expect: 500..700
+    explanation: >-
+      More than three times as many, and the queue is gone. But four replicas could answer 800, and they do not.
+  - at: 2m
+    answer_at: 175s
+    ask: >-
+      That has helped, so you scale to twelve.
+
+      How many requests a second are answered now?
+    choices: [500..700, 700..1100, 1100..]
+    answered: primes
+    expect: 500..700
+    explanation: >-
+      Twelve replicas, and no faster: the users are the limit. 2,000 users who ask every three seconds send 667
+      requests a second, however quick the answer is. The replicas have time to spare, so the verdict is `idle`. Such a
+      load test measures itself.
+  - at: 3m
+    answer_at: 235s
+    ask: >-
+      Now 6,000 users come, who would send 2,000 requests a second. Twelve replicas could answer 200 each. The three
+      machines have two cores each.
+
+      How many requests a second are answered?
+    choices: [..900, 900..1500, 1500..]
+    answered: primes
+    expect: 900..1500
+    explanation: >-
+      A replica brings no processor with it. Six cores have 6,000 ms in a second, which is 1,200 requests, and four
+      replicas share the two cores of each machine.
+  - at: 4m
+    answer_at: 295s
+    ask: >-
+      You scale to 24. `miniswarm service stats` has a verdict: `idle` if no more load arrives, `single-threaded` if
+      each replica uses one whole core, and `nodes-full` if the machines have no processor time left.
+
+      What is the verdict?
+    choices: [idle, single-threaded, nodes-full]
+    verdict: primes
+    expect: nodes-full
+    explanation: >-
+      No faster again, for the other reason: the machines are the limit. The number of requests alone looks the same in
+      both cases, a flat line. What differs is that the cores are full now, and that answers are slow.
+  - at: 5m
+    answer_at: 7m
+    ask: >-
+      Three more machines of that size join, and a rebalance moves half of the replicas to them.
+
+      How many requests a second are answered in the end?
+    choices: [..1500, 1500..2100, 2100..]
+    answered: primes
+    expect: 1500..2100
+    explanation: >-
+      Twelve cores could answer 2,400, and the users send 2,000. So they are the limit again, which is how it should
+      be. Before you add replicas or machines, look at what is full.

@@ -1,0 +1,93 @@
+title: A rush
+description: >-
+  How the autoscaler follows a load, and where it must stop.
+
+  Move the slider to 5,000 requests a second, and then add machines with "+ Node". How many does it take until no
+  request fails? Why do new machines not help at once?
+nodes:
+  - {count: 4, cpus: 4}
+stack:
+  services:
+    web:
+      image: "web:1"
+      ports: ["80:8000"]
+      deploy: {replicas: 2, labels: {miniswarm.autoscale: "min=2,max=12,cpu=0.5,shrink-after=5m"}}
+events:
+  - {at: 2s, load: {web: {rate: 120, cost: 5ms, cores: 1, timeout: 5s}}}
+  - {at: 40s, load: {web: {rate: 600, over: 10s}}}
+  - {at: 2m, load: {web: {rate: 120}}}
+  - {at: 3m, load: {web: {rate: 1800, over: 20s}}}
+  - at: 5m
+    load: {web: {rate: 5000, over: 20s}}
+    deploy:
+      services:
+        web:
+          image: "web:1"
+          ports: ["80:8000"]
+          deploy: {labels: {miniswarm.autoscale: "min=2,max=100,cpu=0.5,shrink-after=5m"}}
+  - {at: 7m, load: {web: {rate: 120}}}
+questions:
+  - at: 40s
+    answer_at: 115s
+    ask: >-
+      `web` has `--autoscale min=2,max=12,cpu=0.5`: the leader aims at half a core for each replica. A request costs
+      5 ms. A newsletter goes out, and 120 requests a second become 600.
+
+      How many replicas are there a minute later?
+    choices: [2..4, 5..9, 10..12]
+    replicas: web
+    expect: 5..9
+    explanation: >-
+      600 requests need three cores, which is six halves. The autoscaler sees only what replicas use, and a full one
+      hides how much more is asked of it. That is why the target is half of what a replica can do: the other half
+      carries the rush until the new ones run.
+  - at: 2m
+    answer_at: 175s
+    ask: >-
+      The load falls back to 120 requests a second, for which two replicas are enough.
+
+      How many replicas are there a minute later?
+    choices: ["2", 3..4, 5..]
+    replicas: web
+    expect: 5..
+    explanation: >-
+      It grows within seconds, but shrinks only when fewer were enough for all of `shrink-after`, five minutes here.
+      A spare replica costs little, a missing one costs requests, and a rush often comes in waves.
+  - at: 3m
+    answer_at: 295s
+    ask: >-
+      The second wave has 1,800 requests a second. That is nine cores, or eighteen halves.
+
+      How many replicas are there in the end?
+    choices: ["9", "12", "18"]
+    replicas: web
+    expect: "12"
+    explanation: >-
+      The maximum is your promise to whatever is behind the service, such as a database that takes only so many
+      connections. The replicas are busier than the target, but they keep up. `miniswarm doctor` now warns that the
+      service needs more than it gets.
+  - at: 5m
+    answer_at: 415s
+    ask: >-
+      You raise the maximum to 100, and the third wave has 5,000 requests a second. That is 25 cores, and the four
+      machines have 16.
+
+      Where does the autoscaler stop?
+    choices: [..49, 50..99, "100"]
+    replicas: web
+    expect: ..49
+    explanation: >-
+      It stops as soon as the machines are full, and says so, although requests fail. Another replica would only take
+      processor time from the others. An autoscaler divides up machines and cannot make any: that is left to you.
+  - at: 7m
+    answer_at: 14m
+    ask: >-
+      The rush is over, and 120 requests a second remain.
+
+      How many replicas are there after seven minutes?
+    choices: ["1", "2", 3..]
+    replicas: web
+    expect: "2"
+    explanation: >-
+      After five quiet minutes it shrinks to the most that were needed in that time, and never below the minimum.
+      The replicas leave the routing mesh before they stop, so no request fails.

@@ -1,0 +1,91 @@
+title: The database's node dies
+description: >-
+  Why a replica waits for its data, and what a spare copy and a person's decision change.
+
+  Let node3 fail too, and select `db.1` to read what it waits for. Where would the next copy have had to be, and who
+  would have had to make it?
+nodes:
+  - {count: 1, role: manager}
+  - {count: 2, role: worker}
+stack:
+  services:
+    db:
+      image: "postgres:17"
+      volumes: ["data:/var/lib/postgresql/data"]
+      deploy: {placement: {constraints: [node.role==worker]}}
+    web: {image: "web:1", depends_on: [db], deploy: {replicas: 4}}
+  volumes: {data: {name: data}}
+events:
+  - {at: 10s, fail: node2}
+  - {at: 60s, recover: node2}
+  - {at: 90s, copy: {volume: data, to: node3, schedule: "*/15 * * * *"}}
+  - {at: 40m, fail: node2}
+  - {at: 50m, move: {volume: data, to: node3, from_copy: true}}
+  - {at: 55m, recover: node2}
+questions:
+  - at: 10s
+    answer_at: 50s
+    ask: >-
+      `db` keeps its data in the volume `data`, which is a directory on the disk of node2. It may run on any worker,
+      and node3 has room. node2 loses power.
+
+      Where does db.1 run after the repair?
+    choices: [node1, node3, nowhere]
+    where: db.1
+    expect: nowhere
+    explanation: >-
+      The replicas of `web` are replaced within seconds, because one node is as good as another for them. On node3,
+      `db` would start with an empty database, look healthy, and take orders that the real one never sees. So it waits
+      for its data.
+  - at: 60s
+    answer_at: 80s
+    ask: >-
+      It was only a fuse. node2 starts again, and its disk is as it was.
+
+      Where does db.1 run then?
+    choices: [node2, node3, nowhere]
+    where: db.1
+    expect: node2
+    explanation: >-
+      Waiting has cost a minute and no data. Most failures end like this one, and the leader cannot tell them from
+      those that last.
+  - at: 90s
+    answer_at: 45m
+    ask: >-
+      You prepare for a failure that lasts: `miniswarm volume copy data node3 --schedule '*/15 * * * *'` keeps a spare
+      copy on node3, renewed each quarter of an hour. At minute 40, node2 dies again.
+
+      Where does db.1 run five minutes later?
+    choices: [node2, node3, nowhere]
+    where: db.1
+    expect: nowhere
+    explanation: >-
+      The copy is from minute 30. To go on from it gives up ten minutes of writes, and to wait gives up the time until
+      node2 is back. Which is worse depends on the data and on what has happened to the machine. The cluster knows
+      neither, so it leaves that to you.
+  - at: 50m
+    answer_at: 51m
+    ask: >-
+      The repair will take days, they say. You decide: `miniswarm volume move data node3 --from-copy`.
+
+      Where does db.1 run then?
+    choices: [node2, node3, nowhere]
+    where: db.1
+    expect: node3
+    explanation: >-
+      The copy becomes the volume, and the replica follows its data. The schedule has decided how much was lost, and
+      your reaction how long the database was away. The copy is used up now, so make a new one on another node.
+  - at: 55m
+    answer_at: 56m
+    ask: >-
+      node2 is repaired after all. Its disk has the ten minutes that the copy lacked, and node3 has five minutes of new
+      writes.
+
+      Which node has the current data?
+    choices: [node2, node3, both]
+    volume: data
+    expect: node3
+    explanation: >-
+      Your decision stands: the data on node2 is marked as outdated, and no replica starts with it, so two databases
+      never go their own ways. It is not deleted. The tab "Volumes" lists it, and `miniswarm volume export --node` can
+      get the lost writes out.

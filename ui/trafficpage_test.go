@@ -1,0 +1,36 @@
+//go:build browser
+
+package ui
+
+import "testing"
+
+func TestPageShowsTrafficAndChangesItWithASlider(t *testing.T) {
+	t.Parallel()
+	s := serve(t, Options{SandboxNodes: 3})
+	b := browse(s)
+	b.click("button", "Send users")
+	b.see("#preview", "would answer")
+	b.click("button", "Do it")
+	b.see("#verdict", "Verdict: ")
+	b.see(".task.loaded", "% busy")
+	b.see(".chart", "Answered a second")
+
+	// Three positions in one gesture are one change.
+	b.wait(`const e = document.querySelector('#traffic input');
+		for (const position of [20, 26, 25]) {
+			e.value = position;
+			e.dispatchEvent(new Event('input'));
+			e.dispatchEvent(new Event('change'));
+		}
+		return true`)
+	b.see("#traffic", "10,000users")
+	b.see("#traffic", "nodes-full")
+	b.see("footer button", "Play")
+	b.see(".task.full", "100% busy")
+	b.checkView("traffic")
+	changes := 0
+	for _, f := range s.source(kindSandbox).at(maxSteps).frames {
+		changes += len(f.Notes)
+	}
+	expectEqual(t, "changes of the load", changes, 2)
+}
