@@ -98,7 +98,8 @@ func (s *sim) command(f []string) (string, error) {
 		s.setService(args[0], func(c *cluster.Service) { err = editService(c, args[1:]) })
 		return "", err
 	case "answers-worse":
-		s.commit(cluster.UpdateOf(FailUpdate(s.state.Snapshot().ServiceNamed(args[0]), "because of its answers")))
+		snap := s.state.Snapshot()
+		s.commit(cluster.UpdateOf(FailUpdate(snap, snap.ServiceNamed(args[0]), "because of its answers")))
 	case "rollback":
 		s.rollBack(args[0])
 	case "history":
@@ -485,6 +486,8 @@ func editService(c *cluster.Service, args []string) error {
 			}
 		case "error-rate":
 			spec.Labels = map[string]string{cluster.LabelDomain: "a.test:80", settings.UpdateMaxErrorRate.Label: v}
+		case "domain":
+			spec.Labels = map[string]string{cluster.LabelDomain: v}
 		case "label":
 			spec.Labels = map[string]string{"label": v}
 		default:

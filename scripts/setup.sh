@@ -26,7 +26,7 @@ need=(
 case $what in
 demo | engines) ;;
 test) need+=(rsync:rsync bsdtar:libarchive-tools) ;;
-test-all) need+=(rsync:rsync bsdtar:libarchive-tools curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium) ;;
+test-all) need+=(rsync:rsync bsdtar:libarchive-tools curl:curl ssh:openssh-client sshd:openssh-server gcc:gcc git:git locust:python3-locust prometheus:prometheus cfssl:golang-cfssl chromium:chromium certutil:libnss3-tools) ;;
 bench) need+=(wrk:wrk rsync:rsync ssh:openssh-client sshd:openssh-server) ;;
 lint) need=(gcc:gcc shellcheck:shellcheck tsc:node-typescript) ;;
 *) die "unknown set \"$what\"; use demo, test, test-all, engines, lint or bench" ;;

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volumelist"
@@ -207,6 +208,13 @@ func factsOf(s *cluster.Service) [][2]string {
 	}
 	if u := s.Spec.UpdateConfig; u != nil && u.Parallelism > 0 {
 		add("Updates", "%d at a time, %s", u.Parallelism, cmp.Or(u.Order, swarm.UpdateOrderStopFirst))
+	}
+	for _, d := range domain.Of(&s.Spec) {
+		if d.Port == 0 {
+			add("Domain", "%s → the image's port", d.URL())
+		} else {
+			add("Domain", "%s → %d", d.URL(), d.Port)
+		}
 	}
 	if len(s.Endpoint.Ports) == 0 {
 		add("Port", "none is published")

@@ -23,6 +23,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
 )
 
 // fakeDaemon serves the Engine API on a unix socket, as a cluster of three nodes whose tasks start at once.
@@ -49,6 +51,15 @@ type fakeDaemon struct {
 	unlockKey string
 	locked    bool // as after a restart
 	worker    bool // no manager runs here
+	newLeader bool // the leader has today's feature level
+}
+
+// check answers as a leader without the route does, unless the leader is new.
+func (f *fakeDaemon) check(*http.Request) (any, error) {
+	if !f.newLeader {
+		return nil, refusal{http.StatusNotFound, "page not found"}
+	}
+	return api.CheckAnswer{FeatureLevel: cluster.CurrentFeatureLevel}, nil
 }
 
 // dialSocket connects to a unix socket whatever is asked for.
@@ -167,6 +178,7 @@ func (f *fakeDaemon) routes() http.Handler {
 		"GET /configs/{id}":                    f.config,
 		"POST /configs/create":                 f.createConfig,
 		"POST /configs/{id}/update":            func(*http.Request) (any, error) { return struct{}{}, nil },
+		"POST /miniswarm/check":                f.check,
 		"POST /miniswarm/plan":                 f.plan,
 		"GET /miniswarm/services/{id}/explain": f.explainService,
 		"GET /miniswarm/tasks/{id}/explain":    f.explainTask,

@@ -17,7 +17,9 @@ import (
 func TestMain(m *testing.M) { testscript.Main(m, map[string]func(){"miniswarm": main}) }
 
 // sequentialScripts check arguments, files and texts. With the race detector, their 200 processes only cost time.
-var sequentialScripts = []string{"cluster", "complete", "compose_mistakes", "compose_today", "simulate", "usage"}
+var sequentialScripts = []string{
+	"cluster", "complete", "compose_mistakes", "compose_today", "domainflags", "simulate", "usage",
+}
 
 func hasRaceDetector() bool {
 	info, ok := debug.ReadBuildInfo()
@@ -38,6 +40,9 @@ func TestScripts(t *testing.T) {
 		}
 		ts.Defer(func() { _ = os.RemoveAll(dir) })
 		f := startFake(t, dir)
+		f.mu.Lock()
+		f.newLeader = name == "domainflags"
+		f.mu.Unlock()
 		ts.Setenv("MINISWARM_HOST", "unix://"+f.socket)
 		ts.Setenv("HOME", dir)
 		return nil

@@ -26,6 +26,9 @@ func settingFlags(when settings.When) (flags []cli.Flag) {
 		if when == settings.AtCreation && s.Default != "0" {
 			shown = s.Default
 		}
+		if shown != "" && s == settings.ACMEDirectory { // the URL is too long for a line
+			shown = "Let's Encrypt"
+		}
 		switch s.Type {
 		case settings.Bool:
 			flags = append(flags, &cli.BoolFlag{Name: s.Name, Usage: s.Help})

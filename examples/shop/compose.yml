@@ -49,6 +49,8 @@ services:
       start_interval: 1s
     deploy:
       replicas: 2
+      labels:
+        miniswarm.domain: ${DOMAIN:-shop.internal}:8000
 
   worker:
     <<: *app

@@ -30,6 +30,7 @@ var shopChapters = []struct {
 	allowed harm
 }{
 	{"first deployment", (*shop).firstDeployment, failedRequests},
+	{"by its name", (*shop).byName, noHarm},
 	{"the database is private", (*shop).privateDatabase, failedRequests},
 	{"new version", (*shop).newVersion, failedRequests},
 	{"unchanged deployment", (*shop).unchangedDeployment, failedRequests},
@@ -242,9 +243,9 @@ func (s *shop) load(t *testing.T) {
 	file := readFile(t, filepath.Join(s.dir, "compose.yml"))
 	deployWith := func(policy string) {
 		t.Helper()
-		const replicas = "      replicas: 2\n"
-		label := "      labels: {miniswarm.autoscale: '" + policy + "'}\n"
-		s.write(t, "compose.yml", strings.Replace(file, replicas, replicas+label, 1))
+		const domain = "        miniswarm.domain:"
+		label := "        miniswarm.autoscale: '" + policy + "'\n"
+		s.write(t, "compose.yml", strings.Replace(file, domain, label+domain, 1))
 		s.mustDeploy(t, s.version)
 	}
 	deployWith("min=3,max=4,connections=100")

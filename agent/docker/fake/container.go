@@ -20,6 +20,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/pkg/stdcopy"
+	"github.com/docker/go-connections/nat"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 )
@@ -194,6 +195,13 @@ func (e *Engine) Inspect(ctx context.Context, id string) (container.InspectRespo
 		return container.InspectResponse{}, err
 	}
 	state, config := c.state, c.want.Config
+	if len(c.program.Exposes) > 0 {
+		config.ExposedPorts = nat.PortSet{}
+		maps.Copy(config.ExposedPorts, c.want.Config.ExposedPorts)
+		for _, port := range c.program.Exposes {
+			config.ExposedPorts[port] = struct{}{}
+		}
+	}
 	nets := map[string]*network.EndpointSettings{}
 	for _, n := range c.want.Networks {
 		nets[n.Network] = n.Endpoint.Copy()

@@ -1,0 +1,80 @@
+package dispatcher
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+)
+
+// served returns the replicas behind each domain of the web service, with their ports.
+func (a *fakeAgent) served() string {
+	synctest.Wait()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var out []string
+	s := a.mesh[webService]
+	for _, d := range s.Domains {
+		out = append(out, d.Name+d.Path+":")
+		for _, b := range s.Backends {
+			if port := b.DomainPort(d); port != 0 && !b.Draining {
+				out = append(out, fmt.Sprint(b.TaskID, "/", port))
+			}
+		}
+	}
+	return strings.Join(out, " ")
+}
+
+func TestDomainsLeadToThePortOfEachReplica(t *testing.T) {
+	inWorld(t, func(w *world) {
+		update := func(domains, image string) {
+			w.editWeb(func(s *cluster.Service) {
+				s.PreviousSpec, s.Endpoint = new(s.Spec), swarm.Endpoint{}
+				s.SpecVersion.Index++
+				s.Spec.Labels = map[string]string{cluster.LabelDomain: domains}
+				s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: image}
+			})
+		}
+		edit := func(id string, change func(*cluster.Task)) {
+			task := *w.store.Snapshot().Task(id)
+			change(&task)
+			w.commit(cluster.UpdateOf(&task))
+		}
+		run := func(id string, exposed ...uint16) {
+			w.run(id, "n1")
+			edit(id, func(task *cluster.Task) {
+				s := w.store.Snapshot().Service(webService)
+				task.SpecVersion, task.ServiceAnnotations = s.SpecVersion, s.Spec.Annotations
+				task.Status.Message = protocol.IPv6("networks").Message(protocol.ExposedPorts(exposed).Message("started"))
+			})
+		}
+		update("A.test", "app:1")
+		run("a", 80)
+		agent := w.connect("n1")
+		defer agent.close()
+		check := func(when, want string) {
+			if got := agent.served(); got != want {
+				w.t.Errorf("%s: %q, want %q", when, got, want)
+			}
+			if anew := newMeshTable(w.store.Snapshot()).current.Service(webService); anew != nil &&
+				len(anew.Domains) != strings.Count(want, ":") {
+				w.t.Errorf("%s: the next leader has the domains %v", when, anew.Domains)
+			}
+		}
+		check("without a port", "a.test: a/80")
+		update("a.test:81 b.test/x", "app:1")
+		check("after a new port alone", "a.test: a/81 b.test/x: a/80")
+		update("a.test:82 b.test/x", "app:2")
+		run("b", 82, 83)
+		check("during an update with a new port", "a.test: a/81 b/82 b.test/x: a/80")
+		edit("a", func(task *cluster.Task) { task.DesiredState = swarm.TaskStateShutdown })
+		check("during the drain", "a.test: b/82 b.test/x:")
+		update("", "app:2")
+		check("without domains", "")
+	})
+}

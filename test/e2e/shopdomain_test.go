@@ -1,0 +1,96 @@
+package e2e
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// shopName is the domain of examples/shop unless its owner names another.
+const shopName = "shop.internal"
+
+// Every node serves the shop by its name, with a certificate that the cluster's root vouches for.
+func (s *shop) byName(t *testing.T) {
+	var root string
+	roots := x509.NewCertPool()
+	eventually(t, "the cluster has a CA for private names", stepTimeout, func() (err error) {
+		root, err = s.tryMiniswarm(t, "vm1", "domain", "ca")
+		return err
+	})
+	if !roots.AppendCertsFromPEM([]byte(root)) {
+		t.Fatalf("'domain ca' prints no certificate:\n%s", root)
+	}
+	for _, host := range s.managers {
+		eventually(t, host+" serves https://"+shopName, stepTimeout, func() error {
+			return fetchShop(t.Context(), s.addr(host, 443), roots)
+		})
+	}
+	if os.Getenv("MINISWARM_TEST_ALL") != "" {
+		s.openInChromium(t, root)
+	}
+}
+
+func fetchShop(ctx context.Context, addr string, roots *x509.CertPool) error {
+	client := http.Client{Timeout: askLimit, Transport: &http.Transport{
+		TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		},
+	}}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+shopName+"/", nil)
+	if err != nil {
+		return err
+	}
+	resp, err := client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if body, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(body), shopPage) {
+		return fmt.Errorf("it answers %s, %q, %v", resp.Status, body, err)
+	}
+	return nil
+}
+
+// shopPage is part of the first version's front page.
+const shopPage = `"version":"1"`
+
+// openInChromium follows the redirect from port 80 in a browser that trusts the root, and can find no other name.
+func (s *shop) openInChromium(t *testing.T, root string) {
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
+	defer cancel()
+	home := t.TempDir()
+	run := func(stdin string, argv ...string) string {
+		t.Helper()
+		var stderr strings.Builder
+		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+		cmd.Env, cmd.Stdin, cmd.Stderr = []string{"HOME=" + home, "PATH=" + os.Getenv("PATH")}, strings.NewReader(stdin), &stderr
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", argv[0], err, &stderr)
+		}
+		return string(out)
+	}
+	trust := filepath.Join(home, ".pki", "nssdb")
+	if err := os.MkdirAll(trust, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	run("", "certutil", "-N", "-d", "sql:"+trust, "--empty-password")
+	run(root, "certutil", "-A", "-d", "sql:"+trust, "-n", "cluster", "-t", "C,,", "-a")
+	ip, _, _ := net.SplitHostPort(s.addr("vm2", 443))
+	page := run("", "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--no-proxy-server",
+		"--disable-background-networking", "--host-resolver-rules=MAP "+shopName+" "+ip+", MAP * ~NOTFOUND",
+		"--dump-dom", "http://"+shopName+"/")
+	if !strings.Contains(page, shopPage) {
+		t.Errorf("Chromium shows:\n%.2000s", page)
+	}
+}
