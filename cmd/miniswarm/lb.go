@@ -16,7 +16,8 @@ address is cut off when that node fails. Run the load balancer on a machine in
 front of the nodes: it sends connections only to nodes that answer.`,
 		UsageText: `miniswarm lb --listen :80 --to vm1,vm2,vm3
 miniswarm lb --listen :80 --to vm1,vm2,vm3 --http
-miniswarm lb --listen :443 --from-managers`,
+miniswarm lb --listen :443 --from-managers
+miniswarm lb --listen :443 --to vm1,vm2,vm3 --proxy-protocol`,
 		Flags: append([]cli.Flag{
 			&cli.DurationFlag{
 				Name: "check-interval", Value: 500 * time.Millisecond,
@@ -51,6 +52,10 @@ miniswarm lb --listen :443 --from-managers`,
 				Name: "port", DefaultText: "the port of --listen",
 				Usage: "Port to forward to on the nodes, unless --to gives one",
 			},
+			&cli.BoolFlag{
+				Name:  "proxy-protocol",
+				Usage: "Tell the nodes each client's address; for domains, list this machine in --trusted-proxies",
+			},
 			&cli.StringSliceFlag{Name: "to", Usage: "Nodes, as HOST[:PORT],..."},
 		}, logFlags()...),
 		Action: func(c *cli.Context) error { return runLB(e, c) },
@@ -76,6 +81,7 @@ func runLB(e *env, c *cli.Context) error {
 		Policy:           policy,
 		Check:            lb.Check{Interval: c.Duration("check-interval"), Path: c.String("check-path")},
 		FirstByteTimeout: c.Duration("first-byte-timeout"),
+		ProxyProtocol:    c.Bool("proxy-protocol"),
 		Grace:            c.Duration("grace"),
 		Log:              logger,
 	}

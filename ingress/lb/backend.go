@@ -6,36 +6,29 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/forward"
 )
 
 // downUserTimeout is how long data to a backend that is down may stay unacknowledged before the kernel closes the
-// connection. A machine that is alive acknowledges within one round trip.
+// connection. A machine that is alive acknowledges within one round trip. Backends that are up have no limit, because
+// Linux also counts the time in which a busy peer accepts no data.
 const downUserTimeout = time.Second
 
 // errMarkedDown ends the wait for a backend that was marked down.
 var errMarkedDown = errors.New("backend was marked down")
 
-// unsentError is a failure before anything was sent to the backend. So another backend can be used safely.
-type unsentError struct {
-	address string
-	err     error
-}
-
-func (e *unsentError) Error() string { return fmt.Sprintf("connect to %s: %v", e.address, e.err) }
-func (e *unsentError) Unwrap() error { return e.err }
-
 // backend is one address with its state.
 type backend struct {
-	address   string
-	log       *slog.Logger
-	onDown    func()          // called after the backend was marked down
-	transport *http.Transport // of HTTP mode; nil in TCP mode
+	address string
+	log     *slog.Logger
+	onDown  func()           // called after the backend was marked down
+	kept    *forward.Backend // of HTTP mode; nil in TCP mode
 
 	active          atomic.Int64 // present connections or requests, including attempts
 	total           atomic.Int64
@@ -118,7 +111,7 @@ func (be *backend) learn(change func(*health) bool) {
 		be.upCtx, be.cancelUp = context.WithCancel(context.Background())
 	}
 	for conn := range be.conns {
-		limitUnacknowledged(conn, limit)
+		forward.LimitUnacknowledged(conn, limit)
 	}
 	be.mu.Unlock()
 
@@ -136,8 +129,8 @@ func (be *backend) learn(change func(*health) bool) {
 // closeIdle closes idle connections. It must not be called with mu locked, because every closed connection calls
 // forget.
 func (be *backend) closeIdle() {
-	if be.transport != nil {
-		be.transport.CloseIdleConnections()
+	if be.kept != nil {
+		be.kept.CloseIdle()
 	}
 }
 
@@ -145,7 +138,7 @@ func (be *backend) closeIdle() {
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // dial opens a connection within timeout, or until the backend is marked down, and tracks it until forget is called.
-// Errors are *unsentError. A failure of the backend may mark it down.
+// A failure of the backend may mark it down.
 func (be *backend) dial(ctx context.Context, timeout time.Duration, dial dialFunc) (net.Conn, error) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -155,19 +148,19 @@ func (be *backend) dial(ctx context.Context, timeout time.Duration, dial dialFun
 	conn, err := dial(attempt, "tcp", be.address)
 	if err != nil {
 		if errors.Is(context.Cause(attempt), errMarkedDown) {
-			return nil, &unsentError{be.address, errMarkedDown}
+			return nil, fmt.Errorf("connect to %s: %w", be.address, errMarkedDown)
 		}
 		if ctx.Err() == nil && !isLocalError(err) {
 			be.connectFailed(err)
 		}
-		return nil, &unsentError{be.address, err}
+		return nil, fmt.Errorf("connect to %s: %w", be.address, err)
 	}
 	be.mu.Lock()
 	defer be.mu.Unlock()
 	be.health.connected(time.Now())
 	be.conns[conn] = struct{}{}
 	if be.health.state == Down {
-		limitUnacknowledged(conn, downUserTimeout)
+		forward.LimitUnacknowledged(conn, downUserTimeout)
 	}
 	return conn, nil
 }

@@ -59,7 +59,7 @@ func (b *Balancer) newBackend(address string) *backend {
 		}
 	})
 	if b.cfg.Mode == HTTP {
-		be.transport = b.newTransport(be)
+		be.kept = b.newKept(be)
 	}
 	return be
 }

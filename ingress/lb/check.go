@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/pires/go-proxyproto"
 )
 
 // watchers runs one watcher for each backend of the pool, until ctx ends.
@@ -95,6 +97,10 @@ func (b *Balancer) probe(ctx context.Context, address string) error {
 	if b.cfg.Check.Path == "" {
 		reset(conn) // so that frequent checks leave no closed connections in the kernel
 		return nil
+	}
+	if b.cfg.ProxyProtocol {
+		// A backend may require the header. Without addresses it says that this is the balancer's own connection.
+		_, _ = proxyproto.HeaderProxyFromAddrs(2, nil, nil).WriteTo(conn) // if it fails, so does the request
 	}
 	err = probeHTTP(ctx, conn, address, b.cfg.Check.Path)
 	if errors.Is(err, context.DeadlineExceeded) {

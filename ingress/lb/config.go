@@ -79,6 +79,9 @@ type Config struct {
 	Mode   Mode
 	Policy Policy
 	Check  Check
+	// ProxyProtocol begins each connection to a backend, in TCP mode, with the client's address (PROXY protocol,
+	// version 2).
+	ProxyProtocol bool
 
 	// DialTimeout limits the connection attempt to one backend; 250 ms if zero.
 	DialTimeout time.Duration
@@ -111,6 +114,10 @@ type Config struct {
 func (c Config) withDefaults() (Config, error) {
 	if c.Listen == "" && c.Listener == nil {
 		return c, errors.New("load balancer: no address to listen on: give one such as --listen :80")
+	}
+	if c.ProxyProtocol && c.Mode == HTTP {
+		return c, errors.New("load balancer: --proxy-protocol is for TCP connections, and --http passes the client's " +
+			"address in X-Forwarded-For; leave out one of them")
 	}
 	c.Check.Timeout = cmp.Or(c.Check.Timeout, c.Check.defaultTimeout())
 	c.DialTimeout = cmp.Or(c.DialTimeout, 250*time.Millisecond)

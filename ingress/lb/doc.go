@@ -27,7 +27,8 @@
 // connections stay open as long as both peers are alive. Data that was sent to a failed node cannot be repeated in this
 // mode: the client's connection ends. It ends within seconds, and not after the kernel's default of about 15 minutes.
 // Idle connections to backends are probed (PeerTimeout), and a backend that is marked down must acknowledge data
-// quickly. If it is alive after all, its connections continue.
+// quickly. If it is alive after all, its connections continue. With ProxyProtocol, backends learn the client's
+// address.
 //
 // # HTTP mode
 //

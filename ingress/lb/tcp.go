@@ -11,6 +11,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pires/go-proxyproto"
+
+	"github.com/miniswarm/miniswarm/internal/forward"
 	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
@@ -103,6 +106,14 @@ func (b *Balancer) serveConn(ctx context.Context, client net.Conn) {
 	}
 	defer be.release()
 	defer be.forget(server)
+	if b.cfg.ProxyProtocol {
+		header := proxyproto.HeaderProxyFromAddrs(2, client.RemoteAddr(), client.LocalAddr())
+		if _, err := header.WriteTo(server); err != nil {
+			reset(server)
+			reset(client)
+			return
+		}
+	}
 	sent, received := join(ctx, client, server)
 	be.sent.Add(sent)
 	be.received.Add(received)
@@ -150,7 +161,7 @@ func pump(dst, src net.Conn) int64 {
 	}
 	// If src is open, dst has failed. The other direction may still have to read its last data, for example "413 too
 	// large" before a reset. It will notice the end itself.
-	if !canRead(src) {
+	if !forward.CanRead(src) {
 		reset(dst)
 	}
 	return n

@@ -35,7 +35,7 @@ func (q *Request) Answer() {
 	switch {
 	case q.held != nil:
 		q.write((*q.held)[:resp.ContentLength], early)
-	case resp.Body == http.NoBody || resp.ContentLength == 0 && q.conn != nil:
+	case resp.Body == http.NoBody:
 		q.write(nil, early)
 	default:
 		q.stream(early)
@@ -71,7 +71,10 @@ func (q *Request) write(p []byte, flush bool) {
 		q.limitWrite()
 		defer q.unlimitWrite()
 	}
-	_, err := q.w.Write(p)
+	var err error
+	if len(p) > 0 { // some statuses allow no call of Write
+		_, err = q.w.Write(p)
+	}
 	if err == nil && flush {
 		err = http.NewResponseController(q.w).Flush()
 	}

@@ -70,7 +70,8 @@ func Begin(w http.ResponseWriter, r *http.Request, options Options) (*Request, b
 	if r.ProtoMajor == 1 {
 		q.upgrade = upgradeOf(r.Header)
 	}
-	if r.ContentLength > 0 && r.ContentLength <= maxShortBody && !isGRPC(r) {
+	// Without a limit, a client could keep a request waiting here that would be refused anyway.
+	if r.ContentLength > 0 && r.ContentLength <= maxShortBody && options.Silence > 0 && !isGRPC(r) {
 		q.body = make([]byte, r.ContentLength)
 		if _, err := io.ReadFull(q.clientBody(), q.body); err != nil {
 			Refuse(w, r, http.StatusBadRequest, ErrClient.Error())

@@ -13,6 +13,7 @@ import (
 	"cmp"
 	"log/slog"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -56,6 +57,7 @@ type Proxy struct {
 	log    *slog.Logger
 	linger time.Duration
 	limits limits
+	dial   dialFunc
 	routes atomic.Pointer[routes]
 
 	mu       sync.Mutex // guards replicas, and makes calls of Apply take turns
@@ -66,7 +68,7 @@ type Proxy struct {
 func New(o Options) *Proxy {
 	p := &Proxy{
 		log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), linger: o.Linger, limits: defaultLimits,
-		replicas: map[replicaKey]*replica{},
+		dial: new(net.Dialer).DialContext, replicas: map[replicaKey]*replica{},
 	}
 	p.routes.Store(&routes{replaced: make(chan struct{})})
 	return p
@@ -88,7 +90,7 @@ func (p *Proxy) Apply(t Table) error {
 		key := replicaKey{service, listed.TaskID, listed.Addr}
 		r := p.replicas[key]
 		if r == nil {
-			r = newReplica(key)
+			r = newReplica(key, p.dial)
 			p.replicas[key] = r
 		}
 		r.listed = true

@@ -37,11 +37,16 @@ type replica struct {
 // dialLimit is the key under which a context has the time.Duration that connecting may take.
 type dialLimit struct{}
 
-func newReplica(key replicaKey) *replica {
+// dialFunc is net.Dialer's DialContext.
+type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+func newReplica(key replicaKey, dial dialFunc) *replica {
 	addr := key.addr.String()
 	return &replica{backend: &forward.Backend{Addr: addr, Dial: func(ctx context.Context) (net.Conn, error) {
 		limit, _ := ctx.Value(dialLimit{}).(time.Duration)
-		return (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", addr)
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return dial(ctx, "tcp", addr)
 	}}}
 }
 

@@ -1,0 +1,42 @@
+package proxy
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// deafen makes the kernel drop all that arrives for conn, so that its peer meets a machine without power.
+func deafen(conn net.Conn) (err error) {
+	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+	_ = must(conn.(*net.TCPConn).SyscallConn()).Control(func(fd uintptr) {
+		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)
+	})
+	return err
+}
+
+// No table tells the proxy. The kernel's timers count in seconds, so the test takes two.
+func TestAGetSurvivesAPowerLossBeforeTheTableKnows(t *testing.T) {
+	t.Parallel()
+	r := &rig{Proxy: New(Options{}), t: t}
+	r.limits.dial, r.limits.doubt = time.Minute, 100*time.Millisecond
+	r.serve(must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0")))
+	dying := r.replica("a", func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		defer conn.Close()
+		if err := deafen(conn); err != nil {
+			t.Error(err)
+			return
+		}
+		<-t.Context().Done()
+	})
+	r.route(dying, r.saying("b"))
+	r.firstChoice()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // the kernel's defaults would take longer
+	defer cancel()
+	expect(t, summary(r.client(2).RoundTrip(newRequest("GET", "/", nil).WithContext(ctx))), "200 b")
+}
