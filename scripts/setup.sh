@@ -42,6 +42,10 @@ for entry in "${need[@]}"; do
 		missing+=("$package")
 	fi
 done
+# A module of Debian's Python, without a program of its own.
+if [ "$what" = test-all ] && ! /usr/bin/python3 -c 'import uvicorn' 2>/dev/null; then
+	missing+=(python3-uvicorn)
+fi
 # The compiler alone does not link: it wants the C library's headers.
 if [[ " ${need[*]} " == *" gcc:gcc "* ]] && ! [ -e /usr/include/stdlib.h ]; then
 	missing+=(libc6-dev)

@@ -38,7 +38,7 @@ func startUvicorn(t *testing.T) string {
 		"--timeout-keep-alive", "2", "--log-level", "error")
 	cmd.Dir, cmd.ExtraFiles, cmd.Stderr = dir, []*os.File{socket}, t.Output()
 	if err := cmd.Start(); err != nil {
-		t.Fatalf("%v (scripts/setup.sh test installs python3-uvicorn)", err)
+		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // it was killed
 	return ln.Addr().String()
@@ -85,8 +85,8 @@ func slowToClose(t *testing.T, server string) (addr netip.AddrPort, ended <-chan
 }
 
 func TestPostsJustWhenUvicornClosesAnIdleConnection(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs python3-uvicorn")
+	if os.Getenv("MINISWARM_LAB") == "" {
+		t.Skip("needs python3-uvicorn; set MINISWARM_LAB=1")
 	}
 	t.Parallel()
 	uvicorn := startUvicorn(t)
@@ -99,7 +99,7 @@ func TestPostsJustWhenUvicornClosesAnIdleConnection(t *testing.T) {
 				got = post()
 			}
 			if got != "200 order" {
-				t.Errorf("%s: got %q (scripts/setup.sh test installs python3-uvicorn)", name, got)
+				t.Errorf("%s: got %q (scripts/setup.sh test-all installs python3-uvicorn)", name, got)
 			}
 		})
 	}
