@@ -54,8 +54,10 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 		s.Updating = u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted
 		s.Paused = u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused
 	}
-	if v := verdict.Latest(verdict.Gather(h, snap, svc, now)); v.Code == verdict.NodesFull && v.Futile {
-		s.NodesFull = v.Text
+	if verdict.OnFullNode(h, snap, svc, now) {
+		if v := verdict.Latest(verdict.Gather(h, snap, svc, now)); v.Code == verdict.NodesFull && v.Futile {
+			s.NodesFull = v.Text
+		}
 	}
 	failing := failingSlots(snap, svc, now)
 	s.Failing = len(failing)
@@ -65,7 +67,11 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 		case t.Wanted() && t.NodeID == "" && t.Status.Err != "" && t.Replaces == "":
 			s.Pending++
 		case t.Running():
-			m.add(h.Replica(t.ID, now.Add(-max(warmUp, m.fresh))), now.Sub(reported(t)), failing[t.Slot])
+			age, span := now.Sub(reported(t)), warmUp
+			if age >= warmUp { // only its last samples matter
+				span = min(span, (fastSteps+2)*h.Period())
+			}
+			m.add(h.Replica(t.ID, now.Add(-max(span, m.fresh))), age, failing[t.Slot])
 		}
 	}
 	s.Load, s.Measured, s.Silent = m.load(), m.measured, m.silent

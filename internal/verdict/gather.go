@@ -36,7 +36,7 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 		if _, known := in.Nodes[n.ID]; !known {
 			samples := h.Node(n.ID, after)
 			in.Nodes[n.ID] = Node{Name: n.Description.Hostname, Samples: samples}
-			anyFull = anyFull || slices.ContainsFunc(samples, func(p usage.Point[usage.Node]) bool { return full(p.Use) })
+			anyFull = anyFull || slices.ContainsFunc(samples, fullAt)
 		}
 	}
 	if anyFull && svc.Spec.Mode.Replicated != nil {
@@ -44,6 +44,25 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 	}
 	return in
 }
+
+// OnFullNode reports whether a node of the service has been full lately. Otherwise [Latest] cannot be [NodesFull], and
+// this costs a small part of [Gather].
+func OnFullNode(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now time.Time) bool {
+	span, _ := (&Input{Period: h.Period()}).window()
+	seen := map[string]bool{}
+	for t := range snap.TasksOfService(svc.ID) {
+		if !t.Running() || seen[t.NodeID] {
+			continue
+		}
+		seen[t.NodeID] = true
+		if slices.ContainsFunc(h.Node(t.NodeID, now.Add(-span)), fullAt) {
+			return true
+		}
+	}
+	return false
+}
+
+func fullAt(p usage.Point[usage.Node]) bool { return full(p.Use) }
 
 const (
 	// roomyBelow leaves a gap to fullFrom: a node that is almost full is no help.
