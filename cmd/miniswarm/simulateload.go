@@ -2,10 +2,12 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"net/url"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,6 +61,8 @@ func loadsOfFlags(c *cli.Context) (loads scenario.Loads, err error) {
 				return nil, simulateUsage("invalid --%s %q: use SERVICE=NUMBER, such as web=2000", flag, pair)
 			case loads[service] != nil:
 				return nil, simulateUsage("%s has two loads: give it one --rate or one --users", service)
+			case err != nil && missing(value):
+				return nil, simulateUsage("invalid --rate: %q is neither a number nor a file", value)
 			case err != nil:
 				l.File, l.Times, files = value, new(c.Float64("times")), true
 			case flag == "users":
@@ -81,6 +85,11 @@ func loadsOfFlags(c *cli.Context) (loads scenario.Loads, err error) {
 		return nil, simulateUsage("--%s describes a load; use it with --rate or --users", loadDetails[i])
 	}
 	return loads, loads.Prepare(".")
+}
+
+func missing(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, os.ErrNotExist)
 }
 
 // measureLoads completes the loads by what the live cluster has measured, and says so. Other services go on using the

@@ -15,12 +15,12 @@ import (
 const csvForm = "each line needs a second and the requests a second from then on, as in 60,250"
 
 // ParseCSV reads lines of a second and the requests a second from then on. Time counts from the first line, which may
-// follow a header. The last line lasts as long as the one before it, and then the requests end.
+// follow a title and a header. The last line lasts as long as the one before it, and then the requests end.
 func ParseCSV(text string) (curve Curve, err error) {
 	r := csv.NewReader(strings.NewReader(text))
 	r.Comma, r.Comment, r.FieldsPerRecord, r.LazyQuotes = separatorOf(text), '#', -1, true
 	var first, last, gap float64
-	for header := true; ; {
+	for {
 		fields, err := r.Read()
 		if errors.Is(err, io.EOF) {
 			break
@@ -30,11 +30,14 @@ func ParseCSV(text string) (curve Curve, err error) {
 		for len(fields) > 0 && strings.TrimSpace(fields[len(fields)-1]) == "" {
 			fields = fields[:len(fields)-1]
 		}
-		if len(fields) == 0 || header && strings.HasPrefix(fields[0], "sep=") { // Excel's hint
+		if len(fields) == 0 {
 			continue
 		}
-		wasFirst := header
-		if header = false; wasFirst && !startsWithNumber.MatchString(fields[0]) {
+		line, _ := r.FieldPos(0)
+		if len(curve) == 0 && !startsWithNumber.MatchString(fields[0]) { // a title or a header
+			if len(fields) == 2 && namesRequests.MatchString(fields[0]) && !namesRequests.MatchString(fields[1]) {
+				return nil, fmt.Errorf("line %d: the header has the requests first: %s", line, csvForm)
+			}
 			continue
 		}
 		second, level, err := parseRow(fields, r.Comma)
@@ -49,7 +52,6 @@ func ParseCSV(text string) (curve Curve, err error) {
 			err = fmt.Errorf("a load lasts at most %.0f hours, and the first column is in seconds", MaxDuration.Hours())
 		}
 		if err != nil {
-			line, _ := r.FieldPos(0)
 			return nil, fmt.Errorf("line %d: %w", line, err)
 		}
 		curve, last, gap = append(curve, Point{Second: int(second - first), Level: level}), second, second-last
@@ -62,6 +64,7 @@ func ParseCSV(text string) (curve Curve, err error) {
 
 var (
 	startsWithNumber = regexp.MustCompile(`^[\s"]*[-+.]?\d`)
+	namesRequests    = regexp.MustCompile(`(?i)^[\s"]*(req|rate|rps|count)\S*\s*$`)
 	firstSeparator   = regexp.MustCompile(`(?m)^[ "]*\d[\d.]*(?:,\d+)?[ "]*([;\t])`)
 	// grouped matches a number whose mark may separate thousands or decimals.
 	grouped = regexp.MustCompile(`^[1-9]\d{0,2}([.,])\d{3}$`)

@@ -155,8 +155,8 @@ func (s *search) smallest(least int, lose bool) (Size, error) {
 }
 
 // withAdded tries the fewest replicas, and the next numbers that load all machines alike, before and after a loss.
-func (s *search) withAdded(added int, lose bool) (size Size, err error) {
-	size = Size{Machines: s.machines + added, Added: added}
+func (s *search) withAdded(added int, lose bool) (Size, error) {
+	size := Size{Machines: s.machines + added, Added: added}
 	fewest := s.fewest
 	multipleOf := func(n int) int { return (fewest + n - 1) / n * n }
 	counts := []int{fewest, multipleOf(size.Machines)}
@@ -166,11 +166,13 @@ func (s *search) withAdded(added int, lose bool) (size Size, err error) {
 	}
 	slices.Sort(counts)
 	for _, n := range slices.Compact(counts) {
-		if size.Replicas, size.Obstacle, err = s.try(added, n, lose); err != nil || size.Obstacle == "" {
-			break
+		running, obstacle, err := s.try(added, n, lose)
+		if err != nil || obstacle == "" {
+			return Size{Replicas: running, Machines: size.Machines, Added: added}, err
 		}
+		size.Obstacle = cmp.Or(size.Obstacle, obstacle) // more replicas may only meet further ones
 	}
-	return size, err
+	return size, nil
 }
 
 // try returns how many replicas run, and what is wrong with a size, if anything.
