@@ -53,7 +53,7 @@ func (s *supervisor) adopt(ctx context.Context) (t *proxy.Table) {
 
 // connect adds a process to the list. Its readers end with ctx.
 func (s *supervisor) connect(ctx context.Context, p *process) error {
-	in, err := p.greet(ctx, s.cfg.tick)
+	in, err := p.greet(ctx, 2*s.cfg.tick) // a start takes longer than an answer
 	if err != nil {
 		if p.conn.Close(); ctx.Err() == nil {
 			p.kill()
