@@ -26,6 +26,7 @@ func (a *Agent) reportUsage(ctx context.Context) error {
 		return nil
 	}
 	defer m.Release()
+	requests := requestReporter{proxy: a.cfg.Proxy}
 	for {
 		began := time.Now()
 		a.mu.Lock()
@@ -34,9 +35,11 @@ func (a *Agent) reportUsage(ctx context.Context) error {
 		period := time.Duration(a.usagePeriod.Load()) // after the session, so that it is not from an earlier leader
 		if s == nil || period <= 0 {
 			m.Release()
+			requests.pause()
 		} else {
 			report := m.Sample(a.worker.containersToSample())
-			_ = s.send(protocol.FromAgent{Usage: &protocol.Usage{Samples: report.Encode()}}) // the session notices too
+			use := protocol.Usage{Samples: report.Encode(), Requests: requests.report()}
+			_ = s.send(protocol.FromAgent{Usage: &use}) // the session notices too
 		}
 		// After a delay the next sample does not catch up: over a short time, rates mean little.
 		if period = max(period, time.Second); !retry.Sleep(ctx, max(period-time.Since(began), period/2)) {

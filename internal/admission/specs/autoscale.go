@@ -15,7 +15,8 @@ import (
 )
 
 // validateAutoscale refuses autoscaling where it cannot work. validateLabels has checked the label's form.
-func validateAutoscale(spec swarm.ServiceSpec) error {
+// current is nil for a new service.
+func validateAutoscale(spec swarm.ServiceSpec, current *cluster.Service) error {
 	p, _ := settings.ParseScalingPolicy(spec.Labels[cluster.LabelAutoscale])
 	if !p.On() {
 		return nil
@@ -24,7 +25,9 @@ func validateAutoscale(spec swarm.ServiceSpec) error {
 		return httpapi.InvalidArgumentf("only a replicated service can have autoscaling, and this one has the mode %s: "+
 			"remove --autoscale, or the label %s", ModeName(spec.Mode), cluster.LabelAutoscale)
 	}
-	if p.Requests > 0 && !cluster.HasDomain(spec.Labels) {
+	// A deployment that moves a domain takes it away for a moment.
+	asksAnew := current == nil || settings.ScalingPolicyOf(&current.Spec).Requests == 0
+	if p.Requests > 0 && asksAnew && !cluster.HasDomain(spec.Labels) {
 		return httpapi.InvalidArgumentf("autoscaling by requests needs a domain, because only the proxy counts them: " +
 			"give the service one (--domain), or scale by cpu or connections")
 	}
@@ -42,6 +45,10 @@ func autoscaleWarnings(spec swarm.ServiceSpec) (warnings []string) {
 	if used.CPU < asked.CPU-1e-9 {
 		warnings = append(warnings, fmt.Sprintf("autoscaling aims at %.4g cores for each replica, not at %g: "+
 			"a replica that is nearer to its CPU limit is throttled", used.CPU, asked.CPU))
+	}
+	if asked.Requests > 0 && !cluster.HasDomain(spec.Labels) {
+		warnings = append(warnings, "autoscaling by requests rests while the service has no domain: "+
+			"only the proxy counts them")
 	}
 	onHost := func(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeHost }
 	if e := spec.EndpointSpec; asked.On() && e != nil && slices.ContainsFunc(e.Ports, onHost) {

@@ -48,7 +48,7 @@ func TestRepeatingAnUpdateThatAnswersWorse(t *testing.T) {
 func TestRequestsNeedADomain(t *testing.T) {
 	spec := judgedSpec("app:1", "2%")
 	spec.Labels[cluster.LabelAutoscale] = "max=3,requests=100"
-	if err, warnings := validateAutoscale(spec), errorRateWarnings(spec); err != nil || warnings != nil {
+	if err, warnings := validateAutoscale(spec, nil), errorRateWarnings(spec); err != nil || warnings != nil {
 		t.Errorf("with a domain: %v, %v", err, warnings)
 	}
 	spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionContinue}
@@ -56,10 +56,12 @@ func TestRequestsNeedADomain(t *testing.T) {
 		t.Errorf("warnings: %s", warnings)
 	}
 	delete(spec.Labels, cluster.LabelDomain)
-	if err := validateAutoscale(spec); err == nil || !strings.Contains(err.Error(), "needs a domain") {
+	if err := validateAutoscale(spec, nil); err == nil || !strings.Contains(err.Error(), "needs a domain") {
 		t.Errorf("got %v", err)
 	}
-	if warnings := strings.Join(Warnings(spec), ";"); !strings.Contains(warnings, "the service has none") {
-		t.Errorf("warnings: %s", warnings)
+	err, warnings := validateAutoscale(spec, &cluster.Service{Service: swarm.Service{Spec: spec}}), Warnings(spec)
+	if text := strings.Join(warnings, ";"); err != nil || !strings.Contains(text, "the service has none") ||
+		!strings.Contains(text, "autoscaling by requests rests") {
+		t.Errorf("when the domain is taken away: %v, %s", err, text)
 	}
 }

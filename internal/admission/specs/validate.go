@@ -59,7 +59,7 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 		func() error { return validateTemplates(spec) },
 		func() error { return validateRunnable(t.ContainerSpec, current) },
 		func() error { return validateLabels(spec) },
-		func() error { return validateAutoscale(spec) },
+		func() error { return validateAutoscale(spec, current) },
 		func() error { return validateUpdate(spec) },
 		func() error { return validateEndpoint(spec.EndpointSpec) },
 		func() error { return validateNetworks(snap, t.Networks) },
