@@ -151,7 +151,7 @@ func TestPageTeachesAllLessons(t *testing.T) {
 	}
 	b.click("button", "Continue in a sandbox")
 	b.see("#panel", "Simulated machines")
-	b.see(".chip", "web6/6")
+	b.see(".chip", "db1/1")
 }
 
 func TestPageOpensARecording(t *testing.T) {

@@ -6,25 +6,26 @@ import "testing"
 
 func TestPageShowsTrafficAndChangesItWithASlider(t *testing.T) {
 	t.Parallel()
-	s := serve(t, Options{SandboxNodes: 3})
+	s := serve(t, Options{SandboxNodes: 6})
 	b := browse(s)
 	b.click("button", "Send users")
 	b.see("#preview", "would answer")
 	b.click("button", "Do it")
-	b.see("#verdict", "Verdict: ")
+	b.see("#verdict", "Verdict: idle")
+	b.see("footer button", "Play")
 	b.see(".task.loaded", "% busy")
 	b.see(".chart", "Answered a second")
 
 	// Three positions in one gesture are one change.
 	b.wait(`const e = document.querySelector('#traffic input');
-		for (const position of [20, 26, 25]) {
+		for (const position of [20, 27, 25]) {
 			e.value = position;
 			e.dispatchEvent(new Event('input'));
 			e.dispatchEvent(new Event('change'));
 		}
 		return true`)
-	b.see("#traffic", "10,000users")
-	b.see("#traffic", "nodes-full")
+	b.see(".flow", "10,000users")
+	b.see(".flow", "nodes-full")
 	b.see("footer button", "Play")
 	b.see(".task.full", "100% busy")
 	b.checkView("traffic")
