@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/url"
 	"strconv"
+	"time"
 )
 
 // The limits of a link. Anybody can send one, so it must not cost its reader much time or memory.
@@ -19,7 +20,8 @@ const (
 	maxLinkEvents   = 200
 	maxLinkNodes    = 1000
 	maxLinkReplicas = 5000
-	// maxLinkChanges limits the changes of objects on the time line before an event.
+	// These limit the time line before an event: its simulated time, and its changes of objects.
+	maxLinkSpan    = 24 * time.Hour
 	maxLinkChanges = 200_000
 )
 

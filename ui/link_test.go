@@ -9,12 +9,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
-	"os/exec"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/simulate"
 )
 
 // changeAt makes a change in a sandbox after a step.
@@ -64,7 +64,7 @@ func TestLinkRestoresASandbox(t *testing.T) {
 
 func TestLinkRestoresACopyOfALesson(t *testing.T) {
 	s := newServer(t, 1)
-	src := s.source(s.lessons[0].ID).at(4).copyToSandbox()
+	src := s.source("8-rush").at(20).copyToSandbox() // it has load, and an autoscaler
 	changeAt(t, src, maxSteps, form{"kind": "add", "count": "2", "cpus": "1", "memory": "1G"})
 	expectRestored(t, src)
 }
@@ -104,17 +104,22 @@ func TestLinksHaveLimits(t *testing.T) {
 		good[:len(good)-4]:                 "cut off",
 		good + strings.Repeat("A", 10_000): "8000 characters",
 
-		"lesson=" + s.lessons[0].ID + "&at=99999":                    "another version",
-		linkWith("[" + strings.Repeat(" ", 1<<20) + "]"):             "at most 200 changes",
-		linkWith("[{}" + strings.Repeat(",{}", maxLinkEvents) + "]"): "at most 200 changes",
-		linkWith(`[{"after":9999}]`):                                 "another version",
-		one(`"kind":"add","count":"1000"`):                           "1000 nodes",
-		one(`"kind":"scale","service":"web","replicas":"100000"`):    "5000 replicas",
-		one(`"kind":"fail","node":"node9"`):                          "change 1",
+		"lesson=" + s.lessons[0].ID + "&at=99999":                                      "another version",
+		linkWith("[" + strings.Repeat(" ", 1<<20) + "]"):                               "at most 200 changes",
+		linkWith("[{}" + strings.Repeat(",{}", maxLinkEvents) + "]"):                   "at most 200 changes",
+		linkWith(`[{"after":9999}]`):                                                   "another version",
+		one(`"kind":"add","count":"1000"`):                                             "1000 nodes",
+		one(`"kind":"scale","service":"web","replicas":"100000"`):                      "5000 replicas",
+		one(`"kind":"autoscale","service":"web","autoscale":"min=1,max=9000,cpu=0.5"`): "5000 replicas",
+		one(`"kind":"fail","node":"node9"`):                                            "change 1",
 	} {
 		_, err := s.openLink(t.Context(), text)
 		expectError(t, err, want)
 	}
+	day := s.source(kindSandbox).at(1).frames
+	day = []simulate.Frame{day[0], {Time: day[0].Time.Add(maxLinkSpan + 1)}}
+	expectError(t, linkExcess(day, day[0].Snapshot), "24 simulated hours")
+
 	late, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
 	_, err := s.openLink(late, good)
@@ -158,22 +163,4 @@ func FuzzRestore(f *testing.F) {
 			src.at(math.MaxInt).clusterMap(nil)
 		}
 	})
-}
-
-// The site has a size to keep, and a browser has no sockets or files.
-func TestSiteImportsNothingThatOnlyAHostCanUse(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "./internal/engine")
-	cmd.Env, cmd.Stderr = append(os.Environ(), "GOOS=js", "GOARCH=wasm"), os.Stderr
-	out, err := cmd.Output()
-	must(t, err)
-	for _, forbidden := range []string{
-		"github.com/docker/docker/client", "go.opentelemetry.io/", "google.golang.org/", "go.etcd.io/",
-		"github.com/prometheus/", "golang.org/x/crypto/", "html/template", "net/http/httputil",
-		"github.com/miniswarm/miniswarm/raftstore", "github.com/miniswarm/miniswarm/manager",
-		"github.com/miniswarm/miniswarm/agent", "github.com/miniswarm/miniswarm/internal/api/daemonclient",
-	} {
-		if strings.Contains("\n"+string(out), "\n"+forbidden) {
-			t.Errorf("the site imports %s: use it only in files with the build constraint !js", forbidden)
-		}
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -16,7 +17,8 @@ const maxRestoreTime = 20 * time.Second
 
 var (
 	errLinkTooLarge = fmt.Errorf("a link holds at most %d nodes and %d replicas", maxLinkNodes, maxLinkReplicas)
-	errLinkTooBusy  = fmt.Errorf("a link holds at most %d changes of tasks, nodes and services", maxLinkChanges)
+	errLinkTooBusy  = fmt.Errorf("a link holds at most %.0f simulated hours, and %d changes of tasks, nodes and services",
+		maxLinkSpan.Hours(), maxLinkChanges)
 	errOtherVersion = errors.New("it is probably from another version of miniswarm")
 )
 
@@ -106,9 +108,7 @@ func (m *moment) remember(c *change, first simulate.Frame) error {
 func linkExcess(frames []simulate.Frame, snap *cluster.Snapshot) error {
 	nodes, replicas, changes := snap.Len(cluster.KindNode), 0, 0
 	for s := range snap.Services() {
-		if r := s.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
-			replicas += int(*r.Replicas)
-		}
+		replicas += max(settings.Replicas(&s.Spec), settings.ScalingPolicyOf(&s.Spec).Max)
 	}
 	for i := range frames {
 		changes += len(frames[i].Changes)
@@ -116,7 +116,7 @@ func linkExcess(frames []simulate.Frame, snap *cluster.Snapshot) error {
 	switch {
 	case nodes > maxLinkNodes || replicas > maxLinkReplicas:
 		return errLinkTooLarge
-	case changes > maxLinkChanges:
+	case changes > maxLinkChanges || frames[len(frames)-1].Time.Sub(frames[0].Time) > maxLinkSpan:
 		return errLinkTooBusy
 	}
 	return nil

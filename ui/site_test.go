@@ -78,7 +78,7 @@ func siteAgreesWithTheBinary(t *testing.T, dir string) {
 		compare("lessons/"+l.ID, "", "parts")
 		compare("sources/"+l.ID+"/timeline", "after=-1&revision=-1", "steps")
 	}
-	b.click(".lesson-link", binary.lessons[0].Title)
+	b.click(".notice button", "First lesson")
 	first, err := binary.lessons[0].run()
 	must(t, err)
 	b.click(".choices button", first.Parts[0].Answer)
@@ -181,7 +181,9 @@ func BenchmarkSite(bench *testing.B) {
 	for _, file := range files {
 		info, err := file.Info()
 		must(bench, err)
-		size += float64(info.Size())
+		if filepath.Ext(file.Name()) != ".txt" { // the page does not load the licenses
+			size += float64(info.Size())
+		}
 	}
 	all, err := listLessons()
 	must(bench, err)
@@ -212,7 +214,7 @@ func BenchmarkSite(bench *testing.B) {
 		b.do(chromedp.Navigate("data:,"))
 	}
 	bench.ReportMetric(0, "ns/op")
-	bench.ReportMetric(size/1e6, "MB")
+	bench.ReportMetric(size/1e6, "MB-to-load")
 	bench.ReportMetric(firstLesson/float64(bench.N), "ms-to-first-lesson")
 	bench.ReportMetric(longestAtStart, "ms-longest-task-opening")
 	bench.ReportMetric(longest, "ms-longest-task-playing")

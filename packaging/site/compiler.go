@@ -20,6 +20,9 @@ const engine = "./ui/internal/engine"
 // methods (cluster/template.Context), so the site is compiled with a copy of that file in which none is found.
 const methodLookup = "ptr.MethodByName(fieldName)"
 
+// noInlining saves an eighth of the module. The runtime is left out, because everything waits for it.
+var noInlining = []string{"-gcflags=all=-l", "-gcflags=runtime=", "-gcflags=internal/...="}
+
 // compiler runs the go command for WebAssembly.
 type compiler struct {
 	goroot, temp string
@@ -32,7 +35,7 @@ func newCompiler() (*compiler, error) {
 		return nil, fmt.Errorf("go env: %w", err)
 	}
 	goroot, cache, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
-	c := &compiler{goroot: goroot, flags: []string{"-trimpath"}}
+	c := &compiler{goroot: goroot, flags: append([]string{"-trimpath"}, noInlining...)}
 	path := filepath.Join(goroot, "src/text/template/exec.go")
 	source, err := os.ReadFile(path)
 	if err != nil {

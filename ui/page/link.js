@@ -1,6 +1,6 @@
 // The address of the page. Its fragment names a source, or has a whole sandbox.
 
-import { leaveSource, openSource, showError } from './actions.js';
+import { leaveSource, openSource, showError, showMap } from './actions.js';
 import { post } from './api.js';
 import { h } from './dom.js';
 import { lastStep, set, state } from './state.js';
@@ -18,7 +18,7 @@ export async function openAddress() {
   const fragment = location.hash.slice(1);
   if (!fragment.includes('=')) {
     await openSource(fragment, { fromAddress: true });
-    if (inBrowser && !fragment) set({ tab: 'lessons' });
+    if (inBrowser && !fragment) set({ tab: 'lessons', welcome: true });
     else if (fragment && state.source.id && state.source.id !== fragment && !signal.aborted) {
       showError('What this address showed is not open now. If it was a recording, open its file again.');
     }
@@ -36,6 +36,7 @@ export async function openAddress() {
 
 /** Copies the address, with the step if that is not the last. */
 export async function copyLink() {
+  showMap();
   if (!state.link) return showError(state.noLink);
   const address = new URL(location.href);
   address.hash = state.link + (state.step < lastStep() ? `&step=${state.step}` : '');
@@ -44,6 +45,11 @@ export async function copyLink() {
   await navigator.clipboard?.writeText(address.href)
     .then(() => set({ shared: { address: address.href, copied: true } }), () => {});
 }
+
+/** Greets a visitor of the site who came without a link. */
+export const welcomeView = () => state.welcome && state.tab === 'lessons' && h('p.notice', {},
+  h('span', {}, h('b', {}, 'A simulated cluster with a real scheduler. '), 'Choose a replica to learn why it is there.'),
+  button('First lesson', () => openSource(state.catalog.lessons[0].id), { class: 'primary' }));
 
 export function sharedView() {
   if (!state.shared) return null;

@@ -5,7 +5,7 @@ import { detailsView } from './details.js';
 import { byID, h, render } from './dom.js';
 import { headerView } from './header.js';
 import { lessonListView, lessonView } from './lessons.js';
-import { openAddress, sharedView } from './link.js';
+import { openAddress, sharedView, welcomeView } from './link.js';
 import { drawMap } from './map.js';
 import { problemsView } from './problems.js';
 import { stacksView } from './stacks.js';
@@ -45,6 +45,7 @@ function noticesView() {
   return [
     problem && h('p.notice.problem', { role: 'alert' }, problem),
     error && h('p.notice.problem', { role: 'alert' }, error, button('Dismiss', () => set({ error: '' }))),
+    welcomeView(),
     sharedView(),
     problemsView(),
     lesson && lessonView(lesson),

@@ -10,6 +10,7 @@ export const sourceState = () => ({
   step: -1,
   playing: false,
   unsettled: false,
+  welcome: false,
   link: '',
   noLink: '',
   shared: /** @type {{address: string, copied: boolean}|null} */ (null),

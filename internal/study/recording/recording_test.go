@@ -157,6 +157,23 @@ func TestFramesAreReadAsWritten(t *testing.T) {
 	}
 }
 
+func TestTheLimitCountsBytesWithoutCompression(t *testing.T) {
+	frames, _ := story(t)
+	text := encode(t, "key", frames...)
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	_, _ = io.WriteString(w, text)
+	_ = w.Close()
+	for limit, fits := range map[int]bool{len(text): true, len(text) - 2: false, strings.Index(text, "\n") + 1: false} {
+		var last error
+		for _, last = range ReadAtMost(bytes.NewReader(packed.Bytes()), int64(limit)) {
+		}
+		if fits != (last == nil) || last != nil && !strings.Contains(last.Error(), "it has more than") {
+			t.Errorf("%d of %d bytes end with %v", limit, len(text), last)
+		}
+	}
+}
+
 func TestDifferentDecisionsAreShownInWords(t *testing.T) {
 	d := orchestrator.Decision{Kind: orchestrator.ScaleUp, ServiceID: "s", Tasks: []string{"t"}, Reason: "scaled"}
 	const want = "recorded: scale-up: scaled (service: s; tasks: t)\n  replayed: nothing"
