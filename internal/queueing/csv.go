@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,11 +16,14 @@ import (
 const csvForm = "each line needs a second and the requests a second from then on, as in 60,250"
 
 // ParseCSV reads lines of a second and the requests a second from then on. Time counts from the first line, which may
-// follow a title and a header. The last line lasts as long as the one before it, and then the requests end.
+// follow a title and a header. The last line lasts as long as the one before it, and then the requests end. With a
+// header that names both columns, their order and other columns do not matter.
 func ParseCSV(text string) (curve Curve, err error) {
 	r := csv.NewReader(strings.NewReader(text))
 	r.Comma, r.Comment, r.FieldsPerRecord, r.LazyQuotes = separatorOf(text), '#', -1, true
 	var first, last, gap float64
+	var columns []int // of the seconds and the requests, if a header with that width names them
+	width := 0
 	for {
 		fields, err := r.Read()
 		if errors.Is(err, io.EOF) {
@@ -27,20 +31,21 @@ func ParseCSV(text string) (curve Curve, err error) {
 		} else if err != nil {
 			return nil, fmt.Errorf("%w; %s", err, csvForm)
 		}
-		for len(fields) > 0 && strings.TrimSpace(fields[len(fields)-1]) == "" {
-			fields = fields[:len(fields)-1]
-		}
-		if len(fields) == 0 {
+		filled := slices.DeleteFunc(slices.Clone(fields), func(f string) bool { return strings.TrimSpace(f) == "" })
+		if len(filled) == 0 {
 			continue
 		}
-		line, _ := r.FieldPos(0)
-		if len(curve) == 0 && !startsWithNumber.MatchString(fields[0]) { // a title or a header
-			if len(fields) == 2 && namesRequests.MatchString(fields[0]) && !namesRequests.MatchString(fields[1]) {
-				return nil, fmt.Errorf("line %d: the header has the requests first: %s", line, csvForm)
+		if len(curve) == 0 && !slices.ContainsFunc(filled, isNumber.MatchString) { // a title or a header
+			at, n := slices.IndexFunc(fields, namesSeconds.MatchString), slices.IndexFunc(fields, namesRequests.MatchString)
+			if at >= 0 && n >= 0 {
+				columns, width = []int{at, n}, len(fields)
 			}
 			continue
 		}
-		second, level, err := parseRow(fields, r.Comma)
+		if columns != nil && len(fields) > slices.Max(columns) && len(filled) <= width {
+			filled = []string{fields[columns[0]], fields[columns[1]]}
+		}
+		second, level, err := parseRow(filled, r.Comma)
 		if len(curve) == 0 {
 			first, last = second, second-1
 		}
@@ -52,6 +57,7 @@ func ParseCSV(text string) (curve Curve, err error) {
 			err = fmt.Errorf("a load lasts at most %.0f hours, and the first column is in seconds", MaxDuration.Hours())
 		}
 		if err != nil {
+			line, _ := r.FieldPos(0)
 			return nil, fmt.Errorf("line %d: %w", line, err)
 		}
 		curve, last, gap = append(curve, Point{Second: int(second - first), Level: level}), second, second-last
@@ -63,9 +69,11 @@ func ParseCSV(text string) (curve Curve, err error) {
 }
 
 var (
-	startsWithNumber = regexp.MustCompile(`^[\s"]*[-+.]?\d`)
-	namesRequests    = regexp.MustCompile(`(?i)^[\s"]*(req|rate|rps|count)\S*\s*$`)
-	firstSeparator   = regexp.MustCompile(`(?m)^[ "]*\d[\d.]*(?:,\d+)?[ "]*([;\t])`)
+	isNumber       = regexp.MustCompile(`^[\s"]*[-+.]?\d[-+.,eE\d\s"]*$`)
+	namesSeconds   = regexp.MustCompile(`(?i)^[\s"]*(sec|time|t\b)`)
+	namesRequests  = regexp.MustCompile(`(?i)^[\s"]*(req|rate|rps|count)`)
+	firstSeparator = regexp.MustCompile(`(?m)^[ "]*(?:\d[\d.]*(?:,\d+)?)?[ "]*([;\t])[ "]*[\d;\t]`)
+	plainNumber    = strings.NewReplacer(",", ".", "\u00a0", "", "\u202f", "")
 	// grouped matches a number whose mark may separate thousands or decimals.
 	grouped = regexp.MustCompile(`^[1-9]\d{0,2}([.,])\d{3}$`)
 )
@@ -89,7 +97,7 @@ func parseRow(fields []string, separator rune) (second, level float64, err error
 			return 0, 0, fmt.Errorf("%q can be read in two ways: save the numbers without a separator of thousands, "+
 				"and with at most two decimals", field)
 		}
-		x, err := strconv.ParseFloat(strings.Replace(field, ",", ".", 1), 64)
+		x, err := strconv.ParseFloat(plainNumber.Replace(field), 64)
 		if err != nil || !(x >= 0 && x < 1e15) {
 			return 0, 0, fmt.Errorf("%.40q is not a number from 0 up: %s", field, csvForm)
 		}

@@ -15,6 +15,8 @@ var usualFiles = []string{
 	"sep=;\nSekunde;Anfragen, in allem\n0;10;\n60;2,5;\n120;0;\n",
 	"0\t10\n60.0\t2.50\n120\t0\n",
 	" 0, 1e1\n 60, 2.5\n 120, 0\n",
+	"Requests,note,Time (s)\n10,,0\n2.5,rush,60\n0,,120\n",
+	",0,10\n,60,2.5\n,120,0\n",
 	"1893456000,10\n1893456060,2.5\n1893456120,0\n",
 }
 
@@ -29,21 +31,21 @@ func TestCSVInItsUsualForms(t *testing.T) {
 
 func TestCSVErrorsNameTheCause(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                       "no numbers",
-		"second,requests\n":      "no numbers",
-		"0,1\n1\n":               "line 2: \"1\" does not have two columns",
-		"0,1,5\n":                "two columns",
-		"0,1\n1,many\n":          `line 2: "many" is not a number`,
-		"0,-1\n":                 "not a number from 0 up",
-		"0,NaN\n":                "not a number",
-		"12:00:00,5\n":           `"12:00:00" is not a number`,
-		"0.5,1\n":                "not a whole second",
-		"5,1\n4,1\n":             "second 4 follows 5",
-		"0,1\n86400,1\n":         "at most 24 hours",
-		"0,\"1,200\"\n":          "two ways",
-		"0;1.200\n":              "two ways",
-		"0,1\ntotal,1\n":         `line 2: "total"`,
-		"requests,second\n7,0\n": "line 1: the header has the requests first",
+		"":                           "no numbers",
+		"second,requests\n":          "no numbers",
+		"0,1\n1\n":                   "line 2: \"1\" does not have two columns",
+		"0,1,5\n":                    "two columns",
+		"0,1\n1,many\n":              `line 2: "many" is not a number`,
+		"0,-1\n":                     "not a number from 0 up",
+		"0,NaN\n":                    "not a number",
+		"12:00:00,5\n":               `"12:00:00" is not a number`,
+		"0.5,1\n":                    "not a whole second",
+		"5,1\n4,1\n":                 "second 4 follows 5",
+		"0,1\n86400,1\n":             "at most 24 hours",
+		"0,\"1,200\"\n":              "two ways",
+		"0;1.200\n":                  "two ways",
+		"0,1\ntotal,1\n":             `line 2: "total"`,
+		"second,requests\n0,1,200\n": "two columns",
 	} {
 		if _, err := ParseCSV(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", text, err, want)
