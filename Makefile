@@ -8,7 +8,7 @@ LAB_TEST = go test -count=1
 # The end-to-end tests and the simulator run without the race detector: they would take ten times as long. So do
 # the packages that start no goroutine.
 RACE_PACKAGES = $(shell go list ./... | sed 's|^github.com/miniswarm/miniswarm|.|' | \
-	grep -Ev '^.$$|/(e2e|oracle|sim|orchestrator|scheduler|simulate|scenario|plan|compose|autoscale|usage|verdict)$$')
+	grep -Ev '^.$$|/(e2e|oracle|sim|orchestrator|scheduler|simulate|scenario|plan|compose|autoscale|usage|verdict|queueing|sizing)$$')
 # The engine of the end-to-end tests: 20.10, 26.1, 28.5 or a directory. All other tests on real hosts use the oldest.
 ENGINE ?= 28.5
 ON_ENGINE = MINISWARM_LAB=1 MINISWARM_LAB_ENGINE=$(or $(abspath $(wildcard $(ENGINE))),$(ENGINE))
