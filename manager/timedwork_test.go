@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/certificates"
 )
 
 // observedStore shows its changes to a manager, as the orchestrator loop does.
@@ -39,6 +40,7 @@ func TestAShortDrainIsFollowedByARebalance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &observedStore{state: cluster.NewState()}
 		s.m = &Manager{cfg: Config{Store: s, Now: time.Now, Logger: slog.New(slog.DiscardHandler)}}
+		s.m.certificates = certificates.NewKeeper(s, s.m.cfg.Logger)
 		commit := func(change cluster.Change) {
 			if _, err := s.Propose(t.Context(), &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{change}}); err != nil {
 				t.Fatal(err)

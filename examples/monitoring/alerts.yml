@@ -108,6 +108,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The root certificate expires soon: miniswarm ca --rotate"
+      - alert: DomainCertificateFails
+        expr: max by (domain, state) (miniswarm_domain_state{state=~"at-risk|missing|expired"}) == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The certificate of {{ $labels.domain }} is {{ $labels.state }}: miniswarm domain ls"
       - alert: ClocksDisagree
         expr: miniswarm_leader_clock_difference_seconds > 2
         for: 5m

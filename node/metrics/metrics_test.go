@@ -119,7 +119,10 @@ func busy(t *testing.T) *View {
 	s := &cluster.Service{}
 	s.ID, s.UpdateStatus = secretID+"s", &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 	s.Spec.Name, s.Spec.Mode.Replicated = "web", &swarm.ReplicatedService{Replicas: &replicas}
-	changes = append(changes, cluster.CreateOf(s))
+	s.Spec.Labels = map[string]string{cluster.LabelDomain: "shop.test,shop.test/api,new.test"}
+	changes = append(changes, cluster.CreateOf(s), cluster.CreateOf(&cluster.Certificate{
+		ID: "shop.test", Name: "shop.test", Chain: []byte("c"), NotAfter: time.Unix(1_500_000_000, 0),
+	}))
 	for i, reason := range []string{
 		"no suitable node (insufficient resources on 2 nodes; scheduling constraints not satisfied on 1 node)",
 		"no suitable node (insufficient resources on 3 nodes)",
@@ -252,6 +255,9 @@ func TestLeaderShowsAllDocumentedMetrics(t *testing.T) {
 		`miniswarm_cluster_nodes{availability="active",role="manager",state="down"} 1`,
 		`miniswarm_wireguard_peers{way="relayed"} 1`,
 		`miniswarm_wireguard_mtu_bytes 1278`,
+		`miniswarm_domain_state{domain="new.test",state="pending"} 1`,
+		`miniswarm_domain_state{domain="shop.test",state="expired"} 1`,
+		`miniswarm_domain_certificate_expiry_timestamp_seconds{domain="shop.test"} 1.5e+09`,
 		`miniswarm_cluster_updates{state="paused"} 1`,
 		`miniswarm_cluster_disk_free_bytes{disk="engine",hostname="vm1",id="n1"} 5`,
 		`miniswarm_service_replicas{service="web",state="wanted"} 3`,
