@@ -16,7 +16,7 @@ const (
 
 	// After maxIssued certificates for a name in a week (5), another one waits for issuedPause (34 hours).
 	maxIssued   = 3
-	issuedPause = 2 * day
+	issuedPause = 4 * day
 	// An account places maxOrders in ordersPeriod (300).
 	maxOrders    = 100
 	ordersPeriod = 3 * time.Hour
