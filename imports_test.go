@@ -120,6 +120,7 @@ var mayImport = map[string][]string{
 	"internal/releases": {
 		"cluster", "orchestrator", "internal/admission", "internal/api", "internal/autoscale", "internal/volumeplace",
 	},
+	"internal/pebbletest":   {},
 	"internal/certificates": {"cluster", "internal/api", "internal/logthrottle"},
 	"manager/identity":      {"cluster", "internal/safefile"},
 	"manager/dispatcher": {

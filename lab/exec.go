@@ -59,7 +59,7 @@ func (l *Lab) Exec(ctx context.Context, host string, argv []string, io Stdio) er
 	cmd := exec.CommandContext(ctx, path,
 		append([]string{"-t", strconv.Itoa(h.Init.PID), "-m", "-u", "-i", "-n", "-p", "--",
 			"/bin/sh", "-c", `cd "$1" 2>/dev/null || cd /; shift; exec "$@"`, "sh", dir}, argv...)...)
-	cmd.Env = append(callerEnv(), env...)
+	cmd.Env = append(append(callerEnv(), noPublicCA), env...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = io.In, io.Out, io.Err
 	// A group of its own lets a cancelled command take its children along. At a terminal the command has to stay
 	// in the group that the terminal talks to, and Ctrl-C reaches all of it there.

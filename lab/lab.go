@@ -415,10 +415,12 @@ func (l *Lab) reap(cmd *exec.Cmd) {
 	l.children.Go(func() { _ = cmd.Wait() })
 }
 
+// noPublicCA keeps a daemon from ordering certificates outside the lab, whatever its cluster is told.
+const noPublicCA = "MINISWARM_ACME_LOCAL_ONLY=1"
+
 // environment is that of the lab's own long-lived processes.
 func (l *Lab) environment() []string {
-	// No lab orders from a public CA, whatever its cluster is told.
-	env := append(baseEnv(), dirVariable+"="+l.dir, "MINISWARM_ACME_LOCAL_ONLY=1")
+	env := append(baseEnv(), dirVariable+"="+l.dir, noPublicCA)
 	for _, e := range l.opts.Env {
 		if name, _, _ := strings.Cut(e, "="); name != dirVariable {
 			env = append(env, e)

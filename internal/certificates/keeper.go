@@ -15,7 +15,7 @@ import (
 const (
 	// maxJobs is how many names are worked on at a time.
 	maxJobs = 8
-	// passInterval is the longest pause while there are certificates. The planner's work that comes with time waits for it.
+	// passInterval is the longest pause while there are certificates. The planner's timed work waits for it.
 	passInterval = time.Minute
 	// storePause follows a change that was not stored.
 	storePause = time.Second

@@ -15,7 +15,7 @@ import (
 // LocalOnlyVariable is set for the daemons of labs. They then reach no public CA, whatever their settings are.
 const LocalOnlyVariable = "MINISWARM_ACME_LOCAL_ONLY"
 
-var errLocalOnly = errors.New("labs and tests reach only localhost and private IP addresses (" + LocalOnlyVariable + ")")
+var errLocalOnly = errors.New("labs and tests reach a CA only at localhost or a private IP address")
 
 // network is the only way out of this package.
 type network struct {

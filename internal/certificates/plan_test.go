@@ -208,7 +208,8 @@ func TestSecretsAreCheckedBeforeTheyAreUsed(t *testing.T) {
 		whole(w.now(), "shop.example"):  "[] <nil>",
 		whole(w.now(), "other.example"): "[the certificate in secret tls does not cover",
 	} {
-		if got := fmt.Sprintln(CheckContent(w.Snapshot(), w.version("tls", content), w.now())); !strings.HasPrefix(got, want) {
+		got := fmt.Sprintln(CheckContent(w.Snapshot(), w.version("tls", content), w.now()))
+		if !strings.HasPrefix(got, want) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
