@@ -21,6 +21,14 @@ const (
 	fastSteps = 5
 	slowSteps = 20
 	tolerance = 0.1
+	// It grows sooner when each of the last surgeSteps loads is over surge times its target.
+	surgeSteps = 2
+	surge      = 1.5
+	// A load that is high on the mean of lastingSteps is no burst. The replicas of a burst stay for a part of the
+	// policy's delay, but at least for minBurstDelay. docs/benchmarks.md has what these numbers were chosen by.
+	lastingSteps  = 90
+	burstPart     = 10
+	minBurstDelay = 20 * time.Second
 )
 
 // Input is all that a decision depends on.
@@ -45,14 +53,15 @@ type Room struct {
 // Memory is what one decision passes on to the next. With the zero Memory, as after an election, a service waits the
 // whole time of its policy before it shrinks.
 type Memory struct {
-	// Replicas is the number that Recent and Needed belong to.
+	// Replicas is the number that Needed and Peaks belong to.
 	Replicas int
 	// Recent has the latest loads, the oldest first.
 	Recent []Load `json:",omitempty"`
 	// Needed is when all replicas were last needed.
 	Needed time.Duration
 	// Peaks has each number of replicas that was needed lately and not exceeded since, the highest first.
-	Peaks []Peak `json:",omitempty"`
+	// Lasting has the same for the mean of lastingSteps.
+	Peaks, Lasting []Peak `json:",omitempty"`
 }
 
 // Peak is a number of replicas, and when it was last needed.
@@ -120,21 +129,38 @@ func Decide(in Input) (Decision, Memory) {
 // remember returns the memory with the present load.
 func (in *Input) remember() Memory {
 	m := in.Memory
+	// Full nodes hide the demand, and a new leader does not know what was.
+	unknown := in.Measured == 0 || in.NodesFull != "" || m.Replicas == 0
 	if m.Replicas != in.Replicas {
-		m = Memory{Replicas: in.Replicas, Needed: in.Clock}
+		m.Replicas, m.Needed, m.Peaks = in.Replicas, in.Clock, nil
 	}
-	m.Recent = append(slices.Clone(m.Recent[max(0, len(m.Recent)+1-slowSteps):]), in.Load)
-	// A silent replica may be as busy as it should be, and full nodes hide the demand.
-	needed := whole(in.needs(meanOf(m.Recent, fastSteps))) + in.Silent
-	if needed >= in.Replicas || in.Measured == 0 || in.NodesFull != "" {
+	m.Recent = append(slices.Clone(m.Recent[max(0, len(m.Recent)+1-lastingSteps):]), in.Load)
+	needed := func(steps int) int {
+		if unknown {
+			return in.Replicas
+		}
+		// A silent replica may be as busy as it should be.
+		return min(in.Replicas, whole(in.needs(meanOf(m.Recent, steps)))+in.Silent)
+	}
+	m.Lasting = in.withPeak(m.Lasting, needed(lastingSteps))
+	if n := needed(fastSteps); n < in.Replicas {
+		m.Peaks = in.withPeak(m.Peaks, n)
+	} else {
 		m.Needed, m.Peaks = in.Clock, nil
-		return m
 	}
-	// The first seconds of the delay do not count: the mean still has the load from before.
-	since := in.Clock - in.Policy.ShrinkAfter + fastSteps*Interval
-	obsolete := func(p Peak) bool { return p.Replicas <= needed || p.Clock < since }
-	m.Peaks = append(slices.DeleteFunc(slices.Clone(m.Peaks), obsolete), Peak{in.Clock, needed})
 	return m
+}
+
+// withPeak adds a number of replicas that is needed now, and drops the peaks that no longer matter.
+func (in *Input) withPeak(peaks []Peak, needed int) []Peak {
+	obsolete := func(p Peak) bool { return p.Replicas <= needed || !in.within(in.Policy.ShrinkAfter, p) }
+	return append(slices.DeleteFunc(slices.Clone(peaks), obsolete), Peak{in.Clock, needed})
+}
+
+// within reports whether a peak lies in a delay that ends now. The first seconds do not count: the mean still has the
+// load from before.
+func (in *Input) within(delay time.Duration, p Peak) bool {
+	return p.Clock >= in.Clock-delay+fastSteps*Interval
 }
 
 // whole rounds a number of replicas up, except for the error of the samples' digits.
@@ -176,6 +202,10 @@ func (in *Input) overload() (Load, bool) {
 	if len(recent) < fastSteps {
 		return Load{}, false
 	}
+	if !slices.ContainsFunc(recent[len(recent)-surgeSteps:], func(l Load) bool { return in.needs(l) <= n*surge }) {
+		return in.Load, true
+	}
+	recent = recent[max(0, len(recent)-slowSteps):]
 	bearable := func(l Load) bool { return in.needs(l) <= n*(1+tolerance) }
 	fast, slow := meanOf(recent, fastSteps), meanOf(recent, slowSteps)
 	if !slices.ContainsFunc(recent[len(recent)-fastSteps:], bearable) {
@@ -191,8 +221,8 @@ func (in *Input) grow(load Load) Decision {
 	needs := in.needs(load)
 	wanted := max(n+1, whole(needs-min(0.25, needs*tolerance/2))) // noise must not add a replica
 	// A queue of connections says little about how many replicas would empty it, so those that run bound the step.
-	running := in.Measured + in.Silent
-	next := min(wanted, in.Policy.Max, max(3*running, running+4))
+	running := in.Measured + in.Silent + in.Serving
+	next := min(wanted, in.Policy.Max, max(2*running, running+4))
 	switch {
 	case n == in.Policy.Max:
 		return in.hold(AtMax, "that is the maximum, but %s would need %d", why, wanted)
@@ -227,8 +257,22 @@ func (in *Input) shrink() Decision {
 		return in.hold(Updating, "it does not shrink before its update has ended; %s", why)
 	}
 	if left := m.Needed + p.ShrinkAfter - in.Clock; left > 0 {
+		if next, delay, over := in.afterBurst(); over {
+			return Decision{next, Shrinks, fmt.Sprintf("a burst has been over for %s; %s", delay, why)}
+		}
 		return in.hold(Delays, "%s; if that lasts, it shrinks in %s", why, (left + time.Second - 1).Truncate(time.Second))
 	}
 	next := p.Clamp(m.Peaks[0].Replicas)
 	return Decision{next, Shrinks, fmt.Sprintf("no more were needed for %s; %s", p.ShrinkAfter, why)}
+}
+
+// afterBurst returns the number of replicas without those that only a burst has needed, if that is over. They go only
+// if they are several and a third of all: otherwise the noise of a steady load would start and stop them.
+func (in *Input) afterBurst() (next int, delay time.Duration, over bool) {
+	m := in.Memory
+	delay = max(minBurstDelay, (in.Policy.ShrinkAfter / burstPart).Round(time.Second))
+	lately := slices.IndexFunc(m.Peaks, func(p Peak) bool { return in.within(delay, p) }) // the last one is from now
+	next = in.Policy.Clamp(max(m.Peaks[lately].Replicas, m.Lasting[0].Replicas))
+	spare := in.Replicas - next
+	return next, delay, in.Clock >= m.Needed+delay && in.Measured == in.Replicas && spare >= 2 && 3*spare >= in.Replicas
 }

@@ -32,6 +32,8 @@ type Situation struct {
 	// Measured counts the running tasks whose use is known and counts in full, Silent those that should have a sample
 	// and have none. Tasks that start are in neither.
 	Measured, Silent int `json:",omitempty"`
+	// Serving counts the tasks that start, and have clients already.
+	Serving int `json:",omitempty"`
 	// Unused counts the measured tasks that get no connections while others keep theirs.
 	Unused int `json:",omitempty"`
 	// Pending counts the replicas that no node can take, Failing those that are down after a failure or keep failing.
@@ -74,7 +76,7 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 			m.add(h.Replica(t.ID, now.Add(-max(span, m.fresh))), age, failing[t.Slot])
 		}
 	}
-	s.Load, s.Measured, s.Silent = m.load(), m.measured, m.silent
+	s.Load, s.Measured, s.Silent, s.Serving = m.load(), m.measured, m.silent, m.serving
 	if m.total.Connections > 0 {
 		s.Unused = m.unused
 	}
@@ -114,8 +116,8 @@ type meter struct {
 	fresh time.Duration
 	now   time.Time
 
-	total                    Load
-	measured, silent, unused int
+	total                             Load
+	measured, silent, serving, unused int
 	// starting has the processor time of the tasks that are set aside.
 	starting []float64
 }
@@ -136,6 +138,9 @@ func (m *meter) add(samples []usage.Point[usage.Replica], age time.Duration, fai
 	m.total.Requests += use.Requests.Or(0)
 	if failing || m.policy.CPU > 0 && age < warmUp && !m.wasCalm(samples) {
 		m.starting = append(m.starting, demand(use))
+		if !failing && use.Clients().Or(0) > 0 {
+			m.serving++
+		}
 		return
 	}
 	m.measured++

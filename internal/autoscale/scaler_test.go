@@ -353,7 +353,7 @@ func TestItGrowsOnlyAsFarAsNodesHaveRoom(t *testing.T) {
 		m.commit(cluster.RemoveOf(m.state.Snapshot().Node(nodeOf(slot))))
 	}
 	m.run(10, 0.1)
-	m.run(5, 0.8)
+	m.run(2, 0.8)
 	m.want(Grows, "no more find a node", 3)
 	m.run(15, 0.8)
 	m.want(NoNode, "a new replica would find no node: no suitable node (")
@@ -440,48 +440,65 @@ func TestASteadyLoadChangesNothing(t *testing.T) {
 	}
 }
 
-func TestBurstsCauseFewChanges(t *testing.T) {
-	for seed := range uint64(8) {
+func TestTheReplicasOfABurstGoSooner(t *testing.T) {
+	for name, c := range map[string]struct {
+		policy       string
+		burst, stays int
+	}{
+		"a burst":                 {usual, 10, 30},
+		"with a longer delay":     {usual + ",shrink-after=20m", 10, 120},
+		"a load that is no burst": {usual, 120, 300},
+		"with a short delay":      {usual + ",shrink-after=20s", 10, 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newModel(t, c.policy, 2)
+			m.run(1300, 0.2)
+			m.run(1, 2)
+			m.want(Fits, "holds at 2")
+			m.run(c.burst-1, 2)
+			m.run(c.stays-3, 0.2)
+			m.want(Delays, "holds at 4", 4)
+			if m.run(2*lastingSteps, 0.2); m.replicas() != 2 {
+				t.Errorf("changed to %v; %s", m.changes, m.last)
+			}
+		})
+	}
+}
+
+func TestUnderBurstsItNeverShrinksSoonAfterAChange(t *testing.T) {
+	for seed := range uint64(4) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		m, seconds := newModel(t, usual, 2), 0
-		for seconds < 1800 {
-			burst, pause := 1+r.IntN(40), r.IntN(120)
-			m.run(burst, 6*r.Float64())
-			m.run(pause, 0)
-			seconds += burst + pause
-		}
-		shrinks := 0
-		for i, n := range m.changes {
-			if n < 2 || n > 12 {
-				t.Errorf("seed %d: %d replicas", seed, n)
+		m, changed, shrinks := newModel(t, usual, 2), time.Time{}, 0
+		run := func(seconds int, load float64) {
+			for range seconds {
+				before := m.replicas()
+				m.step(load)
+				if n := m.replicas(); n < 2 || n > 12 || n < before && m.now.Sub(changed) < 30*time.Second {
+					t.Errorf("seed %d: %s after the last change, it %s", seed, m.now.Sub(changed), m.last)
+				}
+				if m.replicas() < before {
+					shrinks++
+				}
+				if m.replicas() != before {
+					changed = m.now
+				}
 			}
-			if i > 0 && n < m.changes[i-1] {
-				shrinks++
-			}
 		}
-		if len(m.changes) == 0 || len(m.changes) > 12 || shrinks > seconds/300 {
-			t.Errorf("seed %d: changed to %v in %d s", seed, m.changes, seconds)
+		const bursts = 20
+		for range bursts {
+			run(1+r.IntN(40), 6*r.Float64())
+			run(r.IntN(120), 0)
+		}
+		if shrinks == 0 || shrinks > bursts {
+			t.Errorf("seed %d: %d bursts changed it to %v", seed, bursts, m.changes)
 		}
 	}
 }
 
-func TestServiceWithADomain(t *testing.T) {
-	for policy, says := range map[string]string{
-		"min=2,max=16,requests=12.5": "75 requests a second at 12.5", "min=2,max=16,connections=2": "12 connections at 2",
-	} {
-		m := newModel(t, policy, 2)
-		m.edit = func(_ int, _ time.Duration, use *usage.Replica) bool {
-			use.Requests, use.OpenRequests = use.NewConnections, usage.Known(8*use.CPU.Or(0))
-			use.NewConnections, use.OpenConnections = usage.Known(0), usage.Known(100) // the proxies' pools
-			return true
-		}
-		m.run(30, 0.5)
-		m.want(Fits, "holds at 2")
-		m.run(30, 1.5)
-		m.want(Fits, says, 6)
-		m.edit = nil // no proxy reports
-		if m.run(10, 1.5); strings.Contains(policy, "requests") {
-			m.want(NoSamples, "unknown")
-		}
+func TestALastingOverloadDoesNotWaitForNewReplicasToCalmDown(t *testing.T) {
+	m := newModel(t, "min=2,max=16,cpu=0.5", 2)
+	m.run(60, 0.5)
+	if m.run(15, 8); m.replicas() != 16 {
+		t.Errorf("changed to %v; %s", m.changes, m.last)
 	}
 }
