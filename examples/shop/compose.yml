@@ -50,7 +50,7 @@ services:
     deploy:
       replicas: 2
       labels:
-        miniswarm.domain: ${DOMAIN:-shop.internal}:8000
+        miniswarm.domain: ${DOMAIN:-shop.internal}
 
   worker:
     <<: *app

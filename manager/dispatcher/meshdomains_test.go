@@ -78,3 +78,18 @@ func TestDomainsLeadToThePortOfEachReplica(t *testing.T) {
 		check("without domains", "")
 	})
 }
+
+// The proxy cannot start, and the CA cannot ask it, for as long as old replicas keep port 80.
+func TestOldReplicasLosePort80ToADomain(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.run("a", "n1")
+		agent := w.connect("n1")
+		defer agent.close()
+		w.editWeb(func(s *cluster.Service) {
+			s.Endpoint, s.Spec.Labels = swarm.Endpoint{}, map[string]string{cluster.LabelDomain: "a.test:8000"}
+		})
+		if ports, domains := agent.reached(), agent.served(); ports != "" || domains != "a.test: a/8000" {
+			t.Errorf("the old replica has the ports %q and the domains %q", ports, domains)
+		}
+	})
+}

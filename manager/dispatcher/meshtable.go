@@ -239,7 +239,7 @@ func (m *meshTable) readService(id string, snap *cluster.Snapshot) {
 	s.bySource = settings.Balance.Text(obj.Spec.Labels) == "source"
 	s.alias = settings.Alias.Text(obj.Spec.Labels)
 	m.ports.count(obj, 1)
-	for _, p := range obj.Endpoint.Ports {
+	for _, p := range claimedPorts(obj) {
 		if other := m.ports.kept[publishedPortOf(p)]; other != "" {
 			m.changedServices[other] = true
 		}

@@ -16,12 +16,20 @@ type portClaims struct {
 }
 
 func (c portClaims) count(s *cluster.Service, by int) {
-	for _, p := range s.Endpoint.Ports {
+	for _, p := range claimedPorts(s) {
 		key := publishedPortOf(p)
 		if c.specs[key] += by; c.specs[key] == 0 {
 			delete(c.specs, key)
 		}
 	}
+}
+
+// claimedPorts returns the published ports of a service, and for one with a domain those of the proxy.
+func claimedPorts(s *cluster.Service) []swarm.PortConfig {
+	if !cluster.HasDomain(s.Spec.Labels) {
+		return s.Endpoint.Ports
+	}
+	return append(slices.Clip(s.Endpoint.Ports), swarm.PortConfig{PublishedPort: 80}, swarm.PortConfig{PublishedPort: 443})
 }
 
 // publishedPort is a port on any of its host addresses.

@@ -73,7 +73,8 @@ func (s *shop) openInChromium(t *testing.T, root string) {
 		t.Helper()
 		var stderr strings.Builder
 		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-		cmd.Env, cmd.Stdin, cmd.Stderr = []string{"HOME=" + home, "PATH=" + os.Getenv("PATH")}, strings.NewReader(stdin), &stderr
+		cmd.Env = []string{"HOME=" + home, "PATH=" + os.Getenv("PATH")}
+		cmd.Stdin, cmd.Stderr = strings.NewReader(stdin), &stderr
 		out, err := cmd.Output()
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", argv[0], err, &stderr)

@@ -7,4 +7,5 @@ RUN pip install --no-cache-dir -r requirements.txt
 COPY . .
 ARG VERSION=dev
 ENV SHOP_VERSION=${VERSION} PYTHONUNBUFFERED=1
+EXPOSE 8000
 CMD ["uvicorn", "web:app", "--host", "0.0.0.0", "--port", "8000"]

@@ -29,7 +29,8 @@ func TestDomains(t *testing.T) {
 	if err := w.Join(simulate.Machine{}); err != nil {
 		t.Fatal(err)
 	}
-	inside := network.CreateRequest{Name: "inside", CreateOptions: network.CreateOptions{Driver: "overlay", Internal: true}}
+	inside := network.CreateRequest{Name: "inside"}
+	inside.Driver, inside.Internal = "overlay", true
 	if err := ApplyTo(w, &Request{Networks: []network.CreateRequest{inside}}); err != nil {
 		t.Fatal(err)
 	}

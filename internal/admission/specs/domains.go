@@ -148,7 +148,8 @@ func OpensProxyPorts(snap *cluster.Snapshot, labels map[string]string) bool {
 // newDomains returns the names and paths that a service gains. old is nil for a new service.
 func newDomains(spec swarm.ServiceSpec, old *cluster.Service) []cluster.Domain {
 	was := domain.Of(&cmp.Or(old, &cluster.Service{}).Spec)
-	return slices.DeleteFunc(domain.Of(&spec), func(d cluster.Domain) bool { return slices.ContainsFunc(was, d.SameRoute) })
+	isOld := func(d cluster.Domain) bool { return slices.ContainsFunc(was, d.SameRoute) }
+	return slices.DeleteFunc(domain.Of(&spec), isOld)
 }
 
 // issuerOf says where the certificate of a name comes from. It returns "" if the name gets none.

@@ -152,7 +152,8 @@ var (
 	ProxyPortPublished = reason("proxy-port-published", FieldLabels, "of every node, but service ",
 		"Give that service a domain in place of the port:\n"+
 			"'miniswarm service update --publish-rm ${2} --domain NAME:PORT ${1}'.")
-	ProxyPortTaken = reason("proxy-port-taken", FieldLabels, "of every node, but on ", "")
+	ProxyPortTaken = reason("proxy-port-taken", FieldLabels, "of every node, but on ",
+		"Stop that program, or move it to another port.")
 
 	// Ports and networks.
 	PortInUse = reason("port-in-use", FieldPorts, "is already in use by service",

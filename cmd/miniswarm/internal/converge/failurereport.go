@@ -157,7 +157,7 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 		lines = append(lines, reasonLines(globalServiceReasons(ctx, cl, svc))...)
 	}
 	continues := errors.Is(err, errKeepsFailing) || errors.Is(err, errBlocked) || errors.Is(err, timeout.ErrExpired)
-	if continues || errors.Is(err, errNoRestart) || errors.Is(err, errNeedsData) {
+	if continues || errors.Is(err, errNoRestart) || errors.Is(err, errNeedsData) || errors.Is(err, errNoDomainPort) {
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
 	}
 	if found := pausedTwice.FindStringSubmatch(err.Error()); found != nil && statuscode.Paused.In(found[1]) {
@@ -176,6 +176,8 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 			"%s', or fix the cause and update again; --update-max-error-rate off accepts them.", name))
 	case errorrate.Failed(&svc):
 		lines = append(lines, "The new replicas still get requests. Roll back, or fix the cause and deploy again.")
+	case errors.Is(err, errNoDomainPort) && !w.OfRelease:
+		lines = append(lines, fmt.Sprintf("Name the port with 'miniswarm service update --domain-add NAME:PORT %s'.", name))
 	case isPaused && w.OfRelease:
 		lines = append(lines, "Fix the cause and deploy again.")
 	case isPaused:

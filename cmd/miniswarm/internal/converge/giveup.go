@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
+	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
@@ -34,6 +35,7 @@ var (
 	errKeepsFailing = errors.New("a replica keeps failing")
 	errNoRestart    = errors.New("a replica failed, and its restart policy allows no further attempt")
 	errBlocked      = errors.New("its replicas are stuck waiting to start")
+	errNoDomainPort = errors.New("its domain leads to no port")
 	errNeedsData    = errors.New("a replica does not start without its data")
 )
 
@@ -106,6 +108,9 @@ func (m *serviceMonitor) observe(svc swarm.Service, tasks []swarm.Task, now time
 	case limited && !IsUpdating(svc) && svc.JobStatus == nil && quiet >= restartTimeout &&
 		slices.ContainsFunc(current, justFailed):
 		return errNoRestart
+	case svc.UpdateStatus == nil && slices.ContainsFunc(current, lacksDomainPort) &&
+		domain.CheckPorts(domain.Of(&svc.Spec), nil) != nil: // the task may be older than the domain's port
+		return errNoDomainPort
 	case quiet >= volumeGrace && slices.ContainsFunc(current, needsDecision):
 		return errNeedsData
 	case m.patient:
@@ -123,6 +128,9 @@ func needsDecision(t swarm.Task) bool {
 	return t.Status.State == swarm.TaskStatePending && statuscode.First(t.Status.Err,
 		statuscode.VolumeUndecided, statuscode.VolumeLost, statuscode.VolumeExcluded) != nil
 }
+
+// lacksDomainPort reports whether a task was rejected because its image has no port for a domain.
+func lacksDomainPort(t swarm.Task) bool { return statuscode.NoDomainPort.In(t.Status.Err) }
 
 // hasWindow reports whether a policy forgets attempts, and so may never use them up.
 func hasWindow(p *swarm.RestartPolicy) bool { return p.Window != nil && *p.Window > 0 }

@@ -20,7 +20,8 @@ var errNoDomains = errors.New("a domain needs a newer miniswarm: the leader woul
 func RequireDomains(ctx context.Context, cl client.APIClient) error {
 	answer, err := daemonclient.Check(ctx, cl, api.CheckRequest{})
 	refusal, refused := errors.AsType[*daemonclient.RefusalError](err)
-	if refused && refusal.Status == http.StatusNotFound || err == nil && answer.FeatureLevel < cluster.FeatureDomains.Level {
+	if refused && refusal.Status == http.StatusNotFound ||
+		err == nil && answer.FeatureLevel < cluster.FeatureDomains.Level {
 		return errNoDomains
 	}
 	return nil // the request that follows reports other errors
