@@ -30,6 +30,12 @@ func (m *fakeManager) answer(path string) io.ReadCloser {
 		answer = volumelist.Of(at.snap, now)
 	case path == api.Stacks.Path():
 		answer = someStacks(at)
+	case path == api.Domains.Path():
+		d := api.Domain{
+			Name: "db.example", Service: "db", ServiceID: at.snap.ServiceNamed("db").ID, State: api.DomainAtRisk,
+			Issuer: "Some CA", Expires: now, Says: "the CA refused: " + markup, Cure: "Open port 80.",
+		}
+		answer = api.DomainList{Domains: []api.Domain{d, d}}
 	case path == api.Images.Path():
 		answer = someImages(now)
 	case path == api.Stats.Path():
@@ -121,7 +127,7 @@ func serveIncident(t *testing.T) (*fakeManager, *site) {
 	db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
 		Image: "db:1", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "shop_db"}},
 	}
-	db.Spec.Labels = map[string]string{cluster.LabelBalance: "source"}
+	db.Spec.Labels = map[string]string{cluster.LabelBalance: "source", cluster.LabelDomain: "db.example,db.example/a"}
 	changes = append(changes, cluster.UpdateOf(&db), cluster.CreateOf(&cluster.Volume{
 		Name:     "shop_db",
 		Outdated: []cluster.OutdatedVolume{{Node: id("node1"), MovedTo: id("node2"), Since: then}},
@@ -157,7 +163,8 @@ func TestLoadKeepsUnknownApartFromZero(t *testing.T) {
 	expectEqual(t, "the CPU of node1", l.Nodes[known].CPU.String(), "1250000000")
 	expectEqual(t, "the CPU of node4", l.Nodes[old].CPU.String(), "unknown")
 	expectEqual(t, "the sampled nodes", l.Sampled, 3)
-	expectEqual(t, "the problems", len(l.Problems), 2)
+	expectEqual(t, "the problems", len(l.Problems), 3)
+	expectEqual(t, "the certificates of db", len(l.Certificates[at.snap.ServiceNamed("db").ID]), 1)
 }
 
 func TestChartsHaveGapsAndMarks(t *testing.T) {

@@ -99,7 +99,11 @@ func (s *Server) addLiveRoutes(mux *http.ServeMux) {
 			return s.live.logs(r.Context(), s.source(kindLive).latest(), about(r), r.FormValue("search"))
 		},
 		"load": func(r *http.Request) (any, error) {
-			return s.live.load(r.Context(), strings.Split(r.FormValue("nodes"), ","))
+			present, err := s.live.load(r.Context(), strings.Split(r.FormValue("nodes"), ","))
+			if err == nil {
+				s.live.addCertificates(r.Context(), s.source(kindLive).at(math.MaxInt), &present)
+			}
+			return present, err
 		},
 		"volumes": func(r *http.Request) (any, error) { return s.live.volumes(r.Context()) },
 		"stacks":  func(r *http.Request) (any, error) { return s.live.stacks(r.Context()) },

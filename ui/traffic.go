@@ -126,7 +126,9 @@ func trafficCharts(seconds []simload.Second, now time.Time) charts {
 		}
 	}
 	c := chartsOf(series, replicaFigures, max(10*time.Second, now.Sub(seconds[0].End)))
-	flat := func(one chart) bool { return !slices.ContainsFunc(one.Values, func(v value) bool { return v.Or(0) > 0 }) }
+	flat := func(one chart) bool {
+		return !slices.ContainsFunc(one.Values, func(v value) bool { return v.Or(0) > 0 })
+	}
 	c.Since, c.Charts = c.From, append(slices.DeleteFunc(own, flat), c.Charts...)
 	return c
 }

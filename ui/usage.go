@@ -26,6 +26,8 @@ type load struct {
 	Total    use                    `json:"total"`
 	Sampled  int                    `json:"sampled"`
 	Problems []problem              `json:"problems,omitempty"`
+	// Only a real cluster has Certificates, by the id of their service.
+	Certificates map[string][]certificateView `json:"certificates,omitempty"`
 	// Only a simulation has Traffic and Tasks, by id.
 	Traffic map[string]traffic     `json:"traffic,omitempty"`
 	Tasks   map[string]taskTraffic `json:"tasks,omitempty"`

@@ -11,7 +11,7 @@ const (
 // DomainList has the domains of all services, sorted by name and path.
 type DomainList struct {
 	Domains []Domain
-	// Warnings name the nodes whose proxy does not serve.
+	// Warnings name the nodes whose proxy does not serve, if the query has ask-nodes=true.
 	Warnings []string `json:",omitempty"`
 }
 

@@ -16,12 +16,16 @@ import (
 )
 
 func listDomains(c Control, w http.ResponseWriter, r *http.Request) error {
+	askNodes, err := httpapi.Bool(r, "ask-nodes")
+	if err != nil {
+		return err
+	}
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
 	}
 	list := api.DomainList{Domains: certificates.List(snap, time.Now())}
-	if checker, ok := unwrapped(c).(ProxyChecker); ok && len(list.Domains) > 0 {
+	if checker, ok := unwrapped(c).(ProxyChecker); ok && askNodes && len(list.Domains) > 0 {
 		ctx, cancel := context.WithTimeout(r.Context(), proxyCheckTimeout)
 		defer cancel()
 		problems, _ := checker.CheckProxies(ctx)

@@ -1,6 +1,7 @@
 // The details of what is selected: the whole cluster, a node or a service. Those of a task are in why.js.
 
 import { copyToSandbox, openSource } from './actions.js';
+import { certificateSection } from './certificates.js';
 import { chartsView } from './charts.js';
 import { h } from './dom.js';
 import { bytes, capitalized, count, cpus, gibibytes, number, sentence } from './format.js';
@@ -159,6 +160,7 @@ function serviceView(details) {
     service.update && h('div.callout', { key: 'update', class: colorClass(service.color) },
       h('b', {}, `Update: ${service.update}`), bar(updated, wanted),
       `${number(updated)} of ${number(wanted)} run the wanted version.`, h('div.dim', {}, details.updateMessage)),
+    certificateSection(id),
     verdictView(id),
     chartsView(),
     h('h3', {}, 'What if it…'),

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -42,11 +44,13 @@ func listDomains(dc command.Cli) *cobra.Command {
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
 		Example: "  miniswarm domain ls\n  miniswarm domain ls --format '{{.Name}} {{.State}} {{.ExpiresAt}}'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			list, err := readDomains[api.DomainList](cmd.Context(), dc, api.Domains)
+			isDefault := format == "" || format == formatter.TableFormatKey
+			query := url.Values{"ask-nodes": {strconv.FormatBool(isDefault && !quiet)}}
+			list, err := readDomains[api.DomainList](cmd.Context(), dc, api.Domains, query)
 			if err != nil {
 				return err
 			}
-			if format != "" && format != formatter.TableFormatKey {
+			if !isDefault {
 				return printDomains(dc.Out(), list.Domains, format)
 			}
 			if quiet {
@@ -71,7 +75,7 @@ func showDomainCA(dc command.Cli) *cobra.Command {
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
 		Example: "  miniswarm domain ca > root.crt\n  curl --cacert root.crt https://shop.internal",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ca, err := readDomains[api.DomainRoot](cmd.Context(), dc, api.DomainCA)
+			ca, err := readDomains[api.DomainRoot](cmd.Context(), dc, api.DomainCA, nil)
 			if err == nil {
 				_, err = io.WriteString(dc.Out(), ca.Root)
 			}
@@ -80,8 +84,8 @@ func showDomainCA(dc command.Cli) *cobra.Command {
 	}
 }
 
-func readDomains[A any](ctx context.Context, dc command.Cli, route api.Route) (A, error) {
-	answer, err := daemonclient.Read[A](ctx, dc.Client(), route, nil)
+func readDomains[A any](ctx context.Context, dc command.Cli, route api.Route, query url.Values) (A, error) {
+	answer, err := daemonclient.Read[A](ctx, dc.Client(), route, query)
 	if refusal, ok := errors.AsType[*daemonclient.RefusalError](err); ok && refusal.Status == http.StatusNotFound {
 		err = errors.New("this manager or the leader runs an older miniswarm, which has no domains; upgrade the managers")
 	}

@@ -1,0 +1,18 @@
+//go:build browser
+
+package ui
+
+import "testing"
+
+func TestPageShowsCertificates(t *testing.T) {
+	t.Parallel()
+	_, s := serveIncident(t)
+	b := browse(s)
+	b.click("#problems button.link", "Show all")
+	b.see("#problems li", "certificate of db.example is at-risk")
+	b.click("#problems button", "db")
+	b.see("#certificates .warn", "at-risk")
+	b.see("#certificates", "from Some CA")
+	b.see("#certificates", "refused: "+markup)
+	b.checkView("certificates")
+}
