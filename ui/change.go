@@ -272,6 +272,8 @@ func (c *change) Apply(w *simulate.World) error {
 		w.Fail(node)
 	case c.kind == "recover":
 		w.Recover(node)
+	case c.kind == "continue" && w.Traffic() != nil: // the minute may have no other step
+		return pass(maxRunTime).Apply(w)
 	default:
 		w.Notef("%s", c.title)
 	}

@@ -74,7 +74,9 @@ func (m *moment) copyToSandbox() *source {
 	for i := range m.frames {
 		s.add(m.frames[i])
 	}
-	_, s.status.Unsettled = m.newWorld().Step()
+	world := m.newWorld()
+	_, stepped := world.StepBefore(world.Now().Add(maxRunTime))
+	s.status.Unsettled = stepped || !world.Settled()
 	if m.source.Kind == kindLesson {
 		s.link = link{lesson: m.source.ID, at: m.number}
 	}
@@ -129,9 +131,8 @@ func (s *source) apply(ctx context.Context, number int, c *change) error {
 // run adds the next steps of a world.
 func (s *source) run(ctx context.Context, world *simulate.World, span time.Duration) {
 	end := world.Now().Add(span)
-	for steps, changes := 0, 0; steps < maxRunSteps && changes < maxRunChanges && world.Now().Before(end); steps++ {
-		runtime.Gosched() // WebAssembly has one thread, which the timer of ctx needs too
-		frame, ok := world.Step()
+	for steps, changes := 0, 0; steps < maxRunSteps && changes < maxRunChanges; steps++ {
+		frame, ok := stepOn(ctx, world, end)
 		if !ok || ctx.Err() != nil {
 			break
 		}
@@ -139,4 +140,23 @@ func (s *source) run(ctx context.Context, world *simulate.World, span time.Durat
 		changes += len(frame.Changes)
 	}
 	s.update(func() { s.status.Unsettled = !world.Settled() })
+}
+
+// stepOn returns the next step of a run that ends at a time. Without traffic, the last step may lie far beyond that
+// time, because waiting costs nothing. Traffic is played second by second, for hours if the autoscaler waits to shrink.
+func stepOn(ctx context.Context, world *simulate.World, end time.Time) (simulate.Frame, bool) {
+	const slice = 10 * time.Second
+	for limit := world.Now(); ctx.Err() == nil; {
+		runtime.Gosched() // WebAssembly has one thread, which the timer of ctx needs too
+		if world.Traffic() == nil && world.Now().Before(end) {
+			return world.Step()
+		}
+		if limit = limit.Add(slice); world.Traffic() == nil || limit.After(end) {
+			limit = end
+		}
+		if frame, ok := world.StepBefore(limit); ok || limit.Equal(end) {
+			return frame, ok
+		}
+	}
+	return simulate.Frame{}, false
 }

@@ -20,7 +20,7 @@ const (
 	// maxChartPoints is about as many as a chart is wide.
 	maxChartPoints = 300
 	// detailSpan is how far back a simulation knows what single nodes and replicas have used.
-	detailSpan = 35 * time.Second
+	detailSpan = 30 * time.Second
 )
 
 // traffic is what becomes of the requests to a simulated service in one second.
@@ -159,18 +159,23 @@ func (c *change) readLoad(f form, s *cluster.Service) error {
 	return nil
 }
 
-// readWait reads the change that lets time pass. Its end is on the world's agenda, so the world plays until then.
 func (c *change) readWait(f form) error {
 	minutes, err := f.number("minutes", 1, 60)
-	c.title, c.lasts = fmt.Sprintf("%d min pass", minutes), time.Duration(minutes)*time.Minute
-	note := func(text string) simulate.EventFunc {
-		return func(w *simulate.World) error { w.Notef("%s", text); return nil }
-	}
-	c.event = simulate.EventFunc(func(w *simulate.World) error {
-		w.Schedule(w.Now().Add(c.lasts), note(fmt.Sprintf("%d min have passed", minutes)))
-		return note("time passes")(w)
-	})
+	c.lasts = time.Duration(minutes) * time.Minute
+	c.title, c.event = fmt.Sprintf("time passes for %d min", minutes), pass(c.lasts)
 	return err
+}
+
+// pass lets time pass. Its end is on the world's agenda, so the world does not settle before it.
+type pass time.Duration
+
+func (p pass) Apply(w *simulate.World) error {
+	w.Notef("time passes for %.0f min", time.Duration(p).Minutes())
+	w.Schedule(w.Now().Add(time.Duration(p)), simulate.EventFunc(func(w *simulate.World) error {
+		w.Notef("the time has passed")
+		return nil
+	}))
+	return nil
 }
 
 // addTraffic adds to a preview what becomes of the requests, and what the autoscaler does. It changes the world.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestASandboxHasTrafficAtEachStep(t *testing.T) {
@@ -42,6 +43,10 @@ func TestASandboxAutoscalesAsTimePasses(t *testing.T) {
 	replicas := func() uint64 { return replicasOf(s.source(kindSandbox).latest().ServiceNamed("web")) }
 	s.change(form{"kind": "users", "service": "web", "users": "30"})
 	s.change(form{"kind": "autoscale", "service": "web", "autoscale": "min=2,max=10,cpu=0.5,shrink-after=10m"})
+	began := s.source(kindSandbox).at(maxSteps).now
+	s.change(form{"kind": "continue"})
+	expectEqual(t, "the time of Run on", s.source(kindSandbox).at(maxSteps).now.Sub(began), time.Minute)
+	expectEqual(t, "replicas before the delay has ended", replicas(), 8)
 	s.change(form{"kind": "wait", "minutes": "11"})
 	expectEqual(t, "replicas after a quiet time", replicas(), 2)
 

@@ -2,7 +2,8 @@ title: Twelve replicas, and no faster
 description: >-
   Two reasons why more replicas change nothing, and how to tell them apart.
 
-  Move the slider until the verdict changes. How many users do six machines serve, and how many are left if one fails?
+  In a sandbox, move the slider until the verdict changes. How many users do six machines serve, and how many if one
+  of them fails?
 nodes:
   - {count: 3, cpus: 2}
 stack:
@@ -69,16 +70,16 @@ questions:
   - at: 4m
     answer_at: 295s
     ask: >-
-      You scale to 24. `miniswarm service stats` has a verdict: `idle` if no more load arrives, `single-threaded` if
-      each replica uses one whole core, and `nodes-full` if the machines have no processor time left.
+      Answers are slow, and every replica is busy. You scale to 24.
 
-      What is the verdict?
-    choices: [idle, single-threaded, nodes-full]
-    verdict: primes
-    expect: nodes-full
+      How many requests a second are answered now?
+    choices: [900..1500, 1500..1900, 1900..]
+    answered: primes
+    expect: 900..1500
     explanation: >-
-      No faster again, for the other reason: the machines are the limit. The number of requests alone looks the same in
-      both cases, a flat line. What differs is that the cores are full now, and that answers are slow.
+      No faster again, for the other reason: the machines are the limit. The requests alone look the same in both cases,
+      a flat line. What differs is that the cores are full and the answers slow, so the verdict is `nodes-full`.
+      `miniswarm service stats` shows it for a real service.
   - at: 5m
     answer_at: 7m
     ask: >-

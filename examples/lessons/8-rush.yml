@@ -2,8 +2,8 @@ title: A rush
 description: >-
   How the autoscaler follows a load, and where it must stop.
 
-  Move the slider to 5,000 requests a second, and then add machines with "+ Node". How many does it take until no
-  request fails? Why do new machines not help at once?
+  In a sandbox, move the slider to 5,000 requests a second, and then add machines with "+ Node". How many does it take
+  until no request fails?
 nodes:
   - {count: 4, cpus: 4}
 stack:
@@ -72,7 +72,7 @@ questions:
       You raise the maximum to 100, and the third wave has 5,000 requests a second. That is 25 cores, and the four
       machines have 16.
 
-      Where does the autoscaler stop?
+      At how many replicas does the autoscaler stop?
     choices: [..49, 50..99, "100"]
     replicas: web
     expect: ..49

@@ -2,8 +2,8 @@ title: The database's node dies
 description: >-
   Why a replica waits for its data, and what a spare copy and a person's decision change.
 
-  Let node3 fail too, and select `db.1` to read what it waits for. Where would the next copy have had to be, and who
-  would have had to make it?
+  In a sandbox, let node3 fail too, and select `db.1` to read what it waits for. Which command should have followed
+  the move?
 nodes:
   - {count: 1, role: manager}
   - {count: 2, role: worker}
@@ -87,5 +87,5 @@ questions:
     expect: node3
     explanation: >-
       Your decision stands: the data on node2 is marked as outdated, and no replica starts with it, so two databases
-      never go their own ways. It is not deleted. The tab "Volumes" lists it, and `miniswarm volume export --node` can
-      get the lost writes out.
+      never go their own ways. It is not deleted: the tab "Volumes" lists it, and you can export it to look for
+      the lost writes.

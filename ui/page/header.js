@@ -47,6 +47,7 @@ function healthView() {
     !stepAt(state.step)?.leader && 'no leader',
     totals.down > 0 && `${count(totals.down, 'node')} down`,
     missing > 0 && `${count(missing, 'replica')} missing`,
+    Object.values(state.load?.traffic ?? {}).some(({ failed }) => failed >= 0.5) && 'requests fail',
   ].filter(Boolean).join(' · ');
   const others = (state.map.problems?.length ?? 0) + loadProblems().length;
   const text = isPresent() && state.problem ? 'not connected' : problems || others > 0 && count(others, 'problem');

@@ -69,9 +69,10 @@ function mapView(map) {
  */
 function layoutOf({ nodes = [], waiting = [], totals }) {
   if (nodes.length > maxLargeCards) return 'dense compact';
-  if (state.lesson) return totals.memory.reserved > 0 || hasLoad() ? 'named narrow' : 'named narrow no-meters';
+  if (state.lesson && hasLoad()) return 'named narrow shares';
+  if (state.lesson) return totals.memory.reserved > 0 ? 'named narrow' : 'named narrow no-meters';
   const tasks = Math.max(waiting.length, ...nodes.map(node => node.tasks?.length ?? 0));
-  return tasks > 60 ? 'dense' : tasks > 12 ? 'numbered' : 'named';
+  return tasks > 60 ? 'dense' : tasks > 12 ? 'numbered shares' : 'named';
 }
 
 /** @param {import('./types.js').Service} service */

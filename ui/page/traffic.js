@@ -3,17 +3,17 @@
 import { playChange, select, showError, sourcePath } from './actions.js';
 import { post } from './api.js';
 import { h } from './dom.js';
-import { count, millis, percent, whole } from './format.js';
+import { millis, percent, whole } from './format.js';
 import { set, state } from './state.js';
 import { button, colorClass, input, isLimit, swatch } from './widgets.js';
 
 /** @typedef {import('./types.js').Traffic} Traffic */
 
 /** The positions of the slider. */
-const levels = [0, ...[10, 100, 1000, 10_000].flatMap(power => [1, 1.5, 2, 3, 4, 5, 6, 8].map(n => n * power)), 100_000];
+const levels = [0, ...[10, 100, 1e3, 1e4].flatMap(power => [1, 1.5, 2, 3, 4, 5, 6, 8].map(n => n * power)), 1e5];
 const maxRows = 4;
 /** Keys that follow each other within this many milliseconds are one change. */
-const keyPause = 400;
+const keyPause = 600;
 
 let timer = 0;
 
@@ -25,7 +25,7 @@ export function trafficView() {
   return h('section', { id: 'traffic', 'aria-label': 'Traffic', class: state.playing && 'playing' },
     shown.map(service => row(service, traffic[service.id])),
     services.length > shown.length &&
-      h('p.dim', {}, `Select a service to see its traffic: ${count(services.length - shown.length, 'more')} have some.`));
+      h('p.dim', {}, `and ${services.length - shown.length} more: select a service to see its traffic`));
 }
 
 /** @param {import('./types.js').Service} service @param {Traffic} traffic */
@@ -59,13 +59,14 @@ const figure = (value, caption, tone) =>
  */
 function slider(service, kind, level, label) {
   const position = levels.filter(l => l <= level).length - 1;
+  const ended = () => {
+    clearTimeout(timer);
+    timer = setTimeout(commit, keyPause, kind);
+  };
   return input({
     type: 'range', name: 'level', min: 0, max: levels.length - 1, value: position,
     'aria-label': label, 'aria-valuetext': whole(level),
-    onchange: () => {
-      clearTimeout(timer);
-      timer = setTimeout(commit, keyPause, kind);
-    },
+    onchange: ended, onpointerup: ended, // a drag that returns to its start is no change event
   }, position => {
     clearTimeout(timer);
     set({ dragged: { service, level: levels[Number(position)] }, playing: false });
@@ -75,7 +76,7 @@ function slider(service, kind, level, label) {
 /** @param {Traffic['kind']} kind */
 async function commit(kind) {
   const { dragged, step } = state;
-  if (!dragged) return;
+  if (!dragged || dragged.level === state.load?.traffic?.[dragged.service]?.level) return set({ dragged: null });
   try {
     await post(sourcePath('apply'), { step }, { kind, service: dragged.service, [kind]: String(dragged.level) });
     await playChange();

@@ -21,9 +21,9 @@ const kinds = {
   add: { text: 'nodes are added', fields: { count: '1', label: '', cpus: '4', memory: '8G' } },
   scale: { text: 'a service is scaled', fields: { service: '', replicas: '10' }, real: true },
   update: { text: 'a service gets a new image', fields: { service: '', image: '', behavior: '' }, real: true },
-  autoscale: { text: 'a service is autoscaled', fields: { service: '', autoscale: 'min=2,max=30,cpu=0.5' }, real: true },
-  users: { text: 'a service gets users', fields: { service: '', users: '3000', cost: '10ms' } },
-  rate: { text: 'a service gets a rate of requests', fields: { service: '', rate: '1000', cost: '10ms' } },
+  autoscale: { text: 'a service is autoscaled', fields: { service: '', autoscale: 'min=2,max=30,cpu=0.5' } },
+  users: { text: 'a service gets users', fields: { service: '', users: '1500', cost: '10ms' } },
+  rate: { text: 'a service gets a rate of requests', fields: { service: '', rate: '500', cost: '10ms' } },
   remove: { text: 'a service is removed', fields: { service: '' }, real: true },
   deploy: {
     text: 'a service is deployed',
