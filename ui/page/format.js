@@ -10,7 +10,8 @@ export const number = n => (n < 100 ? fractions : integers).format(n);
 export const whole = n => integers.format(n);
 
 /** @param {number} n */
-export const millis = n => n >= 1000 ? `${(n / 1000).toFixed(1)} s` : `${n >= 10 ? whole(n) : number(+n.toFixed(1))} ms`;
+export const millis = n =>
+  n >= 1000 ? `${(n / 1000).toFixed(1)} s` : `${n >= 10 ? whole(n) : number(+n.toFixed(1))} ms`;
 
 /** @param {number} n @param {string} noun */
 export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? '' : 's'}`;
