@@ -62,7 +62,8 @@ type (
 	value   = usage.Value
 )
 
-var replicaFigures = []figure[replica]{
+// measuredFigures are those that nodes measure. replicaFigures adds what the proxies count.
+var measuredFigures = []figure[replica]{
 	{"CPU", "cores", "limit", func(r replica) (_, _ value) { return r.CPU, r.CPULimit }, 0},
 	{"Memory", "bytes", "limit", func(r replica) (_, _ value) { return r.Memory, r.MemoryLimit }, 0},
 	{"Throttled", "share", "", func(r replica) (_, none value) { return r.Throttled, none }, 0.01},
@@ -70,6 +71,13 @@ var replicaFigures = []figure[replica]{
 	{"New connections a second", "count", "", func(r replica) (_, none value) { return r.NewConnections, none }, 0.01},
 	{"Open connections", "count", "", func(r replica) (_, none value) { return r.OpenConnections, none }, 0.01},
 }
+
+var replicaFigures = slices.Concat(measuredFigures, []figure[replica]{
+	{"Requests a second", "count", "", func(r replica) (_, none value) { return r.Requests, none }, 0},
+	{"Failed requests a second", "count", "", func(r replica) (_, none value) { return r.Errors, none }, 0.001},
+	{"Time of an answer", "millis", "", func(r replica) (_, none value) { return r.RequestMillis, none }, 0},
+	{"Open requests", "count", "", func(r replica) (_, none value) { return r.OpenRequests, none }, 0.01},
+})
 
 var nodeFigures = []figure[machine]{
 	{"CPU", "cores", "capacity", func(n machine) (_, _ value) { return n.Busy, n.CPUs }, 0},

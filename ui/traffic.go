@@ -125,7 +125,7 @@ func trafficCharts(seconds []simload.Second, now time.Time) charts {
 			own[j] = chart{Title: f.title, Unit: f.unit, Values: append(own[j].Values, f.of(seconds[i]))}
 		}
 	}
-	c := chartsOf(series, replicaFigures, max(10*time.Second, now.Sub(seconds[0].End)))
+	c := chartsOf(series, measuredFigures, max(10*time.Second, now.Sub(seconds[0].End)))
 	flat := func(one chart) bool {
 		return !slices.ContainsFunc(one.Values, func(v value) bool { return v.Or(0) > 0 })
 	}

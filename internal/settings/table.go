@@ -165,7 +165,7 @@ var (
 var (
 	Autoscale = add(Setting{
 		Name: "autoscale", Scope: Service, Label: cluster.LabelAutoscale, Type: Text,
-		Help:  `Set the number of replicas by load: "min=2,max=12,cpu=0.5" (or connections=50), or "off"`,
+		Help:  `Set the number of replicas by load: "min=2,max=12,cpu=0.5" (or connections=50, requests=100), or "off"`,
 		Check: checkScalingPolicy, FromFlag: scalingPolicyFromFlag,
 	})
 	Schedule = add(Setting{

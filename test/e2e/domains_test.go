@@ -33,6 +33,7 @@ func TestDomains(t *testing.T) {
 	}{
 		{"the first domain", c.firstDomain},
 		{"updates and scaling", c.updateAndScale},
+		{"a version that answers with errors", c.badAnswers},
 		{"restarts and upgrades", c.restartAndUpgrade},
 		{"a killed proxy", c.killProxy},
 		{"a node loses power", c.losePower},

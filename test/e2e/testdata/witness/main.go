@@ -21,7 +21,7 @@
 //
 // VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM, and ALSO is a
 // second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails. One
-// for /slow/ takes a second.
+// for /slow/ takes a second. With BROKEN, it is healthy but answers / with the status 500.
 package main
 
 import (
@@ -195,6 +195,8 @@ func serve() error {
 			time.Sleep(time.Second)
 		} else if r.URL.Path == "/healthz" && sick.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
+		} else if r.URL.Path == "/" && os.Getenv("BROKEN") != "" {
+			w.WriteHeader(http.StatusInternalServerError)
 		}
 		client, _ := net.ResolveTCPAddr("tcp", r.RemoteAddr)
 		fmt.Println(r.Method, r.URL, "from", r.RemoteAddr)
