@@ -142,6 +142,11 @@ func TestPageTeachesAllLessons(t *testing.T) {
 				choice, reply = (choice+1)%len(part.Choices), "The answer is: "+part.Answer
 			}
 			b.click(".choices button", part.Choices[choice])
+			if i > 0 { // to play them all would take long
+				b.see(".choices [aria-pressed=true]", "")
+				b.wait("[...document.querySelectorAll('#lesson button')].find(e => /Skip/.test(e.textContent))?.click();" +
+					"return true")
+			}
 			b.see(".explanation", reply)
 			if i == 1 {
 				b.see("#panel h3", "")

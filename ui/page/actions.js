@@ -202,7 +202,8 @@ function show(step) {
   set({ step: Math.max(firstStep(), Math.min(lastStep(), step)) });
   if (state.prediction && !state.revealed && state.step === lastStep()) {
     const selection = state.lesson?.parts[state.part].show;
-    set({ revealed: true, ...selection && selection !== state.selection && { tab: 'details', details: null, selection } });
+    set({ revealed: true });
+    if (selection && selection !== state.selection) set({ tab: 'details', details: null, selection });
   }
   load();
   if (!isPresent()) loadVolumes();
