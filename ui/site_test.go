@@ -153,7 +153,7 @@ func siteSaysWhyItCannotRun(t *testing.T, dir string) {
 	b.checkView("site-loading")
 
 	b = openTab(serveFiles(t, dir, map[string]string{"engine.wasm.gz": "<html>"}), "")
-	b.see("#failure", "The simulation has stopped")
+	b.see("#failure", "engine.wasm.gz cannot be loaded")
 	b.checkView("site-failed")
 
 	// The worker is under the page's policy, although the server sends none.

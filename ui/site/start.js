@@ -23,12 +23,15 @@
     refuse('This browser cannot run the page. It needs WebAssembly, and Chrome 123, Firefox 120, Safari 17.5 or later.');
   }
   addEventListener('stopped', function (event) {
-    refuse(/** @type {CustomEvent} */ (event).detail + '. Reload the page: the address keeps your sandbox.');
+    refuse(/** @type {CustomEvent} */ (event).detail + '.');
   });
   addEventListener('error', function (event) {
     if (!byID('cover').hidden) refuse('The page cannot start: ' + (event.message || 'one of its files is missing') + '.');
   }, true);
   byID('reload').onclick = function () {
     location.reload();
+  };
+  byID('afresh').onclick = function () {
+    location.assign(location.pathname); // the sandbox in the address may be what fails
   };
 })();

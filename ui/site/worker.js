@@ -35,7 +35,7 @@ scope.onmessage = async ({ data: { id, method, url, body } }) => (await engine)(
 /** Returns the module. It comes compressed, because a plain server would not compress it. */
 async function download() {
   const response = await fetch(new URL('engine.wasm.gz', import.meta.url));
-  if (!response.ok || !response.body) throw new Error(`the server answers ${response.status} for engine.wasm.gz`);
+  if (!response.ok || !response.body) throw new Error(`the server answers ${response.status}`);
   const size = Number(response.headers.get('Content-Length'));
   let loaded = 0;
   const file = await new Response(response.body.pipeThrough(new TransformStream({
@@ -62,7 +62,10 @@ async function run() {
   };
   process.cwd = () => '/browser'; // Compose wants one. There are no files in it, nor elsewhere.
   const go = new scope.Go();
-  const { instance } = await WebAssembly.instantiateStreaming(download(), go.importObject);
+  go.env = { GOGC: '400', GOMEMLIMIT: '1GiB' }; // on one thread, the page waits for each garbage collection
+  const { instance } = await WebAssembly.instantiateStreaming(download(), go.importObject).catch(error => {
+    throw new Error(`engine.wasm.gz cannot be loaded (${error.message})`);
+  });
   await go.run(instance);
   throw new Error(/^(?:panic|fatal error): (.*)/m.exec(lastWords)?.[1] ?? 'it ended without a reason');
 }
