@@ -49,7 +49,7 @@ func expectRestored(t *testing.T, src *source) {
 func TestLinkRestoresASandbox(t *testing.T) {
 	src := newServer(t, 3).source(kindSandbox)
 	expectEqual(t, "the link without changes", src.linkText(), "nodes=3")
-	changeAt(t, src, maxSteps, form{"kind": "deploy", "name": "bad", "image": "x", "replicas": "1", "behavior": "crash"})
+	changeAt(t, src, maxSteps, form{"kind": "deploy", "name": "a", "image": "x", "replicas": "1", "behavior": "crash"})
 	crashing := src.at(maxSteps).number - 5
 	changeAt(t, src, maxSteps, form{"kind": "fail", "node": "node3"})
 	changeAt(t, src, crashing, form{"kind": "label", "node": "node1", "label": "a=" + markup})

@@ -17,7 +17,7 @@ const maxRestoreTime = 20 * time.Second
 
 var (
 	errLinkTooLarge = fmt.Errorf("a link holds at most %d nodes and %d replicas", maxLinkNodes, maxLinkReplicas)
-	errLinkTooBusy  = fmt.Errorf("a link holds at most %.0f simulated hours, and %d changes of tasks, nodes and services",
+	errLinkTooBusy  = fmt.Errorf("a link holds at most %.0f simulated hours and %d changes of tasks and nodes",
 		maxLinkSpan.Hours(), maxLinkChanges)
 	errOtherVersion = errors.New("it is probably from another version of miniswarm")
 )

@@ -24,7 +24,8 @@ import (
 // buildSite returns the folder of a new site.
 func buildSite(t testing.TB) string {
 	dir := t.TempDir()
-	out, err := exec.CommandContext(t.Context(), "go", "-C", "../packaging", "run", "./site", "-out", dir).CombinedOutput()
+	cmd := exec.CommandContext(t.Context(), "go", "-C", "../packaging", "run", "./site", "-out", dir)
+	out, err := cmd.CombinedOutput()
 	if t.Logf("%s", out); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +71,8 @@ func siteAgreesWithTheBinary(t *testing.T, dir string) {
 	b.checkView("site")
 	compare := func(path, query, field string) {
 		got := evaluate[string](b, fmt.Sprintf(`const {get} = await import(new URL('api.js', location));
-			return JSON.stringify((await get(%q, Object.fromEntries(new URLSearchParams(%q))))[%q])`, path, query, field))
+			const answer = await get(%q, Object.fromEntries(new URLSearchParams(%q)));
+			return JSON.stringify(answer[%q])`, path, query, field))
 		want := call[map[string]json.RawMessage](binary, path+"?"+query, nil)[field]
 		expectEqual(t, path+" on the site", canonical(t, []byte(got)), canonical(t, want))
 	}
@@ -135,7 +137,8 @@ func siteOpensDroppedFiles(t *testing.T, dir string) {
 		must(t, w.Close())
 		b.wait(`const dataTransfer = new DataTransfer();
 			dataTransfer.items.add(new File([Uint8Array.from(atob(%q), c => c.charCodeAt(0))], %q));
-			return !document.body.dispatchEvent(new DragEvent('drop', {dataTransfer, bubbles: true, cancelable: true}))`,
+			const drop = new DragEvent('drop', {dataTransfer, bubbles: true, cancelable: true});
+			return !document.body.dispatchEvent(drop)`,
 			base64.StdEncoding.EncodeToString(packed.Bytes()), name)
 	}
 	drop(markup, strings.NewReader("hello"))

@@ -52,7 +52,8 @@ func newCompiler() (*compiler, error) {
 	changed, overlay := filepath.Join(c.temp, "exec.go"), filepath.Join(c.temp, "overlay.json")
 	source = bytes.Replace(source, []byte(methodLookup), []byte("(reflect.Value{})"), 1)
 	replacements, _ := json.Marshal(map[string]map[string]string{"Replace": {path: changed}}) // has only strings
-	if err := errors.Join(os.WriteFile(changed, source, 0o600), os.WriteFile(overlay, replacements, 0o600)); err != nil {
+	err = errors.Join(os.WriteFile(changed, source, 0o600), os.WriteFile(overlay, replacements, 0o600))
+	if err != nil {
 		c.close()
 		return nil, err
 	}

@@ -13,7 +13,8 @@ export function lessonListView() {
     state.catalog.lessons.map(({ id, title, summary }, i) =>
       h('button.lesson-link', { 'aria-current': id === state.source.id, onclick: () => openSource(id) },
         h('span.number', {}, i + 1), h('b', {}, title), h('span.dim', {}, summary))),
-    inBrowser && h('p.dim', { id: 'about' }, 'The scheduler of miniswarm runs in your browser; nothing is sent anywhere. ',
+    inBrowser && h('p.dim', { id: 'about' },
+      'The scheduler of miniswarm runs in your browser; nothing is sent anywhere. ',
       h('a', { href: 'LICENSE.txt' }, 'License'), ' · ', h('a', { href: 'THIRD-PARTY-NOTICES.txt' }, 'Notices')),
   ];
 }

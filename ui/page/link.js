@@ -48,7 +48,8 @@ export async function copyLink() {
 
 /** Greets a visitor of the site who came without a link. */
 export const welcomeView = () => state.welcome && state.tab === 'lessons' && h('p.notice', {},
-  h('span', {}, h('b', {}, 'A simulated cluster with a real scheduler. '), 'Choose a replica to learn why it is there.'),
+  h('span', {}, h('b', {}, 'A simulated cluster with a real scheduler. '),
+    'Choose a replica to learn why it is there.'),
   button('First lesson', () => openSource(state.catalog.lessons[0].id), { class: 'primary' }));
 
 export function sharedView() {

@@ -20,13 +20,15 @@
       '"python3 -m http.server".');
   } else if (!('WebAssembly' in window && 'Worker' in window && 'DecompressionStream' in window &&
     CSS.supports('color', 'light-dark(red, red)'))) {
-    refuse('This browser cannot run the page. It needs WebAssembly, and Chrome 123, Firefox 120, Safari 17.5 or later.');
+    refuse('This browser cannot run the page. It needs WebAssembly, ' +
+      'and Chrome 123, Firefox 120, Safari 17.5 or later.');
   }
   addEventListener('stopped', function (event) {
     refuse(/** @type {CustomEvent} */ (event).detail + '.');
   });
   addEventListener('error', function (event) {
-    if (!byID('cover').hidden) refuse('The page cannot start: ' + (event.message || 'one of its files is missing') + '.');
+    if (byID('cover').hidden) return;
+    refuse('The page cannot start: ' + (event.message || 'one of its files is missing') + '.');
   }, true);
   byID('reload').onclick = function () {
     location.reload();
