@@ -10,15 +10,18 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/agent"
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/internal/handshakequeue"
 	"github.com/miniswarm/miniswarm/internal/proxyhost"
+	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
@@ -84,7 +87,9 @@ func (m *membership) prepareAgent() error {
 
 // openDataPlane opens the routing mesh. If another daemon on this machine has it, this one runs without.
 func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks) error {
-	proxy := proxyhost.New(proxyhost.Config{Dir: filepath.Join(m.node.cfg.RunDir, "proxy"), Logger: m.logger})
+	proxy := proxyhost.New(proxyhost.Config{
+		Dir: filepath.Join(m.node.cfg.RunDir, "proxy"), StoredSites: m.storedSites, Logger: m.logger,
+	})
 	mesh, err := ingress.New(ingress.Config{
 		Logger: m.logger, StateDir: cfg.StateDir, RunDir: m.node.cfg.RunDir, Engine: networks,
 		OnUnreachable: proxy.SetUnreachable,
@@ -107,6 +112,14 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 	cfg.HostRanges, networks.Check = m.node.hostRanges, ingress.CheckNewBridge
 	networks.HasDevice = docker.HasDevice
 	networks.IPv6, cfg.ForgetClosed = mesh.IPv6(), mesh.ForgetClosed
+	return nil
+}
+
+// storedSites returns the sites in the store of this node's manager, or nil.
+func (m *membership) storedSites() *protocol.Sites {
+	if lm := m.manager(); lm != nil {
+		return dispatcher.StoredSites(lm.store.Snapshot(), time.Now())
+	}
 	return nil
 }
 

@@ -19,6 +19,13 @@ elif [ -d /run/systemd/system ]; then
 elif [ -f /run/miniswarm.pid ]; then
 	/usr/bin/miniswarm stop || true
 fi
+# The proxy of domains outlives the daemon. Its control socket is named after its pid.
+for socket in /run/miniswarm/proxy/*.sock; do
+	pid=$(basename "$socket" .sock)
+	if [ "$policy" != 101 ] && [ "$(cat "/proc/$pid/comm" 2>/dev/null)" = miniswarm-proxy ] && kill "$pid"; then
+		echo "miniswarm: stopped the proxy. This machine no longer serves the cluster's domains." >&2
+	fi
+done
 if [ -f /var/lib/miniswarm/state.json ]; then
 	echo "miniswarm: this machine has not left its cluster. Its containers keep running." >&2
 fi

@@ -36,6 +36,9 @@ func TestIncrementalAgreesWithBuild(t *testing.T) {
 		if seed%4 == 3 {
 			in.Ports[1].ServiceID, in.Confined = "t", []string{"t"}
 		}
+		if seed%4 == 2 { // the domain gets the backends of one port
+			in.Proxied = []Proxied{{ServiceID: "d"}}
+		}
 		in.Networks[0].Encrypted = seed%5 == 4
 		if seed%3 == 1 {
 			in.Self.WireGuard = &cluster.WireGuard{Public: ip(7, 1)}
@@ -50,6 +53,9 @@ func TestIncrementalAgreesWithBuild(t *testing.T) {
 			for range 1 + r.IntN(3) {
 				k := r.IntN(3)
 				list, peer := backendLists(in)[k], &in.Peers[r.IntN(len(in.Peers))]
+				if in.Proxied != nil && k == 2 {
+					list = &in.Virtuals[0].Backends
+				}
 				switch n := r.IntN(27); {
 				case n == 0:
 					peer.Alive = !peer.Alive

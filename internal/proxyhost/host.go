@@ -20,19 +20,28 @@ import (
 	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
-// countLimit is how long TakeCounts waits for the proxies.
-const countLimit = 500 * time.Millisecond
+const (
+	// countLimit is how long TakeCounts waits for the proxies.
+	countLimit = 500 * time.Millisecond
+	// leaderFirst is the time after the start in which only a leader's sites are used. They may be newer than the stored
+	// ones.
+	leaderFirst = 5 * time.Second
+)
 
 // Config has the settings of a [Host].
 type Config struct {
 	// Dir has the control sockets. It exists only while there are domains, and should not outlive a boot.
-	Dir    string
-	Logger *slog.Logger
+	Dir string
+	// StoredSites returns the sites that a manager has in its store, or nil. They are used if no leader sends any. It
+	// may be nil.
+	StoredSites func() *protocol.Sites
+	Logger      *slog.Logger
 
 	// Tests set these.
 	plain, secure []netip.AddrPort
 	binary        string
 	tick          time.Duration // see patience
+	leaderFirst   time.Duration
 }
 
 // Status is the state of a node's proxy.
@@ -80,6 +89,7 @@ type round struct {
 func New(cfg Config) *Host {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	cfg.binary, cfg.tick = cmp.Or(cfg.binary, binaryID()), cmp.Or(cfg.tick, time.Second)
+	cfg.leaderFirst = cmp.Or(cfg.leaderFirst, leaderFirst)
 	if cfg.plain == nil {
 		cfg.plain, cfg.secure = everywhere(80), everywhere(443)
 	}
@@ -94,6 +104,7 @@ func (h *Host) Run(ctx context.Context) error {
 	if running := s.adopt(ctx); running != nil {
 		h.change(func() { h.next.table.assume(*running) })
 	}
+	var useStored <-chan time.Time
 	for {
 		h.mu.Lock()
 		r := h.next
@@ -104,12 +115,28 @@ func (h *Host) Run(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		h.finish(&r, s.status(r.table), counts)
+		if useStored == nil && r.table.sites == 0 && !r.table.empty() && h.cfg.StoredSites != nil {
+			useStored = time.After(h.cfg.leaderFirst)
+		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
+		case <-useStored:
+			useStored = nil
+			h.assumeStored()
 		case <-h.wake:
 		case <-s.retryIn(r.table):
 		}
+	}
+}
+
+func (h *Host) assumeStored() {
+	if stored := h.cfg.StoredSites(); stored != nil && len(stored.Put) > 0 {
+		h.change(func() {
+			if h.next.table.sites == 0 {
+				h.next.table.updateSites(stored)
+			}
+		})
 	}
 }
 

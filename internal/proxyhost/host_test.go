@@ -246,6 +246,21 @@ func TestTheNextDaemonNeedsNoLeaderToKeepTheProxy(t *testing.T) {
 	}
 }
 
+func TestAManagerWithoutLeaderUsesItsStore(t *testing.T) {
+	m := newMachine(t)
+	var open atomic.Bool
+	m.cfg.leaderFirst, m.cfg.StoredSites = time.Millisecond, func() *protocol.Sites {
+		if !open.Swap(true) {
+			return nil
+		}
+		return &protocol.Sites{Complete: true, Put: []protocol.Site{m.site}}
+	}
+	m.startDaemon("1")
+	m.route(m.service("a"))
+	m.awaitOther(0)
+	m.expect("a")
+}
+
 func TestASuccessorTakesOverWithoutAFailure(t *testing.T) {
 	m := newMachine(t)
 	m.startDaemon("0")

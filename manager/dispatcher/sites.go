@@ -46,6 +46,14 @@ func sitesOf(snap *cluster.Snapshot) *siteTable {
 	return t
 }
 
+// StoredSites returns the complete message for the proxy of a manager that has no leader. The manager's state may be
+// old, so certificates that have expired are left out.
+func StoredSites(snap *cluster.Snapshot, now time.Time) *protocol.Sites {
+	m, _ := sitesOf(snap).since(nil)
+	m.Put = slices.DeleteFunc(m.Put, func(s protocol.Site) bool { return snap.Certificate(s.Name).NotAfter.Before(now) })
+	return &m
+}
+
 // since returns the message for a node that has the table sent, and whether it changes anything. sent may be nil.
 func (t *siteTable) since(sent *siteTable) (m protocol.Sites, changed bool) {
 	m = protocol.Sites{Complete: sent == nil, Trusted: t.trusted}

@@ -197,7 +197,8 @@ type fakeAgent struct {
 	payloads map[string]string // what secrets and configs hold, by id
 	streams  []string          // ids of the streams that were asked for
 	trust    []protocol.Trust  // the trusted roots that were sent
-	ahead    time.Duration     // of the node's clock before the leader's
+	sites    []*protocol.Sites
+	ahead    time.Duration // of the node's clock before the leader's
 }
 
 // pipeWriter is a ResponseWriter whose connection is one end of a pipe.
@@ -297,6 +298,8 @@ func (a *fakeAgent) read(in *bufio.Reader) {
 			a.answers++
 		case m.Trust != nil:
 			a.trust = append(a.trust, *m.Trust)
+		case m.Sites != nil:
+			a.sites = append(a.sites, m.Sites)
 		case m.Refused != nil:
 			a.refused = m.Refused.Reason
 		case m.Stream != nil:

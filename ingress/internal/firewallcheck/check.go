@@ -174,7 +174,9 @@ func (n Node) flows(h host) (all []flow) {
 	}
 	fromNodes(flow{purpose: clusterPort, protocol: plan.TCP, to: n.Manager}, managerPeers)
 	for _, port := range []uint16{80, 443} {
-		fromNodes(flow{purpose: toProxy, protocol: plan.TCP, to: netip.AddrPortFrom(n.Proxy, port)}, []netip.Addr{client})
+		// This client needs another address, because it arrives through another device.
+		f := flow{purpose: toProxy, protocol: plan.TCP, to: netip.AddrPortFrom(n.Proxy, port)}
+		fromNodes(f, []netip.Addr{client.Next()})
 	}
 	return all
 }
