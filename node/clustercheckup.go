@@ -82,6 +82,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.Volumes(snap, volumes),
 		checkup.Images(snap, now),
 		checkup.Domains(snap, now),
+		checkup.NodesWithoutProxy(snap),
 		checkup.Labels(snap),
 		checkup.Balancing(snap),
 		checkup.Notifications(snap, lm.reporter.Refused()),

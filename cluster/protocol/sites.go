@@ -21,9 +21,9 @@ type Site struct {
 	Thumbprint string `json:",omitempty"`
 }
 
-// ProxyStatus is the state of a node's proxy. An agent sends it when asked, and when Err changes.
+// ProxyStatus is the state of a node's proxy. An agent sends it when asked.
 type ProxyStatus struct {
-	// Check is the number of the [Sites] that this answers, or 0.
+	// Check is the number of the [Sites] that this answers.
 	Check uint64 `json:",omitempty"`
 	// Err says why the node does not serve domains. A node without domains answers a check with why it could not.
 	Err string `json:",omitempty"`

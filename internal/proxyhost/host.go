@@ -71,18 +71,16 @@ type Host struct {
 	unreachable map[string]bool
 	status      Status
 	counts      map[countKey]proxy.Counts // not taken yet
-	// report tells the leader of the last session about the proxy, and reported is the last such message.
-	report   func(protocol.ProxyStatus)
-	reported protocol.ProxyStatus
 }
 
 // round is the work of one pass of Run.
 type round struct {
 	table    table
 	services []protocol.MeshService
-	count    bool     // take the counts
-	check    uint64   // see protocol.Sites
-	done     []func() // called at the end, in this order
+	count    bool                       // take the counts
+	check    uint64                     // see protocol.Sites
+	answer   func(protocol.ProxyStatus) // of the check
+	done     []func()                   // called at the end, in this order
 }
 
 // New returns a Host. It does nothing before Run.
@@ -142,25 +140,22 @@ func (h *Host) assumeStored() {
 
 // finish records the result of a round, and tells those who wait for it.
 func (h *Host) finish(r *round, st Status, counts []proxy.Counts) {
-	err := st.Err
-	if r.check != 0 && !st.Wanted {
-		err = testPorts(slices.Concat(h.cfg.plain, h.cfg.secure), publishedPorts(r.services))
-	}
-	var message protocol.ProxyStatus
-	if err != nil {
-		message.Err = err.Error()
-		_, message.PortTaken = errors.AsType[*portTakenError](err)
-	}
 	h.mu.Lock()
 	h.status = st
 	if r.count {
 		addCounts(h.counts, counts)
 	}
-	report, news := h.report, message != h.reported
-	h.reported = message
 	h.mu.Unlock()
-	if message.Check = r.check; report != nil && (news || r.check != 0) {
-		report(message)
+	if r.check != 0 {
+		answer, err := protocol.ProxyStatus{Check: r.check}, st.Err
+		if !st.Wanted {
+			err = testPorts(slices.Concat(h.cfg.plain, h.cfg.secure), publishedPorts(r.services))
+		}
+		if err != nil {
+			answer.Err = err.Error()
+			_, answer.PortTaken = errors.AsType[*portTakenError](err)
+		}
+		r.answer(answer)
 	}
 	for _, done := range r.done {
 		done()
@@ -209,14 +204,13 @@ func (h *Host) SetUnreachable(nodeIDs map[string]bool) {
 	})
 }
 
-// UpdateSites applies a leader's message. report gets the answer to a check, and every later change of the status.
-func (h *Host) UpdateSites(update *protocol.Sites, report func(protocol.ProxyStatus)) {
+// UpdateSites applies a leader's message. answer is called if the message has a check, unless a later one replaces it.
+func (h *Host) UpdateSites(update *protocol.Sites, answer func(protocol.ProxyStatus)) {
 	h.change(func() {
-		if update.Complete { // a new session
-			h.reported, h.next.check = protocol.ProxyStatus{}, 0
-		}
 		h.next.table.updateSites(update)
-		h.report, h.next.check = report, max(h.next.check, update.Check)
+		if update.Check != 0 {
+			h.next.check, h.next.answer = update.Check, answer
+		}
 	})
 }
 

@@ -34,11 +34,10 @@ import (
 type machine struct {
 	*testing.T
 	*Host
-	cfg     Config
-	stop    func()
-	site    protocol.Site
-	roots   *x509.CertPool
-	reports chan protocol.ProxyStatus
+	cfg   Config
+	stop  func()
+	site  protocol.Site
+	roots *x509.CertPool
 }
 
 func newMachine(t *testing.T) *machine {
@@ -49,7 +48,7 @@ func newMachine(t *testing.T) *machine {
 	}
 	// Outgoing connections get neither this address nor these ports.
 	addr := netip.AddrFrom4([4]byte{127, byte(1 + rand.N(250)), byte(rand.N(256)), byte(1 + rand.N(250))})
-	m := &machine{T: t, roots: x509.NewCertPool(), reports: make(chan protocol.ProxyStatus, 1000), cfg: Config{
+	m := &machine{T: t, roots: x509.NewCertPool(), cfg: Config{
 		Dir: filepath.Join(dir, "proxy"), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), tick: time.Minute,
 		plain:  []netip.AddrPort{netip.AddrPortFrom(addr, 19080)},
 		secure: []netip.AddrPort{netip.AddrPortFrom(addr, 19443)},
@@ -85,18 +84,13 @@ func (m *machine) startDaemon(binary string) {
 	m.Host, m.stop = h, func() { cancel(); running.Wait() }
 }
 
-func (m *machine) sendSites(s protocol.Sites) {
-	m.UpdateSites(&s, func(st protocol.ProxyStatus) { m.reports <- st })
-}
+func (m *machine) sendSites(s protocol.Sites) { m.UpdateSites(&s, nil) }
 
 // check returns the answer to a check.
 func (m *machine) check(n uint64) protocol.ProxyStatus {
-	m.sendSites(protocol.Sites{Check: n})
-	for {
-		if st := <-m.reports; st.Check == n {
-			return st
-		}
-	}
+	answer := make(chan protocol.ProxyStatus)
+	m.UpdateSites(&protocol.Sites{Check: n}, func(st protocol.ProxyStatus) { answer <- st })
+	return <-answer
 }
 
 // route returns when the services are acknowledged.
@@ -343,8 +337,7 @@ func TestATakenPortIsNamedAndTriedAgain(t *testing.T) {
 		t.Errorf("the answer is %+v, the status %+v", st, m.Status())
 	}
 	other.Close()
-	for st := <-m.reports; st.Err != ""; st = <-m.reports {
-	}
+	m.awaitOther(0)
 	m.expect("a")
 }
 

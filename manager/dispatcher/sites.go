@@ -112,9 +112,8 @@ type sessionProxy struct {
 	sent      *siteTable
 	sentCheck uint64
 
-	asked    atomic.Uint64 // the last check that is meant for this session
-	answered atomic.Uint64
-	status   atomic.Pointer[protocol.ProxyStatus]
+	asked  atomic.Uint64                        // the last check that is meant for this session
+	status atomic.Pointer[protocol.ProxyStatus] // the last answer
 }
 
 // update returns what the node has to be sent, or nil.
@@ -137,7 +136,11 @@ func (p *sessionProxy) update(all *proxies) *protocol.Sites {
 func (p *sessionProxy) receive(st *protocol.ProxyStatus) {
 	st.Err = strings.ToValidUTF8(st.Err[:min(len(st.Err), maxProblemText)], "")
 	p.status.Store(st)
-	p.answered.Store(max(p.answered.Load(), st.Check))
+}
+
+func (p *sessionProxy) hasAnswered(check uint64) bool {
+	st := p.status.Load()
+	return st != nil && st.Check >= check
 }
 
 // ProxyProblem says why a node does not serve domains, or would not.
@@ -168,7 +171,7 @@ func (d *Dispatcher) CheckProxies(ctx context.Context) []ProxyProblem {
 	for {
 		d.mu.Lock()
 		waiting = slices.DeleteFunc(waiting, func(s *session) bool {
-			return s.proxy.answered.Load() >= check || d.sessions[s.nodeID] != s
+			return s.proxy.hasAnswered(check) || d.sessions[s.nodeID] != s
 		})
 		d.mu.Unlock()
 		if len(waiting) == 0 || !retry.Sleep(ctx, checkPause) {
@@ -177,9 +180,7 @@ func (d *Dispatcher) CheckProxies(ctx context.Context) []ProxyProblem {
 	}
 }
 
-// ProxyProblems returns what the nodes have said last, by host name. Nodes that are Down are left out.
-func (d *Dispatcher) ProxyProblems() []ProxyProblem { return d.proxyProblems(0) }
-
+// proxyProblems returns the result of a check, by host name. Nodes that are Down are left out.
 func (d *Dispatcher) proxyProblems(check uint64) (all []ProxyProblem) {
 	d.mu.Lock()
 	sessions := maps.Clone(d.sessions)
@@ -187,17 +188,16 @@ func (d *Dispatcher) proxyProblems(check uint64) (all []ProxyProblem) {
 	for n := range d.cfg.Store.Snapshot().Nodes() {
 		p := ProxyProblem{NodeID: n.ID, Hostname: cmp.Or(n.Description.Hostname, n.ID)}
 		switch s := sessions[n.ID]; {
-		case n.Status.State != swarm.NodeStateReady, s == nil && check == 0:
+		case n.Status.State != swarm.NodeStateReady:
 		case s != nil && !s.dataPlane:
 			p.Text, p.NoProxy = "its daemon runs without the routing mesh, and so without a proxy", true
 		case s != nil && !s.proxy.exists:
 			p.Text, p.NoProxy = "its version of miniswarm has no proxy: upgrade it", true
-		case s == nil || s.proxy.answered.Load() < check:
+		case s == nil || !s.proxy.hasAnswered(check):
 			p.Text, p.Silent = "it has not answered in time", true
 		default:
-			if st := s.proxy.status.Load(); st != nil {
-				p.Text, p.PortTaken = st.Err, st.PortTaken
-			}
+			st := s.proxy.status.Load()
+			p.Text, p.PortTaken = st.Err, st.PortTaken
 		}
 		if p.Text != "" {
 			all = append(all, p)

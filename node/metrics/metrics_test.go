@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/ingress"
+	"github.com/miniswarm/miniswarm/internal/proxyhost"
 	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -159,6 +160,7 @@ func busy(t *testing.T) *View {
 		State:       swarm.LocalNodeStateActive,
 		Certificate: time.Unix(1_800_000_000, 0),
 		Root:        time.Unix(2_000_000_000, 0),
+		Proxy:       proxyhost.Status{Wanted: true, PID: 7},
 		Agent: &agent.Status{
 			Leader:   "10.0.0.1:2377",
 			Heard:    time.Unix(1_700_000_100, 0),

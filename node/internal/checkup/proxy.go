@@ -1,6 +1,10 @@
 package checkup
 
 import (
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/proxyhost"
 	"github.com/miniswarm/miniswarm/node/doctor"
@@ -30,4 +34,22 @@ func Proxy(st proxyhost.Status) []doctor.Finding {
 		f = doctor.Good(check, "serves the domains on ports 80 and 443 (pid %d)", st.PID)
 	}
 	return []doctor.Finding{f}
+}
+
+// NodesWithoutProxy names the nodes whose version has no proxy, if there are domains.
+func NodesWithoutProxy(snap *cluster.Snapshot) []doctor.Finding {
+	var old []string
+	for n := range snap.Nodes() {
+		if n.FeatureLevel() < cluster.FeatureDomains.Level && n.Description.Hostname != "" {
+			old = append(old, Name(n))
+		}
+	}
+	slices.Sort(old)
+	for s := range snap.Services() {
+		if len(old) > 0 && cluster.HasDomain(s.Spec.Labels) {
+			return []doctor.Finding{doctor.Bad("proxy", "Upgrade miniswarm there, or leave such nodes out of the DNS records.",
+				"domains are not served by %s, whose version of miniswarm has no proxy", strings.Join(old, ", "))}
+		}
+	}
+	return nil
 }
