@@ -36,6 +36,8 @@ func TestDomains(t *testing.T) {
 		{"a version that answers with errors", c.badAnswers},
 		{"restarts and upgrades", c.restartAndUpgrade},
 		{"a killed proxy", c.killProxy},
+		{"a certificate from a secret", c.ownCertificate},
+		{"a certificate from a CA", c.orderedCertificate},
 		{"a node loses power", c.losePower},
 		{"the last domain", c.lastDomain},
 	} {
