@@ -178,7 +178,7 @@ func comparePolicies(e *env, c *cli.Context, s *scenario.Scenario, then scenario
 			o.ReplicaSeconds, o.Changes, failedShare(o.Answered, o.Failed), scenario.Took(o.MeanSeconds))
 	}
 	_ = table.Flush() // out.Flush reports errors
-	fmt.Fprintln(out, "\nIn an overloaded second, over 5 % of the requests fail or meet a replica that is over 95 % busy.")
+	fmt.Fprintln(out, "\nIn an overloaded second, over 5 % of the requests fail or meet a replica over 95 % busy.")
 	fmt.Fprintln(out, `"kubernetes" is the formula of its HorizontalPodAutoscaler, with its defaults and the same targets.`)
 	return out.Flush()
 }
@@ -258,7 +258,7 @@ func (t simulationText) need(r *scenario.Result, l scenario.LoadResult, need siz
 		text := fmt.Sprintf("%s on the %s that the cluster has", plural.Count(size.Replicas, "replica"),
 			plural.Count(size.Machines, "machine"))
 		if size.Obstacle != "" {
-			text = "no number of machines was enough: " + size.Obstacle
+			text = "no answer: " + size.Obstacle
 		} else if size.Added > 0 {
 			text = fmt.Sprintf("%s on %d machines: add %d like %s (%g %s)", plural.Count(size.Replicas, "replica"),
 				size.Machines, size.Added, need.Like, need.LikeCores, choose(need.LikeCores == 1, "CPU", "CPUs"))

@@ -35,7 +35,7 @@ const (
 	tail = 2.9957
 )
 
-// Step plays one second, changes the replicas, and returns the result of each service. nodes has the cores of each node.
+// Step plays one second, changes the replicas, and returns the result of each service. nodes has their cores.
 func Step(nodes []float64, services []Service) []Second {
 	onNode := byNode(len(nodes), services)
 	seconds := make([]Second, len(services))

@@ -80,8 +80,8 @@ func (h *hpa) scrape() {
 	clear(h.window)
 }
 
-// formula returns ceil(replicas × metric / target). A replica without metrics counts as idle if the service would grow,
-// and as at its target if it would shrink.
+// formula returns ceil(replicas * metric / target). A replica without metrics counts as idle if the service would
+// grow, and as at its target if it would shrink.
 func (h *hpa) formula(replicas int, target float64, of func(usage.Replica) usage.Value) int {
 	measured, needed := h.metrics[:min(len(h.metrics), replicas)], 0.0
 	for _, m := range measured {

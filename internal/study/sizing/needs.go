@@ -20,6 +20,8 @@ import (
 const (
 	// Comfortable is the share of the processor time that they can get which replicas may use, as in the verdict's advice.
 	Comfortable = 0.7
+	// mostBusy allows for the rounding of a replica that is exactly that busy.
+	mostBusy = Comfortable + 0.002
 	// The bounds of the search.
 	maxAdded    = 1024
 	maxReplicas = 20_000
@@ -56,6 +58,8 @@ type search struct {
 	like    *cluster.Node
 	// machines is the number of nodes that take tasks, and fewest that of the replicas that their limits allow.
 	machines, fewest int
+	// lacking is the number of added machines below which the cluster has too few cores.
+	lacking int
 }
 
 // Needs searches for the fewest machines, and then few replicas, with which a service bears the peak of its load in a
@@ -78,7 +82,7 @@ func Needs(ctx context.Context, f simulate.Frame, serviceID string) (Need, error
 	s.emptied = simulate.FromFrame(f, simulate.Options{})
 	err := s.scale(s.emptied, 0)
 	if err == nil {
-		need.Whole, err = s.smallest(0, false)
+		need.Whole, err = s.smallest(s.lacking, false)
 	}
 	if need.OneLost = need.Whole; err == nil && need.Whole.Obstacle == "" {
 		need.OneLost, err = s.smallest(need.Whole.Added, true)
@@ -97,12 +101,12 @@ func (s *search) measure(f simulate.Frame, need Need) (obstacle string) {
 	if m := s.service.Spec.Mode; m.Replicated == nil && m.Global == nil {
 		return "it is a job"
 	}
-	has := replicasByNode(f, s.service.ID)
+	has, cores := replicasByNode(f, s.service.ID), 0.0
 	for n := range f.Snapshot.Nodes() {
 		if !takesTasks(f, n) {
 			continue
 		}
-		s.machines++
+		s.machines, cores = s.machines+1, cores+coresOf(n)
 		if s.like == nil || cmp.Or(cmp.Compare(min(1, has[n.ID]), min(1, has[s.like.ID])),
 			cmp.Compare(coresOf(n), coresOf(s.like))) > 0 {
 			s.like = n
@@ -112,14 +116,16 @@ func (s *search) measure(f simulate.Frame, need Need) (obstacle string) {
 		return "no node takes tasks"
 	}
 	each := cmp.Or(coresOf(s.like), 1)
+	lacking := math.Ceil((need.Cores/mostBusy - cores) / each)
 	if r := s.service.Spec.TaskTemplate.Resources; r != nil && r.Limits != nil && r.Limits.NanoCPUs > 0 {
 		each = min(each, float64(r.Limits.NanoCPUs)/1e9)
 	}
 	fewest := math.Ceil(need.Cores/(Comfortable*min(each, cmp.Or(s.load.Cores, each))) - 1e-6)
-	if fewest > maxReplicas || need.Rate > queueing.MaxLevel {
-		return fmt.Sprintf("the search ends at %d replicas and %d requests a second", maxReplicas, queueing.MaxLevel)
+	if fewest > maxReplicas || lacking > maxAdded || need.Rate > queueing.MaxLevel {
+		return fmt.Sprintf("the search ends at %d added machines, %d replicas and %d requests a second",
+			maxAdded, maxReplicas, queueing.MaxLevel)
 	}
-	s.fewest = max(1, int(fewest))
+	s.fewest, s.lacking = max(1, int(fewest)), max(0, int(lacking))
 	return ""
 }
 
@@ -254,7 +260,7 @@ func (s *search) obstacle(w *simulate.World) (string, error) {
 		return "no replica runs", nil
 	}
 	for _, r := range replicas {
-		if r.Busy() > Comfortable+0.002 {
+		if r.Busy() > mostBusy {
 			return "replicas stay on nodes that have too little processor time", nil
 		}
 	}
