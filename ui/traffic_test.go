@@ -62,6 +62,7 @@ func TestASandboxAutoscalesAsTimePasses(t *testing.T) {
 	s.change(form{"kind": "users", "service": "web", "users": "0"})
 	s.change(form{"kind": "wait", "minutes": "11"})
 	expectEqual(t, "replicas without autoscaling", replicas(), 10)
+	expectRestored(t, s.source(kindSandbox))
 
 	for want, f := range map[string]form{
 		"invalid users":            {"kind": "users", "service": "web", "users": "-1"},

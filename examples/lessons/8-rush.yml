@@ -2,8 +2,8 @@ title: A rush
 description: >-
   How the autoscaler follows a load, and where it must stop.
 
-  In a sandbox, move the slider to 5,000 requests a second, and then add machines with "+ Node". How many does it take
-  until no request fails?
+  In a sandbox, move the slider to 5,000 requests a second, and then add machines with "+ Node". The cluster
+  rebalances onto them after 20 s. How many does it take until no request fails?
 nodes:
   - {count: 4, cpus: 4}
 stack:
@@ -13,6 +13,7 @@ stack:
       ports: ["80:8000"]
       deploy: {replicas: 2, labels: {miniswarm.autoscale: "min=2,max=12,cpu=0.5,shrink-after=5m"}}
 events:
+  - {at: 0s, rebalance: 20s}
   - {at: 2s, load: {web: {rate: 120, cost: 5ms, cores: 1, timeout: 5s}}}
   - {at: 40s, load: {web: {rate: 600, over: 10s}}}
   - {at: 2m, load: {web: {rate: 120}}}
