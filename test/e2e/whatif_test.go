@@ -42,6 +42,9 @@ func TestWhatIf(t *testing.T) {
 	expect(fmt.Sprint(out, err), `if vm3 fails, no other node can take\s+these\s+replicas:\s+1\s+of\s+what_pinned`)
 	expect(run("simulate --from-cluster --stack what -c "+file), "No replica would move")
 	expect(run("simulate --from-cluster --add 1 --drain vm3"), "moves from vm3 to node4")
+	out, err = c.tryMiniswarm(t, "vm1", "simulate", "--from-cluster", "--rate", "what_web=100")
+	expect(fmt.Sprint(out, err), `(?s)too little traffic.*--cost`)
+	expect(run("simulate --from-cluster --rate what_web=100 --cost 1ms"), `With one node lost: \d+ replicas on `)
 
 	out = run("node update --availability drain --wait --dry-run vm3")
 	expect(out, "what_pinned.1 from vm3 must wait")
