@@ -2,6 +2,7 @@ package forward
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -64,23 +65,43 @@ func (q *Request) stream(flushLast bool) {
 }
 
 func (q *Request) write(p []byte, flush bool) {
-	// In HTTP/2 a limit costs two messages to the connection's goroutine, and a short write only fills a buffer.
-	if q.in.ProtoMajor == 1 {
-		q.limitWrite() // it stays for what net/http writes after the handler
-	} else if flush || len(p) >= smallSize {
+	write := q.write1
+	if q.in.ProtoMajor == 2 {
+		write = q.write2
+	}
+	if write(p, flush) != nil {
+		panic(http.ErrAbortHandler)
+	}
+}
+
+func (q *Request) write1(p []byte, flush bool) (err error) {
+	q.limitWrite() // it stays for what net/http writes after the handler
+	if cork := q.options.Cork; cork != nil && len(p) >= smallSize {
+		cork.hold()
+		defer func() { err = cmp.Or(cork.release(), err) }()
+		flush = true
+	}
+	if _, err = q.w.Write(p); err != nil || !flush {
+		return err
+	}
+	return http.NewResponseController(q.w).Flush()
+}
+
+func (q *Request) write2(p []byte, flush bool) error {
+	// A limit costs two messages to the connection's goroutine, and a short write only fills a buffer.
+	if flush || len(p) >= smallSize {
 		q.limitWrite()
 		defer q.unlimitWrite()
 	}
-	var err error
 	if len(p) > 0 { // some statuses allow no call of Write
-		_, err = q.w.Write(p)
+		if _, err := q.w.Write(p); err != nil {
+			return err
+		}
 	}
-	if err == nil && flush {
-		err = http.NewResponseController(q.w).Flush()
+	if !flush {
+		return nil
 	}
-	if err != nil {
-		panic(http.ErrAbortHandler)
-	}
+	return http.NewResponseController(q.w).Flush()
 }
 
 func (q *Request) limitWrite() {

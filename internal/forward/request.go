@@ -36,6 +36,8 @@ type Options struct {
 	// Doubt is how long a repeatable request waits for its answer until the backend's machine has to show that it is
 	// alive. Zero: for ever. Connections then get Go's default for keep-alive.
 	Doubt time.Duration
+	// Cork, if it is set, is below the TLS of the client's connection.
+	Cork *Cork
 }
 
 // Request is a client's request on its way. Only the handler's goroutine may use it.

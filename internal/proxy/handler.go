@@ -49,7 +49,7 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn)
 		// A replica that does not resolve /admin/../public would serve a path for which it has no route.
 		r.URL.Path, r.URL.RawPath = d.path, ""
 	}
-	d.run(forward.Options{Origin: origin, Silence: p.limits.silence, Doubt: p.limits.doubt})
+	d.run(forward.Options{Origin: origin, Silence: p.limits.silence, Doubt: p.limits.doubt, Cork: &from.Cork})
 }
 
 // redirect answers a request that came without TLS. Such a request never reaches a replica.

@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/pires/go-proxyproto"
+
+	"github.com/miniswarm/miniswarm/internal/forward"
 )
 
 // listener makes a clientConn of each connection.
@@ -24,7 +26,7 @@ func (l listener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	l.open.Add(1)
-	c := &clientConn{Conn: conn, open: l.open}
+	c := &clientConn{Cork: forward.Cork{Conn: conn}, open: l.open}
 	c.setAddr(conn.RemoteAddr())
 	c.mayAnnounce = l.proxy.routes.Load().trusts(c.addr)
 	return c, nil
@@ -32,7 +34,7 @@ func (l listener) Accept() (net.Conn, error) {
 
 // clientConn is a connection from a client, or from a proxy in front.
 type clientConn struct {
-	net.Conn
+	forward.Cork
 	open   *sync.WaitGroup
 	closed sync.Once
 
