@@ -62,8 +62,8 @@ func (q *Request) headers() iter.Seq2[string, string] {
 			}
 		}
 		o := q.options.Origin
-		if yield("X-Forwarded-For", o.For) && yield("X-Forwarded-Host", o.Host) && yield("X-Forwarded-Proto", o.Proto) &&
-			httpguts.HeaderValuesContainsToken(q.in.Header["Te"], "trailers") {
+		if yield("X-Forwarded-For", o.For) && yield("X-Forwarded-Host", o.Host) &&
+			yield("X-Forwarded-Proto", o.Proto) && httpguts.HeaderValuesContainsToken(q.in.Header["Te"], "trailers") {
 			yield("Te", "trailers")
 		}
 	}

@@ -87,7 +87,7 @@ func TestAWebSocketMayBeSilent(t *testing.T) {
 func TestAClientThatStopsReadingIsCutOff(t *testing.T) {
 	bothVersions(t, func(t *testing.T, version int) {
 		inVirtualTime(t, func(t *testing.T, r *rig) {
-			r.route(r.replica("a", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 1<<20)) }))
+			r.route(r.raw("a", "HTTP/1.0 200 OK\r\n\r\n"+strings.Repeat("x", 1<<20)))
 			c := r.client(version)
 			c.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}
 			resp := must(c.RoundTrip(newRequest("GET", "/", nil)))

@@ -59,7 +59,8 @@ func TestBodiesOfAllSizesOnOneConnection(t *testing.T) {
 		for _, size := range []int{1, 4 << 10, 16<<10 + 1, 1 << 20} {
 			body := strings.Repeat(rand.Text(), size/26+1)[:size]
 			expect(t, c.post("/known", body), "200 "+body)
-			expect(t, summary(c.RoundTrip(newRequest("PUT", "/", io.MultiReader(strings.NewReader(body))))), "200 "+body)
+			unknownLength := io.MultiReader(strings.NewReader(body))
+			expect(t, summary(c.RoundTrip(newRequest("PUT", "/", unknownLength))), "200 "+body)
 		}
 		if dials.Load() != 1 {
 			t.Errorf("the client needed %d connections", dials.Load())
@@ -69,6 +70,7 @@ func TestBodiesOfAllSizesOnOneConnection(t *testing.T) {
 
 func TestAnswersArriveAsTheReplicaGaveThem(t *testing.T) {
 	const ok = "HTTP/1.1 200 OK\r\nConnection: close\r\n"
+	const chunked = ok + "Transfer-Encoding: chunked\r\n"
 	bothVersions(t, func(t *testing.T, version int) {
 		r := onLoopback(t)
 		c := r.client(version)
@@ -76,12 +78,12 @@ func TestAnswersArriveAsTheReplicaGaveThem(t *testing.T) {
 			{"GET", ok + "Content-Length: 6\r\nSet-Cookie: a\r\nSet-Cookie: b\r\n\r\n<html>", "200 <html>",
 				"map[Content-Length:[6] Set-Cookie:[a b]]", "map[]"},
 			{"HEAD", ok + "Content-Length: 6\r\n\r\n", "200", "map[Content-Length:[6]]", "map[]"},
-			{"GET", "HTTP/1.1 304 X\r\nConnection: close, A\r\nA: b\r\nKeep-Alive: 5\r\nEtag: c\r\n\r\n", "304", "", "map[]"},
+			{"GET", "HTTP/1.1 304 X\r\nConnection: close\r\nEtag: c\r\n\r\n", "304", "map[Etag:[c]]", "map[]"},
 			{"GET", "HTTP/1.1 204 X\r\nConnection: A\r\nA: b\r\nKeep-Alive: 5\r\n\r\n", "204", "map[]", "map[]"},
 			{"GET", "HTTP/1.0 200 OK\r\n\r\nuntil the end", "200 until the end", "map[]", "map[]"},
-			{"GET", ok + "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nSum: 1\r\n\r\n", "200 a", "", "map[Sum:[1]]"},
-			{"GET", ok + "Transfer-Encoding: chunked\r\nTrailer: Sum\r\n\r\n0\r\nSum: 1\r\n\r\n", "200", "", "map[Sum:[1]]"},
-			{"GET", ok + "Transfer-Encoding: chunked\r\n\r\n4\r\nhalf\r\n", "error", "", ""},
+			{"GET", chunked + "\r\n1\r\na\r\n0\r\nSum: 1\r\n\r\n", "200 a", "", "map[Sum:[1]]"},
+			{"GET", chunked + "Trailer: Sum\r\n\r\n0\r\nSum: 1\r\n\r\n", "200", "", "map[Sum:[1]]"},
+			{"GET", chunked + "\r\n4\r\nhalf\r\n", "error", "", ""},
 			{"GET", ok + "Content-Length: 100000\r\n\r\nhalf", "error", "", ""},
 			{"GET", "HTTP/1.1 101 X\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n", "502", "", ""},
 			{"POST", "HTTP/1.1 000 X\r\n\r\n", "502", "", ""},
@@ -171,6 +173,13 @@ func (r *rig) webSocket(path string) *websocket.Conn {
 
 var echoWebSocket = websocket.Handler(func(conn *websocket.Conn) { _, _ = io.Copy(conn, conn) }).ServeHTTP
 
+// withWebSockets returns a table in which "a" answers, except that /ws echoes.
+func (r *rig) withWebSockets() Table {
+	table, echoing := r.table(r.saying("a")), r.replica("ws", echoWebSocket)
+	table.Routes = append(table.Routes, Route{Name: shop, Path: "/ws", Replicas: []Replica{echoing}})
+	return table
+}
+
 // pingPong sends a line and returns the next one.
 func pingPong(to io.Writer, from io.Reader) string {
 	if _, err := io.WriteString(to, "ping\n"); err != nil {
@@ -191,8 +200,7 @@ func TestAChangeOfOneRouteDisturbsNoOther(t *testing.T) {
 			connections.Add(1)
 			return dial(ctx, network, address)
 		}
-		table := r.table(r.saying("a"))
-		table.Routes = append(table.Routes, Route{Name: shop, Path: "/ws", Replicas: []Replica{r.replica("ws", echoWebSocket)}})
+		table := r.withWebSockets()
 		r.apply(table)
 		c, socket := r.client(2), r.webSocket("/ws")
 		for _, other := range [][]Route{
@@ -218,7 +226,7 @@ func TestGRPC(t *testing.T) {
 		if method, _ := grpc.Method(stream.Context()); method != "/test/Echo" {
 			return status.Error(codes.NotFound, "at once")
 		}
-		stream.SetTrailer(metadata.Pairs("client", metadata.ValueFromIncomingContext(stream.Context(), "x-forwarded-for")[0]))
+		stream.SetTrailer(metadata.MD{"client": metadata.ValueFromIncomingContext(stream.Context(), "x-forwarded-for")})
 		for {
 			var m wrapperspb.StringValue
 			if stream.RecvMsg(&m) != nil || stream.SendMsg(&m) != nil {
@@ -239,8 +247,9 @@ func TestGRPC(t *testing.T) {
 		grpc.WithTransportCredentials(credentials.NewTLS(clientTLS(shop)))))
 	defer conn.Close()
 
+	bothWays := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 	for range 2 {
-		stream := must(conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, "/test/Echo"))
+		stream := must(conn.NewStream(t.Context(), bothWays, "/test/Echo"))
 		var got wrapperspb.StringValue
 		for _, text := range []string{"one", strings.Repeat("two", 100_000)} {
 			if err := errors.Join(stream.SendMsg(wrapperspb.String(text)), stream.RecvMsg(&got)); err != nil {

@@ -27,9 +27,7 @@ func (r *rig) hasEnded() bool {
 
 func TestStoppingInterruptsNothing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, r *rig) {
-		table := r.table(r.saying("a"))
-		table.Routes = append(table.Routes, Route{Name: shop, Path: "/ws", Replicas: []Replica{r.replica("ws", echoWebSocket)}})
-		r.apply(table)
+		r.apply(r.withWebSockets())
 		one, two, socket := r.client(1), r.client(2), r.webSocket("/ws")
 		expect(t, one.get("/")+two.get("/"), "200 a200 a")
 		fresh := r.connectTLS(clientTLS(shop))
