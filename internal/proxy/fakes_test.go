@@ -111,6 +111,9 @@ func (r *rig) serve(plain, secure net.Listener) {
 		}
 	}()
 	r.t.Cleanup(func() {
+		if ctx.Err() == nil {
+			r.linger = time.Millisecond // a client may not have closed all its connections
+		}
 		stop()
 		<-r.ended
 	})

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -102,7 +103,8 @@ func TestSuccessorsTakeOverUnderLoad(t *testing.T) {
 		transports = append(transports, c)
 		clients.Go(func() {
 			for ctx.Err() == nil {
-				expect(t, c.post("/", "!"), "200 a!")
+				// Go's client repeats a POST only if it was certainly not processed, as GOAWAY tells.
+				expect(t, summary(c.RoundTrip(newRequest("POST", "/", strings.NewReader("!")))), "200 a!")
 				answered.Add(1)
 			}
 		})
