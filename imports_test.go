@@ -153,7 +153,7 @@ var mayImport = map[string][]string{
 		"internal/plural", "internal/safefile", "internal/volumelist", "internal/volumeplace",
 		"internal/volumereport",
 		"internal/imagestore",
-		"internal/certificates",
+		"internal/certificates", "internal/api",
 	},
 	"lab":              {"internal/safefile"},
 	"test":             {"lab"},

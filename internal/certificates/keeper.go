@@ -127,6 +127,9 @@ func (t *term) pass(ctx context.Context, running *sync.WaitGroup) (pause time.Du
 		}
 	}
 	pause = passInterval
+	if allDrained(snap) {
+		return pause, snap.Len(cluster.KindCertificate) == 0
+	}
 	for c := range snap.Certificates() {
 		if c.Thumbprint == "" {
 			continue

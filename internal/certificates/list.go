@@ -43,6 +43,9 @@ func describe(snap *cluster.Snapshot, c *cluster.Certificate, account *cluster.I
 	d := api.Domain{Source: string(c.Source), Issuer: c.Issuer, Expires: c.NotAfter}
 	p, blocked := c.Problem, c.Problem.Code != ""
 	switch {
+	case c.Thumbprint != "" && !now.Before(wantedAt(c)) && allDrained(snap):
+		p, blocked = problemf(codeHeldBack, "Make a node active, unless this is the trial of a backup.",
+			"nothing is ordered while all nodes are drained"), true
 	case c.Thumbprint != "":
 		p, blocked, d.Next = describeOrdering(c, account, now)
 	case c.Source == cluster.SourceCluster && (!blocked || p.Code == codeNotCovered):

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -44,6 +45,17 @@ func (s acmeSettings) accountID() string { return digest(s.directory) }
 func digest(parts ...any) string {
 	sum := sha256.Sum256(fmt.Appendln(nil, parts...))
 	return fmt.Sprintf("%x", sum[:12])
+}
+
+// allDrained reports whether the cluster may be the trial of a backup. Its orders would succeed, because the real nodes
+// answer for the same account, and would use up the real cluster's limits.
+func allDrained(snap *cluster.Snapshot) bool {
+	for n := range snap.Nodes() {
+		if n.Spec.Availability != swarm.NodeAvailabilityDrain {
+			return false
+		}
+	}
+	return true
 }
 
 // namesInUse returns the names that services have, each with the secrets that these services name.

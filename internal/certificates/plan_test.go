@@ -2,6 +2,7 @@ package certificates
 
 import (
 	"bytes"
+	"context"
 	"crypto"
 	"crypto/rand"
 	"crypto/tls"
@@ -17,6 +18,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -259,5 +262,23 @@ func TestAClusterWithoutDomainsCostsNothing(t *testing.T) {
 		if len(store.reads) != reads || w.Snapshot().Index() != 1 {
 			t.Error("the keeper works")
 		}
+	})
+}
+
+func TestTheTrialOfABackupOrdersNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		n := *w.Snapshot().Node("n")
+		n.Spec.Availability = swarm.NodeAvailabilityDrain
+		w.commit(cluster.UpdateOf(&n))
+		w.set(settings.ACMEDirectory, "https://localhost:0")
+		w.set(settings.ACMEEmail, "me@shop.example")
+		w.deploy("shop.example", "")
+		go NewKeeper(w, slog.New(slog.DiscardHandler)).Run(t.Context(), func(context.Context) {
+			t.Error("an order begins")
+			<-t.Context().Done()
+		})
+		time.Sleep(time.Hour)
+		w.expect("shop.example", api.DomainMissing, codeHeldBack, "all nodes are drained")
 	})
 }
