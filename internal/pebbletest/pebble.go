@@ -167,9 +167,15 @@ func (ca *CA) Point(t testing.TB, name string, addr netip.Addr) {
 func (ca *CA) Issuers(t testing.TB) *x509.CertPool {
 	t.Helper()
 	roots := x509.NewCertPool()
-	resp, err := ca.client.Get("https://" + ca.host + ":15000/roots/0")
-	roots.AppendCertsFromPEM(read(t, resp, err))
+	roots.AppendCertsFromPEM([]byte(ca.IssuersPEM(t)))
 	return roots
+}
+
+// IssuersPEM returns the same root in PEM.
+func (ca *CA) IssuersPEM(t testing.TB) string {
+	t.Helper()
+	resp, err := ca.client.Get("https://" + ca.host + ":15000/roots/0")
+	return string(read(t, resp, err))
 }
 
 // Suggest answers a request for renewal information with a window of two seconds that ends at a time.

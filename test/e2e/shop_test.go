@@ -34,9 +34,10 @@ type shop struct {
 	deadHost string // has lost power
 }
 
-// newShop starts three managers. The lab's registry stands in for Docker Hub, and never has the shop's image.
+// newShop starts three hosts, which the first chapter makes managers. The lab's registry stands in for Docker Hub, and
+// never has the shop's image.
 func newShop(t *testing.T) *shop {
-	c := ownCluster(t, "shop", lab.Options{Nodes: 3, Managers: 3, Cluster: true})
+	c := ownCluster(t, "shop", lab.Options{Nodes: 3})
 	c.managers = []string{"vm1", "vm2", "vm3"}
 	standIns := exec.CommandContext(t.Context(), "../../scripts/stand-ins.sh", c.Registry())
 	if out, err := standIns.CombinedOutput(); err != nil {
@@ -46,7 +47,6 @@ func newShop(t *testing.T) *shop {
 	if err := os.CopyFS(s.dir, os.DirFS("../../examples/shop")); err != nil {
 		t.Fatal(err)
 	}
-	s.waitAllReady(t)
 	return s
 }
 

@@ -60,7 +60,7 @@ func TestShop(t *testing.T) {
 		began := time.Now()
 		passed := t.Run(chapter.name, func(t *testing.T) { chapter.play(s, t) })
 		if !passed {
-			t.Log("\n" + s.miniswarm(t, s.leader(), "stack", "ps", "shop"))
+			t.Log(s.tryMiniswarm(t, s.leader(), "stack", "ps", "shop"))
 		}
 		if passed && s.customer == nil { // the shop has opened
 			s.customer = startCustomer(t, s.sites())
@@ -74,8 +74,9 @@ func TestShop(t *testing.T) {
 	}
 }
 
+// The owner follows the guide, and then changes to the private name and the port of the example.
 func (s *shop) firstDeployment(t *testing.T) {
-	s.write(t, "db_password.txt", "it's a secret\n")
+	s.followGuide(t)
 	s.mustDeploy(t, "1")
 	s.expectVersion(t, "1", 2)
 }
