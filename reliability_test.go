@@ -9,10 +9,10 @@ import (
 	"testing"
 )
 
-// TestEveryFailureHasATest checks that docs/reliability.md names a test for each of the 48 failures, and that every
+// TestEveryFailureHasATest checks that docs/reliability.md names a test for each of its failures, and that every
 // test that it names exists.
 func TestEveryFailureHasATest(t *testing.T) {
-	const failures = 48
+	const failures = 59
 	page := read(t, "docs/reliability.md")
 	named := regexp.MustCompile("`([a-z0-9/]+)\\.((?:Test|Fuzz)\\w+)`")
 	rows := map[string]string{}

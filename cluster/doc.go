@@ -25,6 +25,15 @@
 //   - availability: whether a node takes new tasks and keeps its tasks (active), only keeps them (pause), or neither
 //     (drain).
 //
+// These are miniswarm's own:
+//
+//   - domain: a host name, perhaps with a path, at which a service is served over HTTPS. It is a label of the service.
+//   - proxy: the process on each node that serves the domains.
+//   - certificate: as an object, that of one host name, with its key and the state of its order. Nodes have their own
+//     certificates, which are not in the tables.
+//   - release: one deployment of a stack, to which it can go back.
+//   - feature level: a number that says what a version of miniswarm can store and run.
+//
 // # Tables
 //
 // [State] has every object, indexed by id and, if names are unique, by name. Tasks are also indexed by service and by
