@@ -83,7 +83,8 @@ var began = time.Unix(1e9, 0)
 // seconds returns a tally for each second, counted from the beginning of the update.
 func seconds(from, to int, requests, errors uint64) (list []usage.Tally) {
 	for s := from; s < to; s++ {
-		list = append(list, usage.Tally{Time: began.Add(time.Duration(s) * time.Second), Requests: requests, Errors: errors})
+		at := began.Add(time.Duration(s) * time.Second)
+		list = append(list, usage.Tally{Time: at, Requests: requests, Errors: errors})
 	}
 	return list
 }
@@ -99,17 +100,18 @@ func TestJudge(t *testing.T) {
 		young         bool
 	}{
 		"bad beside good": {tallies: tallies{3: seconds(-60, 4, 20, 0), 4: seconds(1, 4, 20, 20)},
-			want: "failure: because the new replicas answer worse: 60 of 60 requests failed, and 0 of 200 with the old ones; " +
-				"the limit is 2% more"},
+			want: "failure: because the new replicas answer worse: 60 of 60 requests failed, " +
+				"and 0 of 200 with the old ones; the limit is 2% more"},
 		"no old replica is left": {tallies: tallies{3: seconds(-600, -590, 5, 0), 5: seconds(1, 4, 5, 5)}, want: "failure"},
 		"an earlier bad version": {
-			tallies: tallies{2: seconds(-30, -20, 20, 20), 3: seconds(-20, 0, 1, 0), 4: seconds(1, 4, 20, 20)}, want: "failure"},
+			tallies: tallies{2: seconds(-30, -20, 20, 20), 3: seconds(-20, 0, 1, 0), 4: seconds(1, 4, 20, 20)},
+			want:    "failure"},
 		"good": {tallies: tallies{3: seconds(-60, 4, 20, 0), 4: seconds(1, 4, 20, 0)}, want: fine},
 		"errors before the update": {tallies: tallies{3: seconds(-60, 4, 20, 0),
 			4: append(seconds(-30, -20, 20, 20), seconds(1, 4, 20, 0)...)}, want: fine},
 		"the database has just gone": {tallies: tallies{3: append(seconds(-60, 1, 20, 0), seconds(1, 4, 20, 20)...),
 			4: seconds(1, 4, 20, 20)}, want: "error rate: high in old and new"},
-		"it went just before the only replica": {tallies: tallies{3: append(seconds(-60, -1, 20, 0), seconds(-1, 0, 20, 20)...),
+		"it went just before": {tallies: tallies{3: append(seconds(-60, -1, 20, 0), seconds(-1, 0, 20, 20)...),
 			4: seconds(1, 4, 20, 20)}, want: "error rate: high in old and new"},
 		"no traffic":                    {want: unjudged},
 		"no traffic yet":                {young: true},
@@ -119,7 +121,8 @@ func TestJudge(t *testing.T) {
 		"a new leader sees only errors": {message: fine, tallies: tallies{4: seconds(1, 4, 20, 20)}, want: unjudged},
 	} {
 		svc := &cluster.Service{SpecVersion: swarm.Version{Index: 5}, PreviousSpecVersion: swarm.Version{Index: 3}}
-		svc.ID, svc.Spec.Labels = "s", map[string]string{cluster.LabelDomain: "a.test", settings.UpdateMaxErrorRate.Label: "2%"}
+		svc.ID = "s"
+		svc.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test", settings.UpdateMaxErrorRate.Label: "2%"}
 		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &began, Message: c.message}
 		state, now := cluster.NewState(), began.Add(4*time.Second)
 		for version, taskState := range map[uint64]swarm.TaskState{2: swarm.TaskStateShutdown, 4: swarm.TaskStateRunning} {

@@ -24,7 +24,8 @@ func Limit(spec *swarm.ServiceSpec) (limit float64, judged bool) {
 		return 0, false
 	}
 	limit, set := settings.MaxErrorRateOf(spec.Labels)
-	return limit, set && (spec.UpdateConfig == nil || spec.UpdateConfig.FailureAction != swarm.UpdateFailureActionContinue)
+	action := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{}).FailureAction
+	return limit, set && action != swarm.UpdateFailureActionContinue
 }
 
 // Watch returns for how long an update waits after it has started a replica, 0 if it is not judged.

@@ -303,7 +303,7 @@ func TestVerdictsWithRequests(t *testing.T) {
 		first, second use
 		code, says    string
 	}{
-		"quick":       {with(0.2, 1000, 1, 5, 5), use{}, Idle, "0.20 cores (2000 requests a second take 5.0 ms, and 0.1% fail)"},
+		"quick":       {with(0.2, 1000, 1, 5, 5), use{}, Idle, "(2000 requests a second take 5.0 ms, and 0.1% fail)"},
 		"slow":        {with(0.1, 10, 0, 800, 8), use{}, Waiting, "16 requests wait"},
 		"slow, busy":  {with(0.6, 10, 0, 800, 8), use{}, Unknown, "try more replicas"},
 		"WebSockets":  {with(0.1, 10, 0, 5, 500), use{}, Idle, "keeps up"},

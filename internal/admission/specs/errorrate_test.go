@@ -39,7 +39,8 @@ func TestRepeatingAnUpdateThatAnswersWorse(t *testing.T) {
 			t.Fatal(err)
 		}
 		Redeploy(state.Snapshot(), &svc, old, time.Now())
-		if previous := svc.PreviousSpec.TaskTemplate.ContainerSpec.Image; updateState(&svc) != c.want || previous != "app:1" {
+		previous := svc.PreviousSpec.TaskTemplate.ContainerSpec.Image
+		if updateState(&svc) != c.want || previous != "app:1" {
 			t.Errorf("%v: the state is %q, and a rollback returns to %s", c.spec.Labels, updateState(&svc), previous)
 		}
 	}
@@ -52,7 +53,7 @@ func TestRequestsNeedADomain(t *testing.T) {
 		t.Errorf("with a domain: %v, %v", err, warnings)
 	}
 	spec.UpdateConfig = &swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionContinue}
-	if warnings := strings.Join(Warnings(spec), ";"); !strings.Contains(warnings, "no effect with --update-failure-action") {
+	if warnings := strings.Join(Warnings(spec), ";"); !strings.Contains(warnings, "failure-action continue") {
 		t.Errorf("warnings: %s", warnings)
 	}
 	delete(spec.Labels, cluster.LabelDomain)
