@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/go-connections/nat"
-
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 )
@@ -15,13 +13,13 @@ import (
 func TestDomainsNeedAPort(t *testing.T) {
 	for _, tc := range []struct {
 		domains string
-		exposes []nat.Port
+		exposes string
 		want    string // the reported ports, or the error of the preparation
 	}{
-		{"a.test", []nat.Port{"8000/tcp", "53/udp"}, "8000"},
-		{"a.test:8000", []nat.Port{"8000/tcp", "443/tcp"}, "443, 8000"},
-		{"a.test", nil, "the image exposes none: write the domain as a.test:PORT"},
-		{"a.test:8000,b.test/x", []nat.Port{"80/tcp", "443/tcp"}, "several (80, 443): write the domain as b.test/x:PORT"},
+		{"a.test", "8000/tcp 53/udp", "8000"},
+		{"a.test:8000", "8000/tcp 443/tcp", "443, 8000"},
+		{"a.test", "", "the image exposes none: write the domain as a.test:PORT"},
+		{"a.test:8000,b.test/x", "80/tcp 443/tcp", "several (80, 443): write the domain as b.test/x:PORT"},
 	} {
 		withBench(t, func(b *bench) {
 			b.e.SetImage("web:1", fake.Program{Exposes: tc.exposes})

@@ -195,11 +195,11 @@ func (e *Engine) Inspect(ctx context.Context, id string) (container.InspectRespo
 		return container.InspectResponse{}, err
 	}
 	state, config := c.state, c.want.Config
-	if len(c.program.Exposes) > 0 {
+	if c.program.Exposes != "" {
 		config.ExposedPorts = nat.PortSet{}
 		maps.Copy(config.ExposedPorts, c.want.Config.ExposedPorts)
-		for _, port := range c.program.Exposes {
-			config.ExposedPorts[port] = struct{}{}
+		for port := range strings.FieldsSeq(c.program.Exposes) {
+			config.ExposedPorts[nat.Port(port)] = struct{}{}
 		}
 	}
 	nets := map[string]*network.EndpointSettings{}

@@ -19,7 +19,6 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
-	"github.com/docker/go-connections/nat"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 )
@@ -37,8 +36,8 @@ type Program struct {
 	Sick   bool
 	// CreateError and StartError make creating and starting fail.
 	CreateError, StartError string
-	// Exposes has the ports of the image's EXPOSE.
-	Exposes []nat.Port
+	// Exposes has the ports of the image's EXPOSE, as in "80/tcp 53/udp".
+	Exposes string
 }
 
 // Registry is the behaviour of a registry for one image.
