@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -30,6 +31,9 @@ type sighting struct {
 	// silent has the addresses at which no proxy of this cluster has answered a challenge.
 	silent []netip.Addr
 }
+
+// String goes into a stored digest. Without it, fmt would print the addresses with pointers of this process.
+func (s sighting) String() string { return fmt.Sprint(s.missing, s.addrs, s.silent) }
 
 // look does what the CA will do: it asks each address of a name for a challenge.
 func (n network) look(ctx context.Context, name, thumbprint string) (s sighting) {

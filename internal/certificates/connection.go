@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strconv"
 	"time"
 
@@ -23,6 +24,7 @@ type connection struct {
 	*acme.Client
 	transport *http.Transport
 	now       func() time.Time
+	email     string
 
 	status     int // 0 without an answer
 	retryAfter time.Time
@@ -31,7 +33,8 @@ type connection struct {
 }
 
 func (j *job) connect() *connection {
-	c := &connection{now: j.now, transport: &http.Transport{DialContext: j.net.dial, Proxy: j.net.proxy}}
+	c := &connection{now: j.now, email: j.settings.email}
+	c.transport = &http.Transport{DialContext: j.net.dial, Proxy: j.net.proxy}
 	if j.settings.root != "" {
 		roots, err := x509.SystemCertPool()
 		if err != nil {
@@ -96,6 +99,10 @@ func (c *connection) failure(err error) (f failure) {
 		cause = cmp.Or(p.Detail, p.Title, p.Type, cause)
 	} else if u, ok := errors.AsType[*url.Error](err); ok {
 		cause = u.Err.Error()
+	}
+	// A CA may quote the address, and the cause goes into logs and alerts.
+	if address, err := regexp.Compile("(?i)" + regexp.QuoteMeta(c.email)); err == nil {
+		cause = address.ReplaceAllString(cause, "ADDRESS")
 	}
 	_, refused := errors.AsType[refusal](err)
 	_, ofAccount := errors.AsType[accountError](err)

@@ -30,8 +30,9 @@ type job struct {
 	rest      time.Time // run has nothing to do before
 }
 
-func (j *job) dueAt(c *cluster.Certificate) time.Time {
-	return later(j.rest, earlier(wantedAt(c), c.AskAt))
+func (j *job) dueAt(c *cluster.Certificate, now time.Time) time.Time {
+	rest := now.Add(j.rest.Sub(now)) // by the monotonic clock, in case the other one has been set
+	return later(rest, earlier(wantedAt(c), c.AskAt))
 }
 
 // run takes the step that is due.
@@ -87,12 +88,12 @@ func (j *job) obtain(ctx context.Context) error {
 	if account == nil { // another job has given it up
 		return errNotStored
 	}
-	if at := attemptAt(c, account, circumstances); j.now().Before(at) {
+	if at, now := attemptAt(c, account, circumstances), j.now(); now.Before(at) {
 		pause := j.lookPause
 		if c.Ordering.Refusals > 3 { // nobody is waiting at a terminal any more
 			pause *= 4
 		}
-		j.rest = earlier(at, j.now().Add(pause))
+		j.rest = now.Add(min(pause, at.Sub(now)))
 		return nil
 	}
 	ca := j.connect()

@@ -142,7 +142,7 @@ func (t *term) pass(ctx context.Context, running *sync.WaitGroup) (pause time.Du
 		if j.cancel != nil {
 			continue
 		}
-		if at := j.dueAt(c); at.After(now) {
+		if at := j.dueAt(c, now); at.After(now) {
 			pause = min(pause, at.Sub(now))
 		}
 	}
@@ -159,7 +159,7 @@ func (t *term) startJobs(ctx context.Context, snap *cluster.Snapshot, now time.T
 			if j.cancel != nil {
 				continue
 			}
-			if at := j.dueAt(snap.Certificate(name)); !at.After(firstAt) {
+			if at := j.dueAt(snap.Certificate(name), now); !at.After(firstAt) {
 				first, firstAt = j, at
 			}
 		}

@@ -18,6 +18,9 @@ const (
 	backdating = time.Hour
 )
 
+// rootStart is fixed, because the root is never replaced, and the leader's clock may be ahead when it is made.
+var rootStart = time.Date(2020, time.January, 1, 0, 0, 0, 0, time.UTC)
+
 // newOwnCA returns a CA for private names. Browsers that trust it accept it for nothing else.
 func newOwnCA(clusterID string, now time.Time) (*cluster.Issuer, error) {
 	key, err := newKey()
@@ -26,7 +29,7 @@ func newOwnCA(clusterID string, now time.Time) (*cluster.Issuer, error) {
 	}
 	root := &x509.Certificate{
 		Subject:   pkix.Name{Organization: []string{"miniswarm"}, CommonName: "Private names of cluster " + clusterID},
-		NotBefore: now.Add(-backdating), NotAfter: now.Add(rootLifetime),
+		NotBefore: rootStart, NotAfter: now.Add(rootLifetime),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
 		KeyUsage: x509.KeyUsageCertSign, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 

@@ -175,6 +175,7 @@ func (p *planner) delegate(c *cluster.Certificate) error {
 	if c.Ordering.Directory != p.settings.directory {
 		c.Ordering = cluster.Ordering{Directory: p.settings.directory}
 	}
+	forgetFuture(c, p.now)
 	c.Thumbprint, err = (&acme.Account{PrivateKey: key}).Thumbprint()
 	return err
 }

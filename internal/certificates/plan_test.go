@@ -99,6 +99,33 @@ func TestPrivateNamesGetCertificatesOfAConstrainedCA(t *testing.T) {
 	}
 }
 
+func TestAClockThatWasAheadLeavesNoLastingHarm(t *testing.T) {
+	const name = "shop.example"
+	w := newWorld(t)
+	w.advance(365 * day)
+	w.set(settings.ACMEEmail, "me@shop.example")
+	w.deploy(name+",shop.test", "")
+	w.settle()
+	c := *w.Snapshot().Certificate(name)
+	noteDoubt(&c, problem{Code: codeNoRecord}, w.now())
+	followSuggestion(&c, nil, w.now())
+	backOff(&c, failure{problem: problem{Code: codeUnreachable}}, "", w.now())
+	w.commit(cluster.UpdateOf(&c))
+
+	w.advance(-365 * day)
+	w.settle()
+	snap := w.Snapshot()
+	after := snap.Certificate(name)
+	if at := later(attemptAt(after, nil, ""), after.AskAt); at.After(w.now().Add(doubtDelay)) {
+		t.Errorf("the CA is not asked before %v", at)
+	}
+	opts := x509.VerifyOptions{Roots: x509.NewCertPool()}
+	opts.Roots.AppendCertsFromPEM(snap.Issuer(cluster.OwnIssuerID).Root)
+	if _, err := must(parseLeaf(snap.Certificate("shop.test").Chain)).Verify(opts); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestBundlesInAnyUsualForm(t *testing.T) {
 	leaf, issuer, key := files(time.Now(), "shop.example")
 	_, _, otherKey := files(time.Now())

@@ -130,7 +130,7 @@ func backOff(c *cluster.Certificate, f failure, circumstances string, now time.T
 		o.Outages++
 		pause, least = min(15*time.Second<<min(o.Outages-1, 8), time.Hour), time.Second
 	}
-	if f.Code == codeRefused || o.Outages >= maxOutages {
+	if f.Code == codeRefused || o.Outages%maxOutages == 0 {
 		o.Key, o.URL = nil, ""
 	}
 	if f.Code == codeRateLimited && f.retryAfter.IsZero() {
@@ -158,6 +158,16 @@ func pausesAfterRefusal(n int) (usual, least time.Duration) {
 		return day, 20 * time.Minute
 	}
 	return day, 6 * time.Hour
+}
+
+// forgetFuture drops the times that lie beyond the longest pause. They come from a clock that was far ahead, and to
+// wait for them would let the certificate expire.
+func forgetFuture(c *cluster.Certificate, now time.Time) {
+	for _, t := range []*time.Time{&c.AskAt, &c.Ordering.RetryAt, &c.Ordering.Earliest, &c.Ordering.Doubted} {
+		if t.After(now.Add(week + day)) {
+			*t = time.Time{}
+		}
+	}
 }
 
 // noteIssued ends an order with its certificate.

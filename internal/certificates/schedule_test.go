@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"testing"
 	"time"
@@ -80,6 +81,38 @@ func TestPausesAfterFailures(t *testing.T) {
 		if fmt.Sprint(got) != want {
 			t.Errorf("got %v, want %s", got, want)
 		}
+	}
+}
+
+// An order that is given up may have cost a certificate.
+func TestAnOrderAfterALongOutageGetsSeveralAttempts(t *testing.T) {
+	c, givenUp := &cluster.Certificate{}, 0
+	for range 3 * maxOutages {
+		c.Ordering.Key = []byte("key")
+		if backOff(c, failure{problem: problem{Code: codeUnreachable}}, "", epoch); c.Ordering.Key == nil {
+			givenUp++
+		}
+	}
+	if givenUp != 3 {
+		t.Errorf("%d orders are given up", givenUp)
+	}
+}
+
+// A new leader takes another digest for changed records, and so for a reason to try again.
+func TestCircumstancesAreTheSameInEachProcess(t *testing.T) {
+	addrs := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}
+	if got := fmt.Sprint(sighting{addrs: addrs, silent: addrs[1:]}); got != "false [192.0.2.1 2001:db8::1] [2001:db8::1]" {
+		t.Errorf("the digest is made of %s", got)
+	}
+}
+
+func TestTheEmailAddressStaysOutOfMessages(t *testing.T) {
+	j := &job{Keeper: &Keeper{}, settings: acmeSettings{email: "Me@shop.example"}}
+	ca := j.connect()
+	ca.status = http.StatusBadRequest
+	f := ca.failure(accountError{acme.Problem{Detail: `contact email "me@shop.example" is invalid`}})
+	if f.Says != `the CA refuses the account: contact email "ADDRESS" is invalid` {
+		t.Errorf("got %s", f.Says)
 	}
 }
 
