@@ -116,6 +116,8 @@ bench: ## the bars of docs/benchmarks.md, then the benchmarks of the packages (r
 	bin/benchmarks deploy
 	bin/benchmarks idle
 	bin/benchmarks volumes
+	bin/benchmarks proxy
+	bin/benchmarks prime
 	$(ON_ENGINE) bin/benchmarks database
 	go build -o bin/fleet ./benchmarks/fleet
 	for n in 100 500 1000 2000 5000; do bin/fleet -nodes $$n || exit; done
