@@ -169,6 +169,14 @@ func (m *Mesh) markDead(peers []plan.Node) []plan.Node {
 	return peers
 }
 
+// OnUnreachable makes the mesh call changed with the ids of the peers that get no traffic, whenever they change. Call
+// it before the first Apply. changed must return quickly.
+func (m *Mesh) OnUnreachable(changed func(nodeIDs map[string]bool)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unreachable.changed = changed
+}
+
 // unreachablePeers tells others which peers get no traffic.
 type unreachablePeers struct {
 	changed func(nodeIDs map[string]bool) // may be nil

@@ -47,9 +47,6 @@ type Config struct {
 	Engine Networks
 	// AlwaysVXLAN disables direct routes between neighbours.
 	AlwaysVXLAN bool
-	// OnUnreachable is called with the ids of the peers that get no traffic, whenever they change. It must return
-	// quickly, and may be nil.
-	OnUnreachable func(nodeIDs map[string]bool)
 }
 
 // Mesh applies the cluster's routing table to one node. See the package comment for concurrency.
@@ -136,7 +133,6 @@ func New(c Config) (*Mesh, error) {
 		engine:         c.Engine,
 		unlock:         unlock,
 		alwaysVXLAN:    c.AlwaysVXLAN,
-		unreachable:    unreachablePeers{changed: c.OnUnreachable},
 		stale:          newStaleConnections(c.Logger, conntrack.IPv4()),
 		verifyInterval: defaultVerifyInterval,
 		repairs:        repairs{family: "ip"},

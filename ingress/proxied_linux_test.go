@@ -9,10 +9,9 @@ import (
 )
 
 func TestNodesReachTheReplicasOfDomains(t *testing.T) {
-	unreachable := map[*host]map[string]bool{}
-	c := newCluster(t, options{hosts: 2, configure: func(h *host, cfg *Config) {
-		cfg.OnUnreachable = func(ids map[string]bool) { unreachable[h] = ids }
-	}})
+	c := newCluster(t, options{hosts: 2})
+	var unreachable map[string]bool
+	c.hosts[0].mesh.OnUnreachable(func(ids map[string]bool) { unreachable = ids })
 	c.apply()
 	ct, entry := c.container(2, backID), c.hosts[0]
 	c.adjust = func(in *plan.Input) { in.Proxied = []plan.Proxied{{ServiceID: "s", Backends: []plan.Backend{ct.task}}} }
@@ -32,7 +31,7 @@ func TestNodesReachTheReplicasOfDomains(t *testing.T) {
 
 	c.dead[2] = true
 	c.apply()
-	if got := unreachable[entry]; !maps.Equal(got, map[string]bool{ct.task.NodeID: true}) {
-		t.Errorf("unreachable: %v", got)
+	if !maps.Equal(unreachable, map[string]bool{ct.task.NodeID: true}) {
+		t.Errorf("unreachable: %v", unreachable)
 	}
 }

@@ -90,10 +90,8 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 	proxy := proxyhost.New(proxyhost.Config{
 		Dir: filepath.Join(m.node.cfg.RunDir, "proxy"), StoredSites: m.storedSites, Logger: m.logger,
 	})
-	mesh, err := ingress.New(ingress.Config{
-		Logger: m.logger, StateDir: cfg.StateDir, RunDir: m.node.cfg.RunDir, Engine: networks,
-		OnUnreachable: proxy.SetUnreachable,
-	})
+	mesh, err := ingress.New(
+		ingress.Config{Logger: m.logger, StateDir: cfg.StateDir, RunDir: m.node.cfg.RunDir, Engine: networks})
 	if errors.Is(err, ingress.ErrTaken) {
 		m.logger.Warn("daemon runs without routing mesh", "err", err,
 			"todo", "nothing if that is intended; otherwise stop the other daemon and restart this one")
@@ -107,6 +105,7 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 		return fmt.Errorf("cannot set up the routing mesh: %w", err)
 	}
 	m.mesh, cfg.Mesh, cfg.Listeners = mesh, m.node.metrics.Mesh(mesh), docker.Listeners
+	mesh.OnUnreachable(proxy.SetUnreachable)
 	m.names = names.New(names.Config{Logger: m.logger})
 	cfg.Names, cfg.WireGuard, cfg.Proxy = m.names, m.wireGuard, proxy
 	cfg.HostRanges, networks.Check = m.node.hostRanges, ingress.CheckNewBridge
