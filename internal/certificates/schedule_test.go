@@ -101,7 +101,8 @@ func TestAnOrderAfterALongOutageGetsSeveralAttempts(t *testing.T) {
 // A new leader takes another digest for changed records, and so for a reason to try again.
 func TestCircumstancesAreTheSameInEachProcess(t *testing.T) {
 	addrs := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}
-	if got := fmt.Sprint(sighting{addrs: addrs, silent: addrs[1:]}); got != "false [192.0.2.1 2001:db8::1] [2001:db8::1]" {
+	const want = "false [192.0.2.1 2001:db8::1] [2001:db8::1]"
+	if got := fmt.Sprint(sighting{addrs: addrs, silent: addrs[1:]}); got != want {
 		t.Errorf("the digest is made of %s", got)
 	}
 }
