@@ -150,12 +150,19 @@ func (c *Context) Text(in string, more map[string]any) (string, error) {
 		countCalls(t)
 	}
 	var b bounded
-	if err := tmpl.Execute(&b, c); errors.Is(err, errRounds) {
+	if err := tmpl.Execute(&b, c.fields()); errors.Is(err, errRounds) {
 		return "", errRounds // without the name of the counting function, which is not in the user's template
 	} else if err != nil {
 		return "", err
 	}
 	return b.String(), nil
+}
+
+// fields returns the context without its methods. With Text, a template could call itself without bounds.
+func (c *Context) fields() any {
+	type withMethods = Context
+	type Context withMethods // the name in errors stays
+	return (*Context)(c)
 }
 
 var functions = template.FuncMap{

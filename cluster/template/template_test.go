@@ -92,3 +92,12 @@ func TestMistakesAreNamed(t *testing.T) {
 		}
 	}
 }
+
+// With Text, a label could expand itself until the manager's stack overflows.
+func TestTemplatesCannotCallMethods(t *testing.T) {
+	c := web()
+	const want = "can't evaluate field Text in type *template.Context"
+	if got, err := c.Text(`{{.Text "a" nil}}`, nil); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
