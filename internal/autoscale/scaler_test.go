@@ -502,3 +502,24 @@ func TestALastingOverloadDoesNotWaitForNewReplicasToCalmDown(t *testing.T) {
 		t.Errorf("changed to %v; %s", m.changes, m.last)
 	}
 }
+
+func TestServiceWithADomain(t *testing.T) {
+	for policy, says := range map[string]string{
+		"min=2,max=16,requests=12.5": "75 requests a second at 12.5", "min=2,max=16,connections=2": "12 connections at 2",
+	} {
+		m := newModel(t, policy, 2)
+		m.edit = func(_ int, _ time.Duration, use *usage.Replica) bool {
+			use.Requests, use.OpenRequests = use.NewConnections, usage.Known(8*use.CPU.Or(0))
+			use.NewConnections, use.OpenConnections = usage.Known(0), usage.Known(100) // the proxies' pools
+			return true
+		}
+		m.run(30, 0.5)
+		m.want(Fits, "holds at 2")
+		m.run(30, 1.5)
+		m.want(Fits, says, 6)
+		m.edit = nil // no proxy reports
+		if m.run(10, 1.5); strings.Contains(policy, "requests") {
+			m.want(NoSamples, "unknown")
+		}
+	}
+}
