@@ -127,6 +127,19 @@ func TestLinksHaveLimits(t *testing.T) {
 	expectEqual(t, "the sandbox after the refusals", s.source(kindSandbox).linkText(), "nodes=2")
 }
 
+// Before a change, the steps since the last one are simulated again. That may take as long as they did at first.
+func TestAChangeEndsWithItsContext(t *testing.T) {
+	src := newServer(t, 1).source(kindSandbox)
+	changeAt(t, src, maxSteps, form{"kind": "deploy", "name": "a", "image": "x", "replicas": "1", "behavior": "crash"})
+	m, link := src.at(maxSteps), src.linkText()
+	c, err := form{"kind": "pack"}.change(m.snap)
+	must(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	expectError(t, src.apply(ctx, m.number, c), "canceled")
+	expectEqual(t, "the link", src.linkText(), link)
+}
+
 func FuzzDecodeLink(f *testing.F) {
 	f.Add("lesson=a%20b&at=3")
 	f.Add(linkWith(`[{"after":1,"form":{"kind":"pack"},"fresh":true}]`))

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/url"
 	"strings"
@@ -29,10 +30,13 @@ type move struct {
 }
 
 // preview returns what a change would lead to. The query selects the nodes of the map.
-func (m *moment) preview(c *change, query url.Values) (preview, error) {
+func (m *moment) preview(ctx context.Context, c *change, query url.Values) (preview, error) {
 	m.source.simulating.Lock()
-	world := m.world()
+	world, err := m.world(ctx)
 	m.source.simulating.Unlock()
+	if err != nil {
+		return preview{}, err
+	}
 	outcome, err := world.Preview(c)
 	if err == nil && (c.event != nil || world.Traffic() != nil) {
 		err = addTraffic(&outcome, world, c)

@@ -80,7 +80,7 @@ func (s *Server) API() http.Handler {
 		if err != nil {
 			return nil, err
 		}
-		return m.preview(c, r.URL.Query())
+		return m.preview(r.Context(), c, r.URL.Query())
 	}))
 	mux.Handle("POST /api/sources/{source}/apply", s.withMoment(s.apply))
 	mux.Handle("POST /api/sources/{source}/copy", s.withMoment(func(_ *http.Request, m *moment) (any, error) {

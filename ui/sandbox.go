@@ -88,17 +88,26 @@ func (m *moment) copyToSandbox() *source {
 }
 
 // world returns a simulation that continues from the moment. The caller holds source.simulating.
-func (m *moment) world() *simulate.World {
+func (m *moment) world(ctx context.Context) (*simulate.World, error) {
 	for _, c := range slices.Backward(m.source.checkpoints) {
 		if c.step <= m.number {
 			world := c.world.Clone()
 			for range m.number - c.step {
+				if ended(ctx) {
+					return nil, ctx.Err()
+				}
 				world.Step() // a simulation repeats itself exactly
 			}
-			return world
+			return world, nil
 		}
 	}
-	return m.newWorld()
+	return m.newWorld(), nil
+}
+
+// ended reports whether a context has ended. WebAssembly has one thread, which the context's timer needs too.
+func ended(ctx context.Context) bool {
+	runtime.Gosched()
+	return ctx.Err() != nil
 }
 
 func (m *moment) newWorld() *simulate.World {
@@ -110,7 +119,10 @@ func (s *source) apply(ctx context.Context, number int, c *change) error {
 	s.simulating.Lock()
 	defer s.simulating.Unlock()
 	m := s.at(number)
-	world := m.world()
+	world, err := m.world(ctx)
+	if err != nil {
+		return err
+	}
 	frame, err := world.Do(c)
 	if err != nil {
 		return err
@@ -146,8 +158,7 @@ func (s *source) run(ctx context.Context, world *simulate.World, span time.Durat
 // time, because waiting costs nothing. Traffic is played second by second, for hours if the autoscaler waits to shrink.
 func stepOn(ctx context.Context, world *simulate.World, end time.Time) (simulate.Frame, bool) {
 	const slice = 10 * time.Second
-	for limit := world.Now(); ctx.Err() == nil; {
-		runtime.Gosched() // WebAssembly has one thread, which the timer of ctx needs too
+	for limit := world.Now(); !ended(ctx); {
 		if world.Traffic() == nil && world.Now().Before(end) {
 			return world.Step()
 		}

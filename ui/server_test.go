@@ -153,7 +153,8 @@ func FuzzChange(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		m := sandbox.at(maxSteps)
 		if c, err := readChange(strings.NewReader(text), m.snap); err == nil {
-			world := m.world()
+			world, err := m.world(t.Context())
+			must(t, err)
 			if _, err := world.Do(c); err != nil && world.Snapshot().Index() != m.snap.Index() {
 				t.Errorf("a refused change was made: %v", err)
 			}
