@@ -52,8 +52,9 @@ questions:
     replicas: web
     expect: 5..
     explanation: >-
-      It grows within seconds, but shrinks only when fewer were enough for all of `shrink-after`, five minutes here.
-      A spare replica costs little, a missing one costs requests, and a rush often comes in waves.
+      It grows within seconds, but after a rush like this it waits for `shrink-after`, five minutes here. A spare
+      replica costs little, a missing one costs requests, and a rush often comes in waves. Only the replicas of a short
+      burst go sooner.
   - at: 3m
     answer_at: 295s
     ask: >-
