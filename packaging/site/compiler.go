@@ -18,7 +18,17 @@ const engine = "./ui/internal/engine"
 // methodLookup is how text/template finds a method by its name. Because of it, the linker keeps all exported methods
 // of all types, and with them TLS and HTTP/2: a quarter of the module. What miniswarm's templates refer to has no
 // methods (cluster/template.Context), so the site is compiled with a copy of that file in which none is found.
-const methodLookup = "ptr.MethodByName(fieldName)"
+const (
+	methodLookup = "\tif method := ptr.MethodByName(fieldName); method.IsValid() {\n"
+	noLookup     = "\tif method, _ := (reflect.Value{}), ptr; method.IsValid() {\n"
+)
+
+// withoutLookup returns text/template's exec.go without methodLookup, and false if it looks up methods in another way.
+func withoutLookup(source []byte) ([]byte, bool) {
+	before, after, found := bytes.Cut(source, []byte(methodLookup))
+	source = slices.Concat(before, []byte(noLookup), after)
+	return source, found && !bytes.Contains(source, []byte(".MethodByName("))
+}
 
 // noInlining saves an eighth of the module. The runtime is left out, because everything waits for it.
 var noInlining = []string{"-gcflags=all=-l", "-gcflags=runtime=", "-gcflags=internal/...="}
@@ -36,21 +46,18 @@ func newCompiler() (*compiler, error) {
 	}
 	goroot, cache, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
 	c := &compiler{goroot: goroot, flags: append([]string{"-trimpath"}, noInlining...)}
-	path := filepath.Join(goroot, "src/text/template/exec.go")
-	source, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
 	if c.temp, err = os.MkdirTemp("", "miniswarm-site-"); err != nil {
 		return nil, err
 	}
+	path := filepath.Join(goroot, "src/text/template/exec.go")
+	source, _ := os.ReadFile(path) // another Go may not have it
+	source, known := withoutLookup(source)
 	// The go command replaces no file of a toolchain that it has downloaded.
-	if strings.HasPrefix(goroot, cache+"/") || !bytes.Contains(source, []byte(methodLookup)) {
+	if !known || strings.HasPrefix(goroot, filepath.Clean(cache)+"/") {
 		fmt.Fprintln(os.Stderr, "site: with this Go the module is a third larger; docs/site.md says why")
 		return c, nil
 	}
 	changed, overlay := filepath.Join(c.temp, "exec.go"), filepath.Join(c.temp, "overlay.json")
-	source = bytes.Replace(source, []byte(methodLookup), []byte("(reflect.Value{})"), 1)
 	replacements, _ := json.Marshal(map[string]map[string]string{"Replace": {path: changed}}) // has only strings
 	err = errors.Join(os.WriteFile(changed, source, 0o600), os.WriteFile(overlay, replacements, 0o600))
 	if err != nil {
