@@ -39,6 +39,8 @@ func ParseCSV(text string) (curve Curve, err error) {
 			at, n := slices.IndexFunc(fields, namesSeconds.MatchString), slices.IndexFunc(fields, namesRequests.MatchString)
 			if at >= 0 && n >= 0 {
 				columns, width = []int{at, n}, len(fields)
+			} else if at < 0 && len(filled) == 2 && namesOtherUnit.MatchString(filled[0]) {
+				return nil, fmt.Errorf("its first column is %q: %s", filled[0], csvForm)
 			}
 			continue
 		}
@@ -72,6 +74,7 @@ var (
 	isNumber       = regexp.MustCompile(`^[\s"]*[-+.]?\d[-+.,eE\d\s"]*$`)
 	namesSeconds   = regexp.MustCompile(`(?i)^[\s"]*(sec|time|t\b)`)
 	namesRequests  = regexp.MustCompile(`(?i)^[\s"]*(req|rate|rps|count)`)
+	namesOtherUnit = regexp.MustCompile(`(?i)^[\s"]*(ms|millisecond|min|minute|hour|day)s?[\s"]*$`)
 	firstSeparator = regexp.MustCompile(`(?m)^[ "]*(?:\d[\d.]*(?:,\d+)?)?[ "]*([;\t])[ "]*[\d;\t]`)
 	plainNumber    = strings.NewReplacer(",", ".", "\u00a0", "", "\u202f", "")
 	// grouped matches a number whose mark may separate thousands or decimals.

@@ -34,6 +34,7 @@ func TestCSVErrorsNameTheCause(t *testing.T) {
 		"":                           "no numbers",
 		"second,requests\n":          "no numbers",
 		"0,1\n1\n":                   "line 2: \"1\" does not have two columns",
+		"Minute,requests\n0,1\n":     `its first column is "Minute"`,
 		"0,1,5\n":                    "two columns",
 		"0,1\n1,many\n":              `line 2: "many" is not a number`,
 		"0,-1\n":                     "not a number from 0 up",
