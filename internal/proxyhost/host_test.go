@@ -134,7 +134,8 @@ func (m *machine) client(http2 bool) *http.Client {
 }
 
 func post(c *http.Client) (string, error) {
-	resp, err := c.Post("https://example.com/", "text/plain", io.MultiReader(strings.NewReader("order")))
+	// Go's client repeats a POST only if it was certainly not processed, as a GOAWAY that crosses it tells.
+	resp, err := c.Post("https://example.com/", "text/plain", strings.NewReader("order"))
 	if err != nil {
 		return "", err
 	}

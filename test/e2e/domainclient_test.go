@@ -56,6 +56,10 @@ func (d domainClient) ask(method string) (a response, err error) {
 	if err != nil {
 		return a, err
 	}
+	if body != nil {
+		// Go's client uses it only if the request was certainly not processed, as a GOAWAY that crosses it tells.
+		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("order")), nil }
+	}
 	resp, err := d.client.Do(req)
 	if err != nil {
 		return a, fmt.Errorf("at %s: %w", d.addr, err)
