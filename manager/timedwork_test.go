@@ -30,10 +30,11 @@ func (s *observedStore) Snapshot() *cluster.Snapshot {
 
 func (s *observedStore) Propose(_ context.Context, txn *cluster.Txn) (uint64, error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	events, err := s.state.Apply(txn, s.state.Index()+1)
-	s.m.observe(events)
-	return s.state.Index(), err
+	index := s.state.Index()
+	s.mu.Unlock()
+	s.m.observe(events) // observers may read the store
+	return index, err
 }
 
 func TestAShortDrainIsFollowedByARebalance(t *testing.T) {
