@@ -102,6 +102,8 @@ func parseEntry(entry string) (d cluster.Domain, err error) {
 	}
 	if !hasPort {
 		path, port, hasPort = strings.Cut(path, ":")
+	} else if strings.EqualFold(path, "tcp") || strings.EqualFold(path, "udp") { // as in EXPOSE 8000/tcp
+		path, port = "", port+"/"+strings.ToLower(path)
 	}
 	if d.Name, err = normalize(host); err != nil {
 		return d, err
