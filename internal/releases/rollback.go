@@ -295,7 +295,7 @@ func (b *rollback) goesToAnother(p swarm.PortConfig, holder string) bool {
 func (b *rollback) record(svc, old *cluster.Service, change cluster.Change) {
 	b.changes, b.written = append(b.changes, change), append(b.written, svc)
 	b.answer.Changed = append(b.answer.Changed, api.StackService{ID: svc.ID, Name: svc.Spec.Name})
-	warnings := volumeplace.Warnings(b.snap, old, svc)
+	warnings := append(volumeplace.Warnings(b.snap, old, svc), specs.DomainWarnings(b.snap, svc.Spec, old)...)
 	if old != nil {
 		warnings = append(warnings, specs.WidenedPorts(old.Spec.EndpointSpec, svc.Spec.EndpointSpec)...)
 	}

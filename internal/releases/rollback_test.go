@@ -51,6 +51,25 @@ func TestRollbackLeavesOtherDeploymentsAlone(t *testing.T) {
 	s.expectRefusal(api.RollbackRequest{Undo: first}, "another deployment")
 }
 
+func TestRollbackMovesDomainsBack(t *testing.T) {
+	s := newShop(t)
+	at := func(domain string) func(*swarm.ServiceSpec) {
+		return func(s *swarm.ServiceSpec) { s.Labels[cluster.LabelDomain] = domain }
+	}
+	s.deploy(service("a", "app:1", at("shop.example.com:80")), service("b", "app:1"))
+	s.deploy(service("a", "app:1"), service("b", "app:1", at("shop.example.com:80")))
+	s.write(service("b", "app:1"))
+	s.deploy(service("a", "app:1", port(80)), service("b", "app:1"))
+	s.rollBack(2)
+	notes := strings.Join(s.rollBack(1).Notes, "\n")
+	if !cluster.HasDomain(s.service("a").Spec.Labels) || cluster.HasDomain(s.service("b").Spec.Labels) {
+		t.Errorf("a has the labels %v, and b %v", s.service("a").Spec.Labels, s.service("b").Spec.Labels)
+	}
+	if !strings.Contains(notes, "shop_a: no certificate is ordered for shop.example.com") {
+		t.Errorf("the notes are %q", notes)
+	}
+}
+
 func TestRollbackAddsAndRemovesServicesAndExchangesPorts(t *testing.T) {
 	s := newShop(t)
 	back := &cluster.Network{}

@@ -57,6 +57,7 @@ func TestDomains(t *testing.T) {
 		{"api", "", nil, 0, "https://api.example.com no longer leads"},
 		{"new", "api.example.com:80", on("inside"), 1, "all networks of service new are internal"},
 		{"api", rollback, nil, -1, "belongs to service new"},
+		{"new", "", on("inside"), 0, "keep the connection to the outside"},
 		{"api", "again.test:80", nil, 0, "https://again.test leads"},
 		{"job", "job.test", job, -1, "a job cannot have a domain"},
 		{"host", "host.test", on("host"), -1, "the proxy cannot reach it there"},

@@ -170,8 +170,13 @@ func issuerOf(snap *cluster.Snapshot, spec swarm.ServiceSpec, name string) (issu
 	}
 }
 
-// DomainWarnings says what a user does not expect of the domains that a service gains. old is nil for a new service.
+// DomainWarnings says what a user does not expect of the domains that a service gains or loses. old is nil for a new
+// service.
 func DomainWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Service) (warnings []string) {
+	if old != nil && cluster.HasDomain(old.Spec.Labels) && staysConnected(snap, spec, old.ID) {
+		return []string{"the replicas of service " + spec.Name + " keep the connection to the outside that their " +
+			"domain needed, until they are replaced: run 'miniswarm service update --force " + spec.Name + "'"}
+	}
 	added := newDomains(spec, old)
 	if len(added) == 0 {
 		return nil
@@ -186,15 +191,36 @@ func DomainWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster
 		warnings = append(warnings, "no certificate is ordered for "+simulate.List(without)+
 			", so HTTPS does not work yet: run 'miniswarm update --acme-email ADDRESS'")
 	}
-	isOpen := func(a swarm.NetworkAttachmentConfig) bool {
-		n := snap.Network(a.Target)
-		return n == nil || !n.Spec.Internal
-	}
-	if nets := spec.TaskTemplate.Networks; len(nets) > 0 && !slices.ContainsFunc(nets, isOpen) {
+	if onlyInternal(snap, spec) {
 		warnings = append(warnings, "all networks of service "+spec.Name+" are internal, but a domain connects it to "+
 			"the outside, in both directions; to keep it inside, remove its domains")
 	}
 	return warnings
+}
+
+// onlyInternal reports whether a service has networks, and all of them are internal.
+func onlyInternal(snap *cluster.Snapshot, spec swarm.ServiceSpec) bool {
+	nets := spec.TaskTemplate.Networks
+	return len(nets) > 0 && !slices.ContainsFunc(nets, func(a swarm.NetworkAttachmentConfig) bool {
+		n := snap.Network(a.Target)
+		return n == nil || !n.Spec.Internal
+	})
+}
+
+// staysConnected reports whether a spec asks for no connection to the outside, but keeps replicas that have one.
+func staysConnected(snap *cluster.Snapshot, spec swarm.ServiceSpec, id string) bool {
+	ports := cmp.Or(spec.EndpointSpec, &swarm.EndpointSpec{}).Ports
+	if cluster.HasDomain(spec.Labels) || slices.ContainsFunc(ports, onMesh) || !onlyInternal(snap, spec) {
+		return false
+	}
+	next := &cluster.Service{}
+	next.Spec = spec
+	for t := range snap.TasksOfService(id) {
+		if replaced, _ := t.Differs(next); t.Wanted() && t.NeedsIngress() && !replaced {
+			return true
+		}
+	}
+	return false
 }
 
 // DomainNotes says, for a dry run, what the change of a service's domains does. old is nil for a new service.
