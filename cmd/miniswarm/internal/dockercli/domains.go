@@ -38,6 +38,7 @@ func addDomainFlags(rc *recordingCLI, cmd *cobra.Command) {
 	f.StringArray(flagDomainRemove, nil, "Remove a domain, NAME[/PATH]")
 	runBefore(cmd, func(cmd *cobra.Command) error {
 		if !f.Changed(flagDomainAdd) && !f.Changed(flagDomainRemove) {
+			rc.recorder().domainFlags.replace = f.Changed(settings.Domain.Name)
 			return nil
 		}
 		if f.Changed(settings.Domain.Name) {
@@ -59,8 +60,38 @@ func addDomainFlags(rc *recordingCLI, cmd *cobra.Command) {
 		if err != nil {
 			return fmt.Errorf("service %s %w", svc.Spec.Name, err)
 		}
+		rc.recorder().domainFlags = domainFlags{edit: true, edited: domain.Of(&svc.Spec)}
 		return f.Set(settings.Domain.Name, domain.Format(domains))
 	})
+}
+
+// domainFlags is what the flags of "service update" do to the list of domains.
+type domainFlags struct {
+	replace, edit bool
+	// edited is the list before the edit.
+	edited []cluster.Domain
+}
+
+// check refuses to write an edited list if it has changed since: Docker's command reads the service once more, and so
+// would overwrite that change.
+func (f domainFlags) check(now []cluster.Domain) error {
+	if f.edit && !slices.Equal(f.edited, now) {
+		return errors.New("another command has just changed the domains of the service, so this one has not: try again")
+	}
+	return nil
+}
+
+// warnings names the sites that --domain has closed, for those who meant --domain-add.
+func (f domainFlags) warnings(was []cluster.Domain, spec *swarm.ServiceSpec) []string {
+	now := domain.Of(spec)
+	stays := func(d cluster.Domain) bool { return slices.ContainsFunc(now, d.SameRoute) }
+	lost := slices.DeleteFunc(slices.Clone(was), stays)
+	if !f.replace || len(now) == 0 || len(lost) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("--domain has replaced %s; if that was not meant, run "+
+		"'miniswarm service update --domain-add %s %s'",
+		strings.Join(domain.URLs(lost), ", "), domain.Format(lost), spec.Name)}
 }
 
 // editDomains refuses to remove a domain that is not there: after a typing error, the site would stay open.

@@ -90,8 +90,9 @@ type recordingClient struct {
 	// inspected has an inspectedService for each service that a command has read, by id.
 	inspected sync.Map
 	// domains has the domains of the services that a command has read or listed, by short id.
-	domains sync.Map
-	images  imageResolver
+	domains     sync.Map
+	domainFlags domainFlags
+	images      imageResolver
 }
 
 func (r *recordingClient) ServiceCreate(
@@ -132,6 +133,7 @@ func (r *recordingClient) ServiceUpdate(
 	resp, err := r.updateService(ctx, id, version, spec, opts)
 	if err == nil {
 		resp.Warnings = append(resp.Warnings, warnings...)
+		resp.Warnings = append(resp.Warnings, r.domainFlags.warnings(old.domains, &spec)...)
 		r.Written = append(r.Written, id)
 		r.RememberName(id, spec.Name)
 		if spec.TaskTemplate.ForceUpdate > old.task.ForceUpdate {

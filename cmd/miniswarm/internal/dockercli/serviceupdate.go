@@ -6,8 +6,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/autoscale"
+	"github.com/miniswarm/miniswarm/internal/domain"
 )
 
 // serviceUpdateAttempts limits how often the update of a service is tried.
@@ -19,6 +21,7 @@ type inspectedService struct {
 	options swarm.ServiceInspectOptions
 	basis   string         // see updateBasis
 	task    swarm.TaskSpec // see imageAndForce
+	domains []cluster.Domain
 }
 
 // updateBasis returns the parts of a service on which a command may have based its update, in a comparable form.
@@ -35,7 +38,9 @@ func (r *recordingClient) ServiceInspectWithRaw(
 	s, raw, err := r.APIClient.ServiceInspectWithRaw(ctx, id, opts)
 	if err == nil {
 		r.rememberDomains(&s)
-		r.inspected.Store(s.ID, inspectedService{s.Version, opts, updateBasis(s), imageAndForce(s.Spec.TaskTemplate)})
+		r.inspected.Store(s.ID, inspectedService{
+			s.Version, opts, updateBasis(s), imageAndForce(s.Spec.TaskTemplate), domain.Of(&s.Spec),
+		})
 	}
 	return s, raw, err
 }
@@ -66,6 +71,9 @@ func (r *recordingClient) updateService(
 	ctx context.Context, id string, version swarm.Version, spec swarm.ServiceSpec, opts swarm.ServiceUpdateOptions,
 ) (swarm.ServiceUpdateResponse, error) {
 	read, known := r.lastRead(id)
+	if err := r.domainFlags.check(read.domains); err != nil {
+		return swarm.ServiceUpdateResponse{}, err
+	}
 	resp, err := r.APIClient.ServiceUpdate(ctx, id, version, spec, opts)
 	for range serviceUpdateAttempts - 1 {
 		if !advice.OutOfSequence(err) || !known || read.version != version {

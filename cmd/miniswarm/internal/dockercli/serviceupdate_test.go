@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/advice"
 )
 
@@ -38,6 +39,16 @@ func (c *changingService) ServiceUpdate(
 	}
 	c.service.Spec = spec
 	return resp, nil
+}
+
+func TestEditedDomainsDoNotOverwriteNewerOnes(t *testing.T) {
+	daemon := &changingService{service: swarm.Service{ID: "id"}}
+	daemon.service.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test,b.test"}
+	r := &recordingClient{APIClient: daemon}
+	r.domainFlags = domainFlags{edit: true, edited: []cluster.Domain{{Name: "a.test"}}}
+	if err := forceUpdate(t.Context(), r, "web"); err == nil || daemon.service.Spec.TaskTemplate.ForceUpdate != 0 {
+		t.Errorf("the service is updated: %v", err)
+	}
 }
 
 func TestServiceChangesBetweenReadAndUpdate(t *testing.T) {
