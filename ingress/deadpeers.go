@@ -169,8 +169,9 @@ func (m *Mesh) markDead(peers []plan.Node) []plan.Node {
 	return peers
 }
 
-// OnUnreachable makes the mesh call changed with the ids of the peers that get no traffic, whenever they change. Call
-// it before the first Apply. changed must return quickly.
+// OnUnreachable makes the mesh call changed with the ids of the nodes that get no traffic, whenever they change.
+// Without the ingress network these are all nodes, also this one: the addresses of replicas may then lead to other
+// machines. Call it before the first Apply. changed must return quickly.
 func (m *Mesh) OnUnreachable(changed func(nodeIDs map[string]bool)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -181,12 +182,16 @@ func (m *Mesh) OnUnreachable(changed func(nodeIDs map[string]bool)) {
 type unreachablePeers struct {
 	changed func(nodeIDs map[string]bool) // may be nil
 	told    map[string]bool
+	all     bool // the last plan had no ingress network
 }
 
-func (u *unreachablePeers) update(peers []plan.Node) {
+func (u *unreachablePeers) update(in *plan.Input) {
 	ids := map[string]bool{}
-	for i := range peers {
-		if p := &peers[i]; !p.Alive && !p.Kept {
+	if u.all {
+		ids[in.Self.ID] = true
+	}
+	for i := range in.Peers {
+		if p := &in.Peers[i]; u.all || !p.Alive && !p.Kept {
 			ids[p.ID] = true
 		}
 	}

@@ -252,7 +252,7 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 	}
 	in := m.input
 	in.Peers = m.markDead(m.addDirect(in.Peers))
-	m.unreachable.update(in.Peers)
+	m.unreachable.update(&in)
 	errs = append(errs, m.applyTunnel(in))
 	in.Confined = plan.ConfinedServices(in.Ports) // also those whose port is in use on this node
 	in.Ports = m.reserve(in.Ports, &errs)
@@ -265,6 +265,10 @@ func (m *Mesh) reconcile(ctx context.Context) (changed bool, err error) {
 	}
 	changedAgain, tableApplied, err := m.converge(ctx, in)
 	errs = append(errs, err)
+	if all := m.applied && m.ingressID() == ""; all != m.unreachable.all {
+		m.unreachable.all = all
+		m.unreachable.update(&in)
+	}
 	if tableApplied {
 		// A network that waits for its containers is no failure, and would only distract from one.
 		if err := m.removeBridges(ctx, m.input.Networks); !Waiting(err) || errors.Join(errs...) == nil {

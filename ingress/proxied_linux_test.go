@@ -3,6 +3,7 @@ package ingress
 import (
 	"maps"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
@@ -29,7 +30,17 @@ func TestNodesReachTheReplicasOfDomains(t *testing.T) {
 		return err
 	})
 
-	c.dead[2] = true
+	// As when the ingress network overlaps with the machine's own, whose hosts must not get the requests.
+	withIngress := c.adjust
+	c.adjust = func(in *plan.Input) {
+		in.Networks = slices.DeleteFunc(slices.Clone(in.Networks), func(n plan.Network) bool { return n.Ingress })
+	}
+	c.applyTo(entry)
+	if !maps.Equal(unreachable, map[string]bool{entry.name: true, ct.task.NodeID: true}) {
+		t.Errorf("unreachable without the ingress network: %v", unreachable)
+	}
+
+	c.adjust, c.dead[2] = withIngress, true
 	c.apply()
 	if !maps.Equal(unreachable, map[string]bool{ct.task.NodeID: true}) {
 		t.Errorf("unreachable: %v", unreachable)
