@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
@@ -28,7 +29,7 @@ func (d *serviceDomains) addPorts(b *protocol.Backend, t *cluster.Task) {
 	_, exposed := protocol.CutExposedPorts(t.Status.Message)
 	own, known := d.own[t.SpecVersion.Index]
 	if !known {
-		if own = d.otherPorts(t); d.own == nil {
+		if own = d.otherPorts(t, exposed); d.own == nil {
 			d.own = map[uint64][]cluster.Domain{}
 		}
 		d.own[t.SpecVersion.Index] = own
@@ -38,22 +39,28 @@ func (d *serviceDomains) addPorts(b *protocol.Backend, t *cluster.Task) {
 
 // otherPorts returns the domains that a task serves at another port than the spec names. A new port alone holds for all
 // replicas at once. A port that comes with a new image or command holds only for the replicas that have these.
-func (d *serviceDomains) otherPorts(t *cluster.Task) []cluster.Domain {
+func (d *serviceDomains) otherPorts(t *cluster.Task, exposed protocol.ExposedPorts) []cluster.Domain {
 	if outdated, _ := t.Differs(d.obj); !outdated {
 		return nil
 	}
-	labels := t.ServiceAnnotations.Labels
+	labels, certain := t.ServiceAnnotations.Labels, false
 	if previous := d.obj.PreviousSpec; previous != nil { // its port may be newer than the task
 		before := &cluster.Service{}
 		before.Spec = *previous
 		if outdated, _ := t.Differs(before); !outdated {
-			labels = previous.Labels
+			labels, certain = previous.Labels, true
 		}
 	}
 	was := domain.InLabels(labels)
 	var own []cluster.Domain
 	for _, now := range d.list {
-		if i := slices.IndexFunc(was, now.SameRoute); i >= 0 && was[i].Port != now.Port {
+		i := slices.IndexFunc(was, now.SameRoute)
+		if i < 0 || was[i].Port == now.Port {
+			continue
+		}
+		// The task's own copy may have a wrong port that was corrected two updates ago. Only its image can tell.
+		old, next := cmp.Or(was[i].Port, exposed.Only()), cmp.Or(now.Port, exposed.Only())
+		if certain || slices.Contains(exposed, old) || !slices.Contains(exposed, next) {
 			own = append(own, was[i])
 		}
 	}

@@ -76,6 +76,14 @@ func TestDomainsLeadToThePortOfEachReplica(t *testing.T) {
 		check("during the drain", "a.test: b/82 b.test/x:")
 		update("", "app:2")
 		check("without domains", "")
+
+		edit("b", func(task *cluster.Task) { task.DesiredState = swarm.TaskStateShutdown })
+		update("a.test:1", "app:3")
+		run("c", 80)
+		update("a.test:80", "app:3")
+		update("a.test:80", "app:4")
+		update("a.test:80", "app:5")
+		check("two updates after a wrong port was corrected", "a.test: c/80")
 	})
 }
 
