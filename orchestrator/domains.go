@@ -1,6 +1,8 @@
 package orchestrator
 
 import (
+	"slices"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/domain"
 )
@@ -10,7 +12,7 @@ import (
 // returns what to add to the message of the update.
 func dropTakenDomains(snap *cluster.Snapshot, s *cluster.Service) (note string) {
 	if !cluster.HasDomain(s.Spec.Labels) {
-		return ""
+		return proxyPortsNote(snap, s)
 	}
 	owners := domain.Owners(snap, s.ID)
 	isTaken := func(d cluster.Domain) bool { return owners[domain.Route(d)] != nil }
@@ -20,5 +22,29 @@ func dropTakenDomains(snap *cluster.Snapshot, s *cluster.Service) (note string) 
 		}
 	}
 	s.Spec.Labels = domain.Without(s.Spec.Labels, isTaken)
-	return note
+	return note + proxyPortsNote(snap, s)
+}
+
+// proxyPortsNote names a service that needs port 80 or 443 in another way than s: one has a domain, and the other
+// publishes the port. The ports of s stay, because all tasks of one spec version must have the same.
+func proxyPortsNote(snap *cluster.Snapshot, s *cluster.Service) string {
+	publishes := func(s *cluster.Service) bool {
+		return s.Spec.EndpointSpec != nil && slices.ContainsFunc(s.Spec.EndpointSpec.Ports, domain.OnProxyPort)
+	}
+	hasPort, hasDomain := publishes(s), cluster.HasDomain(s.Spec.Labels)
+	if !hasPort && !hasDomain {
+		return ""
+	}
+	rival := ""
+	for other := range snap.Services() {
+		clashes := hasPort && cluster.HasDomain(other.Spec.Labels) || hasDomain && publishes(other)
+		if clashes && other.ID != s.ID {
+			rival = max(rival, other.Spec.Name) // the same one on every leader
+		}
+	}
+	if rival == "" {
+		return ""
+	}
+	return "; service " + rival + " needs port 80 or 443 as well, and only one of the two can answer: " +
+		"give both a domain, or publish another port"
 }
