@@ -56,8 +56,10 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 		s.Updating = u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted
 		s.Paused = u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused
 	}
+	starved := false
 	if verdict.OnFullNode(h, snap, svc, now) {
-		if v := verdict.Latest(verdict.Gather(h, snap, svc, now)); v.Code == verdict.NodesFull && v.Futile {
+		v := verdict.Latest(verdict.Gather(h, snap, svc, now))
+		if starved = v.Code == verdict.NodesFull; starved && v.Futile {
 			s.NodesFull = v.Text
 		}
 	}
@@ -77,6 +79,9 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 		}
 	}
 	s.Load, s.Measured, s.Silent, s.Serving = m.load(), m.measured, m.silent, m.serving
+	if starved && s.NodesFull == "" { // other nodes have room, and the full ones hide the demand as a limit does
+		s.Load.CPU *= 2
+	}
 	if m.total.Connections > 0 {
 		s.Unused = m.unused
 	}
