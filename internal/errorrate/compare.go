@@ -23,6 +23,7 @@ const (
 	Unsure                // they fail more often than the limit allows, but that may be chance, or as it was before
 	Fine                  // they fail no more often than the limit allows
 	Shared                // they fail more often, but so do the old ones
+	Alone                 // they fail more often, and the old ones have had too few requests to compare with
 	Worse                 // their error rate exceeds that of the old ones by more than the limit
 )
 
@@ -45,6 +46,8 @@ func Compare(limit float64, new, old Counts) Outcome {
 	switch {
 	case new.Errors >= minErrors && old.Requests > 0 && excess-math.Hypot(new.rate()-low, high-old.rate()) > limit:
 		return Worse
+	case new.Errors >= minErrors && low > limit && old.Requests < enough(limit) && old.Errors < minErrors:
+		return Alone
 	case new.Requests < enough(limit):
 		return TooFew
 	case new.rate() <= limit:

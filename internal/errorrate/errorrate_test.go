@@ -32,7 +32,9 @@ func TestCompare(t *testing.T) {
 		"both fail about as often":   {0.02, Counts{100, 35}, Counts{100, 30}, Shared},
 		"the new ones fail less":     {0.02, Counts{1000, 100}, Counts{1000, 900}, Shared},
 		"the new ones fail far more": {0.02, Counts{1000, 900}, Counts{1000, 100}, Worse},
-		"nothing to compare with":    {0.02, Counts{1000, 1000}, Counts{}, Unsure},
+		"nothing to compare with":    {0.02, Counts{1000, 1000}, Counts{}, Alone},
+		"little to compare with":     {0.02, Counts{1000, 500}, Counts{2, 0}, Alone},
+		"few, and all fail":          {0.02, Counts{10, 10}, Counts{}, Alone},
 	} {
 		if got := Compare(c.limit, c.new, c.old); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
@@ -113,12 +115,13 @@ func TestJudge(t *testing.T) {
 			4: seconds(1, 4, 20, 20)}, want: "error rate: high in old and new"},
 		"it went just before": {tallies: tallies{3: append(seconds(-60, -1, 20, 0), seconds(-1, 0, 20, 20)...),
 			4: seconds(1, 4, 20, 20)}, want: "error rate: high in old and new"},
-		"no traffic":                    {want: unjudged},
-		"no traffic yet":                {young: true},
-		"said already":                  {message: unjudged},
-		"the update waits":              {message: waits, want: unjudged + "; " + waits},
-		"a new leader":                  {message: fine},
-		"a new leader sees only errors": {message: fine, tallies: tallies{4: seconds(1, 4, 20, 20)}, want: unjudged},
+		"no traffic":       {want: unjudged},
+		"no traffic yet":   {young: true},
+		"said already":     {message: unjudged},
+		"the update waits": {message: waits, want: unjudged + "; " + waits},
+		"a new leader":     {message: fine},
+		"a new leader sees only errors": {message: fine, tallies: tallies{4: seconds(1, 4, 20, 20)},
+			want: "error rate: high in new replicas"},
 	} {
 		svc := &cluster.Service{SpecVersion: swarm.Version{Index: 5}, PreviousSpecVersion: swarm.Version{Index: 3}}
 		svc.ID = "s"

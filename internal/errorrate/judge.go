@@ -77,6 +77,8 @@ func Judge(snap *cluster.Snapshot, svc *cluster.Service, tallies map[uint64][]us
 		note = statuscode.ErrorRateFine
 	case Shared:
 		note = statuscode.ErrorRateShared
+	case Alone:
+		note = statuscode.ErrorRateAlone
 	case TooFew:
 		if !watched || statuscode.ErrorRateNote.In(message) { // an earlier leader knew more
 			return Judgement{}

@@ -21,6 +21,7 @@ var all = map[*Code][]any{
 	VolumeMoving: {"data"}, VolumeUndecided: {"why"}, VolumeLost: {"data", "vm1", "advice"},
 	VolumeExcluded: {"vm1", "data", "advice"}, VolumeMissing: {"data", "vm1", "advice"},
 	AnswersWorse: {"all fail"}, ErrorRateNote: nil, ErrorRateFine: nil, ErrorRateShared: nil, ErrorRateUnjudged: nil,
+	ErrorRateAlone: nil,
 }
 
 func TestTextsHaveTheirCodes(t *testing.T) {

@@ -67,6 +67,7 @@ func (h *History) MaxAge() time.Duration { return 3*h.period + 7*time.Second }
 
 // Add stores the report of a node. It ignores tasks that do not run on that node, and samples that come too often.
 func (h *History) Add(snap *cluster.Snapshot, now time.Time, nodeID string, r Report) {
+	h.confirmErrors(snap, now, nodeID)
 	if snap.Node(nodeID) == nil || !h.add(h.nodes, nodeID, now, rowOf(r.Node)) {
 		return
 	}
@@ -108,6 +109,7 @@ func (h *History) add(all map[string]*series, id string, now time.Time, r row) b
 // and removed services and nodes, and adapts the period to the size of the cluster.
 func (h *History) Advance(snap *cluster.Snapshot, now time.Time) {
 	h.traffic.advance(snap, now, h.period)
+	maps.DeleteFunc(h.traffic.doubted, func(nodeID string, _ []Counts) bool { return h.silent(nodeID, now) })
 	byService := map[string][]Replica{}
 	for id := range h.traffic.services {
 		byService[id] = nil // it gets requests also without a replica

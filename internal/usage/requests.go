@@ -70,6 +70,9 @@ type traffic struct {
 	tasks, services map[string]rates
 	// tallies has whole numbers, which statistics need, by service and by the index of the tasks' SpecVersion.
 	tallies map[string]map[uint64][]Tally
+	// doubted has, by the node of their replica, the counts with errors that wait for a sign of life from that node.
+	// The errors that a dead node causes say nothing about the version that ran there.
+	doubted map[string][]Counts
 }
 
 type heldReport struct {
@@ -105,13 +108,40 @@ func (h *History) AddRequests(snap *cluster.Snapshot, now time.Time, nodeID stri
 	}
 	if tr.latest == nil {
 		tr.latest, tr.tallies = map[string]heldReport{}, map[string]map[uint64][]Tally{}
+		tr.doubted = map[string][]Counts{}
 	}
+	h.confirmErrors(snap, now, nodeID)
 	tr.latest[nodeID], tr.held = heldReport{r, now}, held
 	for _, c := range r.Counts {
-		if t := snap.Task(c.TaskID); t != nil && c.Requests > 0 {
+		switch t := snap.Task(c.TaskID); {
+		case t == nil || c.Requests == 0:
+		case c.Errors == 0 || t.NodeID == nodeID:
 			tr.tally(t, c, now)
+		case !h.silent(t.NodeID, now):
+			tr.doubted[t.NodeID] = append(tr.doubted[t.NodeID], c)
 		}
 	}
+}
+
+// overdue returns the age from which a node's last report is too old.
+func overdue(period time.Duration) time.Duration { return 2*period + time.Second }
+
+// silent reports whether both the samples of a node and the counts of its proxy are overdue.
+func (h *History) silent(nodeID string, now time.Time) bool {
+	if s := h.nodes[nodeID]; s != nil && h.at(now)-s.recent.last().at <= overdue(h.period).Milliseconds() {
+		return false
+	}
+	return now.Sub(h.traffic.latest[nodeID].at) > overdue(h.period)
+}
+
+// confirmErrors tallies the errors of the replicas on a node whose report has just arrived, unless that comes late.
+func (h *History) confirmErrors(snap *cluster.Snapshot, now time.Time, nodeID string) {
+	for _, c := range h.traffic.doubted[nodeID] {
+		if t := snap.Task(c.TaskID); t != nil && !h.silent(nodeID, now) {
+			h.traffic.tally(t, c, now)
+		}
+	}
+	delete(h.traffic.doubted, nodeID)
 }
 
 func (tr *traffic) tally(t *cluster.Task, c Counts, now time.Time) {
@@ -146,7 +176,7 @@ func (tr *traffic) advance(snap *cluster.Snapshot, now time.Time, period time.Du
 		}
 	}
 	for id, r := range tr.latest {
-		if now.Sub(r.at) > 2*period+time.Second {
+		if now.Sub(r.at) > overdue(period) {
 			tr.held -= len(r.Counts)
 			delete(tr.latest, id)
 		}

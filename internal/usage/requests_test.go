@@ -84,6 +84,38 @@ func TestRequestsTakeRoomOnlyWhereThereAreSome(t *testing.T) {
 	}
 }
 
+func TestTheErrorsOfADeadNodeAreNotTallied(t *testing.T) {
+	w := worldWithDomain(t, 2)
+	fail := func() {
+		w.now = w.now.Add(time.Second)
+		w.AddRequests(w.snap(), w.now, "n1", ProxyReport{time.Second, []Counts{{TaskID: "t0", Requests: 9, Errors: 9}}})
+	}
+	check := func(when string, want uint64) {
+		t.Helper()
+		w.Add(w.snap(), w.now, "n0", Report{})
+		var errors uint64
+		for _, tally := range w.Tallies("s")[0] {
+			errors += tally.Errors
+		}
+		if errors != want {
+			t.Errorf("%s: %d errors, want %d", when, errors, want)
+		}
+	}
+	check("at first", 0)
+	fail()
+	check("while the replica's node reports", 9)
+	for range 10 {
+		fail()
+	}
+	check("when it has returned", 9)
+	fail()
+	check("after that", 18)
+	fail()
+	if w.Advance(w.snap(), w.now.Add(time.Minute)); len(w.traffic.doubted) > 0 {
+		t.Errorf("stays: %v", w.traffic.doubted)
+	}
+}
+
 func TestTalliesAreBounded(t *testing.T) {
 	w := worldWithDomain(t, 2)
 	w.serve(2*maxTallies, map[string]ProxyReport{"n0": {time.Second, []Counts{{TaskID: "t0", Requests: 1}}}})

@@ -40,6 +40,10 @@ func errorRateWarning(svc swarm.Service) string {
 	case statuscode.ErrorRateUnjudged.In(u.Message):
 		return "Warning: service " + svc.Spec.Name + " had too few requests to judge the error rate of its update, " +
 			"which went on. A longer --update-monitor collects more."
+	case statuscode.ErrorRateAlone.In(u.Message):
+		return fmt.Sprintf("Warning: the new replicas of service %s fail more requests than the limit allows. Its update "+
+			"went on, because the old ones had too few requests to compare with. 'miniswarm service logs %[1]s' may "+
+			"show why, and 'miniswarm service rollback %[1]s' takes it back.", svc.Spec.Name)
 	case statuscode.ErrorRateShared.In(u.Message):
 		return "Warning: requests to service " + svc.Spec.Name + " failed with old and new replicas alike, " +
 			"so its update went on. 'miniswarm service stats' shows the errors."

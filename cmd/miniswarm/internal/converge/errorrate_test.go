@@ -19,6 +19,7 @@ func TestCommandsAwaitTheErrorRate(t *testing.T) {
 	for want, end := range map[string]swarm.UpdateStatus{
 		"too few requests to judge": {State: swarm.UpdateStateCompleted, Message: statuscode.ErrorRateUnjudged.Text()},
 		"old and new replicas":      {State: swarm.UpdateStateCompleted, Message: statuscode.ErrorRateShared.Text()},
+		"fail more requests":        {State: swarm.UpdateStateCompleted, Message: statuscode.ErrorRateAlone.Text()},
 		"still get requests":        {State: swarm.UpdateStatePaused, Message: "update paused " + worse},
 		"rolled back " + worse:      {State: swarm.UpdateStateRollbackCompleted, Message: "update rolled back " + worse},
 	} {
