@@ -16,7 +16,8 @@ import (
 )
 
 // serveServiceWarnings tells the leader what only this node knows to be wrong with a service that counts as running.
-// The request has the service's ports in the routing mesh, and in its query those of the domains.
+// The request has the service's ports in the routing mesh, and in its query those of the domains. With
+// only=domains, it gets only the warnings about these.
 func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 	var published []swarm.PortConfig
 	if err := json.NewDecoder(r.Body).Decode(&published); err != nil {
@@ -37,7 +38,9 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	for _, c := range a.worker.runningContainers(r.PathValue("id")) {
-		warnings = slices.Concat(warnings, c.Warnings(), c.DomainWarnings(domainPorts), c.VolumeWarnings(volumes))
+		if warnings = append(warnings, c.DomainWarnings(domainPorts)...); r.URL.Query().Get("only") != "domains" {
+			warnings = slices.Concat(warnings, c.Warnings(), c.VolumeWarnings(volumes))
+		}
 	}
 	slices.Sort(warnings)
 	_ = json.NewEncoder(w).Encode(slices.Compact(warnings)) // the leader does without an answer

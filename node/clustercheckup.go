@@ -46,6 +46,11 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		c.Findings = append(c.Findings, found...)
 		return nil
 	})
+	var failingDomains []doctor.Finding
+	g.Go(func() error {
+		failingDomains = lm.failingDomains(gctx)
+		return nil
+	})
 	for n := range snap.Nodes() {
 		if n.Status.State != swarm.NodeStateReady {
 			continue
@@ -82,6 +87,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.Volumes(snap, volumes),
 		checkup.Images(snap, now),
 		checkup.Domains(snap, now),
+		failingDomains,
 		checkup.NodesWithoutProxy(snap),
 		checkup.Labels(snap),
 		checkup.Balancing(snap),
@@ -92,28 +98,33 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 	return c
 }
 
-// nodeReport lets a node check itself, through a stream that the node has opened.
+// nodeReport lets a node check itself.
 func (lm *localManager) nodeReport(ctx context.Context, nodeID string) (r doctor.Report, err error) {
 	ctx, cancel := withTimeout(ctx, reportTimeout)
 	defer cancel()
+	err = lm.askNode(ctx, nodeID, http.MethodGet, protocol.PathNode+"/doctor", "", &r)
+	return r, err
+}
+
+// askNode sends a request through a stream that the node has opened, and decodes the JSON of its answer.
+func (lm *localManager) askNode(ctx context.Context, nodeID, method, path, body string, answer any) error {
 	transport := &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return lm.manager.Dial(ctx, nodeID)
 		},
 	}
-	url := "http://" + nodeID + protocol.PathNode + "/doctor"
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+nodeID+path, strings.NewReader(body))
 	if err != nil {
-		return r, err
+		return err
 	}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return r, err
+		return err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return r, fmt.Errorf("the node answered %s", resp.Status)
+		return fmt.Errorf("the node answered %s", resp.Status)
 	}
-	return r, json.NewDecoder(resp.Body).Decode(&r)
+	return json.NewDecoder(resp.Body).Decode(answer)
 }

@@ -211,9 +211,9 @@ func factsOf(s *cluster.Service) [][2]string {
 	}
 	for _, d := range domain.Of(&s.Spec) {
 		if d.Port == 0 {
-			add("Domain", "%s → the image's port", d.URL())
+			add("Domain", "%s → the image's port", domain.Address(d))
 		} else {
-			add("Domain", "%s → %d", d.URL(), d.Port)
+			add("Domain", "%s → %d", domain.Address(d), d.Port)
 		}
 	}
 	if len(s.Endpoint.Ports) == 0 {

@@ -37,8 +37,7 @@ func CheckService(
 			return nil, fmt.Errorf("there is no secret %s for --domain-certificate: create it with %s", name,
 				secretCommand("create", name))
 		case cache.read(v).err != nil:
-			return nil, fmt.Errorf("secret %s %w: give it chain and key with %s", name, cache.read(v).err,
-				secretCommand("update", name))
+			return nil, fmt.Errorf("secret %s %w: run %s", name, cache.read(v).err, anotherSecret)
 		}
 	}
 	return cache.warnings(snap, spec, now), nil
@@ -65,8 +64,16 @@ func CheckContent(snap *cluster.Snapshot, next contentversions.Version, now time
 
 func (c secretCache) warnings(snap *cluster.Snapshot, spec *swarm.ServiceSpec, now time.Time) (warnings []string) {
 	secrets, domains := secretNames(snap, spec.Labels), domain.Of(spec)
+	inUse := slices.ContainsFunc(domains, func(d cluster.Domain) bool {
+		own, _ := c.choose(snap, secrets, d.Name, now)
+		return own.bundle != nil
+	})
 	for _, d := range domains {
 		_, p := c.choose(snap, secrets, d.Name, now)
+		had := cmp.Or(snap.Certificate(d.Name), &cluster.Certificate{}).Source == cluster.SourceSecret
+		if p.Code == codeNotCovered && domain.Private(d.Name) && inUse && !had {
+			continue // the secrets are meant for the service's other names
+		}
 		text := p.Says + cmp.Or(insteadOf(p, d.Name, settingsOf(snap)), ", so it is not used")
 		if p.Code != "" && !slices.Contains(warnings, text) {
 			warnings = append(warnings, text)

@@ -49,7 +49,7 @@ func describe(snap *cluster.Snapshot, c *cluster.Certificate, account *cluster.I
 	case c.Thumbprint != "":
 		p, blocked, d.Next = describeOrdering(c, account, now)
 	case c.Source == cluster.SourceCluster && (!blocked || p.Code == codeNotCovered):
-		blocked, d.Next = false, renewalByLifetime(c)
+		p, blocked, d.Next = problem{}, false, renewalByLifetime(c)
 	case c.Source == cluster.SourceSecret && !blocked && c.NotAfter.Sub(now) < min(c.NotAfter.Sub(c.NotBefore)/4, 3*week):
 		name := "NAME"
 		if s := snap.Secret(c.Origin); s != nil {
@@ -79,7 +79,7 @@ func describeOrdering(
 	c *cluster.Certificate, account *cluster.Issuer, now time.Time,
 ) (p problem, blocked bool, next time.Time) {
 	if at := wantedAt(c); now.Before(at) {
-		if !isDoubt(c.Problem) {
+		if !isDoubt(c.Problem) && c.Problem.Code != codeNotCovered {
 			p = c.Problem
 		}
 		return p, false, at

@@ -125,6 +125,10 @@ func (p *planner) provide(c *cluster.Certificate, secrets []string) error {
 		// The broken secret may be meant for this name, which its owner may not want in a public CA's logs.
 	case domain.Private(c.Name):
 		return p.sign(c)
+	case p.settings.email == "" && domain.Unofficial(c.Name):
+		c.Problem = cmp.Or(why, problemf(codeNoEmail,
+			"Use a name that ends in .internal, or bring a certificate with --domain-certificate.",
+			"no public CA signs a name with this ending"))
 	case p.settings.email == "":
 		c.Problem = cmp.Or(why, problemf(codeNoEmail,
 			"Run 'miniswarm update --acme-email ADDRESS', which accepts the CA's terms, or bring a certificate with "+

@@ -174,7 +174,10 @@ func TestCertificatesFromSecrets(t *testing.T) {
 	w.secret("app_tls", whole(w.now(), "*.a.example"))
 	w.expect(shop, api.DomainValid, "", "")
 	w.expect("a.example", api.DomainMissing, codeNotCovered, "does not cover a.example (it is for *.a.example)")
-	w.expect("shop.test", api.DomainValid, codeNotCovered, "the cluster's CA signs one instead")
+	w.expect("shop.test", api.DomainValid, "", "")
+	if cure := w.shown("a.example").Cure; !strings.Contains(cure, "secret create NEW") {
+		t.Errorf("the certificate of the other name is to be overwritten: %s", cure)
+	}
 	if users := Users(w.Snapshot(), "app_tls"); !slices.Equal(users, []string{"shop"}) {
 		t.Errorf("the secret is used by %v", users)
 	}
@@ -243,6 +246,40 @@ func TestSecretsAreCheckedBeforeTheyAreUsed(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
+}
+
+func TestNoAdviceOverwritesASecretThatIsNoCertificate(t *testing.T) {
+	w := newWorld(t)
+	w.secret("password", "text")
+	_, err := CheckService(w.Snapshot(), &w.deploy("shop.example", "password").Spec, nil, w.now())
+	w.settle()
+	for _, advice := range []string{fmt.Sprint(err), w.shown("shop.example").Cure} {
+		if strings.Contains(advice, "secret update") || !strings.Contains(advice, "secret create NEW") {
+			t.Error(advice)
+		}
+	}
+}
+
+func TestPrivateNamesBesideAnOwnCertificate(t *testing.T) {
+	w := newWorld(t)
+	w.secret("tls", whole(w.now(), "*.own.example", "had.test"))
+	for domains, want := range map[string]int{"shop.test": 1, "shop.test,a.own.example": 0} {
+		if got := must(CheckService(w.Snapshot(), &w.deploy(domains, "tls").Spec, nil, w.now())); len(got) != want {
+			t.Errorf("%s: %q", domains, got)
+		}
+	}
+	w.deploy("shop.test,had.test,a.own.example", "tls")
+	w.settle()
+	got := must(CheckContent(w.Snapshot(), w.version("tls", whole(w.now(), "*.own.example")), w.now()))
+	if len(got) != 1 || !strings.Contains(got[0], "does not cover had.test") {
+		t.Errorf("a name loses its certificate: %q", got)
+	}
+}
+
+func TestNamesThatNoPublicCASigns(t *testing.T) {
+	w := newWorld(t)
+	w.deploy("shop.lan", "")
+	w.expect("shop.lan", api.DomainMissing, codeNoEmail, "no public CA")
 }
 
 func TestUnusedNamesAreBounded(t *testing.T) {

@@ -59,10 +59,10 @@ func (c secretCache) choose(snap *cluster.Snapshot, secrets []string, name strin
 		}
 		switch b, cure := c.read(v), secretCure("update", secret); {
 		case b.err != nil:
-			broken = problemf(codeBadSecret, cure, "secret %s %v", secret, b.err)
+			broken = problemf(codeBadSecret, "Run "+anotherSecret+".", "secret %s %v", secret, b.err)
 		case !b.covers(name):
-			uncovered = problemf(codeNotCovered, cure, "the certificate in secret %s does not cover %s (%s)", secret,
-				name, namesOf(b.bundle))
+			uncovered = problemf(codeNotCovered, "To bring one for this name, run "+anotherSecret+".",
+				"the certificate in secret %s does not cover %s (%s)", secret, name, namesOf(b.bundle))
 		case now.Before(b.leaf.NotBefore):
 			broken = problemf(codeBadSecret, "It is used from then on.",
 				"the certificate in secret %s is not valid before %s", secret, stamp(b.leaf.NotBefore))
@@ -85,6 +85,10 @@ func namesOf(b *bundle) string {
 	}
 	return "it is for " + strings.Join(b.leaf.DNSNames, ", ")
 }
+
+// anotherSecret is the advice where new content would destroy what a secret is for: a password that was named by
+// mistake, or the certificate of other names.
+var anotherSecret = secretCommand("create", "NEW") + ", and name NEW in --domain-certificate"
 
 func secretCure(verb, secret string) string { return "Run " + secretCommand(verb, secret) + "." }
 

@@ -63,7 +63,7 @@ func (in *Input) figures(end time.Time) *figures {
 		n := in.Nodes[id]
 		nodes[id] = &node{Node: usage.Mean(within(n.Samples, t.Add(-1), end)), name: n.Name}
 	}
-	var means []usage.Replica
+	var means, failing []usage.Replica
 	for _, r := range in.Replicas {
 		samples := within(r.Samples, from, end)
 		mean, n := usage.Mean(samples), nodes[r.NodeID]
@@ -72,13 +72,21 @@ func (in *Input) figures(end time.Time) *figures {
 			n.own += mean.CPU.Or(0)
 			means = append(means, mean)
 			f.replicas = append(f.replicas, replica{mean, samples, mean.CPU.Or(0), n})
+			continue
 		case r.Started.After(from):
 			f.young++
 		default:
 			f.silent++
 		}
+		if mean.Errors.Or(0) > 0 {
+			failing = append(failing, mean)
+		}
 	}
 	f.total = usage.Sum(means)
+	if len(failing) > 0 { // a replica that is too new to be judged must not hide its errors
+		all := usage.Sum(append(means, failing...))
+		f.total.Requests, f.total.Errors, f.total.RequestMillis = all.Requests, all.Errors, all.RequestMillis
+	}
 	return f
 }
 

@@ -42,11 +42,13 @@ func (f *figures) requestsWait() (usage.Verdict, bool) {
 }
 
 func (f *figures) requestsFail() (usage.Verdict, bool) {
-	// A few errors of a quiet service are no state.
-	if f.total.Errors.Per(f.total.Requests).Or(0) < failingFrom || f.total.Errors.Or(0) < 0.5 {
+	// A few errors of a quiet service are no state, unless little else happens.
+	share := f.total.Errors.Per(f.total.Requests).Or(0)
+	if share < failingFrom || share < 0.5 && f.total.Errors.Or(0) < 0.5 {
 		return usage.Verdict{}, false
 	}
-	return unknown("it meets no limit, but requests fail", "'miniswarm service logs' may show why"), true
+	return unknown("it meets no limit, but requests fail",
+		"'miniswarm service logs' or 'miniswarm domain ls' may show why"), true
 }
 
 // withRequests adds the figures of requests as evidence.

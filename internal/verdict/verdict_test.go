@@ -303,14 +303,16 @@ func TestVerdictsWithRequests(t *testing.T) {
 		first, second use
 		code, says    string
 	}{
-		"quick":       {with(0.2, 1000, 1, 5, 5), use{}, Idle, "(2000 requests a second take 5.0 ms, and 0.1% fail)"},
-		"slow":        {with(0.1, 10, 0, 800, 8), use{}, Waiting, "16 requests wait"},
-		"slow, busy":  {with(0.6, 10, 0, 800, 8), use{}, Unknown, "try more replicas"},
-		"WebSockets":  {with(0.1, 10, 0, 5, 500), use{}, Idle, "keeps up"},
-		"none ends":   {with(0, 0, 0, -1, 25), use{}, Unknown, "none of 50 open requests ends"},
-		"errors":      {with(0.1, 10, 5, 2, 0), use{}, Unknown, "50% fail"},
-		"a full core": {with(1, 10, 0, 800, 8), use{}, SingleThreaded, "take 800 ms"},
-		"one client":  {with(0.6, 100, 0, 20, 2), with(0, 0, 0, -1, 0), Uneven, "--balance source"},
+		"quick":        {with(0.2, 1000, 1, 5, 5), use{}, Idle, "(2000 requests a second take 5.0 ms, and 0.1% fail)"},
+		"slow":         {with(0.1, 10, 0, 800, 8), use{}, Waiting, "16 requests wait"},
+		"slow, busy":   {with(0.6, 10, 0, 800, 8), use{}, Unknown, "try more replicas"},
+		"WebSockets":   {with(0.1, 10, 0, 5, 500), use{}, Idle, "keeps up"},
+		"none ends":    {with(0, 0, 0, -1, 25), use{}, Unknown, "none of 50 open requests ends"},
+		"errors":       {with(0.1, 10, 5, 2, 0), use{}, Unknown, "50% fail"},
+		"few, all bad": {with(0, 0.1, 0.1, 2, 0), use{}, Unknown, "100% fail"},
+		"one bad":      {with(0, 1, 0.1, 2, 0), use{}, Idle, "10% fail"},
+		"a full core":  {with(1, 10, 0, 800, 8), use{}, SingleThreaded, "take 800 ms"},
+		"one client":   {with(0.6, 100, 0, 20, 2), with(0, 0, 0, -1, 0), Uneven, "--balance source"},
 	} {
 		v := stage{nodes: 2, replicas: 2, use: func(replica, _ int) use {
 			if replica == 1 && c.second != (use{}) {
@@ -321,5 +323,23 @@ func TestVerdictsWithRequests(t *testing.T) {
 		if v.Code != c.code || !strings.Contains(Sentence(v), c.says) {
 			t.Errorf("%s: %s: %s\nwant %s: ...%s...", name, v.Code, Sentence(v), c.code, c.says)
 		}
+	}
+}
+
+func TestANewReplicaDoesNotHideItsErrors(t *testing.T) {
+	now, k := time.Unix(1e9, 0), usage.Known
+	old, young, node := Replica{NodeID: "n"}, Replica{NodeID: "n", Started: now.Add(-2 * time.Second)}, Node{}
+	for age := 9 * time.Second; age >= 0; age -= time.Second {
+		at := now.Add(-age)
+		node.Samples = append(node.Samples, usage.Point[usage.Node]{Time: at, Use: usage.Node{CPUs: k(2), Busy: k(0.1)}})
+		p := usage.Point[usage.Replica]{Time: at, Use: usage.Replica{CPU: k(0.03), Requests: k(6), Errors: k(0)}}
+		if old.Samples = append(old.Samples, p); at.After(young.Started) {
+			p.Use.Errors = k(6)
+			young.Samples = append(young.Samples, p)
+		}
+	}
+	v := Latest(Input{Now: now, Period: time.Second, Replicas: []Replica{old, young}, Nodes: map[string]Node{"n": node}})
+	if v.Code != Unknown || !strings.Contains(v.Text, "50% fail") {
+		t.Errorf("%s: %s", v.Code, v.Text)
 	}
 }

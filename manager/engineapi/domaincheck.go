@@ -20,6 +20,8 @@ type ProxyChecker interface {
 	// CheckProxies waits until every node serves the cluster's domains, or until ctx ends. Without domains, the nodes
 	// test whether ports 80 and 443 are free. It returns the problems, and among them those of taken ports.
 	CheckProxies(ctx context.Context) (all, takenPorts []api.ServiceWarning)
+	// FailingDomains says for which services the requests to their domains fail, and what to do.
+	FailingDomains(ctx context.Context) []string
 }
 
 // proxyCheckTimeout limits the wait for all nodes. A node that does not answer is no reason for a refusal.

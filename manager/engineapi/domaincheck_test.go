@@ -2,6 +2,7 @@ package engineapi
 
 import (
 	"context"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // withTakenPort is a cluster in which a program has port 80 on two nodes.
@@ -25,6 +27,25 @@ func (withTakenPort) CheckProxies(context.Context) (all, takenPorts []api.Servic
 		all = append(all, api.ServiceWarning{Nodes: []string{node}, Message: "port 80 is in use by nginx"})
 	}
 	return all, all
+}
+
+func (withTakenPort) FailingDomains(context.Context) []string { return nil }
+
+func TestCertificateSecretsOfAServiceInAStack(t *testing.T) {
+	w := newWorld(t)
+	spec, secret := serviceSpec("web"), &cluster.Secret{}
+	spec.Labels["com.docker.stack.namespace"], spec.Labels[settings.DomainCertificate.Label] = "s", "tls"
+	secret.ID, secret.Spec.Name = "secret1", "tls"
+	req := PlanRequest{Services: []PlannedService{{Spec: spec}}}
+	w.control.put(t, aCluster()...)
+	contains(t, w.do("POST", "/miniswarm/plan", req).message(), "there is no secret tls")
+	req.Secrets = []PlannedObject{{ID: "planned", Name: "s_tls"}}
+	must[PlanAnswer](w, http.StatusOK, "POST", "/miniswarm/plan", req)
+
+	svc := &cluster.Service{}
+	svc.ID, svc.Spec = "service1", spec
+	w.control.put(t, svc, secret)
+	contains(t, w.do("DELETE", "/secrets/tls", nil).body, "in use by the following service: web", "--domain-certificate")
 }
 
 func TestATakenPortRefusesOnlyTheFirstDomain(t *testing.T) {

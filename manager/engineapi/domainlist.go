@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -28,7 +29,10 @@ func listDomains(c Control, w http.ResponseWriter, r *http.Request) error {
 	if checker, ok := unwrapped(c).(ProxyChecker); ok && askNodes && len(list.Domains) > 0 {
 		ctx, cancel := context.WithTimeout(r.Context(), proxyCheckTimeout)
 		defer cancel()
+		var asking sync.WaitGroup
+		asking.Go(func() { list.Warnings = checker.FailingDomains(ctx) })
 		problems, _ := checker.CheckProxies(ctx)
+		asking.Wait()
 		for _, p := range problems {
 			list.Warnings = append(list.Warnings, strings.Join(p.Nodes, ", ")+" does not serve the domains: "+p.Message)
 		}
@@ -62,10 +66,11 @@ func checkCertificates(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *clus
 	return warnings, nil
 }
 
-// checkPlannedCertificates is checkCertificates for a dry run. It leaves out stacks, whose secrets may be yet to come.
-func checkPlannedCertificates(snap *cluster.Snapshot, services []dryrun.Service) error {
-	for _, svc := range services {
-		if !svc.Rollback && inSameStack(svc.Spec.Labels, nil) {
+// checkPlannedCertificates is checkCertificates for a dry run. It leaves out one that writes secrets, because the
+// request does not have their content.
+func checkPlannedCertificates(snap *cluster.Snapshot, req dryrun.Request) error {
+	for _, svc := range req.Services {
+		if !svc.Rollback && len(req.Secrets) == 0 {
 			if _, err := checkCertificates(snap, svc.Spec, snap.Service(svc.ID)); err != nil {
 				return err
 			}

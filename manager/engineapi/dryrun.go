@@ -89,7 +89,7 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request, req d
 		}
 	}
 	return s.simulations.run(r.Context(), c, func(snap *cluster.Snapshot) error {
-		if err := checkPlannedCertificates(snap, req.Services); err != nil {
+		if err := checkPlannedCertificates(snap, req); err != nil {
 			return err
 		}
 		sim, err := newDryRun(snap, req.MaxTasks(snap.Len(cluster.KindNode)))

@@ -2,6 +2,7 @@ package engineapi
 
 import (
 	"crypto/subtle"
+	"fmt"
 	"net/http"
 	"regexp"
 	"slices"
@@ -94,18 +95,23 @@ func removeSecretOrConfig(c Control, w http.ResponseWriter, r *http.Request, k c
 		}
 		goes := func(id string) bool { return id == named.ID || !named.Replaced }
 		users := usersOf(snap, k, named.Spec.Name, goes)
+		var sites []string
 		if k == cluster.KindSecret && !named.Replaced {
-			users = append(users, certificates.Users(snap, named.Spec.Name)...)
-			users = slices.Compact(slices.Sorted(slices.Values(users)))
+			sites = certificates.Users(snap, named.Spec.Name)
+			users = slices.Compact(slices.Sorted(slices.Values(append(users, sites...))))
 		}
 		if len(users) > 0 {
 			noun := "service"
 			if len(users) > 1 {
 				noun = "services"
 			}
-			return nil, apierror.ObjectInUse.Mark(
-				httpapi.InvalidArgumentf("%s '%s' is in use by the following %s: %s", k, named.Spec.Name, noun,
-					strings.Join(users, ", ")))
+			text := fmt.Sprintf("%s '%s' is in use by the following %s: %s", k, named.Spec.Name, noun,
+				strings.Join(users, ", "))
+			if len(sites) > 0 {
+				return nil, apierror.CertificateInUse.Mark(httpapi.InvalidArgumentf(
+					"%s (by %s as the certificate of domains)", text, strings.Join(sites, ", ")))
+			}
+			return nil, apierror.ObjectInUse.Mark(httpapi.InvalidArgumentf("%s", text))
 		}
 		// The transaction fails if a service starts to use the object in the meantime, or if it gets a new version.
 		txn := &cluster.Txn{

@@ -32,6 +32,7 @@ func TestDomains(t *testing.T) {
 		run  func(*testing.T)
 	}{
 		{"the first domain", c.firstDomain},
+		{"a wrong port", c.wrongPort},
 		{"updates and scaling", c.updateAndScale},
 		{"a version that answers with errors", c.badAnswers},
 		{"restarts and upgrades", c.restartAndUpgrade},
@@ -71,6 +72,20 @@ func (c *domainLab) firstDomain(t *testing.T) {
 			t.Errorf("the proxy's status lacks %q: %s %v", want, status, err)
 		}
 	}
+}
+
+func (c *domainLab) wrongPort(t *testing.T) {
+	c.miniswarm(t, "vm1", "service", "update", "-d", "--domain-add", "wrong.test:443", "shop")
+	for _, command := range [][]string{{"domain", "ls"}, {"doctor"}} {
+		eventually(t, command[0]+" names the port", stepTimeout, func() error {
+			out, err := c.tryMiniswarm(t, "vm1", command...)
+			if text := fmt.Sprint(out, err); !strings.Contains(text, "service shop: a replica is not listening on port 443") {
+				return errors.New(text)
+			}
+			return nil
+		})
+	}
+	c.miniswarm(t, "vm1", "service", "update", "-d", "--domain-rm", "wrong.test", "shop")
 }
 
 func (c *domainLab) updateAndScale(t *testing.T) {

@@ -59,6 +59,8 @@ func TestDomains(t *testing.T) {
 		{"api", rollback, nil, -1, "belongs to service new"},
 		{"new", "", on("inside"), 0, "keep the connection to the outside"},
 		{"api", "again.test:80", nil, 0, "https://again.test leads"},
+		{"api", "again.test:443", nil, 0, "https://again.test leads to port 443 from now on"},
+		{"api", "shop.lan:80", nil, 0, "use a name that ends in .internal"},
 		{"job", "job.test", job, -1, "a job cannot have a domain"},
 		{"host", "host.test", on("host"), -1, "the proxy cannot reach it there"},
 	} {

@@ -183,7 +183,12 @@ func DomainWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster
 	}
 	var without []string
 	for _, d := range added {
-		if issuerOf(snap, spec, d.Name) == "" && !slices.Contains(without, d.Name) {
+		switch {
+		case issuerOf(snap, spec, d.Name) != "" || slices.Contains(without, d.Name):
+		case domain.Unofficial(d.Name):
+			warnings = append(warnings, "no public CA signs a name like "+d.Name+", so HTTPS does not work for "+d.URL()+
+				": use a name that ends in .internal, or bring a certificate with --domain-certificate")
+		default:
 			without = append(without, d.Name)
 		}
 	}
@@ -223,14 +228,18 @@ func staysConnected(snap *cluster.Snapshot, spec swarm.ServiceSpec, id string) b
 	return false
 }
 
+func leadsTo(d cluster.Domain) string {
+	if d.Port == 0 {
+		return domain.Address(d) + " leads to the only port that the image exposes"
+	}
+	return fmt.Sprintf("%s leads to port %d", domain.Address(d), d.Port)
+}
+
 // DomainNotes says, for a dry run, what the change of a service's domains does. old is nil for a new service.
 func DomainNotes(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Service) (notes []string) {
 	added, now := newDomains(spec, old), domain.Of(&spec)
 	for _, d := range added {
-		note := d.URL() + " leads to the only port that the image exposes"
-		if d.Port != 0 {
-			note = fmt.Sprintf("%s leads to port %d", d.URL(), d.Port)
-		}
+		note := leadsTo(d)
 		if issuer := issuerOf(snap, spec, d.Name); issuer != "" {
 			note += ", with a certificate from " + issuer
 		}
@@ -241,8 +250,10 @@ func DomainNotes(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Se
 	}
 	if old != nil {
 		for _, d := range domain.Of(&old.Spec) {
-			if !slices.ContainsFunc(now, d.SameRoute) {
-				notes = append(notes, d.URL()+" no longer leads to this service")
+			if i := slices.IndexFunc(now, d.SameRoute); i < 0 {
+				notes = append(notes, domain.Address(d)+" no longer leads to this service")
+			} else if now[i] != d {
+				notes = append(notes, leadsTo(now[i])+" from now on; requests fail unless the replicas listen there")
 			}
 		}
 	}

@@ -206,6 +206,9 @@ var (
 	// Any kind of object.
 	ObjectInUse = reason("object-in-use", "", "is in use by the following",
 		"Run 'miniswarm service update' with --secret-rm or --config-rm for each of these services first.")
+	CertificateInUse = reason("certificate-in-use", "", "as the certificate of domains",
+		"For each service that has it as a certificate, run 'miniswarm service update --domain-certificate \"\" SERVICE'\n"+
+			"first, or name the secrets that stay. If replicas get the secret too, --secret-rm takes it from them.")
 	BadName = reason("bad-name", "", "name must be valid as a DNS name component",
 		"Use up to 63 letters, digits, - and _, with a letter or digit at both ends.")
 	Ambiguous = reason("ambiguous", "", "matches found)",

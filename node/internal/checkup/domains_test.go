@@ -13,7 +13,9 @@ func TestOnlyCertificatesInTroubleCauseAlerts(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	svc := &cluster.Service{}
 	svc.ID, svc.Spec.Labels = "s", map[string]string{}
-	changes := []cluster.Change{cluster.CreateOf(svc)}
+	active := &cluster.Node{} // without one, nothing is ordered
+	active.ID = "n"
+	changes := []cluster.Change{cluster.CreateOf(svc), cluster.CreateOf(active)}
 	refused := cluster.Ordering{Failure: cluster.CertificateProblem{Code: "refused", Says: "the CA refused"}}
 	for name, c := range map[string]cluster.Certificate{
 		"at-risk":  {Chain: []byte("c"), NotAfter: now.Add(time.Hour), Thumbprint: "t", Ordering: refused},

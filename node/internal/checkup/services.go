@@ -40,7 +40,11 @@ func failingServices(snap *cluster.Snapshot, now time.Time) (paused, incomplete 
 	for s := range snap.Services() {
 		name := s.Spec.Name
 		if u := s.UpdateStatus; u != nil {
-			advice := "1. Find the reason: 'miniswarm service ps " + name + "'. " +
+			look := "ps"
+			if statuscode.AnswersWorse.In(u.Message) { // its tasks run
+				look = "logs"
+			}
+			advice := "1. Find the reason: 'miniswarm service " + look + " " + name + "'. " +
 				"2. Correct it with a new update, such as 'miniswarm service update --image IMAGE " + name + "'"
 			switch {
 			case u.State == swarm.UpdateStatePaused && s.JobStatus != nil: // a job has no update to undo

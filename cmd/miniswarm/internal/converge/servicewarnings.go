@@ -8,6 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/domain"
 )
 
 // nodeWarnings returns what nodes know to be wrong with a service that has converged: a port that a program holds,
@@ -22,7 +23,12 @@ func (w Waiter) nodeWarnings(ctx context.Context, id string) api.WarningsAnswer 
 
 // printWarnings prints the addresses of a service that has converged, and then what is wrong with it.
 func (w Waiter) printWarnings(id string, answer api.WarningsAnswer, quiet bool) {
-	if urls := strings.Join(answer.URLs, ", "); urls != "" && !quiet {
+	var addresses []string
+	for _, url := range answer.URLs {
+		name, _, _ := strings.Cut(strings.TrimPrefix(url, "https://"), "/")
+		addresses = append(addresses, url+domain.Spelling(name))
+	}
+	if urls := strings.Join(addresses, ", "); urls != "" && !quiet {
 		fmt.Fprintln(w.Out, screen.WithoutControls("Address of "+w.ServiceName(id)+": "+urls))
 	}
 	for _, warning := range answer.Warnings {

@@ -21,13 +21,17 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/domain"
 )
 
-const domainFormat = "table {{.Name}}\t{{.Service}}\t{{.Issuer}}\t{{.Expires}}\t{{.State}}"
+const domainFormat = "table {{.Spelled}}\t{{.Service}}\t{{.Issuer}}\t{{.Expires}}\t{{.State}}"
 
 func newDomainCommand(dc command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "domain", Short: "Show the domains of services and their certificates", Args: cli.NoArgs,
+		Long: "Show the domains of services and their certificates.\n\n" +
+			"A domain belongs to a service: 'miniswarm service create --domain NAME:PORT'\n" +
+			"sets it, and 'miniswarm service update' has --domain-add and --domain-rm.",
 		RunE: command.ShowHelp(dc.Err()),
 	}
 	cmd.AddCommand(listDomains(dc), showDomainCA(dc))
@@ -95,8 +99,8 @@ func readDomains[A any](ctx context.Context, dc command.Cli, route api.Route, qu
 func printDomains(w io.Writer, domains []api.Domain, format string) error {
 	header := &domainRow{}
 	header.Header = formatter.SubHeaderContext{
-		"Name": "NAME", "Service": "SERVICE", "Source": "SOURCE", "Issuer": "ISSUER", "Expires": "EXPIRES",
-		"ExpiresAt": "EXPIRES AT", "State": "STATE", "Code": "CODE", "Says": "SAYS", "Cure": "CURE",
+		"Name": "NAME", "Spelled": "NAME", "Service": "SERVICE", "Source": "SOURCE", "Issuer": "ISSUER",
+		"Expires": "EXPIRES", "ExpiresAt": "EXPIRES AT", "State": "STATE", "Code": "CODE", "Says": "SAYS", "Cure": "CURE",
 	}
 	out := formatter.Context{Output: w, Format: formatter.Format(format)}
 	return out.Write(header, func(print func(formatter.SubContext) error) error {
@@ -141,6 +145,7 @@ type domainRow struct {
 func (r *domainRow) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(r) }
 
 func (r *domainRow) Name() string    { return r.d.Name + r.d.Path }
+func (r *domainRow) Spelled() string { return r.Name() + domain.Spelling(r.d.Name) }
 func (r *domainRow) Service() string { return r.d.Service }
 func (r *domainRow) Source() string  { return r.d.Source }
 func (r *domainRow) Issuer() string  { return cmp.Or(r.d.Issuer, "-") }

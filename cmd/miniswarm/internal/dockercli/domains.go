@@ -44,6 +44,12 @@ func addDomainFlags(rc *recordingCLI, cmd *cobra.Command) {
 		if f.Changed(settings.Domain.Name) {
 			return flagError("--domain", errors.New("it sets all domains: leave out --domain-add and --domain-rm"))
 		}
+		for _, name := range []string{flagDomainAdd, flagDomainRemove} {
+			values, _ := f.GetStringArray(name) // it has none for a single empty value
+			if f.Changed(name) && (len(values) == 0 || slices.Contains(values, "")) {
+				return flagError("--"+name, errors.New("it is empty: give a name such as shop.example.com"))
+			}
+		}
 		add, err := domain.Parse(flagText(f.Lookup(flagDomainAdd)))
 		if err != nil {
 			return flagError("--"+flagDomainAdd, err)
@@ -194,7 +200,7 @@ func withDomainsInDetails(text string, domainsOf func(string) []cluster.Domain) 
 			if d.Port != 0 {
 				port = fmt.Sprint("port ", d.Port)
 			}
-			fmt.Fprintf(&b, " %s -> %s\n", d.URL(), port)
+			fmt.Fprintf(&b, " %s -> %s\n", domain.Address(d), port)
 		}
 		domains = nil
 		if id, found := strings.CutPrefix(line, "ID:"); found {

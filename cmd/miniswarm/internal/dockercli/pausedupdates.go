@@ -66,13 +66,14 @@ func printPausedUpdate(w io.Writer, svc swarm.Service) {
 		fmt.Fprintf(w, "%s: %s\n  To see why:               miniswarm service ps %[1]s\n", name, reason)
 		return
 	}
-	what, steps := "", ""
+	what, steps, look := "", "", "ps"
 	switch svc.UpdateStatus.State {
 	case swarm.UpdateStatePaused:
 		what = "update paused"
 		steps = fmt.Sprintf("  To undo the update:       miniswarm service rollback %[1]s\n"+
 			"  To continue the update:   miniswarm service update %[1]s\n", name)
 		if errorrate.Failed(&svc) {
+			look = "logs" // its tasks run
 			steps = strings.Replace(steps, "service update ", "service update --update-max-error-rate off ", 1)
 		}
 	case swarm.UpdateStateRollbackPaused:
@@ -86,6 +87,6 @@ func printPausedUpdate(w io.Writer, svc swarm.Service) {
 	} else if reason != "" {
 		reason = ": " + reason
 	}
-	fmt.Fprintf(w, "%s: %s%s\n  To see why:               miniswarm service ps %s\n%s",
-		name, what, reason, name, steps)
+	fmt.Fprintf(w, "%s: %s%s\n  To see why:               miniswarm service %s %s\n%s",
+		name, what, reason, look, name, steps)
 }

@@ -42,5 +42,9 @@ func suggestCommand(err error, noun *cobra.Command, word string) error {
 	if name := Similar(word, names); name != "" {
 		return advice.Add(err, "Did you mean '%s %s'?", noun.CommandPath(), name)
 	}
+	if noun.Name() == "domain" {
+		return advice.Add(err, "'miniswarm service update' has --domain-add and --domain-rm, and "+
+			"'miniswarm domain ls' shows the domains.")
+	}
 	return err
 }

@@ -1,0 +1,66 @@
+package node
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/domain"
+	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/node/internal/checkup"
+)
+
+// portsTimeout limits the wait for all nodes' answers about the ports of domains.
+const portsTimeout = 2 * time.Second
+
+// failingDomains finds the services whose replicas do not listen where their domains lead, or fail most requests.
+func (lm *localManager) failingDomains(ctx context.Context) (found []doctor.Finding) {
+	ctx, cancel := context.WithTimeout(ctx, portsTimeout)
+	defer cancel()
+	snap := lm.store.Snapshot()
+	var mu sync.Mutex
+	ofPorts := map[string][]string{} // by service; guarded by mu
+	var g errgroup.Group
+	g.SetLimit(concurrentReports)
+	for svc := range snap.Services() {
+		for _, nodeID := range checkup.NodesToAskForPorts(snap, svc) {
+			g.Go(func() error {
+				query := url.Values{"only": {"domains"}}
+				for _, d := range domain.Of(&svc.Spec) {
+					query.Add("domain-port", strconv.Itoa(int(d.Port)))
+				}
+				var warnings []string
+				err := lm.askNode(ctx, nodeID, http.MethodPost, "/service-warnings/"+svc.ID+"?"+query.Encode(), "[]", &warnings)
+				mu.Lock()
+				defer mu.Unlock()
+				ofPorts[svc.ID] = append(ofPorts[svc.ID], warnings...)
+				return err
+			})
+		}
+	}
+	_ = g.Wait() // other checks name a node that does not answer
+	since := time.Now().Add(-checkup.FailingSpan)
+	for svc := range snap.Services() {
+		if cluster.HasDomain(svc.Spec.Labels) {
+			var samples []usage.Point[usage.Replica]
+			lm.manager.Usage(func(h *usage.History) { samples = h.Service(svc.ID, since) })
+			found = append(found, checkup.FailingDomain(svc.Spec.Name, ofPorts[svc.ID], samples)...)
+		}
+	}
+	return found
+}
+
+// FailingDomains implements engineapi.ProxyChecker.
+func (c control) FailingDomains(ctx context.Context) (texts []string) {
+	for _, f := range c.lm.failingDomains(ctx) {
+		texts = append(texts, f.Says+"\n  "+f.Cure)
+	}
+	return texts
+}
