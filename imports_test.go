@@ -96,7 +96,7 @@ var mayImport = map[string][]string{
 		"internal/resolvconf", "internal/safefile",
 	},
 	"internal/forward": {},
-	"internal/proxy":   {"internal/forward"},
+	"internal/proxy":   {"internal/forward", "internal/logthrottle"},
 	"ingress/lb":       {"internal/forward"},
 	"raftstore":        {"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile"},
 	"agent/internal/projectmounts": {

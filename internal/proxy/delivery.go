@@ -109,7 +109,9 @@ func (d *delivery) attempt(req *forward.Request, to *replica, began time.Time) (
 		forward.Refuse(d.w, d.r, http.StatusBadRequest, err.Error())
 		return true
 	}
-	d.proxy.log.Debug("a replica failed a request", "domain", d.name, "replica", to.backend.Addr, "err", err)
+	if log, _ := to.failures.Failed(began, ""); log {
+		d.proxy.log.Info("a replica failed a request", "domain", d.name, "replica", to.backend.Addr, "err", err)
+	}
 	if _, before := d.tried[to]; !before {
 		to.count(took, true)
 	}

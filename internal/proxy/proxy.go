@@ -23,7 +23,7 @@ import (
 
 // Options are the settings of a Proxy.
 type Options struct {
-	// Logger gets failures of single requests and connections, at the level Debug. Nil: no logging.
+	// Logger gets a few of each replica's failures, and those of clients at the level Debug. Nil: no logging.
 	Logger *slog.Logger
 	// Linger is how long idle connections stay after the context of Serve has ended. Zero: until their usual limit.
 	// Closing one earlier can lose a request that is on its way.

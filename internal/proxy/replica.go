@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/forward"
+	"github.com/miniswarm/miniswarm/internal/logthrottle"
 )
 
 // avoidFor is how long a replica that could not be reached is the last choice.
@@ -28,6 +29,8 @@ type replica struct {
 	open    atomic.Int64
 	failing atomic.Bool               // at least two of the last eight requests were errors
 	missed  atomic.Pointer[time.Time] // when it could not be reached; nil after an answer
+	// failures never recovers, so that a replica which fails every other request cannot fill the log.
+	failures logthrottle.Failure
 
 	mu     sync.Mutex // guards the fields below
 	counts Counts
