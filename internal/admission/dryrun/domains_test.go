@@ -44,6 +44,8 @@ func TestDomains(t *testing.T) {
 		{"old", "", publish(80, "tcp"), 1, ""},
 		{"web", "a.test:80", nil, -1, "but service old publishes 80"},
 		{"old", "old.test:80", publish(80, "tcp"), -1, "port 80 cannot be published beside a domain"},
+		{"old", "old.test:80", publish(80, "tcp"), -1, "as in '--publish-rm 8000 --domain NAME:8000'"},
+		{"old", "old.test", nil, -1, "write it as old.test:8000"},
 		{"old", "old.test:80", publish(8080, "tcp"), 1, "every node opens ports 80 and 443"},
 		{"web", "", publish(443, "tcp"), -1, "needs 80 and 443 for service old"},
 		{"web", "", publish(443, "udp"), 1, ""},

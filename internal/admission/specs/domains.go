@@ -43,7 +43,43 @@ func CheckDomains(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *clust
 				httpapi.InvalidArgumentf("the domain %s belongs to service %s", route, other), route.String(), other)
 		}
 	}
-	return checkRunningImage(snap, spec, old)
+	return cmp.Or(checkRunningImage(snap, spec, old), checkReplacedPort(snap, domains, old))
+}
+
+// checkReplacedPort refuses a domain without a port in place of port 80 or 443, unless the replicas are known to have
+// one for it. The published port closes at once, so the site would be down when a node rejects the first new replica.
+func checkReplacedPort(snap *cluster.Snapshot, domains []cluster.Domain, old *cluster.Service) error {
+	ports := heldPorts(old)
+	at := slices.IndexFunc(ports, domain.OnProxyPort)
+	i := slices.IndexFunc(domains, func(d cluster.Domain) bool { return d.Port == 0 })
+	if at < 0 || i < 0 {
+		return nil
+	}
+	for t := range snap.TasksOfService(old.ID) {
+		if _, exposed := protocol.CutExposedPorts(t.Status.Message); t.Running() && len(exposed) != 1 {
+			return apierror.DomainUnservable.Mark(httpapi.InvalidArgumentf("port %d would close, and the domain %s "+
+				"names no port and may find none in the image: write it as %[2]s:%d", ports[at].PublishedPort, domains[i],
+				ports[at].TargetPort))
+		}
+	}
+	return nil
+}
+
+// howToReplace continues a message if a service has the port already. It may be nil.
+func howToReplace(svc *cluster.Service, p swarm.PortConfig) string {
+	if svc == nil || !slices.ContainsFunc(heldPorts(svc), domain.OnProxyPort) {
+		return ""
+	}
+	return "; --publish-rm takes the port of the containers, as in '" + replacing(p) + "'"
+}
+
+// replacing returns the flags of "service update" that give a service a domain in place of a published port.
+func replacing(p swarm.PortConfig) string {
+	remove := fmt.Sprint(p.TargetPort)
+	if !onMesh(p) {
+		remove = "target=" + remove + ",mode=host"
+	}
+	return fmt.Sprintf("--publish-rm %s --domain NAME:%d", remove, p.TargetPort)
 }
 
 // checkProxyPorts refuses a service after which the cluster would have a domain, and port 80 or 443 published.
@@ -53,7 +89,8 @@ func checkProxyPorts(snap *cluster.Snapshot, spec swarm.ServiceSpec, id string) 
 	switch {
 	case at >= 0 && hasDomain:
 		return apierror.PortOfDomains.Mark(httpapi.InvalidArgumentf(
-			"port %d cannot be published beside a domain: the proxy needs 80 and 443", own[at].PublishedPort))
+			"port %d cannot be published beside a domain: the proxy needs 80 and 443%s", own[at].PublishedPort,
+			howToReplace(snap.Service(id), own[at])))
 	case at < 0 && !hasDomain:
 		return nil
 	}
@@ -67,13 +104,9 @@ func checkProxyPorts(snap *cluster.Snapshot, spec swarm.ServiceSpec, id string) 
 		}
 		if held := heldPorts(other); hasDomain && slices.ContainsFunc(held, domain.OnProxyPort) {
 			p := held[slices.IndexFunc(held, domain.OnProxyPort)]
-			remove := fmt.Sprint(p.TargetPort)
-			if !onMesh(p) {
-				remove = "target=" + remove + ",mode=host"
-			}
 			return apierror.ProxyPortPublished.Mark(httpapi.InvalidArgumentf(
 				"a domain needs ports 80 and 443 of every node, but service %s publishes %d", other.Spec.Name,
-				p.PublishedPort), other.Spec.Name, remove)
+				p.PublishedPort), other.Spec.Name, replacing(p))
 		}
 	}
 	return nil

@@ -151,7 +151,7 @@ var (
 		"Serve this service by a domain (--domain NAME:PORT) in place of the port, or publish another port.")
 	ProxyPortPublished = reason("proxy-port-published", FieldLabels, "of every node, but service ",
 		"Give that service a domain in place of the port:\n"+
-			"'miniswarm service update --publish-rm ${2} --domain NAME:PORT ${1}'.")
+			"'miniswarm service update ${2} ${1}'.")
 	ProxyPortTaken = reason("proxy-port-taken", FieldLabels, "of every node, but on ",
 		"Stop that program, or move it to another port.")
 
