@@ -16,7 +16,8 @@ import (
 )
 
 // MinWatch is the shortest time for which a new replica is watched: nodes report, and the leader judges, once a second.
-const MinWatch = 3 * time.Second
+// An error counts only after one more report, from the replica's own node.
+const MinWatch = 4 * time.Second
 
 // Limit returns the greatest error rate of a service, and whether its updates are judged by it.
 func Limit(spec *swarm.ServiceSpec) (limit float64, judged bool) {
