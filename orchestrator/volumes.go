@@ -110,6 +110,9 @@ func (x *pass) bookVolumeNode(
 	switch {
 	case n.lost():
 		lack = "the node is down"
+		if how := volumeplace.HowToGoOn(x.snap, s.obj, volumeplace.Place{Volume: v.Volume, Node: v.Node}); how != "" {
+			lack += ", but " + how
+		}
 	case !n.keepsTasks():
 		lack = "the node is drained"
 	case n.paused() && !volumeplace.Interrupted(x.snap, t, n.id):

@@ -198,7 +198,7 @@ func printReport(w io.Writer, r *backup.Report) {
 		"Data", "%s at %s (%s ago)", choose(r.Backup != nil, "an object was last created or updated", "last changed"),
 		r.LastChange.Local().Format(time.RFC3339), age(r.LastChange),
 	)
-	line("Kept", "%s, certificates, join tokens", countObjects(r.Objects))
+	line("Kept", "%s, the CA, join tokens", countObjects(r.Objects))
 	if r.Backup == nil && r.Index > r.Committed {
 		line("", "also the last %s, whose confirmation by a majority is not on this disk (that is normal)",
 			plural.Count(int(r.Index-r.Committed), "change"))

@@ -153,7 +153,10 @@ func sound(e Entry) bool { return e.State == Current && (e.Doubt == "" || e.Doub
 // checkUnused refuses an entry that is in use, or whose node cannot say so. A service that does not run can do without
 // the entry if another node has the name, as after an import.
 func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
-	switch {
+	switch place := (volumeplace.Place{Volume: e.Name, Node: e.NodeID}); {
+	case len(e.Services) > 0 && volumeplace.Heir(snap, place) != nil:
+		return refuse("%s is used by service %s; %s", e, e.Services[0].Name,
+			volumeplace.HowToGoOn(snap, snap.Service(e.Services[0].ID), place))
 	case len(e.Services) > 0 && e.Unreachable() && slices.ContainsFunc(stays, sound):
 		return refuse("%s is used by service %s; to give it up and go on with the data on %s, run "+
 			"'miniswarm volume move %s %[3]s --from-copy'",
@@ -190,6 +193,7 @@ func checkUnused(snap *cluster.Snapshot, e Entry, stays []Entry) error {
 // checkWithoutForce refuses a removal that does something else than the user may think.
 func checkWithoutForce(e Entry, stays []Entry) error {
 	lost := slices.IndexFunc(stays, func(o Entry) bool { return o.State == Current && !sound(o) })
+	away := func(o Entry) bool { return o.State == Current && o.Unreachable() }
 	switch old := leftBehind(e, stays); {
 	case e.Doubt == NodeDown:
 		return refuse("node %s is down, so %s cannot be deleted; start the node, "+
@@ -204,6 +208,10 @@ func checkWithoutForce(e Entry, stays []Entry) error {
 	case len(old) > 0:
 		return refuse("without %s, %s would count as current again; remove that first with --outdated, "+
 			"or add --force to go on with the old data", e, old[0])
+	case sound(e) && slices.ContainsFunc(stays, away) && !slices.ContainsFunc(stays, sound):
+		return refuse("%s may be all that is left, because the other volume of that name is on %s; "+
+			"if that machine has joined again, the two are one; add --force to remove it anyway",
+			e, stays[slices.IndexFunc(stays, away)].NodeText())
 	case e.State != Current && lost >= 0 && !slices.ContainsFunc(stays, sound):
 		return refuse("%s may be all that is left, because the current data is on %s; add --force to remove it anyway",
 			e, stays[lost].NodeText())

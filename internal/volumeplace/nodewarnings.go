@@ -78,7 +78,8 @@ func staysInFolder(folder string) string {
 // howToStart says how a replica comes to run whose volume is on a node that takes no tasks.
 func howToStart(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 	n := snap.Node(p.Node)
-	if n == nil || n.Status.State == swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive {
+	if n == nil || n.Status.State == swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive ||
+		Heir(snap, p) != nil {
 		return howToKeep(snap, s, p)
 	}
 	const start = "start that machine, and the replica starts by itself"
@@ -90,6 +91,9 @@ func howToStart(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
 
 // howToKeep says how the data of a service's volume gets to another node.
 func howToKeep(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
+	if how := HowToGoOn(snap, s, p); how != "" {
+		return how
+	}
 	if folder := folderOf(s, p.Volume); folder != "" {
 		return staysInFolder(folder)
 	}
@@ -130,8 +134,14 @@ func NodeWarnings(snap *cluster.Snapshot, n *cluster.Node, spec *swarm.NodeSpec)
 }
 
 func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string) {
-	needed := dependents(snap, n)
+	needed, ix := dependents(snap, n), IndexOf(snap)
 	for _, d := range needed {
+		if heir := Heir(snap, d.Place); heir != nil {
+			warnings = append(warnings, fmt.Sprintf("%s waits for its volume %s; %srun "+
+				"'miniswarm service update --force %s' after the removal", list(d.replicas),
+				placesText(snap, []Place{d.Place}), seemsBack(snap, d.service, d.Place, heir), d.service.Spec.Name))
+			continue
+		}
 		keep := "the data stays on that machine's disk, and 'miniswarm volume move " + d.Volume +
 			" NODE' can take it along only while the machine runs in the cluster"
 		if restore := fromCopy(snap, d.Place); restore != "" {
@@ -140,14 +150,15 @@ func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string
 			keep = staysInFolder(folder)
 		}
 		warnings = append(warnings, fmt.Sprintf("%s waits for the data of its volume %s; %s; "+
-			"to start without the data, run 'miniswarm service update --force %s' after the removal; "+
+			"%s, run 'miniswarm service update --force %s' after the removal; "+
 			"if you remove the service and deploy it again, it may not wait",
-			list(d.replicas), placesText(snap, []Place{d.Place}), keep, d.service.Spec.Name))
+			list(d.replicas), placesText(snap, []Place{d.Place}), keep,
+			ix.afterForce(snap, d.service, d.Place), d.service.Spec.Name))
 	}
 	warnings = fewOf(warnings)
 	var forgotten []string
 	for _, v := range n.Volumes() {
-		if !snap.Volume(v.Name).OutdatedOn(n.ID) &&
+		if !snap.Volume(v.Name).OutdatedOn(n.ID) && Heir(snap, Place{v.Name, n.ID}) == nil &&
 			!slices.ContainsFunc(needed, func(d dependent) bool { return d.Volume == v.Name }) {
 			forgotten = append(forgotten, v.Name)
 		}
@@ -161,12 +172,22 @@ func removalWarnings(snap *cluster.Snapshot, n *cluster.Node) (warnings []string
 
 // LossAdvice returns sentences about the volumes of a node that may be lost, "" if no replica needs them.
 func LossAdvice(snap *cluster.Snapshot, n *cluster.Node) (advice string) {
+	needed := dependents(snap, n)
+	if len(needed) == 0 {
+		return ""
+	}
 	var sentences []string
-	for _, d := range dependents(snap, n) {
+	ix := IndexOf(snap)
+	for _, d := range needed {
+		if how := HowToGoOn(snap, d.service, d.Place); how != "" {
+			sentences = append(sentences, fmt.Sprintf("%s waits for its volume %s; %s",
+				list(d.replicas), placesText(snap, []Place{d.Place}), how))
+			continue
+		}
 		sentences = append(sentences, fmt.Sprintf("%s waits for its volume %s, also after the node's removal: %s; "+
-			"to start it without the data after the removal, run 'miniswarm service update --force %s'",
+			"%s, run 'miniswarm service update --force %s' after the removal",
 			list(d.replicas), placesText(snap, []Place{d.Place}), howToKeep(snap, d.service, d.Place),
-			d.service.Spec.Name))
+			ix.afterForce(snap, d.service, d.Place), d.service.Spec.Name))
 	}
 	for _, s := range fewOf(sentences) {
 		advice += " Note: " + s + "."

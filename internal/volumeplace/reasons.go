@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -55,9 +57,19 @@ func placesText(snap *cluster.Snapshot, places []Place) string {
 
 // ambiguous says that several nodes have a volume of the name.
 func (d *decision) ambiguous(name string, nodes []string) string {
-	return statuscode.VolumeUndecided.Text(fmt.Sprintf("there is a volume %s on each of %s; choose one with the "+
-		"constraint node.hostname==NODE, or remove the others with 'miniswarm volume rm --node NODE %[1]s'",
-		name, nodesWith(d.snap, name, nodes)) + RejoinHint(d.snap, name))
+	const choose = "choose one with the constraint node.hostname==NODE"
+	advice := choose + ", or remove the others with 'miniswarm volume rm --node NODE " + name + "'"
+	for _, id := range nodes {
+		if how := HowToGoOn(d.snap, nil, Place{name, id}); how != "" {
+			advice = nodeName(d.snap, id) + " does not answer, but " + how
+			break
+		}
+		if n := d.snap.Node(id); n == nil || n.Status.State == swarm.NodeStateDown {
+			advice = choose + "; remove none while " + nodeName(d.snap, id) + " is out of reach"
+		}
+	}
+	return statuscode.VolumeUndecided.Text(fmt.Sprintf("there is a volume %s on each of %s; %s",
+		name, nodesWith(d.snap, name, nodes), advice) + RejoinHint(d.snap, name))
 }
 
 // RejoinHint helps to choose among the nodes that have a name. A machine that joins again is a new node, so the cluster
@@ -101,14 +113,23 @@ func (d *decision) excluded(p Place) string {
 	return statuscode.VolumeExcluded.Text(sized(d.snap, p), p.Volume, advice)
 }
 
+// afterForce says what a forced update is good for once the place's node is removed.
+func (ix *Index) afterForce(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
+	others := slices.DeleteFunc(ix.holders(snap, p.Volume), func(id string) bool {
+		n := snap.Node(id)
+		return n == nil || id == p.Node || severalReplicas(s) && // as in [decision.unclaimed]
+			(slices.Contains(ix.claimants(snap, p.Volume, id), s.ID) || !meets(n, parsed(&s.Spec.TaskTemplate)))
+	})
+	if len(others) == 0 {
+		return "to start without the data"
+	}
+	return "to go on with the volume of that name on " + nodesWith(snap, p.Volume, others)
+}
+
 // lost says that the node with the data was removed.
 func (d *decision) lost(p Place) string {
-	start := "to start without the data"
-	others := slices.DeleteFunc(d.holders(d.snap, p.Volume), func(id string) bool { return d.snap.Node(id) == nil })
-	if len(others) > 0 && !severalReplicas(d.service) {
-		start = "to go on with the volume of that name on " + nodesWith(d.snap, p.Volume, others)
-	}
-	advice := fmt.Sprintf("%s, run 'miniswarm service update --force %s'", start, d.service.Spec.Name)
+	advice := fmt.Sprintf("%s, run 'miniswarm service update --force %s'",
+		d.afterForce(d.snap, d.service, p), d.service.Spec.Name)
 	if restore := fromCopy(d.snap, p); restore != "" {
 		advice = "to go on from its spare copy, run " + restore + "; " + advice
 	}

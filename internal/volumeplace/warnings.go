@@ -86,6 +86,9 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 			text = vanished
 		case gaveUp(t) && !gaveUp(Record(slot)) && statuscode.VolumeMissing.In(Record(slot).Status.Err):
 			text = "gives up the missing data of volume " + firstName(t) + ", and starts " + with(snap, v)
+		case gaveUp(t) && !gaveUp(Record(slot)) && v.Node != "":
+			text = "no longer waits for the removed node, and starts " + with(snap, v) +
+				", which has its data only if that is the same machine or you have put the data there"
 		case gaveUp(t) && !gaveUp(Record(slot)):
 			text = "gives up the data that volume " + firstName(t) + " had on a removed node, and starts " + with(snap, v)
 		case len(left) > 0:

@@ -1,6 +1,7 @@
 package checkup
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -56,6 +57,7 @@ func Images(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
 }
 
 func someImages(titles []string) string {
+	titles = slices.Compact(slices.Sorted(slices.Values(titles))) // several images can have one title
 	if len(titles) <= maxImages {
 		return "image " + strings.Join(titles, ", ")
 	}

@@ -56,6 +56,15 @@ func Nodes(snap *cluster.Snapshot) []doctor.Finding {
 				Name(n), n.State()).About(nodeSubject(n.ID)))
 		case n.Status.State == swarm.NodeStateReady:
 			ready++
+		case volumeplace.Successor(snap, n.ID) != nil:
+			remove := removeNode(ref)
+			if n.Spec.Role == swarm.NodeRoleManager {
+				remove = removeManager(ref)
+			}
+			out = append(out, doctor.Broken(check,
+				"If that is the same machine, run "+remove+"."+volumeplace.LossAdvice(snap, n),
+				"%s (%s) is %s, and a new node has its host name and address", Name(n), n.Status.Addr, n.Status.State,
+			).About(nodeSubject(n.ID)))
 		case n.Spec.Availability == swarm.NodeAvailabilityDrain:
 			remove := "'miniswarm node rm " + ref + "'"
 			if n.Spec.Role == swarm.NodeRoleManager {

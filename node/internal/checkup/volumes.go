@@ -59,7 +59,7 @@ func MissingVolumes(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.
 			cure = fmt.Sprintf("To start without the data, run 'miniswarm service update --force %s'",
 				e.Services[0].Name)
 		}
-		if back := volumeplace.WayBack(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID}); back != "" {
+		if back := volumeplace.WayBack(snap, placeOf(e)); back != "" {
 			cure = strings.ToUpper(back[:1]) + back[1:] + ". " + cure
 		}
 		found = append(found, report(volumesCheck, cure+".", "volume %s is missing: node %s no longer has it",
@@ -87,7 +87,11 @@ func fullDisks(l *volumelist.List) (found []doctor.Finding) {
 		}
 		cure := fmt.Sprintf("Free space on %s or enlarge the disk, or run 'miniswarm volume move %s NODE'.",
 			largest.Node, largest.Name)
-		outdated := func(e volumelist.Entry) bool { return e.State == volumelist.Outdated }
+		outdated := func(e volumelist.Entry) bool { // and not all that may be left
+			return e.State == volumelist.Outdated && !slices.ContainsFunc(l.Volumes, func(o volumelist.Entry) bool {
+				return o.Name == e.Name && o.State == volumelist.Current && (o.Unreachable() || o.Gone)
+			})
+		}
 		if i := slices.IndexFunc(entries, outdated); i >= 0 {
 			cure = fmt.Sprintf("Run 'miniswarm volume rm --outdated %s', or enlarge the disk.", entries[i].Name)
 		}
@@ -120,11 +124,21 @@ func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.F
 	var unused []volumelist.Entry
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		entries := byName[name]
-		switch {
-		case len(entries) < 2:
+		if len(entries) < 2 || intended(snap, entries) {
+			continue
+		}
+		twice := slices.IndexFunc(entries, func(e volumelist.Entry) bool { return volumeplace.Heir(snap, placeOf(e)) != nil })
+		switch away := slices.IndexFunc(entries, volumelist.Entry.Unreachable); {
+		case twice >= 0:
+			found = append(found, listedTwice(snap, entries[twice]))
 		case !slices.ContainsFunc(entries, func(e volumelist.Entry) bool { return len(e.Users()) > 0 }):
 			unused = append(unused, entries[0])
-		case !intended(snap, entries):
+		case away >= 0:
+			found = append(found, doctor.Bad(volumesCheck, fmt.Sprintf("Remove none of them while %s is out of reach: "+
+				"another may be all that is left, or the same volume on a machine that has joined again.", entries[away].Node),
+				"volume %s is listed on %d nodes: %s%s", name, len(entries), someOf(entries, placeText),
+				volumeplace.RejoinHint(snap, name)))
+		default:
 			found = append(found, doctor.Bad(volumesCheck, fmt.Sprintf("Find out which data is right, and remove the "+
 				"other: 'miniswarm volume rm --node NODE %s'. If both are needed, give them different names.", name),
 				"volume %s is on %d nodes, each with its own data: %s%s", name, len(entries), someOf(entries, placeText),
@@ -136,6 +150,23 @@ func repeatedNames(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.F
 			"see 'miniswarm volume ls'", someOf(unused, func(e volumelist.Entry) string { return "volume " + e.Name })))
 	}
 	return found
+}
+
+func placeOf(e volumelist.Entry) volumeplace.Place {
+	return volumeplace.Place{Volume: e.Name, Node: e.NodeID}
+}
+
+// listedTwice is the finding about the entry of a node whose machine has come back as a new node with that volume.
+func listedTwice(snap *cluster.Snapshot, e volumelist.Entry) doctor.Finding {
+	var user *cluster.Service
+	if len(e.Services) > 0 {
+		user = snap.Service(e.Services[0].ID)
+	}
+	cure := "Do not remove the volume: " + volumeplace.HowToGoOn(snap, user, placeOf(e)) + "."
+	if len(e.Services) > 1 {
+		cure += " Update its other services likewise."
+	}
+	return doctor.Bad(volumesCheck, cure, "volume %s is listed twice on %s, but is probably one volume", e.Name, e.Node)
 }
 
 func placeText(e volumelist.Entry) string {
