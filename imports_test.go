@@ -49,7 +49,7 @@ var mayImport = map[string][]string{
 	"internal/testrun":       {},
 	"internal/pipenet":       {},
 	"cluster":                {},
-	"internal/verdict":       {"cluster", "scheduler", "internal/plural"},
+	"internal/verdict":       {"cluster", "scheduler", "internal/plural", "internal/volumeplace"},
 	"internal/autoscale":     {"cluster", "scheduler", "internal/plural", "internal/verdict", "internal/volumeplace"},
 	"internal/domain":        {"cluster"},
 	"internal/errorrate":     {"cluster"},
@@ -76,11 +76,11 @@ var mayImport = map[string][]string{
 	"internal/study/scenario": {
 		"cluster", "scheduler", "simulate", "internal/admission", "internal/compose", "internal/inputfile",
 		"internal/protoconflict", "internal/api", "internal/study/duties", "orchestrator",
-		"internal/queueing", "internal/simload", "internal/verdict",
+		"internal/autoscale", "internal/queueing", "internal/simload", "internal/verdict",
 	},
 	"internal/study/sizing": {
 		"cluster", "simulate", "internal/autoscale", "internal/queueing", "internal/simload", "internal/study/scenario",
-		"internal/verdict",
+		"internal/verdict", "internal/volumeplace",
 	},
 	"internal/api":              {"cluster"},
 	"internal/advice":           {},

@@ -20,7 +20,7 @@ func TestHelpForAnUnknownCommandFails(t *testing.T) {
 
 func TestWrongValueOfAFlagNamesItsType(t *testing.T) {
 	for typed, want := range map[string]string{
-		"update --cert-expiry 90d": "--cert-expiry: use a number with the unit s, m or h",
+		"update --cert-expiry 90d": "--cert-expiry: use a number with the unit ms, s, m or h",
 		"lab up --nodes three":     "--nodes: use a whole number\n",
 		"lab up -n three":          " -n: use a whole number\n",
 		"doctor --all=maybe":       "--all: use true or false\n",

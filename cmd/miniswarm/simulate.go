@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"slices"
@@ -135,7 +136,10 @@ func runSimulate(e *env, c *cli.Context) error {
 	}
 	s, err := loadScenario(e, c, nodes)
 	if err == nil && then.Load != nil && c.Bool("from-cluster") {
-		err = measureLoads(e, c, s, then.Load)
+		var notes strings.Builder
+		err = measureLoads(e, c, s, then.Load, &notes)
+		// They belong beside the answer, which comes last.
+		defer fmt.Fprint(choose[io.Writer](c.IsSet("format"), e.stderr, e.stdout), notes.String())
 	}
 	if err != nil {
 		return err

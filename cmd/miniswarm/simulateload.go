@@ -16,8 +16,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/autoscale"
 	"github.com/miniswarm/miniswarm/internal/plural"
 	"github.com/miniswarm/miniswarm/internal/queueing"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
@@ -94,7 +96,7 @@ func missing(path string) bool {
 
 // measureLoads completes the loads by what the live cluster has measured, and says so. Other services go on using the
 // processor time that they use now.
-func measureLoads(e *env, c *cli.Context, s *scenario.Scenario, loads scenario.Loads) error {
+func measureLoads(e *env, c *cli.Context, s *scenario.Scenario, loads scenario.Loads, notes io.Writer) error {
 	cl, err := newClient(c)
 	if err != nil {
 		return err
@@ -106,7 +108,6 @@ func measureLoads(e *env, c *cli.Context, s *scenario.Scenario, loads scenario.L
 	} else if err != nil {
 		fmt.Fprintf(e.stderr, "The other services count as idle, because their use is unknown: %s\n", errorLine(err))
 	}
-	notes := choose[io.Writer](c.IsSet("format"), e.stderr, e.stdout)
 	for _, name := range slices.Sorted(maps.Keys(loads)) {
 		svc, err := scenario.FindService(s.From.Snapshot, name)
 		if c.IsSet("cost") {
@@ -126,12 +127,12 @@ func measureLoads(e *env, c *cli.Context, s *scenario.Scenario, loads scenario.L
 		cost, enough := sizing.CostOf(series.Points, now.Running)
 		if !enough {
 			return fmt.Errorf("cannot measure the cost of a request: %s has had too little traffic in the last %.0f "+
-				"minutes; send it %d requests or more, at least %d a second, through its domain or on new connections, "+
-				"or give the cost with --cost, such as --cost 5ms", name, sizing.CostWindow.Minutes(),
-				sizing.MinRequests, 2*sizing.MinRate+2*now.Running)
+				"minutes; send it %d requests or more, over %d a second through its domain or over %g a second on new "+
+				"connections, or give the cost with --cost, such as --cost 5ms", name, sizing.CostWindow.Minutes(),
+				sizing.MinRequests, sizing.MinRate, sizing.MinRate+verdict.ProbeRate*float64(now.Running))
 		}
 		loads[name].Cost = &cost.Each
-		fmt.Fprintf(notes, "A request to %s costs %s of processor time, measured over %d %s.\n", svc.Spec.Name,
+		fmt.Fprintf(notes, "\nA request to %s costs %s of processor time, measured over %d %s.\n", svc.Spec.Name,
 			scenario.Took(cost.Each.Seconds()), cost.Requests,
 			choose(cost.ByConnections, "new connections", "requests through the proxy"))
 		if cost.ByConnections {
@@ -141,7 +142,6 @@ func measureLoads(e *env, c *cli.Context, s *scenario.Scenario, loads scenario.L
 			loads[name].Cores = new(1.0)
 			fmt.Fprintln(notes, "A replica uses one core at most, as its verdict says.")
 		}
-		fmt.Fprintln(notes)
 	}
 	others := slices.DeleteFunc(stats.Services, func(use usage.ServiceStats) bool {
 		return slices.ContainsFunc(slices.Collect(maps.Keys(loads)), func(name string) bool {
@@ -155,6 +155,12 @@ func measureLoads(e *env, c *cli.Context, s *scenario.Scenario, loads scenario.L
 
 // comparePolicies prints what the scenario's load leads to with each policy. then takes effect at the beginning.
 func comparePolicies(e *env, c *cli.Context, s *scenario.Scenario, then scenario.Event) error {
+	if then.Load != nil && s.Stack != nil && c.NArg() == 0 { // a scenario's file has its own times
+		s.Events = append(s.Events, scenario.Event{At: time.Second + scenario.RunIn, Load: then.Load})
+		if then.Load = nil; s.Until > 0 {
+			s.Until += scenario.RunIn
+		}
+	}
 	if s.Questions = nil; !then.Empty() {
 		s.Events = append(s.Events, then)
 	}
@@ -178,7 +184,16 @@ func comparePolicies(e *env, c *cli.Context, s *scenario.Scenario, then scenario
 			o.ReplicaSeconds, o.Changes, failedShare(o.Answered, o.Failed), scenario.Took(o.MeanSeconds))
 	}
 	_ = table.Flush() // out.Flush reports errors
-	fmt.Fprintln(out, "\nIn an overloaded second, over 5 % of the requests fail or meet a replica over 95 % busy.")
+	fmt.Fprintln(out)
+	for i, o := range outcomes {
+		if i == 0 || o.Service != outcomes[i-1].Service {
+			fmt.Fprintf(out, "This is for %s with %g CPUs in all, and %s of processor time for a request to %s (--cost).\n",
+				plural.Count(o.Nodes, "node"), o.CPUs, scenario.Took(o.CostSeconds), o.Service)
+			fmt.Fprintln(out, choose(o.Cores > 0, fmt.Sprintf("A replica uses at most %g of them (--cores).", o.Cores),
+				"A replica can use all cores of its node, up to its limit. If the program has one thread, add --cores 1."))
+		}
+	}
+	fmt.Fprintln(out, "In an overloaded second, over 5 % of the requests fail or meet a replica over 95 % busy.")
 	fmt.Fprintln(out, `"kubernetes" is the formula of its HorizontalPodAutoscaler, with its defaults and the same targets.`)
 	return out.Flush()
 }
@@ -231,10 +246,17 @@ func printSized(e *env, c *cli.Context, r *scenario.Result, loads scenario.Loads
 	return out.Flush()
 }
 
+// longStart is more seconds than the autoscaler needs to see that a new replica is calm.
+const longStart = 10
+
 func (t simulationText) load(l scenario.LoadResult) {
-	t.linef("The load on %s, for %s:", l.Service, time.Duration(l.Seconds)*time.Second)
+	t.linef("The load on %s, for %d s:", l.Service, l.LoadSeconds)
 	t.linef("  In all:      %.0f requests answered, in %s on average; failed: %s; overloaded for %d s",
 		l.Answered, scenario.Took(l.MeanSeconds), failedShare(l.Answered, l.Failed), l.OverloadedSeconds)
+	if l.StartingSeconds > longStart {
+		t.linef("  Start:       autoscaling waited for %d s, because it takes the work of a new replica for the cost of "+
+			"starting; give the load later to avoid that", l.StartingSeconds)
+	}
 	if l.Last.Level == 0 {
 		return
 	}
@@ -264,6 +286,11 @@ func (t simulationText) need(r *scenario.Result, l scenario.LoadResult, need siz
 				size.Machines, size.Added, need.Like, need.LikeCores, choose(need.LikeCores == 1, "CPU", "CPUs"))
 		}
 		t.linef("  %-19s %s", choose(i == 0, "With all nodes:", "With one node lost:"), text)
+	}
+	policy := autoscale.PolicyOf(&r.Last.Snapshot.Service(l.ServiceID).Spec)
+	if most := max(need.Whole.Replicas, need.OneLost.Replicas); policy.On() && most > policy.Max {
+		t.linef("  Autoscaling stops at max=%d. To allow %d replicas, raise that in the label %s.", policy.Max, most,
+			cluster.LabelAutoscale)
 	}
 	if n := len(r.Last.Managers); n == 1 || n == 2 {
 		t.linef("  If the lost node is a manager, nothing is replaced: that needs 3 managers, and the cluster has %d.", n)

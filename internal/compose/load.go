@@ -49,6 +49,9 @@ type Options struct {
 	Profiles []string
 	// SkipInterpolation keeps variables as they are written.
 	SkipInterpolation bool
+	// SkipContents accepts secrets and configs whose file or variable is missing. That is enough for
+	// [Stack.ServicesAndNetworks].
+	SkipContents bool
 	// IsDeployed, if set, reports whether a service of the stack already runs with a variable, given as NAME=VALUE.
 	// Such a line of an env_file keeps its $$ and $NAME, so that a password in use does not change.
 	IsDeployed func(stack, variable string) bool

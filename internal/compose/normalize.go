@@ -165,6 +165,7 @@ func (s *Stack) findContent(section, key string, o *model.FileObjectConfig, raw 
 	switch {
 	case bool(o.External), o.Driver != "":
 		o.File = ""
+	case source == "file" && s.opts.SkipContents:
 	case source == "file":
 		f, err := os.Open(o.File)
 		if err != nil {
@@ -176,7 +177,7 @@ func (s *Stack) findContent(section, key string, o *model.FileObjectConfig, raw 
 	case source == "environment":
 		content, ok := cmp.Or(raw[model.SecretConfigXValue], raw["content"]).(string)
 		delete(raw, "content")
-		if !ok {
+		if !ok && !s.opts.SkipContents {
 			return at.error("the variable " + o.Environment + " is not set: export it, or add it to .env")
 		}
 		o.File, o.Extensions[source], s.contents[[2]string{section, key}] = os.DevNull, o.Environment, content

@@ -27,8 +27,8 @@ type Specs struct {
 	Configs  []swarm.ConfigSpec
 }
 
-// Specs returns the specifications of the stack with the given name. It needs no daemon.
-func (s *Stack) Specs(name string) (*Specs, error) {
+// ServicesAndNetworks is [Stack.Specs] without secrets and configs, whose files it does not read.
+func (s *Stack) ServicesAndNetworks(name string) (*Specs, error) {
 	specs, used := &Specs{}, make(map[string]*model.ServiceNetworkConfig)
 	for _, key := range sortedKeys(s.services) {
 		c := converter{*s.services[key], name}
@@ -42,6 +42,15 @@ func (s *Stack) Specs(name string) (*Specs, error) {
 			specs.Networks = append(specs.Networks, networkSpec(name, s.nameOf(name, "networks", key), n))
 		}
 	}
+	return specs, nil
+}
+
+// Specs returns the specifications of the stack with the given name. It needs no daemon.
+func (s *Stack) Specs(name string) (*Specs, error) {
+	specs, err := s.ServicesAndNetworks(name)
+	if err != nil {
+		return nil, err
+	}
 	for _, section := range []string{"secrets", "configs"} {
 		type content struct{ key, data string }
 		byName := make(map[string]content)
@@ -52,7 +61,6 @@ func (s *Stack) Specs(name string) (*Specs, error) {
 			}
 			data, isGiven := s.data(section, key)
 			if !isGiven && o.Driver == "" {
-				var err error
 				if data, err = readWhole(o.File); err != nil {
 					return nil, s.errorAt(err.Error(), section, key, "file")
 				}

@@ -14,6 +14,7 @@ type figures struct {
 	// silent counts the replicas that should have samples and have too few, young those that have only just started.
 	silent, young int
 	spare         []string
+	volume        string
 }
 
 // replica has the means of a replica and of its node.
@@ -48,7 +49,7 @@ func within[S usage.Sample](all []usage.Point[S], from, to time.Time) []usage.Po
 func (in *Input) figures(end time.Time) *figures {
 	span, enough := in.window()
 	from := end.Add(-span)
-	f := &figures{spare: in.Spare}
+	f := &figures{spare: in.Spare, volume: in.Volume}
 	// What a node did before its replicas ran says nothing about them.
 	first := make(map[string]time.Time, len(in.Nodes))
 	for _, r := range in.Replicas {

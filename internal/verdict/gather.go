@@ -10,6 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -21,6 +22,9 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 	in := Input{Now: now, Period: h.Period(), Nodes: map[string]Node{}}
 	span, _ := in.window()
 	after := now.Add(-span - maxSteps*time.Second)
+	if volumeplace.Stays(svc) {
+		in.Volume = volumeplace.First(svc.Spec.TaskTemplate.ContainerSpec)
+	}
 	anyFull := false
 	for t := range snap.TasksOfService(svc.ID) {
 		reported := cmp.Or(t.AppliedAt, t.Status.Timestamp)

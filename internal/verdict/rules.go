@@ -136,7 +136,8 @@ func (f *figures) nodesFull() (usage.Verdict, bool) {
 		v.Text += fmt.Sprintf(", and %.2f are stolen by the hypervisor", steal)
 	}
 	if len(f.spare) > 0 {
-		v.Advice = "there is room on " + strings.Join(f.spare, ", ") + ": add replicas, or run 'miniswarm rebalance'"
+		v.Advice = "there is room on " + strings.Join(f.spare, ", ") + ": " +
+			f.unlessVolume("add replicas, or run 'miniswarm rebalance'", "move it or others, or use a larger machine")
 		return v, true
 	}
 	machines := plural.Count(int(math.Ceil((busy/comfortable-capacity)/capacity*float64(len(seen)))), "machine")
@@ -161,7 +162,16 @@ func (f *figures) throttled() (usage.Verdict, bool) {
 	if _, crowded := f.those(func(r replica) bool { return full(r.node.Node) }); crowded && len(f.spare) == 0 {
 		text += ", on nodes that other work has filled"
 	}
-	return usage.Verdict{Code: Throttled, Text: text, Advice: "raise it with --limit-cpu, or add replicas"}, true
+	advice := f.unlessVolume("raise it with --limit-cpu, or add replicas", "raise it with --limit-cpu")
+	return usage.Verdict{Code: Throttled, Text: text, Advice: advice}, true
+}
+
+// unlessVolume returns the advice to add replicas, or another if new ones would start without the data.
+func (f *figures) unlessVolume(advice, other string) string {
+	if f.volume == "" {
+		return advice
+	}
+	return other + " (a new replica would lack the data in the local volume " + f.volume + ")"
 }
 
 func (f *figures) singleThreaded() (usage.Verdict, bool) {
@@ -172,7 +182,7 @@ func (f *figures) singleThreaded() (usage.Verdict, bool) {
 	return usage.Verdict{
 		Code:   SingleThreaded,
 		Text:   fmt.Sprintf("%s one core (%.2f) and never more", f.subject(at, "use"), mean(at, cpuOf)),
-		Advice: "add replicas: there are free cores",
+		Advice: f.unlessVolume("add replicas: there are free cores", "let the program use more cores"),
 	}, true
 }
 

@@ -41,6 +41,8 @@ type Input struct {
 	// Spare has the names of the nodes that have processor time and may run the service. It matters only if a replica's
 	// node is full.
 	Spare []string
+	// Volume names a local volume that binds the replicas to their nodes.
+	Volume string
 	// Killed counts the tasks that have just ended for lack of memory.
 	Killed int
 }

@@ -24,6 +24,10 @@ const (
 	maxChanges = 10 * simulate.MaxTasks
 )
 
+// RunIn is how long a new stack runs before it gets a load from outside the scenario. Until then the autoscaler would
+// take an overload for the cost of starting.
+const RunIn = 30 * time.Second
+
 // RunOptions change how a scenario is played.
 type RunOptions struct {
 	// Strategy replaces the scenario's unless it is empty.
@@ -59,6 +63,7 @@ type Result struct {
 
 	began time.Time
 	meter simulate.Meter
+	waits startWaits
 	// decided has the frames that the answers may need for their reasons.
 	decided         []simulate.Frame
 	frames, changes int
@@ -73,6 +78,7 @@ func (r *Result) Observe(f simulate.Frame) {
 	r.Last, r.Seconds = f, f.Time.Sub(r.began).Seconds()
 	r.frames, r.changes = r.frames+1, r.changes+len(f.Changes)
 	r.meter.Observe(f)
+	r.waits.observe(f)
 	for _, l := range f.Lines() {
 		l.Tasks = nil
 		r.Timeline = append(r.Timeline, Entry{r.Seconds, l})
@@ -121,7 +127,7 @@ func (r *Result) answer(at time.Duration) (err error) {
 
 // Finish computes the figures and the remaining answers after the last frame.
 func (r *Result) Finish() error {
-	r.Figures, r.Nodes, r.Loads = r.meter.Figures(), nodeUsage(r.Last), loadResults(r.Last)
+	r.Figures, r.Nodes, r.Loads = r.meter.Figures(), nodeUsage(r.Last), loadResults(r.Last, r.waits.longest)
 	err := r.answer(0)
 	r.decided, r.meter = nil, simulate.Meter{}
 	return err
@@ -182,7 +188,11 @@ func (s *Scenario) Run(ctx context.Context, opts RunOptions) (*Result, error) {
 	}
 	if !opts.Then.Empty() {
 		before = cmp.Or(before, w.Snapshot())
-		w.Schedule(w.Now(), opts.Then)
+		at := w.Now()
+		if opts.Then.Load != nil && s.Stack != nil && s.Until == 0 && !s.hasLoad() {
+			at = at.Add(RunIn)
+		}
+		w.Schedule(at, opts.Then)
 		if err := r.settle(ctx, w); err != nil {
 			return nil, cmp.Or(r.Last.Err, err) // a refusal needs no time, because the user named none
 		}

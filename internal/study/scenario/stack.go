@@ -76,7 +76,7 @@ func (s *Stack) load(dir string) (err error) {
 		return nil
 	}
 	const inline = "the stack"
-	opts := compose.Options{Name: s.Name, Environment: make(map[string]string)}
+	opts := compose.Options{Name: s.Name, Environment: make(map[string]string), SkipContents: true}
 	if dir == "" && runtime.GOOS != "js" { // a browser has no files, not even this one
 		opts.EnvFiles = []string{os.DevNull} // a lesson must not depend on a file .env in the working directory
 	}
@@ -121,7 +121,7 @@ func (s *Stack) convert(files *compose.Stack) error {
 	if err != nil {
 		return err
 	}
-	if s.specs, err = files.Specs(name); err != nil {
+	if s.specs, err = files.ServicesAndNetworks(name); err != nil {
 		return err
 	}
 	order := make(map[string]int)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/queueing"
+	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -29,6 +30,8 @@ const (
 	trialTime  = 5 * time.Second
 	settleTime = time.Minute
 )
+
+const tooLittleTime = "replicas stay on nodes that have too little processor time"
 
 // Size is enough for a load, unless Obstacle says why nothing is.
 type Size struct {
@@ -79,6 +82,9 @@ func Needs(ctx context.Context, f simulate.Frame, serviceID string) (Need, error
 	}
 	need.Like, need.LikeCores = s.like.Description.Hostname, coresOf(s.like)
 	f.Managers = nil
+	if volumeplace.Stays(s.service) {
+		return s.withVolume(f, need)
+	}
 	s.emptied = simulate.FromFrame(f, simulate.Options{})
 	err := s.scale(s.emptied, 0)
 	if err == nil {
@@ -86,6 +92,23 @@ func Needs(ctx context.Context, f simulate.Frame, serviceID string) (Need, error
 	}
 	if need.OneLost = need.Whole; err == nil && need.Whole.Obstacle == "" {
 		need.OneLost, err = s.smallest(need.Whole.Added, true)
+	}
+	return need, err
+}
+
+// withVolume completes the need of a service whose replicas keep data. More of them are no answer, so it tries those
+// that there are.
+func (s *search) withVolume(f simulate.Frame, need Need) (Need, error) {
+	volume := volumeplace.First(s.service.Spec.TaskTemplate.ContainerSpec)
+	need.OneLost.Obstacle = "a replica waits for the node that has its volume " + volume
+	need.Whole.Machines = s.machines
+	for _, n := range replicasByNode(f, s.service.ID) {
+		need.Whole.Replicas += n
+	}
+	obstacle, err := s.obstacle(simulate.FromFrame(f, simulate.Options{}))
+	if need.Whole.Obstacle = obstacle; obstacle == tooLittleTime {
+		need.Whole.Obstacle = fmt.Sprintf("a new replica would lack the data in the local volume %s; "+
+			"those that run must be able to use %.2f cores in all", volume, need.Cores/Comfortable)
 	}
 	return need, err
 }
@@ -261,7 +284,7 @@ func (s *search) obstacle(w *simulate.World) (string, error) {
 	}
 	for _, r := range replicas {
 		if r.Busy() > mostBusy {
-			return "replicas stay on nodes that have too little processor time", nil
+			return tooLittleTime, nil
 		}
 	}
 	return "", nil

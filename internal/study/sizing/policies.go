@@ -26,6 +26,12 @@ type Outcome struct {
 	// Policy is "miniswarm", "kubernetes" or such as "fixed at 4".
 	Policy string
 	simload.Totals
+	// The rest is what the figures rest on, at the end: the nodes that take tasks with all their CPUs, the processor
+	// time of a request, and the most cores that a replica can use, 0 for all.
+	Nodes       int
+	CPUs        float64
+	CostSeconds float64
+	Cores       float64
 }
 
 // afterLastChange is how long a comparison goes on if the load never ends.
@@ -89,6 +95,14 @@ func outcome(w *simulate.World, service, policy string) Outcome {
 	o := Outcome{Service: service, Policy: policy}
 	if svc := w.Snapshot().ServiceNamed(service); svc != nil {
 		o.Totals = simload.Sum(w.Traffic().Seconds(svc.ID, time.Time{}, w.Now()))
+		l, _, _ := w.Traffic().Load(svc.ID, w.Now())
+		o.CostSeconds, o.Cores = l.Cost.Seconds(), l.Cores
+	}
+	f := w.Frame()
+	for n := range f.Snapshot.Nodes() {
+		if takesTasks(f, n) {
+			o.Nodes, o.CPUs = o.Nodes+1, o.CPUs+coresOf(n)
+		}
 	}
 	return o
 }

@@ -75,7 +75,7 @@ var expectedValues = map[string]string{
 	"int":      "use a whole number",
 	"uint":     "use a whole number, 0 or more",
 	"float":    "use a number such as 0.5",
-	"duration": "use a number with the unit s, m or h, such as 90s, 5m or 48h",
+	"duration": "use a number with the unit ms, s, m or h, such as 5ms, 90s or 48h",
 }
 
 func flagErrors(path string) cli.OnUsageErrorFunc {

@@ -118,7 +118,7 @@ func printNotes(dc command.Cli, stack *compose.Stack) {
 }
 
 // LoadCompose reads Compose files as "stack deploy ARGS..." does, without a daemon. args are --compose-file, --profile,
-// --env-file and the name of the stack.
+// --env-file and the name of the stack. The contents of secrets and configs need not exist.
 func LoadCompose(stdin io.ReadCloser, stderr io.Writer, args []string) (*compose.Stack, error) {
 	dc, err := command.NewDockerCli(command.WithInputStream(stdin), command.WithErrorStream(stderr))
 	if err != nil {
@@ -129,7 +129,7 @@ func LoadCompose(stdin io.ReadCloser, stderr io.Writer, args []string) (*compose
 	if err := cmd.ParseFlags(args); err != nil {
 		return nil, err
 	}
-	stack, err := loadStack(dc, cmd, compose.Options{})
+	stack, err := loadStack(dc, cmd, compose.Options{SkipContents: true})
 	if err == nil {
 		printNotes(dc, stack)
 	}
