@@ -1,7 +1,9 @@
 package usage
 
 import (
+	"maps"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -16,11 +18,12 @@ func worldWithDomain(t *testing.T, nodes int) *world {
 	return w
 }
 
-// serve lets seconds pass in which the proxies of nodes report.
+// serve lets seconds pass in which the proxies of nodes report. Their order is fixed: errors count only once the
+// replica's own node has been heard.
 func (w *world) serve(seconds int, reports map[string]ProxyReport) {
 	for range seconds {
-		for node, r := range reports {
-			w.AddRequests(w.snap(), w.now, node, r)
+		for _, node := range slices.Sorted(maps.Keys(reports)) {
+			w.AddRequests(w.snap(), w.now, node, reports[node])
 		}
 		w.pass(time.Second, 2, Node{}, Replica{})
 	}
