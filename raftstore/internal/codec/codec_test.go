@@ -353,6 +353,9 @@ func rename(o cluster.Object, id string) {
 		v.Name = id
 		return
 	}
+	if c, ok := o.(*cluster.Certificate); ok {
+		c.Name = id
+	}
 	v := elemOf(o)
 	for v.Field(0).Kind() == reflect.Struct { // the embedded type of Docker
 		v = v.Field(0)
