@@ -53,6 +53,7 @@ var mayImport = map[string][]string{
 	"internal/autoscale":     {"cluster", "scheduler", "internal/plural", "internal/verdict", "internal/volumeplace"},
 	"internal/domain":        {"cluster"},
 	"internal/errorrate":     {"cluster"},
+	"internal/outcome":       {"cluster"},
 	"internal/meter":         {"internal/usage"},
 	"internal/usage":         {"cluster"},
 	"internal/jobschedule":   {"cluster"},
@@ -196,7 +197,7 @@ const errorsOfTheAPI = "internal/api/apierror"
 // vocabulary may be imported by every package that may import cluster.
 var vocabulary = []string{
 	"internal/contentversions", "internal/domain", "internal/settings", "internal/statuscode", "internal/usage",
-	"internal/errorrate",
+	"internal/errorrate", "internal/outcome",
 }
 
 // tools may be imported by every package that is not pure.
@@ -208,7 +209,7 @@ var pure = []string{
 	"internal/dualstack", "internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan",
 	"internal/settings", "internal/plural", "internal/statuscode", "internal/usage",
 	"internal/domain", "internal/verdict", "internal/autoscale",
-	"internal/errorrate", "internal/queueing", "internal/simload",
+	"internal/errorrate", "internal/outcome", "internal/queueing", "internal/simload",
 }
 
 var pureImports = []string{

@@ -2,30 +2,19 @@ package releases
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/jobs"
-	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/outcome"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
-	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// The limits are near those at which a command stops waiting. A failure is not final: see Stack.settle.
-const (
-	defaultMonitor = 5 * time.Second
-	// maxFailures is how often one replica may fail.
-	maxFailures = 3
-	// maxUnplaced is how long a task may have no node, and maxUnready how long replicas may be missing for any reason.
-	maxUnplaced = 30 * time.Second
-	maxUnready  = 10 * time.Minute
-	// recoveredAfter is how long the replicas of a failed release must run before it counts as a success.
-	recoveredAfter = time.Minute
-)
+// recoveredAfter is how long the replicas of a failed release must run before it counts as a success.
+const recoveredAfter = time.Minute
 
 // judge returns the outcome of a release whose specs the services have, or [cluster.ReleaseRollingOut] if it has none
 // yet. Replicas must have run for their monitor period, and for atLeast.
@@ -57,76 +46,92 @@ func (s *Stack) judgeService(
 		return false, "its update failed and was rolled back"
 	case update.State == swarm.UpdateStatePaused, update.State == swarm.UpdateStateRollbackPaused:
 		return false, cmp.Or(update.Message, "its update is paused")
-	case jobs.Is(svc.Spec.Mode):
-		for _, slot := range jobs.Slots(s.snap, svc) {
-			if slot.Failed() {
-				return false, withError("the job failed", slot.Newest)
-			}
-		}
-		going, last := orchestrator.RunState(s.snap, svc)
-		return !going && !last.IsZero(), ""
 	}
-	updating := update.State == swarm.UpdateStateUpdating || update.State == swarm.UpdateStateRollbackStarted
-	monitor := cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, defaultMonitor)
-	ready, failure = s.judgeReplicas(svc, r.CreatedAt, max(monitor, atLeast))
-	switch {
-	case updating: // an update has its own rules for failures, and may be slow on purpose
+	view, tasks := objects.ClientService(svc), s.upToDate(svc)
+	counts := outcome.Count(view, outcome.Current(view, tasks), func(t swarm.Task) time.Duration {
+		if ran := s.now.Sub(t.Status.Timestamp); ran >= atLeast {
+			return ran
+		}
+		return 0
+	})
+	state := update.State
+	// What an update has tolerated counts only for its own release, and makes up for no failure.
+	if atLeast > 0 || update.CompletedAt != nil && update.CompletedAt.Before(r.CreatedAt) {
+		state = ""
+	}
+	if counts.Ready(state) {
+		return !outcome.IsUpdating(view), "" // its end may still be a failure
+	}
+	err := outcome.Failure(view, tasks, s.course(svc, tasks, r.CreatedAt))
+	if err == nil {
 		return false, ""
-	case !ready && failure == "" && s.now.Sub(r.CreatedAt) > maxUnready+monitor &&
-		s.now.Sub(svc.UpdatedAt) > maxUnready+monitor:
-		return false, fmt.Sprintf("not ready after %.0f minutes", maxUnready.Minutes())
 	}
-	return ready, failure
-}
-
-// judgeReplicas looks at the tasks that have a service's spec. Those that failed before since do not count.
-func (s *Stack) judgeReplicas(
-	svc *cluster.Service, since time.Time, monitor time.Duration,
-) (ready bool, failure string) {
-	current := func(t *cluster.Task) bool { different, _ := t.Differs(svc); return !different }
-	ended := orchestrator.EndedReplicas(s.snap, svc)
-	if i := slices.IndexFunc(ended.GivenUp, current); i >= 0 {
-		return false, withError("a replica failed and is not restarted", ended.GivenUp[i])
-	}
-	good, failures := make(map[string]bool), make(map[string]int) // by slot
-	wanted := make(map[string]bool)
-	for _, t := range ended.Done {
-		if wanted[t.SlotName()] = true; current(t) {
-			good[t.SlotName()] = true
+	for _, t := range slices.Backward(tasks) {
+		if t.Status.Err != "" {
+			return false, err.Error() + ": " + t.Status.Err
 		}
 	}
+	return false, err.Error()
+}
+
+// upToDate returns the tasks that a waiting command would look at, oldest first. Their times are the leader's.
+func (s *Stack) upToDate(svc *cluster.Service) (tasks []swarm.Task) {
 	for t := range s.snap.TasksOfService(svc.ID) {
-		slot, live := t.SlotName(), t.Wanted() && !cluster.Terminal(t.Status.State)
-		if live {
-			wanted[slot] = true
-		}
-		switch state := t.Status.State; {
-		case !current(t):
-		case t.Running():
-			if s.now.Sub(cmp.Or(t.AppliedAt, t.Status.Timestamp)) >= monitor {
-				good[slot] = true
-			}
-		case live && state == swarm.TaskStatePending && s.now.Sub(t.CreatedAt) > maxUnplaced:
-			failure = withError("a replica has no node", t)
-		case (state == swarm.TaskStateFailed || state == swarm.TaskStateRejected) && !t.CreatedAt.Before(since):
-			if failures[slot]++; failures[slot] >= maxFailures {
-				failure = withError("a replica keeps failing", t)
-			}
+		if objects.IsUpToDate(s.snap, svc, t) && !outcome.IsObsolete(svc.Service, t.Task) {
+			view := objects.ClientTask(t)
+			view.Status.Timestamp = cmp.Or(t.AppliedAt, t.Status.Timestamp)
+			tasks = append(tasks, view)
 		}
 	}
-	needed := max(1, len(wanted))
-	if svc.Spec.Mode.Replicated != nil {
-		needed = settings.Replicas(&svc.Spec)
-	}
-	if len(good) >= needed {
-		return true, ""
-	}
-	return false, failure
+	slices.SortFunc(tasks, func(a, b swarm.Task) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	return tasks
 }
 
-func withError(what string, t *cluster.Task) string {
-	if t.Status.Err == "" {
-		return what
+// course reads from a service's tasks what a command would have seen that has waited since a time.
+func (s *Stack) course(svc *cluster.Service, tasks []swarm.Task, since time.Time) outcome.Course {
+	written := latest(since, svc.UpdatedAt)
+	changed := written
+	var failed []swarm.Task
+	for _, t := range tasks {
+		changed = latest(changed, t.CreatedAt, t.Status.Timestamp)
+		if outcome.EndedEarly(t) && !t.Status.Timestamp.Before(since) {
+			failed = append(failed, t)
+		}
 	}
-	return what + ": " + t.Status.Err
+	c := outcome.Course{Quiet: s.now.Sub(changed), HasFailed: func(slot string) bool {
+		return slices.ContainsFunc(failed, func(t swarm.Task) bool { return outcome.SlotOf(t) == slot })
+	}}
+	if len(failed) == 0 {
+		return c
+	}
+	c.Failing = s.now.Sub(written) // the task history may have lost the first failure
+	counted := s.othersStarted(svc, failed[0].Status.Timestamp)
+	failures := make(map[string]int) // by slot
+	for _, t := range failed {
+		if slot := outcome.SlotIn(svc.Service, t); t.Status.Timestamp.After(counted) {
+			if failures[slot]++; s.now.Sub(t.Status.Timestamp) <= outcome.RestartTimeout { // or it may have recovered
+				c.Failures = max(c.Failures, failures[slot])
+			}
+		}
+	}
+	return c
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// othersStarted returns until when a task of another service was starting that existed at a time. Failures until then
+// do not count: many programs exit until their database is there.
+func (s *Stack) othersStarted(svc *cluster.Service, at time.Time) (until time.Time) {
+	for _, other := range s.services {
+		for t := range s.snap.TasksOfService(other.ID) {
+			switch {
+			case other == svc || t.CreatedAt.After(at):
+			case outcome.InProgress(t.Task):
+				return s.now
+			case t.Running():
+				until = latest(until, cmp.Or(t.AppliedAt, t.Status.Timestamp))
+			}
+		}
+	}
+	return until
 }

@@ -19,16 +19,16 @@ func TestLeaderFindsTheOutcome(t *testing.T) {
 	global := func(s *swarm.ServiceSpec) { s.Mode.Global = &swarm.GlobalService{} }
 	const added = "2 failed () x: added | service shop_x: "
 	for want, spec := range map[string]swarm.ServiceSpec{
-		"2 succeeded () web: image app:2, replicas 3 |":                service("web", "app:2", replicas(3)),
-		"2 succeeded () web: replicas 0 |":                             service("web", "app:1", replicas(0)),
-		"2 succeeded () job: added":                                    service("job", "once:1", job),
-		"2 succeeded () migrate: added":                                service("migrate", "once:1", noRestart),
-		"2 succeeded () agent: added":                                  service("agent", "app:1", global),
-		"2 failed () web: image bad | service shop_web: update paused": service("web", "bad"),
-		added + "a replica keeps failing":                              service("x", "bad"),
-		added + "a replica failed and is not restarted":                service("x", "bad", noRestart),
-		added + "a replica has no node":                                service("x", "app:1", nowhere),
-		"2 failed () job: added | service shop_job: ":                  service("job", "bad", job),
+		"2 succeeded () web: image app:2, replicas 3 |":                     service("web", "app:2", replicas(3)),
+		"2 succeeded () web: replicas 0 |":                                  service("web", "app:1", replicas(0)),
+		"2 succeeded () job: added":                                         service("job", "once:1", job),
+		"2 succeeded () migrate: added":                                     service("migrate", "once:1", noRestart),
+		"2 succeeded () agent: added":                                       service("agent", "app:1", global),
+		"2 failed () web: image bad | service shop_web: update paused":      service("web", "bad"),
+		added + "a replica keeps failing":                                   service("x", "bad"),
+		added + "a replica failed, and its restart":                         service("x", "bad", noRestart),
+		added + "its replicas are stuck waiting to start: no suitable node": service("x", "app:1", nowhere),
+		"2 failed () job: added | service shop_job: ":                       service("job", "bad", job),
 	} {
 		s := newShop(t)
 		s.deploy(service("web", "app:1"))

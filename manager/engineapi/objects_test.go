@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -204,7 +205,7 @@ func TestUpToDate(t *testing.T) {
 		{"another endpoint", &ports, task(same), false},
 		{"other credentials", svc, task(func(t *cluster.Task) { t.RegistryAuth = "x" }), true},
 	} {
-		if got := isUpToDate(snap, tc.svc, tc.task); got != tc.want {
+		if got := objects.IsUpToDate(snap, tc.svc, tc.task); got != tc.want {
 			t.Errorf("%s: %v", tc.name, got)
 		}
 	}

@@ -78,7 +78,7 @@ func matchesTask(args filters.Args, snap *cluster.Snapshot, t *cluster.Task) boo
 		matchesRuntime(args, t)
 	if matches && args.Contains("_up-to-date") { // Docker ignores the filter's value too
 		svc := snap.Service(t.ServiceID)
-		return svc != nil && isUpToDate(snap, svc, t)
+		return svc != nil && objects.IsUpToDate(snap, svc, t)
 	}
 	return matches
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/outcome"
 )
 
 // slowAfter is how long a service may take before a log, which cannot show progress in place, is told why.
@@ -60,7 +60,7 @@ func (b *board) finish(f *followed) {
 
 // showFailures prints why tasks of a service fail, each reason once.
 func (b *board) showFailures(ctx context.Context, f *followed, svc swarm.Service, tasks []swarm.Task) {
-	if b.quiet || !slices.ContainsFunc(tasks, tasklist.HasFailed) {
+	if b.quiet || !slices.ContainsFunc(tasks, outcome.HasFailed) {
 		return
 	}
 	if b.failures.nodes == nil {

@@ -16,11 +16,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/errorrate"
+	"github.com/miniswarm/miniswarm/internal/outcome"
 )
 
 const (
@@ -121,7 +121,7 @@ func (w Waiter) watchTasks(ctx context.Context, id string, out *progressPrinter,
 		if err := monitor.check(ctx, w, svc, tasks); err != nil {
 			return err
 		}
-		current := tasklist.NewestBySlot(tasks)
+		current := outcome.NewestBySlot(tasks)
 		if len(current) > 0 && !slices.ContainsFunc(current, mayStillRun) {
 			return errAllComplete
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/internal/compose"
+	"github.com/miniswarm/miniswarm/internal/outcome"
 )
 
 // ErrRemoved replaces the daemon's error for a service that is gone, which names only its id.
@@ -29,7 +30,7 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 			met++
 		case tasklist.HasEnded(state) && !restarts(t) && !awaitsRetry(svc, t):
 			ended := "has ended"
-			if tasklist.HasFailed(t) {
+			if outcome.HasFailed(t) {
 				ended = "failed"
 			}
 			failure = fmt.Sprintf("task %.12s %s and will not be restarted", t.ID, ended)
@@ -44,7 +45,8 @@ func checkCondition(c compose.Condition, svc swarm.Service, current []swarm.Task
 
 // awaitsRetry reports whether a task has ended before the running update began, which gives its replica a new task.
 func awaitsRetry(svc swarm.Service, t swarm.Task) bool {
-	return IsUpdating(svc) && svc.UpdateStatus.StartedAt != nil && t.CreatedAt.Before(*svc.UpdateStatus.StartedAt)
+	return outcome.IsUpdating(svc) && svc.UpdateStatus.StartedAt != nil &&
+		t.CreatedAt.Before(*svc.UpdateStatus.StartedAt)
 }
 
 // restarts reports whether another task will replace one that has ended, by its restart policy.
@@ -58,11 +60,7 @@ func restarts(t swarm.Task) bool {
 	case p.Condition == swarm.RestartPolicyConditionOnFailure && t.Status.State == swarm.TaskStateComplete:
 		return false
 	case p.MaxAttempts != nil && *p.MaxAttempts > 0:
-		return time.Since(t.Status.Timestamp) <= restartTimeout
+		return time.Since(t.Status.Timestamp) <= outcome.RestartTimeout
 	}
 	return true
 }
-
-// restartTimeout is how long after the end of a task its replacement may appear. The replacement appears at once,
-// even if the restart policy has a delay; so if there is none after this time, all attempts are used up.
-const restartTimeout = 5 * time.Second

@@ -24,6 +24,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/errorrate"
+	"github.com/miniswarm/miniswarm/internal/outcome"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
@@ -34,8 +35,6 @@ const (
 	reportLines   = 10
 	reportColumns = 500
 	reportBytes   = 4 << 20
-	// defaultMonitor is how long Docker's display wants to see all tasks running.
-	defaultMonitor = 5 * time.Second
 )
 
 // outcome returns the result of a deployment whose wait has ended with err.
@@ -106,30 +105,19 @@ func isStable(svc swarm.Service, tasks []swarm.Task) bool {
 		u.State != swarm.UpdateStateRollbackCompleted {
 		return false
 	}
-	monitor := cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, defaultMonitor)
-	current := tasklist.NewestBySlot(slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
-		return isObsolete(svc, t) || t.Status.State == swarm.TaskStateShutdown
+	monitor := outcome.Monitor(svc)
+	current := outcome.NewestBySlot(slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
+		return outcome.IsObsolete(svc, t) || t.Status.State == swarm.TaskStateShutdown
 	}))
-	needed, stable := neededTasks(svc, max(len(current), 1)), 0
+	needed, stable := outcome.Needed(svc, max(len(current), 1)), 0
 	for _, t := range current {
 		runs := t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning
 		if runs && time.Since(t.Status.Timestamp) >= monitor ||
-			t.Status.State == swarm.TaskStateComplete && !endedEarly(t) {
+			t.Status.State == swarm.TaskStateComplete && !outcome.EndedEarly(t) {
 			stable++
 		}
 	}
 	return stable >= needed
-}
-
-// neededTasks returns how many tasks a replicated service or job needs, or else the fallback.
-func neededTasks(svc swarm.Service, fallback int) int {
-	switch m := svc.Spec.Mode; {
-	case m.Replicated != nil && m.Replicated.Replicas != nil:
-		return int(*m.Replicated.Replicas)
-	case m.ReplicatedJob != nil && m.ReplicatedJob.TotalCompletions != nil:
-		return int(*m.ReplicatedJob.TotalCompletions)
-	}
-	return fallback
 }
 
 // pausedTwice matches the error of Docker's display, which repeats the beginning of the daemon's message.
@@ -139,7 +127,7 @@ var pausedTwice = regexp.MustCompile(`(?s)^service \w+ paused: (.*)`)
 func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service, err error) error {
 	cl, name := w.Client, svc.Spec.Name
 	var lines []string
-	if IsUpdating(svc) {
+	if outcome.IsUpdating(svc) {
 		lines = append(lines, "Update: "+svc.UpdateStatus.Message)
 	}
 	tasks, _ := tasklist.Get(ctx, cl, "service", svc.ID) // err matters more
@@ -156,8 +144,10 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 	} else if svc.Spec.Mode.Global != nil {
 		lines = append(lines, reasonLines(globalServiceReasons(ctx, cl, svc))...)
 	}
-	continues := errors.Is(err, errKeepsFailing) || errors.Is(err, errBlocked) || errors.Is(err, timeout.ErrExpired)
-	if continues || errors.Is(err, errNoRestart) || errors.Is(err, errNeedsData) || errors.Is(err, errNoDomainPort) {
+	continues := errors.Is(err, outcome.ErrKeepsFailing) || errors.Is(err, outcome.ErrBlocked) ||
+		errors.Is(err, timeout.ErrExpired)
+	if continues || errors.Is(err, outcome.ErrNoRestart) || errors.Is(err, outcome.ErrNeedsData) ||
+		errors.Is(err, outcome.ErrNoDomainPort) {
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
 	}
 	if found := pausedTwice.FindStringSubmatch(err.Error()); found != nil && statuscode.Paused.In(found[1]) {
@@ -176,14 +166,14 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 			"%s', or fix the cause and update again; --update-max-error-rate off accepts them.", name))
 	case errorrate.Failed(&svc):
 		lines = append(lines, "The new replicas still get requests. Roll back, or fix the cause and deploy again.")
-	case errors.Is(err, errNoDomainPort) && !w.OfRelease:
+	case errors.Is(err, outcome.ErrNoDomainPort) && !w.OfRelease:
 		lines = append(lines, fmt.Sprintf("Name the port with 'miniswarm service update --domain-add NAME:PORT %s'.", name))
 	case isPaused && w.OfRelease:
 		lines = append(lines, "Fix the cause and deploy again.")
 	case isPaused:
 		lines = append(lines,
 			fmt.Sprintf("Fix the cause and update again, or go back with 'miniswarm service rollback %s'.", name))
-	case errors.Is(err, errNoRestart):
+	case errors.Is(err, outcome.ErrNoRestart):
 		lines = append(lines,
 			fmt.Sprintf("Fix the cause; 'miniswarm service update --force %s' then restarts all replicas.", name))
 	}
@@ -201,15 +191,15 @@ func (m *serviceMonitor) taskToShow(svc swarm.Service, tasks []swarm.Task) *swar
 	var waiting *swarm.Task
 	for _, t := range tasks {
 		switch {
-		case isObsolete(svc, t):
-		case needsDecision(t):
+		case outcome.IsObsolete(svc, t):
+		case outcome.NeedsDecision(t):
 			return &t
-		case endedEarly(t):
+		case outcome.EndedEarly(t):
 			recent := svc.JobStatus != nil || !t.UpdatedAt.Before(since)
 			if recent && (failed == nil || t.CreatedAt.After(failed.CreatedAt)) {
 				failed = &t
 			}
-		case !tasklist.HasEnded(t.Status.State) && (t.Status.State != swarm.TaskStateRunning || inProgress(t)):
+		case !tasklist.HasEnded(t.Status.State) && (t.Status.State != swarm.TaskStateRunning || outcome.InProgress(t)):
 			waiting = cmp.Or(waiting, &t)
 		}
 	}
@@ -227,12 +217,12 @@ func describeTask(ctx context.Context, cl client.APIClient, service string, t sw
 	}
 	var line string
 	switch {
-	case tasklist.HasFailed(t):
+	case outcome.HasFailed(t):
 		line = name + " failed: " + withTaskAdvice(service, t.Status.Err)
-	case endedEarly(t):
+	case outcome.EndedEarly(t):
 		line = name + " exited with code 0 " +
 			"(if the program is meant to end, use the mode replicated-job or the restart condition on-failure)"
-	case needsDecision(t):
+	case outcome.NeedsDecision(t):
 		return []string{name + " is pending: " + t.Status.Err}
 	case t.Status.State == swarm.TaskStatePending:
 		line = name + " is pending: " + cmp.Or(t.Status.Err, t.Status.Message)

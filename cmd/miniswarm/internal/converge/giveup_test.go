@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
+	"github.com/miniswarm/miniswarm/internal/outcome"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
@@ -49,7 +50,7 @@ func pendingWith(err string) func(int) []swarm.Task {
 
 func TestWhenTheWaitEnds(t *testing.T) {
 	const never = 600
-	failed := swarm.TaskStateFailed
+	failed, keepsFailing := swarm.TaskStateFailed, outcome.ErrKeepsFailing
 	for name, tt := range map[string]struct {
 		tasks   func(second int) []swarm.Task
 		policy  swarm.RestartPolicy
@@ -57,26 +58,27 @@ func TestWhenTheWaitEnds(t *testing.T) {
 		want    error
 		second  int
 	}{
-		"crash loop":       {tasks: attempts(failed, 4, never), want: errKeepsFailing, second: 20},
-		"no task history":  {tasks: attempts(failed, 0, never), want: errKeepsFailing, second: 20},
-		"rejected":         {tasks: attempts(swarm.TaskStateRejected, 1, never), want: errKeepsFailing, second: 20},
-		"exits with 0":     {tasks: attempts(swarm.TaskStateComplete, 4, never), want: errKeepsFailing, second: 20},
+		"crash loop":       {tasks: attempts(failed, 4, never), want: keepsFailing, second: 20},
+		"no task history":  {tasks: attempts(failed, 0, never), want: keepsFailing, second: 20},
+		"rejected":         {tasks: attempts(swarm.TaskStateRejected, 1, never), want: keepsFailing, second: 20},
+		"exits with 0":     {tasks: attempts(swarm.TaskStateComplete, 4, never), want: keepsFailing, second: 20},
 		"recovers":         {tasks: attempts(failed, 4, 3), second: never},
 		"with --timeout":   {tasks: attempts(failed, 4, never), patient: true, second: never},
-		"no node":          {tasks: stays(swarm.TaskStatePending), want: errBlocked, second: 30},
-		"long delay":       {tasks: stays(swarm.TaskStateReady), want: errBlocked, second: 30},
+		"no node":          {tasks: stays(swarm.TaskStatePending), want: outcome.ErrBlocked, second: 30},
+		"long delay":       {tasks: stays(swarm.TaskStateReady), want: outcome.ErrBlocked, second: 30},
 		"slow pull":        {tasks: stays(swarm.TaskStatePreparing), second: never},
 		"slow start":       {tasks: stays(swarm.TaskStateStarting), second: never},
 		"its volume moves": {tasks: pendingWith(statuscode.VolumeMoving.Text("data")), patient: true, second: never},
 		"its volume is on two nodes": {
-			tasks: pendingWith(statuscode.VolumeUndecided.Text("why")), patient: true, want: errNeedsData, second: 2,
+			tasks: pendingWith(statuscode.VolumeUndecided.Text("why")), patient: true,
+			want: outcome.ErrNeedsData, second: 2,
 		},
 		"attempts allowed": {
 			tasks: attempts(failed, 4, 8), policy: swarm.RestartPolicy{MaxAttempts: new(uint64(9))}, second: never,
 		},
 		"no restart": {
 			tasks: stays(failed), policy: swarm.RestartPolicy{Condition: "none"}, patient: true,
-			want: errNoRestart, second: 5,
+			want: outcome.ErrNoRestart, second: 5,
 		},
 	} {
 		m := newServiceMonitor(t.Context())

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/outcome"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
@@ -39,10 +40,10 @@ func (w Waiter) Replacements(ctx context.Context, node, service string, slots []
 			}
 			wanted := t.DesiredState != swarm.TaskStateShutdown && t.DesiredState != swarm.TaskStateRemove
 			arrived := t.Status.State == swarm.TaskStateRunning && t.NodeID != node
-			return tasklist.HasFailed(t) && t.JobIteration == nil ||
+			return outcome.HasFailed(t) && t.JobIteration == nil ||
 				wanted && !arrived && !tasklist.HasEnded(t.Status.State)
 		}
-		if !slices.ContainsFunc(tasklist.NewestBySlot(tasks), moving) {
+		if !slices.ContainsFunc(outcome.NewestBySlot(tasks), moving) {
 			return true, nil
 		}
 		return false, monitor.check(ctx, w, svc, tasks)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/compose"
+	"github.com/miniswarm/miniswarm/internal/outcome"
 )
 
 // story tells what a service and its up-to-date tasks are like some time after the beginning.
@@ -237,7 +238,7 @@ func TestServicesAreAwaitedSideBySide(t *testing.T) {
 		err := r.Wait(t.Context())
 		r.Close()
 		took := time.Since(d.began)
-		if err != nil || took != defaultMonitor+8*rolloutInterval || d.lists != 1+int(took/rolloutInterval) ||
+		if err != nil || took != outcome.DefaultMonitor+8*rolloutInterval || d.lists != 1+int(took/rolloutInterval) ||
 			strings.Count(out.String(), "\n") != 8 {
 			t.Errorf("%v after %s and %d lists:\n%s", err, took, d.lists, out)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
+	"github.com/miniswarm/miniswarm/internal/outcome"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -53,13 +54,13 @@ func printGivenUp(ctx context.Context, dc command.Cli, services []swarm.Service)
 func givenUpReplicas(svc swarm.Service, tasks []swarm.Task) (givenUp []*cluster.Task) {
 	wanted := make(map[string]bool)
 	for _, t := range tasks {
-		wanted[tasklist.SlotOf(t)] = wanted[tasklist.SlotOf(t)] || (&cluster.Task{Task: t}).Wanted()
+		wanted[outcome.SlotOf(t)] = wanted[outcome.SlotOf(t)] || (&cluster.Task{Task: t}).Wanted()
 	}
-	for _, t := range tasklist.NewestBySlot(tasks) {
+	for _, t := range outcome.NewestBySlot(tasks) {
 		last := &cluster.Task{Task: t, Endpoint: &svc.Endpoint}
 		// A global service wants no task on a node that is drained or down.
-		stopped := svc.Spec.Mode.Global != nil && !tasklist.HasFailed(t) && t.Status.State != swarm.TaskStateComplete
-		if t.DesiredState == swarm.TaskStateShutdown && !wanted[tasklist.SlotOf(t)] && !stopped &&
+		stopped := svc.Spec.Mode.Global != nil && !outcome.HasFailed(t) && t.Status.State != swarm.TaskStateComplete
+		if t.DesiredState == swarm.TaskStateShutdown && !wanted[outcome.SlotOf(t)] && !stopped &&
 			!orchestrator.Done(last) {
 			givenUp = append(givenUp, last)
 		}

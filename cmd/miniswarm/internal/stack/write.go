@@ -20,6 +20,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/compose"
 	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
+	"github.com/miniswarm/miniswarm/internal/outcome"
 )
 
 // createNetworks creates the networks that the stack does not have yet.
@@ -196,7 +197,7 @@ func (d *deployment) writeService(ctx context.Context, step deployStep) (done co
 func isUnchanged(old, now swarm.Service) bool {
 	u := cmp.Or(old.UpdateStatus, &swarm.UpdateStatus{})
 	none := &swarm.JobStatus{}
-	return reflect.DeepEqual(autoscale.Declared(old.Spec), autoscale.Declared(now.Spec)) && !converge.IsUpdating(now) &&
+	return reflect.DeepEqual(autoscale.Declared(old.Spec), autoscale.Declared(now.Spec)) && !outcome.IsUpdating(now) &&
 		u.State != swarm.UpdateStatePaused && u.State != swarm.UpdateStateRollbackPaused &&
 		cmp.Or(old.JobStatus, none).JobIteration == cmp.Or(now.JobStatus, none).JobIteration
 }

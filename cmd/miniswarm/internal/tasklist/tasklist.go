@@ -4,7 +4,6 @@ package tasklist
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/docker/docker/api/types/filters"
@@ -21,30 +20,6 @@ func Get(ctx context.Context, cl client.APIClient, pairs ...string) ([]swarm.Tas
 	return cl.TaskList(ctx, swarm.TaskListOptions{Filters: f})
 }
 
-// SlotOf returns the slot of a task, or its node if the service is global.
-func SlotOf(t swarm.Task) string {
-	if t.Slot == 0 {
-		return t.NodeID
-	}
-	return fmt.Sprint(t.Slot)
-}
-
-// NewestBySlot returns the newest task of each slot, or of each node for global services.
-func NewestBySlot(tasks []swarm.Task) []swarm.Task {
-	newest := make(map[string]swarm.Task)
-	for _, t := range tasks {
-		slot := SlotOf(t)
-		if old, ok := newest[slot]; !ok || old.CreatedAt.Before(t.CreatedAt) {
-			newest[slot] = t
-		}
-	}
-	out := make([]swarm.Task, 0, len(newest))
-	for _, slot := range slices.Sorted(maps.Keys(newest)) {
-		out = append(out, newest[slot])
-	}
-	return out
-}
-
 // HasEnded reports whether a task in this state is over.
 func HasEnded(s swarm.TaskState) bool {
 	switch s {
@@ -53,11 +28,6 @@ func HasEnded(s swarm.TaskState) bool {
 		return true
 	}
 	return false
-}
-
-// HasFailed reports whether a task has failed or was rejected.
-func HasFailed(t swarm.Task) bool {
-	return t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
 }
 
 // Name returns SERVICE.SLOT, or the id of a task without a slot.

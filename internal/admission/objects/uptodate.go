@@ -1,4 +1,4 @@
-package engineapi
+package objects
 
 import (
 	"slices"
@@ -8,13 +8,13 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// isUpToDate reports whether a task matches its service's current specification, so that no update replaces the task
+// IsUpToDate reports whether a task matches its service's current specification, so that no update replaces the task
 // (swarm-semantics, 4.8). The progress bars of clients count only such tasks. Registry credentials do not matter, nor
 // do placement constraints that the task's node meets.
 //
 // The tasks of a job are up to date if they belong to the current run. A replaced task that has not stopped is left
 // out: its node may be down, and clients take the least advanced task of a slot for the state of the slot.
-func isUpToDate(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) bool {
+func IsUpToDate(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) bool {
 	if jobs.Is(svc.Spec.Mode) {
 		return jobs.InCurrentRun(svc, t) && (t.Wanted() || !t.Live())
 	}

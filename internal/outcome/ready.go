@@ -1,0 +1,62 @@
+// Package outcome judges a service that was created or updated: it is ready, it has failed, or it is too early to say.
+//
+// A command that waits and the leader that keeps the history of a stack both ask here, so a deployment ends alike with
+// and without --detach. Both pass the service and its up-to-date tasks as clients see them. Only their sources of time
+// differ: a command measures by its own clock, and the leader reads the times of the stored tasks.
+package outcome
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// DefaultMonitor is how long Docker's display wants to see all tasks running.
+const DefaultMonitor = 5 * time.Second
+
+// Monitor returns how long a replica must have run to be steady.
+func Monitor(svc swarm.Service) time.Duration {
+	return cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, DefaultMonitor)
+}
+
+// Counts are numbers of replicas. The steady ones have run for the monitor period.
+type Counts struct{ Needed, Running, Steady, Complete int }
+
+// Count counts the [Current] tasks of a service. It calls ranFor for each one that runs.
+func Count(svc swarm.Service, current []swarm.Task, ranFor func(swarm.Task) time.Duration) Counts {
+	c := Counts{Needed: Needed(svc, max(len(current), 1))}
+	if svc.Spec.Mode.Global != nil && svc.ServiceStatus != nil && IsUpdating(svc) {
+		c.Needed = max(c.Needed, int(svc.ServiceStatus.DesiredTasks)) // some nodes have no up-to-date task yet
+	}
+	for _, t := range current {
+		switch {
+		case t.Status.State == swarm.TaskStateComplete && !EndedEarly(t):
+			c.Complete++
+		case t.Status.State == swarm.TaskStateRunning && isWanted(t):
+			c.Running++
+			if ranFor(t) >= Monitor(svc) && svc.JobStatus == nil {
+				c.Steady++
+			}
+		}
+	}
+	return c
+}
+
+// Ready reports whether the service works. update is the state of the update that the deployment has started, if any.
+func (c Counts) Ready(update swarm.UpdateState) bool {
+	good := c.Steady + c.Complete
+	// An update may tolerate failures, but a service without a working replica is not ready.
+	return c.Needed <= good && c.Running <= c.Needed || update == swarm.UpdateStateCompleted && good > 0
+}
+
+// Needed returns how many tasks a replicated service or job needs, or else the fallback.
+func Needed(svc swarm.Service, fallback int) int {
+	switch m := svc.Spec.Mode; {
+	case m.Replicated != nil && m.Replicated.Replicas != nil:
+		return int(*m.Replicated.Replicas)
+	case m.ReplicatedJob != nil && m.ReplicatedJob.TotalCompletions != nil:
+		return int(*m.ReplicatedJob.TotalCompletions)
+	}
+	return fallback
+}
