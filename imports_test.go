@@ -166,7 +166,7 @@ var mayImport = map[string][]string{
 		"internal/autoscale", "internal/compose", "internal/imagepin", "internal/inputfile", "internal/jobschedule",
 		"internal/notify", "internal/plural", "internal/portforward", "internal/protoconflict", "internal/safefile",
 		"internal/study/recording", "internal/study/scenario", "internal/verdict", "internal/volumecopy",
-		"internal/volumelist", "internal/volumeplace", "internal/volumereport",
+		"internal/volumelist", "internal/volumeplace", "internal/volumereport", "internal/treecopy",
 	},
 	"ui": {
 		"cluster", "examples", "orchestrator", "scheduler", "simulate", "internal/admission", "internal/api",

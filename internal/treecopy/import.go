@@ -60,6 +60,7 @@ type importer struct {
 	w        *writer
 	chunk    []byte
 	symlinks bool
+	merge    *MergeOptions // nil in an import
 }
 
 // strictReader reports the end of its input as an error. archive/tar accepts an archive that lacks the end marker, and
@@ -175,9 +176,16 @@ func (in *importer) add(h *tar.Header, data io.Reader) error {
 	if h.Typeflag == tar.TypeXGlobalHeader || h.Typeflag == 'V' { // git's commit, GNU's label
 		return nil
 	}
-	e, err := entryOf(h)
+	pathOf := cleanName
+	if in.merge != nil {
+		pathOf = in.merge.rename
+	}
+	e, err := entryOf(h, pathOf)
 	if err != nil || e.kind() == hardLink && e.link == e.path { // tar links a file that it is given twice to itself
 		return err
+	}
+	if in.merge != nil {
+		disarm(&e)
 	}
 	in.Entries++
 	in.symlinks = in.symlinks || e.kind() == unix.S_IFLNK
@@ -206,11 +214,11 @@ func cleanName(name string) (string, bool) {
 	return clean, !path.IsAbs(name) && !slices.Contains(strings.Split(name, "/"), "..")
 }
 
-func entryOf(h *tar.Header) (entry, error) {
+func entryOf(h *tar.Header, pathOf func(name string) (string, bool)) (entry, error) {
 	e := entry{mode: uint32(h.Mode & 0o7777), uid: uint32(h.Uid), gid: uint32(h.Gid)}
 	e.mtime, e.atime = h.ModTime, h.AccessTime
 	var inside bool
-	if e.path, inside = cleanName(h.Name); !inside {
+	if e.path, inside = pathOf(h.Name); !inside {
 		return e, &OutsideError{Entry: h.Name}
 	}
 	if uint64(h.Uid) >= math.MaxUint32 || uint64(h.Gid) >= math.MaxUint32 {
@@ -227,7 +235,7 @@ func entryOf(h *tar.Header) (entry, error) {
 	case tar.TypeSymlink:
 		e.mode, e.link = e.mode|unix.S_IFLNK, h.Linkname
 	case tar.TypeLink:
-		if e.link, inside = cleanName(h.Linkname); !inside {
+		if e.link, inside = pathOf(h.Linkname); !inside {
 			return e, &OutsideError{Entry: h.Name, Link: h.Linkname}
 		}
 		return e, nil

@@ -23,6 +23,7 @@ type writer struct {
 	patch   bool     // the file may have data where zeros are written
 	end     int64    // the file's size so far
 	dirty   backlog
+	merging bool // see Merge
 }
 
 type opened struct {
@@ -73,7 +74,7 @@ func (w *writer) finish() error {
 // put makes an entry in place of whatever has its path. With patch, the path is a regular file that keeps its data.
 func (w *writer) put(e entry, patch bool) error {
 	if e.path == "" && e.kind() == unix.S_IFDIR {
-		w.dirs[0].entry, w.dirs[0].timesOnly = e, false
+		w.dirs[0].entry, w.dirs[0].timesOnly = e, w.merging
 		return nil
 	}
 	at, err := w.reach(e.path)
@@ -88,7 +89,7 @@ func (w *writer) put(e entry, patch bool) error {
 		return failed("resize", e.path, unix.Ftruncate(at.fd, e.size))
 	}
 	if at.fd, err = w.create(at, &e); errors.Is(err, unix.EEXIST) {
-		if err = w.root.RemoveAll(e.path); err == nil {
+		if err = w.makeRoom(at, &e); err == nil {
 			at.fd, err = w.create(at, &e)
 		}
 	}
@@ -103,7 +104,7 @@ func (w *writer) put(e entry, patch bool) error {
 	case hardLink:
 	default:
 		w.flusher.many = true // the entry has no descriptor to sync
-		return opened{entry: e, at: at}.setMetadata()
+		return w.setMetadata(opened{entry: e, at: at})
 	}
 	return nil
 }
@@ -127,6 +128,9 @@ func (w *writer) create(at place, e *entry) (int, error) {
 	case unix.S_IFLNK:
 		return -1, unix.Symlinkat(e.link, at.dir, at.name)
 	case hardLink:
+		if w.merging && w.isBehindLink(e.link) {
+			return -1, &OutsideError{Entry: e.path, Link: e.link}
+		}
 		err := w.root.Link(e.link, e.path)
 		if escapes(err) {
 			err = &OutsideError{Entry: e.path, Link: e.link}
@@ -198,7 +202,7 @@ func (w *writer) passThrough(dir int, name, path string) error {
 func (w *writer) leaveDir() error {
 	d := w.dirs[len(w.dirs)-1]
 	w.dirs = w.dirs[:len(w.dirs)-1]
-	return errors.Join(d.setMetadata(), w.flusher.take(d.at.fd, 0))
+	return errors.Join(w.setMetadata(d), w.flusher.take(d.at.fd, 0))
 }
 
 func (w *writer) leaveFile() (err error) {
@@ -210,7 +214,7 @@ func (w *writer) leaveFile() (err error) {
 	if w.end != f.size {
 		err = failed("resize", f.path, unix.Ftruncate(f.at.fd, f.size))
 	}
-	return errors.Join(err, f.setMetadata(), w.flusher.take(f.at.fd, dirty))
+	return errors.Join(err, w.setMetadata(f), w.flusher.take(f.at.fd, dirty))
 }
 
 // writeAt writes to the last entry, and leaves holes for pages of zeros.
@@ -250,18 +254,21 @@ func (w *writer) writeRun(data []byte, offset int64, hole bool) error {
 }
 
 // setMetadata keeps an order: a new owner clears the setuid bit and capabilities, and an ACL changes the mode.
-func (o opened) setMetadata() error {
-	if !o.timesOnly {
+func (w *writer) setMetadata(o opened) error {
+	if o.timesOnly && w.merging { // the directory may be another user's
+		return nil
+	}
+	if !o.timesOnly && !w.merging {
 		if err := unix.Fchownat(o.at.dir, o.at.name, int(o.uid), int(o.gid), unix.AT_SYMLINK_NOFOLLOW); err != nil {
 			return failed("set the owner of", o.path, err)
 		}
 		if err := o.at.setXattrs(o.xattrs); err != nil {
 			return failed("write", o.path, err)
 		}
-		if o.kind() != unix.S_IFLNK {
-			if err := unix.Fchmodat(o.at.dir, o.at.name, o.mode&0o7777, 0); err != nil {
-				return failed("set the mode of", o.path, err)
-			}
+	}
+	if !o.timesOnly && o.kind() != unix.S_IFLNK {
+		if err := o.at.chmod(o.mode & 0o7777); err != nil {
+			return failed("set the mode of", o.path, err)
 		}
 	}
 	atime, _ := unix.TimeToTimespec(o.atime)

@@ -38,6 +38,14 @@ type place struct {
 // procPath reaches the file for calls that take no directory.
 func (p place) procPath() string { return "/proc/self/fd/" + strconv.Itoa(p.dir) + "/" + p.name }
 
+// chmod prefers the descriptor: the name may have become a link, which the kernel would follow.
+func (p place) chmod(mode uint32) error {
+	if p.fd < 0 {
+		return unix.Fchmodat(p.dir, p.name, mode, 0)
+	}
+	return unix.Fchmod(p.fd, mode)
+}
+
 // sized asks for the size of a value and then for the value, until the value fits.
 func sized(get func([]byte) (int, error)) (string, error) {
 	for {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -95,6 +96,11 @@ func execService(dc command.Cli) *cobra.Command {
 	cmd.Annotations = nil
 	cmd.ValidArgsFunction = completeServices(dc)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if args[1] == "--" { // flags end at the service's name, so the parser has left it
+			if args = slices.Delete(args, 1, 2); len(args) == 1 {
+				return cli.StatusError{Status: "service exec: a command must follow --", StatusCode: ExitUsage}
+			}
+		}
 		if err := r.connect(cmd.Context(), args[0]); err != nil {
 			return err
 		}
@@ -128,6 +134,9 @@ func copyService(dc command.Cli) *cobra.Command {
 		}
 		if err := r.connect(cmd.Context(), replica); err != nil {
 			return err
+		}
+		if replicaOf(args[0]) != "" && args[1] != "-" && args[1] != "" {
+			return copyOut(cmd, r, args[0], args[1])
 		}
 		return run(cmd, args)
 	}
