@@ -1,13 +1,16 @@
 package nft
 
 import (
+	"strings"
+
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
 )
 
-// masqueradedClients returns the rule for clients that their entry node has masqueraded, such as containers on docker0.
+// masqueradedClients returns the rule for clients that their entry node has masqueraded, such as containers on a bridge
+// with a name of its own (see engineClients).
 // Through VXLAN they arrive with that node's address on the ingress network, which a replica would look for on its own
 // bridge.
 func (f *family) masqueradedClients(base plan.Base) []rule {
@@ -32,6 +35,24 @@ func (f *family) keepOwnSource(base plan.Base) []rule {
 			f.loadSource(reg), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.table.Family), RegAddrMin: reg},
 		},
 	)}}
+}
+
+// engineClients does for containers on the engine's own bridges what keepOwnSource does for the node: they get a source
+// that does not depend on the device. Other bridges may have machines whose addresses are to be kept. Kernels before
+// 5.5 do not know the incoming device here, and leave these connections to the engine.
+func (f *family) engineClients(base plan.Base) []rule {
+	if f == ipv6 {
+		return nil
+	}
+	entered := match(connectionMark(plan.MarkSideMask, plan.MarkEntry),
+		[]expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: reg}})
+	// The engine names a bridge "br-" and 12 digits of its network's id. All hexadecimal digits have this bit.
+	const digit = "\x20"
+	named := masked(deviceName("\xff\xff\xff"+strings.Repeat(digit, 12)), deviceName("br-"+strings.Repeat(digit, 12)))
+	return []rule{
+		{"containers on docker0", match(entered, []expr.Any{equals(deviceName("docker0"))}, f.sourceIs(base.Source))},
+		{"containers on the engine's other bridges", match(entered, named, f.sourceIs(base.Source))},
+	}
 }
 
 func (f *family) fromIngress(base plan.Base) []expr.Any {

@@ -182,7 +182,9 @@ func (f *family) baseChains(base plan.Base) []baseChain {
 				[]expr.Any{f.loadSource(reg), inSet(setInside)}, f.sourceIs(base.Source))},
 			{"a node as client of itself", match(connectionMark(plan.MarkSideMask, plan.MarkEntry),
 				[]expr.Any{f.loadSource(reg), f.loadDestination(f.afterAddr()), inSet(setLoops)}, f.sourceIs(base.Source))},
-		}, slices.Concat(f.masqueradedClients(base), f.keepOwnSource(base), f.leaveOverlays())...)},
+		}, slices.Concat(
+			f.masqueradedClients(base), f.keepOwnSource(base), f.engineClients(base), f.leaveOverlays(),
+		)...)},
 		f.keepChain(),
 	}
 	if base.Confining {
