@@ -121,6 +121,12 @@ func (a *Agent) serve(ctx context.Context, conn net.Conn, leader string, seeks u
 		}
 	}
 
+	if a.cfg.Proxy != nil {
+		a.cfg.Proxy.OnBusy(func(tasks []string) {
+			_ = s.send(protocol.FromAgent{Busy: &protocol.Busy{Tasks: tasks}}) // needless if the session has ended
+		})
+	}
+
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.read(ctx) })
 	g.Go(func() error { return s.sendHeartbeats(ctx, a.heartbeatPeriod(welcome)) })

@@ -88,6 +88,21 @@ func TestNext(t *testing.T) {
 	}
 }
 
+func TestAReplacementWaitsWhileTheOldReplicaFinishesItsRequests(t *testing.T) {
+	s := newSim(t)
+	s.do("network add ingress ingress; node add n1; node upgrade n1; node add n2; node upgrade n2")
+	s.do("service web domain=a.test:80")
+	s.run(time.Second)
+	s.hung["web"] = true
+	s.editNode("n1", func(n *cluster.Node) { n.Spec.Availability = swarm.NodeAvailabilityDrain })
+	for _, want := range []string{"", "n2"} {
+		s.run(150 * time.Second)
+		if got := s.runsOn("web"); got != want {
+			t.Errorf("the replacement runs on %q, want %q", got, want)
+		}
+	}
+}
+
 // TestStopTimeout checks the option for how long a replacement waits.
 func TestStopTimeout(t *testing.T) {
 	s := newSim(t)

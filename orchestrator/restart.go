@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
@@ -299,13 +300,14 @@ func (x *pass) release(sl *slot) {
 			if before.Wanted() || inherits(t, before) {
 				continue
 			}
-			timeout := x.stopOrdered(t, before).Add(x.stopTimeout)
+			limit := x.stopTimeout + domain.FinishTime(sl.obj.Spec.Labels)
+			timeout := x.stopOrdered(t, before).Add(limit)
 			if x.now.Before(timeout) {
 				sl.wakeAt(timeout)
 				continue
 			}
 			why = fmt.Sprintf("gave up waiting for the task it replaces to stop after %s, so both may run for now",
-				x.stopTimeout)
+				limit)
 		} else if before != nil && before.Live() {
 			why = "it need not wait for the task it replaces to stop, as that task's node is down or was removed"
 		} else if t.Replaces != "" && !t.StartAfter.After(t.CreatedAt) { // it had no restart delay

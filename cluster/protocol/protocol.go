@@ -70,7 +70,12 @@ type FromAgent struct {
 	LogEnd    *LogEnd      `json:",omitempty"`
 	Usage     *Usage       `json:",omitempty"`
 	Proxy     *ProxyStatus `json:",omitempty"`
+	Busy      *Busy        `json:",omitempty"`
 }
+
+// Busy lists the draining tasks to which the node's proxy has requests open, without streams. It replaces the list
+// before, and precedes the MeshAck of the update that drains a task. A session begins with an empty list.
+type Busy struct{ Tasks []string }
 
 // Usage says what a node and its replicas use. An agent sends it only if the leader's [Welcome] asks for it.
 type Usage struct {

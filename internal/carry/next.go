@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/volumecopy"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -144,13 +145,14 @@ func stopping(snap *cluster.Snapshot, g group) []*cluster.Task {
 }
 
 func stopLimit(tasks []*cluster.Task) time.Duration {
-	grace := defaultGrace
+	grace, finish := defaultGrace, time.Duration(0)
 	for _, t := range tasks {
+		finish = max(finish, domain.FinishTime(t.ServiceAnnotations.Labels))
 		if period := t.Spec.ContainerSpec.StopGracePeriod; period != nil {
 			grace = max(grace, *period)
 		}
 	}
-	return grace + stopMargin
+	return finish + grace + stopMargin
 }
 
 // runningJob returns a task of a job that the hold would interrupt, nil if there is none.

@@ -59,6 +59,7 @@ func (q *Request) stream(flushLast bool) {
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
+	q.grpcStatus = cmp.Or(resp.Trailer.Get("Grpc-Status"), q.grpcStatus)
 	for name, values := range resp.Trailer {
 		q.w.Header()[http.TrailerPrefix+name] = values
 	}

@@ -72,7 +72,7 @@ func (q *Request) headers() iter.Seq2[string, string] {
 // appendHead appends the head of the request in HTTP/1.1.
 func (q *Request) appendHead(b []byte, host string) []byte {
 	r := q.in
-	b = append(append(append(b, r.Method...), ' '), r.URL.RequestURI()...)
+	b = append(append(append(b, r.Method...), ' '), target(r.URL)...)
 	b = appendField(append(b, " HTTP/1.1\r\n"...), "Host", host)
 	for name, value := range q.headers() {
 		b = appendField(b, name, value)

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -8,7 +9,9 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -36,6 +39,8 @@ type Options struct {
 	// Doubt is how long a repeatable request waits for its answer until the backend's machine has to show that it is
 	// alive. Zero: for ever. Connections then get Go's default for keep-alive.
 	Doubt time.Duration
+	// Hold is how long Send waits for the rest of a short answer. Zero: for ever.
+	Hold time.Duration
 	// Cork, if it is set, is below the TLS of the client's connection.
 	Cork *Cork
 }
@@ -49,7 +54,17 @@ type Request struct {
 	in      *http.Request
 	options Options
 	upgrade string
-	body    []byte // if it is short
+	grpc    bool
+	body    []byte      // if it is short
+	from    *clientBody // nil until the body is read
+
+	// See Stream and Waits.
+	prompt           bool
+	sending, endless atomic.Bool
+
+	// Of the last answer:
+	status     int
+	grpcStatus string
 
 	// Of the present attempt:
 	ctx    context.Context
@@ -68,19 +83,35 @@ func Begin(w http.ResponseWriter, r *http.Request, options Options) (*Request, b
 		Refuse(w, r, http.StatusBadRequest, "this method, address or host cannot be forwarded")
 		return nil, false
 	}
-	q := &Request{w: w, in: r, options: options}
+	q := &Request{w: w, in: r, options: options, grpc: isGRPC(r)}
 	if r.ProtoMajor == 1 {
 		q.upgrade = upgradeOf(r.Header)
 	}
 	// Without a limit, a client could keep a request waiting here that would be refused anyway.
-	if r.ContentLength > 0 && r.ContentLength <= maxShortBody && options.Silence > 0 && !isGRPC(r) {
-		q.body = make([]byte, r.ContentLength)
-		if _, err := io.ReadFull(q.clientBody(), q.body); err != nil {
-			Refuse(w, r, http.StatusBadRequest, ErrClient.Error())
-			return nil, false
-		}
+	if options.Silence > 0 && !q.grpc && q.readShortBody() != nil {
+		Refuse(w, r, http.StatusBadRequest, ErrClient.Error())
+		return nil, false
 	}
+	q.classify()
 	return q, true
+}
+
+// readShortBody finds out the length of a body if that takes little, and reads a body that is short.
+func (q *Request) readShortBody() error {
+	if q.in.ContentLength < 0 && len(q.in.Trailer) == 0 {
+		whole, err := q.clientBody().readAhead()
+		if !whole || len(q.in.Trailer) > 0 { // only chunks can have trailers, which need not be announced
+			return err
+		}
+		q.in = q.in.WithContext(q.in.Context()) // a copy
+		q.in.ContentLength = int64(len(q.from.ahead))
+	}
+	if q.in.ContentLength <= 0 || q.in.ContentLength > maxShortBody {
+		return nil
+	}
+	q.body = make([]byte, q.in.ContentLength)
+	_, err := io.ReadFull(q.clientBody(), q.body)
+	return err
 }
 
 // Refuse answers with a line of text, without waiting for the request's body.
@@ -99,8 +130,9 @@ func Refuse(w http.ResponseWriter, r *http.Request, status int, text string) {
 // Repeatable reports whether the request may be sent again after a backend has got it.
 func (q *Request) Repeatable() bool { return q.in.ContentLength == 0 && safeMethod(q.in.Method) }
 
-// Status returns the status of the answer, after Send has succeeded.
-func (q *Request) Status() int { return q.resp.StatusCode }
+// Failed reports whether the answer blames the backend, after Send has succeeded. For gRPC, that may show only after
+// Answer.
+func (q *Request) Failed() bool { return q.status >= 500 || isServerFault(q.grpcStatus) }
 
 // Send sends the request to a backend and waits for the head of the answer. For a repeatable request it also waits
 // for a body of up to 64 KiB, so that the client has seen nothing if the backend fails in between. The end of ctx ends
@@ -111,11 +143,15 @@ func (q *Request) Send(ctx context.Context, to *Backend) error {
 	if err != nil && ctx.Err() != nil && !Unsent(err) {
 		return context.Cause(ctx)
 	}
+	if err == nil {
+		q.status, q.grpcStatus = q.resp.StatusCode, q.resp.Header.Get("Grpc-Status")
+		q.endless.Store(isStream(q.resp))
+	}
 	return err
 }
 
 func (q *Request) send() error {
-	if isGRPC(q.in) {
+	if q.grpc {
 		return q.sendGRPC()
 	}
 	var earlier error
@@ -176,13 +212,31 @@ func (q *Request) receive() error {
 		}
 		q.resp = resp
 		if q.Repeatable() && resp.Body != http.NoBody && resp.ContentLength > 0 && resp.ContentLength <= largeSize {
-			q.held = poolFor(int(resp.ContentLength)).get()
-			if _, err := io.ReadFull(resp.Body, (*q.held)[:resp.ContentLength]); err != nil {
-				return fmt.Errorf("read the answer: %w", err)
-			}
+			return q.holdBody()
 		}
 		return nil
 	}
+}
+
+// holdBody reads the short body of an answer. If that takes longer than Options.Hold, the answer is passed on in parts.
+func (q *Request) holdBody() error {
+	c, resp := q.conn, q.resp
+	if q.options.Hold > 0 && int64(c.reader.Buffered()) < resp.ContentLength {
+		c.unwatch()
+		_ = c.SetReadDeadline(time.Now().Add(q.options.Hold)) // if it fails, so does Read
+		defer c.unwatch()
+	}
+	buffers := poolFor(int(resp.ContentLength))
+	q.held = buffers.get()
+	n, err := io.ReadFull(resp.Body, (*q.held)[:resp.ContentLength])
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		resp.Body = io.NopCloser(io.MultiReader(bytes.NewReader(bytes.Clone((*q.held)[:n])), resp.Body))
+		buffers.put(q.held)
+		q.held, c.failure = nil, nil
+	} else if err != nil {
+		return fmt.Errorf("read the answer: %w", err)
+	}
+	return nil
 }
 
 // inform passes on an answer that precedes the real one, such as Early Hints.

@@ -16,15 +16,23 @@ type clientBody struct {
 	control *http.ResponseController
 	silence time.Duration
 
+	// See readAhead.
+	ahead   []byte
+	pending chan part
+	failure error // follows ahead
+
 	mu          sync.Mutex // guards interrupted and the deadline
 	interrupted bool
 }
 
 func (q *Request) clientBody() *clientBody {
-	return &clientBody{body: q.in.Body, control: http.NewResponseController(q.w), silence: q.options.Silence}
+	if q.from == nil {
+		q.from = &clientBody{body: q.in.Body, control: http.NewResponseController(q.w), silence: q.options.Silence}
+	}
+	return q.from
 }
 
-func (b *clientBody) Read(p []byte) (int, error) {
+func (b *clientBody) readClient(p []byte) (int, error) {
 	if b.silence > 0 {
 		b.setDeadline(time.Now().Add(b.silence))
 		defer b.setDeadline(time.Time{}) // waiting for the backend is not the client's silence

@@ -72,7 +72,7 @@ func Failure(svc swarm.Service, tasks []swarm.Task, c Course) error {
 		return nil
 	case c.Failures >= maxFailures && c.Failing >= minFailingTime && (!limited || hasWindow(policy)):
 		return ErrKeepsFailing
-	case c.Quiet >= maxBlockedTime+stopGracePeriod(svc) && isBlocked(svc, current):
+	case c.Quiet >= maxBlockedTime+stopGracePeriod(svc)+finishTime(svc, current) && isBlocked(svc, current):
 		return ErrBlocked
 	}
 	return nil
@@ -103,6 +103,14 @@ func isBlocked(svc swarm.Service, current []swarm.Task) bool {
 func stopGracePeriod(svc swarm.Service) time.Duration {
 	if c := svc.Spec.TaskTemplate.ContainerSpec; c != nil && c.StopGracePeriod != nil {
 		return *c.StopGracePeriod
+	}
+	return 0
+}
+
+// finishTime returns how long a task that is ready may have to wait for the open requests of the task that it replaces.
+func finishTime(svc swarm.Service, current []swarm.Task) time.Duration {
+	if slices.ContainsFunc(current, func(t swarm.Task) bool { return t.Status.State == swarm.TaskStateReady }) {
+		return domain.FinishTime(svc.Spec.Labels)
 	}
 	return 0
 }

@@ -20,6 +20,7 @@ type route struct {
 	path     string
 	bySource bool
 	members  []member // sorted by task
+	draining []*replica
 	nobody   *replica // only counts: the requests that find no replica
 
 	mu    sync.Mutex // guards next, picks and member.picked
@@ -41,6 +42,8 @@ func newRoute(listed Route, replicaOf replicaFinder) *route {
 			h := fnv.New64a()
 			h.Write([]byte(cmp.Or(e.Slot, e.TaskID)))
 			r.members = append(r.members, member{replica: replica, seed: mix(h.Sum64())})
+		} else if !e.Unreachable {
+			r.draining = append(r.draining, replica)
 		}
 	}
 	if len(r.members) > 0 {
@@ -55,6 +58,21 @@ func (r *route) choose(client netip.Addr, tried map[*replica]bool, now time.Time
 		return r.ofSource(client, tried, now)
 	}
 	return r.leastBusy(tried, now)
+}
+
+// lastResort is like choose, for a route that has only draining replicas. One that has drained for long is finishing a
+// slow request, and with stop-first its replacement waits for that. The site must not be down meanwhile.
+func (r *route) lastResort(tried map[*replica]bool, drainedBefore time.Time) *replica {
+	if len(r.members) > 0 {
+		return nil
+	}
+	for _, to := range r.draining {
+		if since := to.draining.Load(); !tried[to] && since != nil && since.Before(drainedBefore) {
+			to.open.Add(1)
+			return to
+		}
+	}
+	return nil
 }
 
 func (r *route) leastBusy(tried map[*replica]bool, now time.Time) *replica {

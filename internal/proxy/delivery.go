@@ -32,6 +32,7 @@ func (d *delivery) run(options forward.Options) {
 	if !ok {
 		return
 	}
+	defer req.End()
 	for {
 		// Each attempt takes the newest table.
 		rs, now := d.proxy.routes.Load(), time.Now()
@@ -48,9 +49,13 @@ func (d *delivery) run(options forward.Options) {
 			forward.Refuse(d.w, d.r, http.StatusServiceUnavailable, "the service has no replica that can answer")
 			return
 		}
-		if to := route.choose(d.client, d.tried, now); to == nil {
+		to, late := route.choose(d.client, d.tried, now), false
+		if to == nil {
+			to, late = route.lastResort(d.tried, now.Add(-d.proxy.limits.lastResort)), true
+		}
+		if to == nil {
 			d.pause(rs, route)
-		} else if d.attempt(req, to, now) {
+		} else if d.attempt(&exchange{req: req, to: to, target: targetOf(d.r), began: now, late: late}) {
 			return
 		}
 		if d.trouble.IsZero() {
@@ -72,7 +77,7 @@ func (d *delivery) pause(rs *routes, route *route) {
 	route.nobody.open.Add(1)
 	defer route.nobody.open.Add(-1)
 	wait := betweenRounds
-	if len(d.tried) == 0 && d.again {
+	if len(d.tried)+len(route.draining) == 0 && d.again {
 		wait = d.proxy.limits.patience - time.Since(d.trouble) // only a table can help
 	}
 	d.again = true
@@ -88,8 +93,11 @@ func (d *delivery) pause(rs *routes, route *route) {
 }
 
 // attempt sends the request to a replica from choose, and reports whether the client has got an answer.
-func (d *delivery) attempt(req *forward.Request, to *replica, began time.Time) (done bool) {
+func (d *delivery) attempt(e *exchange) (done bool) {
+	req, to, began := e.req, e.to, e.began
 	defer to.open.Add(-1)
+	e.track()
+	defer e.untrack()
 	ctx := d.r.Context() // has the first limit, see Serve
 	if d.again {
 		ctx = context.WithValue(ctx, dialLimit{}, d.proxy.limits.redial)
@@ -98,28 +106,27 @@ func (d *delivery) attempt(req *forward.Request, to *replica, began time.Time) (
 	took := time.Since(began)
 	switch {
 	case err == nil:
-		to.count(took, req.Status() >= 500)
 		to.missed.Store(nil)
-		req.Answer()
+		e.answer(took)
 		return true
 	case ctx.Err() != nil:
-		to.count(took, false)       // clients leave for many reasons
+		e.abandoned(took)
 		panic(http.ErrAbortHandler) // or one that has only stopped sending would get an empty 200
 	case errors.Is(err, forward.ErrClient):
 		forward.Refuse(d.w, d.r, http.StatusBadRequest, err.Error())
 		return true
 	}
+	unsent := forward.Unsent(err)
 	if log, _ := to.failures.Failed(began, ""); log {
 		d.proxy.log.Info("a replica failed a request", "domain", d.name, "replica", to.backend.Addr, "err", err)
 	}
-	if _, before := d.tried[to]; !before {
-		to.count(took, true)
+	if _, before := d.tried[to]; !before && !(e.late && unsent) { // a replica that stops may refuse
+		e.count(took, true)
 	}
 	if d.tried == nil {
 		d.tried = map[*replica]bool{}
 	}
 	d.tried[to] = true
-	unsent := forward.Unsent(err)
 	if unsent || forward.Lost(err) {
 		to.missed.Store(new(time.Now()))
 	} else {

@@ -45,11 +45,14 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn)
 		d.noRoute()
 		return
 	}
-	if !within(r.URL.Path, route.path) {
-		// A replica that does not resolve /admin/../public would serve a path for which it has no route.
-		r.URL.Path, r.URL.RawPath = d.path, ""
+	// A replica that does not resolve /admin/../public would serve a path for which it has no route.
+	if !within(r.URL.Path, route.path) && !resolvePath(r.URL, route.path) {
+		forward.Refuse(w, r, http.StatusBadRequest, "this path is ambiguous because of its escaped slashes")
+		return
 	}
-	d.run(forward.Options{Origin: origin, Silence: p.limits.silence, Doubt: p.limits.doubt, Cork: &from.Cork})
+	d.run(forward.Options{
+		Origin: origin, Silence: p.limits.silence, Doubt: p.limits.doubt, Hold: p.limits.hold, Cork: &from.Cork,
+	})
 }
 
 // redirect answers a request that came without TLS. Such a request never reaches a replica.
@@ -60,7 +63,7 @@ func redirect(w http.ResponseWriter, r *http.Request, name string, s *site) {
 			"this domain has no certificate yet; 'miniswarm domain ls' shows why")
 		return
 	}
-	to := "https://" + name + "/" + strings.TrimPrefix(r.URL.RequestURI(), "/")
+	to := "https://" + name + "/" + strings.TrimPrefix(forward.ValidURL(r.URL).RequestURI(), "/")
 	w.Header().Set("Location", to)
 	forward.Refuse(w, r, http.StatusPermanentRedirect, "this domain is served with HTTPS")
 }

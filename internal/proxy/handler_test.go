@@ -7,11 +7,14 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/pires/go-proxyproto"
+
+	"github.com/miniswarm/miniswarm/internal/forward"
 )
 
 func TestNamesAndPaths(t *testing.T) {
@@ -34,6 +37,12 @@ func TestNamesAndPaths(t *testing.T) {
 		{"shop.test", "/api/v2/", "200 shop.test/api/v2 /api/v2/."},
 		{"shop.test", "/api/v22", "200 shop.test/api /api/v22."},
 		{"shop.test", "//api/x/", "200 shop.test/api /api/x/."},
+		{"shop.test", "/a|b/c%2Fd%3B%2b%26?", "200 shop.test /a|b/c%2Fd%3B%2b%26?."},
+		{"shop.test", "/a^b/{x}/ü/c%2Fd", "200 shop.test /a^b/{x}/ü/c%2Fd."},
+		{"shop.test", "//api/x%2F%2Fy|", "200 shop.test/api /api/x%2F%2Fy|."},
+		{"shop.test", "/x/%2e%2E/api/x%2Fy", "200 shop.test/api /api/x%2Fy."},
+		{"shop.test", "/x%2F..%2Fapi/y", "400 this path is ambiguous"},
+		{"only.test", `/public/..\admin#/%2F`, "200 only.test/public /public/..%5Cadmin%23/%2F."},
 		{"shop.test", "/api/../x", "200 shop.test /api/../x."},
 		{"other.test", "https://shop.test/api?x", "200 shop.test/api /api?x."},
 		{"only.test", "/admin/../public/a", "200 only.test/public /public/a."},
@@ -57,6 +66,7 @@ func TestPlainPort(t *testing.T) {
 	r.apply(table)
 	for _, c := range []struct{ request, host, want, location string }{
 		{"GET /a%2Fb?c=d", "Shop.test:80", "308", "https://shop.test/a%2Fb?c=d"},
+		{"GET /a|b/c%2Fd", shop, "308", "https://shop.test/a%7Cb/c%2Fd"},
 		{"POST //other.test/", shop, "308", "https://shop.test//other.test/"},
 		{"GET " + challengePath + "to-K_3n", shop, "200 to-K_3n.thumb", ""},
 		{"GET " + challengePath + "token", "new.test", "200 token.print", ""},
@@ -101,8 +111,25 @@ func TestForwardedHeadersCountOnlyFromListedProxies(t *testing.T) {
 
 	// A CDN that has ended TLS is not sent in circles.
 	r.apply(trusting(table, "127.0.0.0/8"))
-	expect(t, summary(ask(r.connect(), request)), "200 192.0.2.1, 192.0.2.2, 127.0.0.1|https|www.test|192.0.2.1|for=x|")
+	expect(t, summary(ask(r.connect(), request)), "200 192.0.2.1, 192.0.2.2, 127.0.0.1|https|www.test|192.0.2.2|||")
 	expect(t, summary(ask(r.connect(), head("GET /", "X-Forwarded-Proto: http"))), "308")
+}
+
+func TestNoVisitorChoosesItsAddress(t *testing.T) {
+	rs := &routes{trusted: trusting(Table{}, "10.0.0.0/8").Trusted}
+	for _, name := range []string{"X-Real-IP", "Client-IP", "True-Client-IP", "CF-Connecting-IP", "Client_IP"} {
+		for peer, want := range map[string]string{"192.0.2.1": "", "10.0.0.1": "192.0.2.1"} {
+			req := &http.Request{Header: http.Header{"X-Forwarded-For": {"192.0.2.66, 192.0.2.1"}}}
+			req.Header.Set(name, "192.0.2.66")
+			rs.originOf(req, netip.MustParseAddr(peer), peer)
+			if strings.Contains(name, "_") {
+				want = ""
+			}
+			if got := req.Header.Get(name); got != want {
+				t.Errorf("%s from %s is %q, want %q", name, peer, got, want)
+			}
+		}
+	}
 }
 
 func TestTheClientIsTheLastAddressThatIsNotTrusted(t *testing.T) {
@@ -190,6 +217,30 @@ func FuzzCleanPath(f *testing.F) {
 		if !within(cleaned, "") || cleaned == "" || strings.Contains(cleaned, "//") || cleanPath(cleaned) != cleaned ||
 			slices.Contains(segments, "..") || slices.Contains(segments, ".") {
 			t.Errorf("%q is cleaned to %q", p, cleaned)
+		}
+	})
+}
+
+func FuzzResolvePath(f *testing.F) {
+	for _, p := range []string{"//api/x%2Fy", "/a/%2e%2e/api/|%3B", "/a%2F../api/", "/./api/%2F/..", "*"} {
+		f.Add(p)
+	}
+	f.Fuzz(func(t *testing.T, sent string) {
+		u, err := url.ParseRequestURI(sent)
+		if err != nil || !within(cleanPath(u.Path), "/api") {
+			return
+		}
+		raw := forward.RawPath(u)
+		if !resolvePath(u, "/api") {
+			if !strings.Contains(strings.ToUpper(raw), "%2F") {
+				t.Errorf("%q is refused", sent)
+			}
+			return
+		}
+		for segment := range strings.SplitSeq(forward.RawPath(u), "/") {
+			if segment != "" && !slices.Contains(strings.Split(raw, "/"), segment) {
+				t.Errorf("%q becomes %q", sent, forward.RawPath(u))
+			}
 		}
 	})
 }

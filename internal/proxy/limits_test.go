@@ -29,6 +29,7 @@ func TestSilenceIsLimitedButNotDuration(t *testing.T) {
 			defer more.Close()
 			resp := must(r.client(version).RoundTrip(newRequest("POST", "/", body)))
 			defer resp.Body.Close()
+			expect(t, pingPong(more, resp.Body), "ping")
 			for range 70 {
 				time.Sleep(59 * time.Second)
 				expect(t, pingPong(more, resp.Body), "ping")

@@ -17,12 +17,9 @@ func (rs *routes) originOf(r *http.Request, peer netip.Addr, peerText string) (f
 	if r.TLS != nil {
 		o.Proto = "https"
 	}
-	if !rs.trusts(peer) {
-		for name := range r.Header {
-			if isClaim(name) {
-				delete(r.Header, name)
-			}
-		}
+	trusted := rs.trusts(peer)
+	removeClaims(r.Header, trusted)
+	if !trusted {
 		return o, peer
 	}
 	o.Host = cmp.Or(r.Header.Get("X-Forwarded-Host"), o.Host)
@@ -47,6 +44,12 @@ func (rs *routes) originOf(r *http.Request, peer netip.Addr, peerText string) (f
 		}
 		client = addr
 	}
+	// A balancer that maintains X-Forwarded-For may have passed on the client's other headers unread.
+	for _, name := range addressHeaders {
+		if r.Header[name] != nil {
+			r.Header.Set(name, client.String())
+		}
+	}
 	return o, client
 }
 
@@ -59,11 +62,24 @@ func parseHop(text string) (netip.Addr, bool) {
 	return addr.Unmap(), err == nil
 }
 
-// isClaim reports whether programs take a header for the word of their proxy. Those that get headers as variables
-// cannot tell an underscore from a hyphen.
-func isClaim(name string) bool {
-	if strings.Contains(name, "_") {
-		name = http.CanonicalHeaderKey(strings.ReplaceAll(name, "_", "-"))
+// addressHeaders are those besides X-Forwarded-For in which programs look for the client's address.
+var addressHeaders = []string{
+	"X-Real-Ip", "Client-Ip", "X-Client-Ip", "True-Client-Ip", "X-Cluster-Client-Ip", "Cf-Connecting-Ip",
+	"Fastly-Client-Ip",
+}
+
+// removeClaims removes the headers that programs take for the word of their proxy, except those that a trusted peer may
+// have set. Few balancers look at Forwarded, so it is the client's. Programs that get headers as variables cannot tell
+// an underscore from a hyphen, but balancers can.
+func removeClaims(h http.Header, trusted bool) {
+	for name := range h {
+		read := name
+		if strings.Contains(name, "_") {
+			read = http.CanonicalHeaderKey(strings.ReplaceAll(name, "_", "-"))
+		}
+		claim := strings.HasPrefix(read, "X-Forwarded-") || slices.Contains(addressHeaders, read)
+		if read == "Forwarded" || claim && (!trusted || read != name) {
+			delete(h, name)
+		}
 	}
-	return name == "Forwarded" || name == "X-Real-Ip" || strings.HasPrefix(name, "X-Forwarded-")
 }

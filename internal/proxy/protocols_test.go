@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/net/websocket"
 	"google.golang.org/grpc"
@@ -129,6 +130,70 @@ func TestRequestsArriveAsTheClientGaveThem(t *testing.T) {
 	req := newRequest("GET", "/", nil)
 	req.URL.RawQuery = "a HTTP/1.0"
 	expect(t, summary(r.client(2).RoundTrip(req)), "400 this method, address or host")
+}
+
+func TestAShortBodyGetsItsLength(t *testing.T) {
+	bothVersions(t, func(t *testing.T, version int) {
+		inVirtualTime(t, func(t *testing.T, r *rig) {
+			r.route(refusing("a"), r.replica("b", func(w http.ResponseWriter, req *http.Request) {
+				body, _ := io.ReadAll(req.Body)
+				fmt.Fprintf(w, "%d %s.", req.ContentLength, body)
+			}))
+			for _, c := range []struct {
+				half   int
+				pause  time.Duration
+				length string
+			}{
+				{1, 0, "2"}, {1, 900 * time.Millisecond, "2"}, {32 << 10, 0, "65536"},
+				{40 << 10, 0, "-1"}, {5000, 2 * time.Second, "-1"},
+			} {
+				first, second := strings.Repeat("a", c.half), strings.Repeat("b", c.half)
+				body, more := io.Pipe()
+				go func() {
+					defer more.Close()
+					_, _ = io.WriteString(more, first)
+					time.Sleep(c.pause)
+					_, _ = io.WriteString(more, second)
+				}()
+				got := summary(r.client(version).RoundTrip(newRequest("POST", "/", body)))
+				expect(t, got, "200 "+c.length+" "+first+second+".")
+			}
+
+			// A request may end while its body is still awaited.
+			if r.route(); version == 1 {
+				unfinished := head("POST /", "Transfer-Encoding: chunked") + "1\r\na\r\n"
+				expect(t, summary(ask(r.connectTLS(clientTLS(shop)), unfinished)), "503")
+				return
+			}
+			body, more := io.Pipe()
+			defer more.Close()
+			expect(t, summary(r.client(version).RoundTrip(newRequest("POST", "/", body))), "503")
+		})
+	})
+}
+
+func TestAShortAnswerIsHeldBackOnlyBriefly(t *testing.T) {
+	bothVersions(t, func(t *testing.T, version int) {
+		inVirtualTime(t, func(t *testing.T, r *rig) {
+			r.route(r.replica("a", func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Content-Length", "10")
+				fmt.Fprint(w, "first\n")
+				w.(http.Flusher).Flush()
+				time.Sleep(4 * time.Second)
+				fmt.Fprint(w, "last")
+			}))
+			c := r.client(version)
+			for range 2 {
+				began := time.Now()
+				resp := must(c.RoundTrip(newRequest("GET", "/", nil)))
+				expect(t, must(bufio.NewReader(resp.Body).ReadString('\n')), "first")
+				if took := time.Since(began); took > 300*time.Millisecond {
+					t.Errorf("the first part took %v", took)
+				}
+				expect(t, summary(resp, nil), "200 last")
+			}
+		})
+	})
 }
 
 func TestEarlyHints(t *testing.T) {

@@ -32,24 +32,28 @@ type Options struct {
 
 // limits are fixed, except in tests.
 type limits struct {
-	head     time.Duration // for a handshake, and for the head of a request
-	idle     time.Duration // of a client's connection without a request
-	silence  time.Duration // see forward.Options
-	doubt    time.Duration // see forward.Options
-	patience time.Duration // of a request that finds no replica
-	dial     time.Duration // for the first attempt to connect to a replica; a machine without power says nothing
-	redial   time.Duration // when all replicas have failed once
+	head       time.Duration // for a handshake, and for the head of a request
+	idle       time.Duration // of a client's connection without a request
+	silence    time.Duration // see forward.Options
+	doubt      time.Duration // see forward.Options
+	hold       time.Duration // see forward.Options
+	lastResort time.Duration // for which a replica drains until it gets the requests that no other one can take
+	patience   time.Duration // of a request that finds no replica
+	dial       time.Duration // for the first attempt to connect to a replica; a machine without power says nothing
+	redial     time.Duration // when all replicas have failed once
 }
 
 var defaultLimits = limits{
 	head: 10 * time.Second,
 	// Balancers in front often keep connections for 60 s, and must be the ones to close them.
-	idle:     75 * time.Second,
-	silence:  time.Minute,
-	doubt:    time.Second,
-	patience: 5 * time.Second,
-	dial:     500 * time.Millisecond,
-	redial:   3 * time.Second,
+	idle:       75 * time.Second,
+	silence:    time.Minute,
+	doubt:      time.Second,
+	hold:       250 * time.Millisecond,
+	lastResort: 3 * time.Second,
+	patience:   5 * time.Second,
+	dial:       500 * time.Millisecond,
+	redial:     3 * time.Second,
 }
 
 // Proxy serves the names of a table. Use New.
@@ -74,15 +78,17 @@ func New(o Options) *Proxy {
 	return p
 }
 
-// Apply replaces the table. When it returns, no new request goes to a replica that drains or is not listed.
+// Apply replaces the table. When it returns, no new request goes to a replica that is not listed, or to one that
+// drains, except as a last resort.
 //
 // The table is applied even if there is an error. That names the sites whose certificates cannot be used. They keep
 // the ones that they had.
 func (p *Proxy) Apply(t Table) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, r := range p.replicas {
-		r.listed = false
+	times := map[string]*answerTimes{} // by service
+	for key, r := range p.replicas {
+		r.listed, times[key.service] = false, r.times
 	}
 	serving, unreachable := map[*replica]bool{}, map[*replica]bool{}
 	old := p.routes.Load()
@@ -90,7 +96,11 @@ func (p *Proxy) Apply(t Table) error {
 		key := replicaKey{service, listed.TaskID, listed.Addr}
 		r := p.replicas[key]
 		if r == nil {
+			if times[service] == nil {
+				times[service] = &answerTimes{}
+			}
 			r = newReplica(key, p.dial)
+			r.times = times[service]
 			p.replicas[key] = r
 		}
 		r.listed = true
@@ -101,6 +111,11 @@ func (p *Proxy) Apply(t Table) error {
 	p.routes.Store(next)
 	close(old.replaced)
 	for _, r := range p.replicas {
+		if !r.listed || serving[r] || unreachable[r] {
+			r.draining.Store(nil)
+		} else {
+			r.draining.CompareAndSwap(nil, new(time.Now()))
+		}
 		if unreachable[r] {
 			r.backend.Cut()
 		} else if !serving[r] {
@@ -110,8 +125,20 @@ func (p *Proxy) Apply(t Table) error {
 	return err
 }
 
+// Busy returns the ids of the draining tasks that have requests to finish. Streams and WebSockets do not count.
+func (p *Proxy) Busy() (tasks []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for key, r := range p.replicas {
+		if r.draining.Load() != nil && slices.ContainsFunc(r.openExchanges(), (*exchange).holdsReplica) {
+			tasks = append(tasks, key.task)
+		}
+	}
+	return tasks
+}
+
 // TakeCounts returns the counts since its last call, sorted by service and task, without those that are all zero. An
-// attempt that fails is an error of its replica, also if another one then answers. A client that leaves is no error.
+// attempt that fails is an error of its replica, also if another one then answers. So is a request that hangs.
 func (p *Proxy) TakeCounts() []Counts {
 	p.mu.Lock()
 	defer p.mu.Unlock()

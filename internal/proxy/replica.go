@@ -2,9 +2,11 @@ package proxy
 
 import (
 	"context"
+	"maps"
 	"math/bits"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,17 +26,21 @@ type replicaKey struct {
 // replica is what the proxy knows of one port of one task. All routes and tables that list it share it.
 type replica struct {
 	backend *forward.Backend
-	listed  bool // in the present table; guarded by Proxy.mu
+	listed  bool         // in the present table; guarded by Proxy.mu
+	times   *answerTimes // of its service
 
-	open    atomic.Int64
-	failing atomic.Bool               // at least two of the last eight requests were errors
-	missed  atomic.Pointer[time.Time] // when it could not be reached; nil after an answer
+	open     atomic.Int64
+	failing  atomic.Bool               // at least two of the last eight requests were errors
+	missed   atomic.Pointer[time.Time] // when it could not be reached; nil after an answer
+	answered atomic.Pointer[time.Time] // when its last answer began
+	draining atomic.Pointer[time.Time] // since when it drains; nil if it does not
 	// failures never recovers, so that a replica which fails every other request cannot fill the log.
 	failures logthrottle.Failure
 
-	mu     sync.Mutex // guards the fields below
-	counts Counts
-	recent uint8 // a bit for each of the last requests, set for an error
+	mu        sync.Mutex // guards the fields below
+	counts    Counts
+	recent    uint8 // a bit for each of the last requests, set for an error
+	exchanges map[*exchange]struct{}
 }
 
 // dialLimit is the key under which a context has the time.Duration that connecting may take.
@@ -45,12 +51,13 @@ type dialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 
 func newReplica(key replicaKey, dial dialFunc) *replica {
 	addr := key.addr.String()
-	return &replica{backend: &forward.Backend{Addr: addr, Dial: func(ctx context.Context) (net.Conn, error) {
+	backend := &forward.Backend{Addr: addr, Dial: func(ctx context.Context) (net.Conn, error) {
 		limit, _ := ctx.Value(dialLimit{}).(time.Duration)
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		return dial(ctx, "tcp", addr)
-	}}}
+	}}
+	return &replica{backend: backend, exchanges: map[*exchange]struct{}{}}
 }
 
 func (r *replica) avoided(now time.Time) bool {
@@ -73,7 +80,17 @@ func (r *replica) count(took time.Duration, failed bool) {
 	r.failing.Store(bits.OnesCount8(r.recent) >= 2)
 }
 
+func (r *replica) openExchanges() []*exchange {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Keys(r.exchanges))
+}
+
 func (r *replica) takeCounts() Counts {
+	now := time.Now()
+	for _, e := range r.openExchanges() {
+		e.countIfHanging(now)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.counts

@@ -7,9 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/forward"
 )
 
 // routes is a Table in the form in which requests look things up. It is never changed.
@@ -104,6 +107,21 @@ func cleanPath(p string) string {
 		return cleaned + "/"
 	}
 	return cleaned
+}
+
+// resolvePath is cleanPath for a URL, whose escapes stay. It reports whether the path then begins with prefix, and
+// still means the same.
+func resolvePath(u *url.URL, prefix string) bool {
+	segments := strings.Split(forward.RawPath(u), "/")
+	for i, s := range segments {
+		if dots, _ := url.PathUnescape(s); dots == "." || dots == ".." {
+			segments[i] = dots
+		}
+	}
+	routed := cleanPath(u.Path)
+	u.RawPath = cleanPath(strings.Join(segments, "/"))
+	u.Path, _ = url.PathUnescape(u.RawPath) // net/http has checked the escapes
+	return within(u.Path, prefix) && cleanPath(u.Path) == routed
 }
 
 // nameOf returns a request's host in the form of a table's names.

@@ -49,7 +49,8 @@ type Counts struct {
 	ServiceID string
 	// TaskID is empty for the requests that found no replica. Those that are still waiting for one are open.
 	TaskID string
-	// Requests have been answered or have failed. Errors are those of them with a status from 500 or without an answer.
+	// Requests have been answered or have failed. Errors are those of them with a status from 500, with a gRPC
+	// status that blames the server, or without an answer.
 	Requests, Errors uint64
 	// Time is the sum of their times until the head of the answer, and Longest the longest of them.
 	Time, Longest time.Duration

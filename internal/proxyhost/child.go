@@ -195,6 +195,7 @@ func (c *child) handle(req request) (r reply) {
 	if req.Counts {
 		r.Counts = c.proxy.TakeCounts()
 	}
+	r.Busy = c.proxy.Busy()
 	return r
 }
 

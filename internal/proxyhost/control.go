@@ -38,6 +38,8 @@ type reply struct {
 	// Err names the parts of the table that the proxy cannot use.
 	Err    string         `json:",omitempty"`
 	Counts []proxy.Counts `json:",omitempty"`
+	// Busy is the result of [proxy.Proxy.Busy] after the request. Every reply has it.
+	Busy []string `json:",omitempty"`
 }
 
 // maxDescriptors is more than a proxy sends.

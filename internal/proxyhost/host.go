@@ -71,6 +71,8 @@ type Host struct {
 	unreachable map[string]bool
 	status      Status
 	counts      map[countKey]proxy.Counts // not taken yet
+	onBusy      func(tasks []string)
+	toldBusy    []string // to onBusy
 }
 
 // round is the work of one pass of Run.
@@ -112,6 +114,7 @@ func (h *Host) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+		h.tellBusy(s.busy())
 		h.finish(&r, s.status(r.table), counts)
 		if useStored == nil && r.table.sites == 0 && !r.table.empty() && h.cfg.StoredSites != nil {
 			useStored = time.After(h.cfg.leaderFirst)
@@ -135,6 +138,22 @@ func (h *Host) assumeStored() {
 				h.next.table.updateSites(stored)
 			}
 		})
+	}
+}
+
+// OnBusy replaces the function that is called when the draining tasks with open requests change. It assumes that there
+// were none so far. A call precedes the done of the [Host.SetServices] that drains a task.
+func (h *Host) OnBusy(tell func(tasks []string)) {
+	h.change(func() { h.onBusy, h.toldBusy = tell, nil })
+}
+
+func (h *Host) tellBusy(tasks []string) {
+	h.mu.Lock()
+	tell, told := h.onBusy, h.toldBusy
+	h.toldBusy = tasks
+	h.mu.Unlock()
+	if tell != nil && !slices.Equal(tasks, told) {
+		tell(tasks)
 	}
 }
 

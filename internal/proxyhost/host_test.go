@@ -191,6 +191,32 @@ func (m *machine) expectNothing() {
 	})
 }
 
+func TestOpenRequestsAreToldBeforeTheAcknowledgement(t *testing.T) {
+	m := newMachine(t)
+	m.startDaemon("1")
+	service := m.service("a")
+	m.sendSites(protocol.Sites{Complete: true, Put: []protocol.Site{m.site}})
+	m.route(service)
+	held := m.hold(m.client(false))
+
+	// The request stays with the predecessor.
+	old := m.Status().PID
+	m.startDaemon("2")
+	m.awaitOther(old)
+	told := make(chan string, 10)
+	service.Backends[0].Draining = true
+	for range 2 { // sessions
+		m.OnBusy(func(tasks []string) { told <- fmt.Sprint(tasks) })
+		if m.route(service); len(told) != 1 || <-told != "[a]" {
+			t.Fatal("the routes were acknowledged without a word of the open request")
+		}
+	}
+	held.Close()
+	if got := <-told; got != "[]" {
+		t.Errorf("%s are busy after the last request", got)
+	}
+}
+
 func TestTheProxyRunsOnlyWhileThereAreDomains(t *testing.T) {
 	m := newMachine(t)
 	m.startDaemon("1")

@@ -42,6 +42,7 @@ type process struct {
 
 	sent     versions // of the table that the proxy has
 	tableErr string   // what it has said about that table
+	busy     []string // from its last reply
 }
 
 // binaryID differs between two binaries. An inode is not used again while a process runs it.
@@ -218,6 +219,7 @@ func (p *process) call(ctx context.Context, tick time.Duration, req request) (re
 	if !ok {
 		return r, errEnded
 	}
+	p.busy = r.Busy
 	return r, nil
 }
 

@@ -19,6 +19,8 @@ const (
 	maxPredecessors = 3
 	// minPause and maxPause bound the time between two starts of a proxy.
 	minPause, maxPause = 100 * time.Millisecond, 5 * time.Second
+	// busyPause is the time between two questions to a proxy that has requests open to draining replicas.
+	busyPause = 100 * time.Millisecond
 )
 
 // supervisor makes the processes match a table. It belongs to the goroutine of [Host.Run].
@@ -113,7 +115,7 @@ func (s *supervisor) update(ctx context.Context, t table, count bool) []proxy.Co
 				req.Table.Sites = nil
 			}
 		}
-		if req == (request{}) {
+		if req == (request{}) && len(p.busy) == 0 {
 			continue
 		}
 		calls.Go(func() {
@@ -209,8 +211,20 @@ func (s *supervisor) stop(ctx context.Context) {
 	s.processes, s.current, s.failure, s.nextStart = nil, nil, nil, time.Time{}
 }
 
-// retryIn returns when converge has to try again, or nil.
+// busy returns the draining tasks to which any of the proxies has requests open, sorted.
+func (s *supervisor) busy() (tasks []string) {
+	for _, p := range s.processes {
+		tasks = append(tasks, p.busy...)
+	}
+	slices.Sort(tasks)
+	return slices.Compact(tasks)
+}
+
+// retryIn returns when converge has to run again, or nil.
 func (s *supervisor) retryIn(t table) <-chan time.Time {
+	if len(s.busy()) > 0 {
+		return time.After(busyPause)
+	}
 	if !t.known() || t.empty() || s.upToDate() {
 		return nil
 	}

@@ -105,6 +105,8 @@ type Dispatcher struct {
 	silent   int                       // guarded by mu; ready nodes that were silent at the last check
 	waiting  map[string]int            // guarded by mu; by node id; see keepWaiting
 	managers []protocol.ManagerAddr    // guarded by mu; as agents are told; replaced, never modified
+	// openRequests is guarded by mu.
+	openRequests openRequests
 	// usagePeriod is how often nodes are to send samples. Guarded by mu.
 	usagePeriod time.Duration
 	// duplicatesLogged has when a duplicate node was last logged, by node id. Guarded by mu.
@@ -143,6 +145,7 @@ func New(cfg Config) *Dispatcher {
 		waiting:          map[string]int{},
 		sessions:         map[string]*session{},
 		drains:           map[string]*drain{},
+		openRequests:     openRequests{},
 		heard:            map[string]time.Time{},
 		duplicatesLogged: map[string]time.Time{},
 		logs:             map[string]*logRelay{},

@@ -9,15 +9,19 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
-// drain keeps a replica running that is to stop, until every node sends new connections elsewhere.
+// drain keeps a replica running that is to stop, until every node sends new connections elsewhere, and the requests of
+// proxies have ended.
 type drain struct {
 	nodeID    string // the node that runs the replica
 	serviceID string
 	seq       uint64    // a mesh that sends no new connections to the replica; 0 until there is one
 	deadline  time.Time // when the replica may stop without all acknowledgements; zero while the drain is early
+	limit     time.Time // when the replica may stop with open requests; zero while the drain is early
 	release   time.Time // when the replica may stop; zero until every node has acknowledged
 	notified  bool      // the node's session was woken after release
 }
@@ -41,6 +45,10 @@ func (d *Dispatcher) drained(t *cluster.Task) bool {
 	}
 	if dr.early() {
 		dr.deadline = now.Add(d.cfg.AckTimeout + d.timing.ackDelay())
+		dr.limit = now.Add(domain.FinishLimit)
+		if protocol.Unhealthy(t.Status) {
+			dr.limit = now // its requests may never end
+		}
 		wakeup.Send(d.drainsChanged)
 	}
 	return !dr.release.IsZero() && !now.Before(dr.release)
@@ -83,8 +91,11 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 	if needed != 0 {
 		acked, slowest = d.ackedByAllLocked(now, needed)
 	}
-	for _, dr := range d.drains {
-		if dr.release.IsZero() {
+	busyUntil := d.busyUntilLocked(now)
+	for id, dr := range d.drains {
+		until, busy := busyUntil[id]
+		busy = busy && (dr.early() || now.Before(dr.limit))
+		if dr.release.IsZero() && !busy {
 			switch {
 			case dr.seq != 0 && acked >= dr.seq:
 				dr.release = now.Add(d.cfg.Linger)
@@ -98,6 +109,8 @@ func (d *Dispatcher) releaseDrained(now time.Time) (next time.Time) {
 		switch {
 		case dr.early():
 			continue
+		case at.IsZero() && busy:
+			at = slices.MinFunc([]time.Time{until, dr.limit}, time.Time.Compare)
 		case at.IsZero():
 			at = dr.deadline
 		case dr.notified:

@@ -49,9 +49,10 @@ type session struct {
 	cancel    context.CancelCauseFunc // ends the session
 	started   func()                  // see admit
 
-	backendChanges bool   // from the hello
-	meshDigest     uint64 // from the hello
-	meshSent       uint64 // number of the table that the node was sent last; only the writer uses it
+	backendChanges bool     // from the hello
+	meshDigest     uint64   // from the hello
+	meshSent       uint64   // number of the table that the node was sent last; only the writer uses it
+	busyTasks      []string // from the last protocol.Busy; only the reader uses it
 
 	heardAt       atomic.Int64 // when the last message arrived, as a duration since the dispatcher's creation
 	storing       atomic.Bool  // the reader waits for the store, not for the node
@@ -397,6 +398,10 @@ func (s *session) read(ctx context.Context) error {
 			s.d.usage.receive(s.nodeID, *m.Usage)
 		case m.Proxy != nil:
 			s.proxy.receive(m.Proxy)
+		case m.Busy != nil:
+			s.busyTasks = m.Busy.Tasks
+			s.reportOpenRequests()
+			wakeup.Send(s.d.drainsChanged)
 		case m.MeshAck != nil:
 			s.handleMeshAck(*m.MeshAck)
 		case m.LogChunk != nil:
@@ -434,6 +439,9 @@ func (s *session) handleMeshAck(a protocol.MeshAck) {
 		s.d.cfg.Logger.Warn("node failed to update its routes", "node", s.nodeID, "update", a.Seq, "err", a.Err,
 			"todo", "run 'miniswarm doctor' on that node")
 		return
+	}
+	if s.meshAcked.Load() == 0 {
+		s.reportOpenRequests() // the node would have named them by now
 	}
 	if first := s.meshAcked.Swap(a.Seq) == 0; s.ackAwaited.Swap(false) || first {
 		wakeup.Send(s.d.drainsChanged)

@@ -2,6 +2,9 @@ package e2e
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -46,4 +49,81 @@ func (c *domainLab) badAnswers(t *testing.T) {
 	}
 	client := newDomainClient(t, "till.test", c.addr("vm1", 443), c.roots, notKept)
 	eventually(t, "the old version answers", stepTimeout, func() error { _, err := client.get(); return err })
+}
+
+// visit asks for a path, and gives up after limit.
+func (d domainClient) visit(ctx context.Context, method, path string, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	req, _ := http.NewRequestWithContext(ctx, method, "https://"+d.name+path, nil)
+	resp, err := d.client.Do(req)
+	if err != nil {
+		return err
+	}
+	if resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s %s: %s", method, path, resp.Status)
+	}
+	return errors.Join(err, resp.Body.Close())
+}
+
+// hangingAnswers updates to a version whose front page works, so that only the visitors' requests can show the fault.
+func (c *domainLab) hangingAnswers(t *testing.T) {
+	c.allowSilence(t)
+	c.miniswarm(t, "vm1", "service", "create", "-d", "--name", "cart", "--domain", "cart.test:8000",
+		"--update-max-error-rate", "2%", "--update-failure-action", "rollback", "--update-monitor", "1ms",
+		"--rollback-monitor", "1ms", "--update-order", "start-first", "--log-driver", "none", c.witness+":1")
+	defer c.miniswarm(t, "vm1", "service", "rm", "cart")
+	client := newDomainClient(t, "cart.test", c.addr("vm2", 443), c.roots, keptHTTP2)
+	eventually(t, "vm2 serves the domain", stepTimeout, func() error { _, err := client.get(); return err })
+
+	ctx, stop := context.WithCancel(t.Context())
+	var visitors sync.WaitGroup
+	defer visitors.Wait()
+	defer stop()
+	visitors.Go(func() {
+		for retry.Sleep(ctx, 50*time.Millisecond) {
+			visitors.Go(func() { _ = client.visit(ctx, http.MethodGet, "/cart", 3*time.Second) }) // some must fail
+		}
+	})
+	awaitStats(t, c.testCluster, "service", "cart", func(s usage.ServiceStats) bool { return s.Requests.Or(0) > 5 })
+	out, err := c.tryMiniswarm(t, "vm1", "service", "update", "-q", "--env-add", "HANGS=/cart",
+		"--update-monitor", "1m", "cart")
+	if err == nil || !strings.Contains(out+err.Error(), "rolled back because the new replicas answer worse") {
+		t.Fatalf("the update has ended with %v: %s", err, out)
+	}
+}
+
+// slowRequest updates the only replica of a service with default settings, during a request that takes longer than
+// the grace period. A WebSocket stays open, and other visitors are answered meanwhile.
+func (c *domainLab) slowRequest(t *testing.T) {
+	c.allowSilence(t)
+	c.miniswarm(t, "vm1", "service", "create", "-d", "--name", "report", "--domain", "report.test:8000",
+		"--constraint", "node.role==manager", c.witness+":1")
+	defer c.miniswarm(t, "vm1", "service", "rm", "report")
+	client := newDomainClient(t, "report.test", c.addr("vm3", 443), c.roots, notKept)
+	eventually(t, "vm3 serves the domain", stepTimeout, func() error { _, err := client.get(); return err })
+	client.upgrade(t)
+	slow := make(chan error, 1)
+	go func() { slow <- client.visit(t.Context(), http.MethodPost, "/slow/?18s", 2*stepTimeout) }()
+	awaitStats(t, c.testCluster, "service", "report", func(s usage.ServiceStats) bool {
+		return s.OpenRequests.Or(0) >= 2
+	})
+
+	c.miniswarm(t, "vm1", "service", "update", "-d", "--env-add", "VERSION=next", "report")
+	other := newDomainClient(t, "report.test", c.addr("vm2", 443), c.roots, notKept)
+	for len(slow) == 0 && retry.Sleep(t.Context(), 100*time.Millisecond) {
+		if _, err := other.get(); err != nil && len(slow) == 0 {
+			t.Fatalf("a visitor during the slow request: %v", err)
+		}
+	}
+	if err := <-slow; err != nil {
+		t.Errorf("the slow request: %v", err)
+	}
+	eventually(t, "the new version answers", time.Minute, func() error {
+		a, err := other.get()
+		if err == nil && a.Version != "next" {
+			err = fmt.Errorf("version %q answers", a.Version)
+		}
+		return err
+	})
 }

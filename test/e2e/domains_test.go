@@ -35,6 +35,8 @@ func TestDomains(t *testing.T) {
 		{"a wrong port", c.wrongPort},
 		{"updates and scaling", c.updateAndScale},
 		{"a version that answers with errors", c.badAnswers},
+		{"a version that hangs", c.hangingAnswers},
+		{"a slow request", c.slowRequest},
 		{"restarts and upgrades", c.restartAndUpgrade},
 		{"a killed proxy", c.killProxy},
 		{"a certificate from a secret", c.ownCertificate},

@@ -54,18 +54,23 @@ func TestWhenTheWaitEnds(t *testing.T) {
 	for name, tt := range map[string]struct {
 		tasks   func(second int) []swarm.Task
 		policy  swarm.RestartPolicy
+		labels  map[string]string
 		patient bool
 		want    error
 		second  int
 	}{
-		"crash loop":       {tasks: attempts(failed, 4, never), want: keepsFailing, second: 20},
-		"no task history":  {tasks: attempts(failed, 0, never), want: keepsFailing, second: 20},
-		"rejected":         {tasks: attempts(swarm.TaskStateRejected, 1, never), want: keepsFailing, second: 20},
-		"exits with 0":     {tasks: attempts(swarm.TaskStateComplete, 4, never), want: keepsFailing, second: 20},
-		"recovers":         {tasks: attempts(failed, 4, 3), second: never},
-		"with --timeout":   {tasks: attempts(failed, 4, never), patient: true, second: never},
-		"no node":          {tasks: stays(swarm.TaskStatePending), want: outcome.ErrBlocked, second: 30},
-		"long delay":       {tasks: stays(swarm.TaskStateReady), want: outcome.ErrBlocked, second: 30},
+		"crash loop":      {tasks: attempts(failed, 4, never), want: keepsFailing, second: 20},
+		"no task history": {tasks: attempts(failed, 0, never), want: keepsFailing, second: 20},
+		"rejected":        {tasks: attempts(swarm.TaskStateRejected, 1, never), want: keepsFailing, second: 20},
+		"exits with 0":    {tasks: attempts(swarm.TaskStateComplete, 4, never), want: keepsFailing, second: 20},
+		"recovers":        {tasks: attempts(failed, 4, 3), second: never},
+		"with --timeout":  {tasks: attempts(failed, 4, never), patient: true, second: never},
+		"no node":         {tasks: stays(swarm.TaskStatePending), want: outcome.ErrBlocked, second: 30},
+		"long delay":      {tasks: stays(swarm.TaskStateReady), want: outcome.ErrBlocked, second: 30},
+		"the old replica finishes its requests": {
+			tasks: stays(swarm.TaskStateReady), labels: map[string]string{"miniswarm.domain": "a.test"},
+			want: outcome.ErrBlocked, second: 150,
+		},
 		"slow pull":        {tasks: stays(swarm.TaskStatePreparing), second: never},
 		"slow start":       {tasks: stays(swarm.TaskStateStarting), second: never},
 		"its volume moves": {tasks: pendingWith(statuscode.VolumeMoving.Text("data")), patient: true, second: never},
@@ -84,7 +89,7 @@ func TestWhenTheWaitEnds(t *testing.T) {
 		m := newServiceMonitor(t.Context())
 		m.patient = tt.patient
 		var svc swarm.Service
-		svc.Spec.TaskTemplate.RestartPolicy = &tt.policy
+		svc.Spec.Labels, svc.Spec.TaskTemplate.RestartPolicy = tt.labels, &tt.policy
 		var err error
 		second := 0
 		for ; second < never; second++ {

@@ -21,7 +21,8 @@
 //
 // VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM, and ALSO is a
 // second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails. One
-// for /slow/ takes a second. With BROKEN, it is healthy but answers / with the status 500.
+// for /slow/ takes a second, or as long as its query says. With BROKEN, it is healthy but answers / with the status
+// 500. HANGS is a path that it never answers.
 package main
 
 import (
@@ -192,7 +193,10 @@ func serve() error {
 		if r.URL.Path == "/sick/" {
 			sick.Store(true)
 		} else if r.URL.Path == "/slow/" {
-			time.Sleep(time.Second)
+			wait, _ := time.ParseDuration(r.URL.RawQuery)
+			time.Sleep(max(wait, time.Second))
+		} else if r.URL.Path == os.Getenv("HANGS") {
+			<-r.Context().Done()
 		} else if r.URL.Path == "/healthz" && sick.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		} else if r.URL.Path == "/" && os.Getenv("BROKEN") != "" {

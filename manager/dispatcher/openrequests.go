@@ -1,0 +1,35 @@
+package dispatcher
+
+import "time"
+
+// openRequests has, by node id, the draining tasks to which the node's proxy has requests open. A node names such a
+// task before it acknowledges the mesh that drains the task. So the acknowledgement itself waits for no request.
+type openRequests map[string][]string
+
+// reportOpenRequests replaces what the session's node has said before, also in an earlier session.
+func (s *session) reportOpenRequests() {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	if len(s.busyTasks) == 0 {
+		delete(s.d.openRequests, s.nodeID)
+	} else {
+		s.d.openRequests[s.nodeID] = s.busyTasks
+	}
+}
+
+// busyUntilLocked returns, by task id, until when the reports of open requests hold if their nodes fall silent. A proxy
+// outlives its daemon, so a report holds until the node is taken for dead.
+func (d *Dispatcher) busyUntilLocked(now time.Time) map[string]time.Time {
+	busy := map[string]time.Time{}
+	for nodeID, tasks := range d.openRequests {
+		until := d.lastHeardLocked(nodeID).Add(d.timing.downAfter())
+		if !now.Before(until) {
+			delete(d.openRequests, nodeID)
+			continue
+		}
+		for _, id := range tasks {
+			busy[id] = later(busy[id], until)
+		}
+	}
+	return busy
+}
