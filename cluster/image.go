@@ -15,6 +15,9 @@ const ImageHost = "miniswarm.internal"
 // FeatureImages is needed of managers that keep images, and of nodes that run them.
 var FeatureImages = Feature{Level: 2, Name: "an image that the cluster keeps"}
 
+// FeatureDeploymentImages is needed of managers that keep an image for a deployment after it has lost its name.
+var FeatureDeploymentImages = Feature{Level: 3, Name: "keeping an image for a deployment"}
+
 // Image is an image that the managers keep. Its bytes are on their disks, beside the log.
 type Image struct {
 	// ID is the digest of its manifest or index, as "sha256:...".
@@ -31,6 +34,8 @@ type Image struct {
 	// Pushed is the time of its last push. Push is the id of that push.
 	Pushed time.Time
 	Push   string
+	// ForDeployment is set if a deployment made that push. It names the image by its id, perhaps after further builds.
+	ForDeployment bool `json:",omitempty"`
 }
 
 // ImageName is a name under which an image was pushed.

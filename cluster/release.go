@@ -9,6 +9,9 @@ import (
 // FeatureReleases is needed of managers that keep the history of stacks.
 var FeatureReleases = Feature{Level: 2, Name: "the history of a stack"}
 
+// FeatureReleaseOrder is needed of managers that keep the order of a release.
+var FeatureReleaseOrder = Feature{Level: 3, Name: "the order of a release's services"}
+
 // Release is one deployment of a stack, with all that is needed to bring it back.
 type Release struct {
 	ID string
@@ -33,10 +36,19 @@ type Release struct {
 	Services []swarm.ServiceSpec
 	// Once names the services that run to their end at a deployment, as a migration does.
 	Once []string
+	// DependsOn has the order in which the services were deployed. It is empty if a manager was too old for it.
+	DependsOn []Dependency
 	// Logins has the [Service.RegistryAuth] of the services that have one, by name.
 	Logins map[string]string
 	// Networks has the specs of the networks that the services use, by id.
 	Networks map[string]swarm.NetworkSpec
+}
+
+// Dependency says that a service is written only when another has met a condition. The names are the cluster's.
+type Dependency struct {
+	Service, On string
+	// Condition is as in a Compose file's depends_on.
+	Condition string
 }
 
 // ReleaseState says how far a release has come, or how it ended. The values are stored, and shown to users.

@@ -66,7 +66,7 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 			}
 		}
 		for _, txn := range releases.Due(snap, now) {
-			if err := commit(txn.Changes...); err != nil && worthWarning(err) {
+			if _, err := m.cfg.Store.Propose(ctx, txn); err != nil && worthWarning(err) {
 				m.cfg.Logger.Warn("history of stack not updated", "err", err, "todo", todo)
 			}
 		}

@@ -28,6 +28,8 @@ type CommitRequest struct {
 	Root cluster.Blob
 	// Names are as a user types them, such as "myapp" or "shop_web:1". A project's files have none.
 	Names []string `json:",omitempty"`
+	// ForDeployment keeps the image for a while even if another push takes its names.
+	ForDeployment bool `json:",omitempty"`
 }
 
 // CommitAnswer says that a majority of the managers has the image.

@@ -16,6 +16,10 @@ const (
 	RollBackStack Route = "POST /miniswarm/stacks/{id}/rollback"           // RollbackRequest; RollbackAnswer
 )
 
+// HeaderRelease has the id of the release for which a request writes. The leader refuses the request if another release
+// of the stack has begun since.
+const HeaderRelease = "Miniswarm-Release"
+
 // ReportInterval is how often a deployment reports that it goes on.
 const ReportInterval = 10 * time.Second
 
@@ -40,6 +44,8 @@ type Release struct {
 	State    cluster.ReleaseState
 	Reason   string   `json:",omitempty"`
 	Changes  []string `json:",omitempty"`
+	// OvertakenBy is set in the answer to a report, if the stack's newest release is another one. It is its number.
+	OvertakenBy int `json:",omitempty"`
 }
 
 // Origin says what has made the release, "" for a deployment.
@@ -56,7 +62,8 @@ func (r Release) Origin() string {
 // BeginRequest begins a release.
 type BeginRequest struct {
 	// Once names the services whose end others wait for. A rollback does not run them again.
-	Once []string `json:",omitempty"`
+	Once      []string             `json:",omitempty"`
+	DependsOn []cluster.Dependency `json:",omitempty"`
 }
 
 // ReleaseReport says how far a deployment has come. The answer has the number 0 if the history does not keep the
@@ -77,6 +84,12 @@ type RollbackRequest struct {
 	// Undo is the id of a release that has failed. The request is refused if another one has followed it.
 	Undo   string `json:",omitempty"`
 	DryRun bool   `json:",omitempty"`
+	// InOrder leaves the services that have to wait for others to later requests. The command then reports as a
+	// deployment does.
+	InOrder bool `json:",omitempty"`
+	// Continue is the id of such a rollback, and Ready names the services whose wait is over.
+	Continue string   `json:",omitempty"`
+	Ready    []string `json:",omitempty"`
 }
 
 // RollbackAnswer says what a rollback has changed.
@@ -89,6 +102,8 @@ type RollbackAnswer struct {
 	// of those that are removed. Services that would run again are in none of them.
 	Changed, Kept []StackService `json:",omitempty"`
 	Removed       []string       `json:",omitempty"`
+	// Waiting says which services are still to be changed, and what they wait for.
+	Waiting []cluster.Dependency `json:",omitempty"`
 	// Unrestored names the services that would run again, and so keep another definition or one that has failed.
 	Unrestored []string `json:",omitempty"`
 	// Notes are sentences for people.

@@ -129,7 +129,7 @@ func (s *Store) Commit(ctx context.Context, push string, req api.CommitRequest) 
 		return answer, err
 	}
 	var failures, displaced []string
-	img.Push = push
+	img.Push, img.ForDeployment = push, req.ForDeployment
 	if img.Holders, failures, err = s.spread(ctx, holdRequest{push, img.Blobs, s.cfg.NodeID}); err != nil {
 		return answer, err
 	}

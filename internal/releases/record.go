@@ -20,12 +20,15 @@ const (
 	maxReason      = 300
 )
 
-// Begin opens a release for a deployment that has not changed anything yet.
+// Begin opens a release for a deployment that has not changed anything yet. It overtakes one that is under way.
 func (s *Stack) Begin(req api.BeginRequest, ids cluster.IDs) api.Release {
 	s.closeNewest()
 	s.recordFound(ids)
 	r := s.next(ids)
 	r.State, r.Once = cluster.ReleaseDeploying, req.Once
+	if s.snap.CheckFeature(cluster.FeatureReleaseOrder) == nil {
+		r.DependsOn = req.DependsOn
+	}
 	s.capture(r)
 	s.push(r)
 	return viewOf(r)
@@ -39,7 +42,10 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 		return api.Release{}, httpapi.Errorf(http.StatusBadRequest,
 			"invalid state %.40q: use deploying, succeeded, failed or interrupted", report.State)
 	}
-	if last := s.newest(); last != nil && last.ID == id {
+	answer, overtakenBy := api.Release{ID: id, State: report.State}, 0
+	if last := s.newest(); last != nil && last.ID != id {
+		overtakenBy = last.Number
+	} else if last != nil {
 		r := s.pop()
 		// A report that the deployment goes on may be overtaken by the one that ends it.
 		late := report.State == cluster.ReleaseDeploying && hasOutcome(last)
@@ -55,9 +61,10 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 		s.push(r)
 	}
 	if i := indexOf(s.history, id); i >= 0 {
-		return viewOf(s.history[i]), nil
+		answer = viewOf(s.history[i])
 	}
-	return api.Release{ID: id, State: report.State}, nil
+	answer.OvertakenBy = overtakenBy
+	return answer, nil
 }
 
 func hasOutcome(r *cluster.Release) bool {
@@ -139,6 +146,7 @@ func (s *Stack) recordFound(ids cluster.IDs) {
 	r := s.next(ids)
 	r.Found, r.Written = true, true
 	if last != nil {
+		r.DependsOn = last.DependsOn
 		r.Once = slices.DeleteFunc(slices.Clone(last.Once), func(name string) bool {
 			spec, svc := specNamed(last.Services, name), s.snap.ServiceNamed(name)
 			return spec == nil || svc == nil || !sameSpec(*spec, svc.Spec)
@@ -168,18 +176,25 @@ func (s *Stack) push(r *cluster.Release) {
 		return
 	}
 	if last != nil && r.Restores == 0 && sameServices(last.Services, r.Services) && !tellsMore(r, last) {
+		merged := *last
+		if r.Written && len(r.DependsOn) > 0 { // the specs do not show a change of depends_on
+			merged.DependsOn = r.DependsOn
+		}
 		if !hasOutcome(last) && (r.Written || hasOutcome(r)) { // the same deployment again, and it got further
-			last = s.pop()
-			last.State, last.Reason, last.Written = r.State, r.Reason, last.Written || r.Written
-			s.history = append(s.history, last)
+			merged.State, merged.Reason, merged.Written = r.State, r.Reason, last.Written || r.Written
+			merged.ID, merged.Meta = r.ID, r.Meta // the earlier command stays overtaken
+		}
+		if merged.ID != last.ID || !slices.Equal(merged.DependsOn, last.DependsOn) {
+			s.history[len(s.history)-1] = &merged
 		}
 		return
 	}
 	s.history = append(s.history, r)
 	good := lastSuccess(s.history)
 	old := s.history[:max(0, len(s.history)-Kept)]
-	s.history = slices.DeleteFunc(slices.Clone(s.history), func(r *cluster.Release) bool {
-		return r != good && slices.Contains(old, r)
+	s.history = slices.DeleteFunc(slices.Clone(s.history), func(other *cluster.Release) bool {
+		unfinished := !r.Written && other.Number == r.Restores // the rollback can be repeated
+		return other != good && !unfinished && slices.Contains(old, other)
 	})
 }
 

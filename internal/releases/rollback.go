@@ -21,9 +21,12 @@ import (
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
-// RollBack gives the stack the services of an earlier release, as a new release. After an error the stack's edits must
-// not be committed.
+// RollBack gives the stack the services of an earlier release, as a new release. It overtakes a deployment that is
+// under way. After an error the stack's edits must not be committed.
 func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.RollbackAnswer, error) {
+	if req.Continue != "" {
+		return s.continueRollback(req, ids)
+	}
 	if last := s.newest(); last != nil && last.ID == req.Undo && last.State == cluster.ReleaseDeploying {
 		// The report of the failure was lost, perhaps with a leader.
 		if _, err := s.Report(last.ID, api.ReleaseReport{State: cluster.ReleaseFailed}); err != nil {
@@ -38,19 +41,24 @@ func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.Rollback
 	if err != nil {
 		return api.RollbackAnswer{}, err
 	}
-	b := &rollback{Stack: s, to: to, ids: ids, answer: api.RollbackAnswer{To: viewOf(to)}}
-	after, err := b.plan()
-	if err != nil {
-		return api.RollbackAnswer{}, httpapi.Errorf(http.StatusConflict,
-			"cannot bring back release %d of stack %s: %s", to.Number, s.name, apierror.WithoutRPCCode(err.Error()))
+	b, err := s.planRollback(to, ids, nil)
+	if err != nil || !b.isRelease() {
+		return b.answer, err
 	}
-	if !b.isRelease() {
-		return b.answer, nil
+	if req.InOrder {
+		b.holdBack()
 	}
 	s.recordFound(ids) // so that the rollback can be taken back, too
 	r := s.next(ids)
-	r.Restores, r.State, r.Written, r.Once = to.Number, cluster.ReleaseRollingOut, true, to.Once
-	restored := Of(after, s.name, s.now)
+	r.Restores, r.State, r.Written = to.Number, cluster.ReleaseRollingOut, true
+	r.Once, r.DependsOn = to.Once, to.DependsOn
+	if len(b.answer.Waiting) > 0 {
+		r.State, r.Written = cluster.ReleaseDeploying, false
+		if indexOf(s.history, to.ID) < 0 { // it was the oldest, and the later steps need it
+			s.history = slices.Insert(s.history, 0, to)
+		}
+	}
+	restored := Of(b.after, s.name, s.now)
 	restored.history = s.history
 	restored.capture(r)
 	s.push(r)
@@ -70,10 +78,6 @@ func (s *Stack) checkRollback(req api.RollbackRequest) error {
 		// The deployment has repeated the one that failed before, and shares its release.
 	case req.Undo != "" && req.Undo != last.ID:
 		return httpapi.Errorf(http.StatusConflict, "another deployment has changed stack %s in the meantime", s.name)
-	case last.State == cluster.ReleaseDeploying && s.now.Sub(last.UpdatedAt) <= abandonedAfter:
-		return httpapi.Errorf(http.StatusConflict, "release %d of stack %s is still being deployed: stop that command "+
-			"first; if it was killed, try again in %.0f seconds", last.Number, s.name,
-			(abandonedAfter-s.now.Sub(last.UpdatedAt)).Seconds()+1)
 	}
 	return nil
 }
@@ -125,6 +129,10 @@ type rollback struct {
 	to     *cluster.Release
 	ids    cluster.IDs
 	answer api.RollbackAnswer
+	// skips reports whether a service belongs to another step of the rollback. It is nil if there is only one step.
+	skips func(name string) bool
+	// after is the cluster after the changes, without tasks.
+	after *cluster.Snapshot
 	// networks has the present ids of the release's networks, by the ids that they had then.
 	networks map[string]string
 	// written has the services that are created or updated.
@@ -133,12 +141,25 @@ type rollback struct {
 	resets []cluster.Change
 }
 
+// planRollback sets the stack's changes to those that bring back a release.
+func (s *Stack) planRollback(to *cluster.Release, ids cluster.IDs, skips func(string) bool) (b *rollback, err error) {
+	b = &rollback{Stack: s, to: to, ids: ids, skips: skips, answer: api.RollbackAnswer{To: viewOf(to)}}
+	if b.after, err = b.plan(); err != nil {
+		err = httpapi.Errorf(http.StatusConflict,
+			"cannot bring back release %d of stack %s: %s", to.Number, s.name, apierror.WithoutRPCCode(err.Error()))
+	}
+	return b, err
+}
+
 // plan sets the stack's changes, and returns the cluster as it is after them, without tasks.
 func (b *rollback) plan() (*cluster.Snapshot, error) {
 	if len(b.to.Services) == 0 {
 		return nil, fmt.Errorf("it has no services; 'miniswarm stack rm %s' removes the stack", b.name)
 	}
 	wanted := slices.DeleteFunc(slices.Clone(b.to.Services), b.leavesOut)
+	if b.skips != nil {
+		wanted = slices.DeleteFunc(wanted, func(spec swarm.ServiceSpec) bool { return b.skips(spec.Name) })
+	}
 	var err error
 	if b.changes, err = contentversions.Restore(b.snap, b.name, wanted); err != nil {
 		return nil, err
@@ -157,7 +178,7 @@ func (b *rollback) plan() (*cluster.Snapshot, error) {
 			return nil, fmt.Errorf("service %s: %w", spec.Name, err)
 		}
 	}
-	if b.isRelease() {
+	if b.skips != nil || b.isRelease() {
 		b.changes = append(b.changes, b.resets...)
 	}
 	return b.validate()

@@ -45,7 +45,6 @@ func TestRollbackLeavesOtherDeploymentsAlone(t *testing.T) {
 	s.deploy(service("web", "app:1"))
 	first := s.begin()
 	s.write(service("web", "bad"))
-	s.expectRefusal(api.RollbackRequest{}, "still being deployed")
 	s.deploy(service("web", "app:2"))
 	s.report(first, cluster.ReleaseFailed, true)
 	s.expectRefusal(api.RollbackRequest{Undo: first}, "another deployment")

@@ -2,7 +2,8 @@
 //
 // A deployment begins a release before it changes anything, and reports until it ends. The leader copies the stored
 // specs into the release, so a rollback needs no Compose file. If no command waits for the outcome, the leader finds
-// it. A rollback is one transaction, and a release of its own.
+// it. A rollback is a release of its own, with one transaction for each step of depends_on. Only the newest release of
+// a stack may write.
 //
 // All functions turn a snapshot and a time into changes; the API and the leader's timer commit them.
 package releases

@@ -75,7 +75,7 @@ func missingBlobs(c Control, w http.ResponseWriter, r *http.Request, req api.Blo
 func readSoon(ctx context.Context, c Control) (*cluster.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
-	return leaderControl{c}.Read(ctx)
+	return leaderControl{Control: c}.Read(ctx)
 }
 
 func uploadBlob(s *imagestore.Store, r *http.Request) (any, error) {

@@ -15,8 +15,10 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/releases"
 	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -126,13 +128,25 @@ func (f *forwarder) tryOnLeader(
 	case err != nil:
 		return err
 	case self:
-		return e(leaderControl{c}, w, r)
+		return e(leaderControl{c, r.Header.Get(api.HeaderRelease)}, w, r)
 	}
 	return f.forward(c, id, addr, w, r)
 }
 
 // leaderControl is the Control of a leader, which may lose the other managers during a request.
-type leaderControl struct{ Control }
+type leaderControl struct {
+	Control
+	// release is the id of the release for which the request writes, or "".
+	release string
+}
+
+// Update commits nothing for a release that has been overtaken.
+func (c leaderControl) Update(ctx context.Context, fn func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error) {
+	if c.release != "" {
+		fn = releases.Fenced(c.release, fn)
+	}
+	return c.Control.Update(ctx, fn)
+}
 
 // Read waits for a majority of the managers. Without a leader it waits no longer than electionTimeout.
 func (c leaderControl) Read(ctx context.Context) (*cluster.Snapshot, error) {

@@ -150,6 +150,40 @@ func TestExpired(t *testing.T) {
 	}
 }
 
+func TestNothingExpiresUnderADeployment(t *testing.T) {
+	w := newWorld(t)
+	w.push(50) // a project's files
+	w.push(51, "web:1")
+	w.push(52, "web:1")
+	for _, c := range []struct {
+		release cluster.Release
+		want    int
+	}{
+		{cluster.Release{ID: "dead", State: cluster.ReleaseInterrupted}, 2},
+		{cluster.Release{ID: "waits", State: cluster.ReleaseDeploying}, 0},
+	} {
+		w.apply(&cluster.Txn{Time: w.now, Changes: []cluster.Change{cluster.CreateOf(&c.release)}})
+		if got := len(Expired(w.Snapshot(), w.now.Add(3*grace))); got != c.want {
+			t.Errorf("beside a release that is %s, %d images expire, want %d", c.release.State, got, c.want)
+		}
+	}
+}
+
+func TestImageOfADeploymentOutlastsItsName(t *testing.T) {
+	for level, want := range map[cluster.FeatureLevel]int{2: 1, 3: 0} { // an older manager could not read the mark
+		w := newWorld(t)
+		m := *w.Snapshot().Node("m")
+		m.Description = cluster.WithFeatureLevel(m.Description, level)
+		w.apply(&cluster.Txn{Changes: []cluster.Change{cluster.UpdateOf(&m)}})
+		txn, _ := Record(w.Snapshot(), cluster.Image{ID: id(1), ForDeployment: true}, []string{"web:1"}, w.now)
+		w.apply(txn)
+		w.push(2, "web:1")
+		if got := len(Expired(w.Snapshot(), w.now.Add(grace/2))); got != want {
+			t.Errorf("at level %d, %d images expire, want %d", level, got, want)
+		}
+	}
+}
+
 func TestEverNewTagsOfOneImageStayBounded(t *testing.T) {
 	w := newWorld(t)
 	w.push(1, "other:1")

@@ -18,6 +18,7 @@ func Record(snap *cluster.Snapshot, pushed cluster.Image, names []string, now ti
 	txn := &cluster.Txn{Time: now, Guards: []cluster.Guard{{Kind: cluster.KindImage, Index: snap.Index()}}}
 	named := func(n cluster.ImageName) bool { return slices.Contains(names, n.Name) }
 	pushed.Pushed, pushed.Names = now, nil
+	pushed.ForDeployment = pushed.ForDeployment && snap.CheckFeature(cluster.FeatureDeploymentImages) == nil
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		pushed.Names = append(pushed.Names, cluster.ImageName{Name: name, Pushed: now})
 	}

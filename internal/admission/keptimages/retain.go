@@ -18,7 +18,7 @@ const (
 	keptTags = 10
 	// grace is how long any other image stays after its push, so that a deployment has time to name it.
 	grace = time.Hour
-	// replacedGrace is the same for an image whose names stand for others now.
+	// replacedGrace is the same for an image whose names stand for others now, unless a deployment has pushed it.
 	replacedGrace = time.Minute
 	// minIDLength is how much of an id names an image.
 	minIDLength = 4
@@ -82,11 +82,17 @@ func newestTags(images []*cluster.Image) map[string]bool {
 
 // Expired returns the images that the cluster no longer keeps. Their removal needs the [RemovalGuards].
 func Expired(snap *cluster.Snapshot, now time.Time) []*cluster.Image {
+	for r := range snap.Releases() {
+		// A deployment names an image only when it writes the service, however long that waits for others.
+		if r.State == cluster.ReleaseDeploying && !r.Written && r.CreatedAt.Before(now) {
+			now = r.CreatedAt
+		}
+	}
 	images := slices.Collect(snap.Images())
 	newest := newestTags(images)
 	images = slices.DeleteFunc(images, func(img *cluster.Image) bool {
 		names, stays := currentNames(img), grace
-		if len(names) == 0 && len(img.Names) > 0 {
+		if len(names) == 0 && len(img.Names) > 0 && !img.ForDeployment {
 			stays = replacedGrace
 		}
 		return now.Sub(img.Pushed) < stays || slices.ContainsFunc(names, func(n string) bool { return newest[n] })

@@ -22,6 +22,8 @@ import (
 type Push struct {
 	// Compress makes uploads smaller and costs processor time. That pays on a slow line.
 	Compress bool
+	// ForDeployment is as in [api.CommitRequest].
+	ForDeployment bool
 
 	cl client.APIClient
 	id string
@@ -69,7 +71,7 @@ func compress(content io.Reader) io.ReadCloser {
 
 // Commit ends the push. It returns when a majority of the managers has the image.
 func (p *Push) Commit(ctx context.Context, root cluster.Blob, names ...string) (api.CommitAnswer, error) {
-	r, req := api.CommitImage, api.CommitRequest{Root: root, Names: names}
+	r, req := api.CommitImage, api.CommitRequest{Root: root, Names: names, ForDeployment: p.ForDeployment}
 	return call[api.CommitAnswer](ctx, p.cl, r.Method(), r.Path(p.id), req, "push")
 }
 

@@ -15,6 +15,12 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Scaling.To":           cluster.FeatureAutoscale,
 	"cluster.Scaling.Reason":       cluster.FeatureAutoscale,
 	"cluster.Scaling.Since":        cluster.FeatureAutoscale,
+
+	"cluster.Image.ForDeployment":  cluster.FeatureDeploymentImages,
+	"cluster.Release.DependsOn":    cluster.FeatureReleaseOrder,
+	"cluster.Dependency.Service":   cluster.FeatureReleaseOrder,
+	"cluster.Dependency.On":        cluster.FeatureReleaseOrder,
+	"cluster.Dependency.Condition": cluster.FeatureReleaseOrder,
 }
 
 // laterKinds has the kinds of objects that managers of the base feature level do not know.

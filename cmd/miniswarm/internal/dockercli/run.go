@@ -112,6 +112,8 @@ func (n Noun) printInterrupted(w io.Writer, cmd *cobra.Command, notBegun bool) {
 		n.Name, follow)
 	if cmd.Name() == "deploy" {
 		fmt.Fprintln(w, "If some services were not created or updated yet, deploy again.")
+	} else if n.Name == "stack" && cmd.Name() == "rollback" {
+		fmt.Fprintln(w, "If some services still waited for others, repeat the command.")
 	}
 }
 

@@ -35,7 +35,8 @@ the cluster lacks are sent.`,
 				return err
 			}
 			for _, name := range names {
-				pushed, err := Pusher{dc, kept, quiet}.Push(cmd.Context(), []string{name}, []string{name})
+				pusher := Pusher{CLI: dc, Kept: kept, Quiet: quiet}
+				pushed, err := pusher.Push(cmd.Context(), []string{name}, []string{name})
 				if err != nil {
 					return err
 				}
@@ -57,12 +58,15 @@ type Pusher struct {
 	Kept []api.Image
 	// Quiet leaves only notes.
 	Quiet bool
+	// ForDeployment is as in [api.CommitRequest].
+	ForDeployment bool
 }
 
 // Push sends images of the user's Docker, one for each platform, to the cluster as one image with these names.
 func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitAnswer, error) {
 	what, line := strings.Join(names, ", "), p.statusLine()
 	to := daemonclient.NewPush(p.CLI.Client())
+	to.ForDeployment = p.ForDeployment
 	to.Compress = strings.HasPrefix(p.CLI.DockerEndpoint().Host, "ssh://")
 	pushed, err := imagepush.Push(ctx, imagepush.Docker{}, to, imagepush.Request{
 		Images: images, Names: names, Kept: p.Kept,

@@ -78,7 +78,7 @@ func (b *builder) plan(ctx context.Context, keys []string) (jobs []*buildJob, er
 	if err != nil {
 		return nil, err
 	}
-	b.push = image.Pusher{CLI: d.dc, Kept: sources.kept, Quiet: d.quiet}
+	b.push = image.Pusher{CLI: d.dc, Kept: sources.kept, Quiet: d.quiet, ForDeployment: true}
 	var nodes []swarm.Node
 	for _, key := range keys {
 		name, err := b.choose(ctx, sources, key)

@@ -86,6 +86,8 @@ type deployment struct {
 	name  string
 	stack *compose.Stack
 	specs *compose.Specs
+	// waves has the keys of the services in the order of depends_on.
+	waves [][]string
 	// release records the deployment in the stack's history.
 	release release
 	// ids has the ids of secrets and configs, by kind and name.
@@ -146,17 +148,17 @@ func (d *deployment) prepare(ctx context.Context, dry bool) ([]deployStep, error
 	if err := d.checkExternal(ctx); err != nil {
 		return nil, advice.Add(err, "Nothing was created or changed.")
 	}
-	waves, err := d.stack.Waves()
-	if err != nil {
+	var err error
+	if d.waves, err = d.stack.Waves(); err != nil {
 		return nil, err
 	}
 	if err := d.placeFiles(ctx, dry); err != nil {
 		return nil, advice.Add(err, "Nothing was created or changed.")
 	}
-	if d.unbuilt, err = buildImages(ctx, d, waves, dry); err != nil {
+	if d.unbuilt, err = buildImages(ctx, d, d.waves, dry); err != nil {
 		return nil, advice.Add(err, "No service was created or changed.")
 	}
-	steps := d.steps(waves)
+	steps := d.steps(d.waves)
 	if err := d.check(ctx, steps); err != nil {
 		return nil, err
 	}
@@ -176,7 +178,11 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 		return d.apply(ctx, steps, true)
 	}
 	return d.release.record(ctx, d, func(ctx context.Context) error {
-		return adviseBuild(d.apply(ctx, steps, false), d.reused)
+		// Another deployment may have written since the files were read. From now on it cannot.
+		if err := d.listDeployed(ctx); err != nil {
+			return err
+		}
+		return adviseBuild(d.apply(ctx, d.steps(d.waves), false), d.reused)
 	})
 }
 

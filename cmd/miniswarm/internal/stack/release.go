@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -19,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/compose"
+	"github.com/miniswarm/miniswarm/internal/retry"
 )
 
 // reportTimeout limits a report. The last one follows the command's own time limit, or Ctrl-C.
@@ -32,7 +35,10 @@ type release struct {
 
 	dc        CLI
 	stack, id string
+	number    int
 	written   bool
+	// overtakenBy is the number of a newer release, once a report has told of one.
+	overtakenBy int
 }
 
 func (r *release) addFlags(cmd *cobra.Command) {
@@ -54,19 +60,15 @@ func (r *release) readFlags(cmd *cobra.Command) error {
 // record runs deploy as a release of the stack.
 func (r *release) record(ctx context.Context, d *deployment, deploy func(context.Context) error) error {
 	r.dc, r.stack = d.dc, d.name
-	if err := r.begin(ctx, awaitedToEnd(d)); err != nil {
+	if err := r.begin(ctx, beginRequest(d)); err != nil {
 		return advice.Add(err, "Nothing was created or changed.")
 	}
 	if r.id == "" {
 		return deploy(ctx)
 	}
-	stop := r.keepReporting(ctx)
-	err := deploy(ctx)
-	stop()
-	r.written = r.written || err == nil
-	report := outcomeOf(ctx, err, d.detach)
-	kept := r.end(ctx, report)
+	report, kept, err := r.run(ctx, d.detach, deploy)
 	switch {
+	case r.overtakenBy != 0: // the stack is another command's now
 	case report.State == cluster.ReleaseFailed && r.rollsBack:
 		return r.undo(ctx, err, d.quiet)
 	case report.State == cluster.ReleaseFailed && kept.Number > 1 && len(kept.Changes) > 0:
@@ -75,21 +77,49 @@ func (r *release) record(ctx context.Context, d *deployment, deploy func(context
 	return err
 }
 
-// awaitedToEnd returns the services whose end others wait for.
-func awaitedToEnd(d *deployment) (names []string) {
-	for _, deps := range d.stack.Depends {
-		for _, dep := range deps {
+// run does the work of a release that has begun. It returns the last report, and the release as the history has it.
+// If another release overtakes it, the leader refuses its writes, and the work ends.
+func (r *release) run(
+	ctx context.Context, detached bool, work func(context.Context) error,
+) (report api.ReleaseReport, kept api.Release, err error) {
+	working, stop := context.WithCancel(ctx)
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
+		r.keepReporting(working)
+		stop()
+	})
+	err = work(daemonclient.ForRelease(working, r.id))
+	stop()
+	reporter.Wait()
+	r.written = r.written || err == nil
+	report = outcomeOf(ctx, err, detached)
+	// Also without an error: the replicas that it has seen running may be those of the newer release.
+	if kept = r.end(ctx, report); r.overtakenBy != 0 {
+		err = timeout.Explained{Err: fmt.Errorf("overtaken by release %d of stack %s, which another command has begun"+
+			"\nThis command has changed nothing since. 'miniswarm stack history %[2]s' shows how that release ends.",
+			r.overtakenBy, r.stack)}
+	}
+	return report, kept, err
+}
+
+// beginRequest returns what a rollback has to know of depends_on.
+func beginRequest(d *deployment) (req api.BeginRequest) {
+	for _, key := range slices.Sorted(maps.Keys(d.stack.Depends)) {
+		for _, dep := range d.stack.Depends[key] {
+			on := compose.ServiceName(d.name, dep.Service)
+			req.DependsOn = append(req.DependsOn,
+				cluster.Dependency{Service: compose.ServiceName(d.name, key), On: on, Condition: string(dep.Condition)})
 			if dep.Condition == compose.Completed {
-				names = append(names, compose.ServiceName(d.name, dep.Service))
+				req.Once = append(req.Once, on)
 			}
 		}
 	}
-	return names
+	return req
 }
 
 // begin leaves the release without an id if a manager is too old for a history.
-func (r *release) begin(ctx context.Context, once []string) error {
-	begun, err := daemonclient.BeginRelease(ctx, r.dc.Client(), r.stack, api.BeginRequest{Once: once})
+func (r *release) begin(ctx context.Context, req api.BeginRequest) error {
+	begun, err := daemonclient.BeginRelease(ctx, r.dc.Client(), r.stack, req)
 	isOld := apierror.NoSuchRoute.Caused(err) || apierror.NoHistory.Caused(err)
 	switch {
 	case isOld && r.rollsBack:
@@ -99,7 +129,7 @@ func (r *release) begin(ctx context.Context, once []string) error {
 	case err != nil:
 		return fmt.Errorf("cannot record the deployment in the history of stack %s: %w", r.stack, err)
 	}
-	r.id = begun.ID
+	r.id, r.number = begun.ID, begun.Number
 	return nil
 }
 
@@ -112,26 +142,19 @@ func explainOldManager(err error) error {
 	return err
 }
 
-// keepReporting tells the cluster that the command still works, until stop is called.
-func (r *release) keepReporting(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var reporter sync.WaitGroup
-	reporter.Go(func() {
-		tick := time.NewTicker(api.ReportInterval)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-				// The next report makes up for one that fails.
-				_, _ = r.send(ctx, api.ReleaseReport{State: cluster.ReleaseDeploying})
-			}
-		}
-	})
-	return func() {
-		cancel()
-		reporter.Wait()
+// keepReporting tells the cluster that the command still works, until ctx ends or the release is overtaken.
+func (r *release) keepReporting(ctx context.Context) {
+	for r.overtakenBy == 0 && retry.Sleep(ctx, api.ReportInterval) {
+		answer, _ := r.send(ctx, api.ReleaseReport{State: cluster.ReleaseDeploying}) // the next report makes up for it
+		r.noteOvertaken(answer)
+	}
+}
+
+// noteOvertaken reads the answer to a report. A lower number is no newer release: the history has forgotten this one,
+// and any that followed, because they had changed nothing.
+func (r *release) noteOvertaken(answer api.Release) {
+	if answer.OvertakenBy >= r.number {
+		r.overtakenBy = answer.OvertakenBy
 	}
 }
 
@@ -169,6 +192,7 @@ func (r *release) end(ctx context.Context, report api.ReleaseReport) api.Release
 		fmt.Fprintf(r.dc.Err(), "The cluster has not confirmed the end of the release; "+
 			"'miniswarm stack history %s' will show what the leader finds: %s\n", r.stack, r.dc.Describe(err))
 	}
+	r.noteOvertaken(kept)
 	return kept
 }
 

@@ -3,15 +3,20 @@ package stack
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/compose"
 )
 
 // RollbackCommand returns "stack rollback". The caller adds --dry-run.
@@ -39,12 +44,13 @@ func RollbackCommand(dc CLI) *cobra.Command {
 			return b.run(cmd.Context())
 		},
 	}
-	cmd.Flags().BoolVarP(&b.detach, "detach", "d", false, "Do not wait until the services run")
+	cmd.Flags().BoolVarP(&b.detach, "detach", "d", false,
+		"Do not wait until the services run, nor for the conditions of depends_on")
 	cmd.Flags().BoolVarP(&b.quiet, "quiet", "q", false, "Suppress progress output")
 	return cmd
 }
 
-// rollback is one rollback of a stack. The leader makes all its changes at once.
+// rollback is one rollback of a stack. The leader plans its changes, and the command waits between their steps.
 type rollback struct {
 	dc            CLI
 	stack         string
@@ -56,6 +62,7 @@ type rollback struct {
 }
 
 func (b *rollback) run(ctx context.Context) (err error) {
+	b.request.InOrder = !b.detach && !b.request.DryRun
 	if b.answer, err = daemonclient.RollBackStack(ctx, b.dc.Client(), b.stack, b.request); err != nil {
 		return explainOldManager(err)
 	}
@@ -84,11 +91,12 @@ func (b *rollback) run(ctx context.Context) (err error) {
 		}
 		return nil
 	}
-	err = b.wait(ctx)
-	if b.answer.Release != nil {
-		r := release{dc: b.dc, stack: b.stack, id: b.answer.Release.ID, written: true}
-		r.end(ctx, outcomeOf(ctx, err, false))
+	r := &release{dc: b.dc, stack: b.stack, written: len(b.answer.Waiting) == 0}
+	if b.answer.Release == nil {
+		return b.wait(ctx, r)
 	}
+	r.id, r.number = b.answer.Release.ID, b.answer.Release.Number
+	_, _, err = r.run(ctx, false, func(ctx context.Context) error { return b.wait(ctx, r) })
 	return err
 }
 
@@ -100,19 +108,68 @@ func (b *rollback) exceptions() string {
 	return ", except for the definition of " + strings.Join(b.answer.Unrestored, ", ")
 }
 
-func (b *rollback) wait(ctx context.Context) error {
+// wait has each service changed as soon as what it depends on is ready, and waits until all run.
+func (b *rollback) wait(ctx context.Context, r *release) error {
 	w := b.dc.Waiter()
 	w.OfRelease = true
 	// If nothing was changed, a service may have gone back by itself. That is what was asked for.
 	w.Changes = converge.Changes{Rollback: b.answer.Release == nil}
 	rollout := w.Rollout(b.quiet, daemonclient.ParallelRequests(b.dc.DockerEndpoint().Host))
 	defer rollout.Close()
+	waiting := make(map[string][]cluster.Dependency)
+	awaited := make(map[string][]compose.Dependency) // by the name of the service that others wait for
+	for _, dep := range b.answer.Waiting {
+		waiting[dep.Service] = append(waiting[dep.Service], dep)
+		awaited[dep.On] = append(awaited[dep.On],
+			compose.Dependency{Condition: compose.Condition(dep.Condition), Position: "depends_on of " + dep.Service})
+	}
+	follow := func(svc api.StackService, headline string, unchanged bool) {
+		delete(waiting, svc.Name)
+		rollout.Add(ctx, converge.Written{
+			ID: svc.ID, Name: svc.Name, Headline: headline, Unchanged: unchanged, Awaited: awaited[svc.Name],
+		})
+	}
 	for _, svc := range b.answer.Kept {
-		headline := "Service " + svc.Name + " is unchanged"
-		rollout.Add(ctx, converge.Written{ID: svc.ID, Name: svc.Name, Headline: headline, Unchanged: true})
+		follow(svc, "Service "+svc.Name+" is unchanged", true)
 	}
 	for _, svc := range b.answer.Changed {
-		rollout.Add(ctx, converge.Written{ID: svc.ID, Name: svc.Name, Headline: "Rolling back service " + svc.Name})
+		follow(svc, "Rolling back service "+svc.Name, false)
+	}
+	for len(waiting) > 0 {
+		step, err := b.nextStep(ctx, rollout, waiting, r.id)
+		if err != nil {
+			return timeout.Advise(ctx, err, "These services have not gone back: %s. To take them back without "+
+				"waiting for others, run 'miniswarm stack rollback --detach %s %d'.",
+				strings.Join(slices.Sorted(maps.Keys(waiting)), ", "), b.stack, b.answer.To.Number)
+		}
+		for _, svc := range slices.Concat(step.Changed, step.Kept) {
+			if waiting[svc.Name] != nil {
+				follow(svc, "Rolling back service "+svc.Name, false)
+			}
+		}
+	}
+	if !r.written {
+		r.allWritten(ctx)
 	}
 	return rollout.Wait(ctx)
+}
+
+// nextStep waits until some of the waiting services may go back, and has the leader change them.
+func (b *rollback) nextStep(
+	ctx context.Context, rollout *converge.Rollout, waiting map[string][]cluster.Dependency, id string,
+) (api.RollbackAnswer, error) {
+	req := api.RollbackRequest{To: b.answer.To.Number, Continue: id}
+	isUnmet := func(dep cluster.Dependency) bool { return !rollout.Met(dep.On, compose.Condition(dep.Condition)) }
+	_, err := rollout.Until(ctx, func() bool {
+		for name, deps := range waiting {
+			if !slices.ContainsFunc(deps, isUnmet) {
+				req.Ready = append(req.Ready, name)
+			}
+		}
+		return len(req.Ready) > 0
+	})
+	if err != nil {
+		return api.RollbackAnswer{}, err
+	}
+	return daemonclient.RollBackStack(ctx, b.dc.Client(), b.stack, req)
 }

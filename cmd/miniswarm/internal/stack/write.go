@@ -126,7 +126,10 @@ func writeContent[Spec any, Response ~struct{ ID string }](
 	case err != nil:
 		return fmt.Errorf("cannot look up %s %s: %w", kind, name, err)
 	default:
-		if err := update(ctx, id, version, spec); err != nil {
+		err := update(ctx, id, version, spec)
+		if apierror.OnlyLabels.Caused(err) && d.release.id != "" { // another deployment wrote it after the check
+			return d.writeNewContent(ctx, kind, name, d.contentOf(kind, name))
+		} else if err != nil {
 			return fmt.Errorf("failed to update %s %s: %w", kind, name, err)
 		}
 	}

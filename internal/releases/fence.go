@@ -1,0 +1,42 @@
+package releases
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+)
+
+// Fenced returns a function that builds the same transactions as build, but only while a release is the newest of its
+// stack. They fail if another release begins before they are committed. So no command holds a lock that it could die
+// with: the one that began last writes.
+func Fenced(
+	id string, build func(*cluster.Snapshot) (*cluster.Txn, error),
+) func(*cluster.Snapshot) (*cluster.Txn, error) {
+	return func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		if err := checkNewest(snap, id); err != nil {
+			return nil, err
+		}
+		txn, err := build(snap)
+		if txn != nil {
+			txn.Guards = append(slices.Clip(txn.Guards), cluster.Guard{Kind: cluster.KindRelease, Index: snap.Index()})
+		}
+		return txn, err
+	}
+}
+
+func checkNewest(snap *cluster.Snapshot, id string) error {
+	own, ok := snap.Object(cluster.KindRelease, id).(*cluster.Release)
+	if !ok { // the history forgets a release that ends before it has changed anything
+		return httpapi.Errorf(http.StatusConflict, "the cluster has ended this deployment, because another one has "+
+			"begun, or because this one was silent for %.0f seconds", abandonedAfter.Seconds())
+	}
+	for r := range snap.Releases() {
+		if r.Stack == own.Stack && r.Number > own.Number {
+			return httpapi.Errorf(http.StatusConflict, "release %d of stack %s was overtaken by release %d",
+				own.Number, own.Stack, r.Number)
+		}
+	}
+	return nil
+}
