@@ -72,7 +72,7 @@
 //   - An update does not stop old tasks while new ones have no node, image, ports or addresses.
 //   - An update tries the slots that have failed first, and stops no other replica until these have run for Monitor.
 //   - A version that has failed in a slot is tried beside its running task, or not at all (failedversion.go).
-//   - While an update is paused, a replica that loses its node keeps its spec.
+//   - While an update is paused, no further slot gets its spec (pausedupdate.go).
 //   - A task that completes is no failure of an update if its restart policy leaves it at that.
 //   - Only a task's own end uses up a restart attempt: a drain, a lost node or an eviction does not.
 //   - A replica or job with a local volume runs on the node that has the volume (package volumeplace).

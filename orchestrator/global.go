@@ -85,6 +85,9 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		return
 	}
 	t := x.newTask(sl.service, sl.num)
+	if model := x.modelForNewSlots(sl.service); model != nil {
+		copySpec(t, model)
+	}
 	for _, old := range slices.Concat(sl.tasks, sl.earlierRuns) {
 		if x.mayBeRunning(old) { // the node was down and has not stopped its old task yet
 			t.Replaces, t.DesiredState = old.ID, swarm.TaskStateReady

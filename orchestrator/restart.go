@@ -159,6 +159,7 @@ func (x *pass) mayBeRunning(t *cluster.Task) bool { return t.Live() && !x.nodes[
 
 // restartSlot replaces the task of a slot that has ended or lost its node, if the restart policy allows it.
 func (x *pass) restartSlot(sl *slot) {
+	x.withdrawPaused(sl)
 	var broken *cluster.Task
 	why := ""
 	healthy := false // another wanted task takes over
@@ -269,20 +270,6 @@ func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool
 	x.recordFor(Restart, sl.service, t.ID, why)
 	sl.tasks = append([]*cluster.Task{t}, sl.tasks...)
 	return true
-}
-
-// keepsSpecOf reports whether the replacement of old gets the spec of old. While an update is paused, a replica that
-// only has to leave its node does not change to the version that has failed. The two specs must agree on the volume,
-// because the present one decides where the replica may run.
-func (s *service) keepsSpecOf(old *cluster.Task) bool {
-	return paused(s.obj) && !s.mode.job() && !usesAttempt(old) && s.diffOf(old).different &&
-		localVolume(old.Spec.ContainerSpec) == localVolume(s.obj.Spec.TaskTemplate.ContainerSpec)
-}
-
-// copySpec gives a new task the version of the service that old has.
-func copySpec(t, old *cluster.Task) {
-	t.Spec, t.SpecVersion, t.Endpoint = old.Spec, old.SpecVersion, old.Endpoint
-	t.ServiceAnnotations, t.RegistryAuth = old.ServiceAnnotations, old.RegistryAuth
 }
 
 // release lets held-back tasks run whose restart delay has passed and whose predecessor has stopped.

@@ -30,9 +30,13 @@ func (x *pass) fillFreeSlots(s *service, first, n int, why string) (refilled map
 	g := x.groupOf(s)
 	g.tasks = slices.Grow(g.tasks, n)
 	waits := !s.mode.job() || x.now.Before(x.earlierRunDeadline(s))
+	model := x.modelForNewSlots(s)
 	var buf []*cluster.Task
 	for num := s.occupied.Gap(first); n > 0; num, n = s.occupied.Gap(num+1), n-1 {
 		t := x.newTask(s, num)
+		if model != nil {
+			copySpec(t, model)
+		}
 		d.Tasks = append(d.Tasks, t.ID)
 		if !s.known.Has(num) {
 			continue

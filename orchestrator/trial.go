@@ -134,6 +134,7 @@ type openTrials struct {
 }
 
 func (x *pass) openTrials(s *service, monitor time.Duration) (open openTrials) {
+	empty := false // a slot has no running task at all
 	for num, tr := range s.trials {
 		if tr.done && !s.servesOutdated() {
 			continue
@@ -148,12 +149,16 @@ func (x *pass) openTrials(s *service, monitor time.Duration) (open openTrials) {
 		open.all++
 		if !tr.serves {
 			open.down++
+			empty = empty || tr.since.IsZero()
 		}
 		if tr.retry || s.outdated.Has(num) {
 			open.retry = append(open.retry, num)
 		}
 	}
-	open.retry = slices.DeleteFunc(open.retry, func(num int) bool { return open.protect(s, num) })
+	open.retry = slices.DeleteFunc(open.retry, func(num int) bool {
+		// The replacement of a running task would wait for the empty slot, and might hold the address that this needs.
+		return open.protect(s, num) || empty && !s.trials[num].since.IsZero()
+	})
 	x.sortSlots(s, open.retry)
 	return open
 }

@@ -47,13 +47,13 @@ func TestPausedUpdateStillRestartsTasks(t *testing.T) {
 	}
 	s.end("web", "1", swarm.TaskStateFailed, "")
 	s.run(time.Minute)
-	forced := 0
+	running := 0
 	for task := range s.state.Snapshot().Tasks() {
-		if task.Running() && task.Spec.ForceUpdate == 1 {
-			forced++
+		if task.Running() && task.Spec.ForceUpdate == 0 {
+			running++
 		}
 	}
-	if forced != 1 {
-		t.Errorf("%d tasks of the new spec run, want the one that was restarted", forced)
+	if running != 2 {
+		t.Errorf("%d tasks of the old spec run, want both: the one that was restarted keeps its version", running)
 	}
 }

@@ -111,8 +111,9 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 	case answersAsBefore(svc, old):
 		svc.UpdateStatus = old.UpdateStatus
 	case was != is && sameButReplicas(old.Spec, svc.Spec):
-		// Scaling down removes the replicas that have failed. The update would go on with the healthy ones.
-		if paused && 0 < is && is < was {
+		// Scaling down removes the replicas that have failed, so the update would go on with the healthy ones. Scaling
+		// up would give the failed version to the new ones.
+		if paused && 0 < is {
 			svc.UpdateStatus = old.UpdateStatus
 		}
 	case orchestrator.NeedsRetry(snap, svc, paused):

@@ -71,6 +71,7 @@ func TestRedeploy(t *testing.T) {
 		{"a completed one does not", swarm.TaskStateComplete, 2, completed, "", true},
 		{"nor does scaling run it", swarm.TaskStateFailed, 3, completed, "", true},
 		{"scaling down keeps the pause", swarm.TaskStateFailed, 1, paused, paused, true},
+		{"and so does scaling up", swarm.TaskStateFailed, 3, paused, paused, true},
 		{"a running update goes on", swarm.TaskStateStarting, 2, updating, updating, false},
 	} {
 		old := secondVersion(c.was)

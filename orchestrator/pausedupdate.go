@@ -1,0 +1,52 @@
+package orchestrator
+
+import (
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// The version of a paused update has failed. So no further slot gets it, whatever makes the slot need a new task.
+
+// keepsSpecOf reports whether the replacement of old gets the spec of old. The two specs must agree on the volume,
+// because the present one decides where the replica may run.
+func (s *service) keepsSpecOf(old *cluster.Task) bool {
+	return paused(s.obj) && !s.mode.job() && s.diffOf(old).different &&
+		localVolume(old.Spec.ContainerSpec) == localVolume(s.obj.Spec.TaskTemplate.ContainerSpec)
+}
+
+// copySpec gives a new task the version of the service that old has.
+func copySpec(t, old *cluster.Task) {
+	t.Spec, t.SpecVersion, t.Endpoint = old.Spec, old.SpecVersion, old.Endpoint
+	t.ServiceAnnotations, t.RegistryAuth = old.ServiceAnnotations, old.RegistryAuth
+}
+
+// modelForNewSlots returns a running task whose spec new slots get, or nil if they get the present one.
+func (x *pass) modelForNewSlots(s *service) *cluster.Task {
+	if !paused(s.obj) {
+		return nil
+	}
+	for t := range x.snap.TasksOfService(s.id) {
+		if t.Running() && s.keepsSpecOf(t) {
+			return t
+		}
+	}
+	return nil
+}
+
+// withdrawPaused stops the tasks that a paused update has begun beside an old one, if that needs a restart and they
+// do not run. They would take its place.
+func (x *pass) withdrawPaused(sl *slot) {
+	needsRestart := func(t *cluster.Task) bool {
+		return t.Wanted() && sl.keepsSpecOf(t) && x.stopReason(t) != "" && mayRestart(t, sl.tasks)
+	}
+	if !paused(sl.obj) || !slices.ContainsFunc(sl.tasks, needsRestart) {
+		return
+	}
+	for i, t := range sl.tasks {
+		if t.Wanted() && !t.Running() && !sl.diffOf(t).different {
+			sl.tasks[i] = x.shutdown(t)
+			x.recordFor(Update, sl.service, t.ID, "the update is paused, so the replica keeps its version")
+		}
+	}
+}
