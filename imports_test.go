@@ -53,6 +53,7 @@ var mayImport = map[string][]string{
 	"internal/autoscale":     {"cluster", "scheduler", "internal/plural", "internal/verdict", "internal/volumeplace"},
 	"internal/domain":        {"cluster"},
 	"internal/errorrate":     {"cluster"},
+	"internal/readiness":     {"cluster", "cluster/protocol"},
 	"internal/outcome":       {"cluster"},
 	"internal/meter":         {"internal/usage"},
 	"internal/usage":         {"cluster"},
@@ -125,7 +126,7 @@ var mayImport = map[string][]string{
 	"internal/certificates": {"cluster", "internal/api", "internal/logthrottle"},
 	"manager/identity":      {"cluster", "internal/safefile"},
 	"manager/dispatcher": {
-		"cluster", "cluster/protocol", "orchestrator", "internal/logthrottle", "internal/tasklog",
+		"cluster", "cluster/protocol", "orchestrator", "internal/logthrottle", "internal/readiness", "internal/tasklog",
 	},
 	"manager/backup": {"cluster", "cluster/protocol"},
 	"manager/engineapi": {
@@ -209,7 +210,7 @@ var pure = []string{
 	"internal/dualstack", "internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan",
 	"internal/settings", "internal/plural", "internal/statuscode", "internal/usage",
 	"internal/domain", "internal/verdict", "internal/autoscale",
-	"internal/errorrate", "internal/outcome", "internal/queueing", "internal/simload",
+	"internal/errorrate", "internal/outcome", "internal/queueing", "internal/readiness", "internal/simload",
 }
 
 var pureImports = []string{

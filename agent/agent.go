@@ -308,6 +308,7 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 		Socket:       a.cfg.Socket,
 		Offline:      a.cfg.Offline,
 		Listeners:    a.cfg.Listeners,
+		Dial:         dialInside,
 		ForgetClosed: a.cfg.ForgetClosed,
 		Slots:        make(chan struct{}, max(minSlots, slotsPerCPU*runtime.NumCPU())),
 		Logger:       a.log,

@@ -76,6 +76,7 @@ func (a *Agent) streamHandler() http.Handler {
 	mux.Handle("POST "+volumecopy.PathPull, serveImagePull(a.worker.runtime))
 	mux.HandleFunc("POST /missing-paths", serveMissingPaths)
 	mux.HandleFunc("POST /service-warnings/{id}", a.serveServiceWarnings)
+	mux.Handle("POST "+protocol.PathReadiness+"{task}", serveResponses(a.worker.runnerOf))
 	mux.Handle(portforward.Pattern, a.forwards)
 	mux.Handle("/", &engineAccess{
 		engine: a.cfg.Engine, container: a.containerOf, allowed: a.node.allowed, nodeName: a.nodeName,

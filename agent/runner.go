@@ -325,7 +325,8 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 		ipv6 = ctl.IPv6()
 	}
 	var exposed protocol.ExposedPorts
-	if ctl, ok := r.ctl.(*docker.Controller); ok && st.State == swarm.TaskStateRunning {
+	unproven := st.State == swarm.TaskStateStarting && st.Err != "" // it may get traffic, see readiness.Unproven
+	if ctl, ok := r.ctl.(*docker.Controller); ok && (st.State == swarm.TaskStateRunning || unproven) {
 		exposed = ctl.ExposedPorts()
 	}
 	st.Message = ipv6.Message(exposed.Message(st.Message))

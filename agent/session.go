@@ -222,6 +222,7 @@ func (s *session) sendHello(running ...string) error {
 		WireGuard:      s.a.wireGuard(),
 		FromDataAddr:   s.fromDataAddr(),
 		BackendChanges: true,
+		Readiness:      cfg.Listeners != nil,
 		Proxy:          cfg.Proxy != nil,
 		MeshDigest:     s.a.dataPlane.Digest(),
 		Running:        running,

@@ -50,7 +50,7 @@ type worker struct {
 	mu    sync.Mutex         // guards all fields below
 	tasks map[string]*runner // by task id
 	// returning has the tasks that were assigned again while their runners were still removing the old containers.
-	returning map[string]*cluster.Task
+	returning map[string]taskdb.Task
 	added     chan struct{} // closed and replaced when there are more tasks
 	complete  bool          // a complete list has arrived since the agent started
 	ended     bool          // wait has returned: no task runs any more
@@ -60,7 +60,7 @@ func newWorker(parts workerParts) *worker {
 	return &worker{
 		workerParts: parts,
 		tasks:       map[string]*runner{},
-		returning:   map[string]*cluster.Task{},
+		returning:   map[string]taskdb.Task{},
 		added:       make(chan struct{}),
 		informed:    make(chan struct{}),
 	}
@@ -72,7 +72,7 @@ func (w *worker) start(ctx context.Context, stored []taskdb.Task) {
 	defer w.mu.Unlock()
 	w.ctx = ctx
 	for _, t := range stored {
-		w.runLocked(t.Task, t.Status)
+		w.runLocked(t)
 	}
 }
 
@@ -86,16 +86,26 @@ func (w *worker) apply(a *protocol.Assignments) {
 	added := false
 	for _, t := range a.Tasks {
 		listed[t.ID] = true
-		r := w.tasks[t.ID]
+		r, assigned := w.tasks[t.ID], taskdb.Task{Task: t, Status: t.Status}
+		if readiness, said := a.Readiness[t.ID]; said {
+			assigned.Readiness = &readiness
+		}
 		switch {
 		case r == nil:
-			w.runLocked(t, t.Status)
-			w.recorder.PutTask(t, t.Status)
+			w.recorder.Put(assigned)
+			w.runLocked(assigned)
 			added = true
 		case r.isRemoved():
-			w.returning[t.ID] = t
+			w.returning[t.ID] = assigned
 		case r.setDesired(t):
-			w.recorder.PutTask(r.current())
+			w.save(r)
+		}
+	}
+	if a.Complete || len(a.Readiness) > 0 {
+		for id, r := range w.tasks {
+			if r.setReadiness(a, id) {
+				w.save(r)
+			}
 		}
 	}
 	for _, id := range a.Drained {
@@ -137,17 +147,26 @@ func (w *worker) removeLocked(id string) {
 	}
 }
 
-// runLocked starts the runner of a task whose last known status is st.
-func (w *worker) runLocked(t *cluster.Task, st swarm.TaskStatus) {
+// save records a task for the agent's next start.
+func (w *worker) save(r *runner) {
+	r.mu.Lock() // a goroutine that has read an earlier status must not write last
+	defer r.mu.Unlock()
+	w.recorder.Put(taskdb.Task{Task: r.task, Status: r.status, Readiness: r.readiness()})
+}
+
+// runLocked starts the runner of a task with what is known of it.
+func (w *worker) runLocked(saved taskdb.Task) {
+	t, st := saved.Task, saved.Status
+	var r *runner
 	log := w.log.With("task", t.ID, "service", t.ServiceAnnotations.Name)
 	report := func(t *cluster.Task, st swarm.TaskStatus) {
 		w.withdrawIfFailed(t, st)
 		w.reporter.put(t.ID, st)
-		w.recorder.PutTask(t, st)
+		w.save(r)
 	}
 	known := *t
 	known.Status = st
-	r := newRunner(t, st, nil, log, report)
+	r = newRunner(t, st, nil, log, report)
 	r.failures = &w.failures
 	if volumeplace.First(t.Spec.ContainerSpec) != "" {
 		// While this node was off, its replica may have gone on from a copy elsewhere. There must be no second writer.
@@ -162,6 +181,10 @@ func (w *worker) runLocked(t *cluster.Task, st swarm.TaskStatus) {
 		if ctl, err = docker.NewController(w.runtime, &known); err == nil {
 			ctl.Drain = func(ctx context.Context) error { return w.drainUnhealthy(ctx, r) }
 			ctl.IPv6Changed = func() { r.update(func(*swarm.TaskStatus) {}) }
+			ctl.Problem = r.showProblem
+			if saved.Readiness != nil {
+				ctl.Readiness.Set(*saved.Readiness)
+			}
 			r.ctl = ctl
 		}
 		r.stopFirst = cluster.Terminal(st.State)
@@ -194,10 +217,11 @@ func (w *worker) removed(id string, r *runner) {
 	w.reporter.remove(id)
 	w.recorder.RemoveTask(id)
 	w.cleanup.Send()
-	if t := w.returning[id]; t != nil {
+	if t, ok := w.returning[id]; ok {
 		delete(w.returning, id)
-		w.runLocked(t, t.Status)
-		w.recorder.PutTask(t, t.Status)
+		t.Readiness = r.readiness() // the leader's later messages went to r
+		w.recorder.Put(t)
+		w.runLocked(t)
 		w.triggers.Clients.Send()
 	}
 }

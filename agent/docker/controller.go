@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -20,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/retry"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
 )
 
 // callLimit limits calls to the engine that must not be interrupted. If creating a container was interrupted, the
@@ -87,6 +89,8 @@ type Runtime struct {
 	// accepted; normally the function [Listeners]. It is nil on a node without a data plane, where published ports
 	// do not lead to containers.
 	Listeners func(pid int) (map[uint16]int, error)
+	// Dial connects to a port of a running container. It is needed with Listeners, to check readiness.
+	Dial func(ctx context.Context, containerID string, pid int, port uint16) (net.Conn, error)
 	// ForgetClosed is called with the addresses of a drained container before it is stopped, see
 	// ingress.Mesh.ForgetClosed. It may be nil.
 	ForgetClosed func(ctx context.Context, addrs []netip.Addr) error
@@ -115,6 +119,10 @@ type Controller struct {
 	Drain func(context.Context) error
 	// IPv6Changed is called during Wait when the result of IPv6 or ExposedPorts has changed. It may be nil.
 	IPv6Changed func()
+	// Readiness says when the container counts as working. Problem is called with what it lacks for that, and with ""
+	// when a container that counts as running lacks nothing any more. Problem may be nil.
+	Readiness *Readiness
+	Problem   func(text string)
 
 	rt   *Runtime
 	task *cluster.Task
@@ -126,6 +134,8 @@ type Controller struct {
 	extraFiles []File
 	unhealthy  bool // see wasUnhealthy; only steps use it
 	process    mainProcess
+	// domainsUnchecked is set until the container was seen to listen on the ports of its domains; only steps use it.
+	domainsUnchecked bool
 
 	mu      sync.Mutex
 	status  swarm.ContainerStatus // guarded by mu
@@ -133,8 +143,9 @@ type Controller struct {
 	ipv6    protocol.IPv6         // guarded by mu
 	exposed protocol.ExposedPorts // guarded by mu
 
-	hasIPv6Addresses bool  // guarded by mu
-	pullErr          error // why the container has the node's own image; guarded by mu
+	hasIPv6Addresses bool   // guarded by mu
+	failedCheck      string // the output of the health check that made the container unhealthy; guarded by mu
+	pullErr          error  // why the container has the node's own image; guarded by mu
 }
 
 // NewController returns the controller of a task. An error means that this node can never run the task.
@@ -152,6 +163,8 @@ func NewController(rt *Runtime, t *cluster.Task) (*Controller, error) {
 	}
 	c.process = mainProcess{pid: c.status.PID, mayRun: !cluster.Before(t.Status.State, swarm.TaskStateStarting)}
 	c.ports = t.Status.PortStatus
+	c.Readiness = &Readiness{settled: wakeup.New()}
+	c.domainsUnchecked = t.Status.State != swarm.TaskStateRunning || t.Status.Err != ""
 	_, c.ipv6 = protocol.CutIPv6(t.Status.Message)
 	_, c.exposed = protocol.CutExposedPorts(t.Status.Message)
 	return c, nil
@@ -220,7 +233,10 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	if err := c.create(ctx, want); err != nil {
 		return c.explainMissingFiles(err)
 	}
-	return c.checkDomainPorts(ctx)
+	if err := c.checkDomainPorts(ctx); err != nil {
+		return err
+	}
+	return c.Readiness.awaitLeader(ctx)
 }
 
 func (c *Controller) create(ctx context.Context, want *Container) error {
@@ -273,8 +289,9 @@ func (c *Controller) created(id string) {
 }
 
 // Start starts the container. It returns when the container runs and, if it has a health check, is healthy. Without
-// a health check it returns when the container listens on its ports in the routing mesh, or after a few seconds. A
-// container that was started before is not started again. If it has ended with exit code 0, Start succeeds.
+// a health check it returns when the container listens on its ports in the routing mesh, or after a few seconds; in
+// an update, only when it does what the old replicas did. A container that was started before is not started again. If
+// it has ended with exit code 0 and nothing was expected of it, Start succeeds.
 func (c *Controller) Start(ctx context.Context) error {
 	err := c.rt.Presence.during(ctx, c.startAndAwaitHealth)
 	if errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() && c.endedUnseen() {
@@ -303,6 +320,10 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if expected, _ := c.Readiness.expected(); !have.State.Running && !waited && len(expected) > 0 &&
+			health(have) == container.NoHealthcheck {
+			return endedUnready(c.exit(ctx, have), "it had only just started")
+		}
 		if !have.State.Running {
 			return c.exit(ctx, have)
 		}
@@ -315,6 +336,9 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 				}
 				c.checkIPv6()
 				return nil
+			}
+			if err := c.awaitReadiness(ctx, sub, have); err != nil {
+				return err
 			}
 			if err := c.waitForListeners(ctx, sub, have); err != nil {
 				return err
@@ -379,6 +403,7 @@ func (c *Controller) start(ctx context.Context, id string) error {
 // container that becomes unhealthy. While the engine is gone, it watches the container's process.
 func (c *Controller) Wait(ctx context.Context) error {
 	defer c.watchIPv6()()
+	defer c.watchDomainPorts(ctx)()
 	err := c.rt.Presence.during(ctx, c.waitForExit)
 	for errors.Is(err, ErrUnavailable) && c.rt.Presence.Gone() {
 		if c.endedUnseen() {
@@ -438,7 +463,7 @@ func (c *Controller) exit(ctx context.Context, have container.InspectResponse) e
 	code := have.State.ExitCode
 	switch {
 	case c.wasUnhealthy():
-		return &ExitError{Code: code, Cause: errUnhealthy}
+		return &ExitError{Code: code, Cause: c.errUnhealthy()}
 	case code == 0 && c.task.JobIteration != nil:
 		return nil
 	case !c.rt.Engine.Alive(ctx):
@@ -556,6 +581,9 @@ func (c *Controller) inspect(ctx context.Context) (have container.InspectRespons
 	defer c.mu.Unlock()
 	c.status = swarm.ContainerStatus{ContainerID: have.ID, PID: have.State.Pid, ExitCode: have.State.ExitCode}
 	c.exposed = exposedPorts(c.task, have)
+	if c.failedCheck == "" && health(have) == container.Unhealthy {
+		c.failedCheck = lastCheck(have.State.Health)
+	}
 	if have.State.Running {
 		c.ports, c.hasIPv6Addresses = portStatus(c.task, have), hasIPv6Addresses(c.task, have)
 	}

@@ -81,7 +81,7 @@ func (c *Controller) DomainWarnings(ports []uint16) (warnings []string) {
 		if _, ok := open[port]; ok {
 			continue
 		}
-		advice := fmt.Sprintf("give a slow program a health check, or check that it listens on 0.0.0.0:%d", port)
+		advice := fmt.Sprintf("unless it is still starting, check that it listens on 0.0.0.0:%d", port)
 		if len(open) > 0 {
 			advice = fmt.Sprintf("it listens on %s; name the right port, as in NAME:%d",
 				protocol.ExposedPorts(slices.Sorted(maps.Keys(open))), slices.Min(slices.Collect(maps.Keys(open))))

@@ -3,6 +3,9 @@ package docker
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -10,8 +13,33 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// errUnhealthy has the engine's text, as in Swarm.
-var errUnhealthy = errors.New(protocol.UnhealthyText)
+// maxCheckOutput is how many characters of a health check's output a task's error has. The engine keeps 4 KiB.
+const maxCheckOutput = 200
+
+// errUnhealthy has the engine's text, as in Swarm, and what the health check printed. That is in no log.
+func (c *Controller) errUnhealthy() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.failedCheck == "" {
+		return errors.New(protocol.UnhealthyText)
+	}
+	return fmt.Errorf("%s; its health check printed %q", protocol.UnhealthyText, c.failedCheck)
+}
+
+// lastCheck returns the end of what the last failed health check printed, as one line. Programs such as curl name the
+// reason last.
+func lastCheck(h *container.Health) string {
+	for _, result := range slices.Backward(h.Log) {
+		if result != nil && result.ExitCode != 0 {
+			text := []rune(strings.Join(strings.Fields(result.Output), " "))
+			if len(text) > maxCheckOutput {
+				return "..." + string(text[len(text)-maxCheckOutput:])
+			}
+			return string(text)
+		}
+	}
+	return ""
+}
 
 // health returns the status of a container's health check.
 func health(have container.InspectResponse) container.HealthStatus {
@@ -83,5 +111,5 @@ func (c *Controller) stopUnhealthy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return &ExitError{Code: have.State.ExitCode, Cause: errUnhealthy}
+	return &ExitError{Code: have.State.ExitCode, Cause: c.errUnhealthy()}
 }

@@ -51,9 +51,10 @@ func NewRecorder(log *slog.Logger) *Recorder {
 }
 
 // PutTask saves a task with its status.
-func (r *Recorder) PutTask(t *cluster.Task, st swarm.TaskStatus) {
-	r.change(func() { r.tasks[t.ID] = &Task{Task: t, Status: st} })
-}
+func (r *Recorder) PutTask(t *cluster.Task, st swarm.TaskStatus) { r.Put(Task{Task: t, Status: st}) }
+
+// Put saves a task.
+func (r *Recorder) Put(t Task) { r.change(func() { r.tasks[t.Task.ID] = &t }) }
 
 // RemoveTask removes a task.
 func (r *Recorder) RemoveTask(id string) { r.change(func() { r.tasks[id] = nil }) }

@@ -39,6 +39,8 @@ var (
 type Task struct {
 	Task   *cluster.Task
 	Status swarm.TaskStatus
+	// Readiness is what the leader has said about when the task counts as working, nil for nothing.
+	Readiness *protocol.Readiness `json:",omitempty"`
 }
 
 // DB is an open database file. It is safe for concurrent use.

@@ -133,6 +133,8 @@ type Hello struct {
 	BackendChanges bool `json:",omitempty"`
 	// Proxy says that the agent runs a proxy if there are domains. Other agents are sent no [Sites].
 	Proxy bool `json:",omitempty"`
+	// Readiness says that the agent checks Assignments.Readiness, and answers at [PathReadiness].
+	Readiness bool `json:",omitempty"`
 	// MeshDigest is the Mesh.Digest of the table that the agent has from its last session, 0 if there is none.
 	MeshDigest uint64 `json:",omitempty"`
 	// Running has the ids of the tasks whose containers run and were not told to stop. If the node was Down, those that
@@ -232,6 +234,8 @@ type Assignments struct {
 	RemoveNetworks []string           `json:",omitempty"`
 	// Drained has the ids of unhealthy tasks to which no node opens connections any more.
 	Drained []string `json:",omitempty"`
+	// Readiness says when tasks count as working, by id. It has those for which that is new or has changed.
+	Readiness map[string]Readiness `json:",omitempty"`
 }
 
 // LogRequest asks an agent for the logs of one of its tasks.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/domain"
+	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
@@ -34,6 +35,7 @@ var (
 	ErrNoRestart    = errors.New("a replica failed, and its restart policy allows no further attempt")
 	ErrBlocked      = errors.New("its replicas are stuck waiting to start")
 	ErrNoDomainPort = errors.New("its domain leads to no port")
+	ErrPortClosed   = errors.New("the port of its domain does not open")
 	ErrNeedsData    = errors.New("a replica does not start without its data")
 )
 
@@ -74,6 +76,9 @@ func Failure(svc swarm.Service, tasks []swarm.Task, c Course) error {
 		return ErrKeepsFailing
 	case c.Quiet >= maxBlockedTime+stopGracePeriod(svc)+finishTime(svc, current) && isBlocked(svc, current):
 		return ErrBlocked
+	case c.Quiet >= max(settings.ReadyTimeoutOf(svc.Spec.Labels), RestartTimeout) &&
+		slices.ContainsFunc(current, Unreachable):
+		return ErrPortClosed
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func Monitor(svc swarm.Service) time.Duration {
 // Counts are numbers of replicas. The steady ones have run for the monitor period.
 type Counts struct{ Needed, Running, Steady, Complete int }
 
-// Count counts the [Current] tasks of a service. It calls ranFor for each one that runs.
+// Count counts the [Current] tasks of a service. It calls ranFor for each one that runs and can be reached.
 func Count(svc swarm.Service, current []swarm.Task, ranFor func(swarm.Task) time.Duration) Counts {
 	c := Counts{Needed: Needed(svc, max(len(current), 1))}
 	if svc.Spec.Mode.Global != nil && svc.ServiceStatus != nil && IsUpdating(svc) {
@@ -35,7 +35,7 @@ func Count(svc swarm.Service, current []swarm.Task, ranFor func(swarm.Task) time
 			c.Complete++
 		case t.Status.State == swarm.TaskStateRunning && isWanted(t):
 			c.Running++
-			if ranFor(t) >= Monitor(svc) && svc.JobStatus == nil {
+			if !Unreachable(t) && ranFor(t) >= Monitor(svc) && svc.JobStatus == nil {
 				c.Steady++
 			}
 		}

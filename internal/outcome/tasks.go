@@ -72,6 +72,12 @@ func InProgress(t swarm.Task) bool {
 	return false
 }
 
+// Unreachable reports whether a task runs, but its node says that clients cannot use it: it does not listen on the port
+// of a domain, or is about to be stopped as unhealthy.
+func Unreachable(t swarm.Task) bool {
+	return t.Status.State == swarm.TaskStateRunning && t.Status.Err != "" && isWanted(t)
+}
+
 // NeedsDecision reports whether a task waits until a person says which data it is to start with.
 func NeedsDecision(t swarm.Task) bool {
 	return t.Status.State == swarm.TaskStatePending && statuscode.First(t.Status.Err,

@@ -197,6 +197,11 @@ var (
 			return nil
 		},
 	})
+	UpdateReadyTimeout = add(Setting{
+		Name: "update-ready-timeout", Scope: Service, Label: "miniswarm.update.ready-timeout", Type: Text, Default: "5m",
+		Help:  `How long a new replica may take to listen and answer as the old ones did, such as 10m; or "off"`,
+		Check: checkedBy("miniswarm.update.ready-timeout", parseReadyTimeout),
+	})
 	StayWithVolumes = add(Setting{
 		Name: "stay-with-volumes", Scope: Service, Label: cluster.LabelStayWithVolumes, Type: Bool, Default: "true",
 		Help: "Keep each replica on the node that has its local volumes",

@@ -34,13 +34,13 @@ func newSentAssignments() *sentAssignments {
 // if there is nothing to send. It records the content of the message as sent. drained is called before a running task
 // is told to stop; if it returns false, the task keeps running until a later call.
 func (a *sentAssignments) difference(
-	snap *cluster.Snapshot, nodeID string, drained func(*cluster.Task) bool,
+	snap *cluster.Snapshot, nodeID string, drained func(*cluster.Task) bool, readiness map[string]protocol.Readiness,
 ) *protocol.Assignments {
 	node := snap.Node(nodeID)
 	if node == nil {
 		return nil
 	}
-	msg := &protocol.Assignments{Complete: a.seq == 0}
+	msg := &protocol.Assignments{Complete: a.seq == 0, Readiness: readiness}
 	if a.node != node.Version.Index {
 		msg.Node, a.node = node, node.Version.Index
 	}
@@ -90,7 +90,8 @@ func (a *sentAssignments) difference(
 	msg.Secrets, msg.RemoveSecrets = diffObjects(a.secrets, secrets, snap.Secret)
 	msg.Configs, msg.RemoveConfigs = diffObjects(a.configs, configs, snap.Config)
 	if a.seq > 0 && msg.Node == nil && len(msg.Tasks)+len(msg.RemoveTasks)+len(msg.Networks)+len(msg.RemoveNetworks)+
-		len(msg.Secrets)+len(msg.RemoveSecrets)+len(msg.Configs)+len(msg.RemoveConfigs)+len(msg.Drained) == 0 {
+		len(msg.Secrets)+len(msg.RemoveSecrets)+len(msg.Configs)+len(msg.RemoveConfigs)+len(msg.Drained)+
+		len(msg.Readiness) == 0 {
 		return nil
 	}
 	a.seq++

@@ -5,17 +5,23 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/readiness"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
 // replica is a running task with an address. A replica that is stopping gets no new connections, but keeps those it
-// has until it ends, so that requests complete.
+// has until it ends, so that requests complete. A starting task that is unproven counts as a suspect replica.
 type replica struct {
 	backend           protocol.Backend // without Draining, Own, Slot and the ports of domains
 	task              *cluster.Task
 	slot              string
 	group             *replicaGroup
 	stopping, suspect bool
+}
+
+// isReplica reports whether a task's container may get connections.
+func isReplica(t *cluster.Task) bool {
+	return t.Status.State == swarm.TaskStateRunning || readiness.Unproven(t)
 }
 
 // stopping reports whether a task is about to be stopped, by the leader or by its agent.
@@ -29,7 +35,7 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 	}
 	t := snap.Task(id)
 	s.readReplacement(id, t)
-	if t == nil || t.Status.State != swarm.TaskStateRunning {
+	if t == nil || !isReplica(t) {
 		return
 	}
 	n := snap.Node(t.NodeID)
@@ -53,7 +59,7 @@ func (s *meshService) readTask(id string, snap *cluster.Snapshot, suspects map[s
 		group:    s.groupOf(taskEndpoints(t, s.obj)),
 		slot:     t.SlotName(),
 		stopping: stopping(t) && !down,
-		suspect:  suspects[n.ID] || down,
+		suspect:  suspects[n.ID] || down || readiness.Unproven(t),
 	}
 	s.count(s.replicas[id], 1)
 }

@@ -137,6 +137,35 @@ func TestOldReplicasLosePortToAnotherService(t *testing.T) {
 	})
 }
 
+func TestAnUnprovenReplicaIsTheLastResort(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.run("t1", "n1")
+		next := *w.store.Snapshot().Task("t1")
+		next.ID, next.Status = "t2", swarm.TaskStatus{State: swarm.TaskStateStarting}
+		w.commit(cluster.CreateOf(&next))
+		a := w.connect("n1")
+		defer a.close()
+		for _, step := range []struct {
+			id     string
+			status swarm.TaskStatus
+			want   string
+		}{
+			{"t2", swarm.TaskStatus{
+				State: swarm.TaskStateStarting, Err: "not ready yet", ContainerStatus: &swarm.ContainerStatus{PID: 7},
+			}, "t1 t2(draining) "},
+			{"t1", swarm.TaskStatus{State: swarm.TaskStateFailed}, "t2 "},
+			{"t2", swarm.TaskStatus{State: swarm.TaskStateFailed}, ""},
+		} {
+			w.commit(cluster.PatchTask(step.id, cluster.TaskPatch{Status: &step.status}))
+			time.Sleep(time.Second)
+			synctest.Wait()
+			if got := a.routes(); got != step.want {
+				t.Errorf("%s is %s: routes to %q, want %q", step.id, step.status.State, got, step.want)
+			}
+		}
+	})
+}
+
 func TestUnhealthyReplicaIsDrained(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.run("t1", "n1")

@@ -134,7 +134,7 @@ func (m *meshTable) harmless(before, after *cluster.Task) bool {
 
 // markTask marks a task if the table depends on it, and reports whether it does.
 func (m *meshTable) markTask(t *cluster.Task) bool {
-	if t == nil || len(t.NetworksAttachments) == 0 || t.Status.State != swarm.TaskStateRunning && !preparing(t) {
+	if t == nil || len(t.NetworksAttachments) == 0 || !isReplica(t) && !preparing(t) {
 		return false
 	}
 	m.changedTasks[t.ID] = t.ServiceID

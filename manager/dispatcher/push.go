@@ -33,6 +33,10 @@ func (d *Dispatcher) sessionSettings() sessionSettings {
 // write sends the node everything that it does not have yet, whenever the session is woken.
 func (s *session) write(ctx context.Context) error {
 	assignments, settings, roots, acked := newSentAssignments(), sessionSettings{}, protocol.Trust{}, uint64(0)
+	readiness := &sessionReadiness{s: s}
+	ctx, cancel := context.WithCancel(ctx)
+	defer readiness.comparisons.Wait()
+	defer cancel()
 	for {
 		select {
 		case <-ctx.Done():
@@ -75,7 +79,8 @@ func (s *session) write(ctx context.Context) error {
 			return err
 		}
 		s.started()
-		if a := assignments.difference(s.d.cfg.Store.Snapshot(), s.nodeID, s.d.drained); a != nil {
+		snap := s.d.cfg.Store.Snapshot()
+		if a := assignments.difference(snap, s.nodeID, s.d.drained, readiness.changes(ctx, snap)); a != nil {
 			if err := s.send(protocol.ToAgent{Assignments: a}); err != nil {
 				return err
 			}

@@ -54,23 +54,24 @@ type session struct {
 	meshSent       uint64   // number of the table that the node was sent last; only the writer uses it
 	busyTasks      []string // from the last protocol.Busy; only the reader uses it
 
-	heardAt       atomic.Int64 // when the last message arrived, as a duration since the dispatcher's creation
-	storing       atomic.Bool  // the reader waits for the store, not for the node
-	ackAwaited    atomic.Bool  // drains wait for the next acknowledgement of this node
-	meshAcked     atomic.Uint64
-	reportsStored atomic.Uint64 // sequence number of the last stored report
-	heartbeatDue  chan struct{} // capacity 1; wakes answerHeartbeats
-	sending       chan struct{} // capacity 1; full while a message is written
-	skipAnswer    atomic.Bool   // see answerHeartbeats
-	resendRoots   atomic.Bool   // the writer has to send the trusted roots again
-	clock         clockOffset
-	wake          chan struct{} // capacity 1; wakes the writer
-	meshDue       chan struct{} // capacity 1; wakes the writer for the routing table only
-	reports       chan protocol.Status
-	logStream     atomic.Bool // the agent serves logs on a stream
-	engineGone    atomic.Bool // from the latest hello
-	logs          tasklog.Client
-	proxy         sessionProxy
+	heardAt         atomic.Int64 // when the last message arrived, as a duration since the dispatcher's creation
+	storing         atomic.Bool  // the reader waits for the store, not for the node
+	ackAwaited      atomic.Bool  // drains wait for the next acknowledgement of this node
+	meshAcked       atomic.Uint64
+	reportsStored   atomic.Uint64 // sequence number of the last stored report
+	heartbeatDue    chan struct{} // capacity 1; wakes answerHeartbeats
+	sending         chan struct{} // capacity 1; full while a message is written
+	skipAnswer      atomic.Bool   // see answerHeartbeats
+	resendRoots     atomic.Bool   // the writer has to send the trusted roots again
+	clock           clockOffset
+	wake            chan struct{} // capacity 1; wakes the writer
+	meshDue         chan struct{} // capacity 1; wakes the writer for the routing table only
+	reports         chan protocol.Status
+	logStream       atomic.Bool // the agent serves logs on a stream
+	engineGone      atomic.Bool // from the latest hello
+	checksReadiness atomic.Bool // from the hello
+	logs            tasklog.Client
+	proxy           sessionProxy
 
 	mu       sync.Mutex
 	outbox   []protocol.ToAgent // guarded by mu; requests to the agent
@@ -271,6 +272,7 @@ func (s *session) register(ctx context.Context, h *protocol.Hello) error {
 	}
 	s.proxy.exists = h.Proxy
 	s.logStream.Store(h.LogStream)
+	s.checksReadiness.Store(h.Readiness)
 	s.engineGone.Store(h.EngineGone)
 	noDataPlane := !h.DataPlane
 	patch := cluster.NodePatch{

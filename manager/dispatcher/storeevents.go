@@ -73,6 +73,10 @@ func (d *Dispatcher) observe(batch []cluster.Event) {
 				delete(d.heard, ev.ID())
 				delete(d.duplicatesLogged, ev.ID())
 			}
+		case cluster.KindService:
+			for _, id := range nodesToTellReadiness(snap, ev) {
+				wake[id] = true
+			}
 		case cluster.KindCluster:
 			d.setTimingLocked(timing{d.periodOf(snap.Cluster()), d.timing.nodes})
 			wakeAll = true

@@ -37,6 +37,7 @@ func TestDomains(t *testing.T) {
 		{"a version that answers with errors", c.badAnswers},
 		{"a version that hangs", c.hangingAnswers},
 		{"a slow request", c.slowRequest},
+		{"an only replica without a health check", c.onlyReplica},
 		{"restarts and upgrades", c.restartAndUpgrade},
 		{"a killed proxy", c.killProxy},
 		{"a certificate from a secret", c.ownCertificate},

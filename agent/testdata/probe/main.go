@@ -61,6 +61,7 @@ func main() {
 		time.Sleep(time.Hour)
 	case "stat": // stat PATH: a health check, succeeds if the path exists
 		if _, err := os.Stat(os.Args[2]); err != nil {
+			fmt.Println(err)
 			os.Exit(1)
 		}
 	case "create": // create PATH

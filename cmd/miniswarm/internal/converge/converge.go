@@ -74,6 +74,9 @@ func (w Waiter) waitUntilConverged(ctx context.Context, id string, quiet bool) e
 	if err == nil && ctx.Err() == nil && monitor.judged.Load() {
 		err = w.awaitJudgement(ctx, id)
 	}
+	if err == nil && ctx.Err() == nil {
+		err = w.awaitReachable(ctx, id, out)
+	}
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}

@@ -111,7 +111,8 @@ func isStable(svc swarm.Service, tasks []swarm.Task) bool {
 	}))
 	needed, stable := outcome.Needed(svc, max(len(current), 1)), 0
 	for _, t := range current {
-		runs := t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning
+		runs := t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning &&
+			!outcome.Unreachable(t)
 		if runs && time.Since(t.Status.Timestamp) >= monitor ||
 			t.Status.State == swarm.TaskStateComplete && !outcome.EndedEarly(t) {
 			stable++
@@ -147,7 +148,7 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 	continues := errors.Is(err, outcome.ErrKeepsFailing) || errors.Is(err, outcome.ErrBlocked) ||
 		errors.Is(err, timeout.ErrExpired)
 	if continues || errors.Is(err, outcome.ErrNoRestart) || errors.Is(err, outcome.ErrNeedsData) ||
-		errors.Is(err, outcome.ErrNoDomainPort) {
+		errors.Is(err, outcome.ErrNoDomainPort) || errors.Is(err, outcome.ErrPortClosed) {
 		err = fmt.Errorf("service %s is not ready: %w", name, err)
 	}
 	if found := pausedTwice.FindStringSubmatch(err.Error()); found != nil && statuscode.Paused.In(found[1]) {
@@ -161,6 +162,9 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 		lines = append(lines, "The cluster keeps trying. Next time, use a longer --timeout.")
 	case continues:
 		lines = append(lines, "The cluster keeps trying. To wait longer next time, set --timeout.")
+	case errors.Is(err, outcome.ErrPortClosed):
+		lines = append(lines, "The replicas keep running. Correct the port or the program; if it only needs more time, "+
+			"raise --update-ready-timeout, or the label miniswarm.update.ready-timeout.")
 	case errorrate.Failed(&svc) && !w.OfRelease:
 		lines = append(lines, fmt.Sprintf("The new replicas still get requests. Go back with 'miniswarm service rollback "+
 			"%s', or fix the cause and update again; --update-max-error-rate off accepts them.", name))
@@ -199,7 +203,8 @@ func (m *serviceMonitor) taskToShow(svc swarm.Service, tasks []swarm.Task) *swar
 			if recent && (failed == nil || t.CreatedAt.After(failed.CreatedAt)) {
 				failed = &t
 			}
-		case !tasklist.HasEnded(t.Status.State) && (t.Status.State != swarm.TaskStateRunning || outcome.InProgress(t)):
+		case !tasklist.HasEnded(t.Status.State) && (t.Status.State != swarm.TaskStateRunning || outcome.InProgress(t)),
+			outcome.Unreachable(t):
 			waiting = cmp.Or(waiting, &t)
 		}
 	}

@@ -70,7 +70,8 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 			f.warning = errorRateWarning(svc)
 		}
 		return true, nil
-	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed:
+	case svc.JobStatus == nil && c.Running+c.Complete == c.Needed &&
+		!slices.ContainsFunc(current, outcome.Unreachable):
 		f.status += "; watching for early failures"
 	}
 	return false, nil
@@ -121,6 +122,8 @@ func statusText(c outcome.Counts, svc swarm.Service, current []swarm.Task) strin
 		switch state := t.Status.State; {
 		case state == swarm.TaskStatePending && t.Status.Err != "":
 			return text + "; pending: " + t.Status.Err
+		case outcome.Unreachable(t), state == swarm.TaskStateStarting && t.Status.Err != "":
+			return text + "; " + t.Status.Err
 		case state == swarm.TaskStatePreparing, state == swarm.TaskStateStarting:
 			return text + "; " + string(state)
 		}

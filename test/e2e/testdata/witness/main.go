@@ -22,7 +22,7 @@
 // VERSION in its environment is repeated in each answer, DRAIN is how long it serves on after SIGTERM, and ALSO is a
 // second address for HTTP. ONLY4 is one without IPv6. After a request for /sick/, its health check fails. One
 // for /slow/ takes a second, or as long as its query says. With BROKEN, it is healthy but answers / with the status
-// 500. HANGS is a path that it never answers.
+// 500; with BROKEN=later, not the first time. HANGS is a path that it never answers.
 package main
 
 import (
@@ -184,7 +184,8 @@ func serve() error {
 		}
 	}()
 
-	var sick atomic.Bool
+	var sick, asked atomic.Bool
+	broken := os.Getenv("BROKEN")
 	server := &http.Server{Addr: ":8000", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") != "" {
 			echoAfterUpgrade(w, r)
@@ -199,7 +200,7 @@ func serve() error {
 			<-r.Context().Done()
 		} else if r.URL.Path == "/healthz" && sick.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
-		} else if r.URL.Path == "/" && os.Getenv("BROKEN") != "" {
+		} else if r.URL.Path == "/" && broken != "" && (asked.Swap(true) || broken != "later") {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 		client, _ := net.ResolveTCPAddr("tcp", r.RemoteAddr)

@@ -1,0 +1,177 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
+	"github.com/miniswarm/miniswarm/internal/wakeup"
+)
+
+const (
+	// newAnswerLimit is how long a new replica may take for one GET. A program's first answer is often its slowest.
+	newAnswerLimit = 30 * time.Second
+	// maxReadyPause is the longest pause between two looks at a container that is not ready.
+	maxReadyPause = time.Second
+)
+
+// Readiness has what the leader has said about when a task counts as working; see package internal/readiness. It is
+// safe for concurrent use. Without a word of the leader, nothing is checked.
+type Readiness struct {
+	mu      sync.Mutex
+	now     protocol.Readiness
+	known   bool
+	settled wakeup.Signal // is sent when now is no longer pending
+}
+
+// Set takes a message of the leader.
+func (r *Readiness) Set(next protocol.Readiness) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.known && !r.now.Pending {
+		next.Pending, next.Expected = false, r.now.Expected
+	}
+	r.now, r.known = next, true
+	if !next.Pending {
+		r.settled.Send()
+	}
+}
+
+// Get returns the present state, and whether Set was called.
+func (r *Readiness) Get() (now protocol.Readiness, known bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.now, r.known
+}
+
+// awaitLeader waits until the leader has found out what the old replicas do. They keep running that long.
+func (r *Readiness) awaitLeader(ctx context.Context) error {
+	for {
+		if now, _ := r.Get(); !now.Pending {
+			return nil
+		}
+		select {
+		case <-r.settled:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// expected returns what the container must do, with the present ports of the domains, and the time that it has.
+func (r *Readiness) expected() (list []protocol.Expectation, timeout time.Duration) {
+	now, _ := r.Get()
+	if now.Timeout == 0 {
+		return nil, 0
+	}
+	for _, e := range now.Expected {
+		if i := slices.IndexFunc(now.Domains, e.Target.SameRoute); i >= 0 {
+			e.Target.Domain = now.Domains[i]
+		} else if e.Target.Name != "" {
+			continue
+		}
+		list = append(list, e)
+	}
+	return list, now.Timeout
+}
+
+// awaitReadiness waits until a container without a health check does what the old replicas did. It returns an error if
+// the container ends or the time is up.
+func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have container.InspectResponse) error {
+	started, err := time.Parse(time.RFC3339Nano, have.State.StartedAt) // the agent may have been restarted since
+	if err != nil || started.After(time.Now()) {
+		started = time.Now()
+	}
+	pauses, lack := retry.Pauses{Min: minCheckPause}, ""
+	for {
+		expected, timeout := c.Readiness.expected()
+		limit := min(newAnswerLimit, timeout)
+		if time.Since(started) < listenLimit {
+			limit = listenLimit // the only replica gets no traffic before its status says what it lacks
+		}
+		now, listens := c.unmet(ctx, expected, limit)
+		if now == "" || ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if have, err = c.inspect(ctx); err != nil {
+			return err
+		}
+		if !have.State.Running {
+			return endedUnready(c.exit(ctx, have), cmp.Or(lack, now))
+		}
+		lack = now
+		age := time.Since(started)
+		if age >= timeout {
+			return errors.New(statuscode.ReadyTimeout.Text(timeout, lack))
+		}
+		if age >= listenLimit {
+			c.showProblem("not ready yet: " + lack)
+		}
+		// Looks at the ports are cheap. Requests are in the program's log, and each may leave a traceback there.
+		if pauses.Max = min(maxCheckPause+age/20, maxReadyPause); listens {
+			pauses.Min, pauses.Max = maxCheckPause, maxReadyPause
+		}
+		select {
+		case <-time.After(pauses.Next()):
+		case <-sub.C:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (c *Controller) showProblem(text string) {
+	if c.Problem != nil {
+		c.Problem(text)
+	}
+}
+
+// endedUnready adds to the result of a container what it had not done. Exit code 0 is no success then.
+func endedUnready(err error, lack string) error {
+	if err == nil {
+		err = &ExitError{}
+	} else if _, exited := errors.AsType[*ExitError](err); !exited {
+		return err
+	}
+	return fmt.Errorf("%w; it ended before it was ready: %s", err, lack)
+}
+
+// watchDomainPorts shows in the task's status that the running container does not listen on the port of a domain, until
+// it does. The caller calls the result to end that.
+func (c *Controller) watchDomainPorts(ctx context.Context) (stop func()) {
+	if !c.domainsUnchecked {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for pauses := (retry.Pauses{Min: maxCheckPause, Max: maxReadyPause}); ; {
+			var ports []uint16
+			if now, _ := c.Readiness.Get(); now.Timeout > 0 {
+				for _, d := range now.Domains {
+					ports = append(ports, d.Port)
+				}
+			}
+			warnings := c.DomainWarnings(ports)
+			if len(warnings) == 0 {
+				c.domainsUnchecked = false
+				c.showProblem("")
+				return
+			}
+			c.showProblem(warnings[0])
+			if !retry.Sleep(ctx, pauses.Next()) {
+				return
+			}
+		}
+	})
+	return func() { cancel(); wg.Wait() }
+}

@@ -1,0 +1,217 @@
+package docker_test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+)
+
+// site says what a container does at an age: on which port it listens, and with which status it answers. With the
+// status 0 it hangs.
+type site func(age time.Duration) (port uint16, status int)
+
+var shopDomain = cluster.Domain{Name: "shop.test", Path: "/api", Port: 8000}
+
+// readyBench has the controller of a new replica that must answer at shopDomain.
+type readyBench struct {
+	*bench
+	c *docker.Controller
+
+	mu       sync.Mutex
+	problem  string
+	requests int
+}
+
+func newReadyBench(b *bench, program fake.Program, does site) *readyBench {
+	r, began := &readyBench{bench: b}, time.Now()
+	b.e.SetImage("web:1", program)
+	b.rt.Listeners = func(int) (map[uint16]int, error) {
+		if port, _ := does(time.Since(began)); port != 0 {
+			return map[uint16]int{port: 0}, nil
+		}
+		return nil, nil
+	}
+	b.rt.Dial = func(context.Context, string, int, uint16) (net.Conn, error) {
+		client, server := net.Pipe()
+		go r.serve(server, func() int { _, status := does(time.Since(began)); return status })
+		return client, nil
+	}
+	r.c = b.controller(b.task("web:1"))
+	r.c.Problem = func(text string) { r.mu.Lock(); r.problem = text; r.mu.Unlock() }
+	r.tell(5*time.Minute, shopDomain)
+	return r
+}
+
+func (r *readyBench) serve(conn net.Conn, status func() int) {
+	defer conn.Close()
+	req, err := http.ReadRequest(bufio.NewReader(conn))
+	if err != nil || req.Host+req.RequestURI != "shop.test/api" || req.Header.Get("X-Forwarded-Proto") != "https" {
+		r.Errorf("the request is not that of a visitor: %+v, %v", req, err)
+	}
+	r.mu.Lock()
+	r.requests++
+	r.mu.Unlock()
+	if status() != 0 {
+		fmt.Fprintf(conn, "HTTP/1.1 %d X\r\nLocation: /elsewhere\r\nContent-Length: 0\r\n\r\n", status())
+	}
+	_, _ = io.Copy(io.Discard, conn)
+}
+
+func (r *readyBench) tell(timeout time.Duration, d cluster.Domain) {
+	r.c.Readiness.Set(protocol.Readiness{
+		Timeout: timeout, Domains: []cluster.Domain{d},
+		Expected: []protocol.Expectation{{Target: protocol.Target{Domain: d}, Response: protocol.Answers}},
+	})
+}
+
+func (r *readyBench) wantProblem(want string) {
+	r.Helper()
+	synctest.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.problem != want {
+		r.Errorf("its status says %q, want %q", r.problem, want)
+	}
+}
+
+func always(port uint16, status int) site {
+	return func(time.Duration) (uint16, int) { return port, status }
+}
+
+func TestStartWaitsUntilAReplicaDoesWhatTheOldOnesDid(t *testing.T) {
+	const late, unlike = "not ready after 5m0s: ", ", unlike with the old replicas"
+	const get = "GET shop.test/api on port 8000 gets "
+	for _, c := range []struct {
+		name     string
+		program  fake.Program
+		does     site
+		min, max time.Duration
+		fails    string
+	}{
+		{name: "at once", does: always(8000, 200)},
+		{name: "a redirect", does: always(8000, 302)},
+		{name: "a refusal", does: always(8000, 404)},
+		{name: "a slow start", min: time.Minute, max: 61 * time.Second, does: func(age time.Duration) (uint16, int) {
+			if age < 40*time.Second {
+				return 0, 0
+			} else if age < time.Minute {
+				return 8000, 503
+			}
+			return 8000, 200
+		}},
+		{name: "never", does: always(0, 0), min: 5 * time.Minute, max: 301 * time.Second,
+			fails: late + "nothing listens on port 8000 of 0.0.0.0" + unlike},
+		{name: "another port", does: always(80, 200), min: 5 * time.Minute, max: 301 * time.Second,
+			fails: late + "nothing listens on port 8000, only on 80" + unlike},
+		{name: "only errors", does: always(8000, 500), min: 5 * time.Minute, max: 301 * time.Second,
+			fails: late + get + "the status 500" + unlike},
+		{name: "it hangs", does: always(8000, 0), min: 5 * time.Minute, max: 331 * time.Second,
+			fails: late + get + "no answer in time" + unlike},
+		{name: "it ends", program: fake.Program{Exits: 20 * time.Second, ExitCode: 1}, does: always(0, 0),
+			min: 20 * time.Second, max: 20 * time.Second,
+			fails: "task: non-zero exit (1); it ended before it was ready: nothing listens on port 8000 of 0.0.0.0"},
+		{name: "also with 0", program: fake.Program{Exits: time.Second}, does: always(8000, 500),
+			min: time.Second, max: time.Second,
+			fails: "task: non-zero exit (0); it ended before it was ready: " + get + "the status 500"},
+		{name: "the image's health check decides", program: fake.Program{Health: 7 * time.Second}, does: always(0, 0),
+			min: 7 * time.Second, max: 7 * time.Second},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			withBench(t, func(b *bench) {
+				r, began := newReadyBench(b, c.program, c.does), time.Now()
+				b.must(r.c.Prepare(b.Context()))
+				if err := r.c.Start(b.Context()); c.fails == "" {
+					b.must(err)
+				} else {
+					b.wantErr(err, c.fails)
+				}
+				if d := time.Since(began); d < c.min || d > c.max {
+					b.Errorf("it took %s, want %s to %s", d, c.min, c.max)
+				}
+				synctest.Wait()
+				if r.requests > 310 {
+					b.Errorf("%d requests", r.requests)
+				}
+			})
+		})
+	}
+}
+
+func TestAWaitingReplicaFollowsItsSettings(t *testing.T) {
+	corrected := shopDomain
+	corrected.Port = 80
+	for name, change := range map[string]func(*readyBench){
+		"off":              func(r *readyBench) { r.tell(0, shopDomain) },
+		"a corrected port": func(r *readyBench) { r.tell(5*time.Minute, corrected) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBench(t, func(b *bench) {
+				r := newReadyBench(b, fake.Program{}, always(80, 200))
+				b.must(r.c.Prepare(b.Context()))
+				started := make(chan error, 1)
+				go func() { started <- r.c.Start(b.Context()) }()
+				time.Sleep(2 * time.Second)
+				r.wantProblem("")
+				r.c.Readiness.Set(protocol.Readiness{Timeout: time.Hour, Domains: []cluster.Domain{shopDomain}}) // a new leader
+				time.Sleep(10 * time.Minute)
+				r.wantProblem("not ready yet: nothing listens on port 8000, only on 80")
+				change(r)
+				began := time.Now()
+				if b.must(<-started); time.Since(began) > time.Second {
+					b.Errorf("it went on after %s", time.Since(began))
+				}
+			})
+		})
+	}
+}
+
+// The old replica stops when the new one is prepared. It must have been asked by then.
+func TestPrepareWaitsForTheLeader(t *testing.T) {
+	withBench(t, func(b *bench) {
+		b.e.SetImage("web:1", fake.Program{})
+		c := b.controller(b.task("web:1"))
+		c.Readiness.Set(protocol.Readiness{Timeout: time.Minute, Pending: true})
+		began := time.Now()
+		time.AfterFunc(time.Hour, func() { c.Readiness.Set(protocol.Readiness{Timeout: time.Minute}) })
+		if b.must(c.Prepare(b.Context())); time.Since(began) != time.Hour {
+			b.Errorf("prepared after %s", time.Since(began))
+		}
+	})
+}
+
+func TestARunningReplicaSaysThatItsDomainsPortIsClosed(t *testing.T) {
+	withBench(t, func(b *bench) {
+		r := newReadyBench(b, fake.Program{}, func(age time.Duration) (uint16, int) {
+			if age < time.Hour {
+				return 80, 200
+			}
+			return 8000, 200
+		})
+		c := b.controller(b.task("web:1")) // of a first deployment
+		c.Problem = r.c.Problem
+		c.Readiness.Set(protocol.Readiness{Timeout: time.Minute, Domains: []cluster.Domain{shopDomain}})
+		b.up(c)
+		ended := make(chan error, 1)
+		go func() { ended <- c.Wait(b.Context()) }()
+		time.Sleep(time.Hour - time.Second)
+		r.wantProblem("a replica is not listening on port 8000, so requests for its domain fail: " +
+			"it listens on 80; name the right port, as in NAME:80")
+		time.Sleep(3 * time.Second)
+		r.wantProblem("")
+		if len(ended) > 0 {
+			b.Errorf("it has ended: %v", <-ended)
+		}
+	})
+}

@@ -1,0 +1,85 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"net/http"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+)
+
+// serveResponses tells the leader what a running replica does, so that a new one can be held to it.
+func serveResponses(runnerOf func(taskID string) *runner) http.HandlerFunc {
+	return func(w http.ResponseWriter, req *http.Request) {
+		var targets []protocol.Target
+		if err := json.NewDecoder(req.Body).Decode(&targets); err != nil {
+			http.Error(w, "cannot read the list of ports and domains: "+err.Error(), http.StatusBadRequest)
+			return
+		}
+		var responses []protocol.Response
+		if c := runnerOf(req.PathValue("task")).container(); c != nil {
+			responses = c.Responses(req.Context(), targets)
+		}
+		_ = json.NewEncoder(w).Encode(responses) // the leader asks another replica
+	}
+}
+
+// container returns the controller of the task's container, nil if there is none. r may be nil.
+func (r *runner) container() (c *docker.Controller) {
+	if r != nil {
+		c, _ = r.ctl.(*docker.Controller)
+	}
+	return c
+}
+
+// readiness returns what the leader has said about the task, nil for nothing.
+func (r *runner) readiness() *protocol.Readiness {
+	if c := r.container(); c != nil {
+		if now, known := c.Readiness.Get(); known {
+			return &now
+		}
+	}
+	return nil
+}
+
+// setReadiness uses a message of the leader about the task, and reports whether there was something to use. A leader
+// that says nothing in its complete list is not finding out anything.
+func (r *runner) setReadiness(a *protocol.Assignments, taskID string) bool {
+	next, said := a.Readiness[taskID]
+	if before := r.readiness(); !said && a.Complete && before != nil && before.Pending {
+		said = true
+	}
+	c := r.container()
+	if said && c != nil {
+		c.Readiness.Set(next)
+	}
+	return said && c != nil
+}
+
+// showProblem shows in the status of a task what its container does not do yet, or with "" that it does.
+func (r *runner) showProblem(text string) {
+	shows := func(st swarm.TaskStatus) bool {
+		return st.Err != text && !cluster.Terminal(st.State) && !protocol.Unhealthy(st)
+	}
+	if _, st := r.current(); shows(st) {
+		r.update(func(st *swarm.TaskStatus) {
+			if shows(*st) {
+				st.Err = text
+			}
+		})
+	}
+}
+
+// dialInside is [docker.DialInside] for [docker.Runtime].
+func dialInside(ctx context.Context, containerID string, pid int, port uint16) (net.Conn, error) {
+	conn, err := docker.DialInside(ctx, containerID, pid, port)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
+}

@@ -1,0 +1,48 @@
+package protocol
+
+import (
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// PathReadiness is a prefix on a stream to an agent. The leader posts a list of [Target] to it, with the id of a
+// running task, and gets a [Response] for each.
+const PathReadiness = "/readiness/"
+
+// Readiness tells an agent when a task counts as working; see package internal/readiness. It is not in the log.
+type Readiness struct {
+	// Timeout is how long the container may take. With 0, nothing is checked.
+	Timeout time.Duration `json:",omitempty"`
+	// Domains are those that the task serves. Its own copy may be outdated, because a new port replaces no task.
+	Domains []cluster.Domain `json:",omitempty"`
+	// Pending is set while the leader finds out what the other replicas do.
+	Pending bool `json:",omitempty"`
+	// Expected is what they did. An agent keeps the first list that is not pending: a later leader may not find them.
+	Expected []Expectation `json:",omitempty"`
+}
+
+// Target is where clients reach a replica: a published port, or a domain.
+type Target struct {
+	// Domain has the container's port. The name is empty for a published port.
+	cluster.Domain
+	UDP bool `json:",omitempty"`
+}
+
+// Response says how far a client gets at a [Target]. Each includes the ones before it.
+type Response uint8
+
+const (
+	// Closed means that no program has the port.
+	Closed Response = iota
+	// Listens means that a program has the port, on another address than localhost.
+	Listens
+	// Answers means that a GET of the domain has a status below 500.
+	Answers
+)
+
+// Expectation is the least that a new replica must do at a target.
+type Expectation struct {
+	Target   Target
+	Response Response
+}

@@ -1,0 +1,35 @@
+package settings
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// defaultReadyTimeout is long enough for programs that copy files or migrate data before they listen.
+const defaultReadyTimeout = 5 * time.Minute
+
+// parseReadyTimeout returns 0 for a word such as "off".
+func parseReadyTimeout(value string) (time.Duration, error) {
+	if isOff(value) {
+		return 0, nil
+	}
+	d, err := time.ParseDuration(strings.ToLower(strings.Join(strings.Fields(value), "")))
+	if err != nil || d != 0 && d < time.Second {
+		return 0, fmt.Errorf("%.80q is no time for a replica to start: give at least 1s, such as 90s or 10m, or off", value)
+	}
+	return d, nil
+}
+
+// ReadyTimeoutOf returns the value of [UpdateReadyTimeout] in the labels of a service, 0 if it is off.
+func ReadyTimeoutOf(labels map[string]string) time.Duration {
+	value := labels[UpdateReadyTimeout.Label]
+	if value == "" {
+		return defaultReadyTimeout
+	}
+	d, err := parseReadyTimeout(value)
+	if err != nil { // an older version has stored it unchecked
+		return defaultReadyTimeout
+	}
+	return d
+}

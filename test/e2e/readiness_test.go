@@ -1,0 +1,74 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+)
+
+// failure runs a command that must fail, and say all of want.
+func (c *testCluster) failure(t *testing.T, args []string, want ...string) {
+	t.Helper()
+	out, err := c.tryMiniswarm(t, "vm1", args...)
+	if err == nil {
+		t.Fatalf("%v has succeeded:\n%s", args, out)
+	}
+	for _, w := range want {
+		if !strings.Contains(out+err.Error(), w) {
+			t.Errorf("%v does not say %q:\n%s\n%v", args, w, out, err)
+		}
+	}
+}
+
+// A service with one replica, no health check and no visitors. The shop's story has one with two replicas.
+func (c *domainLab) onlyReplica(t *testing.T) {
+	c.allowSilence(t)
+	defer c.miniswarm(t, "vm1", "service", "rm", "blog")
+	c.failure(t, []string{"service", "create", "--name", "blog", "--domain", "blog.test:9", "--update-ready-timeout", "5s",
+		"--update-monitor", "2s", "--constraint", "node.hostname==vm2", c.witness + ":1"},
+		"the port of its domain does not open", "not listening on port 9", "The replicas keep running")
+	first := c.waitRunning(t, "blog", 1)
+	c.miniswarm(t, "vm1", "service", "update", "--domain-rm", "blog.test", "--domain-add", "blog.test:8000",
+		"--update-ready-timeout", "5m", "blog")
+	expectSameContainers(t, first, c.waitRunning(t, "blog", 1))
+
+	c.miniswarm(t, "vm1", "service", "update", "-d", "--env-add", "BROKEN=1", "blog")
+	waits := func() error {
+		tasks, err := c.tasks(t.Context(), "blog")
+		for _, task := range tasks {
+			if task.Status.State == swarm.TaskStateStarting && strings.Contains(task.Status.Err, "the status 500") {
+				return nil
+			}
+		}
+		return errors.Join(err, fmt.Errorf("its tasks: %+v", tasks))
+	}
+	eventually(t, "the update waits for the new replica", stepTimeout, waits)
+	client := newDomainClient(t, "blog.test", c.addr("vm3", 443), c.roots, notKept)
+	eventually(t, "it gets requests, because no other can", stepTimeout, func() error {
+		if _, err := client.get(); err == nil || !strings.Contains(err.Error(), `500 Internal Server Error "{`) {
+			return fmt.Errorf("the answer: %v", err)
+		}
+		return nil
+	})
+
+	// The old replica is gone, so only the node knows what it did.
+	c.restartAfter(t, "vm2", "true")
+	c.waitAllReady(t)
+	c.miniswarm(t, "vm1", "service", "update", "-d", "--update-ready-timeout", "1s", "blog")
+	eventually(t, "the task fails when its time is up", stepTimeout, func() error {
+		out, err := c.tryMiniswarm(t, "vm1", "service", "ps", "--no-trunc", "blog")
+		if !strings.Contains(out, "not ready after 1s: GET blog.test/ on port 8000 gets the status 500") {
+			return errors.Join(err, errors.New(out))
+		}
+		return nil
+	})
+	c.waitRunning(t, "blog", 1) // a restart is no update
+
+	c.miniswarm(t, "vm1", "service", "update", "--env-rm", "BROKEN", "--update-ready-timeout", "5m", "blog")
+	if _, err := client.get(); err != nil {
+		t.Errorf("after the repair: %v", err)
+	}
+}
