@@ -285,6 +285,22 @@ func TestFileSwappedAfterItsStatIsNotOpened(t *testing.T) {
 	}
 }
 
+// A fifo stands for a device: it tells whether somebody has opened it.
+func TestChangeOfAFileOpensNothingElse(t *testing.T) {
+	dir := t.TempDir()
+	must(t, unix.Mkfifo(dir+"/f", 0o600))
+	reader, err := unix.Open(dir+"/f", unix.O_RDONLY|unix.O_NONBLOCK, 0)
+	must(t, err)
+	defer unix.Close(reader)
+	w, err := newWriter(dir)
+	must(t, err)
+	err = w.put(entry{path: "f", mode: unix.S_IFREG}, true)
+	w.close()
+	if hungUp, _ := unix.Poll([]unix.PollFd{{Fd: int32(reader)}}, 0); hungUp != 0 || err == nil {
+		t.Errorf("opened %d times, with the error %v", hungUp, err)
+	}
+}
+
 func TestEntryAgreesWithItsACL(t *testing.T) {
 	dir := tmpfs(t, "")
 	w := &walker{meter: &meter{ctx: t.Context()}}
