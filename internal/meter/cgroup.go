@@ -133,14 +133,15 @@ func (g *group) cpuLimit(b *buffer) float64 {
 	}
 }
 
-// memoryUsed returns the group's memory without inactive file pages.
-func (g *group) memoryUsed(b *buffer) float64 {
-	key := "inactive_file "
+// memoryUsed returns the group's memory without inactive file pages, and how much of that are active ones.
+func (g *group) memoryUsed(b *buffer) (used, cache float64) {
+	inactiveKey, activeKey := "inactive_file ", "active_file "
 	if g.memoryV1 {
-		key = "total_inactive_file " // with the groups below
+		inactiveKey, activeKey = "total_inactive_file ", "total_active_file " // with the groups below
 	}
-	inactive := number(after(b.read(g.memoryStat), key))
-	return max(0, number(b.read(g.memory))-inactive)
+	stat := b.read(g.memoryStat)
+	inactive, active := number(after(stat, inactiveKey)), number(after(stat, activeKey))
+	return max(0, number(b.read(g.memory))-inactive), active
 }
 
 // memoryMax returns the group's limit, 0 for none. Version 1 has a number near the greatest for that.

@@ -56,6 +56,7 @@ func TestRealGroup(t *testing.T) {
 	await(func(u usage.Replica) bool {
 		return u.CPULimit == known(0.1) && u.CPU.Or(0) > 0.07 && u.CPU.Or(0) < 0.13 && u.Throttled.Or(0) > 0.5 &&
 			u.ThrottledTime.Or(0) > 0.1 && u.Waiting.Or(1) > 0.5 && u.MemoryLimit == known(8<<20) &&
-			u.Memory.Or(8<<20) < 8<<20 && u.Kills.Or(0) >= 1 && u.OpenConnections == known(0)
+			u.Memory.Or(8<<20) < 8<<20 && u.Kills.Or(0) >= 1 && u.OpenConnections == known(0) &&
+			u.Cache.Known() && !u.Unanswered.Known() // it listens on no port
 	})
 }

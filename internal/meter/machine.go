@@ -136,7 +136,8 @@ func (n *machine) memory(b *buffer) (used, total usage.Value) {
 	info := b.read(n.meminfo)
 	all, available := 1024*number(after(info, "MemTotal:")), 1024*number(after(info, "MemAvailable:"))
 	if limit := n.enclosure.memoryMax(b); limit > 0 && limit < all {
-		return usage.Known(n.enclosure.memoryUsed(b)), usage.Known(limit)
+		used, _ := n.enclosure.memoryUsed(b)
+		return usage.Known(used), usage.Known(limit)
 	}
 	return usage.Known(all - available), usage.Known(all)
 }

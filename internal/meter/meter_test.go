@@ -85,7 +85,7 @@ func groupV1(group string, n int, quota, limit string) map[string]string {
 		cpu + "/cpuacct.usage": fmt.Sprint(n, "000000000"), "cg/pids" + group + "/pids.current": "3",
 		cpu + "/cpu.cfs_quota_us": quota, cpu + "/cpu.cfs_period_us": "100000",
 		memory + "/memory.usage_in_bytes": "5000", memory + "/memory.limit_in_bytes": limit,
-		memory + "/memory.stat":                "cache 1\ninactive_file 7\ntotal_cache 1\ntotal_inactive_file 1000",
+		memory + "/memory.stat":                "inactive_file 7\nactive_file 8\ntotal_inactive_file 1000\ntotal_active_file 4",
 		memory + "/memory.oom_control":         "oom_kill_disable 0\nunder_oom 0\noom_kill 2",
 		"cg/unified" + group + "/cpu.pressure": pressure(n * 25e4),
 	}
@@ -98,7 +98,7 @@ func inV1(group string) string {
 func TestReplicaInEachLayout(t *testing.T) {
 	limited := usage.Replica{
 		CPU: known(0.5), CPULimit: known(0.5), Throttled: known(0.75), ThrottledTime: known(0.25), Waiting: known(0.125),
-		Memory: known(4000), MemoryLimit: known(8192), Kills: known(2), Threads: known(3),
+		Memory: known(4000), MemoryLimit: known(8192), Kills: known(2), Threads: known(3), Cache: known(4),
 	}
 	free, noPressure := limited, limited
 	free.CPULimit, free.MemoryLimit, noPressure.Waiting = known(0), known(0), usage.Value{}

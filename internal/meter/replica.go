@@ -49,20 +49,26 @@ func openReplica(proc string, h hierarchies, c Container) *replica {
 // sample returns what the replica has used. It is one of that many on the node.
 func (r *replica) sample(b *buffer, now time.Time, replicas int) usage.Replica {
 	seconds, cpu := r.watch.lap(now), r.group.cpuTimes(b)
+	memory, cache := r.group.memoryUsed(b)
 	use := usage.Replica{
 		CPU:           usage.Known(r.used.growth(cpu.used) / seconds),
 		CPULimit:      usage.Known(r.group.cpuLimit(b)),
 		Throttled:     share(r.throttledPeriods.growth(cpu.throttledPeriods), r.periods.growth(cpu.periods)),
 		ThrottledTime: usage.Known(r.throttled.growth(cpu.throttled) / seconds),
 		Waiting:       share(r.stalled.growth(stalled(b.read(r.group.pressure))), seconds),
-		Memory:        usage.Known(r.group.memoryUsed(b)),
+		Memory:        usage.Known(memory),
+		Cache:         usage.Known(cache),
 		MemoryLimit:   usage.Known(r.group.memoryMax(b)),
 		Kills:         usage.Known(number(after(b.read(r.group.memoryEvents), "oom_kill "))),
 		Threads:       usage.Known(number(b.read(r.threads))),
 	}
 	accepted, open := r.tcp.sample(b, now, replicas)
+	unanswered, pending := r.waiting.sample(r.tcp.process, open, now, replicas)
+	if open <= mostAsked && !r.waiting.listens {
+		open = 0 // they are its own, which the next scan will find
+	}
 	use.NewConnections, use.OpenConnections = usage.Known(accepted/seconds), usage.Known(open)
-	use.Unanswered = usage.Known(r.waiting.sample(r.tcp.process, open, now, replicas))
+	use.Unanswered, use.Pending = usage.Known(unanswered), usage.Known(pending)
 	return use
 }
 

@@ -31,8 +31,9 @@ func openSocketDiag(process string) (*socketDiag, error) {
 // The sizes of inet_diag_req_v2 and inet_diag_msg, and the attribute INET_DIAG_INFO, from linux/inet_diag.h.
 const diagRequestSize, diagMessageSize, diagInfo = 56, 72, 2
 
-// clients returns the established connections whose local port has a listener, except those on loopback.
-func (d *socketDiag) clients() (found []exchange, err error) {
+// clients returns the established connections whose local port has a listener, and whether there is a listener.
+// What is on loopback does not count.
+func (d *socketDiag) clients() (found []exchange, listens bool, err error) {
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
 		request := make([]byte, diagRequestSize)
 		request[0], request[1], request[2] = family, unix.IPPROTO_TCP, 1<<(diagInfo-1)
@@ -41,7 +42,7 @@ func (d *socketDiag) clients() (found []exchange, err error) {
 			Header: netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request | netlink.Dump}, Data: request,
 		})
 		if err != nil {
-			return nil, fmt.Errorf("list sockets: %w", err)
+			return nil, false, fmt.Errorf("list sockets: %w", err)
 		}
 		listening := map[uint16]bool{} // the kernel lists listeners first
 		for _, m := range answers {
@@ -53,19 +54,19 @@ func (d *socketDiag) clients() (found []exchange, err error) {
 				local = netip.AddrFrom4([4]byte(m.Data[8:]))
 			}
 			if m.Data[1] == unix.BPF_TCP_LISTEN {
-				listening[port] = true
+				listening[port], listens = true, listens || !local.IsLoopback()
 			} else if listening[port] && !local.IsLoopback() {
-				found = append(found, exchangeOf(m.Data[diagMessageSize:]))
+				found = append(found, exchangeOf(port, m.Data))
 			}
 		}
 	}
-	return found, nil
+	return found, listens, nil
 }
 
-// exchangeOf reads the attributes of a socket.
-func exchangeOf(attributes []byte) exchange {
+// exchangeOf reads the message about a socket, and its attributes.
+func exchangeOf(port uint16, message []byte) exchange {
 	var info unix.TCPInfo // an older kernel's is shorter, and a newer one's longer
-	all, _ := netlink.UnmarshalAttributes(attributes)
+	all, _ := netlink.UnmarshalAttributes(message[diagMessageSize:])
 	for _, a := range all {
 		if a.Type == diagInfo {
 			copy(unsafe.Slice((*byte)(unsafe.Pointer(&info)), unsafe.Sizeof(info)), a.Data)
@@ -74,8 +75,13 @@ func exchangeOf(attributes []byte) exchange {
 	return exchange{
 		sinceReceived: time.Duration(info.Last_data_recv) * time.Millisecond,
 		sinceSent:     time.Duration(info.Last_data_sent) * time.Millisecond,
+		sinceAcked:    time.Duration(info.Last_ack_recv) * time.Millisecond,
 		received:      int64(info.Data_segs_in),
 		sent:          int64(info.Data_segs_out),
 		bareAcks:      int64(info.Segs_out - info.Data_segs_out),
+		clientAcks:    int64(info.Segs_in - info.Data_segs_in),
+		unsent:        info.Notsent_bytes > 0,
+		port:          port,
+		cookie:        binary.NativeEndian.Uint64(message[44:]),
 	}
 }

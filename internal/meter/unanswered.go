@@ -6,12 +6,11 @@ import (
 )
 
 const (
-	// Asking the kernel about each connection is not worth its cost for fewer than fewestAsked, and takes too much
-	// memory for more than mostAsked.
-	fewestAsked, mostAsked = 1, 5000
-	// A request counts from slowFrom. After staleFrom, what the client sent last was probably no request, but for
-	// example the reply to a ping.
-	slowFrom, staleFrom = 20 * time.Millisecond, 5 * time.Second
+	// Asking the kernel about each connection takes too much memory for more than mostAsked.
+	mostAsked = 5000
+	// listenerPause is the longest time between two looks at a replica that listens on no port. The first ones come
+	// sooner, because a server needs a moment to start.
+	listenerPause = 10 * time.Second
 )
 
 // unanswered counts the connections on which a client waits for an answer. The number of open connections cannot tell
@@ -19,47 +18,71 @@ const (
 type unanswered struct {
 	kernel interface {
 		io.Closer
-		clients() ([]exchange, error)
+		clients() (found []exchange, listens bool, err error)
 	}
-	// share is the part of the open connections that was unanswered last time.
-	share float64
-	next  time.Time
+	// share and pendingShare are parts of the connections that were open last time.
+	share, pendingShare float64
+	// listens is set once the replica has had a port for clients, or if the kernel does not tell.
+	listens bool
+	turns   map[uint64]turn // by the cookie of the socket
+	next    time.Time
+	pause   time.Duration // since the last look for a port
 }
 
-// sample returns how many of the open connections of a process's network namespace are unanswered.
-func (u *unanswered) sample(process string, open float64, now time.Time, replicas int) float64 {
-	switch {
-	case open < fewestAsked:
-		return 0
-	case !(open <= mostAsked):
-		return unknown
-	case !now.Before(u.next):
-		cost := processorTime(func() { u.share = u.ask(process) })
+// sample returns how many of the open connections of a process's network namespace are unanswered, and how many
+// pending. Both are unknown if no client can connect.
+func (u *unanswered) sample(process string, open float64, now time.Time, replicas int) (unanswered, pending float64) {
+	if !(open <= mostAsked) {
+		return unknown, unknown
+	}
+	if open > 0 && u.pause > 0 { // the first client
+		u.pause, u.next = 0, now
+	}
+	if (open > 0 || !u.listens) && !now.Before(u.next) {
+		cost := processorTime(func() { u.ask(process) })
 		u.next = now.Add(cost * scanPause * time.Duration(replicas))
+		if open == 0 {
+			u.close()
+			u.pause = min(u.pause+time.Second/2, listenerPause)
+			u.next = now.Add(u.pause)
+		}
 	}
-	return u.share * open
+	switch {
+	case !u.listens:
+		return unknown, unknown
+	case open == 0:
+		return 0, 0
+	}
+	return u.share * open, u.pendingShare * open
 }
 
-func (u *unanswered) ask(process string) (share float64) {
+func (u *unanswered) ask(process string) {
+	all, listens, err := u.clients(process)
+	if u.listens = u.listens || listens || err != nil; err != nil {
+		u.close()
+		u.share, u.pendingShare = unknown, unknown
+		return
+	}
+	var counts [states]float64
+	turns := make(map[uint64]turn, len(all))
+	for _, e := range all {
+		t := u.turns[e.cookie].after(e)
+		turns[e.cookie] = t
+		counts[e.state(t)]++
+	}
+	open := float64(max(1, len(all)))
+	u.turns, u.share, u.pendingShare = turns, counts[waiting]/open, counts[pending]/open
+}
+
+func (u *unanswered) clients(process string) (found []exchange, listens bool, err error) {
 	if u.kernel == nil {
 		d, err := openSocketDiag(process)
 		if err != nil {
-			return unknown
+			return nil, false, err
 		}
 		u.kernel = d
 	}
-	all, err := u.kernel.clients()
-	if err != nil {
-		u.close()
-		return unknown
-	}
-	waiting := 0
-	for _, e := range all {
-		if e.unanswered() {
-			waiting++
-		}
-	}
-	return float64(waiting) / float64(max(1, len(all)))
+	return u.kernel.clients()
 }
 
 func (u *unanswered) close() {
@@ -67,29 +90,4 @@ func (u *unanswered) close() {
 		_ = u.kernel.Close()
 		u.kernel = nil
 	}
-}
-
-// exchange is what the kernel knows of the server's side of a connection.
-type exchange struct {
-	// sinceReceived and sinceSent are the ages of the last data, in steps of the kernel's tick of up to 10 ms.
-	sinceReceived, sinceSent time.Duration
-	// received and sent count segments with data, bareAcks those that were sent without.
-	received, sent, bareAcks int64
-}
-
-// unanswered reports whether the client has spoken last.
-func (e exchange) unanswered() bool {
-	switch stream := e.received > 8*(e.sent+1); {
-	case e.received == 0 || stream || e.sinceReceived < slowFrom:
-		return false
-	case e.sent == 0:
-		return true
-	case e.sinceReceived > staleFrom:
-		return false
-	case e.sinceReceived == e.sinceSent:
-		// Either the answer came at once, or the next request did. A quick server acknowledges requests with its
-		// answers. For a slow one the kernel does that alone.
-		return e.bareAcks >= 3 && 2*e.bareAcks > e.received
-	}
-	return e.sinceReceived < e.sinceSent
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// The bounds of a [History]. Together they keep it under about 60 MiB.
+// The bounds of a [History]. Together they keep it under about 70 MiB.
 const (
 	// Retention is how long samples are kept, and Detail how long each single one is.
 	Retention = time.Hour

@@ -69,7 +69,7 @@ func (h *History) Problems(snap *cluster.Snapshot, now time.Time) (found []Probl
 		var names []string
 		for t := range snap.TasksOfService(s.ID) {
 			last, _, _ := h.present(h.tasks[t.ID], now)
-			if use := sampleOf[Replica](last); Sampled(t) && use.Memory.Per(use.MemoryLimit).Or(0) >= fullShare {
+			if use := sampleOf[Replica](last); Sampled(t) && use.AtMemoryLimit() {
 				names = append(names, fmt.Sprintf("%s.%s (%s of %s)", s.Spec.Name, t.SlotName(),
 					units.BytesSize(use.Memory.Or(0)), units.BytesSize(use.MemoryLimit.Or(0))))
 			}

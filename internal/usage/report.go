@@ -64,7 +64,8 @@ var (
 	mostOfReplica = rowOf(Replica{
 		CPU: mostCores, CPULimit: mostCores, Throttled: whole, ThrottledTime: mostCores, Waiting: whole,
 		Memory: mostBytes, MemoryLimit: mostBytes, Kills: mostCount, Threads: mostCount,
-		NewConnections: mostCount, OpenConnections: mostCount, Unanswered: mostCount,
+		NewConnections: mostCount, OpenConnections: mostCount, Unanswered: mostCount, Pending: mostCount,
+		Cache: mostBytes,
 	})
 	mostOfNode = rowOf(Node{
 		CPUs: mostCores, Busy: mostCores, Steal: mostCores, ReplicaCPU: mostCores, Waiting: whole,

@@ -25,8 +25,12 @@ type Replica struct {
 	Threads Value
 	// NewConnections, in each second, and OpenConnections are those through published ports and virtual IPs.
 	NewConnections, OpenConnections Value
-	// Unanswered estimates on how many of the open connections a client waits for an answer.
+	// Unanswered estimates on how many of the open connections a client waits for an answer. It is unknown for a
+	// replica that listens on no port. Pending counts further ones on which a client may wait: see docs/load.md.
 	Unanswered Value
+	Pending    Value `json:",omitzero"`
+	// Cache is the part of Memory that has copies of files. The kernel drops them when it needs the room.
+	Cache Value `json:",omitzero"`
 
 	// The other figures are known only for a service with a domain. They are sums over the proxies of all nodes.
 
@@ -46,6 +50,13 @@ func (r Replica) Clients() Value {
 		return Known(max(open, r.Unanswered.Or(0)))
 	}
 	return r.OpenConnections
+}
+
+// AtMemoryLimit reports whether the replica has nearly all the memory that it may have, and needs it. A file server or a
+// database fills any limit with cached files.
+func (r Replica) AtMemoryLimit() bool {
+	limit, used := r.MemoryLimit.Or(0), r.Memory.Or(0)
+	return limit > 0 && used >= 0.9*limit && used-r.Cache.Or(0) >= 0.75*limit
 }
 
 // withRequests returns r with the proxies' figures of another sample.
@@ -72,7 +83,7 @@ type Node struct {
 const (
 	// columns is the number of figures of a sample. The first of them are measured by the node. Their order is part of
 	// its message: new ones go to their end.
-	columns, measured = measured + 5, 12
+	columns, measured = measured + 5, 14
 	// These columns of a replica are no plain sums or means.
 	requestsColumn, millisColumn, longestColumn = measured, measured + 1, measured + 2
 )
@@ -81,7 +92,7 @@ type row [columns]Value
 
 func (r *Replica) fields() [columns]*Value {
 	return [...]*Value{&r.CPU, &r.CPULimit, &r.Throttled, &r.ThrottledTime, &r.Waiting, &r.Memory, &r.MemoryLimit,
-		&r.Kills, &r.Threads, &r.NewConnections, &r.OpenConnections, &r.Unanswered,
+		&r.Kills, &r.Threads, &r.NewConnections, &r.OpenConnections, &r.Unanswered, &r.Pending, &r.Cache,
 		&r.Requests, &r.RequestMillis, &r.LongestMillis, &r.Errors, &r.OpenRequests}
 }
 

@@ -70,7 +70,7 @@ type Verdict struct {
 	Code string
 	// Text says it in a sentence with the numbers, and Advice what would help.
 	Text, Advice string `json:",omitempty"`
-	// Futile is set if more replicas would not make the service faster.
+	// Futile is set if more replicas would not make the service faster. Without any load, nobody knows that.
 	Futile bool `json:",omitempty"`
 }
 

@@ -23,10 +23,12 @@ func (f *figures) requestsWait() (usage.Verdict, bool) {
 	// Open requests include streams, which have their answer. Little's law tells how many wait for theirs, and the
 	// kernel also knows those that have not ended yet.
 	open, ended := f.total.OpenRequests.Or(0), f.total.Requests.Or(0)
-	work := max(ended*f.total.RequestMillis.Or(0)/1000, f.total.Unanswered.Or(0))
-	use := fmt.Sprintf("%s %.2f cores", f.subject(f.replicas, "use"), mean(f.replicas, cpuOf))
+	byTime, unanswered := ended*f.total.RequestMillis.Or(0)/1000, f.total.Unanswered.Or(0)
+	// Requests that end together after a long wait bring more time than the window has, so only the open ones count.
+	work := max(min(byTime, open), unanswered)
+	use := f.use()
 	_, quiet := f.those(replica.quiet)
-	switch slow := work >= slowFrom*ended; {
+	switch slow := max(byTime, unanswered) >= slowFrom*ended; {
 	case slow && quiet && work >= 3:
 		return usage.Verdict{
 			Code: Waiting, Futile: true, Advice: lookElsewhere,

@@ -69,8 +69,7 @@ func (f *figures) memory() (usage.Verdict, bool) {
 	// The mean of memory that grows lags behind.
 	memoryOf := func(r replica) float64 { return max(r.Memory.Or(0), r.latest().Memory.Or(0)) }
 	at, _ := f.those(func(r replica) bool {
-		limit := r.MemoryLimit.Or(0)
-		return limit > 0 && (memoryOf(r) >= 0.9*limit || kills(r))
+		return r.AtMemoryLimit() || r.latest().AtMemoryLimit() || r.MemoryLimit.Or(0) > 0 && kills(r)
 	})
 	if len(at) == 0 {
 		return usage.Verdict{}, false
@@ -277,16 +276,6 @@ func (f *figures) behind() (usage.Verdict, bool) {
 	if work < 3*float64(len(f.replicas)) || work < open/2 {
 		return usage.Verdict{}, false
 	}
-	return unknown(fmt.Sprintf("%s %.2f cores, and %.0f of %s wait for an answer", f.subject(f.replicas, "use"),
-		mean(f.replicas, cpuOf), work, connections(open)), tryReplicas), true
-}
-
-func (f *figures) idle() usage.Verdict {
-	text := fmt.Sprintf("it keeps up: %s %.2f cores", f.subject(f.replicas, "use"), mean(f.replicas, cpuOf))
-	if open, known := f.total.OpenConnections.Get(); known && !f.proxied() {
-		text += fmt.Sprintf(", with %s and %.0f new a second in all", connections(open), f.total.NewConnections.Or(0))
-	}
-	return usage.Verdict{
-		Code: Idle, Futile: true, Text: text, Advice: "no more load arrives, so more replicas make it no faster",
-	}
+	return unknown(fmt.Sprintf("%s, and %.0f of %s wait for an answer", f.use(), work, connections(open)),
+		tryReplicas), true
 }

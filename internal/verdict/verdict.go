@@ -115,9 +115,9 @@ func (in *Input) at(end time.Time) (v usage.Verdict, judged bool) {
 	}
 	rules := []func() (usage.Verdict, bool){f.memory, f.uneven, f.nodesFull, f.throttled, f.singleThreaded, f.unclear}
 	if f.proxied() {
-		rules = append(rules, f.requestsWait, f.requestsFail)
+		rules = append(rules, f.requestsWait, f.requestsFail, f.pending)
 	} else {
-		rules = append(rules, f.waiting, f.behind)
+		rules = append(rules, f.waiting, f.behind, f.pending, f.unseen)
 	}
 	for _, rule := range rules {
 		if v, ok := rule(); ok {

@@ -26,6 +26,9 @@ type use struct {
 
 func (u use) sample() usage.Replica {
 	k := usage.Known
+	if u.open == 0 { // as the meter says of a replica that listens
+		u.unanswered = k(0)
+	}
 	return usage.Replica{
 		CPU: k(u.cpu), CPULimit: k(u.limit), Throttled: k(u.throttled), Waiting: k(u.waiting), Kills: k(u.kills),
 		Memory: k(u.memory * (1 << 20)), MemoryLimit: k(100 << 20), NewConnections: k(u.arriving),
@@ -147,7 +150,8 @@ func TestVerdicts(t *testing.T) {
 			stage{nodes: 1, replicas: 1, others: 2, use: each(use{cpu: 0.1, limit: 0.1, throttled: 1, waiting: 0.9})},
 			Throttled, "other work has filled", false},
 		"single requests that are throttled": {
-			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.08, limit: 0.25, throttled: 0.6})}, Idle, "0.08", true},
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.08, limit: 0.25, throttled: 0.6, open: 1})},
+			Idle, "0.08", true},
 		"one core each": {
 			stage{nodes: 2, replicas: 2, use: each(use{cpu: 0.99, open: 50, arriving: 50})},
 			SingleThreaded, "each of 2 replicas uses one core (0.99)", false},
@@ -155,7 +159,8 @@ func TestVerdicts(t *testing.T) {
 			stage{nodes: 2, replicas: 2, use: each(use{cpu: 1, limit: 1.5, waiting: -1})},
 			SingleThreaded, "add replicas", false},
 		"one core on average is not one thread": {
-			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{cpu: 0.5 + float64(s%2)} }}, Idle, "1.00", true},
+			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{cpu: 0.5 + float64(s%2), open: 1} }},
+			Idle, "1.00", true},
 		"two busy workers": {
 			stage{nodes: 2, replicas: 1, others: -1, use: each(use{cpu: 2})}, Unknown, "worker processes", false},
 		"old replicas keep the clients": {
@@ -215,17 +220,23 @@ func TestVerdicts(t *testing.T) {
 		"many short connections": {
 			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.3, open: 5, arriving: 600})}, Idle, "600 new", true},
 		"a quiet service on a full node": {
-			stage{nodes: 1, replicas: 2, others: 2, use: each(use{cpu: 0.01, waiting: 0.3})}, Idle, "keeps up", true},
+			stage{nodes: 1, replicas: 2, others: 2, use: each(use{cpu: 0.01, waiting: 0.3, open: 1})},
+			Idle, "keeps up", true},
 		"the same without pressure files": {
-			stage{nodes: 1, replicas: 2, others: 2, use: each(use{cpu: 0.01, waiting: -1})}, Idle, "keeps up", true},
+			stage{nodes: 1, replicas: 2, others: 2, use: each(use{cpu: 0.01, waiting: -1, open: 1})},
+			Idle, "keeps up", true},
 		"unknown connections": {
-			stage{nodes: 1, replicas: 1, use: each(use{open: -1, arriving: -1})}, Idle, "0.00 cores; no more", true},
+			stage{nodes: 1, replicas: 1, use: each(use{open: -1, arriving: -1})}, Unknown, "cannot be counted", false},
+		"only health checks": {
+			stage{nodes: 2, replicas: 4, use: each(use{cpu: 0.01, arriving: 1})}, Idle, "next to no client", false},
+		"a worker with a port that nobody calls": {
+			stage{nodes: 1, replicas: 1, use: each(use{cpu: 0.4})}, Unknown, "without any client", false},
 		"at the memory limit": {
 			stage{nodes: 1, replicas: 2, use: each(use{memory: 97})}, Memory, "97MiB of 100MiB", false},
 		"workers are killed": {
 			stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{memory: 50, kills: float64(s / 3)} }},
 			Memory, "killed", false},
-		"a kill long ago": {stage{nodes: 1, replicas: 1, use: each(use{memory: 50, kills: 3})}, Idle, "keeps up", true},
+		"a kill long ago": {stage{nodes: 1, replicas: 1, use: each(use{memory: 50, kills: 3})}, Idle, "no client", false},
 		"tasks die before they are sampled": {
 			stage{nodes: 1, edit: func(state *cluster.State, _ *cluster.Service) {
 				t := &cluster.Task{AppliedAt: start}
@@ -285,7 +296,8 @@ func TestAVerdictAtAnEdgeLastsSomeSeconds(t *testing.T) {
 }
 
 func TestTheVerdictFollowsTheLoad(t *testing.T) {
-	all := stage{nodes: 1, replicas: 1, use: func(_, s int) use { return use{cpu: float64(min(s/30, 1))} }}.play(45)
+	busyLater := func(_, s int) use { return use{cpu: float64(min(s/30, 1)), open: 1} }
+	all := stage{nodes: 1, replicas: 1, use: busyLater}.play(45)
 	if all[28].Code != Idle || all[44].Code != SingleThreaded || changes(all[10:]) != 1 {
 		t.Errorf("verdicts: %v", all)
 	}

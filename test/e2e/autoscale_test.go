@@ -101,6 +101,7 @@ services:
 		t.Errorf("want one event for growing and one for shrinking:\n%s", events)
 	}
 	c.miniswarm(t, "vm1", "service", "update", "--detach", "--autoscale", "off", "s_w")
-	says("more replicas will not make s_w faster (idle)", "service", "scale", "--dry-run", "s_w=2")
+	says("next to no client", "service", "stats", "s_w")
+	c.expectScaleWarning(t, "s_w=2", "")
 	c.miniswarm(t, "vm1", "stack", "rm", "s")
 }

@@ -256,7 +256,7 @@ func (s *shop) load(t *testing.T) {
 	s.expectOutput(t, "Autoscaling (min=2,max=4,connections=100) holds at 3", "service", "explain", "shop_web")
 
 	verdicts := []string{"memory", "uneven", "nodes-full", "throttled", "single-threaded", "waiting", "idle"}
-	for _, service := range []string{"shop_db", "shop_web", "shop_worker"} {
+	for _, service := range []string{"shop_db", "shop_web"} {
 		eventually(t, service+" has a verdict", stepTimeout, func() error {
 			got := s.miniswarm(t, "vm1", "service", "stats", "--format", "{{.Verdict}}", service)
 			if !slices.Contains(verdicts, strings.TrimSpace(got)) {
@@ -265,5 +265,11 @@ func (s *shop) load(t *testing.T) {
 			return nil
 		})
 	}
+	eventually(t, "the verdict does not guess how much work the worker has", stepTimeout, func() error {
+		if got := s.miniswarm(t, "vm1", "service", "stats", "shop_worker"); !strings.Contains(got, "queue's length") {
+			return fmt.Errorf("it is:\n%s", got)
+		}
+		return nil
+	})
 	t.Log("\n" + s.miniswarm(t, "vm1", "service", "stats"))
 }

@@ -1,0 +1,86 @@
+package meter
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// A request counts from slowFrom. After staleFrom, what the client sent last may have been no request, but for
+	// example the reply to a ping.
+	slowFrom, staleFrom = 20 * time.Millisecond, 5 * time.Second
+	// ackedFrom is the time after which the kernel has acknowledged data that got no answer. It waits 40 ms for one.
+	ackedFrom = 60 * time.Millisecond
+)
+
+// queuePorts are those of MQTT, NATS, AMQP, Redis, Kafka and beanstalkd. Their clients wait when there is no work.
+var queuePorts = []uint16{1883, 4222, 5672, 6379, 9092, 11300}
+
+// exchange is what the kernel knows of the server's side of a connection.
+type exchange struct {
+	// sinceReceived and sinceSent are the ages of the last data, and sinceAcked that of the client's last
+	// acknowledgement, in steps of the kernel's tick of up to 10 ms.
+	sinceReceived, sinceSent, sinceAcked time.Duration
+	// received and sent count segments with data. bareAcks were sent without, and clientAcks received without.
+	received, sent, bareAcks, clientAcks int64
+	// unsent is set if the server has written more than the network or the client has taken.
+	unsent bool
+	port   uint16
+	cookie uint64
+}
+
+// turn is what an earlier look at a connection has found. The zero value stands for a new connection.
+type turn struct {
+	received, bareAcks int64
+	// clients is set if the client had sent last, within the tick of an answer.
+	clients bool
+}
+
+// after returns the turn after another look. Clients of databases send a request within the tick of the answer before,
+// so the times do not tell who was last. But the kernel acknowledges alone only a request that gets no quick answer.
+func (t turn) after(e exchange) turn {
+	switch {
+	case e.sinceReceived < ackedFrom:
+		return t
+	case e.received == t.received: // only probes of keepalive have come
+	case e.sinceReceived != e.sinceSent || e.sinceAcked != e.sinceSent || e.received < t.received+2:
+		t.clients = false
+	case t.received == 0: // both sides acknowledge their first data alone, and the handshake has two such segments
+		t.clients = e.bareAcks >= 2 && e.bareAcks >= e.clientAcks-1
+	default:
+		t.clients = e.bareAcks > t.bareAcks
+	}
+	return turn{e.received, e.bareAcks, t.clients}
+}
+
+type state int
+
+const (
+	answered state = iota
+	waiting
+	pending // a client that waits looks the same as one that is content
+	states
+)
+
+func (e exchange) state(t turn) state {
+	switch last := e.clientWasLast(t); {
+	case last && (e.sent == 0 || e.sinceReceived <= staleFrom) && !slices.Contains(queuePorts, e.port):
+		return waiting
+	case last || e.unsent:
+		return pending
+	}
+	return answered
+}
+
+func (e exchange) clientWasLast(t turn) bool {
+	switch stream := e.received > 8*(e.sent+1); {
+	case e.received == 0 || stream || e.sinceReceived < slowFrom:
+		return false
+	case e.sent == 0, t.clients && t.received == e.received && e.sinceSent == e.sinceReceived:
+		return true
+	case e.sinceReceived == e.sinceSent:
+		// A server that is always slow has most requests acknowledged alone. So has an old, unused connection its probes.
+		return e.sinceReceived <= staleFrom && e.bareAcks >= 3 && 2*e.bareAcks > e.received
+	}
+	return e.sinceReceived < e.sinceSent
+}
