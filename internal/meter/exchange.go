@@ -79,7 +79,7 @@ func (e exchange) clientWasLast(t turn) bool {
 	case e.sent == 0, t.clients && t.received == e.received && e.sinceSent == e.sinceReceived:
 		return true
 	case e.sinceReceived == e.sinceSent:
-		// A server that is always slow has most requests acknowledged alone. So has an old, unused connection its probes.
+		// For a server that is always slow, most requests are acknowledged alone. So are the probes of keepalive.
 		return e.sinceReceived <= staleFrom && e.bareAcks >= 3 && 2*e.bareAcks > e.received
 	}
 	return e.sinceReceived < e.sinceSent

@@ -85,7 +85,7 @@ func groupV1(group string, n int, quota, limit string) map[string]string {
 		cpu + "/cpuacct.usage": fmt.Sprint(n, "000000000"), "cg/pids" + group + "/pids.current": "3",
 		cpu + "/cpu.cfs_quota_us": quota, cpu + "/cpu.cfs_period_us": "100000",
 		memory + "/memory.usage_in_bytes": "5000", memory + "/memory.limit_in_bytes": limit,
-		memory + "/memory.stat":                "inactive_file 7\nactive_file 8\ntotal_inactive_file 1000\ntotal_active_file 4",
+		memory + "/memory.stat":                "inactive_file 7\ntotal_inactive_file 1000\ntotal_active_file 4",
 		memory + "/memory.oom_control":         "oom_kill_disable 0\nunder_oom 0\noom_kill 2",
 		"cg/unified" + group + "/cpu.pressure": pressure(n * 25e4),
 	}

@@ -84,7 +84,8 @@ func (w *writer) put(e entry, patch bool) error {
 	if patch {
 		// The source may have sent a device under that name, and opening one can be enough to harm the machine.
 		var stat unix.Stat_t
-		if unix.Fstatat(at.dir, at.name, &stat, unix.AT_SYMLINK_NOFOLLOW) == nil && stat.Mode&unix.S_IFMT != unix.S_IFREG {
+		err := unix.Fstatat(at.dir, at.name, &stat, unix.AT_SYMLINK_NOFOLLOW)
+		if err == nil && stat.Mode&unix.S_IFMT != unix.S_IFREG {
 			return malformed("%q is to be changed, but is no regular file", e.path)
 		}
 		if at.fd, err = unix.Openat(at.dir, at.name, openFile|unix.O_NONBLOCK, 0); err != nil {

@@ -28,7 +28,7 @@ const (
 )
 
 const (
-	// fullShare is the share of a capacity or a limit from which it counts as used up. A node's memory has no caches in
+	// fullShare is the share of a capacity from which it counts as used up. A node's memory has no caches in
 	// it, and counts from fullMemoryShare.
 	fullShare, fullMemoryShare = 0.9, 0.95
 	// A replica suffers if it waits for a processor for that share of the time, and not because of its own limit.

@@ -52,8 +52,8 @@ func (r Replica) Clients() Value {
 	return r.OpenConnections
 }
 
-// AtMemoryLimit reports whether the replica has nearly all the memory that it may have, and needs it. A file server or a
-// database fills any limit with cached files.
+// AtMemoryLimit reports whether the replica has nearly all the memory that it may have, and needs it. A file server or
+// a database fills any limit with cached files.
 func (r Replica) AtMemoryLimit() bool {
 	limit, used := r.MemoryLimit.Or(0), r.Memory.Or(0)
 	return limit > 0 && used >= 0.9*limit && used-r.Cache.Or(0) >= 0.75*limit

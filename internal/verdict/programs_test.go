@@ -66,7 +66,8 @@ func TestVerdictsOfRealPrograms(t *testing.T) {
 		in, node := Input{Now: start, Period: time.Second, Replicas: []Replica{{NodeID: "n"}}}, Node{}
 		for _, sample := range programs[name] {
 			in.Now = in.Now.Add(time.Second)
-			in.Replicas[0].Samples = append(in.Replicas[0].Samples, usage.Point[usage.Replica]{Time: in.Now, Use: sample})
+			r := &in.Replicas[0]
+			r.Samples = append(r.Samples, usage.Point[usage.Replica]{Time: in.Now, Use: sample})
 			use := usage.Node{CPUs: usage.Known(2), Busy: sample.CPU}
 			node.Samples = append(node.Samples, usage.Point[usage.Node]{Time: in.Now, Use: use})
 		}
