@@ -64,7 +64,7 @@ func describeChanges(stack string, before, after []swarm.ServiceSpec) (lines []s
 		if old := specNamed(before, after[i].Name); old == nil {
 			add(&after[i], "added")
 		} else if !sameSpec(*old, after[i]) {
-			add(&after[i], strings.Join(changedParts(declared(*old), declared(after[i])), ", "))
+			add(&after[i], strings.Join(changedParts(*old, after[i], firstNames), ", "))
 		}
 	}
 	for i := range before {
@@ -78,8 +78,10 @@ func describeChanges(stack string, before, after []swarm.ServiceSpec) (lines []s
 	return lines
 }
 
-// changedParts names the parts in which two specs differ. It shows no value that could be a password.
-func changedParts(old, spec swarm.ServiceSpec) (parts []string) {
+// changedParts names the parts in which two specs differ. It shows no value that could be a password. list makes
+// parts of the names of variables, secrets, configs or mounts.
+func changedParts(old, spec swarm.ServiceSpec, list func(noun string, names []string) []string) (parts []string) {
+	old, spec = declared(old), declared(spec)
 	a := *cmp.Or(old.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
 	b := *cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
 	add := func(changed bool, part string) {
@@ -88,11 +90,12 @@ func changedParts(old, spec swarm.ServiceSpec) (parts []string) {
 		}
 	}
 	add(a.Image != b.Image, "image "+shortImage(b.Image, a.Image))
+	env := changedItems(a.Env, b.Env, func(v string) string { name, _, _ := strings.Cut(v, "="); return name })
+	secrets := changedItems(a.Secrets, b.Secrets, func(r *swarm.SecretReference) string { return r.SecretName })
+	configs := changedItems(a.Configs, b.Configs, func(r *swarm.ConfigReference) string { return r.ConfigName })
+	mounts := changedItems(a.Mounts, b.Mounts, func(m mount.Mount) string { return m.Target })
 	parts = slices.Concat(parts,
-		changedItems("env", a.Env, b.Env, func(v string) string { name, _, _ := strings.Cut(v, "="); return name }),
-		changedItems("secret", a.Secrets, b.Secrets, func(r *swarm.SecretReference) string { return r.SecretName }),
-		changedItems("config", a.Configs, b.Configs, func(r *swarm.ConfigReference) string { return r.ConfigName }),
-		changedItems("mount", a.Mounts, b.Mounts, func(m mount.Mount) string { return m.Target }))
+		list("env", env), list("secret", secrets), list("config", configs), list("mount", mounts))
 	if n := settings.Replicas(&spec); spec.Mode.Replicated != nil && spec.Mode.Replicated.Replicas != nil {
 		add(!same(old.Mode, spec.Mode), "replicas "+strconv.Itoa(n))
 	} else {
@@ -120,9 +123,8 @@ func otherSettings(c swarm.ContainerSpec) swarm.ContainerSpec {
 	return c
 }
 
-// changedItems names the items that are new, gone or different. It returns at most one part, with the first few names.
-func changedItems[T any](noun string, before, after []T, name func(T) string) []string {
-	const most = 3
+// changedItems returns the ordered names of the items that are new, gone or different.
+func changedItems[T any](before, after []T, name func(T) string) []string {
 	var names []string
 	for _, lists := range [][2][]T{{before, after}, {after, before}} {
 		other := make(map[string]T)
@@ -136,7 +138,13 @@ func changedItems[T any](noun string, before, after []T, name func(T) string) []
 		}
 	}
 	slices.Sort(names)
-	if names = slices.Compact(names); len(names) == 0 {
+	return slices.Compact(names)
+}
+
+// firstNames returns at most one part, with the first few names.
+func firstNames(noun string, names []string) []string {
+	const most = 3
+	if len(names) == 0 {
 		return nil
 	} else if len(names) > most {
 		names = append(names[:most], "and "+strconv.Itoa(len(names)-most)+" more")

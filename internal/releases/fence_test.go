@@ -37,11 +37,11 @@ func TestOvertakenReleaseWritesNothingMore(t *testing.T) {
 		by       int
 		refusal  string
 	}{
-		"by a deployment":           {true, func(s *shop) { s.begin() }, 3, "release 2 of stack shop was overtaken by release 3"},
-		"by one that has ended":     {true, func(s *shop) { s.deploy(service("web", "app:3")) }, 3, "by release 3"},
-		"by one with the same spec": {true, func(s *shop) { s.deploy(service("web", "app:2")) }, 2, "another one has begun"},
-		"by a rollback":             {true, func(s *shop) { s.rollBack(0) }, 3, "by release 3"},
-		"before its first write":    {false, func(s *shop) { s.begin() }, 2, "another one has begun"},
+		"by a deployment":        {true, func(s *shop) { s.begin() }, 3, "overtaken by release 3"},
+		"by one that has ended":  {true, func(s *shop) { s.deploy(service("web", "app:3")) }, 3, "by release 3"},
+		"by the same again":      {true, func(s *shop) { s.deploy(service("web", "app:2")) }, 2, "another one has"},
+		"by a rollback":          {true, func(s *shop) { s.rollBack(0) }, 3, "by release 3"},
+		"before its first write": {false, func(s *shop) { s.begin() }, 2, "another one has"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(t)

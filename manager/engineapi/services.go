@@ -14,7 +14,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/keptimages"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/releases"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
@@ -265,6 +267,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 		}
 		ofChange = append(ofChange, ofSecrets...)
 		ofChange = append(ofChange, volumeplace.Warnings(snap, svc, &next)...)
+		ofChange = append(ofChange, releases.Undone(snap, r.Header.Get(api.HeaderRelease), svc, next.Spec)...)
 		jobs.AfterUpdate(&next, svc)
 		if svc.Version.Index != version { // Docker checks the version last, too
 			return nil, httpapi.ErrOutOfSequence

@@ -72,9 +72,20 @@ configs: {good: {content: %s}}
 			t.Errorf("two services cannot swap their ports: %s", out)
 		}
 	}
+	// The advice leaves another stack its port, and nothing is built for a stack whose name may be a slip.
+	printed, err := c.tryMiniswarm(t, "vm1", "stack", "deploy", "chekced", "-c",
+		writeFile(t, "compose.yml", `services: {a: {build: ., ports: ["8471:80"]}}`))
+	if out = fmt.Sprint(printed, err); strings.Contains(out, "--publish-rm") || strings.Contains(out, "Building") {
+		t.Errorf("a port of another stack: %s", out)
+	}
+	expectParts(t, out, "Stack checked serves it, and you are deploying stack chekced", "Nothing was created")
 	if out := deploy(fmt.Sprintf(valid, "", "", "other")); out != "" {
 		t.Errorf("new content of a config: %s", out)
 	}
+	c.typed(t, "service update --detach --limit-memory 100M checked_a")
+	file := writeFile(t, "compose.yml", strings.ReplaceAll(fmt.Sprintf(valid, "", "", "other"), "IMAGE", c.witness))
+	expectParts(t, c.runScript(t, "vm1", c.binary+" stack deploy --detach checked -c "+file+" 2>&1"),
+		"service checked_a loses what other commands have set: resources;")
 	c.miniswarm(t, "vm1", "config", "create", "foreign", writeFile(t, "foreign", "x"))
 	out = deploy(fmt.Sprintf(valid, "", "", "other, name: foreign"))
 	if !strings.Contains(out, "yml:4: configs.good") || !strings.Contains(out, "is not part of this stack") {

@@ -39,8 +39,9 @@ func CheckDomains(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *clust
 	for _, d := range domains {
 		if route := domain.Route(d); owners[route] != nil {
 			other := owners[route].Spec.Name
-			return apierror.DomainInUse.Mark(
-				httpapi.InvalidArgumentf("the domain %s belongs to service %s", route, other), route.String(), other)
+			return spareOtherStack(apierror.DomainInUse.Mark(
+				httpapi.InvalidArgumentf("the domain %s belongs to service %s", route, other), route.String(), other,
+			), spec, owners[route])
 		}
 	}
 	return cmp.Or(checkRunningImage(snap, spec, old), checkReplacedPort(snap, domains, old))

@@ -63,7 +63,7 @@ func Validate(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.S
 		func() error { return validateUpdate(spec) },
 		func() error { return validateEndpoint(spec.EndpointSpec) },
 		func() error { return validateNetworks(snap, t.Networks) },
-		func() error { return validatePorts(snap, spec.EndpointSpec, current) },
+		func() error { return validatePorts(snap, spec, current) },
 		func() error { return CheckDomains(snap, spec, current) },
 		func() error { return validateReferences(snap, t.ContainerSpec) },
 		func() error { return CheckTaskLimit(snap, spec, current) },
@@ -314,7 +314,8 @@ func notFoundList(kind string, names []string) error {
 // validatePorts refuses a published port that another service asks for or was allocated, and names that service. Two
 // services may publish the same port in host mode: the scheduler puts their tasks on different nodes. An update that
 // does not change the ports is not checked.
-func validatePorts(snap *cluster.Snapshot, e *swarm.EndpointSpec, current *cluster.Service) error {
+func validatePorts(snap *cluster.Snapshot, spec swarm.ServiceSpec, current *cluster.Service) error {
+	e := spec.EndpointSpec
 	if e == nil || current != nil && reflect.DeepEqual(e, current.Spec.EndpointSpec) {
 		return nil
 	}
@@ -342,14 +343,14 @@ func validatePorts(snap *cluster.Snapshot, e *swarm.EndpointSpec, current *clust
 			}
 			switch {
 			case p.PublishMode != swarm.PortConfigPublishModeHost:
-				return apierror.PortInUse.Mark(
+				return spareOtherStack(apierror.PortInUse.Mark(
 					httpapi.InvalidArgumentf("port '%d' is already in use by service '%s' (%s) as an ingress port",
-						p.PublishedPort, svc.Spec.Name, svc.ID))
+						p.PublishedPort, svc.Spec.Name, svc.ID)), spec, svc)
 			case slices.ContainsFunc(clashes, onMesh):
-				return apierror.HostPortInUse.Mark(httpapi.InvalidArgumentf(
+				return spareOtherStack(apierror.HostPortInUse.Mark(httpapi.InvalidArgumentf(
 					"port '%d' is already in use by service '%s' (%s) as a host-published port", p.PublishedPort,
 					svc.Spec.Name, svc.ID,
-				), fmt.Sprint(p.PublishedPort), svc.Spec.Name)
+				), fmt.Sprint(p.PublishedPort), svc.Spec.Name), spec, svc)
 			}
 		}
 	}

@@ -52,6 +52,11 @@ func buildImages(ctx context.Context, d *deployment, waves [][]string, dry bool)
 	if err != nil {
 		return nil, err
 	}
+	if len(jobs) > 0 && !dry {
+		if err := d.checkClaims(ctx); err != nil {
+			return nil, err
+		}
+	}
 	refs := make(map[string]string) // by name
 	for _, job := range jobs {
 		if dry {
@@ -64,7 +69,7 @@ func buildImages(ctx context.Context, d *deployment, waves [][]string, dry bool)
 		}
 		for i, name := range job.names {
 			if refs[name] = ""; i < len(answer.Refs) {
-				refs[name] = answer.Refs[i]
+				refs[name], d.pushed = answer.Refs[i], append(d.pushed, name)
 			}
 		}
 	}

@@ -32,10 +32,10 @@ func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 	problems, err := d.askCluster(ctx, steps)
 	if advice.ManagersTimedOut(err) {
 		return advice.Add(fmt.Errorf("cannot check the stack: %w", advice.FailedRead(err)),
-			"Nothing was created or changed. Run 'miniswarm doctor', then deploy again.")
+			"%s Run 'miniswarm doctor', then deploy again.", d.leftBehind())
 	}
 	if err != nil {
-		return advice.Add(err, "Nothing was created or changed.")
+		return advice.Add(err, "%s", d.leftBehind())
 	}
 	var errs []error
 	for _, p := range append(problems, d.missingImages(ctx, d.specs.Services)...) {
@@ -46,7 +46,7 @@ func (d *deployment) check(ctx context.Context, steps []deployStep) error {
 		}
 	}
 	if len(errs) > 0 {
-		return advice.Add(errors.Join(errs...), "Nothing was created or changed.")
+		return advice.Add(errors.Join(errs...), "%s", d.leftBehind())
 	}
 	return ctx.Err()
 }

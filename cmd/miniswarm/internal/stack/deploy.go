@@ -66,6 +66,7 @@ func DeployCommand(dc CLI) *cobra.Command {
 		"Build all services that have the key build, also if their image is to be had elsewhere")
 	f.BoolVar(&d.prunes, "prune", false,
 		"Remove services that the files no longer have, or whose profile is not active")
+	f.BoolVar(&d.forced, "force", false, "Deploy also if the files look like another project than the stack")
 	f.BoolVar(&d.sendFiles, "send-files", false,
 		"Send the project's files and read-only folders also if the nodes have them")
 	f.StringVar(&d.resolveImage, "resolve-image", "always",
@@ -81,7 +82,7 @@ type deployment struct {
 	dc                              CLI
 	resolveImage                    string
 	sendAuth, prunes, detach, quiet bool
-	rebuilds, sendFiles             bool
+	rebuilds, sendFiles, forced     bool
 
 	name  string
 	stack *compose.Stack
@@ -94,6 +95,8 @@ type deployment struct {
 	ids map[[2]string]string
 	// unbuilt has the images that a dry run would build for the first time.
 	unbuilt []string
+	// pushed has the images that were built and sent to the cluster.
+	pushed []string
 	// reused has the services that got an existing image, and that --build would build.
 	reused []string
 	// newContent is what the check has found.
@@ -152,17 +155,29 @@ func (d *deployment) prepare(ctx context.Context, dry bool) ([]deployStep, error
 	if d.waves, err = d.stack.Waves(); err != nil {
 		return nil, err
 	}
+	if err := d.checkProject(dry); err != nil {
+		return nil, advice.Add(err, "Nothing was created or changed.")
+	}
 	if err := d.placeFiles(ctx, dry); err != nil {
 		return nil, advice.Add(err, "Nothing was created or changed.")
 	}
 	if d.unbuilt, err = buildImages(ctx, d, d.waves, dry); err != nil {
-		return nil, advice.Add(err, "No service was created or changed.")
+		return nil, advice.Add(err, "%s", d.leftBehind())
 	}
 	steps := d.steps(d.waves)
 	if err := d.check(ctx, steps); err != nil {
 		return nil, err
 	}
 	return steps, d.askRegistries(ctx)
+}
+
+// leftBehind says what has become of the cluster if the deployment ends before it has begun to write.
+func (d *deployment) leftBehind() string {
+	if len(d.pushed) == 0 {
+		return "Nothing was created or changed."
+	}
+	return "No service was created or changed, but the cluster keeps the images that were built: " +
+		strings.Join(d.pushed, ", ") + "."
 }
 
 func (d *deployment) run(ctx context.Context, dry bool) error {

@@ -61,7 +61,7 @@ func (r *release) readFlags(cmd *cobra.Command) error {
 func (r *release) record(ctx context.Context, d *deployment, deploy func(context.Context) error) error {
 	r.dc, r.stack = d.dc, d.name
 	if err := r.begin(ctx, beginRequest(d)); err != nil {
-		return advice.Add(err, "Nothing was created or changed.")
+		return advice.Add(err, "%s", d.leftBehind())
 	}
 	if r.id == "" {
 		return deploy(ctx)

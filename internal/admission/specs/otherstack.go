@@ -1,0 +1,29 @@
+package specs
+
+import (
+	"fmt"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
+
+const labelStack = "com.docker.stack.namespace"
+
+// spareOtherStack replaces the advice to take a domain or a port from its holder, if that is part of another stack. The
+// usual cause is a wrong name, and the advice would take the other stack offline.
+func spareOtherStack(refusal error, spec swarm.ServiceSpec, holder *cluster.Service) error {
+	own, other := spec.Labels[labelStack], holder.Spec.Labels[labelStack]
+	if other == "" || other == own {
+		return refusal
+	}
+	e := apierror.Of(refusal)
+	e.Advice = fmt.Sprintf("Stack %s serves it. Choose another, or take it out of that stack's files first.", other)
+	if own != "" {
+		e.Advice = fmt.Sprintf("Stack %s serves it, and you are deploying stack %s: are the stack's name, the folder "+
+			"and the env file right?\nIf they are, choose another, or take it out of the files of %[1]s first.",
+			other, own)
+	}
+	return e
+}

@@ -1,0 +1,46 @@
+package releases
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// Undone returns a warning if a deployment, which gives a service a spec, replaces what other commands have changed
+// since the deployment before. id is that of its release, or "" for any other request.
+func Undone(snap *cluster.Snapshot, id string, svc *cluster.Service, spec swarm.ServiceSpec) []string {
+	own, ok := snap.Object(cluster.KindRelease, id).(*cluster.Release)
+	if !ok || sameSpec(svc.Spec, spec) {
+		return nil
+	}
+	var last *cluster.Release
+	for _, r := range Of(snap, own.Stack, time.Time{}).history {
+		if r != own && !r.Found {
+			last = r
+		}
+	}
+	if last == nil || last.State != cluster.ReleaseSucceeded && wentBack(svc, last) {
+		return nil
+	}
+	deployed := specNamed(last.Services, spec.Name)
+	if deployed == nil || sameSpec(*deployed, svc.Spec) {
+		return nil
+	}
+	each := func(noun string, names []string) (parts []string) {
+		for _, name := range names {
+			parts = append(parts, noun+" "+name)
+		}
+		return parts
+	}
+	// Both lists word the service as it is now. What the files have adopted is only in the first.
+	parts, replaced := changedParts(*deployed, svc.Spec, each), changedParts(spec, svc.Spec, each)
+	if parts = slices.DeleteFunc(parts, func(p string) bool { return !slices.Contains(replaced, p) }); len(parts) == 0 {
+		return nil
+	}
+	return []string{"service " + spec.Name + " loses what other commands have set: " + strings.Join(parts, ", ") +
+		"; to keep such a change, put it into the Compose file"}
+}
