@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"os"
 	"os/exec"
@@ -23,9 +24,10 @@ const releaseLimit = 5 * time.Minute
 // shop is examples/shop on a cluster of its own. shopChapters has its story.
 type shop struct {
 	*testCluster
-	dir      string // the owner's copy of examples/shop
-	version  string // of the last deployment that succeeded
-	image    string // of version 2, as the engines call it
+	dir      string         // the owner's copy of examples/shop
+	version  string         // of the last deployment that succeeded
+	image    string         // of version 2, as the engines call it
+	roots    *x509.CertPool // of the cluster's own CA
 	customer *customer
 	orders   []string // acknowledged in earlier chapters, as "ID|ITEM"
 	dumps    []string // the files that backups have written
@@ -67,11 +69,15 @@ func (s *shop) write(t *testing.T, name, text string) {
 }
 
 // deploy builds and deploys the owner's copy as that version, as the example's README does.
-func (s *shop) deploy(t *testing.T, version string) (string, error) {
+func (s *shop) deploy(t *testing.T, version string, flags ...string) (string, error) {
+	return s.deployFrom(t, "vm1", s.dir, version, flags...)
+}
+
+func (s *shop) deployFrom(t *testing.T, host, dir, version string, flags ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), releaseLimit)
 	defer cancel()
 	return s.withEnv("VERSION="+version, "DOCKER_BUILDKIT=0").
-		Output(ctx, "vm1", "env", "--chdir", s.dir, s.binary, "stack", "deploy")
+		Output(ctx, host, append([]string{"env", "--chdir", dir, s.binary, "stack", "deploy"}, flags...)...)
 }
 
 func (s *shop) mustDeploy(t *testing.T, version string) {

@@ -21,17 +21,17 @@ const shopName = "shop.internal"
 // Every node serves the shop by its name, with a certificate that the cluster's root vouches for.
 func (s *shop) byName(t *testing.T) {
 	var root string
-	roots := x509.NewCertPool()
+	s.roots = x509.NewCertPool()
 	eventually(t, "the cluster has a CA for private names", stepTimeout, func() (err error) {
 		root, err = s.tryMiniswarm(t, "vm1", "domain", "ca")
 		return err
 	})
-	if !roots.AppendCertsFromPEM([]byte(root)) {
+	if !s.roots.AppendCertsFromPEM([]byte(root)) {
 		t.Fatalf("'domain ca' prints no certificate:\n%s", root)
 	}
 	for _, host := range s.managers {
 		eventually(t, host+" serves https://"+shopName, stepTimeout, func() error {
-			return fetchShop(t.Context(), s.addr(host, 443), roots)
+			return fetchShop(t.Context(), s.addr(host, 443), s.roots)
 		})
 	}
 	if os.Getenv("MINISWARM_TEST_ALL") != "" {
