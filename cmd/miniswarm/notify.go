@@ -59,6 +59,12 @@ func updateNotify(e *env, c *cli.Context, cl client.APIClient, url string) error
 		default:
 			fmt.Fprintf(e.stdout, "Failures are reported to %s. To try it: miniswarm update --notify-test\n", a.Receiver)
 		}
+		if a.Form == "json" {
+			fmt.Fprintln(e.stdout, "Messages are plain JSON. For a chat service, end the URL with "+
+				"#slack, #mattermost, #discord, #google-chat, #teams or #ntfy.")
+		} else if a.Form != "" {
+			fmt.Fprintf(e.stdout, "Messages have the form for %s.\n", a.Form)
+		}
 	}
 	if c.Bool("notify-test") {
 		a, err := daemonclient.Read[api.NotifyAnswer](c.Context, cl, api.NotifyTest, nil)

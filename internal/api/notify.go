@@ -10,4 +10,8 @@ const (
 type NotifyRequest struct{ URL string }
 
 // NotifyAnswer has the host of the URL, whose other parts are secret.
-type NotifyAnswer struct{ Receiver string }
+type NotifyAnswer struct {
+	Receiver string
+	// Form is the kind of receiver for which messages are written, such as "slack". Older leaders leave it out.
+	Form string `json:",omitempty"`
+}

@@ -12,7 +12,8 @@ import (
 // maxText is the length in bytes of each of an alert's two texts. Chat services refuse long messages.
 const maxText = 900
 
-// Message is the body of a post. docs/alerts.md describes the fields.
+// Message is what a post says, and its body in the form "json".
+// docs/alerts.md describes the fields.
 type Message struct {
 	Text    string    `json:"text"`
 	ID      string    `json:"id"`
@@ -49,18 +50,16 @@ func TestMessage(clusterID string, now time.Time) Message {
 	}.finished()
 }
 
-// noMarkup breaks the sequences with which a text in Slack calls people or hides a link. Errors of tasks are quoted.
-var noMarkup = strings.NewReplacer("<!", "< !", "<@", "< @", "<#", "< #", "<http", "< http")
-
 func (m Message) finished() Message {
 	sum := sha256.Sum256(fmt.Appendln(nil, m.Cluster, m.Key, m.Began.UnixNano(), m.State))
-	m.ID, m.Text = fmt.Sprintf("%x", sum[:12]), noMarkup.Replace(m.Text)
+	m.ID = fmt.Sprintf("%x", sum[:12])
 	return m
 }
 
-func shorten(text string) string {
-	if len(text) > maxText {
-		text = text[:maxText] + "..."
+// cut shortens a text to about that many bytes.
+func cut(text string, most int) string {
+	if len(text) > most {
+		text = text[:most] + "..."
 	}
 	return strings.ToValidUTF8(text, "")
 }

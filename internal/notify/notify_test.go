@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -28,6 +29,9 @@ type world struct {
 	surveys  int
 	status   int
 	received []Message
+	// refuses is a text for which the receiver refuses a message, and refusals counts those.
+	refuses  string
+	refusals int
 	// afterPost is called once, when the receiver has the next message.
 	afterPost func()
 }
@@ -50,6 +54,10 @@ func (w *world) RoundTrip(req *http.Request) (*http.Response, error) {
 	var m Message
 	if err := json.NewDecoder(req.Body).Decode(&m); err != nil {
 		return nil, err
+	}
+	if w.refuses != "" && strings.Contains(m.Text, w.refuses) {
+		w.refusals++
+		return &http.Response{StatusCode: http.StatusBadRequest, Body: io.NopCloser(strings.NewReader("bad word"))}, nil
 	}
 	if w.status == http.StatusOK {
 		w.received = append(w.received, m)
@@ -205,6 +213,37 @@ func TestReceiverIsAwayAcrossAnElection(t *testing.T) {
 		w.during(time.Minute, func() { w.leader = 1 })
 		if err := first.Refused(); err != nil {
 			t.Errorf("everything was delivered, but doctor would say: %v", err)
+		}
+	})
+}
+
+func TestRefusedAlertBlocksNoLaterOne(t *testing.T) {
+	withWorld(t, func(w *world, first *Reporter) {
+		w.during(0, func() { w.refuses = "poison at" })
+		w.failing(time.Hour, "poison")
+		w.failing(Patience+interval, "poison", "b")
+		w.expect("b began")
+		if err := first.Refused(); err == nil || !strings.HasSuffix(err.Error(), "400 Bad Request: bad word") {
+			t.Errorf("the refusal is %v", err)
+		}
+		if w.refusals > 100 {
+			t.Errorf("%d posts in an hour", w.refusals)
+		}
+		w.failing(time.Minute)
+		w.expect("b ended")
+
+		w.during(2*time.Minute, func() { w.survey.Problems = []Problem{{Key: "poison", Says: "other words"}} })
+		w.expect("poison began")
+		w.failing(time.Minute)
+		w.expect("poison ended")
+		if err := first.Refused(); err != nil {
+			t.Errorf("nothing waits, but doctor would say: %v", err)
+		}
+
+		w.failing(time.Minute, "poison")
+		w.failing(refusedFor + time.Hour)
+		if left := w.Snapshot().Notifier().Alerts; len(left) > 0 || first.Refused() != nil {
+			t.Errorf("a day after its end: %v, %v", left, first.Refused())
 		}
 	})
 }

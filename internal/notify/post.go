@@ -3,7 +3,6 @@ package notify
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -40,30 +39,40 @@ func Receiver(address string) string {
 	return u.Host
 }
 
-// Post sends a message. Its errors name the receiver's host, and nothing else of the URL. transport may be nil.
+// Post sends a message in the form of its receiver. Its errors name the receiver's host, and nothing else of the URL.
+// transport may be nil.
 func Post(ctx context.Context, transport http.RoundTripper, address string, m Message) error {
-	if err := post(ctx, transport, address, m); err != nil {
-		if withURL, ok := errors.AsType[*url.Error](err); ok {
-			err = withURL.Err
-		}
-		return fmt.Errorf("%s did not accept a notification: %w", Receiver(address), err)
+	u, err := url.Parse(address)
+	if err != nil {
+		return errors.New("the URL for notifications is invalid")
 	}
-	return nil
+	if err = post(ctx, transport, u, m); err == nil {
+		return nil
+	}
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
+		err = errors.New(showable(withURL.Err.Error(), u)) // it quotes an answer that is not HTTP
+	}
+	return fmt.Errorf("%s did not accept a notification: %w", u.Host, err)
 }
 
-func post(ctx context.Context, transport http.RoundTripper, address string, m Message) error {
-	body, err := json.Marshal(m)
+func post(ctx context.Context, transport http.RoundTripper, u *url.URL, m Message) error {
+	f := formOf(u)
+	body, contentType, err := f.encode(m)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, postTimeout, fmt.Errorf("no answer within %s", postTimeout))
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, u.String(), bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
+	if query := u.Query(); f.name == "discord" { // which otherwise answers before it knows whether it takes the message
+		query.Set("wait", "true")
+		req.URL.RawQuery = query.Encode()
+	}
 	req.Close = true // messages are rare, and a connection that the receiver has just closed would fail one
-	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Content-Type", contentType)
 	req.Header.Set("User-Agent", "miniswarm")
 	// Most redirects would turn the post into a GET without the message, whose success means nothing.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -72,8 +81,8 @@ func post(ctx context.Context, transport http.RoundTripper, address string, m Me
 		return err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode/100 != 2 { // its body is not shown, because error pages often repeat the path
-		return fmt.Errorf("it answered %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
+	if resp.StatusCode/100 != 2 {
+		return refusalOf(resp, u)
 	}
 	return nil
 }

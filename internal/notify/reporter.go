@@ -44,9 +44,10 @@ type Reporter struct {
 
 	stored, own tracker
 	ownAlerts   []cluster.Alert
-	url         string // of the last post
+	url         string               // of the last post
+	refusedAt   map[string]time.Time // the last failed post of each key that is still to be told
 	pauses      retry.Pauses
-	nextPost    time.Time
+	nextPost    time.Time // of those keys
 	failing     logthrottle.Failure
 
 	mu      sync.Mutex
@@ -65,9 +66,12 @@ func (r *Reporter) Run(ctx context.Context) {
 		}
 		if n.URL != r.url {
 			r.url, r.pauses, r.nextPost = n.URL, retry.Pauses{Min: interval, Max: maxPause}, time.Time{}
-			r.setRefused(nil)
+			r.refusedAt = map[string]time.Time{}
 		}
-		if due(n.Alerts) < 0 && due(r.ownAlerts) < 0 { // another leader has delivered what was refused here
+		if due(n.Alerts, nil) < 0 && due(r.ownAlerts, nil) < 0 { // another leader has delivered what was refused here
+			clear(r.refusedAt)
+		}
+		if len(r.refusedAt) == 0 {
 			r.setRefused(nil)
 		}
 		r.reportLeaderless(ctx, snap.Cluster().ID)
@@ -81,7 +85,7 @@ func (r *Reporter) Run(ctx context.Context) {
 	}
 }
 
-// Refused returns the error of the last post, nil if it was accepted or if there was none.
+// Refused returns the error of the last post that failed, nil once all that failed have been accepted.
 func (r *Reporter) Refused() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -100,8 +104,8 @@ func (r *Reporter) reportLeaderless(ctx context.Context, clusterID string) {
 	}
 	alerts := r.own.next(r.ownAlerts, Survey{Problems: r.Leaderless()}, time.Now())
 	r.own.settle(r.ownAlerts, alerts)
-	for i := due(alerts); i >= 0 && r.post(ctx, messageAbout(alerts[i], clusterID)); i = due(alerts) {
-		alerts = accepted(alerts, i)
+	for more := true; more; {
+		alerts, more = r.postNext(ctx, alerts, clusterID)
 	}
 	r.ownAlerts = alerts
 }
@@ -120,7 +124,7 @@ func (r *Reporter) reportCluster(ctx context.Context) error {
 			return err
 		}
 		r.stored.settle(n.Alerts, alerts)
-	} else if due(alerts) < 0 {
+	} else if due(alerts, nil) < 0 {
 		return nil
 	}
 	for r.Leads() {
@@ -134,11 +138,11 @@ func (r *Reporter) reportCluster(ctx context.Context) error {
 		if n = snap.Notifier(); n == nil || n.URL != r.url {
 			return nil
 		}
-		i := due(n.Alerts)
-		if i < 0 || !r.post(ctx, messageAbout(n.Alerts[i], snap.Cluster().ID)) {
+		alerts, changed := r.postNext(ctx, n.Alerts, snap.Cluster().ID)
+		if !changed {
 			return nil
 		}
-		if err := r.replace(ctx, n.Alerts, accepted(n.Alerts, i)); err != nil {
+		if err := r.replace(ctx, n.Alerts, alerts); err != nil {
 			return err
 		}
 	}
@@ -161,22 +165,39 @@ func (r *Reporter) replace(ctx context.Context, from, alerts []cluster.Alert) er
 	return err
 }
 
-// post reports whether the receiver has accepted a message. After a refusal it waits before it sends anything again.
-func (r *Reporter) post(ctx context.Context, m Message) bool {
-	if time.Now().Before(r.nextPost) {
-		return false
+// postNext posts the message that is due, and returns the alerts after that. A message that was refused is sent again
+// only after a pause.
+func (r *Reporter) postNext(
+	ctx context.Context, alerts []cluster.Alert, clusterID string,
+) (after []cluster.Alert, changed bool) {
+	i := due(alerts, r.refusedAt)
+	if i < 0 {
+		return alerts, false
 	}
-	err := Post(ctx, r.Transport, r.url, m)
-	r.setRefused(err)
+	key := alerts[i].Key
+	if _, again := r.refusedAt[key]; again && time.Now().Before(r.nextPost) {
+		return alerts, false
+	}
+	err := Post(ctx, r.Transport, r.url, messageAbout(alerts[i], clusterID))
+	now := time.Now()
 	if err == nil {
-		r.failing.Recovered(time.Now())
 		r.pauses.Reset()
-		return true
+		if delete(r.refusedAt, key); len(r.refusedAt) == 0 {
+			r.setRefused(nil)
+			r.failing.Recovered(now)
+		}
+		return accepted(alerts, i), true
 	}
-	r.nextPost = time.Now().Add(r.pauses.Next())
-	if log, lasting := r.failing.Failed(time.Now(), ""); log && ctx.Err() == nil {
+	r.setRefused(err)
+	if isFinal(err) && obsolete(alerts, i, now) {
+		r.Logger.Warn("notification given up", "key", key, "err", err)
+		delete(r.refusedAt, key)
+		return slices.Delete(slices.Clone(alerts), i, i+1), true
+	}
+	r.refusedAt[key], r.nextPost = now, now.Add(r.pauses.Next())
+	if log, lasting := r.failing.Failed(now, ""); log && ctx.Err() == nil {
 		r.Logger.Warn("notification not delivered", "since", lasting.Round(time.Second), "err", err,
 			"todo", "it is sent again; check the receiver, or set another one with 'miniswarm update --notify URL'")
 	}
-	return false
+	return alerts, false
 }

@@ -14,6 +14,8 @@ const (
 	Patience = 15 * time.Second
 	// maxAlerts bounds the stored object while the receiver is away, or when everything fails at once.
 	maxAlerts = 500
+	// refusedFor is how long after its end a failure is still sent to a receiver that refuses it.
+	refusedFor = 24 * time.Hour
 )
 
 // Problem is something that is wrong now. The fields are those of [cluster.Alert].
@@ -93,7 +95,8 @@ func (t tracker) next(stored []cluster.Alert, s Survey, now time.Time) []cluster
 			}
 		}
 		if len(alerts) < maxAlerts {
-			alerts = append(alerts, cluster.Alert{Key: p.Key, Says: shorten(p.Says), Cure: shorten(p.Cure), Began: since})
+			alerts = append(alerts,
+				cluster.Alert{Key: p.Key, Says: cut(p.Says, maxText), Cure: cut(p.Cure, maxText), Began: since})
 		}
 	}
 	maps.DeleteFunc(t, func(key string, _ time.Time) bool { return !differs[key] })
@@ -109,9 +112,24 @@ func (t tracker) settle(before, after []cluster.Alert) {
 	}
 }
 
-// due returns the index of the first alert that the receiver has yet to hear of, -1 if there is none.
-func due(alerts []cluster.Alert) int {
-	return slices.IndexFunc(alerts, func(a cluster.Alert) bool { return !a.Told || !a.Ended.IsZero() })
+// due returns the index of the next alert that the receiver has yet to hear of, -1 if there is none. refused has the
+// time of the last failed post by key. Those keys come last and take turns, so that none blocks another.
+func due(alerts []cluster.Alert, refused map[string]time.Time) int {
+	next := -1
+	for i, a := range alerts {
+		if (!a.Told || !a.Ended.IsZero()) && (next < 0 || refused[a.Key].Before(refused[alerts[next].Key])) {
+			next = i
+		}
+	}
+	return next
+}
+
+// obsolete reports whether the alert at i is no longer worth sending to a receiver that refuses it: it has long been
+// over, or the same failure has begun again and waits behind it.
+func obsolete(alerts []cluster.Alert, i int, now time.Time) bool {
+	a := alerts[i]
+	return !a.Ended.IsZero() && now.Sub(a.Ended) > refusedFor ||
+		slices.ContainsFunc(alerts[i+1:], func(later cluster.Alert) bool { return later.Key == a.Key })
 }
 
 // accepted returns the alerts after the receiver has accepted the next message about the alert at i.

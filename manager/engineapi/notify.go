@@ -34,7 +34,7 @@ func setNotify(c Control, w http.ResponseWriter, r *http.Request, req api.Notify
 	if err != nil {
 		return err
 	}
-	return reply(w, http.StatusOK, api.NotifyAnswer{Receiver: notify.Receiver(req.URL)})
+	return reply(w, http.StatusOK, api.NotifyAnswer{Receiver: notify.Receiver(req.URL), Form: notify.Form(req.URL)})
 }
 
 // testNotify sends a test message from the leader, which also sends the real ones.
@@ -51,5 +51,5 @@ func testNotify(c Control, w http.ResponseWriter, r *http.Request) error {
 	if err := notify.Post(r.Context(), nil, n.URL, notify.TestMessage(snap.Cluster().ID, time.Now())); err != nil {
 		return httpapi.Errorf(http.StatusFailedDependency, "%v; check the URL, and that the managers reach it", err)
 	}
-	return reply(w, http.StatusOK, api.NotifyAnswer{Receiver: notify.Receiver(n.URL)})
+	return reply(w, http.StatusOK, api.NotifyAnswer{Receiver: notify.Receiver(n.URL), Form: notify.Form(n.URL)})
 }
