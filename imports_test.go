@@ -70,6 +70,9 @@ var mayImport = map[string][]string{
 	"internal/study/recording": {
 		"cluster", "orchestrator", "scheduler", "simulate", "internal/api", "internal/autoscale",
 	},
+	"internal/problems": {
+		"cluster", "orchestrator", "simulate", "internal/plural", "internal/volumelist", "internal/volumeplace",
+	},
 	"internal/protoconflict": {},
 	"internal/jobstarter":    {"cluster", "orchestrator", "internal/jobschedule"},
 	"internal/study/duties": {
@@ -156,6 +159,7 @@ var mayImport = map[string][]string{
 		"internal/volumereport",
 		"internal/imagestore",
 		"internal/certificates", "internal/api",
+		"internal/problems",
 	},
 	"lab":              {"internal/safefile"},
 	"test":             {"lab"},
@@ -168,12 +172,14 @@ var mayImport = map[string][]string{
 		"internal/notify", "internal/plural", "internal/portforward", "internal/protoconflict", "internal/safefile",
 		"internal/study/recording", "internal/study/scenario", "internal/verdict", "internal/volumecopy",
 		"internal/volumelist", "internal/volumeplace", "internal/volumereport", "internal/treecopy",
+		"internal/problems",
 	},
 	"ui": {
 		"cluster", "examples", "orchestrator", "scheduler", "simulate", "internal/admission", "internal/api",
 		"internal/autoscale", "internal/plural", "internal/study/recording", "internal/study/scenario",
 		"internal/usage", "internal/verdict", "internal/volumelist",
 		"internal/queueing", "internal/simload", "internal/study/duties",
+		"internal/problems",
 	},
 	"examples": {"ingress/lb", "lab"},
 	"benchmarks": {

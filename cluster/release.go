@@ -12,6 +12,9 @@ var FeatureReleases = Feature{Level: 2, Name: "the history of a stack"}
 // FeatureReleaseOrder is needed of managers that keep the order of a release.
 var FeatureReleaseOrder = Feature{Level: 3, Name: "the order of a release's services"}
 
+// FeatureOnFailure is needed of managers that remember which rollbacks followed a failure by themselves.
+var FeatureOnFailure = Feature{Level: 3, Name: "reporting the rollback of a deployment"}
+
 // Release is one deployment of a stack, with all that is needed to bring it back.
 type Release struct {
 	ID string
@@ -23,6 +26,8 @@ type Release struct {
 	Found bool
 	// Restores is the number of the release that a rollback has brought back, 0 for any other release.
 	Restores int
+	// OnFailure is set if --rollback-on-failure has made that rollback, until a deployment asks for the same services.
+	OnFailure bool `json:",omitempty"`
 
 	State ReleaseState
 	// Reason says for people why it failed.

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/internal/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volumereport"
 	"github.com/miniswarm/miniswarm/node/doctor"
@@ -46,9 +45,9 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		c.Findings = append(c.Findings, found...)
 		return nil
 	})
-	var failingDomains []doctor.Finding
+	var wrongPorts []doctor.Finding
 	g.Go(func() error {
-		failingDomains = lm.failingDomains(gctx)
+		wrongPorts = lm.wrongPorts(gctx)
 		return nil
 	})
 	for n := range snap.Nodes() {
@@ -56,14 +55,13 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 			continue
 		}
 		g.Go(func() error {
-			r, err := lm.nodeReport(gctx, n.ID)
+			r, err := lm.surveyor.ask(gctx, snap, n.ID)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				c.Findings = append(c.Findings, checkup.Unreported(n, clocks[n.ID], err))
 				return nil
 			}
-			checkup.NamePeers(snap, r.Findings)
 			c.Nodes = append(c.Nodes, r)
 			return nil
 		})
@@ -75,23 +73,17 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 	volumes := volumelist.Of(snap, time.Now())
 	volumes.Complete(ctx, lm.manager.Dial, volumereport.Question{})
 	now := time.Now()
-	lm.manager.Usage(func(h *usage.History) { c.Findings = append(c.Findings, checkup.Load(h, snap, now)...) })
+	standing, _ := lm.surveyor.findings(snap, volumes, now)
 	c.Findings = slices.Concat(
-		checkup.Quorum(lm.store.Status(), snap),
-		checkup.Nodes(snap),
+		checkup.Shortened(standing),
 		checkup.Subnets(snap),
 		checkup.RootRotation(snap, now),
 		checkup.Versions(c.Nodes),
-		checkup.Services(snap, now),
 		checkup.Autoscaling(snap, lm.manager.Autoscaling),
-		checkup.Volumes(snap, volumes),
-		checkup.Images(snap, now),
-		checkup.Domains(snap, now),
-		failingDomains,
+		wrongPorts,
 		checkup.NodesWithoutProxy(snap),
 		checkup.Labels(snap),
 		checkup.Balancing(snap),
-		checkup.Notifications(snap, lm.reporter.Refused()),
 		checkup.SpareCapacity(snap, now),
 		c.Findings)
 	doctor.Sort(c.Findings)

@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/node/doctor"
@@ -20,8 +19,8 @@ import (
 // portsTimeout limits the wait for all nodes' answers about the ports of domains.
 const portsTimeout = 2 * time.Second
 
-// failingDomains finds the services whose replicas do not listen where their domains lead, or fail most requests.
-func (lm *localManager) failingDomains(ctx context.Context) (found []doctor.Finding) {
+// wrongPorts asks the nodes whether replicas listen on the ports of their domains.
+func (lm *localManager) wrongPorts(ctx context.Context) (found []doctor.Finding) {
 	ctx, cancel := context.WithTimeout(ctx, portsTimeout)
 	defer cancel()
 	snap := lm.store.Snapshot()
@@ -46,20 +45,20 @@ func (lm *localManager) failingDomains(ctx context.Context) (found []doctor.Find
 		}
 	}
 	_ = g.Wait() // other checks name a node that does not answer
-	since := time.Now().Add(-checkup.FailingSpan)
 	for svc := range snap.Services() {
-		if cluster.HasDomain(svc.Spec.Labels) {
-			var samples []usage.Point[usage.Replica]
-			lm.manager.Usage(func(h *usage.History) { samples = h.Service(svc.ID, since) })
-			found = append(found, checkup.FailingDomain(svc.Spec.Name, ofPorts[svc.ID], samples)...)
-		}
+		found = append(found, checkup.WrongPorts(svc.Spec.Name, ofPorts[svc.ID])...)
 	}
 	return found
 }
 
 // FailingDomains implements engineapi.ProxyChecker.
 func (c control) FailingDomains(ctx context.Context) (texts []string) {
-	for _, f := range c.lm.failingDomains(ctx) {
+	found := c.lm.wrongPorts(ctx)
+	c.Usage(func(h *usage.History) {
+		failing, _ := checkup.FailingDomains(h, c.lm.store.Snapshot(), time.Now())
+		found = append(found, failing...)
+	})
+	for _, f := range found {
 		texts = append(texts, f.Says+"\n  "+f.Cure)
 	}
 	return texts

@@ -41,6 +41,7 @@ type localManager struct {
 	transport  raftstore.Transport // of store
 	opened     time.Time
 	reporter   *notify.Reporter
+	surveyor   *surveyor
 	images     *imagestore.Store
 }
 
@@ -104,6 +105,7 @@ func (m *membership) openManager(raftID uint64, first func() *cluster.Txn, peers
 	lm := &localManager{
 		membership: m, store: store, manager: mgr, transport: transport, opened: time.Now(), images: images,
 	}
+	lm.surveyor = newSurveyor(lm)
 	lm.reporter = newReporter(lm)
 	return lm, nil
 }
@@ -141,6 +143,7 @@ func (lm *localManager) Run(ctx context.Context) error {
 	parts.Go(func() error { return lm.serve(pctx, listener) })
 	parts.Go(func() error { return lm.manager.Run(pctx) })
 	parts.Go(func() error { return lm.followUnlockKey(pctx) })
+	parts.Go(func() error { lm.surveyor.run(pctx); return nil })
 	parts.Go(func() error { lm.reporter.Run(pctx); return nil })
 	parts.Go(func() error { lm.images.Run(pctx); return nil })
 	parts.Go(func() error { lm.announceAddress(pctx); return nil })

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/health"
 )
 
@@ -19,14 +21,25 @@ func (n *Node) statusPages() http.Handler {
 	mux.HandleFunc("GET /doctor/network", func(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, n.checkNewNode(r.Context()))
 	})
-	mux.HandleFunc("GET /doctor/cluster", func(w http.ResponseWriter, r *http.Request) {
-		lm := n.manager()
-		if lm == nil || lm.manager.Dispatcher() == nil {
-			apierror.Write(w, apierror.New(http.StatusMisdirectedRequest, "the cluster's leader is changing right now"))
-			return
+	onLeader := func(answer func(context.Context, *localManager) any) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			lm := n.manager()
+			if lm == nil || lm.manager.Dispatcher() == nil {
+				apierror.Write(w, apierror.New(http.StatusMisdirectedRequest, "the cluster's leader is changing right now"))
+				return
+			}
+			writeJSON(w, answer(r.Context(), lm))
 		}
-		writeJSON(w, lm.clusterCheckup(r.Context()))
-	})
+	}
+	mux.Handle("GET /doctor/cluster", onLeader(func(ctx context.Context, lm *localManager) any {
+		return lm.clusterCheckup(ctx)
+	}))
+	mux.Handle("GET /problems", onLeader(func(ctx context.Context, lm *localManager) any {
+		ctx, cancel := context.WithTimeout(ctx, listTimeout)
+		defer cancel()
+		list, _ := lm.surveyor.survey(ctx)
+		return append([]doctor.Finding{}, list...)
+	}))
 	return mux
 }
 

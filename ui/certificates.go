@@ -18,7 +18,7 @@ type certificateView struct {
 	Cure    string          `json:"cure,omitempty"`
 }
 
-// addCertificates adds the certificates of the present, and their problems. m may be nil.
+// addCertificates adds the certificates of the present. m may be nil.
 func (l *Live) addCertificates(ctx context.Context, m *moment, to *load) {
 	if m == nil || !hasDomains(m.snap) {
 		return
@@ -29,7 +29,7 @@ func (l *Live) addCertificates(ctx context.Context, m *moment, to *load) {
 		return
 	}
 	to.Certificates = map[string][]certificateView{}
-	seen, failing := map[[2]string]bool{}, 0
+	seen := map[[2]string]bool{}
 	for _, d := range list.Domains {
 		if seen[[2]string{d.ServiceID, d.Name}] { // under another path
 			continue
@@ -40,11 +40,6 @@ func (l *Live) addCertificates(ctx context.Context, m *moment, to *load) {
 			v.Expires = d.Expires.Local().Format(time.DateOnly)
 		}
 		to.Certificates[d.ServiceID] = append(to.Certificates[d.ServiceID], v)
-		if d.State != api.DomainValid && d.Says != "" && failing < maxRows {
-			text := "the certificate of " + d.Name + " is " + string(d.State) + ": " + d.Says
-			to.Problems = append(to.Problems, problem{match{"service", d.ServiceID, d.Service}, text, d.Cure})
-			failing++
-		}
 	}
 }
 

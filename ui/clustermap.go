@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -110,7 +111,7 @@ func (m *moment) clusterMap(query url.Values) clusterMap {
 		}
 	}
 	if m.before == nil && (m.source.Kind == kindLive || m.source.Kind == kindRecording) {
-		out.Problems, out.MoreProblems = limited(m.problems(out.Services), maxRows)
+		out.Problems, out.MoreProblems = limited(problemsOf(m.snap, problems.Stored(m.snap, m.managers, m.now)), maxRows)
 	}
 	nodes := scheduler.Usage(m.snap)
 	labels := map[string]string{}

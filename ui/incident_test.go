@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/internal/volumelist"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -36,6 +37,10 @@ func (m *fakeManager) answer(path string) io.ReadCloser {
 			Issuer: "Some CA", Expires: now, Says: "the CA refused: " + markup, Cure: "Open port 80.",
 		}
 		answer = api.DomainList{Domains: []api.Domain{d, d}}
+	case path == api.Problems.Path():
+		if answer = problems.Stored(at.snap, at.managers, now); m.overloaded {
+			answer = leadersList(at)
+		}
 	case path == api.Images.Path():
 		answer = someImages(now)
 	case path == api.Stats.Path():
@@ -60,6 +65,16 @@ func (m *fakeManager) answer(path string) io.ReadCloser {
 	}
 	text, _ := json.Marshal(answer)
 	return io.NopCloser(bytes.NewReader(text))
+}
+
+// leadersList is what is wrong in the cluster of serveIncident.
+func leadersList(at *moment) []problems.Finding {
+	return []problems.Finding{
+		problems.Nodes(at.snap)[0],
+		problems.Bad("domains", "Look.", "service web: all requests fail").At(at.snap.ServiceNamed("web").ID),
+		problems.Bad("domains", "Open port 80.", "the certificate of db.example ends").At(at.snap.ServiceNamed("db").ID),
+		problems.Note("load", "%s: the processors are full", markup),
+	}
 }
 
 func (m *fakeManager) stats(snap *cluster.Snapshot) (stats usage.Stats) {
@@ -163,7 +178,6 @@ func TestLoadKeepsUnknownApartFromZero(t *testing.T) {
 	expectEqual(t, "the CPU of node1", l.Nodes[known].CPU.String(), "1250000000")
 	expectEqual(t, "the CPU of node4", l.Nodes[old].CPU.String(), "unknown")
 	expectEqual(t, "the sampled nodes", l.Sampled, 3)
-	expectEqual(t, "the problems", len(l.Problems), 3)
 	expectEqual(t, "the certificates of db", len(l.Certificates[at.snap.ServiceNamed("db").ID]), 1)
 }
 
@@ -191,24 +205,22 @@ func TestProblemsBeginWithTheirCauses(t *testing.T) {
 	_, s := serveIncident(t)
 	problems := call[clusterMap](s, "sources/live/map"+atEnd, nil).Problems
 	first, last := problems[0], problems[len(problems)-1]
-	if first.About.Name != "node5" || !strings.HasSuffix(first.Text, "with 1 volume") ||
-		!strings.Contains(last.Text, "taken 3 hours ago") || last.Advice != markup {
+	if first.About.Name != "node5" || !strings.Contains(first.Text, "is down") ||
+		!strings.Contains(last.Text, "from 3 hours ago") || !strings.Contains(last.Text, markup) {
 		t.Errorf("the problems are %+v", problems)
 	}
 }
 
-func TestServiceThatKeepsFailingIsAProblemWhileItRuns(t *testing.T) {
-	at := newFakeManager(t).cluster.at(maxSteps)
-	web := at.snap.ServiceNamed("web")
-	state := cluster.NewState()
-	for _, id := range []string{"a", "b", "c"} {
-		task := &cluster.Task{}
-		task.ID, task.ServiceID, task.UpdatedAt = id, web.ID, at.now.Add(-time.Minute)
-		task.Status = swarm.TaskStatus{State: swarm.TaskStateFailed, Err: "exit 3"}
-		expectEqual(t, "the problem before failure "+id, at.serviceProblem(serviceView{ID: web.ID}), "")
-		state.Restore(task)
-		at.snap = state.Snapshot()
+func TestWrongNowIsTheLeadersList(t *testing.T) {
+	m, s := serveIncident(t)
+	l := call[load](s, "load", nil)
+	var got, want []string
+	for _, p := range l.Problems {
+		got = append(got, p.About.Name+": "+p.Text)
 	}
-	expectEqual(t, "the problem", at.serviceProblem(serviceView{ID: web.ID}),
-		"keeps failing, last about a minute ago: exit 3")
+	for i, f := range leadersList(m.cluster.at(maxSteps)) {
+		want = append(want, []string{"node5", "web", "db", ""}[i]+": "+f.Says)
+	}
+	expectEqual(t, "the problems", got, want)
+	expectEqual(t, "the list is whole", l.Listed, true)
 }

@@ -8,7 +8,7 @@ func TestPageServesInAnIncident(t *testing.T) {
 	t.Parallel()
 	_, s := serveIncident(t)
 	b := browse(s)
-	b.see("#problems li", "node5: went down")
+	b.see("#problems li", "is down")
 	b.see("#problems li", markup+": the processors are full")
 	b.see(".used.full", "3.9 of 4 CPU used")
 	b.see(".used", "CPU use unknown")

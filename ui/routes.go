@@ -101,7 +101,9 @@ func (s *Server) addLiveRoutes(mux *http.ServeMux) {
 		"load": func(r *http.Request) (any, error) {
 			present, err := s.live.load(r.Context(), strings.Split(r.FormValue("nodes"), ","))
 			if err == nil {
-				s.live.addCertificates(r.Context(), s.source(kindLive).at(math.MaxInt), &present)
+				m := s.source(kindLive).at(math.MaxInt)
+				s.live.addProblems(r.Context(), m, &present)
+				s.live.addCertificates(r.Context(), m, &present)
 			}
 			return present, err
 		},

@@ -12,7 +12,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/usage"
-	"github.com/miniswarm/miniswarm/internal/verdict"
 )
 
 // answerTimeout limits the wait for the leader's answers about the present.
@@ -25,7 +24,10 @@ type load struct {
 	Services map[string]serviceLoad `json:"services"`
 	Total    use                    `json:"total"`
 	Sampled  int                    `json:"sampled"`
-	Problems []problem              `json:"problems,omitempty"`
+	// Problems is the leader's whole list if Listed is set. Otherwise it has only what has run out.
+	Problems     []problem `json:"problems,omitempty"`
+	MoreProblems int       `json:"moreProblems,omitempty"`
+	Listed       bool      `json:"listed,omitempty"`
 	// Only a real cluster has Certificates, by the id of their service.
 	Certificates map[string][]certificateView `json:"certificates,omitempty"`
 	// Only a simulation has Traffic and Tasks, by id.
@@ -50,9 +52,6 @@ type serviceLoad struct {
 }
 
 func useOf(cores, memory usage.Value) use { return use{usage.Known(1e9 * cores.Or(-1)), memory} }
-
-// limiting are the verdicts that name a problem of the service. Full nodes and memory are problems of their own.
-var limiting = []string{verdict.Throttled, verdict.Uneven}
 
 // load returns the present use of all services, and of some nodes.
 func (l *Live) load(ctx context.Context, nodes []string) (load, error) {
@@ -84,9 +83,6 @@ func loadOf(stats usage.Stats, nodes []string) load {
 		v := s.Verdict
 		out.Services[s.ID] = serviceLoad{
 			useOf(s.CPU, s.Memory), s.Running, s.Sampled, v.String(), v.Text, v.Advice, s.Autoscale,
-		}
-		if slices.Contains(limiting, v.Code) {
-			out.Problems = append(out.Problems, problem{match{"service", s.ID, s.Name}, v.Text, v.Advice})
 		}
 	}
 	return out

@@ -7,7 +7,10 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -15,10 +18,12 @@ import (
 // topUseTimeout is how long top keeps showing the last figures when the leader does not answer.
 const topUseTimeout = 5 * time.Second
 
-// topUse is what the nodes use, for top. In the zero value all is unknown.
+// topUse is what only the leader knows: what the nodes use, and what is wrong. In the zero value all is unknown.
 type topUse struct {
-	nodes    map[string]usage.Node // by id
-	problems []usage.Problem
+	nodes map[string]usage.Node // by id
+	// problems is the leader's whole list if listed is set. An older leader only tells what has run out.
+	problems []problems.Finding
+	listed   bool
 	// err says why nothing is known.
 	err error
 }
@@ -30,11 +35,21 @@ func readTopUse(ctx context.Context, cl client.APIClient) topUse {
 	if err != nil {
 		return topUse{err: err}
 	}
-	return newTopUse(stats)
+	u := newTopUse(stats)
+	switch list, err := daemonclient.Read[[]problems.Finding](ctx, cl, api.Problems, nil); {
+	case err == nil:
+		u.problems, u.listed = list, true
+	case !apierror.NoSuchRoute.Caused(err):
+		return topUse{err: err}
+	}
+	return u
 }
 
 func newTopUse(stats usage.Stats) topUse {
-	u := topUse{nodes: map[string]usage.Node{}, problems: stats.Problems}
+	u := topUse{nodes: map[string]usage.Node{}}
+	for _, p := range stats.Problems {
+		u.problems = append(u.problems, problems.Shortage(p))
+	}
 	for _, n := range stats.Nodes {
 		u.nodes[n.ID] = n.Node
 	}
@@ -45,7 +60,7 @@ func (u topUse) whyUnknown() string {
 	if apierror.NoSuchRoute.Caused(u.err) {
 		return "The load is unknown until miniswarm is upgraded on the managers."
 	}
-	return "The load is unknown: " + errorLine(u.err)
+	return "The load is unknown, and there may be more problems: " + errorLine(u.err)
 }
 
 // shares returns the used shares of the processors and of the memory of those nodes in a group that tell them.

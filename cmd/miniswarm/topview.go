@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -20,11 +21,8 @@ import (
 )
 
 const (
-	// topRecent is how many lines of the time line top keeps. topFailureAge is how long a failure is recent.
-	topRecent     = 10
-	topFailureAge = 5 * time.Minute
-	// topStable is how long a replica must run after repeated failures to count as repaired.
-	topStable = 30 * time.Second
+	// topRecent is how many lines of the time line top keeps.
+	topRecent = 10
 	// topRow has the columns of a node. topRowWidth is their width without the name and the tasks.
 	topRow      = "%s %-9s %-11s %-11s %10s %5s %s"
 	topRowWidth = 52
@@ -67,18 +65,18 @@ func (v *topView) text(now time.Time, width, height int) string {
 	if v.lost != nil {
 		head = "OUT OF DATE: " + errorLine(v.lost)
 	}
-	problems := []string{"No problems."}
-	if found := v.problems(nodes, services, now); len(found) > 0 {
-		problems = []string{"PROBLEMS"}
+	wrong := []string{"No problems."}
+	if found := v.problems(now); len(found) > 0 {
+		wrong = []string{"PROBLEMS ('miniswarm doctor' says what to do)"}
 		for _, p := range found {
-			problems = append(problems, fillLines(strings.Fields(cutMiddle(p, 7*width/4)), " ", "  ", width)...)
+			wrong = append(wrong, fillLines(strings.Fields(cutMiddle(p.Says, 7*width/4)), " ", "  ", width)...)
 		}
 	}
 	if v.use.err != nil {
-		problems = append(problems, fillLines(strings.Fields(v.use.whyUnknown()), " ", "  ", width)...)
+		wrong = append(wrong, fillLines(strings.Fields(v.use.whyUnknown()), " ", "  ", width)...)
 	}
 	below := slices.Concat([]string{topKey, ""}, firstLines(v.legend(services, letters, width), height/6),
-		[]string{""}, firstLines(problems, height/3))
+		[]string{""}, firstLines(wrong, height/3))
 	lines := slices.Concat([]string{head, ""}, v.nodeRows(nodes, letters, width, max(1, height-len(below)-3)), below)
 	if room := min(height-len(lines)-2, len(v.recent)); room > 0 {
 		lines = slices.Concat(lines, []string{"", "RECENT"}, v.recent[len(v.recent)-room:])
@@ -253,80 +251,10 @@ func shareBar(used usage.Value) string {
 	return fmt.Sprintf("%s%s%4.0f%%", strings.Repeat("#", filled), strings.Repeat("-", cells-filled), 100*share)
 }
 
-func (v *topView) problems(nodes []scheduler.NodeUsage, services []*cluster.Service, now time.Time) (found []string) {
-	var down, noEngine []string
-	for _, u := range nodes {
-		switch swarm.NodeState(u.State) {
-		case swarm.NodeStateDown:
-			down = append(down, cmp.Or(u.Hostname, u.NodeID))
-		case swarm.NodeStateDisconnected:
-			noEngine = append(noEngine, cmp.Or(u.Hostname, u.NodeID))
-		}
+// problems returns the leader's list, or without one what the frame and the load show.
+func (v *topView) problems(now time.Time) []problems.Finding {
+	if v.use.listed {
+		return v.use.problems
 	}
-	if len(down) > 0 {
-		found = append(found, simulate.List(down)+": down")
-	}
-	if len(noEngine) > 0 {
-		found = append(found, simulate.List(noEngine)+": "+cluster.EngineGoneMessage)
-	}
-	for _, m := range v.frame.Managers {
-		if !m.Reachable {
-			found = append(found, m.Hostname+": manager unreachable; boot it, or run 'miniswarm doctor' there")
-		}
-	}
-	for _, p := range v.use.problems {
-		found = append(found, p.Text+". "+p.Advice)
-	}
-	snap := v.frame.Snapshot
-	for _, s := range services {
-		if n, reason := waitingTasks(snap, s); n > 0 {
-			found = append(found, fmt.Sprintf("%s: %s waiting: %s", s.Spec.Name, plural.Count(n, "task"), reason))
-		}
-		if updatePaused(s) {
-			found = append(found, s.Spec.Name+": "+s.UpdateStatus.Message)
-		}
-		if t := v.latestFailure(s, now); t != nil {
-			found = append(found, fmt.Sprintf("%s: %s on %s %s ago: %s", simulate.TaskName(snap, t), t.Status.State,
-				simulate.NodeName(snap, t.NodeID), max(0, now.Sub(t.UpdatedAt)).Round(time.Second), t.Status.Err))
-		} else if givenUp := orchestrator.EndedReplicas(snap, s).GivenUp; len(givenUp) > 0 {
-			found = append(found, simulate.TaskName(snap, givenUp[0])+" was given up: "+orchestrator.WhyGivenUp(givenUp[0]))
-		}
-	}
-	return found
-}
-
-func updatePaused(s *cluster.Service) bool {
-	u := s.UpdateStatus
-	return u != nil && (u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused)
-}
-
-// latestFailure returns the service's last failure that is not repaired, nil if there is none. A replica that has
-// failed twice lately is not repaired just because it runs at the moment.
-func (v *topView) latestFailure(s *cluster.Service, now time.Time) (latest *cluster.Task) {
-	running, recent, endedWell := map[string]*cluster.Task{}, map[string]int{}, map[string]time.Time{}
-	var failed []*cluster.Task
-	for t := range v.frame.Snapshot.TasksOfService(s.ID) {
-		switch slot, state := t.SlotName(), t.Status.State; {
-		case state == swarm.TaskStateFailed, state == swarm.TaskStateRejected:
-			failed = append(failed, t)
-			if t.SpecVersion == s.SpecVersion && now.Sub(t.UpdatedAt) < topFailureAge {
-				recent[slot]++
-			}
-		case state == swarm.TaskStateComplete, state == swarm.TaskStateShutdown:
-			if t.CreatedAt.After(endedWell[slot]) {
-				endedWell[slot] = t.CreatedAt
-			}
-		case t.Wanted() && t.Running():
-			running[slot] = t
-		}
-	}
-	for _, t := range failed {
-		slot := t.SlotName()
-		stable := running[slot] != nil && (recent[slot] < 2 || now.Sub(running[slot].UpdatedAt) >= topStable)
-		repaired := endedWell[slot].After(t.CreatedAt) || stable && !updatePaused(s)
-		if !repaired && (latest == nil || t.UpdatedAt.After(latest.UpdatedAt)) {
-			latest = t
-		}
-	}
-	return latest
+	return append(problems.Stored(v.frame.Snapshot, v.frame.Managers, now), v.use.problems...)
 }

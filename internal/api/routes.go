@@ -42,6 +42,7 @@ const (
 	Doctor          Route = "GET /miniswarm/doctor"                   // doctor.Report
 	DoctorNetwork   Route = "GET /miniswarm/doctor/network"           // []doctor.Finding
 	DoctorCluster   Route = "GET /miniswarm/doctor/cluster"           // doctor.Cluster
+	Problems        Route = "GET /miniswarm/problems"                 // []problems.Finding
 	NodePage        Route = "GET /miniswarm/nodes/{id}/{page}"        // that node's page
 )
 

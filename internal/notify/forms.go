@@ -26,7 +26,7 @@ var forms = []form{
 	{"slack", regexp.MustCompile(`^hooks\.slack(-gov)?\.com/services/`), func(m Message) any {
 		return object{"text": slackEscapes.Replace(m.Text), "mrkdwn": false, "unfurl_links": false}
 	}},
-	{"discord", regexp.MustCompile(`^(\w+\.)?discord(app)?\.com/api/(v\d+/)?webhooks/[^/]+/[^/]+/?$`), func(m Message) any {
+	{"discord", regexp.MustCompile(`^(\w+\.)?discord(app)?\.com/api/(v\d+/)?webhooks/\d+/[^/]+$`), func(m Message) any {
 		return object{"content": codeBlock(m.Text), "allowed_mentions": object{"parse": []string{}}}
 	}},
 	{"google-chat", regexp.MustCompile(`^chat\.googleapis\.com/`), func(m Message) any {

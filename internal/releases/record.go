@@ -184,7 +184,10 @@ func (s *Stack) push(r *cluster.Release) {
 			merged.State, merged.Reason, merged.Written = r.State, r.Reason, last.Written || r.Written
 			merged.ID, merged.Meta = r.ID, r.Meta // the earlier command stays overtaken
 		}
-		if merged.ID != last.ID || !slices.Equal(merged.DependsOn, last.DependsOn) {
+		if r.Written && r.State != cluster.ReleaseFailed { // the files have gone back too, so nothing is wrong any more
+			merged.OnFailure = false
+		}
+		if merged.ID != last.ID || merged.OnFailure != last.OnFailure || !slices.Equal(merged.DependsOn, last.DependsOn) {
 			s.history[len(s.history)-1] = &merged
 		}
 		return

@@ -180,6 +180,16 @@ func TestCommandUndoesItsReleaseThoughItsLastReportWasLost(t *testing.T) {
 	s.commit(stack.Txn())
 	s.pass(60)
 	s.expectHistory("1 succeeded", "2 failed () web: image bad", "3 succeeded (rollback to 1)")
+	if !s.stack().newest().OnFailure {
+		t.Error("the rollback counts as the user's, so nobody is told of it")
+	}
+	if s.deploy(service("web", "app:1")); s.stack().newest().OnFailure {
+		t.Error("deploying the old files again does not end the problem")
+	}
+	s.deploy(service("web", "app:2"))
+	if s.rollBack(0); s.stack().newest().OnFailure {
+		t.Error("the user's rollback counts as a failure")
+	}
 }
 
 func TestRollbackNamesAnImageThatNoManagerHas(t *testing.T) {

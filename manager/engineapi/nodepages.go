@@ -36,6 +36,7 @@ func (s *Server) addNodePages() {
 		return nil
 	}
 	s.handleBoth(api.DoctorCluster, s.forwarder.onLeaderWithoutLimit(clusterDoctor))
+	s.handleBoth(api.Problems, s.forwarder.onLeaderWithoutLimit(clusterDoctor))
 	s.swarm.Handle(string(api.NodePage), s.forwarder.onLeaderWithoutLimit(s.remotePage))
 	s.socket.Handle(string(api.NodePage), handler(s.nodePage))
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
+	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
@@ -76,6 +77,9 @@ func serviceWarnings(proxy func(c Control, nodeID, operation string) *httputil.R
 			slices.Sort(nodes[m])
 			warnings = append(warnings, api.ServiceWarning{Nodes: nodes[m], Message: m})
 		}
+		_ = readUsage(c, func(h *usage.History) { // a manager that no longer leads has no such warning
+			warnings = append(warnings, failingRequests(snap, svc, h, time.Now())...)
+		})
 		return reply(w, http.StatusOK, api.WarningsAnswer{Warnings: warnings, URLs: domain.URLs(domains)})
 	}
 }

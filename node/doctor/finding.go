@@ -13,47 +13,27 @@ package doctor
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/problems"
 )
 
-// Level is the severity of a finding.
-type Level string
+// Finding is the result of one check.
+type Finding = problems.Finding
 
+// Level is the severity of a finding.
+type Level = problems.Level
+
+// The levels.
 const (
-	// Ok needs no action.
-	Ok Level = "ok"
-	// Warning is about something that works, but should not stay as it is.
-	Warning Level = "warning"
-	// Failure is about something that does not work.
-	Failure Level = "failure"
+	Ok      = problems.Ok
+	Warning = problems.Warning
+	Failure = problems.Failure
 )
 
 // rank orders levels, the worst first.
 var rank = map[Level]int{Failure: 0, Warning: 1, Ok: 2}
-
-// Finding is the result of one check.
-type Finding struct {
-	// Check is the constant name of the check, one or two words: "disk", "clock", "quorum".
-	Check string
-	Level Level
-	// Says is the result, with its numbers.
-	Says string
-	// Cure says what to do, "" if there is nothing to do.
-	Cure string `json:",omitempty"`
-	// Notable is set if the finding is shown along with the problems, although its level is Ok.
-	Notable bool `json:",omitempty"`
-	// Subject names what has failed, for programs, such as "node/ID". It stays the same while Says changes. A warning
-	// with a subject is notified like a failure.
-	Subject string `json:",omitempty"`
-}
-
-// About returns the finding with a subject.
-func (f Finding) About(subject string) Finding {
-	f.Subject = subject
-	return f
-}
 
 // Report contains the findings of one node.
 type Report struct {
@@ -73,23 +53,19 @@ type Cluster struct {
 }
 
 // Good returns a finding that needs no action.
-func Good(check, says string, args ...any) Finding {
-	return Finding{Check: check, Level: Ok, Says: fmt.Sprintf(says, args...)}
-}
+func Good(check, says string, args ...any) Finding { return problems.Good(check, says, args...) }
 
 // Note returns a finding that needs no action, but that the user should see.
-func Note(check, says string, args ...any) Finding {
-	return Finding{Check: check, Level: Ok, Says: fmt.Sprintf(says, args...), Notable: true}
-}
+func Note(check, says string, args ...any) Finding { return problems.Note(check, says, args...) }
 
 // Bad returns a warning. cure says what to do.
 func Bad(check, cure, says string, args ...any) Finding {
-	return Finding{Check: check, Level: Warning, Cure: cure, Says: fmt.Sprintf(says, args...)}
+	return problems.Bad(check, cure, says, args...)
 }
 
 // Broken returns a failure. cure says what to do.
 func Broken(check, cure, says string, args ...any) Finding {
-	return Finding{Check: check, Level: Failure, Cure: cure, Says: fmt.Sprintf(says, args...)}
+	return problems.Broken(check, cure, says, args...)
 }
 
 // Sort puts the worst findings first. Findings of one level keep their order.

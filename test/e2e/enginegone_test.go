@@ -38,7 +38,7 @@ func TestEngineGone(t *testing.T) {
 
 	c.expectOutput(t, "Disconnected", "node", "ls")
 	c.expectOutput(t, "vm2 is disconnected: its Docker Engine does not answer", "doctor")
-	c.expectOutput(t, "vm2: the Docker Engine does not answer", "top", "--once")
+	c.expectOutput(t, "vm2 is disconnected: its Docker Engine does not answer", "top", "--once")
 	if out := c.docker(t, "vm1", "node", "ls"); !strings.Contains(out, "Disconnected") {
 		t.Errorf("docker node ls:\n%s", out)
 	}

@@ -68,7 +68,8 @@ func (r *receiver) await(t *testing.T, key string, states ...string) (texts stri
 	return texts
 }
 
-// A service crashes and the leader dies. Each is told once when it begins, and once when it ends.
+// A service crashes, a site fails, an update is rolled back and the leader dies.
+// Each is told once when it begins, and once when it ends.
 func TestNotify(t *testing.T) {
 	c := ownCluster(t, "notify", lab.Options{Nodes: 3, Managers: 3, Cluster: true})
 	c.managers = []string{"vm1", "vm2", "vm3"}
@@ -84,7 +85,12 @@ func TestNotify(t *testing.T) {
 
 	c.miniswarm(t, other, "service", "create", "--detach", "--name", "web", "--constraint", "node.hostname=="+other,
 		"--restart-delay", "2s", c.witness+":1", "exit", "3")
+	c.breakSiteAndUpdate(t, other)
 	expectParts(t, r.await(t, "service/web", "began"), "web: ", "non-zero exit (3)", "miniswarm service logs web")
+	c.expectOneList(t, other, r, "of the requests for its domains have failed", "web: ",
+		"the update of api failed and was rolled back: task: non-zero exit (4)")
+	c.miniswarm(t, other, "service", "update", "-d", "--env-rm", "BROKEN", "site")
+	c.miniswarm(t, other, "service", "update", "-d", "api")
 	page := c.miniswarm(t, leader, "metrics")
 	expectParts(t, page, `miniswarm_service_replicas{service="web",state="wanted"} 1`,
 		`miniswarm_cluster_disk_free_bytes{disk="engine",hostname="`+other+`"`)
@@ -107,6 +113,10 @@ func TestNotify(t *testing.T) {
 	c.miniswarm(t, other, "service", "rm", "web")
 	r.await(t, node, "began", "ended")
 	r.await(t, "service/web", "began", "ended")
+	r.await(t, "requests/site", "began", "ended")
+	if top := c.miniswarm(t, other, "top", "--once"); strings.Contains(top, "rolled back") {
+		t.Errorf("the next update has not ended the problem:\n%s", top)
+	}
 	r.await(t, "on/"+idOf(other)+"/managers") // the others have missed that manager, too
 
 	doctor, err := c.tryMiniswarm(t, other, "doctor", "--all")

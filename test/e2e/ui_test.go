@@ -17,25 +17,12 @@ import (
 // The server of "miniswarm ui" follows a real cluster, explains it and changes it. Package ui tests the page itself.
 func TestUI(t *testing.T) {
 	c := sharedCluster(t)
-	cmd := exec.CommandContext(t.Context(), c.binary, "-H", c.swarm("vm1").DaemonHost(), "ui", "--allow-changes")
-	cmd.Stderr = t.Output()
-	stdout, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test has killed the command
-	address, err := bufio.NewReader(stdout).ReadString('\n')
-	if err != nil {
-		t.Fatalf("read the address: %v", err)
-	}
+	address := c.startUI(t, "vm1", "--allow-changes")
 	// expect repeats a request until a part of its answer contains a text, and returns the answer.
 	expect := func(path, body, part, text string) (answer gjson.Result) {
 		t.Helper()
 		eventually(t, path, stepTimeout, func() (err error) {
-			answer, err = askUI(t, strings.TrimSpace(address)+"api/"+path, body)
+			answer, err = askUI(t, address+"api/"+path, body)
 			if err == nil && !strings.Contains(answer.Get(part).String(), text) {
 				return fmt.Errorf("%s lacks %q: %s", part, text, answer.Raw)
 			}
@@ -65,6 +52,26 @@ func TestUI(t *testing.T) {
 	if err != nil || !slices.Contains(s.Spec.TaskTemplate.ContainerSpec.Env, "PASSWORD=kept") {
 		t.Errorf("after scaling, the service has %+v (%v)", s.Spec.TaskTemplate.ContainerSpec, err)
 	}
+}
+
+// startUI runs "miniswarm ui" until the test ends, and returns its address.
+func (c *testCluster) startUI(t *testing.T, host string, flags ...string) string {
+	cmd := exec.CommandContext(t.Context(), c.binary,
+		append([]string{"-H", c.swarm(host).DaemonHost(), "ui"}, flags...)...)
+	cmd.Stderr = t.Output()
+	stdout, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test has killed the command
+	address, err := bufio.NewReader(stdout).ReadString('\n')
+	if err != nil {
+		t.Fatalf("read the address: %v", err)
+	}
+	return strings.TrimSpace(address)
 }
 
 // askUI posts a body, or sends a GET request if the body is empty.

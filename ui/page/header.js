@@ -5,7 +5,7 @@ import { get } from './api.js';
 import { byID, h } from './dom.js';
 import { count } from './format.js';
 import { copyLink } from './link.js';
-import { loadProblems } from './problems.js';
+import { wrong } from './problems.js';
 import { isPresent, set, state, stepAt } from './state.js';
 import { button, iconButton, input, menu } from './widgets.js';
 
@@ -49,7 +49,7 @@ function healthView() {
     missing > 0 && `${count(missing, 'replica')} missing`,
     Object.values(state.load?.traffic ?? {}).some(({ failed }) => failed >= 0.5) && 'requests fail',
   ].filter(Boolean).join(' · ');
-  const others = (state.map.problems?.length ?? 0) + loadProblems().length;
+  const others = wrong().problems.length;
   const text = isPresent() && state.problem ? 'not connected' : problems || others > 0 && count(others, 'problem');
   return button(text || (services.length ? 'All replicas run' : 'No services'), () => select(null),
     { id: 'health', class: text ? 'bad' : 'good' });

@@ -115,7 +115,8 @@
  * @typedef {Usage & {running: number, sampled: number, verdict: string, text: string, advice: string,
  *   autoscale: string}} ServiceLoad
  * @typedef {{nodes: Record<string, Usage>, services: Record<string, ServiceLoad>, total: Usage, sampled: number,
- *   problems?: Problem[], traffic?: Record<string, Traffic>, tasks?: Record<string, TaskTraffic>,
+ *   problems?: Problem[], moreProblems?: number, listed?: boolean,
+ *   traffic?: Record<string, Traffic>, tasks?: Record<string, TaskTraffic>,
  *   certificates?: Record<string, Certificate[]>}} Load
  * @typedef {{name: string, state: string, issuer?: string, expires?: string, says?: string, cure?: string}} Certificate
  * @typedef {{kind: 'users'|'rate', level: number, cost: string, answered: number, failed: number,

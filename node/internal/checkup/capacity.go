@@ -7,6 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -38,7 +39,7 @@ func SpareCapacity(snap *cluster.Snapshot, now time.Time) []doctor.Finding {
 		if text == "" {
 			continue
 		}
-		advice := "1. See why: 'miniswarm simulate --from-cluster --fail " + reference(snap, n) + "'. " + makeRoom
+		advice := "1. See why: 'miniswarm simulate --from-cluster --fail " + problems.Reference(snap, n) + "'. " + makeRoom
 		if len(warnings) == maxLosses-1 {
 			warnings = append(warnings, doctor.Bad(check, advice, "%s%s", text, last))
 			break
@@ -72,5 +73,6 @@ func lossText(n *cluster.Node, shortages []scheduler.Shortage, pinned bool) stri
 	if rest := len(parts) - maxServices; rest > 0 {
 		parts = append(parts[:maxServices], "and those of "+plural.Count(rest, "more service"))
 	}
-	return fmt.Sprintf("if %s fails, no other node can take these replicas: %s", Name(n), strings.Join(parts, ", "))
+	return fmt.Sprintf("if %s fails, no other node can take these replicas: %s",
+		problems.Name(n), strings.Join(parts, ", "))
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -149,7 +150,7 @@ func TestAdviceForALostManager(t *testing.T) {
 		"n1":  snapshot(t, now, lost, joinedAgain),
 	} {
 		want := "'miniswarm node demote " + ref + "' and 'miniswarm node rm --force " + ref + "'"
-		for _, fs := range [][]doctor.Finding{Quorum(oneManagerSilent, snap), Nodes(snap)} {
+		for _, fs := range [][]doctor.Finding{Quorum(oneManagerSilent, snap), problems.Nodes(snap)} {
 			if !strings.Contains(fs[0].Cure, want) {
 				t.Errorf("%+v, want %s", fs[0], want)
 			}
@@ -165,57 +166,12 @@ func TestAdviceForASilentManagerNamesTheLock(t *testing.T) {
 		snap := snapshot(t, now, cluster.CreateOf(c),
 			cluster.CreateOf(newNode("n1", "", swarm.NodeRoleManager, swarm.NodeStateDown)),
 			cluster.CreateOf(newNode("n4", "", swarm.NodeRoleWorker, swarm.NodeStateDown)))
-		for _, f := range append(Quorum(oneManagerSilent, snap)[:1], Nodes(snap)...) {
+		for _, f := range append(Quorum(oneManagerSilent, snap)[:1], problems.Nodes(snap)...) {
 			isManager := f.Level == doctor.Failure && !strings.Contains(f.Says, "n4")
 			if got := strings.Contains(f.Cure, "'miniswarm unlock'"); got != (autolock && isManager) {
 				t.Errorf("autolock %v: %+v", autolock, f)
 			}
 		}
-	}
-}
-
-func TestServices(t *testing.T) {
-	replicas := uint64(2)
-	web := func(update *swarm.UpdateStatus, second swarm.TaskStatus) []cluster.Change {
-		s := &cluster.Service{Service: swarm.Service{ID: "web", UpdateStatus: update}}
-		s.Spec.Name, s.Spec.Mode.Replicated = "web", &swarm.ReplicatedService{Replicas: &replicas}
-		changes := []cluster.Change{cluster.CreateOf(s)}
-		for i, st := range []swarm.TaskStatus{{State: swarm.TaskStateRunning}, second} {
-			changes = append(changes, cluster.CreateOf(&cluster.Task{Task: swarm.Task{
-				ID:           fmt.Sprint("task", i),
-				ServiceID:    "web",
-				Slot:         i + 1,
-				DesiredState: swarm.TaskStateRunning,
-				Status:       st,
-			}}))
-		}
-		return changes
-	}
-	const noNode = "no suitable node (insufficient resources on 3 nodes)"
-	running := swarm.TaskStatus{State: swarm.TaskStateRunning}
-	preparing := swarm.TaskStatus{State: swarm.TaskStatePreparing}
-	paused := &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "update paused due to failure"}
-	for _, c := range []struct {
-		name    string
-		changes []cluster.Change
-		age     time.Duration
-		level   doctor.Level
-		says    string
-	}{
-		{"none", []cluster.Change{cluster.CreateOf(newNode("n1", "", "", ""))}, 0, doctor.Ok, "there are no services"},
-		{"complete", web(nil, running), time.Hour, doctor.Ok, "the only service runs as declared"},
-		{"no suitable node", web(nil, swarm.TaskStatus{State: swarm.TaskStatePending, Err: noNode}), time.Hour,
-			doctor.Warning, "web: 1 of 2 tasks run; " + noNode},
-		{"starting", web(nil, preparing), time.Second, doctor.Ok, "the only service runs"},
-		{"starting for too long", web(nil, preparing), time.Hour, doctor.Warning, "web: 1 of 2 tasks run"},
-		{"paused", web(paused, running), time.Hour,
-			doctor.Warning, "the update of web is paused due to failure"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			if fs := Services(snapshot(t, now.Add(-c.age), c.changes...), now); !has(fs, "services", c.level, c.says) {
-				t.Errorf("%+v", fs)
-			}
-		})
 	}
 }
 

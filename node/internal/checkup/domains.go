@@ -26,14 +26,15 @@ func Domains(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
 			found = append(found, doctor.Bad(check, d.Cure, "%s has no certificate yet: %s", d.Name, d.Says))
 		case d.State == api.DomainAtRisk:
 			found = append(found, doctor.Bad(check, d.Cure, "the certificate of %s ends on %s, and no other follows: %s",
-				d.Name, expires, d.Says).About(subject))
+				d.Name, expires, d.Says).About(subject).At(d.ServiceID))
 		case d.State == api.DomainExpired:
 			found = append(found, doctor.Broken(check, d.Cure, "the certificate of %s expired on %s: %s", d.Name, expires,
-				d.Says).About(subject))
+				d.Says).About(subject).At(d.ServiceID))
 		case certificates.LacksEmail(d): // a proxy in front may have the certificate
 			found = append(found, doctor.Bad(check, d.Cure, "%s has no certificate: %s", d.Name, d.Says))
 		default:
-			found = append(found, doctor.Broken(check, d.Cure, "%s has no certificate: %s", d.Name, d.Says).About(subject))
+			found = append(found, doctor.Broken(check, d.Cure, "%s has no certificate: %s", d.Name, d.Says).
+				About(subject).At(d.ServiceID))
 		}
 	}
 	if valid > 0 {

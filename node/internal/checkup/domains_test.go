@@ -39,9 +39,9 @@ func TestOnlyCertificatesInTroubleCauseAlerts(t *testing.T) {
 	for _, f := range found {
 		levels += fmt.Sprint(f.Level, " ")
 	}
-	for _, p := range Problems(cluster.NewState().Snapshot(), raftstore.Status{}, found, nil, now).Problems {
-		if p.Key != "quorum" {
-			alerts += p.Key + " "
+	for _, p := range Problems(cluster.NewState().Snapshot(), raftstore.Status{}, found, nil) {
+		if p.Subject != "quorum" {
+			alerts += p.Subject + " "
 		}
 	}
 	if levels != "warning warning failure failure warning ok ok " ||

@@ -2,51 +2,65 @@ package checkup
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/statuscode"
 	"github.com/miniswarm/miniswarm/internal/usage"
 )
 
-func TestFailingDomain(t *testing.T) {
-	seconds := func(n int, requests, errors float64) []usage.Point[usage.Replica] {
-		use := usage.Replica{Requests: usage.Known(requests), Errors: usage.Known(errors)}
-		return slices.Repeat([]usage.Point[usage.Replica]{{Use: use}}, n)
+func TestFailingDomains(t *testing.T) {
+	// A phase lasts some seconds, and has requests in every nth of them.
+	type phase struct {
+		seconds, nth     int
+		requests, errors uint32
 	}
+	quiet, down := phase{600, 1, 0, 0}, phase{60, 1, 10, 10}
+	const failed = "service web: 100% of the requests for its domains have failed in the last "
 	for name, c := range map[string]struct {
-		ofPorts []string
-		samples []usage.Point[usage.Replica]
-		want    string
+		phases []phase
+		want   string
 	}{
-		"no requests": {},
-		"some errors": {samples: seconds(30, 10, 1)},
-		"one error":   {samples: append(seconds(29, 0, 0), seconds(1, 1, 1)...)},
-		"all fail": {samples: append(seconds(27, 0, 0), seconds(3, 1, 1)...),
-			want: "service web: 100% of the requests for its domains have failed in the last 30s"},
-		"a wrong port":           {ofPorts: []string{"deaf", "deaf"}, want: "service web: deaf"},
-		"the port is the reason": {ofPorts: []string{"deaf"}, samples: seconds(30, 1, 1), want: "service web: deaf"},
+		"no requests":             {[]phase{quiet}, "unknown"},
+		"some errors":             {[]phase{{60, 1, 10, 1}}, ""},
+		"two errors":              {[]phase{quiet, {2, 1, 1, 1}}, "unknown"},
+		"three errors":            {[]phase{quiet, {3, 1, 1, 1}}, failed + "30s"},
+		"a peak":                  {[]phase{{60, 1, 10, 0}, {5, 1, 10, 10}}, ""},
+		"down after a good hour":  {[]phase{{3600, 1, 10, 0}, down}, failed + "30s"},
+		"a visitor every 2 min":   {[]phase{quiet, {360, 120, 1, 1}}, failed + "5m50s"},
+		"the visitors have left":  {[]phase{down, quiet}, failed + "10m0s"},
+		"a visitor gets answered": {[]phase{down, quiet, {1, 1, 1, 0}}, ""},
 	} {
-		var got []string
-		for _, f := range FailingDomain("web", c.ofPorts, c.samples) {
-			got = append(got, f.Says)
+		svc := &cluster.Service{}
+		svc.ID, svc.Spec.Name, svc.Spec.Labels = "id", "web", map[string]string{cluster.LabelDomain: "web.test"}
+		snap := snapshot(t, now, cluster.CreateOf(svc), cluster.CreateOf(newNode("n1", "", "", "")))
+		h, at := usage.NewHistory(now), now
+		for _, p := range c.phases {
+			for second := range p.seconds {
+				report := usage.ProxyReport{Span: time.Second}
+				if at = at.Add(time.Second); second%p.nth == 0 {
+					report.Counts = []usage.Counts{{ServiceID: svc.ID, Requests: p.requests, Errors: p.errors}}
+				}
+				h.AddRequests(snap, at, "n1", report)
+				h.Advance(snap, at)
+			}
 		}
-		if strings.Join(got, "|") != c.want {
+		found, unknown := FailingDomains(h, snap, at)
+		got := ""
+		for _, p := range Survey(snap, Problems(snap, oneManagerSilent, found, nil), unknown, nil).Problems {
+			got += p.Says
+		}
+		if slices.Contains(unknown, "requests/web") {
+			got += "unknown"
+		}
+		if got != c.want {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
 }
 
-func TestTheLogsExplainBadAnswers(t *testing.T) {
-	svc, state := &cluster.Service{}, cluster.NewState()
-	svc.ID, svc.Spec.Name = "s", "web"
-	svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: statuscode.AnswersWorse.Text("all")}
-	state.Restore(svc)
-	if found := Services(state.Snapshot(), time.Time{}); !strings.Contains(found[0].Cure, "service logs web") {
+func TestWrongPortIsNamedOnce(t *testing.T) {
+	if found := WrongPorts("web", []string{"deaf", "deaf"}); len(found) != 1 || found[0].Says != "service web: deaf" {
 		t.Error(found)
 	}
 }

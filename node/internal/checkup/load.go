@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -11,11 +12,22 @@ import (
 // lastinglyFull is how long a node's processors are full before that is more than a peak.
 const lastinglyFull = time.Minute
 
-// Load warns of nodes whose processors stay full.
-func Load(h *usage.History, snap *cluster.Snapshot, now time.Time) []doctor.Finding {
-	p, full := h.FullNodes(snap, now, lastinglyFull)
-	if !full {
-		return nil
+// Load names what has run out. It warns of nodes whose memory is full, or whose processors stay full.
+func Load(h *usage.History, snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
+	if p, full := h.FullNodes(snap, now, lastinglyFull); full {
+		f := problems.Shortage(p)
+		found = append(found, doctor.Bad(f.Check, f.Cure, "%s, and have been for a minute or more", f.Says).About(f.Subject))
 	}
-	return []doctor.Finding{doctor.Bad("load", p.Advice, "%s, and have been for a minute or more", p.Text)}
+	lasting := len(found) > 0
+	for _, p := range h.Problems(snap, now) {
+		f := problems.Shortage(p)
+		switch {
+		case p.Code == usage.ProblemDisk, p.Code == usage.ProblemNodesFull && lasting: // each node reports its disks
+			continue
+		case p.Code == usage.ProblemNodeMemory:
+			f.Level, f.Notable = doctor.Warning, false
+		}
+		found = append(found, f)
+	}
+	return found
 }

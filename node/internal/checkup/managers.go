@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -34,15 +35,7 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 			answer++
 			continue
 		}
-		name, ref := m.NodeID, m.NodeID
-		if n := snap.Node(m.NodeID); n != nil {
-			name, ref = Name(n), reference(snap, n)
-		}
-		out = append(out, doctor.Broken(check,
-			fmt.Sprintf("1. %s 2. Open %s (TCP) between the managers. "+
-				"3. If the machine is lost, run %s, then add another manager.",
-				startManager(snap), m.Addr, removeManager(ref)),
-			"the leader does not hear from manager %s (%s)", name, m.Addr).About(nodeSubject(m.NodeID)))
+		out = append(out, problems.SilentManager(snap, m.NodeID, m.Addr))
 	}
 	majority := voters/2 + 1
 	spare := answer - majority
@@ -71,19 +64,6 @@ func Quorum(st raftstore.Status, snap *cluster.Snapshot) []doctor.Finding {
 		out = append(out, doctor.Good(check, "%s", says))
 	}
 	return out
-}
-
-// startManager is the first step for a manager that does not answer. After a restart it may be locked, which only the
-// manager itself knows.
-func startManager(snap *cluster.Snapshot) string {
-	if c := snap.Cluster(); c != nil && c.Spec.EncryptionConfig.AutoLockManagers {
-		return startMachine + " If it already runs, the manager may be locked: run 'miniswarm unlock' there."
-	}
-	return startMachine
-}
-
-func removeManager(ref string) string {
-	return "'miniswarm node demote " + ref + "' and " + removeNode(ref)
 }
 
 // ExternalCAs checks whether the external CAs answer, and names the nodes whose promotion waits for them. Everything
@@ -124,7 +104,7 @@ func waitingForPromotion(snap *cluster.Snapshot, members []protocol.Member) (nam
 	for n := range snap.Nodes() {
 		isMember := slices.ContainsFunc(members, func(m protocol.Member) bool { return m.NodeID == n.ID })
 		if n.Spec.Role == swarm.NodeRoleManager && n.Status.State == swarm.NodeStateReady && !isMember {
-			names = append(names, Name(n))
+			names = append(names, problems.Name(n))
 		}
 	}
 	slices.Sort(names)

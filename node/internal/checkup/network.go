@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/ping"
 	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -163,7 +164,7 @@ func allAnswer(total, direct, vxlan, tunneled int) string {
 func NamePeers(snap *cluster.Snapshot, findings []doctor.Finding) {
 	var names []string
 	for n := range snap.Nodes() {
-		names = append(names, n.ID, Name(n))
+		names = append(names, n.ID, problems.Name(n))
 	}
 	r := strings.NewReplacer(names...)
 	for i := range findings {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -151,7 +152,7 @@ func Managers(answers []ManagerAnswer, untrustedAdvice string) (out []doctor.Fin
 				"cannot read the clock of manager %s: %v", a.Addr, a.Err))
 		case a.Err != nil:
 			out = append(out, doctor.Broken(check,
-				fmt.Sprintf("1. "+startMachine+" 2. Open %s (TCP) between the machines. "+
+				fmt.Sprintf("1. "+problems.StartMachine+" 2. Open %s (TCP) between the machines. "+
 					"3. If all managers have new addresses, run 'miniswarm rejoin ADDRESS' here with one of them.",
 					a.Addr),
 				"manager %s does not answer: %v", a.Addr, a.Err))

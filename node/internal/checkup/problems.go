@@ -1,57 +1,68 @@
 package checkup
 
 import (
-	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/notify"
 	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
 
-const checkManagers = "managers"
+const (
+	checkManagers      = "managers"
+	checkNotifications = "notifications"
+)
 
-// onNode begins the key of a problem that a node has found in its own checks.
+// onNode begins the subject of a problem that a node has found in its own checks.
 const onNode = "on/"
 
-// Problems returns the findings that are worth a notification: all failures, and the warnings that have a subject.
-// others are further findings about the cluster. reports has those of the nodes that have answered, by id.
+// Problems returns the list of what is wrong, from the findings about the cluster and the reports of the nodes that
+// have answered, by id.
 func Problems(
-	snap *cluster.Snapshot, st raftstore.Status, others []doctor.Finding, reports map[string]doctor.Report, now time.Time,
-) notify.Survey {
-	var problems []notify.Problem
-	seen := map[string]bool{}
-	add := func(keyPrefix, textPrefix string, f doctor.Finding) {
-		key := keyPrefix + cmp.Or(f.Subject, f.Check)
-		if (f.Level == doctor.Failure || f.Level == doctor.Warning && f.Subject != "") && !seen[key] {
-			seen[key] = true
-			problems = append(problems, notify.Problem{Key: key, Says: textPrefix + f.Says, Cure: f.Cure})
-		}
-	}
-	paused, incomplete := failingServices(snap, now)
-	for _, f := range slices.Concat(Nodes(snap), Quorum(st, snap), paused, incomplete, others) {
-		add("", "", f)
-	}
+	snap *cluster.Snapshot, st raftstore.Status, findings []doctor.Finding, reports map[string]doctor.Report,
+) []doctor.Finding {
+	list := problems.List(findings)
 	// One dead manager is one failure, although every node misses it. So is one dead engine.
 	managerMissing := slices.ContainsFunc(st.Members, func(m protocol.Member) bool { return !st.Reachable[m.RaftID] })
+	var ofNodes []doctor.Finding
 	for n := range snap.Nodes() {
-		for _, f := range reports[n.ID].Findings {
-			if !seen[nodeSubject(n.ID)] && (f.Check != checkManagers || !managerMissing) {
-				add(onNode+n.ID+"/", Name(n)+": ", f)
+		for _, f := range problems.List(reports[n.ID].Findings) {
+			if !hasSubject(list, problems.NodeSubject(n.ID)) && (f.Check != checkManagers || !managerMissing) {
+				f.Says = problems.Name(n) + ": " + f.Says
+				ofNodes = append(ofNodes, f.About(onNode+n.ID+"/"+f.Subject).At(n.ID))
 			}
 		}
 	}
-	return notify.Survey{Problems: problems, Unknown: func(key string) bool {
-		id, ok := ReportingNode(key)
-		_, answered := reports[id]
-		n := snap.Node(id)
-		return ok && n != nil && (!answered || seen[nodeSubject(id)])
-	}}
+	return append(list, ofNodes...)
+}
+
+func hasSubject(list []doctor.Finding, subject string) bool {
+	return slices.ContainsFunc(list, func(f doctor.Finding) bool { return f.Subject == subject })
+}
+
+// Survey returns the list of [Problems] for the notifications. A note neither begins nor ends an alert, nor does a
+// subject in unknown, or one of a node that has not answered.
+func Survey(
+	snap *cluster.Snapshot, list []doctor.Finding, unknown []string, reports map[string]doctor.Report,
+) (s notify.Survey) {
+	for _, f := range list {
+		if f.Level != doctor.Ok && f.Check != checkNotifications {
+			s.Problems = append(s.Problems, notify.Problem{Key: f.Subject, Says: f.Says, Cure: f.Cure})
+		}
+	}
+	s.Unknown = func(key string) bool {
+		if id, ok := ReportingNode(key); ok {
+			_, answered := reports[id]
+			return snap.Node(id) != nil && (!answered || hasSubject(list, problems.NodeSubject(id)))
+		}
+		return slices.Contains(unknown, key) || hasSubject(list, key)
+	}
+	return s
 }
 
 // ReportingNode returns the id of the node whose own checks have found the problem with this key.
@@ -61,18 +72,16 @@ func ReportingNode(key string) (id string, ok bool) {
 	return id, ok
 }
 
-func nodeSubject(id string) string { return "node/" + id }
-
-// Notifications says where failures are reported. refused is the error of the last post.
+// Notifications says where failures are reported. refused is the error of a post that is still to be repeated.
 func Notifications(snap *cluster.Snapshot, refused error) []doctor.Finding {
-	const check = "notifications"
+	const check = checkNotifications
 	n := snap.Notifier()
 	switch {
 	case n == nil:
 		return nil
 	case refused != nil:
 		return []doctor.Finding{doctor.Bad(check, "Make sure that the managers reach the receiver, or set another one: "+
-			"'miniswarm update --notify URL'. The messages are sent again.", "%v", refused)}
+			"'miniswarm update --notify URL'. The messages are sent again.", "%v", refused).About(check)}
 	}
 	return []doctor.Finding{doctor.Good(check, "failures are reported to %s; %s open", notify.Receiver(n.URL),
 		plural.Count(len(n.Alerts), "alert"))}

@@ -7,6 +7,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/problems"
+	"github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -33,7 +35,13 @@ func TestProblems(t *testing.T) {
 		doctor.Bad("kernel", "Tune it.", "not worth a message"),
 		doctor.Broken("clock", "Set it.", "wrong"),
 	}}}
-	survey := Problems(snapshot(t, now, changes...), oneManagerSilent, nil, reports, now)
+	snap := snapshot(t, now, changes...)
+	found := slices.Concat(problems.Nodes(snap), Quorum(oneManagerSilent, snap), problems.Services(snap, now),
+		[]doctor.Finding{problems.Shortage(usage.Problem{Code: "peak"})})
+	survey := Survey(snap, Problems(snap, oneManagerSilent, found, reports), []string{"quiet"}, reports)
+	if hidden := len(found) - len(Shortened(found)); hidden != 2 {
+		t.Errorf("doctor shows %d lines fewer", hidden)
+	}
 	var got []string
 	for _, p := range survey.Problems {
 		got = append(got, p.Key)
@@ -42,7 +50,8 @@ func TestProblems(t *testing.T) {
 		t.Errorf("got %q\nwant %q", got, want)
 	}
 	for key, unknown := range map[string]bool{
-		"on/n1/clock": true, "on/n2/clock": false, "on/n3/clock": true, "on/removed/clock": false, "node/n1": false,
+		"on/n1/clock": true, "on/n2/clock": false, "on/n3/clock": true, "on/removed/clock": false, "node/n2": false,
+		"load/peak": true, "quiet": true,
 	} {
 		if survey.Unknown(key) != unknown {
 			t.Errorf("%s is unknown: %t", key, !unknown)

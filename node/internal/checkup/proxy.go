@@ -6,6 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/internal/proxyhost"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -41,7 +42,7 @@ func NodesWithoutProxy(snap *cluster.Snapshot) []doctor.Finding {
 	var old []string
 	for n := range snap.Nodes() {
 		if n.FeatureLevel() < cluster.FeatureDomains.Level && n.Description.Hostname != "" {
-			old = append(old, Name(n))
+			old = append(old, problems.Name(n))
 		}
 	}
 	slices.Sort(old)

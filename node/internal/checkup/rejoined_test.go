@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/internal/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volumeplace"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -67,7 +68,7 @@ func TestAdviceForAVolumeWhoseMachineJoinsAgain(t *testing.T) {
 
 			snap := w.Snapshot()
 			list := volumelist.Of(snap, w.Now())
-			nodes, volumes := fmt.Sprint(Nodes(snap)), fmt.Sprint(Volumes(snap, list))
+			nodes, volumes := fmt.Sprint(problems.Nodes(snap)), fmt.Sprint(Volumes(snap, list))
 			for _, text := range []string{nodes, volumes, replica().Status.Err} {
 				expect(text, "'miniswarm node rm --force "+old.ID+"' and then 'miniswarm service update --force db'", c.same)
 				expect(text, "volume rm", false)

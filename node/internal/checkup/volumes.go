@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/problems"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/volumelist"
 	"github.com/miniswarm/miniswarm/internal/volumeplace"
@@ -31,7 +32,8 @@ func Volumes(snap *cluster.Snapshot, l *volumelist.List) []doctor.Finding {
 	if len(l.Volumes) == 0 {
 		return nil
 	}
-	found := slices.Concat(MissingVolumes(snap, l), fullDisks(l), repeatedNames(snap, l), StaleCopies(l))
+	found := slices.Concat(
+		problems.MissingVolumes(snap, l), fullDisks(l), repeatedNames(snap, l), problems.StaleCopies(l))
 	for _, node := range slices.Sorted(maps.Keys(l.Omitted)) {
 		found = append(found, doctor.Bad(volumesCheck,
 			"Remove volumes that you no longer need: 'docker volume ls' there.",
@@ -42,28 +44,6 @@ func Volumes(snap *cluster.Snapshot, l *volumelist.List) []doctor.Finding {
 		sameName := func(a, b volumelist.Entry) bool { return a.Name == b.Name }
 		names := plural.Count(len(slices.CompactFunc(slices.Clone(l.Volumes), sameName)), "volume")
 		found = append(found, doctor.Good(volumesCheck, "%s; no disk is known to fill", names))
-	}
-	return found
-}
-
-// MissingVolumes has a finding for each volume that has gone from its node after it was moved or copied.
-func MissingVolumes(snap *cluster.Snapshot, l *volumelist.List) (found []doctor.Finding) {
-	for _, e := range l.Volumes {
-		if !e.Gone {
-			continue
-		}
-		report := doctor.Bad
-		cure := fmt.Sprintf("If it was deleted on purpose, run 'miniswarm volume rm --node %s %s'", e.Node, e.Name)
-		if len(e.Services) > 0 {
-			report = doctor.Broken
-			cure = fmt.Sprintf("To start without the data, run 'miniswarm service update --force %s'",
-				e.Services[0].Name)
-		}
-		if back := volumeplace.WayBack(snap, placeOf(e)); back != "" {
-			cure = strings.ToUpper(back[:1]) + back[1:] + ". " + cure
-		}
-		found = append(found, report(volumesCheck, cure+".", "volume %s is missing: node %s no longer has it",
-			e.Name, e.Node).About("missing/"+e.Name+"/"+e.NodeID))
 	}
 	return found
 }
@@ -193,27 +173,4 @@ func intended(snap *cluster.Snapshot, entries []volumelist.Entry) bool {
 		}
 	}
 	return placed
-}
-
-// StaleCopies has a finding for each spare copy whose last renewal has failed or is overdue.
-func StaleCopies(l *volumelist.List) (found []doctor.Finding) {
-	for _, e := range l.Volumes {
-		c := e.Copy
-		if c == nil || c.Error == "" && !c.Overdue {
-			continue
-		}
-		has, why := "there is no whole copy yet", "is overdue"
-		if !c.Taken.IsZero() {
-			has = "its data is from " + volumelist.Ago(l.Time, c.Taken)
-		}
-		if c.Error != "" {
-			why = "has failed (" + c.Error + ")"
-		}
-		found = append(found, doctor.Bad(volumesCheck,
-			fmt.Sprintf("Run 'miniswarm volume copy %[1]s %[2]s' to try now, "+
-				"or 'miniswarm volume rm --spare --node %[2]s %[1]s' to give the copy up.", e.Name, e.Node),
-			"the renewal of the spare copy of volume %s on %s %s; %s", e.Name, e.NodeText(), why, has,
-		).About("copy/"+e.Name+"/"+e.NodeID))
-	}
-	return found
 }

@@ -21,6 +21,7 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Dependency.Service":   cluster.FeatureReleaseOrder,
 	"cluster.Dependency.On":        cluster.FeatureReleaseOrder,
 	"cluster.Dependency.Condition": cluster.FeatureReleaseOrder,
+	"cluster.Release.OnFailure":    cluster.FeatureOnFailure,
 }
 
 // laterKinds has the kinds of objects that managers of the base feature level do not know.

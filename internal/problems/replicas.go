@@ -1,4 +1,4 @@
-package checkup
+package problems
 
 import (
 	"cmp"
@@ -9,8 +9,12 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// crashWindow is the time within which a replica must end twice to be in a crash loop.
-const crashWindow = 5 * time.Minute
+const (
+	// crashWindow is the time within which a replica must end twice to be in a crash loop.
+	crashWindow = 5 * time.Minute
+	// startupTime is how long a task may take to start before it is worth a finding.
+	startupTime = 30 * time.Second
+)
 
 // replica has the tasks of one slot, or of one node in a global service.
 type replica struct {
@@ -28,6 +32,7 @@ func replicasOf(snap *cluster.Snapshot, s *cluster.Service) (all []*replica) {
 			bySlot[t.SlotName()], all = r, append(all, r)
 		}
 		switch state := t.Status.State; {
+		case state == swarm.TaskStateComplete && isJob(s): // it has done its work
 		case state == swarm.TaskStateFailed, state == swarm.TaskStateRejected, state == swarm.TaskStateComplete:
 			r.ended = append(r.ended, t)
 		case t.Wanted() && (r.current == nil || cluster.Before(r.current.Status.State, state)):
@@ -42,7 +47,7 @@ func replicasOf(snap *cluster.Snapshot, s *cluster.Service) (all []*replica) {
 func (r *replica) lastEnd(since time.Time) (count int, why string) {
 	var last time.Time
 	for _, t := range r.ended {
-		at := cmp.Or(t.AppliedAt, t.Status.Timestamp)
+		at := reportedAt(t)
 		if at.Before(since) || r.current != nil && (t.SpecVersion != r.current.SpecVersion || t.EndedWithEngine()) {
 			continue
 		}
@@ -53,13 +58,26 @@ func (r *replica) lastEnd(since time.Time) (count int, why string) {
 	return count, why
 }
 
+// recovered reports whether the current task has run clearly longer than those that have ended lately.
+func (r *replica) recovered(now time.Time) bool {
+	needed := startupTime
+	for _, t := range r.ended {
+		if end := reportedAt(t); now.Sub(end) < crashWindow {
+			needed = max(needed, 2*end.Sub(t.CreatedAt))
+		}
+	}
+	return r.current.Status.State == swarm.TaskStateRunning && now.Sub(reportedAt(r.current)) >= needed
+}
+
+func reportedAt(t *cluster.Task) time.Time { return cmp.Or(t.AppliedAt, t.Status.Timestamp) }
+
 // problem returns what is wrong with the current task, or "" if it runs or is starting for the first time.
 func (r *replica) problem(now time.Time) string {
 	t := r.current
 	switch ends, why := r.lastEnd(now.Add(-crashWindow)); {
 	case t.Status.State != swarm.TaskStateRunning && t.Status.Err != "":
 		return t.Status.Err
-	case ends > 1:
+	case ends > 1 && !r.recovered(now):
 		return "its tasks keep ending: " + why
 	case t.Status.State == swarm.TaskStateRunning:
 		return ""

@@ -1,0 +1,65 @@
+package problems
+
+import "fmt"
+
+// Level is the severity of a finding.
+type Level string
+
+const (
+	// Ok needs no action.
+	Ok Level = "ok"
+	// Warning is about something that works, but should not stay as it is.
+	Warning Level = "warning"
+	// Failure is about something that does not work.
+	Failure Level = "failure"
+)
+
+// Finding is the result of one check.
+type Finding struct {
+	// Check is the constant name of the check, one or two words: "disk", "clock", "quorum".
+	Check string
+	Level Level
+	// Says is the result, with its numbers.
+	Says string
+	// Cure says what to do, "" if there is nothing to do.
+	Cure string `json:",omitempty"`
+	// Notable is set if the finding is shown along with the problems, although its level is Ok.
+	Notable bool `json:",omitempty"`
+	// Subject names what has failed, for programs, such as "node/ID". It stays the same while Says changes. A warning
+	// or note with a subject is in the [List], like a failure.
+	Subject string `json:",omitempty"`
+	// Object is the id of the node or service to look at, if there is one.
+	Object string `json:",omitempty"`
+}
+
+// About returns the finding with a subject.
+func (f Finding) About(subject string) Finding {
+	f.Subject = subject
+	return f
+}
+
+// At returns the finding with the id of a node or service.
+func (f Finding) At(id string) Finding {
+	f.Object = id
+	return f
+}
+
+// Good returns a finding that needs no action.
+func Good(check, says string, args ...any) Finding {
+	return Finding{Check: check, Level: Ok, Says: fmt.Sprintf(says, args...)}
+}
+
+// Note returns a finding that needs no action, but that the user should see.
+func Note(check, says string, args ...any) Finding {
+	return Finding{Check: check, Level: Ok, Says: fmt.Sprintf(says, args...), Notable: true}
+}
+
+// Bad returns a warning. cure says what to do.
+func Bad(check, cure, says string, args ...any) Finding {
+	return Finding{Check: check, Level: Warning, Cure: cure, Says: fmt.Sprintf(says, args...)}
+}
+
+// Broken returns a failure. cure says what to do.
+func Broken(check, cure, says string, args ...any) Finding {
+	return Finding{Check: check, Level: Failure, Cure: cure, Says: fmt.Sprintf(says, args...)}
+}

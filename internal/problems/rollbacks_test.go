@@ -1,0 +1,96 @@
+package problems
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+func TestRollbackIsAProblemUnlessTheUserAskedForIt(t *testing.T) {
+	w := simulate.New(simulate.Options{})
+	step := func(err error) []Finding {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range w.Until(w.Now().Add(time.Minute)) {
+		}
+		return Stored(w.Snapshot(), nil, w.Now())
+	}
+	change := func(edit func(*cluster.Service) error) []Finding {
+		t.Helper()
+		s := *w.Snapshot().Service("web")
+		if err := edit(&s); err != nil {
+			t.Fatal(err)
+		}
+		return step(w.Commit(cluster.UpdateOf(&s)))
+	}
+	update := func(image string) []Finding {
+		return change(func(s *cluster.Service) error {
+			spec := s.Spec
+			spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: image}
+			return specs.Update(s, spec, s.Version.Index, specs.Credentials{})
+		})
+	}
+	s := &cluster.Service{}
+	s.ID, s.Spec.Name, s.Spec.Mode.Replicated = "web", "web", &swarm.ReplicatedService{Replicas: new(uint64(2))}
+	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "good"}
+	s.Spec.UpdateConfig = &swarm.UpdateConfig{Parallelism: 1, Monitor: 5 * time.Second, FailureAction: "rollback"}
+	step(w.Join(make([]simulate.Machine, 2)...))
+	step(w.Commit(cluster.CreateOf(s)))
+	step(w.SetBehavior(simulate.Behavior{Image: "bad", Do: simulate.Crash, After: time.Second}))
+
+	first, second := update("bad"), update("bad")
+	const says = "the update of web failed and was rolled back: task: non-zero exit"
+	if len(first) != 1 || !strings.HasPrefix(first[0].Says, says) {
+		t.Fatalf("after a failed update: %+v", first)
+	}
+	if len(second) != 1 || second[0].Subject == first[0].Subject {
+		t.Errorf("the second attempt would not be reported: %+v", second)
+	}
+	if list := Stored(w.Snapshot(), nil, w.Now().Add(rollbackShown)); list != nil {
+		t.Errorf("a day later: %+v", list)
+	}
+	if list := update("better"); list != nil {
+		t.Errorf("after a good update: %+v", list)
+	}
+	if list := change(specs.RollBack); list != nil {
+		t.Errorf("after the user's rollback: %+v", list)
+	}
+}
+
+func TestRollbackOfAStack(t *testing.T) {
+	failed := cluster.Release{State: cluster.ReleaseFailed, Reason: "web fails\ndetails"}
+	automatic := cluster.Release{Restores: 7, OnFailure: true}
+	for name, c := range map[string]struct {
+		history []cluster.Release
+		age     time.Duration
+		want    string
+	}{
+		"on failure": {[]cluster.Release{failed, automatic}, time.Hour,
+			"a deployment of stack shop failed and was rolled back to release 7: web fails"},
+		"by the user":    {[]cluster.Release{failed, {Restores: 7}}, 0, ""},
+		"deployed again": {[]cluster.Release{failed, automatic, {}}, 0, ""},
+		"long ago":       {[]cluster.Release{failed, automatic}, rollbackShown + time.Second, ""},
+	} {
+		var changes []cluster.Change
+		for i, r := range c.history {
+			r.ID, r.Stack, r.Number = fmt.Sprint("r", 8+i), "shop", 8+i
+			changes = append(changes, cluster.CreateOf(&r))
+		}
+		got := ""
+		for _, f := range Stored(snapshot(t, now.Add(-c.age), changes...), nil, now) {
+			got += f.Says
+		}
+		if got != c.want {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}

@@ -1,0 +1,35 @@
+package checkup
+
+import (
+	"slices"
+
+	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/node/doctor"
+)
+
+// maxServices is how many services are named for each kind of finding.
+const maxServices = 20
+
+// Shortened returns findings of which only the first ones about services are left.
+func Shortened(all []doctor.Finding) []doctor.Finding {
+	var services, others []doctor.Finding
+	for _, f := range all {
+		if f.Check == "services" {
+			services = append(services, f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	return slices.Concat(others, limit(services))
+}
+
+// limit shortens a long list of findings of one kind.
+func limit(all []doctor.Finding) []doctor.Finding {
+	if len(all) <= maxServices {
+		return all
+	}
+	rest := len(all) - maxServices
+	return append(all[:maxServices:maxServices],
+		doctor.Bad(all[0].Check, "See 'miniswarm service ls'.", "and %s, not listed here",
+			plural.Count(rest, "more service")))
+}

@@ -1,0 +1,156 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/notify"
+	"github.com/miniswarm/miniswarm/internal/problems"
+	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/volumelist"
+	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/node/internal/checkup"
+)
+
+const (
+	// reportLifetime is how long the report of a node is used. Its checks write to the disk and try the kernel.
+	reportLifetime = time.Minute
+	// changingLifetime holds for a report that is about to cause a message, so that nothing is told that is over.
+	changingLifetime = 4 * time.Second
+	// listTimeout is how long top and the page wait for new reports. After that they get the earlier ones.
+	listTimeout = 2 * time.Second
+)
+
+// surveyor makes the leader's list of what is wrong. It does nothing while nobody asks.
+type surveyor struct {
+	lm *localManager
+	// rounds asks run to renew the reports, and to close the channel then.
+	rounds chan chan struct{}
+
+	mu       sync.Mutex               // guards the rest
+	reports  map[string]doctor.Report // by node id; without the good findings
+	asked    map[string]time.Time
+	changing map[string]bool
+	ofCAs    []doctor.Finding
+}
+
+func newSurveyor(lm *localManager) *surveyor {
+	return &surveyor{
+		lm: lm, rounds: make(chan chan struct{}),
+		reports: map[string]doctor.Report{}, asked: map[string]time.Time{}, changing: map[string]bool{},
+	}
+}
+
+// findings runs all checks of the cluster that can find a problem without asking anybody. unknown has the subjects that
+// cannot be judged.
+func (s *surveyor) findings(
+	snap *cluster.Snapshot, volumes *volumelist.List, now time.Time,
+) (found []doctor.Finding, unknown []string) {
+	var failing, load []doctor.Finding
+	s.lm.manager.Usage(func(h *usage.History) {
+		failing, unknown = checkup.FailingDomains(h, snap, now)
+		load = checkup.Load(h, snap, now)
+	})
+	return slices.Concat(
+		problems.Nodes(snap),
+		checkup.Quorum(s.lm.store.Status(), snap),
+		problems.Services(snap, now),
+		failing,
+		checkup.Volumes(snap, volumes),
+		checkup.Images(snap, now),
+		checkup.Domains(snap, now),
+		load,
+		checkup.Notifications(snap, s.lm.reporter.Refused())), unknown
+}
+
+// survey returns the list, also as the notifications need it. It waits for the reports that are due until ctx ends.
+func (s *surveyor) survey(ctx context.Context) ([]doctor.Finding, notify.Survey) {
+	done := make(chan struct{})
+	select {
+	case s.rounds <- done:
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
+	case <-ctx.Done():
+	}
+	snap, now := s.lm.store.Snapshot(), time.Now()
+	found, unknown := s.findings(snap, volumelist.Of(snap, now), now)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list := checkup.Problems(snap, s.lm.store.Status(), append(found, s.ofCAs...), s.reports)
+	survey := checkup.Survey(snap, list, unknown, maps.Clone(s.reports))
+	clear(s.changing)
+	for _, key := range notify.Changing(snap.Notifier(), survey) {
+		if id, ok := checkup.ReportingNode(key); ok {
+			s.changing[id] = true
+		}
+	}
+	return list, survey
+}
+
+// run asks nodes and external CAs for the surveys, until ctx ends.
+func (s *surveyor) run(ctx context.Context) {
+	var probed time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case done := <-s.rounds:
+			snap := s.lm.store.Snapshot()
+			var asking sync.WaitGroup
+			for _, id := range s.due(snap) {
+				asking.Go(func() { _, _ = s.ask(ctx, snap, id) }) // what fails on a silent node stays unknown
+			}
+			if time.Since(probed) > reportLifetime {
+				found := checkup.ExternalCAs(s.lm.manager.ProbeExternalCAs(ctx), snap, s.lm.store.Members())
+				s.mu.Lock()
+				s.ofCAs, probed = found, time.Now()
+				s.mu.Unlock()
+			}
+			asking.Wait()
+			close(done)
+		}
+	}
+}
+
+// due returns the nodes whose reports are oldest. It returns only so many, so a large cluster takes longer.
+func (s *surveyor) due(snap *cluster.Snapshot) (ids []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ready := func(id string) bool { n := snap.Node(id); return n != nil && n.Status.State == swarm.NodeStateReady }
+	maps.DeleteFunc(s.asked, func(id string, _ time.Time) bool { return !ready(id) })
+	maps.DeleteFunc(s.reports, func(id string, _ doctor.Report) bool { return !ready(id) })
+	end := func(id string) time.Time {
+		if s.changing[id] {
+			return s.asked[id].Add(changingLifetime)
+		}
+		return s.asked[id].Add(reportLifetime)
+	}
+	for n := range snap.Nodes() {
+		if ready(n.ID) && time.Now().After(end(n.ID)) {
+			ids = append(ids, n.ID)
+		}
+	}
+	slices.SortFunc(ids, func(a, b string) int { return end(a).Compare(end(b)) })
+	return ids[:min(len(ids), concurrentReports)]
+}
+
+// ask returns a new report of a node, and keeps it for the list.
+func (s *surveyor) ask(ctx context.Context, snap *cluster.Snapshot, id string) (doctor.Report, error) {
+	r, err := s.lm.nodeReport(ctx, id)
+	checkup.NamePeers(snap, r.Findings)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reports[id], s.asked[id] = doctor.Report{Findings: problems.List(r.Findings)}, time.Now()
+	if err != nil {
+		delete(s.reports, id)
+	}
+	return r, err
+}
