@@ -5,6 +5,8 @@ import (
 	"net/http"
 
 	cerrdefs "github.com/containerd/errdefs"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
 )
 
 // serveImageQuery tells the leader whether this node's engine has an image. The leader asks before it refuses an image
@@ -16,4 +18,22 @@ func (a *Agent) serveImageQuery(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	_ = json.NewEncoder(w).Encode(struct{ Missing bool }{err != nil}) // fails only if the leader is gone
+}
+
+// serveImageVolumes tells the leader the VOLUME paths of those of some images that the engine has. engine may be nil.
+func serveImageVolumes(engine *docker.Adapter) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var images []string
+		if err := json.NewDecoder(r.Body).Decode(&images); err != nil || engine == nil {
+			http.Error(w, "cannot look up the images", http.StatusBadRequest)
+			return
+		}
+		known := make(map[string][]string)
+		for _, ref := range images {
+			if paths, err := docker.ImageVolumes(r.Context(), engine, ref); err == nil {
+				known[ref] = paths
+			}
+		}
+		_ = json.NewEncoder(w).Encode(known) // fails only if the leader is gone
+	}
 }

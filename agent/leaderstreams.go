@@ -73,8 +73,10 @@ func (a *Agent) streamHandler() http.Handler {
 		mux.Handle("POST "+volumecopy.Path, a.copies)
 	}
 	mux.HandleFunc("GET /image", a.serveImageQuery)
+	mux.Handle("POST /image-volumes", serveImageVolumes(a.cfg.VolumeCopies))
 	mux.Handle("POST "+volumecopy.PathPull, serveImagePull(a.worker.runtime))
 	mux.HandleFunc("POST /missing-paths", serveMissingPaths)
+	mux.Handle("POST /seed-obstacles", serveSeedObstacles(a.project))
 	mux.HandleFunc("POST /service-warnings/{id}", a.serveServiceWarnings)
 	mux.Handle("POST "+protocol.PathReadiness+"{task}", serveResponses(a.worker.runnerOf))
 	mux.Handle(portforward.Pattern, a.forwards)

@@ -42,6 +42,12 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 			warnings = slices.Concat(warnings, c.Warnings(), c.VolumeWarnings(volumes))
 		}
 	}
+	if tasks := startedTasks(a.worker, r.PathValue("id")); len(tasks) > 0 && r.URL.Query().Get("only") == "" {
+		if t := tasks[0]; t.Spec.ContainerSpec != nil {
+			warnings = append(warnings,
+				a.project.Warnings(r.Context(), t.ServiceAnnotations.Name, t.Spec.ContainerSpec.Mounts)...)
+		}
+	}
 	slices.Sort(warnings)
 	_ = json.NewEncoder(w).Encode(slices.Compact(warnings)) // the leader does without an answer
 }

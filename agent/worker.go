@@ -161,6 +161,7 @@ func (w *worker) runLocked(saved taskdb.Task) {
 	log := w.log.With("task", t.ID, "service", t.ServiceAnnotations.Name)
 	report := func(t *cluster.Task, st swarm.TaskStatus) {
 		w.withdrawIfFailed(t, st)
+		takeBackEdits(w, t, st)
 		w.reporter.put(t.ID, st)
 		w.save(r)
 	}

@@ -50,10 +50,18 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		wrongPorts = lm.wrongPorts(gctx)
 		return nil
 	})
+	var unnamed []volumereport.Unnamed
 	for n := range snap.Nodes() {
 		if n.Status.State != swarm.NodeStateReady {
 			continue
 		}
+		g.Go(func() error {
+			found := checkup.AskForUnnamed(gctx, lm.manager.Dial, n.ID)
+			mu.Lock()
+			defer mu.Unlock()
+			unnamed = append(unnamed, found...)
+			return nil
+		})
 		g.Go(func() error {
 			r, err := lm.surveyor.ask(gctx, snap, n.ID)
 			mu.Lock()
@@ -81,6 +89,7 @@ func (lm *localManager) clusterCheckup(ctx context.Context) doctor.Cluster {
 		checkup.Versions(c.Nodes),
 		checkup.Autoscaling(snap, lm.manager.Autoscaling),
 		wrongPorts,
+		checkup.UnnamedVolumes(snap, unnamed),
 		checkup.NodesWithoutProxy(snap),
 		checkup.Labels(snap),
 		checkup.Balancing(snap),

@@ -369,6 +369,7 @@ func (c *Controller) startIfCreated(ctx context.Context) error {
 	if err := c.makeFiles(ctx); err != nil {
 		return err
 	}
+	BringEdits(ctx, c.rt, c.task) // not in Prepare: the task before this one may write until it has stopped
 	return c.start(ctx, have.ID)
 }
 

@@ -26,12 +26,43 @@ func (c *Controller) provideProjectMounts(ctx context.Context, want *Container) 
 	if c.rt.Project == nil {
 		return errors.New("this node cannot provide a project's files; this is a bug in miniswarm, please report it")
 	}
-	info, err := c.rt.info.get(ctx, c.rt.Engine, c.rt.Watcher.Epoch())
+	adapt, err := fileAdapter(ctx, c.rt)
 	if err != nil {
 		return err
 	}
+	return c.rt.Project.Provide(ctx, c.task.ID, want.Host.Mounts, adapt)
+}
+
+// editBringer is a [ProjectMounts] that brings the edits of a project's folders to the volumes that were made of them.
+type editBringer interface {
+	BringEdits(ctx context.Context, mounts []mount.Mount, adapt func(string, fs.FileInfo) error) error
+}
+
+// BringEdits gives a task's volumes the version of the project's folders that its spec names. If that fails, the task
+// runs with what they have, and the deployment warns.
+func BringEdits(ctx context.Context, rt *Runtime, t *cluster.Task) {
+	project, ok := rt.Project.(editBringer)
+	if c := t.Spec.ContainerSpec; !ok || c == nil || !slices.ContainsFunc(c.Mounts, cluster.IsProjectMount) {
+		return
+	}
+	adapt, err := fileAdapter(ctx, rt)
+	if err == nil {
+		err = project.BringEdits(ctx, t.Spec.ContainerSpec.Mounts, adapt)
+	}
+	if err != nil && ctx.Err() == nil {
+		rt.Logger.Warn("folder's edit is not deployed", "service", t.ServiceAnnotations.Name, "err", err,
+			"todo", "run 'miniswarm stack deploy', which says how to get it there")
+	}
+}
+
+// fileAdapter returns a function that gives a file the owner and the label that the engine's containers need.
+func fileAdapter(ctx context.Context, rt *Runtime) (func(string, fs.FileInfo) error, error) {
+	info, err := rt.info.get(ctx, rt.Engine, rt.Watcher.Epoch())
+	if err != nil {
+		return nil, err
+	}
 	uid, gid := remapped(info)
-	return c.rt.Project.Provide(ctx, c.task.ID, want.Host.Mounts, func(path string, file fs.FileInfo) error {
+	return func(path string, file fs.FileInfo) error {
 		if hasSecurityOption(info, "selinux") && file.Mode().Type() != fs.ModeSymlink {
 			if err := labelForContainers(path); err != nil {
 				return err
@@ -41,5 +72,5 @@ func (c *Controller) provideProjectMounts(ctx context.Context, want *Container) 
 			return os.Lchown(path, uid+int(st.Uid), gid+int(st.Gid))
 		}
 		return nil
-	})
+	}, nil
 }

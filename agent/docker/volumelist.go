@@ -2,10 +2,13 @@ package docker
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/volume"
 	"github.com/docker/docker/client"
 )
@@ -16,6 +19,17 @@ func (a *Adapter) NamedVolumes(ctx context.Context) ([]*volume.Volume, error) {
 		return cli.VolumeList(ctx, volume.ListOptions{Filters: filters.NewArgs(filters.Arg("driver", "local"))})
 	})
 	return list.Volumes, err
+}
+
+// ImageVolumes returns the paths that an image declares as a VOLUME.
+func ImageVolumes(ctx context.Context, a *Adapter, ref string) ([]string, error) {
+	im, err := call(ctx, a, func(cli *client.Client) (image.InspectResponse, error) {
+		return cli.ImageInspect(ctx, ref)
+	})
+	if err != nil || im.Config == nil {
+		return nil, err
+	}
+	return slices.Collect(maps.Keys(im.Config.Volumes)), nil
 }
 
 // AllContainers lists all containers, running or not, including those that other programs created.

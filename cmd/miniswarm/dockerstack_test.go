@@ -42,7 +42,7 @@ func (rec *recorder) ServeHTTP(w http.ResponseWriter, r *http.Request, to http.H
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	onlyAsks := r.URL.Path == "/miniswarm/check" || r.URL.Path == "/miniswarm/plan/bind-sources"
+	onlyAsks := r.URL.Path == "/miniswarm/check" || strings.HasPrefix(r.URL.Path, "/miniswarm/plan/")
 	ofHistory := strings.HasPrefix(r.URL.Path, "/miniswarm/stacks/") // Docker has no releases
 	if r.Method != http.MethodGet && r.Method != http.MethodHead && !onlyAsks && !ofHistory {
 		var indented bytes.Buffer

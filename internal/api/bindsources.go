@@ -10,6 +10,8 @@ type SourcesRequest struct {
 	Images []string
 	// Constraints has those of each service, by its name.
 	Constraints map[string][]string
+	// Seeds has, for some of the Volumes, the id of the files that they should get.
+	Seeds map[string]string `json:",omitempty"`
 }
 
 // SourcesAnswer has all nodes, ordered by name.
@@ -34,4 +36,6 @@ type NodeSources struct {
 	Missing []string `json:",omitempty"`
 	// Volumes are from its last report.
 	Volumes []string `json:",omitempty"`
+	// Obstacles says for each of its Volumes why it cannot get its seed, "" if it can. An earlier release gives none.
+	Obstacles map[string]string `json:",omitempty"`
 }

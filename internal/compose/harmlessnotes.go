@@ -10,7 +10,10 @@ const (
 	reachAllPorts   = "services on the same network can reach all of each other's ports"
 	describesPort   = "it only describes the port"
 	dotsAreReplaced = "has - for each dot in the cluster, whose names have no dots; containers find services under both"
-	restartsAnyTime = "read as deploy.restart_policy with condition: any"
+	restartsAnyTime = readAsPolicy + "any"
+	readAsPolicy    = "read as deploy.restart_policy with condition: "
+	neverRestarts   = "read as the restart condition none: a replica that ends, or whose node fails, is not replaced"
+	needsNoAction   = "no action is needed"
 )
 
 // harmless has the texts of the notes that ask nothing of the user, each with its part of their summary.
@@ -19,6 +22,20 @@ var harmless = map[string]string{
 	dotsAreReplaced:             "dots in names become - in the cluster",
 	"ignored: " + reachAllPorts: "expose is not needed",
 	"ignored: " + describesPort: "descriptions of ports are ignored",
+}
+
+// NotesAgain returns the notes for a later deployment. Of those that need no action, it has only the ones about the
+// services for whose keys isNew holds.
+func (s *Stack) NotesAgain(isNew func(service string) bool) []Note {
+	return summarizeHarmless(slices.DeleteFunc(slices.Clone(s.allNotes), func(n Note) bool {
+		for key := range s.services {
+			if isNew(key) && strings.HasPrefix(n.Path+".", "services."+key+".") {
+				return false
+			}
+		}
+		return harmless[n.Text] != "" || n.Text == neverRestarts || strings.HasPrefix(n.Text, readAsPolicy) ||
+			strings.Contains(n.Text, needsNoAction)
+	}))
 }
 
 // summarizeHarmless replaces several harmless notes by one, at the place of the first, so that they hide no others.
@@ -41,7 +58,7 @@ func summarizeHarmless(notes []Note) (out []Note) {
 		}
 	}
 	if count > 1 {
-		out[first].Text = fmt.Sprintf("no action is needed for this and similar keys (%d in all): %s",
+		out[first].Text = fmt.Sprintf(needsNoAction+" for this and similar keys (%d in all): %s",
 			count, strings.Join(parts, "; "))
 	}
 	return out

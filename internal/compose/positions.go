@@ -21,7 +21,7 @@ func (p place) error(text string) *FileError {
 
 // differs returns a note that only tells how another program differs.
 func differs(here, elsewhere string) string {
-	return here + "; no action is needed (" + elsewhere + ")"
+	return here + "; " + needsNoAction + " (" + elsewhere + ")"
 }
 
 // note adds a note, once for a line that several services use through an alias or through extends.

@@ -12,7 +12,7 @@ func (c *service) readRestart() {
 	if policy != nil && isAlways(policy.Condition) {
 		policy.Condition = "any"
 	}
-	text := "read as deploy.restart_policy with condition: " + strings.Replace(c.Restart, ":", ", max_attempts: ", 1)
+	text := readAsPolicy + strings.Replace(c.Restart, ":", ", max_attempts: ", 1)
 	switch {
 	case c.Restart == "":
 		return
@@ -22,7 +22,7 @@ func (c *service) readRestart() {
 		text = restartsAnyTime
 	case c.Restart == "no":
 		c.Deploy.RestartPolicy = &model.RestartPolicy{Condition: "none"}
-		text = "read as the restart condition none: a replica that ends, or whose node fails, is not replaced"
+		text = neverRestarts
 	}
 	c.stack.note(c.at("restart"), text)
 }

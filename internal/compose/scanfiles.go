@@ -178,7 +178,7 @@ func (d *document) scanIncluded(item entry) error {
 		}
 		if filepath.Dir(d.path(file.value)) != filepath.Clean(dir) {
 			d.stack.note(at, "relative paths in "+shortPath(d.path(file.value))+" start from the directory "+
-				shortPath(dir)+" ("+origin+"), not from that file's own; no action is needed if you expect that")
+				shortPath(dir)+" ("+origin+"), not from that file's own; "+needsNoAction+" if you expect that")
 		}
 		opened = append(opened, copiedFile{docs: docs})
 	}

@@ -1,7 +1,9 @@
 package imagestore
 
 import (
+	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -32,6 +34,8 @@ type imageReader struct {
 	read  func(cluster.Blob) ([]byte, error)
 	image cluster.Image
 	sizes map[string]int64
+	// volumes has the paths that its configurations declare as a VOLUME.
+	volumes []string
 }
 
 // readImage returns the record of the image with that manifest or index, without names and holders.
@@ -39,6 +43,14 @@ func readImage(root cluster.Blob, read func(cluster.Blob) ([]byte, error)) (clus
 	r := imageReader{read: read, image: cluster.Image{ID: root.Digest}, sizes: map[string]int64{}}
 	err := r.manifest(root)
 	return r.image, err
+}
+
+// Volumes returns the paths that a kept image declares as a VOLUME, for any of its platforms.
+func (s *Store) Volumes(ctx context.Context, img *cluster.Image) ([]string, error) {
+	read := func(b cluster.Blob) ([]byte, error) { return s.fetcher.read(ctx, b) }
+	r := imageReader{read: read, sizes: map[string]int64{}}
+	err := r.manifest(img.Blobs[0])
+	return r.volumes, err
 }
 
 // add reports whether the blob is new to the image.
@@ -106,6 +118,9 @@ func (r *imageReader) manifest(b cluster.Blob) error {
 	if d, err = r.describe(config); d == nil {
 		return err
 	}
+	var runs struct{ Volumes map[string]any }
+	_ = json.Unmarshal(d.Config, &runs) // the engine judges the configuration
+	r.volumes = slices.AppendSeq(r.volumes, maps.Keys(runs.Volumes))
 	p := swarm.Platform{OS: d.OS, Architecture: d.Architecture}
 	if p.OS != "" && p.OS != "unknown" && !slices.Contains(r.image.Platforms, p) { // attestations say "unknown"
 		r.image.Platforms = append(r.image.Platforms, p)

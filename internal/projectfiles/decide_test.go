@@ -29,6 +29,9 @@ type world struct {
 	version  string // of all local content
 	deployed map[string]swarm.Service
 	lines    string
+	news     []Line
+	sent     []string
+	changed  string // the nodes on which tasks have changed the volumes
 }
 
 func newWorld() *world {
@@ -66,15 +69,17 @@ func (w *world) deploy(services ...string) string {
 		p.Services = append(p.Services, s)
 	}
 	p.FindBinds(func(_ string, m mount.Mount) (bool, bool) { return relative[m.Source], true },
-		func(source string, _ bool) Local { return w.local[source] })
+		func(source string, _ bool, _ ...string) Local { return w.local[source] })
 	plan := p.Decide(w.answer(p.Question()))
-	w.lines = fmt.Sprint(plan.Lines())
-	if slices.ContainsFunc(plan.Lines(), func(l Line) bool { return l.Level == Refusal }) {
-		return "refused"
-	}
 	ids := make(map[string]string)
 	for _, source := range plan.Archives() {
 		ids[source] = "v" + w.version
+	}
+	plan.HoldBackEdits(w.answer(plan.Identify(ids)))
+	w.lines, w.sent = fmt.Sprint(plan.Lines()), plan.Archives()
+	w.news = slices.DeleteFunc(plan.Lines(), func(l Line) bool { return l.Level == Repeated })
+	if slices.ContainsFunc(plan.Lines(), func(l Line) bool { return l.Level == Refusal }) {
+		return "refused"
 	}
 	plan.Apply(ids)
 	w.deployed = make(map[string]swarm.Service)
@@ -120,6 +125,12 @@ func (w *world) answer(q api.SourcesRequest) (a api.SourcesAnswer) {
 		}
 		n.Missing = slices.DeleteFunc(slices.Clone(q.Paths), func(p string) bool { return n.Silent || in(w.has[p]) })
 		n.Volumes = slices.DeleteFunc(slices.Clone(q.Volumes), func(v string) bool { return !in(w.has[v]) })
+		if !n.Silent && !n.Old {
+			n.Obstacles = make(map[string]string)
+			for volume := range q.Seeds {
+				n.Obstacles[volume] = map[bool]string{true: "a task has changed it"}[in(w.changed)]
+			}
+		}
 		a.Nodes = append(a.Nodes, n)
 	}
 	return a
@@ -191,12 +202,12 @@ func TestLaterDeployments(t *testing.T) {
 		}
 	}
 
-	// New content rolls out, but never into a volume. Nodes that get the paths change nothing.
+	// New content rolls out, but not into the volume of a silent node. Nodes that get the paths change nothing.
 	w = newWorld()
 	expect("./a.conf:ro ./html /srv", "sent:v1 seeded:v1 created", "")
 	w.version, w.silent = "2", "vm2"
 	w.has = map[string]string{"/p/a.conf": "all", "/p/html": "all", "/srv": "all", nameFor("s", "./html"): "vm2"}
-	expect("./a.conf:ro ./html /srv", "sent:v2 seeded:v1 created", "not copied again")
+	expect("./a.conf:ro ./html /srv", "sent:v2 seeded:v1 created", "NOT deployed: vm2 has volume")
 	w.has, w.lost = map[string]string{nameFor("s", "./html"): "vm2"}, []string{"v1"}
 	expect("./a.conf:ro ./html", "sent:v2 seeded:v2", "")
 	expect("./a.conf:ro ./html:ro", "sent:v2 sent:v2", "takes the place of volume s_html-")

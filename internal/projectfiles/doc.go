@@ -2,8 +2,9 @@
 // machine, on some nodes, or nowhere. It also packs the files that are sent.
 //
 // A deployment calls [Inspect] for each source of the project, asks the nodes the [Project.Question], lets
-// [Project.Decide] make a [Plan], stores an archive of [Pack] for each of the plan's [Plan.Archives], and applies the
-// plan to its services. Only Inspect and Pack do I/O.
+// [Project.Decide] make a [Plan], and packs each of the [Plan.Archives]. With their ids, [Plan.Identify] finds the
+// folders that were edited, and [Plan.HoldBackEdits] those whose volumes cannot take that. The deployment then stores
+// the remaining archives, and applies the plan to its services. Only Inspect and Pack do I/O.
 //
 // Three rules keep a service from starting without its data:
 //

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -46,8 +48,8 @@ type Local struct {
 }
 
 // Inspect looks at a source. It reads no file, and stops at the limits. Unless the source may be sent, it does not look
-// into a folder.
-func Inspect(source string, maySend bool) Local {
+// into a folder. covered is as for [Pack].
+func Inspect(source string, maySend bool, covered ...string) Local {
 	info, err := os.Stat(source)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
@@ -64,7 +66,7 @@ func Inspect(source string, maySend bool) Local {
 	if !maySend {
 		return local
 	}
-	local.Err = walk(source, func(h *tar.Header, _ io.Reader) error {
+	local.Err = walk(source, covered, func(h *tar.Header, _ io.Reader) error {
 		if local.Bytes += h.Size; h.Name != Root {
 			local.Kind = Folder
 		}
@@ -78,8 +80,8 @@ func Inspect(source string, maySend bool) Local {
 
 // Pack writes a source as a tar archive. The same names, content, owners and permissions give the same bytes. Links
 // inside a folder stay links, as in a bind mount. Sockets, devices and .git are left out. The source "" is an empty
-// folder.
-func Pack(w io.Writer, source string) error {
+// folder. The covered files and folders are empty: they are needed only as mount points.
+func Pack(w io.Writer, source string, covered ...string) error {
 	archive := tar.NewWriter(w)
 	add := func(h *tar.Header, content io.Reader) error {
 		h.ModTime, h.Format = time.Unix(0, 0), tar.FormatGNU // takes names in any encoding
@@ -96,7 +98,7 @@ func Pack(w io.Writer, source string) error {
 	if source == "" {
 		err = add(&tar.Header{Typeflag: tar.TypeDir, Name: Root, Mode: 0o755}, nil)
 	} else {
-		err = walk(source, add)
+		err = walk(source, covered, add)
 	}
 	if err != nil {
 		return err
@@ -105,7 +107,7 @@ func Pack(w io.Writer, source string) error {
 }
 
 // walk visits the entries of a source in the order of their names. Only a file has content.
-func walk(source string, visit func(h *tar.Header, content io.Reader) error) error {
+func walk(source string, covered []string, visit func(h *tar.Header, content io.Reader) error) error {
 	root, err := filepath.EvalSymlinks(source)
 	if err != nil {
 		return err
@@ -123,12 +125,19 @@ func walk(source string, visit func(h *tar.Header, content io.Reader) error) err
 			return err
 		}
 		h := headerOf(path.Join(Root, name[len(root):]), info)
+		isCovered := slices.Contains(covered, strings.TrimPrefix(h.Name, Root+"/")) && name != root
+		if isCovered {
+			h.Size = 0
+		}
 		if entries, bytes = entries+1, bytes+h.Size; entries > MaxEntries || bytes > MaxBytes {
 			return ErrTooLarge
 		}
 		switch h.Typeflag {
 		case tar.TypeDir:
-			return visit(h, nil)
+			if err := visit(h, nil); err != nil || !isCovered {
+				return err
+			}
+			return fs.SkipDir
 		case tar.TypeSymlink:
 			if h.Linkname, err = os.Readlink(name); err != nil {
 				return err

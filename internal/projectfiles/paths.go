@@ -15,14 +15,16 @@ func isBelow(p, folder string) bool {
 	return p != folder && strings.HasPrefix(p, strings.TrimSuffix(folder, "/")+"/")
 }
 
+func isWithin(p, folder string) bool { return p == folder || isBelow(p, folder) }
+
 // inside reports whether a source is the project's directory, or in it.
 func (p *Project) inside(source string) bool {
-	return p.Dir != "/" && (source == p.Dir || isBelow(source, p.Dir))
+	return p.Dir != "/" && isWithin(source, p.Dir)
 }
 
 // isWhole reports whether a source has the whole project in it. Such a mount is there for the code or for the machine,
 // so the other sources in it are decided by themselves.
-func (p *Project) isWhole(source string) bool { return source == p.Dir || isBelow(p.Dir, source) }
+func (p *Project) isWhole(source string) bool { return isWithin(p.Dir, source) }
 
 // relative returns a source as a file in the project's directory would name it.
 func (p *Project) relative(source string) string {
@@ -82,5 +84,5 @@ var systemPaths = strings.Fields("/dev /proc /sys /run /var/run /lib/modules /et
 // mayBeFolder reports whether a source that exists nowhere may be created as a folder.
 func mayBeFolder(source string) bool {
 	return !slices.Contains(fileExtensions, strings.ToLower(path.Ext(source))) &&
-		!slices.ContainsFunc(systemPaths, func(dir string) bool { return source == dir || isBelow(source, dir) })
+		!slices.ContainsFunc(systemPaths, func(dir string) bool { return isWithin(source, dir) })
 }

@@ -23,6 +23,10 @@ type Plan struct {
 	decisions []decision
 	// pins has the nodes that services must run on, by the names of the services.
 	pins map[string]*api.NodeSources
+	// ids has those of the archives, by source.
+	ids map[string]string
+	// heldBack says why volumes do not get the edits of their folders, by their names.
+	heldBack map[string]string
 }
 
 // nestVolumes makes a new volume a part of the volume of a folder above it, so that services share what they would
@@ -79,22 +83,33 @@ func (p *Plan) archiveOf(d decision) (source string, ok bool) {
 		return d.Source, true
 	case seeded:
 		_, isDeployed := p.deployedSeed(d)
-		isFilled := isDeployed && len(p.nodesWithVolume(p.volumeOf(d))) > 0
-		return d.root, !isFilled && slices.ContainsFunc(p.binds, func(b *bind) bool {
-			return b.Source == d.root && b.local.Err == nil && (b.local.Kind == Folder || b.local.Kind == EmptyFolder)
+		isFilled := len(p.nodesWithVolume(p.volumeOf(d))) > 0
+		if isDeployed && p.heldBack[p.volumeOf(d)] != "" {
+			return "", false
+		}
+		// An empty folder is no edit: Compose leaves one wherever the project's data is not.
+		return d.root, slices.ContainsFunc(p.binds, func(b *bind) bool {
+			return b.Source == d.root && b.local.Err == nil &&
+				(b.local.Kind == Folder || b.local.Kind == EmptyFolder && !isFilled)
 		})
 	}
 	return "", false
 }
 
-// deployedSeed returns the seed that a volume has in the stack now, which may be none. Once a node has the volume,
-// another seed would replace the tasks, and change nothing in the volume.
+// deployedSeed returns the seed that a volume has in the stack now, which may be none.
 func (p *Plan) deployedSeed(d decision) (id string, ok bool) {
 	m, ok := p.deployedVolume(d.service, p.volumeOf(d))
 	if id, _ = cluster.Seed(m); slices.Contains(p.LostImages, id) {
 		return "", false
 	}
 	return id, ok
+}
+
+// IsDeployed reports whether a mount of the stack has the files with that id now.
+func (p *Plan) IsDeployed(id string) bool {
+	return slices.ContainsFunc(p.binds, func(b *bind) bool {
+		return slices.Contains(cluster.KeptImages(&p.deployed(b.service).TaskTemplate), id)
+	})
 }
 
 // Apply changes the project's services. ids has the id of each of the [Plan.Archives].

@@ -24,6 +24,8 @@ type Project struct {
 	Deployed map[string]swarm.Service
 	// SendAlways sends files and read-only folders also if the nodes have them.
 	SendAlways bool
+	// Prunes is set if the deployment removes the Deployed services that are not among the Services.
+	Prunes bool
 
 	binds []*bind
 }
@@ -44,9 +46,8 @@ type bind struct {
 // inspect is normally [Inspect].
 func (p *Project) FindBinds(
 	written func(service string, m mount.Mount) (relative, mayCreate bool),
-	inspect func(source string, maySend bool) Local,
+	inspect func(source string, maySend bool, covered ...string) Local,
 ) bool {
-	locals := make(map[string]Local)
 	for i := range p.Services {
 		s := &p.Services[i]
 		for j, m := range mountsOf(s) {
@@ -57,18 +58,52 @@ func (p *Project) FindBinds(
 			b := &bind{service: s, index: j, Mount: m}
 			b.relative, b.mayCreate = written(s.Name, m)
 			b.Source = path.Clean(m.Source)
-			if b.ofProject = b.relative || p.inside(b.Source); b.ofProject {
-				if _, ok := locals[b.Source]; !ok {
-					locals[b.Source] = inspect(b.Source, true)
-				}
-				b.local = locals[b.Source]
-			} else {
-				b.outside = inspect(b.Source, false).Kind
-			}
+			b.ofProject = b.relative || p.inside(b.Source)
 			p.binds = append(p.binds, b)
 		}
 	}
+	locals := make(map[string]Local)
+	for _, b := range p.binds {
+		if !b.ofProject {
+			b.outside = inspect(b.Source, false).Kind
+			continue
+		}
+		if _, ok := locals[b.Source]; !ok {
+			locals[b.Source] = inspect(b.Source, true, p.Covered(b.Source)...)
+		}
+		b.local = locals[b.Source]
+	}
 	return len(p.binds) > 0
+}
+
+// Covered returns the paths in a source that no container sees, because other mounts cover them. They are relative.
+func (p *Project) Covered(source string) (covered []string) {
+	var hidden []string
+	for _, b := range p.binds {
+		if b.Source == source {
+			hidden = append(hidden, b.covered()...)
+		}
+	}
+	for _, h := range hidden {
+		if !slices.ContainsFunc(p.binds, func(b *bind) bool {
+			shares := b.Source == source || isBelow(b.Source, source) && !p.isWhole(source)
+			covers := slices.ContainsFunc(b.covered(), func(c string) bool { return isWithin(h, c) })
+			return shares && (isWithin(b.Source, h) || isBelow(h, b.Source) && !covers)
+		}) {
+			covered = append(covered, strings.TrimPrefix(h[len(source):], "/"))
+		}
+	}
+	return covered
+}
+
+// covered returns the paths in the source at which the service has other mounts.
+func (b *bind) covered() (paths []string) {
+	for _, m := range mountsOf(b.service) {
+		if target := path.Clean(m.Target); isBelow(target, b.Target) {
+			paths = append(paths, path.Join(b.Source, target[len(b.Target):]))
+		}
+	}
+	return paths
 }
 
 // Question returns what [Project.Decide] must know of the nodes.

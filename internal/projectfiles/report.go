@@ -6,6 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -14,7 +15,9 @@ type Level int
 
 // The levels. A deployment must not go on after a Refusal.
 const (
-	Outcome Level = iota
+	// Repeated is an Outcome that needs no action, and that an earlier deployment has told.
+	Repeated Level = iota
+	Outcome
 	Warning
 	Refusal
 )
@@ -37,13 +40,35 @@ func (p *Plan) Lines() (lines []Line) {
 			continue
 		}
 		if text := p.outcome(d); text != "" {
-			add(Outcome, text)
+			add(p.levelOfOutcome(d), text)
+		}
+		if why := p.notDeployed(d); why != "" {
+			add(Warning, why)
 		}
 		for _, text := range p.warnings(d) {
 			add(Warning, text)
 		}
 	}
 	return lines
+}
+
+func (p *Plan) levelOfOutcome(d decision) Level {
+	old, isSame := p.deployedMount(d.bind), false
+	switch d.fate {
+	case sent:
+		source, _ := p.archiveOf(d)
+		id, _ := cluster.SentFiles(old)
+		isSame = id == p.ids[source] && old.ReadOnly == d.ReadOnly
+	case created, seeded:
+		isSame = isVolume(p.volumeOf(d))(old) && p.where(d) != "" && !p.isEdited(d)
+	case stays:
+		isSame = isBindOf(d.Source)(old) && (d.node == nil && p.isData(d.bind) ||
+			d.node != nil && !d.node.Drained && pinOf(p.deployed(d.service), d.service) == d.node.ID)
+	}
+	if isSame {
+		return Repeated
+	}
+	return Outcome
 }
 
 func (p *Plan) shown(b *bind) string {
@@ -86,15 +111,17 @@ func (p *Plan) volumeOutcome(d decision) string {
 	switch {
 	case d.root != d.Source:
 		return "is a part of volume " + name + p.where(d)
-	case p.where(d) != "" && d.local.Kind == Folder:
-		return "is volume " + name + p.where(d) + "; the folder is not copied again"
+	case p.isEdited(d) && p.heldBack[name] == "":
+		return "is volume " + name + p.where(d) + ", which gets the folder as it is now"
+	case p.where(d) != "" && d.local.Err != nil:
+		return "is volume " + name + p.where(d) + "; edits do not arrive, because " + d.local.Err.Error()
 	case p.where(d) != "":
 		return "is volume " + name + p.where(d)
 	case d.exists:
 		return "is volume " + name + ", which no node has now"
 	case d.local.Kind == Folder:
-		return fmt.Sprintf("becomes volume %s, with a copy of the folder (%s); to send each change instead, add :ro",
-			name, scheduler.FormatBytes(d.local.Bytes))
+		return fmt.Sprintf("becomes volume %s, with a copy of the folder (%s); edits arrive until a task writes "+
+			"to it; if none should, add :ro", name, scheduler.FormatBytes(d.local.Bytes))
 	}
 	return "becomes the new volume " + name
 }

@@ -35,13 +35,16 @@ type Question struct {
 	Names []string
 	// Measure asks for exact sizes. Otherwise the answer has the latest ones and costs the node little.
 	Measure bool
+	// Unnamed asks for the volumes without a name instead.
+	Unnamed bool
 }
 
 // Answer is what a node has now.
 type Answer struct {
 	Volumes []Volume
 	// Omitted is the number of volumes beyond the [Limit].
-	Omitted int `json:",omitempty"`
+	Omitted int       `json:",omitempty"`
+	Unnamed []Unnamed `json:",omitempty"`
 }
 
 // Volume is one of a node's volumes.
@@ -67,7 +70,8 @@ func (t *Tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
-	a, err := t.answer(r.Context(), Question{Names: r.URL.Query()["name"], Measure: r.URL.Query().Has("measure")})
+	q := r.URL.Query()
+	a, err := t.answer(r.Context(), Question{Names: q["name"], Measure: q.Has("measure"), Unnamed: q.Has("unnamed")})
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return
@@ -76,6 +80,10 @@ func (t *Tracker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (t *Tracker) answer(ctx context.Context, q Question) (a Answer, err error) {
+	if q.Unnamed {
+		a.Unnamed, err = t.unnamed(ctx)
+		return a, err
+	}
 	if err := t.Refresh(ctx); err != nil {
 		return a, err
 	}
@@ -135,6 +143,9 @@ func Ask(ctx context.Context, dial Dial, nodeID string, q Question) (*Answer, er
 	query := url.Values{"name": q.Names}
 	if q.Measure {
 		query.Set("measure", "1")
+	}
+	if q.Unnamed {
+		query.Set("unnamed", "1")
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+Path+"?"+query.Encode(), nil)
 	if err != nil {

@@ -147,20 +147,24 @@ func meetsConstraints(n *cluster.Node, texts []string) bool {
 
 // missingPaths asks a node which of the paths it lacks.
 func (s *Server) missingPaths(ctx context.Context, c Control, nodeID string, paths []string) ([]string, error) {
-	body, err := json.Marshal(paths)
+	return postToNode[[]string](ctx, s.nodeProxy(c, nodeID, "").Transport, "/missing-paths", paths)
+}
+
+// postToNode asks a node a question. Question and answer are JSON.
+func postToNode[T any](ctx context.Context, node http.RoundTripper, path string, question any) (answer T, err error) {
+	body, err := json.Marshal(question)
 	if err != nil {
-		return nil, err
+		return answer, err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node/missing-paths", bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node"+path, bytes.NewReader(body))
 	if err != nil {
-		return nil, err
+		return answer, err
 	}
-	resp, err := s.nodeProxy(c, nodeID, "").Transport.RoundTrip(req)
+	resp, err := node.RoundTrip(req)
 	if err != nil {
-		return nil, err
+		return answer, err
 	}
 	defer resp.Body.Close()
-	var missing []string
-	err = localengine.DecodeAnswer(resp, &missing)
-	return missing, err
+	err = localengine.DecodeAnswer(resp, &answer)
+	return answer, err
 }

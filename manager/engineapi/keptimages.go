@@ -28,15 +28,23 @@ type ImageSource interface {
 // imageEndpoint is an endpoint that uses this manager's image store, and returns its answer.
 type imageEndpoint func(*imagestore.Store, *http.Request) (any, error)
 
-func (e imageEndpoint) serve(c Control, w http.ResponseWriter, r *http.Request) error {
+// imageStoreOf returns nil if the manager keeps no images.
+func imageStoreOf(c Control) *imagestore.Store {
 	if leader, ok := c.(leaderControl); ok {
 		c = leader.Control
 	}
-	source, ok := c.(ImageSource)
-	if !ok {
+	if source, ok := c.(ImageSource); ok {
+		return source.Images()
+	}
+	return nil
+}
+
+func (e imageEndpoint) serve(c Control, w http.ResponseWriter, r *http.Request) error {
+	store := imageStoreOf(c)
+	if store == nil {
 		return apierror.Unavailable("this manager keeps no images")
 	}
-	answer, err := e(source.Images(), r)
+	answer, err := e(store, r)
 	if err != nil {
 		return err
 	}

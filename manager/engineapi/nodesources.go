@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
@@ -15,6 +16,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
+
+// seedCheckTimeout leaves a node the time to fetch a seed, and to compare a volume with it.
+const seedCheckTimeout = 15 * time.Second
 
 // nodeSources answers which nodes have some paths and volumes.
 func (s *Server) nodeSources(c Control, w http.ResponseWriter, r *http.Request, req api.SourcesRequest) error {
@@ -30,7 +34,11 @@ func (s *Server) nodeSources(c Control, w http.ResponseWriter, r *http.Request, 
 	answer.LostImages = slices.DeleteFunc(req.Images, func(id string) bool {
 		return snap.Image(id) != nil && len(snap.Image(id).Holders) > 0
 	})
-	ctx, cancel := context.WithTimeout(r.Context(), bindCheckTimeout)
+	limit := bindCheckTimeout
+	if len(req.Seeds) > 0 {
+		limit = seedCheckTimeout
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), limit)
 	defer cancel()
 	var g errgroup.Group
 	g.SetLimit(bindQueries)
@@ -42,6 +50,10 @@ func (s *Server) nodeSources(c Control, w http.ResponseWriter, r *http.Request, 
 		g.Go(func() error {
 			missing, err := s.missingPaths(ctx, c, n.ID, req.Paths)
 			out.Missing, out.Silent = missing, err != nil
+			if len(req.Seeds) > 0 && len(out.Volumes) > 0 {
+				node := s.nodeProxy(c, n.ID, "").Transport
+				out.Obstacles, _ = postToNode[map[string]string](ctx, node, "/seed-obstacles", req.Seeds) // or none
+			}
 			return nil
 		})
 	}

@@ -71,6 +71,7 @@ func (s *Server) addRoutes() {
 		api.Plan:           asDryRun(takesJSON(s.dryRun)),
 		api.Check:          takesJSON(s.checkObjects),
 		api.BindSources:    takesJSON(s.nodeSources),
+		api.ImageVolumes:   takesJSON(imageVolumes(s.nodeProxy)),
 
 		api.Stacks:        listStacks,
 		api.StackHistory:  stackHistory,

@@ -1,9 +1,7 @@
 package engineapi
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"maps"
 	"net/http"
 	"net/http/httputil"
@@ -23,7 +21,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/imagepin"
 	"github.com/miniswarm/miniswarm/internal/usage"
-	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
 const (
@@ -85,10 +82,12 @@ func serviceWarnings(proxy func(c Control, nodeID, operation string) *httputil.R
 }
 
 // nodesWithWarnings returns the nodes that may have warnings about a service: all for ports in the routing mesh, and
-// those with replicas for an image without a digest, for domains and for the options of volumes.
+// those with replicas for an image without a digest, for domains, and for the options and seeds of volumes.
 func nodesWithWarnings(snap *cluster.Snapshot, svc *cluster.Service, inMesh bool) (ids []string) {
 	pulled := make(map[string]bool)
-	hasOptions := func(m mount.Mount) bool { return m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil }
+	hasOptions := func(m mount.Mount) bool {
+		return m.VolumeOptions != nil && (m.VolumeOptions.DriverConfig != nil || cluster.IsProjectMount(m))
+	}
 	c := svc.Spec.TaskTemplate.ContainerSpec
 	if !imagepin.HasDigest(svc.Spec.TaskTemplate) || cluster.HasDomain(svc.Spec.Labels) ||
 		c != nil && slices.ContainsFunc(c.Mounts, hasOptions) {
@@ -107,24 +106,9 @@ func nodesWithWarnings(snap *cluster.Snapshot, svc *cluster.Service, inMesh bool
 func askForWarnings(
 	ctx context.Context, node http.RoundTripper, serviceID string, ports []swarm.PortConfig, domains []cluster.Domain,
 ) (messages []string, err error) {
-	body, err := json.Marshal(ports)
-	if err != nil {
-		return nil, err
-	}
 	query := url.Values{}
 	for _, d := range domains {
 		query.Add("domain-port", strconv.Itoa(int(d.Port)))
 	}
-	page := url.URL{Scheme: "http", Host: "node", Path: "/service-warnings/" + serviceID, RawQuery: query.Encode()}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, page.String(), bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	resp, err := node.RoundTrip(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	err = localengine.DecodeAnswer(resp, &messages)
-	return messages, err
+	return postToNode[[]string](ctx, node, "/service-warnings/"+serviceID+"?"+query.Encode(), ports)
 }

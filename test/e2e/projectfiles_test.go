@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -27,7 +29,8 @@ func TestProjectFilesTravel(t *testing.T) {
 	file := writeFile(t, "compose.yml", fmt.Sprintf(`services:
   web:
     image: %s:1
-    volumes: ["./html:/html:ro", "./app.conf:/app.conf", "./data:/data", "%[2]s-made:/made"]
+    volumes: ["./html:/html:ro", "./app.conf:/app.conf", "./data:/data", "/data/cache", "%[2]s-made:/made"]
+    restart: always
     deploy: {placement: {constraints: [node.hostname!=vm1]}, update_config: {monitor: 1ms}}
   keeper:
     image: %[1]s:1
@@ -35,7 +38,7 @@ func TestProjectFilesTravel(t *testing.T) {
     deploy: {update_config: {monitor: 1ms}}
 `, c.witness, dir))
 	sh("vm3", "mkdir "+dir+"-kept")
-	sh("vm1", "mkdir -p "+dir+"/html "+dir+"/data; cd "+dir+"; cp "+file+" compose.yml; "+
+	sh("vm1", "mkdir -p "+dir+"/html "+dir+"/data/cache; cd "+dir+"; cp "+file+" compose.yml; "+
 		"echo page-1 >html/index; echo setting >app.conf; echo seed-1 >data/db")
 	expect := func(out string, parts ...string) {
 		t.Helper()
@@ -45,32 +48,116 @@ func TestProjectFilesTravel(t *testing.T) {
 			}
 		}
 	}
-	deploy := func() string { return c.miniswarm(t, "vm1", "stack", "deploy", "-c", dir+"/compose.yml", "project") }
+	deploy := func() string { return c.printed(t, "stack", "deploy", "-q", "-c", dir+"/compose.yml", "project") }
 	read := func(paths ...string) string {
 		return c.miniswarm(t, "vm1", append(strings.Fields("service exec project_web.1 /witness file"), paths...)...)
 	}
 
-	expect(deploy(), "./html is sent along", "./data becomes volume project_data-", "-made is created", "is on vm3")
+	expect(deploy(), "./html is sent along", "./data becomes volume project_data-", "-made is created", "is on vm3",
+		"/data/cache is a volume without a name", "restart: read as")
 	web := c.waitRunning(t, "project_web", 1)
 	expect(c.waitRunning(t, "project_keeper", 1)[0].host, "vm3")
 	sh(web[0].host, "echo written >"+dir+"-made/note")
 	expect(read("/html/index", "/app.conf", "/data/db", "/made/note"), "page-1", "setting", "seed-1", "written")
 
-	sh("vm1", "cd "+dir+"; touch html/index; echo seed-2 >data/db")
-	expect(deploy(), "the folder is not copied again")
+	sh("vm1", "cd "+dir+"; touch html/index data/db; echo hidden >data/cache/big")
+	if out := deploy(); out != "Service project_keeper is unchanged\nService project_web is unchanged\n" &&
+		out != "Service project_web is unchanged\nService project_keeper is unchanged\n" {
+		t.Errorf("an unchanged deployment says:\n%s", out)
+	}
 	expectSameContainers(t, web, c.waitRunning(t, "project_web", 1))
 
-	sh("vm1", "echo page-2 >"+dir+"/html/index")
+	sh("vm1", "cd "+dir+"; echo page-2 >html/index; echo seed-2 >data/db")
 	deploy()
-	c.waitRunning(t, "project_web", 1)
-	expect(read("/html/index", "/data/db"), "page-2", "seed-1")
+	expect(read("/html/index", "/data/db"), "page-2", "seed-2")
+	c.miniswarm(t, "vm1", "stack", "rollback", "project")
+	expect(read("/html/index", "/data/db"), "page-1", "seed-1")
 
+	c.miniswarm(t, "vm1", "service", "cp", writeFile(t, "own", "of-the-task"), "project_web.1:/data/own")
+	expect(deploy(), "the edit is NOT deployed", `a task has changed "own"`)
 	c.miniswarm(t, "vm1", "stack", "rm", "--wait", "project")
-	deploy()
-	expect(read("/data/db", "/made/note"), "seed-1", "written")
+	expect(deploy(), "the edit is NOT deployed", "Warning: service project_web")
+	expect(read("/data/db", "/data/own", "/made/note"), "seed-1", "of-the-task", "written")
 	c.miniswarm(t, "vm1", "stack", "rm", "--wait", "project")
 
 	made := "project_etc-e2e-project-made-"
 	c.miniswarm(t, "vm1", "volume", "rm", made+between(c.miniswarm(t, "vm1", "volume", "ls"), made, " "))
 	expect(sh(web[0].host, "cat "+dir+"-made/note"), "written")
+}
+
+// A start-first update that fails starts no task of the earlier version, and the folder's edit is still taken back.
+func TestFailedEditIsTakenBack(t *testing.T) {
+	c := sharedCluster(t)
+	const dir = "/etc/e2e-edit"
+	sh := func(script string) {
+		t.Helper()
+		if out, err := c.Output(t.Context(), "vm1", "sh", "-ec", script); err != nil {
+			t.Fatalf("%s: %s: %v", script, out, err)
+		}
+	}
+	defer sh("rm -rf " + dir)
+	deploy := func(version, command string) (string, error) {
+		file := writeFile(t, "compose.yml", fmt.Sprintf(`services:
+  web:
+    image: %s:1
+    command: %s
+    volumes: ["./app:/app"]
+    deploy:
+      placement: {constraints: [node.hostname==vm2]}
+      update_config: {order: start-first, failure_action: rollback}
+`, c.witness, command))
+		sh(fmt.Sprintf("mkdir -p %s/app; cd %[1]s; cp %s compose.yml; echo %s >app/page", dir, file, version))
+		return c.tryMiniswarm(t, "vm1", "stack", "deploy", "-c", dir+"/compose.yml", "edit")
+	}
+	if out, err := deploy("good", "null"); err != nil {
+		t.Fatal(out, err)
+	}
+	if out, err := deploy("broken", "[no-such-command]"); err == nil {
+		t.Fatalf("the update succeeds:\n%s", out)
+	}
+	c.untilPrinted(t, "service exec edit_web.1 /witness file /app/page", "good")
+}
+
+// A path whose data ends with the replica is named for images from a registry, and for those that the cluster keeps.
+func TestVolumesWithoutANameAreNamed(t *testing.T) {
+	c := sharedCluster(t)
+	dir := filepath.Dir(writeFile(t, "Dockerfile", "FROM "+c.witness+":1\nVOLUME /var/lib/db /empty /kept\n"))
+	image, err := c.BuildImage(t.Context(), "vm1", dir, "volumes:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	onEngine := func(args ...string) {
+		t.Helper()
+		if out, err := c.Output(t.Context(), "vm1", append([]string{"docker"}, args...)...); err != nil {
+			t.Fatal(out, err)
+		}
+	}
+	onEngine("tag", image, "volumes:pushed")
+	c.miniswarm(t, "vm1", "image", "push", "volumes:pushed")
+	defer c.miniswarm(t, "vm1", "image", "rm", "volumes:pushed")
+	onEngine("rmi", image, "volumes:pushed")
+	deploy := func(image string, flags ...string) string {
+		file := writeFile(t, "compose.yml", `services:
+  db: {image: "`+image+`", volumes: [{type: tmpfs, target: /kept}], deploy: {update_config: {monitor: 1ms}}}
+`)
+		out := c.printed(t, append([]string{"stack", "deploy", "-c", file, "unnamed"}, flags...)...)
+		if strings.Contains(out, "/kept is") {
+			t.Errorf("a path with a mount is named:\n%s", out)
+		}
+		return out
+	}
+	const advice = `write "- db-var-lib-db:/var/lib/db" in the service's volumes`
+	expectParts(t, deploy("volumes:pushed", "--dry-run"), advice)
+	expectParts(t, deploy(image, "--dry-run"), "No node has "+image)
+	expectParts(t, deploy(image), advice)
+	expectParts(t, deploy(image, "--dry-run"), advice, "save the data first")
+
+	c.miniswarm(t, "vm1", "service", "cp", writeFile(t, "rows", "1"), "unnamed_db.1:/var/lib/db/rows")
+	d, err := c.doctor(t, "vm1")
+	found := slices.DeleteFunc(d.findings("cluster"), func(f finding) bool {
+		return !strings.Contains(f.Says, "without a name")
+	})
+	if err != nil || len(found) != 1 || !strings.Contains(found[0].Says, "unnamed_db has data at /var/lib/db") {
+		t.Errorf("doctor finds %+v, %v", found, err)
+	}
 }

@@ -102,7 +102,7 @@ func (s *Store) provideFiles(
 	if err := os.MkdirAll(place, 0o700); err != nil {
 		return "", err
 	}
-	return source, s.unpack(ctx, id, source, adapt)
+	return source, s.unpack(ctx, id, source, func(content string) error { return install(content, source, adapt) })
 }
 
 // lock waits until nobody else fills a place.
@@ -131,28 +131,33 @@ func (s *Store) lock(ctx context.Context, place string) (unlock func(), err erro
 	}
 }
 
-// unpack puts the content of an archive at a path, where there is nothing or an empty folder.
-func (s *Store) unpack(ctx context.Context, id, path string, adapt Adapt) error {
+// unpack puts the content of an archive beside a path, and removes what use leaves of it.
+func (s *Store) unpack(ctx context.Context, id, path string, use func(content string) error) error {
 	layer, err := s.layerOf(ctx, id)
 	if err != nil {
 		return err
 	}
-	beside := path + ".new"
-	defer os.RemoveAll(beside) // the next attempt removes what is left
+	staging := path + ".new"
+	defer os.RemoveAll(staging) // the next attempt removes what is left
 	err = s.blobs.Read(ctx, layer, func(r io.Reader) error {
-		if err := errors.Join(os.RemoveAll(beside), os.Mkdir(beside, 0o700)); err != nil {
+		if err := errors.Join(os.RemoveAll(staging), os.Mkdir(staging, 0o700)); err != nil {
 			return err
 		}
-		_, err := treecopy.Import(ctx, beside, r, treecopy.ImportOptions{KeepOutsideLinks: true})
+		_, err := treecopy.Import(ctx, staging, r, treecopy.ImportOptions{KeepOutsideLinks: true})
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("unpack the project's files: %w", err)
 	}
-	content := filepath.Join(beside, projectfiles.Root)
+	content := filepath.Join(staging, projectfiles.Root)
 	if info, err := os.Lstat(content); err != nil || !info.IsDir() && !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is no file or folder that 'stack deploy' has sent", id) // the engine would follow a link
 	}
+	return use(content)
+}
+
+// install moves unpacked content to a path, where there is nothing or an empty folder.
+func install(content, path string, adapt Adapt) error {
 	if err := finish(content, adapt); err != nil {
 		return err
 	}

@@ -22,14 +22,15 @@ import (
 	"github.com/miniswarm/miniswarm/internal/projectfiles"
 )
 
-// node is the managers and the engine of a store. The managers keep one folder, with a file "a".
+// node is the managers and the engine of a store. The managers keep a folder with a file "a", and what send adds.
 type node struct {
 	*Store
-	t       *testing.T
-	volumes string
-	archive []byte
-	reads   atomic.Int32
-	damage  error // what a read ends with
+	t        *testing.T
+	volumes  string
+	archives map[string][]byte
+	labels   map[string]map[string]string // by volume
+	reads    atomic.Int32
+	damage   error // what a read ends with
 }
 
 var filesID = digest.FromString("files").String()
@@ -39,7 +40,7 @@ func newNode(t *testing.T) *node {
 	n.Store = New(filepath.Join(t.TempDir(), "files"), n, n)
 	var archive bytes.Buffer
 	n.must(os.WriteFile(filepath.Join(project, "a"), []byte("sent"), 0o644), projectfiles.Pack(&archive, project))
-	n.archive = archive.Bytes()
+	n.archives, n.labels = map[string][]byte{filesID: archive.Bytes()}, map[string]map[string]string{}
 	return n
 }
 
@@ -50,27 +51,33 @@ func (n *node) must(errs ...error) {
 	}
 }
 
-func (n *node) Manifest(context.Context, string) ([]byte, error) {
-	return fmt.Appendf(nil, `{"layers":[{"digest":%q}]}`, filesID), nil
+func (n *node) Manifest(_ context.Context, id string) ([]byte, error) {
+	if n.archives[id] == nil {
+		return nil, errors.New("no manager has it")
+	}
+	return fmt.Appendf(nil, `{"layers":[{"digest":%q}]}`, id), nil
 }
 
 // Read begins with a broken copy, as a fetcher may.
-func (n *node) Read(_ context.Context, _ string, use func(io.Reader) error) error {
+func (n *node) Read(_ context.Context, id string, use func(io.Reader) error) error {
 	n.reads.Add(1)
-	_ = use(bytes.NewReader(n.archive[:1026]))
-	return errors.Join(use(bytes.NewReader(n.archive)), n.damage)
+	_ = use(bytes.NewReader(n.archives[id][:1026]))
+	return errors.Join(use(bytes.NewReader(n.archives[id])), n.damage)
 }
 
 func (n *node) InspectVolume(_ context.Context, name string) (volume.Volume, error) {
-	v := volume.Volume{Driver: "local", Mountpoint: filepath.Join(n.volumes, name, "_data")}
+	v := volume.Volume{Driver: "local", Mountpoint: filepath.Join(n.volumes, name, "_data"), Labels: n.labels[name]}
 	if _, err := os.Stat(v.Mountpoint); err != nil {
 		return v, cerrdefs.ErrNotFound
 	}
 	return v, nil
 }
 
-func (n *node) CreateVolume(ctx context.Context, name string, _ map[string]string) (volume.Volume, error) {
-	v, _ := n.InspectVolume(ctx, name)
+func (n *node) CreateVolume(ctx context.Context, name string, labels map[string]string) (volume.Volume, error) {
+	v, err := n.InspectVolume(ctx, name)
+	if err != nil {
+		v.Labels, n.labels[name] = labels, labels
+	}
 	return v, os.MkdirAll(v.Mountpoint, 0o755)
 }
 

@@ -27,9 +27,11 @@ type Volumes interface {
 // seededMark is a file beside the data of a volume that has got its seed. The engine removes it with the volume.
 const seededMark = "miniswarm-seeded"
 
+var errNoVolumes = errors.New("this node's daemon does not reach the files of its Docker Engine; use a named volume")
+
 func (s *Store) provideVolume(ctx context.Context, m mount.Mount, adapt Adapt) error {
 	if s.volumes == nil {
-		return errors.New("this node's daemon does not reach the files of its Docker Engine; use a named volume")
+		return errNoVolumes
 	}
 	unlock, err := s.lock(ctx, m.Source)
 	if err != nil {
@@ -44,7 +46,7 @@ func (s *Store) provideVolume(ctx context.Context, m mount.Mount, adapt Adapt) e
 		return err
 	}
 	if id, _ := cluster.Seed(m); id != "" {
-		if err := s.seed(ctx, id, v.Mountpoint, adapt); err != nil {
+		if err := s.seed(ctx, id, v, adapt); err != nil {
 			return fmt.Errorf("fill volume %s: %w", m.Source, err)
 		}
 	}
@@ -86,24 +88,43 @@ func adaptFolder(path string, adapt Adapt) error {
 	return errors.Join(os.Chmod(path, 0o755), adapt(path, info))
 }
 
-// seed fills a volume once. A volume that came with data, by a move or an import, counts as filled.
-func (s *Store) seed(ctx context.Context, id, data string, adapt Adapt) error {
-	mark := filepath.Join(filepath.Dir(data), seededMark)
-	if _, err := os.Lstat(mark); !errors.Is(err, fs.ErrNotExist) {
+// seed fills a new volume. A volume that came with data, by a move or an import, counts as filled.
+func (s *Store) seed(ctx context.Context, id string, v volume.Volume, adapt Adapt) error {
+	data := v.Mountpoint
+	awaits, err := awaitsSeed(v)
+	if awaits {
+		err = s.unpack(ctx, id, data, func(content string) error {
+			// Only later edits need these two, and are refused if they cannot be made up for.
+			_, _ = saveListing(data, id, content)
+			_ = setSeeds(content, id)
+			return install(content, data, adapt)
+		})
+	}
+	if err != nil || isMarked(v) {
 		return err
 	}
-	dir, err := os.Open(data)
+	return os.WriteFile(filepath.Join(filepath.Dir(data), seededMark), nil, 0o600)
+}
+
+func isMarked(v volume.Volume) bool {
+	_, err := os.Lstat(filepath.Join(filepath.Dir(v.Mountpoint), seededMark))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// awaitsSeed reports whether a volume's directory may be replaced. One that was made without a seed may be in use.
+func awaitsSeed(v volume.Volume) (bool, error) {
+	if isMarked(v) || v.Labels[cluster.LabelSeed] == "" {
+		return false, nil
+	}
+	dir, err := os.Open(v.Mountpoint)
 	if err != nil {
-		return fmt.Errorf("the daemon does not see the files of its Docker Engine: %w", err)
+		return false, fmt.Errorf("the daemon does not see the files of its Docker Engine: %w", err)
 	}
 	defer dir.Close()
 	if _, err = dir.Readdirnames(1); err == io.EOF {
-		err = s.unpack(ctx, id, data, adapt)
+		return true, nil
 	}
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(mark, nil, 0o600)
+	return false, err
 }
 
 // createSubpath creates a folder in a volume, to which containers may have added links.

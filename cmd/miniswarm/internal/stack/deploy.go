@@ -134,11 +134,13 @@ func (d *deployment) load(cmd *cobra.Command) (err error) {
 	if err := ValidNames(cmd, append([]string{d.name}, cmd.Flags().Args()...)); err != nil {
 		return err
 	}
-	printNotes(d.dc, d.stack)
+	listErr := list()
+	dry, _ := cmd.Flags().GetBool("dry-run") // without the flag, it is no dry run
+	printNewNotes(cmd.Context(), d, dry)
 	if d.specs, err = d.stack.Specs(d.name); err != nil {
 		return err
 	}
-	return list()
+	return listErr
 }
 
 // NotBegun marks the error of a deployment that has ended before its first change of the stack.
@@ -185,6 +187,9 @@ func (d *deployment) run(ctx context.Context, dry bool) error {
 	if err != nil {
 		return NotBegun{err}
 	}
+	noteTraefikLabels(ctx, d)
+	unnamed := warnOfUnnamedVolumes(ctx, d, dry)
+	defer unnamed.afterRollout(ctx)
 	if d.detach && len(d.stack.Depends) > 0 && !dry {
 		fmt.Fprintln(d.dc.Err(), "Because of --detach, the services are created in the order of depends_on, "+
 			"without waiting for its conditions.")

@@ -21,7 +21,7 @@ import (
 func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 	project := &projectfiles.Project{
 		Stack: d.name, Dir: filepath.Clean(d.stack.Dir()), Services: d.specs.Services, Deployed: d.deployed,
-		SendAlways: d.sendFiles,
+		SendAlways: d.sendFiles, Prunes: d.prunes,
 	}
 	written := func(service string, m mount.Mount) (relative, mayCreate bool) {
 		b := d.stack.Bind(d.key(service), m)
@@ -44,12 +44,27 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 		return fmt.Errorf("cannot use --send-files: %s", nodes.Unsupported)
 	}
 	plan := project.Decide(nodes)
+	ids, archives := make(map[string]string), make(map[string]imagepush.Archive)
+	for _, source := range plan.Archives() {
+		if archives[source], err = packAsDeployed(plan, source); err != nil {
+			return fmt.Errorf("cannot send %s to the cluster: %w", source, err)
+		}
+		ids[source] = archives[source].ID()
+	}
+	if question := plan.Identify(ids); len(question.Seeds) > 0 {
+		if nodes, err = daemonclient.BindSources(ctx, d.dc.Client(), question); err != nil {
+			return fmt.Errorf("cannot ask the nodes whether their volumes have changed: %w", advice.FailedRead(err))
+		}
+		plan.HoldBackEdits(nodes)
+	}
 	if err := d.reportFiles(plan.Lines(), dry); err != nil {
 		return err
 	}
-	ids := make(map[string]string)
 	for _, source := range plan.Archives() {
-		if ids[source], err = d.sendArchive(ctx, source, dry); err != nil {
+		if dry {
+			break
+		}
+		if _, err := archives[source].Push(ctx, daemonclient.NewPush(d.dc.Client())); err != nil {
 			return fmt.Errorf("cannot send %s to the cluster: %w", source, err)
 		}
 	}
@@ -76,23 +91,32 @@ func (d *deployment) reportFiles(lines []projectfiles.Line, dry bool) error {
 	for _, l := range lines {
 		if l.Level == projectfiles.Warning {
 			fmt.Fprintln(d.dc.Err(), located(l))
-		} else {
+		} else if l.Level != projectfiles.Repeated || dry {
 			fmt.Fprintf(out, "%s: %s\n", l.Service, l.Text)
 		}
 	}
 	return nil
 }
 
-// sendArchive returns the id under which the cluster keeps a source. The archive is in memory, because its size is
-// limited, and because it may have secrets.
-func (d *deployment) sendArchive(ctx context.Context, source string, dry bool) (id string, err error) {
+// packAsDeployed leaves out what other mounts cover, unless an earlier release has deployed the source with that, and
+// the source is as it was. Another id would replace the tasks.
+func packAsDeployed(plan *projectfiles.Plan, source string) (imagepush.Archive, error) {
+	covered := plan.Covered(source)
+	archive, err := pack(source, covered)
+	if err == nil && len(covered) > 0 && len(plan.Deployed) > 0 && !plan.IsDeployed(archive.ID()) &&
+		projectfiles.Inspect(source, true).Err == nil {
+		if whole, err := pack(source, nil); err == nil && plan.IsDeployed(whole.ID()) {
+			return whole, nil
+		}
+	}
+	return archive, err
+}
+
+// pack keeps the archive in memory, because its size is limited, and because it may have secrets.
+func pack(source string, covered []string) (imagepush.Archive, error) {
 	var tar bytes.Buffer
-	if err := projectfiles.Pack(&tar, source); err != nil {
-		return "", err
+	if err := projectfiles.Pack(&tar, source, covered...); err != nil {
+		return imagepush.Archive{}, err
 	}
-	archive, err := imagepush.Files(bytes.NewReader(tar.Bytes()), int64(tar.Len()))
-	if err == nil && !dry {
-		_, err = archive.Push(ctx, daemonclient.NewPush(d.dc.Client()))
-	}
-	return archive.ID(), err
+	return imagepush.Files(bytes.NewReader(tar.Bytes()), int64(tar.Len()))
 }

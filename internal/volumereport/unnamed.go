@@ -1,0 +1,46 @@
+package volumereport
+
+import (
+	"context"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
+)
+
+// Unnamed is a volume without a name to which a running task has written. It is removed with the task's container.
+type Unnamed struct{ TaskID, Target string }
+
+// unnamed returns those that it finds within the measureLimit.
+func (t *Tracker) unnamed(ctx context.Context) (found []Unnamed, err error) {
+	containers, err := t.engine.AllContainers(ctx)
+	ctx, cancel := context.WithTimeout(ctx, measureLimit)
+	defer cancel()
+	for _, c := range containers {
+		for _, m := range c.Mounts {
+			hasData := func() bool { return hasFileSince(ctx, m.Source, time.Unix(c.Created, 0)) }
+			if c.Labels[taskLabel] != "" && c.State == container.StateRunning && m.Type == mount.TypeVolume &&
+				anonymousName.MatchString(m.Name) && within(ctx, t.onCall, false, hasData) {
+				found = append(found, Unnamed{c.Labels[taskLabel], m.Destination})
+			}
+		}
+	}
+	return found, err
+}
+
+// hasFileSince reports whether a file in a directory was written since then. The image's files keep their times.
+func hasFileSince(ctx context.Context, dir string, since time.Time) (has bool) {
+	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error { // files may go meanwhile
+		if err == nil && entry.Type().IsRegular() {
+			info, err := entry.Info()
+			has = err == nil && info.Size() > 0 && !info.ModTime().Before(since)
+		}
+		if has {
+			return fs.SkipAll
+		}
+		return ctx.Err()
+	})
+	return has
+}

@@ -1,0 +1,56 @@
+package engineapi
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"net/http/httputil"
+	"slices"
+	"sync"
+
+	"github.com/docker/docker/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/internal/admission/keptimages"
+)
+
+// imageVolumes returns the endpoint api.ImageVolumes. It asks the nodes through proxy, until each image is known.
+func imageVolumes(
+	proxy func(c Control, nodeID, operation string) *httputil.ReverseProxy,
+) func(Control, http.ResponseWriter, *http.Request, []string) error {
+	return func(c Control, w http.ResponseWriter, r *http.Request, images []string) error {
+		snap, _, _ := c.Stale() // the leader has every push that a client can know of
+		ctx, cancel := context.WithTimeout(r.Context(), imageCheckTimeout)
+		defer cancel()
+		var mu sync.Mutex
+		known := make(map[string][]string) // guarded by mu
+		for _, ref := range images {
+			if img, _ := keptimages.Find(snap, ref); img != nil && imageStoreOf(c) != nil {
+				if paths, err := imageStoreOf(c).Volumes(ctx, img); err == nil {
+					known[ref] = paths
+				}
+			}
+		}
+		isKnown := func(ref string) bool { _, ok := known[ref]; return ok }
+		images = slices.DeleteFunc(images, isKnown)
+		var g errgroup.Group
+		g.SetLimit(imageQueries)
+		for n := range snap.Nodes() {
+			if n.Status.State != swarm.NodeStateReady || len(images) == 0 || ctx.Err() != nil {
+				continue
+			}
+			g.Go(func() error {
+				has, err := postToNode[map[string][]string](ctx, proxy(c, n.ID, "").Transport, "/image-volumes", images)
+				mu.Lock()
+				defer mu.Unlock()
+				maps.Copy(known, has)
+				if !slices.ContainsFunc(images, func(ref string) bool { return !isKnown(ref) }) {
+					cancel()
+				}
+				return err
+			})
+		}
+		_ = g.Wait() // a node that does not answer has no image
+		return reply(w, http.StatusOK, known)
+	}
+}
