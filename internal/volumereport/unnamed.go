@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
 )
 
 // Unnamed is a volume without a name to which a running task has written. It is removed with the task's container.
@@ -15,14 +14,24 @@ type Unnamed struct{ TaskID, Target string }
 
 // unnamed returns those that it finds within the measureLimit.
 func (t *Tracker) unnamed(ctx context.Context) (found []Unnamed, err error) {
+	volumes, err := t.engine.NamedVolumes(ctx) // the list of containers lacks the directories of these volumes
+	if err != nil {
+		return nil, err
+	}
+	dirs := make(map[string]string)
+	for _, v := range volumes {
+		if v != nil && anonymousName.MatchString(v.Name) {
+			dirs[v.Name] = v.Mountpoint
+		}
+	}
 	containers, err := t.engine.AllContainers(ctx)
 	ctx, cancel := context.WithTimeout(ctx, measureLimit)
 	defer cancel()
 	for _, c := range containers {
 		for _, m := range c.Mounts {
-			hasData := func() bool { return hasFileSince(ctx, m.Source, time.Unix(c.Created, 0)) }
-			if c.Labels[taskLabel] != "" && c.State == container.StateRunning && m.Type == mount.TypeVolume &&
-				anonymousName.MatchString(m.Name) && within(ctx, t.onCall, false, hasData) {
+			hasData := func() bool { return hasFileSince(ctx, dirs[m.Name], time.Unix(c.Created, 0)) }
+			if c.Labels[taskLabel] != "" && c.State == container.StateRunning && dirs[m.Name] != "" &&
+				within(ctx, t.onCall, false, hasData) {
 				found = append(found, Unnamed{c.Labels[taskLabel], m.Destination})
 			}
 		}

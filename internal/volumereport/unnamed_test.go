@@ -14,23 +14,24 @@ import (
 
 func TestUnnamedVolumesWithData(t *testing.T) {
 	created := time.Now().Add(-time.Minute)
+	engine := &fakeEngine{}
 	point := func(name, target string, written time.Time) container.MountPoint {
 		file := filepath.Join(t.TempDir(), "file")
 		must(t, os.WriteFile(file, []byte("x"), 0o644), os.Chtimes(file, written, written))
-		return container.MountPoint{Type: mount.TypeVolume, Name: name, Source: filepath.Dir(file), Destination: target}
+		engine.volumes = append(engine.volumes, local(name, filepath.Dir(file)))
+		return container.MountPoint{Type: mount.TypeVolume, Name: name, Destination: target}
 	}
-	random := strings.Repeat("a", 64)
 	task := container.Summary{
 		Labels: map[string]string{taskLabel: "t"}, State: container.StateRunning, Created: created.Unix(),
 		Mounts: []container.MountPoint{
-			point(random, "/data", time.Now()), point("db", "/named", time.Now()),
-			point(random, "/of-the-image", created.Add(-time.Hour)),
+			point(strings.Repeat("a", 64), "/data", time.Now()), point("db", "/named", time.Now()),
+			point(strings.Repeat("b", 64), "/of-the-image", created.Add(-time.Hour)),
 		},
 	}
 	ended, plain := task, task
 	ended.State, plain.Labels = container.StateExited, nil
-	tracker := NewTracker(&fakeEngine{containers: []container.Summary{task, ended, plain}}, func() {})
-	a, err := tracker.answer(t.Context(), Question{Unnamed: true})
+	engine.containers = []container.Summary{task, ended, plain}
+	a, err := NewTracker(engine, func() {}).answer(t.Context(), Question{Unnamed: true})
 	if err != nil || !slices.Equal(a.Unnamed, []Unnamed{{"t", "/data"}}) {
 		t.Errorf("got %v, %v", a.Unnamed, err)
 	}
