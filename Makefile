@@ -24,7 +24,7 @@ lint test test-all test-short: export GOGC ?= 400
 lint test test-all test-short: export GOMEMLIMIT ?= 2GiB
 
 .DEFAULT_GOAL := build
-.PHONY: build install uninstall packages site test test-all test-short oracle sim fuzz demo lint vuln bench clean help
+.PHONY: build install uninstall packages site test test-all test-short oracle sim fuzz soak stress demo lint vuln bench clean help
 
 build: ## the one static binary, bin/miniswarm
 	$(BUILD) -o bin/miniswarm ./cmd/miniswarm
@@ -83,6 +83,19 @@ sim: ## SEEDS=n seeds of the simulator, or one SEED=n with its trace (TIMES=n of
 FUZZTIME ?= 30s
 fuzz: ## every fuzz test of the repository for FUZZTIME
 	scripts/fuzz.sh $(FUZZTIME)
+
+SOAK_SEED := $(or $(SEED),$(shell date +%s))
+soak: ## what is too long or too random for every change: fresh seeds (SEED=n repeats them), the simulator, and fuzzing
+	MINISWARM_TEST_ALL=1 MINISWARM_TEST_SEED=$(SOAK_SEED) go test -count=1 -timeout 60m ./raftstore/... && \
+		go -C scheduler/swarmkit test -timeout 60m -parallel 100 -seed $(SOAK_SEED) -seeds 10000 . || \
+		{ echo "to repeat this, run: make soak SEED=$(SOAK_SEED)"; exit 1; }
+	@$(MAKE) --no-print-directory sim SEED=
+	@$(MAKE) --no-print-directory fuzz
+
+SINCE ?= HEAD
+COUNT ?= 20
+stress: ## the tests of files that have changed since the commit SINCE, COUNT times each, beside busy loops
+	scripts/stress.sh $(SINCE) $(COUNT)
 
 demo: ## the whole story on three hosts, under three minutes (root; installs what is missing)
 	scripts/setup.sh demo

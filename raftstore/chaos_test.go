@@ -214,7 +214,7 @@ func TestNoAcknowledgedWriteIsLostUnderFaults(t *testing.T) {
 		sizes = []int{3, 3, 3, 3, 5, 5, 5}
 	}
 	for i, members := range sizes {
-		seed := rand.Uint64()
+		seed := storetest.Seed(i)
 		t.Run(fmt.Sprintf("%d members, %d", members, i), func(t *testing.T) {
 			t.Logf("seed %d", seed)
 			var history []porcupine.Operation

@@ -46,6 +46,8 @@ type testCluster struct {
 	env []string
 	// read is the number of bytes of each daemon's log that were already searched for panics.
 	read map[string]int64
+	// clean is the lastingState of a shared cluster before its first test.
+	clean lastingState
 }
 
 // createCluster creates the cluster with 'miniswarm init' and the join command that it prints.

@@ -48,6 +48,9 @@ func sharedCluster(t *testing.T) *testCluster {
 		c.managers, c.workers, c.spare = []string{"vm1"}, []string{"vm2", "vm3"}, []string{"vm4"}
 		t.Cleanup(func() { returnToPool(t, c) })
 		c.createCluster(t)
+		if c.clean, err = c.lastingState(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 		t.Logf("lab, images and cluster: %.1f s", time.Since(start).Seconds())
 		return c
 	}
@@ -63,7 +66,7 @@ func returnToPool(t *testing.T, c *testCluster) {
 	if showed {
 		c.showLogs(t)
 	}
-	if err := errors.Join(c.restore(ctx), c.checkUndamaged()); err != nil {
+	if err := errors.Join(c.restore(ctx), c.checkClean(ctx), c.checkUndamaged()); err != nil {
 		if !showed {
 			c.showLogs(t)
 		}

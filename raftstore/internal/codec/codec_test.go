@@ -109,7 +109,7 @@ func randomTxn(r *rand.Rand) *cluster.Txn {
 }
 
 func TestTransactionsAreDecodedAsTheyWereEncoded(t *testing.T) {
-	seed := rand.Uint64()
+	seed := storetest.Seed(0)
 	r := rand.New(rand.NewPCG(seed, 1))
 	pool := NewInternPool()
 	rounds := 200
@@ -286,7 +286,7 @@ func reader(chunks [][]byte) func() ([]byte, error) {
 }
 
 func TestSnapshotsAreDecodedAsTheyWereEncoded(t *testing.T) {
-	seed := rand.Uint64()
+	seed := storetest.Seed(0)
 	r := rand.New(rand.NewPCG(seed, 1))
 	for round := range 5 {
 		state := cluster.NewState()

@@ -1,0 +1,45 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+)
+
+// lastingState is what restore does not remove from a shared cluster, and what would change the next test's results.
+type lastingState struct {
+	Settings swarm.Spec
+	Nodes    map[string]swarm.NodeSpec // by host name
+	Images   []string                  // the names of those that the cluster keeps
+}
+
+func (c *testCluster) lastingState(ctx context.Context) (lastingState, error) {
+	api := c.swarm(c.leader())
+	cluster, clusterErr := api.SwarmInspect(ctx)
+	nodes, nodesErr := api.NodeList(ctx, swarm.NodeListOptions{})
+	images, imagesErr := c.Output(ctx, c.leader(), c.binary, "image", "ls", "--format", "{{.Name}}")
+	state := lastingState{Settings: cluster.Spec, Nodes: map[string]swarm.NodeSpec{}}
+	for _, n := range nodes {
+		state.Nodes[n.Description.Hostname] = n.Spec
+	}
+	for name := range strings.FieldsSeq(images) {
+		if !strings.HasPrefix(name, "<") { // one without a name goes by itself
+			state.Images = append(state.Images, name)
+		}
+	}
+	return state, errors.Join(clusterErr, nodesErr, imagesErr)
+}
+
+// checkClean returns an error if a test has left a shared cluster other than it was made.
+func (c *testCluster) checkClean(ctx context.Context) error {
+	now, err := c.lastingState(ctx)
+	if diff := cmp.Diff(c.clean, now, cmpopts.EquateEmpty()); err == nil && diff != "" {
+		return fmt.Errorf("the test has left changes (- before, + after):\n%s", diff)
+	}
+	return err
+}
