@@ -87,9 +87,11 @@ type RollbackRequest struct {
 	// InOrder leaves the services that have to wait for others to later requests. The command then reports as a
 	// deployment does.
 	InOrder bool `json:",omitempty"`
-	// Continue is the id of such a rollback, and Ready names the services whose wait is over.
+	// Continue is the id of such a rollback, and Ready names the services whose wait is over. Last is set if
+	// no others wait.
 	Continue string   `json:",omitempty"`
 	Ready    []string `json:",omitempty"`
+	Last     bool     `json:",omitempty"`
 }
 
 // RollbackAnswer says what a rollback has changed.

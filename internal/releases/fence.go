@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -29,13 +30,13 @@ func Fenced(
 func checkNewest(snap *cluster.Snapshot, id string) error {
 	own, ok := snap.Object(cluster.KindRelease, id).(*cluster.Release)
 	if !ok { // the history forgets a release that ends before it has changed anything
-		return httpapi.Errorf(http.StatusConflict, "the cluster has ended this deployment, because another one has "+
-			"begun, or because this one was silent for %.0f seconds", abandonedAfter.Seconds())
+		return apierror.Overtaken.Mark(httpapi.Errorf(http.StatusConflict, "the cluster has ended this deployment, "+
+			"because another one has begun, or because this one was silent for %.0f seconds", abandonedAfter.Seconds()))
 	}
 	for r := range snap.Releases() {
 		if r.Stack == own.Stack && r.Number > own.Number {
-			return httpapi.Errorf(http.StatusConflict, "release %d of stack %s was overtaken by release %d",
-				own.Number, own.Stack, r.Number)
+			return apierror.Overtaken.Mark(httpapi.Errorf(http.StatusConflict,
+				"release %d of stack %s was overtaken by release %d", own.Number, own.Stack, r.Number))
 		}
 	}
 	return nil

@@ -177,7 +177,7 @@ func (s *Stack) push(r *cluster.Release) {
 	}
 	if last != nil && r.Restores == 0 && sameServices(last.Services, r.Services) && !tellsMore(r, last) {
 		merged := *last
-		if r.Written && len(r.DependsOn) > 0 { // the specs do not show a change of depends_on
+		if r.Written { // the specs do not show a change of depends_on
 			merged.DependsOn = r.DependsOn
 		}
 		if !hasOutcome(last) && (r.Written || hasOutcome(r)) { // the same deployment again, and it got further

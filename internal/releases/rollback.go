@@ -36,12 +36,15 @@ func (s *Stack) RollBack(req api.RollbackRequest, ids cluster.IDs) (api.Rollback
 	if err := s.checkRollback(req); err != nil {
 		return api.RollbackAnswer{}, err
 	}
+	if last := s.newest(); last.State == cluster.ReleaseDeploying {
+		s.overtaken = last.ID
+	}
 	s.closeNewest()
 	to, err := s.target(req)
 	if err != nil {
 		return api.RollbackAnswer{}, err
 	}
-	b, err := s.planRollback(to, ids, nil)
+	b, err := s.planRollback(to, ids, nil, false)
 	if err != nil || !b.isRelease() {
 		return b.answer, err
 	}
@@ -98,6 +101,9 @@ func (s *Stack) target(req api.RollbackRequest) (*cluster.Release, error) {
 			"'miniswarm stack history %[1]s' lists those that are kept", s.name, req.To)
 	}
 	last := s.newest()
+	if s.overtaken != "" && s.overtaken != last.ID && last.State == cluster.ReleaseSucceeded {
+		return last, nil // the history has just forgotten the newest release, which had changed nothing yet
+	}
 	before := last.Number
 	if last.Restores != 0 && last.State == cluster.ReleaseSucceeded {
 		before = last.Restores // further back, not to the release that was just taken back
@@ -132,6 +138,10 @@ type rollback struct {
 	answer api.RollbackAnswer
 	// skips reports whether a service belongs to another step of the rollback. It is nil if there is only one step.
 	skips func(name string) bool
+	// early is set in all steps but the last. Added services stay that long, because newer ones may need them.
+	early bool
+	// retried has the services that are only written because they do not work.
+	retried []string
 	// after is the cluster after the changes, without tasks.
 	after *cluster.Snapshot
 	// networks has the present ids of the release's networks, by the ids that they had then.
@@ -143,8 +153,10 @@ type rollback struct {
 }
 
 // planRollback sets the stack's changes to those that bring back a release.
-func (s *Stack) planRollback(to *cluster.Release, ids cluster.IDs, skips func(string) bool) (b *rollback, err error) {
-	b = &rollback{Stack: s, to: to, ids: ids, skips: skips, answer: api.RollbackAnswer{To: viewOf(to)}}
+func (s *Stack) planRollback(
+	to *cluster.Release, ids cluster.IDs, skips func(string) bool, early bool,
+) (b *rollback, err error) {
+	b = &rollback{Stack: s, to: to, ids: ids, skips: skips, early: early, answer: api.RollbackAnswer{To: viewOf(to)}}
 	if b.after, err = b.plan(); err != nil {
 		err = httpapi.Errorf(http.StatusConflict,
 			"cannot bring back release %d of stack %s: %s", to.Number, s.name, apierror.WithoutRPCCode(err.Error()))
@@ -168,7 +180,7 @@ func (b *rollback) plan() (*cluster.Snapshot, error) {
 	b.noteSharedContent(wanted)
 	for _, svc := range b.services {
 		spec := specNamed(wanted, svc.Spec.Name)
-		if specNamed(b.to.Services, svc.Spec.Name) == nil ||
+		if specNamed(b.to.Services, svc.Spec.Name) == nil && !b.early ||
 			spec != nil && specs.ModeName(spec.Mode) != specs.ModeName(svc.Spec.Mode) {
 			b.remove(svc)
 		}
@@ -186,10 +198,11 @@ func (b *rollback) plan() (*cluster.Snapshot, error) {
 }
 
 // isRelease reports whether the history gets the rollback. One that can change nothing, because the services that
-// differ must not run again, is recorded once.
+// differ must not run again, is recorded once. One that overtakes a deployment must be recorded to stop it.
 func (b *rollback) isRelease() bool {
 	last := b.newest()
-	return len(b.changes) > 0 || len(b.answer.Unrestored) > 0 && last.ID != b.to.ID && last.Restores != b.to.Number
+	return len(b.changes) > 0 || last.ID == b.overtaken ||
+		len(b.answer.Unrestored) > 0 && last.ID != b.to.ID && last.Restores != b.to.Number
 }
 
 func (b *rollback) notef(format string, args ...any) {
@@ -293,7 +306,9 @@ func (b *rollback) update(old *cluster.Service, spec swarm.ServiceSpec) error {
 	specs.Redeploy(b.snap, &next, old, b.now)
 	jobs.AfterUpdate(&next, old)
 	if !isRight || !jobs.Is(spec.Mode) && (paused || orchestrator.NeedsRetry(b.snap, old, paused)) {
-		b.record(&next, old, cluster.UpdateOf(&next))
+		if b.record(&next, old, cluster.UpdateOf(&next)); isRight {
+			b.retried = append(b.retried, spec.Name)
+		}
 		return nil
 	}
 	if state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackCompleted {

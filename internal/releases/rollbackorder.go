@@ -22,7 +22,7 @@ func (b *rollback) holdBack() {
 	whole := b.changes
 	first, err := b.planRollback(b.to, b.ids, func(name string) bool {
 		return slices.ContainsFunc(waiting, func(dep cluster.Dependency) bool { return dep.Service == name })
-	})
+	}, true)
 	if err != nil {
 		b.changes = whole
 		b.notef("All services go back at once, without the order of depends_on, because one needs a port or a domain " +
@@ -56,7 +56,8 @@ func (b *rollback) restarts(name string) bool {
 	if slices.ContainsFunc(b.answer.Kept, named) {
 		return outcome.IsUpdating(b.after.ServiceNamed(name).Service)
 	}
-	return slices.ContainsFunc(b.answer.Changed, named) && !isScheduled(specNamed(b.to.Services, name))
+	return slices.ContainsFunc(b.answer.Changed, named) && !slices.Contains(b.retried, name) &&
+		!isScheduled(specNamed(b.to.Services, name))
 }
 
 // continueRollback changes the services whose wait is over.
@@ -69,9 +70,9 @@ func (s *Stack) continueRollback(req api.RollbackRequest, ids cluster.IDs) (api.
 		return api.RollbackAnswer{}, httpapi.Errorf(http.StatusConflict, "stack %s has no rollback under way", s.name)
 	}
 	to := s.numbered(last.Restores)
-	b, err := s.planRollback(to, ids, func(name string) bool { return !slices.Contains(req.Ready, name) })
+	b, err := s.planRollback(to, ids, func(name string) bool { return !slices.Contains(req.Ready, name) }, !req.Last)
 	if err != nil { // they may need a port or a domain of a service that still waits
-		b, err = s.planRollback(to, ids, nil)
+		b, err = s.planRollback(to, ids, nil, false)
 	}
 	return b.answer, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // deployInOrder is deploy with dependencies, each written as "app>db".
@@ -118,4 +119,57 @@ func TestNoOrderIsStoredBesideAnOlderManager(t *testing.T) {
 	s.must(s.Commit(cluster.CreateOf(old)))
 	s.deployVersions("app>db", 2)
 	s.step(inOrder, "app db")
+}
+
+func TestADependencyThatIsOnlyBrokenHoldsUpNoRollback(t *testing.T) {
+	s := newShop(t)
+	s.deployInOrder("app>db", service("app", "app:1"), service("db", "db:1"))
+	s.deployInOrder("app>db", service("app", "app:2"), service("db", "db:1"))
+	db := *s.service("db")
+	db.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+	s.must(s.Commit(cluster.UpdateOf(&db)))
+	s.step(inOrder, "app db")
+}
+
+func TestAddedServicesGoLast(t *testing.T) {
+	s := newShop(t)
+	s.deployInOrder("app>db", service("app", "app:1"), service("db", "db:1"))
+	s.deployInOrder("app>db", service("app", "app:2"), service("cache", "cache:1"), service("db", "db:2"))
+	id := s.step(inOrder, "db app>db").Release.ID
+	s.pass(20)
+	s.expectRunning("app app:2", "cache cache:1", "db db:1")
+	s.step(api.RollbackRequest{Continue: id, Ready: []string{"shop_app"}, Last: true}, "app")
+	s.finish(id)
+	s.expectRunning("app app:1", "db db:1")
+}
+
+func TestRemovedOrderIsForgotten(t *testing.T) {
+	s := newShop(t)
+	s.deployVersions("app>db", 1)
+	s.deployVersions("", 2)
+	s.step(inOrder, "app db")
+}
+
+func TestRollbackDuringADeployment(t *testing.T) {
+	for name, work := range map[string]func(*shop, string){
+		"that has changed nothing yet": func(*shop, string) {},
+		"whose change is undone already": func(s *shop, id string) {
+			s.write(service("app", "app:3"))
+			s.report(id, cluster.ReleaseDeploying, false)
+			s.write(service("app", "app:2"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			s.deployVersions("", 2)
+			id := s.begin()
+			work(s, id)
+			if to := s.rollBack(0).To.Number; to != 2 {
+				t.Errorf("it goes back to release %d", to)
+			}
+			if err := checkNewest(s.Snapshot(), id); !apierror.Overtaken.Caused(err) {
+				t.Errorf("the deployment may go on writing: %v", err)
+			}
+		})
+	}
 }

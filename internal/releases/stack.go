@@ -39,6 +39,8 @@ type Stack struct {
 	stored, history []*cluster.Release
 	// changes are those of a rollback.
 	changes []cluster.Change
+	// overtaken is the id of the release whose command was still at work when a rollback began.
+	overtaken string
 }
 
 // Of returns the stack with a name. It has neither services nor releases if it does not exist.

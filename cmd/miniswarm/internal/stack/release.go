@@ -68,7 +68,7 @@ func (r *release) record(ctx context.Context, d *deployment, deploy func(context
 	}
 	report, kept, err := r.run(ctx, d.detach, deploy)
 	switch {
-	case r.overtakenBy != 0: // the stack is another command's now
+	case r.overtakenBy != 0, apierror.Overtaken.Caused(err): // the stack is another command's now
 	case report.State == cluster.ReleaseFailed && r.rollsBack:
 		return r.undo(ctx, err, d.quiet)
 	case report.State == cluster.ReleaseFailed && kept.Number > 1 && len(kept.Changes) > 0:
@@ -188,6 +188,12 @@ func outcomeOf(ctx context.Context, err error, detached bool) api.ReleaseReport 
 func (r *release) end(ctx context.Context, report api.ReleaseReport) api.Release {
 	report.Written = r.written
 	kept, err := r.send(context.WithoutCancel(ctx), report)
+	// Only the answer tells whether the replicas that run are this release's, so it is worth waiting for an election.
+	for range 2 {
+		if err != nil && report.State == cluster.ReleaseSucceeded && retry.Sleep(ctx, time.Second) {
+			kept, err = r.send(ctx, report)
+		}
+	}
 	if err != nil {
 		fmt.Fprintf(r.dc.Err(), "The cluster has not confirmed the end of the release; "+
 			"'miniswarm stack history %s' will show what the leader finds: %s\n", r.stack, r.dc.Describe(err))

@@ -171,5 +171,6 @@ func (b *rollback) nextStep(
 	if err != nil {
 		return api.RollbackAnswer{}, err
 	}
+	req.Last = len(req.Ready) == len(waiting)
 	return daemonclient.RollBackStack(ctx, b.dc.Client(), b.stack, req)
 }
