@@ -71,7 +71,8 @@ var mayImport = map[string][]string{
 		"cluster", "orchestrator", "scheduler", "simulate", "internal/api", "internal/autoscale",
 	},
 	"internal/problems": {
-		"cluster", "orchestrator", "simulate", "internal/plural", "internal/volumelist", "internal/volumeplace",
+		"cluster", "orchestrator", "simulate", "internal/plural", "internal/readiness", "internal/volumelist",
+		"internal/volumeplace",
 	},
 	"internal/protoconflict": {},
 	"internal/jobstarter":    {"cluster", "orchestrator", "internal/jobschedule"},
@@ -93,7 +94,7 @@ var mayImport = map[string][]string{
 	"internal/admission": {
 		"cluster", "cluster/protocol", "orchestrator", "scheduler", "simulate", "internal/api", "internal/autoscale",
 		"internal/bridgeoptions", "internal/dualstack", "internal/hostrange", "internal/jobschedule",
-		"internal/plural", "internal/volumeplace",
+		"internal/plural", "internal/readiness", "internal/volumeplace",
 	},
 	"ingress/plan": {"cluster", "internal/dualstack"},
 	"ingress": {

@@ -38,7 +38,7 @@ func (x *pass) withdrawUnstarted(sl *slot) {
 		}
 		t := x.newTask(sl.service, sl.num)
 		t.Replaces, t.DesiredState, t.StartAfter, t.Labels = old.Replaces, old.DesiredState, old.StartAfter, old.Labels
-		if sl.keepsSpecOf(old) {
+		if x.keepsSpecOf(sl.service, old) {
 			copySpec(t, old)
 		}
 		t.Attempts, t.AttemptsSince = old.Attempts, old.AttemptsSince

@@ -3,16 +3,27 @@ package orchestrator
 import (
 	"slices"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // The version of a paused update has failed. So no further slot gets it, whatever makes the slot need a new task.
 
-// keepsSpecOf reports whether the replacement of old gets the spec of old. The two specs must agree on the volume,
-// because the present one decides where the replica may run.
-func (s *service) keepsSpecOf(old *cluster.Task) bool {
-	return paused(s.obj) && !s.mode.job() && s.diffOf(old).different &&
+// keepsSpecOf reports whether the replacement of old gets the spec of old. A rollback is there because that spec has
+// failed, so a task that crashes does not keep it then. The two specs must agree on the volume, because the present one
+// decides where the replica may run.
+func (x *pass) keepsSpecOf(s *service, old *cluster.Task) bool {
+	keeps := updateState(s.obj) == swarm.UpdateStatePaused || paused(s.obj) && !usesAttempt(old)
+	return keeps && !s.mode.job() && s.diffOf(old).different && !lacksContent(x.snap, old.Spec.ContainerSpec) &&
 		localVolume(old.Spec.ContainerSpec) == localVolume(s.obj.Spec.TaskTemplate.ContainerSpec)
+}
+
+// lacksContent reports whether a secret or config of a container was removed, so that it cannot start again.
+func lacksContent(snap *cluster.Snapshot, c *swarm.ContainerSpec) bool {
+	noSecret := func(r *swarm.SecretReference) bool { return snap.Secret(r.SecretID) == nil }
+	noConfig := func(r *swarm.ConfigReference) bool { return snap.Config(r.ConfigID) == nil }
+	return c != nil && (slices.ContainsFunc(c.Secrets, noSecret) || slices.ContainsFunc(c.Configs, noConfig))
 }
 
 // copySpec gives a new task the version of the service that old has.
@@ -23,11 +34,11 @@ func copySpec(t, old *cluster.Task) {
 
 // modelForNewSlots returns a running task whose spec new slots get, or nil if they get the present one.
 func (x *pass) modelForNewSlots(s *service) *cluster.Task {
-	if !paused(s.obj) {
+	if updateState(s.obj) != swarm.UpdateStatePaused {
 		return nil
 	}
 	for t := range x.snap.TasksOfService(s.id) {
-		if t.Running() && s.keepsSpecOf(t) {
+		if t.Running() && x.keepsSpecOf(s, t) {
 			return t
 		}
 	}
@@ -38,7 +49,7 @@ func (x *pass) modelForNewSlots(s *service) *cluster.Task {
 // do not run. They would take its place.
 func (x *pass) withdrawPaused(sl *slot) {
 	needsRestart := func(t *cluster.Task) bool {
-		return t.Wanted() && sl.keepsSpecOf(t) && x.stopReason(t) != "" && mayRestart(t, sl.tasks)
+		return t.Wanted() && x.keepsSpecOf(sl.service, t) && x.stopReason(t) != "" && mayRestart(t, sl.tasks)
 	}
 	if !paused(sl.obj) || !slices.ContainsFunc(sl.tasks, needsRestart) {
 		return

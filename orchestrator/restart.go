@@ -239,7 +239,7 @@ func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool
 	}
 	t := x.newTask(sl.service, sl.num)
 	t.Replaces = old.ID
-	if sl.keepsSpecOf(old) {
+	if x.keepsSpecOf(sl.service, old) {
 		copySpec(t, old)
 	}
 	delay := time.Duration(0)

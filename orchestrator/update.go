@@ -58,9 +58,9 @@ func (x *pass) updateGaveUp(sl *slot) bool {
 }
 
 // createdByUpdate reports whether the current update created the task. Such a task replaces another one and, unlike a
-// restarted task, has no StartAfter.
+// restarted task, has no StartAfter. The labels of the service may have changed since.
 func (s *service) createdByUpdate(t *cluster.Task) bool {
-	return t.Replaces != "" && !restarted(t) && t.SpecVersion == s.obj.SpecVersion &&
+	return t.Replaces != "" && !restarted(t) && s.diffOf(t) == specDiff{} &&
 		(t.CreatedAt.IsZero() || !t.CreatedAt.Before(s.updateStarted))
 }
 

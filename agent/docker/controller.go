@@ -134,8 +134,6 @@ type Controller struct {
 	extraFiles []File
 	unhealthy  bool // see wasUnhealthy; only steps use it
 	process    mainProcess
-	// domainsUnchecked is set until the container was seen to listen on the ports of its domains; only steps use it.
-	domainsUnchecked bool
 
 	mu      sync.Mutex
 	status  swarm.ContainerStatus // guarded by mu
@@ -163,8 +161,7 @@ func NewController(rt *Runtime, t *cluster.Task) (*Controller, error) {
 	}
 	c.process = mainProcess{pid: c.status.PID, mayRun: !cluster.Before(t.Status.State, swarm.TaskStateStarting)}
 	c.ports = t.Status.PortStatus
-	c.Readiness = &Readiness{settled: wakeup.New()}
-	c.domainsUnchecked = t.Status.State != swarm.TaskStateRunning || t.Status.Err != ""
+	c.Readiness = &Readiness{changed: wakeup.New()}
 	_, c.ipv6 = protocol.CutIPv6(t.Status.Message)
 	_, c.exposed = protocol.CutExposedPorts(t.Status.Message)
 	return c, nil

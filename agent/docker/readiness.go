@@ -30,7 +30,7 @@ type Readiness struct {
 	mu      sync.Mutex
 	now     protocol.Readiness
 	known   bool
-	settled wakeup.Signal // is sent when now is no longer pending
+	changed wakeup.Signal
 }
 
 // Set takes a message of the leader.
@@ -41,9 +41,7 @@ func (r *Readiness) Set(next protocol.Readiness) {
 		next.Pending, next.Expected = false, r.now.Expected
 	}
 	r.now, r.known = next, true
-	if !next.Pending {
-		r.settled.Send()
-	}
+	r.changed.Send()
 }
 
 // Get returns the present state, and whether Set was called.
@@ -60,7 +58,7 @@ func (r *Readiness) awaitLeader(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-r.settled:
+		case <-r.changed:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -146,30 +144,30 @@ func endedUnready(err error, lack string) error {
 }
 
 // watchDomainPorts shows in the task's status that the running container does not listen on the port of a domain, until
-// it does. The caller calls the result to end that.
+// it does. It looks again when the domains change. The caller calls the result to end that.
 func (c *Controller) watchDomainPorts(ctx context.Context) (stop func()) {
-	if !c.domainsUnchecked {
-		return func() {}
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for pauses := (retry.Pauses{Min: maxCheckPause, Max: maxReadyPause}); ; {
+		pauses := retry.Pauses{Min: maxCheckPause, Max: maxReadyPause}
+		for ctx.Err() == nil {
 			var ports []uint16
 			if now, _ := c.Readiness.Get(); now.Timeout > 0 {
 				for _, d := range now.Domains {
 					ports = append(ports, d.Port)
 				}
 			}
-			warnings := c.DomainWarnings(ports)
-			if len(warnings) == 0 {
-				c.domainsUnchecked = false
+			var again <-chan time.Time
+			if warnings := c.DomainWarnings(ports); len(warnings) > 0 {
+				c.showProblem(warnings[0])
+				again = time.After(pauses.Next())
+			} else {
 				c.showProblem("")
-				return
 			}
-			c.showProblem(warnings[0])
-			if !retry.Sleep(ctx, pauses.Next()) {
-				return
+			select {
+			case <-again:
+			case <-c.Readiness.changed:
+			case <-ctx.Done():
 			}
 		}
 	})

@@ -210,6 +210,9 @@ func TestARunningReplicaSaysThatItsDomainsPortIsClosed(t *testing.T) {
 			"it listens on 80; name the right port, as in NAME:80")
 		time.Sleep(3 * time.Second)
 		r.wantProblem("")
+		c.Readiness.Set(protocol.Readiness{Timeout: time.Minute, Domains: []cluster.Domain{{Name: "shop.test", Port: 1}}})
+		r.wantProblem("a replica is not listening on port 1, so requests for its domain fail: " +
+			"it listens on 8000; name the right port, as in NAME:8000")
 		if len(ended) > 0 {
 			b.Errorf("it has ended: %v", <-ended)
 		}

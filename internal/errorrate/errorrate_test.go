@@ -147,3 +147,36 @@ func TestJudge(t *testing.T) {
 		}
 	}
 }
+
+// The only replica gets requests while it starts, and refuses them.
+func TestASlowStartIsNoErrorRate(t *testing.T) {
+	at := func(second int) time.Time { return began.Add(time.Duration(second) * time.Second) }
+	refused := seconds(3, 11, 20, 20)
+	for name, c := range map[string]struct {
+		state   swarm.TaskState
+		tallies []usage.Tally
+		fails   bool
+	}{
+		"while it starts": {swarm.TaskStateStarting, refused, false},
+		"afterwards":      {swarm.TaskStateRunning, append(refused, seconds(11, 20, 20, 0)...), false},
+		"but errors then": {swarm.TaskStateRunning, seconds(3, 20, 20, 20), true},
+	} {
+		svc := &cluster.Service{SpecVersion: swarm.Version{Index: 2}, PreviousSpecVersion: swarm.Version{Index: 1}}
+		svc.ID = "s"
+		svc.Spec.Labels = map[string]string{cluster.LabelDomain: "a.test", settings.UpdateMaxErrorRate.Label: "2%"}
+		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &began}
+		old := &cluster.Task{SpecVersion: svc.PreviousSpecVersion, AppliedAt: began}
+		old.ID, old.ServiceID, old.Spec.ForceUpdate = "old", "s", 1
+		old.DesiredState, old.Status.State = swarm.TaskStateShutdown, swarm.TaskStateShutdown
+		next := &cluster.Task{SpecVersion: svc.SpecVersion, ServiceAnnotations: svc.Spec.Annotations, Replaces: "old"}
+		next.ID, next.ServiceID, next.AppliedAt = "new", "s", at(10)
+		next.DesiredState, next.Status.State = swarm.TaskStateRunning, c.state
+		state := cluster.NewState()
+		state.Restore(old)
+		state.Restore(next)
+		j := Judge(state.Snapshot(), svc, map[uint64][]usage.Tally{1: seconds(-60, 0, 20, 0), 2: c.tallies}, at(20))
+		if (j.Failure != "") != c.fails {
+			t.Errorf("%s: %+v", name, j)
+		}
+	}
+}

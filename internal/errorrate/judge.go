@@ -129,6 +129,9 @@ func sortOut(
 			old = append(old, list...)
 		}
 	}
+	if started := endOfStart(snap, svc, isNew, now); started.After(began) {
+		began = started
+	}
 	new = slices.DeleteFunc(new, func(t usage.Tally) bool { return t.Time.Before(began) })
 	byTime := func(a, b usage.Tally) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Requests, b.Requests), cmp.Compare(a.Errors, b.Errors))
@@ -136,6 +139,30 @@ func sortOut(
 	slices.SortFunc(new, byTime)
 	slices.SortFunc(old, byTime)
 	return new, old, watched
+}
+
+// endOfStart returns until when requests say nothing about the new version, because its first replica was slow to
+// start. It gets them if no other can answer. The result is zero if there was no such time.
+func endOfStart(snap *cluster.Snapshot, svc *cluster.Service, isNew map[uint64]bool, now time.Time) (end time.Time) {
+	const slowStart, lastReports = 3 * time.Second, 2 * time.Second
+	var first *cluster.Task
+	for t := range snap.TasksOfService(svc.ID) {
+		switch {
+		case !isNew[t.SpecVersion.Index] || !t.Wanted():
+		case t.Status.State == swarm.TaskStateStarting:
+			end = now.Add(lastReports)
+		case t.Running() && (first == nil || t.AppliedAt.Before(first.AppliedAt)):
+			first = t
+		}
+	}
+	if first == nil {
+		return end
+	}
+	old := snap.Task(first.Replaces)
+	if old != nil && cluster.Terminal(old.Status.State) && first.AppliedAt.Sub(old.AppliedAt) >= slowStart {
+		return first.AppliedAt.Add(lastReports)
+	}
+	return time.Time{}
 }
 
 // baseline returns the requests of the old replicas since the new ones have had some. If those are fewer than wanted,

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // DefaultMonitor is how long Docker's display wants to see all tasks running.
@@ -18,6 +20,12 @@ const DefaultMonitor = 5 * time.Second
 // Monitor returns how long a replica must have run to be steady.
 func Monitor(svc swarm.Service) time.Duration {
 	return cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, DefaultMonitor)
+}
+
+// DomainsChanged reports whether the last change of a service has changed its domains. That replaces no task, so the
+// time for which replicas have run before says nothing.
+func DomainsChanged(svc swarm.Service) bool {
+	return svc.PreviousSpec != nil && svc.PreviousSpec.Labels[cluster.LabelDomain] != svc.Spec.Labels[cluster.LabelDomain]
 }
 
 // Counts are numbers of replicas. The steady ones have run for the monitor period.

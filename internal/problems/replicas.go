@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/readiness"
 )
 
 const (
@@ -75,6 +76,8 @@ func reportedAt(t *cluster.Task) time.Time { return cmp.Or(t.AppliedAt, t.Status
 func (r *replica) problem(now time.Time) string {
 	t := r.current
 	switch ends, why := r.lastEnd(now.Add(-crashWindow)); {
+	case readiness.Unproven(t) && ends == 0 && now.Sub(t.CreatedAt) <= startupTime: // it only says what it waits for
+		return ""
 	case t.Status.State != swarm.TaskStateRunning && t.Status.Err != "":
 		return t.Status.Err
 	case ends > 1 && !r.recovered(now):

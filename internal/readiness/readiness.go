@@ -24,16 +24,17 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/domain"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/statuscode"
 )
 
 // maxAsked is how many replicas are asked for one new task. A single one might be the only one that is broken.
 const maxAsked = 3
 
-// Open reports whether a task has yet to show that it works.
-func Open(t *cluster.Task) bool {
-	state := t.Status.State
-	return t.Wanted() && t.JobIteration == nil && !cluster.Before(state, swarm.TaskStateAssigned) &&
-		(cluster.Before(state, swarm.TaskStateRunning) || state == swarm.TaskStateRunning && t.Status.Err != "")
+// Open reports whether a task's node has to know what is asked of it: it is starting, or it serves a domain, whose port
+// can change at any time.
+func Open(svc *cluster.Service, t *cluster.Task) bool {
+	return t.Wanted() && t.Live() && t.JobIteration == nil &&
+		(t.Status.State != swarm.TaskStateRunning || t.Status.Err != "" || cluster.HasDomain(svc.Spec.Labels))
 }
 
 // Unproven reports whether the container of a task runs, but has not done what the old replicas did. Its agent says
@@ -45,16 +46,31 @@ func Unproven(t *cluster.Task) bool {
 }
 
 // Of returns what the agent of an open task is told. It is pending if the task must be compared with other replicas.
-func Of(svc *cluster.Service, t *cluster.Task) protocol.Readiness {
-	r := protocol.Readiness{Timeout: settings.ReadyTimeoutOf(svc.Spec.Labels)}
+// About a task of an earlier version, the service says nothing.
+func Of(svc *cluster.Service, t *cluster.Task) (r protocol.Readiness, current bool) {
 	if isOutdated(t, svc) {
-		r.Domains = domain.InLabels(t.ServiceAnnotations.Labels)
-		return r
+		return r, false
 	}
-	r.Domains = domain.Of(&svc.Spec)
+	r.Timeout, r.Domains = settings.ReadyTimeoutOf(svc.Spec.Labels), domain.Of(&svc.Spec)
 	r.Pending = r.Timeout > 0 && (updating(svc) || paused(svc)) && !hasHealthCheck(t) &&
 		cluster.Before(t.Status.State, swarm.TaskStateReady) && len(targetsOf(t, r.Domains)) > 0
-	return r
+	return r, true
+}
+
+// FailedAlone reports whether an update is paused because a new replica did not become ready, and no old one runs. The
+// restarted replica then runs unchecked, and shows nothing by that.
+func FailedAlone(snap *cluster.Snapshot, svc *cluster.Service) (failed bool) {
+	if u := svc.UpdateStatus; u == nil || u.State != swarm.UpdateStatePaused {
+		return false
+	}
+	for t := range snap.TasksOfService(svc.ID) {
+		outdated := isOutdated(t, svc)
+		if outdated && t.Running() {
+			return false
+		}
+		failed = failed || !outdated && statuscode.ReadyTimeout.In(t.Status.Err)
+	}
+	return failed
 }
 
 // Compare returns what a task must do, because a running replica does. ask returns the responses of such a replica at

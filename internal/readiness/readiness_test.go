@@ -173,12 +173,12 @@ func TestOnlyUpdatesCompare(t *testing.T) {
 	} {
 		svc := version(2, "80")
 		c.edit(svc)
-		got := readiness.Of(svc, task("new", svc, swarm.TaskStateAssigned))
+		got, _ := readiness.Of(svc, task("new", svc, swarm.TaskStateAssigned))
 		if got.Pending != c.pending || got.Timeout != c.timeout {
 			t.Errorf("%s: %+v", c.name, got)
 		}
 	}
-	if readiness.Of(version(2, "80"), task("old", version(1, "80"), swarm.TaskStateAssigned)).Pending {
+	if _, told := readiness.Of(version(2, "80"), task("old", version(1, "80"), swarm.TaskStateAssigned)); told {
 		t.Error("a restart of the old version is compared")
 	}
 }

@@ -49,7 +49,11 @@ func (s *Stack) judgeService(
 	}
 	view, tasks := objects.ClientService(svc), s.upToDate(svc)
 	counts := outcome.Count(view, outcome.Current(view, tasks), func(t swarm.Task) time.Duration {
-		if ran := s.now.Sub(t.Status.Timestamp); ran >= atLeast {
+		since := t.Status.Timestamp
+		if outcome.DomainsChanged(view) {
+			since = latest(since, r.CreatedAt, svc.UpdatedAt)
+		}
+		if ran := s.now.Sub(since); ran >= atLeast {
 			return ran
 		}
 		return 0

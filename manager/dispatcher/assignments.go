@@ -66,7 +66,7 @@ func (a *sentAssignments) difference(
 			continue
 		}
 		send := withLogDriver(t, snap.Cluster())
-		if shouldStop(t) && t.Status.State == swarm.TaskStateRunning && !drained(t) {
+		if shouldStop(t) && isReplica(t) && !drained(t) {
 			if known {
 				continue
 			}

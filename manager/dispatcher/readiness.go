@@ -25,11 +25,16 @@ const compareTimeout = 12 * time.Second
 // sessionReadiness tells a node when its tasks count as working. Only the session's writer uses it.
 type sessionReadiness struct {
 	s    *session
-	sent map[string]*protocol.Readiness // of the open tasks, by id
+	sent map[string]sentReadiness // of the open tasks, by id
 
 	comparisons sync.WaitGroup
 	mu          sync.Mutex
 	results     map[string][]protocol.Expectation // guarded by mu; by task id, until they are sent
+}
+
+type sentReadiness struct {
+	protocol.Readiness
+	about *cluster.Service // from which it was derived
 }
 
 // changes returns what the node has not been sent yet, by task id. It starts the comparisons that new tasks need, which
@@ -42,27 +47,33 @@ func (r *sessionReadiness) changes(ctx context.Context, snap *cluster.Snapshot) 
 	results := r.results
 	r.results = nil
 	r.mu.Unlock()
-	changed, open := map[string]protocol.Readiness{}, map[string]*protocol.Readiness{}
+	changed, open := map[string]protocol.Readiness{}, map[string]sentReadiness{}
 	for t := range snap.TasksOfNode(r.s.nodeID) {
-		if !readiness.Open(t) {
-			continue
-		}
 		svc := snap.Service(t.ServiceID)
-		if svc == nil {
+		if svc == nil || !readiness.Open(svc, t) {
 			continue
 		}
-		now, before := readiness.Of(svc, t), r.sent[t.ID]
+		before := r.sent[t.ID]
 		expected, compared := results[t.ID]
+		if before.about == svc && !compared {
+			open[t.ID] = before
+			continue
+		}
+		now, current := readiness.Of(svc, t)
+		if !current {
+			now = before.Readiness
+		}
 		switch {
-		case before != nil:
+		case before.about != nil:
 			now.Pending, now.Expected = before.Pending && !compared, expected
 		case now.Pending:
 			r.comparisons.Go(func() { r.compare(ctx, snap, t) })
-		case len(now.Domains) == 0 && svc.UpdateStatus == nil:
-			continue // there is nothing to check
 		}
-		open[t.ID] = &now
-		if before == nil || compared || now.Timeout != before.Timeout || !slices.Equal(now.Domains, before.Domains) {
+		open[t.ID] = sentReadiness{now, svc}
+		if now.Timeout == before.Timeout && slices.Equal(now.Domains, before.Domains) && !compared {
+			continue
+		}
+		if len(now.Domains) > 0 || svc.UpdateStatus != nil || before.about != nil || t.Status.Err != "" {
 			changed[t.ID] = now
 		}
 	}
@@ -78,7 +89,7 @@ func nodesToTellReadiness(snap *cluster.Snapshot, ev cluster.Event) (ids []strin
 		return nil
 	}
 	for t := range snap.TasksOfService(after.ID) {
-		if readiness.Open(t) {
+		if readiness.Open(after, t) {
 			ids = append(ids, t.NodeID)
 		}
 	}

@@ -66,9 +66,14 @@ func (c *domainLab) onlyReplica(t *testing.T) {
 		return nil
 	})
 	c.waitRunning(t, "blog", 1) // a restart is no update
+	c.failure(t, []string{"service", "update", "blog"}, "update paused", "service update --force blog")
 
-	c.miniswarm(t, "vm1", "service", "update", "--env-rm", "BROKEN", "--update-ready-timeout", "5m", "blog")
+	c.miniswarm(t, "vm1", "service", "rollback", "blog")
 	if _, err := client.get(); err != nil {
-		t.Errorf("after the repair: %v", err)
+		t.Errorf("after the rollback: %v", err)
 	}
+
+	// A new port replaces no task.
+	c.failure(t, []string{"service", "update", "--domain", "blog.test:9", "--update-ready-timeout", "5s", "blog"},
+		"the port of its domain does not open")
 }

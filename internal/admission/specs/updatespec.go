@@ -3,6 +3,7 @@ package specs
 import (
 	"bytes"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/autoscale"
+	"github.com/miniswarm/miniswarm/internal/readiness"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -99,16 +101,19 @@ func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds 
 // result of this update. A specification that has never worked does not become the previous one, unless the update
 // goes back by itself: a rollback must return to one that works, and must have an effect.
 func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) {
+	state, unready := updateState(old), readiness.FailedAlone(snap, old)
+	// New labels, such as more time for a replica to become ready, are for the update that is under way.
+	relabeled := state == swarm.UpdateStateUpdating && svc.RegistryAuth == old.RegistryAuth &&
+		!maps.Equal(svc.Spec.Labels, old.Spec.Labels) && sameButLabels(svc.Spec, old.Spec)
 	if old.PreviousSpec != nil && !sameMeaning(autoscale.Declared(*old.PreviousSpec), autoscale.Declared(svc.Spec)) &&
-		orchestrator.NeverWorked(snap, old, now) {
+		(relabeled || unready || orchestrator.NeverWorked(snap, old, now)) {
 		svc.PreviousSpec, svc.PreviousSpecVersion = old.PreviousSpec, old.PreviousSpecVersion
 		svc.PreviousRegistryAuth = old.PreviousRegistryAuth
 	}
-	state := updateState(old)
 	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
 	was, is := replicas(old.Spec), replicas(svc.Spec)
 	switch {
-	case answersAsBefore(svc, old):
+	case answersAsBefore(svc, old), relabeled, unready && sameMeaning(svc.Spec, old.Spec):
 		svc.UpdateStatus = old.UpdateStatus
 	case was != is && sameButReplicas(old.Spec, svc.Spec):
 		// Scaling down removes the replicas that have failed, so the update would go on with the healthy ones. Scaling
@@ -142,6 +147,11 @@ func replicas(spec swarm.ServiceSpec) uint64 {
 
 func sameButReplicas(a, b swarm.ServiceSpec) bool {
 	a.Mode.Replicated = b.Mode.Replicated
+	return sameMeaning(a, b)
+}
+
+func sameButLabels(a, b swarm.ServiceSpec) bool {
+	a.Labels = b.Labels
 	return sameMeaning(a, b)
 }
 

@@ -96,7 +96,8 @@ func (f *followed) count(svc swarm.Service, current []swarm.Task, now time.Time)
 	c := outcome.Count(svc, current, func(t swarm.Task) time.Duration {
 		since := cmp.Or(f.runningSince[t.ID], now)
 		// Only for a task that ran before the command is it worth trusting another machine's clock.
-		ranBefore := f.runningSince == nil && (f.Unchanged || t.Status.Timestamp.Before(svc.UpdatedAt))
+		ranBefore := f.runningSince == nil &&
+			(f.Unchanged || t.Status.Timestamp.Before(svc.UpdatedAt) && !outcome.DomainsChanged(svc))
 		if ranBefore && t.Status.Timestamp.Before(now) {
 			since = t.Status.Timestamp
 		}
