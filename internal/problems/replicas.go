@@ -82,6 +82,8 @@ func (r *replica) problem(now time.Time) string {
 		return t.Status.Err
 	case ends > 1 && !r.recovered(now):
 		return "its tasks keep ending: " + why
+	case t.Status.State == swarm.TaskStateRunning && now.Sub(reportedAt(t)) > startupTime:
+		return t.Status.Err // the port of a domain is closed
 	case t.Status.State == swarm.TaskStateRunning:
 		return ""
 	case ends > 0:

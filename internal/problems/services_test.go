@@ -53,6 +53,12 @@ func TestServices(t *testing.T) {
 	const noNode = "no suitable node (insufficient resources on 3 nodes)"
 	running := swarm.TaskStatus{State: swarm.TaskStateRunning}
 	preparing := swarm.TaskStatus{State: swarm.TaskStatePreparing}
+	unproven := swarm.TaskStatus{
+		State: swarm.TaskStateStarting, Err: "not ready yet", ContainerStatus: &swarm.ContainerStatus{PID: 7},
+	}
+	closed := func(since time.Duration) swarm.TaskStatus {
+		return swarm.TaskStatus{State: swarm.TaskStateRunning, Err: "not listening", Timestamp: now.Add(-since)}
+	}
 	paused := &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "update paused due to failure"}
 	for _, c := range []struct {
 		name    string
@@ -67,6 +73,10 @@ func TestServices(t *testing.T) {
 		{"no suitable node", web(nil, swarm.TaskStatus{State: swarm.TaskStatePending, Err: noNode}), time.Hour,
 			Warning, "web: 1 of 2 tasks run; " + noNode},
 		{"starting", web(nil, preparing), time.Second, Ok, "the only service runs"},
+		{"not ready yet", web(nil, unproven), 10 * time.Second, Ok, "the only service runs"},
+		{"not ready for long", web(nil, unproven), time.Minute, Warning, "web: 1 of 2 tasks run; not ready yet"},
+		{"a closed port", web(nil, closed(time.Minute)), time.Hour, Warning, "web: 2 of 2 tasks run; not listening"},
+		{"a port that may still open", web(nil, closed(time.Second)), time.Hour, Ok, "the only service runs"},
 		{"starting for too long", web(nil, preparing), time.Hour, Warning, "web: 1 of 2 tasks run"},
 		{"paused", web(paused, running), time.Hour,
 			Warning, "the update of web is paused due to failure"},
