@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/compose"
 )
@@ -76,8 +77,8 @@ func (d *deployment) checkProject(dry bool) error {
 	if len(s.lacking) > 0 { // advice to prune is wrong for a stack that may be another's
 		lines[len(lines)-1] = "The files lack its services " + strings.Join(s.lacking, ", ") + "."
 	}
-	err := fmt.Errorf("the files look like another project than stack %s\n%s\nCheck the stack's name, the folder and "+
-		"the env file. If they are right, add --force.", d.name, strings.Join(lines, "\n"))
+	err := advice.Add(fmt.Errorf("the files look like another project than stack %s", d.name),
+		"%s\nCheck the stack's name, the folder and the env file. If they are right, add --force.", strings.Join(lines, "\n"))
 	if dry { // the plan helps to decide
 		fmt.Fprintln(d.dc.Err(), "The deployment would be refused:", err)
 		return nil

@@ -95,9 +95,9 @@ func (r *release) run(
 	report = outcomeOf(ctx, err, detached)
 	// Also without an error: the replicas that it has seen running may be those of the newer release.
 	if kept = r.end(ctx, report); r.overtakenBy != 0 {
-		err = timeout.Explained{Err: fmt.Errorf("overtaken by release %d of stack %s, which another command has begun"+
-			"\nThis command has changed nothing since. 'miniswarm stack history %[2]s' shows how that release ends.",
-			r.overtakenBy, r.stack)}
+		err = fmt.Errorf("overtaken by release %d of stack %s, which another command has begun", r.overtakenBy, r.stack)
+		err = advice.Add(timeout.Explained{Err: err},
+			"This command has changed nothing since. 'miniswarm stack history %s' shows how that release ends.", r.stack)
 	}
 	return report, kept, err
 }
