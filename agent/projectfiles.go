@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"path/filepath"
+	"reflect"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -51,8 +52,11 @@ func takeBackEdits(w *worker, ended *cluster.Task, st swarm.TaskStatus) {
 	}
 	w.runners.Go(func() {
 		left := startedTasks(w, ended.ServiceID)
-		if len(left) > 0 && left[0].SpecVersion != ended.SpecVersion &&
-			!slices.ContainsFunc(left, func(t *cluster.Task) bool { return t.SpecVersion != left[0].SpecVersion }) {
+		// Versions do not tell: scaling makes a new one.
+		differs := func(t *cluster.Task) bool {
+			return !reflect.DeepEqual(t.Spec.ContainerSpec.Mounts, left[0].Spec.ContainerSpec.Mounts)
+		}
+		if len(left) > 0 && differs(ended) && !slices.ContainsFunc(left, differs) {
 			docker.BringEdits(w.ctx, w.runtime, left[0])
 		}
 	})
@@ -64,7 +68,7 @@ func startedTasks(w *worker, serviceID string) (tasks []*cluster.Task) {
 	defer w.mu.Unlock()
 	for _, r := range w.tasks {
 		t, st := r.current()
-		if t.ServiceID == serviceID && t.Wanted() &&
+		if t.ServiceID == serviceID && t.Wanted() && t.Spec.ContainerSpec != nil &&
 			(st.State == swarm.TaskStateStarting || st.State == swarm.TaskStateRunning) {
 			tasks = append(tasks, t)
 		}

@@ -43,10 +43,8 @@ func (a *Agent) serveServiceWarnings(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if tasks := startedTasks(a.worker, r.PathValue("id")); len(tasks) > 0 && r.URL.Query().Get("only") == "" {
-		if t := tasks[0]; t.Spec.ContainerSpec != nil {
-			warnings = append(warnings,
-				a.project.Warnings(r.Context(), t.ServiceAnnotations.Name, t.Spec.ContainerSpec.Mounts)...)
-		}
+		name, mounts := tasks[0].ServiceAnnotations.Name, tasks[0].Spec.ContainerSpec.Mounts
+		warnings = append(warnings, a.project.Warnings(r.Context(), name, mounts)...)
 	}
 	slices.Sort(warnings)
 	_ = json.NewEncoder(w).Encode(slices.Compact(warnings)) // the leader does without an answer

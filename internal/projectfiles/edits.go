@@ -24,6 +24,17 @@ func WaysOut(volume string) string {
 		"'miniswarm volume rm " + volume + "', which deletes what tasks have written"
 }
 
+// DoWithout takes a source that could not be packed out of the [Plan.Archives], if its volume exists. A program on this
+// machine may be writing to the folder. It reports whether the deployment can go on.
+func (p *Plan) DoWithout(source string, err error) bool {
+	for _, d := range p.decisions {
+		if d.Source == source && d.fate == seeded && len(p.nodesWithVolume(p.volumeOf(d))) > 0 {
+			d.local.Err = err
+		}
+	}
+	return !slices.Contains(p.Archives(), source)
+}
+
 // Identify tells the plan the id of each of its [Plan.Archives]. It returns what [Plan.HoldBackEdits] must know of the
 // nodes, which is nothing unless the request has seeds.
 func (p *Plan) Identify(ids map[string]string) api.SourcesRequest {
@@ -102,11 +113,17 @@ func (p *Plan) leftOutUser(volume string) string {
 
 // notDeployed returns a warning if the edit of a mount's folder does not arrive.
 func (p *Plan) notDeployed(d decision) string {
-	if d.fate != seeded || d.root != d.Source {
+	if d.fate != seeded {
 		return ""
 	}
+	if d.root != d.Source {
+		if d.local.Kind != Folder || slices.ContainsFunc(p.binds, func(b *bind) bool { return b.Source == d.root }) {
+			return ""
+		}
+		return mayBeEdited + "edits come with the folder " + p.relative(d.root) + ", which no service mounts"
+	}
 	if seed, _ := p.deployedSeed(d); seed != "" && d.local.Err != nil {
-		return wasEdited + "it cannot be sent: " + d.local.Err.Error()
+		return mayBeEdited + "it cannot be sent: " + d.local.Err.Error()
 	}
 	return p.heldBack[p.volumeOf(d)]
 }

@@ -24,6 +24,8 @@ func TestEditOfAFolder(t *testing.T) {
 		{func(w *world) { w.deployed = nil }, both, "seeded:v2 | seeded:v2", "gets the folder as it is now"},
 		{func(w *world) { w.version, w.changed = "1", "all" }, both, "seeded:v1 | seeded:v1", "is volume"},
 		{func(w *world) { w.local["/p/html"] = Local{Kind: EmptyFolder} }, both, "seeded:v1 | seeded:v1", "is volume"},
+		{func(w *world) { w.local["/p/html"] = Local{Kind: Folder, Placeholders: true} }, both,
+			"seeded:v1 | seeded:v1", "is volume"},
 		{func(w *world) { w.changed = "vm2" }, both, "seeded:v1 | seeded:v1", "NOT deployed: volume s_html-"},
 		{func(w *world) { w.changed, w.deployed = "vm2", nil }, both, "seeded:v2 | seeded:v2", "NOT deployed: volume"},
 		{func(w *world) { w.silent = "all" }, both, "seeded:v1 | seeded:v1", "NOT deployed: vm2 has volume"},

@@ -43,6 +43,8 @@ const (
 type Local struct {
 	Kind  Kind
 	Bytes int64
+	// Placeholders is set for a folder that has only the files that keep it in a repository, such as .gitkeep.
+	Placeholders bool
 	// Err says why it cannot be sent.
 	Err error
 }
@@ -66,7 +68,9 @@ func Inspect(source string, maySend bool, covered ...string) Local {
 	if !maySend {
 		return local
 	}
+	hasContent := false
 	local.Err = walk(source, covered, func(h *tar.Header, _ io.Reader) error {
+		hasContent = hasContent || h.Typeflag != tar.TypeDir && !slices.Contains(placeholders, filepath.Base(h.Name))
 		if local.Bytes += h.Size; h.Name != Root {
 			local.Kind = Folder
 		}
@@ -75,8 +79,11 @@ func Inspect(source string, maySend bool, covered ...string) Local {
 	if local.Err != nil && info.IsDir() {
 		local.Kind = Folder
 	}
+	local.Placeholders = local.Kind == Folder && local.Err == nil && !hasContent
 	return local
 }
+
+var placeholders = []string{".gitkeep", ".keep", ".gitignore", ".empty", ".placeholder", ".DS_Store"}
 
 // Pack writes a source as a tar archive. The same names, content, owners and permissions give the same bytes. Links
 // inside a folder stay links, as in a bind mount. Sockets, devices and .git are left out. The source "" is an empty

@@ -64,3 +64,16 @@ func TestInspect(t *testing.T) {
 		}
 	}
 }
+
+func TestAFreshCheckoutHasOnlyPlaceholders(t *testing.T) {
+	dir := t.TempDir()
+	for _, file := range []string{".gitkeep", "thumbs/.gitignore", "thumbs/cat.png"} {
+		path := filepath.Join(dir, file)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		if got := Inspect(dir, true); got.Placeholders == (file == "thumbs/cat.png") {
+			t.Errorf("with %s: %+v", file, got)
+		}
+	}
+}

@@ -87,10 +87,10 @@ func (p *Plan) archiveOf(d decision) (source string, ok bool) {
 		if isDeployed && p.heldBack[p.volumeOf(d)] != "" {
 			return "", false
 		}
-		// An empty folder is no edit: Compose leaves one wherever the project's data is not.
+		// An empty folder is no edit: Compose and Git leave one wherever the project's data is not.
 		return d.root, slices.ContainsFunc(p.binds, func(b *bind) bool {
-			return b.Source == d.root && b.local.Err == nil &&
-				(b.local.Kind == Folder || b.local.Kind == EmptyFolder && !isFilled)
+			isEmpty := b.local.Kind == EmptyFolder || b.local.Placeholders
+			return b.Source == d.root && b.local.Err == nil && (isEmpty && !isFilled || !isEmpty && b.local.Kind == Folder)
 		})
 	}
 	return "", false

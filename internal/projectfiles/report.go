@@ -60,7 +60,7 @@ func (p *Plan) levelOfOutcome(d decision) Level {
 		id, _ := cluster.SentFiles(old)
 		isSame = id == p.ids[source] && old.ReadOnly == d.ReadOnly
 	case created, seeded:
-		isSame = isVolume(p.volumeOf(d))(old) && p.where(d) != "" && !p.isEdited(d)
+		isSame = isVolume(p.volumeOf(d))(old) && p.where(d) != "" && !p.isEdited(d) && d.local.Err == nil
 	case stays:
 		isSame = isBindOf(d.Source)(old) && (d.node == nil && p.isData(d.bind) ||
 			d.node != nil && !d.node.Drained && pinOf(p.deployed(d.service), d.service) == d.node.ID)
@@ -112,7 +112,8 @@ func (p *Plan) volumeOutcome(d decision) string {
 	case d.root != d.Source:
 		return "is a part of volume " + name + p.where(d)
 	case p.isEdited(d) && p.heldBack[name] == "":
-		return "is volume " + name + p.where(d) + ", which gets the folder as it is now"
+		return "is volume " + name + p.where(d) +
+			", which gets the folder as it is now, and loses the files that this lacks"
 	case p.where(d) != "" && d.local.Err != nil:
 		return "is volume " + name + p.where(d) + "; edits do not arrive, because " + d.local.Err.Error()
 	case p.where(d) != "":

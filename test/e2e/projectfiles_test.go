@@ -96,23 +96,26 @@ func TestFailedEditIsTakenBack(t *testing.T) {
 		}
 	}
 	defer sh("rm -rf " + dir)
-	deploy := func(version, command string) (string, error) {
+	deploy := func(version, command string, replicas int) (string, error) {
 		file := writeFile(t, "compose.yml", fmt.Sprintf(`services:
   web:
     image: %s:1
     command: %s
     volumes: ["./app:/app"]
     deploy:
+      replicas: %d
       placement: {constraints: [node.hostname==vm2]}
       update_config: {order: start-first, failure_action: rollback}
-`, c.witness, command))
+`, c.witness, command, replicas))
 		sh(fmt.Sprintf("mkdir -p %s/app; cd %[1]s; cp %s compose.yml; echo %s >app/page", dir, file, version))
 		return c.tryMiniswarm(t, "vm1", "stack", "deploy", "-c", dir+"/compose.yml", "edit")
 	}
-	if out, err := deploy("good", "null"); err != nil {
-		t.Fatal(out, err)
+	for _, replicas := range []int{1, 2} { // their tasks have different versions of the spec
+		if out, err := deploy("good", "null", replicas); err != nil {
+			t.Fatal(out, err)
+		}
 	}
-	if out, err := deploy("broken", "[no-such-command]"); err == nil {
+	if out, err := deploy("broken", "[no-such-command]", 2); err == nil {
 		t.Fatalf("the update succeeds:\n%s", out)
 	}
 	c.untilPrinted(t, "service exec edit_web.1 /witness file /app/page", "good")

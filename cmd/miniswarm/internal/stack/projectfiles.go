@@ -47,6 +47,9 @@ func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 	ids, archives := make(map[string]string), make(map[string]imagepush.Archive)
 	for _, source := range plan.Archives() {
 		if archives[source], err = packAsDeployed(plan, source); err != nil {
+			if plan.DoWithout(source, err) {
+				continue
+			}
 			return fmt.Errorf("cannot send %s to the cluster: %w", source, err)
 		}
 		ids[source] = archives[source].ID()
