@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -145,6 +146,9 @@ func (s *surveyor) due(snap *cluster.Snapshot) (ids []string) {
 // ask returns a new report of a node, and keeps it for the list.
 func (s *surveyor) ask(ctx context.Context, snap *cluster.Snapshot, id string) (doctor.Report, error) {
 	r, err := s.lm.nodeReport(ctx, id)
+	if errors.Is(ctx.Err(), context.Canceled) { // that says nothing about the node
+		return r, err
+	}
 	checkup.NamePeers(snap, r.Findings)
 	s.mu.Lock()
 	defer s.mu.Unlock()
