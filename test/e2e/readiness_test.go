@@ -66,7 +66,9 @@ func (c *domainLab) onlyReplica(t *testing.T) {
 		return nil
 	})
 	c.waitRunning(t, "blog", 1) // a restart is no update
-	c.failure(t, []string{"service", "update", "blog"}, "update paused", "service update --force blog")
+	for _, again := range [][]string{{"blog"}, {"--update-ready-timeout", "1h", "blog"}} {
+		c.failure(t, append([]string{"service", "update"}, again...), "update paused", "service update --force blog")
+	}
 
 	c.miniswarm(t, "vm1", "service", "rollback", "blog")
 	if _, err := client.get(); err != nil {

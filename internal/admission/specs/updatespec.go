@@ -113,7 +113,7 @@ func Redeploy(snap *cluster.Snapshot, svc, old *cluster.Service, now time.Time) 
 	paused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
 	was, is := replicas(old.Spec), replicas(svc.Spec)
 	switch {
-	case answersAsBefore(svc, old), relabeled, unready && sameMeaning(svc.Spec, old.Spec):
+	case answersAsBefore(svc, old), relabeled, unready && checksAsBefore(svc.Spec, old.Spec):
 		svc.UpdateStatus = old.UpdateStatus
 	case was != is && sameButReplicas(old.Spec, svc.Spec):
 		// Scaling down removes the replicas that have failed, so the update would go on with the healthy ones. Scaling
@@ -148,6 +148,12 @@ func replicas(spec swarm.ServiceSpec) uint64 {
 func sameButReplicas(a, b swarm.ServiceSpec) bool {
 	a.Mode.Replicated = b.Mode.Replicated
 	return sameMeaning(a, b)
+}
+
+// checksAsBefore reports whether a spec asks the same of the same replicas. More time comes too late for them.
+func checksAsBefore(spec, old swarm.ServiceSpec) bool {
+	return sameButLabels(spec, old) && spec.Labels[cluster.LabelDomain] == old.Labels[cluster.LabelDomain] &&
+		settings.ReadyTimeoutOf(spec.Labels) > 0
 }
 
 func sameButLabels(a, b swarm.ServiceSpec) bool {
