@@ -9,14 +9,36 @@ import (
 )
 
 // The version of a paused update has failed. So no further slot gets it, whatever makes the slot need a new task.
+// The same holds while the first replica of a site has yet to show that it works, which may take minutes.
 
 // keepsSpecOf reports whether the replacement of old gets the spec of old. A rollback is there because that spec has
 // failed, so a task that crashes does not keep it then. The two specs must agree on the volume, because the present one
 // decides where the replica may run.
 func (x *pass) keepsSpecOf(s *service, old *cluster.Task) bool {
-	keeps := updateState(s.obj) == swarm.UpdateStatePaused || paused(s.obj) && !usesAttempt(old)
-	return keeps && !s.mode.job() && s.diffOf(old).different && !lacksContent(x.snap, old.Spec.ContainerSpec) &&
+	if s.mode.job() || !s.diffOf(old).different {
+		return false
+	}
+	keeps := updateState(s.obj) == swarm.UpdateStatePaused || paused(s.obj) && !usesAttempt(old) || x.awaitsProof(s)
+	return keeps && !lacksContent(x.snap, old.Spec.ContainerSpec) &&
 		localVolume(old.Spec.ContainerSpec) == localVolume(s.obj.Spec.TaskTemplate.ContainerSpec)
+}
+
+// awaitsProof reports whether an update of a service with ports or domains has started a replica, and none runs yet.
+func (x *pass) awaitsProof(s *service) (started bool) {
+	spec := &s.obj.Spec
+	if updateState(s.obj) != swarm.UpdateStateUpdating ||
+		!cluster.HasDomain(spec.Labels) && (spec.EndpointSpec == nil || len(spec.EndpointSpec.Ports) == 0) {
+		return false
+	}
+	for t := range x.snap.TasksOfService(s.id) {
+		if t.Wanted() && !s.diffOf(t).different {
+			if t.Running() {
+				return false
+			}
+			started = started || !cluster.Before(t.Status.State, swarm.TaskStateStarting)
+		}
+	}
+	return started
 }
 
 // lacksContent reports whether a secret or config of a container was removed, so that it cannot start again.
