@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// serveResponses tells the leader what a running replica does, so that a new one can be held to it.
+// serveResponses tells the leader what a replica does, or has failed to do, so that a new one can be held to it.
 func serveResponses(runnerOf func(taskID string) *runner) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
 		var targets []protocol.Target
@@ -22,8 +22,13 @@ func serveResponses(runnerOf func(taskID string) *runner) http.HandlerFunc {
 			return
 		}
 		var responses []protocol.Response
-		if c := runnerOf(req.PathValue("task")).container(); c != nil {
-			responses = c.Responses(req.Context(), targets)
+		r := runnerOf(req.PathValue("task"))
+		if c := r.container(); c != nil {
+			if _, st := r.current(); st.State == swarm.TaskStateRunning {
+				responses = c.Responses(req.Context(), targets)
+			} else {
+				responses = c.Readiness.Missed(targets)
+			}
 		}
 		_ = json.NewEncoder(w).Encode(responses) // the leader asks another replica
 	}

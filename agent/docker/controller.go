@@ -319,7 +319,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 		}
 		if expected, _ := c.Readiness.expected(); !have.State.Running && !waited && len(expected) > 0 &&
 			health(have) == container.NoHealthcheck {
-			return endedUnready(c.exit(ctx, have), "it had only just started")
+			return endedUnready(c.exit(ctx, have), "")
 		}
 		if !have.State.Running {
 			return c.exit(ctx, have)
@@ -343,6 +343,7 @@ func (c *Controller) startAndAwaitHealth(ctx context.Context) error {
 			waited = true
 			continue // the container may have ended in the meantime
 		case container.Healthy:
+			c.Readiness.met()
 			c.checkIPv6()
 			return nil
 		case container.Unhealthy:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -65,6 +66,27 @@ func (r *Readiness) awaitLeader(ctx context.Context) error {
 	}
 }
 
+// met forgets what was expected, because the container has done it.
+func (r *Readiness) met() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.now.Expected = nil
+}
+
+// Missed returns for each target what the container had to do there, if it never became ready.
+func (r *Readiness) Missed(targets []protocol.Target) []protocol.Response {
+	expected, _ := r.expected()
+	responses := make([]protocol.Response, len(targets))
+	for i, target := range targets {
+		for _, e := range expected {
+			if e.Target == target {
+				responses[i] = e.Response
+			}
+		}
+	}
+	return responses
+}
+
 // expected returns what the container must do, with the present ports of the domains, and the time that it has.
 func (r *Readiness) expected() (list []protocol.Expectation, timeout time.Duration) {
 	now, _ := r.Get()
@@ -97,8 +119,12 @@ func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have
 			limit = listenLimit // the only replica gets no traffic before its status says what it lacks
 		}
 		now, listens := c.unmet(ctx, expected, limit)
-		if now == "" || ctx.Err() != nil {
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+		if now == "" {
+			c.Readiness.met()
+			return nil
 		}
 		if have, err = c.inspect(ctx); err != nil {
 			return err
@@ -140,7 +166,7 @@ func endedUnready(err error, lack string) error {
 	} else if _, exited := errors.AsType[*ExitError](err); !exited {
 		return err
 	}
-	return fmt.Errorf("%w; it ended before it was ready: %s", err, lack)
+	return fmt.Errorf("%w; %s", err, strings.TrimSuffix("it ended before it was ready: "+lack, ": "))
 }
 
 // watchDomainPorts shows in the task's status that the running container does not listen on the port of a domain, until

@@ -7,7 +7,7 @@ import (
 )
 
 // PathReadiness is a prefix on a stream to an agent. The leader posts a list of [Target] to it, with the id of a
-// running task, and gets a [Response] for each.
+// task, and gets a [Response] for each.
 const PathReadiness = "/readiness/"
 
 // Readiness tells an agent when a task counts as working; see package internal/readiness. It is not in the log.

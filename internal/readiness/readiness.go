@@ -84,7 +84,7 @@ func Compare(
 	}
 	targets := targetsOf(t, domain.Of(&svc.Spec))
 	best := make([]protocol.Response, len(targets))
-	for _, other := range othersOf(snap, svc, t) {
+	for _, other := range slices.Concat(othersOf(snap, svc, t), earlierAttempts(snap, svc, t)) {
 		gone := goneTargets(svc, other, targets)
 		asked := slices.Concat(targets, gone)
 		responses := ask(other, asked)
@@ -146,6 +146,21 @@ func othersOf(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) []*
 	}
 	all := slices.Concat(old, current)
 	return all[:min(len(all), maxAsked)]
+}
+
+// earlierAttempts returns the last tasks of an update's slot that do not run. One that never became ready answers with
+// what was expected of it, so that the version after a bad one is still held to the last good one.
+func earlierAttempts(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) (found []*cluster.Task) {
+	if !updating(svc) {
+		return nil
+	}
+	for o := range snap.TasksOfSlot(svc.ID, t.Slot) {
+		if o.SlotName() == t.SlotName() && o.Status.ContainerStatus != nil && o.Status.State != swarm.TaskStateRunning {
+			found = append(found, o)
+		}
+	}
+	slices.SortFunc(found, func(a, b *cluster.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
+	return found[:min(len(found), maxAsked)]
 }
 
 // targetsOf returns the published ports of a task, and its domains.

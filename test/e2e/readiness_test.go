@@ -70,6 +70,9 @@ func (c *domainLab) onlyReplica(t *testing.T) {
 		c.failure(t, append([]string{"service", "update"}, again...), "update paused", "service update --force blog")
 	}
 
+	c.failure(t, []string{"service", "update", "--env-add", "BROKEN=still", "--update-ready-timeout", "4s", "blog"},
+		"not ready after 4s: GET blog.test/ on port 8000 gets the status 500")
+
 	c.miniswarm(t, "vm1", "service", "rollback", "blog")
 	if _, err := client.get(); err != nil {
 		t.Errorf("after the rollback: %v", err)
