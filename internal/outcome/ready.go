@@ -22,6 +22,21 @@ func Monitor(svc swarm.Service) time.Duration {
 	return cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, DefaultMonitor)
 }
 
+// CrashLoop returns how long a task must run to show that the crash loop of its slot is over, 0 if there was none.
+func CrashLoop(t swarm.Task, all []swarm.Task) (proof time.Duration) {
+	const window = 5 * time.Minute
+	crashes := 0
+	for _, o := range all {
+		if SlotOf(o) == SlotOf(t) && EndedEarly(o) && t.CreatedAt.Sub(o.CreatedAt) < window {
+			crashes, proof = crashes+1, max(proof, min(window, 2*o.Status.Timestamp.Sub(o.CreatedAt)))
+		}
+	}
+	if crashes < 2 {
+		return 0
+	}
+	return proof
+}
+
 // DomainsChanged reports whether the last change of a service has changed its domains. That replaces no task, so the
 // time for which replicas have run before says nothing.
 func DomainsChanged(svc swarm.Service) bool {

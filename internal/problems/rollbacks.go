@@ -38,7 +38,7 @@ func rolledBack(snap *cluster.Snapshot, s *cluster.Service, now time.Time) []Fin
 		About(subject).At(s.ID)}
 }
 
-// rolledBackStacks finds the stacks whose newest release is a rollback by --rollback-on-failure.
+// rolledBackStacks finds the stacks whose newest release is a rollback by --rollback-on-failure, or is only half written.
 func rolledBackStacks(snap *cluster.Snapshot, now time.Time) (found []Finding) {
 	histories := map[string][]*cluster.Release{}
 	for r := range snap.Releases() {
@@ -48,6 +48,13 @@ func rolledBackStacks(snap *cluster.Snapshot, now time.Time) (found []Finding) {
 		history := histories[stack]
 		slices.SortFunc(history, func(a, b *cluster.Release) int { return b.Number - a.Number })
 		r, why := history[0], ""
+		if r.State == cluster.ReleaseInterrupted && now.Sub(r.CreatedAt) <= rollbackShown {
+			found = append(found, Bad("services",
+				fmt.Sprintf("Repeat the command, or run 'miniswarm stack rollback %s'.", stack),
+				"release %d of stack %s was interrupted, so only some services have it", r.Number, stack,
+			).About(fmt.Sprint("release/", stack, "/", r.Number)))
+			continue
+		}
 		if !r.OnFailure || now.Sub(r.CreatedAt) > rollbackShown {
 			continue
 		}

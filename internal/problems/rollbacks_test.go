@@ -76,6 +76,8 @@ func TestRollbackOfAStack(t *testing.T) {
 	}{
 		"on failure": {[]cluster.Release{failed, automatic}, time.Hour,
 			"a deployment of stack shop failed and was rolled back to release 7: web fails"},
+		"interrupted": {[]cluster.Release{{State: cluster.ReleaseInterrupted}}, time.Hour,
+			"release 8 of stack shop was interrupted, so only some services have it"},
 		"by the user":    {[]cluster.Release{failed, {Restores: 7}}, 0, ""},
 		"deployed again": {[]cluster.Release{failed, automatic, {}}, 0, ""},
 		"long ago":       {[]cluster.Release{failed, automatic}, rollbackShown + time.Second, ""},

@@ -174,7 +174,7 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 		lines = append(lines, fmt.Sprintf("Name the port with 'miniswarm service update --domain-add NAME:PORT %s'.", name))
 	case isPaused && t != nil && statuscode.ReadyTimeout.In(t.Status.Err):
 		lines = append(lines, fmt.Sprintf("Fix the cause and deploy again, or roll back. If the cause was outside the "+
-			"service, 'miniswarm service update --force %s' goes on with this version.", name))
+			"service, 'miniswarm service update --force %s' tries this version anew.", name))
 	case isPaused && w.OfRelease:
 		lines = append(lines, "Fix the cause and deploy again.")
 	case isPaused:

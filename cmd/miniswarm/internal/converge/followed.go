@@ -40,7 +40,7 @@ func (f *followed) observe(svc swarm.Service, tasks []swarm.Task, now time.Time)
 		update = *svc.UpdateStatus
 	}
 	current := outcome.Current(svc, tasks)
-	c := f.count(svc, current, now)
+	c := f.count(svc, tasks, now)
 	f.status = statusText(c, svc, current)
 	switch update.State {
 	case swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackCompleted:
@@ -91,9 +91,10 @@ func (f *followed) checkAwaited(svc swarm.Service, current []swarm.Task, needed 
 }
 
 // count counts the replicas, and notes since when they run.
-func (f *followed) count(svc swarm.Service, current []swarm.Task, now time.Time) outcome.Counts {
+func (f *followed) count(svc swarm.Service, tasks []swarm.Task, now time.Time) outcome.Counts {
 	running := make(map[string]time.Time)
-	c := outcome.Count(svc, current, func(t swarm.Task) time.Duration {
+	ended := slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool { return !outcome.EndedEarly(t) })
+	c := outcome.Count(svc, outcome.Current(svc, tasks), func(t swarm.Task) time.Duration {
 		since := cmp.Or(f.runningSince[t.ID], now)
 		// Only for a task that ran before the command is it worth trusting another machine's clock.
 		ranBefore := f.runningSince == nil &&
@@ -102,6 +103,9 @@ func (f *followed) count(svc swarm.Service, current []swarm.Task, now time.Time)
 			since = t.Status.Timestamp
 		}
 		running[t.ID] = since
+		if f.Unchanged && now.Sub(since) < outcome.CrashLoop(t, ended) { // nothing new can have ended the loop
+			return 0
+		}
 		return now.Sub(since)
 	})
 	f.runningSince = running

@@ -25,7 +25,7 @@ func (w Waiter) awaitReachable(ctx context.Context, id string, out *progressPrin
 			}
 			out.message(message{ID: "not ready yet", Status: current[i].Status.Err})
 		}
-		if f == nil || f.count(svc, current, time.Now()).Ready("") {
+		if f == nil || f.count(svc, tasks, time.Now()).Ready("") {
 			return nil
 		}
 		if !retry.Sleep(ctx, pollInterval) {

@@ -146,6 +146,30 @@ func TestWhenARolloutEnds(t *testing.T) {
 		"removed":              {line: "web: removed", err: "removed during the deployment"},
 		"keeps failing":        {story: keepsFailing, took: 11 * s, line: "web: failed", err: "keeps failing"},
 		"rolled back":          {story: rollsBack, took: 20 * s, line: "web: failed", err: "was rolled back"},
+		"unchanged in a crash loop": {unchanged: true, took: 4*18*s - 12*s, line: "web: failed", err: "keeps failing",
+			story: func(svc *swarm.Service, age time.Duration) (tasks []swarm.Task) {
+				for n := -3; time.Duration(n)*18*s <= age+12*s; n++ { // each runs for 18 s, the present one since 12 s
+					start := time.Duration(n)*18*s - 12*s
+					t := task(svc, n+3, running, start)
+					if age >= start+18*s {
+						t = task(svc, n+3, swarm.TaskStateFailed, start+18*s)
+					}
+					t.CreatedAt = svc.UpdatedAt.Add(start)
+					tasks = append(tasks, t)
+				}
+				return tasks
+			}},
+		"the port of a domain never opens": {took: 5 * time.Minute, line: "web: failed", err: "does not open",
+			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
+				t := task(svc, 0, running, 0)
+				t.Status.Err = "a replica is not listening"
+				return []swarm.Task{t}
+			}},
+		"another domain": {took: 5 * s, line: "web: 1/1 running",
+			story: func(svc *swarm.Service, age time.Duration) []swarm.Task {
+				svc.PreviousSpec, svc.Spec.Labels = &swarm.ServiceSpec{}, map[string]string{"miniswarm.domain": "a.test"}
+				return runsAfter(-time.Hour)(svc, age)
+			}},
 		"rolled back earlier": {unchanged: true, line: "web",
 			story: func(svc *swarm.Service, _ time.Duration) []swarm.Task {
 				return rollsBack(svc, time.Hour)
