@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
@@ -23,11 +24,12 @@ func (c *testCluster) lastingState(ctx context.Context) (lastingState, error) {
 	cluster, clusterErr := api.SwarmInspect(ctx)
 	nodes, nodesErr := api.NodeList(ctx, swarm.NodeListOptions{})
 	images, imagesErr := c.Output(ctx, c.leader(), c.binary, "image", "ls", "--format", "{{.Name}}")
+	cluster.Spec.CAConfig.ForceRotate = 0 // it only counts
 	state := lastingState{Settings: cluster.Spec, Nodes: map[string]swarm.NodeSpec{}}
 	for _, n := range nodes {
 		state.Nodes[n.Description.Hostname] = n.Spec
 	}
-	for name := range strings.FieldsSeq(images) {
+	for name := range strings.Lines(images) {
 		if !strings.HasPrefix(name, "<") { // one without a name goes by itself
 			state.Images = append(state.Images, name)
 		}
@@ -42,4 +44,17 @@ func (c *testCluster) checkClean(ctx context.Context) error {
 		return fmt.Errorf("the test has left changes (- before, + after):\n%s", diff)
 	}
 	return err
+}
+
+// restoreLabels gives a shared cluster its first labels. A flag that sets the default leaves its label.
+func (c *testCluster) restoreLabels(t *testing.T) {
+	t.Helper()
+	eventually(t, "the cluster has its first labels", stepTimeout, func() error {
+		now, err := c.swarm(c.leader()).SwarmInspect(t.Context())
+		if err != nil {
+			return err
+		}
+		now.Spec.Labels = c.clean.Settings.Labels
+		return c.swarm(c.leader()).SwarmUpdate(t.Context(), now.Version, now.Spec, swarm.UpdateFlags{})
+	})
 }

@@ -81,7 +81,7 @@ func TestANodeReturns(t *testing.T) {
 	}
 	c := sharedCluster(t)
 	c.typed(t, "update --rebalance auto --rebalance-after 2s")
-	defer c.typed(t, "update --rebalance off --rebalance-after 5m")
+	defer c.restoreLabels(t)
 	c.typed(t, "service create -d --name db --mount source=kept,target=/data", c.witness+":1")
 	c.typed(t, "service create -d --name web --replicas 3", c.witness+":1")
 	home := c.waitRunning(t, "db", 1)[0].host
