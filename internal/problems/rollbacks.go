@@ -38,7 +38,7 @@ func rolledBack(snap *cluster.Snapshot, s *cluster.Service, now time.Time) []Fin
 		About(subject).At(s.ID)}
 }
 
-// rolledBackStacks finds the stacks whose newest release is a rollback by --rollback-on-failure, or is only half written.
+// rolledBackStacks finds the stacks whose newest release is a rollback by --rollback-on-failure, or half written.
 func rolledBackStacks(snap *cluster.Snapshot, now time.Time) (found []Finding) {
 	histories := map[string][]*cluster.Release{}
 	for r := range snap.Releases() {
