@@ -18,206 +18,28 @@ import (
 
 const module = "github.com/miniswarm/miniswarm/"
 
-// mayImport lists, for each package, the other packages of this module that it may import. An entry also holds for the
-// packages below it (manager/engineapi/internal/logs belongs to manager/engineapi) unless they have their own entry.
-// Imports go down the layers of docs/architecture.md, never up.
-var mayImport = map[string][]string{
-	"internal/settings":      {"cluster"},
-	"internal/statuscode":    {},
-	"internal/bridgeoptions": {},
-	"internal/imagepin":      {},
-	"internal/imagepush":     {"cluster", "internal/api"},
-	"internal/inputfile":     {},
-	"internal/dualstack":     {},
-	"internal/enginedial":    {},
-	"internal/enginemock":    {},
-	"internal/api/apierror":  {},
-	"internal/logthrottle":   {},
-	"internal/tasklog":       {"cluster/protocol"},
-	"internal/volumecopy":    {},
-	"internal/hostrange":     {"cluster"},
-	"internal/volumearchive": {"cluster", "scheduler", "internal/admission", "internal/api", "internal/volumecopy"},
-	"internal/volumereport":  {"cluster", "internal/volumeplace"},
-	"internal/volumelist":    {"cluster", "internal/jobschedule", "internal/volumeplace", "internal/volumereport"},
-	"internal/portforward":   {"internal/api"},
-	"internal/plural":        {},
-	"internal/retry":         {},
-	"internal/wakeup":        {},
-	"internal/safefile":      {},
-	"internal/resolvconf":    {},
-	"internal/treecopy":      {"internal/safefile"},
-	"internal/testrun":       {},
-	"internal/pipenet":       {},
-	"cluster":                {},
-	"internal/verdict":       {"cluster", "scheduler", "internal/plural", "internal/volumeplace"},
-	"internal/autoscale":     {"cluster", "scheduler", "internal/plural", "internal/verdict", "internal/volumeplace"},
-	"internal/domain":        {"cluster"},
-	"internal/errorrate":     {"cluster"},
-	"internal/readiness":     {"cluster", "cluster/protocol"},
-	"internal/outcome":       {"cluster"},
-	"internal/meter":         {"internal/usage"},
-	"internal/usage":         {"cluster"},
-	"internal/jobschedule":   {"cluster"},
-	"cluster/protocol":       {"cluster"},
-	"scheduler":              {"cluster"},
-	"orchestrator":           {"cluster", "scheduler", "internal/hostrange", "internal/volumeplace"},
-	"internal/queueing":      {},
-	"internal/simload":       {"cluster", "internal/autoscale", "internal/queueing", "internal/verdict"},
-	"simulate": {
-		"cluster", "orchestrator", "scheduler", "internal/autoscale", "internal/plural", "internal/volumeplace",
-		"internal/queueing", "internal/simload",
-	},
-	"internal/study/recording": {
-		"cluster", "orchestrator", "scheduler", "simulate", "internal/api", "internal/autoscale",
-	},
-	"internal/problems": {
-		"cluster", "orchestrator", "simulate", "internal/plural", "internal/readiness", "internal/volumelist",
-		"internal/volumeplace",
-	},
-	"internal/protoconflict": {},
-	"internal/jobstarter":    {"cluster", "orchestrator", "internal/jobschedule"},
-	"internal/study/duties": {
-		"cluster", "orchestrator", "simulate", "internal/carry", "internal/jobstarter", "internal/plural",
-	},
-	"internal/study/scenario": {
-		"cluster", "scheduler", "simulate", "internal/admission", "internal/compose", "internal/inputfile",
-		"internal/protoconflict", "internal/api", "internal/study/duties", "orchestrator",
-		"internal/autoscale", "internal/queueing", "internal/simload", "internal/verdict",
-	},
-	"internal/study/sizing": {
-		"cluster", "simulate", "internal/autoscale", "internal/queueing", "internal/simload", "internal/study/scenario",
-		"internal/verdict", "internal/volumeplace",
-	},
-	"internal/api":              {"cluster"},
-	"internal/advice":           {},
-	"internal/api/daemonclient": {"cluster", "internal/admission", "internal/advice", "internal/api"},
-	"internal/admission": {
-		"cluster", "cluster/protocol", "orchestrator", "scheduler", "simulate", "internal/api", "internal/autoscale",
-		"internal/bridgeoptions", "internal/dualstack", "internal/hostrange", "internal/jobschedule",
-		"internal/plural", "internal/readiness", "internal/volumeplace",
-	},
-	"ingress/plan": {"cluster", "internal/dualstack"},
-	"ingress": {
-		"cluster", "ingress/plan", "internal/dualstack", "internal/hostrange", "internal/logthrottle",
-		"internal/resolvconf", "internal/safefile",
-	},
-	"internal/forward": {},
-	"internal/proxy":   {"internal/forward", "internal/logthrottle"},
-	"ingress/lb":       {"internal/forward"},
-	"raftstore":        {"cluster", "cluster/protocol", "internal/logthrottle", "internal/safefile"},
-	"agent/internal/projectmounts": {
-		"cluster", "internal/projectfiles", "internal/safefile", "internal/treecopy",
-	},
-	"agent": {
-		"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/dualstack", "internal/enginedial",
-		"internal/handshakequeue", "internal/hostrange", "internal/logthrottle", "internal/meter",
-		"internal/portforward", "internal/resolvconf", "internal/safefile", "internal/tasklog", "internal/treecopy",
-		"internal/volumecopy", "internal/volumeplace", "internal/volumereport",
-		"agent/internal/projectmounts", "internal/proxyhost",
-	},
-	"agent/internal/blobfetch/fakemanagers": {"agent", "cluster/protocol", "internal/pipenet"},
-	"internal/carry": {
-		"cluster", "scheduler", "internal/admission", "internal/api", "internal/jobschedule", "internal/volumecopy",
-		"internal/volumeplace",
-	},
-	"internal/imagestore": {
-		"cluster", "cluster/protocol", "internal/admission", "internal/api", "internal/logthrottle", "internal/safefile",
-	},
-	"internal/releases": {
-		"cluster", "orchestrator", "internal/admission", "internal/api", "internal/autoscale", "internal/volumeplace",
-	},
-	"internal/pebbletest":   {},
-	"internal/certificates": {"cluster", "internal/api", "internal/logthrottle"},
-	"manager/identity":      {"cluster", "internal/safefile"},
-	"manager/dispatcher": {
-		"cluster", "cluster/protocol", "orchestrator", "internal/logthrottle", "internal/readiness", "internal/tasklog",
-	},
-	"manager/backup": {"cluster", "cluster/protocol"},
-	"manager/engineapi": {
-		"cluster", "cluster/protocol", "manager/backup", "manager/identity", "orchestrator", "raftstore", "scheduler",
-		"simulate", "internal/admission", "internal/api", "internal/autoscale", "internal/carry",
-		"internal/dualstack", "internal/enginedial", "internal/hostrange", "internal/imagepin",
-		"internal/jobschedule", "internal/notify", "internal/plural", "internal/resolvconf",
-		"internal/study/recording", "internal/tasklog", "internal/verdict", "internal/volumearchive",
-		"internal/volumecopy", "internal/volumelist", "internal/volumeplace", "internal/volumereport",
-		"internal/imagestore", "internal/releases",
-		"internal/certificates",
-	},
-	"manager": {
-		"cluster", "cluster/protocol", "manager/dispatcher", "manager/identity", "orchestrator", "raftstore",
-		"scheduler", "simulate", "internal/autoscale", "internal/carry", "internal/dualstack", "internal/jobstarter",
-		"internal/imagestore", "internal/logthrottle", "internal/releases", "internal/volumecopy",
-		"internal/certificates",
-	},
-	"node/role": {"cluster/protocol", "manager/identity", "raftstore", "internal/logthrottle"},
-	"node": {
-		"agent", "cluster", "cluster/protocol", "ingress", "ingress/plan", "manager", "manager/backup",
-		"manager/dispatcher", "manager/engineapi", "manager/identity", "node/role", "orchestrator", "raftstore",
-		"scheduler", "simulate", "internal/admission", "internal/autoscale", "internal/carry",
-		"internal/handshakequeue", "internal/hostrange", "internal/logthrottle", "internal/meter", "internal/notify",
-		"internal/proxyhost",
-		"internal/plural", "internal/safefile", "internal/volumelist", "internal/volumeplace",
-		"internal/volumereport",
-		"internal/imagestore",
-		"internal/certificates", "internal/api",
-		"internal/problems",
-	},
-	"lab":              {"internal/safefile"},
-	"test":             {"lab"},
-	"internal/compose": {"cluster", "internal/bridgeoptions", "internal/inputfile"},
-	"cmd/miniswarm": {
-		"cluster", "ingress/lb", "lab", "manager/backup", "manager/identity", "node", "orchestrator", "scheduler",
-		"simulate", "ui", "internal/admission", "internal/advice", "internal/api", "internal/api/daemonclient",
-		"internal/imagepush", "internal/projectfiles", "internal/queueing", "internal/study/sizing",
-		"internal/autoscale", "internal/compose", "internal/imagepin", "internal/inputfile", "internal/jobschedule",
-		"internal/notify", "internal/plural", "internal/portforward", "internal/protoconflict", "internal/safefile",
-		"internal/study/recording", "internal/study/scenario", "internal/verdict", "internal/volumecopy",
-		"internal/volumelist", "internal/volumeplace", "internal/volumereport", "internal/treecopy",
-		"internal/problems",
-	},
-	"ui": {
-		"cluster", "examples", "orchestrator", "scheduler", "simulate", "internal/admission", "internal/api",
-		"internal/autoscale", "internal/plural", "internal/study/recording", "internal/study/scenario",
-		"internal/usage", "internal/verdict", "internal/volumelist",
-		"internal/queueing", "internal/simload", "internal/study/duties",
-		"internal/problems",
-	},
-	"examples": {"ingress/lb", "lab"},
-	"benchmarks": {
-		"cluster", "cluster/protocol", "examples", "ingress", "ingress/plan", "lab", "manager", "manager/identity",
-		"node", "orchestrator", "raftstore", "scheduler", "internal/handshakequeue",
-		"internal/api", "internal/study/scenario", "internal/usage",
-	},
-	"internal/proxyhost":       {"cluster", "cluster/protocol", "ingress", "ingress/plan", "internal/proxy"},
-	"internal/handshakequeue":  {},
-	"internal/contentversions": {"cluster"},
-	"trouble":                  {"internal/logthrottle"},
-	"internal/notify":          {"cluster", "internal/logthrottle"},
-	"internal/projectfiles":    {"cluster", "scheduler", "internal/api", "internal/volumeplace"},
-	"internal/volumeplace": {
-		"cluster", "cluster/template", "scheduler", "internal/settings", "internal/statuscode",
-	},
+// layers lists the packages from the bottom to the top, as docs/architecture.md does. A package imports only from its
+// own layer and from lower ones. A name also stands for the packages below it, unless they are named themselves.
+var layers = [][]string{
+	{"cluster", "internal/base"},
+	{"scheduler", "orchestrator", "simulate", "internal", "raftstore", "ingress", "agent/docker", "trouble"},
+	{"manager", "agent"},
+	{"node"},
+	{"cmd", "ui", "lab", "examples", "benchmarks", "test", "internal/testkit"},
 }
 
-// errorsOfTheAPI may be imported by every package.
-const errorsOfTheAPI = "internal/api/apierror"
-
-// vocabulary may be imported by every package that may import cluster.
-var vocabulary = []string{
-	"internal/contentversions", "internal/domain", "internal/settings", "internal/statuscode", "internal/usage",
-	"internal/errorrate", "internal/outcome",
+// forbidden has the imports that the layers would allow: the first of a pair does not import the second.
+var forbidden = [][2]string{
+	{"manager", "agent"}, {"agent", "manager"}, // they talk only through cluster/protocol
+	{"internal", "raftstore"}, // a room gets a snapshot, or an interface with what it needs of the store
+	{"lab", "node"},           // the lab runs the binary, of any release
 }
 
-// tools may be imported by every package that is not pure.
-var tools = []string{"internal/retry", "internal/wakeup"}
-
-// pure packages, and the packages below them, compute values from values: no I/O, no clock, no goroutines. Of other
-// modules and the standard library they may import only pureImports.
-var pure = []string{
-	"internal/dualstack", "internal/hostrange", "cluster", "scheduler", "orchestrator", "simulate", "ingress/plan",
-	"internal/settings", "internal/plural", "internal/statuscode", "internal/usage",
-	"internal/domain", "internal/verdict", "internal/autoscale",
-	"internal/errorrate", "internal/outcome", "internal/queueing", "internal/readiness", "internal/simload",
+// deciders, and all that they import, compute values from values: no I/O, no clock, no goroutines. Of other modules
+// and the standard library they may import only pureImports.
+var deciders = []string{
+	"cluster", "scheduler", "orchestrator", "simulate", "ingress/plan", "internal/service/outcome",
+	"internal/service/readiness",
 }
 
 var pureImports = []string{
@@ -242,10 +64,10 @@ var importers = map[string][]string{
 	"github.com/miekg/dns":                  {"ingress", "lab"},
 	"go.etcd.io/raft/v3":                    {"raftstore"},
 	"go.etcd.io/etcd/server/v3/storage/wal": {"raftstore"},
-	"github.com/mholt/acmez/v3/acme":        {"internal/certificates"},
+	"github.com/mholt/acmez/v3/acme":        {"internal/https/certificates"},
 	"go.etcd.io/bbolt":                      {"agent"},
 	"github.com/urfave/cli/v2":              {"cmd/miniswarm"},
-	"github.com/docker/cli":                 {"cmd/miniswarm", "internal/compose", "internal/api/daemonclient"},
+	"github.com/docker/cli":                 {"cmd/miniswarm", "internal/stack/compose", "internal/api/daemonclient"},
 }
 
 // pkg is a package as go list describes it.
@@ -255,11 +77,12 @@ type pkg struct {
 	Doc        string
 	GoFiles    []string
 	Imports    []string
+	Deps       []string
 }
 
 func packages(t *testing.T) []pkg {
 	t.Helper()
-	fields := "-json=ImportPath,Dir,Doc,GoFiles,Imports"
+	fields := "-json=ImportPath,Dir,Doc,GoFiles,Imports,Deps"
 	out, err := exec.CommandContext(t.Context(), "go", "list", fields, "./...").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
@@ -279,73 +102,79 @@ func packages(t *testing.T) []pkg {
 }
 
 // within reports whether path is the package parent or below it.
-func within(path, parent string) bool { return path == parent || strings.HasPrefix(path, parent+"/") }
-
-// entryOf returns the entry of mayImport that holds for a package: the longest prefix, "" if there is none.
-func entryOf(path string) string {
-	best := ""
-	for entry := range mayImport {
-		if within(path, entry) && len(entry) > len(best) {
-			best = entry
-		}
-	}
-	return best
+func within(path, parent string) bool {
+	path = strings.TrimPrefix(path, module)
+	return path == parent || strings.HasPrefix(path, parent+"/")
 }
 
-// Whatever mayImport allows, no library uses a command, and the server has only the daemon as its user.
-func TestLibrariesImportNeitherCommandsNorTheServer(t *testing.T) {
-	for entry, imports := range mayImport {
-		for _, imp := range imports {
-			if within(imp, "cmd") || imp == "manager/engineapi" && entry != "node" {
-				t.Errorf("mayImport lets %s import %s", entry, imp)
+// inAny reports whether path is one of the packages, or below one.
+func inAny(path string, parents []string) bool {
+	return slices.ContainsFunc(parents, func(parent string) bool { return within(path, parent) })
+}
+
+// layerOf returns the index of a package's layer, and the name under which layers has the package.
+func layerOf(path string) (index int, name string) {
+	for i, names := range layers {
+		for _, n := range names {
+			if within(path, n) && len(n) > len(name) {
+				index, name = i, n
 			}
 		}
 	}
+	return index, name
 }
 
 func TestImportsGoDown(t *testing.T) {
 	for _, p := range packages(t) {
-		path := strings.TrimPrefix(p.ImportPath, module)
-		entry := entryOf(path)
-		if entry == "" {
-			t.Errorf("%s has no entry in mayImport: add one with the packages that it may import", path)
+		layer, name := layerOf(p.ImportPath)
+		if name == "" {
+			t.Errorf("%s is in no layer: a new package belongs into a room below internal/", p.ImportPath)
 			continue
 		}
 		for _, imp := range p.Imports {
-			for foreign, allowed := range importers {
-				mine := func(parent string) bool { return within(path, parent) }
-				if within(imp, foreign) && !slices.ContainsFunc(allowed, mine) {
-					t.Errorf("%s imports %s: only %s may", path, imp, strings.Join(allowed, ", "))
-				}
-			}
-			ours, ok := strings.CutPrefix(imp, module)
-			if !ok {
-				continue
-			}
-			other := entryOf(ours)
-			if slices.Contains(tools, other) &&
-				!slices.ContainsFunc(pure, func(parent string) bool { return within(path, parent) }) {
-				continue
-			}
-			if slices.Contains(vocabulary, other) && slices.Contains(mayImport[entry], "cluster") {
-				continue
-			}
-			if other != entry && other != errorsOfTheAPI && !slices.Contains(mayImport[entry], other) {
-				t.Errorf("%s imports %s: %s may import %v", path, ours, entry, mayImport[entry])
+			other, otherName := layerOf(imp)
+			switch {
+			case !strings.HasPrefix(imp, module) || otherName == name:
+			case otherName == "internal/testkit":
+				t.Errorf("%s imports %s, which is only for tests", p.ImportPath, imp)
+			case other > layer:
+				t.Errorf("%s imports %s, which is in a higher layer", p.ImportPath, imp)
+			case slices.Contains(forbidden, [2]string{name, otherName}):
+				t.Errorf("%s imports %s: nothing in %s may import %s", p.ImportPath, imp, name, otherName)
 			}
 		}
 	}
 }
 
-func TestPurePackagesStayPure(t *testing.T) {
+func TestLibrariesStayBehindTheirPackages(t *testing.T) {
 	for _, p := range packages(t) {
-		path := strings.TrimPrefix(p.ImportPath, module)
-		if !slices.ContainsFunc(pure, func(parent string) bool { return within(path, parent) }) {
+		for _, imp := range p.Imports {
+			for library, allowed := range importers {
+				if within(imp, library) && !inAny(p.ImportPath, allowed) {
+					t.Errorf("%s imports %s: only %s may", p.ImportPath, imp, strings.Join(allowed, ", "))
+				}
+			}
+		}
+	}
+}
+
+func TestDecisionsArePure(t *testing.T) {
+	all, reached := packages(t), map[string]bool{}
+	for _, p := range all {
+		if inAny(p.ImportPath, deciders) {
+			reached[p.ImportPath] = true
+			for _, dep := range p.Deps {
+				reached[dep] = true
+			}
+		}
+	}
+	for _, p := range all {
+		if !reached[p.ImportPath] {
 			continue
 		}
 		for _, imp := range p.Imports {
 			if !strings.HasPrefix(imp, module) && !slices.Contains(pureImports, imp) {
-				t.Errorf("%s imports %s: pure packages have no I/O, clocks or goroutines", path, imp)
+				t.Errorf("%s imports %s: pure packages have no I/O, clocks or goroutines", p.ImportPath, imp)
 			}
 		}
 		for _, name := range p.GoFiles {

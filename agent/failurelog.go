@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 )
 
 // failureMemory is how long a service must not fail before its next failure counts as new.

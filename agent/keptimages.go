@@ -4,9 +4,9 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/miniswarm/miniswarm/agent/internal/blobfetch"
-	"github.com/miniswarm/miniswarm/agent/internal/imageclean"
-	"github.com/miniswarm/miniswarm/agent/internal/imageproxy"
+	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
+	"github.com/miniswarm/miniswarm/internal/image/imageclean"
+	"github.com/miniswarm/miniswarm/internal/image/imageproxy"
 )
 
 // newImageCleaner returns the engine through which tasks get their images, or nil without an image store.

@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/agent/internal/leaderconn"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/portforward"
-	"github.com/miniswarm/miniswarm/internal/tasklog"
-	"github.com/miniswarm/miniswarm/internal/volumecopy"
-	"github.com/miniswarm/miniswarm/internal/volumereport"
+	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
+	"github.com/miniswarm/miniswarm/internal/stream/portforward"
+	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
 const (

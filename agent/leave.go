@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
-	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
 // Leave removes everything that this node has from the cluster: the proxy, containers, their files, networks, the

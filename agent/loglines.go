@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/tasklog"
+	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
 )
 
 // An engine stores a long line as several entries of 16 KiB, of which only the last has a line break. It sends each

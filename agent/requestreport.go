@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/proxyhost"
-	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
 // requestReporter turns the counts of the node's proxy into reports.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
 // searchPause is the least time between two searches for a successor of a silent leader.

@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
-	"github.com/miniswarm/miniswarm/internal/volumereport"
+	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
 // reportingEngine tells the leader of the volumes that a task's container has created, before the task goes on. So the

@@ -12,7 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/volumereport"
+	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
 // volumeEngine creates the volumes of containers, and has no events.

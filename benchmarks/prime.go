@@ -14,8 +14,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/examples/prime/load/loadgen"
 	"github.com/miniswarm/miniswarm/internal/api"
+	samples "github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
-	samples "github.com/miniswarm/miniswarm/internal/usage"
 	"github.com/miniswarm/miniswarm/lab"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/ingress/probe"
-	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 )
 
 // firstProbes probes are sent at firstProbeInterval after the peers have changed.

@@ -18,8 +18,8 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/nft"
 	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/dualstack"
-	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
 // IPv6 is the part of a [Mesh] that serves IPv6. The kernel sends IPv6 clients to the replicas that listen on IPv6.

@@ -21,7 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress/overlay"
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/ingress/ports"
-	"github.com/miniswarm/miniswarm/internal/hostrange"
+	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 )
 
 // ErrTaken means that another process has the data plane of this network namespace. The node works without one: its

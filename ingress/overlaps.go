@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/ingress/overlay"
-	"github.com/miniswarm/miniswarm/internal/hostrange"
-	"github.com/miniswarm/miniswarm/internal/resolvconf"
+	"github.com/miniswarm/miniswarm/internal/network/hostrange"
+	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 )
 
 // HostRanges returns the addresses that the calling thread's network namespace uses outside the cluster.

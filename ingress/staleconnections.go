@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/miniswarm/miniswarm/ingress/conntrack"
-	"github.com/miniswarm/miniswarm/internal/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
 // staleConnections drops the tracked connections of one address family whose backends were removed. The kernel lists

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
 // dirVariable is in the environment of every process a lab starts, so that Remove finds also those whose pid was

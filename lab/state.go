@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/retry"
-	"github.com/miniswarm/miniswarm/internal/safefile"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
 // ErrNotFound is returned when no lab of that name exists.

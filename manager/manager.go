@@ -16,10 +16,10 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/autoscale"
-	"github.com/miniswarm/miniswarm/internal/carry"
-	"github.com/miniswarm/miniswarm/internal/certificates"
-	"github.com/miniswarm/miniswarm/internal/imagestore"
+	"github.com/miniswarm/miniswarm/internal/https/certificates"
+	"github.com/miniswarm/miniswarm/internal/image/imagestore"
+	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -78,7 +78,7 @@ type Manager struct {
 
 	certificates *certificates.Keeper // of domains
 
-	carrier    *carry.Carrier
+	carrier    *volumetransfer.Carrier
 	decisions  *decisionLog
 	subscribe  chan *subscriber // read by the orchestrator loop
 	autoscaler *autoscaler

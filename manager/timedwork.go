@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/contentversions"
-	"github.com/miniswarm/miniswarm/internal/jobstarter"
-	"github.com/miniswarm/miniswarm/internal/releases"
+	"github.com/miniswarm/miniswarm/internal/service/contentversions"
+	"github.com/miniswarm/miniswarm/internal/service/jobstarter"
+	"github.com/miniswarm/miniswarm/internal/stack/releases"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 

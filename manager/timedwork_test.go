@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/certificates"
+	"github.com/miniswarm/miniswarm/internal/https/certificates"
 )
 
 // observedStore shows its changes to a manager, as the orchestrator loop does.

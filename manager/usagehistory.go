@@ -1,6 +1,6 @@
 package manager
 
-import "github.com/miniswarm/miniswarm/internal/usage"
+import "github.com/miniswarm/miniswarm/internal/load/usage"
 
 // Usage calls read with what nodes and replicas have used since this manager leads; see the dispatcher's method. It
 // returns false without a call if the manager does not lead.

@@ -1,7 +1,7 @@
 package node
 
 import (
-	"github.com/miniswarm/miniswarm/internal/autoscale"
+	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/manager/engineapi"
 )
 

@@ -1,6 +1,6 @@
 package node
 
-import "github.com/miniswarm/miniswarm/internal/carry"
+import "github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
 
 // Carrier implements engineapi.CarrierSource.
-func (c control) Carrier() *carry.Carrier { return c.lm.manager.Carrier() }
+func (c control) Carrier() *volumetransfer.Carrier { return c.lm.manager.Carrier() }

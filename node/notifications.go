@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/miniswarm/miniswarm/internal/notify"
-	"github.com/miniswarm/miniswarm/internal/problems"
+	"github.com/miniswarm/miniswarm/internal/health/notify"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 func newReporter(lm *localManager) *notify.Reporter {

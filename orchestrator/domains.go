@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/domain"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
 // dropTakenDomains removes the domains that other services have taken from a spec to which the service has rolled

@@ -4,7 +4,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/volumeplace"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // newTask creates a task of the service's present spec for a slot. The step schedule assigns it to a node. All tasks of

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 )
 
 // loop owns the raft node. It only decides. Other goroutines write the log, apply entries and send messages, so the

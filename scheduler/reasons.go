@@ -1,6 +1,6 @@
 package scheduler
 
-import "github.com/miniswarm/miniswarm/internal/statuscode"
+import "github.com/miniswarm/miniswarm/internal/service/statuscode"
 
 // Reasons returns the filters that an explanation names ([Result.Explanation], also in a task's status). Metrics count
 // by them.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/queueing"
-	"github.com/miniswarm/miniswarm/internal/simload"
+	"github.com/miniswarm/miniswarm/internal/study/queueing"
+	"github.com/miniswarm/miniswarm/internal/study/simload"
 )
 
 // Load is the requests that a service gets. docs/simulated-load.md describes the model.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/volumeplace"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // volumeReports returns the changes with which nodes report the volumes that they create for the tasks in reports.

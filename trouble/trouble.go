@@ -1,13 +1,13 @@
 // Package trouble is the former name of miniswarm's log throttling.
 //
 // Deprecated: it stays so that programs written for the first release still compile. miniswarm itself uses
-// internal/logthrottle.
+// internal/base/logthrottle.
 package trouble
 
 import (
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 )
 
 // Log is an operation that may fail repeatedly.

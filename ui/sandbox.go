@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/study/duties"
+	"github.com/miniswarm/miniswarm/internal/study/leaderwork"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -111,7 +111,7 @@ func ended(ctx context.Context) bool {
 }
 
 func (m *moment) newWorld() *simulate.World {
-	return duties.Add(simulate.FromFrame(m.frame(), simulate.Options{}))
+	return leaderwork.Add(simulate.FromFrame(m.frame(), simulate.Options{}))
 }
 
 // apply makes a change in a sandbox after a step. What follows from it replaces the later steps.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/pipenet"
+	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
 )
 
 func TestTimeIsLimitedForStrangersOnly(t *testing.T) {

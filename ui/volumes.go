@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 )
 
 type volumesView struct {

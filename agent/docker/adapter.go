@@ -27,7 +27,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/jsonmessage"
 
-	"github.com/miniswarm/miniswarm/internal/enginedial"
+	"github.com/miniswarm/miniswarm/internal/base/enginedial"
 )
 
 // aliveTimeout limits the check whether the engine accepts connections. It includes a question to systemd.

@@ -13,7 +13,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/network"
 
-	"github.com/miniswarm/miniswarm/internal/enginemock"
+	"github.com/miniswarm/miniswarm/internal/testkit/enginemock"
 )
 
 // The engine accepts connections and never answers. A call with a deadline must end at its deadline.

@@ -22,7 +22,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/dualstack"
+	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
 // Labels of the engine's networks that belong to networks of the cluster.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/miniswarm/miniswarm/internal/dualstack"
+	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
 // forgetClosed removes the closed connections to a running container from conntrack. After a failure the engine

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/internal/resolvconf"
+	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 )
 
 const resolvConfPath = resolvconf.Path

@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/events"
 
-	"github.com/miniswarm/miniswarm/internal/enginemock"
+	"github.com/miniswarm/miniswarm/internal/testkit/enginemock"
 )
 
 // openMock returns an adapter for an engine that answers with the request's path as an id.

@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"github.com/miniswarm/miniswarm/internal/statuscode"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // outOfMemory explains the exit of a container in which the kernel has killed a process for lack of memory. The cause

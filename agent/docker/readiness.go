@@ -13,9 +13,9 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/retry"
-	"github.com/miniswarm/miniswarm/internal/statuscode"
-	"github.com/miniswarm/miniswarm/internal/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 const (
@@ -25,7 +25,7 @@ const (
 	maxReadyPause = time.Second
 )
 
-// Readiness has what the leader has said about when a task counts as working; see package internal/readiness. It is
+// Readiness has what the leader has said about when a task counts as working; see internal/service/readiness. It is
 // safe for concurrent use. Without a word of the leader, nothing is checked.
 type Readiness struct {
 	mu      sync.Mutex

@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/events"
 
-	"github.com/miniswarm/miniswarm/internal/retry"
-	"github.com/miniswarm/miniswarm/internal/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/retry"
-	used "github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	used "github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
 // sendSamples reports the use of the node and its running tasks as often as the leader asks.

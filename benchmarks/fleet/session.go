@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/handshakequeue"
-	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
 )
 
 // These are the times of package agent. A session counts as lost as soon as a real agent would look for another leader.

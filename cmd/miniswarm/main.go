@@ -23,7 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/internal/protoconflict"
+	"github.com/miniswarm/miniswarm/internal/base/protoconflict"
 )
 
 // version is set when the binary is linked. "go install" does not set it; then main takes it from the module.

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/pipenet"
+	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
 )
 
 // The port serves metrics and health, and nothing else of the daemon's API.

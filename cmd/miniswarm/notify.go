@@ -10,8 +10,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/inputfile"
-	"github.com/miniswarm/miniswarm/internal/notify"
+	"github.com/miniswarm/miniswarm/internal/health/notify"
+	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
 // notifyFlags are flags of update. The URL is no row of package settings, because labels are not secret.

@@ -11,8 +11,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/urfave/cli/v2"
 
-	"github.com/miniswarm/miniswarm/internal/inputfile"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
 // settingFlags returns the flags of init or update for the cluster's settings. Only init shows defaults, because update

@@ -15,8 +15,8 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
-	"github.com/miniswarm/miniswarm/internal/usage"
 )
 
 func TestTopFitsTheScreenAndShowsWhatFails(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/forward"
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
 // downUserTimeout is how long data to a backend that is down may stay unacknowledged before the kernel closes the
@@ -27,8 +27,8 @@ var errMarkedDown = errors.New("backend was marked down")
 type backend struct {
 	address string
 	log     *slog.Logger
-	onDown  func()           // called after the backend was marked down
-	kept    *forward.Backend // of HTTP mode; nil in TCP mode
+	onDown  func()            // called after the backend was marked down
+	kept    *upstream.Backend // of HTTP mode; nil in TCP mode
 
 	active          atomic.Int64 // present connections or requests, including attempts
 	total           atomic.Int64
@@ -111,7 +111,7 @@ func (be *backend) learn(change func(*health) bool) {
 		be.upCtx, be.cancelUp = context.WithCancel(context.Background())
 	}
 	for conn := range be.conns {
-		forward.LimitUnacknowledged(conn, limit)
+		upstream.LimitUnacknowledged(conn, limit)
 	}
 	be.mu.Unlock()
 
@@ -160,7 +160,7 @@ func (be *backend) dial(ctx context.Context, timeout time.Duration, dial dialFun
 	be.health.connected(time.Now())
 	be.conns[conn] = struct{}{}
 	if be.health.state == Down {
-		forward.LimitUnacknowledged(conn, downUserTimeout)
+		upstream.LimitUnacknowledged(conn, downUserTimeout)
 	}
 	return conn, nil
 }

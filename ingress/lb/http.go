@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/forward"
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
 // maxGivenUp limits how often a request is canceled because a backend is slow. After that the next backend may take
@@ -71,8 +71,8 @@ func (f *httpFront) wait() {
 }
 
 // newKept returns the connections to one backend in HTTP mode.
-func (b *Balancer) newKept(be *backend) *forward.Backend {
-	return &forward.Backend{
+func (b *Balancer) newKept(be *backend) *upstream.Backend {
+	return &upstream.Backend{
 		Addr:   be.address,
 		Dial:   func(ctx context.Context) (net.Conn, error) { return be.dial(ctx, b.cfg.DialTimeout, b.cfg.Dial) },
 		Closed: be.forget,
@@ -82,7 +82,7 @@ func (b *Balancer) newKept(be *backend) *forward.Backend {
 func (b *Balancer) serveRequest(w http.ResponseWriter, r *http.Request) {
 	client, _, _ := net.SplitHostPort(r.RemoteAddr) // empty if it is no IP address
 	r.Header.Del("Forwarded")
-	req, ok := forward.Begin(w, r, forward.Options{Origin: forward.Origin{For: client, Host: r.Host, Proto: "http"}})
+	req, ok := upstream.Begin(w, r, upstream.Options{Origin: upstream.Origin{For: client, Host: r.Host, Proto: "http"}})
 	if !ok {
 		return
 	}
@@ -95,17 +95,17 @@ func (b *Balancer) serveRequest(w http.ResponseWriter, r *http.Request) {
 	}
 	b.turnedAway.Add(1)
 	b.cfg.Log.Debug("request failed", "method", r.Method, "uri", r.URL.RequestURI(), "err", err)
-	if forward.Unsent(err) || errors.Is(err, errNoBackends) {
+	if upstream.Unsent(err) || errors.Is(err, errNoBackends) {
 		w.Header().Set("Retry-After", "1")
-		forward.Refuse(w, r, http.StatusServiceUnavailable, "miniswarm lb: no backend can be reached")
+		upstream.Refuse(w, r, http.StatusServiceUnavailable, "miniswarm lb: no backend can be reached")
 		return
 	}
-	forward.Refuse(w, r, http.StatusBadGateway, "miniswarm lb: the backend failed before it answered")
+	upstream.Refuse(w, r, http.StatusBadGateway, "miniswarm lb: the backend failed before it answered")
 }
 
 // deliver chooses backends until one answers, by the rules in the package comment. After an error the client has got
 // nothing.
-func (b *Balancer) deliver(ctx context.Context, req *forward.Request) error {
+func (b *Balancer) deliver(ctx context.Context, req *upstream.Request) error {
 	search := b.pool.search(b.cfg.Patience)
 	for failed, givenUp := 0, 0; ; {
 		be, err := search.next(ctx)
@@ -119,7 +119,7 @@ func (b *Balancer) deliver(ctx context.Context, req *forward.Request) error {
 		if ctx.Err() != nil {
 			return err
 		}
-		if forward.Unsent(err) {
+		if upstream.Unsent(err) {
 			continue
 		}
 		if errors.Is(err, errMarkedDown) || errors.Is(err, errFirstByte) {
@@ -127,7 +127,7 @@ func (b *Balancer) deliver(ctx context.Context, req *forward.Request) error {
 		} else {
 			failed++
 		}
-		if !req.Repeatable() || failed == forward.MaxSends {
+		if !req.Repeatable() || failed == upstream.MaxSends {
 			return fmt.Errorf("send the request to %s (attempt %d): %w", be.address, failed+givenUp, err)
 		}
 		b.resent.Add(1)
@@ -137,7 +137,7 @@ func (b *Balancer) deliver(ctx context.Context, req *forward.Request) error {
 // attempt sends req to one backend. If that answers, it passes the answer on and releases the backend. With mayGiveUp
 // the request is canceled if the backend is marked down or does not answer in time. That is possible until the answer
 // begins or, if it is short, until it is complete.
-func (b *Balancer) attempt(ctx context.Context, req *forward.Request, be *backend, mayGiveUp bool) error {
+func (b *Balancer) attempt(ctx context.Context, req *upstream.Request, be *backend, mayGiveUp bool) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	wait := func() bool { return true }

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/forward"
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
 	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
@@ -203,8 +203,8 @@ func TestHTTPRequestThatCrashesBackendsIsLimited(t *testing.T) {
 	for _, n := range seen {
 		total += n.Load()
 	}
-	if total != forward.MaxSends {
-		t.Errorf("the request was sent %d times; want %d", total, forward.MaxSends)
+	if total != upstream.MaxSends {
+		t.Errorf("the request was sent %d times; want %d", total, upstream.MaxSends)
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"github.com/miniswarm/miniswarm/internal/forward"
-	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
 )
 
 // tcpFront balances connections.
@@ -161,7 +161,7 @@ func pump(dst, src net.Conn) int64 {
 	}
 	// If src is open, dst has failed. The other direction may still have to read its last data, for example "413 too
 	// large" before a reset. It will notice the end itself.
-	if !forward.CanRead(src) {
+	if !upstream.CanRead(src) {
 		reset(dst)
 	}
 	return n

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/pipenet"
+	"github.com/miniswarm/miniswarm/internal/testkit/pipenet"
 )
 
 // slowBackend answers an upload, streams for half an hour, or echoes four bytes on an upgraded connection.

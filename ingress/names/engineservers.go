@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/resolvconf"
+	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 )
 
 // engineServersFor is how long the engine's settings are used before they are read again.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/miniswarm/miniswarm/internal/dualstack"
+	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
 // Table has everything that the server knows. It must not be changed after [Server.Set].

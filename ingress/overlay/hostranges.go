@@ -7,7 +7,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/miniswarm/miniswarm/internal/hostrange"
+	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 )
 
 // HostRanges returns the routes, gateways and addresses that do not belong to the mesh. It reads all routing tables,

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/safefile"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
 const forwarding = "net/ipv4/ip_forward"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
 // A duplicate node is two machines with one node id: somebody copied a disk with the state directory on it. Both

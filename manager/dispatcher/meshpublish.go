@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
 // pausePerSession is a few times what it costs the leader to send one node an update and to read its acknowledgement.

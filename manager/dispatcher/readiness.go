@@ -15,7 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/readiness"
+	"github.com/miniswarm/miniswarm/internal/service/readiness"
 )
 
 // compareTimeout is how long the running replicas may take to show what they do, all together. If they hang, an update

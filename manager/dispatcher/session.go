@@ -18,8 +18,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/tasklog"
-	"github.com/miniswarm/miniswarm/internal/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
 )
 
 const (

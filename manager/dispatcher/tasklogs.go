@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/tasklog"
-	"github.com/miniswarm/miniswarm/internal/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
 )
 
 // maxRelayBytes bounds the log data of one request that waits for a slow reader. The log must never block the session,

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/tasklog"
+	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
 )
 
 func TestTaskLogsAreReadFromTheNode(t *testing.T) {

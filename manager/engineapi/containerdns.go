@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/miniswarm/miniswarm/internal/resolvconf"
+	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 

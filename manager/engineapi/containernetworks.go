@@ -20,7 +20,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/resolvconf"
+	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 

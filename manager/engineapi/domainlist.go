@@ -13,7 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/certificates"
+	"github.com/miniswarm/miniswarm/internal/https/certificates"
 )
 
 func listDomains(c Control, w http.ResponseWriter, r *http.Request) error {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/miniswarm/miniswarm/internal/enginemock"
+	"github.com/miniswarm/miniswarm/internal/testkit/enginemock"
 )
 
 func TestClientsOfAnyVersionOnEngine29(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/miniswarm/miniswarm/internal/admission/keptimages"
+	"github.com/miniswarm/miniswarm/internal/image/keptimages"
 )
 
 // imageVolumes returns the endpoint api.ImageVolumes. It asks the nodes through proxy, until each image is known.

@@ -12,8 +12,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/certificates"
-	"github.com/miniswarm/miniswarm/internal/contentversions"
+	"github.com/miniswarm/miniswarm/internal/https/certificates"
+	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 )
 
 // setContent returns the endpoint that gives a secret or config new content.

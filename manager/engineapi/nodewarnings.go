@@ -5,7 +5,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/volumeplace"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // nodeWarnings tells which replicas a change of a node would part from their volumes. Nothing is stored.

@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/notify"
+	"github.com/miniswarm/miniswarm/internal/health/notify"
 )
 
 // setNotify sets or removes the URL to which failures are reported.

@@ -8,7 +8,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/releases"
+	"github.com/miniswarm/miniswarm/internal/stack/releases"
 )
 
 func listStacks(c Control, w http.ResponseWriter, r *http.Request) error {

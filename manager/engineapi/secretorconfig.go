@@ -16,8 +16,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/certificates"
-	"github.com/miniswarm/miniswarm/internal/contentversions"
+	"github.com/miniswarm/miniswarm/internal/https/certificates"
+	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/enginemock"
+	"github.com/miniswarm/miniswarm/internal/testkit/enginemock"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 

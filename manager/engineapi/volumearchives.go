@@ -3,7 +3,7 @@ package engineapi
 import (
 	"net/http"
 
-	"github.com/miniswarm/miniswarm/internal/volumearchive"
+	"github.com/miniswarm/miniswarm/internal/volume/volumearchive"
 )
 
 func exportVolume(c Control, w http.ResponseWriter, r *http.Request) error {

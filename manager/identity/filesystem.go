@@ -4,7 +4,7 @@ import (
 	"errors"
 	"os"
 
-	"github.com/miniswarm/miniswarm/internal/safefile"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
 // fileSystem changes the files of a Store. Tests replace it to simulate a power failure between any two steps. Files

@@ -16,7 +16,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/problems"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 // Finding is the result of one check.

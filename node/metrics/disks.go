@@ -1,6 +1,6 @@
 package metrics
 
-import "github.com/miniswarm/miniswarm/internal/usage"
+import "github.com/miniswarm/miniswarm/internal/load/usage"
 
 var diskSeries = []series{
 	disks("miniswarm_cluster_disk_free_bytes", "Free space",

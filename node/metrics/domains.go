@@ -3,7 +3,7 @@ package metrics
 import (
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/certificates"
+	"github.com/miniswarm/miniswarm/internal/https/certificates"
 )
 
 var domainSeries = []series{

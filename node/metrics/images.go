@@ -1,6 +1,6 @@
 package metrics
 
-import "github.com/miniswarm/miniswarm/internal/admission/keptimages"
+import "github.com/miniswarm/miniswarm/internal/image/keptimages"
 
 var imageSeries = []series{
 	{

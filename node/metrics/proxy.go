@@ -1,6 +1,6 @@
 package metrics
 
-import "github.com/miniswarm/miniswarm/internal/proxyhost"
+import "github.com/miniswarm/miniswarm/internal/https/proxyhost"
 
 // ofProxy returns the reader of a series that nodes have only while there are domains.
 func ofProxy(read func(proxyhost.Status) float64) func(*View, emit) {

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/certificates"
-	"github.com/miniswarm/miniswarm/internal/pebbletest"
+	"github.com/miniswarm/miniswarm/internal/https/certificates"
+	"github.com/miniswarm/miniswarm/internal/testkit/pebbletest"
 )
 
 // ownCertificate serves a name with a wildcard from a secret.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/retry"
-	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
 // badAnswers updates the only replica of a service, so that no old one is left to compare with.

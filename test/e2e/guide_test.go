@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/pebbletest"
+	"github.com/miniswarm/miniswarm/internal/testkit/pebbletest"
 )
 
 // guideStep is a command of docs/guide.md, with the output that the page shows for it.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
 // breakSiteAndUpdate leaves service site, whose domain fails the requests of a visitor, and service api, whose update

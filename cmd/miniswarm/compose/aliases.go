@@ -3,10 +3,10 @@
 //	stack, err := compose.Load(compose.Options{Files: files, Dir: dir, Environment: env})
 //	specs, err := stack.Specs("shop")
 //
-// It has only the names for outside programs. Package internal/compose has the code, and describes each of them.
+// It has only the names for outside programs. Package internal/stack/compose has the code, and describes each of them.
 package compose
 
-import "github.com/miniswarm/miniswarm/internal/compose"
+import "github.com/miniswarm/miniswarm/internal/stack/compose"
 
 // The types of a stack, its files and their keys.
 type (

@@ -3,7 +3,7 @@
 // Deprecated: the miniswarm command needs no import of this package any more.
 package twofold
 
-import "github.com/miniswarm/miniswarm/internal/protoconflict"
+import "github.com/miniswarm/miniswarm/internal/base/protoconflict"
 
 // Forget removes the environment variable that allows conflicting registrations.
 //

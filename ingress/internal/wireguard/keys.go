@@ -13,7 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/plan"
-	"github.com/miniswarm/miniswarm/internal/safefile"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/wakeup"
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
 // Status describes a node's tunnels.

@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/dualstack"
+	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
 // address6 returns the IPv6 address that belongs to an IPv4 address, if the network was created with IPv6.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/bridgeoptions"
+	"github.com/miniswarm/miniswarm/internal/network/bridgeoptions"
 )
 
 // driverNone is the engine's driver of the network none. Nodes of every version know that network by it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/dualstack"
+	"github.com/miniswarm/miniswarm/internal/network/dualstack"
 )
 
 func isIPv6(subnet string) bool {

@@ -11,8 +11,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/dualstack"
-	"github.com/miniswarm/miniswarm/internal/hostrange"
+	"github.com/miniswarm/miniswarm/internal/network/dualstack"
+	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 )
 
 // What a network of the cluster has in Docker's API.

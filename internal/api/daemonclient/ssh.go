@@ -10,7 +10,7 @@ import (
 	"github.com/docker/cli/cli/connhelper"
 	"github.com/docker/docker/client"
 
-	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 )
 
 // Connections to ssh://USER@HOST/SOCKET are made as the docker command makes them: ssh runs "docker system dial-stdio"

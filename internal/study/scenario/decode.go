@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/miniswarm/miniswarm/internal/inputfile"
+	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
 // decode reads YAML or JSON into the struct that v points to, and refuses keys that it does not have.

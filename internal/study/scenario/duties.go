@@ -11,7 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/study/duties"
+	"github.com/miniswarm/miniswarm/internal/study/leaderwork"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -41,7 +41,7 @@ func (c *Copy) apply(w *simulate.World) error {
 	if c.Schedule != nil && strings.EqualFold(*c.Schedule, "none") {
 		req.Schedule = new("")
 	}
-	return transfer(w, duties.Volumes(w).Copy, c.Volume, req)
+	return transfer(w, leaderwork.Volumes(w).Copy, c.Volume, req)
 }
 
 func (m *Move) apply(w *simulate.World) error {
@@ -49,7 +49,7 @@ func (m *Move) apply(w *simulate.World) error {
 		return nil
 	}
 	req := api.TransferRequest{Node: m.To, From: m.From, FromCopy: m.FromCopy, Force: m.Force}
-	return transfer(w, duties.Volumes(w).Move, m.Volume, req)
+	return transfer(w, leaderwork.Volumes(w).Move, m.Volume, req)
 }
 
 func transfer(
@@ -67,7 +67,7 @@ func transfer(
 	if err != nil {
 		return err
 	}
-	return duties.Begin(w, changes)
+	return leaderwork.Begin(w, changes)
 }
 
 // findVolume returns the full name of a volume. The name of the stack may be left out if the rest is unique.

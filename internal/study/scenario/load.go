@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/inputfile"
-	"github.com/miniswarm/miniswarm/internal/queueing"
+	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
+	"github.com/miniswarm/miniswarm/internal/study/queueing"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/simload"
-	"github.com/miniswarm/miniswarm/internal/usage"
-	"github.com/miniswarm/miniswarm/internal/verdict"
+	"github.com/miniswarm/miniswarm/internal/study/simload"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

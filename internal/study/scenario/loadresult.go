@@ -3,9 +3,9 @@ package scenario
 import (
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/autoscale"
-	"github.com/miniswarm/miniswarm/internal/simload"
-	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/study/simload"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/inputfile"
-	"github.com/miniswarm/miniswarm/internal/study/duties"
+	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
+	"github.com/miniswarm/miniswarm/internal/study/leaderwork"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -113,7 +113,7 @@ func (s *Scenario) World() (*simulate.World, error) {
 	default:
 		w = simulate.New(opts)
 	}
-	duties.Add(w)
+	leaderwork.Add(w)
 	if len(s.Nodes) > 0 {
 		if _, err := w.Do(simulate.EventFunc(s.Nodes.join)); err != nil {
 			return nil, err

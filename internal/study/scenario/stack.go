@@ -16,9 +16,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
-	"github.com/miniswarm/miniswarm/internal/compose"
-	"github.com/miniswarm/miniswarm/internal/inputfile"
-	_ "github.com/miniswarm/miniswarm/internal/protoconflict" // compose and engineapi each link a raft
+	_ "github.com/miniswarm/miniswarm/internal/base/protoconflict" // compose and engineapi each link a raft
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
+	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

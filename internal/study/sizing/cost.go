@@ -3,9 +3,9 @@ package sizing
 import (
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/queueing"
-	"github.com/miniswarm/miniswarm/internal/usage"
-	"github.com/miniswarm/miniswarm/internal/verdict"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/load/verdict"
+	"github.com/miniswarm/miniswarm/internal/study/queueing"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/usage"
 )
 
 // The defaults of Kubernetes' HorizontalPodAutoscaler, in seconds, from its page "Horizontal Pod Autoscaling".

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/study/scenario"
-	"github.com/miniswarm/miniswarm/internal/usage"
 )
 
 func parse(t *testing.T, format string, args ...any) *scenario.Scenario {

@@ -3,7 +3,7 @@ package checkup
 import (
 	"slices"
 
-	"github.com/miniswarm/miniswarm/internal/plural"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 

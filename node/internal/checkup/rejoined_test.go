@@ -11,9 +11,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/problems"
-	"github.com/miniswarm/miniswarm/internal/volumelist"
-	"github.com/miniswarm/miniswarm/internal/volumeplace"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
+	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/settings"
-	"github.com/miniswarm/miniswarm/internal/volumereport"
+	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 

@@ -21,7 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/carry"
+	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
@@ -195,7 +195,7 @@ func (m *Machine) makeOnlyManager(p *Plan, former *statedir.State, snap *cluster
 	c.Epoch = m.nextEpoch(&c, former)
 	changes := append([]cluster.Change{cluster.UpdateOf(&c)}, p.otherNodes(snap, m.Now())...)
 	changes = append(changes, p.ownNode(snap.Node(r.NodeID)))
-	moves, warnings := carry.GiveUpMoves(snap, m.Now())
+	moves, warnings := volumetransfer.GiveUpMoves(snap, m.Now())
 	r.Warnings = append(r.Warnings, warnings...)
 	r.Warnings = append(r.Warnings, imageWarnings(snap, m.StateDir)...)
 	txn := &cluster.Txn{Time: m.Now(), Changes: append(changes, moves...)}

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/miniswarm/miniswarm/internal/safefile"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
 // WriteFile replaces a file through a temporary one. Content and name are on disk when it returns.

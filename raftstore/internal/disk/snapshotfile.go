@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/safefile"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 )
 
 // refusalGrace is how long a refusal must last to be worth a warning. Short ones are normal while a role changes.

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/internal/outcome"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
 // slowAfter is how long a service may take before a log, which cannot show progress in place, is told why.

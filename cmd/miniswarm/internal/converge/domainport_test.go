@@ -7,8 +7,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/domain"
-	"github.com/miniswarm/miniswarm/internal/outcome"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
 func TestADomainWithoutAPortEndsTheWaitAtOnce(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
-	"github.com/miniswarm/miniswarm/internal/outcome"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
 // serviceMonitor follows the tasks of one service, so that [outcome.Failure] can say when to stop waiting for them.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/outcome"
-	"github.com/miniswarm/miniswarm/internal/retry"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
 // awaitReachable goes on waiting where Docker's display has ended, if a replica runs but does not listen on the port of

@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
-	"github.com/miniswarm/miniswarm/internal/outcome"
-	"github.com/miniswarm/miniswarm/internal/statuscode"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // ErrStranded says that a replica cannot leave a node that has its volume.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/internal/jobschedule"
+	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 )
 
 // RunTimeFormat is the format for the time of a job's run.

@@ -14,7 +14,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/internal/treecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
 // copyOut is "service cp" from a replica to a path on this machine. Docker's own code writes through links, so that a

@@ -7,7 +7,7 @@ import (
 	"github.com/docker/cli/opts"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/internal/inputfile"
+	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
 // keepEmptyEntrypoint makes --entrypoint "" of "service create" remove the image's entrypoint, as that of "docker run"

@@ -21,7 +21,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/domain"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
 )
 
 const domainFormat = "table {{.Spelled}}\t{{.Service}}\t{{.Issuer}}\t{{.Expires}}\t{{.State}}"

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/portforward"
+	"github.com/miniswarm/miniswarm/internal/stream/portforward"
 )
 
 // forwardService is "service forward".

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/imagepin"
+	"github.com/miniswarm/miniswarm/internal/image/imagepin"
 )
 
 // imageResolver gives images their tag, digest and platforms, for real requests and dry runs alike. Docker's client

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
 )
 
 // tellKeptVolumes makes "service rm" and "stack rm" say which volumes stay where. The removal does not depend on that,

@@ -13,7 +13,7 @@ import (
 
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 )
 
 // logFormat says how log lines are printed. Without color they look like those of "docker service logs".

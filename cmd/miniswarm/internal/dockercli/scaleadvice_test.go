@@ -16,7 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
 // serveVerdicts serves services of two replicas whose verdict is their name. The service auto has autoscaling.

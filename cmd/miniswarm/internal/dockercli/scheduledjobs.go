@@ -17,7 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
-	"github.com/miniswarm/miniswarm/internal/jobschedule"
+	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 )
 
 // listRuns returns "service runs".

@@ -7,9 +7,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/advice"
-	"github.com/miniswarm/miniswarm/internal/autoscale"
-	"github.com/miniswarm/miniswarm/internal/domain"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 )
 
 // serviceUpdateAttempts limits how often the update of a service is tried.

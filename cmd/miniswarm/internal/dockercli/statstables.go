@@ -13,8 +13,8 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/internal/usage"
-	"github.com/miniswarm/miniswarm/internal/verdict"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 

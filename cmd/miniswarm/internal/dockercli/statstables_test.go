@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/usage"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
 func TestStatsTellUnknownFromZero(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
-	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 )
 
 // findTask returns the id of the task that SERVICE.SLOT names: the one that is to run, or else the newest. It returns

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/internal/compose"
-	"github.com/miniswarm/miniswarm/internal/imagepush"
+	"github.com/miniswarm/miniswarm/internal/image/imagepush"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 // Build runs the user's "docker build" for one platform. A terminal shows its newest line; its error has the last ones.

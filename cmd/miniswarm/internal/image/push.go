@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/imagepush"
+	"github.com/miniswarm/miniswarm/internal/image/imagepush"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 

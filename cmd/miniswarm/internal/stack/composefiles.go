@@ -11,9 +11,9 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"github.com/miniswarm/miniswarm/internal/advice"
-	"github.com/miniswarm/miniswarm/internal/compose"
-	"github.com/miniswarm/miniswarm/internal/inputfile"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
+	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
 
 // stdinFile is the name by which Docker's commands mean a Compose file on standard input.

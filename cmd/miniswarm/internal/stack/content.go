@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/miniswarm/miniswarm/internal/advice"
-	"github.com/miniswarm/miniswarm/internal/compose"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 // changedContent matches the refusal to change the content of a secret or config: by the daemon, or by the check.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/compose"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 func TestChangedContentOfSecretsAndConfigsIsExplained(t *testing.T) {

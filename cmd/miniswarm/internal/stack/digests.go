@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/cli/cli/command"
 
-	"github.com/miniswarm/miniswarm/internal/compose"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 // askRegistries looks up the digests that writeService will need, side by side. A distant registry takes about a second

@@ -11,10 +11,10 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/imagepush"
-	"github.com/miniswarm/miniswarm/internal/projectfiles"
+	"github.com/miniswarm/miniswarm/internal/image/imagepush"
+	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
 
 // placeFiles decides what becomes of the bind mounts, sends the project's files, and changes the specs to match.

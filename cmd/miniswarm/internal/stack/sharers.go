@@ -5,7 +5,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/miniswarm/miniswarm/internal/volumeplace"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
 // withSharers tells a new service the constraints of the services that share its volumes, so that it starts on a node

@@ -13,8 +13,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/compose"
 	"github.com/miniswarm/miniswarm/internal/settings"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 // unnamedVolumes warns of the paths whose data ends with the replica. Compose hands such data to the next container.

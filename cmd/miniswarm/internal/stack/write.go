@@ -14,13 +14,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
-	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/autoscale"
-	"github.com/miniswarm/miniswarm/internal/compose"
-	"github.com/miniswarm/miniswarm/internal/domain"
-	"github.com/miniswarm/miniswarm/internal/imagepin"
-	"github.com/miniswarm/miniswarm/internal/outcome"
+	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/image/imagepin"
+	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
 // createNetworks creates the networks that the stack does not have yet.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miniswarm/miniswarm/internal/advice"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
 )
 
 // Flag is the name of the flag.

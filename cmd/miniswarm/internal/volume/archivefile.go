@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/miniswarm/miniswarm/internal/safefile"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
 var errArchiveOnTerminal = errors.New("cannot write a tar archive to the terminal; " +

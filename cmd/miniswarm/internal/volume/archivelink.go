@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/volumecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
 // openArchive begins an export or import, and prints its warnings. A dry run has no link.

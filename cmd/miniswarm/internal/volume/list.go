@@ -20,9 +20,9 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/internal/plural"
-	"github.com/miniswarm/miniswarm/internal/volumelist"
-	"github.com/miniswarm/miniswarm/internal/volumereport"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
 
 const listFormat = "table {{.Name}}\t{{.Node}}\t{{.Size}}\t{{.Free}}\t{{.UsedBy}}\t{{.Status}}"

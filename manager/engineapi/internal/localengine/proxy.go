@@ -21,7 +21,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
-	"github.com/miniswarm/miniswarm/internal/enginedial"
+	"github.com/miniswarm/miniswarm/internal/base/enginedial"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 

@@ -1,0 +1,58 @@
+// Package problems has the one list of what is wrong with a cluster, which doctor, top, the page and the notifications
+// all show.
+//
+// This package finds what the stored state shows, so it also works for a recording or without a leader. The leader adds
+// what only it knows, in package node/internal/checkup, and serves the whole list.
+package problems
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// List returns the findings that say that something is wrong now: all failures, and the warnings and notes that have a
+// subject. Other warnings are advice. Each has a subject, and only notes share one.
+func List(findings ...[]Finding) (list []Finding) {
+	seen := map[string]bool{}
+	for _, f := range slices.Concat(findings...) {
+		if f.Level != Failure && (f.Subject == "" || f.Level == Ok && !f.Notable) {
+			continue
+		}
+		if f.Subject = cmp.Or(f.Subject, f.Check); !seen[f.Subject] {
+			seen[f.Subject], list = f.Level != Ok, append(list, f)
+		}
+	}
+	return list
+}
+
+// Stored returns the part of the list that needs no leader, causes before their effects.
+func Stored(snap *cluster.Snapshot, managers []simulate.Manager, now time.Time) []Finding {
+	var leader, silent []Finding
+	if len(managers) > 0 && !slices.ContainsFunc(managers, func(m simulate.Manager) bool { return m.Leader }) {
+		leader = append(leader, Broken("leader", "Start managers until more than half of them run and reach each other.",
+			"the cluster has no leader: replicas run on, but nothing is repaired"))
+	}
+	for _, m := range managers {
+		if !m.Reachable {
+			silent = append(silent, SilentManager(snap, m.NodeID, "its cluster port"))
+		}
+	}
+	volumes := &volumelist.List{}
+	if snap.Len(cluster.KindVolume) > 0 {
+		volumes = volumelist.Of(snap, now)
+	}
+	return List(leader, Nodes(snap), silent, Services(snap, now), MissingVolumes(snap, volumes), StaleCopies(volumes))
+}
+
+// Shortage returns the finding about something that has run out. It is a note, because a peak is no failure.
+func Shortage(p usage.Problem) Finding {
+	f := Note("load", "%s", p.Text).About("load/" + p.Code)
+	f.Cure = p.Advice
+	return f
+}

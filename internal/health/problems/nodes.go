@@ -1,0 +1,113 @@
+package problems
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// StartMachine is the first step for a node that does not answer.
+const StartMachine = "Start that machine, or run 'miniswarm start' on it."
+
+// NodeSubject returns the subject of all findings that say that a node is out of service.
+func NodeSubject(id string) string { return "node/" + id }
+
+// Name returns a node's host name, or its id if the name is not known.
+func Name(n *cluster.Node) string {
+	return cmp.Or(n.Description.Hostname, n.ID)
+}
+
+// Reference returns the argument for a command about a node: its name, or its id if another node has the same name,
+// like a machine that left and joined again.
+func Reference(snap *cluster.Snapshot, n *cluster.Node) string {
+	name := Name(n)
+	for other := range snap.Nodes() {
+		if other.ID != n.ID && Name(other) == name {
+			return n.ID
+		}
+	}
+	return name
+}
+
+func removeNode(ref string) string { return "'miniswarm node rm --force " + ref + "'" }
+
+// Nodes checks which nodes are ready.
+func Nodes(snap *cluster.Snapshot) []Finding {
+	const check = "nodes"
+	var out []Finding
+	ready, unavailable := 0, 0
+	for n := range snap.Nodes() {
+		ref := Reference(snap, n)
+		switch {
+		case n.EngineGone():
+			out = append(out, Broken(check, "On that node, run 'systemctl start docker'; if the engine hangs, "+
+				"'systemctl restart docker'.", "%s is %s: its Docker Engine does not answer, so it gets no new tasks",
+				Name(n), n.State()).About(NodeSubject(n.ID)).At(n.ID))
+		case n.Status.State == swarm.NodeStateReady:
+			ready++
+		case volumeplace.Successor(snap, n.ID) != nil:
+			remove := removeNode(ref)
+			if n.Spec.Role == swarm.NodeRoleManager {
+				remove = removeManager(ref)
+			}
+			out = append(out, Broken(check,
+				"If that is the same machine, run "+remove+"."+volumeplace.LossAdvice(snap, n),
+				"%s (%s) is %s, and a new node has its host name and address", Name(n), n.Status.Addr, n.Status.State,
+			).About(NodeSubject(n.ID)).At(n.ID))
+		case n.Spec.Availability == swarm.NodeAvailabilityDrain:
+			remove := "'miniswarm node rm " + ref + "'"
+			if n.Spec.Role == swarm.NodeRoleManager {
+				remove = removeManager(ref)
+			}
+			out = append(out, Bad(check, "If it will not come back, run "+remove+"."+volumeplace.LossAdvice(snap, n),
+				"%s is drained and %s: %s", Name(n), n.Status.State, n.Status.Message))
+		default:
+			start, remove := StartMachine, removeNode(ref)
+			if n.Spec.Role == swarm.NodeRoleManager {
+				start, remove = startManager(snap), removeManager(ref)
+			}
+			out = append(out, Broken(check,
+				fmt.Sprintf("1. %s 2. Make sure that it reaches the managers. 3. If the machine is lost, run %s.",
+					start, remove)+volumeplace.LossAdvice(snap, n),
+				"%s (%s) is %s: %s", Name(n), n.Status.Addr, n.Status.State, n.Status.Message).About(NodeSubject(n.ID)).At(n.ID))
+		}
+		if n.Spec.Availability != swarm.NodeAvailabilityActive {
+			unavailable++
+		}
+	}
+	says := fmt.Sprintf("%d of %s ready", ready, plural.Count(snap.Len(cluster.KindNode), "node"))
+	if unavailable > 0 {
+		says += fmt.Sprintf(", %d paused or drained", unavailable)
+	}
+	return append(out, Good(check, "%s", says))
+}
+
+// startManager is the first step for a manager that does not answer. After a restart it may be locked, which only the
+// manager itself knows.
+func startManager(snap *cluster.Snapshot) string {
+	if c := snap.Cluster(); c != nil && c.Spec.EncryptionConfig.AutoLockManagers {
+		return StartMachine + " If it already runs, the manager may be locked: run 'miniswarm unlock' there."
+	}
+	return StartMachine
+}
+
+func removeManager(ref string) string {
+	return "'miniswarm node demote " + ref + "' and " + removeNode(ref)
+}
+
+// SilentManager is the finding about a manager that the leader cannot reach at an address.
+func SilentManager(snap *cluster.Snapshot, id, addr string) Finding {
+	name, ref := id, id
+	if n := snap.Node(id); n != nil {
+		name, ref = Name(n), Reference(snap, n)
+	}
+	return Broken("quorum",
+		fmt.Sprintf("1. %s 2. Open %s (TCP) between the managers. "+
+			"3. If the machine is lost, run %s, then add another manager.", startManager(snap), addr, removeManager(ref)),
+		"the leader does not hear from manager %s (%s)", name, addr).About(NodeSubject(id)).At(id)
+}

@@ -1,0 +1,70 @@
+package problems
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+)
+
+// rollbackShown is how long a rollback is a problem if nobody deploys again. The old version works, so it must not keep
+// doctor from being content for ever.
+const rollbackShown = 24 * time.Hour
+
+// rolledBack finds an update that the cluster has taken back by itself. Any further update clears that status. The
+// subject has the update's time, so that each attempt is reported.
+func rolledBack(snap *cluster.Snapshot, s *cluster.Service, now time.Time) []Finding {
+	u, name := s.UpdateStatus, s.Spec.Name
+	_, message, completed := statuscode.Completed.Cut(u.Message)
+	if !completed {
+		message, _, _ = statuscode.UpdateWaits.Cut(u.Message)
+	}
+	_, why, found := statuscode.RolledBack.Cut(strings.TrimPrefix(message, ": "))
+	if !found || u.CompletedAt != nil && now.Sub(*u.CompletedAt) > rollbackShown {
+		return nil
+	}
+	if t := snap.Task(statuscode.TaskFailed.Object(why)); t != nil && t.Status.Err != "" {
+		why = ": " + t.Status.Err
+	}
+	cure := fmt.Sprintf("1. Find the reason: 'miniswarm service ps %s' and 'miniswarm service logs %[1]s'. "+
+		"2. Deploy a corrected version, or run 'miniswarm service update %[1]s' to stay with the old one.", name)
+	subject := fmt.Sprint("rollback/", name, "/", cmp.Or(u.StartedAt, &time.Time{}).Unix())
+	return []Finding{Bad("services", cure, "the update of %s failed and was rolled back%s", name, why).
+		About(subject).At(s.ID)}
+}
+
+// rolledBackStacks finds the stacks whose newest release is a rollback by --rollback-on-failure, or half written.
+func rolledBackStacks(snap *cluster.Snapshot, now time.Time) (found []Finding) {
+	histories := map[string][]*cluster.Release{}
+	for r := range snap.Releases() {
+		histories[r.Stack] = append(histories[r.Stack], r)
+	}
+	for _, stack := range slices.Sorted(maps.Keys(histories)) {
+		history := histories[stack]
+		slices.SortFunc(history, func(a, b *cluster.Release) int { return b.Number - a.Number })
+		r, why := history[0], ""
+		if r.State == cluster.ReleaseInterrupted && now.Sub(r.CreatedAt) <= rollbackShown {
+			found = append(found, Bad("services",
+				fmt.Sprintf("Repeat the command, or run 'miniswarm stack rollback %s'.", stack),
+				"release %d of stack %s was interrupted, so only some services have it", r.Number, stack,
+			).About(fmt.Sprint("release/", stack, "/", r.Number)))
+			continue
+		}
+		if !r.OnFailure || now.Sub(r.CreatedAt) > rollbackShown {
+			continue
+		}
+		if i := slices.IndexFunc(history[1:], func(r *cluster.Release) bool { return !r.Found }); i >= 0 {
+			why, _, _ = strings.Cut(history[1+i].Reason, "\n")
+		}
+		found = append(found, Bad("services",
+			fmt.Sprintf("Find the reason with 'miniswarm stack history %s', and deploy a corrected version.", stack),
+			"a deployment of stack %s failed and was rolled back to release %d: %s", stack, r.Restores,
+			cmp.Or(why, "no reason is recorded")).About(fmt.Sprint("release/", stack, "/", r.Number)))
+	}
+	return found
+}

@@ -1,0 +1,153 @@
+package problems
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+// Services finds services that do not run as declared, and updates that have failed.
+func Services(snap *cluster.Snapshot, now time.Time) []Finding {
+	const check = "services"
+	updates, incomplete := failingServices(snap, now)
+	total := snap.Len(cluster.KindService)
+	out := slices.Concat(updates, rolledBackStacks(snap, now), incomplete)
+	switch {
+	case len(out) > 0:
+		return out
+	case total == 0:
+		return []Finding{Good(check, "there are no services")}
+	case total == 1:
+		return []Finding{Good(check, "the only service runs as declared")}
+	}
+	return []Finding{Good(check, "all %d services run as declared", total)}
+}
+
+func failingServices(snap *cluster.Snapshot, now time.Time) (updates, incomplete []Finding) {
+	const check = "services"
+	for s := range snap.Services() {
+		name := s.Spec.Name
+		if u := s.UpdateStatus; u != nil {
+			look := "ps"
+			if statuscode.AnswersWorse.In(u.Message) { // its tasks run
+				look = "logs"
+			}
+			advice := "1. Find the reason: 'miniswarm service " + look + " " + name + "'. " +
+				"2. Correct it with a new update, such as 'miniswarm service update --image IMAGE " + name + "'"
+			switch {
+			case u.State == swarm.UpdateStatePaused && s.JobStatus != nil: // a job has no update to undo
+				updates = append(updates, Bad(check,
+					"Find the reason: 'miniswarm service ps "+name+"' and 'miniswarm service logs "+name+"'.",
+					"%s: %s", name, u.Message).About("job/"+name).At(s.ID))
+			case u.State == swarm.UpdateStatePaused:
+				updates = append(updates, Bad(check,
+					advice+", or undo the paused update: 'miniswarm service rollback "+name+"'.",
+					"the update of %s is paused%s", name, whyPaused(u.Message)).About("update/"+name).At(s.ID))
+			case u.State == swarm.UpdateStateRollbackPaused:
+				updates = append(updates, Bad(check, advice+".",
+					"the rollback of %s is paused%s", name, whyPaused(u.Message)).About("update/"+name).At(s.ID))
+			default:
+				updates = append(updates, rolledBack(snap, s, now)...)
+			}
+		}
+		f, ok := service(snap, s, now)
+		if ok {
+			f, ok = furtherTasks(snap, s, now)
+		}
+		if !ok {
+			incomplete = append(incomplete, f.About("service/"+name).At(s.ID))
+		}
+	}
+	return updates, incomplete
+}
+
+// whyPaused continues "is paused" with Docker's message, which begins with the same words.
+func whyPaused(message string) string {
+	if _, why, ok := statuscode.Paused.Cut(message); ok && strings.HasPrefix(why, " ") {
+		return why
+	}
+	return ": " + message
+}
+
+// service compares a service's working replicas with the declared number. It returns ok for a job, which may end.
+func service(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Finding, ok bool) {
+	if isJob(s) {
+		return Finding{}, true
+	}
+	var want, running, well int
+	var problem, gaveUp string
+	for _, r := range replicasOf(snap, s) {
+		if r.current == nil {
+			_, why := r.lastEnd(time.Time{})
+			gaveUp = cmp.Or(gaveUp, why)
+			continue
+		}
+		want++
+		if r.current.Status.State == swarm.TaskStateRunning {
+			running++
+		}
+		if p := r.problem(now); p == "" {
+			well++
+		} else {
+			problem = cmp.Or(problem, p)
+		}
+	}
+	if r := s.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
+		want = int(*r.Replicas)
+	}
+	ended := orchestrator.EndedReplicas(snap, s)
+	if s.Spec.Mode.Global != nil {
+		want += len(ended.GivenUp)
+	} else {
+		want -= len(ended.Done)
+	}
+	if well >= want {
+		return Finding{}, true
+	}
+	name := s.Spec.Name
+	advice := findReason(name)
+	if len(ended.GivenUp) > 0 {
+		return Bad("services", advice+" Then try again: 'miniswarm service update "+name+"'.",
+			"%s: %d of %d tasks run; %s given up: %s", name, running, want, plural.Count(len(ended.GivenUp), "replica"),
+			orchestrator.WhyGivenUp(ended.GivenUp[0])), false
+	}
+	if problem = cmp.Or(problem, gaveUp); problem != "" {
+		problem = "; " + problem
+	}
+	return Bad("services", advice, "%s: %d of %d tasks run%s", name, running, want, problem), false
+}
+
+// furtherTasks looks at what counting replicas misses: a job, and a task that is to run beside the one it replaces.
+func furtherTasks(snap *cluster.Snapshot, s *cluster.Service, now time.Time) (f Finding, ok bool) {
+	name := s.Spec.Name
+	for t := range snap.TasksOfService(s.ID) {
+		if t.Wanted() && t.Status.State == swarm.TaskStatePending && t.Status.Err != "" &&
+			(isJob(s) || statuscode.NoSuitableNode.In(t.Status.Err)) {
+			return Bad("services", findReason(name), "%s: a task waits: %s", name, t.Status.Err), false
+		}
+	}
+	if isJob(s) {
+		for _, r := range replicasOf(snap, s) {
+			if ends, why := r.lastEnd(now.Add(-crashWindow)); ends > 1 && r.current != nil {
+				return Bad("services", findReason(name), "%s: its tasks keep failing: %s", name, why), false
+			}
+		}
+	}
+	return Finding{}, true
+}
+
+func isJob(s *cluster.Service) bool {
+	return s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil
+}
+
+func findReason(name string) string {
+	return "Find the reason: 'miniswarm service explain " + name + "' and 'miniswarm service logs " + name + "'."
+}

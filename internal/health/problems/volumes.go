@@ -1,0 +1,55 @@
+package problems
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// MissingVolumes has a finding for each volume that has gone from its node after it was moved or copied.
+func MissingVolumes(snap *cluster.Snapshot, l *volumelist.List) (found []Finding) {
+	for _, e := range l.Volumes {
+		if !e.Gone {
+			continue
+		}
+		report := Bad
+		cure := fmt.Sprintf("If it was deleted on purpose, run 'miniswarm volume rm --node %s %s'", e.Node, e.Name)
+		if len(e.Services) > 0 {
+			report = Broken
+			cure = fmt.Sprintf("To start without the data, run 'miniswarm service update --force %s'",
+				e.Services[0].Name)
+		}
+		if back := volumeplace.WayBack(snap, volumeplace.Place{Volume: e.Name, Node: e.NodeID}); back != "" {
+			cure = strings.ToUpper(back[:1]) + back[1:] + ". " + cure
+		}
+		found = append(found, report("volumes", cure+".", "volume %s is missing: node %s no longer has it",
+			e.Name, e.Node).About("missing/"+e.Name+"/"+e.NodeID).At(e.NodeID))
+	}
+	return found
+}
+
+// StaleCopies has a finding for each spare copy whose last renewal has failed or is overdue.
+func StaleCopies(l *volumelist.List) (found []Finding) {
+	for _, e := range l.Volumes {
+		c := e.Copy
+		if c == nil || c.Error == "" && !c.Overdue {
+			continue
+		}
+		has, why := "there is no whole copy yet", "is overdue"
+		if !c.Taken.IsZero() {
+			has = "its data is from " + volumelist.Ago(l.Time, c.Taken)
+		}
+		if c.Error != "" {
+			why = "has failed (" + c.Error + ")"
+		}
+		found = append(found, Bad("volumes",
+			fmt.Sprintf("Run 'miniswarm volume copy %[1]s %[2]s' to try now, "+
+				"or 'miniswarm volume rm --spare --node %[2]s %[1]s' to give the copy up.", e.Name, e.Node),
+			"the renewal of the spare copy of volume %s on %s %s; %s", e.Name, e.NodeText(), why, has,
+		).About("copy/"+e.Name+"/"+e.NodeID).At(e.NodeID))
+	}
+	return found
+}

@@ -1,0 +1,62 @@
+package proxy
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"runtime/pprof"
+	"strings"
+	"testing"
+)
+
+// BenchmarkRequest measures requests on kept TLS connections. Client and replica are in the same process; in a
+// profile, -tagignore side=other leaves them out.
+//
+//	go test -run - -bench Request -benchmem ./internal/https/proxy
+func BenchmarkRequest(b *testing.B) {
+	for _, size := range []int{100, 1 << 20} {
+		for _, version := range []int{1, 2} {
+			b.Run(fmt.Sprintf("bytes=%d/http=%d", size, version), func(b *testing.B) {
+				r := onLoopback(b)
+				pprof.Do(b.Context(), pprof.Labels("side", "other"), func(context.Context) {
+					replica, ln := r.listen("a")
+					go answerAll(ln, fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n"+
+						"Content-Length: %d\r\n\r\n%s", size, strings.Repeat("x", size)))
+					r.route(replica)
+					c := r.client(version)
+					b.SetParallelism(8)
+					b.ResetTimer()
+					b.RunParallel(func(pb *testing.PB) {
+						for req := newRequest("GET", "/", nil); pb.Next(); {
+							resp := must(c.RoundTrip(req))
+							if n := must(io.Copy(io.Discard, resp.Body)); n != int64(size) {
+								b.Errorf("%s with %d bytes", resp.Status, n)
+							}
+							resp.Body.Close()
+						}
+					})
+				})
+			})
+		}
+	}
+}
+
+// answerAll gives the same answer to each request.
+func answerAll(ln net.Listener, answer []byte) {
+	for {
+		conn, err := ln.Accept()
+		if err != nil {
+			return
+		}
+		go func() {
+			defer conn.Close()
+			for lines := bufio.NewScanner(conn); lines.Scan(); {
+				if len(lines.Bytes()) == 0 {
+					_, _ = conn.Write(answer) // if it fails, so does Scan
+				}
+			}
+		}()
+	}
+}

@@ -1,0 +1,140 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
+)
+
+// betweenRounds is the pause before the replicas are tried again, after all have failed.
+const betweenRounds = 100 * time.Millisecond
+
+// delivery is one request's search for a replica that answers.
+type delivery struct {
+	proxy      *Proxy
+	w          http.ResponseWriter
+	r          *http.Request
+	name, path string
+	client     netip.Addr
+
+	tried    map[*replica]bool // has those that have failed; true if in this round
+	again    bool              // the first round is over
+	failures int               // for which the request may be to blame
+	trouble  time.Time         // when it first failed or found no replica
+}
+
+func (d *delivery) run(options upstream.Options) {
+	req, ok := upstream.Begin(d.w, d.r, options)
+	if !ok {
+		return
+	}
+	defer req.End()
+	for {
+		// Each attempt takes the newest table.
+		rs, now := d.proxy.routes.Load(), time.Now()
+		route := rs.sites[d.name].route(d.path)
+		if route == nil {
+			d.noRoute()
+			return
+		}
+		// Replicas that were not tried yet get more time: a dead node may have had many.
+		patience := d.proxy.limits.patience
+		if d.waited(now, patience) && d.again || d.waited(now, 4*patience) {
+			route.nobody.count(now.Sub(d.trouble), true)
+			d.w.Header().Set("Retry-After", "1")
+			upstream.Refuse(d.w, d.r, http.StatusServiceUnavailable, "the service has no replica that can answer")
+			return
+		}
+		to, late := route.choose(d.client, d.tried, now), false
+		if to == nil {
+			to, late = route.lastResort(d.tried, now.Add(-d.proxy.limits.lastResort)), true
+		}
+		if to == nil {
+			d.pause(rs, route)
+		} else if d.attempt(&exchange{req: req, to: to, target: targetOf(d.r), began: now, late: late}) {
+			return
+		}
+		if d.trouble.IsZero() {
+			d.trouble = time.Now()
+		}
+	}
+}
+
+func (d *delivery) waited(now time.Time, limit time.Duration) bool {
+	return !d.trouble.IsZero() && now.Sub(d.trouble) >= limit
+}
+
+func (d *delivery) noRoute() {
+	upstream.Refuse(d.w, d.r, http.StatusNotFound, "no service has this path")
+}
+
+// pause ends a round, and waits for the next one or for a new table.
+func (d *delivery) pause(rs *routes, route *route) {
+	route.nobody.open.Add(1)
+	defer route.nobody.open.Add(-1)
+	wait := betweenRounds
+	if len(d.tried)+len(route.draining) == 0 && d.again {
+		wait = d.proxy.limits.patience - time.Since(d.trouble) // only a table can help
+	}
+	d.again = true
+	for r := range d.tried {
+		d.tried[r] = false
+	}
+	select {
+	case <-time.After(wait):
+	case <-rs.replaced:
+	case <-d.r.Context().Done():
+		panic(http.ErrAbortHandler)
+	}
+}
+
+// attempt sends the request to a replica from choose, and reports whether the client has got an answer.
+func (d *delivery) attempt(e *exchange) (done bool) {
+	req, to, began := e.req, e.to, e.began
+	defer to.open.Add(-1)
+	e.track()
+	defer e.untrack()
+	ctx := d.r.Context() // has the first limit, see Serve
+	if d.again {
+		ctx = context.WithValue(ctx, dialLimit{}, d.proxy.limits.redial)
+	}
+	err := req.Send(ctx, to.backend)
+	took := time.Since(began)
+	switch {
+	case err == nil:
+		to.missed.Store(nil)
+		e.answer(took)
+		return true
+	case ctx.Err() != nil:
+		e.abandoned(took)
+		panic(http.ErrAbortHandler) // or one that has only stopped sending would get an empty 200
+	case errors.Is(err, upstream.ErrClient):
+		upstream.Refuse(d.w, d.r, http.StatusBadRequest, err.Error())
+		return true
+	}
+	unsent := upstream.Unsent(err)
+	if log, _ := to.failures.Failed(began, ""); log {
+		d.proxy.log.Info("a replica failed a request", "domain", d.name, "replica", to.backend.Addr, "err", err)
+	}
+	if _, before := d.tried[to]; !before && !(e.late && unsent) { // a replica that stops may refuse
+		e.count(took, true)
+	}
+	if d.tried == nil {
+		d.tried = map[*replica]bool{}
+	}
+	d.tried[to] = true
+	if unsent || upstream.Lost(err) {
+		to.missed.Store(new(time.Now()))
+	} else {
+		d.failures++
+	}
+	if unsent || req.Repeatable() && d.failures < upstream.MaxSends {
+		return false
+	}
+	upstream.Refuse(d.w, d.r, http.StatusBadGateway, "the replica failed before it answered")
+	return true
+}

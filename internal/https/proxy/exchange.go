@@ -1,0 +1,76 @@
+package proxy
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
+)
+
+// exchange is one request at one replica, from its sending to the end of the answer.
+type exchange struct {
+	req    *upstream.Request
+	to     *replica
+	target uint64
+	began  time.Time
+	// late is set if the replica was draining already. Such requests would keep it from ever stopping.
+	late     bool
+	answered atomic.Bool // the head of the answer has come
+	counted  atomic.Bool
+}
+
+// track lists the exchange as open at its replica, until untrack.
+func (e *exchange) track() {
+	e.to.mu.Lock()
+	defer e.to.mu.Unlock()
+	e.to.exchanges[e] = struct{}{}
+}
+
+func (e *exchange) untrack() {
+	e.to.mu.Lock()
+	defer e.to.mu.Unlock()
+	delete(e.to.exchanges, e)
+}
+
+// count counts the request, unless it was counted while it hung.
+func (e *exchange) count(took time.Duration, failed bool) {
+	if !e.counted.Swap(true) {
+		e.to.count(took, failed)
+	}
+}
+
+// answer passes on the answer, whose head has come after took.
+func (e *exchange) answer(took time.Duration) {
+	e.answered.Store(true)
+	if e.req.Expired() {
+		e.abandoned(took)
+	} else {
+		now := e.began.Add(took)
+		e.to.times.add(e.target, took, now)
+		e.to.answered.Store(&now)
+	}
+	if e.req.GRPC() {
+		defer func() { e.count(took, e.req.Failed()) }() // the status comes last
+	} else {
+		e.count(took, e.req.Failed())
+	}
+	e.req.Answer()
+}
+
+// abandoned counts a request whose client has given up. Clients leave for many reasons, so few of these are errors.
+func (e *exchange) abandoned(waited time.Duration) {
+	last := e.to.answered.Load()
+	mute := last == nil || time.Since(*last) >= muteAfter
+	e.count(waited, waited >= minHang && e.req.Waits() && e.to.times.overdue(e.target, waited, mute))
+}
+
+// countIfHanging counts a request that hangs, so that a patient client does not hide the failure.
+func (e *exchange) countIfHanging(now time.Time) {
+	waited := now.Sub(e.began)
+	if waited >= minOpenHang && !e.answered.Load() && e.req.Waits() && e.to.times.overdue(e.target, waited, false) {
+		e.count(waited, true)
+	}
+}
+
+// holdsReplica reports whether a replica that drains has to finish the request before it stops.
+func (e *exchange) holdsReplica() bool { return !e.late && !e.req.Stream() }

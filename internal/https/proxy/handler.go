@@ -1,0 +1,75 @@
+package proxy
+
+import (
+	"net/http"
+	"strings"
+
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
+)
+
+const challengePath = "/.well-known/acme-challenge/"
+
+// handle answers a request itself, or hands it to a delivery.
+func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn) {
+	rs, name := p.routes.Load(), nameOf(r.Host)
+	s := rs.sites[name]
+	if s == nil {
+		status := http.StatusNotFound
+		if r.TLS != nil {
+			status = http.StatusMisdirectedRequest // a browser then tries a connection of its own for the name
+		}
+		upstream.Refuse(w, r, status, "no service has this domain")
+		return
+	}
+	if token, is := strings.CutPrefix(r.URL.Path, challengePath); is && s.thumbprint != "" && isToken(token) &&
+		r.ContentLength == 0 {
+		w.Header().Set("Content-Type", "text/plain")
+		w.Header().Set("Cache-Control", "no-store")
+		_, _ = w.Write([]byte(token + "." + s.thumbprint)) // the CA will ask again
+		return
+	}
+	origin, client := rs.originOf(r, from.addr, from.addrText)
+	if r.TLS == nil && origin.Proto != "https" {
+		redirect(w, r, name, s)
+		return
+	}
+	// After a switch to HTTP/2, the client could ask the replica for any path with any headers.
+	if httpguts.HeaderValuesContainsToken(r.Header["Upgrade"], "h2c") {
+		delete(r.Header, "Upgrade")
+	}
+	d := delivery{proxy: p, w: w, r: r, name: name, path: cleanPath(r.URL.Path), client: client}
+	route := s.route(d.path)
+	if route == nil {
+		d.noRoute()
+		return
+	}
+	// A replica that does not resolve /admin/../public would serve a path for which it has no route.
+	if !within(r.URL.Path, route.path) && !resolvePath(r.URL, route.path) {
+		upstream.Refuse(w, r, http.StatusBadRequest, "this path is ambiguous because of its escaped slashes")
+		return
+	}
+	d.run(upstream.Options{
+		Origin: origin, Silence: p.limits.silence, Doubt: p.limits.doubt, Hold: p.limits.hold, Cork: &from.Cork,
+	})
+}
+
+// redirect answers a request that came without TLS. Such a request never reaches a replica.
+func redirect(w http.ResponseWriter, r *http.Request, name string, s *site) {
+	if s.certificate == nil {
+		w.Header().Set("Retry-After", "10")
+		upstream.Refuse(w, r, http.StatusServiceUnavailable,
+			"this domain has no certificate yet; 'miniswarm domain ls' shows why")
+		return
+	}
+	to := "https://" + name + "/" + strings.TrimPrefix(upstream.ValidURL(r.URL).RequestURI(), "/")
+	w.Header().Set("Location", to)
+	upstream.Refuse(w, r, http.StatusPermanentRedirect, "this domain is served with HTTPS")
+}
+
+// isToken reports whether text can be the token of a challenge (RFC 8555, section 8.3).
+func isToken(text string) bool {
+	const base64URL = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+	return text != "" && len(text) <= 256 && strings.Trim(text, base64URL) == ""
+}

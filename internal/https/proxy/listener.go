@@ -1,0 +1,97 @@
+package proxy
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync"
+
+	"github.com/pires/go-proxyproto"
+
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
+)
+
+// listener makes a clientConn of each connection.
+type listener struct {
+	net.Listener
+	proxy *Proxy
+	open  *sync.WaitGroup // connections, also upgraded ones
+}
+
+func (l listener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	l.open.Add(1)
+	c := &clientConn{Cork: upstream.Cork{Conn: conn}, open: l.open}
+	c.setAddr(conn.RemoteAddr())
+	c.mayAnnounce = l.proxy.routes.Load().trusts(c.addr)
+	return c, nil
+}
+
+// clientConn is a connection from a client, or from a proxy in front.
+type clientConn struct {
+	upstream.Cork
+	open   *sync.WaitGroup
+	closed sync.Once
+
+	// The first Read sets these, so they are final when there is a request.
+	addr        netip.Addr // of the peer, or the one that it has announced
+	addrText    string
+	mayAnnounce bool   // the PROXY protocol counts, and has not been looked for
+	ahead       []byte // was read while looking
+}
+
+func (c *clientConn) setAddr(addr net.Addr) {
+	if tcp, ok := addr.(*net.TCPAddr); ok {
+		c.addr = tcp.AddrPort().Addr().Unmap().WithZone("")
+		c.addrText = c.addr.String()
+	}
+}
+
+func (c *clientConn) Read(p []byte) (int, error) {
+	if c.mayAnnounce {
+		c.mayAnnounce = false
+		if err := c.readAnnouncement(); err != nil {
+			_ = c.Close() // nothing may be read after half an announcement
+			return 0, err
+		}
+	}
+	if len(c.ahead) > 0 {
+		n := copy(p, c.ahead)
+		c.ahead = c.ahead[n:]
+		return n, nil
+	}
+	return c.Conn.Read(p)
+}
+
+// readAnnouncement reads the header of the PROXY protocol, if there is one. The server's deadline for the handshake or
+// the first request holds for it too.
+func (c *clientConn) readAnnouncement() error {
+	r := bufio.NewReaderSize(c.Conn, 256)
+	header, err := proxyproto.Read(r)
+	if err != nil && !errors.Is(err, proxyproto.ErrNoProxyProtocol) {
+		return fmt.Errorf("read the PROXY protocol: %w", err)
+	}
+	if err == nil && header.Command.IsProxy() {
+		c.setAddr(header.SourceAddr)
+	}
+	c.ahead, _ = r.Peek(r.Buffered()) // cannot fail
+	return nil
+}
+
+// CloseWrite lets net/http and upgraded connections end one direction.
+func (c *clientConn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
+func (c *clientConn) Close() error {
+	defer c.closed.Do(c.open.Done)
+	return c.Conn.Close()
+}

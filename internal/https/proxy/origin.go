@@ -1,0 +1,85 @@
+package proxy
+
+import (
+	"cmp"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
+)
+
+// originOf returns what replicas are told about a request's client, and the client's address. peer has sent the
+// request. Unless it is trusted, its own claims are removed from the headers.
+func (rs *routes) originOf(r *http.Request, peer netip.Addr, peerText string) (upstream.Origin, netip.Addr) {
+	o := upstream.Origin{For: peerText, Host: r.Host, Proto: "http"}
+	if r.TLS != nil {
+		o.Proto = "https"
+	}
+	trusted := rs.trusts(peer)
+	removeClaims(r.Header, trusted)
+	if !trusted {
+		return o, peer
+	}
+	o.Host = cmp.Or(r.Header.Get("X-Forwarded-Host"), o.Host)
+	first, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Proto"), ",")
+	switch strings.ToLower(strings.TrimSpace(first)) {
+	case "https", "wss":
+		o.Proto = "https"
+	case "http", "ws":
+		o.Proto = "http"
+	}
+	chain := strings.Join(r.Header["X-Forwarded-For"], ", ")
+	if chain == "" {
+		return o, peer
+	}
+	o.For = chain + ", " + peerText
+	// Each proxy has added its own peer. What is left of the first one that is not trusted, anybody can have written.
+	client := peer
+	for _, hop := range slices.Backward(strings.Split(chain, ",")) {
+		addr, ok := parseHop(strings.TrimSpace(hop))
+		if !ok || !rs.trusts(client) {
+			break
+		}
+		client = addr
+	}
+	// A balancer that maintains X-Forwarded-For may have passed on the client's other headers unread.
+	for _, name := range addressHeaders {
+		if r.Header[name] != nil {
+			r.Header.Set(name, client.String())
+		}
+	}
+	return o, client
+}
+
+// parseHop reads an address of X-Forwarded-For. Some proxies add the port.
+func parseHop(text string) (netip.Addr, bool) {
+	if withPort, err := netip.ParseAddrPort(text); err == nil {
+		return withPort.Addr().Unmap(), true
+	}
+	addr, err := netip.ParseAddr(text)
+	return addr.Unmap(), err == nil
+}
+
+// addressHeaders are those besides X-Forwarded-For in which programs look for the client's address.
+var addressHeaders = []string{
+	"X-Real-Ip", "Client-Ip", "X-Client-Ip", "True-Client-Ip", "X-Cluster-Client-Ip", "Cf-Connecting-Ip",
+	"Fastly-Client-Ip",
+}
+
+// removeClaims removes the headers that programs take for the word of their proxy, except those that a trusted peer may
+// have set. Few balancers look at Forwarded, so it is the client's. Programs that get headers as variables cannot tell
+// an underscore from a hyphen, but balancers can.
+func removeClaims(h http.Header, trusted bool) {
+	for name := range h {
+		read := name
+		if strings.Contains(name, "_") {
+			read = http.CanonicalHeaderKey(strings.ReplaceAll(name, "_", "-"))
+		}
+		claim := strings.HasPrefix(read, "X-Forwarded-") || slices.Contains(addressHeaders, read)
+		if read == "Forwarded" || claim && (!trusted || read != name) {
+			delete(h, name)
+		}
+	}
+}

@@ -1,0 +1,165 @@
+// Package proxy is the HTTP and HTTPS proxy of domains. It knows nothing of the cluster: a [Table] tells it the names,
+// their certificates and their replicas.
+//
+// Each request goes to the replica with the fewest open requests, or to the one that belongs to the client's address.
+// If the replica cannot be reached, the request goes to another one. If it fails later, only GET, HEAD, OPTIONS and
+// TRACE without a body are repeated. Package upstream does the sending.
+//
+// Requests read the table without a lock. What a replica has (connections, counts) lives outside of the table, so that
+// a new table disturbs nothing that it does not change. All methods are safe for concurrent use.
+package proxy
+
+import (
+	"cmp"
+	"log/slog"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Options are the settings of a Proxy.
+type Options struct {
+	// Logger gets a few of each replica's failures, and those of clients at the level Debug. Nil: no logging.
+	Logger *slog.Logger
+	// Linger is how long idle connections stay after the context of Serve has ended. Zero: until their usual limit.
+	// Closing one earlier can lose a request that is on its way.
+	Linger time.Duration
+}
+
+// limits are fixed, except in tests.
+type limits struct {
+	head       time.Duration // for a handshake, and for the head of a request
+	idle       time.Duration // of a client's connection without a request
+	silence    time.Duration // see forward.Options
+	doubt      time.Duration // see forward.Options
+	hold       time.Duration // see forward.Options
+	lastResort time.Duration // for which a replica drains until it gets the requests that no other one can take
+	patience   time.Duration // of a request that finds no replica
+	dial       time.Duration // for the first attempt to connect to a replica; a machine without power says nothing
+	redial     time.Duration // when all replicas have failed once
+}
+
+var defaultLimits = limits{
+	head: 10 * time.Second,
+	// Balancers in front often keep connections for 60 s, and must be the ones to close them.
+	idle:       75 * time.Second,
+	silence:    time.Minute,
+	doubt:      time.Second,
+	hold:       250 * time.Millisecond,
+	lastResort: 3 * time.Second,
+	patience:   5 * time.Second,
+	dial:       500 * time.Millisecond,
+	redial:     3 * time.Second,
+}
+
+// Proxy serves the names of a table. Use New.
+type Proxy struct {
+	log    *slog.Logger
+	linger time.Duration
+	limits limits
+	dial   dialFunc
+	routes atomic.Pointer[routes]
+
+	mu       sync.Mutex // guards replicas, and makes calls of Apply take turns
+	replicas map[replicaKey]*replica
+}
+
+// New returns a proxy with an empty table. It starts nothing.
+func New(o Options) *Proxy {
+	p := &Proxy{
+		log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), linger: o.Linger, limits: defaultLimits,
+		dial: new(net.Dialer).DialContext, replicas: map[replicaKey]*replica{},
+	}
+	p.routes.Store(&routes{replaced: make(chan struct{})})
+	return p
+}
+
+// Apply replaces the table. When it returns, no new request goes to a replica that is not listed, or to one that
+// drains, except as a last resort.
+//
+// The table is applied even if there is an error. That names the sites whose certificates cannot be used. They keep
+// the ones that they had.
+func (p *Proxy) Apply(t Table) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	times := map[string]*answerTimes{} // by service
+	for key, r := range p.replicas {
+		r.listed, times[key.service] = false, r.times
+	}
+	serving, unreachable := map[*replica]bool{}, map[*replica]bool{}
+	old := p.routes.Load()
+	next, err := compile(t, old, func(service string, listed Replica) *replica {
+		key := replicaKey{service, listed.TaskID, listed.Addr}
+		r := p.replicas[key]
+		if r == nil {
+			if times[service] == nil {
+				times[service] = &answerTimes{}
+			}
+			r = newReplica(key, p.dial)
+			r.times = times[service]
+			p.replicas[key] = r
+		}
+		r.listed = true
+		serving[r] = serving[r] || listed.serves()
+		unreachable[r] = unreachable[r] || listed.Unreachable
+		return r
+	})
+	p.routes.Store(next)
+	close(old.replaced)
+	for _, r := range p.replicas {
+		if !r.listed || serving[r] || unreachable[r] {
+			r.draining.Store(nil)
+		} else {
+			r.draining.CompareAndSwap(nil, new(time.Now()))
+		}
+		if unreachable[r] {
+			r.backend.Cut()
+		} else if !serving[r] {
+			r.backend.CloseIdle()
+		}
+	}
+	return err
+}
+
+// Busy returns the ids of the draining tasks that have requests to finish. Streams and WebSockets do not count.
+func (p *Proxy) Busy() (tasks []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for key, r := range p.replicas {
+		if r.draining.Load() != nil && slices.ContainsFunc(r.openExchanges(), (*exchange).holdsReplica) {
+			tasks = append(tasks, key.task)
+		}
+	}
+	return tasks
+}
+
+// TakeCounts returns the counts since its last call, sorted by service and task, without those that are all zero. An
+// attempt that fails is an error of its replica, also if another one then answers. So is a request that hangs.
+func (p *Proxy) TakeCounts() []Counts {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	tasks := map[replicaKey]Counts{}
+	for key, r := range p.replicas {
+		c := r.takeCounts()
+		if !r.listed && c.Open == 0 {
+			delete(p.replicas, key)
+		}
+		if c == (Counts{}) {
+			continue
+		}
+		key.addr = netip.AddrPort{}
+		other := tasks[key] // of another port
+		tasks[key] = Counts{
+			ServiceID: key.service, TaskID: key.task, Requests: c.Requests + other.Requests,
+			Errors: c.Errors + other.Errors, Time: c.Time + other.Time, Longest: max(c.Longest, other.Longest),
+			Open: c.Open + other.Open,
+		}
+	}
+	return slices.SortedFunc(maps.Values(tasks), func(a, b Counts) int {
+		return cmp.Or(cmp.Compare(a.ServiceID, b.ServiceID), cmp.Compare(a.TaskID, b.TaskID))
+	})
+}

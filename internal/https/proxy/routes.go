@@ -1,0 +1,131 @@
+package proxy
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/https/upstream"
+)
+
+// routes is a Table in the form in which requests look things up. It is never changed.
+type routes struct {
+	sites    map[string]*site
+	trusted  []netip.Prefix
+	replaced chan struct{} // closed when there is a newer one
+}
+
+// site is all that belongs to one name.
+type site struct {
+	thumbprint  string
+	chain, key  []byte // from which certificate was made
+	certificate *tls.Certificate
+	routes      []*route // the longest path is first
+}
+
+func (r Replica) serves() bool { return !r.Draining && !r.Unreachable }
+
+// replicaFinder returns the state that belongs to a replica of a table.
+type replicaFinder func(serviceID string, r Replica) *replica
+
+// compile makes the routes of a table. It takes from old the certificates that have not changed or cannot be replaced.
+func compile(t Table, old *routes, replicaOf replicaFinder) (*routes, error) {
+	next := &routes{sites: map[string]*site{}, trusted: slices.Clone(t.Trusted), replaced: make(chan struct{})}
+	siteOf := func(name string) *site {
+		if next.sites[name] == nil {
+			next.sites[name] = &site{}
+		}
+		return next.sites[name]
+	}
+	for _, listed := range t.Routes {
+		s := siteOf(listed.Name)
+		s.routes = append(s.routes, newRoute(listed, replicaOf))
+	}
+	for _, s := range next.sites {
+		slices.SortStableFunc(s.routes, func(a, b *route) int { return cmp.Compare(len(b.path), len(a.path)) })
+	}
+	var errs []error
+	for _, listed := range t.Sites {
+		s := siteOf(listed.Name)
+		s.thumbprint = listed.Thumbprint
+		if len(listed.Chain) == 0 {
+			continue
+		}
+		if was := old.sites[listed.Name]; was != nil {
+			s.chain, s.key, s.certificate = was.chain, was.key, was.certificate
+		}
+		if bytes.Equal(s.chain, listed.Chain) && bytes.Equal(s.key, listed.Key) {
+			continue
+		}
+		certificate, err := tls.X509KeyPair(listed.Chain, listed.Key)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("use the certificate of %s: %w", listed.Name, err))
+			continue
+		}
+		s.chain, s.key, s.certificate = bytes.Clone(listed.Chain), bytes.Clone(listed.Key), &certificate
+	}
+	return next, errors.Join(errs...)
+}
+
+func (rs *routes) trusts(addr netip.Addr) bool {
+	return slices.ContainsFunc(rs.trusted, func(p netip.Prefix) bool { return p.Contains(addr) })
+}
+
+// route returns the route for a cleaned path, or nil. s may be nil.
+func (s *site) route(cleaned string) *route {
+	if s == nil {
+		return nil
+	}
+	for _, r := range s.routes {
+		if within(cleaned, r.path) {
+			return r
+		}
+	}
+	return nil
+}
+
+// within reports whether a path begins with the whole segments of prefix.
+func within(path, prefix string) bool {
+	rest, has := strings.CutPrefix(path, prefix)
+	return has && (rest == "" || rest[0] == '/')
+}
+
+// cleanPath resolves dots and double slashes. It keeps a final slash.
+func cleanPath(p string) string {
+	if !strings.HasPrefix(p, "/") {
+		p = "/" + p
+	}
+	cleaned := path.Clean(p)
+	if cleaned != "/" && strings.HasSuffix(p, "/") {
+		return cleaned + "/"
+	}
+	return cleaned
+}
+
+// resolvePath is cleanPath for a URL, whose escapes stay. It reports whether the path then begins with prefix, and
+// still means the same.
+func resolvePath(u *url.URL, prefix string) bool {
+	segments := strings.Split(upstream.RawPath(u), "/")
+	for i, s := range segments {
+		if dots, _ := url.PathUnescape(s); dots == "." || dots == ".." {
+			segments[i] = dots
+		}
+	}
+	routed := cleanPath(u.Path)
+	u.RawPath = cleanPath(strings.Join(segments, "/"))
+	u.Path, _ = url.PathUnescape(u.RawPath) // net/http has checked the escapes
+	return within(u.Path, prefix) && cleanPath(u.Path) == routed
+}
+
+// nameOf returns a request's host in the form of a table's names.
+func nameOf(host string) string {
+	name, _, _ := strings.Cut(host, ":") // what is left of an IPv6 address is no name either
+	return strings.ToLower(strings.TrimSuffix(name, "."))
+}

@@ -1,0 +1,275 @@
+package proxyhost
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/https/proxy"
+)
+
+const (
+	// countLimit is how long TakeCounts waits for the proxies.
+	countLimit = 500 * time.Millisecond
+	// leaderFirst is the time after the start in which only a leader's sites are used. They may be newer than the stored
+	// ones.
+	leaderFirst = 5 * time.Second
+)
+
+// Config has the settings of a [Host].
+type Config struct {
+	// Dir has the control sockets. It exists only while there are domains, and should not outlive a boot.
+	Dir string
+	// StoredSites returns the sites that a manager has in its store, or nil. They are used if no leader sends any. It
+	// may be nil.
+	StoredSites func() *protocol.Sites
+	Logger      *slog.Logger
+
+	// Tests set these.
+	plain, secure []netip.AddrPort
+	binary        string
+	tick          time.Duration // see patience
+	leaderFirst   time.Duration
+}
+
+// Status is the state of a node's proxy.
+type Status struct {
+	// Wanted is set if there are domains.
+	Wanted bool
+	// PID is that of the proxy that accepts connections, 0 if none does.
+	PID int
+	// Predecessors is the number of earlier proxies that still have connections.
+	Predecessors int
+	// Restarts counts the proxies that have died since the daemon started.
+	Restarts uint64
+	// Err says what does not work. PortTaken is set if that is a port which is not free.
+	Err       error
+	PortTaken bool
+}
+
+// Host runs the proxy of one node while there are domains. Its methods may be called from any goroutine. All but
+// TakeCounts and Remove return at once.
+type Host struct {
+	cfg  Config
+	wake wakeup.Signal
+
+	mu          sync.Mutex // guards all fields below
+	next        round
+	hasServices bool
+	unreachable map[string]bool
+	status      Status
+	counts      map[countKey]proxy.Counts // not taken yet
+	onBusy      func(tasks []string)
+	toldBusy    []string // to onBusy
+}
+
+// round is the work of one pass of Run.
+type round struct {
+	table    table
+	services []protocol.MeshService
+	count    bool                       // take the counts
+	check    uint64                     // see protocol.Sites
+	answer   func(protocol.ProxyStatus) // of the check
+	done     []func()                   // called at the end, in this order
+}
+
+// New returns a Host. It does nothing before Run.
+func New(cfg Config) *Host {
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	cfg.binary, cfg.tick = cmp.Or(cfg.binary, binaryID()), cmp.Or(cfg.tick, time.Second)
+	cfg.leaderFirst = cmp.Or(cfg.leaderFirst, leaderFirst)
+	if cfg.plain == nil {
+		cfg.plain, cfg.secure = everywhere(80), everywhere(443)
+	}
+	return &Host{cfg: cfg, wake: wakeup.New(), counts: map[countKey]proxy.Counts{}}
+}
+
+// Run supervises the proxy until ctx ends. The proxy goes on after that.
+func (h *Host) Run(ctx context.Context) error {
+	s := &supervisor{cfg: h.cfg, changed: h.wake, pauses: retry.Pauses{Min: minPause, Max: maxPause}}
+	defer s.readers.Wait()
+	defer s.sockets.close()
+	if running := s.adopt(ctx); running != nil {
+		h.change(func() { h.next.table.assume(*running) })
+	}
+	var useStored <-chan time.Time
+	for {
+		h.mu.Lock()
+		r := h.next
+		h.next.count, h.next.check, h.next.done = false, 0, nil
+		h.mu.Unlock()
+		counts := s.converge(ctx, &r)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		h.tellBusy(s.busy())
+		h.finish(&r, s.status(r.table), counts)
+		if useStored == nil && r.table.sites == 0 && !r.table.empty() && h.cfg.StoredSites != nil {
+			useStored = time.After(h.cfg.leaderFirst)
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-useStored:
+			useStored = nil
+			h.assumeStored()
+		case <-h.wake:
+		case <-s.retryIn(r.table):
+		}
+	}
+}
+
+func (h *Host) assumeStored() {
+	if stored := h.cfg.StoredSites(); stored != nil && len(stored.Put) > 0 {
+		h.change(func() {
+			if h.next.table.sites == 0 {
+				h.next.table.updateSites(stored)
+			}
+		})
+	}
+}
+
+// OnBusy replaces the function that is called when the draining tasks with open requests change. It assumes that there
+// were none so far. A call precedes the done of the [Host.SetServices] that drains a task.
+func (h *Host) OnBusy(tell func(tasks []string)) {
+	h.change(func() { h.onBusy, h.toldBusy = tell, nil })
+}
+
+func (h *Host) tellBusy(tasks []string) {
+	h.mu.Lock()
+	tell, told := h.onBusy, h.toldBusy
+	h.toldBusy = tasks
+	h.mu.Unlock()
+	if tell != nil && !slices.Equal(tasks, told) {
+		tell(tasks)
+	}
+}
+
+// finish records the result of a round, and tells those who wait for it.
+func (h *Host) finish(r *round, st Status, counts []proxy.Counts) {
+	h.mu.Lock()
+	h.status = st
+	if r.count {
+		addCounts(h.counts, counts)
+	}
+	h.mu.Unlock()
+	if r.check != 0 {
+		answer, err := protocol.ProxyStatus{Check: r.check}, st.Err
+		if !st.Wanted {
+			err = testPorts(slices.Concat(h.cfg.plain, h.cfg.secure), publishedPorts(r.services))
+		}
+		if err != nil {
+			answer.Err = err.Error()
+			_, answer.PortTaken = errors.AsType[*portTakenError](err)
+		}
+		r.answer(answer)
+	}
+	for _, done := range r.done {
+		done()
+	}
+}
+
+type countKey struct{ serviceID, taskID string }
+
+// addCounts adds one answer of each proxy to sums. Open is no sum over time.
+func addCounts(sums map[countKey]proxy.Counts, counts []proxy.Counts) {
+	for id, sum := range sums {
+		sum.Open = 0
+		sums[id] = sum
+	}
+	for _, c := range counts {
+		key := countKey{c.ServiceID, c.TaskID}
+		sum := sums[key]
+		sums[key] = proxy.Counts{
+			ServiceID: c.ServiceID, TaskID: c.TaskID, Requests: sum.Requests + c.Requests, Errors: sum.Errors + c.Errors,
+			Time: sum.Time + c.Time, Longest: max(sum.Longest, c.Longest), Open: sum.Open + c.Open,
+		}
+	}
+}
+
+func (h *Host) change(f func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f()
+	h.wake.Send()
+}
+
+// SetServices replaces the routes. done is called when no proxy has older ones: also if none can run.
+func (h *Host) SetServices(services []protocol.MeshService, done func()) {
+	h.change(func() {
+		h.next.services, h.hasServices, h.next.done = services, true, append(h.next.done, done)
+		h.next.table.setRoutes(routesOf(services, h.unreachable))
+	})
+}
+
+// SetUnreachable replaces the ids of the nodes that are taken for dead.
+func (h *Host) SetUnreachable(nodeIDs map[string]bool) {
+	h.change(func() {
+		if h.unreachable = nodeIDs; h.hasServices {
+			h.next.table.setRoutes(routesOf(h.next.services, nodeIDs))
+		}
+	})
+}
+
+// UpdateSites applies a leader's message. answer is called if the message has a check, unless a later one replaces it.
+func (h *Host) UpdateSites(update *protocol.Sites, answer func(protocol.ProxyStatus)) {
+	h.change(func() {
+		h.next.table.updateSites(update)
+		if update.Check != 0 {
+			h.next.check, h.next.answer = update.Check, answer
+		}
+	})
+}
+
+// TakeCounts returns the requests that this node's proxies have sent since the last call, with one entry for each task.
+// What a slow proxy has counted comes with the next call. h may be nil.
+func (h *Host) TakeCounts() []proxy.Counts {
+	if h == nil || h.Status().PID == 0 {
+		return nil
+	}
+	counted := make(chan struct{})
+	h.change(func() { h.next.count, h.next.done = true, append(h.next.done, func() { close(counted) }) })
+	select {
+	case <-counted:
+	case <-time.After(countLimit):
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	defer clear(h.counts)
+	return slices.Collect(maps.Values(h.counts))
+}
+
+// Status returns the state after the last change.
+func (h *Host) Status() Status {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.status
+}
+
+// Remove ends all proxies at once, and removes their directory. Run must have ended.
+func (h *Host) Remove(ctx context.Context) error {
+	for _, p := range find(h.cfg.Dir) {
+		_ = p.Kill() // it may have ended already
+		// The connection ends when the kernel closes the files of the process.
+		release := context.AfterFunc(ctx, func() { p.conn.Close() })
+		_, _ = io.Copy(io.Discard, p.conn)
+		release()
+		p.forget()
+	}
+	if err := os.RemoveAll(h.cfg.Dir); err != nil {
+		return fmt.Errorf("remove the proxy's directory: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,99 @@
+package proxyhost
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/https/proxy"
+)
+
+// versions count the changes of a table's parts. A part with 0 is not known yet.
+type versions struct{ routes, sites uint64 }
+
+// table is what the proxies are to have. Its lists are replaced, never modified.
+type table struct {
+	proxy.Table
+	versions
+}
+
+func (t *table) known() bool { return t.routes > 0 && t.sites > 0 }
+func (t *table) empty() bool { return len(t.Routes)+len(t.Sites) == 0 }
+
+// assume takes the parts that are not known yet from the table of a running proxy.
+func (t *table) assume(running proxy.Table) {
+	if t.routes == 0 {
+		t.Routes, t.routes = running.Routes, 1
+	}
+	if t.sites == 0 {
+		t.Sites, t.Trusted, t.sites = running.Sites, running.Trusted, 1
+	}
+}
+
+func (t *table) setRoutes(routes []proxy.Route) {
+	if t.routes == 0 || !reflect.DeepEqual(routes, t.Routes) {
+		t.Routes = routes
+		t.routes++
+	}
+}
+
+func (t *table) updateSites(update *protocol.Sites) {
+	if !update.Complete && len(update.Put)+len(update.Remove) == 0 && slices.Equal(update.Trusted, t.Trusted) {
+		return
+	}
+	sites := map[string]proxy.Site{}
+	if !update.Complete {
+		for _, s := range t.Sites {
+			sites[s.Name] = s
+		}
+	}
+	for _, s := range update.Put {
+		sites[s.Name] = proxy.Site{Name: s.Name, Chain: s.Chain, Key: s.Key, Thumbprint: s.Thumbprint}
+	}
+	for _, name := range update.Remove {
+		delete(sites, name)
+	}
+	t.Sites = slices.SortedFunc(maps.Values(sites), func(a, b proxy.Site) int { return cmp.Compare(a.Name, b.Name) })
+	t.Trusted = update.Trusted
+	t.sites++
+}
+
+// routesOf returns the routes of all domains. unreachable has the ids of the nodes that are taken for dead.
+func routesOf(services []protocol.MeshService, unreachable map[string]bool) (routes []proxy.Route) {
+	for i := range services {
+		s := &services[i]
+		for _, d := range s.Domains {
+			r := proxy.Route{Name: d.Name, Path: d.Path, ServiceID: s.ServiceID, BySource: s.BySource}
+			for _, b := range s.Backends {
+				addr, err := netip.ParseAddr(b.Addr)
+				if port := b.DomainPort(d); err == nil && port != 0 {
+					r.Replicas = append(r.Replicas, proxy.Replica{
+						TaskID: b.TaskID, Addr: netip.AddrPortFrom(addr, port), Slot: b.Slot,
+						Draining: b.Draining, Unreachable: unreachable[b.NodeID],
+					})
+				}
+			}
+			routes = append(routes, r)
+		}
+	}
+	return routes
+}
+
+// publishedPorts returns the names of the services that publish TCP ports, by port.
+func publishedPorts(services []protocol.MeshService) map[uint16]string {
+	names := map[uint16]string{}
+	for i := range services {
+		for _, p := range services[i].Ports {
+			if cluster.Transport(p) == swarm.PortConfigProtocolTCP {
+				names[uint16(p.PublishedPort)] = services[i].Name
+			}
+		}
+	}
+	return names
+}

@@ -1,0 +1,137 @@
+package imageclean
+
+import (
+	"slices"
+	"time"
+
+	"github.com/distribution/reference"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/image/imageproxy"
+)
+
+const (
+	// A disk is short if less than this share of it is free, and less than shortBytes. The share is the kubelet's.
+	shortPercent = 15
+	shortBytes   = 20 << 30
+	// minIdle is how long an image from a registry stays after its last use. A service that was removed is often
+	// created again, and the registry may be slow or limit pulls.
+	minIdle = time.Hour
+)
+
+// record says that the cluster has brought an image into the engine.
+type record struct {
+	// Ref is the image as the task's spec has named it.
+	Ref string
+	// ID is the engine's id. The name may have moved to another image since.
+	ID   string
+	Used time.Time
+}
+
+func (r record) kept() bool {
+	_, kept := cluster.KeptImage(r.Ref)
+	return kept
+}
+
+// explains reports whether the image has one of its names through this pull. An engine adds the name with the digest
+// to a tag, but no tag to a name with a digest.
+func (r record) explains(name string) bool {
+	pulled, err := reference.ParseDockerRef(docker.EngineName(r.Ref))
+	has, hasErr := reference.ParseDockerRef(name)
+	if err != nil || hasErr != nil {
+		return false
+	}
+	if _, digested := has.(reference.Digested); digested {
+		return has.Name() == pulled.Name()
+	}
+	return has.String() == pulled.String()
+}
+
+// candidate is an image that may go unless the cluster needs it.
+type candidate struct {
+	id string
+	// remove has the names to remove, or else the id.
+	remove []string
+	// refs has all that a spec may call the image.
+	refs []string
+	// onlyIfShort is set for an image from a registry.
+	onlyIfShort bool
+	used        time.Time
+}
+
+// choose returns the images that may go, the longest unused first. disowned has the records that no longer count: the
+// image is gone, or somebody else has a name for it too.
+func choose(records []record, images []docker.StoredImage, now time.Time) (candidates []candidate, disowned []record) {
+	byID := map[string][]record{}
+	for _, r := range records {
+		byID[r.ID] = append(byID[r.ID], r)
+	}
+	for _, image := range images {
+		pulls := byID[image.ID]
+		if delete(byID, image.ID); len(pulls) == 0 {
+			continue
+		}
+		if slices.ContainsFunc(image.Names, func(name string) bool { return !explained(pulls, name) }) {
+			// Only the names of kept images can be taken from it safely. The containerd store removes a tag together
+			// with the digest of its repository.
+			for _, r := range pulls {
+				if !r.kept() {
+					disowned = append(disowned, r)
+				}
+			}
+			pulls = slices.DeleteFunc(pulls, func(r record) bool { return !r.kept() })
+		}
+		if len(pulls) == 0 || image.InUse {
+			continue
+		}
+		if c := candidateOf(image, pulls); !c.onlyIfShort || now.Sub(c.used) >= minIdle {
+			candidates = append(candidates, c)
+		}
+	}
+	for _, r := range records {
+		if byID[r.ID] != nil {
+			disowned = append(disowned, r)
+		}
+	}
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return a.used.Compare(b.used) })
+	return candidates, disowned
+}
+
+func explained(pulls []record, name string) bool {
+	return imageproxy.Temporary(name) || slices.ContainsFunc(pulls, func(r record) bool { return r.explains(name) })
+}
+
+func candidateOf(image docker.StoredImage, pulls []record) candidate {
+	c := candidate{id: image.ID, refs: []string{image.ID}}
+	for _, name := range image.Names {
+		if explained(pulls, name) {
+			c.remove = append(c.remove, name)
+		}
+	}
+	c.refs = append(c.refs, c.remove...)
+	if len(image.Names) == 0 {
+		c.remove = []string{image.ID}
+	}
+	for _, r := range pulls {
+		// A tag that has moved on is needed for the newer image only.
+		if slices.ContainsFunc(image.Names, func(name string) bool { return sameName(r.Ref, name) }) {
+			c.refs = append(c.refs, r.Ref)
+		}
+		c.onlyIfShort = c.onlyIfShort || !r.kept()
+		if r.Used.After(c.used) {
+			c.used = r.Used
+		}
+	}
+	return c
+}
+
+// sameName reports whether the engine stores the image of a spec under a name.
+func sameName(ref, name string) bool {
+	a, errA := reference.ParseDockerRef(docker.EngineName(ref))
+	b, errB := reference.ParseDockerRef(docker.EngineName(name))
+	return errA == nil && errB == nil && a.String() == b.String()
+}
+
+// short reports whether a file system has too little room.
+func short(used, free uint64) bool { return free < min((used+free)/100*shortPercent, shortBytes) }

@@ -1,0 +1,154 @@
+package imagestore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/image/keptimages"
+)
+
+// Handler serves [protocol.PathImages]. Its caller must keep workers from the paths that package protocol does not
+// name.
+func (s *Store) Handler() http.Handler {
+	mux := http.NewServeMux()
+	for pattern, serve := range map[string]func(http.ResponseWriter, *http.Request) error{
+		"GET " + protocol.PathBlobs + "{digest}":    s.serveBlob,
+		"POST " + protocol.PathDamaged + "{digest}": s.serveDamaged,
+		"POST " + protocol.PathNeeded:               s.serveNeeded,
+		"GET " + pathCopy + "{digest}":              s.serveCopy,
+		"POST " + pathHold:                          s.serveHold,
+		"POST " + pathSurvey:                        s.serveSurvey,
+	} {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			var err error
+			if digest := r.PathValue("digest"); digest != "" {
+				err = checkBlobs(cluster.Blob{Digest: digest})
+			}
+			if err == nil {
+				err = serve(w, r)
+			}
+			if err != nil {
+				httpapi.WriteError(w, err)
+			}
+		})
+	}
+	return mux
+}
+
+func (s *Store) serveBlob(w http.ResponseWriter, r *http.Request) error {
+	digest := r.PathValue("digest")
+	f, err := os.Open(s.disk.path(digest))
+	if errors.Is(err, fs.ErrNotExist) {
+		return apierror.New(http.StatusNotFound, "manager %s has no blob %s", s.peers.name(s.cfg.NodeID), digest)
+	}
+	if err != nil {
+		return s.ofThisManager(err)
+	}
+	defer f.Close()
+	w.Header().Set("Content-Type", "application/octet-stream")
+	http.ServeContent(w, r, "", time.Time{}, f)
+	return nil
+}
+
+func (s *Store) serveCopy(w http.ResponseWriter, r *http.Request) error {
+	digest := r.PathValue("digest")
+	// A complete file comes first, because a second upload of it may stall.
+	if _, err := os.Stat(s.disk.path(digest)); err != nil && s.arrivals.follow(r.Context(), digest, flushing{w}) {
+		return nil
+	}
+	return s.serveBlob(w, r)
+}
+
+// flushing sends what it is given at once.
+type flushing struct{ w http.ResponseWriter }
+
+func (f flushing) Write(p []byte) (int, error) {
+	n, err := f.w.Write(p)
+	if err == nil {
+		err = http.NewResponseController(f.w).Flush()
+	}
+	return n, err
+}
+
+func (s *Store) serveDamaged(w http.ResponseWriter, r *http.Request) error {
+	digest := r.PathValue("digest")
+	if _, err := os.Stat(s.disk.path(digest)); err == nil {
+		s.suspects.Store(digest, nil)
+		s.tidy.Send()
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+func (s *Store) serveNeeded(w http.ResponseWriter, r *http.Request) error {
+	var asked protocol.Images
+	if err := readJSON(r, &asked); err != nil {
+		return err
+	}
+	snap, err := s.read(r.Context())
+	if err != nil {
+		return err
+	}
+	httpapi.WriteJSON(w, http.StatusOK, protocol.Images{Images: keptimages.Needed(snap, asked.Images)})
+	return nil
+}
+
+func (s *Store) read(ctx context.Context) (*cluster.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
+	defer cancel()
+	return s.cfg.State.Read(ctx)
+}
+
+func (s *Store) serveHold(w http.ResponseWriter, r *http.Request) error {
+	var req holdRequest
+	if err := readJSON(r, &req); err != nil {
+		return err
+	}
+	result := make(chan error, 1)
+	go func() { result <- s.hold(r.Context(), req) }()
+	alive := time.NewTicker(time.Second)
+	defer alive.Stop()
+	for {
+		select {
+		case <-alive.C:
+			_, _ = io.WriteString(flushing{w}, "\n") // if the caller is gone, the request's context ends
+		case err := <-result:
+			var answer holdAnswer
+			if err != nil {
+				answer.Error = apierror.Of(err)
+				answer.Status = answer.Error.Status
+			}
+			_ = json.NewEncoder(w).Encode(answer) // fails only if the caller is gone
+			return nil
+		}
+	}
+}
+
+func (s *Store) serveSurvey(w http.ResponseWriter, _ *http.Request) error {
+	sizes, err := s.surveyed()
+	if err == nil {
+		httpapi.WriteJSON(w, http.StatusOK, sizes)
+	}
+	return err
+}
+
+func readJSON(r *http.Request, v any) error {
+	body, err := httpapi.ReadBody(r)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(body, v); err != nil {
+		return apierror.BadRequest("invalid request: %v", err)
+	}
+	return nil
+}

@@ -1,0 +1,67 @@
+package autoscale
+
+import (
+	"maps"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// Scaler decides about all services of a cluster, and keeps their memories. The zero Scaler is that of a new leader.
+type Scaler struct {
+	// services has those with autoscaling, as of the log index seen.
+	services []*cluster.Service
+	seen     uint64
+	memories map[string]Memory
+}
+
+// Clone returns a copy that decides independently.
+func (s *Scaler) Clone() Scaler {
+	c := *s
+	c.memories = maps.Clone(s.memories)
+	return c
+}
+
+// Services returns the services with autoscaling. It costs nothing while no service changes.
+func (s *Scaler) Services(snap *cluster.Snapshot) []*cluster.Service {
+	if index := snap.Modified(cluster.KindService); index != s.seen {
+		s.seen, s.services = index, nil
+		kept := map[string]Memory{}
+		for svc := range snap.Services() {
+			if PolicyOf(&svc.Spec).On() {
+				s.services, kept[svc.ID] = append(s.services, svc), s.memories[svc.ID]
+			}
+		}
+		s.memories = kept
+	}
+	return s.services
+}
+
+// Observe returns a step for each of [Scaler.Services], without its decision. Only this part reads the history.
+func (s *Scaler) Observe(h *usage.History, snap *cluster.Snapshot, now time.Time) (steps []Step) {
+	for _, svc := range s.Services(snap) {
+		steps = append(steps, Step{ServiceID: svc.ID, Input: Input{
+			Clock: now.Sub(h.Began()), Policy: PolicyOf(&svc.Spec), Situation: Observe(h, snap, svc, now),
+			Memory: s.memories[svc.ID],
+		}})
+	}
+	return steps
+}
+
+// Decide completes the steps. It is called once in each [Interval], and the caller stores the new numbers of replicas.
+func (s *Scaler) Decide(snap *cluster.Snapshot, steps []Step, now time.Time) {
+	var accounts *scheduler.Accounts
+	for i := range steps {
+		step := &steps[i]
+		step.Decision, s.memories[step.ServiceID] = Decide(step.Input)
+		if more := step.Decision.Replicas - step.Input.Replicas; more > 0 {
+			if accounts == nil {
+				accounts = scheduler.FromSnapshot(snap)
+			}
+			step.Input.Room = RoomFor(accounts, snap.Service(step.ServiceID), more, now)
+			step.Decision, _ = Decide(step.Input)
+		}
+	}
+}

@@ -1,0 +1,180 @@
+package errorrate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// MinWatch is the shortest time for which a new replica is watched: nodes report, and the leader judges, once a second.
+// An error counts only after one more report, from the replica's own node.
+const MinWatch = 4 * time.Second
+
+// Limit returns the greatest error rate of a service, and whether its updates are judged by it.
+func Limit(spec *swarm.ServiceSpec) (limit float64, judged bool) {
+	if !cluster.HasDomain(spec.Labels) {
+		return 0, false
+	}
+	limit, set := settings.MaxErrorRateOf(spec.Labels)
+	action := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{}).FailureAction
+	return limit, set && action != swarm.UpdateFailureActionContinue
+}
+
+// Watch returns for how long an update waits after it has started a replica, 0 if it is not judged.
+func Watch(spec *swarm.ServiceSpec) time.Duration {
+	if _, judged := Limit(spec); !judged {
+		return 0
+	}
+	const defaultMonitor = 5 * time.Second
+	return max(cmp.Or(cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, defaultMonitor), MinWatch)
+}
+
+// Judging reports whether a service has an update under way that is judged. A rollback is not.
+func Judging(svc *swarm.Service) bool {
+	u := svc.UpdateStatus
+	return u != nil && u.State == swarm.UpdateStateUpdating && u.StartedAt != nil && Watch(&svc.Spec) > 0
+}
+
+// Failed reports whether the service's update is paused because its new replicas answer worse.
+func Failed(svc *swarm.Service) bool {
+	u := svc.UpdateStatus
+	return u != nil && u.State == swarm.UpdateStatePaused && statuscode.AnswersWorse.In(u.Message)
+}
+
+// Judgement is what is to be stored about an update. At most one field is set.
+type Judgement struct {
+	// Failure says why the update has failed.
+	Failure string
+	// Message is the new message of an update that goes on.
+	Message string
+}
+
+// Judge judges the update of a service for which [Judging] holds, by its [usage.History.Tallies].
+func Judge(snap *cluster.Snapshot, svc *cluster.Service, tallies map[uint64][]usage.Tally, now time.Time) Judgement {
+	limit, _ := Limit(&svc.Spec)
+	newOnes, oldOnes, watched := sortOut(snap, svc, tallies, now)
+	var new, old Counts
+	if len(newOnes) > 0 {
+		for _, t := range newOnes {
+			new = new.plus(t)
+		}
+		old = baseline(oldOnes, newOnes[0].Time, max(new.Requests, 4*enough(limit)))
+	}
+	message, note := svc.UpdateStatus.Message, statuscode.ErrorRateUnjudged
+	switch Compare(limit, new, old) {
+	case Worse:
+		return Judgement{Failure: statuscode.AnswersWorse.Text(fmt.Sprintf(
+			"%s requests failed, and %s with the old ones; the limit is %s more", new, old, Percent(limit)))}
+	case Fine:
+		note = statuscode.ErrorRateFine
+	case Shared:
+		note = statuscode.ErrorRateShared
+	case Alone:
+		note = statuscode.ErrorRateAlone
+	case TooFew:
+		if !watched || statuscode.ErrorRateNote.In(message) { // an earlier leader knew more
+			return Judgement{}
+		}
+	}
+	if note.In(message) {
+		return Judgement{}
+	}
+	before, _, waits := statuscode.UpdateWaits.Cut(message)
+	if waits {
+		return Judgement{Message: note.Text() + "; " + strings.TrimPrefix(message[len(before):], "; ")}
+	}
+	return Judgement{Message: note.Text()}
+}
+
+func (c Counts) plus(t usage.Tally) Counts {
+	return Counts{c.Requests + t.Requests, c.Errors + t.Errors}
+}
+
+// sortOut returns the tallies of the new replicas since the update began, and those of the replicas that it replaces,
+// the oldest first. Versions that had ended before it say nothing: one of them may have been rolled back. watched is
+// set once a new replica has had time for requests.
+func sortOut(
+	snap *cluster.Snapshot, svc *cluster.Service, tallies map[uint64][]usage.Tally, now time.Time,
+) (new, old []usage.Tally, watched bool) {
+	began := *svc.UpdateStatus.StartedAt
+	isNew := map[uint64]bool{svc.SpecVersion.Index: true}
+	for t := range snap.TasksOfService(svc.ID) {
+		if _, seen := isNew[t.SpecVersion.Index]; !seen {
+			different, _ := t.Differs(svc)
+			isNew[t.SpecVersion.Index] = !different
+		}
+		watched = watched || isNew[t.SpecVersion.Index] && t.Running() &&
+			now.Sub(cmp.Or(t.AppliedAt, t.Status.Timestamp)) >= MinWatch
+	}
+	replaced := map[uint64]bool{svc.PreviousSpecVersion.Index: true}
+	for t := range snap.TasksOfService(svc.ID) {
+		if t.Running() || cmp.Or(t.AppliedAt, t.Status.Timestamp).After(began) {
+			replaced[t.SpecVersion.Index] = true
+		}
+	}
+	for version, list := range tallies {
+		switch {
+		case isNew[version]:
+			new = append(new, list...)
+		case replaced[version] || len(list) > 0 && list[len(list)-1].Time.After(began):
+			old = append(old, list...)
+		}
+	}
+	if started := endOfStart(snap, svc, isNew, now); started.After(began) {
+		began = started
+	}
+	new = slices.DeleteFunc(new, func(t usage.Tally) bool { return t.Time.Before(began) })
+	byTime := func(a, b usage.Tally) int {
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Requests, b.Requests), cmp.Compare(a.Errors, b.Errors))
+	}
+	slices.SortFunc(new, byTime)
+	slices.SortFunc(old, byTime)
+	return new, old, watched
+}
+
+// endOfStart returns until when requests say nothing about the new version, because its first replica was slow to
+// start. It gets them if no other can answer. The result is zero if there was no such time.
+func endOfStart(snap *cluster.Snapshot, svc *cluster.Service, isNew map[uint64]bool, now time.Time) (end time.Time) {
+	const slowStart, lastReports = 3 * time.Second, 2 * time.Second
+	var first *cluster.Task
+	for t := range snap.TasksOfService(svc.ID) {
+		switch {
+		case !isNew[t.SpecVersion.Index] || !t.Wanted():
+		case t.Status.State == swarm.TaskStateStarting:
+			end = now.Add(lastReports)
+		case t.Running() && (first == nil || t.AppliedAt.Before(first.AppliedAt)):
+			first = t
+		}
+	}
+	if first == nil {
+		return end
+	}
+	old := snap.Task(first.Replaces)
+	if old != nil && cluster.Terminal(old.Status.State) && first.AppliedAt.Sub(old.AppliedAt) >= slowStart {
+		return first.AppliedAt.Add(lastReports)
+	}
+	return time.Time{}
+}
+
+// baseline returns the requests of the old replicas since the new ones have had some. If those are fewer than wanted,
+// as when no old replica is left, earlier ones are added, the latest first. That ends at the first sign of a change for
+// the worse: a database that has just gone down fails old and new replicas alike, and their good past must not hide it.
+func baseline(old []usage.Tally, since time.Time, wanted uint64) (sum Counts) {
+	for _, t := range slices.Backward(old) {
+		better := sum.Errors > 1 && Counts{t.Requests, t.Errors}.rate() < sum.rate()/2
+		if t.Time.Before(since) && (sum.Requests >= wanted || better) {
+			break
+		}
+		sum = sum.plus(t)
+	}
+	return sum
+}

@@ -1,0 +1,125 @@
+package outcome
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+)
+
+// SlotOf returns the slot of a task, or its node if the service is global.
+func SlotOf(t swarm.Task) string {
+	if t.Slot == 0 {
+		return t.NodeID
+	}
+	return strconv.Itoa(t.Slot)
+}
+
+// SlotIn is [SlotOf] for a task that may belong to a replicated job, whose slots begin at 0.
+func SlotIn(svc swarm.Service, t swarm.Task) string {
+	if svc.Spec.Mode.ReplicatedJob != nil {
+		return strconv.Itoa(t.Slot)
+	}
+	return SlotOf(t)
+}
+
+// NewestBySlot returns the newest task of each slot, or of each node for global services.
+func NewestBySlot(tasks []swarm.Task) []swarm.Task {
+	newest := make(map[string]swarm.Task)
+	for _, t := range tasks {
+		slot := SlotOf(t)
+		if old, ok := newest[slot]; !ok || old.CreatedAt.Before(t.CreatedAt) {
+			newest[slot] = t
+		}
+	}
+	out := make([]swarm.Task, 0, len(newest))
+	for _, slot := range slices.Sorted(maps.Keys(newest)) {
+		out = append(out, newest[slot])
+	}
+	return out
+}
+
+// HasFailed reports whether a task has failed or was rejected.
+func HasFailed(t swarm.Task) bool {
+	return t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
+}
+
+// IsObsolete reports whether a task belongs to a replica that was removed, or to an earlier run of a job.
+func IsObsolete(svc swarm.Service, t swarm.Task) bool {
+	return t.DesiredState == swarm.TaskStateRemove ||
+		svc.JobStatus != nil && t.JobIteration != nil && *t.JobIteration != svc.JobStatus.JobIteration
+}
+
+// EndedEarly reports whether a task failed, or exited with 0 although it was to keep running.
+func EndedEarly(t swarm.Task) bool {
+	p := t.Spec.RestartPolicy
+	permanent := t.JobIteration == nil &&
+		(p == nil || p.Condition == "" || p.Condition == swarm.RestartPolicyConditionAny)
+	return HasFailed(t) || permanent && t.Status.State == swarm.TaskStateComplete
+}
+
+// InProgress reports whether a node works on a task: it pulls the image, waits for the health check, or runs a job.
+func InProgress(t swarm.Task) bool {
+	switch t.Status.State {
+	case swarm.TaskStateAssigned, swarm.TaskStateAccepted, swarm.TaskStatePreparing, swarm.TaskStateStarting:
+		return t.DesiredState != swarm.TaskStateShutdown
+	case swarm.TaskStateRunning:
+		return t.JobIteration != nil
+	}
+	return false
+}
+
+// Unreachable reports whether a task runs, but its node says that clients cannot use it: it does not listen on the port
+// of a domain, or is about to be stopped as unhealthy.
+func Unreachable(t swarm.Task) bool {
+	return t.Status.State == swarm.TaskStateRunning && t.Status.Err != "" && isWanted(t)
+}
+
+// NeedsDecision reports whether a task waits until a person says which data it is to start with.
+func NeedsDecision(t swarm.Task) bool {
+	return t.Status.State == swarm.TaskStatePending && statuscode.First(t.Status.Err,
+		statuscode.VolumeUndecided, statuscode.VolumeLost, statuscode.VolumeExcluded) != nil
+}
+
+// IsUpdating reports whether an update or a rollback of the service is under way.
+func IsUpdating(svc swarm.Service) bool {
+	u := svc.UpdateStatus
+	return u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted)
+}
+
+func isWanted(t swarm.Task) bool {
+	return t.DesiredState != swarm.TaskStateShutdown && t.DesiredState != swarm.TaskStateRemove
+}
+
+// Current returns for each replica the newest task that is to run, or else its last one. It leaves out the nodes
+// that a global service has left.
+func Current(svc swarm.Service, tasks []swarm.Task) (current []swarm.Task) {
+	bySlot := make(map[string]swarm.Task)
+	for _, t := range tasks {
+		slot := SlotIn(svc, t)
+		old, ok := bySlot[slot]
+		better := !ok || isWanted(t) && !isWanted(old) ||
+			isWanted(t) == isWanted(old) && old.CreatedAt.Before(t.CreatedAt)
+		if better && !IsObsolete(svc, t) {
+			bySlot[slot] = t
+		}
+	}
+	for _, slot := range slices.Sorted(maps.Keys(bySlot)) {
+		t := bySlot[slot]
+		endedItself := HasFailed(t) || t.Status.State == swarm.TaskStateComplete
+		if svc.Spec.Mode.Global == nil && svc.Spec.Mode.GlobalJob == nil || isWanted(t) ||
+			endedItself && (svc.JobStatus != nil || mayRunOut(t.Spec.RestartPolicy, t.Status.State)) {
+			current = append(current, t)
+		}
+	}
+	return current
+}
+
+// mayRunOut reports whether a restart policy can be the reason that a task in this state has no successor.
+func mayRunOut(p *swarm.RestartPolicy, end swarm.TaskState) bool {
+	return p != nil && (p.Condition == swarm.RestartPolicyConditionNone || p.MaxAttempts != nil && *p.MaxAttempts > 0 ||
+		p.Condition == swarm.RestartPolicyConditionOnFailure && end == swarm.TaskStateComplete)
+}

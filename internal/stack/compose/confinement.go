@@ -1,0 +1,192 @@
+package compose
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	model "github.com/compose-spec/compose-go/v2/types"
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-units"
+
+	"github.com/miniswarm/miniswarm/internal/network/bridgeoptions"
+	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
+)
+
+// A service is never more open than its file says: what confines it is honored or refused, and never ignored.
+
+const wouldBeMoreOpen = "the service would be less confined than written"
+
+// confinesNothing has, for keys that are refused because they confine, the values that confine no more than Docker's
+// default does. They are ignored, and so is an empty value of any such key.
+var confinesNothing = map[string]func(c *service, value string) bool{
+	"cgroup": oneOf("host"), "cgroupns_mode": oneOf("host"), "cgroup_parent": oneOf(), "userns_mode": oneOf("host"),
+	"cpuset": oneOf(), "cpu_count": oneOf("0"), "cpu_percent": oneOf("0"),
+	"cpu_rt_period": oneOf("0"), "cpu_rt_runtime": oneOf("0", "-1"),
+	"mem_swappiness": oneOf("-1"), "blkio_config": oneOf(), "storage_opt": oneOf(),
+	"runtime": oneOf("runc", "io.containerd.runc.v2", "nvidia"),
+	"ipc":     func(_ *service, value string) bool { return value != "none" },
+	"cpu_shares": func(_ *service, value string) bool {
+		n, err := strconv.Atoi(value)
+		return err == nil && (n == 0 || n >= 1024)
+	},
+	"memswap_limit": func(c *service, value string) bool { // by default, as much swap as memory
+		n, err := units.RAMInBytes(value)
+		memory := int64(orZero(c.Deploy.Resources.Limits).MemoryBytes)
+		return value == "-1" || err == nil && (n == 0 || memory > 0 && n >= 2*memory)
+	},
+	"umask": func(c *service, value string) bool {
+		mask, isNumber := c.raw["umask"].(int)
+		if !isNumber {
+			parsed, err := parseOctal(value)
+			mask, isNumber = int(parsed), err == nil
+		}
+		return isNumber && mask&^0o022 == 0
+	},
+}
+
+func oneOf(values ...string) func(*service, string) bool {
+	return func(_ *service, value string) bool { return slices.Contains(values, value) }
+}
+
+// checkRefusedKeys fails at the first key that is refused with its value.
+func (c *service) checkRefusedKeys() {
+	for _, name := range sortedKeys(c.raw) {
+		key, isHarmless, value := keysByPath["services.*."+name], confinesNothing[name], c.raw[name]
+		isEmpty := value == nil || value == "" || mapping(value) != nil && len(mapping(value)) == 0
+		switch {
+		case key == nil || key.Support != Refused:
+		case isHarmless == nil:
+			c.fail(c.at(name), "unsupported option: %s", key.Explanation)
+		case isEmpty || isHarmless(c, fmt.Sprint(value)):
+			c.stack.note(c.at(name), "ignored: "+notForServices)
+		default:
+			c.fail(c.at(name), "%s, and %s: %s", notForServices, wouldBeMoreOpen, key.Explanation)
+		}
+	}
+}
+
+// applyNetworkMode leaves in NetworkMode only host or none, the network that the service then has alone.
+func (c *service) applyNetworkMode() {
+	at := func() place { return c.at("network_mode") }
+	switch mode := c.NetworkMode; {
+	case mode == "":
+	case mode == network.NetworkBridge, mode == network.NetworkDefault:
+		c.NetworkMode = ""
+		c.stack.note(at(), mode+" is ignored: the service is on the networks of the stack")
+	case strings.HasPrefix(mode, "service:"), strings.HasPrefix(mode, "container:"):
+		c.fail(at(), "%s is %s: a task cannot share the network of another container, which may be on another node "+
+			"and is replaced on its own; run both programs in one container, or connect them with a network",
+			mode, notForServices)
+	case mode != network.NetworkHost && mode != network.NetworkNone:
+		c.fail(at(), "%q is neither host nor none: list other networks under the key networks", mode)
+	case len(c.Networks) > 0:
+		c.fail(at(), "a service with network_mode %s can have no other network: remove network_mode or networks", mode)
+	case len(c.Ports) > 0 && mode == network.NetworkHost:
+		c.Ports = nil
+		c.stack.note(c.at("ports"), "ignored: with network_mode host, the program listens on its node's own ports")
+	case len(c.Ports) > 0:
+		c.Ports = nil
+		c.stack.note(c.at("ports"), "ignored: with network_mode none, nothing can reach the service")
+	}
+}
+
+// noteWayOut names the service that only its published ports connect to the outside.
+func (c *service) noteWayOut() {
+	isOpen := func(key string) bool { return !c.stack.networks[key].Internal }
+	usesMesh := func(p model.ServicePortConfig) bool { return p.Mode != "host" }
+	if slices.ContainsFunc(c.Ports, usesMesh) && !slices.ContainsFunc(sortedKeys(c.networksOrDefault()), isOpen) {
+		c.stack.note(c.at("ports"), "all networks of the service are internal, but a published port connects it to "+
+			"the outside, in both directions; to keep it inside, remove its ports")
+	}
+}
+
+// checkNetworkOptions refuses the options with which a bridge network would confine the service.
+func (c *service) checkNetworkOptions() {
+	for _, key := range sortedKeys(c.networksOrDefault()) {
+		if name, advice := bridgeoptions.Confining(c.stack.networks[key].DriverOpts); name != "" {
+			c.fail(c.stack.find("networks", key, "driver_opts", name),
+				"networks of the cluster do not have this option, and %s: %s", wouldBeMoreOpen, advice)
+		}
+	}
+}
+
+// applyCPUQuota turns cpu_quota and cpu_period into a limit of CPUs, unless that limit is lower.
+func (c *service) applyCPUQuota() {
+	const defaultPeriod = 100_000 // microseconds
+	if c.CPUQuota > 0 {
+		share := float64(c.CPUQuota) / float64(cmp.Or(max(c.CPUPeriod, 0), defaultPeriod))
+		cpus, limits := model.NanoCPUs(math.Ceil(share*1e5-1e-6)/1e5), ensure(&c.Deploy.Resources.Limits)
+		limits.NanoCPUs = min(cpus, cmp.Or(limits.NanoCPUs, cpus))
+	}
+}
+
+// cutSecurityOption splits NAME=VALUE, or the older NAME:VALUE.
+func cutSecurityOption(option string) (name, value string) {
+	if i := strings.IndexAny(option, "=:"); i >= 0 {
+		return option[:i], option[i+1:]
+	}
+	return option, ""
+}
+
+// readSecurityOptions sets privileges. The path of a seccomp profile becomes absolute, as other paths are.
+func (c *service) readSecurityOptions() {
+	p := &c.privileges
+	for i, option := range c.SecurityOpt {
+		name, value := cutSecurityOption(option)
+		isOn, notBool := strconv.ParseBool(cmp.Or(value, "true"))
+		switch {
+		case name == "no-new-privileges" && notBool == nil:
+			p.NoNewPrivileges = isOn
+		case name == "seccomp" && value == "unconfined":
+			p.Seccomp = &swarm.SeccompOpts{Mode: swarm.SeccompModeUnconfined}
+		case name == "seccomp" && value != "builtin":
+			if !filepath.IsAbs(value) {
+				value = filepath.Join(c.stack.opts.Dir, value)
+			}
+			c.SecurityOpt[i], p.Seccomp = name+"="+value, c.readSeccompProfile(option, value)
+		case name == "apparmor" && value == "unconfined":
+			p.AppArmor = &swarm.AppArmorOpts{Mode: swarm.AppArmorModeDisabled}
+		case name == "label" && setSELinux(ensure(&p.SELinuxContext), value):
+		case name == "seccomp", name == "apparmor" && value == "docker-default",
+			name == "systempaths", name == "writable-cgroups", name == "credentialspec":
+			c.stack.note(c.at("security_opt"), option+" is ignored: "+notForServices)
+		default:
+			c.fail(c.item("security_opt", option), "%s is %s, and %s: remove it",
+				option, notForServices, wouldBeMoreOpen)
+		}
+	}
+}
+
+func (c *service) readSeccompProfile(option, path string) *swarm.SeccompOpts {
+	var profile bytes.Buffer
+	text, err := readWhole(path)
+	if err == nil {
+		err = c.stack.budget.Add(0, inputfile.Size{Bytes: len(text)})
+	}
+	if err == nil {
+		err = json.Compact(&profile, text)
+	}
+	if err != nil {
+		c.fail(c.item("security_opt", option), "cannot read the seccomp profile, a file of JSON: %v", err)
+	}
+	return &swarm.SeccompOpts{Mode: swarm.SeccompModeCustom, Profile: profile.Bytes()}
+}
+
+// setSELinux applies the value of the security option label, and reports whether a service can have it.
+func setSELinux(to *swarm.SELinuxContext, option string) bool {
+	name, value := cutSecurityOption(option)
+	field := map[string]*string{"user": &to.User, "role": &to.Role, "type": &to.Type, "level": &to.Level}[name]
+	if field != nil {
+		*field = value
+	}
+	to.Disable = to.Disable || option == "disable"
+	return field != nil || option == "disable"
+}

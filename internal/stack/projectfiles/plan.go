@@ -1,0 +1,208 @@
+package projectfiles
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// emptyName is the name of the files that are sent for a missing folder. No other source has it: see plainName.
+const emptyName = "-empty"
+
+// Plan says what becomes of the bind mounts of a project.
+type Plan struct {
+	decider
+	decisions []decision
+	// pins has the nodes that services must run on, by the names of the services.
+	pins map[string]*api.NodeSources
+	// ids has those of the archives, by source.
+	ids map[string]string
+	// heldBack says why volumes do not get the edits of their folders, by their names.
+	heldBack map[string]string
+}
+
+// nestVolumes makes a new volume a part of the volume of a folder above it, so that services share what they would
+// share on one machine. It then refuses the volumes whose content cannot be sent.
+func (p *Plan) nestVolumes() {
+	for i := range p.decisions {
+		d := &p.decisions[i]
+		for _, o := range p.decisions {
+			if d.fate == seeded && !d.exists && o.fate == seeded && isBelow(d.root, o.root) && !p.isWhole(o.root) {
+				d.root = o.root
+			}
+		}
+	}
+	for i := range p.decisions {
+		if d := &p.decisions[i]; d.fate == seeded && !d.exists && d.root == d.Source && d.local.Err != nil {
+			d.refuse("cannot be sent: %v; to bring it to a node, run "+
+				"'tar -C %s -c . | miniswarm volume import %s NODE -i -'", d.local.Err, quote(d.Source), p.volumeOf(*d))
+		}
+	}
+}
+
+// quote returns a path as a word for a shell within the quotes of a message.
+func quote(path string) string {
+	if strings.ContainsAny(path, " ()&;") {
+		return `"` + path + `"`
+	}
+	return path
+}
+
+// volumeOf returns the name of the volume of a mount that is created or seeded.
+func (p *Plan) volumeOf(d decision) string {
+	if d.fate == created {
+		return p.folderName(d.Source)
+	}
+	return p.volumeName(d.root)
+}
+
+// Archives returns the sources that the cluster must keep, as [Pack] takes them.
+func (p *Plan) Archives() (sources []string) {
+	for _, d := range p.decisions {
+		if source, ok := p.archiveOf(d); ok && !slices.Contains(sources, source) {
+			sources = append(sources, source)
+		}
+	}
+	return sources
+}
+
+func (p *Plan) archiveOf(d decision) (source string, ok bool) {
+	switch d.fate {
+	case sent:
+		if d.local.Kind == Missing {
+			return "", true
+		}
+		return d.Source, true
+	case seeded:
+		_, isDeployed := p.deployedSeed(d)
+		isFilled := len(p.nodesWithVolume(p.volumeOf(d))) > 0
+		if isDeployed && p.heldBack[p.volumeOf(d)] != "" {
+			return "", false
+		}
+		// An empty folder is no edit: Compose and Git leave one wherever the project's data is not.
+		return d.root, slices.ContainsFunc(p.binds, func(b *bind) bool {
+			isEmpty := b.local.Kind == EmptyFolder || b.local.Placeholders
+			return b.Source == d.root && b.local.Err == nil && (isEmpty && !isFilled || !isEmpty && b.local.Kind == Folder)
+		})
+	}
+	return "", false
+}
+
+// deployedSeed returns the seed that a volume has in the stack now, which may be none.
+func (p *Plan) deployedSeed(d decision) (id string, ok bool) {
+	m, ok := p.deployedVolume(d.service, p.volumeOf(d))
+	if id, _ = cluster.Seed(m); slices.Contains(p.LostImages, id) {
+		return "", false
+	}
+	return id, ok
+}
+
+// IsDeployed reports whether a mount of the stack has the files with that id now.
+func (p *Plan) IsDeployed(id string) bool {
+	return slices.ContainsFunc(p.binds, func(b *bind) bool {
+		return slices.Contains(cluster.KeptImages(&p.deployed(b.service).TaskTemplate), id)
+	})
+}
+
+// Apply changes the project's services. ids has the id of each of the [Plan.Archives].
+func (p *Plan) Apply(ids map[string]string) {
+	var ours []string
+	for _, d := range p.decisions {
+		m := &d.service.TaskTemplate.ContainerSpec.Mounts[d.index]
+		source, hasArchive := p.archiveOf(d)
+		switch d.fate {
+		case sent:
+			name := plainName(path.Base(p.relative(source)))
+			if source == "" {
+				name = emptyName
+			}
+			m.Source, m.BindOptions = cluster.SentSource(name, ids[source]), nil
+			continue
+		case created:
+			m.VolumeOptions = p.folderOptions(d)
+		case seeded:
+			seed, _ := p.deployedSeed(d)
+			if hasArchive {
+				seed = ids[source]
+			}
+			m.VolumeOptions = p.seedOptions(d, seed)
+		default:
+			continue
+		}
+		m.Type, m.Source, m.BindOptions = mount.TypeVolume, p.volumeOf(d), nil
+		ours = append(ours, m.Source)
+	}
+	for i := range p.Services {
+		s := &p.Services[i]
+		if n := p.pins[s.Name]; n != nil {
+			if s.TaskTemplate.Placement == nil {
+				s.TaskTemplate.Placement = &swarm.Placement{}
+			}
+			s.TaskTemplate.Placement.Constraints = append(slices.Clone(constraintsOf(s)), pinPrefix+n.ID)
+		}
+	}
+	p.linkVolumes(ours)
+}
+
+const labelStack = "com.docker.stack.namespace"
+
+// folderOptions describes a volume that only mounts a folder. Unlike a bind mount, it is reported by its node, and so
+// holds its replica.
+func (p *Plan) folderOptions(d decision) *mount.VolumeOptions {
+	return &mount.VolumeOptions{
+		NoCopy: true, Labels: map[string]string{labelStack: p.Stack, cluster.LabelCreateFolder: "true"},
+		DriverConfig: &mount.Driver{
+			Name: "local", Options: map[string]string{"type": "none", "o": "bind", "device": d.Source},
+		},
+	}
+}
+
+// seedOptions describes a volume. Without a seed it is an ordinary one, which gets its owner from the image.
+func (p *Plan) seedOptions(d decision, seed string) *mount.VolumeOptions {
+	o := &mount.VolumeOptions{Labels: map[string]string{labelStack: p.Stack}}
+	if o.Subpath = strings.TrimPrefix(d.Source[len(d.root):], "/"); seed != "" || o.Subpath != "" {
+		o.NoCopy, o.Labels[cluster.LabelSeed] = true, seed
+	}
+	return o
+}
+
+// linkVolumes tells each service of the volumes that must be on its node for the sake of other services. Otherwise two
+// services could start on different nodes, and a third one that has the folders of both could start nowhere.
+func (p *Plan) linkVolumes(ours []string) {
+	var links [][]string
+	for i := range p.Services {
+		links = append(links, localVolumes(&p.Services[i]))
+	}
+	for _, a := range p.decisions {
+		for _, b := range p.decisions {
+			if a.fate == created && b.fate == created && isBelow(a.Source, b.Source) {
+				links = append(links, []string{p.volumeOf(a), p.volumeOf(b)})
+			}
+		}
+	}
+	for i := range p.Services {
+		group := make(map[string]bool)
+		inGroup := func(name string) bool { return group[name] }
+		for size := -1; size < len(group); {
+			size = len(group)
+			for j, link := range links {
+				if j == i || slices.ContainsFunc(link, inGroup) {
+					for _, name := range link {
+						group[name] = true
+					}
+				}
+			}
+		}
+		if slices.ContainsFunc(ours, inGroup) && len(group) > len(links[i]) {
+			p.Services[i].Labels[volumeplace.LabelLinked] = strings.Join(slices.Sorted(maps.Keys(group)), ",")
+		}
+	}
+}

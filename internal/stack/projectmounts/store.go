@@ -1,0 +1,260 @@
+package projectmounts
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/opencontainers/go-digest"
+	oci "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
+	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
+)
+
+// Blobs reads what the managers keep; *blobfetch.Fetcher implements it.
+type Blobs interface {
+	Manifest(ctx context.Context, digest string) ([]byte, error)
+	// Read may call use again, and only its result says that the content was right.
+	Read(ctx context.Context, digest string, use func(io.Reader) error) error
+}
+
+// Adapt gives a new file, folder or link the owner and the label that the engine's containers need.
+type Adapt = func(path string, info fs.FileInfo) error
+
+// Store has the project files of a node's tasks. It is safe for concurrent use.
+type Store struct {
+	dir     string
+	blobs   Blobs
+	volumes Volumes // may be nil
+
+	// users is held while the users of an archive are noted, or an archive without users is removed.
+	users sync.Mutex
+
+	mu   sync.Mutex
+	busy map[string]chan struct{} // by the place that is being filled, closed at the end; guarded by mu
+}
+
+// New returns the store in dir. It creates nothing. Without volumes, it refuses the mounts of volumes.
+func New(dir string, blobs Blobs, volumes Volumes) *Store {
+	return &Store{dir: dir, blobs: blobs, volumes: volumes, busy: make(map[string]chan struct{})}
+}
+
+// Provide prepares the project mounts of a task, and changes their sources to what the engine must mount. It may be
+// repeated.
+func (s *Store) Provide(ctx context.Context, taskID string, mounts []mount.Mount, adapt Adapt) (err error) {
+	for i := range mounts {
+		m := &mounts[i]
+		if id, ok := cluster.SentFiles(*m); ok {
+			m.Source, err = s.provideFiles(ctx, id, taskID, i, m.ReadOnly, adapt)
+		} else if cluster.IsProjectMount(*m) {
+			err = s.provideVolume(ctx, *m, adapt)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot prepare the mount at %s: %w", m.Target, err)
+		}
+	}
+	return nil
+}
+
+func (s *Store) provideFiles(
+	ctx context.Context, id, taskID string, index int, readOnly bool, adapt Adapt,
+) (source string, err error) {
+	sum, err := digest.Parse(id)
+	if err != nil {
+		return "", fmt.Errorf("the files %q: %w", id, err)
+	}
+	archive := filepath.Join(s.dir, sum.Encoded())
+	user := filepath.Join(archive, "tasks", taskID)
+	s.users.Lock()
+	err = os.MkdirAll(user, 0o700)
+	s.users.Unlock()
+	if err != nil {
+		return "", err
+	}
+	place := filepath.Join(archive, "shared")
+	if !readOnly {
+		place = filepath.Join(user, strconv.Itoa(index))
+	}
+	unlock, err := s.lock(ctx, place)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	source = filepath.Join(place, projectfiles.Root)
+	if _, err := os.Lstat(source); !errors.Is(err, fs.ErrNotExist) {
+		return source, err
+	}
+	if err := os.MkdirAll(place, 0o700); err != nil {
+		return "", err
+	}
+	return source, s.unpack(ctx, id, source, func(content string) error { return install(content, source, adapt) })
+}
+
+// lock waits until nobody else fills a place.
+func (s *Store) lock(ctx context.Context, place string) (unlock func(), err error) {
+	for {
+		s.mu.Lock()
+		done, isBusy := s.busy[place]
+		if !isBusy {
+			done = make(chan struct{})
+			s.busy[place] = done
+		}
+		s.mu.Unlock()
+		if !isBusy {
+			return func() {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				delete(s.busy, place)
+				close(done)
+			}, nil
+		}
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// unpack puts the content of an archive beside a path, and removes what use leaves of it.
+func (s *Store) unpack(ctx context.Context, id, path string, use func(content string) error) error {
+	layer, err := s.layerOf(ctx, id)
+	if err != nil {
+		return err
+	}
+	staging := path + ".new"
+	defer os.RemoveAll(staging) // the next attempt removes what is left
+	err = s.blobs.Read(ctx, layer, func(r io.Reader) error {
+		if err := errors.Join(os.RemoveAll(staging), os.Mkdir(staging, 0o700)); err != nil {
+			return err
+		}
+		_, err := treecopy.Import(ctx, staging, r, treecopy.ImportOptions{KeepOutsideLinks: true})
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("unpack the project's files: %w", err)
+	}
+	content := filepath.Join(staging, projectfiles.Root)
+	if info, err := os.Lstat(content); err != nil || !info.IsDir() && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is no file or folder that 'stack deploy' has sent", id) // the engine would follow a link
+	}
+	return use(content)
+}
+
+// install moves unpacked content to a path, where there is nothing or an empty folder.
+func install(content, path string, adapt Adapt) error {
+	if err := finish(content, adapt); err != nil {
+		return err
+	}
+	if err := replace(content, path); err != nil {
+		return err
+	}
+	return safefile.SyncDir(filepath.Dir(path))
+}
+
+// replace is a rename that also replaces an empty folder, which os.Rename refuses.
+func replace(from, to string) error {
+	if err := syscall.Rename(from, to); err != nil {
+		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
+	}
+	return nil
+}
+
+func (s *Store) layerOf(ctx context.Context, id string) (string, error) {
+	text, err := s.blobs.Manifest(ctx, id)
+	if err != nil {
+		return "", fmt.Errorf("fetch the project's files: %w", err)
+	}
+	var manifest oci.Manifest
+	if err := json.Unmarshal(text, &manifest); err != nil || len(manifest.Layers) != 1 {
+		return "", fmt.Errorf("%s is no file or folder that 'stack deploy' has sent", id)
+	}
+	return manifest.Layers[0].Digest.String(), nil
+}
+
+// finish adapts unpacked files. They get the present time, because an archive has none, and caches of web servers and
+// compilers notice a change by it.
+func finish(root string, adapt Adapt) error {
+	now := time.Now()
+	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		info, err := entry.Info()
+		if err != nil {
+			return err
+		}
+		if err := adapt(path, info); err != nil || info.Mode().Type() == fs.ModeSymlink {
+			return err
+		}
+		return os.Chtimes(path, now, now)
+	})
+}
+
+// Tasks returns the ids of the tasks that use files. The same id may occur several times.
+func (s *Store) Tasks() (ids []string) {
+	for _, user := range s.userDirs() {
+		ids = append(ids, filepath.Base(user))
+	}
+	return ids
+}
+
+func (s *Store) userDirs() []string {
+	names, _ := fs.Glob(os.DirFS(s.dir), "*/tasks/*") // the pattern is valid
+	return names
+}
+
+// Remove forgets tasks whose containers are gone, and removes the files that no other task uses.
+func (s *Store) Remove(taskIDs ...string) error {
+	s.users.Lock()
+	defer s.users.Unlock()
+	var errs []error
+	used := make(map[string]bool)
+	for _, user := range s.userDirs() {
+		if slices.Contains(taskIDs, filepath.Base(user)) {
+			errs = append(errs, os.RemoveAll(filepath.Join(s.dir, user)))
+		} else {
+			used[filepath.Dir(filepath.Dir(user))] = true
+		}
+	}
+	archives, err := os.ReadDir(s.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, archive := range archives {
+		if !used[archive.Name()] {
+			errs = append(errs, s.removeArchive(archive.Name()))
+		}
+	}
+	if len(used) == 0 {
+		_ = os.Remove(s.dir) // it may not exist
+	}
+	return errors.Join(errs...)
+}
+
+// removeArchive renames a directory first, so that a half that a crash leaves is not taken for the whole.
+func (s *Store) removeArchive(name string) error {
+	dir := filepath.Join(s.dir, name)
+	if !strings.HasSuffix(name, ".old") {
+		if err := errors.Join(os.RemoveAll(dir+".old"), os.Rename(dir, dir+".old")); err != nil {
+			return err
+		}
+		dir += ".old"
+	}
+	return os.RemoveAll(dir)
+}

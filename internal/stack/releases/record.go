@@ -1,0 +1,330 @@
+package releases
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/service/jobs"
+	"github.com/miniswarm/miniswarm/orchestrator"
+)
+
+const (
+	// abandonedAfter is how long a command may be silent before it counts as killed.
+	abandonedAfter = 4 * api.ReportInterval
+	maxReason      = 300
+)
+
+// Begin opens a release for a deployment that has not changed anything yet. It overtakes one that is under way.
+func (s *Stack) Begin(req api.BeginRequest, ids cluster.IDs) api.Release {
+	s.closeNewest()
+	s.recordFound(ids)
+	r := s.next(ids)
+	r.State, r.Once = cluster.ReleaseDeploying, req.Once
+	if s.snap.CheckFeature(cluster.FeatureReleaseOrder) == nil {
+		r.DependsOn = req.DependsOn
+	}
+	s.capture(r)
+	s.push(r)
+	return viewOf(r)
+}
+
+// Report takes what a deployment says about its release. It changes nothing if another release has followed.
+func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error) {
+	switch report.State {
+	case cluster.ReleaseDeploying, cluster.ReleaseSucceeded, cluster.ReleaseFailed, cluster.ReleaseInterrupted:
+	default:
+		return api.Release{}, httpapi.Errorf(http.StatusBadRequest,
+			"invalid state %.40q: use deploying, succeeded, failed or interrupted", report.State)
+	}
+	answer, overtakenBy := api.Release{ID: id, State: report.State}, 0
+	if last := s.newest(); last != nil && last.ID != id {
+		overtakenBy = last.Number
+	} else if last != nil {
+		r := s.pop()
+		// A report that the deployment goes on may be overtaken by the one that ends it.
+		late := report.State == cluster.ReleaseDeploying && hasOutcome(last)
+		if late {
+			r = last
+		} else {
+			r.State, r.Reason, r.Written = report.State, shortened(report.Reason), r.Written || report.Written
+			s.capture(r)
+		}
+		if r.State == cluster.ReleaseInterrupted && r.Written {
+			r.State = cluster.ReleaseRollingOut
+		}
+		s.push(r)
+	}
+	if i := indexOf(s.history, id); i >= 0 {
+		answer = viewOf(s.history[i])
+	}
+	answer.OvertakenBy = overtakenBy
+	return answer, nil
+}
+
+func hasOutcome(r *cluster.Release) bool {
+	return r.State == cluster.ReleaseSucceeded || r.State == cluster.ReleaseFailed
+}
+
+func shortened(reason string) string {
+	line, _, _ := strings.Cut(reason, "\n")
+	if runes := []rune(line); len(runes) > maxReason {
+		return string(runes[:maxReason]) + "..."
+	}
+	return line
+}
+
+// settle finds the outcome of a release that no command waits for.
+func (s *Stack) settle() {
+	last := s.newest()
+	switch {
+	case last == nil:
+	case last.State == cluster.ReleaseDeploying:
+		if s.now.Sub(last.UpdatedAt) > abandonedAfter {
+			s.abandon()
+		}
+	case last.State == cluster.ReleaseRollingOut:
+		if s.hasDrifted(last) {
+			s.end(cluster.ReleaseSuperseded, "")
+		} else if state, reason := s.judge(last, 0); state != cluster.ReleaseRollingOut {
+			s.end(state, reason)
+		}
+	case last.State == cluster.ReleaseFailed && last.Written:
+		// The cluster keeps trying. A later rollback must not pass over a release that has come to work.
+		if state, _ := s.judge(last, recoveredAfter); state == cluster.ReleaseSucceeded && !s.hasDrifted(last) {
+			s.end(state, "")
+		}
+	}
+}
+
+// abandon goes on without the command of the newest release.
+func (s *Stack) abandon() {
+	r := s.pop()
+	if r.State = cluster.ReleaseRollingOut; !r.Written {
+		r.State = cluster.ReleaseInterrupted
+		s.capture(r)
+	}
+	s.push(r)
+}
+
+func (s *Stack) end(state cluster.ReleaseState, reason string) {
+	r := s.pop()
+	r.State, r.Reason = state, shortened(reason)
+	s.push(r)
+}
+
+// closeNewest gives the newest release its last state, because another one is about to follow.
+func (s *Stack) closeNewest() {
+	if last := s.newest(); last != nil && last.State == cluster.ReleaseDeploying {
+		s.abandon()
+	}
+	s.settle()
+	if last := s.newest(); last != nil && last.State == cluster.ReleaseRollingOut {
+		s.end(cluster.ReleaseSuperseded, "")
+	}
+	// A service may have done its work only after the deployment.
+	if last := s.newest(); last != nil {
+		if once := s.once(last); !slices.Equal(once, last.Once) {
+			r := s.pop()
+			r.Once = once
+			s.history = append(s.history, r)
+		}
+	}
+}
+
+// recordFound adds the present state of the stack to the history, if other commands have made it.
+func (s *Stack) recordFound(ids cluster.IDs) {
+	last := s.newest()
+	if len(s.services) == 0 || last != nil && !s.hasDrifted(last) {
+		return
+	}
+	r := s.next(ids)
+	r.Found, r.Written = true, true
+	if last != nil {
+		r.DependsOn = last.DependsOn
+		r.Once = slices.DeleteFunc(slices.Clone(last.Once), func(name string) bool {
+			spec, svc := specNamed(last.Services, name), s.snap.ServiceNamed(name)
+			return spec == nil || svc == nil || !sameSpec(*spec, svc.Spec)
+		})
+	}
+	s.capture(r)
+	if r.State, r.Reason = s.judge(r, 0); r.State == cluster.ReleaseRollingOut {
+		r.State = cluster.ReleaseSuperseded
+	}
+	s.push(r)
+}
+
+// next returns the release that follows the newest.
+func (s *Stack) next(ids cluster.IDs) *cluster.Release {
+	r := &cluster.Release{ID: ids.Next(), Meta: swarm.Meta{CreatedAt: s.now}, Stack: s.name, Number: 1}
+	if last := s.newest(); last != nil {
+		r.Number = last.Number + 1
+	}
+	return r
+}
+
+// push appends a release to the history, unless it says nothing new, and forgets the oldest ones.
+func (s *Stack) push(r *cluster.Release) {
+	last := s.newest()
+	if r.State == cluster.ReleaseDeploying { // it may still turn out to change nothing
+		s.history = append(s.history, r)
+		return
+	}
+	if last != nil && r.Restores == 0 && sameServices(last.Services, r.Services) && !tellsMore(r, last) {
+		merged := *last
+		if r.Written { // the specs do not show a change of depends_on
+			merged.DependsOn = r.DependsOn
+		}
+		if !hasOutcome(last) && (r.Written || hasOutcome(r)) { // the same deployment again, and it got further
+			merged.State, merged.Reason, merged.Written = r.State, r.Reason, last.Written || r.Written
+			merged.ID, merged.Meta = r.ID, r.Meta // the earlier command stays overtaken
+		}
+		if r.Written && r.State != cluster.ReleaseFailed { // the files have gone back too, so nothing is wrong any more
+			merged.OnFailure = false
+		}
+		if merged.ID != last.ID || merged.OnFailure != last.OnFailure || !slices.Equal(merged.DependsOn, last.DependsOn) {
+			s.history[len(s.history)-1] = &merged
+		}
+		return
+	}
+	s.history = append(s.history, r)
+	good := lastSuccess(s.history)
+	old := s.history[:max(0, len(s.history)-Kept)]
+	s.history = slices.DeleteFunc(slices.Clone(s.history), func(other *cluster.Release) bool {
+		unfinished := !r.Written && other.Number == r.Restores // the rollback can be repeated
+		return other != good && !unfinished && slices.Contains(old, other)
+	})
+}
+
+// tellsMore reports whether a release ends, or may end, otherwise than the one before, which has the same services.
+func tellsMore(r, last *cluster.Release) bool {
+	switch last.State {
+	case cluster.ReleaseSucceeded:
+		return r.State == cluster.ReleaseFailed
+	case cluster.ReleaseFailed:
+		return r.State == cluster.ReleaseSucceeded || r.State == cluster.ReleaseRollingOut
+	}
+	return false
+}
+
+func lastSuccess(history []*cluster.Release) *cluster.Release {
+	for _, r := range slices.Backward(history) {
+		if r.State == cluster.ReleaseSucceeded {
+			return r
+		}
+	}
+	return nil
+}
+
+// capture copies the present services into a release that is to follow the newest.
+func (s *Stack) capture(r *cluster.Release) {
+	asked := r.Services
+	r.Services, r.Logins, r.Networks = nil, make(map[string]string), make(map[string]swarm.NetworkSpec)
+	for _, svc := range s.services {
+		spec := svc.Spec
+		if wentBack(svc, r) {
+			spec = s.failedSpec(svc, r, asked)
+		}
+		r.Services = append(r.Services, spec)
+		if svc.RegistryAuth != "" && sameRegistry(&spec, &svc.Spec) {
+			r.Logins[spec.Name] = svc.RegistryAuth
+		}
+		for _, a := range spec.TaskTemplate.Networks {
+			if n := s.snap.Network(a.Target); n != nil {
+				r.Networks[n.ID] = n.Spec
+			}
+		}
+	}
+	if r.State != cluster.ReleaseDeploying || r.Written { // until then, a service may have the spec of an earlier release
+		r.Once = s.once(r)
+	}
+	var before []swarm.ServiceSpec
+	if last := s.newest(); last != nil {
+		before = last.Services
+	}
+	r.Changes = describeChanges(s.name, before, r.Services)
+}
+
+// wentBack reports whether a service has been rolled back on its own since a release began.
+func wentBack(svc *cluster.Service, r *cluster.Release) bool {
+	u := svc.UpdateStatus
+	return u != nil && strings.HasPrefix(string(u.State), "rollback_") && u.StartedAt != nil &&
+		!u.StartedAt.Before(r.CreatedAt)
+}
+
+// failedSpec returns what a release has asked of a service that went back. The service has forgotten that; its tasks
+// may still know, or else what was captured before.
+func (s *Stack) failedSpec(svc *cluster.Service, r *cluster.Release, captured []swarm.ServiceSpec) swarm.ServiceSpec {
+	if spec := specNamed(captured, svc.Spec.Name); spec != nil && !sameSpec(*spec, svc.Spec) {
+		return *spec
+	}
+	spec := svc.Spec
+	for t := range s.snap.TasksOfService(svc.ID) {
+		if different, moved := t.Differs(svc); (different || moved) && !t.CreatedAt.Before(r.CreatedAt) {
+			spec.TaskTemplate, spec.Annotations = t.Spec, t.ServiceAnnotations
+			if t.Endpoint != nil {
+				spec.EndpointSpec = &t.Endpoint.Spec
+			}
+			break
+		}
+	}
+	return spec
+}
+
+// once returns the ordered names in r.Once, and those of r's services that now turn out to run to their end.
+func (s *Stack) once(r *cluster.Release) []string {
+	names := slices.Clone(r.Once)
+	for _, svc := range s.services {
+		spec := specNamed(r.Services, svc.Spec.Name)
+		if spec == nil || isScheduled(spec) {
+			continue
+		}
+		if jobs.Is(spec.Mode) || s.isDone(svc) && sameSpec(*spec, svc.Spec) {
+			names = append(names, spec.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// isDone reports whether all replicas of a service have done their work, with its present spec.
+func (s *Stack) isDone(svc *cluster.Service) bool {
+	ended := orchestrator.EndedReplicas(s.snap, svc)
+	current := func(t *cluster.Task) bool { different, _ := t.Differs(svc); return !different }
+	if !slices.ContainsFunc(ended.Done, current) || len(ended.GivenUp) > 0 {
+		return false
+	}
+	for t := range s.snap.TasksOfService(svc.ID) {
+		if t.Wanted() && !cluster.Terminal(t.Status.State) {
+			return false
+		}
+	}
+	return true
+}
+
+func isScheduled(spec *swarm.ServiceSpec) bool {
+	return jobs.Is(spec.Mode) && spec.Labels[cluster.LabelSchedule] != ""
+}
+
+// hasDrifted reports whether other commands have changed the services since a release.
+func (s *Stack) hasDrifted(r *cluster.Release) bool {
+	return !slices.EqualFunc(s.services, r.Services, func(svc *cluster.Service, spec swarm.ServiceSpec) bool {
+		return sameSpec(svc.Spec, spec) ||
+			r.State != cluster.ReleaseSucceeded && svc.Spec.Name == spec.Name && wentBack(svc, r)
+	})
+}
+
+func specNamed(specs []swarm.ServiceSpec, name string) *swarm.ServiceSpec {
+	i, found := slices.BinarySearchFunc(specs, name, func(spec swarm.ServiceSpec, name string) int {
+		return strings.Compare(spec.Name, name)
+	})
+	if !found {
+		return nil
+	}
+	return &specs[i]
+}

@@ -1,0 +1,78 @@
+package releases
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
+)
+
+// holdBack takes the services that have to wait for others out of a rollback that has been planned as a whole.
+func (b *rollback) holdBack() {
+	var waiting []cluster.Dependency
+	for _, svc := range b.answer.Changed {
+		waiting = append(waiting, b.awaitedBy(svc.Name)...)
+	}
+	if len(waiting) == 0 {
+		return
+	}
+	whole := b.changes
+	first, err := b.planRollback(b.to, b.ids, func(name string) bool {
+		return slices.ContainsFunc(waiting, func(dep cluster.Dependency) bool { return dep.Service == name })
+	}, true)
+	if err != nil {
+		b.changes = whole
+		b.notef("All services go back at once, without the order of depends_on, because one needs a port or a domain " +
+			"that another gives up.")
+		return
+	}
+	b.after, b.answer.Changed, b.answer.Waiting = first.after, first.answer.Changed, waiting
+}
+
+// awaitedBy returns what a service has to wait for. A service that stays as it is passes on what it depends on, as in a
+// deployment. It holds up nobody itself: a rollback must work while parts of the stack are broken.
+func (b *rollback) awaitedBy(name string) (awaited []cluster.Dependency) {
+	for through, i := []string{name}, 0; i < len(through); i++ {
+		for _, dep := range b.to.DependsOn {
+			switch {
+			case dep.Service != through[i]:
+			case b.restarts(dep.On):
+				dep.Service = name
+				awaited = append(awaited, dep)
+			case !slices.Contains(through, dep.On):
+				through = append(through, dep.On)
+			}
+		}
+	}
+	return awaited
+}
+
+// restarts reports whether a service gets new tasks, from this rollback or from one that was interrupted.
+func (b *rollback) restarts(name string) bool {
+	named := func(svc api.StackService) bool { return svc.Name == name }
+	if slices.ContainsFunc(b.answer.Kept, named) {
+		return outcome.IsUpdating(b.after.ServiceNamed(name).Service)
+	}
+	return slices.ContainsFunc(b.answer.Changed, named) && !slices.Contains(b.retried, name) &&
+		!isScheduled(specNamed(b.to.Services, name))
+}
+
+// continueRollback changes the services whose wait is over.
+func (s *Stack) continueRollback(req api.RollbackRequest, ids cluster.IDs) (api.RollbackAnswer, error) {
+	if err := checkNewest(s.snap, req.Continue); err != nil {
+		return api.RollbackAnswer{}, err
+	}
+	last := s.newest()
+	if last == nil || last.ID != req.Continue || last.Written || s.numbered(last.Restores) == nil {
+		return api.RollbackAnswer{}, httpapi.Errorf(http.StatusConflict, "stack %s has no rollback under way", s.name)
+	}
+	to := s.numbered(last.Restores)
+	b, err := s.planRollback(to, ids, func(name string) bool { return !slices.Contains(req.Ready, name) }, !req.Last)
+	if err != nil { // they may need a port or a domain of a service that still waits
+		b, err = s.planRollback(to, ids, nil, false)
+	}
+	return b.answer, err
+}

@@ -1,0 +1,139 @@
+package leaderconn
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
+)
+
+const (
+	// nextManagerDelay is the time after which the next manager is asked too. A manager whose machine has died does not
+	// even refuse a connection, and the other managers must not wait for it.
+	nextManagerDelay = 200 * time.Millisecond
+	// askAgainDelay is the time after which a manager that knew no leader is asked again, while other managers have not
+	// answered. Those may be dead. That takes [Timeout] to find out, and by then a newly elected leader would have
+	// marked this node as down.
+	askAgainDelay = 300 * time.Millisecond
+)
+
+// Connect asks the managers for a session, in the order of addrs, until one accepts. It returns the stream and the
+// address of that manager.
+//
+// The next manager is asked after a short delay, or at once when a manager has refused. A leader that a follower names
+// is asked before all others. A manager that may soon lead or know a new leader is asked again, after minPause at the
+// earliest, until every manager has answered or timed out.
+func Connect(
+	ctx context.Context, dial DialFunc, addrs []string, minPause time.Duration,
+) (s *Stream, addr string, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	c := &connector{dial: dial, queue: addrs, answers: make(chan answer), asked: map[string]bool{}}
+	defer func() {
+		cancel()
+		c.closeRest()
+	}()
+	for {
+		for c.pending == 0 && len(c.queue) > 0 {
+			c.askNext(ctx)
+		}
+		if c.pending == 0 {
+			return nil, "", errors.Join(c.errs...)
+		}
+		var next, again <-chan time.Time
+		if len(c.queue) > 0 {
+			next = time.After(nextManagerDelay)
+		} else if c.silent > 0 && len(c.leaderless) > 0 {
+			again = time.After(max(askAgainDelay, minPause))
+		}
+		select {
+		case <-next:
+			c.askNext(ctx)
+		case <-again:
+			c.askLeaderlessAgain(ctx)
+		case a := <-c.answers:
+			c.pending--
+			if a.err == nil {
+				return a.stream, a.addr, nil
+			}
+			c.refused(ctx, a)
+		}
+	}
+}
+
+// connector is the state of one call of [Connect].
+type connector struct {
+	dial    DialFunc
+	answers chan answer
+
+	queue      []string        // managers that were not asked yet
+	asked      map[string]bool // by address
+	pending    int             // requests without an answer
+	silent     int             // managers that have never answered
+	leaderless []string        // managers to ask again, because they knew no leader that answers
+	errs       []error         // first answer of each manager
+}
+
+// answer is the result of one request to a manager.
+type answer struct {
+	addr   string
+	stream *Stream
+	err    error
+	again  bool // the manager had answered before
+}
+
+// ask asks a manager for the first time.
+func (c *connector) ask(ctx context.Context, addr string) {
+	if !c.asked[addr] {
+		c.asked[addr] = true
+		c.silent++
+		c.request(ctx, addr, false)
+	}
+}
+
+func (c *connector) askNext(ctx context.Context) {
+	addr := c.queue[0]
+	c.queue = c.queue[1:]
+	c.ask(ctx, addr)
+}
+
+func (c *connector) askLeaderlessAgain(ctx context.Context) {
+	for _, addr := range c.leaderless {
+		c.request(ctx, addr, true)
+	}
+	c.leaderless = nil
+}
+
+func (c *connector) request(ctx context.Context, addr string, again bool) {
+	c.pending++
+	go func() {
+		s, err := Open(handshakequeue.ForSession(ctx), c.dial, addr, protocol.PathSession)
+		c.answers <- answer{addr, s, err, again}
+	}()
+}
+
+// refused records that a manager accepted no session, and asks the leader that it named or the next manager.
+func (c *connector) refused(ctx context.Context, a answer) {
+	if !a.again {
+		c.silent--
+		c.errs = append(c.errs, &managerError{a.addr, a.err})
+	}
+	if mayKnowLeaderSoon(a.err) {
+		c.leaderless = append(c.leaderless, a.addr)
+	}
+	if notLeader, ok := errors.AsType[*NotLeaderError](a.err); ok && notLeader.Leader != "" {
+		c.ask(ctx, notLeader.Leader)
+	} else if len(c.queue) > 0 {
+		c.askNext(ctx)
+	}
+}
+
+// closeRest waits for the remaining answers and closes their streams.
+func (c *connector) closeRest() {
+	for ; c.pending > 0; c.pending-- {
+		if a := <-c.answers; a.stream != nil {
+			_ = a.stream.Close()
+		}
+	}
+}

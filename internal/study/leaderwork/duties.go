@@ -1,0 +1,130 @@
+// Package leaderwork gives the leaders of a [simulate.World] the work that real ones do beside the planner: they start
+// jobs on their schedule, rebalance automatically, and move and copy volumes. The production code decides all of it.
+package leaderwork
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/service/jobstarter"
+	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
+	"github.com/miniswarm/miniswarm/orchestrator"
+	"github.com/miniswarm/miniswarm/simulate"
+)
+
+// Add gives a world the duties, and returns it.
+func Add(w *simulate.World) *simulate.World {
+	w.SetDuty(&leader{})
+	return w
+}
+
+// leader is what a leader remembers for its duties.
+type leader struct {
+	jobs       jobstarter.Starter
+	rebalancer orchestrator.AutoRebalancer
+}
+
+func (l *leader) Clone() simulate.Duty { return &leader{l.jobs.Clone(), l.rebalancer} }
+
+func (l *leader) Reset() { *l = leader{} }
+
+// Look implements [simulate.Duty]. A schedule never ends, so waiting for it does not count as busy.
+func (l *leader) Look(w *simulate.World) (again time.Time, busy bool, err error) {
+	snap, now := w.Snapshot(), w.Now()
+	changes, again, busy := Volumes(w).Look()
+	tellTransfers(w, changes)
+
+	started, skipped := l.jobs.Due(snap, now)
+	for _, job := range started {
+		w.Notef("%s: scheduled run %d starts", job.Spec.Name, job.JobStatus.JobIteration.Index)
+		changes = append(changes, cluster.UpdateOf(job))
+	}
+	for _, job := range skipped {
+		w.Notef("%s: scheduled run skipped, because the last one is still going", job.Spec.Name)
+	}
+
+	moves := l.rebalancer.Due(snap, now)
+	if len(moves) > 0 {
+		w.Notef("an automatic rebalance moves %s", plural.Count(len(moves), "replica"))
+	}
+	for _, move := range moves {
+		changes = append(changes, move.Change())
+	}
+
+	rebalance := l.rebalancer.Next(snap)
+	for _, at := range []time.Time{l.jobs.Next(now), rebalance} {
+		if !at.IsZero() && (again.IsZero() || at.Before(again)) {
+			again = at
+		}
+	}
+	if err := w.Commit(changes...); err != nil {
+		return time.Time{}, false, fmt.Errorf("cannot store the simulated leader's changes: %w; "+
+			"this is a bug in miniswarm, please report it", err)
+	}
+	return again, busy || !rebalance.IsZero(), nil
+}
+
+// Volumes returns the world's present, for decisions about its volumes.
+func Volumes(w *simulate.World) volumetransfer.Simulated {
+	return volumetransfer.Simulated{Snapshot: w.Snapshot(), Now: w.Now(), IDs: lazyIDs{w}, Silent: w.Silent()}
+}
+
+// lazyIDs leaves the world's seed alone until an id is needed, so that a look without effect changes no later id.
+type lazyIDs struct{ world *simulate.World }
+
+func (l lazyIDs) Next() string { return l.world.IDs().Next() }
+
+// Begin commits the changes of a request about volumes.
+func Begin(w *simulate.World, changes []cluster.Change) error {
+	tellTransfers(w, changes)
+	return w.Commit(changes...)
+}
+
+// tellTransfers notes the moves that the changes begin, and the moves and copies that they end.
+func tellTransfers(w *simulate.World, changes []cluster.Change) {
+	snap := w.Snapshot()
+	for _, c := range changes {
+		v, ok := c.Object.(*cluster.Volume)
+		if !ok {
+			continue
+		}
+		switch old := snap.Volume(v.Name); {
+		case v.Transfer != nil && (old == nil || old.Transfer == nil || old.Transfer.ID != v.Transfer.ID):
+			if text := beginning(snap, v, w.Now()); text != "" {
+				w.Notef("volume %s: %s", v.Name, text)
+			}
+		case v.Transfer == nil && old != nil && old.Transfer != nil:
+			w.Notef("volume %s: %s", v.Name, ending(snap, v.Ended[len(v.Ended)-1]))
+		}
+	}
+}
+
+func beginning(snap *cluster.Snapshot, v *cluster.Volume, now time.Time) string {
+	from, to := simulate.NodeName(snap, v.Transfer.From), simulate.NodeName(snap, v.Transfer.To)
+	switch v.Transfer.Kind {
+	case cluster.TransferMove:
+		return fmt.Sprintf("a move from %s to %s begins", from, to)
+	case cluster.TransferRestore:
+		age := ""
+		for _, c := range v.Copies {
+			if c.Node == v.Transfer.To {
+				age = fmt.Sprintf(", which is %s old", now.Sub(c.Taken).Round(time.Second))
+			}
+		}
+		return fmt.Sprintf("goes on from the copy on %s%s; what was written on %s since is given up", to, age, from)
+	}
+	return ""
+}
+
+func ending(snap *cluster.Snapshot, t cluster.VolumeTransfer) string {
+	from, to := simulate.NodeName(snap, t.From), simulate.NodeName(snap, t.To)
+	switch {
+	case t.Error != "":
+		return fmt.Sprintf("the %s to %s has failed: %s", t.Kind, to, t.Error)
+	case t.Kind == cluster.TransferCopy:
+		return "a spare copy is taken on " + to
+	}
+	return fmt.Sprintf("is on %s now; the data on %s is outdated", to, from)
+}

@@ -1,0 +1,293 @@
+package volumearchive
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+const (
+	// stateLimit limits reading and changing the cluster's state.
+	stateLimit = 20 * time.Second
+	reportPoll = 25 * time.Millisecond
+	// longestPause is the greatest limit of a pause that can be asked for.
+	longestPause = time.Hour
+)
+
+// Leader is the cluster as its leader has it.
+type Leader interface {
+	Read(ctx context.Context) (*cluster.Snapshot, error)
+	Update(ctx context.Context, fn func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error)
+	Dial(ctx context.Context, nodeID string) (net.Conn, error)
+	IDs() cluster.IDs
+}
+
+func read(ctx context.Context, l Leader) (*cluster.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, stateLimit)
+	defer cancel()
+	return l.Read(ctx)
+}
+
+// job is an export or import on one node.
+type job struct {
+	verb, volume, node string
+	plan               api.ArchivePlan
+}
+
+// inspect asks the node, and begins the plan.
+func (j *job) inspect(ctx context.Context, l Leader, snap *cluster.Snapshot) (volumecopy.Info, error) {
+	j.plan.Node = objects.NodeName(snap, j.node)
+	info, err := volumecopy.Client{Dial: l.Dial}.Inspect(ctx, j.node, j.volume)
+	if err != nil {
+		return info, j.failed(err)
+	}
+	j.plan.Bytes, j.plan.Free = info.Data, info.Free
+	if info.Remap != "" {
+		j.warn("The engine of %s has --userns-remap, and archives have the owners that files have on the machine: "+
+			"root in a container is %s.", j.plan.Node, strings.Replace(info.Remap, ".", ":", 1))
+	}
+	return info, nil
+}
+
+func (j *job) warn(format string, args ...any) {
+	j.plan.Warnings = append(j.plan.Warnings, fmt.Sprintf(format, args...))
+}
+
+// failed names the job in an error.
+func (j *job) failed(err error) error {
+	if err == nil {
+		return nil
+	}
+	status := http.StatusConflict
+	if volumecopy.CodeOf(err) == "" {
+		status = http.StatusServiceUnavailable
+	}
+	text := fmt.Sprintf("cannot %s volume %s on node %s: %s", j.verb, j.volume, j.plan.Node,
+		strings.ReplaceAll(err.Error(), "node "+j.node, "the node"))
+	return errorWithCause{&apierror.Error{Status: status, Message: text}, err}
+}
+
+// errorWithCause keeps the code of a node's refusal for the command.
+type errorWithCause struct{ named, cause error }
+
+func (e errorWithCause) Error() string   { return e.named.Error() }
+func (e errorWithCause) Unwrap() []error { return []error{e.named, e.cause} }
+
+func (j *job) refuse(format string, args ...any) error {
+	return j.failed(volumecopy.Refuse(volumecopy.Failed, format, args...))
+}
+
+// run answers a dry run with the plan, and any other request with a link on which work is done.
+func (j *job) run(
+	w http.ResponseWriter, r *http.Request, work func(*volumecopy.Link) (volumecopy.Result, error),
+) error {
+	if httpapi.Flag(r, "dry-run") {
+		w.Header().Set("Content-Type", "application/json")
+		return json.NewEncoder(w).Encode(j.plan)
+	}
+	if !strings.EqualFold(r.Header.Get("Upgrade"), volumecopy.Protocol) {
+		return apierror.BadRequest("the request lacks the header 'Upgrade: %s'; use 'miniswarm volume %s'",
+			volumecopy.Protocol, j.verb)
+	}
+	link, err := volumecopy.Accept(w, r)
+	if err != nil {
+		return err
+	}
+	defer link.Close()
+	if link.Send(j.plan) != nil {
+		return nil
+	}
+	result, err := work(link)
+	if link.Reply(volumecopy.Answer{Result: result}, err) == nil {
+		link.Finish()
+	}
+	return nil
+}
+
+// Export answers [api.ExportVolume].
+func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
+	query := r.URL.Query()
+	e := volumecopy.Export{ID: l.IDs().Next(), Volume: r.PathValue("name")}
+	if text := query.Get("max-pause"); text != "" {
+		if e.MaxPause, err = time.ParseDuration(text); err != nil || e.MaxPause <= 0 || e.MaxPause > longestPause {
+			return apierror.BadRequest("invalid max-pause %s: use a time above 0 and up to 1h, such as 30s", text)
+		}
+	}
+	snap, err := read(r.Context(), l)
+	if err != nil {
+		return err
+	}
+	from, err := chooseOrigin(snap, e.Volume, query.Get("node"), httpapi.Flag(r, "spare"))
+	if err != nil {
+		return err
+	}
+	e.Spare = from.spare
+	j := &job{verb: "export", volume: e.Volume, node: from.node}
+	info, err := j.inspect(r.Context(), l, snap)
+	if err != nil {
+		return err
+	}
+	if err := j.planExport(snap, info, from.spare); err != nil {
+		return err
+	}
+	return j.run(w, r, func(link *volumecopy.Link) (volumecopy.Result, error) {
+		result, err := volumecopy.Client{Dial: l.Dial}.Export(link.Context(), j.node, e, link, link.Report)
+		return result, j.failed(err)
+	})
+}
+
+func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, spare bool) error {
+	switch {
+	case spare && info.Copy == nil:
+		return j.refuse("the node has no whole spare copy; 'miniswarm volume ls' shows where copies are")
+	case spare:
+		j.plan.Bytes = info.Copy.Bytes
+		j.warn("This is the spare copy on %s, with the data of %s.", j.plan.Node,
+			info.Copy.Taken.UTC().Format(time.DateTime+" MST"))
+		return nil
+	case !info.Exists:
+		return j.refuse("the node has no such volume; 'miniswarm volume ls' shows where volumes are")
+	case info.Unsupported != "":
+		return j.refuse("%s", info.Unsupported)
+	}
+	if v := snap.Volume(j.volume); v.OutdatedOn(j.node) {
+		j.warn("The data on %s is outdated: the volume has moved to %s.", j.plan.Node,
+			objects.NodeName(snap, v.Follow(j.node)))
+	}
+	for _, u := range info.Running() {
+		if u.Writes {
+			j.plan.Pauses = append(j.plan.Pauses, u.Name)
+		}
+	}
+	if len(j.plan.Pauses) > 0 && info.Bytes > info.Free {
+		return j.refuse("it is in use, so the node makes a copy of %s first, but it has only %s free; "+
+			"free some space there, or scale its services to 0", size(info.Bytes), size(info.Free))
+	}
+	return nil
+}
+
+func size(bytes int64) string { return scheduler.FormatBytes(bytes) }
+
+// Import answers [api.ImportVolume].
+func Import(l Leader, w http.ResponseWriter, r *http.Request) error {
+	query := r.URL.Query()
+	i := volumecopy.Import{ID: l.IDs().Next(), Volume: r.PathValue("name"), Replace: httpapi.Flag(r, "force"),
+		KeepOutsideLinks: httpapi.Flag(r, "keep-outside-links")}
+	if query.Get("node") == "" {
+		return apierror.BadRequest("name the node that gets the volume")
+	}
+	snap, err := read(r.Context(), l)
+	if err != nil {
+		return err
+	}
+	n, err := objects.Find[*cluster.Node](snap, cluster.KindNode, query.Get("node"))
+	if err != nil {
+		return err
+	}
+	if err := checkImport(snap, i.Volume, n.ID); err != nil {
+		return err
+	}
+	j := &job{verb: "import", volume: i.Volume, node: n.ID}
+	info, err := j.inspect(r.Context(), l, snap)
+	if err != nil {
+		return err
+	}
+	archive, _ := strconv.ParseInt(query.Get("size"), 10, 64) // 0 if it is not known
+	if err := j.planImport(snap, info, archive, i.Replace); err != nil {
+		return err
+	}
+	return j.run(w, r, func(link *volumecopy.Link) (volumecopy.Result, error) {
+		work, cancel := context.WithCancel(context.WithoutCancel(link.Context()))
+		defer cancel()
+		detach, staged := context.AfterFunc(link.Context(), cancel), false
+		i.Staged = func() error {
+			snap, err := read(link.Context(), l)
+			if err == nil {
+				err = checkImport(snap, i.Volume, n.ID)
+			}
+			// Once the node activates, the end of the command must not keep the cluster from noting it.
+			if staged = err == nil; staged {
+				detach()
+			}
+			return err
+		}
+		result, err := volumecopy.Client{Dial: l.Dial}.Import(work, n.ID, i, link.Data())
+		switch {
+		case err == nil:
+			return result, j.record(work, l)
+		case staged && volumecopy.CodeOf(err) == "":
+			return result, fmt.Errorf("node %s did not confirm the import: %w; the volume has either its old data or "+
+				"the archive's, so run the command again", j.plan.Node, err)
+		}
+		return result, j.failed(fmt.Errorf("%w; nothing was changed", err))
+	})
+}
+
+func (j *job) planImport(snap *cluster.Snapshot, info volumecopy.Info, archive int64, force bool) error {
+	switch running := info.Running(); {
+	case info.Unsupported != "":
+		return j.refuse("%s", info.Unsupported)
+	case len(running) > 0 && running[0].Task != "":
+		return j.refuse("container %s uses it; scale its service to 0 first", running[0].Name)
+	case len(running) > 0:
+		return j.refuse("container %s uses it; stop it on the node with 'docker stop'", running[0].Name)
+	case !info.Empty && !force:
+		return j.refuse("it has data there (%s); add --force to delete that data, or use another name",
+			size(info.Bytes))
+	case archive > info.Free:
+		return j.refuse("the archive has %s, but the node has only %s free; free some space there",
+			size(archive), size(info.Free))
+	}
+	j.plan.Replaces = !info.Empty
+	if text := elsewhere(snap, j.volume, j.node); text != "" {
+		j.warn("%s", text)
+	}
+	return nil
+}
+
+// record returns when the cluster knows of the imported volume, so that the next command places replicas there.
+func (j *job) record(ctx context.Context, l Leader) error {
+	ctx, cancel := context.WithTimeout(ctx, stateLimit)
+	defer cancel()
+	unchanged := errors.New("unchanged")
+	_, err := l.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		if txn := afterImport(snap, j.volume, j.node, time.Now()); txn != nil {
+			return txn, nil
+		}
+		return nil, unchanged
+	})
+	if errors.Is(err, unchanged) {
+		err = nil
+	}
+	for err == nil {
+		var snap *cluster.Snapshot
+		if snap, err = l.Read(ctx); err != nil {
+			break
+		}
+		if n := snap.Node(j.node); n != nil {
+			if _, has := n.Volume(j.volume); has {
+				return nil
+			}
+		}
+		if !retry.Sleep(ctx, reportPoll) {
+			err = errors.New("the node has not reported it")
+		}
+	}
+	return fmt.Errorf("volume %s was imported on node %s, but the cluster may not know that: %v; if 'miniswarm volume "+
+		"ls' does not show it as current, run the command again with --force", j.volume, j.plan.Node, err)
+}

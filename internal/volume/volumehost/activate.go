@@ -1,0 +1,218 @@
+package volumehost
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+)
+
+// engineLimit limits calls to the engine that must not end with their request.
+const engineLimit = 30 * time.Second
+
+// activation is written before a slot is exchanged with the volume's directory. After a crash the inode tells whether
+// that has happened.
+type activation struct {
+	ID    string
+	Slot  slot
+	Inode uint64
+	// Origin is what the volume inherits.
+	Origin string `json:",omitempty"`
+	// Created says that the engine had no such volume before.
+	Created bool
+	Done    bool
+}
+
+func (p place) activated(id string) bool {
+	var a activation
+	found, _ := p.read(activationFile, &a)
+	return found && a.Done && a.ID == id
+}
+
+func inode(path string) (uint64, error) {
+	st, err := os.Lstat(path)
+	if err != nil {
+		return 0, err
+	}
+	return st.Sys().(*syscall.Stat_t).Ino, nil
+}
+
+// checkTarget refuses a volume that must not be replaced now.
+func (c *conversation) checkTarget(ctx context.Context, v volume) error {
+	if err := v.replaceable(c.disk); err != nil || !v.exists {
+		return err
+	}
+	if err := c.checkUnused(ctx, v); err != nil {
+		return err
+	}
+	return c.checkEmpty(v.dir)
+}
+
+func (c *conversation) checkEmpty(dir string) error {
+	empty, err := isEmpty(dir)
+	if err == nil && !empty && !c.req.Replace {
+		return volumecopy.Refuse(volumecopy.HasData, "the node's volume %s has data, which would be lost", c.req.Volume)
+	}
+	return err
+}
+
+// activate makes a whole slot the volume. What the volume had is left in the slot, as rubbish.
+func (c *conversation) activate() error {
+	if c.place.activated(c.req.ID) {
+		return nil
+	}
+	s := incoming
+	if c.req.FromCopy {
+		s = spare
+	}
+	r, _ := c.place.record(s)
+	if !r.Whole || s == incoming && r.ID != c.req.ID {
+		return volumecopy.Refuse(volumecopy.NotWhole, "the node has no whole copy of volume %s", c.req.Volume)
+	}
+	if s == spare {
+		if err := c.recoverSpare(c.ctx, c.disk, c.place); err != nil {
+			return err
+		}
+	}
+	// From here on, the end of the request must not leave the engine in the middle of a call.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), engineLimit)
+	defer cancel()
+	v, err := c.volume(ctx, c.req.Volume)
+	if err != nil {
+		return err
+	}
+	if err := c.checkTarget(ctx, v); err != nil {
+		return err
+	}
+	a := activation{ID: c.req.ID, Slot: s, Origin: r.Origin, Created: !v.exists}
+	if r.Import && v.exists {
+		a.Origin, _ = c.place.origin(v.dir) // without it, spare copies are renewed only with --force
+	}
+	if a.Inode, err = inode(c.place.dir(s)); err != nil {
+		return err
+	}
+	if err := c.place.write(activationFile, a); err != nil {
+		return err
+	}
+	err = c.swapIn(ctx, s, r.Labels)
+	if failed := c.settle(ctx, c.place); failed != nil {
+		return fmt.Errorf("the activation may have happened: %v", failed) // no refusal, so that it is asked again
+	}
+	if c.place.activated(a.ID) {
+		c.log.Info("volume has arrived", "volume", v.name, "transfer", a.ID)
+		return nil
+	}
+	return err
+}
+
+func (c *conversation) swapIn(ctx context.Context, s slot, labels map[string]string) error {
+	if _, err := c.engine.CreateVolume(ctx, c.req.Volume, labels); err != nil {
+		return err
+	}
+	v, err := c.volume(ctx, c.req.Volume)
+	if err != nil {
+		return err
+	}
+	if err := c.checkTarget(ctx, v); err != nil {
+		return err
+	}
+	if err := c.place.exchange(s, v.dir); err != nil {
+		return err
+	}
+	// A container may have been created or started since the check. The engine fills an empty volume from the image.
+	old := c.place.dir(s)
+	err = c.checkEmpty(old)
+	users, _ := c.users(ctx, v)
+	for _, u := range users {
+		mounted, _ := os.Stat(fmt.Sprint("/proc/", u.state.Pid, "/root", u.at))
+		if st, _ := os.Stat(old); u.active() && os.SameFile(mounted, st) {
+			err = inUse(v, u)
+		}
+	}
+	if err != nil {
+		return errors.Join(err, c.place.exchange(s, v.dir))
+	}
+	return nil
+}
+
+// exchange swaps a slot with a directory. A file system that cannot do it in one step, such as ZFS before 2.2, takes
+// three; settle undoes the first if the second is missing.
+func (p place) exchange(s slot, dir string) error {
+	err := unix.Renameat2(unix.AT_FDCWD, p.dir(s), unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE)
+	if err == unix.EINVAL || err == unix.ENOSYS {
+		if err := os.Rename(dir, p.path(asideDir)); err != nil {
+			return err
+		}
+		if err := os.Rename(p.dir(s), dir); err != nil {
+			return err
+		}
+		return os.Rename(p.path(asideDir), p.dir(s))
+	}
+	if err != nil {
+		return &os.LinkError{Op: "exchange", Old: p.dir(s), New: dir, Err: err}
+	}
+	return nil
+}
+
+// settle ends an activation that has begun: it has happened, or it leaves no trace.
+func (h *Host) settle(ctx context.Context, p place) error {
+	var a activation
+	if found, err := p.read(activationFile, &a); !found || a.Done {
+		return err
+	}
+	v, err := h.volume(ctx, filepath.Base(string(p)))
+	if err != nil {
+		return err
+	}
+	now, err := inode(p.dir(a.Slot))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if now != a.Inode {
+		if v.exists {
+			if err := safefile.SyncDir(filepath.Dir(v.dir)); err != nil {
+				return err
+			}
+			if err := p.inherit(v.dir, a.Origin); err != nil {
+				return err
+			}
+		}
+		if err := p.remove(a.Slot.file()); err != nil {
+			return err
+		}
+		if err := os.RemoveAll(p.path(asideDir)); err != nil {
+			return err
+		}
+		a.Done = true
+		return p.write(activationFile, a)
+	}
+	if v.exists && p.has(asideDir) {
+		if err := os.Rename(p.path(asideDir), v.dir); err != nil {
+			return err
+		}
+	}
+	// The cluster would take an empty volume for data.
+	if empty, _ := isEmpty(v.dir); a.Created && v.exists && v.unsupported == "" && empty {
+		if err := h.engine.DeleteVolume(ctx, v.name); err != nil && !cerrdefs.IsConflict(err) {
+			return err
+		}
+	}
+	return p.remove(activationFile)
+}
+
+// recoverSpare finishes or drops a renewal of the spare copy that was interrupted. The record may then give the copy
+// an earlier moment than it has, but never a later one.
+func (h *Host) recoverSpare(ctx context.Context, d disk, p place) error {
+	return treecopy.Recover(ctx, p.dir(spare), d.home, p.path(journalDir))
+}

@@ -1,0 +1,132 @@
+package volumehost
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/docker/go-units"
+	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+)
+
+const (
+	homeName = "miniswarm-copies"
+	// headroom stays free on the disk, which containers and perhaps the cluster's log need too.
+	headroom = 16 << 20
+)
+
+// disk is where the engine keeps its volumes.
+type disk struct {
+	volumes string
+	// home has the places of all volumes, and temporary files. It is made when it is first needed.
+	home     string
+	uid, gid int // of root in containers
+	// unsupported says why this daemon cannot work with the engine's files. The paths are then empty.
+	unsupported string
+}
+
+func findDisk(ctx context.Context, engine docker.CopyEngine) (d disk, err error) {
+	info, err := engine.Info(ctx)
+	if err != nil {
+		return d, err
+	}
+	root := info.DockerRootDir
+	volumes := filepath.Join(root, "volumes")
+	// Another engine's directory may have the same path here. Engines before 23 have no file with their id.
+	id, err := os.ReadFile(filepath.Join(root, "engine-id"))
+	if errors.Is(err, fs.ErrNotExist) && strings.HasPrefix(engine.Address(), "unix:") {
+		id = []byte(info.ID)
+		_, err = os.Stat(filepath.Join(volumes, "metadata.db"))
+	}
+	switch {
+	case docker.Rootless(info):
+		d.unsupported = "the Docker Engine is rootless, so its files have other owners on the machine than in " +
+			"containers; copy the volume with tar in a container"
+	case err != nil || strings.TrimSpace(string(id)) != info.ID:
+		d.unsupported = fmt.Sprintf("the miniswarm daemon cannot see the Docker Engine's files in %s; run the daemon "+
+			"as root on the engine's machine, and if it runs in a container, mount that directory at the same path",
+			root)
+	default:
+		d.volumes, d.home = volumes, filepath.Join(root, homeName)
+		d.uid, d.gid = docker.RemappedRoot(info)
+		// The engine takes every directory among its volumes for one, so that is only the second choice.
+		if !sameMount(root, volumes) {
+			d.home = filepath.Join(volumes, "."+homeName)
+		}
+	}
+	return d, nil
+}
+
+// sameMount reports whether a rename can lead from one directory to the other.
+func sameMount(a, b string) bool {
+	var x, y unix.Statx_t
+	return unix.Statx(unix.AT_FDCWD, a, 0, unix.STATX_MNT_ID, &x) == nil &&
+		unix.Statx(unix.AT_FDCWD, b, 0, unix.STATX_MNT_ID, &y) == nil &&
+		x.Mnt_id == y.Mnt_id && x.Dev_major == y.Dev_major && x.Dev_minor == y.Dev_minor
+}
+
+var unescapeMount = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+
+// mountBelow returns a mount point below a directory, or "".
+func mountBelow(dir string) (string, error) {
+	dir, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return "", nil // the directory is gone, or the engine's files cannot be seen
+	}
+	table, err := os.ReadFile("/proc/self/mounts")
+	for line := range strings.Lines(string(table)) {
+		if fields := strings.Split(line, " "); len(fields) > 1 {
+			if at := unescapeMount.Replace(fields[1]); strings.HasPrefix(at, dir+"/") {
+				return at, nil
+			}
+		}
+	}
+	return "", err
+}
+
+func (d disk) remap() string {
+	if d.uid == 0 && d.gid == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d.%d", d.uid, d.gid)
+}
+
+func (d disk) place(volume string) place {
+	if d.home == "" {
+		return ""
+	}
+	return place(filepath.Join(d.home, volume))
+}
+
+func (d disk) makeHome() error { return os.MkdirAll(d.home, 0o700) }
+
+// makeRoot makes a directory as the engine does for a new volume.
+func (d disk) makeRoot(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if d.remap() != "" {
+		if err := os.Chown(dir, d.uid, d.gid); err != nil {
+			return err
+		}
+	}
+	return os.Chmod(dir, 0o755)
+}
+
+// checkSpace refuses if so many more bytes do not fit.
+func (d disk) checkSpace(bytes int64, purpose string) error {
+	free, err := treecopy.Free(d.volumes)
+	if err != nil || bytes <= 0 || bytes+headroom <= free {
+		return err
+	}
+	return volumecopy.Refuse(volumecopy.NoSpace, "%s needs %s, but the node has %s free in %s; free some space there",
+		purpose, units.BytesSize(float64(bytes+headroom)), units.BytesSize(float64(free)), d.volumes)
+}

@@ -1,0 +1,257 @@
+package volumehost
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+)
+
+const (
+	notePattern = "paused-*.json"
+	// startWait is how long a pause waits for the first health check of a writer.
+	startWait = 30 * time.Second
+	startPoll = 200 * time.Millisecond
+	// resumeLimit is how long the daemon tries to resume. The watchdog goes on after that.
+	resumeLimit = 10 * time.Second
+)
+
+// whilePaused runs read while all containers that write the volumes are paused, for at most limit. It returns the
+// length of the pause, and refuses with TooBusy if what was read is not of one moment.
+func (h *Host) whilePaused(
+	ctx context.Context, volumes []volume, limit time.Duration, read func(context.Context) (treecopy.Stats, error),
+) (paused time.Duration, err error) {
+	limit = cmp.Or(limit, volumecopy.DefaultMaxPause)
+	if err := h.awaitStarted(ctx, volumes); err != nil {
+		return 0, err
+	}
+	// Two volumes may share a writer, and the second pause would take the first for a user's.
+	select {
+	case h.pauser.turn <- struct{}{}:
+		defer func() { <-h.pauser.turn }()
+	case <-ctx.Done():
+		return 0, context.Cause(ctx)
+	}
+	still, err := h.watch(ctx, volumecopy.TooBusy, volumes...)
+	if err != nil {
+		return 0, err
+	}
+	defer still.stop()
+	users, err := h.users(ctx, volumes...)
+	if err != nil {
+		return 0, err
+	}
+	var writers []noted
+	for _, u := range users {
+		if !u.Writes || !u.active() {
+			continue
+		}
+		if still.paused = append(still.paused, u.ID); u.starting() {
+			return 0, volumecopy.Refuse(volumecopy.TooBusy, "container %s has not passed its first health check, and "+
+				"a pause would end its start period; try again when it is healthy", u.Name)
+		}
+		if !u.Paused {
+			writers = append(writers, noted{u.ID, u.state.StartedAt})
+		}
+	}
+	work := func() error {
+		stats, err := read(still.ctx)
+		if err != nil {
+			return cmp.Or(context.Cause(still.ctx), err)
+		}
+		return still.confirm(stats)
+	}
+	if len(writers) == 0 {
+		return 0, work()
+	}
+	return h.pauser.during(writers, limit, work, func() {
+		still.cancel(volumecopy.Refuse(volumecopy.TooBusy, "the last changes of volume %s cannot be read in a pause "+
+			"of %s; try again when it is less busy, allow a longer pause, or stop its services", volumes[0].name, limit))
+	})
+}
+
+// starting reports whether the container is in the start period of its health check. The engine counts every failed
+// check after a pause.
+func (u user) starting() bool {
+	return u.Writes && u.active() && u.state.Health != nil && u.state.Health.Status == container.Starting
+}
+
+func (h *Host) awaitStarted(ctx context.Context, volumes []volume) error {
+	for began := time.Now(); time.Since(began) < startWait; {
+		users, err := h.users(ctx, volumes...)
+		if err != nil || !slices.ContainsFunc(users, user.starting) {
+			return err
+		}
+		if !retry.Sleep(ctx, startPoll) {
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// noted is one run of a container that this daemon has paused. A note is a file with such runs.
+type noted struct{ ID, StartedAt string }
+
+// pauser pauses containers. It writes a note first. Three parties resume what a note names: the pauser, its watchdog if
+// the daemon dies or hangs, and the next daemon if both die.
+type pauser struct {
+	engine docker.CopyEngine
+	dir    string
+	log    *slog.Logger
+	turn   chan struct{}
+	// leftover are the notes of earlier daemons.
+	leftover []string
+}
+
+func newPauser(engine docker.CopyEngine, dir string, log *slog.Logger) *pauser {
+	names, _ := fs.Glob(os.DirFS(dir), notePattern) // the pattern is valid
+	return &pauser{engine: engine, dir: dir, log: log, turn: make(chan struct{}, 1), leftover: names}
+}
+
+// during runs work while the containers are paused. When limit is reached, it calls expired and resumes them, even if
+// work hangs.
+func (p *pauser) during(
+	containers []noted, limit time.Duration, work func() error, expired func(),
+) (time.Duration, error) {
+	note := filepath.Join(p.dir, fmt.Sprintf("paused-%d.json", time.Now().UnixNano()))
+	dog, err := startWatchdog(p.engine.Address(), note, limit)
+	if err != nil {
+		return 0, volumecopy.Refuse(volumecopy.Failed, "cannot start the process that resumes paused containers if "+
+			"the daemon dies: %v", err)
+	}
+	defer dog.release()
+	if err := writeNote(note, containers); err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	resume := sync.OnceValues(func() (time.Duration, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), resumeLimit)
+		defer cancel()
+		err := resumeNoted(ctx, p.engine, note, 0)
+		return time.Since(began), err
+	})
+	if err = p.pause(note, containers); err == nil {
+		timer := time.AfterFunc(limit-time.Since(began), func() { expired(); _, _ = resume() })
+		err = work()
+		timer.Stop()
+	}
+	paused, failed := resume()
+	if failed != nil {
+		p.log.Error("cannot resume paused containers yet", "err", failed,
+			"todo", "if they stay paused, run 'docker unpause' on this node")
+		return paused, fmt.Errorf("cannot resume the volume's containers yet: %w", failed)
+	}
+	p.log.Info("containers were paused for a copy", "containers", len(containers), "for", paused)
+	return paused, err
+}
+
+func (p *pauser) pause(note string, containers []noted) error {
+	// The engine would finish a canceled call, perhaps after the containers were resumed.
+	ctx, cancel := context.WithTimeout(context.Background(), engineLimit)
+	defer cancel()
+	errs := make([]error, len(containers))
+	var all sync.WaitGroup
+	for i, c := range containers {
+		all.Go(func() { errs[i] = p.engine.Pause(ctx, c.ID) })
+	}
+	all.Wait()
+	failed := cmp.Or(errs...)
+	if failed == nil {
+		return nil
+	}
+	var ours []noted
+	for i, c := range containers {
+		if !cerrdefs.IsConflict(errs[i]) { // it has ended, or somebody else has paused it
+			ours = append(ours, c)
+		}
+	}
+	if !errors.Is(failed, docker.ErrUnavailable) {
+		failed = volumecopy.Refuse(volumecopy.TooBusy, "cannot pause a container that writes the volume: %v", failed)
+	}
+	return errors.Join(failed, writeNote(note, ours))
+}
+
+// resumeLeftover resumes what earlier daemons have paused. It waits for the engine.
+func (p *pauser) resumeLeftover(ctx context.Context) {
+	for _, name := range p.leftover {
+		if err := resumeNoted(ctx, p.engine, filepath.Join(p.dir, name), 0); err != nil && ctx.Err() == nil {
+			p.log.Error("cannot resume paused containers", "err", err, "todo", "run 'docker unpause' on this node")
+		}
+	}
+}
+
+// writeNote does not wait for the disk: no container stays paused through a crash of the machine.
+func writeNote(path string, containers []noted) error {
+	text, _ := json.Marshal(containers)
+	return safefile.WriteUnsynced(path, text, 0o600)
+}
+
+// resumeNoted resumes the containers of a note, and deletes it.
+func resumeNoted(ctx context.Context, engine docker.CopyEngine, note string, patience time.Duration) error {
+	if err := resumeAll(ctx, engine, note, patience); err != nil {
+		return err
+	}
+	if err := os.Remove(note); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// resumeAll resumes the containers of a note, if there is one. It tries until ctx ends. A container that is not paused
+// is looked at again after patience, because a dead daemon's request to pause it may still be in the engine.
+func resumeAll(ctx context.Context, engine docker.CopyEngine, note string, patience time.Duration) error {
+	text, err := os.ReadFile(note)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	var containers []noted
+	_ = json.Unmarshal(text, &containers) // only a crash of the machine damages it
+	errs := make([]error, len(containers))
+	var all sync.WaitGroup
+	for i, c := range containers {
+		all.Go(func() {
+			var resumed bool
+			if resumed, errs[i] = resume(ctx, engine, c); !resumed && patience > 0 && retry.Sleep(ctx, patience) {
+				_, errs[i] = resume(ctx, engine, c)
+			}
+		})
+	}
+	all.Wait()
+	return cmp.Or(errs...)
+}
+
+func resume(ctx context.Context, engine docker.CopyEngine, c noted) (resumed bool, err error) {
+	for pauses := (retry.Pauses{Min: 20 * time.Millisecond, Max: 2 * time.Second}); ; {
+		have, err := engine.Inspect(ctx, c.ID)
+		if cerrdefs.IsNotFound(err) || err == nil && (!have.State.Paused || have.State.StartedAt != c.StartedAt) {
+			return false, nil
+		}
+		if err == nil {
+			if err = engine.Unpause(ctx, c.ID); err == nil {
+				return true, nil
+			}
+		}
+		if !retry.Sleep(ctx, pauses.Next()) {
+			return false, err
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package volumehost
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+)
+
+// place is the directory with all that a node keeps for one volume's name, beside the volume:
+//
+//	incoming/, incoming.json   what a transfer or import has brought
+//	spare/, spare.json         the spare copy
+//	journal/                   changes of the spare copy that are not applied yet
+//	activation.json            the last activation
+//	origin.json                the origin that the volume has inherited
+//	export-*/                  copies for exports that run
+//
+// A directory without its record is rubbish. The empty place has nothing, and stands for a disk that cannot be seen.
+type place string
+
+// slot is a directory of a place that has a record.
+type slot string
+
+const (
+	incoming slot = "incoming"
+	spare    slot = "spare"
+
+	journalDir     = "journal"
+	asideDir       = "aside"
+	exportPrefix   = "export-"
+	activationFile = "activation.json"
+	originFile     = "origin.json"
+)
+
+// record describes a slot.
+type record struct {
+	volumecopy.Copy
+	Labels map[string]string `json:",omitempty"`
+	// Whole says that the files are verified and durable.
+	Whole bool
+	// Import says that the slot is of no use after its conversation.
+	Import bool `json:",omitempty"`
+}
+
+func (s slot) file() string { return string(s) + ".json" }
+
+func (p place) path(name string) string { return filepath.Join(string(p), name) }
+func (p place) dir(s slot) string       { return p.path(string(s)) }
+
+// read decodes a file. It is no error if there is none.
+func (p place) read(name string, into any) (found bool, err error) {
+	if p == "" {
+		return false, nil
+	}
+	text, err := os.ReadFile(p.path(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	err = json.Unmarshal(text, into)
+	return err == nil, err
+}
+
+func (p place) record(s slot) (r record, ok bool) {
+	ok, _ = p.read(s.file(), &r)
+	return r, ok
+}
+
+// write replaces a file durably.
+func (p place) write(name string, content any) error {
+	text, err := json.Marshal(content)
+	if err != nil {
+		return err
+	}
+	if err := safefile.Write(p.path(name), text, 0o600); err != nil {
+		return err
+	}
+	return safefile.SyncDir(string(p))
+}
+
+// remove deletes a file durably, if it exists.
+func (p place) remove(name string) error {
+	if !p.has(name) {
+		return nil
+	}
+	if err := os.Remove(p.path(name)); err != nil {
+		return err
+	}
+	return safefile.SyncDir(string(p))
+}
+
+func (p place) has(name string) bool {
+	_, err := os.Lstat(p.path(name))
+	return p != "" && !errors.Is(err, fs.ErrNotExist)
+}
+
+// clear empties a slot. The record goes first, so that half of the files are never taken for a copy.
+func (p place) clear(s slot) error {
+	if err := p.remove(s.file()); err != nil || p == "" {
+		return err
+	}
+	if s == spare {
+		if err := os.RemoveAll(p.path(journalDir)); err != nil {
+			return err
+		}
+	}
+	return os.RemoveAll(p.dir(s))
+}

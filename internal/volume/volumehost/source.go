@@ -1,0 +1,126 @@
+package volumehost
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+)
+
+// serveSource sends passes.
+func (c *conversation) serveSource() error {
+	v, err := c.volume(c.ctx, c.req.Volume)
+	if err != nil {
+		return err
+	}
+	dir, err := v.readable()
+	if err != nil {
+		return err
+	}
+	if err := c.disk.makeHome(); err != nil {
+		return err
+	}
+	info := volumecopy.Info{Exists: true, Labels: v.labels, Remap: c.disk.remap()}
+	if info.Origin, err = c.place.origin(dir); err != nil {
+		return err
+	}
+	var still *stillness
+	if c.req.Unused { // the service waits, so nothing is measured
+		if still, err = c.watch(c.ctx, volumecopy.InUse, v); err != nil {
+			return err
+		}
+		defer still.stop()
+		if err := c.checkUnused(c.ctx, v); err != nil {
+			return err
+		}
+	} else {
+		size, err := treecopy.Measure(c.ctx, dir)
+		if err != nil {
+			return err
+		}
+		info.Bytes, info.Data = size.Disk, size.Bytes
+	}
+	e, done := c.ends.use(v.name, c.req.ID, func(e *end) {
+		if e.source == nil {
+			e.source = treecopy.NewSource(dir, c.disk.home)
+		}
+	})
+	defer wakeup.Send(c.untidy)
+	defer done(!c.req.Spare && !c.req.Unused)
+	var last treecopy.Stats
+	return c.steps(volumecopy.Answer{Info: info}, func(req volumecopy.Request) (a volumecopy.Answer, err error) {
+		switch {
+		case req.Op == volumecopy.OpLearn:
+			err = c.readData(func(r io.Reader) error { return e.source.Learn(c.ctx, r) })
+		case req.Op == volumecopy.OpSend:
+			err = c.writeData(func(w io.Writer) (err error) {
+				last, err = e.source.Send(c.ctx, w, c.reporter(volumecopy.Progress{}))
+				return err
+			})
+			if a.Result = resultOf(last); err == nil && c.req.Spare {
+				err = c.checkOrigin(dir, info.Origin)
+			}
+		case req.Op == volumecopy.OpCapture:
+			a.Result, err = c.captureTogether(req)
+		case req.Op == volumecopy.OpConfirm && still != nil:
+			a.Result.Taken, err = time.Now(), still.confirm(last)
+		default:
+			err = errUnknownRequest
+		}
+		return a, err
+	})
+}
+
+func resultOf(s treecopy.Stats) volumecopy.Result {
+	return volumecopy.Result{Copy: volumecopy.Copy{Bytes: s.Bytes, Files: int64(s.Entries)}, Sent: s.Sent}
+}
+
+// reporter returns a function that sends the progress of a pass.
+func (c *conversation) reporter(p volumecopy.Progress) treecopy.Progress {
+	return func(s treecopy.Stats) {
+		p.Done, p.Sent = s.Bytes, s.Sent
+		c.link.Report(p)
+	}
+}
+
+// captureTogether captures the sources of this and other conversations.
+func (c *conversation) captureTogether(req volumecopy.Request) (volumecopy.Result, error) {
+	var volumes []volume
+	var sources []*treecopy.Source
+	for _, name := range req.Volumes {
+		v, err := c.volume(c.ctx, name)
+		if err != nil {
+			return volumecopy.Result{}, err
+		}
+		source := c.ends.source(name, c.req.ID)
+		if source == nil {
+			return volumecopy.Result{}, errReplaced
+		}
+		volumes, sources = append(volumes, v), append(sources, source)
+	}
+	return c.capture(volumes, sources, req.MaxPause, volumecopy.Progress{})
+}
+
+// capture reads the last changes while the writers are paused. It sends nothing in that time, so that a slow link
+// cannot make the pause longer.
+func (c *conversation) capture(
+	volumes []volume, sources []*treecopy.Source, limit time.Duration, p volumecopy.Progress,
+) (r volumecopy.Result, err error) {
+	p.Paused = true
+	c.link.Report(p)
+	r.Paused, err = c.whilePaused(c.ctx, volumes, limit, func(ctx context.Context) (all treecopy.Stats, err error) {
+		r.Taken = time.Now()
+		for _, source := range sources {
+			s, err := source.Capture(ctx, nil)
+			if err != nil {
+				return all, err
+			}
+			all.Unsteady += s.Unsteady
+		}
+		return all, nil
+	})
+	return r, err
+}

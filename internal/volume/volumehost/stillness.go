@@ -1,0 +1,98 @@
+package volumehost
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/docker/docker/api/types/events"
+
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+)
+
+// stillness watches that nothing begins to write volumes while they are read.
+type stillness struct {
+	host    *Host
+	volumes []volume
+	code    volumecopy.Code // of the refusal if something does
+	// ctx ends when the stillness does.
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	done   chan struct{}
+	// paused are the writers that are paused, by whomever.
+	paused []string
+
+	mu      sync.Mutex
+	resumed []string // guarded by mu; containers
+}
+
+// watch begins to watch. The caller then makes sure that no writer is active, and calls stop at the end.
+func (h *Host) watch(ctx context.Context, code volumecopy.Code, volumes ...volume) (*stillness, error) {
+	s := &stillness{host: h, volumes: volumes, code: code, done: make(chan struct{})}
+	s.ctx, s.cancel = context.WithCancelCause(ctx)
+	opened, since := make(chan struct{}), time.Now().UnixNano()
+	go func() {
+		defer close(s.done)
+		err := h.engine.MountsAndUnpauses(s.ctx, func() { close(opened) }, func(m events.Message) {
+			if m.TimeNano >= since {
+				s.event(m)
+			}
+		})
+		s.cancel(fmt.Errorf("cannot follow the engine's events: %v", err))
+	}()
+	select {
+	case <-opened:
+		return s, nil
+	case <-s.done:
+		return nil, context.Cause(s.ctx)
+	}
+}
+
+func (s *stillness) event(m events.Message) {
+	if m.Action == events.ActionUnPause {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.resumed = append(s.resumed, m.Actor.ID)
+	} else if m.Actor.Attributes["read/write"] != "false" &&
+		slices.ContainsFunc(s.volumes, func(v volume) bool { return v.name == m.Actor.ID }) {
+		s.cancel(s.spoiled(fmt.Sprintf("container %.12s began to use it", m.Actor.Attributes["container"])))
+	}
+}
+
+func (s *stillness) spoiled(why string) error {
+	return volumecopy.Refuse(s.code, "volume %s did not keep still while it was read: %s; try again",
+		s.volumes[0].name, why)
+}
+
+// confirm returns nil if nothing has written since the watch began. read has the figures of the reading.
+func (s *stillness) confirm(read treecopy.Stats) error {
+	users, err := s.host.users(s.ctx, s.volumes...)
+	if err := cmp.Or(context.Cause(s.ctx), err); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, u := range users {
+		if u.Writes && (u.active() && !u.Paused || slices.Contains(s.resumed, u.ID)) {
+			return s.spoiled("container " + u.Name + " was started, resumed or stopped")
+		}
+	}
+	for _, id := range s.paused {
+		if !slices.ContainsFunc(users, func(u user) bool { return u.ID == id && u.Paused }) {
+			return s.spoiled(fmt.Sprintf("container %.12s was stopped", id))
+		}
+	}
+	if read.Unsteady > 0 {
+		return s.spoiled("a program outside of its containers writes to it")
+	}
+	return nil
+}
+
+func (s *stillness) stop() {
+	s.cancel(nil)
+	<-s.done
+}

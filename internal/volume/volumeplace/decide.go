@@ -1,0 +1,391 @@
+package volumeplace
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// Verdict says where a task may run. The zero value leaves that to the scheduler.
+type Verdict struct {
+	// Node is the only node for the task, because it has Volume.
+	Node, Volume string
+	// Wait is why the task must not start, whatever the nodes have free.
+	Wait string
+	// Prefer is a node that the task should get if it fits there.
+	Prefer string
+	// Avoid has constraints that the scheduler must add. Suit has those of other services that will need the node too.
+	Avoid, Suit []string
+	// Left has the volumes with data that the task starts without.
+	Left []Place
+	// Alike is set if the service's other replicas without a home get the same verdict.
+	Alike bool
+}
+
+// Place is a volume on a node.
+type Place struct{ Volume, Node string }
+
+// decision has the facts for one verdict.
+type decision struct {
+	*Index
+	snap        *cluster.Snapshot
+	service     *cluster.Service
+	task        *cluster.Task
+	volumes     []volume
+	constraints []scheduler.Constraint
+	// home is the node on which the task's slot has run, "" if there is none.
+	home string
+	job  bool
+	left []Place
+}
+
+// Decide returns where a task of a replicated service or job may run.
+func (ix *Index) Decide(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task) Verdict {
+	if First(t.Spec.ContainerSpec) == "" {
+		return Verdict{}
+	}
+	d := decision{
+		Index: ix, snap: snap, service: s, task: t, volumes: volumesOf(t, nil), constraints: parsed(&t.Spec),
+		home: t.Labels[cluster.LabelVolumeNode], job: s.Spec.Mode.ReplicatedJob != nil,
+	}
+	var v Verdict
+	if Stays(s) {
+		v = d.withData()
+	} else {
+		v = d.withMoves()
+	}
+	if v.Wait != "" {
+		return v
+	}
+	v.Left = d.left
+	if v.Node != "" {
+		return v
+	}
+	for _, vol := range d.volumes {
+		for _, id := range BarredNodes(snap.Volume(vol.name)) {
+			v.Avoid = append(v.Avoid, "node.id!="+id)
+		}
+	}
+	return v
+}
+
+// parsed returns the constraints of a spec. As for the scheduler, a list that does not parse is empty.
+func parsed(spec *swarm.TaskSpec) []scheduler.Constraint {
+	list, _ := scheduler.ParseConstraints(constraintsOf(spec))
+	return list
+}
+
+func meets(n *cluster.Node, constraints []scheduler.Constraint) bool {
+	return !slices.ContainsFunc(constraints, func(c scheduler.Constraint) bool { return !c.Matches(n) })
+}
+
+// takesTasks reports whether the node is up and active.
+func takesTasks(n *cluster.Node) bool {
+	return n != nil && n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
+}
+
+// severalReplicas reports whether the service has a volume of a name on each of its nodes.
+func severalReplicas(s *cluster.Service) bool {
+	m := s.Spec.Mode
+	return m.Global != nil || m.GlobalJob != nil ||
+		m.Replicated != nil && m.Replicated.Replicas != nil && *m.Replicated.Replicas > 1
+}
+
+// withMoves decides for a task that need not stay with its volumes, but goes along when users move one.
+func (d *decision) withMoves() (v Verdict) {
+	for _, vol := range d.volumes {
+		switch moved := d.snap.Volume(vol.name); {
+		case moved.Held(d.home):
+			return Verdict{Wait: statuscode.VolumeMoving.Text(vol.name)}
+		case moved != nil && (v.Prefer == "" || moved.OutdatedOn(d.home)):
+			v.Prefer = moved.Follow(d.home)
+		}
+	}
+	return v
+}
+
+// withData decides for a task that goes where its volumes are.
+func (d *decision) withData() Verdict {
+	var common []string // the nodes that have all volumes that exist
+	var all []Place
+	own := false // the task has a name to itself
+	for _, vol := range d.volumes {
+		sole := vol.ofSlot || !severalReplicas(d.service)
+		own = own || sole
+		nodes, wait := d.nodesFor(vol.name, sole)
+		if wait != "" {
+			return Verdict{Wait: wait}
+		}
+		if len(all) == 0 {
+			common = slices.Clone(nodes)
+		} else if len(nodes) > 0 {
+			common = slices.DeleteFunc(common, func(id string) bool { return !slices.Contains(nodes, id) })
+		}
+		for _, id := range nodes {
+			all = append(all, Place{vol.name, id})
+		}
+	}
+	switch {
+	case len(all) > 0 && len(common) == 0:
+		return Verdict{Wait: d.apart(all)}
+	case len(all) > 0:
+		return d.oneOf(common, all)
+	}
+	if !own {
+		if p, ok := d.unclaimed(); ok {
+			return d.on(p)
+		}
+	}
+	// The node may not have reported yet, or the name depends on the node.
+	if p := (Place{First(d.task.Spec.ContainerSpec), d.home}); d.home != "" && !d.job && len(d.left) == 0 {
+		if len(d.volumes) > 0 {
+			p.Volume = d.volumes[0].name
+		}
+		if !d.excludedByName(d.home) {
+			return d.on(p)
+		}
+		d.left = append(d.left, p)
+	}
+	if !own {
+		return Verdict{Alike: d.home == ""}
+	}
+	return Verdict{Prefer: cmp.Or(d.lastUsed(), d.linkedNode()), Suit: d.constraintsOfSharers()}
+}
+
+// nodesFor returns the nodes whose volume of that name may be the task's. Unless the task is the sole replica with the
+// name, only its home counts.
+func (d *decision) nodesFor(name string, sole bool) (nodes []string, wait string) {
+	v := d.snap.Volume(name)
+	if d.home != "" && !d.job {
+		home := v.Follow(d.home)
+		n := d.snap.Node(home)
+		switch {
+		case v.Held(home):
+			return nil, statuscode.VolumeMoving.Text(name)
+		case home == d.home && n != nil && n.ReportsVolumes() && !d.uses[name][home].has(n) &&
+			!(slices.Contains(v.Expected(), home) && WayBack(d.snap, Place{name, home}) != ""):
+			// The volume is new in the spec, or was removed there.
+		case home == d.home && d.excludedByName(home): // nobody was told that a move would end in an empty volume
+			d.left = append(d.left, Place{name, home})
+		default:
+			return []string{home}, ""
+		}
+	}
+	if !sole {
+		return nil, ""
+	}
+	nodes = d.existing(name)
+	if slices.ContainsFunc(nodes, v.Held) {
+		return nil, statuscode.VolumeMoving.Text(name)
+	}
+	var kept []string
+	for _, id := range nodes {
+		// A job runs again long after any warning, and its work is on the data of the service.
+		if d.job && len(d.users(name, id)) > 0 || !d.excludedByName(id) && !d.keptApart(name, id) {
+			kept = append(kept, id)
+		}
+	}
+	if len(kept) == 0 && !slices.ContainsFunc(d.left, func(p Place) bool { return p.Volume == name }) {
+		for _, id := range nodes {
+			d.left = append(d.left, Place{name, id})
+		}
+	}
+	return d.inUse(name, kept), ""
+}
+
+// inUse returns those of the nodes on which a service with one replica uses the volume and the task may run, or all if
+// there are none. What earlier tasks have left under the name elsewhere is not that service's data.
+func (d *decision) inUse(name string, nodes []string) []string {
+	used := slices.DeleteFunc(slices.Clone(nodes), func(id string) bool {
+		n := d.snap.Node(id)
+		return n != nil && !meets(n, d.constraints) ||
+			!slices.ContainsFunc(d.users(name, id), func(s *cluster.Service) bool { return !severalReplicas(s) })
+	})
+	if len(used) == 0 {
+		return nodes
+	}
+	return used
+}
+
+// existing returns the holders of a volume. A removed node counts while it is the only holder or another service waits
+// for it, and until the user gives up its data.
+func (d *decision) existing(name string) []string {
+	nodes := d.withoutMissing(name, d.holders(d.snap, name))
+	removed := func(id string) bool { return d.snap.Node(id) == nil }
+	if home := d.snap.Volume(name).Follow(d.home); len(nodes) == 0 && d.job && home != "" && removed(home) {
+		nodes = []string{home}
+	}
+	others := slices.ContainsFunc(nodes, func(id string) bool { return !removed(id) })
+	return slices.DeleteFunc(nodes, func(id string) bool {
+		switch {
+		case !removed(id):
+			return false
+		case len(d.users(name, id)) > 0:
+			return gaveUp(d.task) && !d.job // a job has nothing to do before that service runs again
+		}
+		return others || gaveUp(d.task)
+	})
+}
+
+// users returns the other services, without jobs, that use the volume on a node or wait for it.
+func (d *decision) users(name, node string) (users []*cluster.Service) {
+	for _, id := range d.claimants(d.snap, name, node) {
+		s := d.snap.Service(id)
+		if s != nil && id != d.service.ID && s.Spec.Mode.ReplicatedJob == nil && s.Spec.Mode.GlobalJob == nil {
+			users = append(users, s)
+		}
+	}
+	return users
+}
+
+// excludedByName reports whether a constraint on the id or the hostname of nodes keeps the task from the node.
+func (d *decision) excludedByName(id string) bool {
+	n := d.snap.Node(id)
+	return n != nil && slices.ContainsFunc(d.constraints, func(c scheduler.Constraint) bool {
+		return (strings.EqualFold(c.Key, "node.id") || strings.EqualFold(c.Key, "node.hostname")) && !c.Matches(n)
+	})
+}
+
+// keptApart reports whether the volume on the node belongs to a service with which the task can share no node, as a
+// primary database and its standby have the same name for different data.
+func (d *decision) keptApart(name, id string) bool {
+	n := d.snap.Node(id)
+	if n == nil || d.job || meets(n, d.constraints) {
+		return false
+	}
+	return slices.ContainsFunc(d.users(name, id), func(s *cluster.Service) bool {
+		theirs := parsed(&s.Spec.TaskTemplate)
+		return len(theirs) > 0 && meets(n, theirs) && !d.anyNode(func(n *cluster.Node) bool {
+			return meets(n, theirs) && meets(n, d.constraints)
+		})
+	})
+}
+
+func (d *decision) anyNode(f func(*cluster.Node) bool) bool {
+	for n := range d.snap.Nodes() {
+		if f(n) {
+			return true
+		}
+	}
+	return false
+}
+
+// oneOf chooses among nodes that each have all of the task's volumes.
+func (d *decision) oneOf(nodes []string, all []Place) Verdict {
+	name := all[0].Volume
+	narrow := func(keep func(id string) bool) {
+		if kept := slices.DeleteFunc(slices.Clone(nodes), func(id string) bool { return !keep(id) }); len(kept) > 0 {
+			nodes = kept
+		}
+	}
+	usedBySeveral := func(id string) bool {
+		return slices.ContainsFunc(d.volumes, func(v volume) bool {
+			return slices.ContainsFunc(d.users(v.name, id), severalReplicas)
+		})
+	}
+	if len(nodes) > 1 {
+		narrow(func(id string) bool { n := d.snap.Node(id); return n == nil || meets(n, d.constraints) })
+		narrow(func(id string) bool { return id == d.snap.Volume(name).Follow(d.home) })
+	}
+	// A service on several nodes has made a volume on each. Those that have stayed empty are no rivals.
+	if len(nodes) > 1 && !slices.ContainsFunc(nodes, func(id string) bool { return !usedBySeveral(id) }) {
+		if narrow(func(id string) bool { return d.size(id) > 0 }); d.size(nodes[0]) == 0 {
+			narrow(func(id string) bool { return takesTasks(d.snap.Node(id)) })
+			nodes = nodes[:1]
+		}
+	}
+	if len(nodes) > 1 {
+		return Verdict{Wait: d.ambiguous(name, nodes)}
+	}
+	if !d.reports(Place{name, nodes[0]}) && d.home == "" { // another service is about to start there with nothing
+		others := slices.DeleteFunc(all, func(p Place) bool { return !d.reports(p) || p.Node == nodes[0] })
+		d.left = append(d.left, others...)
+	}
+	return d.on(Place{name, nodes[0]})
+}
+
+func (d *decision) reports(p Place) bool {
+	u := d.uses[p.Volume][p.Node]
+	return u != nil && u.reported
+}
+
+// size returns the bytes that the task's volumes are known to have on a node.
+func (d *decision) size(id string) (bytes int64) {
+	if n := d.snap.Node(id); n != nil {
+		for _, vol := range d.volumes {
+			v, _ := n.Volume(vol.name)
+			bytes += max(v.Size, 0)
+		}
+	}
+	return bytes
+}
+
+// unclaimed returns a volume for one of several replicas that no other replica of the service has: one that can be
+// used now if there is one, and of these the largest.
+func (d *decision) unclaimed() (best Place, ok bool) {
+	var free, excluded []Place
+	for _, vol := range d.volumes {
+		for _, id := range d.holders(d.snap, vol.name) {
+			switch n := d.snap.Node(id); {
+			case n == nil || slices.Contains(d.claimants(d.snap, vol.name, id), d.service.ID):
+			case meets(n, d.constraints):
+				free = append(free, Place{vol.name, id})
+			case len(d.users(vol.name, id)) == 0:
+				excluded = append(excluded, Place{vol.name, id})
+			}
+		}
+	}
+	if len(free) == 0 {
+		if d.home == "" {
+			d.left = append(d.left, excluded...)
+		}
+		return best, false
+	}
+	unusable := func(p Place) int {
+		if takesTasks(d.snap.Node(p.Node)) {
+			return 0
+		}
+		return 1
+	}
+	return slices.MinFunc(free, func(a, b Place) int {
+		return cmp.Or(unusable(a)-unusable(b), cmp.Compare(d.size(b.Node), d.size(a.Node)))
+	}), true
+}
+
+// on returns the verdict for a task whose data is on a node.
+func (d *decision) on(p Place) Verdict {
+	v := Verdict{Node: p.Node, Volume: p.Volume}
+	n := d.snap.Node(p.Node)
+	switch why, outdated := Barred(d.snap, d.task, p.Node); {
+	case outdated:
+		v.Wait = statuscode.VolumeUndecided.Text(why + "; 'miniswarm volume ls' shows where its volumes are")
+	case why != "":
+		v.Wait = why
+	case n == nil:
+		v.Wait = d.lost(p)
+	case d.missing(p.Node) != "":
+		v.Wait = d.missing(p.Node)
+	case !meets(n, d.constraints):
+		v.Wait = d.excluded(p)
+	}
+	return v
+}
+
+// lastUsed returns a node on which a task has had one of the volumes although the node does not report it (yet).
+func (d *decision) lastUsed() string {
+	for _, vol := range d.volumes {
+		for _, id := range slices.Sorted(maps.Keys(d.uses[vol.name])) {
+			if d.uses[vol.name][id].ended > 0 && d.snap.Node(id) != nil {
+				return id
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,96 @@
+package volumeplace
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/internal/settings"
+)
+
+// Stays reports whether the tasks of a service go where their local volumes are.
+func Stays(s *cluster.Service) bool {
+	return (s.Spec.Mode.Global == nil && s.Spec.Mode.GlobalJob == nil) &&
+		First(s.Spec.TaskTemplate.ContainerSpec) != "" && settings.StayWithVolumes.Bool(s.Spec.Labels)
+}
+
+// Home returns the node on which the task has or expects its data, "" if there is none.
+func Home(t *cluster.Task) string {
+	if t.NodeID != "" && !neverRan(t) && First(t.Spec.ContainerSpec) != "" {
+		return t.NodeID
+	}
+	return t.Labels[cluster.LabelVolumeNode]
+}
+
+// neverRan reports whether its node has rejected the task. A task that was evicted may have run for long.
+func neverRan(t *cluster.Task) bool {
+	return t.Status.State == swarm.TaskStateRejected && !statuscode.Evicted.In(t.Status.Message)
+}
+
+// gaveUp reports whether the user has given up the data that the task's slot had on a removed node.
+func gaveUp(t *cluster.Task) bool {
+	node, ok := t.Labels[cluster.LabelVolumeNode]
+	return ok && node == ""
+}
+
+// Record returns the one of a slot's tasks that knows where the slot's data is, nil if none does.
+func Record(slot []*cluster.Task) (record *cluster.Task) {
+	rank := func(t *cluster.Task) int {
+		switch {
+		case t.Running():
+			return 3
+		case t.Wanted():
+			return 2
+		case t.DesiredState != swarm.TaskStateRemove:
+			return 1
+		}
+		return 0
+	}
+	for _, t := range slot {
+		if (Home(t) != "" || gaveUp(t) || statuscode.VolumeLost.In(t.Status.Err)) &&
+			(record == nil || cmp.Or(rank(t)-rank(record), t.CreatedAt.Compare(record.CreatedAt)) > 0) {
+			record = t
+		}
+	}
+	return record
+}
+
+// Labels returns the labels for a new task of a slot that has these tasks. They name the node that has the slot's data.
+func Labels(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []*cluster.Task) map[string]string {
+	record := Record(slot)
+	if record == nil {
+		return nil
+	}
+	home := Home(record)
+	// Only a change that comes after the loss was shown gives up the data.
+	waited := record.NodeID == "" && (statuscode.VolumeLost.In(record.Status.Err) || snap.Node(home) == nil)
+	forced := t.Spec.ForceUpdate > record.Spec.ForceUpdate
+	changed := forced || !slices.Equal(constraintsOf(&t.Spec), constraintsOf(&record.Spec))
+	// Between its runs, a job has no task that waits. A forced run begins at once, so it comes after the loss.
+	if forced && s.Spec.Mode.ReplicatedJob != nil && cluster.Terminal(record.Status.State) {
+		waited = waited || slices.ContainsFunc(Names(t, nil), func(name string) bool {
+			return snap.Node(snap.Volume(name).Follow(home)) == nil
+		})
+	}
+	switch {
+	case !Stays(s):
+		if home == "" || !slices.ContainsFunc(Names(t, nil), func(name string) bool { return snap.Volume(name) != nil }) {
+			return nil // only a volume that users move takes such a replica along
+		}
+	case waited && changed:
+		home = ""
+	case home == "" && !gaveUp(record):
+		return nil
+	}
+	return map[string]string{cluster.LabelVolumeNode: home}
+}
+
+func constraintsOf(spec *swarm.TaskSpec) []string {
+	if spec.Placement == nil {
+		return nil
+	}
+	return spec.Placement.Constraints
+}

@@ -1,0 +1,113 @@
+package volumeplace
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+)
+
+// WayBack says how to go on from a copy of a volume that has gone from its node. It returns "" if there is no copy.
+func WayBack(snap *cluster.Snapshot, p Place) string {
+	if restore := fromCopy(snap, p); restore != "" {
+		return "to go on from its spare copy, run " + restore
+	}
+	v := snap.Volume(p.Volume)
+	if v == nil {
+		return ""
+	}
+	for _, o := range slices.Backward(v.Outdated) { // the newest is last
+		if n := snap.Node(o.Node); n != nil && o.MovedTo == p.Node {
+			if _, has := n.Volume(p.Volume); has {
+				return fmt.Sprintf("to go on from its outdated copy, run 'miniswarm volume move --from-copy %s %s'",
+					p.Volume, nodeName(snap, o.Node))
+			}
+		}
+	}
+	return ""
+}
+
+// givesUp reports whether the task may start without the data that a volume had on a node. A job does not decide that
+// for a service.
+func (d *decision) givesUp(p Place) bool {
+	return gaveUp(d.task) && (!d.job || len(d.users(p.Volume, p.Node)) == 0)
+}
+
+// missing says why the task must not start on the node: a volume has gone from there, and a copy can bring it back.
+func (d *decision) missing(node string) string {
+	for _, vol := range d.volumes {
+		p := Place{vol.name, node}
+		if !d.snap.VolumeMissing(p.Volume, node) || d.givesUp(p) {
+			continue
+		}
+		if back := WayBack(d.snap, p); back != "" {
+			return statuscode.VolumeMissing.Text(p.Volume, nodeName(d.snap, node), fmt.Sprintf(
+				"%s; to start without the data, run 'miniswarm service update --force %s'", back, d.service.Spec.Name))
+		}
+	}
+	return ""
+}
+
+// withoutMissing drops from a volume's nodes those from which it has gone, unless the task must wait for that data or
+// may as well start there again.
+func (d *decision) withoutMissing(name string, nodes []string) []string {
+	several := len(nodes) > 1
+	return slices.DeleteFunc(nodes, func(id string) bool {
+		p, n := Place{name, id}, d.snap.Node(id)
+		return d.snap.VolumeMissing(name, id) && (d.givesUp(p) || WayBack(d.snap, p) == "") &&
+			(several || !takesTasks(n) || !meets(n, d.constraints))
+	})
+}
+
+// vanished returns the warning for a task that starts although one of its volumes is gone, "" if none is.
+func (ix *Index) vanished(snap *cluster.Snapshot, t *cluster.Task, slot []*cluster.Task, v Verdict) string {
+	home := t.Labels[cluster.LabelVolumeNode]
+	for _, name := range Names(t, nil) {
+		node := ix.goneFrom(snap, name, home, slot, v)
+		if node == "" {
+			continue
+		}
+		start := "an empty volume " + name
+		if u := ix.uses[name][v.Node]; u != nil && u.reported {
+			start = "the volume " + placesText(snap, []Place{{name, v.Node}})
+		}
+		text := fmt.Sprintf("starts with %s, because node %s no longer has its data", start, nodeName(snap, node))
+		if restore := fromCopy(snap, Place{name, node}); restore != "" {
+			text += "; the spare copy stays, and is not renewed unless you run 'miniswarm volume copy --force'"
+		} else if snap.Volume(name) == nil { // nodes do not report what a person has created so
+			text += " (unless you created that volume by hand, on NFS or with another driver)"
+		}
+		return text
+	}
+	return ""
+}
+
+// goneFrom returns the node that has had the slot's volume and has it no more, "" if there is none.
+func (ix *Index) goneFrom(snap *cluster.Snapshot, name, home string, slot []*cluster.Task, v Verdict) string {
+	decided := snap.Volume(name)
+	for _, id := range decided.Expected() {
+		if snap.VolumeMissing(name, id) && (home == "" && v.Node == "" || id == v.Node || id == decided.Follow(home)) {
+			return id
+		}
+	}
+	if record := Record(slot); record != nil {
+		last := Home(record)
+		ran := func(t *cluster.Task) bool {
+			c := t.Status.ContainerStatus
+			return t.NodeID == last && c != nil && c.ContainerID != "" && slices.Contains(Names(t, nil), name)
+		}
+		if n := snap.Node(last); n != nil && n.LacksVolume(name) && !ix.InUse([]string{name}, last) &&
+			!decided.OutdatedOn(last) && slices.ContainsFunc(slot, ran) {
+			return last
+		}
+	}
+	if decided != nil && len(ix.holders(snap, name)) == 0 { // as after 'volume rm'
+		for _, c := range decided.Copies {
+			if n := snap.Node(c.From); n != nil && n.LacksVolume(name) && !c.Taken.IsZero() {
+				return c.From
+			}
+		}
+	}
+	return ""
+}

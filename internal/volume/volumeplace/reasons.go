@@ -1,0 +1,153 @@
+package volumeplace
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// maxNamed is how many nodes or volumes a text names.
+const maxNamed = 6
+
+// sized returns the name of a volume's node, with the volume's size if that is known.
+func sized(snap *cluster.Snapshot, p Place) string {
+	n := snap.Node(p.Node)
+	if n == nil {
+		return nodeName(snap, p.Node) + " (removed)"
+	}
+	if snap.VolumeMissing(p.Volume, p.Node) {
+		return nodeName(snap, p.Node) + " (missing)"
+	}
+	if v, ok := n.Volume(p.Volume); ok && v.Size != cluster.UnknownSize {
+		return nodeName(snap, p.Node) + " (" + scheduler.FormatBytes(v.Size) + ")"
+	}
+	return nodeName(snap, p.Node)
+}
+
+// list joins the first few of the items, sorted.
+func list(items []string) string {
+	items = slices.Compact(slices.SortedFunc(slices.Values(items), scheduler.CompareNames))
+	if more := len(items) - maxNamed; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:maxNamed], ", "), more)
+	}
+	return strings.Join(items, ", ")
+}
+
+func nodesWith(snap *cluster.Snapshot, name string, nodes []string) string {
+	var items []string
+	for _, id := range nodes {
+		items = append(items, sized(snap, Place{name, id}))
+	}
+	return list(items)
+}
+
+func placesText(snap *cluster.Snapshot, places []Place) string {
+	var items []string
+	for _, p := range places {
+		items = append(items, p.Volume+" on "+sized(snap, p))
+	}
+	return list(items)
+}
+
+// ambiguous says that several nodes have a volume of the name.
+func (d *decision) ambiguous(name string, nodes []string) string {
+	const choose = "choose one with the constraint node.hostname==NODE"
+	advice := choose + ", or remove the others with 'miniswarm volume rm --node NODE " + name + "'"
+	for _, id := range nodes {
+		if how := HowToGoOn(d.snap, nil, Place{name, id}); how != "" {
+			advice = nodeName(d.snap, id) + " does not answer, but " + how
+			break
+		}
+		if n := d.snap.Node(id); n == nil || n.Status.State == swarm.NodeStateDown {
+			advice = choose + "; remove none while " + nodeName(d.snap, id) + " is out of reach"
+		}
+	}
+	return statuscode.VolumeUndecided.Text(fmt.Sprintf("there is a volume %s on each of %s; %s",
+		name, nodesWith(d.snap, name, nodes), advice) + RejoinHint(d.snap, name))
+}
+
+// RejoinHint helps to choose among the nodes that have a name. A machine that joins again is a new node, so the cluster
+// cannot tell that its data is what a move has left behind. The text begins with a semicolon, or is empty.
+func RejoinHint(snap *cluster.Snapshot, name string) string {
+	if v := snap.Volume(name); v != nil {
+		for _, o := range v.Outdated {
+			if snap.Node(o.Node) == nil && snap.Node(o.MovedTo) != nil {
+				return "; the data was moved to " + nodeName(snap, o.MovedTo) + " from a node that was removed, " +
+					"so if that machine has joined again, its volume is outdated"
+			}
+		}
+	}
+	return ""
+}
+
+// apart says that no node has all of the task's volumes.
+func (d *decision) apart(all []Place) string {
+	return statuscode.VolumeUndecided.Text("no node has all its volumes: " + placesText(d.snap, all) +
+		"; bring them together with 'miniswarm volume move VOLUME NODE', or start without some of them " +
+		"with the constraint node.hostname==NODE")
+}
+
+// excluded says that the node with the data does not meet the task's constraints.
+func (d *decision) excluded(p Place) string {
+	advice := fmt.Sprintf("take the data to a node that does with 'miniswarm volume move %s NODE', or start without it "+
+		"with 'miniswarm service update --stay-with-volumes=false %s'", p.Volume, d.service.Spec.Name)
+	if folder := folderOf(d.service, p.Volume); folder != "" {
+		advice = fmt.Sprintf("%s; change the constraints, or start without it with "+
+			"'miniswarm service update --stay-with-volumes=false %s'", staysInFolder(folder), d.service.Spec.Name)
+	}
+	// A person may have copied the data by hand, and a move refuses such a target.
+	others := slices.DeleteFunc(d.holders(d.snap, p.Volume), func(id string) bool {
+		n := d.snap.Node(id)
+		return n == nil || !meets(n, d.constraints)
+	})
+	if len(others) > 0 && !severalReplicas(d.service) {
+		advice += "; to go on with the volume of that name on " + nodesWith(d.snap, p.Volume, others) +
+			", add the constraint node.hostname==NODE"
+	}
+	return statuscode.VolumeExcluded.Text(sized(d.snap, p), p.Volume, advice)
+}
+
+// afterForce says what a forced update is good for once the place's node is removed.
+func (ix *Index) afterForce(snap *cluster.Snapshot, s *cluster.Service, p Place) string {
+	others := slices.DeleteFunc(ix.holders(snap, p.Volume), func(id string) bool {
+		n := snap.Node(id)
+		return n == nil || id == p.Node || severalReplicas(s) && // as in [decision.unclaimed]
+			(slices.Contains(ix.claimants(snap, p.Volume, id), s.ID) || !meets(n, parsed(&s.Spec.TaskTemplate)))
+	})
+	if len(others) == 0 {
+		return "to start without the data"
+	}
+	return "to go on with the volume of that name on " + nodesWith(snap, p.Volume, others)
+}
+
+// lost says that the node with the data was removed.
+func (d *decision) lost(p Place) string {
+	advice := fmt.Sprintf("%s, run 'miniswarm service update --force %s'",
+		d.afterForce(d.snap, d.service, p), d.service.Spec.Name)
+	if restore := fromCopy(d.snap, p); restore != "" {
+		advice = "to go on from its spare copy, run " + restore + "; " + advice
+	}
+	return statuscode.VolumeLost.Text(p.Volume, nodeName(d.snap, p.Node), advice)
+}
+
+// fromCopy returns the command that goes on from the newest spare copy of a volume, "" if there is none.
+func fromCopy(snap *cluster.Snapshot, p Place) string {
+	var newest cluster.SpareCopy
+	if v := snap.Volume(p.Volume); v != nil {
+		for _, c := range v.Copies {
+			if v.Follow(c.From) == p.Node && c.Node != p.Node && snap.Node(c.Node) != nil && c.Taken.After(newest.Taken) {
+				newest = c
+			}
+		}
+	}
+	if newest.Node == "" {
+		return ""
+	}
+	return fmt.Sprintf("'miniswarm volume move --from-copy %s %s'", p.Volume, nodeName(snap, newest.Node))
+}

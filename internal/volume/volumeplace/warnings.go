@@ -1,0 +1,243 @@
+package volumeplace
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+)
+
+// maxSlots is how many replicas of a service the warnings look at.
+const maxSlots = 1000
+
+// Warnings returns what a person must know about volumes when a service is created or changed. snap is the cluster
+// before the change, and old is nil for a new service.
+func Warnings(snap *cluster.Snapshot, old, s *cluster.Service) []string {
+	warnings := changedOptions(snap, old, s)
+	if First(s.Spec.TaskTemplate.ContainerSpec) == "" {
+		return warnings
+	}
+	warnings = append(warnings, twoWriters(old, s)...)
+	switch m := s.Spec.Mode; {
+	case Stays(s):
+		warnings = append(warnings, furtherReplicas(old, s)...)
+		return append(warnings, predict(snap, s)...)
+	case m.Global == nil && m.GlobalJob == nil && (old == nil || Stays(old)):
+		return append(warnings, setFree(snap, s)...)
+	}
+	return warnings
+}
+
+// slots returns the slots of a service's replicas after a change. One slot stands for a job.
+func slots(snap *cluster.Snapshot, s *cluster.Service) (nums []int) {
+	r := s.Spec.Mode.Replicated
+	if r == nil {
+		return []int{0}
+	}
+	want := int(min(*cmp.Or(r.Replicas, new(uint64(1))), maxSlots))
+	for t := range snap.TasksOfService(s.ID) { // in the order of their slots
+		if t.Wanted() && len(nums) < want && !slices.Contains(nums, t.Slot) {
+			nums = append(nums, t.Slot)
+		}
+	}
+	for num := 1; len(nums) < want; num++ {
+		if !slices.Contains(nums, num) {
+			nums = append(nums, num)
+		}
+	}
+	return nums
+}
+
+func replicaName(s *cluster.Service, slot int) string {
+	if s.Spec.Mode.Replicated == nil {
+		return s.Spec.Name
+	}
+	return fmt.Sprintf("%s.%d", s.Spec.Name, slot)
+}
+
+// predict says which replicas will wait because of their volumes, and which will start without their data.
+func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
+	ix := IndexOf(snap)
+	replicas := make(map[string][]string) // by text
+	var told []Place
+	for _, num := range slots(snap, s) {
+		t, slot := Sample(s, num), slices.Collect(snap.TasksOfSlot(s.ID, num))
+		t.Labels = Labels(snap, s, t, slot)
+		v := ix.Decide(snap, s, t)
+		vanished := ix.vanished(snap, t, slot, v)
+		if v.Node != "" && s.Spec.Mode.Replicated != nil {
+			ix.Assume(t, v.Node, false)
+		}
+		left := slices.DeleteFunc(v.Left, func(p Place) bool { return slices.Contains(told, p) })
+		told = append(told, left...)
+		text := ""
+		switch {
+		case statuscode.VolumeMoving.In(v.Wait):
+		case v.Wait != "":
+			text = "will not start: " + v.Wait
+		case vanished != "":
+			text = vanished
+		case gaveUp(t) && !gaveUp(Record(slot)) && statuscode.VolumeMissing.In(Record(slot).Status.Err):
+			text = "gives up the missing data of volume " + firstName(t) + ", and starts " + with(snap, v)
+		case gaveUp(t) && !gaveUp(Record(slot)) && v.Node != "":
+			text = "no longer waits for the removed node, and starts " + with(snap, v) +
+				", which has its data only if that is the same machine or you have put the data there"
+		case gaveUp(t) && !gaveUp(Record(slot)):
+			text = "gives up the data that volume " + firstName(t) + " had on a removed node, and starts " + with(snap, v)
+		case len(left) > 0:
+			along := "to take it along, run 'miniswarm volume move " + left[0].Volume + " NODE' before such a change; "
+			if folderOf(s, left[0].Volume) != "" {
+				along = ""
+			}
+			text = fmt.Sprintf("leaves the data of volume %s behind, and starts %s; the data stays where it is; %s"+
+				"to return to it, use the constraint node.hostname==%s",
+				placesText(snap, left), with(snap, v), along, nodeName(snap, left[0].Node))
+		case v.Node != "" && !takesTasks(snap.Node(v.Node)):
+			text = "can start only on node " + sized(snap, Place{v.Volume, v.Node}) + ", which has its volume " +
+				v.Volume + " and takes no tasks now; " + howToStart(snap, s, Place{v.Volume, v.Node})
+		}
+		if text != "" {
+			replicas[text] = append(replicas[text], replicaName(s, num))
+		}
+	}
+	for text, names := range replicas {
+		warnings = append(warnings, list(names)+" "+text)
+	}
+	return fewOf(warnings)
+}
+
+// fewOf sorts warnings, and replaces the last ones of many by their number.
+func fewOf(warnings []string) []string {
+	slices.Sort(warnings)
+	if more := len(warnings) - maxNamed; more > 1 {
+		return append(warnings[:maxNamed], fmt.Sprintf("there are %d more warnings like these; "+
+			"'miniswarm volume ls' shows where the volumes are", more))
+	}
+	return warnings
+}
+
+// firstName returns a name for the volumes of a task that has some.
+func firstName(t *cluster.Task) string {
+	if names := Names(t, nil); len(names) > 0 {
+		return names[0]
+	}
+	return First(t.Spec.ContainerSpec)
+}
+
+// with says what a task finds on its node in place of its data.
+func with(snap *cluster.Snapshot, v Verdict) string {
+	if v.Node == "" {
+		return "with an empty volume"
+	}
+	return "with the volume " + placesText(snap, []Place{{v.Volume, v.Node}})
+}
+
+// setFree names the data that a service may leave behind because it no longer stays with its volumes.
+func setFree(snap *cluster.Snapshot, s *cluster.Service) []string {
+	ix := IndexOf(snap)
+	var places []Place
+	for _, num := range slots(snap, s) {
+		for _, name := range Names(Sample(s, num), nil) {
+			if slices.ContainsFunc(places, func(p Place) bool { return p.Volume == name }) {
+				continue
+			}
+			for _, id := range ix.holders(snap, name) {
+				places = append(places, Place{name, id})
+			}
+		}
+	}
+	if len(places) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("with stay-with-volumes=false, %s can start on any node, without the data of volume %s; "+
+		"to take the data along instead, leave the setting on and run 'miniswarm volume move %s NODE'",
+		s.Spec.Name, placesText(snap, places), places[0].Volume)}
+}
+
+// furtherReplicas says that the new replicas of a service that had one do not see its data.
+func furtherReplicas(old, s *cluster.Service) []string {
+	if old == nil || !Stays(old) || severalReplicas(old) || !severalReplicas(s) {
+		return nil
+	}
+	if r := old.Spec.Mode.Replicated; r != nil && r.Replicas != nil && *r.Replicas == 0 {
+		return nil
+	}
+	for _, v := range volumesOf(Sample(s, 1), nil) {
+		if !v.ofSlot {
+			return []string{fmt.Sprintf("each node has its own volume %s: replicas of %s on further nodes do not see "+
+				"the data of the first", v.name, s.Spec.Name)}
+		}
+	}
+	return nil
+}
+
+func startsFirst(s *cluster.Service) bool {
+	return s != nil && s.Spec.UpdateConfig != nil && s.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
+}
+
+// twoWriters warns of start-first on a volume, when it is set and whenever it replaces tasks.
+func twoWriters(old, s *cluster.Service) []string {
+	m := s.Spec.Mode
+	if !startsFirst(s) || m.ReplicatedJob != nil || m.GlobalJob != nil ||
+		startsFirst(old) && reflect.DeepEqual(old.Spec.TaskTemplate, s.Spec.TaskTemplate) {
+		return nil
+	}
+	for _, m := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
+		if IsLocal(m) && !m.ReadOnly {
+			return []string{fmt.Sprintf("with start-first, the old and the new container of %s write to volume %s at "+
+				"the same time during an update; unless the program is made for that, use the update order stop-first",
+				s.Spec.Name, m.Source)}
+		}
+	}
+	return nil
+}
+
+// driverOptions returns the options with which a node creates a volume that it lacks.
+func driverOptions(m mount.Mount) map[string]string {
+	if m.VolumeOptions == nil || m.VolumeOptions.DriverConfig == nil {
+		return nil
+	}
+	return m.VolumeOptions.DriverConfig.Options
+}
+
+// changedOptions says that the volumes which exist do not get the new options of their driver.
+func changedOptions(snap *cluster.Snapshot, old, s *cluster.Service) (warnings []string) {
+	if old == nil || old.Spec.TaskTemplate.ContainerSpec == nil || s.Spec.TaskTemplate.ContainerSpec == nil {
+		return nil
+	}
+	for _, m := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
+		changed := func(was mount.Mount) bool {
+			return was.Type == m.Type && was.Source == m.Source && !maps.Equal(driverOptions(was), driverOptions(m))
+		}
+		if m.Type != mount.TypeVolume || ofOneTask(m) ||
+			!slices.ContainsFunc(old.Spec.TaskTemplate.ContainerSpec.Mounts, changed) {
+			continue
+		}
+		var nodes []string
+		for t := range snap.TasksOfService(s.ID) {
+			if snap.Node(t.NodeID) != nil {
+				nodes = append(nodes, nodeName(snap, t.NodeID))
+			}
+		}
+		if len(nodes) > 0 {
+			warnings = append(warnings, fmt.Sprintf("volume %s keeps its old driver options on %s, because they count "+
+				"only when a node creates it; to apply the new ones, give the volume a new name, or remove the service "+
+				"and run 'docker volume rm %[1]s' there, which deletes what the volume has on the node's disk",
+				m.Source, list(nodes)))
+		}
+	}
+	return warnings
+}
+
+// Waits reports whether the error of a task says that the task waits because of its volumes.
+func Waits(err string) bool {
+	return statuscode.First(err, statuscode.WaitsForVolume, statuscode.VolumeMoving, statuscode.VolumeUndecided,
+		statuscode.VolumeLost) != nil
+}

@@ -1,0 +1,241 @@
+// Package volumereport finds the named volumes on a node's own disk, and their sizes.
+//
+// A [Tracker] makes the report that is part of the node's description. Every change of that is a write to the log, so
+// the sizes in it are rough and change rarely. The leader asks for exact ones with [Ask].
+package volumereport
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/volume"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
+)
+
+// Limit is the number of volumes that a node reports at most.
+const Limit = cluster.MaxNodeVolumes
+
+const (
+	// listLimit is how long the engine may take to list its volumes.
+	listLimit = 10 * time.Second
+	// listEvery is the period of listings without an event, in case the engine has dropped one.
+	listEvery = time.Minute
+	// eventPause lets one listing answer many events.
+	eventPause = 100 * time.Millisecond
+	// retryPause follows a failure of the engine.
+	retryPause = time.Second
+)
+
+// Engine is the part of the Docker Engine that knows about volumes.
+type Engine interface {
+	// NamedVolumes lists the volumes. It may include anonymous ones.
+	NamedVolumes(ctx context.Context) ([]*volume.Volume, error)
+	// AllContainers lists the containers, running or not.
+	AllContainers(ctx context.Context) ([]container.Summary, error)
+	// VolumeEvents calls opened when the stream is open, and then each for every event of a volume, until the stream
+	// breaks.
+	VolumeEvents(ctx context.Context, opened, each func()) error
+}
+
+// Tracker keeps a node's report up to date while Run runs. A nil Tracker reports no volumes.
+type Tracker struct {
+	engine  Engine
+	changed func()
+	// listing is full during a listing and the call of changed. Who waits for it knows that the leader was told.
+	listing                   chan struct{}
+	listDue, sizesDue         wakeup.Signal
+	background, onCall, disks meter
+
+	mu       sync.Mutex
+	volumes  map[string]*entry // guarded by mu; by name
+	omitted  int               // guarded by mu; volumes beyond the Limit
+	quiet    time.Duration     // guarded by mu; the least time between two reports of sizes
+	reported time.Time         // guarded by mu; when sizes were reported last
+}
+
+// entry is what is known about one volume.
+type entry struct {
+	// engine is nil until the engine has listed the volume.
+	engine *volume.Volume
+	// reported is the size in the report, and size the latest one.
+	reported, size int64
+	// took is how long the last measurement took.
+	took time.Duration
+}
+
+// NewTracker returns a tracker that calls changed after each change of its report. It returns nil for a nil engine.
+func NewTracker(e Engine, changed func()) *Tracker {
+	if e == nil {
+		return nil
+	}
+	return &Tracker{
+		engine: e, changed: changed, listing: make(chan struct{}, 1), listDue: wakeup.New(), sizesDue: wakeup.New(),
+		background: newMeter(), onCall: newMeter(), disks: newMeter(), volumes: map[string]*entry{},
+	}
+}
+
+// Assume sets the report from before the daemon's restart. It holds until the engine answers.
+func (t *Tracker) Assume(last []cluster.NodeVolume) {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, v := range last {
+		t.volumes[v.Name] = &entry{reported: v.Size, size: v.Size}
+	}
+}
+
+// Report returns the volumes for the node's description.
+func (t *Tracker) Report() (volumes []cluster.NodeVolume) {
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(t.volumes)) {
+		volumes = append(volumes, cluster.NodeVolume{Name: name, Size: t.volumes[name].reported})
+	}
+	return volumes
+}
+
+// Run follows the engine and measures the volumes until ctx ends.
+func (t *Tracker) Run(ctx context.Context) error {
+	if t == nil {
+		return nil
+	}
+	var g errgroup.Group
+	g.Go(func() error { return t.measureForever(ctx) })
+	g.Go(func() error {
+		for {
+			_ = t.engine.VolumeEvents(ctx, t.listDue.Send, t.handleEvent) // the agent logs that the engine is gone
+			if !retry.Sleep(ctx, retryPause) {
+				return context.Cause(ctx)
+			}
+		}
+	})
+	for {
+		select {
+		case <-ctx.Done():
+			return g.Wait()
+		case <-t.listDue:
+		case <-time.After(listEvery):
+		}
+		pause := eventPause
+		if t.Refresh(ctx) != nil {
+			pause = retryPause
+			t.listDue.Send()
+		}
+		retry.Sleep(ctx, pause)
+	}
+}
+
+func (t *Tracker) handleEvent() {
+	t.listDue.Send()
+	t.sizesDue.Send() // a volume that was mounted or unmounted may have another size
+}
+
+// Refresh asks the engine now. When it returns without an error, changed has been called for what the engine said.
+// After an error the last report stays.
+func (t *Tracker) Refresh(ctx context.Context) error {
+	if t == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, listLimit)
+	defer cancel()
+	select {
+	case t.listing <- struct{}{}:
+		defer func() { <-t.listing }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	all, err := t.engine.NamedVolumes(ctx)
+	if err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(v *volume.Volume) bool { return !reportable(v) })
+	var users map[string][]container.Summary
+	if len(all) > Limit {
+		if users, err = t.users(ctx); err != nil {
+			return err
+		}
+	}
+	if t.replace(all, users) {
+		t.changed()
+		t.sizesDue.Send()
+	}
+	return nil
+}
+
+// users returns the containers that mount each volume.
+func (t *Tracker) users(ctx context.Context) (map[string][]container.Summary, error) {
+	containers, err := t.engine.AllContainers(ctx)
+	users := map[string][]container.Summary{}
+	for _, c := range containers {
+		for _, m := range c.Mounts {
+			if known := users[m.Name]; len(known) == 0 || known[len(known)-1].ID != c.ID { // it may have two mounts
+				users[m.Name] = append(known, c)
+			}
+		}
+	}
+	return users, err
+}
+
+// replace makes the engine's volumes the report, and says whether their names have changed.
+func (t *Tracker) replace(all []*volume.Volume, users map[string][]container.Summary) (changed bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	// Beyond the limit, volumes in use come first. Then come those in the last report, of which the large ones stay.
+	rank := func(v *volume.Volume) (used, known int, size int64) {
+		if e := t.volumes[v.Name]; e != nil {
+			known, size = 1, e.size
+		}
+		return min(len(users[v.Name]), 1), known, size
+	}
+	slices.SortFunc(all, func(a, b *volume.Volume) int {
+		usedA, knownA, sizeA := rank(a)
+		usedB, knownB, sizeB := rank(b)
+		return cmp.Or(usedB-usedA, knownB-knownA, cmp.Compare(sizeB, sizeA), strings.Compare(a.Name, b.Name))
+	})
+	t.omitted = max(0, len(all)-Limit)
+	next := map[string]*entry{}
+	for _, v := range all[:len(all)-t.omitted] {
+		e := t.volumes[v.Name]
+		if e == nil {
+			e, changed = &entry{reported: cluster.UnknownSize, size: cluster.UnknownSize}, true
+			t.quiet = 0 // a new volume grows fast
+		}
+		e.engine, next[v.Name] = v, e
+	}
+	changed = changed || len(next) != len(t.volumes)
+	t.volumes = next
+	return changed
+}
+
+// anonymousLabel is on anonymous volumes since Docker Engine 23. Before that, only their names show what they are.
+const anonymousLabel = "com.docker.volume.anonymous"
+
+var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// reportable reports whether a volume has a name and keeps its data on this node. A name that begins with a dot is a
+// directory that the engine has found among its volumes, such as the staging place of copies.
+func reportable(v *volume.Volume) bool {
+	if v == nil {
+		return false
+	}
+	_, anonymous := v.Labels[anonymousLabel]
+	return !anonymous && !anonymousName.MatchString(v.Name) && !strings.HasPrefix(v.Name, ".") &&
+		v.Name != "lost+found" && volumeplace.OnDisk(v.Driver, v.Options)
+}

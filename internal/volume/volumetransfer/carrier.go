@@ -1,0 +1,227 @@
+package volumetransfer
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+)
+
+const (
+	// idleLook is the time between two looks at the cluster, and heldLook the time while replicas wait. A look at a
+	// cluster that has never moved or copied a volume reads one number.
+	idleLook = time.Second
+	heldLook = 20 * time.Millisecond
+	// maxCopies is how many transfers make their first copy at a time.
+	maxCopies = 4
+)
+
+// Store is the part of the replicated store that a Carrier uses.
+type Store interface {
+	Snapshot() *cluster.Snapshot
+	Read(ctx context.Context) (*cluster.Snapshot, error)
+	Update(ctx context.Context, fn func(*cluster.Snapshot) (*cluster.Txn, error)) (uint64, error)
+	Propose(ctx context.Context, txn *cluster.Txn) (uint64, error)
+}
+
+// Config has what a Carrier needs.
+type Config struct {
+	Store  Store
+	Nodes  Nodes
+	IDs    cluster.IDs
+	Logger *slog.Logger
+	Now    func() time.Time
+}
+
+// Carrier answers requests for transfers, and carries them out while Run runs. It may be used concurrently.
+type Carrier struct {
+	cfg    Config
+	wake   wakeup.Signal
+	copies chan struct{} // has an element for each transfer that makes its first copy
+
+	mu   sync.Mutex
+	work map[workKey]*work // guarded by mu, as are the attempts in it
+}
+
+// workKey names a step of a transfer, or the leftover of a transfer in one volume.
+type workKey struct {
+	transfer string
+	step     cluster.TransferStep
+	volume   string
+}
+
+// work is the attempt at a step, with the goroutine that makes its calls.
+type work struct {
+	attempt
+	// stop ends the calls. It is nil until they have been started.
+	stop context.CancelFunc
+}
+
+// New returns a Carrier.
+func New(cfg Config) *Carrier {
+	return &Carrier{cfg: cfg, wake: wakeup.New(), copies: make(chan struct{}, maxCopies), work: map[workKey]*work{}}
+}
+
+// Run carries out transfers until ctx ends. Only the leader runs it.
+func (c *Carrier) Run(ctx context.Context) error {
+	var calls sync.WaitGroup
+	defer func() {
+		c.forget(nil)
+		calls.Wait()
+	}()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-c.wake:
+		case <-timer.C:
+		}
+		timer.Reset(c.look(ctx, &calls))
+	}
+}
+
+// look commits the first change that is due, and starts and ends calls. It returns the time until the next look.
+func (c *Carrier) look(ctx context.Context, calls *sync.WaitGroup) time.Duration {
+	snap, now := c.cfg.Store.Snapshot(), c.cfg.Now()
+	if snap.Len(cluster.KindVolume) == 0 {
+		return idleLook
+	}
+	var changes []cluster.Change
+	pause, current := idleLook, map[workKey]bool{}
+	follow := func(key workKey, decide func(attempt) decision, call func(context.Context, *work) error) {
+		current[key] = true
+		w, a := c.workOn(key, now)
+		d := decide(a)
+		if changes == nil {
+			changes = d.changes
+		}
+		if d.call && w.stop == nil {
+			var callCtx context.Context
+			callCtx, w.stop = context.WithCancel(ctx)
+			calls.Go(func() { c.repeat(callCtx, w, key.volume != "", call) })
+		}
+	}
+	for _, g := range groups(snap) {
+		if g.Hold {
+			pause = heldLook
+		}
+		follow(workKey{transfer: g.ID, step: g.Step},
+			func(a attempt) decision { return next(snap, g, a, now) },
+			func(ctx context.Context, w *work) error { return c.callStep(ctx, w, g) })
+	}
+	for v := range snap.Volumes() {
+		for _, left := range v.Leftovers {
+			follow(workKey{transfer: left.Transfer, volume: v.Name},
+				func(a attempt) decision { return nextForLeftover(snap, v, left, a, now) },
+				func(ctx context.Context, w *work) error { return c.clean(ctx, w, v.Name, left) })
+		}
+	}
+	c.forget(current)
+	if changes == nil {
+		changes = upkeep(snap, now, c.cfg.IDs)
+	}
+	if changes == nil {
+		return pause
+	}
+	if _, err := c.cfg.Store.Propose(ctx, &cluster.Txn{Time: now, Changes: changes}); err != nil {
+		c.cfg.Logger.Debug("cannot save step of transfer", "err", err)
+		return pause
+	}
+	c.logEnds(snap, changes)
+	return 0
+}
+
+// upkeep returns the first changes that are due outside of transfers.
+func upkeep(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) []cluster.Change {
+	for _, find := range []func(*cluster.Snapshot) []cluster.Change{noteReports, followRejoins, followGivenUp} {
+		if changes := find(snap); changes != nil {
+			return changes
+		}
+	}
+	return renewal(snap, now, ids)
+}
+
+// workOn returns the work on a step, and what is known about it now.
+func (c *Carrier) workOn(key workKey, now time.Time) (*work, attempt) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.work[key] == nil {
+		c.work[key] = &work{attempt: attempt{began: now}}
+	}
+	return c.work[key], c.work[key].attempt
+}
+
+// forget ends the work on all steps but the current ones.
+func (c *Carrier) forget(current map[workKey]bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, w := range c.work {
+		if !current[key] {
+			if w.stop != nil {
+				w.stop()
+			}
+			delete(c.work, key)
+		}
+	}
+}
+
+// note changes what is known about a step.
+func (c *Carrier) note(w *work, change func(*attempt)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change(&w.attempt)
+}
+
+// repeat makes a step's calls until they succeed or ctx ends. A refusal ends them too, unless insist is set.
+func (c *Carrier) repeat(ctx context.Context, w *work, insist bool, call func(context.Context, *work) error) {
+	pauses := retry.Pauses{Min: 100 * time.Millisecond, Max: 2 * time.Second}
+	for {
+		err := call(ctx, w)
+		if ctx.Err() != nil {
+			return
+		}
+		c.note(w, func(a *attempt) {
+			if err == nil {
+				a.done = c.cfg.Now()
+			} else if a.err == nil {
+				a.failing = c.cfg.Now()
+			}
+			a.err = err
+		})
+		c.wake.Send()
+		if err == nil || !passes(err) && !insist {
+			return
+		}
+		pause := pauses.Next()
+		if !passes(err) {
+			pause = patience
+		}
+		if !retry.Sleep(ctx, pause) {
+			return
+		}
+	}
+}
+
+func (c *Carrier) logEnds(before *cluster.Snapshot, changes []cluster.Change) {
+	for _, change := range changes {
+		v := change.Object.(*cluster.Volume)
+		if v.Transfer != nil || before.Volume(v.Name).Transfer == nil {
+			continue
+		}
+		t := v.Ended[len(v.Ended)-1]
+		log := c.cfg.Logger.With(
+			"volume", v.Name, "kind", t.Kind, "from", nodeName(before, t.From), "to", nodeName(before, t.To))
+		if t.Error == "" {
+			log.Info("volume transfer ended")
+		} else {
+			log.Warn("volume transfer failed", "step", t.Step, "err", t.Error,
+				"todo", "the source keeps the data; remove the cause, then repeat the command")
+		}
+	}
+}

@@ -1,0 +1,133 @@
+package volumetransfer
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// maxReasons is how many nodes a refusal names.
+const maxReasons = 5
+
+// MoveAll begins to move the volumes that services use on a node, and chooses the targets. It begins all moves or none.
+// The answer includes the moves from the node that are going on already.
+func (c *Carrier) MoveAll(ctx context.Context, node string, dry bool) (api.TransferPlans, error) {
+	return c.request(ctx, dry, func(p *planner) error {
+		from, err := p.findNode(node)
+		if err != nil {
+			return err
+		}
+		return p.moveAll(from)
+	})
+}
+
+// PreviewAll returns the changes that take snap to the end of the moves that MoveAll would begin.
+func (c *Carrier) PreviewAll(ctx context.Context, snap *cluster.Snapshot, node string) ([]cluster.Change, error) {
+	p := c.planners(ctx, true)(snap)
+	if err := p.moveAll(node); err != nil {
+		return nil, err
+	}
+	for _, g := range groups(snap) {
+		for _, name := range g.names() {
+			p.edit(name)
+		}
+	}
+	for _, v := range p.changed {
+		if t := v.Transfer; t != nil && t.From == node && t.Kind != cluster.TransferCopy {
+			switchVolume(v, p.now)
+		}
+	}
+	return p.txn().Changes, nil
+}
+
+func (p *planner) moveAll(from string) error {
+	var handled []string
+	for _, g := range groups(p.snap) {
+		if g.From == from && g.Kind != cluster.TransferCopy {
+			p.joinUnderway(g.volumes[0], g.Kind, g.To)
+			handled = append(handled, g.names()...)
+		}
+	}
+	all := usersOn(p.snap, from)
+	for _, u := range all {
+		if overlap(u.volumes, handled) {
+			continue
+		}
+		volumes, users := tied(all, u.volumes[0])
+		handled = append(handled, volumes...)
+		if !slices.ContainsFunc(users, func(u user) bool { return !u.global() }) {
+			p.notef("The %s of the global service %s will stay on %s.", volumesText(volumes), u.name(), p.name(from))
+			continue
+		}
+		if err := p.moveAway(volumes, from); err != nil {
+			return err
+		}
+	}
+	var unused []string
+	for _, v := range p.snap.Node(from).Volumes() {
+		if !slices.Contains(handled, v.Name) && !p.snap.Volume(v.Name).OutdatedOn(from) {
+			unused = append(unused, v.Name)
+		}
+	}
+	if len(unused) > 0 {
+		p.notef("The %s, which no service uses, will stay on %s. To take one along, run "+
+			"'miniswarm volume move VOLUME NODE'.", volumesText(unused), p.name(from))
+	}
+	return nil
+}
+
+// moveAway plans the move of volumes that are tied together, to the best node that takes them.
+func (p *planner) moveAway(volumes []string, from string) error {
+	if err := p.reachableSource(volumes[0], from); err != nil {
+		return err
+	}
+	for _, name := range volumes {
+		switch info, err := p.inspect(from, name); {
+		case err != nil:
+			return err
+		case !info.Exists: // its users have not run yet
+			continue
+		}
+		c, err := p.movable(name, from)
+		if err != nil {
+			return err
+		}
+		var reasons []string
+		for _, to := range p.candidates(c) {
+			free, err := p.takes(c, to)
+			if err == nil {
+				p.beginMove(c, cluster.TransferMove, to, free)
+				return nil
+			}
+			reasons = append(reasons, "\n  "+err.Error())
+		}
+		return apierror.Conflict("no other node can take the %s, so nothing was moved%s",
+			volumesText(c.volumes), strings.Join(reasons[:min(len(reasons), maxReasons)], ""))
+	}
+	return nil
+}
+
+// candidates returns the other nodes in the scheduler's order. Nodes with a spare copy come last, to keep that copy.
+func (p *planner) candidates(c cargo) []string {
+	accounts := scheduler.FromSnapshot(p.snap)
+	for _, t := range p.planned {
+		misfit(p.snap, accounts, t.users, t.to, p.now)
+	}
+	first := max(0, slices.IndexFunc(c.users, func(u user) bool { return u.active }))
+	var nodes, spares []string
+	for _, row := range accounts.Explain(c.users[first].task, p.now).Table {
+		switch {
+		case row.NodeID == c.from:
+		case spareOn(p.snap.Volume(c.volumes[0]), row.NodeID) != nil:
+			spares = append(spares, row.NodeID)
+		default:
+			nodes = append(nodes, row.NodeID)
+		}
+	}
+	return append(nodes, spares...)
+}

@@ -1,0 +1,206 @@
+package volumetransfer
+
+import (
+	"context"
+	"slices"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// Move begins to move a volume, and all that is tied to it. It refuses what is bound to fail, before anything stops.
+func (c *Carrier) Move(ctx context.Context, volume string, req api.TransferRequest) (api.TransferPlans, error) {
+	return c.request(ctx, req.DryRun, planMove(volume, req))
+}
+
+func planMove(volume string, req api.TransferRequest) func(*planner) error {
+	return func(p *planner) error {
+		to, err := p.findNode(req.Node)
+		if err != nil {
+			return err
+		}
+		if req.FromCopy {
+			return p.restore(volume, to, req.Force)
+		}
+		return p.move(volume, req.From, to)
+	}
+}
+
+func (p *planner) move(volume, fromRef, to string) error {
+	v := p.snap.Volume(volume)
+	if p.joinUnderway(v, cluster.TransferMove, to) {
+		return nil
+	}
+	if from, err := p.findNode(fromRef); err == nil && from != to && v.Follow(from) == to {
+		return p.arrived(volume, to)
+	}
+	from, err := p.source(volume, fromRef)
+	if err != nil {
+		return err
+	}
+	if from == to {
+		return p.settled(volume, to)
+	}
+	c, err := p.movable(volume, from)
+	if err != nil {
+		return err
+	}
+	free, err := p.takes(c, to)
+	if err != nil {
+		return err
+	}
+	p.beginMove(c, cluster.TransferMove, to, free)
+	return nil
+}
+
+// arrived answers that the data is on the node already. The command then waits for the replicas of the last move.
+func (p *planner) arrived(volume, to string) error {
+	if p.snap.VolumeMissing(volume, to) {
+		return apierror.Conflict("%s", missingText(p.snap, volume, to))
+	}
+	if !slices.Contains(p.snap.VolumeNodes(volume), to) && len(usersOf(p.snap, to, []string{volume})) == 0 {
+		_, err := p.measure(volume, to)
+		if err != nil {
+			return err
+		}
+	}
+	plan := api.TransferPlan{Kind: cluster.TransferMove, Volumes: []string{volume}, To: p.name(to), Done: true}
+	if v := p.snap.Volume(volume); v != nil {
+		if v.Transfer != nil && v.Transfer.Kind != cluster.TransferCopy && v.Transfer.From == to {
+			return p.free([]string{volume}, cluster.TransferMove) // the data is about to leave
+		}
+		for _, t := range v.Ended {
+			if t.Kind != cluster.TransferCopy && t.To == to && t.Error == "" && !p.dry {
+				plan.ID = t.ID
+			}
+		}
+	}
+	p.answer.Plans = append(p.answer.Plans, plan)
+	return nil
+}
+
+// movable returns the cargo of a volume, unless something keeps it on its node.
+func (p *planner) movable(volume, from string) (cargo, error) {
+	c, err := p.measure(volume, from)
+	if err != nil {
+		return c, err
+	}
+	if err := p.free(c.volumes, cluster.TransferMove); err != nil {
+		return c, err
+	}
+	for _, name := range c.volumes {
+		for _, u := range c.infos[name].Running() {
+			if u.Task == "" {
+				return c, apierror.Conflict("container %[1]s on %[2]s uses volume %[3]s and belongs to no service, "+
+					"so the cluster cannot stop it; run 'docker stop %[1]s' there first", u.Name, p.name(from), name)
+			}
+		}
+	}
+	return c, p.withoutGlobal(c)
+}
+
+func (p *planner) withoutGlobal(c cargo) error {
+	for _, u := range c.users {
+		if u.global() {
+			return apierror.Conflict("the global service %s uses volume %s, and its task cannot leave %s; to take the "+
+				"data elsewhere, use 'miniswarm volume export' and 'volume import'", u.name(), u.volumes[0], p.name(c.from))
+		}
+	}
+	return nil
+}
+
+// takes refuses a target to which the cargo cannot move. It returns the free space there.
+func (p *planner) takes(c cargo, to string) (free int64, err error) {
+	if err := p.usable(to); err != nil {
+		return 0, err
+	}
+	for _, name := range c.volumes {
+		switch taken, err := p.occupied(name, to); {
+		case err != nil:
+			return 0, err
+		case taken:
+			return 0, apierror.Conflict("%[1]s has a volume %[2]s of its own; choose another node, or, if its data "+
+				"is not needed, run 'miniswarm volume rm %[2]s --node %[1]s' first", p.name(to), name)
+		}
+		if spare := spareOn(p.snap.Volume(name), to); spare != nil && spare.From == c.from { // the move ends it
+			if err := p.checkSpare(c, name, to); err != nil {
+				return 0, err
+			}
+		}
+	}
+	if err := p.runsUsers(c.users, to); err != nil {
+		return 0, err
+	}
+	return p.room(c, to, cluster.TransferMove)
+}
+
+// occupied reports whether the node has current data under the name, or a replica that is about to write some.
+func (p *planner) occupied(volume, node string) (bool, error) {
+	info, err := p.inspect(node, volume)
+	if err != nil {
+		return false, err
+	}
+	for _, u := range info.Running() {
+		if u.Task == "" {
+			return false, apierror.Conflict("container %[1]s on %[2]s uses volume %[3]s and belongs to no service; "+
+				"run 'docker rm -f %[1]s' there first", u.Name, p.name(node), volume)
+		}
+	}
+	inUse := len(writers(p.snap, node, []string{volume})) > 0
+	return !p.snap.Volume(volume).OutdatedOn(node) && (!info.Empty || inUse), nil
+}
+
+// runsUsers refuses a node that cannot run the users besides those of the request's other transfers.
+func (p *planner) runsUsers(users []user, to string) error {
+	accounts := scheduler.FromSnapshot(p.snap)
+	for _, t := range p.planned {
+		misfit(p.snap, accounts, t.users, t.to, p.now)
+	}
+	if name, why := misfit(p.snap, accounts, users, to, p.now); why != "" {
+		return apierror.Conflict("%s cannot run on %s: %s; choose another node, or change the service or the node first",
+			name, p.name(to), why)
+	}
+	return nil
+}
+
+// beginMove is begin for the kinds that end with a switch.
+func (p *planner) beginMove(c cargo, kind cluster.TransferKind, to string, free int64) *api.TransferPlan {
+	for _, name := range c.volumes {
+		if spare := spareOn(p.snap.Volume(name), to); spare != nil {
+			schedule := ""
+			if spare.Schedule != "" {
+				schedule = ", and so does its schedule"
+			}
+			p.notef("The spare copy of %s on %s ends with the move%s. To keep one, run 'miniswarm volume copy %[1]s NODE'.",
+				name, p.name(to), schedule)
+		}
+	}
+	for _, u := range c.users {
+		if note := slowCheckNote(u, p.snap.Node(to)); note != "" && !slices.Contains(p.answer.Notes, note) {
+			p.notef("%s", note)
+		}
+	}
+	return p.begin(c, kind, to, free)
+}
+
+// Cancel gives up the volume's transfer.
+func (c *Carrier) Cancel(ctx context.Context, volume string) (api.Transfer, error) {
+	var id string
+	_, err := c.cfg.Store.Update(ctx, func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		v := snap.Volume(volume)
+		if v == nil || v.Transfer == nil {
+			return nil, apierror.Conflict("no move or copy of volume %s is going on; "+
+				"'miniswarm volume ls' shows where its data is", volume)
+		}
+		id = v.Transfer.ID
+		now := c.cfg.Now()
+		return &cluster.Txn{Time: now, Changes: abandon(groupOf(snap, v), "it was canceled", now)}, nil
+	})
+	if err != nil {
+		return api.Transfer{}, err
+	}
+	c.wake.Send()
+	return c.Status(ctx, id)
+}

@@ -1,0 +1,28 @@
+package volumetransfer
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// GiveUpMoves returns the changes that end the moves in a recovered state, and a warning for each. That state may be
+// older than the switch, and the target may have had the only good data ever since. So unlike a move that fails, these
+// leave the target's volume alone.
+func GiveUpMoves(snap *cluster.Snapshot, now time.Time) (changes []cluster.Change, warnings []string) {
+	for _, g := range groups(snap) {
+		if g.Kind != cluster.TransferMove {
+			continue
+		}
+		changes = append(changes, g.change(func(v *cluster.Volume) {
+			v.Leftovers = append(v.Leftovers, cluster.VolumeLeftover{Node: g.To, Transfer: g.ID})
+			end(v, "the cluster was recovered", now)
+		})...)
+		warnings = append(warnings, fmt.Sprintf("the move of the %[1]s from %[2]s to %[3]s is given up, and the "+
+			"replicas run on %[2]s; if it had ended before the managers were lost, the newer data is on %[3]s: "+
+			"see \"Volumes after a recovery\" in docs/recovery.md",
+			volumesText(g.names()), nodeName(snap, g.From), nodeName(snap, g.To)))
+	}
+	return changes, warnings
+}

@@ -1,0 +1,357 @@
+package volumetransfer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+	"github.com/miniswarm/miniswarm/scheduler"
+)
+
+// feature is what managers must know to store a transfer.
+var feature = cluster.Feature{Level: 2, Name: "moving or copying a volume"}
+
+// planner checks one request against one snapshot, and collects the changes and the answer.
+type planner struct {
+	snap *cluster.Snapshot
+	now  time.Time
+	ids  cluster.IDs
+	dry  bool
+	// inspect asks a node about a volume, once in a request.
+	inspect func(node, volume string) (volumecopy.Info, error)
+
+	answer  api.TransferPlans
+	changed []*cluster.Volume
+	// planned has the transfers that the request begins, each with its users.
+	planned []plannedTransfer
+}
+
+type plannedTransfer struct {
+	to    string
+	bytes int64
+	users []user
+}
+
+// planners returns a function that makes the planners of one request. They share what the nodes have answered.
+func (c *Carrier) planners(ctx context.Context, dry bool) func(*cluster.Snapshot) *planner {
+	type place struct{ node, volume string }
+	type reply struct {
+		info volumecopy.Info
+		err  error
+	}
+	replies := map[place]reply{}
+	return func(snap *cluster.Snapshot) *planner {
+		inspect := func(node, volume string) (volumecopy.Info, error) {
+			r, asked := replies[place{node, volume}]
+			if !asked {
+				if r.info, r.err = c.cfg.Nodes.Inspect(ctx, node, volume); r.err != nil {
+					r.err = apierror.Unavailable("cannot measure volume %s on %s: %v", volume, nodeName(snap, node), r.err)
+				}
+				replies[place{node, volume}] = r
+			}
+			return r.info, r.err
+		}
+		return &planner{snap: snap, now: c.cfg.Now(), ids: c.cfg.IDs, dry: dry, inspect: inspect}
+	}
+}
+
+// request plans, and commits the result unless it is a dry run.
+func (c *Carrier) request(ctx context.Context, dry bool, plan func(*planner) error) (api.TransferPlans, error) {
+	var p *planner
+	newPlanner := c.planners(ctx, dry)
+	build := func(snap *cluster.Snapshot) (*cluster.Txn, error) {
+		p = newPlanner(snap)
+		if err := plan(p); err != nil || len(p.changed) == 0 {
+			return &cluster.Txn{}, err
+		}
+		if err := snap.CheckFeature(feature); err != nil {
+			return nil, apierror.Conflict("%v", err)
+		}
+		return p.txn(), nil
+	}
+	// Measuring may take long, so the changes are planned once more, on the newest state.
+	snap, err := c.cfg.Store.Read(ctx)
+	if err == nil {
+		_, err = build(snap)
+	}
+	if err == nil && !dry {
+		_, err = c.cfg.Store.Update(ctx, build)
+		c.wake.Send()
+	}
+	if err != nil {
+		return api.TransferPlans{}, err
+	}
+	return p.answer, nil
+}
+
+func (p *planner) txn() *cluster.Txn {
+	txn := &cluster.Txn{Time: p.now, Guards: []cluster.Guard{
+		{Kind: cluster.KindVolume, Index: p.snap.Modified(cluster.KindVolume)},
+	}}
+	for _, v := range p.changed {
+		if p.snap.Volume(v.Name) == nil {
+			txn.Changes = append(txn.Changes, cluster.CreateOf(v))
+		} else {
+			txn.Changes = append(txn.Changes, cluster.UpdateOf(v))
+		}
+	}
+	return txn
+}
+
+// edit returns the volume as the request will store it.
+func (p *planner) edit(name string) *cluster.Volume {
+	for _, v := range p.changed {
+		if v.Name == name {
+			return v
+		}
+	}
+	v := editable(cmp.Or(p.snap.Volume(name), &cluster.Volume{Name: name}))
+	p.changed = append(p.changed, v)
+	return v
+}
+
+func (p *planner) notef(format string, args ...any) {
+	p.answer.Notes = append(p.answer.Notes, fmt.Sprintf(format, args...))
+}
+
+func (p *planner) name(node string) string { return nodeName(p.snap, node) }
+
+func (p *planner) names(nodes []string) string {
+	var names []string
+	for _, id := range nodes {
+		names = append(names, p.name(id))
+	}
+	slices.SortFunc(names, scheduler.CompareNames)
+	return strings.Join(names, ", ")
+}
+
+func (p *planner) findNode(ref string) (string, error) {
+	n, err := objects.Find[*cluster.Node](p.snap, cluster.KindNode, strings.TrimSpace(ref))
+	if err != nil {
+		return "", err
+	}
+	return n.ID, nil
+}
+
+// source returns the node with the current data. ref is the user's choice, which may be empty.
+func (p *planner) source(volume, ref string) (string, error) {
+	if ref != "" {
+		from, err := p.findNode(ref)
+		if v := p.snap.Volume(volume); err == nil && v.OutdatedOn(from) {
+			err = apierror.Conflict("volume %s on %s is outdated: its data has moved to %s",
+				volume, p.name(from), p.name(v.Follow(from)))
+		}
+		return from, err
+	}
+	switch nodes := p.snap.VolumeNodes(volume); len(nodes) {
+	case 0:
+	case 1:
+		return nodes[0], nil
+	default:
+		return "", apierror.Conflict("several nodes have a volume %s (%s); choose the source with --from NODE",
+			volume, p.names(nodes))
+	}
+	for n := range p.snap.Nodes() { // a node may be too old to report the volume, or may not have done so yet
+		if len(usersOf(p.snap, n.ID, []string{volume})) > 0 {
+			return n.ID, nil
+		}
+	}
+	return "", apierror.NotFound.Mark(apierror.New(http.StatusNotFound,
+		"volume %s not found; %s", volume, cmp.Or(p.copyAdvice(volume), "'miniswarm volume ls' lists the volumes")))
+}
+
+// copyAdvice names the way to go on from a spare copy, "" if there is none.
+func (p *planner) copyAdvice(volume string) string {
+	if v := p.snap.Volume(volume); v != nil {
+		for _, c := range v.Copies {
+			if !c.Taken.IsZero() && p.snap.Node(c.Node) != nil {
+				return fmt.Sprintf("to go on from its spare copy, run 'miniswarm volume move %s %s --from-copy'",
+					volume, p.name(c.Node))
+			}
+		}
+	}
+	return ""
+}
+
+// reachable refuses a node that cannot be asked about volumes.
+func (p *planner) reachable(node string) error {
+	if why := absence(p.snap, node); why != "" {
+		return apierror.Conflict("%s", why)
+	}
+	if !p.snap.Node(node).ReportsVolumes() {
+		return apierror.Conflict("miniswarm on %s is too old to carry volumes; upgrade it first", p.name(node))
+	}
+	return nil
+}
+
+// reachableSource is reachable with the way out.
+func (p *planner) reachableSource(volume, node string) error {
+	err := p.reachable(node)
+	if absence(p.snap, node) == "" {
+		return err
+	}
+	if advice := p.copyAdvice(volume); advice != "" {
+		return apierror.Conflict("cannot read volume %s: %v; wait for the node, or %s", volume, err, advice)
+	}
+	return apierror.Conflict("cannot read volume %s: %v, and there is no spare copy; bring the node back, "+
+		"or use 'miniswarm volume import' with an export", volume, err)
+}
+
+// usable refuses a node that takes no tasks.
+func (p *planner) usable(node string) error {
+	if err := p.reachable(node); err != nil {
+		return err
+	}
+	if a := p.snap.Node(node).Spec.Availability; a != "" && a != swarm.NodeAvailabilityActive {
+		return apierror.Conflict("%[1]s has the availability %[2]s; choose another node, or run "+
+			"'miniswarm node update --availability active %[1]s'", p.name(node), a)
+	}
+	return nil
+}
+
+// joinUnderway answers with the volume's transfer if that is what the request asks for.
+func (p *planner) joinUnderway(v *cluster.Volume, kind cluster.TransferKind, to string) bool {
+	if v == nil || v.Transfer == nil || v.Transfer.Kind != kind || v.Transfer.To != to {
+		return false
+	}
+	g := groupOf(p.snap, v)
+	plan := api.TransferPlan{
+		ID: g.ID, Kind: kind, Volumes: g.names(), From: p.name(g.From), To: p.name(to), Underway: true,
+	}
+	for _, v := range g.volumes {
+		plan.Bytes += v.Transfer.Size
+	}
+	p.answer.Plans = append(p.answer.Plans, plan)
+	return true
+}
+
+// free refuses volumes that are in another transfer. A move takes the place of a copy that is being made.
+func (p *planner) free(volumes []string, kind cluster.TransferKind) error {
+	for _, name := range volumes {
+		v := p.snap.Volume(name)
+		switch {
+		case v == nil || v.Transfer == nil:
+		case v.Transfer.Kind == cluster.TransferCopy && kind != cluster.TransferCopy:
+			for _, v := range groupOf(p.snap, v).volumes {
+				if v := p.edit(v.Name); v.Transfer != nil && v.Transfer.Kind == cluster.TransferCopy {
+					abandonVolume(v, "a move took its place", p.now)
+				}
+			}
+		default:
+			verb := "move"
+			if v.Transfer.Kind == cluster.TransferCopy {
+				verb = "copy"
+			}
+			return apierror.Conflict("a %[1]s of volume %[2]s to %[3]s is going on; wait for it, "+
+				"or run 'miniswarm volume %[1]s %[2]s --cancel'", verb, name, p.name(v.Transfer.To))
+		}
+	}
+	return nil
+}
+
+// cargo is a volume with all that is tied to it on its node.
+type cargo struct {
+	from    string
+	volumes []string
+	users   []user
+	infos   map[string]volumecopy.Info // by volume, on the source
+}
+
+// measure returns the cargo of a volume whose source can be reached.
+func (p *planner) measure(volume, from string) (c cargo, err error) {
+	if err := p.reachableSource(volume, from); err != nil {
+		return c, err
+	}
+	names, users := tied(usersOn(p.snap, from), volume)
+	c = cargo{from: from, users: users, infos: map[string]volumecopy.Info{}}
+	for _, name := range names {
+		info, err := p.inspect(from, name)
+		switch {
+		case err != nil:
+			return c, err
+		case info.Exists:
+			c.volumes, c.infos[name] = append(c.volumes, name), info
+		case p.snap.VolumeMissing(name, from):
+			return c, apierror.Conflict("%s", missingText(p.snap, name, from))
+		case name == volume:
+			return c, apierror.NotFound.Mark(apierror.New(http.StatusNotFound,
+				"%s has no volume %s; 'miniswarm volume ls' shows which nodes have", p.name(from), name))
+		}
+	}
+	return c, nil
+}
+
+// room refuses a target that cannot take the files. It returns the free space there.
+func (p *planner) room(c cargo, to string, kind cluster.TransferKind) (free int64, err error) {
+	var needed int64
+	for _, name := range c.volumes {
+		there, err := p.inspect(to, name)
+		if err != nil {
+			return 0, err
+		}
+		if err := volumecopy.Compatible(c.infos[name], there); err != nil {
+			return 0, apierror.Conflict("cannot carry volume %s to %s: %v", name, p.name(to), err)
+		}
+		size := c.infos[name].Bytes
+		if kind == cluster.TransferCopy && there.Copy != nil {
+			size = max(0, size-there.Copy.Bytes)
+		}
+		free, needed = there.Free, needed+size
+	}
+	for _, t := range p.planned {
+		if t.to == to {
+			free -= t.bytes
+		}
+	}
+	if needed > free {
+		return 0, apierror.Conflict("%s has too little space for %s: %s needed, %s free; "+
+			"make room there, or choose another node", p.name(to), volumesText(c.volumes),
+			scheduler.FormatBytes(needed), scheduler.FormatBytes(max(0, free)))
+	}
+	return free, nil
+}
+
+// begin adds a transfer of the cargo to the changes and the answer.
+func (p *planner) begin(c cargo, kind cluster.TransferKind, to string, free int64) *api.TransferPlan {
+	id := p.ids.Next()
+	plan := api.TransferPlan{Kind: kind, Volumes: c.volumes, From: p.name(c.from), To: p.name(to), Free: free}
+	if !p.dry {
+		plan.ID = id
+	}
+	for _, name := range c.volumes {
+		plan.Bytes += c.infos[name].Bytes
+		p.edit(name).Transfer = &cluster.VolumeTransfer{
+			ID: id, Kind: kind, Step: cluster.StepCopy, From: c.from, To: to, Size: c.infos[name].Bytes, Began: p.now,
+		}
+	}
+	for _, u := range c.users {
+		if u.active {
+			plan.Replicas = append(plan.Replicas, u.name())
+		}
+	}
+	if i := slices.IndexFunc(c.users, func(u user) bool { return len(u.volumes) > 1 }); i >= 0 && len(c.volumes) > 1 {
+		p.notef("The %s travel together, because %s uses several of them.",
+			volumesText(c.volumes), c.users[i].service.Spec.Name)
+	}
+	p.planned = append(p.planned, plannedTransfer{to, plan.Bytes, c.users})
+	p.answer.Plans = append(p.answer.Plans, plan)
+	return &p.answer.Plans[len(p.answer.Plans)-1]
+}
+
+func volumesText(names []string) string {
+	if len(names) == 1 {
+		return "volume " + names[0]
+	}
+	return "volumes " + strings.Join(names, ", ")
+}

@@ -1,0 +1,166 @@
+package volumetransfer
+
+import (
+	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
+)
+
+// held is a whole copy from which a restore can go on: a spare copy, or else a volume that a move has left behind.
+type held struct {
+	// of is the node whose data it is a copy of.
+	of string
+	// transfer has made the spare copy.
+	transfer string
+	taken    time.Time
+	bytes    int64
+	inPlace  bool
+}
+
+// copyOn returns the node's copy of the volume, nil if it has none.
+func (p *planner) copyOn(volume, node string) (*held, error) {
+	info, err := p.inspect(node, volume)
+	v := p.snap.Volume(volume)
+	if err != nil || v == nil {
+		return nil, err
+	}
+	if spare := spareOn(v, node); spare != nil && info.Copy != nil {
+		return &held{of: spare.From, transfer: info.Copy.ID, taken: info.Copy.Taken, bytes: info.Copy.Bytes}, nil
+	}
+	doomed := slices.ContainsFunc(v.Leftovers, func(l cluster.VolumeLeftover) bool {
+		return l.Node == node && removesVolume(v, l)
+	})
+	for _, o := range v.Outdated {
+		if o.Node == node && !info.Empty && !doomed {
+			return &held{of: o.MovedTo, taken: o.Since, bytes: info.Bytes, inPlace: true}, nil
+		}
+	}
+	return nil, nil
+}
+
+// restore plans a move that goes on from the target's copy. Whatever was written after that copy is given up.
+func (p *planner) restore(volume, to string, force bool) error {
+	if p.joinUnderway(p.snap.Volume(volume), cluster.TransferRestore, to) {
+		return nil
+	}
+	if err := p.usable(to); err != nil {
+		return err
+	}
+	first, err := p.copyOn(volume, to)
+	if err == nil && first == nil {
+		first, err = p.inPlaceOfRival(volume, to)
+	}
+	switch {
+	case err != nil:
+		return err
+	case first == nil && slices.Contains(p.snap.VolumeNodes(volume), to):
+		return p.settled(volume, to)
+	case first == nil && p.copyAdvice(volume) != "":
+		return apierror.Conflict("%s has no copy of volume %s; %s", p.name(to), volume, p.copyAdvice(volume))
+	case first == nil:
+		return apierror.Conflict("%s has no copy of volume %s; 'miniswarm volume ls' shows the copies", p.name(to), volume)
+	}
+	c := cargo{from: p.successor(volume, first, to), infos: map[string]volumecopy.Info{}}
+	c.volumes, c.users = tied(slices.Concat(usersOn(p.snap, c.from), usersOn(p.snap, to)), volume)
+	own := first.transfer == ownMoment
+	switch {
+	case dead(p.snap, c.from) || force || p.lacks(c.from, volume):
+	case own:
+		return apierror.Conflict("%s is not down, and has its own data in volume %s; to give that up for the data on %s, "+
+			"add --force", p.name(c.from), volume, p.name(to))
+	default:
+		return apierror.Conflict("%[1]s is not down, and has newer data in volume %[2]s than the copy on %[3]s; "+
+			"to keep that data, leave out --from-copy; to give it up, add --force", p.name(c.from), volume, p.name(to))
+	}
+	if err := p.free(c.volumes, cluster.TransferRestore); err != nil {
+		return err
+	}
+	if err := p.withoutGlobal(c); err != nil {
+		return err
+	}
+	if err := p.runsUsers(usersOf(p.snap, c.from, c.volumes), to); err != nil {
+		return err
+	}
+	return p.beginRestore(c, to, own, force)
+}
+
+// lacks reports whether the node says that it does not have the volume.
+func (p *planner) lacks(node, volume string) bool {
+	if p.reachable(node) != nil {
+		return false
+	}
+	info, err := p.inspect(node, volume)
+	return err == nil && !info.Exists
+}
+
+// successor returns the node that has taken the place of the one whose data was copied. After the removal of a node,
+// its replica may have started with an empty volume on another one.
+func (p *planner) successor(volume string, found *held, to string) string {
+	of := found.of
+	if moved := p.snap.Volume(volume).Follow(of); moved != to {
+		of = moved
+	}
+	if p.snap.Node(of) != nil || found.transfer == ownMoment {
+		return of
+	}
+	others := slices.DeleteFunc(p.snap.VolumeNodes(volume), func(id string) bool { return id == of || id == to })
+	if len(others) == 1 {
+		return others[0]
+	}
+	return of
+}
+
+// beginRestore goes on from the target's copies. If own is set, its own data also counts as one.
+func (p *planner) beginRestore(c cargo, to string, own, force bool) error {
+	var oldest time.Time
+	var moments []string
+	inPlace, replace := map[string]bool{}, false
+	for _, name := range c.volumes {
+		found, err := p.copyOn(name, to)
+		if err == nil && found == nil && own {
+			found, err = p.ownData(name, to)
+		}
+		if err != nil {
+			return err
+		}
+		taken, err := p.occupied(name, to)
+		switch {
+		case err != nil:
+			return err
+		case found == nil && !force:
+			return apierror.Conflict("volume %s is used together with %s, but %s has no copy of it; "+
+				"to start without its data, add --force", name, c.volumes[0], p.name(to))
+		case found == nil:
+			p.notef("%s has no copy of volume %s, so its users start without its data.", p.name(to), name)
+			found = &held{taken: oldest, inPlace: true}
+		case found.transfer == ownMoment:
+			taken = false
+			p.noteKeptCopies(name, c.from)
+		case taken && !force:
+			return apierror.Conflict("%[1]s has a volume %[2]s of its own besides the copy; to delete its data, add --force; "+
+				"to go on with it, run 'miniswarm volume rm --spare --node %[1]s %[2]s' first", p.name(to), name)
+		case taken:
+			p.notef("The data that %s has in volume %s now is deleted.", p.name(to), name)
+		}
+		if found.transfer != "" && !slices.Contains(moments, found.transfer) {
+			moments = append(moments, found.transfer)
+		}
+		if oldest.IsZero() || !found.taken.IsZero() && found.taken.Before(oldest) {
+			oldest = found.taken
+		}
+		c.infos[name], inPlace[name], replace = volumecopy.Info{Bytes: found.bytes}, found.inPlace, replace || taken
+	}
+	if len(moments) > 1 && !force {
+		return apierror.Conflict("the copies of the %s on %s are of different moments, and may not fit together; "+
+			"to go on from them anyway, add --force", volumesText(c.volumes), p.name(to))
+	}
+	p.beginMove(c, cluster.TransferRestore, to, 0).Taken = oldest
+	for _, name := range c.volumes {
+		t := p.edit(name).Transfer
+		t.InPlace, t.Replace = inPlace[name], replace
+	}
+	return nil
+}

@@ -1,0 +1,76 @@
+package volumetransfer
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
+)
+
+// maxClockLead is how far in the future a stored time may be and still count. Beyond it, a clock was wrong.
+const maxClockLead = time.Hour
+
+func parseSchedule(expression, zone string) (*jobschedule.Schedule, error) {
+	return jobschedule.Parse(map[string]string{cluster.LabelSchedule: expression, cluster.LabelScheduleTimezone: zone})
+}
+
+// nextRenewal returns when a spare copy is to be renewed, zero for never.
+func nextRenewal(c cluster.SpareCopy) time.Time {
+	schedule, _ := parseSchedule(c.Schedule, c.Timezone) // requests with invalid schedules are refused
+	if schedule == nil {
+		return time.Time{}
+	}
+	return schedule.Next(c.Tried)
+}
+
+// due reports whether a spare copy is to be renewed. However many times were missed, that is so once.
+func due(c cluster.SpareCopy, now time.Time) bool {
+	at := nextRenewal(c)
+	return !at.IsZero() && !now.Before(at) || c.Schedule != "" && c.Tried.After(now.Add(maxClockLead))
+}
+
+// renewal returns the changes that begin the first renewal that is due, or record why it cannot begin.
+func renewal(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) []cluster.Change {
+	for v := range snap.Volumes() {
+		for _, c := range v.Copies {
+			if v.Transfer != nil || !due(c, now) {
+				continue
+			}
+			// The volumes of one service are copied in one pause, so that their copies fit together.
+			var g group
+			names, _ := tied(usersOn(snap, c.From), v.Name)
+			for _, name := range names {
+				if spare := spareOn(snap.Volume(name), c.Node); spare != nil && spare.From == c.From {
+					g.volumes = append(g.volumes, snap.Volume(name))
+				}
+			}
+			if !slices.ContainsFunc(g.volumes, func(v *cluster.Volume) bool { return v.Transfer != nil }) {
+				return renew(snap, g, c, ids.Next(), now)
+			}
+		}
+	}
+	return nil
+}
+
+func renew(snap *cluster.Snapshot, g group, c cluster.SpareCopy, id string, now time.Time) []cluster.Change {
+	why := cmp.Or(absence(snap, c.From), absence(snap, c.Node))
+	for _, v := range g.volumes {
+		if v.OutdatedOn(c.From) {
+			why = "the data on " + nodeName(snap, c.From) + " is outdated"
+		} else if snap.VolumeMissing(v.Name, c.From) {
+			why = missingText(snap, v.Name, c.From)
+		}
+	}
+	return g.change(func(v *cluster.Volume) {
+		spare := spareOn(v, c.Node)
+		if spare.Tried = now; why != "" {
+			spare.Error = why
+			return
+		}
+		v.Transfer = &cluster.VolumeTransfer{
+			ID: id, Kind: cluster.TransferCopy, Step: cluster.StepCopy, From: c.From, To: c.Node, Size: spare.Size, Began: now,
+		}
+	})
+}

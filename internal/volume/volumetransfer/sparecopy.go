@@ -1,0 +1,144 @@
+package volumetransfer
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
+)
+
+// Copy begins to make or renew a spare copy of a volume and all that is tied to it, or ends its schedule.
+func (c *Carrier) Copy(ctx context.Context, volume string, req api.TransferRequest) (api.TransferPlans, error) {
+	plan, err := planCopy(volume, req)
+	if err != nil {
+		return api.TransferPlans{}, err
+	}
+	return c.request(ctx, req.DryRun, plan)
+}
+
+func planCopy(volume string, req api.TransferRequest) (func(*planner) error, error) {
+	var schedule *jobschedule.Schedule
+	if req.Schedule != nil {
+		var err error
+		if schedule, err = parseSchedule(strings.TrimSpace(*req.Schedule), req.Timezone); err != nil {
+			return nil, apierror.BadRequest("%v", err)
+		}
+	}
+	return func(p *planner) error {
+		to, err := p.findNode(req.Node)
+		switch {
+		case err != nil:
+			return err
+		case req.Schedule != nil && schedule == nil:
+			return p.endSchedule(volume, to)
+		}
+		volumes, err := p.spareCopy(volume, to, req)
+		if err == nil && schedule != nil {
+			p.setSchedule(volumes, to, schedule)
+		}
+		return err
+	}, nil
+}
+
+// spareCopy plans a copy, and returns its volumes.
+func (p *planner) spareCopy(volume, to string, req api.TransferRequest) ([]string, error) {
+	v := p.snap.Volume(volume)
+	if p.joinUnderway(v, cluster.TransferCopy, to) {
+		return groupOf(p.snap, v).names(), nil
+	}
+	ref := req.From
+	if spare := spareOn(v, to); ref == "" && spare != nil && len(p.snap.VolumeNodes(volume)) > 1 &&
+		p.snap.Node(spare.From) != nil {
+		ref = spare.From
+	}
+	from, err := p.source(volume, ref)
+	if err != nil {
+		return nil, err
+	}
+	if from == to {
+		return nil, apierror.Conflict("volume %s is on %s itself; choose another node for the copy", volume, p.name(to))
+	}
+	c, err := p.measure(volume, from)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.free(c.volumes, cluster.TransferCopy); err != nil {
+		return nil, err
+	}
+	if err := p.reachable(to); err != nil {
+		return nil, err
+	}
+	for _, name := range c.volumes {
+		spare := spareOn(p.snap.Volume(name), to)
+		if spare != nil && spare.From != from && !spare.Taken.IsZero() && !req.Force {
+			return nil, apierror.Conflict("the copy of volume %s on %s has the data of %s, not of %s; "+
+				"choose another node, or add --force to overwrite it", name, p.name(to), p.name(spare.From), p.name(from))
+		}
+		if err := p.checkSpare(c, name, to); err != nil && !req.Force {
+			return nil, err
+		}
+	}
+	free, err := p.room(c, to, cluster.TransferCopy)
+	if err != nil {
+		return nil, err
+	}
+	p.begin(c, cluster.TransferCopy, to, free)
+	for _, name := range c.volumes {
+		v := p.edit(name)
+		if spareOn(v, to) == nil {
+			v.Copies = append(v.Copies, cluster.SpareCopy{Node: to})
+		}
+		v.Transfer.Replace = req.Force
+		spare := spareOn(v, to)
+		spare.MaxPause = cmp.Or(max(0, req.MaxPause), spare.MaxPause)
+		if spare.Tried = p.now; spare.Taken.IsZero() {
+			spare.From = from // otherwise when the new copy is whole
+		}
+	}
+	return c.volumes, nil
+}
+
+// checkSpare refuses to overwrite a spare copy with a volume that it was not made of.
+func (p *planner) checkSpare(c cargo, name, to string) error {
+	there, err := p.inspect(to, name)
+	if err == nil && there.Copy.OfOther(c.infos[name]) {
+		return apierror.Conflict("the spare copy on %s is of an earlier volume %s, not of the one that %s has now; %s",
+			p.name(to), name, p.name(c.from), otherVolumeAdvice(name, p.name(to)))
+	}
+	return err
+}
+
+func (p *planner) setSchedule(volumes []string, to string, s *jobschedule.Schedule) {
+	for _, name := range volumes {
+		if spare := spareOn(p.edit(name), to); spare != nil {
+			spare.Schedule, spare.Timezone, spare.Tried = s.Expression, s.Zone.String(), p.now
+		}
+	}
+	p.notef("The copy is renewed on the schedule %s, next at %s.", s, s.Next(p.now).Format(time.DateTime))
+}
+
+// endSchedule needs neither node, so it also works when one is gone.
+func (p *planner) endSchedule(volume, to string) error {
+	first := spareOn(p.snap.Volume(volume), to)
+	if first == nil {
+		return apierror.Conflict("%s has no copy of volume %s; 'miniswarm volume ls' shows the copies", p.name(to), volume)
+	}
+	names, _ := tied(usersOn(p.snap, first.From), volume)
+	for _, name := range names {
+		if spareOn(p.snap.Volume(name), to) == nil {
+			continue
+		}
+		v := p.edit(name)
+		spare := spareOn(v, to)
+		if spare.Schedule, spare.Timezone, spare.Error = "", "", ""; spare.Taken.IsZero() && v.Transfer == nil {
+			dropSpare(v, to)
+		}
+		p.notef("The copy of volume %s on %s has no schedule from now on. What was copied stays there.", name, p.name(to))
+	}
+	return nil
+}
