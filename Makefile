@@ -2,7 +2,7 @@
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 BUILD    = go build -ldflags "-s -w -X main.version=$(VERSION)"
 
-TESTRUN  = go run ./internal/testrun
+TESTRUN  = go run ./internal/testkit/testrun
 # These tests build miniswarm themselves. The go command does not see that, and would reuse an outdated result.
 LAB_TEST = go test -count=1
 # The end-to-end tests and the simulator run without the race detector: they would take ten times as long. So do
@@ -56,16 +56,18 @@ test: ## the tests of all packages, samples of the long ones, and the story on t
 	scripts/setup.sh test
 	$(TESTRUN) -steps 2 "go test ./..." "go -C scheduler/swarmkit test -parallel 100 ." "MINISWARM_LAB=1 $(LAB_TEST) ./test/e2e -run ^TestStory$$"
 
+# Labs have the machine to themselves. Beside them the simulator would starve their daemons, and Chromium would give up
+# its requests whenever a lab adds an address to the machine.
 test-all: ## adds the race detector, every end-to-end test, the page in Chromium, more seeds, and a comparison with a real Docker Swarm (root; installs what is missing)
 	scripts/setup.sh test-all
-	$(TESTRUN) -steps 2 "$(ON_ENGINE) MINISWARM_TEST_ALL=1 $(LAB_TEST) -timeout 60m -parallel 3 ./test/e2e" \
-		"MINISWARM_TEST_ALL=1 go test -p 1 -timeout 40m ./test/sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
-		"go -C scheduler/swarmkit test -timeout 40m -parallel 100 -seeds 3000 ." "go -C packaging test ./..." wait \
-		"$(ON_OLDEST) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)" \
-		"MINISWARM_LAB=1 go test -tags browser ./ui -run TestPage" wait \
+	$(TESTRUN) -steps 2 "$(ON_ENGINE) MINISWARM_TEST_ALL=1 $(LAB_TEST) -timeout 60m -parallel 3 ./test/e2e" wait \
 		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./test/e2e -run $(OLDEST_SAMPLE)" \
 		"$(ON_OLDEST) $(LAB_TEST) -timeout 20m ./test/oracle" \
-		"$(ON_ENGINE) MINISWARM_LAB_ENCRYPT=1 $(LAB_TEST) -timeout 20m ./test/e2e -run $(ENCRYPTED_SAMPLE)"
+		"$(ON_ENGINE) MINISWARM_LAB_ENCRYPT=1 $(LAB_TEST) -timeout 20m ./test/e2e -run $(ENCRYPTED_SAMPLE)" wait \
+		"MINISWARM_TEST_ALL=1 go test -p 1 -timeout 40m ./test/sim ./raftstore/... ./orchestrator ./scheduler ./cluster/..." \
+		"go test -tags browser ./ui -run TestPage" \
+		"go -C scheduler/swarmkit test -timeout 40m -parallel 100 -seeds 3000 ." "go -C packaging test ./..." wait \
+		"$(ON_OLDEST) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -timeout 40m $(RACE_PACKAGES)"
 
 test-short: ## what needs neither root nor engines
 	$(TESTRUN) "go test -short ./..."
