@@ -22,6 +22,7 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -127,13 +128,7 @@ func newNode(t *testing.T) *node {
 // eventually waits until ok returns true.
 func (n *node) eventually(what string, ok func() bool) {
 	n.Helper()
-	deadline := time.Now().Add(2 * time.Minute)
-	for !ok() {
-		if time.Now().After(deadline) {
-			n.Fatalf("not reached: %s; tasks:\n%s", what, n.manager("a").tasks())
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+	wait.For(n, what, ok, func() any { return n.manager("a").tasks() })
 }
 
 func (n *node) connected(sessions int) {

@@ -13,18 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
-
-// eventually polls until ok returns true, because it waits for other hosts.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if ok() {
-			return
-		}
-	}
-	t.Fatalf("not in time: %s", what)
-}
 
 // way returns the device through which a host sends packets to a replica.
 func (h *host) way(ct *container) string {
@@ -40,7 +30,7 @@ func (c *cluster) awaitDirect(all []*container) {
 	for _, h := range c.hosts {
 		for _, ct := range all {
 			if ct.host != h {
-				eventually(c.t, fmt.Sprintf("direct route from %s to %s", h.name, ct.name),
+				wait.For(c.t, fmt.Sprintf("direct route from %s to %s", h.name, ct.name),
 					func() bool { return h.way(ct) == "eth0" })
 			}
 		}
@@ -140,7 +130,7 @@ func TestWithoutProofItIsVXLANAgain(t *testing.T) {
 	// The segment now drops packets with addresses of the ingress network.
 	c.lan.run("nft", "add table bridge lan; add chain bridge lan f { type filter hook forward priority 0; }; "+
 		"add rule bridge lan f ip daddr 10.0.0.0/24 drop; add rule bridge lan f ip saddr 10.0.0.0/24 drop")
-	eventually(t, "VXLAN again", func() bool { return c.hosts[0].way(all[0]) == plan.VXLANName(ingressID) })
+	wait.For(t, "VXLAN again", func() bool { return c.hosts[0].way(all[0]) == plan.VXLANName(ingressID) })
 	check("with VXLAN")
 	c.lan.run("nft", "delete table bridge lan")
 	c.awaitDirect(all)
@@ -189,7 +179,7 @@ func TestRunRepairsRulesAtOnce(t *testing.T) {
 	h := c.hosts[0]
 	for _, command := range []string{"nft flush ruleset", "nft delete table ip miniswarm", "iptables -F DOCKER-USER"} {
 		h.run("sh", "-c", command)
-		eventually(t, "repair after "+command, func() bool {
+		wait.For(t, "repair after "+command, func() bool {
 			_, missing := h.output("iptables", "-w", "-C", "DOCKER-USER", "-m", "connmark", "--mark",
 				"0x6d000000/0xff000000", "-m", "comment", "--comment", "miniswarm", "-j", "ACCEPT")
 			_, _, err := client.get("tcp", h.at(80))
@@ -238,7 +228,7 @@ func TestNodeWithTheAddressOfADeadNode(t *testing.T) {
 	check("one has died")
 	entry.run("ip", "addr", "add", dead.underlay.String()+"/24", "dev", "eth0")
 	replica.run("ip", "neigh", "flush", "to", dead.underlay.String())
-	eventually(t, "the dead node's address is the other's", func() bool {
+	wait.For(t, "the dead node's address is the other's", func() bool {
 		replica.mesh.mu.Lock()
 		defer replica.mesh.mu.Unlock()
 		return replica.mesh.direct[dead.name].MAC == replica.mesh.direct[entry.name].MAC

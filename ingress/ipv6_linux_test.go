@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/internal/proxy"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // dualCluster is a cluster whose LAN and ingress network have IPv6. Host n is 2001:db8::n.
@@ -202,11 +203,12 @@ func TestIPv6ForwardingIsForContainersOnly(t *testing.T) {
 	// A machine that answers as a host would be removed from the routers.
 	c.client.run("sysctl", "-w", "net.ipv6.conf.all.forwarding=1")
 	hasDefault := func() bool { return h.run("ip", "-6", "route", "show", "default") != "" }
-	for began := time.Now(); !hasDefault(); time.Sleep(10 * time.Millisecond) {
-		if err := c.client.do(advertise); time.Since(began) > patience {
-			t.Fatalf("no default route (%v)", err)
+	wait.Until(t, func() error {
+		if hasDefault() {
+			return nil
 		}
-	}
+		return errors.Join(errors.New("no default route"), c.client.do(advertise))
+	})
 	settings := func() string {
 		return h.run("sh", "-ec", "cd /proc/sys/net/ipv6/conf; cat all/forwarding eth0/accept_ra; "+
 			"ip6tables -w -S; ip -6 rule; nft list tables ip6")

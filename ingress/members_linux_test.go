@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 func TestOverlayTakesPacketsFromMembersOnly(t *testing.T) {
@@ -23,7 +25,7 @@ func TestOverlayTakesPacketsFromMembersOnly(t *testing.T) {
 	in := c.input(h1)
 	in.Peers = nil
 	h1.must(func() error { return h1.mesh.Apply(t.Context(), in) })
-	eventually(t, "the dropped sender is named", func() bool {
+	wait.For(t, "the dropped sender is named", func() bool {
 		all[1].findsClosed(target)
 		return strangers() == "[192.0.2.2]"
 	})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/ingress/ports"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // publish replaces the service's backends.
@@ -409,7 +410,7 @@ func TestPortOfAnotherProcessIsNotTaken(t *testing.T) {
 	// When the port is free, the mesh reserves it, and no other process can use it.
 	l.Close()
 	// A child process that another test has just started has a copy of the socket until it executes its program.
-	eventually(t, "the mesh has reserved the port", func() bool {
+	wait.For(t, "the mesh has reserved the port", func() bool {
 		return h.do(func() error { return h.mesh.Apply(t.Context(), c.input(h)) }) == nil
 	})
 	even(t, client.survey("tcp", h.at(80), "192.0.2.100", 2), []*container{ct}, 2)
@@ -599,7 +600,7 @@ func TestRemovedServicesLeaveNothing(t *testing.T) {
 	c.ports = nil
 	c.applyTo(h)
 	// Goroutines of commands and of earlier tests take a moment to end.
-	eventually(t, fmt.Sprintf("at most %d goroutines and %d descriptors", goroutines, descriptors), func() bool {
+	wait.For(t, fmt.Sprintf("at most %d goroutines and %d descriptors", goroutines, descriptors), func() bool {
 		g, d := count()
 		return g <= goroutines && d <= descriptors
 	})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 func TestOwnChangesAreNoRepairs(t *testing.T) {
@@ -37,7 +38,7 @@ func TestOwnChangesAreNoRepairs(t *testing.T) {
 	h.must(func() error { return h.mesh.reapply(t.Context()) }) // what Run does is not failing because of that
 	l.Close()
 	// A child process that another test has just started has a copy of the socket until it executes its program.
-	eventually(t, "the mesh has reserved the port", func() bool {
+	wait.For(t, "the mesh has reserved the port", func() bool {
 		return h.do(func() error { _, err := h.mesh.Verify(t.Context()); return err }) == nil
 	})
 	h.survey("tcp", h.at(81), h.underlay.String(), 1)

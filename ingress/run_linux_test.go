@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/ping"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // Without periodic verification and probes, only the kernel's notifications can cause a repair.
@@ -24,7 +25,7 @@ func TestRunRepairsRoutesAndSettingsAtOnce(t *testing.T) {
 	device, back := plan.VXLANName(ingressID), plan.VXLANName(backID)
 	filter := "net.ipv4.conf." + device + ".rp_filter"
 	// A change before Run has begun to watch is not noticed.
-	eventually(t, "the first repair", func() bool {
+	wait.For(t, "the first repair", func() bool {
 		h.run("sysctl", "-w", filter+"=2", filter+"=1")
 		time.Sleep(2 * quietDelay)
 		return h.run("sysctl", "-n", filter) != "1\n"
@@ -46,7 +47,7 @@ func TestRunRepairsRoutesAndSettingsAtOnce(t *testing.T) {
 		show := func() []string { return slices.Sorted(strings.Lines(h.run("sh", "-c", tc.show))) }
 		before, began := show(), time.Now()
 		h.run("sh", "-c", tc.change)
-		eventually(t, "repair after "+tc.change, func() bool { return slices.Equal(show(), before) })
+		wait.For(t, "repair after "+tc.change, func() bool { return slices.Equal(show(), before) })
 		t.Logf("%s: repaired after %v", tc.change, time.Since(began))
 	}
 }
@@ -61,7 +62,7 @@ func TestVXLANWorksWithReversePathFilters(t *testing.T) {
 	for i, h := range c.hosts {
 		even(t, client.survey("tcp", h.at(80), "192.0.2.100", 2), all, 1)
 		peer := c.hosts[1-i].gateway(ingressSubnet)
-		eventually(t, "an answer to the ping of 'miniswarm doctor'", func() bool {
+		wait.For(t, "an answer to the ping of 'miniswarm doctor'", func() bool {
 			var answered map[netip.Addr]bool
 			h.must(func() (err error) { answered, err = ping.Answering(t.Context(), []netip.Addr{peer}); return err })
 			return answered[peer]
@@ -88,7 +89,7 @@ func TestRunRepairsRulesOfIptablesLegacy(t *testing.T) {
 	for _, chain := range []string{dockerUser, dockerUser, inputChain.name} {
 		began := time.Now()
 		h.run(legacy, "iptables", "-w", "-F", chain)
-		eventually(t, "the rules in "+chain, func() bool {
+		wait.For(t, "the rules in "+chain, func() bool {
 			return strings.Contains(h.run(legacy, "iptables", "-w", "-S", chain), "miniswarm")
 		})
 		t.Logf("%s: repaired after %v", chain, time.Since(began))
@@ -128,7 +129,7 @@ func TestRunRepairsRulesThatChangedBeforeItStarted(t *testing.T) {
 	h := c.hosts[0]
 	h.run("iptables", "-w", "-F", dockerUser)
 	h.stop = h.background(h.mesh.Run)
-	eventually(t, "the rule is back", func() bool {
+	wait.For(t, "the rule is back", func() bool {
 		_, err := h.output("iptables", append([]string{"-w"}, inChain("-C", dockerUser)...)...)
 		return err == nil
 	})

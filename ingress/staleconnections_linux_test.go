@@ -6,6 +6,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 func TestRoutesChangeWhileConnectionsAreSearched(t *testing.T) {
@@ -26,14 +28,14 @@ func TestRoutesChangeWhileConnectionsAreSearched(t *testing.T) {
 		return conn
 	}
 	search := h.mesh.stale
-	eventually(t, "the start of Run", search.running.Load)
+	wait.For(t, "the start of Run", search.running.Load)
 	search.mu.Lock() // as during a long search
 	endSearch := sync.OnceFunc(search.mu.Unlock)
 	defer endSearch()
 	old := switchTo(all[0])
 	kept := switchTo(all[1]) // this replica was no backend when the search became due
 	endSearch()
-	eventually(t, "a reset of the connection to the removed replica", func() bool {
+	wait.For(t, "a reset of the connection to the removed replica", func() bool {
 		_, _, err := ask(old)
 		return errors.Is(err, syscall.ECONNRESET)
 	})

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // knownText is what ask sends.
@@ -27,7 +29,7 @@ func TestOnTheWire(t *testing.T) {
 				// This is a VXLAN packet for the network's id 4097, with a broadcast frame.
 				const foreign = "\x08\x00\x00\x00\x00\x10\x01\x00\xff\xff\xff\xff\xff\xff\x02\x00\x00\x00\x00\x01\x88\xb5"
 				leaked, entered, rounds := false, false, 0
-				eventually(t, "plain text "+when, func() bool {
+				wait.For(t, "plain text "+when, func() bool {
 					for _, ct := range all {
 						ct.sendUDP("10.0.1.255:9", knownText)
 					}
@@ -152,7 +154,7 @@ func TestRemovedNodeReadsNothing(t *testing.T) {
 	}
 	onRemoved, atWitness, atStays := gone.host.capture(), witness.capture(), stays.capture()
 	server.WriteTo([]byte("before"), subscriber)
-	eventually(t, "a reply before the removal", func() bool { return onRemoved("before") })
+	wait.For(t, "a reply before the removal", func() bool { return onRemoved("before") })
 
 	c.removed = "h3"
 	c.apply()
@@ -160,7 +162,7 @@ func TestRemovedNodeReadsNothing(t *testing.T) {
 	stays.sendUDP(at(gone.back, 9), "secret")
 	stays.sendUDP("10.0.1.255:9", "secret")
 	gone.sendUDP(at(stays.back, 9), "intrusion")
-	eventually(t, "the broadcast", func() bool { return atWitness("secret") })
+	wait.For(t, "the broadcast", func() bool { return atWitness("secret") })
 	stays.survey("tcp", at(witness.back, 8000), stays.back.String(), 10)
 	if read, wrote := onRemoved("secret"), atStays("intrusion"); read || wrote {
 		t.Errorf("the removed host has read: %v, has written: %v", read, wrote)
@@ -172,7 +174,7 @@ func TestRemovedNodeReadsNothing(t *testing.T) {
 	stays.host.run("nft", "flush", "ruleset")
 	server.WriteTo([]byte("secret"), subscriber)
 	onWire := c.lan.capture()
-	eventually(t, "a later packet", func() bool {
+	wait.For(t, "a later packet", func() bool {
 		stays.sendUDP(gone.host.at(9), "the end")
 		return onWire("the end")
 	})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -47,7 +48,7 @@ func TestFaults(t *testing.T) {
 	}
 	for _, from := range []string{"vm1", "vm2", "vm3"} {
 		for _, to := range []string{"vm1", "vm2", "vm3"} {
-			eventually(t, func() bool { return reaches(from, to) })
+			wait.For(t, "the hosts reach each other", func() bool { return reaches(from, to) })
 		}
 	}
 
@@ -63,7 +64,9 @@ func TestFaults(t *testing.T) {
 			t.Error("others are concerned, or nobody")
 		}
 		must(l.Heal(ctx, "vm2"))
-		eventually(t, func() bool { return reaches("vm1", "vm2") && reaches("vm2", "vm1") })
+		wait.For(t, "the hosts reach each other", func() bool {
+			return reaches("vm1", "vm2") && reaches("vm2", "vm1")
+		})
 		if got := faults("vm1"); len(got) != 0 {
 			t.Errorf("faults of vm1 after heal: %v", got)
 		}
@@ -72,7 +75,7 @@ func TestFaults(t *testing.T) {
 			t.Error("what everybody sends to vm3 is not lost, or more is")
 		}
 		must(l.Lose(ctx, "", "vm3", 0))
-		eventually(t, func() bool { return reaches("vm3", "vm1") })
+		wait.For(t, "the hosts reach each other", func() bool { return reaches("vm3", "vm1") })
 		if err := l.Lose(ctx, "vm1", "vm9", 100); err == nil || !strings.Contains(err.Error(), "vm9") {
 			t.Errorf("a host that is not there: %v", err)
 		}
@@ -111,14 +114,20 @@ func TestFaults(t *testing.T) {
 		for _, h := range []string{"vm1", "vm2"} {
 			go func() { _ = l.Exec(t.Context(), h, []string{"yes"}, lab.Stdio{}) }()
 		}
-		eventually(t, func() bool { return ticks("vm1", "yes") > 0 && ticks("vm2", "yes") > 0 })
+		wait.For(t, "the program runs", func() bool {
+			return ticks("vm1", "yes") > 0 && ticks("vm2", "yes") > 0
+		})
 		must(l.Pause(ctx, "vm1"))
 		if n := spent("vm1", "yes", 300*time.Millisecond); n != 0 {
 			t.Errorf("a paused host used %d ticks", n)
 		}
-		eventually(t, func() bool { return spent("vm2", "yes", 100*time.Millisecond) > 0 }) // it is not paused
+		wait.For(t, "the program runs", func() bool {
+			return spent("vm2", "yes", 100*time.Millisecond) > 0
+		}) // it is not paused
 		must(l.Resume(ctx, "vm1"))
-		eventually(t, func() bool { return spent("vm1", "yes", 100*time.Millisecond) > 0 })
+		wait.For(t, "the program runs", func() bool {
+			return spent("vm1", "yes", 100*time.Millisecond) > 0
+		})
 
 		must(l.Starve(ctx, "vm1", 0.5)) // the next limit replaces it
 		must(l.Starve(ctx, "vm1", 0.05))
@@ -131,7 +140,9 @@ func TestFaults(t *testing.T) {
 			t.Errorf("faults: %v", got)
 		}
 		must(l.Resume(ctx, "vm1"))
-		eventually(t, func() bool { return spent("vm1", "yes", 500*time.Millisecond) > 10 })
+		wait.For(t, "the program runs", func() bool {
+			return spent("vm1", "yes", 500*time.Millisecond) > 10
+		})
 		if err := l.Starve(ctx, "vm1", 0); err == nil {
 			t.Error("a host lives on no processor at all")
 		}
@@ -144,7 +155,9 @@ func TestFaults(t *testing.T) {
 		must(l.PauseEngine(ctx, "vm2"))
 		must(l.PauseDaemon(ctx, "vm2"))
 		// A process stops only when it gets a processor.
-		eventually(t, func() bool { return state("dockerd") == "T" && state("fakeswarm") == "T" })
+		wait.For(t, "engine and daemon stop", func() bool {
+			return state("dockerd") == "T" && state("fakeswarm") == "T"
+		})
 		must(l.Resume(ctx, "vm2"))
 		if e, d := state("dockerd"), state("fakeswarm"); e == "T" || d == "T" {
 			t.Errorf("after resume engine is %q, daemon %q", e, d)

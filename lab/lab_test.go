@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -89,7 +89,7 @@ func TestHosts(t *testing.T) {
 	}
 
 	for _, h := range hosts { // "docker run" returns before the program listens
-		eventually(t, func() bool { return reaches(h.Name, h.Name) })
+		wait.For(t, "the hosts reach each other", func() bool { return reaches(h.Name, h.Name) })
 	}
 
 	t.Run("names and addresses reach across", func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestHosts(t *testing.T) {
 		if err := l.Heal(ctx, "vm2"); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, func() bool { return reaches("vm1", "vm2") })
+		wait.For(t, "the hosts reach each other", func() bool { return reaches("vm1", "vm2") })
 	})
 
 	t.Run("a killed engine comes back and the host stays", func(t *testing.T) {
@@ -190,7 +190,7 @@ func TestHosts(t *testing.T) {
 			t.Errorf("containers on vm2's disk: %q", got)
 		}
 		output(t, l, "vm2", "docker", "start", "echo") // which returns before the program in it listens
-		eventually(t, func() bool { return reaches("vm1", "vm2") })
+		wait.For(t, "the hosts reach each other", func() bool { return reaches("vm1", "vm2") })
 	})
 
 	t.Run("another lab beside it", func(t *testing.T) {
@@ -234,17 +234,6 @@ func hold(t *testing.T, l *lab.Lab, from, echo, addr string) (fate func() string
 			t.Fatalf("%s to %s: %v", from, addr, lines.Err())
 		}
 		return lines.Text()
-	}
-}
-
-func eventually(t *testing.T, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatal("not within a minute")
-		}
-		time.Sleep(20 * time.Millisecond)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -44,7 +45,9 @@ func TestMoveCopyClock(t *testing.T) {
 	for _, h := range []string{"vm1", "vm2"} {
 		listen(h)
 	}
-	eventually(t, func() bool { return reaches("vm1", "vm2") && reaches("vm2", "vm1") })
+	wait.For(t, "the hosts reach each other", func() bool {
+		return reaches("vm1", "vm2") && reaches("vm2", "vm1")
+	})
 
 	t.Run("move", func(t *testing.T) {
 		before, mac := host("vm2").Addr, hardware("vm2")
@@ -53,14 +56,18 @@ func TestMoveCopyClock(t *testing.T) {
 		if now == before || host("vm2").Addr != now {
 			t.Errorf("moved from %s to %s, and is at %s", before, now, host("vm2").Addr)
 		}
-		eventually(t, func() bool { return reaches("vm1", "vm2") && reaches("vm1", now.String()) && reaches("vm2", "vm1") })
+		wait.For(t, "the hosts reach each other", func() bool {
+			return reaches("vm1", "vm2") && reaches("vm1", now.String()) && reaches("vm2", "vm1")
+		})
 		if reaches("vm1", before.String()) {
 			t.Error("the former address answers")
 		}
 		// Somebody else has the former address next, and nobody keeps to whom it was.
 		_, err = l.Move(ctx, "vm1", before)
 		must(err)
-		eventually(t, func() bool { return reaches("vm2", before.String()) && reaches("vm2", "vm1") })
+		wait.For(t, "the hosts reach each other", func() bool {
+			return reaches("vm2", before.String()) && reaches("vm2", "vm1")
+		})
 		_, err = l.Move(ctx, "vm1", netip.Addr{})
 		must(err)
 
@@ -70,7 +77,9 @@ func TestMoveCopyClock(t *testing.T) {
 		}
 		must(l.Start(ctx, "vm2"))
 		listen("vm2")
-		eventually(t, func() bool { return reaches("vm1", before.String()) && reaches("vm1", "vm2") })
+		wait.For(t, "the hosts reach each other", func() bool {
+			return reaches("vm1", before.String()) && reaches("vm1", "vm2")
+		})
 		if got := hardware("vm2"); got != mac {
 			t.Errorf("the hardware address was %s and is %s", mac, got)
 		}
@@ -141,7 +150,9 @@ func TestMoveCopyClock(t *testing.T) {
 			t.Errorf("the copy: %+v", h)
 		}
 		listen(name)
-		eventually(t, func() bool { return reaches("vm1", name) && reaches("vm2", name) && reaches(name, "vm2") })
+		wait.For(t, "the hosts reach each other", func() bool {
+			return reaches("vm1", name) && reaches("vm2", name) && reaches(name, "vm2")
+		})
 		output(t, l, name, "test", "-s", filepath.Join(l.Dir(), name, "miniswarm", "x"))
 		for what, argv := range map[string][]string{
 			"machine id": {"cat", "/etc/machine-id"},

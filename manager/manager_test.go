@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -36,7 +37,6 @@ type solo struct {
 const (
 	soloNode    = "manager000000000000000001"
 	soloCluster = "cluster000000000000000001"
-	awaitLimit  = 2 * time.Minute
 )
 
 func newSolo(t *testing.T) *solo {
@@ -139,23 +139,12 @@ func (s *solo) bootstrap() *cluster.Txn {
 	return &cluster.Txn{Time: time.Now(), Changes: changes}
 }
 
-// await waits until the state of the store satisfies ok. The deadline only ends a test that hangs.
+// await waits until the state of the store satisfies ok.
 func (s *solo) await(what string, ok func(*cluster.Snapshot) bool) *cluster.Snapshot {
 	s.t.Helper()
-	deadline := time.NewTimer(awaitLimit)
-	defer deadline.Stop()
-	poll := time.NewTicker(5 * time.Millisecond)
-	defer poll.Stop()
-	for {
-		if snap := s.store.Snapshot(); ok(snap) {
-			return snap
-		}
-		select {
-		case <-poll.C:
-		case <-deadline.C:
-			s.t.Fatalf("waited %s for %s", awaitLimit, what)
-		}
-	}
+	var snap *cluster.Snapshot
+	wait.For(s.t, what, func() bool { snap = s.store.Snapshot(); return ok(snap) })
+	return snap
 }
 
 // commit applies changes to the store.

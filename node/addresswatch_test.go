@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
@@ -23,7 +24,7 @@ func loopback() string { return hostaddr.InterfaceWith(netip.MustParseAddr("127.
 func (c *testCluster) awaitAddr(id, addr string) {
 	c.t.Helper()
 	worker := c.nodes[len(c.nodes)-1]
-	waitFor(c.t, "manager at its new address", func() bool {
+	wait.For(c.t, "manager at its new address", func() bool {
 		leader := c.leader()
 		n, lm := nodeOf(c.t, leader, id), leader.manager()
 		return n.ManagerAddr == addr && n.Status.State == swarm.NodeStateReady && lm != nil &&
@@ -65,7 +66,7 @@ func TestManagersMoveToOtherAddresses(t *testing.T) {
 					cfg.ManagerAddrs = want[:1]
 				}
 			})
-			waitFor(t, "manager that has started", func() bool { return n.current() != nil })
+			wait.For(t, "manager that has started", func() bool { return n.current() != nil })
 			want[i] = n.current().state.AdvertiseAddr
 		}
 		if stay == 0 {
@@ -86,7 +87,7 @@ func TestAdvertisedAddressOfARouter(t *testing.T) {
 	run(t, n)
 	id, err := n.Init(t.Context(), swarm.InitRequest{ListenAddr: freePort(t), AdvertiseAddr: "192.0.2.1"})
 	must(t, err)
-	waitFor(t, "ready node", func() bool { return nodeOf(t, n, id).Status.State == swarm.NodeStateReady })
+	wait.For(t, "ready node", func() bool { return nodeOf(t, n, id).Status.State == swarm.NodeStateReady })
 	if st := nodeOf(t, n, id).Status; st.Addr != "192.0.2.1" {
 		t.Errorf("the node's status: %+v", st)
 	}
@@ -119,14 +120,14 @@ func TestNodeFollowsANewAddress(t *testing.T) {
 	first.changing.Unlock()
 	must(t, err)
 	now := "127.0.0.1:" + port
-	waitFor(t, "manager at its new address", func() bool {
+	wait.For(t, "manager at its new address", func() bool {
 		m := first.current()
 		return m != nil && m != before && m.state.AdvertiseAddr == now && m.state.ListenAddr == now &&
 			m.state.DataAddr == "127.0.0.1"
 	})
 	// There is no other manager that could tell the worker the new address.
-	waitFor(t, "worker that rejoins", func() bool { return worker.Rejoin(t.Context(), now) == nil })
-	waitFor(t, "cluster that knows the new address", func() bool {
+	wait.For(t, "worker that rejoins", func() bool { return worker.Rejoin(t.Context(), now) == nil })
+	wait.For(t, "cluster that knows the new address", func() bool {
 		n := nodeOf(t, first, id)
 		return n.ManagerAddr == now && n.Status.Addr == "127.0.0.1" &&
 			slices.Contains(worker.Info().RemoteManagers, swarm.Peer{NodeID: id, Addr: now})
@@ -144,7 +145,7 @@ func TestNodeFollowsAnAddressThatAppears(t *testing.T) {
 	must(t, err)
 	before := n.current()
 	must(t, before.updateState(func(s *statedir.State) { s.Interface = "" })) // as if 127.0.0.1 had been missing
-	waitFor(t, "known interface", func() bool {
+	wait.For(t, "known interface", func() bool {
 		st, err := statedir.Load(n.cfg.StateDir)
 		return err == nil && st.Interface == loopback()
 	})
@@ -152,7 +153,7 @@ func TestNodeFollowsAnAddressThatAppears(t *testing.T) {
 		t.Error("the node restarted though no address was lost")
 	}
 	must(t, before.updateState(func(s *statedir.State) { s.Interface, s.ListenAddr = "", "192.0.2.1:"+port }))
-	waitFor(t, "manager that listens on the advertised address", func() bool {
+	wait.For(t, "manager that listens on the advertised address", func() bool {
 		m := n.current()
 		return m != nil && m != before && m.state.ListenAddr == "127.0.0.1:"+port
 	})

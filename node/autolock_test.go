@@ -15,6 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
@@ -41,7 +42,7 @@ func (c *testCluster) setUnlockKey(key identity.UnlockKey) {
 // awaitSealed waits until a node's data keys are sealed with an unlock key, and the former ones are deleted.
 func awaitSealed(t *testing.T, n *Node, key identity.UnlockKey) {
 	t.Helper()
-	waitFor(t, "data keys that are sealed as the cluster requires", func() bool {
+	wait.For(t, "data keys that are sealed as the cluster requires", func() bool {
 		keys := datakeys.New(n.cfg.StateDir)
 		if keys.Load(key) != nil {
 			return false
@@ -58,7 +59,7 @@ func isLocked(n *Node) bool {
 
 func awaitState(t *testing.T, n *Node, want swarm.LocalNodeState) {
 	t.Helper()
-	waitFor(t, "node that is "+string(want), func() bool { return n.Info().LocalNodeState == want })
+	wait.For(t, "node that is "+string(want), func() bool { return n.Info().LocalNodeState == want })
 }
 
 func refused(t *testing.T, what string, err error, status int, text string) {
@@ -92,7 +93,7 @@ func TestAutolock(t *testing.T) {
 	awaitState(t, n, swarm.LocalNodeStateLocked)
 	checkLocked(t, n)
 	must(t, n.Unlock(t.Context(), " "+key.Text()+"\n"))
-	waitFor(t, "leader", func() bool { return isLeader(n) })
+	wait.For(t, "leader", func() bool { return isLeader(n) })
 	if info := n.Info(); info.NodeID != nodeID || info.LocalNodeState != swarm.LocalNodeStateActive {
 		t.Errorf("after unlocking: %+v", info)
 	}
@@ -105,18 +106,18 @@ func TestAutolock(t *testing.T) {
 	before := certificate()
 	clusterOf(t, n).setUnlockKey(keyB)
 	awaitSealed(t, n, keyB)
-	waitFor(t, "new certificate", func() bool { return certificate() != before })
+	wait.For(t, "new certificate", func() bool { return certificate() != before })
 	must(t, stop())
 	n, stop = restarted(t, n)
 	awaitState(t, n, swarm.LocalNodeStateLocked)
 	refused(t, "unlock with the former key", n.Unlock(t.Context(), key.Text()), http.StatusUnauthorized, invalidKey)
 	must(t, n.Unlock(t.Context(), keyB.Text()))
-	waitFor(t, "leader", func() bool { return isLeader(n) })
+	wait.For(t, "leader", func() bool { return isLeader(n) })
 	clusterOf(t, n).setUnlockKey(nil)
 	awaitSealed(t, n, nil)
 	must(t, stop())
 	n, _ = restarted(t, n)
-	waitFor(t, "leader without autolock", func() bool { return isLeader(n) })
+	wait.For(t, "leader without autolock", func() bool { return isLeader(n) })
 }
 
 // checkLocked checks what a locked manager shows and refuses.
@@ -207,7 +208,7 @@ func TestCrashWhileTheUnlockKeyChanges(t *testing.T) {
 			n, _ = restarted(t, n)
 			awaitState(t, n, swarm.LocalNodeStateLocked)
 			must(t, n.Unlock(t.Context(), keyA.Text()))
-			waitFor(t, "leader", func() bool { return isLeader(n) })
+			wait.For(t, "leader", func() bool { return isLeader(n) })
 			awaitSealed(t, n, keyA)
 			if nodeOf(t, n, nodeID).ID == "" {
 				t.Error("the cluster is gone")
@@ -252,7 +253,7 @@ func TestUnsealedCertificateKeyIsSealed(t *testing.T) {
 	must(t, err)
 	must(t, os.WriteFile(certificateKey(n), plain, 0o600))
 	n, _ = restarted(t, n)
-	waitFor(t, "sealed key", func() bool { return hasSealedCertificateKey(n) })
+	wait.For(t, "sealed key", func() bool { return hasSealedCertificateKey(n) })
 }
 
 func certificateKey(n *Node) string {
@@ -350,14 +351,14 @@ func TestAutolockFollowsTheRole(t *testing.T) {
 	}
 	c.awaitVoters(2)
 	awaitSealed(t, c.nodes[1], keyA)
-	waitFor(t, "sealed key of the manager's certificate", func() bool { return hasSealedCertificateKey(c.nodes[1]) })
+	wait.For(t, "sealed key of the manager's certificate", func() bool { return hasSealedCertificateKey(c.nodes[1]) })
 	n := c.restart(1)
 	awaitState(t, n, swarm.LocalNodeStateLocked)
 	must(t, n.Unlock(t.Context(), keyA.Text()))
 	c.awaitRole(n, identity.Manager)
 	c.awaitVoters(2)
 	c.changeRole(n, identity.Worker)
-	waitFor(t, "worker without a manager's keys", func() bool {
+	wait.For(t, "worker without a manager's keys", func() bool {
 		return isGone(n.keys.Path()) && !hasSealedCertificateKey(n)
 	})
 	n = c.restart(1)
@@ -378,7 +379,7 @@ func TestNodeWithDamagedKeysLeavesNothing(t *testing.T) {
 	must(t, os.MkdirAll(filepath.Join(secrets, "task"), 0o700))
 	must(t, os.WriteFile(n.keys.Path(), []byte("{"), 0o600))
 	n, _ = restarted(t, n)
-	waitFor(t, "error", func() bool { return strings.Contains(n.Info().Error, "is damaged") })
+	wait.For(t, "error", func() bool { return strings.Contains(n.Info().Error, "is damaged") })
 	must(t, n.Leave(t.Context(), true))
 	if !isGone(secrets) {
 		t.Error("secrets are left")

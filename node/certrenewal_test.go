@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
@@ -65,7 +66,7 @@ func rotateRoot(t *testing.T, n *Node, edit func(*swarm.CAConfig)) swarm.Swarm {
 // awaitIssuer waits until the certificates of nodes are from a root.
 func awaitIssuer(t *testing.T, root swarm.TLSInfo, nodes ...*Node) {
 	t.Helper()
-	waitFor(t, "nodes with certificates of another root", func() bool {
+	wait.For(t, "nodes with certificates of another root", func() bool {
 		for _, n := range nodes {
 			if !sameIssuer(n.credentials.Current().TLSInfo(), root) {
 				return false
@@ -94,7 +95,7 @@ func TestRootRotation(t *testing.T) {
 	const off = 3
 	tokens := snapshot(t, first).Cluster().JoinTokens
 	old := first.credentials.Current().TLSInfo()
-	waitFor(t, "nodes that have reported their certificates", func() bool {
+	wait.For(t, "nodes that have reported their certificates", func() bool {
 		for _, n := range c.nodes {
 			if !sameIssuer(nodeOf(t, first, n.Info().NodeID).Description.TLSInfo, old) {
 				return false
@@ -127,7 +128,7 @@ func TestRootRotation(t *testing.T) {
 	}
 
 	c.restart(off)
-	waitFor(t, "end of the rotation", func() bool {
+	wait.For(t, "end of the rotation", func() bool {
 		snap := snapshot(t, first)
 		return snap != nil && snap.Cluster().Rotation == nil
 	})
@@ -136,7 +137,7 @@ func TestRootRotation(t *testing.T) {
 		after.RootRotationInProgress || after.TLSInfo.TrustRoot != string(ca.Root().PEM()) {
 		t.Errorf("after the rotation the cluster shows %+v", after.TLSInfo)
 	}
-	waitFor(t, "nodes that trust only the new root, and report it", func() bool {
+	wait.For(t, "nodes that trust only the new root, and report it", func() bool {
 		for _, n := range c.nodes {
 			reported := nodeOf(t, first, n.Info().NodeID).Description.TLSInfo.TrustRoot
 			if !bytes.Equal(n.credentials.Current().Root.PEM(), after.RootCA) || reported != string(after.RootCA) {
@@ -186,7 +187,7 @@ func TestAllCertificatesHaveExpired(t *testing.T) {
 		}
 	}
 	for _, n := range c.nodes[:removed] {
-		waitFor(t, "valid certificate", func() bool {
+		wait.For(t, "valid certificate", func() bool {
 			if c := n.credentials.Current(); c != nil && c.CheckTime(n.cfg.Now()) == nil {
 				return true
 			}
@@ -194,7 +195,7 @@ func TestAllCertificatesHaveExpired(t *testing.T) {
 			return false
 		})
 	}
-	waitFor(t, "cluster in which all nodes are ready", func() bool {
+	wait.For(t, "cluster in which all nodes are ready", func() bool {
 		for id := range ids {
 			if nodeOf(t, c.nodes[0], id).Status.State != swarm.NodeStateReady {
 				return false
@@ -203,7 +204,7 @@ func TestAllCertificatesHaveExpired(t *testing.T) {
 		return true
 	})
 	for _, n := range c.nodes[:removed] {
-		eventually(t, func() error { // the state "ready" may be from before the restart
+		wait.Until(t, func() error { // the state "ready" may be from before the restart
 			if info := n.Info(); !ids[info.NodeID] || info.Error != "" {
 				return fmt.Errorf("after the renewal: %+v", info)
 			}
@@ -211,7 +212,7 @@ func TestAllCertificatesHaveExpired(t *testing.T) {
 		})
 	}
 	n := c.nodes[removed]
-	waitFor(t, "removed node", func() bool { renew(n); return n.Info().LocalNodeState == swarm.LocalNodeStateError })
+	wait.For(t, "removed node", func() bool { renew(n); return n.Info().LocalNodeState == swarm.LocalNodeStateError })
 	if text := n.Info().Error; !strings.Contains(text, "removed") {
 		t.Errorf("the removed node says %q", text)
 	}

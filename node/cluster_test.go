@@ -16,11 +16,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab/claim"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
@@ -83,28 +83,6 @@ func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-// waitFor waits for a state. The limit only ends tests that hang: on a busy machine, everything may take long.
-func waitFor(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for began := time.Now(); time.Since(began) < 2*time.Minute; time.Sleep(10 * time.Millisecond) {
-		if ok() {
-			return
-		}
-	}
-	t.Fatalf("no %s within 2 minutes", what)
-}
-
-// eventually waits until check returns nil.
-func eventually(t *testing.T, check func() error) {
-	t.Helper()
-	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		if err := check(); err == nil || time.Since(began) > 2*time.Minute {
-			must(t, err)
-			return
-		}
 	}
 }
 
@@ -181,7 +159,7 @@ func run(t *testing.T, n *Node) (stop func() error) {
 	go func() { done <- n.Run(ctx) }()
 	stop = sync.OnceValue(func() error { cancel(); return <-done })
 	t.Cleanup(func() { _ = stop() })
-	waitFor(t, "daemon that serves its socket", func() bool {
+	wait.For(t, "daemon that serves its socket", func() bool {
 		conn, err := net.Dial("unix", n.cfg.Socket)
 		if err == nil {
 			conn.Close()
@@ -245,7 +223,7 @@ func clusterOf(t *testing.T, nodes ...*Node) *testCluster { return &testCluster{
 // may still have been stored.
 func (c *testCluster) update(changes func(*cluster.Snapshot) []cluster.Change) {
 	c.t.Helper()
-	eventually(c.t, func() error {
+	wait.Until(c.t, func() error {
 		ctl, err := c.leader().Control()
 		if err != nil {
 			return err
@@ -279,13 +257,13 @@ func write(t *testing.T, n *Node, name string) {
 // awaitSession waits until the present leader has a session with a node.
 func (c *testCluster) awaitSession(n *Node) {
 	c.t.Helper()
-	waitFor(c.t, "session with the leader", func() bool { return hasSession(c.leader(), n.Info().NodeID) })
+	wait.For(c.t, "session with the leader", func() bool { return hasSession(c.leader(), n.Info().NodeID) })
 }
 
 // awaitSession waits until the leader on a node has a session with another node.
 func awaitSession(t *testing.T, leader, other *Node) {
 	t.Helper()
-	waitFor(t, "session with the leader", func() bool { return hasSession(leader, other.Info().NodeID) })
+	wait.For(t, "session with the leader", func() bool { return hasSession(leader, other.Info().NodeID) })
 }
 
 func hasSession(leader *Node, id string) bool {
@@ -317,7 +295,7 @@ func newTestCluster(t *testing.T, managers, workers int) *testCluster {
 		c.join(identity.Worker)
 	}
 	c.awaitVoters(managers)
-	waitFor(t, "cluster in which all nodes are ready and know the managers", func() bool {
+	wait.For(t, "cluster in which all nodes are ready and know the managers", func() bool {
 		for _, n := range c.nodes {
 			info := n.Info()
 			ready := nodeOf(t, c.nodes[0], info.NodeID).Status.State == swarm.NodeStateReady
@@ -371,7 +349,7 @@ func (c *testCluster) restart(i int, change ...func(*Config)) *Node {
 // leader waits for the node that leads.
 func (c *testCluster) leader() (leader *Node) {
 	c.t.Helper()
-	waitFor(c.t, "leader", func() bool {
+	wait.For(c.t, "leader", func() bool {
 		for _, n := range c.nodes {
 			if isLeader(n) {
 				leader = n
@@ -399,7 +377,7 @@ func (c *testCluster) follower() int {
 // awaitVoters waits until the raft group has this number of members, and all of them vote.
 func (c *testCluster) awaitVoters(want int) {
 	c.t.Helper()
-	waitFor(c.t, fmt.Sprintf("group of %d voters", want), func() bool {
+	wait.For(c.t, fmt.Sprintf("group of %d voters", want), func() bool {
 		lm := c.leader().manager()
 		if lm == nil {
 			return false
@@ -412,7 +390,7 @@ func (c *testCluster) awaitVoters(want int) {
 // setRole changes a node's role through the API. It asks again if the leader has changed meanwhile.
 func (c *testCluster) setRole(id string, role swarm.NodeRole) (err error) {
 	c.t.Helper()
-	eventually(c.t, func() error {
+	wait.Until(c.t, func() error {
 		err = nodeUpdate(c.t, c.leader(), id, func(s *swarm.NodeSpec) { s.Role = role })
 		return errorWith(err, "leader")
 	})
@@ -423,7 +401,7 @@ func (c *testCluster) setRole(id string, role swarm.NodeRole) (err error) {
 func (c *testCluster) mustSetRole(id string, role swarm.NodeRole) {
 	c.t.Helper()
 	var err error
-	eventually(c.t, func() error {
+	wait.Until(c.t, func() error {
 		err = c.setRole(id, role)
 		return errorWith(err, "loss of quorum")
 	})
@@ -448,7 +426,7 @@ func (c *testCluster) changeRole(n *Node, role swarm.NodeRole) {
 func (c *testCluster) awaitRole(n *Node, role identity.Role) {
 	c.t.Helper()
 	isManager := role == identity.Manager
-	waitFor(c.t, "node that is a "+string(role), func() bool {
+	wait.For(c.t, "node that is a "+string(role), func() bool {
 		info, creds := n.Info(), n.credentials.Current()
 		if creds == nil || creds.Identity.Role != role || info.ControlAvailable != isManager {
 			return false

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
@@ -35,7 +36,7 @@ func TestReturningManagerFindsTheRecoveredCluster(t *testing.T) {
 			c.write("kept")
 			data := backUp(t, first, key)
 			c.write("later")
-			waitFor(t, "first manager that has everything and a ready worker", func() bool {
+			wait.For(t, "first manager that has everything and a ready worker", func() bool {
 				return nodeOf(t, first, worker.Info().NodeID).Status.State == swarm.NodeStateReady
 			})
 			for i := range managers {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/identity"
 )
 
@@ -78,7 +79,7 @@ func (r *recorder) addSecretsOf(n *Node) {
 		r.addSecret(fmt.Sprintf("data key %d of %s", i, id), k)
 	}
 	var plain []byte
-	eventually(r.t, func() error { // the node may replace its data key between the two steps
+	wait.Until(r.t, func() error { // the node may replace its data key between the two steps
 		sealed, err := os.ReadFile(certificateKey(n))
 		if err == nil {
 			plain, err = n.keys.Open(sealed)
@@ -177,7 +178,7 @@ func TestSecretsNeverLeak(t *testing.T) {
 			t.Errorf("join: %d", status)
 		}
 	}
-	waitFor(t, "second manager", func() bool { return snapshot(t, second) != nil })
+	wait.For(t, "second manager", func() bool { return snapshot(t, second) != nil })
 	awaitSealed(t, second, snapshot(t, first).Cluster().UnlockKeys)
 	r.addSecretsOf(second)
 	ids := r.createObjects(first, second)
@@ -212,7 +213,7 @@ func TestSecretsNeverLeak(t *testing.T) {
 	if status := unlock(second, key.Text()); status != http.StatusOK {
 		t.Errorf("unlock: %d", status)
 	}
-	waitFor(t, "unlocked manager", func() bool { return snapshot(t, second) != nil })
+	wait.For(t, "unlocked manager", func() bool { return snapshot(t, second) != nil })
 	changeSettings("rotateWorkerToken=true&rotateManagerToken=true")
 	late := r.node()
 	run(t, late)
@@ -288,7 +289,7 @@ func (r *recorder) createObjects(first, second *Node) map[string]string {
 	}
 	const header = "X-Registry-Auth"
 	ids["services"] = r.create(first, "/services/create", spec, header, credentials)
-	eventually(t, func() error { // the orchestrator may change the new service's version
+	wait.Until(t, func() error { // the orchestrator may change the new service's version
 		version := snapshot(t, first).Service(ids["services"]).Version.Index
 		path := fmt.Sprintf("/services/%s/update?version=%d", ids["services"], version)
 		if status, text := r.ask(second, post, path, spec, header, credentials); status != http.StatusOK {
@@ -298,7 +299,7 @@ func (r *recorder) createObjects(first, second *Node) map[string]string {
 	})
 	r.ask(first, post, "/services/create", spec, header, credentials+"!")
 	r.ask(first, post, "/miniswarm/plan", spec, header, credentials)
-	waitFor(t, "task", func() bool {
+	wait.For(t, "task", func() bool {
 		for task := range snapshot(t, first).Tasks() {
 			ids["tasks"] = task.ID
 		}

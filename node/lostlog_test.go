@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
@@ -21,12 +22,12 @@ func TestManagerWithoutItsLogReturnsAsANewMember(t *testing.T) {
 	must(t, os.RemoveAll(dir))
 
 	n := c.restart(i)
-	waitFor(t, "the manager runs again", func() bool { return n.manager() != nil })
+	wait.For(t, "the manager runs again", func() bool { return n.manager() != nil })
 	after := n.manager().store.Status().RaftID
 	if after == before {
 		t.Fatalf("the manager has an empty log under its old raft id %x", before)
 	}
-	waitFor(t, "the new member votes", func() bool {
+	wait.For(t, "the new member votes", func() bool {
 		return slices.ContainsFunc(c.leader().manager().store.Members(),
 			func(m protocol.Member) bool { return m.RaftID == after && !m.Learner })
 	})
@@ -45,7 +46,7 @@ func TestOnlyManagerWithoutItsLogSaysSo(t *testing.T) {
 	must(t, os.RemoveAll(dir))
 
 	n := c.restart(0)
-	waitFor(t, "the node starts", func() bool { return n.current() != nil })
+	wait.For(t, "the node starts", func() bool { return n.current() != nil })
 	state, failed := n.localState()
 	if f := checkState(state, failed, n.current()); f.Cure != cureLostLog {
 		t.Errorf("doctor finds %+v", f)

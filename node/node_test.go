@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
@@ -135,7 +136,7 @@ func TestNodeThatCannotStartShowsWhyAndCanLeave(t *testing.T) {
 			n := newNode(t)
 			c.prepare(t, n)
 			stop := run(t, n)
-			waitFor(t, "error", func() bool { return n.Info().LocalNodeState == swarm.LocalNodeStateError })
+			wait.For(t, "error", func() bool { return n.Info().LocalNodeState == swarm.LocalNodeStateError })
 			if info := n.Info(); !strings.Contains(info.Error, c.err) {
 				t.Errorf("info says %q, want %q", info.Error, c.err)
 			}
@@ -179,7 +180,7 @@ func TestManagerSurvivesARestart(t *testing.T) {
 	must(t, stop())
 
 	n, stop = restarted(t, n)
-	waitFor(t, "leader", func() bool { return isLeader(n) })
+	wait.For(t, "leader", func() bool { return isLeader(n) })
 	if info := n.Info(); info.NodeID != id || !info.ControlAvailable || info.LocalNodeState != swarm.LocalNodeStateActive {
 		t.Errorf("after a restart: %+v, want node %s", info, id)
 	}

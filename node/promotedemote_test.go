@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
@@ -25,17 +26,14 @@ import (
 func nodeUpdate(t *testing.T, n *Node, id string, change func(*swarm.NodeSpec)) error {
 	t.Helper()
 	api := client(t, n)
-	for {
+	return wait.Update(t.Context(), func() error {
 		node, _, err := api.NodeInspectWithRaw(t.Context(), id)
 		if err != nil {
 			return err
 		}
 		change(&node.Spec)
-		err = api.NodeUpdate(t.Context(), node.ID, node.Version, node.Spec)
-		if err == nil || !strings.Contains(err.Error(), "update out of sequence") {
-			return err
-		}
-	}
+		return api.NodeUpdate(t.Context(), node.ID, node.Version, node.Spec)
+	})
 }
 
 func nodeRemove(t *testing.T, n *Node, id string) error {
@@ -74,12 +72,12 @@ func TestWorkerIsPromotedAndDemoted(t *testing.T) {
 		}
 		c.changeRole(worker, identity.Worker)
 		c.awaitVoters(1)
-		waitFor(t, "worker without a replica, which a later recovery does not concern", func() bool {
+		wait.For(t, "worker without a replica, which a later recovery does not concern", func() bool {
 			st, err := statedir.Load(worker.cfg.StateDir)
 			return err == nil && st.RaftID == 0 && st.Managed == nil && isGone(before.raftDir())
 		})
 		// The certificate may have the new role before the session names it.
-		waitFor(t, "worker that refuses control as a worker", func() bool {
+		wait.For(t, "worker that refuses control as a worker", func() bool {
 			_, err := worker.Control()
 			return err != nil && err.Error() == apierror.IsWorker
 		})
@@ -108,7 +106,7 @@ func TestLeadersAreDemotedDownToTheLastManager(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "attempting to demote the last manager of the swarm") {
 		t.Errorf("the last manager: %v", err)
 	}
-	waitFor(t, "cluster in which all nodes are ready", func() bool {
+	wait.For(t, "cluster in which all nodes are ready", func() bool {
 		snap := snapshot(t, c.leader())
 		if snap == nil {
 			return false
@@ -128,7 +126,7 @@ func TestManagersThatLeaveAreDemotedFirst(t *testing.T) {
 	c := newTestCluster(t, 2, 0)
 	leader := c.leader()
 	lm := leader.manager()
-	eventually(t, func() error { return lm.demoteSelf(t.Context()) }) // one attempt has only a few seconds
+	wait.Until(t, func() error { return lm.demoteSelf(t.Context()) }) // one attempt has only a few seconds
 	c.awaitRole(leader, identity.Worker)
 	c.awaitVoters(1)
 	last := c.leader()
@@ -172,7 +170,7 @@ func TestFailedManagerIsReplaced(t *testing.T) {
 	i := c.follower()
 	failedID := c.nodes[i].Info().NodeID
 	c.stop(i)
-	waitFor(t, "unreachable manager", func() bool {
+	wait.For(t, "unreachable manager", func() bool {
 		lm := c.leader().manager()
 		return lm != nil && lm.manager.Reachability(failedID) == swarm.ReachabilityUnreachable
 	})
@@ -180,7 +178,7 @@ func TestFailedManagerIsReplaced(t *testing.T) {
 	other := c.nodes[c.follower()]
 	// The numbers are lower for a moment if one of the two is slow.
 	for _, n := range []*Node{leader, other} {
-		eventually(t, func() error {
+		wait.Until(t, func() error {
 			warning := n.manager().leaveWarning(t.Context()).Error()
 			if !strings.Contains(warning, "Removing this node leaves 1 managers out of 3. Without a Raft quorum") {
 				return fmt.Errorf("leave: %s", warning)
@@ -199,14 +197,14 @@ func TestFailedManagerIsReplaced(t *testing.T) {
 
 	c.mustSetRole(failedID, identity.Worker)
 	c.awaitVoters(2)
-	waitFor(t, "demoted node", func() bool { return nodeOf(t, c.leader(), failedID).Role == identity.Worker })
+	wait.For(t, "demoted node", func() bool { return nodeOf(t, c.leader(), failedID).Role == identity.Worker })
 	back := c.restart(i) // it starts as the manager that it was
 	c.awaitRole(back, identity.Worker)
 
 	c.stop(i)
 	must(t, nodeRemove(t, c.leader(), failedID))
 	back = c.restart(i)
-	waitFor(t, "removed node", func() bool { return back.Info().LocalNodeState == swarm.LocalNodeStateError })
+	wait.For(t, "removed node", func() bool { return back.Info().LocalNodeState == swarm.LocalNodeStateError })
 	_, err = back.Control()
 	for source, text := range map[string]string{"info": back.Info().Error, "API": fmt.Sprint(err)} {
 		for _, want := range []string{
@@ -249,14 +247,14 @@ func TestCopiedMachineIsRefused(t *testing.T) {
 	for _, original := range originals {
 		id := original.Info().NodeID
 		copied := newNode(t, func(cfg *Config) {
-			eventually(t, func() error { // the original may rename a temporary file meanwhile
+			wait.Until(t, func() error { // the original may rename a temporary file meanwhile
 				must(t, os.RemoveAll(cfg.StateDir))
 				return os.CopyFS(cfg.StateDir, os.DirFS(original.cfg.StateDir))
 			})
 			cfg.ListenAddr = freePort(t) // on one machine, only one of the two can have the cluster port
 		})
 		stop := run(t, copied)
-		waitFor(t, "copy that knows that it is one", func() bool {
+		wait.For(t, "copy that knows that it is one", func() bool {
 			text := copied.Info().Error
 			return strings.Contains(text, "already connected from another machine") &&
 				strings.Contains(text, `"miniswarm leave --force"`)
@@ -342,13 +340,13 @@ func TestWorkerFindsTheNextLeader(t *testing.T) {
 	c.join(identity.Manager)
 	c.join(identity.Manager)
 	c.awaitVoters(3)
-	waitFor(t, "worker that knows three managers", func() bool { return len(worker.Info().RemoteManagers) == 3 })
+	wait.For(t, "worker that knows three managers", func() bool { return len(worker.Info().RemoteManagers) == 3 })
 	c.stop(0)
-	waitFor(t, "next leader that marks the former one as down", func() bool {
+	wait.For(t, "next leader that marks the former one as down", func() bool {
 		return nodeOf(t, c.leader(), former.Info().NodeID).Status.State == swarm.NodeStateDown
 	})
 	c.awaitSession(worker)
-	waitFor(t, "ready worker", func() bool {
+	wait.For(t, "ready worker", func() bool {
 		return nodeOf(t, c.leader(), worker.Info().NodeID).Status.State == swarm.NodeStateReady
 	})
 }

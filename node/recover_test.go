@@ -13,6 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/recovery"
@@ -24,7 +25,7 @@ import (
 // count as the leader for a moment, and refuses until then.
 func recoverWithoutLeader(t *testing.T, n *Node, req backup.RecoverRequest) (r *backup.Report) {
 	t.Helper()
-	waitFor(t, "recovery that is not refused", func() bool {
+	wait.For(t, "recovery that is not refused", func() bool {
 		var err error
 		if r, err = n.Recover(t.Context(), req, nil); err != nil && strings.Contains(err.Error(), "has a leader") {
 			return false
@@ -65,7 +66,7 @@ func TestRecoverFromOwnDisk(t *testing.T) {
 	if _, err := worker.Recover(t.Context(), backup.RecoverRequest{}, nil); err == nil || err.Error() != recovery.NoLog {
 		t.Errorf("recovering on a worker: %v", err)
 	}
-	waitFor(t, "survivor that has everything", func() bool {
+	wait.For(t, "survivor that has everything", func() bool {
 		return survivor.manager().store.Snapshot().Config("kept") != nil
 	})
 	c.stop(0)
@@ -132,7 +133,7 @@ func checkRecovered(t *testing.T, n *Node, before *cluster.Snapshot, r *backup.R
 // awaitWorkerAfterRecovery waits until a manager that a recovery has dropped is a worker of the recovered cluster.
 func awaitWorkerAfterRecovery(t *testing.T, leader, n *Node) {
 	t.Helper()
-	waitFor(t, "dropped manager that knows it and advises 'node promote'", func() bool {
+	wait.For(t, "dropped manager that knows it and advises 'node promote'", func() bool {
 		_, err := n.Control() // it says "not ready" while the membership restarts
 		return strings.Contains(n.Info().Error, recoveredElsewhere) && errorWith(err, "node promote") != nil
 	})
@@ -143,7 +144,7 @@ func awaitWorkerAfterRecovery(t *testing.T, leader, n *Node) {
 	if o := nodeOf(t, leader, n.Info().NodeID); o.Spec.Role != identity.Worker || o.ManagerAddr != "" {
 		t.Errorf("its node is %+v", o)
 	}
-	waitFor(t, "deleted replica", func() bool {
+	wait.For(t, "deleted replica", func() bool {
 		return !raftstore.Exists(filepath.Join(n.cfg.StateDir, statedir.RaftDir))
 	})
 }
@@ -191,7 +192,7 @@ func TestRecoverFromBackupOnNewMachine(t *testing.T) {
 	// While the recovered manager is away, the worker does not return to the old ones.
 	old := clusterOf(t, c.nodes[:3]...).leader()
 	c.stop(newMachine)
-	waitFor(t, "worker without a session", func() bool { return worker.current().agent.Status().Leader == "" })
+	wait.For(t, "worker without a session", func() bool { return worker.current().agent.Status().Leader == "" })
 	again := c.restart(newMachine)
 	awaitSession(t, again, worker)
 	worker = c.restart(3)
@@ -293,7 +294,7 @@ func TestForceNewCluster(t *testing.T) {
 	c := newTestCluster(t, 2, 1)
 	n, worker := c.nodes[1], c.nodes[2]
 	c.write("kept")
-	waitFor(t, "manager that has everything", func() bool { return n.manager().store.Snapshot().Config("kept") != nil })
+	wait.For(t, "manager that has everything", func() bool { return n.manager().store.Snapshot().Config("kept") != nil })
 	_, err := worker.Init(t.Context(), swarm.InitRequest{ForceNewCluster: true})
 	if err == nil || err.Error() != apierror.IsWorker {
 		t.Errorf("on a worker: %v", err)

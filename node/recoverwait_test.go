@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
@@ -17,7 +18,7 @@ func TestRecoveryAtANewAddressAwaitsWorkers(t *testing.T) {
 	c := newTestCluster(t, 2, 1)
 	lost, n, worker := c.nodes[0].Info().NodeID, c.nodes[1], c.nodes[2]
 	id := worker.Info().NodeID
-	waitFor(t, "manager that knows the worker as ready", func() bool {
+	wait.For(t, "manager that knows the worker as ready", func() bool {
 		known := n.manager().store.Snapshot().Node(id)
 		return known != nil && known.Status.State == swarm.NodeStateReady
 	})
@@ -26,7 +27,7 @@ func TestRecoveryAtANewAddressAwaitsWorkers(t *testing.T) {
 	_, err := n.Init(t.Context(), swarm.InitRequest{ForceNewCluster: true, ListenAddr: addr, AdvertiseAddr: addr})
 	must(t, err)
 	n = c.restart(1)
-	waitFor(t, "lost manager that is down", func() bool { return nodeOf(t, n, lost).Status.State == swarm.NodeStateDown })
+	wait.For(t, "lost manager that is down", func() bool { return nodeOf(t, n, lost).Status.State == swarm.NodeStateDown })
 	got := nodeOf(t, n, id).Status
 	if got.State != swarm.NodeStateUnknown || !strings.Contains(got.Message, "miniswarm rejoin "+addr) {
 		t.Errorf("the worker is %+v", got)
@@ -53,7 +54,7 @@ func TestRecoveryAwaitsAManagerThatIsAlive(t *testing.T) {
 	req := backup.RecoverRequest{FromBackup: true, Secret: secret.Text(), ListenAddr: addr, AdvertiseAddr: addr}
 	r, err := n.Recover(t.Context(), req, bytes.NewReader(data))
 	must(t, err)
-	waitFor(t, "lost manager that is down", func() bool { return nodeOf(t, n, lost).Status.State == swarm.NodeStateDown })
+	wait.For(t, "lost manager that is down", func() bool { return nodeOf(t, n, lost).Status.State == swarm.NodeStateDown })
 	if got := nodeOf(t, n, id).Status; got.State != swarm.NodeStateUnknown || len(r.Awaited) != 1 {
 		t.Fatalf("the manager that is alive is %+v, and the report awaits %v", got, r.Awaited)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
@@ -40,7 +41,7 @@ func TestReleasedFormats(t *testing.T) {
 	t.Run("state", func(t *testing.T) {
 		t.Parallel()
 		stop := run(t, n)
-		waitFor(t, "locked manager", func() bool { return n.Info().LocalNodeState == swarm.LocalNodeStateLocked })
+		wait.For(t, "locked manager", func() bool { return n.Info().LocalNodeState == swarm.LocalNodeStateLocked })
 		must(t, n.Unlock(t.Context(), strings.TrimSpace(releasedFile(t, "unlock.key"))))
 		checkReleasedCluster(t, n, stop)
 	})

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 func TestNodeStartsByItselfOnceItsPortIsFree(t *testing.T) {
@@ -23,14 +25,14 @@ func TestNodeStartsByItselfOnceItsPortIsFree(t *testing.T) {
 	must(t, err)
 	defer taken.Close()
 	n, _ = restarted(t, n)
-	waitFor(t, "error", func() bool { return strings.Contains(n.Info().Error, "another process may use the port") })
+	wait.For(t, "error", func() bool { return strings.Contains(n.Info().Error, "another process may use the port") })
 	if got := n.Info().Error; strings.Contains(got, "--listen-addr") {
 		t.Errorf("a member is told to use a flag of init and join: %s", got)
 	}
 	first := n.current()
-	waitFor(t, "another attempt", func() bool { return n.current() != first })
+	wait.For(t, "another attempt", func() bool { return n.current() != first })
 	taken.Close()
-	waitFor(t, "leader", func() bool { return isLeader(n) })
+	wait.For(t, "leader", func() bool { return isLeader(n) })
 	if info := n.Info(); info.NodeID != id || info.Error != "" || info.LocalNodeState != swarm.LocalNodeStateActive {
 		t.Errorf("after the port was free: %+v", info)
 	}
@@ -50,9 +52,9 @@ func TestClockThatIsBehindIsLoggedOnce(t *testing.T) {
 	n, _ = restarted(t, n, func(cfg *Config) {
 		cfg.Now = func() time.Time { return time.Now().Add(-time.Duration(behind.Load())) }
 	})
-	waitFor(t, "error", func() bool { return strings.Contains(n.Info().Error, "correct the clock") })
+	wait.For(t, "error", func() bool { return strings.Contains(n.Info().Error, "correct the clock") })
 	first := n.Info().Error // contains the time
-	waitFor(t, "another attempt", func() bool { return n.Info().Error != first })
+	wait.For(t, "another attempt", func() bool { return n.Info().Error != first })
 	behind.Store(0)
 	awaitState(t, n, swarm.LocalNodeStateActive)
 	if count := logged(n, "cannot return to the cluster"); count != 1 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -97,7 +98,7 @@ func TestStatusInACluster(t *testing.T) {
 	id, firstID := worker.Info().NodeID, first.Info().NodeID
 
 	checkPage(t, first, "/v1.41/healthz", http.StatusOK, "raft: ok", "leader: ok")
-	waitFor(t, "manager that lacks only its engine", func() bool {
+	wait.For(t, "manager that lacks only its engine", func() bool {
 		status, body := page(t, first, "/readyz")
 		return status == http.StatusServiceUnavailable && strings.Contains(body, "engine: the Docker Engine at unix://") &&
 			strings.Contains(body, "session: ok") && strings.Contains(body, "manager: ok")
@@ -107,7 +108,7 @@ func TestStatusInACluster(t *testing.T) {
 		"miniswarm_leader_pass_duration_seconds_count ", "miniswarm_agent_session 1",
 		`miniswarm_cluster_nodes{availability="active",role="worker",state="disconnected"} 1`, // it has no engine
 	} {
-		waitFor(t, series, func() bool { _, body := page(t, first, "/metrics"); return strings.Contains(body, "\n"+series) })
+		wait.For(t, series, func() bool { _, body := page(t, first, "/metrics"); return strings.Contains(body, "\n"+series) })
 	}
 
 	// The leader shows the pages of the worker. The worker shows only its own.
@@ -134,7 +135,7 @@ func TestStatusInACluster(t *testing.T) {
 		}
 	}
 	// A slow answer looks like a wrong clock, and a late heartbeat like a node that is down.
-	eventually(t, func() error { return checkReports(t, first, worker) })
+	wait.Until(t, func() error { return checkReports(t, first, worker) })
 }
 
 // checkReports checks the reports for 'miniswarm doctor' of a worker and its leader.

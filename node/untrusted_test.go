@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -24,13 +25,13 @@ func TestNodeRemovedDuringARootRotationSaysSo(t *testing.T) {
 	created := rotateRoot(t, first, func(c *swarm.CAConfig) { c.ForceRotate++ })
 	awaitIssuer(t, created.TLSInfo, first)
 	c.removeNodeObject(n.credentials.Current().Identity.NodeID)
-	waitFor(t, "manager that trusts only the new root", func() bool {
+	wait.For(t, "manager that trusts only the new root", func() bool {
 		c := snapshot(t, first).Cluster()
 		return c.Rotation == nil && bytes.Equal(first.credentials.Current().Root.PEM(), c.RootCA)
 	})
 
 	n = c.restart(1)
-	waitFor(t, "node that says that it is not trusted", func() bool {
+	wait.For(t, "node that says that it is not trusted", func() bool {
 		return strings.Contains(n.Info().Error, textUntrusted) && logged(n, textUntrusted) > 0
 	})
 	if got := n.Info(); got.LocalNodeState != swarm.LocalNodeStateActive {

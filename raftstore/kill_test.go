@@ -18,6 +18,7 @@ import (
 	"crypto/x509"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab/claim"
 	"github.com/miniswarm/miniswarm/raftstore/internal/storetest"
 )
@@ -221,16 +222,6 @@ func loadTestCA(cert, key string) *testCA {
 	return &testCA{k, c, pool}
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if ok() {
-			return
-		}
-	}
-	t.Fatalf("%s: not within a minute", what)
-}
-
 // The process of the leader is killed several times while clients write.
 func TestKilledLeadersLoseNoAcknowledgedWrite(t *testing.T) {
 	ca := newTestCA(t)
@@ -255,7 +246,7 @@ func TestKilledLeadersLoseNoAcknowledgedWrite(t *testing.T) {
 	for len(members) < 3 {
 		c := fresh(fmt.Sprint("n", len(members)+1))
 		var id string
-		eventually(t, "a leader that adds a member", func() bool {
+		wait.For(t, "a leader that adds a member", func() bool {
 			l := leader()
 			if l == nil {
 				return false
@@ -267,7 +258,7 @@ func TestKilledLeadersLoseNoAcknowledgedWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		members = append(members, startChild(t, c))
-		eventually(t, "a new voter", func() bool { return members[len(members)-1].do("voters") == fmt.Sprint(len(members)) })
+		wait.For(t, "a new voter", func() bool { return members[len(members)-1].do("voters") == fmt.Sprint(len(members)) })
 	}
 
 	stop := make(chan struct{})
@@ -308,9 +299,9 @@ func TestKilledLeadersLoseNoAcknowledgedWrite(t *testing.T) {
 	}
 	for range rounds {
 		before := acknowledged()
-		eventually(t, "further writes", func() bool { return acknowledged() >= before+100 })
+		wait.For(t, "further writes", func() bool { return acknowledged() >= before+100 })
 		var dead *child
-		eventually(t, "a leader to kill", func() bool { dead = leader(); return dead != nil })
+		wait.For(t, "a leader to kill", func() bool { dead = leader(); return dead != nil })
 		mu.Lock()
 		for i, m := range members {
 			if m == dead {
@@ -320,7 +311,7 @@ func TestKilledLeadersLoseNoAcknowledgedWrite(t *testing.T) {
 		mu.Unlock()
 		dead.kill()
 		killed := time.Now()
-		eventually(t, "a write after the leader was killed", func() bool {
+		wait.For(t, "a write after the leader was killed", func() bool {
 			ackedMu.Lock()
 			defer ackedMu.Unlock()
 			return latest.After(killed)
@@ -336,7 +327,7 @@ func TestKilledLeadersLoseNoAcknowledgedWrite(t *testing.T) {
 	for _, m := range members {
 		for rest := acked; len(rest) > 0; rest = rest[min(200, len(rest)):] {
 			var got string
-			eventually(t, "a read", func() bool { // the last member has only just been started
+			wait.For(t, "a read", func() bool { // the last member has only just been started
 				got = m.do("has %s", strings.Join(rest[:min(200, len(rest))], " "))
 				return !strings.HasPrefix(got, "error")
 			})

@@ -16,6 +16,8 @@ import (
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 const waitLimit = time.Minute
@@ -65,6 +67,10 @@ func openTab(s *site, address string) *tab {
 		switch e := event.(type) {
 		case *runtime.EventExceptionThrown:
 			t.Errorf("the page throws %+v", e.ExceptionDetails.Exception)
+		case *network.EventLoadingFailed:
+			if e.ErrorText == "net::ERR_NETWORK_CHANGED" {
+				t.Error("Chromium gave up a request because this machine's addresses changed: start no lab beside it")
+			}
 		case *network.EventRequestWillBeSent:
 			url := e.Request.URL
 			if !strings.HasPrefix(url, s.url) && !strings.HasPrefix(url, "data:") && !strings.HasPrefix(url, "blob:") {
@@ -96,12 +102,8 @@ func evaluate[T any](b *tab, script string) T {
 func (b *tab) wait(format string, args ...any) {
 	b.t.Helper()
 	script := fmt.Sprintf(format, args...)
-	for deadline := time.Now().Add(waitLimit); !evaluate[bool](b, script); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			b.t.Fatalf("never true: %s\nThe page says:\n%s", script,
-				evaluate[string](b, "return document.body.innerText"))
-		}
-	}
+	wait.For(b.t, script, func() bool { return evaluate[bool](b, script) },
+		func() any { return evaluate[string](b, "return document.body.innerText") })
 }
 
 // findElement is a script that sets e to the first element with a selector and a text or label.

@@ -3,6 +3,7 @@ package docker_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // A container without a health check counts as running once it listens on what the mesh publishes, and never later than
@@ -187,15 +189,13 @@ func TestListeners(t *testing.T) {
 		// The kernel may queue a connection after Dial has returned, and its table can skip or repeat a line while
 		// other programs open ports.
 		open, err := docker.Listeners(os.Getpid())
-		for end := time.Now().Add(time.Minute); err == nil && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-			if n, ok := open[port(reached)]; ok && n == waiting {
-				break
+		wait.For(t, fmt.Sprint(waiting, " connections wait at port ", port(reached)), func() bool {
+			if open, err = docker.Listeners(os.Getpid()); err != nil {
+				t.Fatal(err)
 			}
-			open, err = docker.Listeners(os.Getpid())
-		}
-		if n, ok := open[port(reached)]; err != nil || !ok || n != waiting {
-			t.Errorf("port %d of %v (%v), want %d connections that wait", port(reached), open, err, waiting)
-		}
+			n, ok := open[port(reached)]
+			return ok && n == waiting
+		}, func() any { return open })
 		if _, ok := open[port(hidden)]; ok {
 			t.Error("a listener on the loopback address is listed")
 		}

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
@@ -63,7 +64,7 @@ func start(t testing.TB, cfg Config) (b *Balancer, address string, stop func() e
 		}
 	})
 	if list, ok := cfg.Source.(Static); ok {
-		eventually(t, "the backends are known", func() bool { return len(b.pool.list()) == len(list) })
+		wait.For(t, "the backends are known", func() bool { return len(b.pool.list()) == len(list) })
 	}
 	return b, b.Addr().String(), stop
 }
@@ -158,15 +159,5 @@ func onlyTimesOut(hole string) dialFunc {
 			ctx = context.WithoutCancel(ctx)
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
-	}
-}
-
-// eventually polls until ok returns true, for at most a minute.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within a minute: %s", what)
-		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab/claim"
 )
 
@@ -164,7 +165,7 @@ func TestHTTPResends(t *testing.T) {
 			if resent := b.Stats().Resent; (resent == 1) != (tc.want == 200) {
 				t.Errorf("%d requests were sent again", resent)
 			}
-			eventually(t, "both are released", func() bool {
+			wait.For(t, "both are released", func() bool {
 				s := b.Stats()
 				return s.Backends[0].Active == 0 && s.Backends[1].Active == 0
 			})
@@ -218,7 +219,7 @@ func TestHTTPMarkedDownMidRequest(t *testing.T) {
 		Source: Static{bad.address(), good.address()},
 		Check:  Check{Interval: 20 * time.Millisecond},
 	})
-	eventually(t, "both are up", func() bool {
+	wait.For(t, "both are up", func() bool {
 		return stateOf(b, bad.address()) == "up" && stateOf(b, good.address()) == "up"
 	})
 	type answer struct {
@@ -270,7 +271,7 @@ func TestHTTPPostIsNotRepeated(t *testing.T) {
 	}()
 	<-arrived
 	slow.Listener.Close()
-	eventually(t, "the backend is down", func() bool { return stateOf(b, slow.address()) == "down" })
+	wait.For(t, "the backend is down", func() bool { return stateOf(b, slow.address()) == "down" })
 	close(release)
 	if got := <-answered; got != "done order<nil>" {
 		t.Errorf("got %q", got)
@@ -324,7 +325,7 @@ func TestHTTPStartedAnswerIsNotInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	server.Listener.Close()
-	eventually(t, "the backend is down", func() bool { return stateOf(b, server.address()) == "down" })
+	wait.For(t, "the backend is down", func() bool { return stateOf(b, server.address()) == "down" })
 	close(goOn)
 	if rest, err := io.ReadAll(resp.Body); err != nil || string(rest) != "second" {
 		t.Errorf("rest %q, %v", rest, err)
@@ -356,7 +357,7 @@ func TestHTTPClientLeaves(t *testing.T) {
 	if _, err := client(t).Do(req); !errors.Is(err, context.Canceled) {
 		t.Errorf("err = %v", err)
 	}
-	eventually(t, "the backend is released", func() bool { return b.Stats().Backends[0].Active == 0 })
+	wait.For(t, "the backend is released", func() bool { return b.Stats().Backends[0].Active == 0 })
 	if s := b.Stats(); s.Resent != 0 || s.TurnedAway != 0 || s.Backends[0].State == "down" {
 		t.Errorf("the client's leaving is held against the backend: %+v", s)
 	}
@@ -426,7 +427,7 @@ func TestHTTPDrain(t *testing.T) {
 	<-arrived
 	ended := make(chan error, 1)
 	go func() { ended <- stop() }()
-	eventually(t, "it accepts no more", func() bool {
+	wait.For(t, "it accepts no more", func() bool {
 		late, err := net.Dial("tcp", address)
 		if err == nil {
 			late.Close()
@@ -499,7 +500,7 @@ func TestHTTPRollingRestartUnderLoad(t *testing.T) {
 	}
 	for range 2 {
 		for i, address := range addresses {
-			eventually(t, "all are up", func() bool {
+			wait.For(t, "all are up", func() bool {
 				for _, a := range addresses {
 					if stateOf(b, a) != "up" {
 						return false
@@ -508,9 +509,9 @@ func TestHTTPRollingRestartUnderLoad(t *testing.T) {
 				return true
 			})
 			before := answered.Load()
-			eventually(t, "clients are served", func() bool { return answered.Load() > before+50 })
+			wait.For(t, "clients are served", func() bool { return answered.Load() > before+50 })
 			servers[i].Close() // also ends its requests
-			eventually(t, "its death is known", func() bool { return stateOf(b, address) == "down" })
+			wait.For(t, "its death is known", func() bool { return stateOf(b, address) == "down" })
 			serve(i, address)
 		}
 	}
@@ -556,7 +557,7 @@ func TestListChangesUnderLoad(t *testing.T) {
 				if err := b.SetBackends(lists[i%2]); err != nil {
 					t.Error(err)
 				}
-				eventually(t, "clients are served", func() bool { return answered.Load() > before+3 })
+				wait.For(t, "clients are served", func() bool { return answered.Load() > before+3 })
 			}
 			cancel()
 			clients.Wait()

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // In these tests backends lose power: from one moment on, all their packets are dropped. They need root and nft.
@@ -117,14 +119,14 @@ func TestHTTPBackendLosesPower(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "clients are served", func() bool { return answered.Load() > 500 })
+	wait.For(t, "clients are served", func() bool { return answered.Load() > 500 })
 	before := time.Duration(slowest.Load()) * time.Microsecond
 	pullCord(t, ips[0])
 	pulled := time.Now()
-	eventually(t, "the death is known", func() bool { return stateOf(b, list[0]) == "down" })
+	wait.For(t, "the death is known", func() bool { return stateOf(b, list[0]) == "down" })
 	known := time.Since(pulled)
 	at := elsewhere.Load()
-	eventually(t, "clients are served by others", func() bool { return elsewhere.Load() > at+500 })
+	wait.For(t, "clients are served by others", func() bool { return elsewhere.Load() > at+500 })
 	cancel()
 	clients.Wait()
 	after := time.Duration(slowest.Load()) * time.Microsecond

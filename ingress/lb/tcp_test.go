@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // ask connects without sending anything, and returns the name of the backend.
@@ -45,7 +47,7 @@ func TestTCPSpreads(t *testing.T) {
 	if counts["a"] != 10 || counts["b"] != 10 || counts["c"] != 10 {
 		t.Errorf("answers: %v; want 10 each", counts)
 	}
-	eventually(t, "all connections are over", func() bool { return balancer.Stats().Active == 0 })
+	wait.For(t, "all connections are over", func() bool { return balancer.Stats().Active == 0 })
 	s := balancer.Stats()
 	if s.Clients != 30 || s.TurnedAway != 0 || s.Backends[0].Total != 10 || s.Backends[0].Received != 10 {
 		t.Errorf("stats: %+v", s)
@@ -95,7 +97,7 @@ func TestTCPAllDown(t *testing.T) {
 	if name, err := ask(address); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("got %q, %v; want a reset", name, err)
 	}
-	eventually(t, "a client turned away is counted", func() bool { return b.Stats().TurnedAway == 1 })
+	wait.For(t, "a client turned away is counted", func() bool { return b.Stats().TurnedAway == 1 })
 	alive := namedServer(t, "alive")
 	if err := b.SetBackends([]string{dead, alive.address()}); err != nil {
 		t.Fatal(err)
@@ -208,7 +210,7 @@ func TestTCPIdleConnectionsStay(t *testing.T) {
 		t.Fatal(err)
 	}
 	server.Close() // it accepts no more, but serves what it has
-	eventually(t, "the backend is down", func() bool { return stateOf(b, server.address()) == "down" })
+	wait.For(t, "the backend is down", func() bool { return stateOf(b, server.address()) == "down" })
 	if err := b.SetBackends(nil); err != nil {
 		t.Fatal(err)
 	}
@@ -232,7 +234,7 @@ func TestTCPDrain(t *testing.T) {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- stop() }()
-	eventually(t, "it accepts no more", func() bool {
+	wait.For(t, "it accepts no more", func() bool {
 		late, err := net.Dial("tcp", address)
 		if err == nil {
 			late.Close()
@@ -280,7 +282,7 @@ func TestTCPServerRestartsUnderLoad(t *testing.T) {
 	b, address, _ := start(t, Config{
 		Source: Static{steady.address(), restarting.address()}, Check: Check{Interval: 20 * time.Millisecond},
 	})
-	eventually(t, "both are up", func() bool {
+	wait.For(t, "both are up", func() bool {
 		return stateOf(b, steady.address()) == "up" && stateOf(b, restarting.address()) == "up"
 	})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -304,17 +306,17 @@ func TestTCPServerRestartsUnderLoad(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "clients are served", func() bool { return asked.Load() > 100 })
+	wait.For(t, "clients are served", func() bool { return asked.Load() > 100 })
 	restarting.Close()
-	eventually(t, "the backend is down", func() bool { return stateOf(b, restarting.address()) == "down" })
+	wait.For(t, "the backend is down", func() bool { return stateOf(b, restarting.address()) == "down" })
 	before := asked.Load()
-	eventually(t, "clients are served by the other", func() bool { return asked.Load() > before+100 })
+	wait.For(t, "clients are served by the other", func() bool { return asked.Load() > before+100 })
 	ln, err := net.Listen("tcp", restarting.address())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	eventually(t, "the backend is up again", func() bool { return stateOf(b, restarting.address()) == "up" })
+	wait.For(t, "the backend is up again", func() bool { return stateOf(b, restarting.address()) == "up" })
 	ln.Close()
 	cancel()
 	clients.Wait()
@@ -373,7 +375,7 @@ func TestTCPLeavesNothingBehind(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	eventually(t, "all is released", func() bool {
+	wait.For(t, "all is released", func() bool {
 		s := b.Stats()
 		return s.Active == 0 && s.Backends[0].Active == 0 && s.Backends[1].Active == 0
 	})

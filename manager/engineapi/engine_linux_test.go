@@ -10,6 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -63,7 +64,7 @@ func TestRealEngine(t *testing.T) {
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "this is a terminal") {
 			t.Errorf("exec -it: %v %s", err, out)
 		}
-		c.await("the first line", func() bool { return strings.Contains(c.ok("logs", "c1"), "serving") })
+		wait.For(c.t, "the first line", func() bool { return strings.Contains(c.ok("logs", "c1"), "serving") })
 		c.shows(c.ok("top", "c1"), "/box")
 		c.shows(c.ok("stats", "--no-stream", "--format", "{{.Name}}", "c1"), "c1")
 		c.shows(c.ok("inspect", "c1", "--format", "{{.State.Status}}"), "running")
@@ -105,7 +106,7 @@ func TestRealEngine(t *testing.T) {
 		c.control.put(t, aService("svc1", "web", 1))
 		c.ok("rm", "c1")
 		var out string
-		c.await("the service's event", func() bool {
+		wait.For(c.t, "the service's event", func() bool {
 			out = c.ok("events", "--since", started.Format(time.RFC3339Nano), "--until", time.Now().Format(time.RFC3339Nano))
 			return strings.Contains(out, "service create")
 		})

@@ -18,6 +18,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // watched runs Server.Run and waits until it watches the cluster.
@@ -27,16 +28,7 @@ func (w *world) watched() {
 	done := make(chan error, 1)
 	go func() { done <- w.api.Run(ctx) }()
 	w.t.Cleanup(func() { cancel(); <-done })
-	w.await("the watch", func() bool { return w.control.watching() > 0 })
-}
-
-func (w *world) await(what string, ok func() bool) {
-	w.t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			w.t.Fatalf("%s did not come about", what)
-		}
-	}
+	wait.For(w.t, "the watch", func() bool { return w.control.watching() > 0 })
 }
 
 // stream opens /events. next returns an event as "type action name [attributes]".
@@ -175,7 +167,7 @@ func TestPastEvents(t *testing.T) {
 		w.control.now = time.Unix(int64(1000+i), 0)
 		w.control.put(t, aService(fmt.Sprintf("svc%d", i), fmt.Sprintf("web%d", i), 1))
 	}
-	w.await("the events", func() bool {
+	wait.For(w.t, "the events", func() bool {
 		w.api.events.mu.Lock()
 		defer w.api.events.mu.Unlock()
 		past := w.api.events.past
@@ -263,9 +255,9 @@ func TestWatchIsRestarted(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- w.api.Run(ctx) }()
 	w.local.set(swarm.Info{}, w.control, nil)
-	w.await("the watch", func() bool { return w.control.watching() == 1 })
+	wait.For(w.t, "the watch", func() bool { return w.control.watching() == 1 })
 	w.control.endWatches()
-	w.await("another watch", func() bool { return w.control.watching() == 1 })
+	wait.For(w.t, "another watch", func() bool { return w.control.watching() == 1 })
 	next := w.stream(filtersOf("type", "node"))
 	w.control.put(t, aNode("node2", "vm2"))
 	if got := next(); got != "node create vm2" {

@@ -168,7 +168,7 @@ func TestFollowedLogsSurviveALaggingWatch(t *testing.T) {
 	w.control.setLog("task2", wait)
 	w.control.setLog("task4", lines("stdout", "four"))
 	next, _ := w.following("/services/web/logs?stdout=1&follow=1")
-	w.await("the watch", func() bool { return w.control.watching() == 1 })
+	wait.For(w.t, "the watch", func() bool { return w.control.watching() == 1 })
 	w.control.endWatches()
 	w.control.put(t, aTask("task4", svc, 3, "node1", swarm.TaskStateRunning))
 	if got := next(); got != "four" {

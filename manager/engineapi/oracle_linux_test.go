@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -308,7 +309,7 @@ func TestShapesAreDockerSwarms(t *testing.T) {
 	ours.control.orchestrate(t)
 	task := func(w *world, service string) string {
 		var id string
-		w.await("a task", func() bool {
+		wait.For(w.t, "a task", func() bool {
 			tasks := must[[]swarm.Task](w, 200, "GET", "/tasks?"+filtersOf("service", service), nil)
 			if len(tasks) > 0 {
 				id = tasks[0].ID

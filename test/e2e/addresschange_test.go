@@ -11,6 +11,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -115,7 +116,7 @@ func (f *faultCluster) allMove(t *testing.T) {
 	})
 	told := time.Now()
 	onAll(t, []string{"vm2", "vm3", "vm4"}, func(host string) error {
-		return retryUntil(t.Context(), stepTimeout, func() error {
+		return wait.Within(t.Context(), stepTimeout, func() error {
 			_, err := f.tryMiniswarm(t, host, "rejoin", f.addr("vm1", 2377))
 			return err
 		})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -151,7 +152,7 @@ func TestAutolock(t *testing.T) {
 			if err != nil || len(tasks) < 3 {
 				return fmt.Errorf("%d tasks, %w", len(tasks), err)
 			}
-			return retryUntil(ctx, time.Second, func() error { _, err := ask(ctx, c.addr("vm2", 8080)); return err })
+			return wait.Within(ctx, time.Second, func() error { _, err := ask(ctx, c.addr("vm2", 8080)); return err })
 		})
 	})
 

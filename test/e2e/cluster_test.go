@@ -19,6 +19,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/lab"
 )
 
@@ -134,7 +135,7 @@ func (c *testCluster) restore(ctx context.Context) error {
 		}
 	}
 	api := c.swarm(c.leader())
-	if err := retryUntil(ctx, stepTimeout, func() error { return c.activate(ctx) }); err != nil {
+	if err := wait.Within(ctx, stepTimeout, func() error { return c.activate(ctx) }); err != nil {
 		return fmt.Errorf("nodes: %w", err)
 	}
 	services, err := api.ServiceList(ctx, swarm.ServiceListOptions{})
@@ -164,10 +165,10 @@ func (c *testCluster) restore(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := retryUntil(ctx, stepTimeout, func() error { return c.removeServices(ctx) }); err != nil {
+	if err := wait.Within(ctx, stepTimeout, func() error { return c.removeServices(ctx) }); err != nil {
 		return fmt.Errorf("left over: %w", err)
 	}
-	if err := retryUntil(ctx, stepTimeout, func() error { return c.removeVolumes(ctx) }); err != nil {
+	if err := wait.Within(ctx, stepTimeout, func() error { return c.removeVolumes(ctx) }); err != nil {
 		return fmt.Errorf("left over: %w", err)
 	}
 	return nil
@@ -203,13 +204,26 @@ func (c *testCluster) activate(ctx context.Context) error {
 	}
 	for _, n := range nodes {
 		if n.Spec.Availability != swarm.NodeAvailabilityActive {
-			n.Spec.Availability = swarm.NodeAvailabilityActive
-			if err := api.NodeUpdate(ctx, n.ID, n.Version, n.Spec); err != nil {
+			activate := func(s *swarm.NodeSpec) { s.Availability = swarm.NodeAvailabilityActive }
+			if err := c.updateNode(ctx, n.ID, activate); err != nil {
 				return err
 			}
 		}
 	}
 	return c.checkReady(ctx)
+}
+
+// updateNode changes the spec of the node with a name or id.
+func (c *testCluster) updateNode(ctx context.Context, node string, change func(*swarm.NodeSpec)) error {
+	api := c.swarm(c.leader())
+	return wait.Update(ctx, func() error {
+		n, _, err := api.NodeInspectWithRaw(ctx, node)
+		if err != nil {
+			return err
+		}
+		change(&n.Spec)
+		return api.NodeUpdate(ctx, n.ID, n.Version, n.Spec)
+	})
 }
 
 // removeServices removes the networks. It returns an error while a network is in use, or while an engine has a
@@ -357,11 +371,16 @@ func (c *testCluster) docker(t *testing.T, host string, args ...string) string {
 	return out
 }
 
-func (c *testCluster) tryDocker(t *testing.T, host string, args ...string) (string, error) {
+func (c *testCluster) tryDocker(t *testing.T, host string, args ...string) (out string, err error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 	defer cancel()
-	return c.Output(ctx, host, append([]string{"docker", "-H", "unix:///run/miniswarm.sock"}, args...)...)
+	// Docker's commands read an object and write it back, and fail if the leader has changed it in between.
+	err = wait.Update(ctx, func() (err error) {
+		out, err = c.Output(ctx, host, append([]string{"docker", "-H", "unix:///run/miniswarm.sock"}, args...)...)
+		return err
+	})
+	return out, err
 }
 
 // replica is a running container of a service, as its engine reports it.

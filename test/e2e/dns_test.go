@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/miekg/dns"
+
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // execIn runs the witness as a client in a replica's container.
@@ -262,7 +264,7 @@ func TestVirtualAddressUnderLoad(t *testing.T) {
 			var one requestCounts
 			var out string
 			// Without a health check or a published port, a new client is Running before it listens.
-			err := retryUntil(ctx, stepTimeout, func() (err error) {
+			err := wait.Within(ctx, stepTimeout, func() (err error) {
 				out, err = c.execIn(ctx, r, "get", "http://127.0.0.1:8000/")
 				return err
 			})

@@ -61,7 +61,6 @@ services:
 		return err
 	})
 
-	// Docker's command fails as "out of sequence" if the last update ends between its two requests.
 	c.waitUpdateState(t, "shop_db", swarm.UpdateStateCompleted)
 	c.docker(t, "vm1", "service", "update", "--detach", "--publish-add", "8084:8003", "shop_db")
 	c.miniswarm(t, "vm1", "service", "update", "--detach", "--publish-rm", "8002/udp",

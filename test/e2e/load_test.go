@@ -254,13 +254,9 @@ func TestAReplicaThatStandsStill(t *testing.T) {
 		}
 		return err
 	})
-	api, drained := c.swarm("vm1"), time.Now()
-	node, _, err := api.NodeInspectWithRaw(t.Context(), still.host)
-	if err == nil {
-		node.Spec.Availability = swarm.NodeAvailabilityDrain
-		err = api.NodeUpdate(t.Context(), node.ID, node.Version, node.Spec)
-	}
-	if err != nil {
+	drained := time.Now()
+	drain := func(s *swarm.NodeSpec) { s.Availability = swarm.NodeAvailabilityDrain }
+	if err := c.updateNode(t.Context(), still.host, drain); err != nil {
 		t.Errorf("drain %s: %v", still.host, err)
 	}
 	// The replica would have got its stop signal long ago if miniswarm did not wait for it to accept its connections.

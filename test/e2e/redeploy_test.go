@@ -43,7 +43,6 @@ services:
 	deploy(stack(1, "say done", "[]"))
 	second := stack(2, "say done", "[]")
 	deploy(second)
-	// Docker's commands fail as "out of sequence" if an update ends between their two requests.
 	c.waitUpdateState(t, "s_web", swarm.UpdateStateCompleted)
 	c.docker(t, "vm1", "service", "update", "--detach", "s_web")
 	deploy(second)

@@ -245,15 +245,7 @@ func TestPortHeldByAnother(t *testing.T) {
 
 // relabel removes all labels of a node.
 func (c *testCluster) relabel(ctx context.Context, host string) error {
-	api := c.swarm(c.leader())
-	nodes, err := api.NodeList(ctx, swarm.NodeListOptions{})
-	for _, n := range nodes {
-		if n.Description.Hostname == host && len(n.Spec.Labels) > 0 {
-			n.Spec.Labels = nil
-			err = api.NodeUpdate(ctx, n.ID, n.Version, n.Spec)
-		}
-	}
-	return err
+	return c.updateNode(ctx, host, func(s *swarm.NodeSpec) { s.Labels = nil })
 }
 
 // replaceCharacters changes every character of a token's secret and keeps its form.

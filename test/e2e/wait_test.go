@@ -9,32 +9,16 @@ import (
 	"net/http"
 	"testing"
 	"time"
-)
 
-// retryUntil calls check until it returns nil or the time is up, and then returns its last error. It calls check often
-// at first and then less and less, so as not to load the machine for which it waits.
-func retryUntil(ctx context.Context, limit time.Duration, check func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for pause := 25 * time.Millisecond; ; pause = min(pause*5/4, 400*time.Millisecond) {
-		err := check()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return fmt.Errorf("not within %s: %w", limit, err)
-		}
-	}
-}
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
+)
 
 // eventually waits until check returns nil, and returns how long that took. It ends the test if that takes longer than
 // limit. what is the state that the test waits for.
 func eventually(t *testing.T, what string, limit time.Duration, check func() error) time.Duration {
 	t.Helper()
 	start := time.Now()
-	if err := retryUntil(t.Context(), limit, check); err != nil {
+	if err := wait.Within(t.Context(), limit, check); err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
 	return time.Since(start)

@@ -25,6 +25,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/testkit/pebbletest"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 const shop = "shop.example"
@@ -110,11 +111,7 @@ func (s *site) start() (stop func()) { return s.lead(s.t.Context(), s.world) }
 
 func (s *site) await(what string, done func() bool) {
 	s.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.t.Fatalf("not so: %s; the domain is %+v", what, s.shown(shop))
-		}
-	}
+	wait.For(s.t, what, done, func() any { return s.shown(shop) })
 }
 
 func (s *site) awaitShown(state api.DomainState, code, says string) {

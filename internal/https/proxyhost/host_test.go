@@ -28,6 +28,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/https/proxy"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // machine has real proxies, which are the test's binary, and one daemon after the other.
@@ -165,13 +166,9 @@ func (m *machine) hold(c *http.Client) io.ReadCloser {
 
 func (m *machine) await(what string, ok func(Status) bool) Status {
 	m.Helper()
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
-		if st := m.Status(); ok(st) {
-			return st
-		}
-	}
-	m.Fatalf("waited in vain until %s: %+v", what, m.Status())
-	return Status{}
+	var st Status
+	wait.For(m, what, func() bool { st = m.Status(); return ok(st) }, func() any { return st })
+	return st
 }
 
 func (m *machine) awaitOther(pid int) int {

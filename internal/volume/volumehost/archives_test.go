@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -101,7 +102,7 @@ func TestAFailedImportChangesNothing(t *testing.T) {
 	late.Staged = func() error { w.b.run("late"); return nil }
 	w.refused(w.importOnB(archive(), late), volumecopy.InUse)
 	w.expect(w.b.dir("db"), second)
-	eventually(t, "nothing is staged", func() bool { return !w.b.place.has(string(incoming)) })
+	wait.For(t, "nothing is staged", func() bool { return !w.b.place.has(string(incoming)) })
 
 	w.b.with(w.b.containers["late"].stop)
 	must(t, w.importOnB(archive(), force))

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -98,7 +99,7 @@ func TestMoveBackReusesTheOutdatedVolume(t *testing.T) {
 	w.expect(w.b.dir("db"), outdated)
 	must(t, w.activate("m", true))
 	w.expect(w.b.dir("db"), current)
-	eventually(t, "the old data is deleted", func() bool { return !w.b.place.has(string(incoming)) })
+	wait.For(t, "the old data is deleted", func() bool { return !w.b.place.has(string(incoming)) })
 }
 
 // The daemon dies in an activation of the spare copy, before or after the exchange.
@@ -167,7 +168,7 @@ func TestASpareCopyIsAlwaysWhole(t *testing.T) {
 		}
 		w.a.restart()
 		w.b.restart()
-		eventually(t, "the journal is gone", func() bool { return !w.b.place.has(journalDir) })
+		wait.For(t, "the journal is gone", func() bool { return !w.b.place.has(journalDir) })
 		w.expect(w.b.place.dir(spare), first)
 	}
 	if info := w.info("b"); cuts < 10 || info.Exists || info.Copy.Bytes != 200_000 {
@@ -240,7 +241,7 @@ func TestLeftoversGo(t *testing.T) {
 	w.b.stop()
 	must(t, os.Mkdir(w.b.place.path(exportPrefix+"1"), 0o700))
 	w.b.restart()
-	eventually(t, "the export's copy is gone", func() bool { return !w.b.place.has(exportPrefix + "1") })
+	wait.For(t, "the export's copy is gone", func() bool { return !w.b.place.has(exportPrefix + "1") })
 	if !staged() {
 		t.Fatal("a whole copy that the cluster needs is gone")
 	}
@@ -248,7 +249,7 @@ func TestLeftoversGo(t *testing.T) {
 	must(t, errOf(w.Precopy(ctx, aToB("m3"), nil)))
 	must(t, os.Chtimes(w.b.place.path(incoming.file()), longAgo, longAgo))
 	w.b.restart()
-	eventually(t, "the place is gone", func() bool { return !w.b.place.has("") })
+	wait.For(t, "the place is gone", func() bool { return !w.b.place.has("") })
 }
 
 func TestRemove(t *testing.T) {

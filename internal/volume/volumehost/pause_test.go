@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
@@ -84,7 +85,7 @@ func TestAPauseEndsWhileTheDiskHangs(t *testing.T) {
 	h := New(openEngine(t, w.a.address), t.TempDir(), slog.New(slog.DiscardHandler))
 	_, err := h.whilePaused(t.Context(), []volume{{name: "db"}}, 50*time.Millisecond,
 		func(context.Context) (treecopy.Stats, error) {
-			eventually(t, "the container is resumed", func() bool { return !w.a.paused("db.1") })
+			wait.For(t, "the container is resumed", func() bool { return !w.a.paused("db.1") })
 			return treecopy.Stats{}, nil
 		})
 	w.refused(err, volumecopy.TooBusy)
@@ -99,7 +100,7 @@ func TestAPauseEndsWithTheLeader(t *testing.T) {
 	if _, err := w.Copy(ctx, aToB("c"), nil); err == nil {
 		t.Fatal("the copy has succeeded")
 	}
-	eventually(t, "the container is resumed", func() bool { return !w.a.paused("db.1") })
+	wait.For(t, "the container is resumed", func() bool { return !w.a.paused("db.1") })
 }
 
 func TestAPauseWaitsForTheFirstHealthCheck(t *testing.T) {
@@ -148,12 +149,12 @@ func TestTheWatchdogResumes(t *testing.T) {
 			})
 			defer func() {
 				_, _ = daemon.Process.Kill(), daemon.Wait()
-				eventually(t, "the watchdog has ended its work", func() bool {
+				wait.For(t, "the watchdog has ended its work", func() bool {
 					notes, _ := os.ReadDir(w.a.stateDir)
 					return len(notes) == 0
 				})
 			}()
-			eventually(t, "the container was paused and is resumed", func() (done bool) {
+			wait.For(t, "the container was paused and is resumed", func() (done bool) {
 				w.a.with(func() { done = db.pauses == 1 && !db.state.Paused })
 				notes, _ := os.ReadDir(w.a.stateDir)
 				return done && (len(notes) == 0) == (signal == syscall.SIGKILL)
@@ -172,7 +173,7 @@ func TestTheNextDaemonResumes(t *testing.T) {
 	note := filepath.Join(w.a.stateDir, "paused-1.json")
 	must(t, writeNote(note, []noted{{"db.1", db.state.StartedAt}, {"again", "an earlier run"}, {"gone", ""}}))
 	w.a.restart()
-	eventually(t, "the note is gone", func() bool { return errOf(os.Stat(note)) != nil })
+	wait.For(t, "the note is gone", func() bool { return errOf(os.Stat(note)) != nil })
 	if w.a.paused("db.1") || !w.a.paused("again") {
 		t.Errorf("%+v, %+v", db, again)
 	}

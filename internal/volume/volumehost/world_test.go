@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
@@ -162,12 +161,3 @@ func must(t *testing.T, err error) {
 }
 
 func errOf[T any](_ T, err error) error { return err }
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for began := time.Now(); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > time.Minute {
-			t.Fatalf("never true: %s", what)
-		}
-	}
-}
