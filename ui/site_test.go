@@ -32,6 +32,20 @@ func buildSite(t testing.TB) string {
 	return dir
 }
 
+// bytesToLoad returns the size of the files that the page loads, which are all but the licenses.
+func bytesToLoad(t testing.TB, dir string) (size float64) {
+	files, err := os.ReadDir(dir)
+	must(t, err)
+	for _, file := range files {
+		info, err := file.Info()
+		must(t, err)
+		if filepath.Ext(file.Name()) != ".txt" {
+			size += float64(info.Size())
+		}
+	}
+	return size
+}
+
 // serveFiles serves a folder below a sub-path, as a server that neither compresses nor knows WebAssembly. replaced has
 // other contents for some files. A request for anything else fails the test.
 func serveFiles(t testing.TB, dir string, replaced map[string]string) *site {
@@ -57,6 +71,9 @@ func serveFiles(t testing.TB, dir string, replaced map[string]string) *site {
 
 func TestPageAsASite(t *testing.T) {
 	dir := buildSite(t)
+	if size := bytesToLoad(t, dir); size > 8e6 {
+		t.Errorf("a visitor loads %.2f MB; the site may have 8 MB", size/1e6)
+	}
 	for name, test := range map[string]func(*testing.T, string){
 		"lessons": siteAgreesWithTheBinary, "link": siteKeepsASandboxInItsAddress, "recording": siteOpensDroppedFiles,
 		"failures": siteSaysWhyItCannotRun,
@@ -178,16 +195,7 @@ func siteSaysWhyItCannotRun(t *testing.T, dir string) {
 // of the main thread while 100 nodes are shown and one fails. Browsers only report tasks of 50 ms and more.
 func BenchmarkSite(bench *testing.B) {
 	dir := buildSite(bench)
-	files, err := os.ReadDir(dir)
-	must(bench, err)
-	var size, firstLesson, longest, longestAtStart float64
-	for _, file := range files {
-		info, err := file.Info()
-		must(bench, err)
-		if filepath.Ext(file.Name()) != ".txt" { // the page does not load the licenses
-			size += float64(info.Size())
-		}
-	}
+	var firstLesson, longest, longestAtStart float64
 	all, err := listLessons()
 	must(bench, err)
 	openTab(serve(bench, Options{SandboxNodes: 1}), "").see("#map", "node") // a visitor's browser runs already
@@ -217,7 +225,7 @@ func BenchmarkSite(bench *testing.B) {
 		b.do(chromedp.Navigate("data:,"))
 	}
 	bench.ReportMetric(0, "ns/op")
-	bench.ReportMetric(size/1e6, "MB-to-load")
+	bench.ReportMetric(bytesToLoad(bench, dir)/1e6, "MB-to-load")
 	bench.ReportMetric(firstLesson/float64(bench.N), "ms-to-first-lesson")
 	bench.ReportMetric(longestAtStart, "ms-longest-task-opening")
 	bench.ReportMetric(longest, "ms-longest-task-playing")

@@ -3,11 +3,8 @@ package ui
 import (
 	"os"
 	"os/exec"
-	"reflect"
 	"strings"
 	"testing"
-
-	"github.com/miniswarm/miniswarm/cluster/template"
 )
 
 // The site has a size to keep, and a browser has no sockets or files.
@@ -26,20 +23,4 @@ func TestSiteImportsNothingThatOnlyAHostCanUse(t *testing.T) {
 			t.Errorf("the site imports %s: use it only in files with the build constraint !js", forbidden)
 		}
 	}
-}
-
-// On the site, templates find no methods; packaging/site/compiler.go says why.
-func TestTemplatesNeedNoMethods(t *testing.T) {
-	var check func(reflect.Type)
-	check = func(of reflect.Type) {
-		if of.NumMethod() > 0 {
-			t.Errorf("templates can call methods of %v in the binary, but not on the site", of)
-		}
-		if of.Kind() == reflect.Struct {
-			for field := range of.Fields() {
-				check(field.Type)
-			}
-		}
-	}
-	check(reflect.TypeFor[template.Context]())
 }

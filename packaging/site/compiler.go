@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"compress/gzip"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -15,64 +14,13 @@ import (
 
 const engine = "./ui/internal/engine"
 
-// methodLookup is how text/template finds a method by its name. Because of it, the linker keeps all exported methods
-// of all types, and with them TLS and HTTP/2: a quarter of the module. What miniswarm's templates refer to has no
-// methods (cluster/template.Context), so the site is compiled with a copy of that file in which none is found.
-const (
-	methodLookup = "\tif method := ptr.MethodByName(fieldName); method.IsValid() {\n"
-	noLookup     = "\tif method, _ := (reflect.Value{}), ptr; method.IsValid() {\n"
-)
+// compilerFlags leave out inlining, which saves an eighth of the module. The runtime keeps it, because everything waits
+// for the runtime.
+var compilerFlags = []string{"-trimpath", "-gcflags=all=-l", "-gcflags=runtime=", "-gcflags=internal/...="}
 
-// withoutLookup returns text/template's exec.go without methodLookup, and false if it looks up methods in another way.
-func withoutLookup(source []byte) ([]byte, bool) {
-	before, after, found := bytes.Cut(source, []byte(methodLookup))
-	source = slices.Concat(before, []byte(noLookup), after)
-	return source, found && !bytes.Contains(source, []byte(".MethodByName("))
-}
-
-// noInlining saves an eighth of the module. The runtime is left out, because everything waits for it.
-var noInlining = []string{"-gcflags=all=-l", "-gcflags=runtime=", "-gcflags=internal/...="}
-
-// compiler runs the go command for WebAssembly.
-type compiler struct {
-	goroot, temp string
-	flags        []string
-}
-
-func newCompiler() (*compiler, error) {
-	out, err := exec.Command("go", "-C", root, "env", "GOROOT", "GOMODCACHE").Output()
-	if err != nil {
-		return nil, fmt.Errorf("go env: %w", err)
-	}
-	goroot, cache, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
-	c := &compiler{goroot: goroot, flags: append([]string{"-trimpath"}, noInlining...)}
-	if c.temp, err = os.MkdirTemp("", "miniswarm-site-"); err != nil {
-		return nil, err
-	}
-	path := filepath.Join(goroot, "src/text/template/exec.go")
-	source, _ := os.ReadFile(path) // another Go may not have it
-	source, known := withoutLookup(source)
-	// The go command replaces no file of a toolchain that it has downloaded.
-	if !known || strings.HasPrefix(goroot, filepath.Clean(cache)+"/") {
-		fmt.Fprintln(os.Stderr, "site: with this Go the module is a third larger; docs/site.md says why")
-		return c, nil
-	}
-	changed, overlay := filepath.Join(c.temp, "exec.go"), filepath.Join(c.temp, "overlay.json")
-	replacements, _ := json.Marshal(map[string]map[string]string{"Replace": {path: changed}}) // has only strings
-	err = errors.Join(os.WriteFile(changed, source, 0o600), os.WriteFile(overlay, replacements, 0o600))
-	if err != nil {
-		c.close()
-		return nil, err
-	}
-	c.flags = append(c.flags, "-overlay", overlay)
-	return c, nil
-}
-
-func (c *compiler) close() { _ = os.RemoveAll(c.temp) }
-
-// run runs a go command on the engine.
-func (c *compiler) run(command string, flags ...string) error {
-	cmd := exec.Command("go", slices.Concat([]string{"-C", root, command}, c.flags, flags, []string{engine})...)
+// compile runs a go command on the engine, for WebAssembly.
+func compile(command string, flags ...string) error {
+	cmd := exec.Command("go", slices.Concat([]string{"-C", root, command}, compilerFlags, flags, []string{engine})...)
 	cmd.Env = append(os.Environ(), "GOOS=js", "GOARCH=wasm", "CGO_ENABLED=0")
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	if err := cmd.Run(); err != nil {
@@ -82,9 +30,14 @@ func (c *compiler) run(command string, flags ...string) error {
 }
 
 // module returns the engine, compressed.
-func (c *compiler) module() ([]byte, error) {
-	path := filepath.Join(c.temp, "engine.wasm")
-	if err := c.run("build", "-buildvcs=false", "-ldflags=-s -w", "-o", path); err != nil {
+func module() ([]byte, error) {
+	temp, err := os.MkdirTemp("", "miniswarm-site-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(temp)
+	path := filepath.Join(temp, "engine.wasm")
+	if err := compile("build", "-buildvcs=false", "-ldflags=-s -w", "-o", path); err != nil {
 		return nil, err
 	}
 	module, err := os.ReadFile(path)
@@ -96,4 +49,13 @@ func (c *compiler) module() ([]byte, error) {
 	_, err = w.Write(module)
 	err = errors.Join(err, w.Close())
 	return packed.Bytes(), err
+}
+
+// loader returns the script with which this Go's modules start.
+func loader() ([]byte, error) {
+	goroot, err := exec.Command("go", "-C", root, "env", "GOROOT").Output()
+	if err != nil {
+		return nil, fmt.Errorf("go env: %w", err)
+	}
+	return os.ReadFile(filepath.Join(strings.TrimSpace(string(goroot)), "lib/wasm/wasm_exec.js"))
 }

@@ -27,21 +27,16 @@ func main() {
 }
 
 func run(out string, vet bool) error {
-	c, err := newCompiler()
-	if err != nil {
-		return err
-	}
-	defer c.close()
 	if vet {
-		return c.run("vet")
+		return compile("vet")
 	}
 	files, err := pageFiles()
 	if err != nil {
 		return err
 	}
 	var errs [4]error
-	files["engine.wasm.gz"], errs[0] = c.module()
-	files["wasm_exec.js"], errs[1] = os.ReadFile(filepath.Join(c.goroot, "lib/wasm/wasm_exec.js"))
+	files["engine.wasm.gz"], errs[0] = module()
+	files["wasm_exec.js"], errs[1] = loader()
 	files["LICENSE.txt"], errs[2] = os.ReadFile(filepath.Join(root, "LICENSE"))
 	files["THIRD-PARTY-NOTICES.txt"], errs[3] = notices.Of(root, engine, "js", "wasm")
 	if err := errors.Join(errs[:]...); err != nil {
