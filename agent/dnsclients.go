@@ -9,10 +9,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress/names"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
-
-// labelStack has the name of the stack that a service belongs to.
-const labelStack = "com.docker.stack.namespace"
 
 // dnsClients returns the containers of this node by their addresses on overlay networks. Containers that do not run yet
 // are included: a process looks up names before it is healthy.
@@ -58,7 +56,7 @@ func mergeAttachments(tasks []*cluster.Task) *cluster.Task {
 
 // addClient adds the container of a task under each of its addresses.
 func addClient(all map[netip.Addr]names.Client, t *cluster.Task) {
-	c := names.Client{Confined: true, Stack: t.ServiceAnnotations.Labels[labelStack]}
+	c := names.Client{Confined: true, Stack: t.ServiceAnnotations.Labels[stacklabel.Key]}
 	var addrs []netip.Addr
 	for _, a := range t.NetworksAttachments {
 		c.Confined = c.Confined && a.Network.Spec.Internal

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/health/notify"
-	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 func newReporter(lm *localManager) *notify.Reporter {
@@ -27,7 +27,7 @@ func leaderless(lm *localManager) []notify.Problem {
 	id := lm.membership.nodeID
 	name := id
 	if n := lm.store.Snapshot().Node(id); n != nil {
-		name = problems.Name(n)
+		name = nodename.Of(n)
 	}
 	return []notify.Problem{{
 		Key:  "leader/" + id,

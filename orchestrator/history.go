@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
 // trimHistory removes the oldest finished tasks of a slot beyond the history limit (swarm-semantics.md, 2.5). The
@@ -80,9 +81,4 @@ func (sl *slot) countedHistory(list []*cluster.Task) []*cluster.Task {
 }
 
 // statusTime returns when the task's latest status was stored, by the leader's clock if that is known.
-func statusTime(t *cluster.Task) time.Time {
-	if !t.AppliedAt.IsZero() {
-		return t.AppliedAt
-	}
-	return t.Status.Timestamp
-}
+func statusTime(t *cluster.Task) time.Time { return tasktime.Reported(t) }

@@ -11,12 +11,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/intset"
 )
-
-const defaultMonitor = 5 * time.Second
 
 // updateConfig returns the service's update settings, or its rollback settings during a rollback.
 func updateConfig(s *service) swarm.UpdateConfig {
@@ -25,10 +24,10 @@ func updateConfig(s *service) swarm.UpdateConfig {
 		c = s.obj.Spec.RollbackConfig
 	}
 	if c == nil {
-		return swarm.UpdateConfig{Parallelism: 1, Monitor: defaultMonitor}
+		return swarm.UpdateConfig{Parallelism: 1, Monitor: tasktime.DefaultMonitor}
 	}
 	set := *c
-	set.Monitor = cmp.Or(set.Monitor, defaultMonitor)
+	set.Monitor = cmp.Or(set.Monitor, tasktime.DefaultMonitor)
 	return set
 }
 

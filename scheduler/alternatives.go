@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 )
 
 // Alternative is a change with which a task would get another node.
@@ -121,7 +122,7 @@ func (d *requirements) trialsAgainst(t *cluster.Task, nd *node) []trial {
 	}
 	if free := nd.mem - nd.usedMem; d.mem > 0 {
 		c := add(float64(free-d.mem)/float64(d.mem),
-			fmt.Sprintf("had less than %s free instead of %s", size(d.mem), size(free)))
+			fmt.Sprintf("had less than %s free instead of %s", bytesize.Text(d.mem), bytesize.Text(free)))
 		c.node.Description.Resources.MemoryBytes = nd.usedMem + d.mem - 1
 	}
 	// A pause always turns the decision and tells little, so it ranks after the added tasks.
@@ -189,7 +190,7 @@ func (d *requirements) addResources(c *trial, nd *node) {
 	}
 	if short := nd.usedMem + d.mem - nd.mem; short > 0 {
 		has.MemoryBytes += short
-		c.assume(float64(short)/float64(max(d.mem, short)), "%s had another %s free", nd.name(), size(short))
+		c.assume(float64(short)/float64(max(d.mem, short)), "%s had another %s free", nd.name(), bytesize.Text(short))
 	}
 	for _, q := range d.generic {
 		g := nd.generic[q.kind]

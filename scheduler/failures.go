@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
 
 const (
@@ -36,10 +37,7 @@ func (a *Accounts) recordFailure(t *cluster.Task) {
 	if nd == nil || nd.obj == nil {
 		return
 	}
-	at := t.AppliedAt
-	if at.IsZero() {
-		at = t.Status.Timestamp
-	}
+	at := tasktime.Reported(t)
 	if at.Sub(a.failuresSwept) >= failureWindow {
 		a.sweepFailures(at)
 	}

@@ -2,12 +2,13 @@ package scheduler
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 )
 
 // The functions in this file repeat the filters of filter.go and say why a node passes or fails. A test checks that the
@@ -26,7 +27,7 @@ func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
 		}
 	}
 	judge(nd.cpu-nd.usedCPU, d.cpu, cpus, " CPU", " NanoCPUs")
-	judge(nd.mem-nd.usedMem, d.mem, size, " of memory", " bytes of memory")
+	judge(nd.mem-nd.usedMem, d.mem, bytesize.Text, " of memory", " bytes of memory")
 	for _, q := range d.generic {
 		g := nd.generic[q.kind]
 		left := g.left()
@@ -43,18 +44,6 @@ func (d *requirements) resourceResult(nd *node) (Filter, bool, string) {
 
 // cpus formats billionths of a CPU as CPUs.
 func cpus(nano int64) string { return strconv.FormatFloat(float64(nano)/1e9, 'g', 6, 64) }
-
-// size formats bytes in the largest binary unit in which the number is at least 1.
-func size(bytes int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	v, u := float64(bytes), 0
-	for math.Abs(tenths(v)) >= 1024 && u < len(units)-1 {
-		v, u = v/1024, u+1
-	}
-	return strconv.FormatFloat(tenths(v), 'f', -1, 64) + " " + units[u]
-}
-
-func tenths(v float64) float64 { return math.Round(v*10) / 10 }
 
 func (r *rules) pluginResult(n *cluster.Node) (Filter, bool, string) {
 	var missing, found []string

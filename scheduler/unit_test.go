@@ -10,6 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
+
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
@@ -138,8 +139,8 @@ func TestSize(t *testing.T) {
 	for bytes, want := range map[int64]string{0: "0 B", 1023: "1023 B", 1536: "1.5 KiB", 512 << 20: "512 MiB",
 		-1 << 30: "-1 GiB",
 		3 << 40:  "3 TiB", 5000 << 40: "5000 TiB"} {
-		if got := size(bytes); got != want {
-			t.Errorf("size(%d) = %q, want %q", bytes, got, want)
+		if got := FormatBytes(bytes); got != want {
+			t.Errorf("FormatBytes(%d) = %q, want %q", bytes, got, want)
 		}
 	}
 	// Where rounding would hide the difference, the bytes are shown.

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -84,7 +85,7 @@ func (f *Frame) Lines() []Line {
 			}
 		case cluster.KindNode:
 			old, n := versions[*cluster.Node](ev)
-			name := cmp.Or(cmp.Or(n, old).Description.Hostname, ev.ID())
+			name := nodename.Of(cmp.Or(n, old))
 			gs.add(lineKey{"node", "", nodeChange(old, n)}, name, "", ev.ID())
 		case cluster.KindService:
 			old, s := versions[*cluster.Service](ev)

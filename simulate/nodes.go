@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -101,7 +102,7 @@ func FindNodes(f Frame, refs ...string) ([]*cluster.Node, error) {
 func nodeNames(nodes []*cluster.Node) string {
 	names := make([]string, len(nodes))
 	for i, n := range nodes {
-		names[i] = cmp.Or(n.Description.Hostname, n.ID)
+		names[i] = nodename.Of(n)
 	}
 	return List(names)
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -186,7 +187,7 @@ func (d *Dispatcher) proxyProblems(check uint64) (all []ProxyProblem) {
 	sessions := maps.Clone(d.sessions)
 	d.mu.Unlock()
 	for n := range d.cfg.Store.Snapshot().Nodes() {
-		p := ProxyProblem{NodeID: n.ID, Hostname: cmp.Or(n.Description.Hostname, n.ID)}
+		p := ProxyProblem{NodeID: n.ID, Hostname: nodename.Of(n)}
 		switch s := sessions[n.ID]; {
 		case n.Status.State != swarm.NodeStateReady:
 		case s != nil && !s.dataPlane:

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -69,7 +69,7 @@ func (s *Server) checkBindSources(
 			var lacking []string
 			for _, n := range nodes[i] {
 				if missing[n][m.Source] {
-					lacking = append(lacking, objects.NodeName(snap, n.ID))
+					lacking = append(lacking, nodename.In(snap, n.ID))
 				}
 			}
 			if len(lacking) > 0 {

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -135,8 +136,7 @@ func (c *objectCheck) serviceRequest(spec swarm.ServiceSpec, planned map[string]
 }
 
 func inSameStack(a, b map[string]string) bool {
-	const label = "com.docker.stack.namespace"
-	return a[label] == b[label]
+	return a[stacklabel.Key] == b[stacklabel.Key]
 }
 
 // objectNamed returns the object that has a name, or nil. Unlike objects.Find, it takes no name for the start of an id.

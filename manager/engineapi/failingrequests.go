@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -34,7 +34,7 @@ func failingRequests(
 	var nodes []string
 	for t := range snap.TasksOfService(svc.ID) {
 		if t.Running() {
-			nodes = append(nodes, objects.NodeName(snap, t.NodeID))
+			nodes = append(nodes, nodename.In(snap, t.NodeID))
 		}
 	}
 	slices.Sort(nodes)

@@ -15,10 +15,10 @@ import (
 	timetypes "github.com/docker/docker/api/types/time"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
 
@@ -183,7 +183,7 @@ func checkNetworkUnused(snap *cluster.Snapshot, n *cluster.Network) error {
 
 // taskOwner names the service or the container that a task belongs to, and its node.
 func taskOwner(snap *cluster.Snapshot, t *cluster.Task) string {
-	node := objects.NodeName(snap, t.NodeID)
+	node := nodename.In(snap, t.NodeID)
 	if !t.Attachment() {
 		return fmt.Sprintf("of service %s on node %s", t.ServiceAnnotations.Name, node)
 	}

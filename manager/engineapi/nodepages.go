@@ -13,9 +13,9 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // nodePages are the pages about a node that every manager can show.
@@ -67,9 +67,9 @@ func (s *Server) remotePage(c Control, w http.ResponseWriter, r *http.Request) e
 		return err
 	case n.Status.State == swarm.NodeStateDown:
 		return httpapi.Errorf(http.StatusServiceUnavailable,
-			"node %s is down; start that machine, or run 'miniswarm doctor' on it", objects.NodeName(snap, n.ID))
+			"node %s is down; start that machine, or run 'miniswarm doctor' on it", nodename.In(snap, n.ID))
 	}
-	proxy := s.nodeProxy(c, n.ID, "cannot reach node "+objects.NodeName(snap, n.ID))
+	proxy := s.nodeProxy(c, n.ID, "cannot reach node "+nodename.In(snap, n.ID))
 	proxy.Rewrite = func(p *httputil.ProxyRequest) {
 		p.SetURL(&url.URL{Scheme: "http", Host: n.ID})
 		p.Out.URL.Path, p.Out.URL.RawPath = protocol.PathNode+"/"+page, ""

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -66,7 +66,7 @@ func (s *Server) nodeSources(c Control, w http.ResponseWriter, r *http.Request, 
 // storedSources returns what is known of a node without asking it.
 func storedSources(snap *cluster.Snapshot, n *cluster.Node, req api.SourcesRequest) api.NodeSources {
 	out := api.NodeSources{
-		ID: n.ID, Name: objects.NodeName(snap, n.ID), Drained: n.Spec.Availability == swarm.NodeAvailabilityDrain,
+		ID: n.ID, Name: nodename.In(snap, n.ID), Drained: n.Spec.Availability == swarm.NodeAvailabilityDrain,
 		Old: n.FeatureLevel() < cluster.FeatureProjectMounts.Level, Silent: true,
 	}
 	for _, service := range slices.Sorted(maps.Keys(req.Constraints)) {

@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -49,7 +50,7 @@ func startRebalance(c Control, w http.ResponseWriter, r *http.Request, snap *clu
 	for _, m := range slices.Concat(plan.Underway, plan.Moves) {
 		answer.Moves = append(answer.Moves, api.ReplicaMove{
 			Replica: m.Task.ServiceAnnotations.Name + "." + m.Task.SlotName(),
-			From:    objects.NodeName(snap, m.Task.NodeID), To: objects.NodeName(snap, m.To),
+			From:    nodename.In(snap, m.Task.NodeID), To: nodename.In(snap, m.To),
 			ServiceID: m.Task.ServiceID, TaskID: m.Task.ID,
 		})
 	}

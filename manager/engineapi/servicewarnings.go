@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/image/imagepin"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
@@ -63,7 +63,7 @@ func serviceWarnings(proxy func(c Control, nodeID, operation string) *httputil.R
 				mu.Lock()
 				defer mu.Unlock()
 				for _, m := range messages {
-					nodes[m] = append(nodes[m], objects.NodeName(snap, id))
+					nodes[m] = append(nodes[m], nodename.In(snap, id))
 				}
 				return err
 			})

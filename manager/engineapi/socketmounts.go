@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // checkSocketMounts warns of nodes whose version gives the bare engine to a task that mounts /var/run/docker.sock. Such
@@ -27,7 +27,7 @@ func checkSocketMounts(snap *cluster.Snapshot, services []swarm.ServiceSpec) (pr
 		var old []string
 		for _, n := range possibleNodes(snap, spec) {
 			if n.FeatureLevel() == cluster.BaseFeatureLevel {
-				old = append(old, objects.NodeName(snap, n.ID))
+				old = append(old, nodename.In(snap, n.ID))
 			}
 		}
 		if len(old) > 0 {

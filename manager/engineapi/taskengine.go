@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // taskEngine answers /miniswarm/tasks/{id}/engine/...: the part of the Engine API that is about a task's container, on
@@ -59,7 +60,7 @@ func (s *Server) taskEngineOnLeader(c Control, w http.ResponseWriter, r *http.Re
 		return httpapi.Errorf(http.StatusConflict, "task %s has no node yet: it is %s; "+
 			"see 'miniswarm task explain %[1]s'", t.ID, t.Status.State)
 	}
-	node := objects.NodeName(snap, t.NodeID)
+	node := nodename.In(snap, t.NodeID)
 	if n := snap.Node(t.NodeID); n != nil && n.Status.State == swarm.NodeStateDown {
 		return httpapi.Errorf(http.StatusServiceUnavailable,
 			"node %s of task %s is down; run 'miniswarm doctor' there, or choose a task on another node", node, t.ID)

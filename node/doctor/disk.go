@@ -10,8 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
@@ -66,11 +65,11 @@ func (m Machine) engineDisk(root string) []Finding {
 
 // space checks the free space of the file system of dir. consequence says what happens without space.
 func space(check, dir string, advice func() string, consequence string) (out []Finding, err error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
+	disk, err := diskspace.Of(dir)
+	if err != nil {
 		return nil, err
 	}
-	free, total := st.Bavail*uint64(st.Bsize), st.Blocks*uint64(st.Bsize)
+	free, total := disk.Free, disk.Total
 	switch says := fmt.Sprintf("%s free of %s at %s", formatBytes(free), formatBytes(total), dir); {
 	case free < failureSpace:
 		out = append(out, Broken(check, advice(), "%s; %s", says, consequence).About("full"+dir))
@@ -79,10 +78,10 @@ func space(check, dir string, advice func() string, consequence string) (out []F
 	default:
 		out = append(out, Good(check, "%s", says))
 	}
-	if st.Files > 0 && st.Ffree < 1000 {
+	if disk.Inodes > 0 && disk.FreeInodes < 1000 {
 		out = append(out, Bad(check,
 			"Delete unneeded files, as each uses an inode; 'du --inodes -x DIR' shows where most of them are.",
-			"%d inodes free of %d at %s", st.Ffree, st.Files, dir).About("inodes"+dir))
+			"%d inodes free of %d at %s", disk.FreeInodes, disk.Inodes, dir).About("inodes"+dir))
 	}
 	return out, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
@@ -448,7 +449,7 @@ func (s *Simulation) describe(plan *ServicePlan, t *cluster.Task) Task {
 		ID:     t.ID,
 		Name:   plan.Name + "." + t.SlotName(),
 		NodeID: t.NodeID,
-		Node:   objects.NodeName(s.before, t.NodeID),
+		Node:   nodename.In(s.before, t.NodeID),
 		slot:   t.Slot,
 	}
 	if t.Status.ContainerStatus != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
@@ -219,7 +219,7 @@ func (e *Explainer) taskText(t *cluster.Task, shown *Task) string {
 
 // stateOnNode returns the task's state with its node, if it has one: "running on vm1".
 func (e *Explainer) stateOnNode(t *cluster.Task) string {
-	node := objects.NodeName(e.snap, t.NodeID)
+	node := nodename.In(e.snap, t.NodeID)
 	switch {
 	case t.NodeID == "":
 		return string(t.Status.State)
@@ -269,9 +269,9 @@ func (e *Explainer) writeRecorded(b *strings.Builder, t *cluster.Task, ds []orch
 func (e *Explainer) decisionText(d *orchestrator.Decision, t *cluster.Task) string {
 	if d.Kind == orchestrator.Place && d.Placement != nil {
 		if why := Choice(d.Placement, t.NodeID, t.Spec.Placement); why != "" {
-			return fmt.Sprintf("scheduled on %s: %s", objects.NodeName(e.snap, t.NodeID), besideOldTask(e.snap, t, why))
+			return fmt.Sprintf("scheduled on %s: %s", nodename.In(e.snap, t.NodeID), besideOldTask(e.snap, t, why))
 		}
-		return fmt.Sprintf("scheduled on %s: %s", objects.NodeName(e.snap, t.NodeID), d.Reason)
+		return fmt.Sprintf("scheduled on %s: %s", nodename.In(e.snap, t.NodeID), d.Reason)
 	}
 	return fmt.Sprintf("%s: %s", cmp.Or(kindWords[d.Kind], string(d.Kind)), d.Reason)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
@@ -28,7 +28,7 @@ func (e *Explainer) replacement(t *cluster.Task, recorded []orchestrator.Decisio
 	if old == nil || old.NodeID == "" || old.NodeID == t.NodeID {
 		return ""
 	}
-	text := "replaces a task on " + objects.NodeName(e.snap, old.NodeID)
+	text := "replaces a task on " + nodename.In(e.snap, old.NodeID)
 	switch n := e.snap.Node(old.NodeID); {
 	case n == nil:
 		return text + ", a node that was removed"
@@ -67,7 +67,7 @@ func (e *Explainer) earlierFailures(t *cluster.Task) string {
 		return ""
 	}
 	return fmt.Sprintf("%s failed before, the last one on %s %s: %s", plural.Count(n, "task"),
-		objects.NodeName(e.snap, latest.NodeID), e.ago(latest.Status.Timestamp), failureText(latest))
+		nodename.In(e.snap, latest.NodeID), e.ago(latest.Status.Timestamp), failureText(latest))
 }
 
 func failureText(t *cluster.Task) string {

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -50,7 +50,7 @@ func handoverRole(snap *cluster.Snapshot, t *cluster.Task) string {
 		case other.ID == t.ID || other.ServiceID != t.ServiceID || !isCurrent(other):
 		case t.Replaces == other.ID, other.Replaces != t.ID && t.CreatedAt.After(other.CreatedAt):
 			return "the new task: " + awaited(t) + "; until then the old one on " +
-				objects.NodeName(snap, other.NodeID) + " stays"
+				nodename.In(snap, other.NodeID) + " stays"
 		default:
 			return "the old task: it stops when the new one can take over"
 		}

@@ -3,7 +3,6 @@
 package objects
 
 import (
-	"cmp"
 	"net/http"
 	"strings"
 
@@ -35,12 +34,4 @@ func FindTask(snap *cluster.Snapshot, ref string) (*cluster.Task, error) {
 		}
 	}
 	return Find[*cluster.Task](snap, cluster.KindTask, ref)
-}
-
-// NodeName returns the node's host name, or its id where the host name is unknown.
-func NodeName(snap *cluster.Snapshot, id string) string {
-	if n := snap.Node(id); n != nil {
-		return cmp.Or(n.Description.Hostname, id)
-	}
-	return id
 }

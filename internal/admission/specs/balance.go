@@ -1,13 +1,13 @@
 package specs
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -36,7 +36,7 @@ func BalanceWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec) (warnings [
 	for n := range snap.Nodes() {
 		// A node has no description before its first session.
 		if n.FeatureLevel() == cluster.BaseFeatureLevel && n.Status.State != swarm.NodeStateUnknown {
-			old = append(old, cmp.Or(n.Description.Hostname, n.ID))
+			old = append(old, nodename.Of(n))
 		}
 	}
 	if len(old) == 0 {

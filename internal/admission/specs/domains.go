@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -294,7 +295,7 @@ func DomainNotes(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *cluster.Se
 	var tooOld []string
 	for n := range snap.Nodes() {
 		if n.FeatureLevel() < cluster.FeatureDomains.Level && n.Status.State != swarm.NodeStateUnknown {
-			tooOld = append(tooOld, cmp.Or(n.Description.Hostname, n.ID))
+			tooOld = append(tooOld, nodename.Of(n))
 		}
 	}
 	if len(added) > 0 && len(tooOld) > 0 {

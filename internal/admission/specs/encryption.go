@@ -1,7 +1,6 @@
 package specs
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // validateEncryption refuses an encrypted network that would not work.
@@ -26,7 +26,7 @@ func validateEncryption(snap *cluster.Snapshot, spec swarm.NetworkSpec) error {
 	var old []string
 	for n := range snap.Nodes() {
 		if (spec.Ingress || n.Spec.Role == swarm.NodeRoleManager) && n.WireGuard().Unsupported {
-			old = append(old, cmp.Or(n.Description.Hostname, n.ID))
+			old = append(old, nodename.Of(n))
 		}
 	}
 	if len(old) > 0 {

@@ -7,14 +7,13 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
-
-const labelStack = "com.docker.stack.namespace"
 
 // spareOtherStack replaces the advice to take a domain or a port from its holder, if that is part of another stack. The
 // usual cause is a wrong name, and the advice would take the other stack offline.
 func spareOtherStack(refusal error, spec swarm.ServiceSpec, holder *cluster.Service) error {
-	own, other := spec.Labels[labelStack], holder.Spec.Labels[labelStack]
+	own, other := spec.Labels[stacklabel.Key], holder.Spec.Labels[stacklabel.Key]
 	if other == "" || other == own {
 		return refusal
 	}

@@ -1,12 +1,12 @@
 package problems
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
@@ -17,17 +17,12 @@ const StartMachine = "Start that machine, or run 'miniswarm start' on it."
 // NodeSubject returns the subject of all findings that say that a node is out of service.
 func NodeSubject(id string) string { return "node/" + id }
 
-// Name returns a node's host name, or its id if the name is not known.
-func Name(n *cluster.Node) string {
-	return cmp.Or(n.Description.Hostname, n.ID)
-}
-
 // Reference returns the argument for a command about a node: its name, or its id if another node has the same name,
 // like a machine that left and joined again.
 func Reference(snap *cluster.Snapshot, n *cluster.Node) string {
-	name := Name(n)
+	name := nodename.Of(n)
 	for other := range snap.Nodes() {
-		if other.ID != n.ID && Name(other) == name {
+		if other.ID != n.ID && nodename.Of(other) == name {
 			return n.ID
 		}
 	}
@@ -47,7 +42,7 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 		case n.EngineGone():
 			out = append(out, Broken(check, "On that node, run 'systemctl start docker'; if the engine hangs, "+
 				"'systemctl restart docker'.", "%s is %s: its Docker Engine does not answer, so it gets no new tasks",
-				Name(n), n.State()).About(NodeSubject(n.ID)).At(n.ID))
+				nodename.Of(n), n.State()).About(NodeSubject(n.ID)).At(n.ID))
 		case n.Status.State == swarm.NodeStateReady:
 			ready++
 		case volumeplace.Successor(snap, n.ID) != nil:
@@ -57,7 +52,7 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 			}
 			out = append(out, Broken(check,
 				"If that is the same machine, run "+remove+"."+volumeplace.LossAdvice(snap, n),
-				"%s (%s) is %s, and a new node has its host name and address", Name(n), n.Status.Addr, n.Status.State,
+				"%s (%s) is %s, and a new node has its host name and address", nodename.Of(n), n.Status.Addr, n.Status.State,
 			).About(NodeSubject(n.ID)).At(n.ID))
 		case n.Spec.Availability == swarm.NodeAvailabilityDrain:
 			remove := "'miniswarm node rm " + ref + "'"
@@ -65,7 +60,7 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 				remove = removeManager(ref)
 			}
 			out = append(out, Bad(check, "If it will not come back, run "+remove+"."+volumeplace.LossAdvice(snap, n),
-				"%s is drained and %s: %s", Name(n), n.Status.State, n.Status.Message))
+				"%s is drained and %s: %s", nodename.Of(n), n.Status.State, n.Status.Message))
 		default:
 			start, remove := StartMachine, removeNode(ref)
 			if n.Spec.Role == swarm.NodeRoleManager {
@@ -74,7 +69,8 @@ func Nodes(snap *cluster.Snapshot) []Finding {
 			out = append(out, Broken(check,
 				fmt.Sprintf("1. %s 2. Make sure that it reaches the managers. 3. If the machine is lost, run %s.",
 					start, remove)+volumeplace.LossAdvice(snap, n),
-				"%s (%s) is %s: %s", Name(n), n.Status.Addr, n.Status.State, n.Status.Message).About(NodeSubject(n.ID)).At(n.ID))
+				"%s (%s) is %s: %s", nodename.Of(n), n.Status.Addr, n.Status.State, n.Status.Message).
+				About(NodeSubject(n.ID)).At(n.ID))
 		}
 		if n.Spec.Availability != swarm.NodeAvailabilityActive {
 			unavailable++
@@ -104,7 +100,7 @@ func removeManager(ref string) string {
 func SilentManager(snap *cluster.Snapshot, id, addr string) Finding {
 	name, ref := id, id
 	if n := snap.Node(id); n != nil {
-		name, ref = Name(n), Reference(snap, n)
+		name, ref = nodename.Of(n), Reference(snap, n)
 	}
 	return Broken("quorum",
 		fmt.Sprintf("1. %s 2. Open %s (TCP) between the managers. "+

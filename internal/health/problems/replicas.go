@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/readiness"
 )
 
@@ -48,7 +49,7 @@ func replicasOf(snap *cluster.Snapshot, s *cluster.Service) (all []*replica) {
 func (r *replica) lastEnd(since time.Time) (count int, why string) {
 	var last time.Time
 	for _, t := range r.ended {
-		at := reportedAt(t)
+		at := tasktime.Reported(t)
 		if at.Before(since) || r.current != nil && (t.SpecVersion != r.current.SpecVersion || t.EndedWithEngine()) {
 			continue
 		}
@@ -63,14 +64,12 @@ func (r *replica) lastEnd(since time.Time) (count int, why string) {
 func (r *replica) recovered(now time.Time) bool {
 	needed := startupTime
 	for _, t := range r.ended {
-		if end := reportedAt(t); now.Sub(end) < crashWindow {
+		if end := tasktime.Reported(t); now.Sub(end) < crashWindow {
 			needed = max(needed, 2*end.Sub(t.CreatedAt))
 		}
 	}
-	return r.current.Status.State == swarm.TaskStateRunning && now.Sub(reportedAt(r.current)) >= needed
+	return r.current.Status.State == swarm.TaskStateRunning && now.Sub(tasktime.Reported(r.current)) >= needed
 }
-
-func reportedAt(t *cluster.Task) time.Time { return cmp.Or(t.AppliedAt, t.Status.Timestamp) }
 
 // problem returns what is wrong with the current task, or "" if it runs or is starting for the first time.
 func (r *replica) problem(now time.Time) string {
@@ -82,7 +81,7 @@ func (r *replica) problem(now time.Time) string {
 		return t.Status.Err
 	case ends > 1 && !r.recovered(now):
 		return "its tasks keep ending: " + why
-	case t.Status.State == swarm.TaskStateRunning && now.Sub(reportedAt(t)) > startupTime:
+	case t.Status.State == swarm.TaskStateRunning && now.Sub(tasktime.Reported(t)) > startupTime:
 		return t.Status.Err // the port of a domain is closed
 	case t.Status.State == swarm.TaskStateRunning:
 		return ""

@@ -1,7 +1,6 @@
 package certificates
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 const (
@@ -100,7 +100,7 @@ func (s sighting) doubt(snap *cluster.Snapshot, name string) problem {
 		}
 		closed = problemf(codeNoAnswer, "Open port 80 of that node to the internet, and run 'miniswarm doctor'.",
 			"the %s record points to node %s (%s), whose port 80 does not answer the challenge", record,
-			cmp.Or(node.Description.Hostname, node.ID), addr)
+			nodename.Of(node), addr)
 	}
 	return closed
 }

@@ -7,17 +7,16 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
-
-const labelStack = "com.docker.stack.namespace"
 
 // secretNames returns the names of the secrets from which a service with these labels takes certificates. In a stack,
 // a name means the stack's own secret if there is one.
 func secretNames(snap *cluster.Snapshot, labels map[string]string) (names []string) {
 	for _, name := range settings.Items(settings.DomainCertificate.Text(labels)) {
-		if stack := labels[labelStack]; stack != "" {
+		if stack := labels[stacklabel.Key]; stack != "" {
 			if _, ok := contentversions.Current(snap, cluster.KindSecret, stack+"_"+name); ok {
 				name = stack + "_" + name
 			}

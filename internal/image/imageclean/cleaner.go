@@ -19,9 +19,9 @@ import (
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
-	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
@@ -209,7 +209,6 @@ func (c *Cleaner) diskIsShort(ctx context.Context) func() bool {
 
 // diskSpace leaves out the blocks that are reserved, as df does for its percentage.
 func diskSpace(dir string) (used, free uint64, err error) {
-	var st unix.Statfs_t
-	err = unix.Statfs(dir, &st)
-	return (st.Blocks - st.Bfree) * uint64(st.Bsize), st.Bavail * uint64(st.Bsize), err
+	space, err := diskspace.Of(dir)
+	return space.Used, space.Free, err
 }

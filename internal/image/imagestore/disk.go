@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
-	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
@@ -64,12 +64,11 @@ type disk struct {
 }
 
 func freeSpace(dir string) (int64, error) {
-	var st unix.Statfs_t
-	err := unix.Statfs(dir, &st)
+	space, err := diskspace.Of(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = unix.Statfs(filepath.Dir(dir), &st)
+		space, err = diskspace.Of(filepath.Dir(dir))
 	}
-	return int64(st.Bavail) * int64(st.Bsize), err
+	return int64(space.Free), err
 }
 
 func (d *disk) path(digest string) string {

@@ -2,7 +2,6 @@ package imagestore
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // The paths between managers.
@@ -63,12 +63,7 @@ func (p peers) others(first ...string) []protocol.Member {
 }
 
 // name returns what messages call a manager.
-func (p peers) name(nodeID string) string {
-	if n := p.cfg.State.Snapshot().Node(nodeID); n != nil {
-		return cmp.Or(n.Description.Hostname, nodeID)
-	}
-	return nodeID
-}
+func (p peers) name(nodeID string) string { return nodename.In(p.cfg.State.Snapshot(), nodeID) }
 
 // open returns the body of an answer, which fails when the manager falls silent.
 func (p peers) open(ctx context.Context, m protocol.Member, method, path string, body []byte) (io.ReadCloser, error) {

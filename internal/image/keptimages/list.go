@@ -1,13 +1,13 @@
 package keptimages
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // List describes the images for clients, the last push first.
@@ -37,7 +37,7 @@ func List(snap *cluster.Snapshot) []api.Image {
 		}
 		for _, id := range img.Holders {
 			if n := snap.Node(id); isManager(n) {
-				shown.Holders = append(shown.Holders, hostname(n))
+				shown.Holders = append(shown.Holders, nodename.Of(n))
 			}
 		}
 		slices.Sort(shown.Holders)
@@ -82,5 +82,3 @@ func servicesByImage(snap *cluster.Snapshot) map[string][]string {
 }
 
 func isManager(n *cluster.Node) bool { return n != nil && n.Spec.Role == swarm.NodeRoleManager }
-
-func hostname(n *cluster.Node) string { return cmp.Or(n.Description.Hostname, n.ID) }

@@ -11,6 +11,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 const (
@@ -208,7 +209,7 @@ func CheckDemotion(snap *cluster.Snapshot, n *cluster.Node, reachable func(nodeI
 		if slices.Contains(img.Holders, n.ID) && !slices.ContainsFunc(img.Holders, stays) {
 			return apierror.Conflict("cannot demote %s yet: no other manager that can be reached has image %s. "+
 				"They fetch it if they run and have room; try again when 'miniswarm image ls' shows another copy",
-				hostname(n), Title(img))
+				nodename.Of(n), Title(img))
 		}
 	}
 	return nil

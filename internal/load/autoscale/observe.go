@@ -1,13 +1,13 @@
 package autoscale
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/load/verdict"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -71,7 +71,7 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 		case t.Wanted() && t.NodeID == "" && t.Status.Err != "" && t.Replaces == "":
 			s.Pending++
 		case t.Running():
-			age, span := now.Sub(reported(t)), warmUp
+			age, span := now.Sub(tasktime.Reported(t)), warmUp
 			if age >= warmUp { // only its last samples matter
 				span = min(span, (fastSteps+2)*h.Period())
 			}
@@ -88,9 +88,6 @@ func Observe(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now
 	return s
 }
 
-// reported returns when a task got its state, by the leader's clock.
-func reported(t *cluster.Task) time.Time { return cmp.Or(t.AppliedAt, t.Status.Timestamp) }
-
 // failingSlots returns the slots that are down after a failure, or have failed twice lately.
 func failingSlots(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) map[int]bool {
 	lately, failed, runs := map[int]int{}, map[int]bool{}, map[int]bool{}
@@ -98,9 +95,10 @@ func failingSlots(snap *cluster.Snapshot, svc *cluster.Service, now time.Time) m
 		switch state := t.Status.State; {
 		case t.Running():
 			runs[t.Slot] = true
-		case t.DesiredState == swarm.TaskStateRemove || t.SpecVersion != svc.SpecVersion && now.Sub(reported(t)) > failingFor:
+		case t.DesiredState == swarm.TaskStateRemove ||
+			t.SpecVersion != svc.SpecVersion && now.Sub(tasktime.Reported(t)) > failingFor:
 		case state == swarm.TaskStateFailed || state == swarm.TaskStateRejected || state == swarm.TaskStateComplete:
-			if now.Sub(reported(t)) <= failingFor {
+			if now.Sub(tasktime.Reported(t)) <= failingFor {
 				lately[t.Slot]++
 			}
 			failed[t.Slot] = true

@@ -5,8 +5,7 @@ import (
 	"math"
 	"path"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
@@ -144,9 +143,9 @@ func (n *machine) memory(b *buffer) (used, total usage.Value) {
 
 // diskSpace returns the bytes of a directory's file system that are free for every user, and all.
 func diskSpace(dir string) (free, total usage.Value) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil || st.Blocks == 0 {
+	space, err := diskspace.Of(dir)
+	if err != nil || space.Total == 0 {
 		return free, total
 	}
-	return usage.Known(float64(st.Bavail) * float64(st.Bsize)), usage.Known(float64(st.Blocks) * float64(st.Bsize))
+	return usage.Known(float64(space.Free)), usage.Known(float64(space.Total))
 }

@@ -1,13 +1,13 @@
 package verdict
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -27,7 +27,7 @@ func Gather(h *usage.History, snap *cluster.Snapshot, svc *cluster.Service, now 
 	}
 	anyFull := false
 	for t := range snap.TasksOfService(svc.ID) {
-		reported := cmp.Or(t.AppliedAt, t.Status.Timestamp)
+		reported := tasktime.Reported(t)
 		if t.Status.State == swarm.TaskStateFailed && now.Sub(reported) < killedLately &&
 			t.SpecVersion == svc.SpecVersion && statuscode.OverMemoryLimit.In(t.Status.Err) {
 			in.Killed++

@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // Kind says what a machine uses a range for.
@@ -143,7 +144,7 @@ func Of(n *cluster.Node) (all []Range) {
 func Conflict(snap *cluster.Snapshot, subnet netip.Prefix) string {
 	for n := range snap.Nodes() {
 		if found := Overlapping(Of(n), subnet); len(found) > 0 {
-			return fmt.Sprintf("%v of node %s", found[0], cmp.Or(n.Description.Hostname, n.ID))
+			return fmt.Sprintf("%v of node %s", found[0], nodename.Of(n))
 		}
 	}
 	return ""

@@ -16,9 +16,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
-
-const labelStack = "com.docker.stack.namespace"
 
 // kinds are the kinds of objects that have versions.
 var kinds = []cluster.Kind{cluster.KindSecret, cluster.KindConfig}
@@ -55,7 +54,7 @@ func (v Version) Object() cluster.Object {
 }
 
 // Stack returns the name of the stack that the version belongs to, or "".
-func (v Version) Stack() string { return v.Spec.Labels[labelStack] }
+func (v Version) Stack() string { return v.Spec.Labels[stacklabel.Key] }
 
 // Named yields all versions of a secret or config.
 func Named(snap *cluster.Snapshot, k cluster.Kind, name string) iter.Seq[Version] {

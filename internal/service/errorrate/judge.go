@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
@@ -34,8 +35,7 @@ func Watch(spec *swarm.ServiceSpec) time.Duration {
 	if _, judged := Limit(spec); !judged {
 		return 0
 	}
-	const defaultMonitor = 5 * time.Second
-	return max(cmp.Or(cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, defaultMonitor), MinWatch)
+	return max(cmp.Or(cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, tasktime.DefaultMonitor), MinWatch)
 }
 
 // Judging reports whether a service has an update under way that is judged. A rollback is not.
@@ -113,11 +113,11 @@ func sortOut(
 			isNew[t.SpecVersion.Index] = !different
 		}
 		watched = watched || isNew[t.SpecVersion.Index] && t.Running() &&
-			now.Sub(cmp.Or(t.AppliedAt, t.Status.Timestamp)) >= MinWatch
+			now.Sub(tasktime.Reported(t)) >= MinWatch
 	}
 	replaced := map[uint64]bool{svc.PreviousSpecVersion.Index: true}
 	for t := range snap.TasksOfService(svc.ID) {
-		if t.Running() || cmp.Or(t.AppliedAt, t.Status.Timestamp).After(began) {
+		if t.Running() || tasktime.Reported(t).After(began) {
 			replaced[t.SpecVersion.Index] = true
 		}
 	}

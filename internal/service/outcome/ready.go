@@ -12,14 +12,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 )
-
-// DefaultMonitor is how long Docker's display wants to see all tasks running.
-const DefaultMonitor = 5 * time.Second
 
 // Monitor returns how long a replica must have run to be steady.
 func Monitor(svc swarm.Service) time.Duration {
-	return cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, DefaultMonitor)
+	return cmp.Or(cmp.Or(svc.Spec.UpdateConfig, &swarm.UpdateConfig{}).Monitor, tasktime.DefaultMonitor)
 }
 
 // CrashLoop returns how long a task must run to show that the crash loop of its slot is over, 0 if there was none.

@@ -8,12 +8,14 @@ import (
 	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 // The labels by which Docker's commands know a stack.
 const (
 	// LabelStack has the name of the stack that an object belongs to.
-	LabelStack = "com.docker.stack.namespace"
+	LabelStack = stacklabel.Key
 	// LabelImage has the image of a service as the files name it, without the digest that a deployment adds.
 	LabelImage = "com.docker.stack.image"
 )

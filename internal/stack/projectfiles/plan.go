@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -152,13 +153,11 @@ func (p *Plan) Apply(ids map[string]string) {
 	p.linkVolumes(ours)
 }
 
-const labelStack = "com.docker.stack.namespace"
-
 // folderOptions describes a volume that only mounts a folder. Unlike a bind mount, it is reported by its node, and so
 // holds its replica.
 func (p *Plan) folderOptions(d decision) *mount.VolumeOptions {
 	return &mount.VolumeOptions{
-		NoCopy: true, Labels: map[string]string{labelStack: p.Stack, cluster.LabelCreateFolder: "true"},
+		NoCopy: true, Labels: map[string]string{stacklabel.Key: p.Stack, cluster.LabelCreateFolder: "true"},
 		DriverConfig: &mount.Driver{
 			Name: "local", Options: map[string]string{"type": "none", "o": "bind", "device": d.Source},
 		},
@@ -167,7 +166,7 @@ func (p *Plan) folderOptions(d decision) *mount.VolumeOptions {
 
 // seedOptions describes a volume. Without a seed it is an ordinary one, which gets its owner from the image.
 func (p *Plan) seedOptions(d decision, seed string) *mount.VolumeOptions {
-	o := &mount.VolumeOptions{Labels: map[string]string{labelStack: p.Stack}}
+	o := &mount.VolumeOptions{Labels: map[string]string{stacklabel.Key: p.Stack}}
 	if o.Subpath = strings.TrimPrefix(d.Source[len(d.root):], "/"); seed != "" || o.Subpath != "" {
 		o.NoCopy, o.Labels[cluster.LabelSeed] = true, seed
 	}

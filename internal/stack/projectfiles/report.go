@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 )
 
 // Level says how much a [Line] matters.
@@ -79,7 +79,7 @@ func (p *Plan) shown(b *bind) string {
 }
 
 func (p *Plan) outcome(d decision) string {
-	switch size := scheduler.FormatBytes(d.local.Bytes); {
+	switch size := bytesize.Text(d.local.Bytes); {
 	case d.fate == sent && d.local.Kind == Missing:
 		return "does not exist, so the service gets an empty folder"
 	case d.fate == sent && !d.ReadOnly:
@@ -122,7 +122,7 @@ func (p *Plan) volumeOutcome(d decision) string {
 		return "is volume " + name + ", which no node has now"
 	case d.local.Kind == Folder:
 		return fmt.Sprintf("becomes volume %s, with a copy of the folder (%s); edits arrive until a task writes "+
-			"to it; if none should, add :ro", name, scheduler.FormatBytes(d.local.Bytes))
+			"to it; if none should, add :ro", name, bytesize.Text(d.local.Bytes))
 	}
 	return "becomes the new volume " + name
 }

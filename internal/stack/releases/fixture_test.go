@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -37,7 +38,7 @@ func (s *shop) must(err error) {
 
 func service(key, image string, edits ...func(*swarm.ServiceSpec)) swarm.ServiceSpec {
 	spec := swarm.ServiceSpec{
-		Annotations:  swarm.Annotations{Name: "shop_" + key, Labels: map[string]string{labelStack: "shop"}},
+		Annotations:  swarm.Annotations{Name: "shop_" + key, Labels: map[string]string{stacklabel.Key: "shop"}},
 		TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}},
 	}
 	for _, edit := range edits {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
@@ -83,7 +84,7 @@ func (s *Stack) upToDate(svc *cluster.Service) (tasks []swarm.Task) {
 	for t := range s.snap.TasksOfService(svc.ID) {
 		if objects.IsUpToDate(s.snap, svc, t) && !outcome.IsObsolete(svc.Service, t.Task) {
 			view := objects.ClientTask(t)
-			view.Status.Timestamp = cmp.Or(t.AppliedAt, t.Status.Timestamp)
+			view.Status.Timestamp = tasktime.Reported(t)
 			tasks = append(tasks, view)
 		}
 	}
@@ -133,7 +134,7 @@ func (s *Stack) othersStarted(svc *cluster.Service, at time.Time) (until time.Ti
 			case outcome.InProgress(t.Task):
 				return s.now
 			case t.Running():
-				until = latest(until, cmp.Or(t.AppliedAt, t.Status.Timestamp))
+				until = latest(until, tasktime.Reported(t))
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
@@ -278,7 +279,7 @@ func (b *rollback) write(spec swarm.ServiceSpec) error {
 		jobs.StartRun(svc) // only a job with a schedule gets here, and it waits for its time
 		b.record(svc, nil, cluster.CreateOf(svc))
 		return nil
-	case old.Spec.Labels[labelStack] != b.name:
+	case old.Spec.Labels[stacklabel.Key] != b.name:
 		return errors.New("a service of this name exists, and is not part of the stack")
 	}
 	return b.update(old, spec)
@@ -357,7 +358,7 @@ func (b *rollback) network(id string) (string, error) {
 		return b.networks[id], nil
 	case known && n != nil:
 		return n.ID, nil
-	case spec.Labels[labelStack] != b.name:
+	case spec.Labels[stacklabel.Key] != b.name:
 		return "", fmt.Errorf("its network %s has been removed, and is not part of the stack: create it again",
 			cmp.Or(spec.Name, id))
 	}

@@ -17,9 +17,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
-
-const labelStack = "com.docker.stack.namespace"
 
 const (
 	// Kept is how many releases a history has. It has one more if none of them has succeeded.
@@ -79,7 +78,7 @@ func read(snap *cluster.Snapshot, now time.Time, wanted func(stack string) bool)
 		return stacks[name]
 	}
 	for svc := range snap.Services() {
-		if name := svc.Spec.Labels[labelStack]; wanted(name) {
+		if name := svc.Spec.Labels[stacklabel.Key]; wanted(name) {
 			s := named(name)
 			s.services = append(s.services, svc)
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 )
 
 // Size is the size of a tree. A file with several names counts once, and holes do not count.
@@ -33,9 +35,9 @@ func Measure(ctx context.Context, dir string) (Size, error) {
 
 // Free returns the free bytes of a directory's file system, without those that are reserved for root.
 func Free(dir string) (int64, error) {
-	var disk unix.Statfs_t
-	if err := unix.Statfs(dir, &disk); err != nil {
+	space, err := diskspace.Of(dir)
+	if err != nil {
 		return 0, fmt.Errorf("ask for the free space of %s: %w", dir, err)
 	}
-	return int64(disk.Bavail) * int64(disk.Bsize), nil
+	return int64(space.Free), nil
 }

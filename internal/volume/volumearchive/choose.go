@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // origin is what an export reads.
@@ -47,7 +48,7 @@ func chooseOrigin(snap *cluster.Snapshot, name, ref string, spare bool) (origin,
 	}
 	hint := ""
 	if !spare && len(copies) > 0 {
-		hint = fmt.Sprintf("; to export the spare copy, add --spare --node %s", objects.NodeName(snap, copies[0]))
+		hint = fmt.Sprintf("; to export the spare copy, add --spare --node %s", nodename.In(snap, copies[0]))
 	}
 	switch len(nodes) {
 	case 0:
@@ -65,7 +66,7 @@ func chooseOrigin(snap *cluster.Snapshot, name, ref string, spare bool) (origin,
 func names(snap *cluster.Snapshot, nodes []string) string {
 	var all []string
 	for _, id := range nodes {
-		all = append(all, objects.NodeName(snap, id))
+		all = append(all, nodename.In(snap, id))
 	}
 	slices.Sort(all)
 	return strings.Join(all, ", ")
@@ -76,7 +77,7 @@ func checkReachable(snap *cluster.Snapshot, id string) error {
 	case n == nil:
 		return apierror.Unavailable("node %s was removed from the cluster", id)
 	case n.Status.State == swarm.NodeStateDown:
-		return apierror.Unavailable("node %s is down", objects.NodeName(snap, id))
+		return apierror.Unavailable("node %s is down", nodename.In(snap, id))
 	}
 	return nil
 }
@@ -100,7 +101,7 @@ func elsewhere(snap *cluster.Snapshot, name, node string) string {
 	if len(others) == 0 {
 		return ""
 	}
-	here := objects.NodeName(snap, node)
+	here := nodename.In(snap, node)
 	advice := fmt.Sprintf("'miniswarm volume move %s %s --from-copy", name, here)
 	if !slices.ContainsFunc(others, func(id string) bool { return checkReachable(snap, id) != nil }) {
 		advice += " --force"

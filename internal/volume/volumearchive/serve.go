@@ -16,9 +16,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
-	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 const (
@@ -51,7 +52,7 @@ type job struct {
 
 // inspect asks the node, and begins the plan.
 func (j *job) inspect(ctx context.Context, l Leader, snap *cluster.Snapshot) (volumecopy.Info, error) {
-	j.plan.Node = objects.NodeName(snap, j.node)
+	j.plan.Node = nodename.In(snap, j.node)
 	info, err := volumecopy.Client{Dial: l.Dial}.Inspect(ctx, j.node, j.volume)
 	if err != nil {
 		return info, j.failed(err)
@@ -167,7 +168,7 @@ func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, spare boo
 	}
 	if v := snap.Volume(j.volume); v.OutdatedOn(j.node) {
 		j.warn("The data on %s is outdated: the volume has moved to %s.", j.plan.Node,
-			objects.NodeName(snap, v.Follow(j.node)))
+			nodename.In(snap, v.Follow(j.node)))
 	}
 	for _, u := range info.Running() {
 		if u.Writes {
@@ -176,12 +177,10 @@ func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, spare boo
 	}
 	if len(j.plan.Pauses) > 0 && info.Bytes > info.Free {
 		return j.refuse("it is in use, so the node makes a copy of %s first, but it has only %s free; "+
-			"free some space there, or scale its services to 0", size(info.Bytes), size(info.Free))
+			"free some space there, or scale its services to 0", bytesize.Text(info.Bytes), bytesize.Text(info.Free))
 	}
 	return nil
 }
-
-func size(bytes int64) string { return scheduler.FormatBytes(bytes) }
 
 // Import answers [api.ImportVolume].
 func Import(l Leader, w http.ResponseWriter, r *http.Request) error {
@@ -248,10 +247,10 @@ func (j *job) planImport(snap *cluster.Snapshot, info volumecopy.Info, archive i
 		return j.refuse("container %s uses it; stop it on the node with 'docker stop'", running[0].Name)
 	case !info.Empty && !force:
 		return j.refuse("it has data there (%s); add --force to delete that data, or use another name",
-			size(info.Bytes))
+			bytesize.Text(info.Bytes))
 	case archive > info.Free:
 		return j.refuse("the archive has %s, but the node has only %s free; free some space there",
-			size(archive), size(info.Free))
+			bytesize.Text(archive), bytesize.Text(info.Free))
 	}
 	j.plan.Replaces = !info.Empty
 	if text := elsewhere(snap, j.volume, j.node); text != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
@@ -119,7 +120,7 @@ func Of(snap *cluster.Snapshot, now time.Time, names ...string) *List {
 	onNodes := map[string][]string{} // the nodes that have a volume, by its name
 	for n := range snap.Nodes() {
 		if !n.ReportsVolumes() {
-			l.Unknown = append(l.Unknown, nodeName(snap, n.ID))
+			l.Unknown = append(l.Unknown, nodename.In(snap, n.ID))
 		}
 		for _, name := range namesOn(snap, n) {
 			onNodes[name] = append(onNodes[name], n.ID)
@@ -184,7 +185,7 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 		case arrivesOn(node):
 			e.State, e.Size = Arriving, cluster.UnknownSize
 		case i >= 0:
-			e.State, e.MovedTo, e.Since = Outdated, nodeName(snap, v.Outdated[i].MovedTo), v.Outdated[i].Since
+			e.State, e.MovedTo, e.Since = Outdated, nodename.In(snap, v.Outdated[i].MovedTo), v.Outdated[i].Since
 		case e.Doubt == "" && !slices.Contains(reported, node):
 			e.Doubt = Missing
 		}
@@ -209,7 +210,7 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 			e.NodeID == t.To && e.State == Spare && t.Kind == cluster.TransferCopy {
 			entries[i].Transfer = &Transfer{
 				ID: t.ID, Kind: t.Kind, Step: t.Step, Began: t.Began,
-				From: nodeName(snap, t.From), To: nodeName(snap, t.To),
+				From: nodename.In(snap, t.From), To: nodename.In(snap, t.To),
 			}
 		}
 	}
@@ -220,7 +221,7 @@ func entriesOf(snap *cluster.Snapshot, name string, nodes []string, now time.Tim
 }
 
 func newEntry(snap *cluster.Snapshot, name, node string) Entry {
-	e := Entry{Name: name, State: Current, NodeID: node, Node: nodeName(snap, node), Size: cluster.UnknownSize}
+	e := Entry{Name: name, State: Current, NodeID: node, Node: nodename.In(snap, node), Size: cluster.UnknownSize}
 	n := snap.Node(node)
 	switch {
 	case n == nil:
@@ -238,7 +239,7 @@ func newEntry(snap *cluster.Snapshot, name, node string) Entry {
 }
 
 func copyOf(snap *cluster.Snapshot, c cluster.SpareCopy, now time.Time, renewing bool) *Copy {
-	out := &Copy{From: nodeName(snap, c.From), Taken: c.Taken, Schedule: c.Schedule, Error: c.Error}
+	out := &Copy{From: nodename.In(snap, c.From), Taken: c.Taken, Schedule: c.Schedule, Error: c.Error}
 	schedule, _ := jobschedule.Parse(map[string]string{ // it was checked when it was stored
 		cluster.LabelSchedule: c.Schedule, cluster.LabelScheduleTimezone: c.Timezone,
 	})
@@ -253,11 +254,4 @@ func copyOf(snap *cluster.Snapshot, c cluster.SpareCopy, now time.Time, renewing
 		out.Overdue = !renewing && !out.Due.IsZero() && now.Sub(out.Due) > overdueAfter
 	}
 	return out
-}
-
-func nodeName(snap *cluster.Snapshot, id string) string {
-	if n := snap.Node(id); n != nil {
-		return cmp.Or(n.Description.Hostname, id)
-	}
-	return id
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -86,7 +87,7 @@ func refuse(format string, args ...any) error {
 func checkNoTransfer(snap *cluster.Snapshot, name string) error {
 	if v := snap.Volume(name); v != nil && v.Transfer != nil {
 		return refuse("a %s of volume %s to %s is going on; wait until it has ended ('miniswarm volume ls' shows it)",
-			cmp.Or(v.Transfer.Kind, cluster.TransferMove), name, nodeName(snap, v.Transfer.To))
+			cmp.Or(v.Transfer.Kind, cluster.TransferMove), name, nodename.In(snap, v.Transfer.To))
 	}
 	return nil
 }
@@ -246,7 +247,7 @@ func awayWithOldData(snap *cluster.Snapshot, e Entry, stays []Entry) (nodes []st
 	for _, o := range v.Outdated {
 		listed := slices.ContainsFunc(stays, func(s Entry) bool { return s.NodeID == o.Node && s.State == Outdated })
 		if n := snap.Node(o.Node); o.MovedTo == e.NodeID && !listed && n != nil && n.Status.State == swarm.NodeStateDown {
-			nodes = append(nodes, nodeName(snap, o.Node))
+			nodes = append(nodes, nodename.In(snap, o.Node))
 		}
 	}
 	return nodes

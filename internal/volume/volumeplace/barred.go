@@ -1,10 +1,10 @@
 package volumeplace
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -55,7 +55,7 @@ func Interrupted(snap *cluster.Snapshot, t *cluster.Task, node string) bool {
 // nodeName returns a node's hostname, or the beginning of its id if the node was removed.
 func nodeName(snap *cluster.Snapshot, id string) string {
 	if n := snap.Node(id); n != nil {
-		return cmp.Or(n.Description.Hostname, id)
+		return nodename.Of(n)
 	}
 	return id[:min(len(id), 12)]
 }

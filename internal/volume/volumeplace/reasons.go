@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -25,7 +26,7 @@ func sized(snap *cluster.Snapshot, p Place) string {
 		return nodeName(snap, p.Node) + " (missing)"
 	}
 	if v, ok := n.Volume(p.Volume); ok && v.Size != cluster.UnknownSize {
-		return nodeName(snap, p.Node) + " (" + scheduler.FormatBytes(v.Size) + ")"
+		return nodeName(snap, p.Node) + " (" + bytesize.Text(v.Size) + ")"
 	}
 	return nodeName(snap, p.Node)
 }

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -124,7 +125,7 @@ func (c *Carrier) copySpare(ctx context.Context, w *work, g group) error {
 	case volumecopy.TooBusy:
 		return fmt.Errorf("%w; 'miniswarm volume copy --max-pause' allows a longer pause", err)
 	case volumecopy.OtherVolume:
-		return fmt.Errorf("%w; %s", err, otherVolumeAdvice(g.volumes[0].Name, nodeName(c.cfg.Store.Snapshot(), g.To)))
+		return fmt.Errorf("%w; %s", err, otherVolumeAdvice(g.volumes[0].Name, nodename.In(c.cfg.Store.Snapshot(), g.To)))
 	}
 	if err != nil {
 		return err

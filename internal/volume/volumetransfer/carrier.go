@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
@@ -216,7 +217,7 @@ func (c *Carrier) logEnds(before *cluster.Snapshot, changes []cluster.Change) {
 		}
 		t := v.Ended[len(v.Ended)-1]
 		log := c.cfg.Logger.With(
-			"volume", v.Name, "kind", t.Kind, "from", nodeName(before, t.From), "to", nodeName(before, t.To))
+			"volume", v.Name, "kind", t.Kind, "from", nodename.In(before, t.From), "to", nodename.In(before, t.To))
 		if t.Error == "" {
 			log.Info("volume transfer ended")
 		} else {

@@ -1,12 +1,12 @@
 package volumetransfer
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
 
 // group has the volumes of one transfer. The embedded transfer is that of the first volume.
@@ -82,23 +82,15 @@ func dropOutdated(v *cluster.Volume, node string) {
 	v.Outdated = slices.DeleteFunc(v.Outdated, func(o cluster.OutdatedVolume) bool { return o.Node == node })
 }
 
-// nodeName returns the node's host name, or its id if the node was removed.
-func nodeName(snap *cluster.Snapshot, id string) string {
-	if n := snap.Node(id); n != nil {
-		return cmp.Or(n.Description.Hostname, id)
-	}
-	return id
-}
-
 // absence returns why a node cannot take part in a transfer, "" if it can or is still looking for a new leader.
 func absence(snap *cluster.Snapshot, id string) string {
 	switch n := snap.Node(id); {
 	case n == nil:
 		return "node " + id + " was removed"
 	case n.EngineGone():
-		return "the Docker Engine of " + nodeName(snap, id) + " does not answer"
+		return "the Docker Engine of " + nodename.In(snap, id) + " does not answer"
 	case n.Status.State == swarm.NodeStateDown:
-		return nodeName(snap, id) + " is down"
+		return nodename.In(snap, id) + " is down"
 	}
 	return ""
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
@@ -33,7 +34,7 @@ func noteReports(snap *cluster.Snapshot) (changes []cluster.Change) {
 
 // missingText says that a volume has gone from its node, and what to do.
 func missingText(snap *cluster.Snapshot, volume, node string) string {
-	text := fmt.Sprintf("%s no longer has volume %s", nodeName(snap, node), volume)
+	text := fmt.Sprintf("%s no longer has volume %s", nodename.In(snap, node), volume)
 	if back := volumeplace.WayBack(snap, volumeplace.Place{Volume: volume, Node: node}); back != "" {
 		text += "; " + back
 	}

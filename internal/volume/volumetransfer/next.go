@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/scheduler"
@@ -85,7 +86,7 @@ func failure(snap *cluster.Snapshot, g group, a attempt, now time.Time) string {
 		if refusal.Node == "" {
 			return a.err.Error()
 		}
-		return "on " + nodeName(snap, refusal.Node) + ": " + a.err.Error()
+		return "on " + nodename.In(snap, refusal.Node) + ": " + a.err.Error()
 	}
 	if g.Kind == cluster.TransferCopy && !a.done.IsZero() {
 		return "" // the copy is whole, whatever has become of the nodes
@@ -193,7 +194,7 @@ func hold(snap *cluster.Snapshot, g group, now time.Time) []cluster.Change {
 
 // obstacle returns what has come in the way of a move since its request, "" if nothing has.
 func obstacle(snap *cluster.Snapshot, g group, users []user, now time.Time) string {
-	from, to := nodeName(snap, g.From), nodeName(snap, g.To)
+	from, to := nodename.In(snap, g.From), nodename.In(snap, g.To)
 	if tasks := writers(snap, g.To, g.names()); len(tasks) > 0 && !g.Replace {
 		return fmt.Sprintf("task %s has begun to use the volume on %s", tasks[0].FullName(), to)
 	}

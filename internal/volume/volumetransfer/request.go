@@ -15,6 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
@@ -56,7 +58,7 @@ func (c *Carrier) planners(ctx context.Context, dry bool) func(*cluster.Snapshot
 			r, asked := replies[place{node, volume}]
 			if !asked {
 				if r.info, r.err = c.cfg.Nodes.Inspect(ctx, node, volume); r.err != nil {
-					r.err = apierror.Unavailable("cannot measure volume %s on %s: %v", volume, nodeName(snap, node), r.err)
+					r.err = apierror.Unavailable("cannot measure volume %s on %s: %v", volume, nodename.In(snap, node), r.err)
 				}
 				replies[place{node, volume}] = r
 			}
@@ -125,7 +127,7 @@ func (p *planner) notef(format string, args ...any) {
 	p.answer.Notes = append(p.answer.Notes, fmt.Sprintf(format, args...))
 }
 
-func (p *planner) name(node string) string { return nodeName(p.snap, node) }
+func (p *planner) name(node string) string { return nodename.In(p.snap, node) }
 
 func (p *planner) names(nodes []string) string {
 	var names []string
@@ -317,7 +319,7 @@ func (p *planner) room(c cargo, to string, kind cluster.TransferKind) (free int6
 	if needed > free {
 		return 0, apierror.Conflict("%s has too little space for %s: %s needed, %s free; "+
 			"make room there, or choose another node", p.name(to), volumesText(c.volumes),
-			scheduler.FormatBytes(needed), scheduler.FormatBytes(max(0, free)))
+			bytesize.Text(needed), bytesize.Text(max(0, free)))
 	}
 	return free, nil
 }

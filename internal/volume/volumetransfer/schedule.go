@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/service/jobschedule"
 )
 
@@ -58,7 +59,7 @@ func renew(snap *cluster.Snapshot, g group, c cluster.SpareCopy, id string, now 
 	why := cmp.Or(absence(snap, c.From), absence(snap, c.Node))
 	for _, v := range g.volumes {
 		if v.OutdatedOn(c.From) {
-			why = "the data on " + nodeName(snap, c.From) + " is outdated"
+			why = "the data on " + nodename.In(snap, c.From) + " is outdated"
 		} else if snap.VolumeMissing(v.Name, c.From) {
 			why = missingText(snap, v.Name, c.From)
 		}

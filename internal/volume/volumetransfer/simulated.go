@@ -6,6 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -61,7 +62,7 @@ func (s Simulated) inspect(node, volume string) (volumecopy.Info, error) {
 }
 
 func (s Simulated) noAnswer(node string) error {
-	return fmt.Errorf("%s does not answer", nodeName(s.Snapshot, node))
+	return fmt.Errorf("%s does not answer", nodename.In(s.Snapshot, node))
 }
 
 // Look returns the first changes that are due, and when to look again, zero for never. going is set while a transfer or

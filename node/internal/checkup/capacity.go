@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/node/doctor"
@@ -74,5 +75,5 @@ func lossText(n *cluster.Node, shortages []scheduler.Shortage, pinned bool) stri
 		parts = append(parts[:maxServices], "and those of "+plural.Count(rest, "more service"))
 	}
 	return fmt.Sprintf("if %s fails, no other node can take these replicas: %s",
-		problems.Name(n), strings.Join(parts, ", "))
+		nodename.Of(n), strings.Join(parts, ", "))
 }

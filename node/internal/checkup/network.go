@@ -15,8 +15,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/ping"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -164,7 +164,7 @@ func allAnswer(total, direct, vxlan, tunneled int) string {
 func NamePeers(snap *cluster.Snapshot, findings []doctor.Finding) {
 	var names []string
 	for n := range snap.Nodes() {
-		names = append(names, n.ID, problems.Name(n))
+		names = append(names, n.ID, nodename.Of(n))
 	}
 	r := strings.NewReplacer(names...)
 	for i := range findings {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -64,12 +65,12 @@ func Versions(reports []doctor.Report) []doctor.Finding {
 
 // Unreported is the finding about a node that is ready but sent no report. A wrong clock may be the reason.
 func Unreported(n *cluster.Node, clockAhead time.Duration, err error) doctor.Finding {
-	checkThere := "'miniswarm doctor' on " + problems.Name(n) + "."
+	checkThere := "'miniswarm doctor' on " + nodename.Of(n) + "."
 	if clockAhead.Abs() >= clockWarning {
-		f := Clock(problems.Name(n)+"'s", clockAhead)
+		f := Clock(nodename.Of(n)+"'s", clockAhead)
 		f.Says = fmt.Sprintf("%s, and doctor could not check anything else on that node: %v", f.Says, err)
 		f.Cure += " Then run " + checkThere
 		return f
 	}
-	return doctor.Bad("nodes", "Run "+checkThere, "%s is ready but sent no report: %v", problems.Name(n), err)
+	return doctor.Bad("nodes", "Run "+checkThere, "%s is ready but sent no report: %v", nodename.Of(n), err)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/health/notify"
 	"github.com/miniswarm/miniswarm/internal/health/problems"
@@ -33,7 +34,7 @@ func Problems(
 	for n := range snap.Nodes() {
 		for _, f := range problems.List(reports[n.ID].Findings) {
 			if !hasSubject(list, problems.NodeSubject(n.ID)) && (f.Check != checkManagers || !managerMissing) {
-				f.Says = problems.Name(n) + ": " + f.Says
+				f.Says = nodename.Of(n) + ": " + f.Says
 				ofNodes = append(ofNodes, f.About(onNode+n.ID+"/"+f.Subject).At(n.ID))
 			}
 		}

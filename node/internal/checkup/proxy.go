@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/internal/health/problems"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -42,7 +42,7 @@ func NodesWithoutProxy(snap *cluster.Snapshot) []doctor.Finding {
 	var old []string
 	for n := range snap.Nodes() {
 		if n.FeatureLevel() < cluster.FeatureDomains.Level && n.Description.Hostname != "" {
-			old = append(old, problems.Name(n))
+			old = append(old, nodename.Of(n))
 		}
 	}
 	slices.Sort(old)

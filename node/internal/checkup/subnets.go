@@ -6,7 +6,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
-	"github.com/miniswarm/miniswarm/internal/health/problems"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/network/hostrange"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
@@ -75,7 +75,7 @@ func Subnets(snap *cluster.Snapshot) (out []doctor.Finding) {
 			found := hostrange.Overlapping(ranges[n], subnet)
 			if len(found) > 0 && (n.Attachments[net.ID] == "" || !hostrange.Reported(n)) {
 				out = append(out, doctor.Bad(checkSubnets, cure, "subnet %v of network %s overlaps with %v of node %s",
-					subnet, net.Spec.Name, found[0], problems.Name(n)))
+					subnet, net.Spec.Name, found[0], nodename.Of(n)))
 				break
 			}
 		}

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 
 	"github.com/docker/go-units"
-	"golang.org/x/sys/unix"
 
+	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 	"github.com/miniswarm/miniswarm/node/doctor"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 	"github.com/miniswarm/miniswarm/raftstore"
@@ -23,12 +23,12 @@ func (m *Machine) spaceMissing(p *Plan) (string, error) {
 		return "", err
 	}
 	needed += spaceMargin
-	var st unix.Statfs_t
-	if err := unix.Statfs(m.StateDir, &st); err != nil {
+	space, err := diskspace.Of(m.StateDir)
+	if err != nil {
 		return "", fmt.Errorf("cannot read the free space of %s: %w; "+
 			"repair that disk ('dmesg' shows its errors), then run the command again", m.StateDir, err)
 	}
-	free := st.Bavail * uint64(st.Bsize)
+	free := space.Free
 	if m.ManagerRuns { // it frees its preallocated file when it ends
 		free += raftstore.PreallocatedBytes(filepath.Join(m.StateDir, statedir.RaftDir))
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 )
@@ -42,7 +43,7 @@ func (p *Plan) otherNodes(snap *cluster.Snapshot, now time.Time) (changes []clus
 		case isManager && !p.survivors[o.ID]:
 		case isManager || dispatcher.Awaited(o) || needRejoin && mayRunTasks(o):
 			n.Status.State, n.Status.Message = swarm.NodeStateUnknown, awaitedMessage(p.state.AdvertiseAddr)
-			r.Awaited = append(r.Awaited, cmp.Or(o.Description.Hostname, o.ID))
+			r.Awaited = append(r.Awaited, nodename.Of(o))
 			r.AwaitedMinutes = int(dispatcher.RejoinWait.Minutes())
 		default:
 			continue

@@ -17,7 +17,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
-	"github.com/miniswarm/miniswarm/internal/service/outcome"
+	"github.com/miniswarm/miniswarm/internal/base/tasktime"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
@@ -262,7 +262,7 @@ func TestServicesAreAwaitedSideBySide(t *testing.T) {
 		err := r.Wait(t.Context())
 		r.Close()
 		took := time.Since(d.began)
-		if err != nil || took != outcome.DefaultMonitor+8*rolloutInterval || d.lists != 1+int(took/rolloutInterval) ||
+		if err != nil || took != tasktime.DefaultMonitor+8*rolloutInterval || d.lists != 1+int(took/rolloutInterval) ||
 			strings.Count(out.String(), "\n") != 8 {
 			t.Errorf("%v after %s and %d lists:\n%s", err, took, d.lists, out)
 		}

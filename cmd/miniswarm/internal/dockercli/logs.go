@@ -19,6 +19,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
 
 const (
@@ -79,7 +80,7 @@ func stackLogs(dc command.Cli) *cobra.Command {
 			var names []string
 			seen := map[string]bool{"": true}
 			for _, s := range services {
-				switch stack := s.Spec.Labels["com.docker.stack.namespace"]; {
+				switch stack := s.Spec.Labels[stacklabel.Key]; {
 				case len(args) == 0 && !seen[stack]:
 					names, seen[stack] = append(names, stack), true
 				case len(args) > 0 && stack == args[0]:

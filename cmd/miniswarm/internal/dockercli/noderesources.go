@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
@@ -97,7 +98,7 @@ func PrintUsage(w io.Writer, nodes []scheduler.NodeUsage) error {
 	if generic {
 		fmt.Fprint(t, "\tOTHER RESERVED")
 	}
-	cpus, size := scheduler.FormatCPUs, scheduler.FormatBytes
+	cpus, size := scheduler.FormatCPUs, bytesize.Text
 	for _, u := range nodes {
 		fmt.Fprintf(t, "\n%s\t%s\t%d\t%s of %s\t%s\t%s of %s\t%s", screen.Plain(cmp.Or(u.Hostname, u.NodeID)),
 			screen.Plain(NodeState(&u)), u.Tasks, cpus(u.Reserved.NanoCPUs), cpus(u.Total.NanoCPUs), cpus(u.Free.NanoCPUs),

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 )
 
 const listFormat = "table {{.Name}}\t{{.ID}}\t{{.Platforms}}\t{{.Size}}\t{{.PushedSince}}\t{{.Copies}}\t{{.UsedBy}}"
@@ -94,7 +94,7 @@ func (r *row) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(r) }
 func (r *row) Name() string        { return r.name }
 func (r *row) ID() string          { return shortID(r.image.ID) }
 func (r *row) Digest() string      { return r.image.ID }
-func (r *row) Size() string        { return scheduler.FormatBytes(r.image.Size) }
+func (r *row) Size() string        { return bytesize.Text(r.image.Size) }
 func (r *row) Bytes() int64        { return r.image.Size }
 func (r *row) PushedAt() string    { return r.image.Pushed.Format(time.RFC3339) }
 func (r *row) PushedSince() string { return Age(r.image.Pushed) }

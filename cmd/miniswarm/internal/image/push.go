@@ -10,8 +10,8 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/image/imagepush"
-	"github.com/miniswarm/miniswarm/scheduler"
 )
 
 func pushCommand(dc CLI) *cobra.Command {
@@ -70,7 +70,7 @@ func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitAns
 	to.Compress = strings.HasPrefix(p.CLI.DockerEndpoint().Host, "ssh://")
 	pushed, err := imagepush.Push(ctx, imagepush.Docker{}, to, imagepush.Request{
 		Images: images, Names: names, Kept: p.Kept,
-		Reading: func(done, _ int64) { line.show("Reading %s: %s", names[0], scheduler.FormatBytes(done)) },
+		Reading: func(done, _ int64) { line.show("Reading %s: %s", names[0], bytesize.Text(done)) },
 		Sending: func(done, total int64) { line.show("Pushing %s %s", names[0], bar(done, total)) },
 	})
 	line.clear()
@@ -81,7 +81,7 @@ func (p Pusher) Push(ctx context.Context, images, names []string) (api.CommitAns
 		fmt.Fprintf(p.CLI.Out(), "The cluster has %s (%s) already\n", what, id)
 	} else if !p.Quiet {
 		fmt.Fprintf(p.CLI.Out(), "Pushed %s (%s): %s of %s were new\n", what, id,
-			scheduler.FormatBytes(pushed.Sent), scheduler.FormatBytes(pushed.Image.Size))
+			bytesize.Text(pushed.Sent), bytesize.Text(pushed.Image.Size))
 	}
 	for _, note := range pushed.Notes {
 		fmt.Fprintln(p.CLI.Err(), note)

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/cli/cli/streams"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
-	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 )
 
 // statusLine is a line of a terminal that each text replaces. Without a terminal it shows nothing.
@@ -54,5 +54,5 @@ func (s *statusLine) clear() {
 func bar(done, total int64) string {
 	const width = 20
 	full := strings.Repeat("=", int(min(done, total)*width/max(total, 1)))
-	return fmt.Sprintf("[%-*s] %s/%s", width, full, scheduler.FormatBytes(done), scheduler.FormatBytes(total))
+	return fmt.Sprintf("[%-*s] %s/%s", width, full, bytesize.Text(done), bytesize.Text(total))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -65,9 +66,9 @@ func (s *statusLine) show(what string, done, total int64) {
 	if time.Since(s.shown) < 100*time.Millisecond {
 		return
 	}
-	text := what + ": " + bytesText(done)
+	text := what + ": " + bytesize.Text(done)
 	if total > 0 {
-		text += fmt.Sprintf(" of %s (%d%%)", bytesText(total), min(100, done*100/total))
+		text += fmt.Sprintf(" of %s (%d%%)", bytesize.Text(total), min(100, done*100/total))
 	}
 	s.print(text)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
@@ -77,10 +78,10 @@ func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
 		return err
 	}
 	if o.dryRun {
-		fmt.Fprintf(dc.Out(), "Would export volume %s from %s (%s).\n", name, plan.Node, bytesText(plan.Bytes))
+		fmt.Fprintf(dc.Out(), "Would export volume %s from %s (%s).\n", name, plan.Node, bytesize.Text(plan.Bytes))
 		if len(plan.Pauses) > 0 {
 			fmt.Fprintf(dc.Out(), "Would copy it on %s first (%s free), and pause %s for at most %s.\n", plan.Node,
-				bytesText(plan.Free), screen.Plain(strings.Join(plan.Pauses, ", ")), o.maxPause)
+				bytesize.Text(plan.Free), screen.Plain(strings.Join(plan.Pauses, ", ")), o.maxPause)
 		}
 		return nil
 	}
@@ -114,7 +115,7 @@ func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
 }
 
 func exportText(name string, plan api.ArchivePlan, r volumecopy.Result) string {
-	text := fmt.Sprintf("Exported volume %s from %s (%s).", name, plan.Node, bytesText(r.Bytes))
+	text := fmt.Sprintf("Exported volume %s from %s (%s).", name, plan.Node, bytesize.Text(r.Bytes))
 	if r.Paused > 0 {
 		text += fmt.Sprintf(" Its containers were paused for %s.", r.Paused.Round(time.Millisecond))
 	}

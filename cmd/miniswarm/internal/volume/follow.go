@@ -18,6 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
@@ -87,7 +88,7 @@ func reportEnd(out io.Writer, t api.Transfer, earlier bool) error {
 		return errors.Join(advice.Add(err, "The data stays on %s. Remove the cause, then repeat the command.", t.From),
 			reportReplicas(out, t, t.From))
 	case t.Kind == cluster.TransferCopy:
-		fmt.Fprintf(out, "%s has a spare copy of %s (%s).", t.To, volumes, bytesText(t.Size))
+		fmt.Fprintf(out, "%s has a spare copy of %s (%s).", t.To, volumes, bytesize.Text(t.Size))
 		if t.Paused > 0 {
 			fmt.Fprintf(out, " Its users were paused for %s.", t.Paused.Round(time.Millisecond))
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -85,10 +86,10 @@ func importArchive(ctx context.Context, dc CLI, name, node string, o importOptio
 	}
 	replaced := ""
 	if plan.Replaces {
-		replaced = fmt.Sprintf(", in place of the data that was there (%s)", bytesText(plan.Bytes))
+		replaced = fmt.Sprintf(", in place of the data that was there (%s)", bytesize.Text(plan.Bytes))
 	}
 	if o.dryRun {
-		fmt.Fprintf(dc.Out(), "Would import volume %s on %s (%s free)%s.\n", name, plan.Node, bytesText(plan.Free),
+		fmt.Fprintf(dc.Out(), "Would import volume %s on %s (%s free)%s.\n", name, plan.Node, bytesize.Text(plan.Free),
 			replaced)
 		return nil
 	}
@@ -102,7 +103,7 @@ func importArchive(ctx context.Context, dc CLI, name, node string, o importOptio
 	status.clear()
 	switch answered := a.Refusal != nil || a.Error != ""; {
 	case err == nil:
-		fmt.Fprintf(dc.Out(), "Imported volume %s on %s (%s)%s.\n", name, plan.Node, bytesText(a.Result.Bytes),
+		fmt.Fprintf(dc.Out(), "Imported volume %s on %s (%s)%s.\n", name, plan.Node, bytesize.Text(a.Result.Bytes),
 			replaced)
 		return nil
 	case volumecopy.CodeOf(err) == volumecopy.OutsideLink:

@@ -10,7 +10,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/scheduler"
+	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 )
 
 func printPlans(out io.Writer, answer api.TransferPlans, dryRun bool) {
@@ -31,7 +31,7 @@ func planText(p api.TransferPlan, dryRun bool, now time.Time) string {
 		return real
 	}
 	sizes := fmt.Sprintf("%s from %s to %s: %s, and %s are free there.",
-		volumes, p.From, p.To, bytesText(p.Bytes), bytesText(p.Free))
+		volumes, p.From, p.To, bytesize.Text(p.Bytes), bytesize.Text(p.Free))
 	var text, then string
 	switch {
 	case p.Done:
@@ -40,12 +40,12 @@ func planText(p api.TransferPlan, dryRun bool, now time.Time) string {
 		return fmt.Sprintf("The %s of %s from %s to %s is going on already.", verb(p.Kind), volumes, p.From, p.To)
 	case p.Kind == cluster.TransferRestore && p.Taken.IsZero():
 		text = fmt.Sprintf("%s with the data that %s has in %s (%s).\nThe data on %s %s given up.",
-			tense("Going on", "Would go on"), p.To, volumes, bytesText(p.Bytes), p.From, tense("is", "would be"))
+			tense("Going on", "Would go on"), p.To, volumes, bytesize.Text(p.Bytes), p.From, tense("is", "would be"))
 		then = "start on " + p.To
 	case p.Kind == cluster.TransferRestore:
 		text = fmt.Sprintf("%s from the copy of %s on %s (%s). It is from %s, %s ago.\n"+
 			"What was written on %s since then %s given up.", tense("Going on", "Would go on"), volumes, p.To,
-			bytesText(p.Bytes), p.Taken.Local().Format("2006-01-02 15:04:05 MST"), ageText(now.Sub(p.Taken)), p.From,
+			bytesize.Text(p.Bytes), p.Taken.Local().Format("2006-01-02 15:04:05 MST"), ageText(now.Sub(p.Taken)), p.From,
 			tense("is", "would be"))
 		then = "start on " + p.To
 	case p.Kind == cluster.TransferCopy:
@@ -86,7 +86,7 @@ func barText(t api.Transfer) string {
 		return ""
 	}
 	done := int(min(max(t.Done, 0), t.Total) * width / t.Total)
-	text := fmt.Sprintf(" [%-*s] %s/%s", width, strings.Repeat("=", done), bytesText(t.Done), bytesText(t.Total))
+	text := fmt.Sprintf(" [%-*s] %s/%s", width, strings.Repeat("=", done), bytesize.Text(t.Done), bytesize.Text(t.Total))
 	if t.Pass > 1 {
 		text += fmt.Sprintf(", pass %d", t.Pass)
 	}
@@ -107,8 +107,6 @@ func volumesText(names []string) string {
 	}
 	return "volumes " + strings.Join(names, ", ")
 }
-
-func bytesText(n int64) string { return scheduler.FormatBytes(n) }
 
 func secondsText(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) }
 

@@ -7,10 +7,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 )
-
-// labelStack has the name of a service's stack.
-const labelStack = "com.docker.stack.namespace"
 
 // Subject is what logs are asked of: a task, a service, or the services of a stack.
 type Subject struct {
@@ -33,7 +31,7 @@ func (s Subject) includes(t *cluster.Task) bool {
 }
 
 func (s Subject) inStack(service swarm.Annotations) bool {
-	return service.Labels[labelStack] == s.Stack && (len(s.Services) == 0 ||
+	return service.Labels[stacklabel.Key] == s.Stack && (len(s.Services) == 0 ||
 		slices.Contains(s.Services, service.Name) ||
 		slices.Contains(s.Services, strings.TrimPrefix(service.Name, s.Stack+"_")))
 }

@@ -1,0 +1,18 @@
+// Package base is the room of small things that every other room may use. Its packages import nothing of this module
+// but cluster.
+//
+// These are facts that have one home. They are pure, so the planner may use them:
+//
+//   - nodename says what messages call a node.
+//   - tasktime says when a task got its state, and how long a new task is watched by default.
+//   - stacklabel has the label that names an object's stack.
+//   - bytesize and plural format sizes and counts.
+//
+// These touch the machine, the clock or goroutines:
+//
+//   - safefile writes a file so that a crash leaves the old content or the new one.
+//   - diskspace asks how full a file system is.
+//   - enginedial connects to a Docker Engine.
+//   - retry spaces attempts, wakeup wakes a loop, and logthrottle keeps a repeated failure from filling the log.
+//   - protoconflict lets two libraries register the same protobuf name.
+package base
