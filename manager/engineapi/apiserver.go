@@ -121,7 +121,7 @@ func (s *Server) recoverPanics(next http.Handler) http.Handler {
 					"method", r.Method, "path", r.URL.Path, "panic", v, "stack", string(debug.Stack()),
 					"todo", "the daemon keeps running; report this bug with the stack")
 				host, _ := os.Hostname() // the request may have been forwarded from another machine
-				httpapi.WriteError(w, httpapi.Errorf(http.StatusInternalServerError,
+				httpapi.WriteError(w, apierror.New(http.StatusInternalServerError,
 					"%s %s: internal error in miniswarm: %v; if you asked for a change, check whether it was made; "+
 						"report this bug with the log of %s ('journalctl -u miniswarm' or /var/log/miniswarm.log)",
 					r.Method, r.URL.Path, v, cmp.Or(host, "the node that answered")))

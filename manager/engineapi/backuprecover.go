@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
@@ -51,7 +52,7 @@ func (s *Server) recoverCluster(w http.ResponseWriter, r *http.Request) error {
 		err = json.Unmarshal(raw, &req)
 	}
 	if err != nil { // the error must not repeat the header, which has a secret
-		return httpapi.Errorf(http.StatusBadRequest, "the header %s must be JSON in base64", backup.RecoverHeader)
+		return apierror.BadRequest("the header %s must be JSON in base64", backup.RecoverHeader)
 	}
 	req.Trial = strings.HasSuffix(r.URL.Path, "/trial")
 	report, err := s.cfg.Local.Recover(r.Context(), req, r.Body)

@@ -21,9 +21,9 @@ import (
 )
 
 var (
-	errClusterName = httpapi.Errorf(http.StatusBadRequest, `swarm spec must be named "default"`)
+	errClusterName = apierror.BadRequest(`swarm spec must be named "default"`)
 	// errNoCluster is the answer of a new manager that does not have the cluster object yet.
-	errNoCluster = httpapi.Errorf(http.StatusServiceUnavailable, "the cluster is being created; try again")
+	errNoCluster = apierror.Unavailable("the cluster is being created; try again")
 )
 
 func inspectSwarm(c Control, w http.ResponseWriter, r *http.Request) error {
@@ -200,7 +200,7 @@ func readUpdateFlags(r *http.Request) (swarm.UpdateFlags, error) {
 		if v := r.URL.Query().Get(name); v != "" {
 			b, err := strconv.ParseBool(v)
 			if err != nil {
-				return f, httpapi.Errorf(http.StatusBadRequest, "invalid value for %s: %s", name, v)
+				return f, apierror.BadRequest("invalid value for %s: %s", name, v)
 			}
 			*flag = b
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
@@ -120,8 +121,7 @@ func (s *Server) connectContainer(w http.ResponseWriter, r *http.Request) error 
 	switch {
 	case old == nil:
 	case have.State.Running:
-		return httpapi.Errorf(http.StatusConflict, "%s is already attached to network %s",
-			strings.TrimPrefix(have.Name, "/"), part)
+		return apierror.Conflict("%s is already attached to network %s", strings.TrimPrefix(have.Name, "/"), part)
 	case old.IPAMConfig != nil && (old.IPAMConfig.IPv4Address == ask.Address ||
 		ask.Address != "" && old.IPAMConfig.IPv6Address == ask.Address): // the address must be free first
 		if err := s.detach(r, part, have.ID); err != nil {
@@ -167,7 +167,7 @@ func (s *Server) detach(r *http.Request, part, containerID string) error {
 	answer := httpapi.NewBufferedAnswer()
 	s.engine.PassForNetwork(answer, withBody(r, body), part, "/disconnect")
 	if answer.Status >= http.StatusBadRequest {
-		return httpapi.Errorf(answer.Status, "%s", answer.Message())
+		return apierror.New(answer.Status, "%s", answer.Message())
 	}
 	s.cfg.Local.SettleAttachments(r.Context())
 	return nil
@@ -236,7 +236,7 @@ func (s *Server) attach(ctx context.Context, ref string, ask protocol.AttachRequ
 		if status == http.StatusNotFound {
 			return nil, nil
 		}
-		return nil, httpapi.Errorf(status, "Could not attach to network %s: %s", ref, text)
+		return nil, apierror.New(status, "Could not attach to network %s: %s", ref, text)
 	}
 	return at, nil
 }
@@ -336,7 +336,7 @@ func checkAddress6(e network.EndpointSettings, at *Attachment) error {
 		return nil
 	}
 	if asked, _ := netip.ParseAddr(e.IPAMConfig.IPv6Address); asked != at.Address6 {
-		return httpapi.Errorf(http.StatusBadRequest, "the IPv6 address is derived from the IPv4 address: %s gets %s; "+
+		return apierror.BadRequest("the IPv6 address is derived from the IPv4 address: %s gets %s; "+
 			"give only one of --ip and --ip6", at.Address, at.Address6)
 	}
 	return nil

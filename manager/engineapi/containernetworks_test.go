@@ -18,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/network/resolvconf"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
@@ -36,7 +37,7 @@ func (e *fakeEngine) containers() (asked func() string) {
 				return
 			}
 			httpapi.WriteError(w,
-				httpapi.Errorf(http.StatusNotFound, "No such container: %s", strings.Split(r.URL.Path, "/")[2]))
+				apierror.New(http.StatusNotFound, "No such container: %s", strings.Split(r.URL.Path, "/")[2]))
 			return
 		}
 		body, _ := io.ReadAll(r.Body)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -58,7 +59,7 @@ func TestWhatBecomesOfABareTag(t *testing.T) {
 		if !c.answers {
 			w.engine.mu.Lock()
 			w.engine.distribution = func(w http.ResponseWriter, _ *http.Request) {
-				httpapi.WriteError(w, httpapi.Errorf(http.StatusInternalServerError, "connection refused"))
+				httpapi.WriteError(w, apierror.New(http.StatusInternalServerError, "connection refused"))
 			}
 			w.engine.mu.Unlock()
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/https/certificates"
 )
@@ -47,7 +48,7 @@ func showDomainCA(c Control, w http.ResponseWriter, r *http.Request) error {
 	}
 	ca := snap.Issuer(cluster.OwnIssuerID)
 	if ca == nil {
-		return httpapi.Errorf(http.StatusConflict, "the cluster has no CA for private names yet: it makes one when a "+
+		return apierror.Conflict("the cluster has no CA for private names yet: it makes one when a " +
 			"service gets a domain that ends in .internal, .test, .localhost or .home.arpa")
 	}
 	return reply(w, http.StatusOK, api.DomainRoot{Root: string(ca.Root)})

@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
@@ -52,7 +53,7 @@ func asDryRun(e endpoint) endpoint {
 			return err
 		}
 		status, _ := httpapi.StatusOf(err)
-		return httpapi.Errorf(status, "the dry run did not finish in time, and nothing was changed; "+
+		return apierror.New(status, "the dry run did not finish in time, and nothing was changed; "+
 			"try a smaller change, or check the managers with 'miniswarm doctor'")
 	}
 }
@@ -106,7 +107,7 @@ func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request, req d
 // newDryRun copies the state for a change that adds at most newTasks tasks.
 func newDryRun(snap *cluster.Snapshot, newTasks uint64) (*dryrun.Simulation, error) {
 	if tasks := uint64(snap.Len(cluster.KindTask)) + newTasks; tasks > maxDryRunTasks {
-		return nil, httpapi.Errorf(http.StatusServiceUnavailable,
+		return nil, apierror.Unavailable(
 			"a dry run is limited to %d tasks in the whole cluster; this one would have %d",
 			maxDryRunTasks, tasks)
 	}

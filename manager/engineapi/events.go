@@ -15,7 +15,7 @@ import (
 	timetypes "github.com/docker/docker/api/types/time"
 
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -40,20 +40,19 @@ func readEventRequest(r *http.Request) (eventRequest, error) {
 	for name, at := range map[string]*time.Time{"since": &req.since, "until": &req.until} {
 		sec, nano, err := timetypes.ParseTimestamps(q.Get(name), -1)
 		if err != nil {
-			return req, httpapi.Errorf(http.StatusBadRequest, "invalid value for %s: %q is not a Unix timestamp",
-				name, q.Get(name))
+			return req, apierror.BadRequest("invalid value for %s: %q is not a Unix timestamp", name, q.Get(name))
 		}
 		if sec != -1 {
 			*at = time.Unix(sec, nano)
 		}
 	}
 	if !req.until.IsZero() && req.until.Before(req.since) {
-		return req, httpapi.Errorf(http.StatusBadRequest, "`since` time (%s) cannot be after `until` time (%s)",
+		return req, apierror.BadRequest("`since` time (%s) cannot be after `until` time (%s)",
 			q.Get("since"), q.Get("until"))
 	}
 	var err error
 	if req.args, err = filters.FromJSON(q.Get("filters")); err != nil {
-		return req, httpapi.Errorf(http.StatusBadRequest, "%v", err)
+		return req, apierror.BadRequest("%v", err)
 	}
 	return req, nil
 }

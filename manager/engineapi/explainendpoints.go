@@ -9,6 +9,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
@@ -37,7 +38,7 @@ func (s *Server) explainService(c Control, w http.ResponseWriter, r *http.Reques
 	if raw := r.URL.Query().Get("limit"); raw != "" {
 		n, err := strconv.Atoi(raw)
 		if err != nil || n < 0 {
-			return httpapi.Errorf(http.StatusBadRequest, "invalid value for limit: %q is not a number of tasks", raw)
+			return apierror.BadRequest("invalid value for limit: %q is not a number of tasks", raw)
 		}
 		limit = n
 	}

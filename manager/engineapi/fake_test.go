@@ -23,6 +23,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
@@ -33,14 +34,14 @@ import (
 
 // Docker's errors on machines that are not managers.
 var (
-	errNever = httpapi.Errorf(
+	errNever = apierror.New(
 		http.StatusServiceUnavailable,
 		`This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to `+
 			`swarm and try again.`,
 	)
-	errAlready = httpapi.Errorf(http.StatusServiceUnavailable,
+	errAlready = apierror.Unavailable(
 		`This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.`)
-	errWorker = httpapi.Errorf(
+	errWorker = apierror.New(
 		http.StatusServiceUnavailable,
 		"This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run "+
 			"this command on a manager node or promote the current node to a manager.",
@@ -70,7 +71,7 @@ func (l *fakeLocal) SettleAttachments(context.Context) {
 
 func (l *fakeLocal) Backup(_ context.Context, secret string, w io.Writer) error {
 	if secret == "" {
-		return httpapi.Errorf(http.StatusBadRequest, "no secret")
+		return apierror.BadRequest("no secret")
 	}
 	if _, err := io.WriteString(w, "sealed with "+secret); err != nil || secret != "breaks" {
 		return err
@@ -88,7 +89,7 @@ func (l *fakeLocal) Recover(_ context.Context, req backup.RecoverRequest, body i
 
 func (l *fakeLocal) Rejoin(_ context.Context, addr string) error {
 	if addr == "" {
-		return httpapi.Errorf(http.StatusBadRequest, "no address")
+		return apierror.BadRequest("no address")
 	}
 	return nil
 }
@@ -123,7 +124,7 @@ func (l *fakeLocal) Join(_ context.Context, req swarm.JoinRequest) error {
 		return errAlready
 	}
 	if req.JoinToken != "SWMTKN-1-good" {
-		return httpapi.Errorf(http.StatusBadRequest,
+		return apierror.BadRequest(
 			"rpc error: code = InvalidArgument desc = A valid join token is necessary to join this cluster")
 	}
 	return nil
@@ -136,10 +137,10 @@ func (l *fakeLocal) Unlock(_ context.Context, key string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.info.LocalNodeState != swarm.LocalNodeStateLocked {
-		return httpapi.Errorf(http.StatusConflict, "swarm is not locked")
+		return apierror.Conflict("swarm is not locked")
 	}
 	if key != "SWMKEY-1-good" {
-		return httpapi.Errorf(http.StatusUnauthorized, "swarm could not be unlocked: invalid key provided")
+		return apierror.New(http.StatusUnauthorized, "swarm could not be unlocked: invalid key provided")
 	}
 	l.info.LocalNodeState, l.err = swarm.LocalNodeStateActive, nil
 	return nil
@@ -150,7 +151,7 @@ func (l *fakeLocal) Leave(_ context.Context, force bool) error {
 	defer l.mu.Unlock()
 	l.left = append(l.left, force)
 	if !force {
-		return httpapi.Errorf(
+		return apierror.New(
 			http.StatusServiceUnavailable,
 			"You are attempting to leave the swarm on a node that is participating as a manager. Removing the last "+
 				"manager erases all current state of the swarm. Use `--force` to ignore this message. ",
@@ -518,7 +519,7 @@ func (e *fakeEngine) mux() http.Handler {
 	mux.HandleFunc("GET /networks", func(w http.ResponseWriter, r *http.Request) {
 		args, err := filters.FromJSON(r.URL.Query().Get("filters"))
 		if err != nil {
-			httpapi.WriteError(w, httpapi.Errorf(http.StatusBadRequest, "%v", err))
+			httpapi.WriteError(w, apierror.BadRequest("%v", err))
 			return
 		}
 		out := []network.Inspect{}
@@ -563,7 +564,7 @@ func (e *fakeEngine) mux() http.Handler {
 			if len(n.Containers) > 0 {
 				httpapi.WriteError(
 					w,
-					httpapi.Errorf(http.StatusForbidden,
+					apierror.New(http.StatusForbidden,
 						"error while removing network: network %s id %s has active endpoints", n.Name, n.ID),
 				)
 				return
@@ -596,7 +597,7 @@ func (e *fakeEngine) mux() http.Handler {
 		answer := e.distribution
 		e.mu.Unlock()
 		if answer == nil {
-			httpapi.WriteError(w, httpapi.Errorf(http.StatusForbidden, "no registry here"))
+			httpapi.WriteError(w, apierror.New(http.StatusForbidden, "no registry here"))
 			return
 		}
 		answer(w, r)
@@ -615,7 +616,7 @@ func (e *fakeEngine) mux() http.Handler {
 			others(w, r)
 			return
 		}
-		httpapi.WriteError(w, httpapi.Errorf(http.StatusNotFound, "page not found"))
+		httpapi.WriteError(w, apierror.New(http.StatusNotFound, "page not found"))
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		e.mu.Lock()

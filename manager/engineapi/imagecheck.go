@@ -14,7 +14,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/localengine"
 )
@@ -32,13 +32,13 @@ const (
 func (s *Server) checkImage(c Control, w http.ResponseWriter, r *http.Request) error {
 	image := r.URL.Query().Get("image")
 	if image == "" {
-		return httpapi.Errorf(http.StatusBadRequest, "the parameter image is missing")
+		return apierror.BadRequest("the parameter image is missing")
 	}
 	if r.URL.Query().Get("on-all-nodes") == "true" {
 		ctx, cancel := context.WithTimeout(r.Context(), imageCheckTimeout)
 		defer cancel()
 		if !s.allNodesSay(ctx, c, image, imageIsThere) {
-			return httpapi.Errorf(http.StatusUnprocessableEntity, "image %s is not on every node", image)
+			return apierror.New(http.StatusUnprocessableEntity, "image %s is not on every node", image)
 		}
 	} else if err := s.refuseMissingImage(r.Context(), c, image, r.Header.Get(headerRegistryAuth)); err != nil {
 		return err
@@ -95,7 +95,7 @@ func (s *Server) refuseMissingImage(ctx context.Context, c Control, image, auth 
 	if !isUnknownManifest(err) || !s.allNodesSay(ctx, c, image, imageIsMissing) {
 		return nil
 	}
-	return httpapi.Errorf(http.StatusUnprocessableEntity,
+	return apierror.New(http.StatusUnprocessableEntity,
 		"image %s is neither in its registry nor on any node; check its name and tag, or push it first", image)
 }
 

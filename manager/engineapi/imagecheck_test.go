@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -36,7 +37,7 @@ func TestMissingImageOfAnUpdateOrASchedule(t *testing.T) {
 		w.control.put(t, append(aCluster(), aNode("node2", "vm2"), aService("id", "web", 1))...)
 		w.engine.mu.Lock()
 		w.engine.distribution = func(w http.ResponseWriter, _ *http.Request) {
-			httpapi.WriteError(w, httpapi.Errorf(http.StatusInternalServerError, "%s", c.registry))
+			httpapi.WriteError(w, apierror.New(http.StatusInternalServerError, "%s", c.registry))
 		}
 		w.engine.mu.Unlock()
 		w.control.agents = map[string]func() net.Conn{"node2": func() net.Conn {

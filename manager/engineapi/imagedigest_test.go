@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -24,9 +25,9 @@ func (e *fakeEngine) registryAnswers(image string) {
 	e.distribution = func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.PathValue("name") != image+"/json":
-			httpapi.WriteError(w, httpapi.Errorf(http.StatusNotFound, "no such manifest: %s", r.PathValue("name")))
+			httpapi.WriteError(w, apierror.New(http.StatusNotFound, "no such manifest: %s", r.PathValue("name")))
 		case r.Header.Get(headerRegistryAuth) != "auth":
-			httpapi.WriteError(w, httpapi.Errorf(http.StatusUnauthorized, "unauthorized: authentication required"))
+			httpapi.WriteError(w, apierror.New(http.StatusUnauthorized, "unauthorized: authentication required"))
 		default:
 			httpapi.WriteJSON(
 				w,

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
@@ -44,7 +45,7 @@ func (s *Server) checkListenAddr(r *http.Request, addr string) error {
 	if addr != "" || s.inCluster() || strings.HasPrefix(r.UserAgent(), "miniswarm/") {
 		return nil
 	}
-	return httpapi.Errorf(http.StatusBadRequest, `invalid ListenAddr "": invalid empty address`)
+	return apierror.BadRequest(`invalid ListenAddr "": invalid empty address`)
 }
 
 func (s *Server) joinSwarm(w http.ResponseWriter, r *http.Request) error {
@@ -56,15 +57,15 @@ func (s *Server) joinSwarm(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if slices.Contains(req.RemoteAddrs, "") && !s.inCluster() {
-		return httpapi.Errorf(http.StatusBadRequest, `invalid remoteAddr "": invalid empty address`)
+		return apierror.BadRequest(`invalid remoteAddr "": invalid empty address`)
 	}
 	if len(req.RemoteAddrs) == 0 && !s.inCluster() {
-		return httpapi.Errorf(http.StatusBadRequest, "at least 1 RemoteAddr is required to join")
+		return apierror.BadRequest("at least 1 RemoteAddr is required to join")
 	}
 	if err := s.cfg.Local.Join(r.Context(), req); err != nil {
 		err = httpapi.OwnTimeout(err)
 		if status, text := httpapi.StatusOf(err); strings.HasSuffix(text, "timed out") { // no next step follows
-			return httpapi.Errorf(status, "%s; this machine has not joined: check that the manager runs "+
+			return apierror.New(status, "%s; this machine has not joined: check that the manager runs "+
 				"and that no firewall blocks its port, then join again", text)
 		}
 		return err

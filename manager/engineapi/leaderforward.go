@@ -47,7 +47,7 @@ var (
 			"Make sure more than half of the managers are online.",
 	))
 	// errMisdirected says that a request did not reach the leader and has changed nothing.
-	errMisdirected = httpapi.Errorf(http.StatusMisdirectedRequest, "this manager is not the leader")
+	errMisdirected = apierror.New(http.StatusMisdirectedRequest, "this manager is not the leader")
 	// errLeaderChanged cancels a forwarded request because another manager leads now. The former leader may never
 	// answer.
 	errLeaderChanged = errors.New("another manager leads now")
@@ -265,11 +265,11 @@ func (f *forwarder) forwardError(ctx context.Context, r *http.Request, addr stri
 		f.logger.Debug("leader did not answer", "addr", addr, "err", err)
 		return errMisdirected
 	case errors.Is(context.Cause(ctx), errLeaderLost):
-		return httpapi.Errorf(http.StatusServiceUnavailable,
-			"contact with the leader was lost before it answered: too few managers are online, "+
-				"or this manager is cut off from them; "+check)
+		return apierror.Unavailable(
+			"contact with the leader was lost before it answered: too few managers are online, " +
+				"or this manager is cut off from them; " + check)
 	case errors.Is(context.Cause(ctx), errLeaderChanged):
-		return httpapi.Errorf(http.StatusServiceUnavailable, "the leader changed before it answered; "+check)
+		return apierror.Unavailable("the leader changed before it answered; " + check)
 	}
-	return httpapi.Errorf(http.StatusServiceUnavailable, "the leader at %s does not answer: %v; "+check, addr, err)
+	return apierror.Unavailable("the leader at %s does not answer: %v; "+check, addr, err)
 }

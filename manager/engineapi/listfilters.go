@@ -7,21 +7,21 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // readFilters reads the filters parameter of a list, and refuses keys that the list does not know.
 func readFilters(r *http.Request, accepted ...string) (filters.Args, error) {
 	args, err := filters.FromJSON(r.URL.Query().Get("filters"))
 	if err != nil {
-		return args, httpapi.Errorf(http.StatusBadRequest, "%v", err)
+		return args, apierror.BadRequest("%v", err)
 	}
 	known := make(map[string]bool, len(accepted))
 	for _, k := range accepted {
 		known[k] = true
 	}
 	if err := args.Validate(known); err != nil {
-		return args, httpapi.Errorf(http.StatusBadRequest, "%v", err)
+		return args, apierror.BadRequest("%v", err)
 	}
 	return args, nil
 }

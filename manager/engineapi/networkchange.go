@@ -46,17 +46,17 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 		return specs.NetworkExists(req.Name) // the cluster has a predefined network of that name
 	case slices.Contains(engineOwnNetworks, req.Name):
 		return apierror.PredefinedNetwork.Mark(
-			httpapi.Errorf(http.StatusForbidden, "operation is not permitted on predefined %s network", req.Name))
+			apierror.New(http.StatusForbidden, "operation is not permitted on predefined %s network", req.Name))
 	case req.Driver == specs.DriverOverlay && req.Scope == "local":
 		return apierror.NetworkScope.Mark(
-			httpapi.Errorf(http.StatusForbidden, "cannot downgrade network scope for %s networks", req.Driver))
+			apierror.New(http.StatusForbidden, "cannot downgrade network scope for %s networks", req.Driver))
 	case req.Ingress && req.Driver != specs.DriverOverlay && req.Driver != "":
 		return apierror.LocalIngress.Mark(
-			httpapi.Errorf(http.StatusForbidden, "Ingress network can only be global scope network"))
+			apierror.New(http.StatusForbidden, "Ingress network can only be global scope network"))
 	}
 	if req.Driver == specs.DriverOverlay || req.Scope == specs.ScopeSwarm || req.Ingress {
 		if notManager != nil {
-			return httpapi.Errorf(http.StatusForbidden, "%v", notManager)
+			return apierror.New(http.StatusForbidden, "%v", notManager)
 		}
 		if req.EnableIPv4 != nil && !*req.EnableIPv4 {
 			return httpapi.InvalidArgumentf("network %s: networks of the cluster always have IPv4; "+
@@ -124,7 +124,7 @@ func (s *Server) removeAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 		if _, err := s.cfg.Local.Control(); err != nil {
 			return err
 		}
-		return httpapi.Errorf(http.StatusForbidden,
+		return apierror.New(http.StatusForbidden,
 			"network %s is this node's copy of the cluster network %[2]s and cannot be removed separately; "+
 				"to remove the network from all nodes, run 'miniswarm network rm %[2]s'", ref, name)
 	}
@@ -260,15 +260,15 @@ func readUntil(args filters.Args, now time.Time) (time.Time, error) {
 	case len(values) == 0:
 		return time.Time{}, nil
 	case len(values) > 1:
-		return time.Time{}, httpapi.Errorf(http.StatusBadRequest, "more than one until filter specified")
+		return time.Time{}, apierror.BadRequest("more than one until filter specified")
 	}
 	stamp, err := timetypes.GetTimestamp(values[0], now)
 	if err != nil {
-		return time.Time{}, httpapi.Errorf(http.StatusBadRequest, "%v", err)
+		return time.Time{}, apierror.BadRequest("%v", err)
 	}
 	sec, nano, err := timetypes.ParseTimestamps(stamp, 0)
 	if err != nil {
-		return time.Time{}, httpapi.Errorf(http.StatusBadRequest, "%v", err)
+		return time.Time{}, apierror.BadRequest("%v", err)
 	}
 	return time.Unix(sec, nano), nil
 }

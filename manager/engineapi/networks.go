@@ -184,16 +184,16 @@ func matchesNetwork(args filters.Args, n network.Inspect, used bool) (bool, erro
 	for _, kind := range args.Get("type") {
 		if kind != "custom" && kind != "builtin" {
 			return false, apierror.BadTypeFilter.Mark(
-				httpapi.Errorf(http.StatusInternalServerError, "invalid filter: 'type'='%s'", kind))
+				apierror.New(http.StatusInternalServerError, "invalid filter: 'type'='%s'", kind))
 		}
 	}
 	switch values := args.Get("dangling"); {
 	case len(values) > 1:
-		return false, httpapi.Errorf(http.StatusBadRequest, `got more than one value for filter key "dangling"`)
+		return false, apierror.BadRequest(`got more than one value for filter key "dangling"`)
 	case len(values) == 1:
 		dangling, valid := map[string]bool{"1": true, "true": true, "0": false, "false": false}[values[0]]
 		if !valid {
-			return false, httpapi.Errorf(http.StatusBadRequest,
+			return false, apierror.BadRequest(
 				`invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`)
 		}
 		if dangling == used {
@@ -235,7 +235,7 @@ func (s *Server) inspectNetwork(w http.ResponseWriter, r *http.Request) error {
 func namesID(ref, id string) bool { return ref == id || len(ref) >= 12 && strings.HasPrefix(id, ref) }
 
 func networkNotFound(ref string) error {
-	return httpapi.Errorf(http.StatusNotFound, "network %s not found", ref)
+	return apierror.New(http.StatusNotFound, "network %s not found", ref)
 }
 
 // findClusterNetwork returns the network of the cluster that ref names, with the containers that this node has on it.
@@ -271,7 +271,7 @@ func (s *Server) findClusterNetwork(ctx context.Context, ref, scope string, verb
 	case 1:
 	default:
 		return nil, apierror.Ambiguous.Mark(
-			httpapi.Errorf(http.StatusBadRequest, "network %s is ambiguous (%d matches found)", ref, len(found)))
+			apierror.BadRequest("network %s is ambiguous (%d matches found)", ref, len(found)))
 	}
 	n := clientNetwork(found[0].(*cluster.Network))
 	s.addContainers(ctx, &n)

@@ -85,7 +85,7 @@ func versionFor(
 func checkReference(o cluster.Object, ref string) error {
 	const minIDPrefix = 8
 	if o.ObjectName() != ref && len(ref) < minIDPrefix {
-		return apierror.NotFound.Mark(httpapi.Errorf(http.StatusNotFound, "%s %s not found", o.Kind(), ref))
+		return apierror.NotFound.Mark(apierror.New(http.StatusNotFound, "%s %s not found", o.Kind(), ref))
 	}
 	return nil
 }

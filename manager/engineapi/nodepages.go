@@ -14,6 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
@@ -66,7 +67,7 @@ func (s *Server) remotePage(c Control, w http.ResponseWriter, r *http.Request) e
 	case err != nil:
 		return err
 	case n.Status.State == swarm.NodeStateDown:
-		return httpapi.Errorf(http.StatusServiceUnavailable,
+		return apierror.Unavailable(
 			"node %s is down; start that machine, or run 'miniswarm doctor' on it", nodename.In(snap, n.ID))
 	}
 	proxy := s.nodeProxy(c, n.ID, "cannot reach node "+nodename.In(snap, n.ID))
@@ -98,7 +99,7 @@ func (s *Server) nodeProxy(c Control, nodeID, operation string) *httputil.Revers
 			if r.Context().Err() == nil {
 				// The operation has the node's name. Its id would read like a second node.
 				cause := strings.ReplaceAll(err.Error(), "node "+nodeID, "the node")
-				httpapi.WriteError(w, httpapi.Errorf(http.StatusServiceUnavailable,
+				httpapi.WriteError(w, apierror.Unavailable(
 					"%s: %s; try again, and if this repeats, run 'miniswarm doctor'", operation, cause))
 			}
 		},

@@ -54,13 +54,13 @@ func listNodes(c Control, w http.ResponseWriter, r *http.Request) error {
 		if role != "" && !strings.EqualFold(role, string(swarm.NodeRoleWorker)) &&
 			!strings.EqualFold(role, string(swarm.NodeRoleManager)) {
 			return apierror.BadRoleFilter.Mark(
-				httpapi.Errorf(http.StatusInternalServerError, "Invalid role filter: '%s'", role))
+				apierror.New(http.StatusInternalServerError, "Invalid role filter: '%s'", role))
 		}
 	}
 	for _, m := range args.Get("membership") {
 		if m != "" && !strings.EqualFold(m, "accepted") && !strings.EqualFold(m, "pending") {
 			return apierror.BadMembershipFilter.Mark(
-				httpapi.Errorf(http.StatusInternalServerError, "Invalid membership filter: '%s'", m))
+				apierror.New(http.StatusInternalServerError, "Invalid membership filter: '%s'", m))
 		}
 	}
 	snap, err := c.Read(r.Context())
@@ -142,15 +142,15 @@ func validateNode(spec swarm.NodeSpec) error {
 	case swarm.NodeAvailabilityActive, swarm.NodeAvailabilityPause, swarm.NodeAvailabilityDrain:
 	default:
 		return apierror.BadAvailability.Mark(
-			httpapi.Errorf(http.StatusBadRequest, "invalid Availability: %q", spec.Availability))
+			apierror.BadRequest("invalid Availability: %q", spec.Availability))
 	}
 	switch spec.Role {
 	case swarm.NodeRoleWorker, swarm.NodeRoleManager:
 	default:
-		return apierror.BadRole.Mark(httpapi.Errorf(http.StatusBadRequest, "invalid Role: %q", spec.Role))
+		return apierror.BadRole.Mark(apierror.BadRequest("invalid Role: %q", spec.Role))
 	}
 	if err := settings.Validate(settings.Node, spec.Labels); err != nil {
-		return apierror.InvalidSetting.Mark(httpapi.Errorf(http.StatusBadRequest, "%v", err))
+		return apierror.InvalidSetting.Mark(apierror.BadRequest("%v", err))
 	}
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/health/notify"
 )
 
@@ -15,7 +14,7 @@ import (
 func setNotify(c Control, w http.ResponseWriter, r *http.Request, req api.NotifyRequest) (err error) {
 	if req.URL != "" {
 		if req.URL, err = notify.CleanURL(req.URL); err != nil {
-			return apierror.InvalidSetting.Mark(httpapi.Errorf(http.StatusBadRequest, "%v", err))
+			return apierror.InvalidSetting.Mark(apierror.BadRequest("%v", err))
 		}
 	}
 	_, err = c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
@@ -45,11 +44,11 @@ func testNotify(c Control, w http.ResponseWriter, r *http.Request) error {
 	}
 	n := snap.Notifier()
 	if n == nil {
-		return httpapi.Errorf(http.StatusConflict, "this cluster reports its failures nowhere; "+
+		return apierror.Conflict("this cluster reports its failures nowhere; " +
 			"set a receiver with 'miniswarm update --notify URL'")
 	}
 	if err := notify.Post(r.Context(), nil, n.URL, notify.TestMessage(snap.Cluster().ID, time.Now())); err != nil {
-		return httpapi.Errorf(http.StatusFailedDependency, "%v; check the URL, and that the managers reach it", err)
+		return apierror.New(http.StatusFailedDependency, "%v; check the URL, and that the managers reach it", err)
 	}
 	return reply(w, http.StatusOK, api.NotifyAnswer{Receiver: notify.Receiver(n.URL), Form: notify.Form(n.URL)})
 }

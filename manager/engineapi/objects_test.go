@@ -15,7 +15,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/raftstore"
 )
@@ -398,7 +398,7 @@ func TestSwarmInspectAndUpdate(t *testing.T) {
 		}
 	}
 	w.local.set(swarm.Info{LocalNodeState: swarm.LocalNodeStateLocked}, nil,
-		httpapi.Errorf(503, "Swarm is encrypted and needs to be unlocked before it can be used."))
+		apierror.New(503, "Swarm is encrypted and needs to be unlocked before it can be used."))
 	w.refused("GET", "/swarm", nil, 503, "Swarm is encrypted and needs to be unlocked before it can be used.")
 	if a := w.do("GET", "/_ping", nil); a.header.Get("Swarm") != "locked" {
 		t.Errorf("ping of a locked node says %q", a.header.Get("Swarm"))

@@ -7,7 +7,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 )
 
@@ -42,7 +41,7 @@ func editStack[A any](c Control, w http.ResponseWriter, r *http.Request, edit fu
 	var answer A
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (txn *cluster.Txn, err error) {
 		if err := snap.CheckFeature(cluster.FeatureReleases); err != nil {
-			return nil, apierror.NoHistory.Mark(httpapi.Errorf(http.StatusConflict, "%v", err))
+			return nil, apierror.NoHistory.Mark(apierror.Conflict("%v", err))
 		}
 		stack := releases.Of(snap, r.PathValue("id"), time.Now())
 		if answer, err = edit(stack); err != nil {

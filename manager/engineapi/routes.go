@@ -169,5 +169,5 @@ func inspectAs[T cluster.Object, V any](k cluster.Kind, view func(T) V) endpoint
 }
 
 func notFoundPage(http.ResponseWriter, *http.Request) error {
-	return apierror.NoSuchRoute.Mark(httpapi.Errorf(http.StatusNotFound, "page not found"))
+	return apierror.NoSuchRoute.Mark(apierror.New(http.StatusNotFound, "page not found"))
 }

@@ -27,8 +27,7 @@ var secretOrConfigName = regexp.MustCompile(`^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-z
 
 func validateSecretOrConfig(r *http.Request, k cluster.Kind, name string, templating *swarm.Driver) error {
 	if v := apiversion.Of(r); templating != nil && versions.LessThan(v, "1.37") {
-		return httpapi.Errorf(http.StatusBadRequest, "%s templating is not supported on the specified API version: %s",
-			k, v)
+		return apierror.BadRequest("%s templating is not supported on the specified API version: %s", k, v)
 	}
 	if name == "" {
 		return httpapi.InvalidArgumentf("name must be provided")
@@ -62,7 +61,7 @@ func updateLabels[T cluster.Object](
 ) error {
 	version, err := strconv.ParseUint(r.URL.Query().Get("version"), 10, 64)
 	if err != nil { // Docker's text is shorter here than for other objects
-		return httpapi.Errorf(http.StatusBadRequest, "invalid %s version", k)
+		return apierror.BadRequest("invalid %s version", k)
 	}
 	txn := func(_ *cluster.Snapshot, o T) (*cluster.Txn, error) {
 		next, err := change(o)

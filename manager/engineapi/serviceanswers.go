@@ -51,7 +51,7 @@ func (s *Server) completeServiceAnswers(next http.Handler) handler {
 func (s *Server) explainUnknownNetwork(ctx context.Context, err error) error {
 	unknown, ok := errors.AsType[*specs.UnknownNetworkError](err)
 	if ok && s.engine.HasNetwork(ctx, unknown.Name) {
-		return httpapi.Errorf(http.StatusForbidden, "The network %s cannot be used with services. "+
+		return apierror.New(http.StatusForbidden, "The network %s cannot be used with services. "+
 			"Only networks scoped to the swarm can be used, such as those created with the overlay driver.",
 			unknown.Name)
 	}

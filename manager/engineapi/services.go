@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
@@ -186,12 +187,12 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	query := r.URL.Query()
 	rollback := query.Get("rollback")
 	if rollback != "" && rollback != "none" && rollback != "previous" {
-		return httpapi.Errorf(http.StatusInternalServerError, "unrecognized rollback option %s", rollback)
+		return apierror.New(http.StatusInternalServerError, "unrecognized rollback option %s", rollback)
 	}
 	creds := specs.Credentials{Auth: r.Header.Get(headerRegistryAuth), From: query.Get("registryAuthFrom")}
 	if creds.From != "" && creds.From != swarm.RegistryAuthFromSpec &&
 		creds.From != swarm.RegistryAuthFromPreviousSpec {
-		return httpapi.Errorf(http.StatusBadRequest, "invalid registryAuthFrom '%s'", creds.From)
+		return apierror.BadRequest("invalid registryAuthFrom '%s'", creds.From)
 	}
 	asked := settings.Replicas(&spec)
 	if err := specs.Normalize(&spec, apiversion.Of(r)); err != nil {

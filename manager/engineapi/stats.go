@@ -99,7 +99,7 @@ func showSeries[S usage.Sample](
 		if text := r.URL.Query().Get("since"); text != "" {
 			var err error
 			if since, err = time.ParseDuration(text); err != nil || since <= 0 {
-				return httpapi.Errorf(http.StatusBadRequest, "invalid since %q: use a duration such as 10m", text)
+				return apierror.BadRequest("invalid since %q: use a duration such as 10m", text)
 			}
 		}
 		_, o, err := readObject[cluster.Object](r.Context(), c, k, r.PathValue("id"))

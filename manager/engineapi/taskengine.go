@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
@@ -39,8 +40,7 @@ func (s *Server) taskEngine(w http.ResponseWriter, r *http.Request) error {
 		return s.taskEngineOnLeader(c, w, r)
 	}
 	if err = s.forwarder.forward(c, id, addr, w, httpapi.FullDuplex(w, r)); mayRetry(err) {
-		return httpapi.Errorf(http.StatusServiceUnavailable,
-			"the leader changed or is unreachable; try again")
+		return apierror.Unavailable("the leader changed or is unreachable; try again")
 	}
 	return err
 }
@@ -57,12 +57,12 @@ func (s *Server) taskEngineOnLeader(c Control, w http.ResponseWriter, r *http.Re
 	case err != nil:
 		return err
 	case t.NodeID == "":
-		return httpapi.Errorf(http.StatusConflict, "task %s has no node yet: it is %s; "+
+		return apierror.Conflict("task %s has no node yet: it is %s; "+
 			"see 'miniswarm task explain %[1]s'", t.ID, t.Status.State)
 	}
 	node := nodename.In(snap, t.NodeID)
 	if n := snap.Node(t.NodeID); n != nil && n.Status.State == swarm.NodeStateDown {
-		return httpapi.Errorf(http.StatusServiceUnavailable,
+		return apierror.Unavailable(
 			"node %s of task %s is down; run 'miniswarm doctor' there, or choose a task on another node", node, t.ID)
 	}
 	proxy := s.nodeProxy(c, t.NodeID, fmt.Sprintf("cannot reach task %s on node %s", t.ID, node))

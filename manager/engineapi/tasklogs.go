@@ -13,7 +13,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/logs"
 )
@@ -44,11 +43,11 @@ func (s *Server) stackLogs(w http.ResponseWriter, r *http.Request) error {
 		subject := logs.Subject{Stack: stack, Services: r.URL.Query()["service"]}
 		if len(logs.Subject{Stack: stack}.Sources(snap)) == 0 {
 			return nil, subject, apierror.EmptyStack.Mark(
-				httpapi.Errorf(http.StatusNotFound, "nothing found in stack: %s", stack))
+				apierror.New(http.StatusNotFound, "nothing found in stack: %s", stack))
 		}
 		for _, name := range subject.Services {
 			if len(logs.Subject{Stack: stack, Services: []string{name}}.Sources(snap)) == 0 {
-				return nil, subject, httpapi.Errorf(http.StatusNotFound,
+				return nil, subject, apierror.New(http.StatusNotFound,
 					"stack %s has no service %s; 'miniswarm stack services %[1]s' lists its services", stack, name)
 			}
 		}
@@ -87,7 +86,7 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) err
 		return err
 	case spec == nil:
 		return apierror.TaskWithoutLogs.Mark(
-			httpapi.Errorf(http.StatusInternalServerError, "logs only supported on container tasks"))
+			apierror.New(http.StatusInternalServerError, "logs only supported on container tasks"))
 	}
 	stream := func(c Control, w http.ResponseWriter, r *http.Request) error {
 		s.streamLogs(c, w, r, q, spec.TTY && !q.Merged, subject)

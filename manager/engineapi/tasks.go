@@ -12,7 +12,6 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/objects"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 func listTasks(c Control, w http.ResponseWriter, r *http.Request) error {
@@ -23,7 +22,7 @@ func listTasks(c Control, w http.ResponseWriter, r *http.Request) error {
 	for _, state := range args.Get("desired-state") {
 		if state != "" && !cluster.ValidState(swarm.TaskState(strings.ToLower(state))) {
 			return apierror.BadStateFilter.Mark(
-				httpapi.Errorf(http.StatusInternalServerError, "Invalid desired-state filter: '%s'", state))
+				apierror.New(http.StatusInternalServerError, "Invalid desired-state filter: '%s'", state))
 		}
 	}
 	snap, err := c.Read(r.Context())

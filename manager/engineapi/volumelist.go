@@ -9,7 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumelist"
@@ -26,7 +26,7 @@ const (
 func listVolumes(c Control, w http.ResponseWriter, r *http.Request) error {
 	names, ask := r.URL.Query()["name"], r.URL.Query().Get("ask")
 	if ask != "" && ask != api.AskDisks && ask != api.AskSizes {
-		return httpapi.Errorf(http.StatusBadRequest, "invalid ask %q: use %s or %s", ask, api.AskDisks, api.AskSizes)
+		return apierror.BadRequest("invalid ask %q: use %s or %s", ask, api.AskDisks, api.AskSizes)
 	}
 	snap, err := c.Read(r.Context())
 	if err != nil {
@@ -83,7 +83,7 @@ func planVolumeRemoval(
 	}
 	plan, err := choose(true)
 	if errors.Is(err, volumelist.ErrStopping) {
-		err = httpapi.Errorf(http.StatusConflict, "%v", err)
+		err = apierror.Conflict("%v", err)
 	}
 	return plan, err
 }
@@ -98,9 +98,9 @@ func removeVolumeEntry(ctx context.Context, c Control, e volumelist.Entry) (err 
 		err = nodes.Remove(ctx, e.NodeID, e.Name)
 	}
 	if volumecopy.CodeOf(err) != "" {
-		return httpapi.Errorf(http.StatusConflict, "cannot remove %s: %v", e, err)
+		return apierror.Conflict("cannot remove %s: %v", e, err)
 	} else if err != nil {
-		return httpapi.Errorf(http.StatusServiceUnavailable,
+		return apierror.Unavailable(
 			"cannot remove %s: %v; 'miniswarm volume ls' shows whether it is still there", e, err)
 	}
 	// The data is gone, so the rest must happen even if the client has left.
@@ -116,7 +116,7 @@ func removeVolumeEntry(ctx context.Context, c Control, e volumelist.Entry) (err 
 		})
 	}
 	if err != nil && !e.Unreachable() {
-		return httpapi.Errorf(http.StatusServiceUnavailable,
+		return apierror.Unavailable(
 			"%s was deleted, but the cluster may still list it: %v; if it does, run the command again", e, err)
 	}
 	return err

@@ -8,7 +8,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 // Find returns the object that ref names: its id, its name or the unique beginning of its id. Errors have Docker's
@@ -17,12 +16,12 @@ func Find[T cluster.Object](snap *cluster.Snapshot, k cluster.Kind, ref string) 
 	var none T
 	switch found := snap.Matches(k, ref); len(found) {
 	case 0:
-		return none, apierror.NotFound.Mark(httpapi.Errorf(http.StatusNotFound, "%s %s not found", k, ref))
+		return none, apierror.NotFound.Mark(apierror.New(http.StatusNotFound, "%s %s not found", k, ref))
 	case 1:
 		return found[0].(T), nil
 	default:
 		return none, apierror.Ambiguous.Mark(
-			httpapi.Errorf(http.StatusBadRequest, "%s %s is ambiguous (%d matches found)", k, ref, len(found)))
+			apierror.BadRequest("%s %s is ambiguous (%d matches found)", k, ref, len(found)))
 	}
 }
 

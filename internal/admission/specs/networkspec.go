@@ -2,7 +2,6 @@ package specs
 
 import (
 	"cmp"
-	"net/http"
 	"net/netip"
 
 	"github.com/docker/docker/api/types/network"
@@ -59,7 +58,7 @@ func Network(req network.CreateRequest) swarm.NetworkSpec {
 
 // NetworkExists refuses the name of a network that exists.
 func NetworkExists(name string) error {
-	return apierror.NameTaken.Mark(httpapi.Errorf(http.StatusConflict, "network with name %s already exists", name))
+	return apierror.NameTaken.Mark(apierror.Conflict("network with name %s already exists", name))
 }
 
 // ValidateNetwork checks a new network. Errors have Swarm's texts (swarm-semantics, 1.10).

@@ -4,7 +4,6 @@ package specs
 
 import (
 	"cmp"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -27,7 +26,7 @@ func Normalize(spec *swarm.ServiceSpec, version string) error {
 		spec.Labels = map[string]string{}
 	}
 	t := &spec.TaskTemplate
-	switch mismatch := httpapi.Errorf(http.StatusBadRequest, "mismatched Runtime and *Spec fields"); {
+	switch mismatch := apierror.BadRequest("mismatched Runtime and *Spec fields"); {
 	case t.Runtime == "" || t.Runtime == swarm.RuntimeContainer:
 		if t.ContainerSpec == nil {
 			return mismatch
@@ -36,7 +35,7 @@ func Normalize(spec *swarm.ServiceSpec, version string) error {
 	case t.Runtime == swarm.RuntimePlugin && t.PluginSpec == nil:
 		return mismatch
 	default:
-		return httpapi.Errorf(http.StatusBadRequest, "unsupported runtime")
+		return apierror.BadRequest("unsupported runtime")
 	}
 	dropNewer(spec, version)
 	moveNetworks(spec, version)
@@ -83,7 +82,7 @@ func normalizeMode(m *swarm.ServiceMode) error {
 	}
 	switch {
 	case modes > 1:
-		return httpapi.Errorf(http.StatusBadRequest, "must specify only one service mode")
+		return apierror.BadRequest("must specify only one service mode")
 	case modes == 0:
 		m.Replicated = &swarm.ReplicatedService{}
 	}
@@ -139,7 +138,7 @@ func normalizeEndpoint(e *swarm.EndpointSpec) error {
 	case swarm.ResolutionModeVIP, swarm.ResolutionModeDNSRR:
 	default:
 		return apierror.BadEndpointMode.Mark(
-			httpapi.Errorf(http.StatusBadRequest, "invalid resolution mode: %q", e.Mode))
+			apierror.BadRequest("invalid resolution mode: %q", e.Mode))
 	}
 	for i := range e.Ports {
 		p := &e.Ports[i]
@@ -151,7 +150,7 @@ func normalizeEndpoint(e *swarm.EndpointSpec) error {
 			p.PublishMode = swarm.PortConfigPublishModeIngress
 		case swarm.PortConfigPublishModeIngress, swarm.PortConfigPublishModeHost:
 		default:
-			return httpapi.Errorf(http.StatusBadRequest, "invalid publish mode %q: use ingress or host", p.PublishMode)
+			return apierror.BadRequest("invalid publish mode %q: use ingress or host", p.PublishMode)
 		}
 	}
 	return nil
@@ -167,7 +166,7 @@ func normalizeRestart(p *swarm.RestartPolicy) error {
 	case swarm.RestartPolicyConditionNone, swarm.RestartPolicyConditionOnFailure, swarm.RestartPolicyConditionAny:
 	default:
 		return apierror.BadRestartCondition.Mark(
-			httpapi.Errorf(http.StatusBadRequest, "invalid RestartCondition: %q", p.Condition))
+			apierror.BadRequest("invalid RestartCondition: %q", p.Condition))
 	}
 	if p.MaxAttempts == nil {
 		p.MaxAttempts = new(uint64)
@@ -185,7 +184,7 @@ func normalizeUpdate(u *swarm.UpdateConfig) error {
 	case swarm.UpdateFailureActionPause, swarm.UpdateFailureActionContinue, swarm.UpdateFailureActionRollback:
 	default:
 		return apierror.BadFailureAction.Mark(
-			httpapi.Errorf(http.StatusBadRequest, "unrecognized update failure action %s", u.FailureAction))
+			apierror.BadRequest("unrecognized update failure action %s", u.FailureAction))
 	}
 	switch u.Order {
 	case "":
@@ -193,7 +192,7 @@ func normalizeUpdate(u *swarm.UpdateConfig) error {
 	case swarm.UpdateOrderStopFirst, swarm.UpdateOrderStartFirst:
 	default:
 		return apierror.BadUpdateOrder.Mark(
-			httpapi.Errorf(http.StatusBadRequest, "unrecognized update order %s", u.Order))
+			apierror.BadRequest("unrecognized update order %s", u.Order))
 	}
 	return nil
 }
@@ -212,9 +211,9 @@ func normalizeContainer(c *swarm.ContainerSpec) error {
 	for _, ref := range c.Configs {
 		switch {
 		case ref.File == nil && ref.Runtime == nil:
-			return httpapi.Errorf(http.StatusBadRequest, "invalid Config: either File or Runtime should be set")
+			return apierror.BadRequest("invalid Config: either File or Runtime should be set")
 		case ref.File != nil && ref.Runtime != nil:
-			return httpapi.Errorf(http.StatusBadRequest, "invalid Config: cannot specify both File and Runtime")
+			return apierror.BadRequest("invalid Config: cannot specify both File and Runtime")
 		}
 	}
 	return nil
@@ -228,11 +227,11 @@ func normalizeMount(m *mount.Mount) error {
 	case mount.TypeCluster:
 		return httpapi.Unimplementedf("cluster volumes are not supported: use a local volume for %s", m.Target)
 	default:
-		return apierror.BadMountType.Mark(httpapi.Errorf(http.StatusBadRequest, "invalid MountType: %q", m.Type))
+		return apierror.BadMountType.Mark(apierror.BadRequest("invalid MountType: %q", m.Type))
 	}
 	if b := m.BindOptions; b != nil && b.Propagation != "" && !slices.Contains(mount.Propagations, b.Propagation) {
 		return apierror.BadMountPropagation.Mark(
-			httpapi.Errorf(http.StatusBadRequest, "invalid MountPropagation: %q", b.Propagation))
+			apierror.BadRequest("invalid MountPropagation: %q", b.Propagation))
 	}
 	return nil
 }

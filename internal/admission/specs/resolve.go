@@ -8,7 +8,6 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 // UnknownNetworkError says that the cluster has no such network. The local engine may have one.
@@ -39,7 +38,7 @@ func Resolve(
 		case len(found) == 1:
 			cfg.Target = found[0].ObjectID()
 		case len(found) > 1:
-			return spec, nil, apierror.Ambiguous.Mark(httpapi.Errorf(http.StatusInternalServerError,
+			return spec, nil, apierror.Ambiguous.Mark(apierror.New(http.StatusInternalServerError,
 				"network %s is ambiguous (%d matches found)", cfg.Target, len(found)))
 		case IsPredefined(cfg.Target):
 			n := PredefinedNetwork(cfg.Target)

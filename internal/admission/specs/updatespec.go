@@ -74,7 +74,7 @@ func Update(svc *cluster.Service, spec swarm.ServiceSpec, version uint64, creds 
 		case swarm.RegistryAuthFromPreviousSpec:
 			if svc.PreviousSpec == nil {
 				return apierror.NoPreviousSpec.Mark(
-					httpapi.Errorf(http.StatusInternalServerError, "service does not have a previous spec"))
+					apierror.New(http.StatusInternalServerError, "service does not have a previous spec"))
 			}
 			auth = svc.PreviousRegistryAuth
 		default:

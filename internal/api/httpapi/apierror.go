@@ -13,11 +13,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
-// Errorf returns an error with an HTTP status.
-func Errorf(status int, format string, args ...any) error {
-	return apierror.New(status, format, args...)
-}
-
 // The functions below return errors of Swarm's control API. Docker passes their gRPC codes on as part of the text, and
 // clients match on that text (swarm-semantics, 10.1).
 
@@ -103,7 +98,7 @@ func OwnTimeout(err error) error {
 		return err
 	}
 	status, _ := StatusOf(err)
-	return Errorf(status, "%s", plainTimeout(err))
+	return apierror.New(status, "%s", plainTimeout(err))
 }
 
 func plainTimeout(err error) string {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // WriteJSON answers a request with v. Errors of the connection are ignored: the client is gone.
@@ -68,9 +69,9 @@ func ReadJSON(r *http.Request, v any) error {
 	if ct != "" || !empty {
 		switch mediaType, _, err := mime.ParseMediaType(ct); {
 		case err != nil:
-			return Errorf(http.StatusBadRequest, "malformed Content-Type header (%s): %v", ct, err)
+			return apierror.BadRequest("malformed Content-Type header (%s): %v", ct, err)
 		case mediaType != "application/json":
-			return Errorf(http.StatusBadRequest, "unsupported Content-Type header (%s): must be 'application/json'", ct)
+			return apierror.BadRequest("unsupported Content-Type header (%s): must be 'application/json'", ct)
 		}
 	}
 	if empty {
@@ -82,12 +83,12 @@ func ReadJSON(r *http.Request, v any) error {
 		case isTooLarge(err):
 			return tooLarge(r)
 		case errors.Is(err, io.EOF):
-			return Errorf(http.StatusBadRequest, "invalid JSON: got EOF while reading request body")
+			return apierror.BadRequest("invalid JSON: got EOF while reading request body")
 		}
-		return Errorf(http.StatusBadRequest, "invalid JSON: %v", err)
+		return apierror.BadRequest("invalid JSON: %v", err)
 	}
 	if dec.More() {
-		return Errorf(http.StatusBadRequest, "unexpected content after JSON")
+		return apierror.BadRequest("unexpected content after JSON")
 	}
 	return nil
 }
@@ -102,7 +103,7 @@ func ReadBody(r *http.Request) ([]byte, error) {
 	case isTooLarge(err):
 		return nil, tooLarge(r)
 	case err != nil:
-		return nil, Errorf(http.StatusBadRequest, "cannot read the request body: %v", err)
+		return nil, apierror.BadRequest("cannot read the request body: %v", err)
 	}
 	return b, nil
 }
@@ -115,7 +116,7 @@ func bodyLimit(r *http.Request) int64 {
 }
 
 func tooLarge(r *http.Request) error {
-	return Errorf(http.StatusRequestEntityTooLarge, "the request exceeds the size limit of %d MiB", bodyLimit(r)>>20)
+	return apierror.New(http.StatusRequestEntityTooLarge, "the request exceeds the size limit of %d MiB", bodyLimit(r)>>20)
 }
 
 func isTooLarge(err error) bool {

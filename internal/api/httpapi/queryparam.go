@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 // Flag reads a boolean query parameter in Docker's lenient way: every value is true except "", 0, no, false and none.
@@ -21,7 +23,7 @@ func Bool(r *http.Request, name string) (bool, error) {
 	}
 	b, err := strconv.ParseBool(v)
 	if err != nil {
-		return false, Errorf(http.StatusBadRequest, "invalid value for %s: %s: %v", name, v, err)
+		return false, apierror.BadRequest("invalid value for %s: %s: %v", name, v, err)
 	}
 	return b, nil
 }
@@ -31,7 +33,7 @@ func Version(r *http.Request, object string) (uint64, error) {
 	raw := r.URL.Query().Get("version")
 	v, err := strconv.ParseUint(raw, 10, 64)
 	if err != nil {
-		return 0, Errorf(http.StatusBadRequest, "invalid %s version '%s': %v", object, raw, err)
+		return 0, apierror.BadRequest("invalid %s version '%s': %v", object, raw, err)
 	}
 	return v, nil
 }

@@ -1,12 +1,10 @@
 package releases
 
 import (
-	"net/http"
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 )
 
 // Fenced returns a function that builds the same transactions as build, but only while a release is the newest of its
@@ -30,12 +28,12 @@ func Fenced(
 func checkNewest(snap *cluster.Snapshot, id string) error {
 	own, ok := snap.Object(cluster.KindRelease, id).(*cluster.Release)
 	if !ok { // the history forgets a release that ends before it has changed anything
-		return apierror.Overtaken.Mark(httpapi.Errorf(http.StatusConflict, "the cluster has ended this deployment, "+
+		return apierror.Overtaken.Mark(apierror.Conflict("the cluster has ended this deployment, "+
 			"because another one has begun, or because this one was silent for %.0f seconds", abandonedAfter.Seconds()))
 	}
 	for r := range snap.Releases() {
 		if r.Stack == own.Stack && r.Number > own.Number {
-			return apierror.Overtaken.Mark(httpapi.Errorf(http.StatusConflict,
+			return apierror.Overtaken.Mark(apierror.Conflict(
 				"release %d of stack %s was overtaken by release %d", own.Number, own.Stack, r.Number))
 		}
 	}

@@ -1,7 +1,6 @@
 package releases
 
 import (
-	"net/http"
 	"slices"
 	"strings"
 
@@ -9,7 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
@@ -39,7 +38,7 @@ func (s *Stack) Report(id string, report api.ReleaseReport) (api.Release, error)
 	switch report.State {
 	case cluster.ReleaseDeploying, cluster.ReleaseSucceeded, cluster.ReleaseFailed, cluster.ReleaseInterrupted:
 	default:
-		return api.Release{}, httpapi.Errorf(http.StatusBadRequest,
+		return api.Release{}, apierror.BadRequest(
 			"invalid state %.40q: use deploying, succeeded, failed or interrupted", report.State)
 	}
 	answer, overtakenBy := api.Release{ID: id, State: report.State}, 0

@@ -14,7 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/stacklabel"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/service/jobs"
@@ -77,19 +76,19 @@ func (s *Stack) checkRollback(req api.RollbackRequest) error {
 	case !s.Exists():
 		return NotFound(s.name)
 	case last == nil:
-		return httpapi.Errorf(http.StatusConflict, "stack %s has no history yet: "+
+		return apierror.Conflict("stack %s has no history yet: "+
 			"it begins with the next 'miniswarm stack deploy'", s.name)
 	case req.Undo != "" && indexOf(s.history, req.Undo) < 0 && last.State == cluster.ReleaseFailed:
 		// The deployment has repeated the one that failed before, and shares its release.
 	case req.Undo != "" && req.Undo != last.ID:
-		return httpapi.Errorf(http.StatusConflict, "another deployment has changed stack %s in the meantime", s.name)
+		return apierror.Conflict("another deployment has changed stack %s in the meantime", s.name)
 	}
 	return nil
 }
 
 // NotFound returns the refusal for a stack that does not exist.
 func NotFound(stack string) error {
-	return httpapi.Errorf(http.StatusNotFound, "stack %s not found; 'miniswarm stack ls' lists the stacks", stack)
+	return apierror.New(http.StatusNotFound, "stack %s not found; 'miniswarm stack ls' lists the stacks", stack)
 }
 
 // target returns the release that a request asks for.
@@ -98,7 +97,7 @@ func (s *Stack) target(req api.RollbackRequest) (*cluster.Release, error) {
 		if r := s.numbered(req.To); r != nil {
 			return r, nil
 		}
-		return nil, httpapi.Errorf(http.StatusNotFound, "the history of stack %s has no release %d; "+
+		return nil, apierror.New(http.StatusNotFound, "the history of stack %s has no release %d; "+
 			"'miniswarm stack history %[1]s' lists those that are kept", s.name, req.To)
 	}
 	last := s.newest()
@@ -118,9 +117,9 @@ func (s *Stack) target(req api.RollbackRequest) (*cluster.Release, error) {
 		}
 	}
 	if len(s.history) == 1 && !s.hasDrifted(last) {
-		return nil, httpapi.Errorf(http.StatusConflict, "stack %s has no earlier release", s.name)
+		return nil, apierror.Conflict("stack %s has no earlier release", s.name)
 	}
-	return nil, httpapi.Errorf(http.StatusConflict, "stack %s has no release before %d that succeeded; "+
+	return nil, apierror.Conflict("stack %s has no release before %d that succeeded; "+
 		"choose one from 'miniswarm stack history %[1]s', and name its number", s.name, before)
 }
 
@@ -159,7 +158,7 @@ func (s *Stack) planRollback(
 ) (b *rollback, err error) {
 	b = &rollback{Stack: s, to: to, ids: ids, skips: skips, early: early, answer: api.RollbackAnswer{To: viewOf(to)}}
 	if b.after, err = b.plan(); err != nil {
-		err = httpapi.Errorf(http.StatusConflict,
+		err = apierror.Conflict(
 			"cannot bring back release %d of stack %s: %s", to.Number, s.name, apierror.WithoutRPCCode(err.Error()))
 	}
 	return b, err

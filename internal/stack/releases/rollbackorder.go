@@ -1,12 +1,11 @@
 package releases
 
 import (
-	"net/http"
 	"slices"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/service/outcome"
 )
 
@@ -67,7 +66,7 @@ func (s *Stack) continueRollback(req api.RollbackRequest, ids cluster.IDs) (api.
 	}
 	last := s.newest()
 	if last == nil || last.ID != req.Continue || last.Written || s.numbered(last.Restores) == nil {
-		return api.RollbackAnswer{}, httpapi.Errorf(http.StatusConflict, "stack %s has no rollback under way", s.name)
+		return api.RollbackAnswer{}, apierror.Conflict("stack %s has no rollback under way", s.name)
 	}
 	to := s.numbered(last.Restores)
 	b, err := s.planRollback(to, ids, func(name string) bool { return !slices.Contains(req.Ready, name) }, !req.Last)

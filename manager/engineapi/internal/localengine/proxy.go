@@ -96,10 +96,10 @@ func parseAddress(address string) (network, addr string, err error) {
 
 func (e *Engine) unreachable(err error) error {
 	if errors.Is(err, enginedial.ErrStopped) {
-		return httpapi.Errorf(http.StatusBadGateway, "the Docker Engine at %s does not answer: %v",
+		return apierror.New(http.StatusBadGateway, "the Docker Engine at %s does not answer: %v",
 			e.address, enginedial.ErrStopped)
 	}
-	return httpapi.Errorf(http.StatusBadGateway,
+	return apierror.New(http.StatusBadGateway,
 		"the Docker Engine at %s does not answer: %v; check it with 'systemctl status docker' on its machine",
 		e.address, err)
 }
@@ -112,7 +112,7 @@ func IsUnreachable(err error) bool {
 
 // UnreadableAnswer returns the error for an answer of the engine that cannot be decoded.
 func UnreadableAnswer(err error) error {
-	return httpapi.Errorf(http.StatusBadGateway,
+	return apierror.New(http.StatusBadGateway,
 		"cannot read the answer of the Docker Engine: %v; if this repeats, see 'journalctl -u docker'", err)
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/registry"
 
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/manager/engineapi/internal/apiversion"
 )
 
@@ -18,7 +18,7 @@ import (
 // try. After the timeout only the image's digest is missing.
 const RegistryTimeout = 10 * time.Second
 
-var errRegistrySlow = httpapi.Errorf(http.StatusGatewayTimeout,
+var errRegistrySlow = apierror.New(http.StatusGatewayTimeout,
 	"the registry did not answer within %s", RegistryTimeout)
 
 // InspectDistribution passes on what the engine learns about an image from its registry, within RegistryTimeout. The

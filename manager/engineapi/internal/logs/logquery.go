@@ -42,23 +42,23 @@ func ReadQuery(r *http.Request) (Query, error) {
 		Tail:       "all",
 	}
 	if !q.Stdout && !q.Stderr {
-		return q, httpapi.Errorf(http.StatusBadRequest, "must specify at least one of 'stdout' or 'stderr'")
+		return q, apierror.BadRequest("must specify at least one of 'stdout' or 'stderr'")
 	}
 	if raw := r.URL.Query().Get("tail"); raw != "" && raw != "all" {
 		n, err := strconv.Atoi(raw)
 		switch {
 		case err != nil:
-			return q, httpapi.Errorf(http.StatusInternalServerError, `tail value must be a positive integer or "all"`)
+			return q, apierror.New(http.StatusInternalServerError, `tail value must be a positive integer or "all"`)
 		case n < 0:
 			return q, apierror.NegativeTail.Mark(
-				httpapi.Errorf(http.StatusInternalServerError, "negative tail values not supported"))
+				apierror.New(http.StatusInternalServerError, "negative tail values not supported"))
 		}
 		q.Tail = strconv.Itoa(n)
 	}
 	if raw := r.URL.Query().Get("since"); raw != "" {
 		sec, nano, err := timetypes.ParseTimestamps(raw, 0)
 		if err != nil {
-			return q, httpapi.Errorf(http.StatusBadRequest, "could not parse since timestamp: %v", err)
+			return q, apierror.BadRequest("could not parse since timestamp: %v", err)
 		}
 		if sec != 0 || nano != 0 {
 			q.Since = time.Unix(sec, nano)
