@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/testkit/wait"
 )
 
 // following opens logs with follow. next returns their next line.
@@ -160,12 +161,12 @@ func TestFollowedLogsSurviveALaggingWatch(t *testing.T) {
 	t.Parallel()
 	w := logWorld(t)
 	svc := w.control.snapshot().Service("svc1")
-	wait := func(ctx context.Context, _ protocol.LogRequest, _ func(protocol.LogMessage) error) error {
+	silent := func(ctx context.Context, _ protocol.LogRequest, _ func(protocol.LogMessage) error) error {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	w.control.setLog("task1", wait)
-	w.control.setLog("task2", wait)
+	w.control.setLog("task1", silent)
+	w.control.setLog("task2", silent)
 	w.control.setLog("task4", lines("stdout", "four"))
 	next, _ := w.following("/services/web/logs?stdout=1&follow=1")
 	wait.For(w.t, "the watch", func() bool { return w.control.watching() == 1 })
