@@ -170,12 +170,13 @@ func TestBehindItsBack(t *testing.T) {
 }
 
 // Docker Engine restarts and ends its containers, as it does without live-restore. Their replicas are replaced, and the
-// replicas on other nodes keep running.
+// replicas on other nodes keep running. The engine keeps its bridges with the virtual addresses.
 func TestEngineRestart(t *testing.T) {
 	c := sharedCluster(t)
 	ctx := t.Context()
+	c.docker(t, "vm1", "network", "create", "-d", "overlay", "front")
 	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--replicas", "6", "--restart-delay", "100ms",
-		"--publish", "8080:8000", c.witness+":1")
+		"--publish", "8080:8000", "--network", "front", c.witness+":1")
 	for _, way := range []struct {
 		name string
 		end  func(context.Context, string) error
@@ -219,6 +220,19 @@ func TestEngineRestart(t *testing.T) {
 				return nil
 			})
 			c.waitNodeState(t, "vm2", string(swarm.NodeStateReady))
+		})
+	}
+	c.miniswarm(t, "vm1", "rebalance")
+	all := c.waitRunning(t, "w", 6)
+	for _, host := range []string{"vm1", "vm2", "vm3"} {
+		from := replicasOn(all, host)
+		if len(from) == 0 {
+			t.Fatalf("%s has no replica", host)
+		}
+		eventually(t, host+" reaches all replicas by name", stepTimeout, func() error {
+			return askAllReplicas(byShortID(all), 6, func() (response, error) {
+				return parseResponse(c.execIn(ctx, from[0], "get", "http://w:8000/"))
+			}, "")
 		})
 	}
 	c.clearMounts(t, "vm2")

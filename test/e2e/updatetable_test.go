@@ -17,7 +17,7 @@ import (
 var updateOrders = []string{swarm.UpdateOrderStopFirst, swarm.UpdateOrderStartFirst}
 
 // updateTable has a service for each update order, on the ports 8080 and 8081. Each has a client inside the cluster,
-// which shows its counts on 8090 or 8091.
+// one on the manager and one on a worker, which shows its counts on 8090 or 8091.
 type updateTable struct{ *testCluster }
 
 // No request fails while services change, through any node or by name. Each request opens a new connection.
@@ -29,7 +29,7 @@ func TestChangesFailNoRequest(t *testing.T) {
 		"--rollback-monitor 1ms --restart-delay 2s --health-interval 1s --env ALSO=:9000 --publish 808$I:9000 "+
 		"--network name=n1,alias=old-$S "+c.witness+":h1")
 	c.settled(t, "", 3)
-	c.both(t, "service create -d --name client-$S --constraint node.hostname==vm1 --network n1 --network n2 "+
+	c.both(t, "service create -d --name client-$S --constraint node.hostname==$H --network n1 --network n2 "+
 		"--publish 809$I:8000 "+c.witness+":1 load http://$S:8000/")
 	for i, s := range updateOrders {
 		c.waitRouted(t, c.replicas(t, s), 8080+i, "vm1", "vm2", "vm3")
@@ -53,6 +53,10 @@ func TestChangesFailNoRequest(t *testing.T) {
 			c.miniswarm(t, "vm1", "node", "update", "--availability", "active", "vm3")
 		}},
 		{"rebalance", true, c.rebalance},
+		{"scale up", true, func(t *testing.T) {
+			c.both(t, "service scale -d $S=4")
+			c.settled(t, "", 4)
+		}},
 		{"scale down", true, func(t *testing.T) {
 			c.both(t, "service scale -d $S=2")
 			c.settled(t, "", 2)
@@ -92,11 +96,12 @@ func TestChangesFailNoRequest(t *testing.T) {
 	}
 }
 
-// both runs a command for both services. $S is the service, $I its number.
+// both runs a command for both services. $S is the service, $I its number, $H its client's host.
 func (c updateTable) both(t *testing.T, line string) {
 	t.Helper()
 	for i, s := range updateOrders {
-		c.miniswarm(t, "vm1", strings.Fields(strings.NewReplacer("$S", s, "$I", strconv.Itoa(i)).Replace(line))...)
+		fill := strings.NewReplacer("$S", s, "$I", strconv.Itoa(i), "$H", c.hosts[i].Name)
+		c.miniswarm(t, "vm1", strings.Fields(fill.Replace(line))...)
 	}
 }
 
