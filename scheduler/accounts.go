@@ -22,9 +22,9 @@ type Accounts struct {
 	index    uint64
 	strategy Strategy
 
-	byID  map[string]*node
-	slots []*node // by node.slot; nil where free
-	free  []int32 // free slots
+	byID     map[string]*node
+	byNumber []*node // by node.num; nil where free
+	free     []int32 // free numbers
 	// order has the nodes with an object, by id. It must be computed again if orderStale is set.
 	order      []*node
 	orderStale bool
@@ -44,8 +44,8 @@ type Accounts struct {
 	bookings bookings
 	runs     []*run // free for use
 
-	// pending has the groups that fit nowhere. changes is a ring buffer with the slots of the nodes that changed while
-	// pending was not empty; changed is the number of these changes.
+	// pending has the groups that fit nowhere. changes is a ring buffer with the numbers of the nodes that changed
+	// while pending was not empty; changed is the number of these changes.
 	pending map[pendingKey]*pending
 	changes []int32
 	changed uint64
@@ -58,9 +58,9 @@ type Accounts struct {
 // node has what Accounts know about one node. It exists while the node's object or a task on the node exists, so that
 // the two may be observed in any order.
 type node struct {
-	id   string
-	slot int32
-	obj  *cluster.Node // nil if only its tasks have been observed
+	id  string
+	num int32
+	obj *cluster.Node // nil if only its tasks have been observed
 	// ready is the result of the first filter: the state is READY and the availability is active.
 	ready bool
 	// cpu and mem are what the node has.
@@ -125,11 +125,11 @@ func (a *Accounts) openNode(id string) *node {
 	}
 	nd := &node{id: id}
 	if k := len(a.free); k > 0 {
-		nd.slot, a.free = a.free[k-1], a.free[:k-1]
-		a.slots[nd.slot] = nd
+		nd.num, a.free = a.free[k-1], a.free[:k-1]
+		a.byNumber[nd.num] = nd
 	} else {
-		nd.slot = int32(len(a.slots))
-		a.slots = append(a.slots, nd)
+		nd.num = int32(len(a.byNumber))
+		a.byNumber = append(a.byNumber, nd)
 	}
 	a.byID[id] = nd
 	return nd
@@ -141,15 +141,15 @@ func (a *Accounts) dropNodeIfEmpty(nd *node) {
 		return
 	}
 	delete(a.byID, nd.id)
-	a.slots[nd.slot] = nil
-	a.free = append(a.free, nd.slot)
+	a.byNumber[nd.num] = nil
+	a.free = append(a.free, nd.num)
 }
 
 // sorted returns the nodes that have an object, ordered by id.
 func (a *Accounts) sorted() []*node {
 	if a.orderStale {
 		a.order = a.order[:0]
-		for _, nd := range a.slots {
+		for _, nd := range a.byNumber {
 			if nd != nil && nd.obj != nil {
 				a.order = append(a.order, nd)
 			}
@@ -201,7 +201,7 @@ func (a *Accounts) RemoveNode(id string) {
 		v.stale = true
 	}
 	for key, byNode := range a.failures {
-		if delete(byNode, nd.slot); len(byNode) == 0 {
+		if delete(byNode, nd.num); len(byNode) == 0 {
 			delete(a.failures, key)
 		}
 	}
@@ -360,7 +360,7 @@ func (a *Accounts) dropServiceIfEmpty(serviceID string, s *taskCounts) {
 }
 
 func (a *Accounts) addActiveOf(s *taskCounts, nd *node, delta int32) {
-	s.add(nd.slot, delta, len(a.slots))
+	s.add(nd.num, delta, len(a.byNumber))
 	a.noteChange(nd)
 	from := nd.active
 	nd.active += delta

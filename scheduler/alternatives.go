@@ -12,6 +12,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
 )
 
 // Alternative is a change with which a task would get another node.
@@ -24,21 +25,21 @@ type Alternative struct {
 
 const (
 	maxAlternatives = 3
-	// maxTrials limits the changes that are tried, because each trial places the whole group.
-	maxTrials = 24
+	// maxWhatIfs limits the changes that are tried, because each one places the whole group.
+	maxWhatIfs = 24
 )
 
-// trial is a change of one node, of the task, or of both.
-type trial struct {
+// whatIf is a change of one node, of the task, or of both.
+type whatIf struct {
 	conditions []string
-	// size orders trials. One task, one label, one setting and the whole reservation of one task count as 1.
+	// size orders the changes. One task, one label, one setting and the whole reservation of one task count as 1.
 	size  float64
 	node  *cluster.Node
 	task  *cluster.Task
 	added []*cluster.Task // further tasks on the node
 }
 
-func (c *trial) assume(size float64, format string, args ...any) {
+func (c *whatIf) assume(size float64, format string, args ...any) {
 	c.size += size
 	c.conditions = append(c.conditions, fmt.Sprintf(format, args...))
 }
@@ -50,13 +51,13 @@ func (a *Accounts) Alternatives(g Group, i int, now time.Time) []Alternative {
 	placements := a.tryPlace(g, now).Placements
 	chosen := nodeOf(placements, i)
 	undo := a.addTasks(assigned(g.Task, placements[:min(i, len(placements))]))
-	trials := a.trials(g.Task, chosen)
+	whatIfs := a.whatIfs(g.Task, chosen)
 	undo()
-	slices.SortStableFunc(trials, func(x, y trial) int { return cmp.Compare(x.size, y.size) })
+	slices.SortStableFunc(whatIfs, func(x, y whatIf) int { return cmp.Compare(x.size, y.size) })
 	var found []Alternative
 	shown := make(map[string]bool) // conditions, and changed nodes with their results
-	for k, c := range trials {
-		if k >= maxTrials && c.node.ID != chosen {
+	for k, c := range whatIfs {
+		if k >= maxWhatIfs && c.node.ID != chosen {
 			continue
 		}
 		old := a.byID[c.node.ID].obj
@@ -84,34 +85,34 @@ func (a *Accounts) Alternatives(g Group, i int, now time.Time) []Alternative {
 
 func (nd *node) name() string { return cmp.Or(nd.obj.Description.Hostname, nd.id) }
 
-// trials returns the changes that may give the task another node than the chosen one.
-func (a *Accounts) trials(t *cluster.Task, chosen string) []trial {
+// whatIfs returns the changes that may give the task another node than the chosen one.
+func (a *Accounts) whatIfs(t *cluster.Task, chosen string) []whatIf {
 	d := a.requirementsOf(t)
-	var all []trial
+	var all []whatIf
 	if chosen != "" {
-		all = d.trialsAgainst(t, a.byID[chosen])
+		all = d.whatIfsAgainst(t, a.byID[chosen])
 	}
 	for _, nd := range a.sorted() {
 		if d.firstFailed(nd) != filterNone {
-			all = append(all, d.trialFor(t, nd))
+			all = append(all, d.whatIfFor(t, nd))
 		}
 	}
 	return all
 }
 
-// trialsAgainst returns changes that make a node less suitable.
-func (d *requirements) trialsAgainst(t *cluster.Task, nd *node) []trial {
+// whatIfsAgainst returns changes that make a node less suitable.
+func (d *requirements) whatIfsAgainst(t *cluster.Task, nd *node) []whatIf {
 	const mostTasks = 4
-	var all []trial
-	add := func(size float64, condition string) *trial {
+	var all []whatIf
+	add := func(size float64, condition string) *whatIf {
 		n := *nd.obj
 		condition = "the chosen node, " + nd.name() + ", " + condition
-		all = append(all, trial{conditions: []string{condition}, size: size, node: &n, task: t})
+		all = append(all, whatIf{conditions: []string{condition}, size: size, node: &n, task: t})
 		return &all[len(all)-1]
 	}
 	for n := 1; n <= mostTasks; n++ {
 		here := slices.Repeat([]Placement{{NodeID: nd.id}}, n)
-		more := strings.Replace(tasks(n), " ", " more ", 1)
+		more := strings.Replace(plural.Count(n, "task"), " ", " more ", 1)
 		add(float64(n), "had "+more+" of another service").added = assigned(&cluster.Task{}, here)
 		add(float64(n), "had "+more+" of this service").added = assigned(t, here)
 	}
@@ -130,10 +131,10 @@ func (d *requirements) trialsAgainst(t *cluster.Task, nd *node) []trial {
 	return all
 }
 
-// trialFor returns the change with which an excluded node passes all filters.
-func (d *requirements) trialFor(t *cluster.Task, nd *node) trial {
+// whatIfFor returns the change with which an excluded node passes all filters.
+func (d *requirements) whatIfFor(t *cluster.Task, nd *node) whatIf {
 	n, task := *nd.obj, *t
-	c, name, r := trial{node: &n, task: &task}, nd.name(), &d.eligible.rules
+	c, name, r := whatIf{node: &n, task: &task}, nd.name(), &d.eligible.rules
 	task.Spec.Placement = new(*cmp.Or(t.Spec.Placement, &swarm.Placement{}))
 	if n.State() != swarm.NodeStateReady {
 		n.Status.State, n.Status.Message = swarm.NodeStateReady, ""
@@ -174,15 +175,15 @@ func (d *requirements) trialFor(t *cluster.Task, nd *node) trial {
 		task.Endpoint = nil
 		c.assume(1, "the service published no port in host mode")
 	}
-	if have := int64(d.service.count(nd.slot)); d.max > 0 && have >= d.max {
+	if have := int64(d.service.count(nd.num)); d.max > 0 && have >= d.max {
 		task.Spec.Placement.MaxReplicas = uint64(have + 1)
 		c.assume(1, "the service allowed %d replicas per node", have+1)
 	}
 	return c
 }
 
-// addResources gives the trial's node the resources that it lacks for one more task.
-func (d *requirements) addResources(c *trial, nd *node) {
+// addResources gives the changed node the resources that it lacks for one more task.
+func (d *requirements) addResources(c *whatIf, nd *node) {
 	has := &c.node.Description.Resources
 	if short := nd.usedCPU + d.cpu - nd.cpu; short > 0 {
 		has.NanoCPUs += short
@@ -205,8 +206,8 @@ func (d *requirements) addResources(c *trial, nd *node) {
 	}
 }
 
-// meetConstraints changes the labels of the trial's node, and drops the constraints that no label can meet.
-func (c *trial) meetConstraints(constraints []Constraint, name string) {
+// meetConstraints changes the labels of the changed node, and drops the constraints that no label can meet.
+func (c *whatIf) meetConstraints(constraints []Constraint, name string) {
 	p := c.task.Spec.Placement
 	p.Constraints = nil
 	for _, k := range constraints {
@@ -227,7 +228,7 @@ func (c *trial) meetConstraints(constraints []Constraint, name string) {
 	}
 }
 
-func (c *trial) setLabel(key, value string) {
+func (c *whatIf) setLabel(key, value string) {
 	labels := make(map[string]string)
 	maps.Copy(labels, c.node.Spec.Labels)
 	labels[key] = value

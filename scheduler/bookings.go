@@ -10,9 +10,8 @@ import (
 // million tasks.
 type bookings struct {
 	groups []bookedGroup
-	// nodes has the bookings of all groups: a number of tasks on the node in a slot. A node with bookings keeps its
-	// slot.
-	nodes  []slotCount
+	// nodes has the bookings of all groups: a number of tasks on one node. A node with bookings keeps its number.
+	nodes  []nodeCount
 	claims []bookedClaims
 }
 
@@ -25,7 +24,7 @@ type bookedGroup struct {
 
 // bookedClaims are the generic resources that one task got.
 type bookedClaims struct {
-	slot   int32
+	num    int32
 	claims []swarm.GenericResource
 }
 
@@ -66,7 +65,7 @@ func (a *Accounts) Unbook(given []Placement) {
 	back, claims := make(map[int32]int32), make(map[*swarm.GenericResource]bool)
 	for _, pl := range given {
 		nd := a.byID[pl.NodeID]
-		back[nd.slot]++
+		back[nd.num]++
 		if len(pl.GenericResources) > 0 {
 			nd.claim(pl.GenericResources, -1)
 			claims[&pl.GenericResources[0]] = true
@@ -75,14 +74,14 @@ func (a *Accounts) Unbook(given []Placement) {
 	s := a.openService(of.serviceID)
 	for i := before.nodes; i < len(j.nodes); i++ {
 		b := &j.nodes[i]
-		if n := min(back[b.slot], b.count); n > 0 {
-			a.bookTasks(a.slots[b.slot], of, s, -n)
+		if n := min(back[b.num], b.count); n > 0 {
+			a.bookTasks(a.byNumber[b.num], of, s, -n)
 			b.count -= n
-			back[b.slot] -= n
+			back[b.num] -= n
 		}
 	}
 	a.dropServiceIfEmpty(of.serviceID, s)
-	nodes := slices.DeleteFunc(j.nodes[before.nodes:], func(b slotCount) bool { return b.count == 0 })
+	nodes := slices.DeleteFunc(j.nodes[before.nodes:], func(b nodeCount) bool { return b.count == 0 })
 	j.nodes = j.nodes[:before.nodes+len(nodes)]
 	booked := slices.DeleteFunc(j.claims[before.claims:], func(b bookedClaims) bool {
 		return len(b.claims) > 0 && claims[&b.claims[0]]
@@ -111,11 +110,11 @@ func (a *Accounts) rollbackTo(group int) {
 			before = j.groups[last-1]
 		}
 		for _, c := range j.claims[before.claims:g.claims] {
-			a.slots[c.slot].claim(c.claims, -1)
+			a.byNumber[c.num].claim(c.claims, -1)
 		}
 		s := a.openService(g.of.serviceID)
 		for _, b := range j.nodes[before.nodes:g.nodes] {
-			nd := a.slots[b.slot]
+			nd := a.byNumber[b.num]
 			a.bookTasks(nd, g.of, s, -b.count)
 			a.dropNodeIfEmpty(nd)
 		}

@@ -150,8 +150,8 @@ func (p *groupPlacement) summarize(d *Decision, g Group, now time.Time) {
 	}
 	if len(p.bad) > 0 {
 		d.Failing = make(map[string]int, len(p.bad))
-		for slot, n := range p.bad {
-			d.Failing[p.a.slots[slot].id] = int(n)
+		for num, n := range p.bad {
+			d.Failing[p.a.byNumber[num].id] = int(n)
 		}
 	}
 	// With several branches, the runners-up are chosen from the examined nodes: a search in every branch would cost too

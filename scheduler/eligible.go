@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
@@ -20,7 +21,7 @@ type eligibleNodes struct {
 	key   string
 	rules rules
 	root  branch
-	// where has the position of each node, by slot.
+	// where has the position of each node, by node number.
 	where []position
 	// excluded counts the nodes that are not members, by the first filter that excludes them.
 	excluded [filterCount]int
@@ -41,12 +42,12 @@ type position struct {
 // member reports whether the node passes the filters.
 func (p *position) member() bool { return p.leaf != nil && p.fails == filterNone }
 
-// position returns the position of the node in that slot, an empty one for an unknown node.
-func (v *eligibleNodes) position(slot int32) *position {
-	if int(slot) >= len(v.where) {
+// position returns the position of the node with that number, an empty one for an unknown node.
+func (v *eligibleNodes) position(num int32) *position {
+	if int(num) >= len(v.where) {
 		return &position{}
 	}
-	return &v.where[slot]
+	return &v.where[num]
 }
 
 // branch has the nodes with one value of a spread preference. The root has all nodes.
@@ -197,11 +198,11 @@ func (a *Accounts) eligibleFor(t *cluster.Task) *eligibleNodes {
 // build computes everything from the present nodes.
 func (v *eligibleNodes) build(a *Accounts) {
 	v.root, v.excluded, v.stale = branch{}, [filterCount]int{}, false
-	v.where = make([]position, len(a.slots))
+	v.where = make([]position, len(a.byNumber))
 	nodes := a.sorted()
 	for _, nd := range nodes {
 		l := v.root.descend(v.rules.spread, nd.obj)
-		v.where[nd.slot] = position{leaf: l, rank: int32(len(l.nodes))}
+		v.where[nd.num] = position{leaf: l, rank: int32(len(l.nodes))}
 		l.nodes = append(l.nodes, nd)
 	}
 	if len(v.rules.spread) == 0 && v.root.leaf == nil {
@@ -251,7 +252,7 @@ func (b *branch) at(spread []string, n *cluster.Node) *leaf {
 
 // admit adds the node if it passes the filters, and counts it as excluded otherwise.
 func (v *eligibleNodes) admit(nd *node) {
-	p := &v.where[nd.slot]
+	p := &v.where[nd.num]
 	p.static = v.rules.firstFailed(nd.obj)
 	if p.fails = p.static; !nd.ready {
 		p.fails = FilterReady
@@ -268,7 +269,7 @@ func (v *eligibleNodes) changed(nd *node) {
 	if v.stale {
 		return
 	}
-	p := &v.where[nd.slot]
+	p := &v.where[nd.num]
 	if v.root.at(v.rules.spread, nd.obj) != p.leaf {
 		v.stale = true
 		return
@@ -283,10 +284,24 @@ func (v *eligibleNodes) changed(nd *node) {
 
 // moved observes that the node's number of active tasks has changed from the given one.
 func (v *eligibleNodes) moved(nd *node, from int32) {
-	if v.stale || int(nd.slot) >= len(v.where) {
+	if v.stale || int(nd.num) >= len(v.where) {
 		return
 	}
-	if p := &v.where[nd.slot]; p.member() {
+	if p := &v.where[nd.num]; p.member() {
 		p.leaf.move(p.rank, from, nd.active)
 	}
+}
+
+// wireGuardPlugin is what tasks on encrypted networks need. Every node has it, unless its miniswarm is too old.
+var wireGuardPlugin = plugin{pluginNetwork, "wireguard"}
+
+// withWireGuard adds wireGuardPlugin if the task needs it.
+func (a *Accounts) withWireGuard(plugins []plugin, t *cluster.Task) []plugin {
+	for id, ingress := range a.encrypted {
+		attached := func(n swarm.NetworkAttachmentConfig) bool { return n.Target == id }
+		if slices.ContainsFunc(t.Spec.Networks, attached) || ingress && t.NeedsIngress() {
+			return append(plugins, wireGuardPlugin)
+		}
+	}
+	return plugins
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
 )
 
 // Explain returns the full decision for one task: the results of all filters for every node, the ranking, which node
@@ -39,7 +40,7 @@ func (a *Accounts) ExplainInGroup(g Group, i int, now time.Time) Decision {
 	nd := a.byID[chosen]
 	res.Placements = placements[i : i+1]
 	res.Decision.Winners = []Choice{choiceOf(&candidate{
-		node: nd, placed: 1, service: a.services[g.Task.ServiceID].count(nd.slot) + 1, total: nd.active + 1,
+		node: nd, placed: 1, service: a.services[g.Task.ServiceID].count(nd.num) + 1, total: nd.active + 1,
 	})}
 	d := a.explainResult(g.Task, res, now)
 	among := "the suitable nodes"
@@ -103,8 +104,8 @@ func (a *Accounts) explainResult(t *cluster.Task, res Result, now time.Time) Dec
 	for _, nd := range a.sorted() {
 		row := &NodeResult{
 			NodeID: nd.id, Hostname: nd.obj.Description.Hostname, Filters: dem.filterResults(a, nd),
-			RecentFailures: int(recentFailures(bad[nd.slot], now)),
-			ServiceTasks:   int(dem.service.count(nd.slot)), ActiveTasks: int(nd.active),
+			RecentFailures: int(recentFailures(bad[nd.num], now)),
+			ServiceTasks:   int(dem.service.count(nd.num)), ActiveTasks: int(nd.active),
 			Winner: len(res.Placements) > 0 && res.Placements[0].NodeID == nd.id,
 		}
 		for _, s := range d.Spread {
@@ -178,9 +179,10 @@ func (d *requirements) filterResults(a *Accounts, nd *node) []FilterResult {
 		add(d.portResult(nd))
 	}
 	if d.max > 0 {
-		n := int64(d.service.count(nd.slot))
+		n := int64(d.service.count(nd.num))
 		add(FilterMaxReplicas, n < d.max,
-			fmt.Sprintf("has %s of this service, and the limit per node is %d", tasks(int(n)), d.max))
+			fmt.Sprintf("has %s of this service, and the limit per node is %d",
+				plural.Count(int(n), "task"), d.max))
 	}
 	return vs
 }
@@ -206,11 +208,11 @@ func readyDetail(n *cluster.Node) string {
 // branchTasks returns the number of the service's tasks in every branch, by branchKey.
 func (d *requirements) branchTasks() map[string]int {
 	tasks := make(map[string]int)
-	d.service.each(func(slot, count int32) {
-		if int(slot) >= len(d.eligible.where) || d.eligible.where[slot].leaf == nil {
+	d.service.each(func(num, count int32) {
+		if int(num) >= len(d.eligible.where) || d.eligible.where[num].leaf == nil {
 			return
 		}
-		at := d.eligible.where[slot]
+		at := d.eligible.where[num]
 		n := at.leaf.nodes[at.rank].obj
 		var path []string
 		for _, s := range d.eligible.rules.spread {
@@ -254,7 +256,7 @@ func (d *Decision) why(branchTasks map[string]int) string {
 			theirs := branchTasks[branchKey(row.Branch[:level+1])]
 			if mine < theirs {
 				return fmt.Sprintf("nodes with %s %q have %s of this service, those with %q have %d; in %[2]q, %[6]s",
-					descriptor, winner.Branch[level], tasks(mine), row.Branch[level], theirs,
+					descriptor, winner.Branch[level], plural.Count(mine, "task"), row.Branch[level], theirs,
 					d.whyInBranch(winner, others, level))
 			}
 		}
@@ -289,7 +291,7 @@ func (d *Decision) whyFirst(winner *NodeResult, others []*NodeResult) string {
 		return fmt.Sprintf("%s has the fewest tasks of this service: %d, %s", w, winner.ServiceTasks, othersHave(others))
 	case !pack && winner.ServiceTasks == next.ServiceTasks && winner.ActiveTasks < next.ActiveTasks:
 		return fmt.Sprintf("%s and %s both have %s of this service; %s has fewer tasks in total: %d, %s has %d",
-			w, n, tasks(winner.ServiceTasks), w, winner.ActiveTasks, n, next.ActiveTasks)
+			w, n, plural.Count(winner.ServiceTasks, "task"), w, winner.ActiveTasks, n, next.ActiveTasks)
 	case winner.NodeID < next.NodeID:
 		return fmt.Sprintf("%s and %s are equally suitable; the lower node id decides", w, n)
 	}
@@ -324,13 +326,6 @@ func countedFailures(row *NodeResult) int {
 }
 
 func name(row *NodeResult) string { return cmp.Or(row.Hostname, row.NodeID) }
-
-func tasks(n int) string {
-	if n == 1 {
-		return "1 task"
-	}
-	return fmt.Sprintf("%d tasks", n)
-}
 
 func timesText(n int) string {
 	if n == 1 {

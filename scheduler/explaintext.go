@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/miniswarm/miniswarm/internal/base/plural"
 )
 
 // Text returns the decision for people to read. The short form says which nodes got tasks, and what they had before. It
@@ -26,7 +28,7 @@ func (d *Decision) writeShort(b *strings.Builder) {
 		fmt.Fprintf(b, "%d of %d tasks got a node\n", d.Placed, d.Wanted)
 	}
 	for _, c := range d.Winners {
-		fmt.Fprintf(b, "%s got %s: it had %s\n", cmp.Or(c.Hostname, c.NodeID), tasks(c.Tasks), c.load())
+		fmt.Fprintf(b, "%s got %s: it had %s\n", cmp.Or(c.Hostname, c.NodeID), plural.Count(c.Tasks, "task"), c.load())
 	}
 	if more := d.WinnerNodes - len(d.Winners); more > 0 {
 		fmt.Fprintf(b, "and %d more nodes\n", more)
@@ -39,7 +41,7 @@ func (d *Decision) writeShort(b *strings.Builder) {
 
 // load returns what ranked the node.
 func (c *Choice) load() string {
-	text := fmt.Sprintf("%s of this service, %d in all", tasks(c.ServiceTasks), c.ActiveTasks)
+	text := fmt.Sprintf("%s of this service, %d in all", plural.Count(c.ServiceTasks, "task"), c.ActiveTasks)
 	if c.ReservedPercent > 0 {
 		text += fmt.Sprintf(", %.4g%% reserved", c.ReservedPercent)
 	}

@@ -47,8 +47,8 @@ func (a *Accounts) recordFailure(t *cluster.Task) {
 		byNode = make(map[int32][]time.Time)
 		a.failures[key] = byNode
 	}
-	recent := slices.DeleteFunc(byNode[nd.slot], func(f time.Time) bool { return at.Sub(f) > failureWindow })
-	byNode[nd.slot] = append(recent, at)
+	recent := slices.DeleteFunc(byNode[nd.num], func(f time.Time) bool { return at.Sub(f) > failureWindow })
+	byNode[nd.num] = append(recent, at)
 }
 
 // sweepFailures removes failures that no longer count.
@@ -76,12 +76,12 @@ func recentFailures(at []time.Time, now time.Time) int32 {
 // badNodes returns the nodes on which this spec version of the service has failed too often lately.
 func (a *Accounts) badNodes(t *cluster.Task, now time.Time) map[int32]int32 {
 	var bad map[int32]int32
-	for slot, at := range a.failures[versionOf(t)] {
+	for num, at := range a.failures[versionOf(t)] {
 		if n := recentFailures(at, now); n >= failureLimit {
 			if bad == nil {
 				bad = make(map[int32]int32)
 			}
-			bad[slot] = n
+			bad[num] = n
 		}
 	}
 	return bad
@@ -100,8 +100,8 @@ type Failures struct {
 func (a *Accounts) Failures() []Failures {
 	var all []Failures
 	for key, byNode := range a.failures {
-		for slot, times := range byNode {
-			all = append(all, Failures{key.service, key.version, a.slots[slot].id, slices.Clone(times)})
+		for num, times := range byNode {
+			all = append(all, Failures{key.service, key.version, a.byNumber[num].id, slices.Clone(times)})
 		}
 	}
 	slices.SortFunc(all, func(x, y Failures) int {
@@ -121,6 +121,6 @@ func (a *Accounts) SetFailures(all []Failures) {
 		if a.failures[key] == nil {
 			a.failures[key] = make(map[int32][]time.Time)
 		}
-		a.failures[key][nd.slot] = slices.Clone(f.Times)
+		a.failures[key][nd.num] = slices.Clone(f.Times)
 	}
 }

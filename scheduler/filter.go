@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
@@ -112,14 +113,10 @@ func (unknownFilterError) Unwrap() error { return errors.ErrUnsupported }
 
 // explanation says that n nodes failed the filter. The texts of Swarm's filters are Swarm's.
 func (f Filter) explanation(n int) string {
-	nodes := "1 node"
-	if n != 1 {
-		nodes = strconv.Itoa(n) + " nodes"
-	}
 	if f == filterNone || f >= filterCount {
 		return ""
 	}
-	return filterCodes[f].Text(nodes)
+	return filterCodes[f].Text(plural.Count(n, "node"))
 }
 
 // filterCounts counts nodes by the first filter that they failed.
@@ -143,11 +140,9 @@ func (c *filterCounts) String() string {
 
 // firstFailed returns the first filter that the node's own description fails, filterNone if it passes them.
 func (r *rules) firstFailed(n *cluster.Node) Filter {
-	if len(r.plugins) > 0 {
-		for _, p := range r.plugins {
-			if !hasPlugin(p, n) {
-				return FilterPlugin
-			}
+	for _, p := range r.plugins {
+		if !hasPlugin(p, n) {
+			return FilterPlugin
 		}
 	}
 	if !meetsAll(r.constraints, n) {
@@ -228,4 +223,19 @@ func architecture(name string) string {
 		return "arm64"
 	}
 	return name
+}
+
+// Reasons returns the filters that an explanation names ([Result.Explanation], also in a task's status). Metrics count
+// by them.
+func Reasons(explanation string) []Filter {
+	if !statuscode.NoSuitableNode.In(explanation) {
+		return nil
+	}
+	var out []Filter
+	for f := filterNone + 1; f < filterCount; f++ {
+		if filterCodes[f].In(explanation) {
+			out = append(out, f)
+		}
+	}
+	return out
 }

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -92,14 +93,7 @@ func (r *rules) platformResult(n *cluster.Node) (Filter, bool, string) {
 }
 
 func platformName(p swarm.Platform) string {
-	return orAny(p.OS) + "/" + orAny(architecture(p.Architecture))
-}
-
-func orAny(s string) string {
-	if s == "" {
-		return "any"
-	}
-	return s
+	return cmp.Or(p.OS, "any") + "/" + cmp.Or(architecture(p.Architecture), "any")
 }
 
 func dataPlaneResult(n *cluster.Node) (Filter, bool, string) {
@@ -158,4 +152,12 @@ func (d *requirements) portResult(nd *node) (Filter, bool, string) {
 		return FilterHostPort, false, strings.Join(held, "; ")
 	}
 	return FilterHostPort, true, strings.Join(free, ", ") + " free"
+}
+
+func featureLevelResult(f cluster.Feature, n *cluster.Node) (Filter, bool, string) {
+	if have := n.FeatureLevel(); have < f.Level {
+		return FilterFeatureLevel, false, fmt.Sprintf(
+			"has feature level %d, and %s needs %d; upgrade miniswarm on this node", have, f.Name, f.Level)
+	}
+	return FilterFeatureLevel, true, "its miniswarm supports " + f.Name
 }

@@ -22,7 +22,7 @@ type pending struct {
 	requirements *requirements
 	// upTo is the number of changes that failed includes.
 	upTo uint64
-	// failed has the first filter that each node fails, by slot; filterNone for slots without a node.
+	// failed has the first filter that each node fails, by node number; filterNone for numbers without a node.
 	failed []Filter
 	count  filterCounts
 }
@@ -32,13 +32,13 @@ func (a *Accounts) noteChange(nd *node) {
 	if len(a.pending) == 0 {
 		return // no group is remembered
 	}
-	a.changes[a.changed%changeLog] = nd.slot
+	a.changes[a.changed%changeLog] = nd.num
 	a.changed++
 }
 
 // rememberPending remembers a group that fits nowhere, and counts the filters that exclude the nodes.
 func (a *Accounts) rememberPending(d *requirements, count *filterCounts) {
-	m := &pending{requirements: d, upTo: a.changed, failed: make([]Filter, len(a.slots))}
+	m := &pending{requirements: d, upTo: a.changed, failed: make([]Filter, len(a.byNumber))}
 	for _, nd := range a.sorted() {
 		m.recheck(d, nd)
 	}
@@ -54,7 +54,7 @@ func (a *Accounts) rememberPending(d *requirements, count *filterCounts) {
 
 // recheck computes the filter that excludes a node again.
 func (m *pending) recheck(d *requirements, nd *node) {
-	v := &m.failed[nd.slot]
+	v := &m.failed[nd.num]
 	m.count[*v]--
 	if *v = filterNone; nd.obj != nil {
 		*v = d.firstFailed(nd)
@@ -70,25 +70,25 @@ func (a *Accounts) stillPending(d *requirements, count *filterCounts) bool {
 	if m == nil {
 		return false
 	}
-	tooMany := a.changed-m.upTo > uint64(min(changeLog, len(a.slots)))
-	if tooMany || len(m.failed) != len(a.slots) || !m.requirements.equal(d) {
+	tooMany := a.changed-m.upTo > uint64(min(changeLog, len(a.byNumber)))
+	if tooMany || len(m.failed) != len(a.byNumber) || !m.requirements.equal(d) {
 		delete(a.pending, d.key)
 		return false
 	}
 	for ; m.upTo != a.changed; m.upTo++ {
-		slot := a.changes[m.upTo%changeLog]
-		nd := a.slots[slot]
+		num := a.changes[m.upTo%changeLog]
+		nd := a.byNumber[num]
 		switch {
 		case nd == nil:
-			m.count[m.failed[slot]]--
-			m.failed[slot] = filterNone
+			m.count[m.failed[num]]--
+			m.failed[num] = filterNone
 			m.count[filterNone] = 0
 			continue
 		case nd.obj == nil:
 			m.recheck(d, nd)
 			continue
 		}
-		if m.recheck(d, nd); m.failed[slot] == filterNone {
+		if m.recheck(d, nd); m.failed[num] == filterNone {
 			delete(a.pending, d.key)
 			return false
 		}

@@ -80,7 +80,7 @@ func (a *Accounts) Check(t *cluster.Task, nodeID string, _ time.Time) (Placement
 type groupPlacement struct {
 	*requirements
 	a *Accounts
-	// bad has the recent failures of this service and spec version by slot, where they reach failureLimit.
+	// bad has the recent failures of this service and spec version by node number, where they reach failureLimit.
 	bad map[int32]int32
 
 	left       int
@@ -104,25 +104,26 @@ func (p *groupPlacement) prepare() {
 	dense := p.service != nil && p.service.many != nil
 	if root.leaf == nil || !dense {
 		root.reset()
-		p.service.each(func(slot, count int32) {
-			at := p.eligible.position(slot)
+		p.service.each(func(num, count int32) {
+			at := p.eligible.position(num)
 			if at.leaf == nil {
 				return // the node was removed
 			}
 			at.leaf.tasks += int(count)
-			if !dense && at.fails == filterNone && p.bad[slot] == 0 {
-				nd := p.a.slots[slot]
+			if !dense && at.fails == filterNone && p.bad[num] == 0 {
+				nd := p.a.byNumber[num]
 				s := &p.runOf(at.leaf).ranker
 				s.own = append(s.own, candidate{node: nd, service: count, total: nd.active})
 			}
 		})
 		root.sum()
 	}
-	for slot, n := range p.bad {
-		if at := p.eligible.position(slot); at.member() {
-			nd := p.a.slots[slot]
+	for num, n := range p.bad {
+		if at := p.eligible.position(num); at.member() {
+			nd := p.a.byNumber[num]
 			s := &p.runOf(at.leaf).ranker
-			s.failing = append(s.failing, candidate{node: nd, failures: n, service: p.service.count(slot), total: nd.active})
+			s.failing = append(s.failing,
+				candidate{node: nd, failures: n, service: p.service.count(num), total: nd.active})
 		}
 	}
 }
@@ -133,7 +134,7 @@ func (p *groupPlacement) assign(nd *node) {
 	if len(p.generic) > 0 {
 		pl.GenericResources = nd.choose(p.generic)
 		nd.claim(pl.GenericResources, 1)
-		p.a.bookings.claims = append(p.a.bookings.claims, bookedClaims{nd.slot, pl.GenericResources})
+		p.a.bookings.claims = append(p.a.bookings.claims, bookedClaims{nd.num, pl.GenericResources})
 	}
 	if p.placements == nil {
 		p.placements = make([]Placement, 0, p.left)
@@ -150,7 +151,7 @@ func (p *groupPlacement) book(c *candidate) {
 	if p.service == nil {
 		p.service = p.a.openService(p.serviceID)
 	}
-	p.a.bookings.nodes = append(p.a.bookings.nodes, slotCount{c.node.slot, c.placed})
+	p.a.bookings.nodes = append(p.a.bookings.nodes, nodeCount{c.node.num, c.placed})
 	p.a.bookTasks(c.node, p.requirements, p.service, c.placed)
 }
 

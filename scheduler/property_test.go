@@ -14,6 +14,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 	gocmp "github.com/google/go-cmp/cmp"
+
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
@@ -43,14 +44,14 @@ func (a *Accounts) dump() string {
 	for _, id := range slices.Sorted(maps.Keys(a.services)) {
 		s := a.services[id]
 		var per []string
-		s.each(func(slot, n int32) { per = append(per, fmt.Sprintf("%s:%d", a.slots[slot].id, n)) })
+		s.each(func(num, n int32) { per = append(per, fmt.Sprintf("%s:%d", a.byNumber[num].id, n)) })
 		slices.Sort(per)
 		fmt.Fprintf(&b, "service %s on %d: %v\n", id, s.nodes, per)
 	}
 	var failures []string
 	for key, byNode := range a.failures {
-		for slot, at := range byNode {
-			failures = append(failures, fmt.Sprintf("failures %v %s %d\n", key, a.slots[slot].id, len(at)))
+		for num, at := range byNode {
+			failures = append(failures, fmt.Sprintf("failures %v %s %d\n", key, a.byNumber[num].id, len(at)))
 		}
 	}
 	slices.Sort(failures)

@@ -57,7 +57,7 @@ func (s *ranker) gather() {
 		if nd == nil {
 			break
 		}
-		if n := s.p.service.count(nd.slot); n > 0 && s.p.bad[nd.slot] == 0 {
+		if n := s.p.service.count(nd.num); n > 0 && s.p.bad[nd.num] == 0 {
 			s.own = append(s.own, candidate{node: nd, service: n, total: nd.active})
 		}
 	}
@@ -78,9 +78,10 @@ func (s *ranker) round() {
 		return
 	}
 	s.walk.leaf = nil
-	svc.grow(len(s.p.a.slots))
-	for slot, count := range svc.many {
-		if nd := s.p.a.slots[slot]; count == n && nd != nil && s.p.eligible.where[slot].member() && s.p.bad[nd.slot] == 0 {
+	svc.grow(len(s.p.a.byNumber))
+	for num, count := range svc.many {
+		nd := s.p.a.byNumber[num]
+		if count == n && nd != nil && s.p.eligible.where[num].member() && s.p.bad[nd.num] == 0 {
 			s.sorted = append(s.sorted, candidate{node: nd, service: n, total: nd.active})
 		}
 	}
@@ -96,7 +97,7 @@ func (s *ranker) step() (candidate, bool) {
 	case s.walk.leaf != nil:
 		if nd := s.walk.next(); nd == nil {
 			s.walk.leaf = nil
-		} else if n := s.rounds[s.at]; s.p.service.count(nd.slot) == n && s.p.bad[nd.slot] == 0 {
+		} else if n := s.rounds[s.at]; s.p.service.count(nd.num) == n && s.p.bad[nd.num] == 0 {
 			return candidate{node: nd, service: n, total: nd.active}, true
 		}
 		return candidate{}, true

@@ -60,12 +60,12 @@ func (d *requirements) firstFailed(nd *node) Filter {
 	if !nd.ready {
 		return FilterReady
 	}
-	room, first := d.capacity(nd, d.service.count(nd.slot))
+	room, first := d.capacity(nd, d.service.count(nd.num))
 	if room > 0 {
 		first = filterNone
 	}
 	// The filters that eligibleNodes has checked are between resource and host port.
-	if static := d.eligible.where[nd.slot].static; static != filterNone && first != FilterResource {
+	if static := d.eligible.where[nd.num].static; static != filterNone && first != FilterResource {
 		return static
 	}
 	return first

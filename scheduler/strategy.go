@@ -66,14 +66,14 @@ func (s *ranker) startPacking() {
 	s.own, s.failing = nil, nil
 	walk := cursor{leaf: s.leaf}
 	for nd := walk.next(); nd != nil; nd = walk.next() {
-		service := s.p.service.count(nd.slot)
+		service := s.p.service.count(nd.num)
 		if room, first := s.p.capacity(nd, service); room == 0 {
 			s.p.examined++
 			s.p.rejected[first]++
 			continue
 		}
 		s.sorted = append(s.sorted, candidate{
-			node: nd, failures: s.p.bad[nd.slot], service: service, total: nd.active,
+			node: nd, failures: s.p.bad[nd.num], service: service, total: nd.active,
 			pack: true, reserved: nd.reservedShare(),
 		})
 	}
