@@ -199,12 +199,8 @@ func (s *Simulation) createNetwork(spec swarm.NetworkSpec) error {
 	return s.World.Commit(cluster.CreateOf(n))
 }
 
-// plan makes the changes of one service. The last one is that of the service itself.
+// plan makes the changes of one service.
 func (s *Simulation) plan(p ServicePlan, changes ...cluster.Change) error {
-	if svc, ok := changes[len(changes)-1].Object.(*cluster.Service); ok {
-		p.Notes = append(p.Notes, specs.AutoscaleNotes(svc.Spec)...)
-		p.Notes = append(p.Notes, specs.ErrorRateNotes(svc.Spec)...)
-	}
 	s.answer.Services = append(s.answer.Services, p)
 	return s.World.Commit(changes...)
 }
@@ -243,11 +239,7 @@ func (s *Simulation) applyService(req Service) error {
 		if spec.EndpointSpec != nil {
 			svc.Endpoint.Spec = *spec.EndpointSpec
 		}
-		notes := append(socketNotes(spec, nil), specs.Warnings(spec)...)
-		notes = append(notes, specs.BalanceNotes(snap, spec)...)
-		notes = append(notes, specs.DomainNotes(snap, spec, nil)...)
-		notes = append(notes, ofImage...)
-		notes = append(notes, volumeplace.Warnings(snap, nil, svc)...)
+		notes := serviceNotes(snap, nil, svc, ofImage)
 		return s.plan(
 			ServicePlan{ID: svc.ID, Name: spec.Name, Action: "create", Notes: notes},
 			append(changes, cluster.CreateOf(svc))...)
@@ -280,11 +272,7 @@ func (s *Simulation) applyService(req Service) error {
 		s.answer.Services = slices.DeleteFunc(s.answer.Services, func(p ServicePlan) bool { return p.ID == old.ID })
 	}
 	p := ServicePlan{ID: old.ID, Name: spec.Name, Action: "update", Changes: fieldChanges(old.Spec, next.Spec)}
-	p.Notes = append(socketNotes(next.Spec, old.Spec.TaskTemplate.ContainerSpec), specs.Warnings(next.Spec)...)
-	p.Notes = append(p.Notes, specs.BalanceNotes(snap, next.Spec)...)
-	p.Notes = append(p.Notes, specs.DomainNotes(snap, next.Spec, old)...)
-	p.Notes = append(p.Notes, ofImage...)
-	p.Notes = append(p.Notes, volumeplace.Warnings(snap, old, &next)...)
+	p.Notes = serviceNotes(snap, old, &next, ofImage)
 	if len(p.Changes) == 0 {
 		p.Action = "none"
 	}

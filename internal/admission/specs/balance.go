@@ -26,9 +26,8 @@ func BalanceWarnings(snap *cluster.Snapshot, spec swarm.ServiceSpec) (warnings [
 	if settings.Balance.Text(spec.Labels) != "source" {
 		return nil
 	}
-	inMesh := func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }
-	if e := spec.EndpointSpec; e != nil && e.Mode == swarm.ResolutionModeDNSRR && !slices.ContainsFunc(e.Ports, inMesh) &&
-		!cluster.HasDomain(spec.Labels) {
+	if e := spec.EndpointSpec; e != nil && e.Mode == swarm.ResolutionModeDNSRR &&
+		!slices.ContainsFunc(e.Ports, onMesh) && !cluster.HasDomain(spec.Labels) {
 		return []string{"--balance source has no effect with endpoint mode dnsrr, in which clients choose a replica " +
 			"themselves; use endpoint mode vip"}
 	}

@@ -92,10 +92,7 @@ func normalizeMode(m *swarm.ServiceMode) error {
 	if m.Replicated == nil {
 		return nil
 	}
-	if m.Replicated.Replicas == nil {
-		one := uint64(1)
-		m.Replicated.Replicas = &one
-	}
+	m.Replicated.Replicas = cmp.Or(m.Replicated.Replicas, new(uint64(1)))
 	switch n := *m.Replicated.Replicas; {
 	case int64(n) < 0:
 		return httpapi.InvalidArgumentf("Number of replicas must be non-negative")
@@ -107,14 +104,8 @@ func normalizeMode(m *swarm.ServiceMode) error {
 
 // normalizeJob fills in defaults: one task at a time, and as many completions as tasks at a time.
 func normalizeJob(j *swarm.ReplicatedJob) error {
-	if j.MaxConcurrent == nil {
-		one := uint64(1)
-		j.MaxConcurrent = &one
-	}
-	if j.TotalCompletions == nil {
-		same := *j.MaxConcurrent
-		j.TotalCompletions = &same
-	}
+	j.MaxConcurrent = cmp.Or(j.MaxConcurrent, new(uint64(1)))
+	j.TotalCompletions = cmp.Or(j.TotalCompletions, new(*j.MaxConcurrent))
 	switch {
 	case int64(*j.MaxConcurrent) < 0:
 		return httpapi.InvalidArgumentf("Maximum concurrent jobs must not be negative")
@@ -168,9 +159,7 @@ func normalizeRestart(p *swarm.RestartPolicy) error {
 		return apierror.BadRestartCondition.Mark(
 			apierror.BadRequest("invalid RestartCondition: %q", p.Condition))
 	}
-	if p.MaxAttempts == nil {
-		p.MaxAttempts = new(uint64)
-	}
+	p.MaxAttempts = cmp.Or(p.MaxAttempts, new(uint64))
 	return nil
 }
 

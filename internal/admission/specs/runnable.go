@@ -87,8 +87,10 @@ func validateLabels(spec swarm.ServiceSpec) error {
 	if err != nil {
 		return apierror.InvalidSetting.Mark(httpapi.InvalidArgumentf("%v", err))
 	}
-	if err := validateSocketLabel(spec); err != nil {
-		return err
+	// The label is meant to keep a service from the cluster's API, and would not.
+	if spec.TaskTemplate.ContainerSpec.Labels[cluster.LabelSocket] == "" && spec.Labels[cluster.LabelSocket] != "" {
+		return httpapi.InvalidArgumentf("%s must be a label of the service's containers: "+
+			"use --container-label, or labels outside of deploy in a Compose file", cluster.LabelSocket)
 	}
 	switch schedule, err := jobschedule.Parse(spec.Labels); {
 	case err != nil:

@@ -16,6 +16,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
+	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 	"github.com/miniswarm/miniswarm/simulate"
 )
@@ -125,7 +126,7 @@ func (t *Tasks) apply(w *simulate.World) (err error) {
 		return err
 	}
 	if t.Service != "" {
-		s, err := findService(w.Snapshot(), t.Service)
+		s, err := FindService(w.Snapshot(), t.Service)
 		if err != nil {
 			return err
 		}
@@ -208,7 +209,7 @@ func (e Event) changeServices(w *simulate.World) error {
 		errs = append(errs, editService(w, ref, func(p *dryrun.Service) error { p.Rollback = true; return nil }))
 	}
 	for _, ref := range e.Remove {
-		s, err := findService(w.Snapshot(), ref)
+		s, err := FindService(w.Snapshot(), ref)
 		if err == nil {
 			err = w.Commit(cluster.RemoveOf(s))
 		}
@@ -219,7 +220,7 @@ func (e Event) changeServices(w *simulate.World) error {
 
 // editService updates a service. edit gets a copy of its spec.
 func editService(w *simulate.World, ref string, edit func(*dryrun.Service) error) error {
-	s, err := findService(w.Snapshot(), ref)
+	s, err := FindService(w.Snapshot(), ref)
 	if err != nil {
 		return err
 	}
@@ -245,8 +246,8 @@ func asSent(spec swarm.ServiceSpec) (c swarm.ServiceSpec, err error) {
 	return c, nil
 }
 
-// findService returns the service with that name or id. The name of the stack may be left out if the rest is unique.
-func findService(snap *cluster.Snapshot, ref string) (*cluster.Service, error) {
+// FindService returns the service with that name or id. The name of the stack may be left out if the rest is unique.
+func FindService(snap *cluster.Snapshot, ref string) (*cluster.Service, error) {
 	if s := cmp.Or(snap.ServiceNamed(ref), snap.Service(ref)); s != nil {
 		return s, nil
 	}
@@ -285,4 +286,27 @@ func checkSize(w *simulate.World) error {
 			simulate.MaxTasks, tasks)
 	}
 	return nil
+}
+
+// setRebalance turns automatic rebalancing on or off. A duration is its quiet time, and turns it on.
+func (e Event) setRebalance(w *simulate.World) error {
+	if e.Rebalance == "" {
+		return nil
+	}
+	c := *w.Snapshot().Cluster()
+	c.Spec.Labels = make(map[string]string)
+	maps.Copy(c.Spec.Labels, w.Snapshot().Cluster().Spec.Labels)
+	c.Spec.Labels[cluster.LabelRebalance] = strings.ToLower(e.Rebalance)
+	if quiet, err := ParseDuration(e.Rebalance); err == nil {
+		c.Spec.Labels[cluster.LabelRebalance], c.Spec.Labels[cluster.LabelRebalanceAfter] = "auto", quiet.String()
+	}
+	switch quiet, err := orchestrator.RebalanceAfter(c.Spec.Labels); {
+	case err != nil:
+		return fmt.Errorf("invalid rebalance %q: use auto, off, or a quiet time of at least 1s", e.Rebalance)
+	case quiet == 0:
+		w.Notef("automatic rebalancing is off")
+	default:
+		w.Notef("the cluster rebalances when no node has changed for %s", quiet)
+	}
+	return w.Commit(cluster.UpdateOf(&c))
 }

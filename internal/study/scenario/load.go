@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 	"github.com/miniswarm/miniswarm/internal/study/queueing"
 	"github.com/miniswarm/miniswarm/simulate"
@@ -85,7 +84,7 @@ func (c *LoadChange) prepare(dir string) error {
 // Apply implements [simulate.Event].
 func (l Loads) Apply(w *simulate.World) error {
 	for _, name := range slices.Sorted(maps.Keys(l)) {
-		s, err := findService(w.Snapshot(), name)
+		s, err := FindService(w.Snapshot(), name)
 		if err != nil {
 			return err
 		}
@@ -120,11 +119,6 @@ func (c *LoadChange) Changed(l queueing.Load, level float64) queueing.Load {
 		l.Users = c.Users != nil
 	}
 	return l
-}
-
-// FindService returns the service that a scenario would mean by that name.
-func FindService(snap *cluster.Snapshot, ref string) (*cluster.Service, error) {
-	return findService(snap, ref)
 }
 
 // hasLoad reports whether the scenario gives any service a load.

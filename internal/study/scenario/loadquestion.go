@@ -21,7 +21,7 @@ func (q Question) loadService() string {
 }
 
 func (q Question) answerAboutLoad(f simulate.Frame) (Answer, error) {
-	s, err := findService(f.Snapshot, q.loadService())
+	s, err := FindService(f.Snapshot, q.loadService())
 	if err != nil {
 		return Answer{}, err
 	}

@@ -135,7 +135,7 @@ func (q Question) Answer(frames []simulate.Frame) (Answer, error) {
 		}
 		return a, err
 	}
-	s, err := findService(f.Snapshot, cmp.Or(q.Running, q.Waiting, q.Spread, q.Update))
+	s, err := FindService(f.Snapshot, cmp.Or(q.Running, q.Waiting, q.Spread, q.Update))
 	switch {
 	case err != nil:
 		return Answer{}, err
@@ -201,7 +201,7 @@ func findTask(snap *cluster.Snapshot, ref string) (*cluster.Task, error) {
 		return nil, fmt.Errorf("there is no task %q: name a replica as SERVICE.NUMBER, "+
 			"or SERVICE.NODE for a global service", ref)
 	}
-	s, err := findService(snap, service)
+	s, err := FindService(snap, service)
 	if err != nil {
 		return nil, err
 	}
@@ -217,4 +217,20 @@ func findTask(snap *cluster.Snapshot, ref string) (*cluster.Task, error) {
 		return nil, fmt.Errorf("service %s has no replica %s", s.Spec.Name, slot)
 	}
 	return newest, nil
+}
+
+// runsOf answers how many runs of a job have begun.
+func runsOf(snap *cluster.Snapshot, ref string) (Answer, error) {
+	s, err := FindService(snap, ref)
+	if err != nil {
+		return Answer{}, err
+	}
+	if s.JobStatus == nil {
+		return Answer{}, fmt.Errorf("%s is no job, so it has no runs: ask with \"running\"", s.Spec.Name)
+	}
+	runs := s.JobStatus.JobIteration.Index
+	if s.Spec.Labels[cluster.LabelSchedule] == "" { // its first run has the number 0
+		runs++
+	}
+	return Answer{Value: strconv.FormatUint(runs, 10)}, nil
 }

@@ -26,8 +26,8 @@ const (
 	// The bounds of the search.
 	maxAdded    = 1024
 	maxReplicas = 20_000
-	// trialTime is how long a size is tried, and settleTime how long the cluster may take to get there.
-	trialTime  = 5 * time.Second
+	// tryTime is how long a size is tried, and settleTime how long the cluster may take to get there.
+	tryTime    = 5 * time.Second
 	settleTime = time.Minute
 )
 
@@ -275,7 +275,7 @@ func (s *search) obstacle(w *simulate.World) (string, error) {
 	if err := w.SetLoad(s.service, s.load); err != nil {
 		return "", err
 	}
-	if err := runUntil(s.ctx, w, w.Now().Add(trialTime)); err != nil {
+	if err := runUntil(s.ctx, w, w.Now().Add(tryTime)); err != nil {
 		return "", err
 	}
 	replicas := w.Traffic().Replicas(s.service.ID)

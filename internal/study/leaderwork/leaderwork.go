@@ -14,13 +14,13 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// Add gives a world the duties, and returns it.
+// Add gives the leaders of a world their work, and returns the world.
 func Add(w *simulate.World) *simulate.World {
 	w.SetDuty(&leader{})
 	return w
 }
 
-// leader is what a leader remembers for its duties.
+// leader is what a leader remembers for this work.
 type leader struct {
 	jobs       jobstarter.Starter
 	rebalancer orchestrator.AutoRebalancer

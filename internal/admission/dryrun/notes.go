@@ -8,7 +8,21 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
+
+// serviceNotes returns [ServicePlan.Notes]. old is nil for a new service, and ofImage has the notes on its image.
+func serviceNotes(snap *cluster.Snapshot, old, svc *cluster.Service, ofImage []string) []string {
+	var had *swarm.ContainerSpec
+	if old != nil {
+		had = old.Spec.TaskTemplate.ContainerSpec
+	}
+	spec := svc.Spec
+	return slices.Concat(socketNotes(spec, had), specs.Warnings(spec), specs.BalanceNotes(snap, spec),
+		specs.DomainNotes(snap, spec, old), ofImage, volumeplace.Warnings(snap, old, svc),
+		specs.AutoscaleNotes(spec), specs.ErrorRateNotes(spec))
+}
 
 // socketNotes says what a service gets that begins to mount the daemon's socket. old is nil for a new service.
 func socketNotes(spec swarm.ServiceSpec, old *swarm.ContainerSpec) []string {

@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/study/leaderwork"
-	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
@@ -94,45 +92,6 @@ func findVolume(snap *cluster.Snapshot, ref string) (string, error) {
 		return "", fmt.Errorf("there is no volume %q: a node creates a volume when the first task with it starts", ref)
 	}
 	return "", fmt.Errorf("there is no volume %q; the cluster has %s", ref, simulate.List(names))
-}
-
-// setRebalance turns automatic rebalancing on or off. A duration is its quiet time, and turns it on.
-func (e Event) setRebalance(w *simulate.World) error {
-	if e.Rebalance == "" {
-		return nil
-	}
-	c := *w.Snapshot().Cluster()
-	c.Spec.Labels = make(map[string]string)
-	maps.Copy(c.Spec.Labels, w.Snapshot().Cluster().Spec.Labels)
-	c.Spec.Labels[cluster.LabelRebalance] = strings.ToLower(e.Rebalance)
-	if quiet, err := ParseDuration(e.Rebalance); err == nil {
-		c.Spec.Labels[cluster.LabelRebalance], c.Spec.Labels[cluster.LabelRebalanceAfter] = "auto", quiet.String()
-	}
-	switch quiet, err := orchestrator.RebalanceAfter(c.Spec.Labels); {
-	case err != nil:
-		return fmt.Errorf("invalid rebalance %q: use auto, off, or a quiet time of at least 1s", e.Rebalance)
-	case quiet == 0:
-		w.Notef("automatic rebalancing is off")
-	default:
-		w.Notef("the cluster rebalances when no node has changed for %s", quiet)
-	}
-	return w.Commit(cluster.UpdateOf(&c))
-}
-
-// runsOf answers how many runs of a job have begun.
-func runsOf(snap *cluster.Snapshot, ref string) (Answer, error) {
-	s, err := findService(snap, ref)
-	if err != nil {
-		return Answer{}, err
-	}
-	if s.JobStatus == nil {
-		return Answer{}, fmt.Errorf("%s is no job, so it has no runs: ask with \"running\"", s.Spec.Name)
-	}
-	runs := s.JobStatus.JobIteration.Index
-	if s.Spec.Labels[cluster.LabelSchedule] == "" { // its first run has the number 0
-		runs++
-	}
-	return Answer{Value: strconv.FormatUint(runs, 10)}, nil
 }
 
 // placeOf answers which nodes have the current data of a volume.

@@ -1,0 +1,20 @@
+// Package study is the room for looking at the cluster's decisions without changing a cluster. It has no code of its
+// own. Its packages build on package simulate, which plays the real orchestrator and scheduler in virtual time.
+//
+// "miniswarm simulate FILE" (cmd/miniswarm/simulate.go) takes this way:
+//
+//  1. Package scenario reads the file (scenario.go, decode.go), and makes a world with its nodes and its stack.
+//  2. Package leaderwork gives the world's leaders their work beside the planner: schedules, automatic rebalancing, and
+//     the moves and copies of volumes.
+//  3. Package scenario plays the events (event.go, run.go) and answers the questions (question.go).
+//  4. If a service has a load, package simload puts it on the replicas in each second, and package queueing computes
+//     what becomes of the requests. The results are samples like those of real nodes, which the real autoscaler reads.
+//  5. Package sizing plays a load again and again, to compare scaling policies (policies.go) or to find enough
+//     replicas and machines (needs.go).
+//
+// "miniswarm record" (cmd/miniswarm/record.go) is the way from a real cluster to the disk. The leader streams its
+// frames (manager/engineapi/framestream.go). Package recording masks what is private (mask.go), writes and reads the
+// frames (writer.go, reader.go), and checks that this program decides as the leader did (replay.go).
+//
+// Package ui shows the same worlds and recordings in a browser.
+package study
