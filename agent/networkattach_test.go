@@ -356,7 +356,7 @@ func TestAttachmentEndsAfterItsContainerIsDisconnected(t *testing.T) {
 		task: task,
 	}
 	create("mine")
-	r := newRunner(task, task.Status, a, slog.New(slog.DiscardHandler), func(*cluster.Task, swarm.TaskStatus) {})
+	r := newRunner(task, task.Status, a, slog.New(slog.DiscardHandler), func(*cluster.Task, protocol.TaskStatus) {})
 	r.remove()
 	if !r.run(t.Context()) || holders() != 0 {
 		t.Errorf("the task is gone, and %d containers have its address", holders())

@@ -42,7 +42,7 @@ type controller interface {
 type runner struct {
 	ctl    controller // nil for a task that can never run
 	log    *slog.Logger
-	report func(*cluster.Task, swarm.TaskStatus)
+	report func(*cluster.Task, protocol.TaskStatus)
 	// failures is shared by all runners of a worker.
 	failures *failureLog
 	// stopFirst makes run stop the container before anything else. The task had ended before the agent's restart, but
@@ -60,13 +60,14 @@ type runner struct {
 	mu        sync.Mutex              // guards all fields below
 	task      *cluster.Task           // replaced when its desired state changes
 	status    swarm.TaskStatus        // as reported
+	cause     cluster.Cause           // of the failure
 	removed   bool                    // the task is no longer assigned: stop and remove its container, then end
 	interrupt context.CancelCauseFunc // cancels the step in progress; nil if that must not be interrupted
 	moved     chan struct{}           // closed and replaced when status or removed changes
 }
 
 func newRunner(t *cluster.Task, status swarm.TaskStatus, ctl controller, log *slog.Logger,
-	report func(*cluster.Task, swarm.TaskStatus),
+	report func(*cluster.Task, protocol.TaskStatus),
 ) *runner {
 	return &runner{
 		ctl:     ctl,
@@ -302,7 +303,9 @@ func (r *runner) advance(state swarm.TaskState, message string) {
 
 // fail ends the task. The status keeps the message of the last state that the task reached, as in Swarm.
 func (r *runner) fail(err error) {
-	r.update(func(st *swarm.TaskStatus) { st.State, st.Err = stateAfterFailure(st.State), err.Error() })
+	r.update(func(st *swarm.TaskStatus) {
+		st.State, st.Err, r.cause = stateAfterFailure(st.State), err.Error(), docker.CauseOf(err)
+	})
 	t, _ := r.current()
 	r.failures.add(r.log, t.ServiceID, err)
 }
@@ -337,10 +340,13 @@ func (r *runner) update(change func(*swarm.TaskStatus)) {
 	}
 	r.status = st
 	r.notifyLocked()
-	t := r.task
+	t, report := r.task, protocol.TaskStatus{ID: r.task.ID, Status: st}
+	if r.cause != "" || len(exposed) > 0 {
+		report.Details = &cluster.StatusDetails{Cause: r.cause, ExposedPorts: exposed}
+	}
 	r.mu.Unlock()
 	r.log.Debug("task state changed", "state", st.State, "err", st.Err)
-	r.report(t, st)
+	r.report(t, report)
 	if cluster.Terminal(st.State) {
 		r.discard()
 	}

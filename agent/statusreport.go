@@ -28,22 +28,22 @@ type statusReporter struct {
 	wake           wakeup.Signal // a status has changed or was acknowledged
 	preparingDelay atomic.Int64  // see protocol.Welcome
 
-	mu     sync.Mutex                  // guards all fields below
-	latest map[string]swarm.TaskStatus // by task id
-	unsent map[string]bool             // ids of tasks whose latest status was not sent in this session
-	acked  uint64                      // number of the last batch that the leader has stored in this session
+	mu     sync.Mutex                     // guards all fields below
+	latest map[string]protocol.TaskStatus // by task id
+	unsent map[string]bool                // ids of tasks whose latest status was not sent in this session
+	acked  uint64                         // number of the last batch that the leader has stored in this session
 }
 
 func newStatusReporter() *statusReporter {
-	return &statusReporter{wake: wakeup.New(), latest: map[string]swarm.TaskStatus{}, unsent: map[string]bool{}}
+	return &statusReporter{wake: wakeup.New(), latest: map[string]protocol.TaskStatus{}, unsent: map[string]bool{}}
 }
 
 // put records a new status of a task.
-func (r *statusReporter) put(id string, st swarm.TaskStatus) {
+func (r *statusReporter) put(st protocol.TaskStatus) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.latest[id] = st
-	r.unsent[id] = true
+	r.latest[st.ID] = st
+	r.unsent[st.ID] = true
 	r.wake.Send()
 }
 
@@ -51,7 +51,7 @@ func (r *statusReporter) put(id string, st swarm.TaskStatus) {
 func (r *statusReporter) putKnown(id string, st swarm.TaskStatus) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.latest[id] = st
+	r.latest[id] = protocol.TaskStatus{ID: id, Status: st}
 }
 
 // remove forgets a task that the managers have removed.
@@ -93,7 +93,7 @@ func (r *statusReporter) awaited() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id := range r.unsent {
-		if state := r.latest[id].State; state == swarm.TaskStateRunning || state == swarm.TaskStateShutdown {
+		if state := r.latest[id].Status.State; state == swarm.TaskStateRunning || state == swarm.TaskStateShutdown {
 			return true
 		}
 	}
@@ -106,7 +106,7 @@ func (r *statusReporter) onlyPreparing() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id := range r.unsent {
-		if state := r.latest[id].State; state != swarm.TaskStateAccepted && state != swarm.TaskStatePreparing {
+		if state := r.latest[id].Status.State; state != swarm.TaskStateAccepted && state != swarm.TaskStatePreparing {
 			return false
 		}
 	}
@@ -133,7 +133,7 @@ func (r *statusReporter) takeUnsent() []protocol.TaskStatus {
 	defer r.mu.Unlock()
 	out := make([]protocol.TaskStatus, 0, len(r.unsent))
 	for _, id := range slices.Sorted(maps.Keys(r.unsent)) {
-		out = append(out, protocol.TaskStatus{ID: id, Status: r.latest[id]})
+		out = append(out, r.latest[id])
 	}
 	clear(r.unsent)
 	return out

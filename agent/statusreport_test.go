@@ -38,7 +38,7 @@ func TestPreparingWaitsForTheNextState(t *testing.T) {
 					return nil
 				})
 				for _, state := range tc.states {
-					r.put("task", swarm.TaskStatus{State: state})
+					r.put(protocol.TaskStatus{ID: "task", Status: swarm.TaskStatus{State: state}})
 					time.Sleep(step)
 				}
 				time.Sleep(time.Minute)

@@ -159,14 +159,14 @@ func (w *worker) runLocked(saved taskdb.Task) {
 	t, st := saved.Task, saved.Status
 	var r *runner
 	log := w.log.With("task", t.ID, "service", t.ServiceAnnotations.Name)
-	report := func(t *cluster.Task, st swarm.TaskStatus) {
-		w.withdrawIfFailed(t, st)
-		takeBackEdits(w, t, st)
-		w.reporter.put(t.ID, st)
+	report := func(t *cluster.Task, st protocol.TaskStatus) {
+		w.withdrawIfFailed(t, st.Status)
+		takeBackEdits(w, t, st.Status)
+		w.reporter.put(st)
 		w.save(r)
 	}
 	known := *t
-	known.Status = st
+	known.Status, known.Details = st, nil // those of the leader may belong to an earlier status
 	r = newRunner(t, st, nil, log, report)
 	r.failures = &w.failures
 	if volumeplace.First(t.Spec.ContainerSpec) != "" {

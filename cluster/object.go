@@ -188,6 +188,8 @@ type Service struct {
 	PreviousRegistryAuth string
 	// Scalings has the latest changes of the autoscaler, the oldest first.
 	Scalings []Scaling `json:",omitempty"`
+	// UpdateDetails may be nil, or left from an earlier update.
+	UpdateDetails *UpdateDetails `json:",omitempty"`
 }
 
 // Task is one attempt to run a replica. Spec, ServiceAnnotations, Endpoint and RegistryAuth are equal for all tasks of
@@ -215,7 +217,12 @@ type Task struct {
 	// Attempts counts the restarts that led to this task since AttemptsSince. It is only used if the restart policy
 	// allows more restarts than are counted in the slot's history, and 0 otherwise.
 	Attempts      int
-	AttemptsSince time.Time // also set on a task with which an update tries a slot again that was down or had failed
+	AttemptsSince time.Time
+	// Retry is set if an update tries a slot again with this task, because the slot was down or had failed. A cluster
+	// that stores no details sets AttemptsSince instead.
+	Retry bool `json:",omitempty"`
+	// Details belong to Status, and may be nil.
+	Details *StatusDetails `json:",omitempty"`
 }
 
 // OptionAddress is the driver option of a network attachment with the IP address that the user chose. Docker's API has

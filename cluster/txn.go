@@ -103,6 +103,8 @@ type TaskPatch struct {
 	DesiredState swarm.TaskState
 	// Status replaces the status if its state is not earlier than the stored one.
 	Status *swarm.TaskStatus
+	// Details replace the stored ones together with Status, even if they are nil.
+	Details *StatusDetails `json:",omitempty"`
 	// AppliedAt is the leader's clock for a status report.
 	AppliedAt time.Time
 	// NodeID assigns the task to a node. A patch with a NodeID does nothing if the task already has a node.
@@ -193,7 +195,7 @@ func (p *TaskPatch) apply(t *Task) *Task {
 		c.DesiredState, changed = p.DesiredState, true
 	}
 	if p.Status != nil && !Before(p.Status.State, t.Status.State) {
-		c.Status, changed = *p.Status, true
+		c.Status, c.Details, changed = *p.Status, p.Details, true
 		if p.Status.ContainerStatus == nil {
 			c.Status.ContainerStatus = t.Status.ContainerStatus
 		}

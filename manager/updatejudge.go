@@ -1,11 +1,13 @@
 package manager
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/internal/service/errorrate"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/orchestrator"
 )
 
@@ -20,14 +22,21 @@ func judgeUpdates(
 		}
 		var tallies map[uint64][]usage.Tally
 		readUsage(func(h *usage.History) { tallies = h.Tallies(svc.ID) })
-		switch j := errorrate.Judge(snap, svc, tallies, now); {
-		case j.Failure != "":
-			changed = append(changed, orchestrator.FailUpdate(snap, svc, j.Failure))
-		case j.Message != "":
-			next, status := *svc, *svc.UpdateStatus
-			status.Message, next.UpdateStatus = j.Message, &status
-			changed = append(changed, &next)
+		if j := errorrate.Judge(snap, svc, tallies, now); j.Result != "" {
+			changed = append(changed, withJudgement(snap, svc, j))
 		}
 	}
 	return changed
+}
+
+// withJudgement returns a copy of the service whose update has the judgement.
+func withJudgement(snap *cluster.Snapshot, svc *cluster.Service, j errorrate.Judgement) *cluster.Service {
+	next := new(*svc)
+	if j.Failure != "" {
+		next = orchestrator.FailUpdate(snap, svc, j.Failure)
+	}
+	status, details := *next.UpdateStatus, statuscode.UpdateOf(next)
+	status.Message, details.ErrorRate = cmp.Or(j.Message, status.Message), j.Result
+	statuscode.SetUpdate(snap, next, status, details)
+	return next
 }

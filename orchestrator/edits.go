@@ -126,11 +126,27 @@ func (e *edits) setStatus(t *cluster.Task, state swarm.TaskState, message, err s
 	p := e.patchOf(t)
 	status := t.Status
 	status.Timestamp, status.State, status.Message, status.Err = e.now, state, message, err
-	p.task.Status, p.diff.Status = status, &status
+	if state != t.Status.State || !cluster.Terminal(state) { // new words for an end do not change its cause
+		p.task.Details = nil
+	}
+	p.task.Status, p.diff.Status, p.diff.Details = status, &status, p.task.Details
 	if cluster.Terminal(state) != cluster.Terminal(t.Status.State) {
 		e.updateAccounts(t, p.task)
 	}
 	return p.task
+}
+
+// setCause adds a cause to the status that the pass has given a task. It does nothing if the status stays as stored.
+func (e *edits) setCause(t *cluster.Task, cause cluster.Cause) {
+	if cause == "" || !e.snap.StoresDetails() {
+		return
+	}
+	details := &cluster.StatusDetails{Cause: cause}
+	if t.CreatedAt.IsZero() {
+		t.Details = details
+	} else if p := e.patches[t.ID]; p != nil && p.diff.Status != nil {
+		p.task.Details, p.diff.Details = details, details
+	}
 }
 
 // shutdown ends a task and keeps its record. A task that has no node yet ends at once.

@@ -41,7 +41,7 @@ func (x *pass) withdrawUnstarted(sl *slot) {
 		if x.keepsSpecOf(sl.service, old) {
 			copySpec(t, old)
 		}
-		t.Attempts, t.AttemptsSince = old.Attempts, old.AttemptsSince
+		t.Attempts, t.AttemptsSince, t.Retry = old.Attempts, old.AttemptsSince, old.Retry
 		sl.tasks[i] = t
 		x.recordFor(Restart, sl.service, t.ID, why)
 	}

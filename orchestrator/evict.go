@@ -56,6 +56,7 @@ func (x *pass) evict(n *node) {
 			continue
 		}
 		x.setStatus(t, swarm.TaskStateRejected, statuscode.Evicted.Text(), status)
+		x.setCause(t, cluster.CauseEvicted)
 		x.recordFor(Reject, s, t.ID, fmt.Sprintf("node %s %s", hostname(n), why))
 		x.changedNodes[n.id] |= nodeDescription // check again until the change is committed
 		s.dirty[x.slotOf(s, t)] = struct{}{}

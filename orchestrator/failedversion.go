@@ -100,7 +100,7 @@ func NeverWorked(snap *cluster.Snapshot, s *cluster.Service, now time.Time) bool
 	if updateState(s) != swarm.UpdateStatePaused || modeOf(s).job() {
 		return false
 	}
-	if errorrate.Failed(&s.Service) {
+	if errorrate.Failed(s) {
 		return true
 	}
 	monitor, worked := updateConfig(&service{obj: s}).Monitor, false

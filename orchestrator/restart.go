@@ -64,7 +64,7 @@ func restarted(t *cluster.Task) bool { return !t.StartAfter.IsZero() }
 
 // usesAttempt reports whether the task's end was its own doing. Only such ends use up the attempts of a restart policy.
 func usesAttempt(t *cluster.Task) bool {
-	return endedByItself(t) && !statuscode.Evicted.In(t.Status.Message) && !t.EndedWithEngine()
+	return endedByItself(t) && statuscode.CauseOf(t) != cluster.CauseEvicted && !t.EndedWithEngine()
 }
 
 // usedAttempt reports whether the task has used up an attempt of its slot: it has ended by itself, and not after the

@@ -274,7 +274,7 @@ func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, 
 	x.assumeVolumes(t, pl.NodeID, true)
 	if t.CreatedAt.IsZero() {
 		t.NodeID, t.NetworksAttachments, t.GenericResources = pl.NodeID, attachments, pl.GenericResources
-		t.Status = swarm.TaskStatus{Timestamp: x.now, State: swarm.TaskStateAssigned, Message: message}
+		t.Status, t.Details = swarm.TaskStatus{Timestamp: x.now, State: swarm.TaskStateAssigned, Message: message}, nil
 		return ""
 	}
 	status := swarm.TaskStatus{Timestamp: x.now, State: swarm.TaskStateAssigned, Message: message}
@@ -283,7 +283,7 @@ func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, 
 	if c.NodeID == "" {
 		c.NodeID, p.diff.NodeID = pl.NodeID, pl.NodeID
 	}
-	c.Status, p.diff.Status = status, &status
+	c.Status, p.diff.Status, c.Details, p.diff.Details = status, &status, nil, nil
 	c.NetworksAttachments, p.diff.NetworksAttachments = attachments, attachments
 	c.GenericResources, p.diff.GenericResources = pl.GenericResources, pl.GenericResources
 	return ""
@@ -293,7 +293,7 @@ func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, 
 func (x *pass) keepPending(s *service, t *cluster.Task, state swarm.TaskState, message, err string) {
 	advised := err + nextStep(t, err)
 	if t.CreatedAt.IsZero() {
-		t.Status = swarm.TaskStatus{Timestamp: x.now, State: state, Message: message, Err: advised}
+		t.Status, t.Details = swarm.TaskStatus{Timestamp: x.now, State: state, Message: message, Err: advised}, nil
 		return
 	}
 	if cluster.Before(state, t.Status.State) {

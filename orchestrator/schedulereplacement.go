@@ -40,7 +40,7 @@ func (x *pass) scheduleReplacements(s *service, tasks []*cluster.Task) (others [
 	// A task that waits for its predecessor may use what the predecessor has. The two count as one on a common node,
 	// but only here: other tasks must not get what the predecessor still uses.
 	var lenders []*cluster.Task
-	schedule := func(t *cluster.Task, v volumeplace.Verdict, preferred string, why *scheduler.Decision) {
+	schedule := func(t *cluster.Task, v volumeplace.Destination, preferred string, why *scheduler.Decision) {
 		old := x.predecessor(s, t)
 		if old == nil || !waitsFor(t, old) {
 			x.scheduleOne(s, t, v, preferred, why)
@@ -56,9 +56,9 @@ func (x *pass) scheduleReplacements(s *service, tasks []*cluster.Task) (others [
 	var free []*cluster.Task
 	alike := false // the volumes leave the remaining tasks without a home to the scheduler
 	for _, t := range tasks {
-		var v volumeplace.Verdict
+		var v volumeplace.Destination
 		if !alike || len(t.Labels) > 0 {
-			v = x.verdict(s, t)
+			v = x.destination(s, t)
 			alike = alike || v.Alike && len(v.Avoid) == 0
 		}
 		// The first task of a job decides for the others, which need the same volume.
@@ -78,7 +78,7 @@ func (x *pass) scheduleReplacements(s *service, tasks []*cluster.Task) (others [
 		lenders = nil
 		nodes, why := x.evenNodes(s, free)
 		for i, t := range free {
-			schedule(t, volumeplace.Verdict{}, nodes[i], why)
+			schedule(t, volumeplace.Destination{}, nodes[i], why)
 		}
 	}
 	x.countAgain(lenders)
@@ -132,7 +132,7 @@ func (x *pass) evenNodes(s *service, tasks []*cluster.Task) ([]string, *schedule
 // fits there, or else the best one. The decision is nil unless the scheduler chose. If no node is booked, lack says
 // why.
 func (x *pass) bookNode(
-	s *service, t *cluster.Task, v volumeplace.Verdict, preferred string,
+	s *service, t *cluster.Task, v volumeplace.Destination, preferred string,
 ) (pl scheduler.Placement, d *scheduler.Decision, lack string) {
 	switch node := x.requiredNode(s, t); {
 	case v.Wait != "":
@@ -166,7 +166,7 @@ func (x *pass) bookNode(
 // scheduleOne assigns a task to a node and returns the node, "" if the task stays pending. why explains the preferred
 // node.
 func (x *pass) scheduleOne(
-	s *service, t *cluster.Task, v volumeplace.Verdict, preferred string, why *scheduler.Decision,
+	s *service, t *cluster.Task, v volumeplace.Destination, preferred string, why *scheduler.Decision,
 ) string {
 	pl, decision, lack := x.bookNode(s, t, v, preferred)
 	if lack != "" {
@@ -174,6 +174,7 @@ func (x *pass) scheduleOne(
 			x.assumeVolumes(t, v.Node, false) // the next replica must not wait for the same volume
 		}
 		x.keepPending(s, t, swarm.TaskStatePending, messagePending, lack)
+		x.setCause(t, v.Cause)
 		if t.CreatedAt.IsZero() {
 			x.record(Decision{Kind: Wait, ServiceID: s.id, Tasks: []string{t.ID}, Reason: lack, Placement: decision})
 		}

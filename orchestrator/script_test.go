@@ -33,7 +33,9 @@ func TestScripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := runScript(t, string(text))
+			s := newSim(t)
+			s.check = func() { checkAddresses(t, s.state.Snapshot()) }
+			got := s.runScript(string(text))
 			if *rewrite {
 				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 					t.Fatal(err)
@@ -54,9 +56,7 @@ func TestScripts(t *testing.T) {
 
 // runScript returns the script with the output of every command renewed. A command is a line, its output what follows
 // up to an empty line; lines beginning with # are for the reader.
-func runScript(t *testing.T, text string) string {
-	s := newSim(t)
-	s.check = func() { checkAddresses(t, s.state.Snapshot()) }
+func (s *sim) runScript(text string) string {
 	var out strings.Builder
 	output := false
 	for _, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
@@ -71,7 +71,7 @@ func runScript(t *testing.T, text string) string {
 			s.take()
 			extra, err := s.command(strings.Fields(line))
 			if err != nil {
-				t.Fatalf("%s: %v", line, err)
+				s.t.Fatalf("%s: %v", line, err)
 			}
 			out.WriteString(line + "\n" + s.take() + extra)
 			output = true

@@ -29,8 +29,16 @@ type trial struct {
 }
 
 // isRetry reports whether an update created the task for a slot that had failed. The attempts of the slot begin anew
-// with such a task; no other task of an update has an AttemptsSince.
-func isRetry(t *cluster.Task) bool { return !restarted(t) && !t.AttemptsSince.IsZero() }
+// with such a task.
+func isRetry(t *cluster.Task) bool { return !restarted(t) && (t.Retry || !t.AttemptsSince.IsZero()) }
+
+// markRetry makes a new task a retry. Without the field, the mark is an AttemptsSince: no other task of an update has
+// one.
+func (e *edits) markRetry(t *cluster.Task) {
+	if t.Retry = e.snap.StoresDetails(); !t.Retry {
+		t.AttemptsSince = e.now
+	}
+}
 
 // followsFailure reports whether t restarts a task that ended by itself. old is the task that t replaces. It is nil if
 // the history is too short, and it is an earlier task if the failed one was held back.
@@ -105,7 +113,8 @@ func (x *pass) resumeCutOff(s *service, t *cluster.Task, stored []*cluster.Task)
 	}
 	newestFirst(stored)
 	if last := x.planned(stored[0]); last != nil && last.DesiredState == swarm.TaskStateShutdown {
-		t.Replaces, t.AttemptsSince = cmp.Or(t.Replaces, last.ID), x.now // see isRetry
+		t.Replaces = cmp.Or(t.Replaces, last.ID)
+		x.markRetry(t)
 		s.trials[t.Slot] = trial{}
 	}
 }

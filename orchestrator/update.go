@@ -152,7 +152,7 @@ func (x *pass) advanceUpdate(s *service) {
 	free := max(0, workers-working)
 	for _, num := range trials.retry[:min(free, len(trials.retry))] {
 		if t := x.updateSlot(s, num, s.startsFirst() || s.guarded(num)); t != nil {
-			t.AttemptsSince = x.now // see isRetry
+			x.markRetry(t)
 		}
 		free--
 	}
@@ -184,7 +184,7 @@ func (x *pass) writeUpdateStatus(s *service, trials openTrials) bool {
 		status = *s.obj.UpdateStatus
 		status.StartedAt = cmp.Or(status.StartedAt, new(s.updateStarted))
 	}
-	// The message of a rollback says why there is one. That reason stays.
+	// The message of a rollback says why there is one. That reason stays, as do the details.
 	base, _, _ := statuscode.UpdateWaits.Cut(status.Message)
 	base, _, _ = statuscode.InProgress.Cut(base)
 	obstacle, final := s.unallocated, false
@@ -202,6 +202,7 @@ func (x *pass) writeUpdateStatus(s *service, trials openTrials) bool {
 	case final:
 		status.State, status.Message = pause, statuscode.Paused.Text(word)+": "+obstacle
 		x.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})
+		x.editService(s).UpdateDetails = nil
 	case obstacle != "":
 		status.Message = strings.TrimPrefix(base+"; "+statuscode.UpdateWaits.Text(word, obstacle), "; ")
 	default:
@@ -284,20 +285,21 @@ func (x *pass) updateSlot(s *service, num int, startFirst bool) *cluster.Task {
 
 // completeUpdate ends an update that has nothing left to do.
 func (x *pass) completeUpdate(s *service) {
-	status := *s.obj.UpdateStatus
+	status, details := *s.obj.UpdateStatus, statuscode.UpdateOf(s.obj)
 	at := x.now
 	status.CompletedAt = &at
 	status.State, status.Message = swarm.UpdateStateCompleted, statuscode.Completed.Text("update")
 	if s.rollingBack() {
 		status.State, status.Message = swarm.UpdateStateRollbackCompleted, statuscode.Completed.Text("rollback")
-		if why := s.obj.UpdateStatus.Message; statuscode.RolledBack.In(why) {
-			status.Message += ": " + why
+		if details.RolledBack {
+			status.Message += ": " + s.obj.UpdateStatus.Message
 		}
 	} else if errorrate.Judging(&s.obj.Service) {
-		// Without a note, no leader has judged it.
-		note := statuscode.ErrorRateNote.Object(s.obj.UpdateStatus.Message)
-		status.Message += "; " + cmp.Or(note, statuscode.ErrorRateUnjudged.Text())
+		details.ErrorRate = cmp.Or(details.ErrorRate, cluster.ErrorRateUnjudged) // no leader may have judged it
+		status.Message += "; " + statuscode.NoteOn(details.ErrorRate)
+	} else {
+		details.ErrorRate = "" // the limit was taken away during the update
 	}
-	x.editService(s).UpdateStatus = &status
+	statuscode.SetUpdate(x.snap, x.editService(s), status, details)
 	x.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})
 }

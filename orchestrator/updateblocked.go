@@ -85,7 +85,7 @@ func (s *service) nothingStarted() bool {
 
 // mayFindNode reports whether a pending task fits somewhere now, or may fit on a node that is down.
 func (x *pass) mayFindNode(s *service, t *cluster.Task) bool {
-	v := x.verdict(s, t)
+	v := x.destination(s, t)
 	if pl, _, lack := x.bookNode(s, t, v, ""); lack == "" {
 		x.accounts.Unbook([]scheduler.Placement{pl})
 		return true

@@ -90,7 +90,7 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 	}
 	c := x.editService(s)
 	failUpdate(x.snap, c, config.FailureAction == swarm.UpdateFailureActionRollback && !x.onlyRetried(s, last),
-		statuscode.TaskFailed.Text(last.ID))
+		statuscode.TaskFailed.Text(last.ID), last.ID)
 	x.record(Decision{Kind: Update, ServiceID: s.id, Tasks: []string{last.ID}, Reason: c.UpdateStatus.Message})
 	return true
 }
@@ -99,12 +99,12 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 // It is for failures that tasks do not show. why continues the words "update paused".
 func FailUpdate(snap *cluster.Snapshot, s *cluster.Service, why string) *cluster.Service {
 	failed := *s
-	failUpdate(snap, &failed, updateConfig(&service{obj: s}).FailureAction == swarm.UpdateFailureActionRollback, why)
+	failUpdate(snap, &failed, updateConfig(&service{obj: s}).FailureAction == swarm.UpdateFailureActionRollback, why, "")
 	return &failed
 }
 
-func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why string) {
-	status := *c.UpdateStatus
+func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why, failedTask string) {
+	status, details := *c.UpdateStatus, cluster.UpdateDetails{FailedTask: failedTask}
 	did, note := statuscode.Paused.Text("update"), ""
 	switch {
 	case status.State == swarm.UpdateStateRollbackStarted:
@@ -115,6 +115,7 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why s
 		status.State = swarm.UpdateStateRollbackStarted
 		c.Spec = settings.KeepScaled(*c.PreviousSpec, &c.Spec)
 		note = dropTakenDomains(snap, c)
+		details.RolledBack, details.Why = true, why+note
 		c.SpecVersion, c.RegistryAuth = c.PreviousSpecVersion, c.PreviousRegistryAuth
 		c.PreviousSpec, c.PreviousSpecVersion, c.PreviousRegistryAuth = nil, swarm.Version{}, ""
 	default:
@@ -122,5 +123,5 @@ func failUpdate(snap *cluster.Snapshot, c *cluster.Service, rollBack bool, why s
 		status.State = swarm.UpdateStatePaused
 	}
 	status.Message = did + " " + why + note
-	c.UpdateStatus = &status
+	statuscode.SetUpdate(snap, c, status, details)
 }

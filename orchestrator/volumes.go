@@ -94,17 +94,17 @@ func (x *pass) vacateNode(sl *slot) bool {
 	return true
 }
 
-// verdict returns where the volumes of a task allow it to run.
-func (x *pass) verdict(s *service, t *cluster.Task) volumeplace.Verdict {
+// destination returns where the volumes of a task allow it to run.
+func (x *pass) destination(s *service, t *cluster.Task) volumeplace.Destination {
 	if s.mode.perNode() {
-		return volumeplace.Verdict{}
+		return volumeplace.Destination{}
 	}
 	return x.volumes.Decide(x.snap, s.obj, t)
 }
 
 // bookVolumeNode books the node that has the task's data, or returns why the task waits.
 func (x *pass) bookVolumeNode(
-	s *service, t *cluster.Task, v volumeplace.Verdict,
+	s *service, t *cluster.Task, v volumeplace.Destination,
 ) (pl scheduler.Placement, lack string) {
 	n := x.nodes[v.Node]
 	switch {

@@ -163,7 +163,7 @@ func NewController(rt *Runtime, t *cluster.Task) (*Controller, error) {
 	c.ports = t.Status.PortStatus
 	c.Readiness = &Readiness{changed: wakeup.New()}
 	_, c.ipv6 = protocol.CutIPv6(t.Status.Message)
-	_, c.exposed = protocol.CutExposedPorts(t.Status.Message)
+	c.exposed = protocol.ExposedPortsOf(t)
 	return c, nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
@@ -135,7 +136,7 @@ func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have
 		lack = now
 		age := time.Since(started)
 		if age >= timeout {
-			return errors.New(statuscode.ReadyTimeout.Text(timeout, lack))
+			return readyTimeoutError(statuscode.ReadyTimeout.Text(timeout, lack))
 		}
 		if age >= listenLimit {
 			c.showProblem("not ready yet: " + lack)
@@ -151,6 +152,19 @@ func (c *Controller) awaitReadiness(ctx context.Context, sub *Subscription, have
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// readyTimeoutError is the result of a container that has not become ready in time.
+type readyTimeoutError string
+
+func (e readyTimeoutError) Error() string { return string(e) }
+
+// CauseOf returns the cause that a controller's error stands for, "" for none.
+func CauseOf(err error) cluster.Cause {
+	if _, late := errors.AsType[readyTimeoutError](err); late {
+		return cluster.CauseReadyTimeout
+	}
+	return ""
 }
 
 func (c *Controller) showProblem(text string) {

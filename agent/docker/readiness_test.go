@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -136,6 +137,9 @@ func TestStartWaitsUntilAReplicaDoesWhatTheOldOnesDid(t *testing.T) {
 					b.must(err)
 				} else {
 					b.wantErr(err, c.fails)
+					if (docker.CauseOf(err) == cluster.CauseReadyTimeout) != strings.HasPrefix(c.fails, late) {
+						b.Errorf("the cause is %q", docker.CauseOf(err))
+					}
 				}
 				if d := time.Since(began); d < c.min || d > c.max {
 					b.Errorf("it took %s, want %s to %s", d, c.min, c.max)

@@ -3,11 +3,13 @@ package protocol
 import (
 	"strconv"
 	"strings"
+
+	"github.com/miniswarm/miniswarm/cluster"
 )
 
 // ExposedPorts are the TCP ports that the image of a running task exposes, which only its node knows. Agents report
-// them for tasks on the ingress network in the status message, before [IPv6]: a domain may come later, and until then
-// the cluster must store nothing that an older manager cannot read.
+// them for tasks on the ingress network, because a domain may come later. They are in the details of the status, and
+// for older nodes and clusters also in its message, before [IPv6].
 type ExposedPorts []uint16
 
 const (
@@ -15,6 +17,15 @@ const (
 	// MaxExposedPorts is how many ports a message has. An image may expose a range of thousands.
 	MaxExposedPorts = 8
 )
+
+// ExposedPortsOf returns the ports that a task's node has reported.
+func ExposedPortsOf(t *cluster.Task) ExposedPorts {
+	if t.Details != nil && len(t.Details.ExposedPorts) > 0 {
+		return t.Details.ExposedPorts
+	}
+	_, ports := CutExposedPorts(t.Status.Message)
+	return ports
+}
 
 // CutExposedPorts splits the message of a task's status. plain has neither the ports nor [IPv6].
 func CutExposedPorts(message string) (plain string, ports ExposedPorts) {

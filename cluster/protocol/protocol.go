@@ -167,6 +167,8 @@ type Status struct {
 type TaskStatus struct {
 	ID     string
 	Status swarm.TaskStatus
+	// Details may be nil. Older agents send none, and older leaders ignore them.
+	Details *cluster.StatusDetails `json:",omitempty"`
 }
 
 // UnhealthyText is the error of a task whose container has failed its health check. The text is Swarm's.

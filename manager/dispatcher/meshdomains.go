@@ -26,7 +26,7 @@ func (d *serviceDomains) addPorts(b *protocol.Backend, t *cluster.Task) {
 	if len(d.list) == 0 {
 		return
 	}
-	_, exposed := protocol.CutExposedPorts(t.Status.Message)
+	exposed := protocol.ExposedPortsOf(t)
 	own, known := d.own[t.SpecVersion.Index]
 	if !known {
 		if own = d.otherPorts(t, exposed); d.own == nil {

@@ -71,7 +71,11 @@ func (s *session) commitReports(ctx context.Context, batch []protocol.Status) er
 			if sameStatus(stored.Status, t.Status) {
 				continue
 			}
-			txn.Changes = append(txn.Changes, cluster.PatchTask(t.ID, cluster.TaskPatch{Status: &t.Status, AppliedAt: now}))
+			patch := cluster.TaskPatch{Status: &t.Status, AppliedAt: now}
+			if snap.StoresDetails() {
+				patch.Details = t.Details
+			}
+			txn.Changes = append(txn.Changes, cluster.PatchTask(t.ID, patch))
 		}
 	}
 	if len(txn.Changes) == 0 {

@@ -58,7 +58,7 @@ func checkReplacedPort(snap *cluster.Snapshot, domains []cluster.Domain, old *cl
 		return nil
 	}
 	for t := range snap.TasksOfService(old.ID) {
-		if _, exposed := protocol.CutExposedPorts(t.Status.Message); t.Running() && len(exposed) != 1 {
+		if t.Running() && len(protocol.ExposedPortsOf(t)) != 1 {
 			return apierror.DomainUnservable.Mark(httpapi.InvalidArgumentf("port %d would close, and the domain %s "+
 				"names no port and may find none in the image: write it as %[2]s:%d", ports[at].PublishedPort, domains[i],
 				ports[at].TargetPort))
@@ -146,8 +146,7 @@ func checkRunningImage(snap *cluster.Snapshot, spec swarm.ServiceSpec, old *clus
 		if t.Status.State != swarm.TaskStateRunning || !t.Wanted() {
 			continue
 		}
-		_, exposed := protocol.CutExposedPorts(t.Status.Message)
-		err := domain.CheckPorts(domains, exposed)
+		err := domain.CheckPorts(domains, protocol.ExposedPortsOf(t))
 		if replaced, _ := t.Differs(next); replaced || err == nil {
 			continue
 		}

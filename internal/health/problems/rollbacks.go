@@ -19,16 +19,12 @@ const rollbackShown = 24 * time.Hour
 // rolledBack finds an update that the cluster has taken back by itself. Any further update clears that status. The
 // subject has the update's time, so that each attempt is reported.
 func rolledBack(snap *cluster.Snapshot, s *cluster.Service, now time.Time) []Finding {
-	u, name := s.UpdateStatus, s.Spec.Name
-	_, message, completed := statuscode.Completed.Cut(u.Message)
-	if !completed {
-		message, _, _ = statuscode.UpdateWaits.Cut(u.Message)
-	}
-	_, why, found := statuscode.RolledBack.Cut(strings.TrimPrefix(message, ": "))
-	if !found || u.CompletedAt != nil && now.Sub(*u.CompletedAt) > rollbackShown {
+	u, details, name := s.UpdateStatus, statuscode.UpdateOf(s), s.Spec.Name
+	if !details.RolledBack || u.CompletedAt != nil && now.Sub(*u.CompletedAt) > rollbackShown {
 		return nil
 	}
-	if t := snap.Task(statuscode.TaskFailed.Object(why)); t != nil && t.Status.Err != "" {
+	why := strings.TrimSuffix(" "+details.Why, " ")
+	if t := snap.Task(details.FailedTask); t != nil && t.Status.Err != "" {
 		why = ": " + t.Status.Err
 	}
 	cure := fmt.Sprintf("1. Find the reason: 'miniswarm service ps %s' and 'miniswarm service logs %[1]s'. "+

@@ -66,6 +66,16 @@ func TestRollbackIsAProblemUnlessTheUserAskedForIt(t *testing.T) {
 	}
 }
 
+func TestRollbackIsFoundWhateverItsMessage(t *testing.T) {
+	now := time.Now()
+	s := &cluster.Service{UpdateDetails: &cluster.UpdateDetails{StartedAt: now, RolledBack: true, Why: "for a reason"}}
+	s.Spec.Name, s.UpdateStatus = "web", &swarm.UpdateStatus{StartedAt: &now, Message: "other words"}
+	found := rolledBack(cluster.NewState().Snapshot(), s, now)
+	if len(found) != 1 || found[0].Says != "the update of web failed and was rolled back for a reason" {
+		t.Errorf("found %+v", found)
+	}
+}
+
 func TestRollbackOfAStack(t *testing.T) {
 	failed := cluster.Release{State: cluster.ReleaseFailed, Reason: "web fails\ndetails"}
 	automatic := cluster.Release{Restores: 7, OnFailure: true}

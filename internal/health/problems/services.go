@@ -37,7 +37,7 @@ func failingServices(snap *cluster.Snapshot, now time.Time) (updates, incomplete
 		name := s.Spec.Name
 		if u := s.UpdateStatus; u != nil {
 			look := "ps"
-			if statuscode.AnswersWorse.In(u.Message) { // its tasks run
+			if statuscode.UpdateOf(s).ErrorRate == cluster.ErrorRateWorse { // its tasks run
 				look = "logs"
 			}
 			advice := "1. Find the reason: 'miniswarm service " + look + " " + name + "'. " +

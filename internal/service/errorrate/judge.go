@@ -45,17 +45,16 @@ func Judging(svc *swarm.Service) bool {
 }
 
 // Failed reports whether the service's update is paused because its new replicas answer worse.
-func Failed(svc *swarm.Service) bool {
+func Failed(svc *cluster.Service) bool {
 	u := svc.UpdateStatus
-	return u != nil && u.State == swarm.UpdateStatePaused && statuscode.AnswersWorse.In(u.Message)
+	return u != nil && u.State == swarm.UpdateStatePaused && statuscode.UpdateOf(svc).ErrorRate == cluster.ErrorRateWorse
 }
 
-// Judgement is what is to be stored about an update. At most one field is set.
+// Judgement is what is to be stored about an update. It is zero if there is nothing new.
 type Judgement struct {
-	// Failure says why the update has failed.
-	Failure string
-	// Message is the new message of an update that goes on.
-	Message string
+	Result cluster.ErrorRate
+	// Failure says why the update has failed. Otherwise, Message is the new message of the update.
+	Failure, Message string
 }
 
 // Judge judges the update of a service for which [Judging] holds, by its [usage.History.Tallies].
@@ -69,30 +68,30 @@ func Judge(snap *cluster.Snapshot, svc *cluster.Service, tallies map[uint64][]us
 		}
 		old = baseline(oldOnes, newOnes[0].Time, max(new.Requests, 4*enough(limit)))
 	}
-	message, note := svc.UpdateStatus.Message, statuscode.ErrorRateUnjudged
+	was, result := statuscode.UpdateOf(svc).ErrorRate, cluster.ErrorRateUnjudged
 	switch Compare(limit, new, old) {
 	case Worse:
-		return Judgement{Failure: statuscode.AnswersWorse.Text(fmt.Sprintf(
+		return Judgement{Result: cluster.ErrorRateWorse, Failure: statuscode.AnswersWorse.Text(fmt.Sprintf(
 			"%s requests failed, and %s with the old ones; the limit is %s more", new, old, Percent(limit)))}
 	case Fine:
-		note = statuscode.ErrorRateFine
+		result = cluster.ErrorRateFine
 	case Shared:
-		note = statuscode.ErrorRateShared
+		result = cluster.ErrorRateShared
 	case Alone:
-		note = statuscode.ErrorRateAlone
+		result = cluster.ErrorRateAlone
 	case TooFew:
-		if !watched || statuscode.ErrorRateNote.In(message) { // an earlier leader knew more
+		if !watched || was != "" { // an earlier leader knew more
 			return Judgement{}
 		}
 	}
-	if note.In(message) {
+	if result == was {
 		return Judgement{}
 	}
-	before, _, waits := statuscode.UpdateWaits.Cut(message)
-	if waits {
-		return Judgement{Message: note.Text() + "; " + strings.TrimPrefix(message[len(before):], "; ")}
+	message, note := svc.UpdateStatus.Message, statuscode.NoteOn(result)
+	if before, _, waits := statuscode.UpdateWaits.Cut(message); waits {
+		note += "; " + strings.TrimPrefix(message[len(before):], "; ")
 	}
-	return Judgement{Message: note.Text()}
+	return Judgement{Result: result, Message: note}
 }
 
 func (c Counts) plus(t usage.Tally) Counts {

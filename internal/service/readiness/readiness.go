@@ -12,7 +12,7 @@
 // Outside an update nothing holds a replica back. If it does not listen on the port of a domain, it runs with an error
 // in its status, and a deployment does not count it.
 //
-// Nothing of this is in the log, and the package does no I/O.
+// Of all this, the log has only the cause of a failure, and the package does no I/O.
 package readiness
 
 import (
@@ -23,6 +23,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
+	"github.com/miniswarm/miniswarm/internal/service/outcome"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
@@ -52,7 +53,7 @@ func Of(svc *cluster.Service, t *cluster.Task) (r protocol.Readiness, current bo
 		return r, false
 	}
 	r.Timeout, r.Domains = settings.ReadyTimeoutOf(svc.Spec.Labels), domain.Of(&svc.Spec)
-	r.Pending = r.Timeout > 0 && (updating(svc) || paused(svc)) && !hasHealthCheck(t) &&
+	r.Pending = r.Timeout > 0 && (outcome.IsUpdating(svc.Service) || paused(svc)) && !hasHealthCheck(t) &&
 		cluster.Before(t.Status.State, swarm.TaskStateReady) && len(targetsOf(t, r.Domains)) > 0
 	return r, true
 }
@@ -68,7 +69,7 @@ func FailedAlone(snap *cluster.Snapshot, svc *cluster.Service) (failed bool) {
 		if outdated && t.Running() {
 			return false
 		}
-		failed = failed || !outdated && statuscode.ReadyTimeout.In(t.Status.Err)
+		failed = failed || !outdated && statuscode.CauseOf(t) == cluster.CauseReadyTimeout
 	}
 	return failed
 }
@@ -151,7 +152,7 @@ func othersOf(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) []*
 // earlierAttempts returns the last tasks of an update's slot that do not run. One that never became ready answers with
 // what was expected of it, so that the version after a bad one is still held to the last good one.
 func earlierAttempts(snap *cluster.Snapshot, svc *cluster.Service, t *cluster.Task) (found []*cluster.Task) {
-	if !updating(svc) {
+	if !outcome.IsUpdating(svc.Service) {
 		return nil
 	}
 	for o := range snap.TasksOfSlot(svc.ID, t.Slot) {
@@ -213,11 +214,6 @@ func isOutdated(t *cluster.Task, svc *cluster.Service) (different bool) {
 func hasHealthCheck(t *cluster.Task) bool {
 	c := t.Spec.ContainerSpec
 	return c != nil && c.Healthcheck != nil && len(c.Healthcheck.Test) > 0 && c.Healthcheck.Test[0] != "NONE"
-}
-
-func updating(svc *cluster.Service) bool {
-	u := svc.UpdateStatus
-	return u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted)
 }
 
 func paused(svc *cluster.Service) bool {

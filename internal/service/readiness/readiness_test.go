@@ -182,3 +182,16 @@ func TestOnlyUpdatesCompare(t *testing.T) {
 		t.Error("a restart of the old version is compared")
 	}
 }
+
+func TestFailedAloneAsksForTheCause(t *testing.T) {
+	for cause, want := range map[cluster.Cause]bool{cluster.CauseReadyTimeout: true, "": false} {
+		svc, task := &cluster.Service{}, &cluster.Task{Details: &cluster.StatusDetails{Cause: cause}}
+		svc.ID, svc.UpdateStatus = "s", &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+		task.ID, task.ServiceID, task.Status = "t", "s", swarm.TaskStatus{State: swarm.TaskStateFailed, Err: "other words"}
+		state := cluster.NewState()
+		state.Restore(task)
+		if got := readiness.FailedAlone(state.Snapshot(), svc); got != want {
+			t.Errorf("with the cause %q: %t", cause, got)
+		}
+	}
+}

@@ -1,9 +1,8 @@
-// Package statuscode has the codes of the texts that programs act on: errors and messages of tasks, messages of
-// updates, and reasons of decisions. Writers make such a text with its code, and readers ask the code.
+// Package statuscode says what the texts of statuses mean: errors and messages of tasks, messages of updates, and
+// reasons of decisions. Writers make such a text with its [Code].
 //
-// A code is not stored, because managers of earlier releases stop at a field that they do not know. It is recognized by
-// a pattern that matches every released wording. To reword a text, change it in table.go and add an alternative to its
-// pattern; never remove one. Earlier releases recognize only the words that their own patterns have.
+// No new decision reads a text. It gets a field in [cluster.StatusDetails] or [cluster.UpdateDetails], and asks
+// [CauseOf] or [UpdateOf]. These fall back to the patterns in table.go where the field is missing.
 //
 // The texts that package cluster and its protocol export as constants stay there, and are never reworded.
 package statuscode

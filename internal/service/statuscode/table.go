@@ -1,5 +1,14 @@
 package statuscode
 
+// The patterns in this file are only for texts that come without details:
+//
+//   - what released versions have stored or send, and what a cluster stores until it has feature level 3;
+//   - what commands get through Docker's API;
+//   - what engines and registries write.
+//
+// To reword a text, change it here and add an alternative to its pattern; never remove one. Earlier releases recognize
+// only the words that their own patterns have. TestNoNewCodeReadsSentences lists who may match a pattern.
+
 // Messages of tasks. A task that has failed keeps the message of the last state that it reached.
 var (
 	Started = code("started", `^started$`)
@@ -71,10 +80,9 @@ var (
 )
 
 // Parts of the messages of updates with a greatest error rate. AnswersWorse is why one has failed. The others are notes
-// of one that goes on or is completed; ErrorRateNote matches each of them.
+// of one that goes on or is completed.
 var (
 	AnswersWorse      = code("because the new replicas answer worse: %s", `because the new replicas answer worse`)
-	ErrorRateNote     = code("", `(error rate: [^;]*)`)
 	ErrorRateFine     = code("error rate: within the limit", `error rate: within the limit`)
 	ErrorRateShared   = code("error rate: high in old and new replicas alike", `error rate: high in old and new`)
 	ErrorRateAlone    = code("error rate: high in new replicas, nothing to compare with", `error rate: high in new`)

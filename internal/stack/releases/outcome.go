@@ -41,7 +41,7 @@ func (s *Stack) judgeService(
 ) (ready bool, failure string) {
 	update := cmp.Or(svc.UpdateStatus, &swarm.UpdateStatus{})
 	switch {
-	case wentBack(svc, r) && statuscode.AnswersWorse.In(update.Message):
+	case wentBack(svc, r) && statuscode.UpdateOf(svc).ErrorRate == cluster.ErrorRateWorse:
 		return false, "its update was rolled back, because the new replicas answered worse"
 	case wentBack(svc, r):
 		return false, "its update failed and was rolled back"

@@ -13,26 +13,28 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// Verdict says where a task may run. The zero value leaves that to the scheduler.
-type Verdict struct {
+// Destination says where a task may run. The zero value leaves that to the scheduler.
+type Destination struct {
 	// Node is the only node for the task, because it has Volume.
 	Node, Volume string
 	// Wait is why the task must not start, whatever the nodes have free.
 	Wait string
+	// Cause is set for the kinds of Wait on which later decisions depend.
+	Cause cluster.Cause
 	// Prefer is a node that the task should get if it fits there.
 	Prefer string
 	// Avoid has constraints that the scheduler must add. Suit has those of other services that will need the node too.
 	Avoid, Suit []string
 	// Left has the volumes with data that the task starts without.
 	Left []Place
-	// Alike is set if the service's other replicas without a home get the same verdict.
+	// Alike is set if the service's other replicas without a home get the same destination.
 	Alike bool
 }
 
 // Place is a volume on a node.
 type Place struct{ Volume, Node string }
 
-// decision has the facts for one verdict.
+// decision has the facts for one destination.
 type decision struct {
 	*Index
 	snap        *cluster.Snapshot
@@ -47,15 +49,15 @@ type decision struct {
 }
 
 // Decide returns where a task of a replicated service or job may run.
-func (ix *Index) Decide(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task) Verdict {
+func (ix *Index) Decide(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task) Destination {
 	if First(t.Spec.ContainerSpec) == "" {
-		return Verdict{}
+		return Destination{}
 	}
 	d := decision{
 		Index: ix, snap: snap, service: s, task: t, volumes: volumesOf(t, nil), constraints: parsed(&t.Spec),
 		home: t.Labels[cluster.LabelVolumeNode], job: s.Spec.Mode.ReplicatedJob != nil,
 	}
-	var v Verdict
+	var v Destination
 	if Stays(s) {
 		v = d.withData()
 	} else {
@@ -98,12 +100,16 @@ func severalReplicas(s *cluster.Service) bool {
 		m.Replicated != nil && m.Replicated.Replicas != nil && *m.Replicated.Replicas > 1
 }
 
+func whileMoving(volume string) Destination {
+	return Destination{Wait: statuscode.VolumeMoving.Text(volume), Cause: cluster.CauseVolumeMoving}
+}
+
 // withMoves decides for a task that need not stay with its volumes, but goes along when users move one.
-func (d *decision) withMoves() (v Verdict) {
+func (d *decision) withMoves() (v Destination) {
 	for _, vol := range d.volumes {
 		switch moved := d.snap.Volume(vol.name); {
 		case moved.Held(d.home):
-			return Verdict{Wait: statuscode.VolumeMoving.Text(vol.name)}
+			return whileMoving(vol.name)
 		case moved != nil && (v.Prefer == "" || moved.OutdatedOn(d.home)):
 			v.Prefer = moved.Follow(d.home)
 		}
@@ -112,16 +118,16 @@ func (d *decision) withMoves() (v Verdict) {
 }
 
 // withData decides for a task that goes where its volumes are.
-func (d *decision) withData() Verdict {
+func (d *decision) withData() Destination {
 	var common []string // the nodes that have all volumes that exist
 	var all []Place
 	own := false // the task has a name to itself
 	for _, vol := range d.volumes {
 		sole := vol.ofSlot || !severalReplicas(d.service)
 		own = own || sole
-		nodes, wait := d.nodesFor(vol.name, sole)
-		if wait != "" {
-			return Verdict{Wait: wait}
+		nodes, moving := d.nodesFor(vol.name, sole)
+		if moving {
+			return whileMoving(vol.name)
 		}
 		if len(all) == 0 {
 			common = slices.Clone(nodes)
@@ -134,7 +140,7 @@ func (d *decision) withData() Verdict {
 	}
 	switch {
 	case len(all) > 0 && len(common) == 0:
-		return Verdict{Wait: d.apart(all)}
+		return Destination{Wait: d.apart(all)}
 	case len(all) > 0:
 		return d.oneOf(common, all)
 	}
@@ -154,36 +160,36 @@ func (d *decision) withData() Verdict {
 		d.left = append(d.left, p)
 	}
 	if !own {
-		return Verdict{Alike: d.home == ""}
+		return Destination{Alike: d.home == ""}
 	}
-	return Verdict{Prefer: cmp.Or(d.lastUsed(), d.linkedNode()), Suit: d.constraintsOfSharers()}
+	return Destination{Prefer: cmp.Or(d.lastUsed(), d.linkedNode()), Suit: d.constraintsOfSharers()}
 }
 
 // nodesFor returns the nodes whose volume of that name may be the task's. Unless the task is the sole replica with the
 // name, only its home counts.
-func (d *decision) nodesFor(name string, sole bool) (nodes []string, wait string) {
+func (d *decision) nodesFor(name string, sole bool) (nodes []string, moving bool) {
 	v := d.snap.Volume(name)
 	if d.home != "" && !d.job {
 		home := v.Follow(d.home)
 		n := d.snap.Node(home)
 		switch {
 		case v.Held(home):
-			return nil, statuscode.VolumeMoving.Text(name)
+			return nil, true
 		case home == d.home && n != nil && n.ReportsVolumes() && !d.uses[name][home].has(n) &&
 			!(slices.Contains(v.Expected(), home) && WayBack(d.snap, Place{name, home}) != ""):
 			// The volume is new in the spec, or was removed there.
 		case home == d.home && d.excludedByName(home): // nobody was told that a move would end in an empty volume
 			d.left = append(d.left, Place{name, home})
 		default:
-			return []string{home}, ""
+			return []string{home}, false
 		}
 	}
 	if !sole {
-		return nil, ""
+		return nil, false
 	}
 	nodes = d.existing(name)
 	if slices.ContainsFunc(nodes, v.Held) {
-		return nil, statuscode.VolumeMoving.Text(name)
+		return nil, true
 	}
 	var kept []string
 	for _, id := range nodes {
@@ -197,7 +203,7 @@ func (d *decision) nodesFor(name string, sole bool) (nodes []string, wait string
 			d.left = append(d.left, Place{name, id})
 		}
 	}
-	return d.inUse(name, kept), ""
+	return d.inUse(name, kept), false
 }
 
 // inUse returns those of the nodes on which a service with one replica uses the volume and the task may run, or all if
@@ -278,7 +284,7 @@ func (d *decision) anyNode(f func(*cluster.Node) bool) bool {
 }
 
 // oneOf chooses among nodes that each have all of the task's volumes.
-func (d *decision) oneOf(nodes []string, all []Place) Verdict {
+func (d *decision) oneOf(nodes []string, all []Place) Destination {
 	name := all[0].Volume
 	narrow := func(keep func(id string) bool) {
 		if kept := slices.DeleteFunc(slices.Clone(nodes), func(id string) bool { return !keep(id) }); len(kept) > 0 {
@@ -302,7 +308,7 @@ func (d *decision) oneOf(nodes []string, all []Place) Verdict {
 		}
 	}
 	if len(nodes) > 1 {
-		return Verdict{Wait: d.ambiguous(name, nodes)}
+		return Destination{Wait: d.ambiguous(name, nodes)}
 	}
 	if !d.reports(Place{name, nodes[0]}) && d.home == "" { // another service is about to start there with nothing
 		others := slices.DeleteFunc(all, func(p Place) bool { return !d.reports(p) || p.Node == nodes[0] })
@@ -359,19 +365,19 @@ func (d *decision) unclaimed() (best Place, ok bool) {
 	}), true
 }
 
-// on returns the verdict for a task whose data is on a node.
-func (d *decision) on(p Place) Verdict {
-	v := Verdict{Node: p.Node, Volume: p.Volume}
+// on returns the destination for a task whose data is on a node.
+func (d *decision) on(p Place) Destination {
+	v := Destination{Node: p.Node, Volume: p.Volume}
 	n := d.snap.Node(p.Node)
 	switch why, outdated := Barred(d.snap, d.task, p.Node); {
 	case outdated:
 		v.Wait = statuscode.VolumeUndecided.Text(why + "; 'miniswarm volume ls' shows where its volumes are")
 	case why != "":
-		v.Wait = why
+		v.Wait, v.Cause = why, cluster.CauseVolumeMoving
 	case n == nil:
-		v.Wait = d.lost(p)
+		v.Wait, v.Cause = d.lost(p), cluster.CauseVolumeLost
 	case d.missing(p.Node) != "":
-		v.Wait = d.missing(p.Node)
+		v.Wait, v.Cause = d.missing(p.Node), cluster.CauseVolumeMissing
 	case !meets(n, d.constraints):
 		v.Wait = d.excluded(p)
 	}

@@ -27,7 +27,13 @@ func Home(t *cluster.Task) string {
 
 // neverRan reports whether its node has rejected the task. A task that was evicted may have run for long.
 func neverRan(t *cluster.Task) bool {
-	return t.Status.State == swarm.TaskStateRejected && !statuscode.Evicted.In(t.Status.Message)
+	return t.Status.State == swarm.TaskStateRejected && statuscode.CauseOf(t) != cluster.CauseEvicted
+}
+
+// lacksData reports whether the task waits because its data has gone, with its node or from it.
+func lacksData(t *cluster.Task) bool {
+	cause := statuscode.CauseOf(t)
+	return cause == cluster.CauseVolumeLost || cause == cluster.CauseVolumeMissing
 }
 
 // gaveUp reports whether the user has given up the data that the task's slot had on a removed node.
@@ -50,7 +56,7 @@ func Record(slot []*cluster.Task) (record *cluster.Task) {
 		return 0
 	}
 	for _, t := range slot {
-		if (Home(t) != "" || gaveUp(t) || statuscode.VolumeLost.In(t.Status.Err)) &&
+		if (Home(t) != "" || gaveUp(t) || lacksData(t)) &&
 			(record == nil || cmp.Or(rank(t)-rank(record), t.CreatedAt.Compare(record.CreatedAt)) > 0) {
 			record = t
 		}
@@ -66,7 +72,7 @@ func Labels(snap *cluster.Snapshot, s *cluster.Service, t *cluster.Task, slot []
 	}
 	home := Home(record)
 	// Only a change that comes after the loss was shown gives up the data.
-	waited := record.NodeID == "" && (statuscode.VolumeLost.In(record.Status.Err) || snap.Node(home) == nil)
+	waited := record.NodeID == "" && (lacksData(record) || snap.Node(home) == nil)
 	forced := t.Spec.ForceUpdate > record.Spec.ForceUpdate
 	changed := forced || !slices.Equal(constraintsOf(&t.Spec), constraintsOf(&record.Spec))
 	// Between its runs, a job has no task that waits. A forced run begins at once, so it comes after the loss.

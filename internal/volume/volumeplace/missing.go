@@ -61,7 +61,7 @@ func (d *decision) withoutMissing(name string, nodes []string) []string {
 }
 
 // vanished returns the warning for a task that starts although one of its volumes is gone, "" if none is.
-func (ix *Index) vanished(snap *cluster.Snapshot, t *cluster.Task, slot []*cluster.Task, v Verdict) string {
+func (ix *Index) vanished(snap *cluster.Snapshot, t *cluster.Task, slot []*cluster.Task, v Destination) string {
 	home := t.Labels[cluster.LabelVolumeNode]
 	for _, name := range Names(t, nil) {
 		node := ix.goneFrom(snap, name, home, slot, v)
@@ -84,7 +84,7 @@ func (ix *Index) vanished(snap *cluster.Snapshot, t *cluster.Task, slot []*clust
 }
 
 // goneFrom returns the node that has had the slot's volume and has it no more, "" if there is none.
-func (ix *Index) goneFrom(snap *cluster.Snapshot, name, home string, slot []*cluster.Task, v Verdict) string {
+func (ix *Index) goneFrom(snap *cluster.Snapshot, name, home string, slot []*cluster.Task, v Destination) string {
 	decided := snap.Volume(name)
 	for _, id := range decided.Expected() {
 		if snap.VolumeMissing(name, id) && (home == "" && v.Node == "" || id == v.Node || id == decided.Follow(home)) {

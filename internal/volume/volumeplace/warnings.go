@@ -79,12 +79,12 @@ func predict(snap *cluster.Snapshot, s *cluster.Service) (warnings []string) {
 		told = append(told, left...)
 		text := ""
 		switch {
-		case statuscode.VolumeMoving.In(v.Wait):
+		case v.Cause == cluster.CauseVolumeMoving:
 		case v.Wait != "":
 			text = "will not start: " + v.Wait
 		case vanished != "":
 			text = vanished
-		case gaveUp(t) && !gaveUp(Record(slot)) && statuscode.VolumeMissing.In(Record(slot).Status.Err):
+		case gaveUp(t) && !gaveUp(Record(slot)) && statuscode.CauseOf(Record(slot)) == cluster.CauseVolumeMissing:
 			text = "gives up the missing data of volume " + firstName(t) + ", and starts " + with(snap, v)
 		case gaveUp(t) && !gaveUp(Record(slot)) && v.Node != "":
 			text = "no longer waits for the removed node, and starts " + with(snap, v) +
@@ -132,7 +132,7 @@ func firstName(t *cluster.Task) string {
 }
 
 // with says what a task finds on its node in place of its data.
-func with(snap *cluster.Snapshot, v Verdict) string {
+func with(snap *cluster.Snapshot, v Destination) string {
 	if v.Node == "" {
 		return "with an empty volume"
 	}

@@ -22,6 +22,18 @@ var laterFields = map[string]cluster.Feature{
 	"cluster.Dependency.On":        cluster.FeatureReleaseOrder,
 	"cluster.Dependency.Condition": cluster.FeatureReleaseOrder,
 	"cluster.Release.OnFailure":    cluster.FeatureOnFailure,
+
+	"cluster.Task.Retry":                 cluster.FeatureDetails,
+	"cluster.Task.Details":               cluster.FeatureDetails,
+	"cluster.TaskPatch.Details":          cluster.FeatureDetails,
+	"cluster.StatusDetails.Cause":        cluster.FeatureDetails,
+	"cluster.StatusDetails.ExposedPorts": cluster.FeatureDetails,
+	"cluster.Service.UpdateDetails":      cluster.FeatureDetails,
+	"cluster.UpdateDetails.StartedAt":    cluster.FeatureDetails,
+	"cluster.UpdateDetails.ErrorRate":    cluster.FeatureDetails,
+	"cluster.UpdateDetails.FailedTask":   cluster.FeatureDetails,
+	"cluster.UpdateDetails.RolledBack":   cluster.FeatureDetails,
+	"cluster.UpdateDetails.Why":          cluster.FeatureDetails,
 }
 
 // laterKinds has the kinds of objects that managers of the base feature level do not know.

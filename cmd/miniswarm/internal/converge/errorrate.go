@@ -6,6 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/service/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
@@ -35,16 +36,18 @@ func (w Waiter) awaitJudgement(ctx context.Context, id string) error {
 
 // errorRateWarning says why a completed update has not shown that its error rate is within the limit, "" if it has.
 func errorRateWarning(svc swarm.Service) string {
-	switch u := svc.UpdateStatus; {
-	case u == nil || u.State != swarm.UpdateStateCompleted:
-	case statuscode.ErrorRateUnjudged.In(u.Message):
+	if u := svc.UpdateStatus; u == nil || u.State != swarm.UpdateStateCompleted {
+		return ""
+	}
+	switch statuscode.UpdateIn(svc.UpdateStatus).ErrorRate {
+	case cluster.ErrorRateUnjudged:
 		return "Warning: service " + svc.Spec.Name + " had too few requests to judge the error rate of its update, " +
 			"which went on. A longer --update-monitor collects more."
-	case statuscode.ErrorRateAlone.In(u.Message):
+	case cluster.ErrorRateAlone:
 		return fmt.Sprintf("Warning: the new replicas of service %s fail more requests than the limit allows. Its update "+
 			"went on, because the old ones had too few requests to compare with. 'miniswarm service logs %[1]s' may "+
 			"show why, and 'miniswarm service rollback %[1]s' takes it back.", svc.Spec.Name)
-	case statuscode.ErrorRateShared.In(u.Message):
+	case cluster.ErrorRateShared:
 		return "Warning: requests to service " + svc.Spec.Name + " failed with old and new replicas alike, " +
 			"so its update went on. 'miniswarm service stats' shows the errors."
 	}
@@ -55,8 +58,8 @@ func errorRateWarning(svc swarm.Service) string {
 // message tells why.
 func rolledBack(name string, update *swarm.UpdateStatus) error {
 	why := ""
-	if before, _, found := statuscode.AnswersWorse.Cut(update.Message); found {
-		why, _, _ = statuscode.UpdateWaits.Cut(" " + update.Message[len(before):])
+	if details := statuscode.UpdateIn(update); details.ErrorRate == cluster.ErrorRateWorse {
+		why = " " + details.Why
 	}
 	return fmt.Errorf("the update of service %s failed and was rolled back%s", name, why)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/tasklist"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
@@ -165,10 +166,10 @@ func (m *serviceMonitor) report(ctx context.Context, w Waiter, svc swarm.Service
 	case errors.Is(err, outcome.ErrPortClosed):
 		lines = append(lines, "The replicas keep running. Correct the port or the program; if it only needs more time, "+
 			"raise --update-ready-timeout, or the label miniswarm.update.ready-timeout.")
-	case errorrate.Failed(&svc) && !w.OfRelease:
+	case errorrate.Failed(&cluster.Service{Service: svc}) && !w.OfRelease:
 		lines = append(lines, fmt.Sprintf("The new replicas still get requests. Go back with 'miniswarm service rollback "+
 			"%s', or fix the cause and update again; --update-max-error-rate off accepts them.", name))
-	case errorrate.Failed(&svc):
+	case errorrate.Failed(&cluster.Service{Service: svc}):
 		lines = append(lines, "The new replicas still get requests. Roll back, or fix the cause and deploy again.")
 	case errors.Is(err, outcome.ErrNoDomainPort) && !w.OfRelease:
 		lines = append(lines, fmt.Sprintf("Name the port with 'miniswarm service update --domain-add NAME:PORT %s'.", name))

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/service/errorrate"
 	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
@@ -72,7 +73,7 @@ func printPausedUpdate(w io.Writer, svc swarm.Service) {
 		what = "update paused"
 		steps = fmt.Sprintf("  To undo the update:       miniswarm service rollback %[1]s\n"+
 			"  To continue the update:   miniswarm service update %[1]s\n", name)
-		if errorrate.Failed(&svc) {
+		if errorrate.Failed(&cluster.Service{Service: svc}) {
 			look = "logs" // its tasks run
 			steps = strings.Replace(steps, "service update ", "service update --update-max-error-rate off ", 1)
 		}

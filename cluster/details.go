@@ -1,0 +1,56 @@
+package cluster
+
+import "time"
+
+// Docker's statuses of tasks and updates have only sentences. The types in this file say the same for programs. They
+// may be missing, so programs read them through package statuscode, which then falls back to the sentence.
+
+// FeatureDetails is needed of managers that store [StatusDetails], [UpdateDetails] and [Task.Retry].
+var FeatureDetails = Feature{Level: 3, Name: "the details of a status"}
+
+// StoresDetails reports whether [FeatureDetails] may be used. Nobody asks for details, so they never raise the
+// cluster's level. Once the cluster has the level, no older manager can lead it and leave details outdated.
+func (s *Snapshot) StoresDetails() bool { return s.FeatureLevel() >= FeatureDetails.Level }
+
+// Cause says why a task waits or has ended, as far as a decision depends on that. The values are stored.
+type Cause string
+
+// The causes.
+const (
+	CauseEvicted       Cause = "evicted"        // its node no longer suits the task, which may have run there
+	CauseReadyTimeout  Cause = "ready-timeout"  // it did not do in time what the old replicas did
+	CauseVolumeMoving  Cause = "volume-moving"  // it waits for the end of a move
+	CauseVolumeLost    Cause = "volume-lost"    // it waits because the node with its data was removed
+	CauseVolumeMissing Cause = "volume-missing" // it waits because its data has gone from the node
+)
+
+// StatusDetails belong to one status of a task, and are replaced with it. They are immutable.
+type StatusDetails struct {
+	Cause Cause `json:",omitempty"`
+	// ExposedPorts are the TCP ports that the image of a task on the ingress network exposes.
+	ExposedPorts []uint16 `json:",omitempty"`
+}
+
+// ErrorRate is what the requests have said about an update, "" for nothing. The values are stored.
+type ErrorRate string
+
+// The results of an update with a greatest error rate. Only the last one ends the update.
+const (
+	ErrorRateUnjudged ErrorRate = "unjudged" // the new replicas have had too few requests
+	ErrorRateFine     ErrorRate = "fine"     // they are within the limit
+	ErrorRateShared   ErrorRate = "shared"   // they are above it, but so are the old ones
+	ErrorRateAlone    ErrorRate = "alone"    // they are above it, and the old ones have had too few requests
+	ErrorRateWorse    ErrorRate = "worse"    // they exceed the old ones by more than the limit
+)
+
+// UpdateDetails belong to the status of one update of a service. They are immutable.
+type UpdateDetails struct {
+	// StartedAt is that of the update. The details say nothing about a status with another one.
+	StartedAt time.Time `json:",omitzero"`
+	ErrorRate ErrorRate `json:",omitempty"`
+	// FailedTask is the id of the task whose failure has ended the update.
+	FailedTask string `json:",omitempty"`
+	// RolledBack is set if the cluster takes the update back by itself. Why then continues the words "rolled back".
+	RolledBack bool   `json:",omitempty"`
+	Why        string `json:",omitempty"`
+}

@@ -1,0 +1,77 @@
+package statuscode
+
+import (
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+// CauseOf returns why a task waits or has ended, "" if there is no [cluster.Cause] for that.
+func CauseOf(t *cluster.Task) cluster.Cause {
+	switch st := &t.Status; {
+	case t.Details != nil && t.Details.Cause != "":
+		return t.Details.Cause
+	case Evicted.In(st.Message):
+		return cluster.CauseEvicted
+	case VolumeMissing.In(st.Err):
+		return cluster.CauseVolumeMissing
+	case VolumeLost.In(st.Err):
+		return cluster.CauseVolumeLost
+	case VolumeMoving.In(st.Err):
+		return cluster.CauseVolumeMoving
+	case ReadyTimeout.In(st.Err):
+		return cluster.CauseReadyTimeout
+	}
+	return ""
+}
+
+var errorRates = map[cluster.ErrorRate]*Code{
+	cluster.ErrorRateUnjudged: ErrorRateUnjudged,
+	cluster.ErrorRateFine:     ErrorRateFine,
+	cluster.ErrorRateShared:   ErrorRateShared,
+	cluster.ErrorRateAlone:    ErrorRateAlone,
+	cluster.ErrorRateWorse:    AnswersWorse,
+}
+
+// NoteOn returns the words for the error rate of an update that goes on or is completed.
+func NoteOn(rate cluster.ErrorRate) string { return errorRates[rate].Text() }
+
+// UpdateOf returns the details of a service's update. They are zero if it has none.
+func UpdateOf(s *cluster.Service) cluster.UpdateDetails {
+	u, d := s.UpdateStatus, s.UpdateDetails
+	if u != nil && d != nil && u.StartedAt != nil && u.StartedAt.Equal(d.StartedAt) {
+		return *d
+	}
+	return UpdateIn(u)
+}
+
+// UpdateIn is [UpdateOf] for commands: Docker's API has only the message. u may be nil.
+func UpdateIn(u *swarm.UpdateStatus) (d cluster.UpdateDetails) {
+	if u == nil {
+		return d
+	}
+	for rate, code := range errorRates { // a message has at most one
+		if code.In(u.Message) {
+			d.ErrorRate = rate
+		}
+	}
+	d.FailedTask = TaskFailed.Object(u.Message)
+	_, message, completed := Completed.Cut(u.Message)
+	if !completed {
+		message, _, _ = UpdateWaits.Cut(u.Message)
+	}
+	_, why, found := RolledBack.Cut(strings.TrimPrefix(message, ": "))
+	d.RolledBack, d.Why = found, strings.TrimPrefix(why, " ")
+	return d
+}
+
+// SetUpdate gives a copy of a service a new status of its update, with the details if the cluster stores them.
+func SetUpdate(snap *cluster.Snapshot, s *cluster.Service, status swarm.UpdateStatus, d cluster.UpdateDetails) {
+	s.UpdateStatus, s.UpdateDetails = &status, nil
+	if snap.StoresDetails() && status.StartedAt != nil {
+		d.StartedAt = *status.StartedAt
+		s.UpdateDetails = &d
+	}
+}

@@ -1,0 +1,38 @@
+package volumeplace
+
+import (
+	"testing"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/cluster"
+)
+
+func TestCauseSaysWhereTheDataIsWhateverTheWords(t *testing.T) {
+	s := &cluster.Service{}
+	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+		Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}},
+	}
+	task := func(node string, state swarm.TaskState, cause cluster.Cause) *cluster.Task {
+		task := &cluster.Task{Details: &cluster.StatusDetails{Cause: cause}}
+		task.NodeID, task.Spec = node, s.Spec.TaskTemplate
+		task.Status = swarm.TaskStatus{State: state, Message: "other", Err: "words"}
+		return task
+	}
+	for cause, want := range map[cluster.Cause]string{cluster.CauseEvicted: "n1", "": ""} {
+		if got := Home(task("n1", swarm.TaskStateRejected, cause)); got != want {
+			t.Errorf("a task that was rejected with the cause %q has the home %q, want %q", cause, got, want)
+		}
+	}
+	for cause, want := range map[cluster.Cause]bool{
+		cluster.CauseVolumeLost: true, cluster.CauseVolumeMissing: true, cluster.CauseVolumeMoving: false,
+	} {
+		forced := task("", swarm.TaskStateNew, "")
+		forced.Spec.ForceUpdate++
+		slot := []*cluster.Task{task("", swarm.TaskStatePending, cause)}
+		if forced.Labels = Labels(cluster.NewState().Snapshot(), s, forced, slot); gaveUp(forced) != want {
+			t.Errorf("a forced update after %q gives up the data: %t", cause, !want)
+		}
+	}
+}

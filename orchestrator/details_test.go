@@ -1,0 +1,65 @@
+package orchestrator
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+)
+
+// checkDetails checks that the stored details say what the sentences say, and that a cluster below their level has
+// none. It notes in seen what it has met.
+func checkDetails(t *testing.T, snap *cluster.Snapshot, seen map[string]bool) {
+	t.Helper()
+	for task := range snap.Tasks() {
+		var stored, want cluster.Cause
+		if task.Details != nil {
+			stored = task.Details.Cause
+		}
+		if snap.StoresDetails() && (task.NodeID == "" || !unassigned(task)) { // a global task's wait decides nothing
+			want = statuscode.CauseOf(&cluster.Task{Task: task.Task})
+		}
+		if stored != want || !restarted(task) && task.Retry != (isRetry(task) && snap.StoresDetails()) {
+			t.Fatalf("task %+v has the cause %q, want %q; Retry is %t", task.Status, stored, want, task.Retry)
+		}
+		seen[string(stored)], seen["retry"] = true, seen["retry"] || task.Retry
+	}
+	for s := range snap.Services() {
+		got, want := statuscode.UpdateOf(s), statuscode.UpdateIn(s.UpdateStatus)
+		want.StartedAt = got.StartedAt
+		if got != want || s.UpdateDetails != nil && !snap.StoresDetails() {
+			t.Fatalf("update %+v has the details %+v, want %+v", s.UpdateStatus, s.UpdateDetails, want)
+		}
+		if !got.StartedAt.IsZero() {
+			seen[string(got.ErrorRate)], seen["rollback"] = true, seen["rollback"] || got.RolledBack
+		}
+	}
+}
+
+func TestScriptsEndAlikeWithDetails(t *testing.T) {
+	files, _ := filepath.Glob("testdata/*.txt")
+	seen := map[string]bool{}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, level := range []cluster.FeatureLevel{2, 3} {
+			s := newSim(t)
+			c := *s.state.Snapshot().Cluster()
+			c.FeatureLevel = level
+			s.commit(cluster.UpdateOf(&c))
+			s.check = func() { checkDetails(t, s.state.Snapshot(), seen) }
+			if s.runScript(string(text)) != string(text) {
+				t.Errorf("%s has another output at level %d", file, level)
+			}
+		}
+	}
+	for _, want := range []string{"evicted", "volume-lost", "volume-moving", "retry", "rollback", "unjudged"} {
+		if !seen[want] {
+			t.Errorf("no script has stored %q", want)
+		}
+	}
+}
