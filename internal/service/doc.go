@@ -1,0 +1,21 @@
+// Package service is the room for the life of a service beyond placing its tasks: whether an update works, how a
+// deployment has ended, jobs, and new content for secrets and configs. Its packages decide, and commit nothing.
+//
+// An update goes this way:
+//
+//  1. The command sends the spec to manager/engineapi/services.go. internal/admission/specs checks it, and
+//     updatespec.go there decides whether an earlier update goes on. The leader stores the service in raft.
+//  2. orchestrator/update.go replaces the tasks, and orchestrator/updatefailure.go pauses or rolls back.
+//  3. readiness says what a new replica must do before the next one is replaced. manager/dispatcher/readiness.go sends
+//     that to the node, and agent/docker/readiness.go checks it.
+//  4. errorrate compares the answers of new and old replicas. manager/updatejudge.go stores the result.
+//  5. outcome says whether the service is ready or has failed, both to the waiting command
+//     (cmd/miniswarm/internal/converge) and to the history of a stack (internal/stack/releases).
+//
+// Each step leaves a sentence for people in the status of a task or an update, and details for programs beside it
+// (cluster/details.go). statuscode has the sentences in table.go, and reads the details in details.go.
+//
+// A job is a service whose tasks end. jobs counts how far it has come, jobschedule reads its schedule, and jobstarter
+// says which runs are due. contentversions gives a secret or config new content, and finds the versions that nothing
+// needs. manager/timedwork.go asks jobstarter, contentversions and errorrate at each tick, and commits their changes.
+package service
