@@ -14,22 +14,23 @@
 //
 // # A pass
 //
-// One call of [Planner.Next] is a pass. It has these steps, in pass.go; each step sees the changes of the earlier ones:
+// One call of [Planner.Next] is a pass (pass.go). Its steps write into a draft of the transaction (draft.go), which
+// shows each step the changes of the earlier ones. The draft also has the clock (clock.go) and the nodes (node.go).
 //
-//  1. Networks get subnets and VXLAN ids (networkalloc.go). Subnets, addresses and ports come from internal/alloc.
+//  1. The allocator gives networks their subnets and VXLAN ids (allocator.go, networkalloc.go).
 //  2. For each node that has changed, the slots of its tasks and the global services are marked, and the tasks that it
 //     can no longer run are rejected (nodechanges.go, evict.go).
-//  3. Each marked service is reconciled, the oldest first. It gets its ports (ports.go) and virtual IPs
-//     (virtualips.go). In its marked slots, tasks that ended are restarted, held-back tasks are released, replaced
-//     tasks are stopped and old history is removed (slots.go, restart.go, handover.go, history.go). Then replicas are
-//     added or removed (scale.go), and the update (update.go) or the moves of a rebalance (move.go) advance.
+//  3. Each marked service is reconciled, the oldest first. The allocator gives it its ports (ports.go) and virtual IPs
+//     (virtualips.go). In its marked slots, the slotReconciler restarts tasks that ended, releases held-back tasks,
+//     stops replaced tasks and removes old history (slots.go, restart.go, handover.go, history.go). Then replicas are
+//     added or removed (scale.go), the update advances (update.go), and the mover goes on with a rebalance (move.go).
 //     Jobs start further slots (job.go), global services have one slot a node (global.go).
-//  4. Tasks without a node get one from package scheduler, and addresses on their networks (schedule.go). Some
+//  4. The placer gives tasks a node from package scheduler, and addresses on their networks (schedule.go). Some tasks
 //     depend on the task before them (schedulereplacement.go, volumes.go).
-//  5. Nodes are attached to the networks that their tasks need, and detached from others (nodenetworks.go).
+//  5. The attacher attaches nodes to the networks that their tasks need, and detaches them (nodenetworks.go).
 //
-// So scaling from 4 to 12 replicas is one plan with eight tasks that already have their nodes. The steps change the
-// cluster through the methods in edits.go.
+// So scaling from 4 to 12 replicas is one plan with eight tasks that already have their nodes. A step with state of its
+// own is a type. The others are functions of the draft and a service or a slot.
 //
 // # The store has all state
 //

@@ -17,33 +17,33 @@ const engineGrace = 2 * time.Second
 
 // withdrawUnstarted takes tasks that have not started from a node whose engine is gone. Each is replaced by an equal
 // task, and leaves no record: it has not failed, and is no restart. The node itself reports the containers that end.
-func (x *pass) withdrawUnstarted(sl *slot) {
+func withdrawUnstarted(tx *draft, sl *slot) {
 	for _, old := range slices.Clone(sl.tasks) {
-		n := x.nodes[old.NodeID]
+		n := tx.nodes[old.NodeID]
 		if !old.Wanted() || !old.Live() || n.lost() || !n.obj.EngineGone() || mayHaveStarted(old) ||
 			volumeplace.Stays(sl.obj) && old.Labels[cluster.LabelVolumeNode] == n.id {
 			continue
 		}
-		if at := x.clampTime(n.obj.UpdatedAt).Add(engineGrace); x.now.Before(at) {
+		if at := tx.clampTime(n.obj.UpdatedAt).Add(engineGrace); tx.now.Before(at) {
 			sl.wakeAt(at)
 			continue
 		}
-		x.discard(old)
+		tx.discard(old)
 		i := slices.Index(sl.tasks, old)
 		why := statuscode.EngineLost.Text(hostname(n))
 		if sl.mode.perNode() {
 			sl.tasks = slices.Delete(sl.tasks, i, i+1)
-			x.recordFor(ScaleDown, sl.service, old.ID, why)
+			tx.recordFor(ScaleDown, sl.service, old.ID, why)
 			continue
 		}
-		t := x.newTask(sl.service, sl.num)
+		t := tx.newTask(sl.service, sl.num)
 		t.Replaces, t.DesiredState, t.StartAfter, t.Labels = old.Replaces, old.DesiredState, old.StartAfter, old.Labels
-		if x.keepsSpecOf(sl.service, old) {
+		if keepsSpecOf(tx.snap, sl.service, old) {
 			copySpec(t, old)
 		}
 		t.Attempts, t.AttemptsSince, t.Retry = old.Attempts, old.AttemptsSince, old.Retry
 		sl.tasks[i] = t
-		x.recordFor(Restart, sl.service, t.ID, why)
+		tx.recordFor(Restart, sl.service, t.ID, why)
 	}
 }
 
@@ -60,7 +60,7 @@ func mayHaveStarted(t *cluster.Task) bool {
 
 // lostWithEngine reports whether the task has ended with an engine that is still gone. Its replacement needs no restart
 // delay: it cannot fail on that node again.
-func (x *pass) lostWithEngine(t *cluster.Task) bool {
-	n := x.nodes[t.NodeID]
+func lostWithEngine(tx *draft, t *cluster.Task) bool {
+	n := tx.nodes[t.NodeID]
 	return t.EndedWithEngine() && !n.lost() && n.obj.EngineGone()
 }

@@ -15,11 +15,11 @@ import (
 
 // evict rejects the tasks that may no longer run on a node that has changed: the node no longer meets the constraints,
 // has too few resources (swarm-semantics.md, 4.9), or runs without a data plane that the task needs. If resources are
-// short, the oldest tasks stay. In Swarm it is left to chance which tasks stay.
-func (x *pass) evict(n *node) {
+// short, the oldest tasks stay. In Swarm it is left to chance which tasks stay. evict returns the rejected tasks.
+func evict(tx *draft, n *node, services map[string]*service) (rejected []*cluster.Task) {
 	var tasks []*cluster.Task
-	for t := range x.snap.TasksOfNode(n.id) {
-		if t = x.planned(t); t != nil && t.Wanted() && t.Live() && x.hasNodeRequirements(t) {
+	for t := range tx.snap.TasksOfNode(n.id) {
+		if t = tx.planned(t); t != nil && t.Wanted() && t.Live() && hasNodeRequirements(t, n, services[t.ServiceID]) {
 			tasks = append(tasks, t)
 		}
 	}
@@ -32,20 +32,20 @@ func (x *pass) evict(n *node) {
 	cpu, mem := capacity.NanoCPUs, capacity.MemoryBytes
 	generic := countGeneric(capacity.GenericResources)
 	for _, t := range tasks {
-		s := x.services[t.ServiceID]
+		s := services[t.ServiceID]
 		if s == nil || s.obj == nil {
 			continue
 		}
 		why, status := "", "assigned node no longer meets constraints" // Swarm's text
 		// Constraints that were added to the service later are applied by its update, slot by slot.
-		if !x.meetsConstraints(s.obj, n) && !x.meetsOwnConstraints(t, n) {
+		if !tx.meetsConstraints(s.obj, n) && !meetsOwnConstraints(tx, t, n) {
 			why = "no longer meets the constraints"
 			status += ": the task needs a node with " + strings.Join(t.Spec.Placement.Constraints, " and ")
-		} else if !x.hasDataPlaneFor(n, t.ServiceAnnotations.Labels, t.Spec.Networks, t.Endpoint) {
+		} else if !hasDataPlaneFor(tx, n, t.ServiceAnnotations.Labels, t.Spec.Networks, t.Endpoint) {
 			why = "no longer serves published ports and overlay networks, which the task needs; " +
 				"'miniswarm doctor --all' says why"
 			status = "assigned node " + why
-		} else if old := x.task(t.Replaces); old != nil && old.Wanted() && waitsFor(t, old) && inherits(t, old) {
+		} else if old := tx.task(t.Replaces); old != nil && old.Wanted() && waitsFor(t, old) && inherits(t, old) {
 			continue // the task gets its resources when the old one stops
 		} else if known {
 			if why = takeResources(t, &cpu, &mem, generic); why != "" {
@@ -55,24 +55,22 @@ func (x *pass) evict(n *node) {
 		if why == "" {
 			continue
 		}
-		x.setStatus(t, swarm.TaskStateRejected, statuscode.Evicted.Text(), status)
-		x.setCause(t, cluster.CauseEvicted)
-		x.recordFor(Reject, s, t.ID, fmt.Sprintf("node %s %s", hostname(n), why))
-		x.changedNodes[n.id] |= nodeDescription // check again until the change is committed
-		s.dirty[x.slotOf(s, t)] = struct{}{}
-		x.dirty[s] = struct{}{}
+		tx.setStatus(t, swarm.TaskStateRejected, statuscode.Evicted.Text(), status)
+		tx.setCause(t, cluster.CauseEvicted)
+		tx.recordFor(Reject, s, t.ID, fmt.Sprintf("node %s %s", hostname(n), why))
+		rejected = append(rejected, t)
 	}
+	return rejected
 }
 
 // hasNodeRequirements reports whether the task needs anything of its node that the node may lose.
-func (x *pass) hasNodeRequirements(t *cluster.Task) bool {
-	if x.nodes[t.NodeID].obj.NoDataPlane {
+func hasNodeRequirements(t *cluster.Task, n *node, s *service) bool {
+	if n.obj.NoDataPlane {
 		return true
 	}
 	if t.Spec.Resources != nil && t.Spec.Resources.Reservations != nil || len(t.GenericResources) > 0 {
 		return true
 	}
-	s := x.services[t.ServiceID]
 	return s != nil && s.obj != nil && s.obj.Spec.TaskTemplate.Placement != nil
 }
 
@@ -124,7 +122,7 @@ func takeResources(t *cluster.Task, cpu, mem *int64, generic map[swarm.NamedGene
 }
 
 // meetsOwnConstraints reports whether the node meets the constraints that the task was created with.
-func (x *pass) meetsOwnConstraints(t *cluster.Task, n *node) bool {
+func meetsOwnConstraints(tx *draft, t *cluster.Task, n *node) bool {
 	p := t.Spec.Placement
-	return p == nil || x.accounts.MeetsConstraints(p.Constraints, n.obj)
+	return p == nil || tx.accounts.MeetsConstraints(p.Constraints, n.obj)
 }

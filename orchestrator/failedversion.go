@@ -37,13 +37,13 @@ func lasted(t, before *cluster.Task, monitor time.Duration) bool {
 
 // versionFailed reports whether the slot's history shows that the present spec fails soon after its start. A rejected
 // task shows nothing: no replica stops for one that cannot be created.
-func (x *pass) versionFailed(sl *slot) bool {
+func versionFailed(tx *draft, sl *slot) bool {
 	for _, t := range sl.tasks {
 		switch {
 		case sl.diffOf(t).different, t.Status.State == swarm.TaskStateRejected:
-		case lasted(t, x.task(t.Replaces), updateConfig(sl.service).Monitor):
+		case lasted(t, tx.task(t.Replaces), updateConfig(sl.service).Monitor):
 			return false
-		case usedAttempt(t, sl.tasks) && (!Done(t) || x.endedServing(sl, t)):
+		case usedAttempt(t, sl.tasks) && (!Done(t) || endedServing(tx, sl, t)):
 			return true
 		}
 	}
@@ -52,8 +52,8 @@ func (x *pass) versionFailed(sl *slot) bool {
 
 // endedServing reports whether a task that is done has taken the place of a running one, in a slot that has never
 // completed with another spec. Then it is a server that has quit.
-func (x *pass) endedServing(sl *slot, t *cluster.Task) bool {
-	old := x.task(t.Replaces)
+func endedServing(tx *draft, sl *slot, t *cluster.Task) bool {
+	old := tx.task(t.Replaces)
 	if old == nil || old.SpecVersion == t.SpecVersion {
 		return false
 	}
@@ -74,18 +74,17 @@ func (s *service) guarded(num int) bool {
 }
 
 // mayOverlap reports whether two tasks of a slot can run at once without sharing files or the addresses of their node.
-func (x *pass) mayOverlap(s *service) bool {
+func mayOverlap(snap *cluster.Snapshot, s *service) bool {
 	spec := &s.obj.Spec.TaskTemplate
 	writable := func(m mount.Mount) bool { return !m.ReadOnly && m.Type != mount.TypeTmpfs && m.Source != "" }
-	local := func(a swarm.NetworkAttachmentConfig) bool { n := x.networks[a.Target]; return n != nil && n.local }
+	local := func(a swarm.NetworkAttachmentConfig) bool { n := snap.Network(a.Target); return n != nil && n.Local() }
 	return spec.ContainerSpec != nil && !slices.ContainsFunc(spec.ContainerSpec.Mounts, writable) &&
 		!slices.ContainsFunc(networks(spec, s.obj), local)
 }
 
 // triedBeside reports whether next is on trial while old keeps running.
-func (x *pass) triedBeside(s *service, next, old *cluster.Task) bool {
-	return !waitsFor(next, old) && x.outdated(s, old) && x.mayOverlap(s) &&
-		(isRetry(next) || followsFailure(next, x.task(next.Replaces)))
+func triedBeside(tx *draft, s *service, next, old *cluster.Task) bool {
+	return !waitsFor(next, old) && tx.outdated(s, old) && mayOverlap(tx.snap, s) && triesAgain(tx, next)
 }
 
 // whyNotTried says why an update to a version that has failed is paused.

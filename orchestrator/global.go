@@ -11,32 +11,32 @@ import (
 
 // reconcileAllNodes reconciles every slot of a global service or job: one for each node, and one for each removed node
 // that still has tasks.
-func (x *pass) reconcileAllNodes(s *service) {
+func (r *slotReconciler) reconcileAllNodes(s *service) {
 	byNode := make(map[int][]*cluster.Task)
-	for t := range x.snap.TasksOfService(s.id) {
-		num := x.node(t.NodeID).num
+	for t := range r.tx.snap.TasksOfService(s.id) {
+		num := r.tx.node(t.NodeID).num
 		byNode[num] = append(byNode[num], t)
 	}
-	nums := make([]int, 0, len(x.nodes))
-	for _, n := range x.nodes {
+	nums := make([]int, 0, len(r.tx.nodes))
+	for _, n := range r.tx.nodes {
 		nums = append(nums, n.num)
 	}
-	x.sortSlots(s, nums)
+	r.tx.sortSlots(s, nums)
 	for _, num := range nums {
-		if tasks := byNode[num]; len(tasks) > 0 || x.byNumber[num].obj != nil {
-			x.reconcileSlot(s, num, tasks)
+		if tasks := byNode[num]; len(tasks) > 0 || r.tx.byNumber[num].obj != nil {
+			r.reconcileSlot(s, num, tasks)
 		}
 	}
 }
 
 // reconcileNodeSlot makes sure that a global service or job has its task on one node, if the node can run it
 // (swarm-semantics.md, 4.4).
-func (x *pass) reconcileNodeSlot(sl *slot) {
+func reconcileNodeSlot(tx *draft, sl *slot) {
 	n := sl.node
 	if n.obj == nil {
 		for _, t := range sl.tasks {
-			x.remove(t)
-			x.recordFor(ScaleDown, sl.service, t.ID, "its node was removed")
+			tx.remove(t)
+			tx.recordFor(ScaleDown, sl.service, t.ID, "its node was removed")
 		}
 		sl.tasks = sl.tasks[:0]
 		return
@@ -46,20 +46,20 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		// No other node can do this node's work. The task may still run, and its result counts when the node is back.
 		return
 	case n.lost():
-		x.stopOnNode(sl, fmt.Sprintf("node %s is down; the task continues if the node returns with it", hostname(n)))
+		stopOnNode(tx, sl, fmt.Sprintf("node %s is down; the task continues if the node returns with it", hostname(n)))
 		return
 	case !n.keepsTasks():
-		x.stopOnNode(sl, fmt.Sprintf("node %s is drained; global tasks do not move to other nodes", hostname(n)))
+		stopOnNode(tx, sl, fmt.Sprintf("node %s is drained; global tasks do not move to other nodes", hostname(n)))
 		return
-	case !x.meetsConstraints(sl.obj, n):
-		x.stopOnNode(sl, fmt.Sprintf("node %s does not meet the service's constraints", hostname(n)))
+	case !tx.meetsConstraints(sl.obj, n):
+		stopOnNode(tx, sl, fmt.Sprintf("node %s does not meet the service's constraints", hostname(n)))
 		return
-	case !x.hasDataPlaneFor(n, sl.obj.Spec.Labels, sl.obj.Spec.TaskTemplate.Networks, x.endpoint(sl.service)):
-		x.stopOnNode(sl, fmt.Sprintf("the task needs published ports or overlay networks, which node %s "+
+	case !hasDataPlaneFor(tx, n, sl.obj.Spec.Labels, sl.obj.Spec.TaskTemplate.Networks, tx.endpoint(sl.service)):
+		stopOnNode(tx, sl, fmt.Sprintf("the task needs published ports or overlay networks, which node %s "+
 			"does not serve; 'miniswarm doctor --all' says why", hostname(n)))
 		return
 	case !cluster.Allowed(n.obj).Covers(cluster.Needs(sl.obj.Spec.TaskTemplate.ContainerSpec)):
-		x.stopUnstartedTasks(sl,
+		stopUnstartedTasks(tx, sl,
 			fmt.Sprintf("the task needs privileges, devices or GPUs that node %s does not allow", hostname(n)))
 		return
 	case n.paused(), n.obj.EngineGone():
@@ -70,64 +70,64 @@ func (x *pass) reconcileNodeSlot(sl *slot) {
 		}
 		for i, t := range sl.tasks {
 			if t.Wanted() && cluster.Terminal(t.Status.State) {
-				sl.tasks[i] = x.shutdown(t)
-				x.recordFor(GiveUp, sl.service, t.ID,
+				sl.tasks[i] = tx.shutdown(t)
+				tx.recordFor(GiveUp, sl.service, t.ID,
 					fmt.Sprintf(format, endReason(t), hostname(n), t.ServiceAnnotations.Name))
 			}
 		}
 		return
 	}
-	x.restartSlot(sl)
+	restartSlot(tx, sl)
 	if slices.ContainsFunc(sl.tasks, (*cluster.Task).Wanted) || sl.awaitsRun(n) {
 		return
 	}
 	if len(sl.tasks) > 0 && !mayRestart(sl.tasks[0], sl.tasks) {
 		return
 	}
-	t := x.newTask(sl.service, sl.num)
-	if model := x.modelForNewSlots(sl.service); model != nil {
+	t := tx.newTask(sl.service, sl.num)
+	if model := modelForNewSlots(tx.snap, sl.service); model != nil {
 		copySpec(t, model)
 	}
 	for _, old := range slices.Concat(sl.tasks, sl.earlierRuns) {
-		if x.mayBeRunning(old) { // the node was down and has not stopped its old task yet
+		if tx.mayBeRunning(old) { // the node was down and has not stopped its old task yet
 			t.Replaces, t.DesiredState = old.ID, swarm.TaskStateReady
-			x.wakeForRelease(sl, t)
+			wakeForRelease(tx, sl, t)
 		}
 	}
-	x.recordFor(ScaleUp, sl.service, t.ID, "a global service runs one task on every node")
+	tx.recordFor(ScaleUp, sl.service, t.ID, "a global service runs one task on every node")
 	sl.tasks = slices.Insert(sl.tasks, 0, t)
 }
 
 // stopOnNode stops the service's tasks on a node that must not run them. Their records stay.
-func (x *pass) stopOnNode(sl *slot, why string) {
+func stopOnNode(tx *draft, sl *slot, why string) {
 	for i, t := range sl.tasks {
 		if t.Wanted() {
-			sl.tasks[i] = x.shutdown(t)
-			x.recordFor(ScaleDown, sl.service, t.ID, why)
+			sl.tasks[i] = tx.shutdown(t)
+			tx.recordFor(ScaleDown, sl.service, t.ID, why)
 		}
 	}
 }
 
 // stopUnstartedTasks is for a node that does not allow the privileges, devices or GPUs that the service needs. Tasks
 // that run with the present spec continue; all others stop.
-func (x *pass) stopUnstartedTasks(sl *slot, why string) {
+func stopUnstartedTasks(tx *draft, sl *slot, why string) {
 	for i, t := range sl.tasks {
 		runs := t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting
-		if t.Wanted() && (!runs || x.outdated(sl.service, t)) {
-			sl.tasks[i] = x.shutdown(t)
-			x.recordFor(ScaleDown, sl.service, t.ID, why)
+		if t.Wanted() && (!runs || tx.outdated(sl.service, t)) {
+			sl.tasks[i] = tx.shutdown(t)
+			tx.recordFor(ScaleDown, sl.service, t.ID, why)
 		}
 	}
 }
 
 // hasDataPlaneFor reports whether the node can connect tasks that have these labels, networks and ports.
-func (x *pass) hasDataPlaneFor(
-	n *node, labels map[string]string, networks []swarm.NetworkAttachmentConfig, e *swarm.Endpoint,
+func hasDataPlaneFor(
+	tx *draft, n *node, labels map[string]string, networks []swarm.NetworkAttachmentConfig, e *swarm.Endpoint,
 ) bool {
-	return !n.obj.NoDataPlane || !x.accounts.NeedsDataPlane(networks, e) && !cluster.HasDomain(labels)
+	return !n.obj.NoDataPlane || !tx.accounts.NeedsDataPlane(networks, e) && !cluster.HasDomain(labels)
 }
 
 // meetsConstraints reports whether the node meets the present constraints of the service.
-func (x *pass) meetsConstraints(s *cluster.Service, n *node) bool {
-	return x.accounts.MeetsConstraints(constraints(s), n.obj)
+func (tx *draft) meetsConstraints(s *cluster.Service, n *node) bool {
+	return tx.accounts.MeetsConstraints(constraints(s), n.obj)
 }

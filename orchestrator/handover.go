@@ -28,8 +28,8 @@ func waitsFor(next, old *cluster.Task) bool {
 }
 
 // successor returns the wanted task that stays in the slot, nil if all wanted tasks are outdated.
-func (x *pass) successor(sl *slot) (next *cluster.Task) {
-	current := func(t *cluster.Task) bool { return t.Wanted() && !x.outdated(sl.service, t) }
+func successor(tx *draft, sl *slot) (next *cluster.Task) {
+	current := func(t *cluster.Task) bool { return t.Wanted() && !tx.outdated(sl.service, t) }
 	for _, t := range sl.tasks {
 		replaces := func(o *cluster.Task) bool { return o.Replaces == t.ID && current(o) }
 		if !current(t) || slices.ContainsFunc(sl.tasks, replaces) {
@@ -44,36 +44,36 @@ func (x *pass) successor(sl *slot) (next *cluster.Task) {
 }
 
 // stopReplaced stops the tasks of a slot whose successor has come far enough.
-func (x *pass) stopReplaced(sl *slot) {
+func stopReplaced(tx *draft, sl *slot) {
 	if len(sl.tasks) < 2 {
 		return
 	}
-	next := x.successor(sl)
+	next := successor(tx, sl)
 	if next == nil {
-		x.stopOvertaken(sl)
+		stopOvertaken(tx, sl)
 		return
 	}
 	for i, old := range sl.tasks {
 		if old == next || !old.Wanted() {
 			continue
 		}
-		outdated := x.outdated(sl.service, old)
-		switch takesOver := x.takesOver(sl, next, old); {
+		outdated := tx.outdated(sl.service, old)
+		switch takesOver := takesOver(tx, sl, next, old); {
 		case takesOver && outdated && old.Running() && !next.Running():
 			sl.leaving = old // that depends on the other slots too, see stopDue
 		case takesOver, !outdated && next.Replaces != old.ID:
-			sl.tasks[i] = x.shutdown(old)
+			sl.tasks[i] = tx.shutdown(old)
 			why := "replaced by an updated task"
 			if !outdated {
 				why = "replaced by a task on another node"
 			}
-			x.recordFor(Update, sl.service, old.ID, why)
+			tx.recordFor(Update, sl.service, old.ID, why)
 		case unassigned(next) && !next.CreatedAt.IsZero() &&
-			(!outdated || !sl.startsFirst() && !waitsFor(next, old) && !x.triedBeside(sl.service, next, old)):
+			(!outdated || !sl.startsFirst() && !waitsFor(next, old) && !triedBeside(tx, sl.service, next, old)):
 			// The reason for the replacement is gone, or the order has changed to stop-first. A task that is to run
 			// cannot be held back again, so the update creates another one.
-			sl.tasks[slices.Index(sl.tasks, next)] = x.shutdown(next)
-			x.recordFor(Update, sl.service, next.ID,
+			sl.tasks[slices.Index(sl.tasks, next)] = tx.shutdown(next)
+			tx.recordFor(Update, sl.service, next.ID,
 				"this replacement found no node and was withdrawn; the old task keeps running, "+
 					"and gets another replacement if it still needs one")
 			return
@@ -83,18 +83,18 @@ func (x *pass) stopReplaced(sl *slot) {
 
 // stopOvertaken stops a replacement that was still held back when the service changed again. It will never run, and a
 // slot that is down may need its address.
-func (x *pass) stopOvertaken(sl *slot) {
+func stopOvertaken(tx *draft, sl *slot) {
 	for i, t := range sl.tasks {
-		if old := x.task(t.Replaces); old != nil && old.Running() && waitsFor(t, old) && sl.diffOf(t).different {
-			sl.tasks[i] = x.shutdown(t)
-			x.recordFor(Update, sl.service, t.ID, "the service was changed again before this task had started")
+		if old := tx.task(t.Replaces); old != nil && old.Running() && waitsFor(t, old) && sl.diffOf(t).different {
+			sl.tasks[i] = tx.shutdown(t)
+			tx.recordFor(Update, sl.service, t.ID, "the service was changed again before this task had started")
 		}
 	}
 }
 
 // stopDue stops the running tasks whose stop-first replacements are ready, unless they must wait for trials or
 // as many slots are down as the parallelism allows. A replacement of an earlier update may be ready at any time.
-func (x *pass) stopDue(s *service, open openTrials, parallelism uint64) {
+func stopDue(tx *draft, s *service, open openTrials, parallelism uint64) {
 	if s.dueToStop.Len() == 0 {
 		return
 	}
@@ -108,15 +108,15 @@ func (x *pass) stopDue(s *service, open openTrials, parallelism uint64) {
 	for num := s.dueToStop.Next(0); num >= 0; num = s.dueToStop.Next(num + 1) {
 		nums = append(nums, num)
 	}
-	x.sortSlots(s, nums)
+	tx.sortSlots(s, nums)
 	for _, num := range nums {
 		if open.protect(s, num) || s.trials[num].retry || parallelism > 0 && down >= parallelism {
 			continue
 		}
 		down++
 		h := s.handovers[num]
-		x.shutdown(x.task(h.old))
-		x.recordFor(Update, s, h.old, "replaced by an updated task")
+		tx.shutdown(tx.task(h.old))
+		tx.recordFor(Update, s, h.old, "replaced by an updated task")
 		delete(s.handovers, num)
 		s.dueToStop.Put(num, false)
 		s.dirty[num] = struct{}{}
@@ -124,22 +124,22 @@ func (x *pass) stopDue(s *service, open openTrials, parallelism uint64) {
 }
 
 // takesOver reports whether next has come far enough for old to stop.
-func (x *pass) takesOver(sl *slot, next, old *cluster.Task) bool {
+func takesOver(tx *draft, sl *slot, next, old *cluster.Task) bool {
 	switch {
 	case next.Status.State == swarm.TaskStateRunning:
-		if old.Running() && x.outdated(sl.service, old) && (isRetry(next) || followsFailure(next, x.task(next.Replaces))) {
+		if old.Running() && tx.outdated(sl.service, old) && triesAgain(tx, next) {
 			// A task in a crash loop may run for a moment.
-			if proven := x.clampTime(statusTime(next)).Add(updateConfig(sl.service).Monitor); x.now.Before(proven) {
+			if proven := tx.clampTime(statusTime(next)).Add(updateConfig(sl.service).Monitor); tx.now.Before(proven) {
 				sl.wakeAt(proven)
 				return false
 			}
 		}
 		return true
-	case !waitsFor(next, old) && (sl.startsFirst() || moved(next)), x.triedBeside(sl.service, next, old):
+	case !waitsFor(next, old) && (sl.startsFirst() || moved(next)), triedBeside(tx, sl.service, next, old):
 		return false
 	case old.Status.State != swarm.TaskStateRunning:
 		return true
-	case paused(sl.obj), x.now.Before(x.startTime(next)):
+	case paused(sl.obj), tx.now.Before(tx.startTime(next)):
 		return false
 	}
 	return hasImage(next) || lacksAddressOf(next, old)
@@ -188,8 +188,8 @@ func sharedHostPort(a, b *cluster.Task) uint32 {
 }
 
 // recordHandover records whether a task of the slot is taking the place of another one.
-func (x *pass) recordHandover(sl *slot) {
-	next := x.successor(sl)
+func recordHandover(tx *draft, sl *slot) {
+	next := successor(tx, sl)
 	if sl.leaving != nil {
 		sl.dueToStop.Put(sl.num, true)
 		sl.handovers[sl.num] = handover{sl.leaving.ID, next.ID}
@@ -202,17 +202,17 @@ func (x *pass) recordHandover(sl *slot) {
 			sl.handovers[sl.num] = handover{old.ID, next.ID}
 		}
 	}
-	switch old := x.task(next.Replaces); {
+	switch old := tx.task(next.Replaces); {
 	case !cluster.Before(next.Status.State, swarm.TaskStateRunning):
 	case restarted(next):
 		// A restart after a failure occupies no worker. Others do if they are about to take over from a task that
 		// served, or if the slot is down during an update because it has lost its node.
-		takesOver := hasImage(next) && old != nil && !endedByItself(old) && x.outdated(sl.service, old)
+		takesOver := hasImage(next) && old != nil && !endedByItself(old) && tx.outdated(sl.service, old)
 		down := sl.updating() && next.Live() && !followsFailure(next, old)
 		sl.replacing.Put(sl.num, takesOver || down)
 	default:
 		// A slot that had no node before the update must not hold up the others.
-		sl.replacing.Put(sl.num, next.Live() || old != nil && (x.mayBeRunning(old) || stoppedFor(old, next)))
+		sl.replacing.Put(sl.num, next.Live() || old != nil && (tx.mayBeRunning(old) || stoppedFor(old, next)))
 	}
 }
 
@@ -228,14 +228,14 @@ func endedByItself(t *cluster.Task) bool {
 
 // drainStartFirst replaces the task of a start-first service on a drained node, and reports whether the task may still
 // run. It may not if its replacement finds no node, fails or takes too long: a drain must end.
-func (x *pass) drainStartFirst(sl *slot) bool {
+func drainStartFirst(tx *draft, sl *slot) bool {
 	if !sl.startsFirst() || sl.volume != "" {
 		return false
 	}
 	var old, next *cluster.Task
 	for _, t := range sl.tasks {
-		switch n := x.nodes[t.NodeID]; {
-		case old == nil && t.Running() && !n.lost() && !n.keepsTasks() && x.barred(t) == "":
+		switch n := tx.nodes[t.NodeID]; {
+		case old == nil && t.Running() && !n.lost() && !n.keepsTasks() && tx.barred(t) == "":
 			old = t
 		case t.Wanted():
 			next = t
@@ -245,12 +245,12 @@ func (x *pass) drainStartFirst(sl *slot) bool {
 	case old == nil:
 		return false
 	case next == nil:
-		return x.restart(sl, old, false, x.stopReason(old))
-	case !next.Live() || next.Running() || next.DesiredState == swarm.TaskStateReady || x.stopReason(next) != "":
+		return restart(tx, sl, old, false, tx.stopReason(old))
+	case !next.Live() || next.Running() || next.DesiredState == swarm.TaskStateReady || tx.stopReason(next) != "":
 		return false
 	}
-	deadline := x.clampTime(next.CreatedAt).Add(drainTimeout)
-	if !x.now.Before(deadline) {
+	deadline := tx.clampTime(next.CreatedAt).Add(drainTimeout)
+	if !tx.now.Before(deadline) {
 		return false
 	}
 	sl.wakeAt(deadline)

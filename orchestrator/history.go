@@ -10,12 +10,8 @@ import (
 
 // trimHistory removes the oldest finished tasks of a slot beyond the history limit (swarm-semantics.md, 2.5). The
 // newest task always stays, because it explains the state of the slot.
-func (x *pass) trimHistory(sl *slot) {
-	if len(sl.tasks) == 0 {
-		return
-	}
-	limit := x.historyLimit
-	if limit < 0 {
+func trimHistory(tx *draft, sl *slot, limit int) {
+	if len(sl.tasks) == 0 || limit < 0 {
 		return
 	}
 	if n := maxAttempts(sl.tasks[0]); n > 0 && n <= maxAttemptsInHistory {
@@ -32,8 +28,8 @@ func (x *pass) trimHistory(sl *slot) {
 		if len(sl.tasks) <= limit {
 			return
 		}
-		x.remove(t)
-		x.recordFor(Forget, sl.service, t.ID, "exceeds the task history limit")
+		tx.remove(t)
+		tx.recordFor(Forget, sl.service, t.ID, "exceeds the task history limit")
 		sl.tasks = slices.DeleteFunc(sl.tasks, func(o *cluster.Task) bool { return o.ID == t.ID })
 	}
 }

@@ -44,24 +44,24 @@ func hasFailed(t *cluster.Task) bool {
 }
 
 // reconcileJobSlot makes sure that one task of a job's slot completes.
-func (x *pass) reconcileJobSlot(sl *slot) {
+func reconcileJobSlot(tx *draft, sl *slot) {
 	switch {
 	case sl.node != nil && sl.node.obj == nil:
-		x.reconcileNodeSlot(sl) // removes the tasks
+		reconcileNodeSlot(tx, sl) // removes the tasks
 	case slices.ContainsFunc(sl.tasks, hasCompleted):
 		// A node that was considered lost may report a completed task while a replacement runs.
 		for i, t := range sl.tasks {
 			if t.Wanted() && !hasCompleted(t) {
-				sl.tasks[i] = x.shutdown(t)
-				x.recordFor(ScaleDown, sl.service, t.ID,
+				sl.tasks[i] = tx.shutdown(t)
+				tx.recordFor(ScaleDown, sl.service, t.ID,
 					"another task, whose node may have seemed lost, has completed the same work; "+
 						"some of it may have been done twice")
 			}
 		}
 	case sl.node != nil:
-		x.reconcileNodeSlot(sl)
+		reconcileNodeSlot(tx, sl)
 	default:
-		x.restartSlot(sl)
+		restartSlot(tx, sl)
 	}
 }
 
@@ -102,17 +102,17 @@ func failedAfterReplacement(t *cluster.Task, slot []*cluster.Task) bool {
 
 // addFinalError adds to the error of a job's task that the task is not restarted. Otherwise "service ps" would show the
 // same as for a failure that is retried.
-func (x *pass) addFinalError(sl *slot, t *cluster.Task) {
+func addFinalError(tx *draft, sl *slot, t *cluster.Task) {
 	if !hasFailed(t) {
 		return
 	}
 	i := slices.Index(sl.tasks, t)
 	err := fmt.Sprintf("%s; not restarted: %s", t.Status.Err, whyNoRestart(t))
-	sl.tasks[i] = x.setStatus(t, t.Status.State, t.Status.Message, err)
+	sl.tasks[i] = tx.setStatus(t, t.Status.State, t.Status.Message, err)
 }
 
 // recordJobSlot updates what the service knows about a job's slot.
-func (x *pass) recordJobSlot(sl *slot) {
+func recordJobSlot(tx *draft, sl *slot) {
 	s, num := sl.service, sl.num
 	var wanted []*cluster.Task
 	for _, t := range sl.tasks {
@@ -127,7 +127,7 @@ func (x *pass) recordJobSlot(sl *slot) {
 	s.occupied.Put(num, done || len(wanted) > 0)
 	s.done.Put(num, done)
 	s.gaveUp.Put(num, over)
-	s.stopping.Put(num, slices.ContainsFunc(sl.earlierRuns, x.mayBeRunning))
+	s.stopping.Put(num, slices.ContainsFunc(sl.earlierRuns, tx.mayBeRunning))
 	if len(wanted) == 1 && !done {
 		t := wanted[0]
 		s.steady.Put(num, t.DesiredState == s.mode.goal() && t.Live() && !t.CreatedAt.IsZero())
@@ -149,24 +149,24 @@ func (s *service) completions() (total, concurrent int) {
 }
 
 // earlierRunDeadline returns until when the tasks of a job's current run wait for those of earlier runs to stop.
-func (x *pass) earlierRunDeadline(s *service) time.Time {
+func earlierRunDeadline(tx *draft, s *service) time.Time {
 	if s.obj.JobStatus == nil {
 		return noTime
 	}
-	return x.clampTime(s.obj.JobStatus.LastExecution).Add(x.stopTimeout)
+	return tx.clampTime(s.obj.JobStatus.LastExecution).Add(tx.stopTimeout)
 }
 
 // scaleJob starts further slots of a replicated job, up to MaxConcurrent at the same time. Tasks of an earlier run
 // count until they have stopped, so that no more than MaxConcurrent containers run. The new run waits for them no
 // longer than a replacement waits for the task it replaces.
-func (x *pass) scaleJob(s *service) {
-	x.timers.set(timerKey{s.id, wholeService}, noTime)
+func scaleJob(tx *draft, s *service) {
+	tx.timers.set(timerKey{s.id, wholeService}, noTime)
 	if s.awaitsRun(nil) {
 		return
 	}
 	leaving := s.stopping.Len()
-	if until := x.earlierRunDeadline(s); leaving > 0 && x.now.Before(until) {
-		x.timers.set(timerKey{s.id, wholeService}, until)
+	if until := earlierRunDeadline(tx, s); leaving > 0 && tx.now.Before(until) {
+		tx.timers.set(timerKey{s.id, wholeService}, until)
 	} else {
 		leaving = 0
 	}
@@ -175,13 +175,13 @@ func (x *pass) scaleJob(s *service) {
 	if n := min(concurrent-working-leaving, total-s.occupied.Len()); n > 0 {
 		why := fmt.Sprintf("the job needs more tasks (%d of %d completed or running, at most %d at a time)",
 			s.occupied.Len(), total, concurrent)
-		x.fillFreeSlots(s, 0, n, why)
+		fillFreeSlots(tx, s, 0, n, why)
 	}
 }
 
 // reportJobEnd writes to a job's UpdateStatus that the job has failed: some slots have not completed and are not
 // restarted. The state is "paused", because that ends every command that waits for the job.
-func (x *pass) reportJobEnd(s *service) {
+func reportJobEnd(tx *draft, s *service) {
 	message := ""
 	if s.gaveUp.Len() > 0 && s.occupied.Len() == s.done.Len() {
 		total, where := s.done.Len(), " nodes"
@@ -204,12 +204,12 @@ func (x *pass) reportJobEnd(s *service) {
 	if message == stored {
 		return
 	}
-	c := x.editService(s)
+	c := tx.editService(s)
 	if message == "" { // a node was added or is back
 		c.UpdateStatus = nil
 		return
 	}
-	at := x.now
+	at := tx.now
 	c.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, StartedAt: &at, Message: message}
-	x.record(Decision{Kind: GiveUp, ServiceID: s.id, Reason: message})
+	tx.record(Decision{Kind: GiveUp, ServiceID: s.id, Reason: message})
 }

@@ -32,13 +32,13 @@ func (s *service) awaitsRun(n *node) bool {
 }
 
 // endEarlierRun ends a task of an earlier run of a job, and reports whether the task was still wanted.
-func (x *pass) endEarlierRun(s *service, t *cluster.Task) bool {
-	kept := s.scheduled() && t.JobIteration != nil && (t.NodeID == "" || x.node(t.NodeID).obj != nil) &&
-		(x.historyLimit < 0 || iteration(s.obj)-t.JobIteration.Index < uint64(x.historyLimit))
+func endEarlierRun(tx *draft, s *service, t *cluster.Task, historyLimit int) bool {
+	kept := s.scheduled() && t.JobIteration != nil && (t.NodeID == "" || tx.node(t.NodeID).obj != nil) &&
+		(historyLimit < 0 || iteration(s.obj)-t.JobIteration.Index < uint64(historyLimit))
 	if !kept {
-		return x.discard(t)
+		return tx.discard(t)
 	}
-	x.shutdown(t)
+	tx.shutdown(t)
 	return t.Wanted() && !cluster.Terminal(t.Status.State)
 }
 

@@ -8,8 +8,13 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
-// A rebalance marks running tasks with cluster.LabelMoveTo (rebalance.go). This file carries the moves out:
-// start-first, with the parallelism and the delay of the service's updates.
+// mover carries out the moves of a rebalance, which marks running tasks with cluster.LabelMoveTo (rebalance.go). Moves
+// are start-first, with the parallelism and the delay of the service's updates.
+type mover struct {
+	tx *draft
+	// movesCanceled is the last service whose moves the pass has canceled.
+	movesCanceled *service
+}
 
 // moved reports whether a rebalance created the task.
 func moved(t *cluster.Task) bool { return t.Labels[cluster.LabelMovedTo] != "" }
@@ -28,34 +33,34 @@ func relabeled(labels map[string]string, remove, set, value string) map[string]s
 
 // cancelFailedMoves cancels the service's remaining moves if the slot has a moved task that has ended or has no node.
 // A rebalance is never worth a second failure.
-func (x *pass) cancelFailedMoves(s *service, stored []*cluster.Task) {
+func (m *mover) cancelFailedMoves(s *service, stored []*cluster.Task) {
 	for _, t := range stored {
-		if t = x.planned(t); t == nil || !moved(t) || !t.Wanted() {
+		if t = m.tx.planned(t); t == nil || !moved(t) || !t.Wanted() {
 			continue
 		}
-		if why := x.stopReason(t); why != "" || unassigned(t) {
+		if why := m.tx.stopReason(t); why != "" || unassigned(t) {
 			failure := s.obj.Spec.Name + "." + t.SlotName() + " does not run on its new node"
-			if old := x.task(t.Replaces); old != nil && old.Running() && x.stopReason(old) == "" {
-				failure += " (its old task still runs on " + hostname(x.node(old.NodeID)) + ")"
+			if old := m.tx.task(t.Replaces); old != nil && old.Running() && m.tx.stopReason(old) == "" {
+				failure += " (its old task still runs on " + hostname(m.tx.node(old.NodeID)) + ")"
 			}
-			x.cancelMoves(s, failure+": "+cmp.Or(why, t.Status.Err))
+			m.cancelMoves(s, failure+": "+cmp.Or(why, t.Status.Err))
 		}
 	}
 }
 
 // cancelMoves replaces the marks of the service's tasks by the reason.
-func (x *pass) cancelMoves(s *service, why string) {
-	if x.movesCanceled == s {
+func (m *mover) cancelMoves(s *service, why string) {
+	if m.movesCanceled == s {
 		return
 	}
-	x.movesCanceled = s
-	for t := range x.snap.TasksOfService(s.id) {
-		if t = x.planned(t); t == nil || !toBeMoved(t) {
+	m.movesCanceled = s
+	for t := range m.tx.snap.TasksOfService(s.id) {
+		if t = m.tx.planned(t); t == nil || !toBeMoved(t) {
 			continue
 		}
-		p := x.patchOf(t)
+		p := m.tx.patchOf(t)
 		p.task.Labels, p.whole = relabeled(t.Labels, cluster.LabelMoveTo, cluster.LabelMoveError, why), true
-		x.recordFor(Moving, s, t.ID, "all remaining moves of the service were canceled because "+why+
+		m.tx.recordFor(Moving, s, t.ID, "all remaining moves of the service were canceled because "+why+
 			"; to try again, run 'miniswarm rebalance'")
 		s.toMove.Put(t.Slot, false)
 		s.dirty[t.Slot] = struct{}{}
@@ -75,44 +80,44 @@ func (sl *slot) recordMove() {
 }
 
 // advanceMoves starts the next moves of a service.
-func (x *pass) advanceMoves(s *service) {
+func (m *mover) advanceMoves(s *service) {
 	if s.toMove.Len() == 0 {
 		return
 	}
-	if x.serviceCopies[s] != nil || s.updating() || paused(s.obj) || s.volume != "" {
-		x.cancelMoves(s, "the service was updated")
+	if m.tx.serviceCopies[s] != nil || s.updating() || paused(s.obj) || s.volume != "" {
+		m.cancelMoves(s, "the service was updated")
 		return
 	}
 	config := updateConfig(s)
 	workers := cmp.Or(int(min(config.Parallelism, math.MaxInt32)), math.MaxInt32) - s.replacing.Len()
 	wake := noTime
 	for _, since := range s.movedAt {
-		if end := x.clampTime(since).Add(config.Delay); x.now.Before(end) {
+		if end := m.tx.clampTime(since).Add(config.Delay); m.tx.now.Before(end) {
 			workers--
 			if wake.IsZero() || end.Before(wake) {
 				wake = end
 			}
 		}
 	}
-	x.timers.set(timerKey{s.id, wholeService}, wake)
+	m.tx.timers.set(timerKey{s.id, wholeService}, wake)
 	for num := s.toMove.Next(0); num >= 0 && workers > 0; num = s.toMove.Next(num + 1) {
 		if _, begun := s.handovers[num]; begun {
 			continue
 		}
-		for old := range x.snap.TasksOfSlot(s.id, num) {
-			if old = x.planned(old); old != nil && toBeMoved(old) {
-				x.startMove(s, old)
+		for old := range m.tx.snap.TasksOfSlot(s.id, num) {
+			if old = m.tx.planned(old); old != nil && toBeMoved(old) {
+				m.startMove(s, old)
 				workers--
 			}
 		}
 	}
 }
 
-func (x *pass) startMove(s *service, old *cluster.Task) {
-	t := x.newTask(s, old.Slot)
+func (m *mover) startMove(s *service, old *cluster.Task) {
+	t := m.tx.newTask(s, old.Slot)
 	t.Replaces = old.ID
 	t.Labels = map[string]string{cluster.LabelMovedTo: old.Labels[cluster.LabelMoveTo]}
-	x.recordFor(Moving, s, t.ID, "replaces a task on "+hostname(x.nodes[old.NodeID])+" to even out the cluster")
+	m.tx.recordFor(Moving, s, t.ID, "replaces a task on "+hostname(m.tx.nodes[old.NodeID])+" to even out the cluster")
 	s.handovers[old.Slot] = handover{old.ID, t.ID}
 	s.dirty[old.Slot] = struct{}{}
 }

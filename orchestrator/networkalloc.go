@@ -38,137 +38,59 @@ func noAddressOn(network string) string {
 	return statuscode.NetworkFull.Text(network) + ", which" + fullNetwork
 }
 
-// network is what the planner keeps about one network between passes.
-type network struct {
-	obj *cluster.Network
-	// local is true for networks that each node manages itself (host, bridge, macvlan ...). Nothing is allocated for
-	// them.
-	local bool
-	// pools are the subnets' addresses, empty until the network is allocated.
-	pools []*alloc.IPPool
-	// unallocated is the reason why the network could not be allocated, "" otherwise.
-	unallocated string
-}
-
-func newNetwork(obj *cluster.Network) *network {
-	n := &network{obj: obj, local: obj.Local()}
-	if n.local || obj.VNI == 0 || obj.IPAMOptions == nil {
-		return n
-	}
-	for _, c := range obj.IPAMOptions.Configs {
-		if p, ok := alloc.NewIPPool(c); ok {
-			if obj.Spec.Ingress {
-				p.ReserveForNodes()
-			}
-			n.pools = append(n.pools, p)
-		}
-	}
-	return n
-}
-
-func (n *network) allocated() bool { return len(n.pools) > 0 }
-
-// find returns the pool that an address belongs to, and the offset of the address in it.
-func (n *network) find(cidr string) (*alloc.IPPool, uint32, bool) {
-	for _, p := range n.pools {
-		if at, ok := p.Offset(cidr); ok {
-			return p, at, true
-		}
-	}
-	return nil, 0, false
-}
-
-// holdAddress adds or removes one holder of an address.
-func (p *Planner) holdAddress(networkID, cidr string, hold bool) {
-	n := p.networks[networkID]
-	if n == nil {
-		return
-	}
-	pool, at, ok := n.find(cidr)
-	switch {
-	case !ok:
-	case hold:
-		pool.Hold(at)
-	default:
-		p.retryAllocation = pool.Release(at) || p.retryAllocation
-	}
-}
-
-// observeNetwork updates the planner after a change of a network.
-func (p *Planner) observeNetwork(old, new *cluster.Network) {
-	id := ""
+// setNetwork updates the allocator after a change of a network, and returns the id of the network.
+func (al *allocator) setNetwork(old, new *cluster.Network) (id string) {
 	if old != nil {
 		id = old.ID
-		p.reserve(old, false)
+		al.reserve(old, false)
 	}
 	if new != nil {
 		id = new.ID
-		p.reserve(new, true)
+		al.reserve(new, true)
 	}
-	was := p.networks[id]
+	was := al.networks[id]
 	if new == nil {
-		p.accounts.RemoveNetwork(id)
-		delete(p.networks, id)
-		if p.ingress == id {
-			p.ingress = ""
+		delete(al.networks, id)
+		if al.ingress == id {
+			al.ingress = ""
 		}
 	} else {
-		p.accounts.SetNetwork(new)
 		n := newNetwork(new)
-		if was != nil && len(was.pools) == len(n.pools) && old != nil && reflect.DeepEqual(old.IPAMOptions, new.IPAMOptions) {
+		if was != nil && len(was.pools) == len(n.pools) && old != nil &&
+			reflect.DeepEqual(old.IPAMOptions, new.IPAMOptions) {
 			n.pools = was.pools // the addresses in use stay
 		}
-		p.networks[id] = n
+		al.networks[id] = n
 		if new.Spec.Ingress {
-			p.ingress = id
+			al.ingress = id
 		}
 	}
-	// Networks are few and change rarely, so everything that may depend on them is checked again.
-	p.changedNetworks = true
-	for _, n := range p.nodes {
-		if n.obj != nil && (new == nil || new.Spec.Ingress || n.uses[id] > 0) {
-			p.changedNodes[n.id] |= nodeAttachments
-		}
-	}
-	for _, s := range p.services {
-		p.requestAllocation(s)
-	}
-	p.retryAllocation = true
+	al.changedNetworks, al.retryAllocation = true, true
+	return id
 }
 
 // reserve marks the subnets and the VXLAN id of an allocated network as used (hold) or free.
-func (p *Planner) reserve(n *cluster.Network, hold bool) {
+func (al *allocator) reserve(n *cluster.Network, hold bool) {
 	if n.VNI != 0 {
 		if hold {
-			p.vnis[n.VXLANID()] = n.ID
-			p.lastVNI = max(p.lastVNI, n.VXLANID())
-		} else if p.vnis[n.VXLANID()] == n.ID {
-			delete(p.vnis, n.VXLANID())
+			al.vnis[n.VXLANID()] = n.ID
+			al.lastVNI = max(al.lastVNI, n.VXLANID())
+		} else if al.vnis[n.VXLANID()] == n.ID {
+			delete(al.vnis, n.VXLANID())
 		}
 	}
-	p.subnets.Reserve(n, hold)
-}
-
-// findNetwork returns the network that an attachment names by id or by name, nil if there is none.
-func (x *pass) findNetwork(target string) *network {
-	if n := x.networks[target]; n != nil {
-		return n
-	}
-	if obj := x.snap.NetworkNamed(target); obj != nil {
-		return x.networks[obj.ID]
-	}
-	return nil
+	al.subnets.Reserve(n, hold)
 }
 
 // allocateNetworks gives a subnet and a VXLAN id to each network that has none, ingress first (swarm-semantics.md, 5.1
 // and 5.4).
-func (x *pass) allocateNetworks() {
-	if !x.changedNetworks {
+func (al *allocator) allocateNetworks(tx *draft) {
+	if !al.changedNetworks {
 		return
 	}
-	x.changedNetworks = false
+	al.changedNetworks = false
 	var todo []*network
-	for _, n := range x.networks {
+	for _, n := range al.networks {
 		if !n.local && !n.allocated() {
 			todo = append(todo, n)
 		}
@@ -187,32 +109,32 @@ func (x *pass) allocateNetworks() {
 		)
 	})
 	for _, n := range todo {
-		obj, err := x.allocateNetwork(n.obj)
+		obj, err := al.allocateNetwork(tx, n.obj)
 		if err != "" {
 			if n.unallocated != err {
-				x.record(Decision{Kind: Allocation, Reason: fmt.Sprintf("network %s: %s", n.obj.Spec.Name, err)})
+				tx.record(Decision{Kind: Allocation, Reason: fmt.Sprintf("network %s: %s", n.obj.Spec.Name, err)})
 			}
 			n.unallocated = err
 			continue
 		}
-		x.changedNetworks = true // check again until the change is committed
-		x.networkChanges = append(x.networkChanges, cluster.UpdateOf(obj))
+		al.changedNetworks = true // check again until the change is committed
+		tx.networkChanges = append(tx.networkChanges, cluster.UpdateOf(obj))
 		reason := fmt.Sprintf("network %s: subnet %s, VXLAN id %d", obj.Spec.Name, subnetsOf(obj), obj.VXLANID())
-		x.record(Decision{Kind: Allocation, Reason: reason})
+		tx.record(Decision{Kind: Allocation, Reason: reason})
 		// The rest of this pass uses the allocated network.
-		subnets := x.subnets
-		x.networks[obj.ID] = newNetwork(obj)
-		x.reserve(obj, true)
-		x.undo = append(x.undo, func() {
-			x.reserve(obj, false)
-			x.subnets = subnets // the next search begins where this one did
-			x.networks[obj.ID] = n
+		subnets := al.subnets
+		al.networks[obj.ID] = newNetwork(obj)
+		al.reserve(obj, true)
+		tx.undo = append(tx.undo, func() {
+			al.reserve(obj, false)
+			al.subnets = subnets // the next search begins where this one did
+			al.networks[obj.ID] = n
 		})
 	}
 }
 
 // allocateNetwork returns a copy of the network with subnets and a VXLAN id, or the reason why it cannot have them.
-func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string) {
+func (al *allocator) allocateNetwork(tx *draft, from *cluster.Network) (*cluster.Network, string) {
 	obj := *from
 	ipam := swarm.IPAMOptions{Driver: swarm.Driver{Name: "default"}}
 	if o := from.Spec.IPAMOptions; o != nil {
@@ -235,12 +157,12 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 	for i := range ipam.Configs {
 		c := &ipam.Configs[i]
 		if c.Subnet == "" {
-			prefix, ok := x.subnets.Free(from.Spec.Ingress, x.snap.Nodes())
+			prefix, ok := al.subnets.Free(from.Spec.Ingress, tx.snap.Nodes())
 			if !ok {
 				return nil, errNoSubnet
 			}
 			c.Subnet = prefix.String()
-		} else if other := x.overlapping(c.Subnet, from.ID); other != "" {
+		} else if other := al.overlapping(c.Subnet, from.ID); other != "" {
 			return nil, fmt.Sprintf("subnet %s overlaps with network %s; create this network again with another subnet",
 				c.Subnet, other)
 		}
@@ -253,7 +175,7 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 	if !usable {
 		return nil, "the network has no IPv4 subnet, and tasks need IPv4 addresses; create it again with one"
 	}
-	vni, err := x.freeVNI(from)
+	vni, err := al.freeVNI(from)
 	if err != "" {
 		return nil, err
 	}
@@ -263,7 +185,7 @@ func (x *pass) allocateNetwork(from *cluster.Network) (*cluster.Network, string)
 		maps.Copy(obj.DriverState.Options, d.Options)
 	}
 	obj.DriverState.Options[vniOption] = strconv.FormatUint(uint64(vni), 10)
-	x.chooseEncryption(&obj)
+	al.chooseEncryption(&obj, tx.nodes)
 	return &obj, ""
 }
 
@@ -276,15 +198,15 @@ func subnetsOf(n *cluster.Network) string {
 }
 
 // overlapping returns the name of a network whose subnet overlaps with the given one, "" if there is none.
-func (p *Planner) overlapping(subnet, self string) string {
+func (al *allocator) overlapping(subnet, self string) string {
 	prefix, err := netip.ParsePrefix(subnet)
 	if err != nil {
 		return ""
 	}
 	found := ""
-	for other, id := range p.subnets.Owners {
+	for other, id := range al.subnets.Owners {
 		if id != self && other.Overlaps(prefix) {
-			if name := p.networkName(id); found == "" || name < found {
+			if name := al.networkName(id); found == "" || name < found {
 				found = name
 			}
 		}
@@ -292,15 +214,15 @@ func (p *Planner) overlapping(subnet, self string) string {
 	return found
 }
 
-func (p *Planner) networkName(id string) string {
-	if n := p.networks[id]; n != nil {
+func (al *allocator) networkName(id string) string {
+	if n := al.networks[id]; n != nil {
 		return n.obj.Spec.Name
 	}
 	return id
 }
 
 // freeVNI returns the VXLAN id that the network asks for, otherwise the next one that was never used.
-func (p *Planner) freeVNI(n *cluster.Network) (uint32, string) {
+func (al *allocator) freeVNI(n *cluster.Network) (uint32, string) {
 	if d := n.Spec.DriverConfiguration; d != nil && d.Options[vniOption] != "" {
 		first, _, _ := strings.Cut(d.Options[vniOption], ",")
 		v, err := strconv.ParseUint(strings.TrimSpace(first), 10, 32)
@@ -308,19 +230,48 @@ func (p *Planner) freeVNI(n *cluster.Network) (uint32, string) {
 			return 0, fmt.Sprintf("invalid VXLAN id %q; create this network again with an id from 1 to %d",
 				first, lastVNI)
 		}
-		if other, taken := p.vnis[uint32(v)]; taken && other != n.ID {
+		if other, taken := al.vnis[uint32(v)]; taken && other != n.ID {
 			return 0, fmt.Sprintf("VXLAN id %d is already used by network %s; to get a free id, "+
-				"create this network again without --opt %s", v, p.networkName(other), vniOption)
+				"create this network again without --opt %s", v, al.networkName(other), vniOption)
 		}
 		return uint32(v), ""
 	}
-	if v := max(p.lastVNI+1, firstVNI); v <= lastVNI {
+	if v := max(al.lastVNI+1, firstVNI); v <= lastVNI {
 		return v, ""
 	}
 	for v := uint32(firstVNI); v <= lastVNI; v++ {
-		if _, taken := p.vnis[v]; !taken {
+		if _, taken := al.vnis[v]; !taken {
 			return v, ""
 		}
 	}
 	return 0, "no free VXLAN id: remove overlay networks that are not in use"
+}
+
+// mtuOption is Docker's option for the MTU that VXLAN over IPv4 may use. Containers get 50 bytes less.
+const mtuOption = "com.docker.network.driver.mtu"
+
+// chooseEncryption decides whether a new network is encrypted. Unless the user chose an MTU, it leaves room in an
+// Ethernet frame for WireGuard or IPv6. A container's MTU cannot change, so the nodes deal with narrower paths.
+func (al *allocator) chooseEncryption(n *cluster.Network, nodes map[string]*node) {
+	options, mtu := n.DriverState.Options, ""
+	if al.encryptAll || cluster.AsksForEncryption(n.Spec.DriverConfiguration) {
+		if !n.Encrypted() {
+			options[cluster.OptionEncrypted] = "true"
+		}
+		n.VNI, mtu = n.VNI|cluster.VNIEncrypted, "1400"
+	} else if hasIPv6Node(nodes) {
+		mtu = "1480"
+	}
+	if mtu != "" && options[mtuOption] == "" {
+		options[mtuOption] = mtu
+	}
+}
+
+func hasIPv6Node(nodes map[string]*node) bool {
+	for _, n := range nodes {
+		if n.obj != nil && strings.Contains(n.obj.DataAddr, ":") {
+			return true
+		}
+	}
+	return false
 }

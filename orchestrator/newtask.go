@@ -1,42 +1,44 @@
 package orchestrator
 
 import (
+	"slices"
+
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 )
 
-// newTask creates a task of the service's present spec for a slot. The step schedule assigns it to a node. All tasks of
+// newTask creates a task of the service's present spec for a slot. The placer assigns it to a node. All tasks of
 // one spec version share the spec, the annotations, the endpoint and the credentials.
-func (x *pass) newTask(s *service, num int) *cluster.Task {
+func (tx *draft) newTask(s *service, num int) *cluster.Task {
 	t := new(cluster.Task)
-	t.ID = x.nextID()
+	t.ID = tx.nextID()
 	t.ServiceID = s.id
 	t.Spec = s.obj.Spec.TaskTemplate
 	t.SpecVersion = s.obj.SpecVersion
 	t.ServiceAnnotations = s.obj.Spec.Annotations
 	t.RegistryAuth = s.obj.RegistryAuth
 	if s.unallocated == "" {
-		t.Endpoint = x.endpoint(s)
+		t.Endpoint = tx.endpoint(s)
 	}
 	t.DesiredState = s.mode.goal()
 	if s.mode.job() {
 		t.JobIteration = &swarm.Version{Index: iteration(s.obj)}
 	}
-	t.Status = swarm.TaskStatus{Timestamp: x.now, State: swarm.TaskStateNew, Message: "created"}
+	t.Status = swarm.TaskStatus{Timestamp: tx.now, State: swarm.TaskStateNew, Message: "created"}
 	if s.mode.perNode() {
-		t.NodeID = x.byNumber[num].id
+		t.NodeID = tx.byNumber[num].id
 	} else {
 		t.Slot, t.Numbered = num, s.mode == replicatedJob
 	}
 	if !s.mode.perNode() && localVolume(t.Spec.ContainerSpec) != "" {
-		t.Labels = volumeplace.Labels(x.snap, s.obj, t, x.tasksOf(s, num, nil))
-		x.assumeVolumes(t, t.Labels[cluster.LabelVolumeNode], false)
+		t.Labels = volumeplace.Labels(tx.snap, s.obj, t, tx.tasksOf(s, num, nil))
+		tx.assumeVolumes(t, t.Labels[cluster.LabelVolumeNode], false)
 	}
-	x.created = append(x.created, t)
-	x.changes++
-	g := x.groupOf(s)
+	tx.created = append(tx.created, t)
+	tx.changes++
+	g := tx.groupOf(s)
 	g.tasks = append(g.tasks, t)
 	return t
 }
@@ -47,19 +49,49 @@ const idBatchFrom = 1000
 // nextID returns the id of a new task. If a pass creates many tasks, their ids are drawn in batches and returned nearly
 // in order. Tasks that are close in the transaction are then close in the store's trees, and the transaction copies
 // fewer leaves of these trees.
-func (x *pass) nextID() string {
-	if len(x.idBatch) == 0 {
-		n := len(x.created)
+func (tx *draft) nextID() string {
+	if len(tx.idBatch) == 0 {
+		n := len(tx.created)
 		if n < idBatchFrom {
-			return x.ids.Next()
+			return tx.ids.Next()
 		}
-		x.idBatch = make([]string, n)
-		for i := range x.idBatch {
-			x.idBatch[i] = x.ids.Next()
+		tx.idBatch = make([]string, n)
+		for i := range tx.idBatch {
+			tx.idBatch[i] = tx.ids.Next()
 		}
-		x.idBatch = cluster.Gather(x.idBatch)
+		tx.idBatch = cluster.Gather(tx.idBatch)
 	}
-	id := x.idBatch[0]
-	x.idBatch = x.idBatch[1:]
+	id := tx.idBatch[0]
+	tx.idBatch = tx.idBatch[1:]
 	return id
+}
+
+// taskGroup has the tasks of one service that the pass has to schedule.
+type taskGroup struct {
+	// tasks were created in this pass.
+	tasks []*cluster.Task
+	// retry is set when the pending tasks are to be scheduled too.
+	retry bool
+}
+
+// groupOf returns the service's group and creates it if needed.
+func (tx *draft) groupOf(s *service) *taskGroup {
+	g := tx.groups[s]
+	if g == nil {
+		g = &taskGroup{}
+		tx.groups[s] = g
+	}
+	return g
+}
+
+// retryPending makes this pass try again to schedule the service's pending tasks.
+func (tx *draft) retryPending(s *service) { tx.groupOf(s).retry = true }
+
+// dropCreated takes back the tasks that the pass has created in a slot.
+func (tx *draft) dropCreated(s *service, num int) {
+	inSlot := func(t *cluster.Task) bool { return t.ServiceID == s.id && t.Slot == num }
+	if g := tx.groups[s]; g != nil && slices.ContainsFunc(g.tasks, inSlot) {
+		g.tasks = slices.DeleteFunc(g.tasks, inSlot)
+		tx.created = slices.DeleteFunc(tx.created, inSlot)
+	}
 }

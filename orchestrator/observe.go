@@ -36,26 +36,45 @@ func cast[T cluster.Object](o cluster.Object) T {
 // observeCluster updates the settings that a pass uses.
 func (p *Planner) observeCluster(c *cluster.Cluster) {
 	p.accounts.SetCluster(c)
-	p.encryptAll = c.EncryptsAll()
-	p.subnets.SetCluster(c)
+	p.allocator.encryptAll = c.EncryptsAll()
+	p.allocator.subnets.SetCluster(c)
 	p.historyLimit = int(settings.TaskHistory.Int(nil))
 	if c != nil {
 		if limit := c.Spec.Orchestration.TaskHistoryRetentionLimit; limit != nil {
 			p.historyLimit = int(*limit)
 		}
 	}
-	p.changedNetworks = true
+	p.allocator.changedNetworks = true
+}
+
+// observeNetwork updates the planner after a change of a network.
+func (p *Planner) observeNetwork(old, new *cluster.Network) {
+	id := p.allocator.setNetwork(old, new)
+	if new == nil {
+		p.accounts.RemoveNetwork(id)
+	} else {
+		p.accounts.SetNetwork(new)
+	}
+	// Networks are few and change rarely, so everything that may depend on them is checked again.
+	for _, n := range p.nodes {
+		if n.obj != nil && (new == nil || new.Spec.Ingress || n.uses[id] > 0) {
+			p.changedNodes[n.id] |= nodeAttachments
+		}
+	}
+	for _, s := range p.services {
+		p.requestAllocation(s)
+	}
 }
 
 // observeService updates the planner after a change of a service.
 func (p *Planner) observeService(old, new *cluster.Service) {
-	p.holdEndpoint(old, new)
+	p.allocator.holdEndpoint(old, new)
 	p.volumes.SetService(old, new)
 	if new == nil {
 		s := p.service(old.ID)
 		s.obj = nil
 		p.dirty[s] = struct{}{}
-		delete(p.unallocatedServices, s)
+		delete(p.allocator.unallocatedServices, s)
 		return
 	}
 	s := p.service(new.ID)
@@ -130,8 +149,7 @@ func (p *Planner) observeTask(old, new *cluster.Task) {
 	}
 	num := p.slotOf(s, t)
 	if !p.routineChange(s, num, old, new) {
-		s.dirty[num] = struct{}{}
-		p.dirty[s] = struct{}{}
+		p.markSlot(s, num)
 	}
 }
 
@@ -149,14 +167,6 @@ func unassigned(t *cluster.Task) bool {
 // not restarted and has no history: its container is gone or was disconnected from the network.
 func attachmentEnded(t *cluster.Task) bool {
 	return t != nil && (cluster.Terminal(t.Status.State) || t.DesiredState == swarm.TaskStateRemove && finished(t))
-}
-
-// slotOf returns the number of the task's slot.
-func (p *Planner) slotOf(s *service, t *cluster.Task) int {
-	if s.mode.perNode() {
-		return p.node(t.NodeID).num
-	}
-	return t.Slot
 }
 
 // routineChange reports whether a change of a task needs no pass. Two changes do not, and they are nearly all that
@@ -222,7 +232,7 @@ func (p *Planner) holdTaskAddresses(t *cluster.Task, hold bool) {
 	for i := range t.NetworksAttachments {
 		a := &t.NetworksAttachments[i]
 		for _, cidr := range a.Addresses {
-			p.holdAddress(a.Network.ID, cidr, hold)
+			p.allocator.holdAddress(a.Network.ID, cidr, hold)
 		}
 		if t.NodeID == "" || len(a.Addresses) == 0 {
 			continue

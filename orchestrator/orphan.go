@@ -16,19 +16,19 @@ func (p *Planner) setOrphanTimer(n *node) {
 	if n.obj != nil && n.tasks > 0 && !n.obj.DownSince.IsZero() {
 		at = n.obj.DownSince.Add(orphanAfter)
 	}
-	p.timers.set(timerKey{slot: n.num}, at)
+	p.clock.timers.set(timerKey{slot: n.num}, at)
 }
 
 // orphanTasksOf gives up the tasks of nodes that have been down for orphanAfter.
 func (x *pass) orphanTasksOf(lost []*node) {
 	for _, n := range lost {
-		before := x.changes
-		for t := range x.snap.TasksOfNode(n.id) {
+		before := x.tx.changes
+		for t := range x.tx.snap.TasksOfNode(n.id) {
 			if t.Live() {
-				x.setStatus(t, swarm.TaskStateOrphaned, t.Status.Message, t.Status.Err)
+				x.tx.setStatus(t, swarm.TaskStateOrphaned, t.Status.Message, t.Status.Err)
 			}
 		}
-		if x.changes != before {
+		if x.tx.changes != before {
 			x.setOrphanTimer(n) // check again until the change is committed
 		}
 	}

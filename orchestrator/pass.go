@@ -9,45 +9,36 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// pass is the state of one call of [Planner.Next]. Its methods are the steps of the pass, in the order in which Next
-// calls them. What the steps change, they change through edits.
+// pass is one call of [Planner.Next]. It finds out from the planner's marks what has to be checked, and calls the steps
+// for that. A step is a function or a type that gets the draft and whatever else it uses, but never the pass.
 type pass struct {
 	*Planner
-	edits
-	ids cluster.IDs
-
-	// attachments has the nodes whose attachments the pass has looked at, as they will be: network id to address.
-	attachments map[*node]map[string]string
-	// groups has the tasks that need a node, by service.
-	groups map[*service]*taskGroup
-	// retried is set when the pass tries again to schedule tasks that were pending.
-	retried bool
-	// movesCanceled is the last service whose moves the pass has canceled.
-	movesCanceled *service
-
-	idBatch   []string        // ids for new tasks, see nextID
-	slotTasks []*cluster.Task // a buffer of reconcileSlot
+	tx       *draft
+	slots    slotReconciler
+	mover    mover
+	placer   placer
+	attacher attacher
 }
 
 // Next returns what is to be done at the time now. snap must be exactly the state that was observed, and ids returns
 // the ids of new tasks. The planner expects to observe the committed changes of a plan before the next call. If a plan
 // is not committed, or only a part of it, the next plan has the missing changes again, so a plan may be dropped.
 func (p *Planner) Next(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) Plan {
-	x := &pass{
-		Planner:     p,
-		edits:       newEdits(p, snap, now),
-		ids:         ids,
-		attachments: make(map[*node]map[string]string),
-		groups:      make(map[*service]*taskGroup),
-	}
+	p.clock.now = now
+	tx := newDraft(p, snap, ids)
+	x := &pass{Planner: p, tx: tx, mover: mover{tx: tx}}
+	x.slots = slotReconciler{tx: tx, mover: &x.mover, historyLimit: p.historyLimit}
+	x.attacher = attacher{tx: tx, allocator: p.allocator, attachments: make(map[*node]map[string]string)}
+	x.placer = placer{tx: tx, allocator: p.allocator, attacher: &x.attacher}
+
 	x.markDue()
-	x.allocateNetworks()
+	p.allocator.allocateNetworks(tx)
 	x.processNodeChanges()
 	for _, s := range x.takeDirty() {
 		x.reconcileService(s)
 	}
-	x.schedule()
-	x.writeAttachments()
+	x.place()
+	x.attacher.writeAttachments(p.changedNodes)
 	return x.finish()
 }
 
@@ -63,7 +54,7 @@ func Next(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) Plan {
 func (x *pass) markDue() {
 	var lost []*node
 	for {
-		key, ok := x.timers.due(x.now)
+		key, ok := x.tx.timers.due(x.tx.now)
 		if !ok {
 			break
 		}
@@ -83,8 +74,8 @@ func (x *pass) markDue() {
 
 // takeDirty returns the marked services, the oldest first, and clears the marks.
 func (x *pass) takeDirty() []*service {
-	if x.retryAllocation {
-		for s := range x.unallocatedServices {
+	if x.allocator.retryAllocation {
+		for s := range x.allocator.unallocatedServices {
 			x.requestAllocation(s)
 		}
 	}
@@ -95,30 +86,30 @@ func (x *pass) takeDirty() []*service {
 
 // reconcileService makes the changes that bring one service closer to its spec.
 func (x *pass) reconcileService(s *service) {
-	before := x.changes
+	before := x.tx.changes
 	switch {
 	case s.obj == nil:
 		x.removeServiceTasks(s)
 	default:
 		if s.allocationDue {
-			x.allocateService(s)
+			x.allocator.allocateService(x.tx, s)
 		}
 		s.matchUpdate()
-		x.reconcileSlots(s)
+		x.slots.reconcileSlots(s)
 		switch s.mode {
 		case replicated:
-			x.scale(s)
+			scale(x.tx, s)
 		case replicatedJob:
-			x.scaleJob(s)
+			scaleJob(x.tx, s)
 		}
 		if s.mode.job() {
-			x.reportJobEnd(s)
+			reportJobEnd(x.tx, s)
 		} else {
-			x.advanceUpdate(s)
-			x.advanceMoves(s)
+			advanceUpdate(x.tx, s, &x.placer)
+			x.mover.advanceMoves(s)
 		}
 	}
-	if x.changes != before {
+	if x.tx.changes != before {
 		// The changes are not committed yet. If they never are, the next pass must make them again.
 		x.dirty[s] = struct{}{}
 	}
@@ -128,32 +119,46 @@ func (x *pass) reconcileService(s *service) {
 func (x *pass) removeServiceTasks(s *service) {
 	clear(s.dirty)
 	s.all = false
-	x.timers.drop(s.id)
+	x.tx.timers.drop(s.id)
 	if s.tasks == 0 {
 		delete(x.services, s.id)
 		delete(x.pendingServices, s)
 		return
 	}
 	d := Decision{Kind: ScaleDown, ServiceID: s.id, Reason: "the service was removed"}
-	for t := range x.snap.TasksOfService(s.id) {
-		if x.discard(x.planned(t)) {
+	for t := range x.tx.snap.TasksOfService(s.id) {
+		if x.tx.discard(x.tx.planned(t)) {
 			d.Tasks = append(d.Tasks, t.ID)
 		}
 	}
 	if len(d.Tasks) > 0 {
-		x.record(d)
+		x.tx.record(d)
 	}
+}
+
+// place assigns nodes and addresses to the tasks that have none: the tasks created in this pass, and pending tasks if a
+// change may help them.
+func (x *pass) place() {
+	if x.retryScheduling || x.allocator.retryAllocation {
+		for s := range x.pendingServices {
+			x.tx.retryPending(s)
+		}
+		x.placer.retried = len(x.pendingServices)+len(x.attachmentTasks) > 0
+		x.placer.assignAttachments(slices.Sorted(maps.Keys(x.attachmentTasks)))
+	}
+	x.retryScheduling, x.allocator.retryAllocation = false, false
+	x.placer.schedule()
 }
 
 // finish returns the plan and leaves the planner as it was observed.
 func (x *pass) finish() Plan {
-	plan := Plan{Changes: x.list(), Decisions: x.decisions}
-	x.revert()
-	if x.retried && len(plan.Changes) > 0 {
+	plan := Plan{Changes: x.tx.list(), Decisions: x.tx.decisions}
+	x.tx.revert()
+	if x.placer.retried && len(plan.Changes) > 0 {
 		x.retryScheduling = true // the result of the retry depends on changes that are not committed yet
 	}
 	x.firstPass = false
-	plan.Wake = x.timers.first()
+	plan.Wake = x.tx.timers.first()
 	return plan
 }
 

@@ -14,23 +14,23 @@ import (
 // keepsSpecOf reports whether the replacement of old gets the spec of old. A rollback is there because that spec has
 // failed, so a task that crashes does not keep it then. The two specs must agree on the volume, because the present one
 // decides where the replica may run.
-func (x *pass) keepsSpecOf(s *service, old *cluster.Task) bool {
+func keepsSpecOf(snap *cluster.Snapshot, s *service, old *cluster.Task) bool {
 	if s.mode.job() || !s.diffOf(old).different {
 		return false
 	}
-	keeps := updateState(s.obj) == swarm.UpdateStatePaused || paused(s.obj) && !usesAttempt(old) || x.awaitsProof(s)
-	return keeps && !lacksContent(x.snap, old.Spec.ContainerSpec) &&
+	keeps := updateState(s.obj) == swarm.UpdateStatePaused || paused(s.obj) && !usesAttempt(old) || awaitsProof(snap, s)
+	return keeps && !lacksContent(snap, old.Spec.ContainerSpec) &&
 		localVolume(old.Spec.ContainerSpec) == localVolume(s.obj.Spec.TaskTemplate.ContainerSpec)
 }
 
 // awaitsProof reports whether an update of a service with ports or domains has started a replica, and none runs yet.
-func (x *pass) awaitsProof(s *service) (started bool) {
+func awaitsProof(snap *cluster.Snapshot, s *service) (started bool) {
 	spec := &s.obj.Spec
 	if updateState(s.obj) != swarm.UpdateStateUpdating ||
 		!cluster.HasDomain(spec.Labels) && (spec.EndpointSpec == nil || len(spec.EndpointSpec.Ports) == 0) {
 		return false
 	}
-	for t := range x.snap.TasksOfService(s.id) {
+	for t := range snap.TasksOfService(s.id) {
 		if t.Wanted() && !s.diffOf(t).different {
 			if t.Running() {
 				return false
@@ -55,12 +55,12 @@ func copySpec(t, old *cluster.Task) {
 }
 
 // modelForNewSlots returns a running task whose spec new slots get, or nil if they get the present one.
-func (x *pass) modelForNewSlots(s *service) *cluster.Task {
+func modelForNewSlots(snap *cluster.Snapshot, s *service) *cluster.Task {
 	if updateState(s.obj) != swarm.UpdateStatePaused {
 		return nil
 	}
-	for t := range x.snap.TasksOfService(s.id) {
-		if t.Running() && x.keepsSpecOf(s, t) {
+	for t := range snap.TasksOfService(s.id) {
+		if t.Running() && keepsSpecOf(snap, s, t) {
 			return t
 		}
 	}
@@ -69,17 +69,17 @@ func (x *pass) modelForNewSlots(s *service) *cluster.Task {
 
 // withdrawPaused stops the tasks that a paused update has begun beside an old one, if that needs a restart and they
 // do not run. They would take its place.
-func (x *pass) withdrawPaused(sl *slot) {
+func withdrawPaused(tx *draft, sl *slot) {
 	needsRestart := func(t *cluster.Task) bool {
-		return t.Wanted() && x.keepsSpecOf(sl.service, t) && x.stopReason(t) != "" && mayRestart(t, sl.tasks)
+		return t.Wanted() && keepsSpecOf(tx.snap, sl.service, t) && tx.stopReason(t) != "" && mayRestart(t, sl.tasks)
 	}
 	if !paused(sl.obj) || !slices.ContainsFunc(sl.tasks, needsRestart) {
 		return
 	}
 	for i, t := range sl.tasks {
 		if t.Wanted() && !t.Running() && !sl.diffOf(t).different {
-			sl.tasks[i] = x.shutdown(t)
-			x.recordFor(Update, sl.service, t.ID, "the update is paused, so the replica keeps its version")
+			sl.tasks[i] = tx.shutdown(t)
+			tx.recordFor(Update, sl.service, t.ID, "the update is paused, so the replica keeps its version")
 		}
 	}
 }

@@ -521,7 +521,7 @@ func (c *chaos) nothingLeaks() {
 			c.t.Errorf("node %s is attached to %v, want ingress only", n.ID, n.Attachments)
 		}
 	}
-	for id, n := range c.planner.networks {
+	for id, n := range c.planner.allocator.networks {
 		want := 1 // the gateway
 		if id == "ingress" {
 			want += snap.Len(cluster.KindNode)
@@ -532,13 +532,13 @@ func (c *chaos) nothingLeaks() {
 	}
 	p := c.planner
 	left := map[string]int{
-		"ports":                         len(p.ports),
+		"ports":                         len(p.allocator.ports),
 		"services":                      len(p.services),
 		"services with pending tasks":   len(p.pendingServices),
-		"unallocated services":          len(p.unallocatedServices),
-		"nodes without ingress address": len(p.nodesWithoutIngressAddr),
+		"unallocated services":          len(p.allocator.unallocatedServices),
+		"nodes without ingress address": len(p.allocator.nodesWithoutIngressAddr),
 		"entries about volumes":         p.volumes.Len(),
-		"timers":                        len(p.timers.at),
+		"timers":                        len(p.clock.timers.at),
 		"marked services":               len(p.dirty),
 		"changed nodes":                 len(p.changedNodes),
 		"removed nodes":                 len(p.nodes) - snap.Len(cluster.KindNode),

@@ -46,11 +46,11 @@ func restartsSoFar(t *cluster.Task) int {
 
 // carryAttempts writes the number of restarts into t, which replaces old. counts is true if this replacement is a
 // restart.
-func (x *pass) carryAttempts(t, old *cluster.Task, counts bool) {
+func carryAttempts(tx *draft, t, old *cluster.Task, counts bool) {
 	if maxAttempts(t) <= maxAttemptsInHistory {
 		return
 	}
-	t.AttemptsSince = x.now
+	t.AttemptsSince = tx.now
 	if n := restartsSoFar(old); n > 0 && t.SpecVersion == old.SpecVersion {
 		t.Attempts, t.AttemptsSince = n, old.AttemptsSince
 	}
@@ -114,17 +114,17 @@ func windowStart(t *cluster.Task) time.Time {
 }
 
 // stopReason returns why a wanted task cannot continue on its node, "" if it can.
-func (x *pass) stopReason(t *cluster.Task) string {
+func (tx *draft) stopReason(t *cluster.Task) string {
 	if cluster.Terminal(t.Status.State) {
 		return endReason(t)
 	}
 	if t.NodeID == "" {
 		return ""
 	}
-	if why := x.barred(t); why != "" {
+	if why := tx.barred(t); why != "" {
 		return why
 	}
-	switch n := x.nodes[t.NodeID]; {
+	switch n := tx.nodes[t.NodeID]; {
 	case n == nil || n.obj == nil:
 		return "its node was removed"
 	case n.lost():
@@ -154,12 +154,9 @@ func endReason(t *cluster.Task) string {
 	return reason
 }
 
-// mayBeRunning reports whether the task may still have a container that its replacement must wait for.
-func (x *pass) mayBeRunning(t *cluster.Task) bool { return t.Live() && !x.nodes[t.NodeID].lost() }
-
 // restartSlot replaces the task of a slot that has ended or lost its node, if the restart policy allows it.
-func (x *pass) restartSlot(sl *slot) {
-	x.withdrawPaused(sl)
+func restartSlot(tx *draft, sl *slot) {
+	withdrawPaused(tx, sl)
 	var broken *cluster.Task
 	why := ""
 	healthy := false // another wanted task takes over
@@ -167,9 +164,9 @@ func (x *pass) restartSlot(sl *slot) {
 		if !t.Wanted() {
 			continue
 		}
-		reason := x.stopReason(t)
+		reason := tx.stopReason(t)
 		if reason == "" {
-			healthy = healthy || !x.outdated(sl.service, t) || continues(t, x.task(t.Replaces))
+			healthy = healthy || !tx.outdated(sl.service, t) || continues(t, tx.task(t.Replaces))
 			continue
 		}
 		// If several tasks stopped, the newest is restarted.
@@ -180,35 +177,35 @@ func (x *pass) restartSlot(sl *slot) {
 	if broken == nil {
 		return
 	}
-	heldBack := broken.DesiredState == swarm.TaskStateReady && x.now.Before(x.startTime(broken))
+	heldBack := broken.DesiredState == swarm.TaskStateReady && tx.now.Before(tx.startTime(broken))
 	if heldBack && cluster.Terminal(broken.Status.State) {
 		// The task ended before its restart delay had passed. To restart it now would be a tight loop.
-		sl.wakeAt(x.startTime(broken))
+		sl.wakeAt(tx.startTime(broken))
 		return
 	}
 	ended := cluster.Terminal(broken.Status.State) && broken.Status.State != swarm.TaskStateOrphaned &&
-		!x.lostWithEngine(broken)
+		!lostWithEngine(tx, broken)
 	if healthy {
 		why += "; this replica has a second task (as during an update or a move), which takes its place"
 	}
 	for i, t := range sl.tasks {
-		if t.Wanted() && x.stopReason(t) != "" {
-			sl.tasks[i] = x.shutdown(t)
+		if t.Wanted() && tx.stopReason(t) != "" {
+			sl.tasks[i] = tx.shutdown(t)
 			if t == broken {
 				broken = sl.tasks[i]
 			} else {
-				x.recordFor(ScaleDown, sl.service, t.ID, x.stopReason(t))
+				tx.recordFor(ScaleDown, sl.service, t.ID, tx.stopReason(t))
 			}
 		}
 	}
-	if healthy || !x.restart(sl, broken, ended, why) {
+	if healthy || !restart(tx, sl, broken, ended, why) {
 		if !healthy && sl.mode.job() {
-			x.addFinalError(sl, broken)
+			addFinalError(tx, sl, broken)
 		}
 		if !healthy {
 			why += "; " + whyNoRestart(broken)
 		}
-		x.recordFor(GiveUp, sl.service, broken.ID, why)
+		tx.recordFor(GiveUp, sl.service, broken.ID, why)
 	}
 }
 
@@ -232,14 +229,14 @@ func whyNoRestart(t *cluster.Task) string {
 
 // restart creates a task that replaces old, if the policy of old allows it. The task waits for old if old was told to
 // stop. ended is true if old ended by itself.
-func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool {
+func restart(tx *draft, sl *slot, old *cluster.Task, ended bool, why string) bool {
 	// A move of a volume must not end a service. A job that must not run twice still does not.
-	if !mayRestart(old, sl.tasks) && (sl.mode.job() || x.barred(old) == "") {
+	if !mayRestart(old, sl.tasks) && (sl.mode.job() || tx.barred(old) == "") {
 		return false
 	}
-	t := x.newTask(sl.service, sl.num)
+	t := tx.newTask(sl.service, sl.num)
 	t.Replaces = old.ID
-	if x.keepsSpecOf(sl.service, old) {
+	if keepsSpecOf(tx.snap, sl.service, old) {
 		copySpec(t, old)
 	}
 	delay := time.Duration(0)
@@ -248,48 +245,48 @@ func (x *pass) restart(sl *slot, old *cluster.Task, ended bool, why string) bool
 		// delays the replacement if the node is down.
 		delay = restartDelay(old)
 	}
-	t.StartAfter = x.now.Add(delay)
-	x.carryAttempts(t, old, usedAttempt(old, sl.tasks))
-	wait := x.mayBeRunning(old) && !old.Wanted()
-	if old.DesiredState == swarm.TaskStateShutdown && x.wasHeldBack(old) {
+	t.StartAfter = tx.now.Add(delay)
+	carryAttempts(tx, t, old, usedAttempt(old, sl.tasks))
+	wait := tx.mayBeRunning(old) && !old.Wanted()
+	if old.DesiredState == swarm.TaskStateShutdown && tx.wasHeldBack(old) {
 		// old never started. t waits for the same time and the same task as old did.
-		if start := x.startTime(old); t.StartAfter.Before(start) {
+		if start := tx.startTime(old); t.StartAfter.Before(start) {
 			t.StartAfter = start
 		}
-		if before := x.task(old.Replaces); before != nil && x.mayBeRunning(before) {
+		if before := tx.task(old.Replaces); before != nil && tx.mayBeRunning(before) {
 			t.Replaces, wait = before.ID, true
 		}
 	}
-	if wait || x.now.Before(t.StartAfter) {
+	if wait || tx.now.Before(t.StartAfter) {
 		t.DesiredState = swarm.TaskStateReady
-		x.wakeForRelease(sl, t)
+		wakeForRelease(tx, sl, t)
 	}
 	if delay > 0 {
 		why = fmt.Sprintf("%s; restarts in %s", why, delay)
 	}
-	x.recordFor(Restart, sl.service, t.ID, why)
+	tx.recordFor(Restart, sl.service, t.ID, why)
 	sl.tasks = append([]*cluster.Task{t}, sl.tasks...)
 	return true
 }
 
 // release lets held-back tasks run whose restart delay has passed and whose predecessor has stopped.
-func (x *pass) release(sl *slot) {
+func release(tx *draft, sl *slot) {
 	for i, t := range sl.tasks {
 		if t.DesiredState != swarm.TaskStateReady || cluster.Terminal(t.Status.State) || t.CreatedAt.IsZero() {
 			continue
 		}
-		if start := x.startTime(t); x.now.Before(start) {
+		if start := tx.startTime(t); tx.now.Before(start) {
 			sl.wakeAt(start)
 			continue
 		}
 		why := "the restart delay has passed"
-		if before := x.task(t.Replaces); before != nil && x.mayBeRunning(before) {
+		if before := tx.task(t.Replaces); before != nil && tx.mayBeRunning(before) {
 			if before.Wanted() || inherits(t, before) {
 				continue
 			}
-			limit := x.stopTimeout + domain.FinishTime(sl.obj.Spec.Labels)
-			timeout := x.stopOrdered(t, before).Add(limit)
-			if x.now.Before(timeout) {
+			limit := tx.stopTimeout + domain.FinishTime(sl.obj.Spec.Labels)
+			timeout := stopOrdered(tx, t, before).Add(limit)
+			if tx.now.Before(timeout) {
 				sl.wakeAt(timeout)
 				continue
 			}
@@ -300,28 +297,28 @@ func (x *pass) release(sl *slot) {
 		} else if t.Replaces != "" && !t.StartAfter.After(t.CreatedAt) { // it had no restart delay
 			why = "the task it replaces has stopped"
 		}
-		sl.tasks[i] = x.setDesiredState(t, sl.mode.goal())
-		x.recordFor(Release, sl.service, t.ID, why)
+		sl.tasks[i] = tx.setDesiredState(t, sl.mode.goal())
+		tx.recordFor(Release, sl.service, t.ID, why)
 	}
 }
 
 // stopOrdered returns the time from which t waits for the task before it to stop. An update gives that order only when
 // t is READY and the update is not paused, which may be long after t was created.
-func (x *pass) stopOrdered(t, before *cluster.Task) time.Time {
-	switch stored := x.snap.Task(before.ID); {
+func stopOrdered(tx *draft, t, before *cluster.Task) time.Time {
+	switch stored := tx.snap.Task(before.ID); {
 	case stored.Wanted():
-		return x.now
+		return tx.now
 	case t.SpecVersion != before.SpecVersion && stored.UpdatedAt.After(t.CreatedAt):
-		return x.clampTime(stored.UpdatedAt)
+		return tx.clampTime(stored.UpdatedAt)
 	}
-	return x.clampTime(t.CreatedAt)
+	return tx.clampTime(t.CreatedAt)
 }
 
 // wakeForRelease sets the time at which a task that was created in this pass may be released.
-func (x *pass) wakeForRelease(sl *slot, t *cluster.Task) {
-	if x.now.Before(t.StartAfter) {
+func wakeForRelease(tx *draft, sl *slot, t *cluster.Task) {
+	if tx.now.Before(t.StartAfter) {
 		sl.wakeAt(t.StartAfter)
 		return
 	}
-	sl.wakeAt(x.now.Add(x.stopTimeout))
+	sl.wakeAt(tx.now.Add(tx.stopTimeout))
 }

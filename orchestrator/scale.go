@@ -11,29 +11,29 @@ import (
 )
 
 // scale changes the number of a replicated service's slots to the number of replicas (swarm-semantics.md, 4.2).
-func (x *pass) scale(s *service) {
+func scale(tx *draft, s *service) {
 	var refilled map[int]bool
 	switch want, have := s.replicas(), s.occupied.Len(); {
 	case want > have:
-		refilled = x.fillFreeSlots(s, 1, want-have, fmt.Sprintf("scaled from %d to %d", have, want))
+		refilled = fillFreeSlots(tx, s, 1, want-have, fmt.Sprintf("scaled from %d to %d", have, want))
 	case want < have:
-		x.scaleDown(s, want)
+		scaleDown(tx, s, want)
 	}
-	x.dropEmptySlots(s, refilled)
+	dropEmptySlots(tx, s, refilled)
 }
 
 // fillFreeSlots creates n tasks in the lowest free slots from first on. It changes no existing task. It returns the
 // slots among them that have history.
-func (x *pass) fillFreeSlots(s *service, first, n int, why string) (refilled map[int]bool) {
+func fillFreeSlots(tx *draft, s *service, first, n int, why string) (refilled map[int]bool) {
 	d := Decision{Kind: ScaleUp, ServiceID: s.id, Tasks: make([]string, 0, n), Reason: why}
-	x.created = slices.Grow(x.created, n)
-	g := x.groupOf(s)
+	tx.created = slices.Grow(tx.created, n)
+	g := tx.groupOf(s)
 	g.tasks = slices.Grow(g.tasks, n)
-	waits := !s.mode.job() || x.now.Before(x.earlierRunDeadline(s))
-	model := x.modelForNewSlots(s)
+	waits := !s.mode.job() || tx.now.Before(earlierRunDeadline(tx, s))
+	model := modelForNewSlots(tx.snap, s)
 	var buf []*cluster.Task
 	for num := s.occupied.Gap(first); n > 0; num, n = s.occupied.Gap(num+1), n-1 {
-		t := x.newTask(s, num)
+		t := tx.newTask(s, num)
 		if model != nil {
 			copySpec(t, model)
 		}
@@ -46,35 +46,35 @@ func (x *pass) fillFreeSlots(s *service, first, n int, why string) (refilled map
 		}
 		refilled[num] = true
 		// The new task waits until the old task in the slot has stopped.
-		buf = x.tasksOf(s, num, buf[:0])
+		buf = tx.tasksOf(s, num, buf[:0])
 		for _, old := range buf {
-			if old = x.planned(old); old != nil && x.mayBeRunning(old) && waits {
+			if old = tx.planned(old); old != nil && tx.mayBeRunning(old) && waits {
 				t.Replaces, t.DesiredState = old.ID, swarm.TaskStateReady
 			}
 		}
-		x.resumeCutOff(s, t, buf)
+		resumeCutOff(tx, s, t, buf)
 		s.dirty[num] = struct{}{} // reconcile the slot when the task is committed
 	}
-	x.record(d)
+	tx.record(d)
 	return refilled
 }
 
 // scaleDown keeps the slots whose tasks run, and of these the ones that are spread best. It ends the others.
-func (x *pass) scaleDown(s *service, want int) {
+func scaleDown(tx *draft, s *service, want int) {
 	var list []spreadSlot
-	x.eachSlot(s, func(num int, tasks []*cluster.Task) {
+	eachSlot(tx.snap, s, func(num int, tasks []*cluster.Task) {
 		if s.occupied.Has(num) {
-			list = append(list, x.spreadSlotOf(num, tasks))
+			list = append(list, spreadSlotOf(tx, num, tasks))
 		}
 	})
 	sortBySpread(list)
 	d := Decision{Kind: ScaleDown, ServiceID: s.id, Reason: fmt.Sprintf("scaled from %d to %d", len(list), want)}
 	var tasks []*cluster.Task
 	for _, c := range list[min(want, len(list)):] {
-		tasks = x.tasksOf(s, c.num, tasks[:0])
-		d.Tasks = append(d.Tasks, x.discardSlot(s, c.num, tasks)...)
+		tasks = tx.tasksOf(s, c.num, tasks[:0])
+		d.Tasks = append(d.Tasks, discardSlot(tx, s, c.num, tasks)...)
 	}
-	x.record(d)
+	tx.record(d)
 }
 
 // spreadSlot is a slot with what decides whether scaleDown keeps it.
@@ -85,10 +85,10 @@ type spreadSlot struct {
 	copies  int    // slots before this one on the same node; -1 without a node
 }
 
-func (x *pass) spreadSlotOf(num int, tasks []*cluster.Task) spreadSlot {
+func spreadSlotOf(tx *draft, num int, tasks []*cluster.Task) spreadSlot {
 	c := spreadSlot{num: num, copies: -1}
 	for _, t := range tasks {
-		if t = x.planned(t); t == nil || !t.Wanted() {
+		if t = tx.planned(t); t == nil || !t.Wanted() {
 			continue
 		}
 		if !c.running {
@@ -128,25 +128,22 @@ func sortBySpread(list []spreadSlot) {
 
 // discardSlot ends all tasks of a slot, including those that this pass has created. It returns the ids of the stored
 // ones that were wanted.
-func (x *pass) discardSlot(s *service, num int, tasks []*cluster.Task) (ended []string) {
+func discardSlot(tx *draft, s *service, num int, tasks []*cluster.Task) (ended []string) {
 	record := s.dataRecord(tasks)
 	for _, t := range tasks {
-		if x.discardExcept(x.planned(t), record) {
+		if tx.discardExcept(tx.planned(t), record) {
 			ended = append(ended, t.ID)
 		}
 	}
-	if g := x.groups[s]; g != nil && slices.ContainsFunc(g.tasks, func(t *cluster.Task) bool { return t.Slot == num }) {
-		g.tasks = slices.DeleteFunc(g.tasks, func(t *cluster.Task) bool { return t.Slot == num })
-		x.created = slices.DeleteFunc(x.created, func(t *cluster.Task) bool { return t.ServiceID == s.id && t.Slot == num })
-	}
+	tx.dropCreated(s, num)
 	s.forgetSlot(num)
 	s.dirty[num] = struct{}{}
-	x.timers.set(timerKey{s.id, num}, noTime)
+	tx.timers.set(timerKey{s.id, num}, noTime)
 	return ended
 }
 
 // dropEmptySlots removes the history of slots that have no wanted task and were not filled again.
-func (x *pass) dropEmptySlots(s *service, refilled map[int]bool) {
+func dropEmptySlots(tx *draft, s *service, refilled map[int]bool) {
 	if s.known.Len() == s.occupied.Len() {
 		return
 	}
@@ -155,10 +152,10 @@ func (x *pass) dropEmptySlots(s *service, refilled map[int]bool) {
 		if s.occupied.Has(num) || refilled[num] {
 			continue
 		}
-		tasks = x.tasksOf(s, num, tasks[:0])
+		tasks = tx.tasksOf(s, num, tasks[:0])
 		record := s.dataRecord(tasks)
 		for _, t := range tasks {
-			x.discardExcept(x.planned(t), record)
+			tx.discardExcept(tx.planned(t), record)
 		}
 		s.forgetSlot(num)
 		s.dirty[num] = struct{}{}

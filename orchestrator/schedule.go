@@ -20,52 +20,31 @@ const (
 	messagePending     = "pending task scheduling"
 )
 
-// taskGroup has the tasks of one service that the pass has to schedule.
-type taskGroup struct {
-	// tasks were created in this pass.
-	tasks []*cluster.Task
-	// retry is set when the pending tasks are to be scheduled too.
-	retry bool
+// placer gives tasks their node, which package scheduler chooses, and their addresses.
+type placer struct {
+	tx        *draft
+	allocator *allocator
+	attacher  *attacher
+	// retried is set when the pass tries again to schedule tasks that were pending.
+	retried bool
 }
 
-// groupOf returns the service's group and creates it if needed.
-func (x *pass) groupOf(s *service) *taskGroup {
-	g := x.groups[s]
-	if g == nil {
-		g = &taskGroup{}
-		x.groups[s] = g
-	}
-	return g
-}
-
-// retryPending makes this pass try again to schedule the service's pending tasks.
-func (x *pass) retryPending(s *service) { x.groupOf(s).retry = true }
-
-// schedule assigns nodes and addresses to the tasks that have none: the tasks created in this pass, and pending tasks
-// if a change may help them.
-func (x *pass) schedule() {
-	if x.retryScheduling || x.retryAllocation {
-		for s := range x.pendingServices {
-			x.retryPending(s)
-			x.retried = true
-		}
-		x.assignAttachments()
-	}
-	x.retryScheduling, x.retryAllocation = false, false
-	for _, s := range slices.SortedFunc(maps.Keys(x.groups), byAge) {
-		if g := x.groups[s]; s.obj != nil && (len(g.tasks) > 0 || g.retry) {
-			x.scheduleService(s, g)
+// schedule schedules the groups of the draft, that of the oldest service first.
+func (pc *placer) schedule() {
+	for _, s := range slices.SortedFunc(maps.Keys(pc.tx.groups), byAge) {
+		if g := pc.tx.groups[s]; s.obj != nil && (len(g.tasks) > 0 || g.retry) {
+			pc.scheduleService(s, g)
 		}
 	}
 }
 
 // scheduleService schedules the tasks of one service, the pending ones first.
-func (x *pass) scheduleService(s *service, g *taskGroup) {
+func (pc *placer) scheduleService(s *service, g *taskGroup) {
 	tasks := g.tasks
 	if len(s.pending) > 0 {
 		var waited []*cluster.Task
 		for id := range s.pending {
-			if t := x.task(id); unassigned(t) && !awaitsAddressOf(t, x.task(t.Replaces)) {
+			if t := pc.tx.task(id); unassigned(t) && !awaitsAddressOf(t, pc.tx.task(t.Replaces)) {
 				waited = append(waited, t)
 			}
 		}
@@ -75,17 +54,17 @@ func (x *pass) scheduleService(s *service, g *taskGroup) {
 			// A free address goes to a slot that is down, not to one whose old task still runs.
 			var down, serving []*cluster.Task
 			for _, t := range tasks {
-				if x.predecessor(s, t) == nil {
+				if predecessor(pc.tx, s, t) == nil {
 					down = append(down, t)
 				} else {
 					serving = append(serving, t)
 				}
 			}
-			x.scheduleByVersion(s, down)
+			pc.scheduleByVersion(s, down)
 			tasks = serving
 		}
 	}
-	x.scheduleByVersion(s, tasks)
+	pc.scheduleByVersion(s, tasks)
 }
 
 func lacksAddress(t *cluster.Task) bool { return statuscode.NoAddress.In(t.Status.Err) }
@@ -97,7 +76,7 @@ func awaitsAddressOf(t, old *cluster.Task) bool {
 }
 
 // scheduleByVersion schedules tasks in their order, those of one spec version at a time.
-func (x *pass) scheduleByVersion(s *service, tasks []*cluster.Task) {
+func (pc *placer) scheduleByVersion(s *service, tasks []*cluster.Task) {
 	for len(tasks) > 0 {
 		n := 1
 		for n < len(tasks) && tasks[n].SpecVersion == tasks[0].SpecVersion {
@@ -106,12 +85,12 @@ func (x *pass) scheduleByVersion(s *service, tasks []*cluster.Task) {
 		switch {
 		case s.unallocated != "" && tasks[0].SpecVersion == s.obj.SpecVersion:
 			for _, t := range tasks[:n] {
-				x.keepPending(s, t, swarm.TaskStateNew, "created", s.unallocated)
+				pc.keepPending(s, t, swarm.TaskStateNew, "created", s.unallocated)
 			}
 		case s.mode.perNode():
-			x.schedulePreassigned(s, x.scheduleReplacements(s, tasks[:n]))
+			pc.schedulePreassigned(s, pc.scheduleReplacements(s, tasks[:n]))
 		default:
-			x.scheduleGroup(s, x.scheduleReplacements(s, tasks[:n]))
+			pc.scheduleGroup(s, pc.scheduleReplacements(s, tasks[:n]))
 		}
 		tasks = tasks[n:]
 	}
@@ -126,25 +105,25 @@ func sortPending(tasks []*cluster.Task) {
 }
 
 // scheduleGroup finds nodes for interchangeable tasks.
-func (x *pass) scheduleGroup(s *service, tasks []*cluster.Task) {
+func (pc *placer) scheduleGroup(s *service, tasks []*cluster.Task) {
 	if len(tasks) == 0 {
 		return
 	}
-	x.fillEndpoints(s, tasks)
-	res := x.accounts.Place(scheduler.Group{Task: tasks[0], N: len(tasks)}, x.now)
-	nets := x.networksOf(s, tasks[0])
+	pc.fillEndpoints(s, tasks)
+	res := pc.tx.accounts.Place(scheduler.Group{Task: tasks[0], N: len(tasks)}, pc.tx.now)
+	nets := pc.allocator.networksOf(pc.tx.snap, s, tasks[0])
 	short := "" // why a task with a node could not get its addresses
 	var placed, waiting []string
 	var lost []scheduler.Placement // placements of tasks that got no addresses
 	for i, t := range tasks {
 		if i >= len(res.Placements) {
-			x.keepPending(s, t, swarm.TaskStatePending, messagePending, res.Explanation)
+			pc.keepPending(s, t, swarm.TaskStatePending, messagePending, res.Explanation)
 			waiting = append(waiting, t.ID)
 			continue
 		}
-		if err := x.assign(t, res.Placements[i], nets, messageAssigned); err != "" {
+		if err := pc.assign(t, res.Placements[i], nets, messageAssigned); err != "" {
 			short, lost = err, append(lost, res.Placements[i])
-			x.keepPending(s, t, swarm.TaskStateNew, "created", err)
+			pc.keepPending(s, t, swarm.TaskStateNew, "created", err)
 			continue
 		}
 		if placed == nil {
@@ -152,27 +131,27 @@ func (x *pass) scheduleGroup(s *service, tasks []*cluster.Task) {
 		}
 		placed = append(placed, t.ID)
 	}
-	x.accounts.Unbook(lost)
+	pc.tx.accounts.Unbook(lost)
 	if len(placed) > 0 && len(waiting) > 0 {
-		x.retried = true // the explanation is about some nodes only; the next one is about all
+		pc.retried = true // the explanation is about some nodes only; the next one is about all
 	}
-	x.recordScheduling(s, placed, waiting, short, &res.Decision)
+	pc.recordScheduling(s, placed, waiting, short, &res.Decision)
 }
 
 // recordScheduling records the decisions about one group.
-func (x *pass) recordScheduling(s *service, placed, waiting []string, short string, d *scheduler.Decision) {
+func (pc *placer) recordScheduling(s *service, placed, waiting []string, short string, d *scheduler.Decision) {
 	if len(placed) > 0 {
 		reason := assignedTo(d)
 		if short != "" {
 			reason = "the scheduler gave each new task a best-ranked node" // not all of them got addresses
 		}
-		x.record(Decision{Kind: Place, ServiceID: s.id, Tasks: placed, Reason: reason, Placement: d})
+		pc.tx.record(Decision{Kind: Place, ServiceID: s.id, Tasks: placed, Reason: reason, Placement: d})
 	}
 	if len(waiting) > 0 {
-		x.record(Decision{Kind: Wait, ServiceID: s.id, Tasks: waiting, Reason: d.Explanation, Placement: d})
+		pc.tx.record(Decision{Kind: Wait, ServiceID: s.id, Tasks: waiting, Reason: d.Explanation, Placement: d})
 	}
 	if short != "" {
-		x.record(Decision{Kind: Wait, ServiceID: s.id, Reason: short})
+		pc.tx.record(Decision{Kind: Wait, ServiceID: s.id, Reason: short})
 	}
 }
 
@@ -186,74 +165,58 @@ func assignedTo(d *scheduler.Decision) string {
 
 // schedulePreassigned schedules tasks of a global service. Each was created for one node and needs the node's
 // resources.
-func (x *pass) schedulePreassigned(s *service, tasks []*cluster.Task) {
+func (pc *placer) schedulePreassigned(s *service, tasks []*cluster.Task) {
 	if len(tasks) == 0 {
 		return
 	}
-	x.fillEndpoints(s, tasks)
-	nets := x.networksOf(s, tasks[0])
+	pc.fillEndpoints(s, tasks)
+	nets := pc.allocator.networksOf(pc.tx.snap, s, tasks[0])
 	var placed []string
 	for _, t := range tasks {
-		pl, explanation := x.bookOwnNode(t)
+		pl, explanation := pc.bookOwnNode(t)
 		if explanation != "" {
-			x.keepPending(s, t, swarm.TaskStatePending, messagePending, explanation)
+			pc.keepPending(s, t, swarm.TaskStatePending, messagePending, explanation)
 			continue
 		}
-		if err := x.assign(t, pl, nets, messagePreassigned); err != "" {
-			x.accounts.Unbook([]scheduler.Placement{pl})
-			x.keepPending(s, t, swarm.TaskStateNew, "created", err)
+		if err := pc.assign(t, pl, nets, messagePreassigned); err != "" {
+			pc.tx.accounts.Unbook([]scheduler.Placement{pl})
+			pc.keepPending(s, t, swarm.TaskStateNew, "created", err)
 			continue
 		}
 		placed = append(placed, t.ID)
 	}
 	if len(placed) > 0 {
-		x.record(Decision{Kind: Place, ServiceID: s.id, Tasks: placed,
+		pc.tx.record(Decision{Kind: Place, ServiceID: s.id, Tasks: placed,
 			Reason: "a global service or job gets one task on each suitable node"})
 	}
 }
 
 // fillEndpoints adds the endpoint to tasks that were created before the service had its ports and addresses.
-func (x *pass) fillEndpoints(s *service, tasks []*cluster.Task) {
-	endpoint := x.endpoint(s)
+func (pc *placer) fillEndpoints(s *service, tasks []*cluster.Task) {
+	endpoint := pc.tx.endpoint(s)
 	for i, t := range tasks {
 		if t.Endpoint != nil || endpoint == nil || t.SpecVersion != s.obj.SpecVersion {
 			continue
 		}
-		p := x.patchOf(t)
+		p := pc.tx.patchOf(t)
 		p.task.Endpoint, p.whole = endpoint, true
 		tasks[i] = p.task
 	}
 }
 
-// networksOf returns the networks on which tasks of t's spec version need addresses, ingress first.
-func (x *pass) networksOf(s *service, t *cluster.Task) []*network {
-	var nets []*network
-	if t.Endpoint != nil && usesMesh(t.Endpoint.Ports) || cluster.HasDomain(t.ServiceAnnotations.Labels) {
-		if n := x.networks[x.ingress]; n != nil {
-			nets = append(nets, n)
-		}
-	}
-	for _, a := range networks(&t.Spec, s.obj) {
-		if n := x.findNetwork(a.Target); n != nil && !slices.Contains(nets, n) {
-			nets = append(nets, n)
-		}
-	}
-	return nets
-}
-
 // assign writes the node and the task's addresses into the task. If an address cannot be allocated, it returns the
 // reason.
-func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, message string) string {
+func (pc *placer) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, message string) string {
 	var attachments []swarm.NetworkAttachment
 	if len(nets) > 0 {
-		n := x.nodes[pl.NodeID]
+		n := pc.tx.nodes[pl.NodeID]
 		attachments = make([]swarm.NetworkAttachment, len(nets))
 		for i, net := range nets {
 			attachments[i].Network = net.obj.Network
 			if net.local {
 				continue
 			}
-			if !x.attachNode(n, net) {
+			if !pc.attacher.attachNode(n, net) {
 				return statuscode.NoAddress.Text() + " for node " + hostname(n) + " on network " + net.obj.Spec.Name +
 					"; each node with tasks on a network needs an address there, and this network" + fullNetwork
 			}
@@ -262,23 +225,23 @@ func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, 
 				if _, _, inside := net.find(requested); !inside {
 					return "address " + requested + " is outside the subnets of network " + net.obj.Spec.Name
 				}
-				if addr = x.bookRequestedAddr(net, requested); addr == "" {
+				if addr = pc.tx.bookRequestedAddr(net, requested); addr == "" {
 					return "address " + requested + " is not free in network " + net.obj.Spec.Name + "; choose another"
 				}
-			} else if addr = x.bookAddress(net); addr == "" {
+			} else if addr = pc.tx.bookAddress(net); addr == "" {
 				return noAddressOn(net.obj.Spec.Name)
 			}
 			attachments[i].Addresses = []string{addr}
 		}
 	}
-	x.assumeVolumes(t, pl.NodeID, true)
+	pc.tx.assumeVolumes(t, pl.NodeID, true)
 	if t.CreatedAt.IsZero() {
 		t.NodeID, t.NetworksAttachments, t.GenericResources = pl.NodeID, attachments, pl.GenericResources
-		t.Status, t.Details = swarm.TaskStatus{Timestamp: x.now, State: swarm.TaskStateAssigned, Message: message}, nil
+		t.Status, t.Details = swarm.TaskStatus{Timestamp: pc.tx.now, State: swarm.TaskStateAssigned, Message: message}, nil
 		return ""
 	}
-	status := swarm.TaskStatus{Timestamp: x.now, State: swarm.TaskStateAssigned, Message: message}
-	p := x.patchOf(t)
+	status := swarm.TaskStatus{Timestamp: pc.tx.now, State: swarm.TaskStateAssigned, Message: message}
+	p := pc.tx.patchOf(t)
 	c := p.task
 	if c.NodeID == "" {
 		c.NodeID, p.diff.NodeID = pl.NodeID, pl.NodeID
@@ -290,10 +253,10 @@ func (x *pass) assign(t *cluster.Task, pl scheduler.Placement, nets []*network, 
 }
 
 // keepPending writes into a task why it has no node yet. A stored task is written only if the reason has changed.
-func (x *pass) keepPending(s *service, t *cluster.Task, state swarm.TaskState, message, err string) {
+func (pc *placer) keepPending(s *service, t *cluster.Task, state swarm.TaskState, message, err string) {
 	advised := err + nextStep(t, err)
 	if t.CreatedAt.IsZero() {
-		t.Status, t.Details = swarm.TaskStatus{Timestamp: x.now, State: state, Message: message, Err: advised}, nil
+		t.Status, t.Details = swarm.TaskStatus{Timestamp: pc.tx.now, State: state, Message: message, Err: advised}, nil
 		return
 	}
 	if cluster.Before(state, t.Status.State) {
@@ -302,8 +265,8 @@ func (x *pass) keepPending(s *service, t *cluster.Task, state swarm.TaskState, m
 	if t.Status.State == state && t.Status.Message == message && t.Status.Err == advised {
 		return
 	}
-	x.setStatus(t, state, message, advised)
-	x.recordFor(Wait, s, t.ID, err)
+	pc.tx.setStatus(t, state, message, advised)
+	pc.tx.recordFor(Wait, s, t.ID, err)
 }
 
 // nextStep returns advice to append to the scheduler's explanation of why t waits, "" if that says enough.

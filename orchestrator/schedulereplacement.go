@@ -9,22 +9,22 @@ import (
 )
 
 // predecessor returns the task that still runs in the slot of t and will stop for it, nil if there is none.
-func (x *pass) predecessor(s *service, t *cluster.Task) *cluster.Task {
+func predecessor(tx *draft, s *service, t *cluster.Task) *cluster.Task {
 	if len(s.handovers) == 0 {
 		return nil
 	}
-	if h := s.handovers[x.slotOf(s, t)]; h.next == t.ID {
-		return x.task(h.old)
+	if h := s.handovers[tx.slotOf(s, t)]; h.next == t.ID {
+		return tx.task(h.old)
 	}
 	return nil
 }
 
 // requiredNode returns the only node on which the task may run, "" if its volumes or the scheduler choose.
-func (x *pass) requiredNode(s *service, t *cluster.Task) string {
+func requiredNode(tx *draft, s *service, t *cluster.Task) string {
 	switch {
 	case s.mode.perNode():
 		return t.NodeID
-	case moved(t) && x.predecessor(s, t) != nil:
+	case moved(t) && predecessor(tx, s, t) != nil:
 		return t.Labels[cluster.LabelMovedTo]
 	}
 	return ""
@@ -32,25 +32,25 @@ func (x *pass) requiredNode(s *service, t *cluster.Task) string {
 
 // scheduleReplacements schedules the tasks of one spec version that are not interchangeable, because they have a
 // predecessor, a required node or a local volume. It returns the other tasks.
-func (x *pass) scheduleReplacements(s *service, tasks []*cluster.Task) (others []*cluster.Task) {
+func (pc *placer) scheduleReplacements(s *service, tasks []*cluster.Task) (others []*cluster.Task) {
 	if len(s.handovers) == 0 && localVolume(tasks[0].Spec.ContainerSpec) == "" {
 		return tasks
 	}
-	x.fillEndpoints(s, tasks)
+	pc.fillEndpoints(s, tasks)
 	// A task that waits for its predecessor may use what the predecessor has. The two count as one on a common node,
 	// but only here: other tasks must not get what the predecessor still uses.
 	var lenders []*cluster.Task
 	schedule := func(t *cluster.Task, v volumeplace.Destination, preferred string, why *scheduler.Decision) {
-		old := x.predecessor(s, t)
+		old := predecessor(pc.tx, s, t)
 		if old == nil || !waitsFor(t, old) {
-			x.scheduleOne(s, t, v, preferred, why)
+			pc.scheduleOne(s, t, v, preferred, why)
 			return
 		}
-		x.accounts.SetTask(old, nil)
-		if x.scheduleOne(s, t, v, preferred, why) == old.NodeID {
+		pc.tx.accounts.SetTask(old, nil)
+		if pc.scheduleOne(s, t, v, preferred, why) == old.NodeID {
 			lenders = append(lenders, old)
 		} else {
-			x.accounts.SetTask(nil, old)
+			pc.tx.accounts.SetTask(nil, old)
 		}
 	}
 	var free []*cluster.Task
@@ -58,13 +58,13 @@ func (x *pass) scheduleReplacements(s *service, tasks []*cluster.Task) (others [
 	for _, t := range tasks {
 		var v volumeplace.Destination
 		if !alike || len(t.Labels) > 0 {
-			v = x.destination(s, t)
+			v = destination(pc.tx, s, t)
 			alike = alike || v.Alike && len(v.Avoid) == 0
 		}
 		// The first task of a job decides for the others, which need the same volume.
 		byVolumes := v.Node != "" || v.Wait != "" || v.Prefer != "" || len(v.Avoid)+len(v.Suit) > 0 ||
 			s.mode == replicatedJob && volumeplace.Stays(s.obj)
-		switch node, old := x.requiredNode(s, t), x.predecessor(s, t); {
+		switch node, old := requiredNode(pc.tx, s, t), predecessor(pc.tx, s, t); {
 		case byVolumes || old != nil && node != "":
 			schedule(t, v, v.Prefer, nil)
 		case old == nil:
@@ -74,37 +74,37 @@ func (x *pass) scheduleReplacements(s *service, tasks []*cluster.Task) (others [
 		}
 	}
 	if len(free) > 0 {
-		x.countAgain(lenders)
+		pc.countAgain(lenders)
 		lenders = nil
-		nodes, why := x.evenNodes(s, free)
+		nodes, why := pc.evenNodes(s, free)
 		for i, t := range free {
 			schedule(t, volumeplace.Destination{}, nodes[i], why)
 		}
 	}
-	x.countAgain(lenders)
+	pc.countAgain(lenders)
 	return others
 }
 
 // countAgain gives tasks back to the scheduler that were left out of its accounts.
-func (x *pass) countAgain(tasks []*cluster.Task) {
+func (pc *placer) countAgain(tasks []*cluster.Task) {
 	for _, t := range tasks {
-		x.accounts.SetTask(nil, t)
+		pc.tx.accounts.SetTask(nil, t)
 	}
 }
 
 // evenNodes returns for each task the node that it would get if all predecessors had stopped, "" for none. To count
 // them would send new tasks away from the very nodes that are about to have too few.
-func (x *pass) evenNodes(s *service, tasks []*cluster.Task) ([]string, *scheduler.Decision) {
+func (pc *placer) evenNodes(s *service, tasks []*cluster.Task) ([]string, *scheduler.Decision) {
 	var leaving []*cluster.Task
 	for _, h := range s.handovers {
-		if old := x.task(h.old); old != nil && old.Live() {
-			x.accounts.SetTask(old, nil)
+		if old := pc.tx.task(h.old); old != nil && old.Live() {
+			pc.tx.accounts.SetTask(old, nil)
 			leaving = append(leaving, old)
 		}
 	}
-	res := x.accounts.Place(scheduler.Group{Task: tasks[0], N: len(tasks)}, x.now)
-	x.accounts.Unbook(res.Placements)
-	x.countAgain(leaving)
+	res := pc.tx.accounts.Place(scheduler.Group{Task: tasks[0], N: len(tasks)}, pc.tx.now)
+	pc.tx.accounts.Unbook(res.Placements)
+	pc.countAgain(leaving)
 	places := make(map[string]int)
 	for _, pl := range res.Placements {
 		places[pl.NodeID]++
@@ -112,7 +112,7 @@ func (x *pass) evenNodes(s *service, tasks []*cluster.Task) ([]string, *schedule
 	nodes := make([]string, len(tasks))
 	var moving []int
 	for i, t := range tasks {
-		if node := x.predecessor(s, t).NodeID; places[node] > 0 {
+		if node := predecessor(pc.tx, s, t).NodeID; places[node] > 0 {
 			nodes[i] = node
 			places[node]--
 		} else {
@@ -131,29 +131,29 @@ func (x *pass) evenNodes(s *service, tasks []*cluster.Task) ([]string, *schedule
 // bookNode books a node for one task: that of its volumes or its required node, or else the preferred one if the task
 // fits there, or else the best one. The decision is nil unless the scheduler chose. If no node is booked, lack says
 // why.
-func (x *pass) bookNode(
+func (pc *placer) bookNode(
 	s *service, t *cluster.Task, v volumeplace.Destination, preferred string,
 ) (pl scheduler.Placement, d *scheduler.Decision, lack string) {
-	switch node := x.requiredNode(s, t); {
+	switch node := requiredNode(pc.tx, s, t); {
 	case v.Wait != "":
 		return pl, nil, v.Wait
 	case s.mode.perNode():
-		pl, lack = x.bookOwnNode(t)
+		pl, lack = pc.bookOwnNode(t)
 		return pl, nil, lack
 	case v.Node != "":
-		pl, lack = x.bookVolumeNode(s, t, v)
+		pl, lack = pc.bookVolumeNode(s, t, v)
 		return pl, nil, lack
 	case node != "":
-		pl, lack = x.accounts.Check(constrained(t, v.Avoid), node, x.now)
+		pl, lack = pc.tx.accounts.Check(constrained(t, v.Avoid), node, pc.tx.now)
 		return pl, nil, lack
 	}
 	t = constrained(t, v.Avoid)
-	if pl, lack = x.check(t, preferred); lack == "" {
+	if pl, lack = pc.check(t, preferred); lack == "" {
 		return pl, nil, ""
 	}
-	res := x.accounts.Place(scheduler.Group{Task: constrained(t, v.Suit), N: 1}, x.now)
+	res := pc.tx.accounts.Place(scheduler.Group{Task: constrained(t, v.Suit), N: 1}, pc.tx.now)
 	if len(res.Placements) == 0 && len(v.Suit) > 0 {
-		res = x.accounts.Place(scheduler.Group{Task: t, N: 1}, x.now)
+		res = pc.tx.accounts.Place(scheduler.Group{Task: t, N: 1}, pc.tx.now)
 	}
 	if len(res.Placements) > 0 {
 		pl = res.Placements[0]
@@ -165,22 +165,23 @@ func (x *pass) bookNode(
 
 // scheduleOne assigns a task to a node and returns the node, "" if the task stays pending. why explains the preferred
 // node.
-func (x *pass) scheduleOne(
+func (pc *placer) scheduleOne(
 	s *service, t *cluster.Task, v volumeplace.Destination, preferred string, why *scheduler.Decision,
 ) string {
-	pl, decision, lack := x.bookNode(s, t, v, preferred)
+	pl, decision, lack := pc.bookNode(s, t, v, preferred)
 	if lack != "" {
 		if t.Labels[cluster.LabelVolumeNode] == "" && !s.mode.job() {
-			x.assumeVolumes(t, v.Node, false) // the next replica must not wait for the same volume
+			pc.tx.assumeVolumes(t, v.Node, false) // the next replica must not wait for the same volume
 		}
-		x.keepPending(s, t, swarm.TaskStatePending, messagePending, lack)
-		x.setCause(t, v.Cause)
+		pc.keepPending(s, t, swarm.TaskStatePending, messagePending, lack)
+		pc.tx.setCause(t, v.Cause)
 		if t.CreatedAt.IsZero() {
-			x.record(Decision{Kind: Wait, ServiceID: s.id, Tasks: []string{t.ID}, Reason: lack, Placement: decision})
+			pc.tx.record(Decision{Kind: Wait, ServiceID: s.id, Tasks: []string{t.ID}, Reason: lack,
+				Placement: decision})
 		}
 		return ""
 	}
-	message, reason := messageAssigned, "assigned to "+hostname(x.nodes[pl.NodeID])
+	message, reason := messageAssigned, "assigned to "+hostname(pc.tx.nodes[pl.NodeID])
 	switch {
 	case decision != nil:
 		why = decision
@@ -191,11 +192,11 @@ func (x *pass) scheduleOne(
 	case v.Node != "":
 		reason += ", which has its volume " + v.Volume
 	}
-	if err := x.assign(t, pl, x.networksOf(s, t), message); err != "" {
-		x.accounts.Unbook([]scheduler.Placement{pl})
-		x.keepPending(s, t, swarm.TaskStateNew, "created", err)
+	if err := pc.assign(t, pl, pc.allocator.networksOf(pc.tx.snap, s, t), message); err != "" {
+		pc.tx.accounts.Unbook([]scheduler.Placement{pl})
+		pc.keepPending(s, t, swarm.TaskStateNew, "created", err)
 		return ""
 	}
-	x.record(Decision{Kind: Place, ServiceID: s.id, Tasks: []string{t.ID}, Reason: reason, Placement: why})
+	pc.tx.record(Decision{Kind: Place, ServiceID: s.id, Tasks: []string{t.ID}, Reason: reason, Placement: why})
 	return pl.NodeID
 }

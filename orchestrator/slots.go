@@ -34,16 +34,24 @@ func (sl *slot) wakeAt(at time.Time) {
 	}
 }
 
+// slotReconciler takes slots through the steps that concern one slot only.
+type slotReconciler struct {
+	tx           *draft
+	mover        *mover
+	historyLimit int
+	slotTasks    []*cluster.Task // a buffer of reconcileSlot
+}
+
 // reconcileSlots reconciles the marked slots of a service, or all of them.
-func (x *pass) reconcileSlots(s *service) {
+func (r *slotReconciler) reconcileSlots(s *service) {
 	if !s.all {
 		nums := slices.AppendSeq(make([]int, 0, len(s.dirty)), maps.Keys(s.dirty))
 		clear(s.dirty)
-		x.sortSlots(s, nums)
+		r.tx.sortSlots(s, nums)
 		var tasks []*cluster.Task
 		for _, num := range nums {
-			tasks = x.tasksOf(s, num, tasks[:0])
-			x.reconcileSlot(s, num, tasks)
+			tasks = r.tx.tasksOf(s, num, tasks[:0])
+			r.reconcileSlot(s, num, tasks)
 		}
 		return
 	}
@@ -51,16 +59,16 @@ func (x *pass) reconcileSlots(s *service) {
 	clear(s.dirty)
 	s.forgetSlots()
 	if s.mode.perNode() {
-		x.reconcileAllNodes(s)
+		r.reconcileAllNodes(s)
 		return
 	}
-	x.eachSlot(s, func(num int, tasks []*cluster.Task) { x.reconcileSlot(s, num, tasks) })
+	eachSlot(r.tx.snap, s, func(num int, tasks []*cluster.Task) { r.reconcileSlot(s, num, tasks) })
 }
 
 // eachSlot calls f with the stored tasks of every slot of a replicated service or job. f must not keep the slice.
-func (x *pass) eachSlot(s *service, f func(num int, tasks []*cluster.Task)) {
+func eachSlot(snap *cluster.Snapshot, s *service, f func(num int, tasks []*cluster.Task)) {
 	var tasks []*cluster.Task
-	for t := range x.snap.TasksOfService(s.id) {
+	for t := range snap.TasksOfService(s.id) {
 		if len(tasks) > 0 && tasks[0].Slot != t.Slot {
 			f(tasks[0].Slot, tasks)
 			tasks = tasks[:0]
@@ -72,22 +80,12 @@ func (x *pass) eachSlot(s *service, f func(num int, tasks []*cluster.Task)) {
 	}
 }
 
-// sortSlots orders slots by number. Those of a global service are ordered by node id, because the numbers of nodes
-// depend on chance.
-func (x *pass) sortSlots(s *service, nums []int) {
-	if !s.mode.perNode() {
-		slices.Sort(nums)
-		return
-	}
-	slices.SortFunc(nums, func(a, b int) int { return cmp.Compare(x.byNumber[a].id, x.byNumber[b].id) })
-}
-
 // tasksOf appends the stored tasks of a slot to buf.
-func (x *pass) tasksOf(s *service, num int, buf []*cluster.Task) []*cluster.Task {
+func (tx *draft) tasksOf(s *service, num int, buf []*cluster.Task) []*cluster.Task {
 	if !s.mode.perNode() {
-		return slices.AppendSeq(buf, x.snap.TasksOfSlot(s.id, num))
+		return slices.AppendSeq(buf, tx.snap.TasksOfSlot(s.id, num))
 	}
-	for t := range x.snap.TasksOfNode(x.byNumber[num].id) {
+	for t := range tx.snap.TasksOfNode(tx.byNumber[num].id) {
 		if t.ServiceID == s.id {
 			buf = append(buf, t)
 		}
@@ -98,51 +96,51 @@ func (x *pass) tasksOf(s *service, num int, buf []*cluster.Task) []*cluster.Task
 // reconcileSlot makes the changes that bring one slot closer to the service's spec. It restarts tasks that ended,
 // releases tasks that were held back, stops tasks that were replaced and removes old history. Then it updates what the
 // service knows about the slot.
-func (x *pass) reconcileSlot(s *service, num int, stored []*cluster.Task) {
-	before := x.changes
-	sl := slot{service: s, num: num, tasks: x.slotTasks[:0]}
-	x.cancelFailedMoves(s, stored)
+func (r *slotReconciler) reconcileSlot(s *service, num int, stored []*cluster.Task) {
+	before := r.tx.changes
+	sl := slot{service: s, num: num, tasks: r.slotTasks[:0]}
+	r.mover.cancelFailedMoves(s, stored)
 	record := s.dataRecord(stored)
 	for _, t := range stored {
-		t := x.planned(t)
+		t := r.tx.planned(t)
 		switch {
 		case t == nil:
 		case t.DesiredState == swarm.TaskStateRemove:
-			x.discardExcept(t, record)
-			sl.keepEarlierRun(x.planned(t))
+			r.tx.discardExcept(t, record)
+			sl.keepEarlierRun(r.tx.planned(t))
 		case !s.inCurrentRun(t):
-			if x.endEarlierRun(s, t) {
-				x.recordFor(ScaleDown, s, t.ID, "the job was started again, and the task belongs to an earlier run")
+			if endEarlierRun(r.tx, s, t, r.historyLimit) {
+				r.tx.recordFor(ScaleDown, s, t.ID, "the job was started again, and the task belongs to an earlier run")
 			}
-			sl.keepEarlierRun(x.planned(t))
+			sl.keepEarlierRun(r.tx.planned(t))
 		case !t.Wanted() && cluster.Before(t.Status.State, swarm.TaskStateAssigned):
-			sl.tasks = append(sl.tasks, x.shutdown(t))
-		case t.Live() && x.node(t.NodeID).obj == nil && !s.mode.perNode():
-			sl.tasks = append(sl.tasks, x.orphan(t))
+			sl.tasks = append(sl.tasks, r.tx.shutdown(t))
+		case t.Live() && r.tx.node(t.NodeID).obj == nil && !s.mode.perNode():
+			sl.tasks = append(sl.tasks, orphan(r.tx, t))
 		default:
 			sl.tasks = append(sl.tasks, t)
 		}
 	}
 	newestFirst(sl.tasks)
 	if s.mode.perNode() {
-		sl.node = x.byNumber[num]
+		sl.node = r.tx.byNumber[num]
 	}
-	x.withdrawUnstarted(&sl)
+	withdrawUnstarted(r.tx, &sl)
 	switch {
-	case x.vacateNode(&sl):
+	case vacateNode(r.tx, &sl):
 	case s.mode.job():
-		x.reconcileJobSlot(&sl)
+		reconcileJobSlot(r.tx, &sl)
 	case sl.node != nil:
-		x.reconcileNodeSlot(&sl)
-	case !x.drainStartFirst(&sl):
-		x.restartSlot(&sl)
+		reconcileNodeSlot(r.tx, &sl)
+	case !drainStartFirst(r.tx, &sl):
+		restartSlot(r.tx, &sl)
 	}
-	x.stopReplaced(&sl)
-	x.release(&sl)
-	x.trimHistory(&sl)
-	x.recordSlot(&sl)
-	x.slotTasks = sl.tasks
-	if x.changes != before {
+	stopReplaced(r.tx, &sl)
+	release(r.tx, &sl)
+	trimHistory(r.tx, &sl, r.historyLimit)
+	recordSlot(r.tx, &sl)
+	r.slotTasks = sl.tasks
+	if r.tx.changes != before {
 		s.dirty[num] = struct{}{}
 	}
 }
@@ -164,33 +162,33 @@ func newestFirst(tasks []*cluster.Task) {
 }
 
 // orphan ends a task whose node was removed from the cluster. No agent will ever report on the task.
-func (x *pass) orphan(t *cluster.Task) *cluster.Task {
-	return x.setStatus(t, swarm.TaskStateOrphaned, "Task belonged to a node that has been deleted", t.Status.Err)
+func orphan(tx *draft, t *cluster.Task) *cluster.Task {
+	return tx.setStatus(t, swarm.TaskStateOrphaned, "Task belonged to a node that has been deleted", t.Status.Err)
 }
 
 // recordSlot updates what the service knows about the slot.
-func (x *pass) recordSlot(sl *slot) {
+func recordSlot(tx *draft, sl *slot) {
 	s, num := sl.service, sl.num
 	s.forgetSlot(num)
-	x.timers.set(timerKey{s.id, num}, sl.wake)
+	tx.timers.set(timerKey{s.id, num}, sl.wake)
 	if s.mode.job() {
-		x.recordJobSlot(sl)
+		recordJobSlot(tx, sl)
 		return
 	}
 	var wanted, current int
 	for _, t := range sl.tasks {
 		if t.Wanted() {
 			wanted++
-			if !x.outdated(sl.service, t) {
+			if !tx.outdated(sl.service, t) {
 				current++
 			}
 		}
 	}
 	present := wanted > 0
-	outdated := wanted > 0 && current == 0 && !x.updateGaveUp(sl)
+	outdated := wanted > 0 && current == 0 && !updateGaveUp(tx, sl)
 	if wanted == 0 && len(sl.tasks) > 0 && !mayRestart(sl.tasks[0], sl.tasks) {
 		present = true // the task stays as it is until the service is deployed again
-		outdated = x.outdated(sl.service, sl.tasks[0])
+		outdated = tx.outdated(sl.service, sl.tasks[0])
 	}
 	if n := sl.node; !n.lost() && (n.paused() || n.obj.EngineGone()) {
 		outdated = false // a new task could not start and would hold up the other nodes; this node follows later
@@ -199,11 +197,11 @@ func (x *pass) recordSlot(sl *slot) {
 	s.occupied.Put(num, present)
 	s.outdated.Put(num, outdated)
 	s.idle.Put(num, outdated && !slices.ContainsFunc(sl.tasks, (*cluster.Task).Running))
-	x.recordHandover(sl)
-	x.recordTrial(sl)
+	recordHandover(tx, sl)
+	recordTrial(tx, sl)
 	sl.recordMove()
 	tr, onTrial := s.trials[num]
-	busy := x.recordUpdate(sl) || s.replacing.Has(num) || onTrial && tr.since.IsZero()
+	busy := recordUpdate(tx, sl) || s.replacing.Has(num) || onTrial && tr.since.IsZero()
 	if wanted == 1 && current == 1 && !busy {
 		s.steady.Put(num, slices.ContainsFunc(sl.tasks, func(t *cluster.Task) bool {
 			return t.DesiredState == s.mode.goal() && t.Live() && !t.CreatedAt.IsZero()

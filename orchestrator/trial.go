@@ -34,9 +34,9 @@ func isRetry(t *cluster.Task) bool { return !restarted(t) && (t.Retry || !t.Atte
 
 // markRetry makes a new task a retry. Without the field, the mark is an AttemptsSince: no other task of an update has
 // one.
-func (e *edits) markRetry(t *cluster.Task) {
-	if t.Retry = e.snap.StoresDetails(); !t.Retry {
-		t.AttemptsSince = e.now
+func (tx *draft) markRetry(t *cluster.Task) {
+	if t.Retry = tx.snap.StoresDetails(); !t.Retry {
+		t.AttemptsSince = tx.now
 	}
 }
 
@@ -56,8 +56,13 @@ func followsFailure(t, old *cluster.Task) bool {
 	return t.StartAfter.After(t.CreatedAt) // only the end of a task causes a delay
 }
 
+// triesAgain reports whether an update or the restart policy created the task after a failure in its slot.
+func triesAgain(tx *draft, t *cluster.Task) bool {
+	return isRetry(t) || followsFailure(t, tx.task(t.Replaces))
+}
+
 // recordTrial records whether the slot has failed and must show that it works. It needs the slot's entry in outdated.
-func (x *pass) recordTrial(sl *slot) {
+func recordTrial(tx *draft, sl *slot) {
 	if len(sl.tasks) == 0 {
 		return
 	}
@@ -69,29 +74,29 @@ func (x *pass) recordTrial(sl *slot) {
 	}
 	i := slices.IndexFunc(sl.tasks, (*cluster.Task).Wanted)
 	if i < 0 {
-		if !created && sl.occupied.Has(sl.num) && x.takesTasks(sl) {
+		if !created && sl.occupied.Has(sl.num) && takesTasks(tx, sl) {
 			sl.trials[sl.num] = trial{retry: true, done: Done(sl.tasks[0])}
 		}
 		return
 	}
 	t, outdated := sl.tasks[i], sl.outdated.Has(sl.num)
-	if next := x.successor(sl); next != nil {
+	if next := successor(tx, sl); next != nil {
 		t = next
 	}
 	tr := trial{serves: slices.ContainsFunc(sl.tasks, func(o *cluster.Task) bool { return o != t && o.Running() })}
 	if t.Running() {
 		tr.since = statusTime(t)
 	}
-	old := x.task(t.Replaces)
+	old := tx.task(t.Replaces)
 	afterFailure := followsFailure(t, old)
 	switch {
 	case ended:
 		return // the update has counted the failure, and its settings decide
-	case outdated && !created && t.Running() && x.versionFailed(sl):
+	case outdated && !created && t.Running() && versionFailed(tx, sl):
 		tr = trial{retry: true, serves: true}
 	case isRetry(t), afterFailure && outdated:
 	case outdated && unassigned(t) && !restarted(t) && old != nil && !old.Wanted() &&
-		(x.mayBeRunning(old) || stoppedFor(old, t)):
+		(tx.mayBeRunning(old) || stoppedFor(old, t)):
 		// An earlier update has taken the slot down, and has not brought it up again.
 	case afterFailure:
 		tr.retry = !t.Running() && !t.CreatedAt.IsZero()
@@ -100,21 +105,21 @@ func (x *pass) recordTrial(sl *slot) {
 	default:
 		return
 	}
-	tr.versionFailed = tr.serves && x.versionFailed(sl)
+	tr.versionFailed = tr.serves && versionFailed(tx, sl)
 	sl.trials[sl.num] = tr
 }
 
 // resumeCutOff puts t on trial if its slot is empty because only a part of a plan was committed: the end of the old
 // task, but not its replacement. The slot is down, and an update must not stop another one for it. Scaling leaves no
 // such slot, because it marks all tasks for removal.
-func (x *pass) resumeCutOff(s *service, t *cluster.Task, stored []*cluster.Task) {
+func resumeCutOff(tx *draft, s *service, t *cluster.Task, stored []*cluster.Task) {
 	if s.mode != replicated || len(stored) == 0 {
 		return
 	}
 	newestFirst(stored)
-	if last := x.planned(stored[0]); last != nil && last.DesiredState == swarm.TaskStateShutdown {
+	if last := tx.planned(stored[0]); last != nil && last.DesiredState == swarm.TaskStateShutdown {
 		t.Replaces = cmp.Or(t.Replaces, last.ID)
-		x.markRetry(t)
+		tx.markRetry(t)
 		s.trials[t.Slot] = trial{}
 	}
 }
@@ -127,9 +132,9 @@ func (sl *slot) failedWithPresentSpec() bool {
 }
 
 // takesTasks reports whether a new task of the slot could get a node. That of a global service has only one.
-func (x *pass) takesTasks(sl *slot) bool {
+func takesTasks(tx *draft, sl *slot) bool {
 	n := sl.node
-	return n == nil || n.keepsTasks() && !n.paused() && !n.obj.EngineGone() && x.meetsConstraints(sl.obj, n)
+	return n == nil || n.keepsTasks() && !n.paused() && !n.obj.EngineGone() && tx.meetsConstraints(sl.obj, n)
 }
 
 // openTrials are the trials of a service that have not ended.
@@ -142,15 +147,15 @@ type openTrials struct {
 	end time.Time
 }
 
-func (x *pass) openTrials(s *service, monitor time.Duration) (open openTrials) {
+func findOpenTrials(tx *draft, s *service, monitor time.Duration) (open openTrials) {
 	empty := false // a slot has no running task at all
 	for num, tr := range s.trials {
 		if tr.done && !s.servesOutdated() {
 			continue
 		}
 		if !tr.since.IsZero() {
-			end := x.clampTime(tr.since).Add(monitor)
-			if !x.now.Before(end) {
+			end := tx.clampTime(tr.since).Add(monitor)
+			if !tx.now.Before(end) {
 				continue
 			}
 			open.end = earlier(open.end, end)
@@ -168,7 +173,7 @@ func (x *pass) openTrials(s *service, monitor time.Duration) (open openTrials) {
 		// The replacement of a running task would wait for the empty slot, and might hold the address that this needs.
 		return open.protect(s, num) || empty && !s.trials[num].since.IsZero()
 	})
-	x.sortSlots(s, open.retry)
+	tx.sortSlots(s, open.retry)
 	return open
 }
 
@@ -178,14 +183,6 @@ func (open openTrials) protect(s *service, num int) bool {
 		return tr.serves && open.down > 0
 	}
 	return open.all > 0
-}
-
-// earlier returns the earlier of two times. A zero time stands for never.
-func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
 }
 
 // waitingWorkers returns how many workers of the update only wait: for other slots to come up, or for a restart in a
@@ -205,8 +202,8 @@ func (open openTrials) waitingWorkers(s *service) (n int) {
 
 // onlyRetried reports whether the update that t has failed in has only tried again what the service already had. To
 // roll that back would replace healthy replicas, although nothing has changed.
-func (x *pass) onlyRetried(s *service, t *cluster.Task) bool {
-	old := x.task(t.Replaces)
+func onlyRetried(tx *draft, s *service, t *cluster.Task) bool {
+	old := tx.task(t.Replaces)
 	return s.outdated.Len() == 0 && isRetry(t) && old != nil && !s.diffOf(old).different
 }
 

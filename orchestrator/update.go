@@ -32,7 +32,7 @@ func updateConfig(s *service) swarm.UpdateConfig {
 }
 
 // outdated reports whether a task must be replaced by one of the present spec (swarm-semantics.md, 4.8).
-func (x *pass) outdated(s *service, t *cluster.Task) bool {
+func (tx *draft) outdated(s *service, t *cluster.Task) bool {
 	v := s.diffOf(t)
 	switch {
 	case v == specDiff{}:
@@ -42,7 +42,7 @@ func (x *pass) outdated(s *service, t *cluster.Task) bool {
 	case v.credentials && !(t.Wanted() && hasImage(t)):
 		return true
 	}
-	return v.placement && (x.nodes[t.NodeID].lost() || !x.meetsConstraints(s.obj, x.nodes[t.NodeID]))
+	return v.placement && (tx.nodes[t.NodeID].lost() || !tx.meetsConstraints(s.obj, tx.nodes[t.NodeID]))
 }
 
 func hasImage(t *cluster.Task) bool {
@@ -51,7 +51,7 @@ func hasImage(t *cluster.Task) bool {
 
 // updateGaveUp reports whether the slot's task of the present spec has failed and is not restarted, while the old task
 // runs on. To update the slot again would be a loop without any delay.
-func (x *pass) updateGaveUp(sl *slot) bool {
+func updateGaveUp(tx *draft, sl *slot) bool {
 	t := sl.tasks[0]
 	return t.SpecVersion == sl.obj.SpecVersion && endedByItself(t) && !mayRestart(t, sl.tasks)
 }
@@ -65,7 +65,7 @@ func (s *service) createdByUpdate(t *cluster.Task) bool {
 
 // recordUpdate records the progress of the current update in the slot, and reports whether the delay after a new
 // task may still occupy a worker. It reads all of that from the slot's tasks.
-func (x *pass) recordUpdate(sl *slot) (busy bool) {
+func recordUpdate(tx *draft, sl *slot) (busy bool) {
 	s := sl.service
 	if !s.updating() {
 		return false
@@ -75,7 +75,7 @@ func (x *pass) recordUpdate(sl *slot) (busy bool) {
 			continue
 		}
 		s.touched.Put(sl.num, true)
-		x.recordFailure(sl, t)
+		recordFailure(tx, sl, t)
 		if cluster.Before(t.Status.State, swarm.TaskStateRunning) {
 			continue
 		}
@@ -98,18 +98,18 @@ func (x *pass) recordUpdate(sl *slot) (busy bool) {
 // Parallelism workers replaces the task of one slot, waits until the new task runs or has failed, and then waits for
 // Delay. The progress is kept in the tasks and in the service's UpdateStatus only, so a new leader continues the
 // update.
-func (x *pass) advanceUpdate(s *service) {
-	x.timers.set(timerKey{s.id, wholeService}, noTime)
+func advanceUpdate(tx *draft, s *service, pc *placer) {
+	tx.timers.set(timerKey{s.id, wholeService}, noTime)
 	if paused(s.obj) {
 		return // until the user updates or rolls back the service
 	}
 	config := updateConfig(s)
-	nothingToDo := s.outdated.Len() == 0 && s.dueToStop.Len() == 0 && !s.updating() && !x.hasOutdatedHandover(s)
-	if nothingToDo || x.stopForFailures(s, config) {
+	nothingToDo := s.outdated.Len() == 0 && s.dueToStop.Len() == 0 && !s.updating() && !hasOutdatedHandover(tx, s)
+	if nothingToDo || stopForFailures(tx, s, config) {
 		return
 	}
-	trials := x.openTrials(s, config.Monitor)
-	x.stopDue(s, trials, config.Parallelism)
+	trials := findOpenTrials(tx, s, config.Monitor)
+	stopDue(tx, s, trials, config.Parallelism)
 	next := trials.end
 	working := s.replacing.Len() - trials.waitingWorkers(s)
 	pause := config.Delay
@@ -117,10 +117,10 @@ func (x *pass) advanceUpdate(s *service) {
 		pause = max(pause, errorrate.Watch(&s.obj.Spec)) // requests have to show how the new task answers
 	}
 	for num, since := range s.busy {
-		end := x.clampTime(since).Add(pause)
+		end := tx.clampTime(since).Add(pause)
 		switch {
 		case s.replacing.Has(num):
-		case x.now.Before(end):
+		case tx.now.Before(end):
 			working++
 			next = earlier(next, end)
 		default:
@@ -133,16 +133,16 @@ func (x *pass) advanceUpdate(s *service) {
 			monitor = config.Delay + time.Second
 		}
 		settled := s.settledAt()
-		if end := x.clampTime(settled).Add(config.Delay + monitor); !settled.IsZero() && x.now.Before(end) {
-			x.timers.set(timerKey{s.id, wholeService}, end)
-			x.writeUpdateStatus(s, trials)
+		if end := tx.clampTime(settled).Add(config.Delay + monitor); !settled.IsZero() && tx.now.Before(end) {
+			tx.timers.set(timerKey{s.id, wholeService}, end)
+			writeUpdateStatus(tx, s, pc, trials)
 			return
 		}
-		x.completeUpdate(s)
+		completeUpdate(tx, s)
 		return
 	}
-	x.timers.set(timerKey{s.id, wholeService}, next)
-	if !x.writeUpdateStatus(s, trials) {
+	tx.timers.set(timerKey{s.id, wholeService}, next)
+	if !writeUpdateStatus(tx, s, pc, trials) {
 		return
 	}
 	workers := int(min(config.Parallelism, math.MaxInt32))
@@ -151,21 +151,21 @@ func (x *pass) advanceUpdate(s *service) {
 	}
 	free := max(0, workers-working)
 	for _, num := range trials.retry[:min(free, len(trials.retry))] {
-		if t := x.updateSlot(s, num, s.startsFirst() || s.guarded(num)); t != nil {
-			x.markRetry(t)
+		if t := updateSlot(tx, s, num, s.startsFirst() || s.guarded(num)); t != nil {
+			tx.markRetry(t)
 		}
 		free--
 	}
-	for _, num := range x.nextOutdated(s, free, trials.all > 0 || s.dueToStop.Len() > 0) {
-		x.updateSlot(s, num, s.startsFirst())
+	for _, num := range nextOutdated(tx, s, free, trials.all > 0 || s.dueToStop.Len() > 0) {
+		updateSlot(tx, s, num, s.startsFirst())
 	}
 }
 
 // hasOutdatedHandover reports whether a worker is still replacing an outdated task. Every change of the service clears
 // its UpdateStatus, also in the middle of an update.
-func (x *pass) hasOutdatedHandover(s *service) bool {
+func hasOutdatedHandover(tx *draft, s *service) bool {
 	for num, h := range s.handovers {
-		if old := x.task(h.old); s.replacing.Has(num) && old != nil && x.outdated(s, old) {
+		if old := tx.task(h.old); s.replacing.Has(num) && old != nil && tx.outdated(s, old) {
 			return true
 		}
 	}
@@ -174,12 +174,12 @@ func (x *pass) hasOutdatedHandover(s *service) bool {
 
 // writeUpdateStatus writes to the service's UpdateStatus that the update is in progress, or what is in its way. It
 // returns false if no further slot may be updated. Swarm stops old tasks even if new ones get no ports or addresses.
-func (x *pass) writeUpdateStatus(s *service, trials openTrials) bool {
+func writeUpdateStatus(tx *draft, s *service, pc *placer, trials openTrials) bool {
 	state, pause, word := swarm.UpdateStateUpdating, swarm.UpdateStatePaused, "update"
 	if s.rollingBack() {
 		state, pause, word = swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused, "rollback"
 	}
-	status := swarm.UpdateStatus{State: state, StartedAt: new(x.now)}
+	status := swarm.UpdateStatus{State: state, StartedAt: new(tx.now)}
 	if s.updating() {
 		status = *s.obj.UpdateStatus
 		status.StartedAt = cmp.Or(status.StartedAt, new(s.updateStarted))
@@ -189,9 +189,9 @@ func (x *pass) writeUpdateStatus(s *service, trials openTrials) bool {
 	base, _, _ = statuscode.InProgress.Cut(base)
 	obstacle, final := s.unallocated, false
 	if obstacle == "" {
-		obstacle, final = x.blockedBy(s)
+		obstacle, final = blockedBy(tx, s, pc)
 	}
-	if slices.ContainsFunc(trials.retry, s.guarded) && !x.mayOverlap(s) {
+	if slices.ContainsFunc(trials.retry, s.guarded) && !mayOverlap(tx.snap, s) {
 		obstacle, final = whyNotTried(s, "they would share a writable mount or a network of the node"), true
 	}
 	if obstacle == "" && trials.all > 0 && s.servesOutdated() {
@@ -201,22 +201,22 @@ func (x *pass) writeUpdateStatus(s *service, trials openTrials) bool {
 	switch {
 	case final:
 		status.State, status.Message = pause, statuscode.Paused.Text(word)+": "+obstacle
-		x.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})
-		x.editService(s).UpdateDetails = nil
+		tx.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})
+		tx.editService(s).UpdateDetails = nil
 	case obstacle != "":
 		status.Message = strings.TrimPrefix(base+"; "+statuscode.UpdateWaits.Text(word, obstacle), "; ")
 	default:
 		status.Message = cmp.Or(base, statuscode.InProgress.Text(word))
 	}
 	if !s.updating() || status != *s.obj.UpdateStatus {
-		x.editService(s).UpdateStatus = &status
+		tx.editService(s).UpdateStatus = &status
 	}
 	return s.unallocated == "" && !final
 }
 
 // nextOutdated returns the next n slots to be updated. Slots without a running task come first; with idleOnly, no
 // others follow.
-func (x *pass) nextOutdated(s *service, n int, idleOnly bool) []int {
+func nextOutdated(tx *draft, s *service, n int, idleOnly bool) []int {
 	var nums []int
 	for _, set := range []*intset.Set{&s.idle, &s.outdated} {
 		if idleOnly && set != &s.idle {
@@ -228,16 +228,16 @@ func (x *pass) nextOutdated(s *service, n int, idleOnly bool) []int {
 				nums = append(nums, num)
 			}
 		}
-		x.sortSlots(s, nums[from:])
+		tx.sortSlots(s, nums[from:])
 	}
 	return nums[:max(0, min(n, len(nums)))]
 }
 
 // updateSlot replaces the task of one slot by a task of the present spec, and returns that task.
-func (x *pass) updateSlot(s *service, num int, startFirst bool) *cluster.Task {
+func updateSlot(tx *draft, s *service, num int, startFirst bool) *cluster.Task {
 	var tasks []*cluster.Task
-	for _, t := range x.tasksOf(s, num, nil) {
-		if t = x.planned(t); t != nil && t.DesiredState != swarm.TaskStateRemove {
+	for _, t := range tx.tasksOf(s, num, nil) {
+		if t = tx.planned(t); t != nil && t.DesiredState != swarm.TaskStateRemove {
 			tasks = append(tasks, t)
 		}
 	}
@@ -252,9 +252,9 @@ func (x *pass) updateSlot(s *service, num int, startFirst bool) *cluster.Task {
 			stays = t
 		}
 	}
-	t := x.newTask(s, num)
+	t := tx.newTask(s, num)
 	t.Replaces = tasks[0].ID
-	x.recordFor(Update, s, t.ID, "created to replace an older task, because the service was updated")
+	tx.recordFor(Update, s, t.ID, "created to replace an older task, because the service was updated")
 	for _, old := range tasks {
 		switch {
 		case old == stays:
@@ -264,11 +264,11 @@ func (x *pass) updateSlot(s *service, num int, startFirst bool) *cluster.Task {
 				t.DesiredState = swarm.TaskStateReady
 			}
 		case old.Wanted():
-			old = x.shutdown(old)
-			if stays == nil && x.mayBeRunning(old) {
+			old = tx.shutdown(old)
+			if stays == nil && tx.mayBeRunning(old) {
 				t.Replaces, t.DesiredState = old.ID, swarm.TaskStateReady
 			}
-		case stays == nil && t.DesiredState != swarm.TaskStateReady && x.mayBeRunning(old):
+		case stays == nil && t.DesiredState != swarm.TaskStateReady && tx.mayBeRunning(old):
 			t.Replaces, t.DesiredState = old.ID, swarm.TaskStateReady
 		}
 	}
@@ -278,15 +278,15 @@ func (x *pass) updateSlot(s *service, num int, startFirst bool) *cluster.Task {
 	s.replacing.Put(num, true)
 	s.dirty[num] = struct{}{}
 	if stays == nil && t.DesiredState == swarm.TaskStateReady {
-		x.timers.set(timerKey{s.id, num}, x.now.Add(x.stopTimeout))
+		tx.timers.set(timerKey{s.id, num}, tx.now.Add(tx.stopTimeout))
 	}
 	return t
 }
 
 // completeUpdate ends an update that has nothing left to do.
-func (x *pass) completeUpdate(s *service) {
+func completeUpdate(tx *draft, s *service) {
 	status, details := *s.obj.UpdateStatus, statuscode.UpdateOf(s.obj)
-	at := x.now
+	at := tx.now
 	status.CompletedAt = &at
 	status.State, status.Message = swarm.UpdateStateCompleted, statuscode.Completed.Text("update")
 	if s.rollingBack() {
@@ -300,6 +300,6 @@ func (x *pass) completeUpdate(s *service) {
 	} else {
 		details.ErrorRate = "" // the limit was taken away during the update
 	}
-	statuscode.SetUpdate(x.snap, x.editService(s), status, details)
-	x.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})
+	statuscode.SetUpdate(tx.snap, tx.editService(s), status, details)
+	tx.record(Decision{Kind: Update, ServiceID: s.id, Reason: status.Message})
 }

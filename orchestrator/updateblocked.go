@@ -11,19 +11,19 @@ import (
 // blockedBy returns why the update cannot go on, "" if it can: the new tasks of all its workers have no node, and no
 // task that is stopping will make room. final is set if two settings of the service exclude each other, so that it is
 // no use to wait.
-func (x *pass) blockedBy(s *service) (reason string, final bool) {
+func blockedBy(tx *draft, s *service, pc *placer) (reason string, final bool) {
 	var old, next *cluster.Task
 	for num := s.replacing.Next(0); num >= 0; num = s.replacing.Next(num + 1) {
 		h := s.handovers[num]
-		t := x.task(h.next)
+		t := tx.task(h.next)
 		if t == nil {
-			t = x.pendingTask(s, num)
+			t = pendingTask(tx, s, num)
 		}
 		if !unassigned(t) {
 			return "", false
 		}
 		if next == nil || t.ID < next.ID {
-			old, next = x.task(h.old), t
+			old, next = tx.task(h.old), t
 		}
 	}
 	if next == nil && s.nothingStarted() {
@@ -32,8 +32,8 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 	if next == nil {
 		return "", false
 	}
-	for t := range x.snap.TasksOfService(s.id) {
-		if t = x.planned(t); t != nil && !t.Wanted() && x.mayBeRunning(t) {
+	for t := range tx.snap.TasksOfService(s.id) {
+		if t = tx.planned(t); t != nil && !t.Wanted() && tx.mayBeRunning(t) {
 			return "", false
 		}
 	}
@@ -44,7 +44,7 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 	if waitsFor(next, old) {
 		return "the old task keeps running, and the update goes on once the new task gets a node: " + lack, false
 	}
-	if !s.startsFirst() && x.triedBeside(s, next, old) {
+	if !s.startsFirst() && triedBeside(tx, s, next, old) {
 		return whyNotTried(s, lack), true
 	}
 	flags := "--update-order stop-first"
@@ -61,16 +61,16 @@ func (x *pass) blockedBy(s *service) (reason string, final bool) {
 	}
 	reason = fmt.Sprintf("start-first does not work with %s: the new task cannot start beside the old one; "+
 		"to continue, add %s to 'miniswarm service update'", setting, flags)
-	return reason, !x.mayFindNode(s, next)
+	return reason, !pc.mayFindNode(s, next)
 }
 
 // pendingTask returns the stored task of a slot that waits for a node, nil if there is none.
-func (x *pass) pendingTask(s *service, num int) *cluster.Task {
+func pendingTask(tx *draft, s *service, num int) *cluster.Task {
 	if len(s.pending) == 0 {
 		return nil
 	}
-	for _, t := range x.tasksOf(s, num, nil) {
-		if t = x.planned(t); unassigned(t) {
+	for _, t := range tx.tasksOf(s, num, nil) {
+		if t = tx.planned(t); unassigned(t) {
 			return t
 		}
 	}
@@ -84,16 +84,16 @@ func (s *service) nothingStarted() bool {
 }
 
 // mayFindNode reports whether a pending task fits somewhere now, or may fit on a node that is down.
-func (x *pass) mayFindNode(s *service, t *cluster.Task) bool {
-	v := x.destination(s, t)
-	if pl, _, lack := x.bookNode(s, t, v, ""); lack == "" {
-		x.accounts.Unbook([]scheduler.Placement{pl})
+func (pc *placer) mayFindNode(s *service, t *cluster.Task) bool {
+	v := destination(pc.tx, s, t)
+	if pl, _, lack := pc.bookNode(s, t, v, ""); lack == "" {
+		pc.tx.accounts.Unbook([]scheduler.Placement{pl})
 		return true
 	}
-	if x.requiredNode(s, t) != "" || v.Node != "" || v.Wait != "" {
+	if requiredNode(pc.tx, s, t) != "" || v.Node != "" || v.Wait != "" {
 		return false
 	}
-	for _, n := range x.nodes {
+	for _, n := range pc.tx.nodes {
 		if n.obj != nil && n.lost() {
 			return true
 		}

@@ -46,14 +46,14 @@ func (s *service) failedEarly(t *cluster.Task) bool {
 }
 
 // recordFailure counts a task of the update if it failed early.
-func (x *pass) recordFailure(sl *slot, t *cluster.Task) {
+func recordFailure(tx *draft, sl *slot, t *cluster.Task) {
 	if !sl.failedEarly(t) {
 		return
 	}
 	f := sl.failures[sl.num]
 	f.count++
 	if f.last == nil || later(t, f.last) {
-		f.last, f.done = t, Done(t) && !x.endedServing(sl, t)
+		f.last, f.done = t, Done(t) && !endedServing(tx, sl, t)
 	}
 	sl.failures[sl.num] = f
 }
@@ -64,7 +64,7 @@ func later(a, b *cluster.Task) bool {
 
 // stopForFailures pauses an update or rolls it back if too many of its tasks failed, as the update settings say. It
 // reports whether it did.
-func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
+func stopForFailures(tx *draft, s *service, config swarm.UpdateConfig) bool {
 	if !s.updating() || len(s.failures) == 0 || config.FailureAction == swarm.UpdateFailureActionContinue {
 		return false
 	}
@@ -88,10 +88,10 @@ func (x *pass) stopForFailures(s *service, config swarm.UpdateConfig) bool {
 	if count == 0 || float32(count)/float32(slots) <= config.MaxFailureRatio {
 		return false
 	}
-	c := x.editService(s)
-	failUpdate(x.snap, c, config.FailureAction == swarm.UpdateFailureActionRollback && !x.onlyRetried(s, last),
+	c := tx.editService(s)
+	failUpdate(tx.snap, c, config.FailureAction == swarm.UpdateFailureActionRollback && !onlyRetried(tx, s, last),
 		statuscode.TaskFailed.Text(last.ID), last.ID)
-	x.record(Decision{Kind: Update, ServiceID: s.id, Tasks: []string{last.ID}, Reason: c.UpdateStatus.Message})
+	tx.record(Decision{Kind: Update, ServiceID: s.id, Tasks: []string{last.ID}, Reason: c.UpdateStatus.Message})
 	return true
 }
 

@@ -12,17 +12,17 @@ import (
 )
 
 // allocateVIPs adds one virtual IP for each of the service's networks to ep, ingress first.
-func (x *pass) allocateVIPs(s *service, ep swarm.Endpoint) (swarm.Endpoint, string) {
+func (al *allocator) allocateVIPs(tx *draft, s *service, ep swarm.Endpoint) (swarm.Endpoint, string) {
 	var nets []*network
 	if usesMesh(ep.Spec.Ports) || cluster.HasDomain(s.obj.Spec.Labels) {
-		n := x.networks[x.ingress]
+		n := al.networks[al.ingress]
 		if n == nil {
 			return ep, errNoIngress
 		}
 		nets = append(nets, n)
 	}
 	for _, a := range networks(&s.obj.Spec.TaskTemplate, s.obj) {
-		if n := x.findNetwork(a.Target); n != nil && !n.local && !slices.Contains(nets, n) {
+		if n := al.findNetwork(tx.snap, a.Target); n != nil && !n.local && !slices.Contains(nets, n) {
 			nets = append(nets, n)
 		}
 	}
@@ -41,7 +41,7 @@ func (x *pass) allocateVIPs(s *service, ep swarm.Endpoint) (swarm.Endpoint, stri
 			}
 		}
 		if _, _, ours := n.find(addr); !ours {
-			if addr = x.bookAddress(n); addr == "" {
+			if addr = tx.bookAddress(n); addr == "" {
 				return ep, statuscode.NoAddress.Text() + " while allocating VIP (the service's virtual IP); network " +
 					n.obj.Spec.Name + fullNetwork
 			}
@@ -53,17 +53,20 @@ func (x *pass) allocateVIPs(s *service, ep swarm.Endpoint) (swarm.Endpoint, stri
 
 // keptVIPs returns the virtual IPs on networks that the spec has left and that tasks of the service are still on.
 // Clients reach these tasks by the same address until the last one has ended, and after a rollback.
-func (x *pass) keptVIPs(s *service, want swarm.Endpoint) (kept []swarm.EndpointVirtualIP) {
+func (al *allocator) keptVIPs(
+	snap *cluster.Snapshot, s *service, want swarm.Endpoint,
+) (kept []swarm.EndpointVirtualIP) {
 	if want.Spec.Mode == swarm.ResolutionModeDNSRR {
 		return nil
 	}
 	for _, v := range s.obj.Endpoint.VirtualIPs {
 		wanted := func(w swarm.EndpointVirtualIP) bool { return w.NetworkID == v.NetworkID }
-		if v.NetworkID == x.ingress || x.networks[v.NetworkID] == nil || slices.ContainsFunc(want.VirtualIPs, wanted) {
+		if v.NetworkID == al.ingress || al.networks[v.NetworkID] == nil ||
+			slices.ContainsFunc(want.VirtualIPs, wanted) {
 			continue
 		}
 		onNetwork := func(a swarm.NetworkAttachment) bool { return a.Network.ID == v.NetworkID }
-		for t := range x.snap.TasksOfService(s.id) {
+		for t := range snap.TasksOfService(s.id) {
 			if holdsAddresses(t) && slices.ContainsFunc(t.NetworksAttachments, onNetwork) {
 				kept = append(kept, v)
 				break

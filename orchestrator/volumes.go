@@ -44,85 +44,86 @@ func (s *service) dataRecord(stored []*cluster.Task) *cluster.Task {
 
 // discardExcept is discard, but the slot's data record stays in the store. A service that is scaled down and up again
 // finds its data by that record.
-func (x *pass) discardExcept(t, record *cluster.Task) (wanted bool) {
-	if t == nil || record == nil || t.ID != record.ID || t.Live() && x.node(t.NodeID).obj == nil {
-		return x.discard(t)
+func (tx *draft) discardExcept(t, record *cluster.Task) (wanted bool) {
+	if t == nil || record == nil || t.ID != record.ID || t.Live() && tx.node(t.NodeID).obj == nil {
+		return tx.discard(t)
 	}
 	if t.DesiredState != swarm.TaskStateRemove {
-		x.setDesiredState(x.shutdown(t), swarm.TaskStateRemove)
+		tx.setDesiredState(tx.shutdown(t), swarm.TaskStateRemove)
 	}
 	return t.Wanted()
 }
 
 // assumeVolumes makes the later decisions of the pass know that a task is on a node, or waits for it.
-func (e *edits) assumeVolumes(t *cluster.Task, node string, assigned bool) {
+func (tx *draft) assumeVolumes(t *cluster.Task, node string, assigned bool) {
 	if node != "" && localVolume(t.Spec.ContainerSpec) != "" {
-		e.undo = append(e.undo, e.planner.volumes.Assume(t, node, assigned))
+		tx.undo = append(tx.undo, tx.volumes.Assume(t, node, assigned))
 	}
 }
 
 // barred returns why a task must give up a volume on its node, "" if it need not.
-func (e *edits) barred(t *cluster.Task) string {
+func (tx *draft) barred(t *cluster.Task) string {
 	if !t.Live() {
 		return ""
 	}
-	why, _ := volumeplace.Barred(e.snap, t, t.NodeID)
+	why, _ := volumeplace.Barred(tx.snap, t, t.NodeID)
 	return why
 }
 
 // vacateNode stops the task of a global service or job whose volume is being moved or has moved away, and reports
 // whether that is all there is to do in the slot. While the move lasts, a new task waits for the node.
-func (x *pass) vacateNode(sl *slot) bool {
-	if sl.node == nil || sl.node.obj == nil || x.snap.Len(cluster.KindVolume) == 0 {
+func vacateNode(tx *draft, sl *slot) bool {
+	if sl.node == nil || sl.node.obj == nil || tx.snap.Len(cluster.KindVolume) == 0 {
 		return false
 	}
 	next := volumeplace.Sample(sl.obj, 0)
 	next.NodeID = sl.node.id
-	if why, outdated := volumeplace.Barred(x.snap, next, sl.node.id); outdated {
-		x.stopOnNode(sl, why)
+	if why, outdated := volumeplace.Barred(tx.snap, next, sl.node.id); outdated {
+		stopOnNode(tx, sl, why)
 		return true
 	}
-	i := slices.IndexFunc(sl.tasks, func(t *cluster.Task) bool { return t.Wanted() && x.barred(t) != "" })
+	i := slices.IndexFunc(sl.tasks, func(t *cluster.Task) bool { return t.Wanted() && tx.barred(t) != "" })
 	switch {
 	case i < 0:
 		return false
 	case sl.node.keepsTasks():
-		x.restartSlot(sl)
+		restartSlot(tx, sl)
 	default:
-		x.stopOnNode(sl, x.barred(sl.tasks[i]))
+		stopOnNode(tx, sl, tx.barred(sl.tasks[i]))
 	}
 	return true
 }
 
 // destination returns where the volumes of a task allow it to run.
-func (x *pass) destination(s *service, t *cluster.Task) volumeplace.Destination {
+func destination(tx *draft, s *service, t *cluster.Task) volumeplace.Destination {
 	if s.mode.perNode() {
 		return volumeplace.Destination{}
 	}
-	return x.volumes.Decide(x.snap, s.obj, t)
+	return tx.volumes.Decide(tx.snap, s.obj, t)
 }
 
 // bookVolumeNode books the node that has the task's data, or returns why the task waits.
-func (x *pass) bookVolumeNode(
+func (pc *placer) bookVolumeNode(
 	s *service, t *cluster.Task, v volumeplace.Destination,
 ) (pl scheduler.Placement, lack string) {
-	n := x.nodes[v.Node]
+	n := pc.tx.nodes[v.Node]
 	switch {
 	case n.lost():
 		lack = "the node is down"
-		if how := volumeplace.HowToGoOn(x.snap, s.obj, volumeplace.Place{Volume: v.Volume, Node: v.Node}); how != "" {
+		place := volumeplace.Place{Volume: v.Volume, Node: v.Node}
+		if how := volumeplace.HowToGoOn(pc.tx.snap, s.obj, place); how != "" {
 			lack += ", but " + how
 		}
 	case !n.keepsTasks():
 		lack = "the node is drained"
-	case n.paused() && !volumeplace.Interrupted(x.snap, t, n.id):
+	case n.paused() && !volumeplace.Interrupted(pc.tx.snap, t, n.id):
 		lack = "the node is paused"
 	case n.obj.EngineGone():
 		lack = "the node's Docker Engine does not answer"
-	case x.volumeInUse(s, t, n):
+	case volumeInUse(pc.tx, s, t, n):
 		lack = "the previous task is still stopping"
 	default:
-		if pl, lack = x.check(t, n.id); lack == "" {
+		if pl, lack = pc.check(t, n.id); lack == "" {
 			return pl, ""
 		}
 	}
@@ -130,38 +131,38 @@ func (x *pass) bookVolumeNode(
 }
 
 // check is [scheduler.Accounts.Check], but a paused node takes back a task that was stopped for a move that has failed.
-func (x *pass) check(t *cluster.Task, node string) (scheduler.Placement, string) {
-	if n := x.nodes[node]; !n.lost() && n.paused() && volumeplace.Interrupted(x.snap, t, node) {
+func (pc *placer) check(t *cluster.Task, node string) (scheduler.Placement, string) {
+	if n := pc.tx.nodes[node]; !n.lost() && n.paused() && volumeplace.Interrupted(pc.tx.snap, t, node) {
 		active := *n.obj
 		active.Spec.Availability = swarm.NodeAvailabilityActive
-		x.accounts.SetNode(&active)
-		defer x.accounts.SetNode(n.obj)
+		pc.tx.accounts.SetNode(&active)
+		defer pc.tx.accounts.SetNode(n.obj)
 	}
-	return x.accounts.Check(t, node, x.now)
+	return pc.tx.accounts.Check(t, node, pc.tx.now)
 }
 
 // volumeInUse reports whether t would start beside a task that is still stopping: an earlier one of its slot, as on a
 // node that was only cut off, or one of a removed service that has one of its volumes.
-func (x *pass) volumeInUse(s *service, t *cluster.Task, n *node) bool {
-	for old := range x.snap.TasksOfSlot(s.id, t.Slot) {
-		if old = x.planned(old); old != nil && old.NodeID == n.id && old.Live() && !old.Wanted() && !waitsFor(t, old) {
+func volumeInUse(tx *draft, s *service, t *cluster.Task, n *node) bool {
+	for old := range tx.snap.TasksOfSlot(s.id, t.Slot) {
+		if old = tx.planned(old); old != nil && old.NodeID == n.id && old.Live() && !old.Wanted() && !waitsFor(t, old) {
 			return true
 		}
 	}
-	return x.usedByRemovedService(t, n) != ""
+	return usedByRemovedService(tx, t, n) != ""
 }
 
 // usedByRemovedService returns a volume of t that a task of a removed service still has on the node, "" for none.
-func (x *pass) usedByRemovedService(t *cluster.Task, n *node) string {
+func usedByRemovedService(tx *draft, t *cluster.Task, n *node) string {
 	if localVolume(t.Spec.ContainerSpec) == "" || n.lost() {
 		return ""
 	}
 	names := volumeplace.Names(t, n.obj)
-	if !x.volumes.InUse(names, n.id) {
+	if !tx.volumes.InUse(names, n.id) {
 		return ""
 	}
-	for old := range x.snap.TasksOfNode(n.id) {
-		if !old.Live() || x.snap.Service(old.ServiceID) != nil {
+	for old := range tx.snap.TasksOfNode(n.id) {
+		if !old.Live() || tx.snap.Service(old.ServiceID) != nil {
 			continue
 		}
 		for _, name := range volumeplace.Names(old, n.obj) {
@@ -174,14 +175,15 @@ func (x *pass) usedByRemovedService(t *cluster.Task, n *node) string {
 }
 
 // bookOwnNode books the node of a global service's task, or returns why the task waits.
-func (x *pass) bookOwnNode(t *cluster.Task) (pl scheduler.Placement, lack string) {
-	if why, _ := volumeplace.Barred(x.snap, t, t.NodeID); why != "" {
+func (pc *placer) bookOwnNode(t *cluster.Task) (pl scheduler.Placement, lack string) {
+	if why, _ := volumeplace.Barred(pc.tx.snap, t, t.NodeID); why != "" {
 		return pl, why
 	}
-	if name := x.usedByRemovedService(t, x.nodes[t.NodeID]); name != "" {
-		return pl, statuscode.WaitsForVolume.Text(hostname(x.nodes[t.NodeID]), name, "the previous task is still stopping")
+	n := pc.tx.nodes[t.NodeID]
+	if name := usedByRemovedService(pc.tx, t, n); name != "" {
+		return pl, statuscode.WaitsForVolume.Text(hostname(n), name, "the previous task is still stopping")
 	}
-	return x.check(t, t.NodeID)
+	return pc.check(t, t.NodeID)
 }
 
 // constrained returns the task as the scheduler must see it to apply further constraints.

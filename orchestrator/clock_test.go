@@ -49,15 +49,15 @@ func TestFutureTimesDoNotDelayTasks(t *testing.T) {
 // TestWaitDoesNotStartAgain checks that a wait ends in time, also when a stored time that was in the future has passed.
 func TestWaitDoesNotStartAgain(t *testing.T) {
 	begin := time.Unix(1000, 0)
-	x := &pass{Planner: New(Options{}), edits: edits{now: begin}}
+	c := clock{now: begin}
 	ahead := begin.Add(5 * time.Second)
 	for _, later := range []time.Duration{0, time.Second, 5 * time.Second, time.Hour} {
-		x.now = begin.Add(later)
-		if got := x.clampTime(ahead); !got.Equal(begin) {
+		c.now = begin.Add(later)
+		if got := c.clampTime(ahead); !got.Equal(begin) {
 			t.Errorf("%v later a wait is counted from %v, want %v", later, got, begin)
 		}
 	}
-	if got := x.clampTime(begin.Add(-time.Second)); !got.Equal(begin.Add(-time.Second)) {
+	if got := c.clampTime(begin.Add(-time.Second)); !got.Equal(begin.Add(-time.Second)) {
 		t.Errorf("what is past is counted from %v", got)
 	}
 }

@@ -2,23 +2,29 @@ package orchestrator
 
 import (
 	"slices"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/volume/volumeplace"
 	"github.com/miniswarm/miniswarm/orchestrator/internal/alloc"
+	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// edits collects the changes of one pass and shows the cluster as these changes will make it. The steps of the pass
-// call edits; edits calls no step.
+// draft is the transaction that a pass prepares. It collects the changes and their reasons, and shows the cluster as
+// these changes will make it. The steps of the pass call the draft; the draft calls no step.
 //
 // A step that ends a task or takes an address changes the planner's indexes too, so that later steps see the effect.
 // revert takes these changes back at the end of the pass: the planner learns of a change when it is committed.
-type edits struct {
-	planner *Planner
-	snap    *cluster.Snapshot
-	now     time.Time
+type draft struct {
+	*clock
+	*nodeIndex
+	snap     *cluster.Snapshot
+	accounts *scheduler.Accounts
+	volumes  *volumeplace.Index
+
+	ids     cluster.IDs
+	idBatch []string // ids for new tasks, see nextID
 
 	networkChanges []cluster.Change
 	nodeChanges    []cluster.Change
@@ -27,6 +33,8 @@ type edits struct {
 	patches        map[string]*patch             // stored tasks to be changed, by id
 	patched        []*patch                      // the values of patches, in order
 	created        []*cluster.Task
+	// groups has the tasks that need a node, by service.
+	groups map[*service]*taskGroup
 
 	// changes counts the changes, so that a step can tell whether another step made any.
 	changes   int
@@ -52,22 +60,26 @@ type booking struct {
 	at   uint32
 }
 
-func newEdits(p *Planner, snap *cluster.Snapshot, now time.Time) edits {
-	return edits{
-		planner:       p,
+func newDraft(p *Planner, snap *cluster.Snapshot, ids cluster.IDs) *draft {
+	return &draft{
+		clock:         &p.clock,
+		nodeIndex:     &p.nodeIndex,
 		snap:          snap,
-		now:           now,
+		accounts:      p.accounts,
+		volumes:       p.volumes,
+		ids:           ids,
 		serviceCopies: make(map[*service]*cluster.Service),
 		patches:       make(map[string]*patch),
+		groups:        make(map[*service]*taskGroup),
 	}
 }
 
 // planned returns a stored task as the pass has changed it so far, nil if the pass removes the task.
-func (e *edits) planned(t *cluster.Task) *cluster.Task {
-	if len(e.patches) == 0 {
+func (tx *draft) planned(t *cluster.Task) *cluster.Task {
+	if len(tx.patches) == 0 {
 		return t
 	}
-	if p := e.patches[t.ID]; p != nil {
+	if p := tx.patches[t.ID]; p != nil {
 		if p.remove {
 			return nil
 		}
@@ -77,101 +89,101 @@ func (e *edits) planned(t *cluster.Task) *cluster.Task {
 }
 
 // task returns the stored task with that id as the pass has changed it, nil if there is none.
-func (e *edits) task(id string) *cluster.Task {
+func (tx *draft) task(id string) *cluster.Task {
 	if id == "" {
 		return nil
 	}
-	if t := e.snap.Task(id); t != nil {
-		return e.planned(t)
+	if t := tx.snap.Task(id); t != nil {
+		return tx.planned(t)
 	}
 	return nil
 }
 
 // wasHeldBack reports whether a stored task was waiting for its release when the pass began.
-func (e *edits) wasHeldBack(t *cluster.Task) bool {
-	if p := e.patches[t.ID]; p != nil {
+func (tx *draft) wasHeldBack(t *cluster.Task) bool {
+	if p := tx.patches[t.ID]; p != nil {
 		return p.stored.DesiredState == swarm.TaskStateReady
 	}
 	return t.DesiredState == swarm.TaskStateReady
 }
 
 // patchOf returns the patch of a stored task with a fresh copy of the task, which the caller may edit.
-func (e *edits) patchOf(t *cluster.Task) *patch {
-	p := e.patches[t.ID]
+func (tx *draft) patchOf(t *cluster.Task) *patch {
+	p := tx.patches[t.ID]
 	if p == nil {
 		c := *t
 		p = &patch{stored: t, task: &c}
-		e.patches[t.ID] = p
-		e.patched = append(e.patched, p)
+		tx.patches[t.ID] = p
+		tx.patched = append(tx.patched, p)
 	} else {
 		c := *p.task
 		p.task = &c
 	}
-	e.changes++
+	tx.changes++
 	return p
 }
 
 // setDesiredState moves a task's desired state forward.
-func (e *edits) setDesiredState(t *cluster.Task, state swarm.TaskState) *cluster.Task {
-	p := e.patchOf(t)
+func (tx *draft) setDesiredState(t *cluster.Task, state swarm.TaskState) *cluster.Task {
+	p := tx.patchOf(t)
 	p.task.DesiredState, p.diff.DesiredState = state, state
 	if !p.task.Wanted() {
-		e.updateAccounts(t, p.task)
+		tx.updateAccounts(t, p.task)
 	}
 	return p.task
 }
 
 // setStatus sets an observed state that no agent will report.
-func (e *edits) setStatus(t *cluster.Task, state swarm.TaskState, message, err string) *cluster.Task {
-	p := e.patchOf(t)
+func (tx *draft) setStatus(t *cluster.Task, state swarm.TaskState, message, err string) *cluster.Task {
+	p := tx.patchOf(t)
 	status := t.Status
-	status.Timestamp, status.State, status.Message, status.Err = e.now, state, message, err
+	status.Timestamp, status.State, status.Message, status.Err = tx.now, state, message, err
 	if state != t.Status.State || !cluster.Terminal(state) { // new words for an end do not change its cause
 		p.task.Details = nil
 	}
 	p.task.Status, p.diff.Status, p.diff.Details = status, &status, p.task.Details
 	if cluster.Terminal(state) != cluster.Terminal(t.Status.State) {
-		e.updateAccounts(t, p.task)
+		tx.updateAccounts(t, p.task)
 	}
 	return p.task
 }
 
 // setCause adds a cause to the status that the pass has given a task. It does nothing if the status stays as stored.
-func (e *edits) setCause(t *cluster.Task, cause cluster.Cause) {
-	if cause == "" || !e.snap.StoresDetails() {
+func (tx *draft) setCause(t *cluster.Task, cause cluster.Cause) {
+	if cause == "" || !tx.snap.StoresDetails() {
 		return
 	}
 	details := &cluster.StatusDetails{Cause: cause}
 	if t.CreatedAt.IsZero() {
 		t.Details = details
-	} else if p := e.patches[t.ID]; p != nil && p.diff.Status != nil {
+	} else if p := tx.patches[t.ID]; p != nil && p.diff.Status != nil {
 		p.task.Details, p.diff.Details = details, details
 	}
 }
 
 // shutdown ends a task and keeps its record. A task that has no node yet ends at once.
-func (e *edits) shutdown(t *cluster.Task) *cluster.Task {
+func (tx *draft) shutdown(t *cluster.Task) *cluster.Task {
 	if t.Wanted() {
-		t = e.setDesiredState(t, swarm.TaskStateShutdown)
+		t = tx.setDesiredState(t, swarm.TaskStateShutdown)
 	}
 	if cluster.Before(t.Status.State, swarm.TaskStateAssigned) {
-		t = e.setStatus(t, swarm.TaskStateShutdown, "shutdown", "")
+		t = tx.setStatus(t, swarm.TaskStateShutdown, "shutdown", "")
 	}
 	return t
 }
 
 // discard ends a task and removes its record: now if the task has finished, otherwise as soon as it has. It reports
 // whether the task was still wanted.
-func (e *edits) discard(t *cluster.Task) (wanted bool) {
+func (tx *draft) discard(t *cluster.Task) (wanted bool) {
 	if t == nil {
 		return false
 	}
 	wanted = t.Wanted()
-	switch n := e.planner.nodes[t.NodeID]; {
+	switch n := tx.nodes[t.NodeID]; {
 	case finished(t), n == nil, n.obj == nil:
-		e.remove(t)
+		tx.remove(t)
 	case t.DesiredState != swarm.TaskStateRemove:
-		e.setDesiredState(t, swarm.TaskStateRemove)
+		tx.setDesiredState(t, swarm.TaskStateRemove)
 	}
 	return wanted
 }
@@ -182,42 +194,42 @@ func finished(t *cluster.Task) bool {
 }
 
 // remove deletes a task's record.
-func (e *edits) remove(t *cluster.Task) {
-	p := e.patchOf(t)
+func (tx *draft) remove(t *cluster.Task) {
+	p := tx.patchOf(t)
 	p.remove = true
-	e.updateAccounts(t, nil)
+	tx.updateAccounts(t, nil)
 }
 
 // updateAccounts tells the scheduler for the rest of the pass that a stored task is going to change, so that the
 // resources it frees are available at once.
-func (e *edits) updateAccounts(was, is *cluster.Task) {
+func (tx *draft) updateAccounts(was, is *cluster.Task) {
 	if !was.Live() {
 		return // it uses no resources
 	}
 	if is != nil && cluster.Terminal(is.Status.State) {
 		is = nil // the scheduler counts a failure when it is committed, not twice
 	}
-	e.planner.accounts.SetTask(was, is)
-	e.undo = append(e.undo, func() { e.planner.accounts.SetTask(is, was) })
+	tx.accounts.SetTask(was, is)
+	tx.undo = append(tx.undo, func() { tx.accounts.SetTask(is, was) })
 }
 
 // editService returns the copy of a service that the pass writes.
-func (e *edits) editService(s *service) *cluster.Service {
-	c := e.serviceCopies[s]
+func (tx *draft) editService(s *service) *cluster.Service {
+	c := tx.serviceCopies[s]
 	if c == nil {
 		copied := *s.obj
 		c = &copied
-		e.serviceCopies[s] = c
-		e.editedServices = append(e.editedServices, s)
-		e.changes++
+		tx.serviceCopies[s] = c
+		tx.editedServices = append(tx.editedServices, s)
+		tx.changes++
 	}
 	return c
 }
 
 // endpoint returns the endpoint for new tasks of the service, nil if the service has neither ports nor virtual IPs.
-func (e *edits) endpoint(s *service) *swarm.Endpoint {
+func (tx *draft) endpoint(s *service) *swarm.Endpoint {
 	obj := s.obj
-	if c := e.serviceCopies[s]; c != nil {
+	if c := tx.serviceCopies[s]; c != nil {
 		obj = c
 	}
 	if ep := &obj.Endpoint; ep.Spec.Mode != "" || len(ep.Spec.Ports) > 0 || len(ep.VirtualIPs) > 0 {
@@ -226,21 +238,11 @@ func (e *edits) endpoint(s *service) *swarm.Endpoint {
 	return nil
 }
 
-// bookPort reserves a published port until the end of the pass.
-func (e *edits) bookPort(key alloc.Port, service string) {
-	ports := e.planner.ports
-	if _, taken := ports[key]; taken {
-		return
-	}
-	ports[key] = service
-	e.undo = append(e.undo, func() { delete(ports, key) })
-}
-
 // bookAddress reserves a free address until the end of the pass. It returns "" if the network has none left.
-func (e *edits) bookAddress(n *network) string {
+func (tx *draft) bookAddress(n *network) string {
 	for _, p := range n.pools {
 		if cidr, at, ok := p.Allocate(); ok {
-			e.booked = append(e.booked, booking{p, at})
+			tx.booked = append(tx.booked, booking{p, at})
 			return cidr
 		}
 	}
@@ -249,45 +251,45 @@ func (e *edits) bookAddress(n *network) string {
 
 // bookRequestedAddr reserves the address that a user chose. It returns "" if the address is in use or not one of the
 // network's.
-func (e *edits) bookRequestedAddr(n *network, addr string) (cidr string) {
+func (tx *draft) bookRequestedAddr(n *network, addr string) (cidr string) {
 	p, at, ok := n.find(addr)
 	if !ok {
 		return ""
 	}
 	if cidr = p.Take(at); cidr != "" {
-		e.booked = append(e.booked, booking{p, at})
+		tx.booked = append(tx.booked, booking{p, at})
 	}
 	return cidr
 }
 
 // record adds a decision to the plan.
-func (e *edits) record(d Decision) { e.decisions = append(e.decisions, d) }
+func (tx *draft) record(d Decision) { tx.decisions = append(tx.decisions, d) }
 
 // recordFor adds a decision about one task. If the latest decision has the same reason, the task is added to that one,
 // so that a hundred tasks that failed with one node are one line.
-func (e *edits) recordFor(kind Kind, s *service, task, reason string) {
-	if k := len(e.decisions) - 1; k >= 0 {
-		if d := &e.decisions[k]; d.Kind == kind && d.ServiceID == s.id && d.Reason == reason {
+func (tx *draft) recordFor(kind Kind, s *service, task, reason string) {
+	if k := len(tx.decisions) - 1; k >= 0 {
+		if d := &tx.decisions[k]; d.Kind == kind && d.ServiceID == s.id && d.Reason == reason {
 			d.Tasks = append(d.Tasks, task)
 			return
 		}
 	}
-	e.record(Decision{Kind: kind, ServiceID: s.id, Tasks: []string{task}, Reason: reason})
+	tx.record(Decision{Kind: kind, ServiceID: s.id, Tasks: []string{task}, Reason: reason})
 }
 
 // list returns all changes in an order in which every prefix is safe to commit, see [Plan].
-func (e *edits) list() []cluster.Change {
-	n := len(e.networkChanges) + len(e.nodeChanges) + len(e.editedServices) + len(e.patched) + len(e.created)
+func (tx *draft) list() []cluster.Change {
+	n := len(tx.networkChanges) + len(tx.nodeChanges) + len(tx.editedServices) + len(tx.patched) + len(tx.created)
 	if n == 0 {
 		return nil
 	}
 	list := make([]cluster.Change, 0, n)
-	list = append(list, e.networkChanges...)
-	list = append(list, e.nodeChanges...)
-	for _, s := range e.editedServices {
-		list = append(list, cluster.UpdateOf(e.serviceCopies[s]))
+	list = append(list, tx.networkChanges...)
+	list = append(list, tx.nodeChanges...)
+	for _, s := range tx.editedServices {
+		list = append(list, cluster.UpdateOf(tx.serviceCopies[s]))
 	}
-	for _, p := range e.patched {
+	for _, p := range tx.patched {
 		switch {
 		case p.remove:
 		case p.whole:
@@ -296,24 +298,24 @@ func (e *edits) list() []cluster.Change {
 			list = append(list, cluster.PatchTask(p.stored.ID, p.diff))
 		}
 	}
-	for _, p := range e.patched {
+	for _, p := range tx.patched {
 		if p.remove {
 			list = append(list, cluster.RemoveOf(p.stored))
 		}
 	}
-	for _, t := range e.created {
+	for _, t := range tx.created {
 		list = append(list, cluster.CreateOf(t))
 	}
 	return list
 }
 
 // revert takes back what the pass has changed in the planner's indexes.
-func (e *edits) revert() {
-	for _, f := range slices.Backward(e.undo) {
+func (tx *draft) revert() {
+	for _, f := range slices.Backward(tx.undo) {
 		f()
 	}
-	e.planner.accounts.Rollback()
-	for _, b := range e.booked {
+	tx.accounts.Rollback()
+	for _, b := range tx.booked {
 		b.pool.Release(b.at)
 	}
 }
