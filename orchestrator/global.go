@@ -70,8 +70,7 @@ func reconcileNodeSlot(tx *draft, sl *slot) {
 		}
 		for i, t := range sl.tasks {
 			if t.Wanted() && cluster.Terminal(t.Status.State) {
-				sl.tasks[i] = tx.shutdown(t)
-				tx.recordFor(GiveUp, sl.service, t.ID,
+				stopTask(tx, sl, i, GiveUp,
 					fmt.Sprintf(format, endReason(t), hostname(n), t.ServiceAnnotations.Name))
 			}
 		}
@@ -102,8 +101,7 @@ func reconcileNodeSlot(tx *draft, sl *slot) {
 func stopOnNode(tx *draft, sl *slot, why string) {
 	for i, t := range sl.tasks {
 		if t.Wanted() {
-			sl.tasks[i] = tx.shutdown(t)
-			tx.recordFor(ScaleDown, sl.service, t.ID, why)
+			stopTask(tx, sl, i, ScaleDown, why)
 		}
 	}
 }
@@ -114,8 +112,7 @@ func stopUnstartedTasks(tx *draft, sl *slot, why string) {
 	for i, t := range sl.tasks {
 		runs := t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting
 		if t.Wanted() && (!runs || tx.outdated(sl.service, t)) {
-			sl.tasks[i] = tx.shutdown(t)
-			tx.recordFor(ScaleDown, sl.service, t.ID, why)
+			stopTask(tx, sl, i, ScaleDown, why)
 		}
 	}
 }

@@ -62,18 +62,16 @@ func stopReplaced(tx *draft, sl *slot) {
 		case takesOver && outdated && old.Running() && !next.Running():
 			sl.leaving = old // that depends on the other slots too, see stopDue
 		case takesOver, !outdated && next.Replaces != old.ID:
-			sl.tasks[i] = tx.shutdown(old)
 			why := "replaced by an updated task"
 			if !outdated {
 				why = "replaced by a task on another node"
 			}
-			tx.recordFor(Update, sl.service, old.ID, why)
+			stopTask(tx, sl, i, Update, why)
 		case unassigned(next) && !next.CreatedAt.IsZero() &&
 			(!outdated || !sl.startsFirst() && !waitsFor(next, old) && !triedBeside(tx, sl.service, next, old)):
 			// The reason for the replacement is gone, or the order has changed to stop-first. A task that is to run
 			// cannot be held back again, so the update creates another one.
-			sl.tasks[slices.Index(sl.tasks, next)] = tx.shutdown(next)
-			tx.recordFor(Update, sl.service, next.ID,
+			stopTask(tx, sl, slices.Index(sl.tasks, next), Update,
 				"this replacement found no node and was withdrawn; the old task keeps running, "+
 					"and gets another replacement if it still needs one")
 			return
@@ -86,8 +84,7 @@ func stopReplaced(tx *draft, sl *slot) {
 func stopOvertaken(tx *draft, sl *slot) {
 	for i, t := range sl.tasks {
 		if old := tx.task(t.Replaces); old != nil && old.Running() && waitsFor(t, old) && sl.diffOf(t).different {
-			sl.tasks[i] = tx.shutdown(t)
-			tx.recordFor(Update, sl.service, t.ID, "the service was changed again before this task had started")
+			stopTask(tx, sl, i, Update, "the service was changed again before this task had started")
 		}
 	}
 }
@@ -99,15 +96,12 @@ func stopDue(tx *draft, s *service, open openTrials, parallelism uint64) {
 		return
 	}
 	down := uint64(s.idle.Len())
-	for num := s.replacing.Next(0); num >= 0; num = s.replacing.Next(num + 1) {
+	for num := range s.replacing.All() {
 		if _, serves := s.handovers[num]; !serves {
 			down++
 		}
 	}
-	var nums []int
-	for num := s.dueToStop.Next(0); num >= 0; num = s.dueToStop.Next(num + 1) {
-		nums = append(nums, num)
-	}
+	nums := slices.Collect(s.dueToStop.All())
 	tx.sortSlots(s, nums)
 	for _, num := range nums {
 		if open.protect(s, num) || s.trials[num].retry || parallelism > 0 && down >= parallelism {

@@ -52,8 +52,7 @@ func reconcileJobSlot(tx *draft, sl *slot) {
 		// A node that was considered lost may report a completed task while a replacement runs.
 		for i, t := range sl.tasks {
 			if t.Wanted() && !hasCompleted(t) {
-				sl.tasks[i] = tx.shutdown(t)
-				tx.recordFor(ScaleDown, sl.service, t.ID,
+				stopTask(tx, sl, i, ScaleDown,
 					"another task, whose node may have seemed lost, has completed the same work; "+
 						"some of it may have been done twice")
 			}
@@ -78,18 +77,8 @@ func MayRunAgain(t *cluster.Task, slot []*cluster.Task) bool {
 		return true
 	case policy.Condition == swarm.RestartPolicyConditionNone:
 		return cluster.Before(t.Status.State, swarm.TaskStateStarting)
-	case maxAttempts(t) == 0, !usesAttempt(t):
-		return true
-	case maxAttempts(t) > maxAttemptsInHistory:
-		return restartsSoFar(t) < maxAttempts(t)
 	}
-	since, count := windowStart(t), 0
-	for _, o := range slot {
-		if o.ID != t.ID && hasFailed(o) && statusTime(o).After(since) && usedAttempt(o, slot) {
-			count++
-		}
-	}
-	return count < maxAttempts(t)
+	return hasAttemptsLeft(t, slot, hasFailed)
 }
 
 // failedAfterReplacement reports whether the task was replaced because its node was lost, and was reported as failed
@@ -209,7 +198,6 @@ func reportJobEnd(tx *draft, s *service) {
 		c.UpdateStatus = nil
 		return
 	}
-	at := tx.now
-	c.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, StartedAt: &at, Message: message}
+	c.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, StartedAt: new(tx.now), Message: message}
 	tx.record(Decision{Kind: GiveUp, ServiceID: s.id, Reason: message})
 }

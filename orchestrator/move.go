@@ -94,9 +94,7 @@ func (m *mover) advanceMoves(s *service) {
 	for _, since := range s.movedAt {
 		if end := m.tx.clampTime(since).Add(config.Delay); m.tx.now.Before(end) {
 			workers--
-			if wake.IsZero() || end.Before(wake) {
-				wake = end
-			}
+			wake = earlier(wake, end)
 		}
 	}
 	m.tx.timers.set(timerKey{s.id, wholeService}, wake)

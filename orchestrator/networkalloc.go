@@ -96,13 +96,8 @@ func (al *allocator) allocateNetworks(tx *draft) {
 		}
 	}
 	slices.SortFunc(todo, func(a, b *network) int {
-		if a.obj.Spec.Ingress != b.obj.Spec.Ingress {
-			if a.obj.Spec.Ingress {
-				return -1
-			}
-			return 1
-		}
 		return cmp.Or(
+			trueFirst(a.obj.Spec.Ingress, b.obj.Spec.Ingress),
 			a.obj.CreatedAt.Compare(b.obj.CreatedAt),
 			cmp.Compare(a.obj.Version.Index, b.obj.Version.Index),
 			cmp.Compare(a.obj.ID, b.obj.ID),

@@ -87,10 +87,9 @@ func (x *pass) takeDirty() []*service {
 // reconcileService makes the changes that bring one service closer to its spec.
 func (x *pass) reconcileService(s *service) {
 	before := x.tx.changes
-	switch {
-	case s.obj == nil:
+	if s.obj == nil {
 		x.removeServiceTasks(s)
-	default:
+	} else {
 		if s.allocationDue {
 			x.allocator.allocateService(x.tx, s)
 		}

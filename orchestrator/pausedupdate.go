@@ -78,8 +78,7 @@ func withdrawPaused(tx *draft, sl *slot) {
 	}
 	for i, t := range sl.tasks {
 		if t.Wanted() && !t.Running() && !sl.diffOf(t).different {
-			sl.tasks[i] = tx.shutdown(t)
-			tx.recordFor(Update, sl.service, t.ID, "the update is paused, so the replica keeps its version")
+			stopTask(tx, sl, i, Update, "the update is paused, so the replica keeps its version")
 		}
 	}
 }

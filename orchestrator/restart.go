@@ -89,6 +89,12 @@ func mayRestart(t *cluster.Task, slot []*cluster.Task) bool {
 	case policy.Condition == swarm.RestartPolicyConditionOnFailure && t.Status.State == swarm.TaskStateComplete:
 		return false
 	}
+	return hasAttemptsLeft(t, slot, func(o *cluster.Task) bool { return o.SpecVersion == t.SpecVersion })
+}
+
+// hasAttemptsLeft reports whether the task's policy allows another attempt. Of the other tasks of the slot, only those
+// for which counts is true have used one.
+func hasAttemptsLeft(t *cluster.Task, slot []*cluster.Task, counts func(*cluster.Task) bool) bool {
 	limit := maxAttempts(t)
 	switch {
 	case limit == 0, !usesAttempt(t):
@@ -98,7 +104,7 @@ func mayRestart(t *cluster.Task, slot []*cluster.Task) bool {
 	}
 	since, count := windowStart(t), 0
 	for _, o := range slot {
-		if o.ID != t.ID && o.SpecVersion == t.SpecVersion && statusTime(o).After(since) && usedAttempt(o, slot) {
+		if o.ID != t.ID && counts(o) && statusTime(o).After(since) && usedAttempt(o, slot) {
 			count++
 		}
 	}

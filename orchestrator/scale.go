@@ -101,15 +101,7 @@ func spreadSlotOf(tx *draft, num int, tasks []*cluster.Task) spreadSlot {
 // sortBySpread orders slots so that the first ones run and are spread evenly over the nodes. Low slot numbers come
 // first on each node.
 func sortBySpread(list []spreadSlot) {
-	runningFirst := func(a, b spreadSlot) int {
-		switch {
-		case a.running == b.running:
-			return 0
-		case a.running:
-			return -1
-		}
-		return 1
-	}
+	runningFirst := func(a, b spreadSlot) int { return trueFirst(a.running, b.running) }
 	slices.SortFunc(list, func(a, b spreadSlot) int { return cmp.Or(runningFirst(a, b), a.num-b.num) })
 	onNode := make(map[string]int)
 	for i := range list {
@@ -124,6 +116,17 @@ func sortBySpread(list []spreadSlot) {
 		}
 		return cmp.Or(runningFirst(a, b), a.copies-b.copies)
 	})
+}
+
+// trueFirst compares two conditions so that what meets its condition is sorted first.
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
 }
 
 // discardSlot ends all tasks of a slot, including those that this pass has created. It returns the ids of the stored
@@ -148,7 +151,7 @@ func dropEmptySlots(tx *draft, s *service, refilled map[int]bool) {
 		return
 	}
 	var tasks []*cluster.Task
-	for num := s.known.Next(0); num >= 0; num = s.known.Next(num + 1) {
+	for num := range s.known.All() {
 		if s.occupied.Has(num) || refilled[num] {
 			continue
 		}

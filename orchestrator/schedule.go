@@ -237,7 +237,8 @@ func (pc *placer) assign(t *cluster.Task, pl scheduler.Placement, nets []*networ
 	pc.tx.assumeVolumes(t, pl.NodeID, true)
 	if t.CreatedAt.IsZero() {
 		t.NodeID, t.NetworksAttachments, t.GenericResources = pl.NodeID, attachments, pl.GenericResources
-		t.Status, t.Details = swarm.TaskStatus{Timestamp: pc.tx.now, State: swarm.TaskStateAssigned, Message: message}, nil
+		t.Status = swarm.TaskStatus{Timestamp: pc.tx.now, State: swarm.TaskStateAssigned, Message: message}
+		t.Details = nil
 		return ""
 	}
 	status := swarm.TaskStatus{Timestamp: pc.tx.now, State: swarm.TaskStateAssigned, Message: message}

@@ -137,13 +137,8 @@ func newService(id string) *service {
 // byAge orders services from the oldest to the newest, so that the older one gets a port that two ask for. Removed
 // services come first, because they free what others may need.
 func byAge(a, b *service) int {
-	switch {
-	case a.obj == nil && b.obj == nil:
-		return cmp.Compare(a.id, b.id)
-	case a.obj == nil:
-		return -1
-	case b.obj == nil:
-		return 1
+	if a.obj == nil || b.obj == nil {
+		return cmp.Or(trueFirst(a.obj == nil, b.obj == nil), cmp.Compare(a.id, b.id))
 	}
 	return cmp.Or(a.obj.CreatedAt.Compare(b.obj.CreatedAt), cmp.Compare(a.id, b.id))
 }

@@ -28,10 +28,12 @@ type slot struct {
 }
 
 // wakeAt makes a pass look at the slot again at that time, or earlier if it was set earlier.
-func (sl *slot) wakeAt(at time.Time) {
-	if sl.wake.IsZero() || at.Before(sl.wake) {
-		sl.wake = at
-	}
+func (sl *slot) wakeAt(at time.Time) { sl.wake = earlier(sl.wake, at) }
+
+// stopTask shuts down the i-th task of a slot, and records why.
+func stopTask(tx *draft, sl *slot, i int, kind Kind, why string) {
+	sl.tasks[i] = tx.shutdown(sl.tasks[i])
+	tx.recordFor(kind, sl.service, sl.tasks[i].ID, why)
 }
 
 // slotReconciler takes slots through the steps that concern one slot only.

@@ -191,7 +191,7 @@ func (open openTrials) waitingWorkers(s *service) (n int) {
 	if open.all == 0 && s.dueToStop.Len() == 0 {
 		return 0
 	}
-	for num := s.replacing.Next(0); num >= 0; num = s.replacing.Next(num + 1) {
+	for num := range s.replacing.All() {
 		if _, handsOver := s.handovers[num]; s.trials[num].retry || s.dueToStop.Has(num) ||
 			handsOver && open.protect(s, num) {
 			n++

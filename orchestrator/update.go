@@ -286,8 +286,7 @@ func updateSlot(tx *draft, s *service, num int, startFirst bool) *cluster.Task {
 // completeUpdate ends an update that has nothing left to do.
 func completeUpdate(tx *draft, s *service) {
 	status, details := *s.obj.UpdateStatus, statuscode.UpdateOf(s.obj)
-	at := tx.now
-	status.CompletedAt = &at
+	status.CompletedAt = new(tx.now)
 	status.State, status.Message = swarm.UpdateStateCompleted, statuscode.Completed.Text("update")
 	if s.rollingBack() {
 		status.State, status.Message = swarm.UpdateStateRollbackCompleted, statuscode.Completed.Text("rollback")

@@ -13,7 +13,7 @@ import (
 // no use to wait.
 func blockedBy(tx *draft, s *service, pc *placer) (reason string, final bool) {
 	var old, next *cluster.Task
-	for num := s.replacing.Next(0); num >= 0; num = s.replacing.Next(num + 1) {
+	for num := range s.replacing.All() {
 		h := s.handovers[num]
 		t := tx.task(h.next)
 		if t == nil {

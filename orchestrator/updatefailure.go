@@ -80,7 +80,7 @@ func stopForFailures(tx *draft, s *service, config swarm.UpdateConfig) bool {
 		}
 	}
 	slots := s.touched.Len()
-	for num := s.outdated.Next(0); num >= 0; num = s.outdated.Next(num + 1) {
+	for num := range s.outdated.All() {
 		if !s.touched.Has(num) {
 			slots++
 		}

@@ -1,7 +1,10 @@
 // Package intset has a compact set of small integers.
 package intset
 
-import mathbits "math/bits"
+import (
+	"iter"
+	mathbits "math/bits"
+)
 
 // Set is a set of small non-negative integers, such as slot numbers. A million members take 128 KiB, and the lowest
 // member or gap is found word by word.
@@ -48,6 +51,15 @@ func (b *Set) Next(i int) int {
 		}
 	}
 	return -1
+}
+
+// All yields the members in ascending order. The set may change meanwhile.
+func (b *Set) All() iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i := b.Next(0); i >= 0 && yield(i); {
+			i = b.Next(i + 1)
+		}
+	}
 }
 
 // Gap returns the lowest integer that is at least i and not a member.
