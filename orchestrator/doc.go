@@ -43,7 +43,7 @@
 //     number of restarts.
 //   - Tasks that replace another one and have no StartAfter were created by an update. Those that do not run yet occupy
 //     a worker of the update. They are kept until the update ends, whatever the history limit is.
-//   - Those of them that are marked as Retry try a slot again that had failed (trial.go).
+//   - Those of them that are marked as Retry try a slot again that had failed (retry.go).
 //   - Labels of tasks name the node of a move and the node of a local volume.
 //
 // Only three things are kept in memory, and losing them does little harm: which address of a network was allocated last

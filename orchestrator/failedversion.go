@@ -69,7 +69,7 @@ func (s *service) servesOutdated() bool { return s.outdated.Len()+s.dueToStop.Le
 // guarded reports whether the slot's running task must not stop first, because the present spec has failed there and
 // no other slot has it. A rollback is not held up, nor is an update that is to continue after failures.
 func (s *service) guarded(num int) bool {
-	return s.trials[num].versionFailed && s.steady.Len() == 0 && !s.startsFirst() && !s.rollingBack() &&
+	return s.retries[num].versionFailed && s.steady.Len() == 0 && !s.startsFirst() && !s.rollingBack() &&
 		updateConfig(s).FailureAction != swarm.UpdateFailureActionContinue
 }
 
@@ -82,7 +82,7 @@ func mayOverlap(snap *cluster.Snapshot, s *service) bool {
 		!slices.ContainsFunc(networks(spec, s.obj), local)
 }
 
-// triedBeside reports whether next is on trial while old keeps running.
+// triedBeside reports whether next is a retry while old keeps running.
 func triedBeside(tx *draft, s *service, next, old *cluster.Task) bool {
 	return !waitsFor(next, old) && tx.outdated(s, old) && mayOverlap(tx.snap, s) && triesAgain(tx, next)
 }

@@ -89,9 +89,9 @@ func stopOvertaken(tx *draft, sl *slot) {
 	}
 }
 
-// stopDue stops the running tasks whose stop-first replacements are ready, unless they must wait for trials or
+// stopDue stops the running tasks whose stop-first replacements are ready, unless they must wait for retries or
 // as many slots are down as the parallelism allows. A replacement of an earlier update may be ready at any time.
-func stopDue(tx *draft, s *service, open openTrials, parallelism uint64) {
+func stopDue(tx *draft, s *service, open openRetries, parallelism uint64) {
 	if s.dueToStop.Len() == 0 {
 		return
 	}
@@ -104,7 +104,7 @@ func stopDue(tx *draft, s *service, open openTrials, parallelism uint64) {
 	nums := slices.Collect(s.dueToStop.All())
 	tx.sortSlots(s, nums)
 	for _, num := range nums {
-		if open.protect(s, num) || s.trials[num].retry || parallelism > 0 && down >= parallelism {
+		if open.protect(s, num) || s.retries[num].due || parallelism > 0 && down >= parallelism {
 			continue
 		}
 		down++

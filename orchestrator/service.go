@@ -42,8 +42,8 @@ type service struct {
 	replacing intset.Set // has a task that replaces another one and does not run yet
 	toMove    intset.Set // has a task that a rebalance has marked
 	dueToStop intset.Set // has a running task whose stop-first replacement is ready
-	// trials has the slots that have failed and have yet to show that they work.
-	trials map[int]trial
+	// retries has the slots that have failed and have yet to show that they work.
+	retries map[int]retry
 	// handovers has the slots with two wanted tasks.
 	handovers map[int]handover
 	// movedAt has the time since which the tasks run that a rebalance created.
@@ -123,7 +123,7 @@ func newService(id string) *service {
 		id:           id,
 		versions:     make(map[uint64]specVersion),
 		handovers:    make(map[int]handover),
-		trials:       make(map[int]trial),
+		retries:      make(map[int]retry),
 		movedAt:      make(map[int]time.Time),
 		busy:         make(map[int]time.Time),
 		startEnds:    make(map[int]time.Time),
@@ -155,7 +155,7 @@ func (s *service) forgetSlot(num int) {
 	for _, set := range s.slotSets() {
 		set.Put(num, false)
 	}
-	delete(s.trials, num)
+	delete(s.retries, num)
 	delete(s.handovers, num)
 	delete(s.movedAt, num)
 	delete(s.busy, num)
@@ -173,7 +173,7 @@ func (s *service) forgetSlots() {
 	for _, set := range s.slotSets() {
 		set.Clear()
 	}
-	clear(s.trials)
+	clear(s.retries)
 	clear(s.handovers)
 	clear(s.movedAt)
 	s.forgetUpdate()

@@ -200,10 +200,10 @@ func recordSlot(tx *draft, sl *slot) {
 	s.outdated.Put(num, outdated)
 	s.idle.Put(num, outdated && !slices.ContainsFunc(sl.tasks, (*cluster.Task).Running))
 	recordHandover(tx, sl)
-	recordTrial(tx, sl)
+	recordRetry(tx, sl)
 	sl.recordMove()
-	tr, onTrial := s.trials[num]
-	busy := recordUpdate(tx, sl) || s.replacing.Has(num) || onTrial && tr.since.IsZero()
+	r, retried := s.retries[num]
+	busy := recordUpdate(tx, sl) || s.replacing.Has(num) || retried && r.since.IsZero()
 	if wanted == 1 && current == 1 && !busy {
 		s.steady.Put(num, slices.ContainsFunc(sl.tasks, func(t *cluster.Task) bool {
 			return t.DesiredState == s.mode.goal() && t.Live() && !t.CreatedAt.IsZero()

@@ -108,10 +108,10 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 	if nothingToDo || stopForFailures(tx, s, config) {
 		return
 	}
-	trials := findOpenTrials(tx, s, config.Monitor)
-	stopDue(tx, s, trials, config.Parallelism)
-	next := trials.end
-	working := s.replacing.Len() - trials.waitingWorkers(s)
+	retries := findOpenRetries(tx, s, config.Monitor)
+	stopDue(tx, s, retries, config.Parallelism)
+	next := retries.end
+	working := s.replacing.Len() - retries.waitingWorkers(s)
 	pause := config.Delay
 	if !s.rollingBack() {
 		pause = max(pause, errorrate.Watch(&s.obj.Spec)) // requests have to show how the new task answers
@@ -127,7 +127,7 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 			delete(s.busy, num)
 		}
 	}
-	if s.outdated.Len() == 0 && working == 0 && trials.all == 0 && s.updating() && !s.nothingStarted() {
+	if s.outdated.Len() == 0 && working == 0 && retries.all == 0 && s.updating() && !s.nothingStarted() {
 		monitor := config.Monitor
 		if config.Delay >= monitor {
 			monitor = config.Delay + time.Second
@@ -135,28 +135,28 @@ func advanceUpdate(tx *draft, s *service, pc *placer) {
 		settled := s.settledAt()
 		if end := tx.clampTime(settled).Add(config.Delay + monitor); !settled.IsZero() && tx.now.Before(end) {
 			tx.timers.set(timerKey{s.id, wholeService}, end)
-			writeUpdateStatus(tx, s, pc, trials)
+			writeUpdateStatus(tx, s, pc, retries)
 			return
 		}
 		completeUpdate(tx, s)
 		return
 	}
 	tx.timers.set(timerKey{s.id, wholeService}, next)
-	if !writeUpdateStatus(tx, s, pc, trials) {
+	if !writeUpdateStatus(tx, s, pc, retries) {
 		return
 	}
 	workers := int(min(config.Parallelism, math.MaxInt32))
 	if workers == 0 {
-		workers = s.outdated.Len() + len(trials.retry) + working
+		workers = s.outdated.Len() + len(retries.due) + working
 	}
 	free := max(0, workers-working)
-	for _, num := range trials.retry[:min(free, len(trials.retry))] {
+	for _, num := range retries.due[:min(free, len(retries.due))] {
 		if t := updateSlot(tx, s, num, s.startsFirst() || s.guarded(num)); t != nil {
 			tx.markRetry(t)
 		}
 		free--
 	}
-	for _, num := range nextOutdated(tx, s, free, trials.all > 0 || s.dueToStop.Len() > 0) {
+	for _, num := range nextOutdated(tx, s, free, retries.all > 0 || s.dueToStop.Len() > 0) {
 		updateSlot(tx, s, num, s.startsFirst())
 	}
 }
@@ -174,7 +174,7 @@ func hasOutdatedHandover(tx *draft, s *service) bool {
 
 // writeUpdateStatus writes to the service's UpdateStatus that the update is in progress, or what is in its way. It
 // returns false if no further slot may be updated. Swarm stops old tasks even if new ones get no ports or addresses.
-func writeUpdateStatus(tx *draft, s *service, pc *placer, trials openTrials) bool {
+func writeUpdateStatus(tx *draft, s *service, pc *placer, retries openRetries) bool {
 	state, pause, word := swarm.UpdateStateUpdating, swarm.UpdateStatePaused, "update"
 	if s.rollingBack() {
 		state, pause, word = swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused, "rollback"
@@ -191,10 +191,10 @@ func writeUpdateStatus(tx *draft, s *service, pc *placer, trials openTrials) boo
 	if obstacle == "" {
 		obstacle, final = blockedBy(tx, s, pc)
 	}
-	if slices.ContainsFunc(trials.retry, s.guarded) && !mayOverlap(tx.snap, s) {
+	if slices.ContainsFunc(retries.due, s.guarded) && !mayOverlap(tx.snap, s) {
 		obstacle, final = whyNotTried(s, "they would share a writable mount or a network of the node"), true
 	}
-	if obstacle == "" && trials.all > 0 && s.servesOutdated() {
+	if obstacle == "" && retries.all > 0 && s.servesOutdated() {
 		obstacle = fmt.Sprintf("the replicas that had failed must run for %s before others are replaced",
 			updateConfig(s).Monitor)
 	}
@@ -246,7 +246,7 @@ func updateSlot(tx *draft, s *service, num int, startFirst bool) *cluster.Task {
 	}
 	newestFirst(tasks)
 	stays := (*cluster.Task)(nil)
-	// A task that does not run serves no requests and need not stay. Of two that run, the newer one is on trial.
+	// A task that does not run serves no requests and need not stay. Of two that run, the newer one is a retry.
 	for _, t := range tasks {
 		if t.Running() {
 			stays = t

@@ -14,10 +14,10 @@ import (
 // the monitor period. So a deployment that is repeated, or followed by another broken one, fails again in the slots
 // that are down anyway.
 
-// trial is the state of a slot that has failed and has yet to show that it works.
-type trial struct {
-	// retry is set if the slot needs a new task from the update.
-	retry bool
+// retry is the state of a slot that an update tries again: it has failed, and has yet to show that it works.
+type retry struct {
+	// due is set if the slot needs a new task from the update.
+	due bool
 	// serves is set if an earlier task of the slot still runs. It stops only when the slots that are down work.
 	serves bool
 	// versionFailed is set if a task serves, and the present spec has already failed in the slot.
@@ -61,8 +61,8 @@ func triesAgain(tx *draft, t *cluster.Task) bool {
 	return isRetry(t) || followsFailure(t, tx.task(t.Replaces))
 }
 
-// recordTrial records whether the slot has failed and must show that it works. It needs the slot's entry in outdated.
-func recordTrial(tx *draft, sl *slot) {
+// recordRetry records whether the slot has failed and must show that it works. It needs the slot's entry in outdated.
+func recordRetry(tx *draft, sl *slot) {
 	if len(sl.tasks) == 0 {
 		return
 	}
@@ -75,7 +75,7 @@ func recordTrial(tx *draft, sl *slot) {
 	i := slices.IndexFunc(sl.tasks, (*cluster.Task).Wanted)
 	if i < 0 {
 		if !created && sl.occupied.Has(sl.num) && takesTasks(tx, sl) {
-			sl.trials[sl.num] = trial{retry: true, done: Done(sl.tasks[0])}
+			sl.retries[sl.num] = retry{due: true, done: Done(sl.tasks[0])}
 		}
 		return
 	}
@@ -83,9 +83,9 @@ func recordTrial(tx *draft, sl *slot) {
 	if next := successor(tx, sl); next != nil {
 		t = next
 	}
-	tr := trial{serves: slices.ContainsFunc(sl.tasks, func(o *cluster.Task) bool { return o != t && o.Running() })}
+	r := retry{serves: slices.ContainsFunc(sl.tasks, func(o *cluster.Task) bool { return o != t && o.Running() })}
 	if t.Running() {
-		tr.since = statusTime(t)
+		r.since = statusTime(t)
 	}
 	old := tx.task(t.Replaces)
 	afterFailure := followsFailure(t, old)
@@ -93,23 +93,23 @@ func recordTrial(tx *draft, sl *slot) {
 	case ended:
 		return // the update has counted the failure, and its settings decide
 	case outdated && !created && t.Running() && versionFailed(tx, sl):
-		tr = trial{retry: true, serves: true}
+		r = retry{due: true, serves: true}
 	case isRetry(t), afterFailure && outdated:
 	case outdated && unassigned(t) && !restarted(t) && old != nil && !old.Wanted() &&
 		(tx.mayBeRunning(old) || stoppedFor(old, t)):
 		// An earlier update has taken the slot down, and has not brought it up again.
 	case afterFailure:
-		tr.retry = !t.Running() && !t.CreatedAt.IsZero()
+		r.due = !t.Running() && !t.CreatedAt.IsZero()
 	case outdated && !created && sl.failedWithPresentSpec():
-		tr = trial{retry: true, serves: t.Running()}
+		r = retry{due: true, serves: t.Running()}
 	default:
 		return
 	}
-	tr.versionFailed = tr.serves && versionFailed(tx, sl)
-	sl.trials[sl.num] = tr
+	r.versionFailed = r.serves && versionFailed(tx, sl)
+	sl.retries[sl.num] = r
 }
 
-// resumeCutOff puts t on trial if its slot is empty because only a part of a plan was committed: the end of the old
+// resumeCutOff makes t a retry if its slot is empty because only a part of a plan was committed: the end of the old
 // task, but not its replacement. The slot is down, and an update must not stop another one for it. Scaling leaves no
 // such slot, because it marks all tasks for removal.
 func resumeCutOff(tx *draft, s *service, t *cluster.Task, stored []*cluster.Task) {
@@ -120,7 +120,7 @@ func resumeCutOff(tx *draft, s *service, t *cluster.Task, stored []*cluster.Task
 	if last := tx.planned(stored[0]); last != nil && last.DesiredState == swarm.TaskStateShutdown {
 		t.Replaces = cmp.Or(t.Replaces, last.ID)
 		tx.markRetry(t)
-		s.trials[t.Slot] = trial{}
+		s.retries[t.Slot] = retry{}
 	}
 }
 
@@ -137,62 +137,62 @@ func takesTasks(tx *draft, sl *slot) bool {
 	return n == nil || n.keepsTasks() && !n.paused() && !n.obj.EngineGone() && tx.meetsConstraints(sl.obj, n)
 }
 
-// openTrials are the trials of a service that have not ended.
-type openTrials struct {
+// openRetries are the retries of a service that have not ended.
+type openRetries struct {
 	// down counts those of all in whose slot no earlier task serves.
 	all, down int
-	// retry has the slots that need a new task, in the order in which they get one.
-	retry []int
-	// end is when the next trial ends if its task keeps running, zero if no task runs.
+	// due has the slots that need a new task, in the order in which they get one.
+	due []int
+	// end is when the next retry ends if its task keeps running, zero if no task runs.
 	end time.Time
 }
 
-func findOpenTrials(tx *draft, s *service, monitor time.Duration) (open openTrials) {
+func findOpenRetries(tx *draft, s *service, monitor time.Duration) (open openRetries) {
 	empty := false // a slot has no running task at all
-	for num, tr := range s.trials {
-		if tr.done && !s.servesOutdated() {
+	for num, r := range s.retries {
+		if r.done && !s.servesOutdated() {
 			continue
 		}
-		if !tr.since.IsZero() {
-			end := tx.clampTime(tr.since).Add(monitor)
+		if !r.since.IsZero() {
+			end := tx.clampTime(r.since).Add(monitor)
 			if !tx.now.Before(end) {
 				continue
 			}
 			open.end = earlier(open.end, end)
 		}
 		open.all++
-		if !tr.serves {
+		if !r.serves {
 			open.down++
-			empty = empty || tr.since.IsZero()
+			empty = empty || r.since.IsZero()
 		}
-		if tr.retry || s.outdated.Has(num) {
-			open.retry = append(open.retry, num)
+		if r.due || s.outdated.Has(num) {
+			open.due = append(open.due, num)
 		}
 	}
-	open.retry = slices.DeleteFunc(open.retry, func(num int) bool {
+	open.due = slices.DeleteFunc(open.due, func(num int) bool {
 		// The replacement of a running task would wait for the empty slot, and might hold the address that this needs.
-		return open.protect(s, num) || empty && !s.trials[num].since.IsZero()
+		return open.protect(s, num) || empty && !s.retries[num].since.IsZero()
 	})
-	tx.sortSlots(s, open.retry)
+	tx.sortSlots(s, open.due)
 	return open
 }
 
-// protect reports whether the open trials keep the update from stopping the slot's running task.
-func (open openTrials) protect(s *service, num int) bool {
-	if tr, onTrial := s.trials[num]; onTrial {
-		return tr.serves && open.down > 0
+// protect reports whether the open retries keep the update from stopping the slot's running task.
+func (open openRetries) protect(s *service, num int) bool {
+	if r, retried := s.retries[num]; retried {
+		return r.serves && open.down > 0
 	}
 	return open.all > 0
 }
 
 // waitingWorkers returns how many workers of the update only wait: for other slots to come up, or for a restart in a
 // slot that needs a new task. They are free for the slots that are down.
-func (open openTrials) waitingWorkers(s *service) (n int) {
+func (open openRetries) waitingWorkers(s *service) (n int) {
 	if open.all == 0 && s.dueToStop.Len() == 0 {
 		return 0
 	}
 	for num := range s.replacing.All() {
-		if _, handsOver := s.handovers[num]; s.trials[num].retry || s.dueToStop.Has(num) ||
+		if _, handsOver := s.handovers[num]; s.retries[num].due || s.dueToStop.Has(num) ||
 			handsOver && open.protect(s, num) {
 			n++
 		}
