@@ -22,25 +22,34 @@ func BenchmarkRequest(b *testing.B) {
 				r := onLoopback(b)
 				pprof.Do(b.Context(), pprof.Labels("side", "other"), func(context.Context) {
 					replica, ln := r.listen("a")
-					go answerAll(ln, fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n"+
-						"Content-Length: %d\r\n\r\n%s", size, strings.Repeat("x", size)))
+					go answerAll(ln, answerOf(size))
 					r.route(replica)
 					c := r.client(version)
 					b.SetParallelism(8)
 					b.ResetTimer()
 					b.RunParallel(func(pb *testing.PB) {
-						for req := newRequest("GET", "/", nil); pb.Next(); {
-							resp := must(c.RoundTrip(req))
-							if n := must(io.Copy(io.Discard, resp.Body)); n != int64(size) {
-								b.Errorf("%s with %d bytes", resp.Status, n)
-							}
-							resp.Body.Close()
+						for pb.Next() {
+							c.fetch(size)
 						}
 					})
 				})
 			})
 		}
 	}
+}
+
+// fetch reads an answer that must have that size.
+func (c client) fetch(size int) {
+	resp := must(c.RoundTrip(newRequest("GET", "/", nil)))
+	defer resp.Body.Close()
+	if n := must(io.Copy(io.Discard, resp.Body)); n != int64(size) {
+		c.t.Errorf("%s with %d bytes", resp.Status, n)
+	}
+}
+
+func answerOf(size int) []byte {
+	return fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s",
+		size, strings.Repeat("x", size))
 }
 
 // answerAll gives the same answer to each request.
