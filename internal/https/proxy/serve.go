@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,10 +16,6 @@ import (
 // maxHead limits the head of a request. Large cookies and Kerberos tickets fit.
 const maxHead = 64 << 10
 
-// heapFloor is allocated and never touched, so it takes no memory itself. The collector runs when the heap has doubled,
-// and the proxy's own is so small that this would be after every few dozen handshakes.
-const heapFloor = 8 << 20
-
 // connKey is the key under which a request's context has its *clientConn.
 type connKey struct{}
 
@@ -28,7 +23,6 @@ type connKey struct{}
 // it closes them, and returns when all connections have ended. It interrupts no request, stream or WebSocket. The
 // next answer on a kept connection tells the client to make a new one, which a successor on the same sockets gets.
 func (p *Proxy) Serve(ctx context.Context, plain, secure []net.Listener) error {
-	defer runtime.KeepAlive(make([]byte, heapFloor))
 	var stopping atomic.Bool
 	server := p.newServer(&stopping)
 	serving, stop := context.WithCancelCause(ctx)

@@ -14,7 +14,8 @@
 //	}
 //
 // Backends are spoken to in HTTP/1.1, by the request's own goroutine: http.Transport has two more for each connection,
-// and the switches between them cost as much as the rest. Only gRPC, which needs HTTP/2, uses an http.Transport.
+// and hides the connection. Decision 14 in docs/decisions has the figures. Only gRPC, which needs HTTP/2, uses an
+// http.Transport.
 //
 // Nothing limits how long a request takes, or how long a backend whose machine is alive may be silent.
 package upstream
