@@ -28,7 +28,6 @@ type connection struct {
 
 	status     int // 0 without an answer
 	retryAfter time.Time
-	links      []string
 	body       []byte
 }
 
@@ -67,7 +66,7 @@ func (c *connection) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	resp.Body = io.NopCloser(bytes.NewReader(c.body))
-	c.status, c.links = resp.StatusCode, resp.Header.Values("Link")
+	c.status = resp.StatusCode
 	after := resp.Header.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(after, 10, 31); err == nil {
 		c.retryAfter = c.now().Add(time.Duration(seconds) * time.Second)

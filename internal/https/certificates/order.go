@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 
 	"github.com/mholt/acmez/v3/acme"
@@ -126,28 +125,20 @@ func (a *attempt) place(ctx context.Context, c *cluster.Certificate) (acme.Order
 	return a.ca.NewOrder(ctx, a.account, wanted)
 }
 
-var nextPage = regexp.MustCompile(`<([^>]+)>;\s*rel="next"`)
-
-// findLost returns the order that a leader has placed but not stored, or the zero order. Let's Encrypt lists no orders,
-// but answers the repetition of an open order with that order.
+// findLost returns the order that a leader has placed but not stored, or the zero order. Dogtag lists an account's
+// orders, on one page. Let's Encrypt lists none, but answers the repetition of an open order with that order. Other CAs
+// get a second order, and the first one expires.
 func (a *attempt) findLost(ctx context.Context) acme.Order {
-	const maxPages, maxCandidates = 20, 2 * maxJobs
-	var urls []string
-	for page, n := a.account.Orders, 0; page != "" && n < maxPages; n++ {
-		// acmez has no call for the list, but this one sends the right request.
-		var list struct{ Orders []string }
-		if _, err := a.ca.GetOrder(ctx, a.account, acme.Order{Location: page}); err != nil ||
-			json.Unmarshal(a.ca.body, &list) != nil {
-			break
-		}
-		urls, page = append(urls, list.Orders...), ""
-		for _, link := range a.ca.links {
-			if m := nextPage.FindStringSubmatch(link); m != nil {
-				page = m[1]
-			}
-		}
+	if a.account.Orders == "" {
+		return acme.Order{}
 	}
-	for _, url := range slices.Backward(lastOf(urls, maxCandidates)) {
+	// acmez has no call for the list, but this one sends the right request.
+	var list struct{ Orders []string }
+	if _, err := a.ca.GetOrder(ctx, a.account, acme.Order{Location: a.account.Orders}); err != nil ||
+		json.Unmarshal(a.ca.body, &list) != nil {
+		return acme.Order{}
+	}
+	for _, url := range slices.Backward(lastOf(list.Orders, 2*maxJobs)) {
 		o, err := a.ca.GetOrder(ctx, a.account, acme.Order{Location: url})
 		if err == nil && len(o.Identifiers) == 1 && o.Identifiers[0].Value == a.name &&
 			(o.Status == acme.StatusPending || o.Status == acme.StatusReady) {
