@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
 const (
@@ -120,7 +121,7 @@ func (a *Agent) runSession(ctx context.Context, welcomed func()) error {
 		}
 	}
 	defer conn.Close()
-	return a.serve(ctx, conn.Stream, conn.addr, conn.seeks, func() {
+	return a.serve(ctx, conn.Conn, conn.addr, conn.seeks, func() {
 		a.mu.Lock()
 		a.leader = conn.addr
 		a.mu.Unlock()
@@ -131,7 +132,7 @@ func (a *Agent) runSession(ctx context.Context, welcomed func()) error {
 
 // leaderConn is a connection on which a leader waits for the node's hello.
 type leaderConn struct {
-	*leaderconn.Stream
+	*upgrade.Conn
 	addr  string
 	seeks uint64 // see managersToAsk
 }

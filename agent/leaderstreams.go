@@ -13,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
 	"github.com/miniswarm/miniswarm/internal/stream/portforward"
 	"github.com/miniswarm/miniswarm/internal/stream/tasklog"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumereport"
 )
@@ -139,4 +140,4 @@ func (c *notifyingConn) Close() error {
 }
 
 // CloseWrite closes the sending side of the connection.
-func (c *notifyingConn) CloseWrite() error { return leaderconn.CloseWrite(c.Conn) }
+func (c *notifyingConn) CloseWrite() error { return upgrade.CloseWrite(c.Conn) }

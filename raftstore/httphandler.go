@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 	"github.com/miniswarm/miniswarm/raftstore/internal/transport"
 )
@@ -57,14 +58,14 @@ func (s *Store) serveStream(w http.ResponseWriter, r *http.Request) {
 			"if so, run 'miniswarm leave --force' on your machine and join again", http.StatusConflict)
 		return
 	}
-	conn, rw, err := http.NewResponseController(w).Hijack()
+	conn, err := upgrade.Hijack(w)
 	if err != nil {
 		http.Error(w, fmt.Sprintf("cannot use the connection for raft messages: %v; %v", err, errBug),
 			http.StatusHTTPVersionNotSupported)
 		return
 	}
 	defer conn.Close()
-	stopped, duplicate := s.streams.add(from.RaftID, boot, conn)
+	stopped, duplicate := s.streams.add(from.RaftID, boot, conn.Conn)
 	if stopped {
 		return
 	}
@@ -74,17 +75,14 @@ func (s *Store) serveStream(w http.ResponseWriter, r *http.Request) {
 			"todo", "two machines run as that node; if the one at refused= has the copied disk, as is likely, "+
 				"run 'miniswarm leave --force' there and join again")
 	}
-	defer s.streams.remove(from.RaftID, conn)
+	defer s.streams.remove(from.RaftID, conn.Conn)
 	s.addresses.noteSender(s, from)
 	conn.SetDeadline(time.Now().Add(transport.WriteTimeout))
-	const response = "HTTP/1.1 101 Switching Protocols\r\n" +
-		"Connection: Upgrade\r\n" +
-		"Upgrade: " + protocol.UpgradeStream + "\r\n\r\n"
-	if _, err := io.WriteString(conn, response); err != nil {
+	if conn.Confirm(protocol.UpgradeStream) != nil {
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	err = s.receiveMessages(rw.Reader, from.RaftID)
+	err = s.receiveMessages(conn.Reader, from.RaftID)
 	s.log.Debug("stream from manager ended", "member", hexID(from.RaftID), "node", from.NodeID, "err", err)
 }
 

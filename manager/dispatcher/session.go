@@ -114,13 +114,13 @@ func (d *Dispatcher) ServeSession(w http.ResponseWriter, r *http.Request, nodeID
 	}
 	defer s.started()
 
-	conn, buffered, err := upgrade(w)
+	conn, err := acceptUpgrade(w)
 	if err != nil {
 		d.logEnd(nodeID, err)
 		return
 	}
 	defer conn.Close()
-	s.conn, s.in = conn, &limitedReader{r: buffered}
+	s.conn, s.in = conn.Conn, &limitedReader{r: conn.Reader}
 	s.dec = json.NewDecoder(s.in)
 	err = s.serve(ctx)
 	// A duplicate node retries every other second; logDuplicate has logged it.

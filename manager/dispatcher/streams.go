@@ -1,9 +1,7 @@
 package dispatcher
 
 import (
-	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -13,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
 // dialTimeout is how long an agent has to open a requested stream.
@@ -34,19 +33,11 @@ type streamResult struct {
 // callers do not wait for a node that has lost its power.
 type nodeStream struct {
 	net.Conn
-	r       *bufio.Reader // includes bytes that were read together with the HTTP request
 	session *session
 }
 
-func (s *nodeStream) Read(p []byte) (int, error) { return s.r.Read(p) }
-
 // CloseWrite closes the writing half of the stream; reading continues.
-func (s *nodeStream) CloseWrite() error {
-	if half, ok := s.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return errors.ErrUnsupported
-}
+func (s *nodeStream) CloseWrite() error { return upgrade.CloseWrite(s.Conn) }
 
 func (s *nodeStream) Close() error {
 	s.session.d.forgetStream(s)
@@ -117,13 +108,13 @@ func (d *Dispatcher) ServeStream(w http.ResponseWriter, _ *http.Request, nodeID,
 	}
 	delete(d.pending, id)
 	d.mu.Unlock()
-	conn, buffered, err := upgrade(w)
+	conn, err := acceptUpgrade(w)
 	if err != nil {
 		p.result <- streamResult{err: err}
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
-	if !d.deliver(p, &nodeStream{Conn: conn, r: buffered, session: p.session}) {
+	if !d.deliver(p, &nodeStream{Conn: conn, session: p.session}) {
 		_ = conn.Close()
 	}
 }

@@ -1,31 +1,28 @@
 package dispatcher
 
 import (
-	"bufio"
 	"fmt"
-	"net"
 	"net/http"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
-// upgrade answers an Upgrade request and takes the connection over from the HTTP server. The connection has a deadline
-// of helloTimeout. After an error, the request is answered: the caller must not write to w.
-func upgrade(w http.ResponseWriter) (net.Conn, *bufio.Reader, error) {
-	conn, rw, err := http.NewResponseController(w).Hijack()
+// acceptUpgrade answers an Upgrade request and takes the connection over from the HTTP server. The connection has a
+// deadline of helloTimeout. After an error, the request is answered: the caller must not write to w.
+func acceptUpgrade(w http.ResponseWriter) (*upgrade.Conn, error) {
+	conn, err := upgrade.Hijack(w)
 	if err != nil {
 		err = explainedError{fmt.Errorf("the leader cannot take over the connection from its HTTP server: %w; "+
 			"this is a bug in miniswarm, please report it", err)}
 		http.Error(w, err.Error(), http.StatusInternalServerError)
-		return nil, nil, err
+		return nil, err
 	}
 	_ = conn.SetDeadline(time.Now().Add(helloTimeout))
-	_, err = fmt.Fprintf(conn,
-		"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", protocol.UpgradeStream)
-	if err != nil {
+	if err := conn.Confirm(protocol.UpgradeStream); err != nil {
 		conn.Close()
-		return nil, nil, fmt.Errorf("the connection broke while it was being set up: %w", err)
+		return nil, fmt.Errorf("the connection broke while it was being set up: %w", err)
 	}
-	return conn, rw.Reader, nil
+	return conn, nil
 }

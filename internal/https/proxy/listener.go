@@ -11,6 +11,7 @@ import (
 	"github.com/pires/go-proxyproto"
 
 	"github.com/miniswarm/miniswarm/internal/https/upstream"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
 // listener makes a clientConn of each connection.
@@ -84,12 +85,7 @@ func (c *clientConn) readAnnouncement() error {
 }
 
 // CloseWrite lets net/http and upgraded connections end one direction.
-func (c *clientConn) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return errors.ErrUnsupported
-}
+func (c *clientConn) CloseWrite() error { return upgrade.CloseWrite(c.Conn) }
 
 func (c *clientConn) Close() error {
 	defer c.closed.Do(c.open.Done)

@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
 // Answer passes on the answer that Send has got, to its end. If that fails, it panics with http.ErrAbortHandler, so
@@ -147,8 +149,7 @@ func (q *Request) tunnel() {
 			_, err := to.Write(p)
 			return err
 		})
-		half, can := to.(interface{ CloseWrite() error })
-		if readErr != nil || writeErr != nil || !can || half.CloseWrite() != nil {
+		if readErr != nil || writeErr != nil || upgrade.CloseWrite(to) != nil {
 			closeBoth()
 		}
 	}

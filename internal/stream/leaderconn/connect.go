@@ -7,6 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
 const (
@@ -27,7 +28,7 @@ const (
 // earliest, until every manager has answered or timed out.
 func Connect(
 	ctx context.Context, dial DialFunc, addrs []string, minPause time.Duration,
-) (s *Stream, addr string, err error) {
+) (s *upgrade.Conn, addr string, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	c := &connector{dial: dial, queue: addrs, answers: make(chan answer), asked: map[string]bool{}}
 	defer func() {
@@ -78,7 +79,7 @@ type connector struct {
 // answer is the result of one request to a manager.
 type answer struct {
 	addr   string
-	stream *Stream
+	stream *upgrade.Conn
 	err    error
 	again  bool // the manager had answered before
 }

@@ -1,7 +1,6 @@
 package leaderconn
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
 const (
@@ -28,27 +28,8 @@ const (
 // DialFunc opens a connection to a manager's cluster port.
 type DialFunc func(ctx context.Context, addr string) (net.Conn, error)
 
-// Stream is an upgraded connection to a manager.
-type Stream struct {
-	net.Conn
-	r *bufio.Reader // contains the bytes that were read after the HTTP response
-}
-
-func (s *Stream) Read(p []byte) (int, error) { return s.r.Read(p) }
-
-// CloseWrite closes the sending side of the connection.
-func (s *Stream) CloseWrite() error { return CloseWrite(s.Conn) }
-
-// CloseWrite closes the sending side of conn, if conn supports that.
-func CloseWrite(conn net.Conn) error {
-	if half, ok := conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return errors.ErrUnsupported
-}
-
 // Open opens a stream at a path of one manager. A manager that is not the leader answers with a [*NotLeaderError].
-func Open(ctx context.Context, dial DialFunc, addr, path string) (*Stream, error) {
+func Open(ctx context.Context, dial DialFunc, addr, path string) (*upgrade.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	conn, err := dial(ctx, addr)
@@ -59,7 +40,7 @@ func Open(ctx context.Context, dial DialFunc, addr, path string) (*Stream, error
 		return nil, fmt.Errorf("cannot reach manager %s: %w", addr, err)
 	}
 	unblock := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	s, err := upgrade(conn, addr, path)
+	s, err := ask(conn, addr, path)
 	if !unblock() && (err == nil || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe)) {
 		// The connection was closed because ctx has ended, which is the reason to report.
 		err = fmt.Errorf("no answer from manager %s: %w", addr, context.Cause(ctx))
@@ -71,21 +52,16 @@ func Open(ctx context.Context, dial DialFunc, addr, path string) (*Stream, error
 	return s, nil
 }
 
-func upgrade(conn net.Conn, addr, path string) (*Stream, error) {
-	const request = "GET %s HTTP/1.1\r\nHost: %s\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n"
-	if _, err := fmt.Fprintf(conn, request, path, addr, protocol.UpgradeStream); err != nil {
+func ask(conn net.Conn, addr, path string) (*upgrade.Conn, error) {
+	s, resp, err := upgrade.Ask(conn, upgrade.NewRequest(http.MethodGet, addr, path), protocol.UpgradeStream)
+	switch _, unsent := errors.AsType[upgrade.SendError](err); {
+	case unsent:
 		return nil, fmt.Errorf("cannot send a request to manager %s: %w", addr, err)
-	}
-	r := bufio.NewReader(conn)
-	resp, err := http.ReadResponse(r, nil)
-	if err != nil {
+	case err != nil:
 		return nil, fmt.Errorf("cannot read the answer of manager %s: %w", addr, err)
-	}
-	defer resp.Body.Close()
-	switch resp.StatusCode {
-	case http.StatusSwitchingProtocols:
-		return &Stream{conn, r}, nil
-	case http.StatusMisdirectedRequest:
+	case s != nil:
+		return s, nil
+	case resp.StatusCode == http.StatusMisdirectedRequest:
 		return nil, &NotLeaderError{Addr: addr, Leader: resp.Header.Get(protocol.HeaderLeader)}
 	}
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, MaxErrorBody))

@@ -1,7 +1,6 @@
 package portforward
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
 const (
@@ -90,25 +90,24 @@ func (f Forwarder) Serve(ctx context.Context, listeners []Listener) {
 }
 
 // open returns a stream to a port of the replica that Choose names.
-func (f Forwarder) open(ctx context.Context, port uint16) (stream, error) {
+func (f Forwarder) open(ctx context.Context, port uint16) (*upgrade.Conn, error) {
 	limited, cancel := context.WithTimeoutCause(ctx, openLimit, fmt.Errorf("no answer within %s", openLimit))
 	defer cancel()
 	task, err := f.Choose(limited)
 	if err != nil {
-		return stream{}, err
+		return nil, err
 	}
 	daemon, err := f.Dial(ctx) // a connection through ssh may end with its context
 	if err != nil {
-		return stream{}, fmt.Errorf("cannot connect to the miniswarm daemon: %w", err)
+		return nil, fmt.Errorf("cannot connect to the miniswarm daemon: %w", err)
 	}
 	stop := context.AfterFunc(limited, func() { daemon.Close() })
-	answers := bufio.NewReader(daemon)
-	err = request(daemon, answers, task, port)
+	stream, err := request(daemon, task, port)
 	if !stop() {
 		err = context.Cause(limited)
 	}
 	if err == nil {
-		return stream{answers, daemon}, nil
+		return stream, nil
 	}
 	daemon.Close()
 	if refusal, ok := errors.AsType[*apierror.Error](err); ok && refusal.Status == http.StatusNotFound {
@@ -116,29 +115,21 @@ func (f Forwarder) open(ctx context.Context, port uint16) (stream, error) {
 			err = errors.New("its node runs a miniswarm that is too old to forward ports; upgrade miniswarm there")
 		}
 	}
-	return stream{}, fmt.Errorf("task %s: %w", task, err)
+	return nil, fmt.Errorf("task %s: %w", task, err)
 }
 
 // request asks for the upgrade and reads the answer.
-func request(w io.Writer, answers *bufio.Reader, task string, port uint16) error {
-	url := fmt.Sprintf("http://miniswarm%s/ports/%d", api.TaskEngine.Path(task), port)
-	req, err := http.NewRequest(http.MethodPost, url, nil)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Connection", "Upgrade")
-	req.Header.Set("Upgrade", upgrade)
-	if err := req.Write(w); err != nil {
-		return fmt.Errorf("cannot reach the miniswarm daemon: %w", err)
-	}
-	resp, err := http.ReadResponse(answers, req)
-	if err != nil {
-		return fmt.Errorf("the miniswarm daemon did not answer: %w", err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusSwitchingProtocols {
-		return nil
+func request(daemon net.Conn, task string, port uint16) (*upgrade.Conn, error) {
+	path := fmt.Sprintf("%s/ports/%d", api.TaskEngine.Path(task), port)
+	stream, resp, err := upgrade.Ask(daemon, upgrade.NewRequest(http.MethodPost, "miniswarm", path), protocol)
+	switch _, unsent := errors.AsType[upgrade.SendError](err); {
+	case unsent:
+		return nil, fmt.Errorf("cannot reach the miniswarm daemon: %w", err)
+	case err != nil:
+		return nil, fmt.Errorf("the miniswarm daemon did not answer: %w", err)
+	case stream != nil:
+		return stream, nil
 	}
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusal)) // without a body the status says enough
-	return apierror.Read(resp.StatusCode, body, resp.Status)
+	return nil, apierror.Read(resp.StatusCode, body, resp.Status)
 }

@@ -2,19 +2,19 @@ package portforward
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/http"
 	"strconv"
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
 const (
 	// Pattern is the route of a [Handler] on a node.
 	Pattern = "POST /tasks/{task}/ports/{port}"
-	// upgrade names the stream's protocol in HTTP.
-	upgrade = "miniswarm-forward/1"
+	// protocol names the stream's protocol in HTTP.
+	protocol = "miniswarm-forward/1"
 	// maxConnections limits the forwarded connections of a node, so that streams remain for other commands.
 	maxConnections = 256
 )
@@ -33,9 +33,9 @@ func NewHandler(dial func(ctx context.Context, task string, port uint16) (*net.T
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	port, err := strconv.ParseUint(r.PathValue("port"), 10, 16)
-	if err != nil || port == 0 || r.Header.Get("Upgrade") != upgrade {
+	if err != nil || port == 0 || r.Header.Get("Upgrade") != protocol {
 		apierror.Write(w, apierror.New(http.StatusBadRequest,
-			"forwarding needs a port from 1 to 65535, and an upgrade to %s", upgrade))
+			"forwarding needs a port from 1 to 65535, and an upgrade to %s", protocol))
 		return
 	}
 	select {
@@ -51,13 +51,12 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		apierror.Write(w, apierror.New(http.StatusConflict, "%s", err.Error()))
 		return
 	}
-	raw, buffered, err := http.NewResponseController(w).Hijack()
+	stream, err := upgrade.Hijack(w)
 	if err != nil {
 		reset(conn)
 		apierror.Write(w, apierror.New(http.StatusInternalServerError, "cannot upgrade the connection: %v", err))
 		return
 	}
-	// If this fails, so does the relay.
-	_, _ = fmt.Fprintf(raw, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", upgrade)
-	relay(r.Context(), conn, stream{buffered.Reader, raw}, false)
+	_ = stream.Confirm(protocol) // if this fails, so does the relay
+	relay(r.Context(), conn, stream, false)
 }

@@ -16,16 +16,10 @@ const (
 	lastAnswer = time.Second
 )
 
-// stream is an upgraded connection. Its Reader has the bytes that were read together with the HTTP header.
-type stream struct {
-	io.Reader
-	io.WriteCloser
-}
-
 // relay copies between a TCP connection and a stream until both directions have ended, one has failed, or ctx ends. It
 // closes both. The node closes the stream first, and the user's side waits for that (closeLast): to close a connection
 // through ssh drops what ssh has not sent yet.
-func relay(ctx context.Context, conn *net.TCPConn, s stream, closeLast bool) {
+func relay(ctx context.Context, conn *net.TCPConn, s io.ReadWriteCloser, closeLast bool) {
 	abort := func() { reset(conn); s.Close() }
 	defer context.AfterFunc(ctx, abort)()
 	out := &tolerantWriter{conn: conn}

@@ -1,7 +1,6 @@
 package volumecopy
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -9,6 +8,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
 // Client asks nodes. It has no time limits but those of Dial and of the contexts.
@@ -71,22 +72,16 @@ func (c Client) open(ctx context.Context, node string) (_ *peer, err error) {
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	in := bufio.NewReader(conn)
-	var resp *http.Response
-	const request = "POST " + Path + " HTTP/1.1\r\nHost: node\r\n" +
-		"Connection: Upgrade\r\nUpgrade: " + Protocol + "\r\n\r\n"
-	if _, err = io.WriteString(conn, request); err == nil {
-		resp, err = http.ReadResponse(in, nil)
-	}
+	stream, resp, err := upgrade.Ask(conn, upgrade.NewRequest(http.MethodPost, "node", Path), Protocol)
 	switch {
 	case err != nil:
 		err = fmt.Errorf("the node did not answer: %w", cmp.Or(context.Cause(ctx), err))
+	case stream != nil:
+		return &peer{NewLink(ctx, conn, stream), node}, nil
 	case resp.StatusCode == http.StatusNotFound:
 		err = &Refusal{node, TooOld, "the node's version of miniswarm cannot copy volumes; upgrade it"}
-	case resp.StatusCode != http.StatusSwitchingProtocols:
-		err = fmt.Errorf("the node answered %s", resp.Status)
 	default:
-		return &peer{NewLink(ctx, conn, in), node}, nil
+		err = fmt.Errorf("the node answered %s", resp.Status)
 	}
 	_ = conn.Close()
 	return nil, err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
 // Protocol is the value of the Upgrade header that turns a request into a [Link].
@@ -72,17 +73,14 @@ func NewLink(ctx context.Context, conn io.ReadWriteCloser, in io.Reader) *Link {
 
 // Accept answers a request for an upgrade to [Protocol].
 func Accept(w http.ResponseWriter, r *http.Request) (*Link, error) {
-	conn, buffered, err := http.NewResponseController(w).Hijack()
+	conn, err := upgrade.Hijack(w)
 	if err != nil {
 		return nil, fmt.Errorf("cannot take over the connection: %w", err)
 	}
-	_ = conn.SetDeadline(time.Time{})
-	// If this fails, so does the first use of the link.
-	_, _ = io.WriteString(conn,
-		"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+Protocol+"\r\n\r\n")
+	_ = conn.Confirm(Protocol) // if this fails, so does the first use of the link
 	// The server's own reader ends the request's context at the end of the connection, without a cause.
-	early, _ := buffered.Peek(buffered.Reader.Buffered())
-	return NewLink(r.Context(), conn, io.MultiReader(io.LimitReader(buffered, int64(len(early))), conn)), nil
+	early := io.LimitReader(conn.Reader, int64(conn.Reader.Buffered()))
+	return NewLink(r.Context(), conn.Conn, io.MultiReader(early, conn.Conn)), nil
 }
 
 // Context ends with the link.

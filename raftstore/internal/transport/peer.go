@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/stream/upgrade"
 )
 
 // httpPeer sends messages to one other member.
@@ -167,15 +168,7 @@ func (p *httpPeer) connect(ctx context.Context) (net.Conn, error) {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
-	req, err := p.request(ctx, http.MethodGet, PathStream, nil)
-	if err == nil {
-		req.Header.Set("Connection", "Upgrade")
-		req.Header.Set("Upgrade", protocol.UpgradeStream)
-		err = req.Write(conn)
-	}
-	if err == nil {
-		err = readUpgrade(conn, req)
-	}
+	err = p.askForStream(ctx, conn)
 	if !stop() && err == nil {
 		err = context.Cause(ctx)
 	}
@@ -216,18 +209,17 @@ func (p *httpPeer) request(ctx context.Context, method, path string, body io.Rea
 	return req, nil
 }
 
-// readUpgrade reads the response to the upgrade request. The peer sends nothing else, so the buffered reader holds no
-// further data.
-func readUpgrade(conn net.Conn, req *http.Request) error {
-	resp, err := http.ReadResponse(bufio.NewReaderSize(conn, 4096), req)
+// askForStream upgrades conn. The peer sends nothing after its response, so no buffer holds further data.
+func (p *httpPeer) askForStream(ctx context.Context, conn net.Conn) error {
+	req, err := p.request(ctx, http.MethodGet, PathStream, nil)
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusSwitchingProtocols {
-		return nil
+	_, refusal, err := upgrade.Ask(conn, req, protocol.UpgradeStream)
+	if refusal != nil {
+		return responseError(refusal)
 	}
-	return responseError(resp)
+	return err
 }
 
 // serve writes messages to the connection. It returns an error when the connection breaks, and nil when ctx is done or
