@@ -118,76 +118,65 @@ func (d *disk) checkRoom(bytes int64) error {
 		units.BytesSize(float64(bytes)), d.dir, units.BytesSize(float64(free)), units.BytesSize(reserve)))
 }
 
-// partial is a blob that is being written.
-type partial struct {
-	disk *disk
-	blob cluster.Blob
-	file *os.File
-}
-
-// create begins a blob. The caller must call fill.
-func (d *disk) create(b cluster.Blob) (*partial, error) {
+// store writes a blob, and leaves nothing behind if that fails.
+func (d *disk) store(b cluster.Blob, content io.Reader) error {
 	if err := d.checkRoom(b.Size); err != nil {
-		return nil, err
+		return err
 	}
 	err := os.Mkdir(d.dir, 0o700)
 	if err == nil {
 		err = safefile.SyncDir(filepath.Dir(d.dir))
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return nil, err
+		return err
 	}
 	f, err := os.CreateTemp(d.dir, partialPrefix)
-	return &partial{d, b, f}, err
-}
-
-// fill writes the content and gives the file its name, or removes it. It calls grew with the size after each write.
-func (p *partial) fill(content io.Reader, grew func(size int64)) error {
-	err := p.write(io.LimitReader(content, p.blob.Size+1), grew)
-	if err = errors.Join(err, p.file.Close()); err == nil {
-		err = os.Rename(p.file.Name(), p.disk.path(p.blob.Digest))
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(d.write(f, b, io.LimitReader(content, b.Size+1)), f.Close()); err == nil {
+		err = os.Rename(f.Name(), d.path(b.Digest))
 	}
 	if err != nil {
-		return errors.Join(err, os.Remove(p.file.Name()))
+		return errors.Join(err, os.Remove(f.Name()))
 	}
-	return safefile.SyncDir(p.disk.dir)
+	return safefile.SyncDir(d.dir)
 }
 
 // write lets one fsync run while it writes on, so that neither the disk nor the network is idle.
-func (p *partial) write(content io.Reader, grew func(int64)) (err error) {
+func (d *disk) write(f *os.File, b cluster.Blob, content io.Reader) (err error) {
 	synced := make(chan error, 1)
 	synced <- nil
 	defer func() { err = errors.Join(err, <-synced) }()
-	hash, buf := sha256.New(), make([]byte, min(bufferSize, p.blob.Size+1))
+	hash, buf := sha256.New(), make([]byte, min(bufferSize, b.Size+1))
 	var size, unsynced int64
 	for ended := false; !ended; {
 		n, err := content.Read(buf)
 		if ended = errors.Is(err, io.EOF); err != nil && !ended {
 			return err
 		}
-		if _, err := p.file.Write(buf[:n]); err != nil {
+		if _, err := f.Write(buf[:n]); err != nil {
 			return err
 		}
 		size, unsynced = size+int64(n), unsynced+int64(n)
-		grew(size)
 		hash.Write(buf[:n])
 		if unsynced < syncEvery {
 			continue
 		}
-		if err := p.disk.checkRoom(p.blob.Size - size); err != nil { // others write to this disk, too
+		if err := d.checkRoom(b.Size - size); err != nil { // others write to this disk, too
 			return err
 		}
 		before := <-synced
 		unsynced = 0
-		go func() { synced <- p.file.Sync() }()
+		go func() { synced <- f.Sync() }()
 		if before != nil {
 			return before
 		}
 	}
-	if size != p.blob.Size || digestOf(hash.Sum(nil)) != p.blob.Digest {
+	if size != b.Size || digestOf(hash.Sum(nil)) != b.Digest {
 		return errWrongBytes
 	}
-	return p.file.Sync()
+	return f.Sync()
 }
 
 // verify reads a blob, and removes it if it is damaged or cannot be read.

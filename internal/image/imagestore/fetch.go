@@ -60,11 +60,7 @@ func (f *fetcher) fetch(ctx context.Context, b cluster.Blob, first []string) err
 		return err
 	}
 	return f.fromAny(ctx, b, first, func(content io.Reader) error {
-		p, err := f.disk.create(b)
-		if err != nil {
-			return err
-		}
-		return p.fill(content, func(int64) {})
+		return f.disk.store(b, content)
 	})
 }
 

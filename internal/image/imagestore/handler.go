@@ -25,7 +25,7 @@ func (s *Store) Handler() http.Handler {
 		"GET " + protocol.PathBlobs + "{digest}":    s.serveBlob,
 		"POST " + protocol.PathDamaged + "{digest}": s.serveDamaged,
 		"POST " + protocol.PathNeeded:               s.serveNeeded,
-		"GET " + pathCopy + "{digest}":              s.serveCopy,
+		"GET " + pathCopy + "{digest}":              s.serveBlob,
 		"POST " + pathHold:                          s.serveHold,
 		"POST " + pathSurvey:                        s.serveSurvey,
 	} {
@@ -58,26 +58,6 @@ func (s *Store) serveBlob(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	http.ServeContent(w, r, "", time.Time{}, f)
 	return nil
-}
-
-func (s *Store) serveCopy(w http.ResponseWriter, r *http.Request) error {
-	digest := r.PathValue("digest")
-	// A complete file comes first, because a second upload of it may stall.
-	if _, err := os.Stat(s.disk.path(digest)); err != nil && s.arrivals.follow(r.Context(), digest, flushing{w}) {
-		return nil
-	}
-	return s.serveBlob(w, r)
-}
-
-// flushing sends what it is given at once.
-type flushing struct{ w http.ResponseWriter }
-
-func (f flushing) Write(p []byte) (int, error) {
-	n, err := f.w.Write(p)
-	if err == nil {
-		err = http.NewResponseController(f.w).Flush()
-	}
-	return n, err
 }
 
 func (s *Store) serveDamaged(w http.ResponseWriter, r *http.Request) error {
@@ -121,7 +101,8 @@ func (s *Store) serveHold(w http.ResponseWriter, r *http.Request) error {
 	for {
 		select {
 		case <-alive.C:
-			_, _ = io.WriteString(flushing{w}, "\n") // if the caller is gone, the request's context ends
+			_, _ = io.WriteString(w, "\n") // if the caller is gone, the request's context ends
+			_ = http.NewResponseController(w).Flush()
 		case err := <-result:
 			var answer holdAnswer
 			if err != nil {

@@ -20,7 +20,7 @@ import (
 
 // The paths between managers.
 const (
-	pathCopy   = protocol.PathImages + "/copy/"  // GET + digest: like PathBlobs, also while it is being uploaded
+	pathCopy   = protocol.PathImages + "/copy/"  // GET + digest: what released managers call PathBlobs
 	pathHold   = protocol.PathImages + "/hold"   // POST holdRequest; a line break every second, then holdAnswer
 	pathSurvey = protocol.PathImages + "/survey" // POST; the sizes of the manager's blobs by digest
 )

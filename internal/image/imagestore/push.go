@@ -64,19 +64,14 @@ func (s *Store) Upload(push string, b cluster.Blob, content io.Reader) error {
 		return err
 	}
 	defer s.leases.use(push, b)()
-	p, err := s.disk.create(b)
-	if err == nil {
-		err = s.arrivals.fill(p, content, func() {
-			select {
-			case s.early <- holdRequest{Push: push, Blobs: []cluster.Blob{b}, From: s.cfg.NodeID}:
-			default:
-			}
-		})
-	}
-	if err != nil {
+	if err := s.disk.store(b, content); err != nil {
 		return s.ofThisManager(fmt.Errorf("cannot store blob %s: %w", b.Digest, err))
 	}
 	s.tidy.Send() // starts the timer that removes the blob if no commit follows
+	select {
+	case s.early <- holdRequest{Push: push, Blobs: []cluster.Blob{b}, From: s.cfg.NodeID}:
+	default:
+	}
 	return nil
 }
 

@@ -1,7 +1,7 @@
 // Package imagestore keeps the bytes of the cluster's images on the managers' disks, as one file for each blob, named
 // after its digest. The log has only the records, [cluster.Image]; package keptimages decides about those.
 //
-// A push uploads blobs to one manager, from which the others read them while they arrive. At its commit the leader asks
+// A push uploads blobs to one manager, from which the others fetch each complete one. At its commit the leader asks
 // every manager to hold all blobs, and writes the record when a majority does. Until a manager sees the record, a lease
 // keeps it from removing the blobs.
 //
@@ -53,12 +53,11 @@ type Store struct {
 	leases   *leases
 	peers    peers
 	fetcher  *fetcher
-	arrivals arrivals
 	suspects sync.Map // digests of blobs that a reader has found wrong
 
 	tidy   wakeup.Signal    // wakes Run
 	survey wakeup.Signal    // wakes Lead
-	early  chan holdRequest // for Run: uploads that the other managers should read along
+	early  chan holdRequest // for Run: uploads that the other managers should fetch before the commit
 }
 
 // earlyBuffer bounds the uploads that wait to be announced. The commit makes up for one that is left out.

@@ -291,24 +291,20 @@ func TestPushReachesAllManagersAndOnlyNewBlobsTravel(t *testing.T) {
 	})
 }
 
-func TestOthersReadAnUploadWhileItArrives(t *testing.T) {
-	inGroup(t, func(t *testing.T, g *group, a, b, _ *testManager) {
-		r, w := io.Pipe()
-		done := make(chan error)
-		go func() { done <- a.Upload("1", blobOf("first second"), r) }()
-		fmt.Fprint(w, "first")
-		synctest.Wait()
-		parts, _ := filepath.Glob(filepath.Join(b.cfg.Dir, partialPrefix+"*"))
-		if len(parts) != 1 {
-			t.Errorf("b has the partial files %v, want one", parts)
-		} else if got, _ := os.ReadFile(parts[0]); string(got) != "first" {
-			t.Errorf("b has %q so far", got)
-		}
-		fmt.Fprint(w, " second")
-		w.Close()
-		must(t, <-done)
+func TestOthersFetchAnUploadBeforeItsCommit(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
+		must(t, a.Upload("1", blobOf("first second"), strings.NewReader("first second")))
 		synctest.Wait()
 		g.wantOn("first second", "abc")
+	})
+}
+
+func TestReleasedManagersReadBlobs(t *testing.T) {
+	inGroup(t, func(t *testing.T, _ *group, a, _, _ *testManager) {
+		must(t, a.Upload("1", blobOf("layer"), strings.NewReader("layer")))
+		if got := a.serve("GET", protocol.PathImages+"/copy/"+blobOf("layer").Digest).Body.String(); got != "layer" {
+			t.Errorf("got %q", got)
+		}
 	})
 }
 
