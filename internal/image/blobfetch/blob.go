@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
 var validDigest = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
@@ -96,14 +97,11 @@ func (b *Blob) connect() error {
 		}
 		b.addr, b.queue = b.queue[0], b.queue[1:]
 		r := request{method: http.MethodGet, path: protocol.PathBlobs + b.digest, offset: b.offset,
-			want: http.StatusOK, patience: shortPatience}
-		if b.offset > 0 {
-			r.want = http.StatusPartialContent
-		}
+			patience: shortPatience, stride: blobStride}
 		if b.patient {
 			r.patience = longPatience
 		}
-		a, err := b.f.ask(b.ctx, b.addr, r)
+		a, err := b.f.at(b.addr).ask(b.ctx, r)
 		if err == nil && a.response.ContentLength < 0 {
 			a.close()
 			err = errors.New("its answer has no length")
@@ -136,8 +134,8 @@ func (b *Blob) failed(addr string, err error) {
 
 // lacks reports whether a manager has answered that it has no such blob, or one that is too short.
 func lacks(err error) bool {
-	r, ok := errors.AsType[*refusal](err)
-	return ok && (r.status == http.StatusNotFound || r.status == http.StatusRequestedRangeNotSatisfiable)
+	r, ok := errors.AsType[*apierror.Error](err)
+	return ok && (r.Status == http.StatusNotFound || r.Status == http.StatusRequestedRangeNotSatisfiable)
 }
 
 // failure says why no manager serves the blob.
@@ -145,7 +143,7 @@ func (b *Blob) failure() error {
 	var causes []string
 	for _, addr := range slices.Sorted(maps.Keys(b.causes)) {
 		if err := b.causes[addr]; !lacks(err) {
-			causes = append(causes, fmt.Sprintf("manager %s: %v", addr, err))
+			causes = append(causes, fmt.Sprintf("manager %s: %v", b.f.at(addr).Name, err))
 		}
 	}
 	switch {
@@ -167,13 +165,12 @@ func (b *Blob) verify() error {
 		b.senders = []string{b.addr}
 	}
 	// A sender that has broken off is the more likely cause, and is asked last.
-	for _, addr := range slices.Backward(b.senders) {
+	names := make([]string, len(b.senders))
+	for i, addr := range slices.Backward(b.senders) {
 		b.f.blame(addr)
-		// The next reader reports the damage again if this report is lost.
-		if a, err := b.f.ask(b.ctx, addr, request{method: http.MethodPost, path: protocol.PathDamaged + b.digest,
-			want: http.StatusNoContent, patience: shortPatience}); err == nil {
-			a.close()
-		}
+		m := b.f.at(addr)
+		names[i] = m.Name
+		_ = m.Post(b.ctx, protocol.PathDamaged+b.digest, nil, nil, shortPatience) // or the next reader reports it
 	}
-	return fmt.Errorf("blob %.19s from %s: %w", b.digest, strings.Join(b.senders, " and "), ErrDamaged)
+	return fmt.Errorf("blob %.19s from %s: %w", b.digest, strings.Join(names, " and "), ErrDamaged)
 }

@@ -1,18 +1,15 @@
 // Package blobfetch reads the images that the cluster keeps from the managers' cluster port. Any manager may have a
 // blob. If one lacks it, is dead or is slow, the next one continues where that one stopped. Every blob is checked
-// against its digest. The package keeps no connection and has no goroutine.
+// against its digest. Agents and managers both read in this way. The package keeps no connection.
 package blobfetch
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"slices"
 	"sync"
 
@@ -37,8 +34,8 @@ var (
 
 // Fetcher reads blobs by digest. It is safe for concurrent use.
 type Fetcher struct {
-	dial     func(ctx context.Context, addr string) (net.Conn, error)
-	managers func() []string
+	managers func() []string // addresses
+	at       func(addr string) Manager
 
 	mu       sync.Mutex
 	failures uint64            // so far; guarded by mu
@@ -48,7 +45,18 @@ type Fetcher struct {
 // New returns a fetcher. dial opens a mutually authenticated connection. managers returns a new slice with the
 // managers' addresses, the preferred one first.
 func New(dial func(ctx context.Context, addr string) (net.Conn, error), managers func() []string) *Fetcher {
-	return &Fetcher{dial: dial, managers: managers, failed: map[string]uint64{}}
+	at := func(addr string) Manager { return Manager{Name: addr, Addr: addr, Transport: dialer(dial)} }
+	return &Fetcher{managers: managers, at: at, failed: map[string]uint64{}}
+}
+
+// From returns a fetcher that asks these managers, the first one first.
+func From(managers []Manager) *Fetcher {
+	var addrs []string
+	for _, m := range managers {
+		addrs = append(addrs, m.Addr)
+	}
+	at := func(addr string) Manager { return managers[slices.Index(addrs, addr)] }
+	return &Fetcher{managers: func() []string { return slices.Clone(addrs) }, at: at, failed: map[string]uint64{}}
 }
 
 // Read calls use with the content of a blob. Damage shows only at the end, so use must keep its result aside until
@@ -91,21 +99,12 @@ func (f *Fetcher) Manifest(ctx context.Context, digest string) (content []byte, 
 
 // Needed returns those of the images that run in the cluster or can be rolled back to. See [protocol.PathNeeded].
 func (f *Fetcher) Needed(ctx context.Context, images []string) ([]string, error) {
-	question, err := json.Marshal(protocol.Images{Images: images})
-	if err != nil {
-		return nil, err
-	}
 	errs := []error{errors.New("no manager says which images are needed")}
 	for _, addr := range f.order() {
-		a, err := f.ask(ctx, addr, request{method: http.MethodPost, path: protocol.PathNeeded,
-			body: bytes.NewReader(question), want: http.StatusOK, patience: longPatience})
+		var needed protocol.Images
+		err := f.at(addr).Post(ctx, protocol.PathNeeded, protocol.Images{Images: images}, &needed, longPatience)
 		if err == nil {
-			var needed protocol.Images
-			err = json.NewDecoder(io.LimitReader(a, maxDocument)).Decode(&needed)
-			a.close()
-			if err == nil {
-				return needed.Images, nil
-			}
+			return needed.Images, nil
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", addr, err))
 	}

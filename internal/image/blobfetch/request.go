@@ -2,7 +2,9 @@ package blobfetch
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,96 +22,135 @@ const (
 	shortPatience = 3 * time.Second
 	// longPatience is for when all managers are slow. The cause is then probably this node's own connection.
 	longPatience = 30 * time.Second
-	stride       = 256 << 10
+	blobStride   = 256 << 10
 )
 
+// maxAnswer bounds the answer to a Post. The longest is the list of all blobs of a manager.
+const maxAnswer = 64 << 20
+
 var errSlow = errors.New("it is too slow or does not answer")
+
+// Manager is the cluster port of a manager.
+type Manager struct {
+	Name      string // in messages
+	Addr      string
+	Transport http.RoundTripper
+}
+
+// Post sends question as JSON, and decodes the answer unless that is nil. The manager may be silent for patience at a
+// time. A refusal is an [*apierror.Error].
+func (m Manager) Post(ctx context.Context, path string, question, answer any, patience time.Duration) error {
+	encoded, err := json.Marshal(question)
+	if err != nil {
+		return err
+	}
+	a, err := m.ask(ctx, request{method: http.MethodPost, path: path, body: encoded, patience: patience, stride: 1})
+	if err != nil {
+		return err
+	}
+	defer a.close()
+	all, err := io.ReadAll(io.LimitReader(a, maxAnswer))
+	if err != nil || answer == nil {
+		return err
+	}
+	return json.Unmarshal(all, answer)
+}
 
 // request is a request to one manager.
 type request struct {
 	method, path string
 	offset       int64
-	body         io.Reader
-	want         int // status
+	body         []byte
 	patience     time.Duration
+	stride       int
 }
 
-// refusal is an answer with another status than the wanted one.
-type refusal struct {
-	status int
-	text   string
-}
-
-func (r *refusal) Error() string { return r.text }
-
-// answer is the body of a manager's response, on a connection of its own.
+// answer is the body of a manager's response.
 type answer struct {
-	conn     net.Conn
-	unwatch  func() bool
+	request
 	response *http.Response
-	patience time.Duration
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	watchdog *time.Timer
 	// waited and got count since the last complete stride. The time between reads is not the manager's.
 	waited time.Duration
 	got    int
 }
 
-func (f *Fetcher) ask(ctx context.Context, addr string, r request) (*answer, error) {
-	deadline := time.Now().Add(r.patience)
-	dialing, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	conn, err := f.dial(dialing, addr)
-	if err != nil {
-		return nil, inPlainWords(err)
-	}
-	a := &answer{conn: conn, patience: r.patience, unwatch: context.AfterFunc(ctx, func() { _ = conn.Close() })}
-	_ = conn.SetDeadline(deadline) // fails only on a closed connection, and so does the request
-	if a.response, err = exchange(conn, r); err != nil {
-		a.close()
-		return nil, inPlainWords(err)
+func (m Manager) ask(ctx context.Context, r request) (*answer, error) {
+	a := &answer{request: r}
+	a.ctx, a.cancel = context.WithCancelCause(ctx)
+	a.watchdog = time.AfterFunc(r.patience, func() { a.cancel(errSlow) })
+	defer a.watchdog.Stop()
+	if err := a.send(m); err != nil {
+		defer a.close()
+		return nil, a.inPlainWords(err)
 	}
 	return a, nil
 }
 
-func exchange(conn net.Conn, r request) (*http.Response, error) {
-	req, err := http.NewRequest(r.method, "https://manager"+r.path, r.body)
+func (a *answer) send(m Manager) error {
+	req, err := http.NewRequestWithContext(a.ctx, a.method, "https://manager"+a.path, bytes.NewReader(a.body))
 	if err != nil {
-		return nil, err
+		return err
 	}
-	req.Close = true
-	if r.offset > 0 {
-		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", r.offset))
+	req.URL.Host = m.Addr
+	req.Header["Idempotency-Key"] = nil // lets net/http repeat a POST that has met a closed connection
+	if a.offset > 0 {
+		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", a.offset))
 	}
-	if err := req.Write(conn); err != nil {
-		return nil, err
+	if a.response, err = m.Transport.RoundTrip(req); err != nil {
+		return err
 	}
-	resp, err := http.ReadResponse(bufio.NewReader(conn), req)
-	if err != nil || resp.StatusCode == r.want {
-		return resp, err
+	status := a.response.StatusCode
+	if status/100 == 2 && (status == http.StatusPartialContent) == (a.offset > 0) {
+		return nil
 	}
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, leaderconn.MaxErrorBody)) // the status is enough
-	return nil, &refusal{resp.StatusCode, apierror.Text(resp.Status, text)}
+	text, _ := io.ReadAll(io.LimitReader(a.response.Body, leaderconn.MaxErrorBody)) // the status is enough
+	return apierror.Read(status, text, apierror.Text(a.response.Status, text))
 }
 
 func (a *answer) Read(p []byte) (int, error) {
 	began := time.Now()
-	_ = a.conn.SetReadDeadline(began.Add(a.patience - a.waited)) // as above
+	a.watchdog.Reset(a.patience - a.waited)
+	defer a.watchdog.Stop()
 	n, err := a.response.Body.Read(p)
 	a.waited += time.Since(began)
-	if a.got += n; a.got >= stride {
+	if a.got += n; a.got >= a.stride {
 		a.waited, a.got = 0, 0
 	}
-	return n, inPlainWords(err)
+	return n, a.inPlainWords(err)
 }
 
-// close ends the connection. Closing the body would read it to its end.
 func (a *answer) close() {
-	a.unwatch()
-	_ = a.conn.Close()
+	a.cancel(nil) // first, or Close may read the body to its end
+	if a.response != nil {
+		_ = a.response.Body.Close() // it was only read
+	}
+}
+
+// dialer is a transport with a connection for each request, which ends with the request's context.
+type dialer func(ctx context.Context, addr string) (net.Conn, error)
+
+func (dial dialer) RoundTrip(req *http.Request) (*http.Response, error) {
+	conn, err := dial(req.Context(), req.URL.Host)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(req.Context(), func() { _ = conn.Close() })
+	req.Close = true
+	if err := req.Write(conn); err != nil {
+		return nil, err
+	}
+	return http.ReadResponse(bufio.NewReader(conn), req)
 }
 
 // inPlainWords replaces Go's names for the failures of a connection. They also contain ports, with which each attempt
 // would change the status of a waiting task.
-func inPlainWords(err error) error {
+func (a *answer) inPlainWords(err error) error {
+	if err != nil && err != io.EOF && a.ctx.Err() != nil {
+		err = context.Cause(a.ctx)
+	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
 		return errSlow
 	}

@@ -4,16 +4,13 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"fmt"
 	"io"
-	"net/http"
 	"os"
-	"strings"
 	"sync"
 
 	"github.com/miniswarm/miniswarm/cluster"
-	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 )
 
 // fetcher gets blobs from other managers.
@@ -59,34 +56,23 @@ func (f *fetcher) fetch(ctx context.Context, b cluster.Blob, first []string) err
 	if err := f.disk.checkRoom(b.Size); err != nil {
 		return err
 	}
-	return f.fromAny(ctx, b, first, func(content io.Reader) error {
-		return f.disk.store(b, content)
-	})
+	return f.fromAny(ctx, b, first, func(content io.Reader) error { return f.disk.store(b, content) })
 }
 
-// fromAny passes the blob of one manager after the other to take, until take accepts one.
+// fromAny passes a blob of the other managers to take, as [blobfetch.Fetcher.Read] does.
 func (f *fetcher) fromAny(ctx context.Context, b cluster.Blob, first []string, take func(io.Reader) error) error {
-	var causes []string
+	var others []blobfetch.Manager
 	for _, m := range f.peers.others(first...) {
-		body, err := f.peers.open(ctx, m, http.MethodGet, pathCopy+b.Digest, nil)
-		if err == nil {
-			err = take(body)
-			_ = body.Close() // it was only read
-		}
-		switch {
-		case err == nil || ctx.Err() != nil || apierror.NoRoomForImage.Caused(err):
-			return err
-		case errors.Is(err, errWrongBytes):
-			_ = f.peers.post(ctx, m, protocol.PathDamaged+b.Digest, nil, nil) // its own checks find it later
-		case apierror.Of(err).Status == http.StatusNotFound:
-			continue
-		}
-		causes = append(causes, fmt.Sprintf("from %s: %v", f.peers.name(m.NodeID), err))
+		others = append(others, f.peers.port(m))
 	}
-	if len(causes) > 0 {
-		return apierror.Unavailable("cannot get blob %s (%s)", b.Digest, strings.Join(causes, "; "))
+	switch err := blobfetch.From(others).Read(ctx, b.Digest, take); {
+	case err == nil || ctx.Err() != nil || apierror.NoRoomForImage.Caused(err):
+		return err
+	case len(others) == 0 || errors.Is(err, blobfetch.ErrMissing):
+		return apierror.Conflict("no manager has blob %s; push the image again", b.Digest)
+	default:
+		return apierror.Unavailable("cannot get blob %s: %v", b.Digest, err)
 	}
-	return apierror.Conflict("no manager has blob %s; push the image again", b.Digest)
 }
 
 // read returns a small blob without storing it, so that a leader with a full disk can commit.

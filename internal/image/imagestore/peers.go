@@ -1,21 +1,15 @@
 package imagestore
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"net/http"
 	"slices"
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
-	"github.com/miniswarm/miniswarm/internal/api/httpapi"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
+	"github.com/miniswarm/miniswarm/internal/image/blobfetch"
 )
 
 // The paths between managers.
@@ -27,8 +21,6 @@ const (
 
 // silenceLimit is how long a manager may send nothing.
 const silenceLimit = 15 * time.Second
-
-var errSilent = fmt.Errorf("it sent nothing for %s", silenceLimit)
 
 // holdRequest asks a manager to fetch the blobs that it lacks, and to keep all of them for a push.
 type holdRequest struct {
@@ -65,72 +57,15 @@ func (p peers) others(first ...string) []protocol.Member {
 // name returns what messages call a manager.
 func (p peers) name(nodeID string) string { return nodename.In(p.cfg.State.Snapshot(), nodeID) }
 
-// open returns the body of an answer, which fails when the manager falls silent.
-func (p peers) open(ctx context.Context, m protocol.Member, method, path string, body []byte) (io.ReadCloser, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	answer := &watchedBody{cancel: cancel, timer: time.AfterFunc(silenceLimit, func() { cancel(errSilent) })}
-	req, err := http.NewRequestWithContext(ctx, method, "https://"+m.Addr+path, bytes.NewReader(body))
-	if err != nil {
-		return nil, errors.Join(err, answer.Close())
-	}
-	req.Header["Idempotency-Key"] = nil // lets net/http repeat a POST that has met a closed connection
-	resp, err := p.cfg.Transport(m.NodeID).RoundTrip(req)
-	if err != nil {
-		return nil, errors.Join(err, answer.Close())
-	}
-	answer.body = resp.Body
-	if resp.StatusCode >= http.StatusMultipleChoices {
-		defer answer.Close()
-		return nil, httpapi.ReadError(resp, "the manager")
-	}
-	return answer, nil
-}
-
-// post sends a request, and decodes the answer unless that is nil.
-func (p peers) post(ctx context.Context, m protocol.Member, path string, request, answer any) error {
-	encoded, err := json.Marshal(request)
-	if err != nil {
-		return err
-	}
-	body, err := p.open(ctx, m, http.MethodPost, path, encoded)
-	if err != nil {
-		return err
-	}
-	defer body.Close()
-	all, err := io.ReadAll(body)
-	if err != nil || answer == nil {
-		return err
-	}
-	return json.Unmarshal(all, answer)
+func (p peers) port(m protocol.Member) blobfetch.Manager {
+	return blobfetch.Manager{Name: p.name(m.NodeID), Addr: m.Addr, Transport: p.cfg.Transport(m.NodeID)}
 }
 
 func (p peers) hold(ctx context.Context, m protocol.Member, req holdRequest) error {
 	var answer holdAnswer
-	if err := p.post(ctx, m, pathHold, req, &answer); err != nil || answer.Error == nil {
+	if err := p.port(m).Post(ctx, pathHold, req, &answer, silenceLimit); err != nil || answer.Error == nil {
 		return err
 	}
 	answer.Error.Status = answer.Status
 	return answer.Error
-}
-
-// watchedBody counts only the time in which it waits for the other side, not that of a slow disk on this one.
-type watchedBody struct {
-	body   io.ReadCloser
-	timer  *time.Timer
-	cancel context.CancelCauseFunc
-}
-
-func (b *watchedBody) Read(p []byte) (int, error) {
-	b.timer.Reset(silenceLimit)
-	defer b.timer.Stop()
-	return b.body.Read(p)
-}
-
-func (b *watchedBody) Close() error {
-	defer b.cancel(nil)
-	b.timer.Stop()
-	if b.body == nil {
-		return nil
-	}
-	return b.body.Close()
 }

@@ -67,7 +67,7 @@ func (s *Store) askAll(ctx context.Context) map[string]inventory {
 	var asking sync.WaitGroup
 	for i, m := range others {
 		asking.Go(func() {
-			if s.peers.post(ctx, m, pathSurvey, nil, &answers[i]) != nil {
+			if s.peers.port(m).Post(ctx, pathSurvey, nil, &answers[i], silenceLimit) != nil {
 				answers[i] = nil
 			}
 		})
