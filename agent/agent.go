@@ -305,6 +305,7 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 		Payloads:     secrets,
 		Files:        a.cfg.Files,
 		Project:      a.project,
+		Edits:        a.project,
 		Socket:       a.cfg.Socket,
 		Offline:      a.cfg.Offline,
 		Listeners:    a.cfg.Listeners,

@@ -184,6 +184,9 @@ func (t *attachmentTask) Remove(ctx context.Context) error {
 	return t.Shutdown(ctx)
 }
 
+// ConfirmStop does nothing: an attachment has no process.
+func (t *attachmentTask) ConfirmStop(context.Context) error { return nil }
+
 // Discard does nothing: an attachment has no files.
 func (t *attachmentTask) Discard() error { return nil }
 

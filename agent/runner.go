@@ -32,6 +32,7 @@ type controller interface {
 	Start(ctx context.Context) error
 	Wait(ctx context.Context) error
 	Shutdown(ctx context.Context) error
+	ConfirmStop(ctx context.Context) error
 	Remove(ctx context.Context) error
 	Discard() error
 	Status() (swarm.ContainerStatus, swarm.PortStatus)
@@ -177,8 +178,8 @@ func (r *runner) run(ctx context.Context) (containerRemoved bool) {
 			return r.removeContainer(ctx)
 		}
 		if s == stepNone {
-			if ctl, ok := r.ctl.(interface{ ConfirmStop(context.Context) error }); ok {
-				r.retry(ctx, "stop", ctl.ConfirmStop)
+			if r.ctl != nil {
+				r.retry(ctx, "stop", r.ctl.ConfirmStop)
 			}
 			select {
 			case <-ctx.Done():

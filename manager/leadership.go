@@ -114,7 +114,7 @@ func (m *Manager) lead(ctx context.Context, former dispatcher.Former) error {
 	g.Go(func() error { return m.runRoleManager(ctx) })
 	g.Go(func() error { return m.runTimedWork(ctx) })
 	g.Go(func() error { return m.autoscaler.run(ctx, d.Usage) })
-	g.Go(func() error { return m.carrier.Run(ctx) })
+	g.Go(func() error { return m.transfers.Run(ctx) })
 	g.Go(func() error { m.keepCertificates(ctx, d); return nil })
 	if m.cfg.Images != nil {
 		g.Go(func() error { m.cfg.Images.Lead(ctx); return nil })

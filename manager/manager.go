@@ -19,6 +19,8 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/certificates"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -78,7 +80,7 @@ type Manager struct {
 
 	certificates *certificates.Keeper // of domains
 
-	carrier    *volumetransfer.Carrier
+	transfers  *volumetransfer.Carrier
 	decisions  *decisionLog
 	subscribe  chan *subscriber // read by the orchestrator loop
 	autoscaler *autoscaler
@@ -112,7 +114,9 @@ func New(cfg Config) (*Manager, error) {
 		subscribe:  make(chan *subscriber),
 		autoscaler: &autoscaler{store: cfg.Store, logger: cfg.Logger, steps: make(chan autoscale.Step, stepBuffer)},
 	}
-	m.carrier = newCarrier(m)
+	m.transfers = volumetransfer.New(volumetransfer.Config{
+		Store: cfg.Store, Nodes: volumecopy.Client{Dial: m.Dial}, IDs: m.ids, Logger: cfg.Logger, Now: cfg.Now,
+	})
 	m.certificates = certificates.NewKeeper(cfg.Store, cfg.Logger)
 	var err error
 	m.authority, err = identity.NewAuthority(identity.AuthorityConfig{
@@ -134,6 +138,9 @@ func (m *Manager) Handler() http.Handler { return m.handler }
 
 // Counters returns the counters of this manager's dispatchers, over all its terms.
 func (m *Manager) Counters() *dispatcher.Counters { return &m.counters }
+
+// Carrier returns what moves and copies volumes while this manager leads.
+func (m *Manager) Carrier() *volumetransfer.Carrier { return m.transfers }
 
 // Managers returns the addresses of all managers. Agents and followers use them to find the leader.
 func (m *Manager) Managers() []protocol.ManagerAddr {
@@ -169,6 +176,16 @@ func (m *Manager) Dial(ctx context.Context, nodeID string) (net.Conn, error) {
 		return nil, ErrNotLeader
 	}
 	return d.Dial(ctx, nodeID)
+}
+
+// Usage calls read with what nodes and replicas have used since this manager leads; see the dispatcher's method. It
+// returns false without a call if the manager does not lead.
+func (m *Manager) Usage(read func(*usage.History)) bool {
+	d := m.Dispatcher()
+	if d != nil {
+		d.Usage(read)
+	}
+	return d != nil
 }
 
 // Reachability returns whether the raft group reaches a manager. Only the leader knows this for all managers. It is

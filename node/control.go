@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"net"
 	"net/http"
 	"time"
 
@@ -13,19 +12,25 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/image/imagestore"
+	"github.com/miniswarm/miniswarm/manager"
 	"github.com/miniswarm/miniswarm/manager/engineapi"
-	"github.com/miniswarm/miniswarm/orchestrator"
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// control gives the Engine API access to the cluster while this machine is a manager.
+// control gives the Engine API access to the cluster while this machine is a manager. The embedded manager has
+// most methods of engineapi.Manager.
 type control struct {
+	*manager.Manager
 	m  *membership
 	lm *localManager
 }
 
 // Control implements engineapi.Local.
-func (n *Node) Control() (engineapi.Control, error) {
+func (n *Node) Control() (engineapi.Control, error) { return n.activeManager() }
+
+// activeManager returns this machine's manager, or why there is none.
+func (n *Node) activeManager() (engineapi.Manager, error) {
 	n.mu.Lock()
 	m, local, failed, soon := n.membership, n.local, n.failed, n.becomingManager
 	n.mu.Unlock()
@@ -45,7 +50,7 @@ func (n *Node) Control() (engineapi.Control, error) {
 	lm, dropped := m.manager(), m.droppedReason()
 	switch {
 	case lm != nil:
-		return control{m, lm}, nil
+		return control{lm.manager, m, lm}, nil
 	case dropped != "":
 		return nil, apierror.Unavailable("%s (%s)", apierror.ErrIsWorker, dropped)
 	case m.roles.ToManage():
@@ -88,8 +93,8 @@ func (n *Node) SettleAttachments(ctx context.Context) {
 // Leader implements engineapi.Control. An elected manager counts as the leader only once its loops run: before, it
 // has no dispatcher to answer with.
 func (c control) Leader() (self bool, nodeID, addr string) {
-	self, nodeID, addr = c.lm.manager.Leader()
-	if self && c.lm.manager.Dispatcher() == nil {
+	self, nodeID, addr = c.Manager.Leader()
+	if self && c.Dispatcher() == nil {
 		return false, "", ""
 	}
 	return self, nodeID, addr
@@ -115,41 +120,22 @@ func (c control) Watch() (*cluster.Snapshot, <-chan []cluster.Event, func()) {
 	return w.Start, w.Events(), w.Close
 }
 
-// ConfigureCA implements engineapi.Control.
-func (c control) ConfigureCA(ctx context.Context, cl *cluster.Cluster, want swarm.CAConfig) (*cluster.Cluster, error) {
-	return c.lm.manager.ConfigureCA(ctx, cl, want)
-}
-
 // IDs implements engineapi.Control.
 func (c control) IDs() cluster.IDs { return c.m.node.ids }
 
 // Members implements engineapi.Control.
 func (c control) Members() []protocol.Member { return c.lm.store.Members() }
 
-// Reachability implements engineapi.Control.
-func (c control) Reachability(nodeID string) swarm.Reachability {
-	return c.lm.manager.Reachability(nodeID)
-}
-
 // RollCall implements engineapi.Control.
 func (c control) RollCall(ctx context.Context) error { return c.lm.store.RollCall(ctx) }
 
-// TaskLogs implements engineapi.Control.
-func (c control) TaskLogs(
-	ctx context.Context, nodeID string, req protocol.LogRequest, each func(protocol.LogMessage) error,
-) error {
-	return c.lm.manager.TaskLogs(ctx, nodeID, req, each)
+// LogIndexes implements engineapi.FrameSource.
+func (c control) LogIndexes(ctx context.Context) (map[uint64]uint64, error) {
+	return c.lm.store.LogIndexes(ctx)
 }
 
-// Dial implements engineapi.Control.
-func (c control) Dial(ctx context.Context, nodeID string) (net.Conn, error) {
-	return c.lm.manager.Dial(ctx, nodeID)
-}
-
-// Decisions implements engineapi.Control.
-func (c control) Decisions(taskID string) []orchestrator.Decision {
-	return c.lm.manager.Decisions(taskID)
-}
+// Images implements engineapi.ImageSource.
+func (c control) Images() *imagestore.Store { return c.lm.images }
 
 // Explain implements engineapi.Control. It returns what a scheduler would decide that has yet to schedule the task.
 func (c control) Explain(snap *cluster.Snapshot, t *cluster.Task) scheduler.Decision {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/node/doctor"
@@ -62,4 +63,19 @@ func (c control) FailingDomains(ctx context.Context) (texts []string) {
 		texts = append(texts, f.Says+"\n  "+f.Cure)
 	}
 	return texts
+}
+
+// CheckProxies implements engineapi.ProxyChecker.
+func (c control) CheckProxies(ctx context.Context) (all, takenPorts []api.ServiceWarning) {
+	d := c.Dispatcher()
+	if d == nil {
+		return nil, nil
+	}
+	for _, p := range d.CheckProxies(ctx) {
+		w := api.ServiceWarning{Nodes: []string{p.Hostname}, Message: p.Text}
+		if all = append(all, w); p.PortTaken {
+			takenPorts = append(takenPorts, w)
+		}
+	}
+	return all, takenPorts
 }

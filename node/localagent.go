@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/api/types/system"
 
 	"github.com/miniswarm/miniswarm/agent"
 	"github.com/miniswarm/miniswarm/agent/docker"
@@ -20,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/names"
 	"github.com/miniswarm/miniswarm/internal/https/proxyhost"
+	"github.com/miniswarm/miniswarm/internal/load/meter"
 	"github.com/miniswarm/miniswarm/internal/stream/handshakequeue"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -202,4 +204,11 @@ func (m *membership) cleanUp(ctx context.Context) error {
 		errs = append(errs, m.mesh.Remove(ctx))
 	}
 	return errors.Join(errs...)
+}
+
+// measureUsage makes an agent measure this machine.
+func measureUsage(cfg *agent.Config) {
+	m := meter.New("", cfg.StateDir)
+	cfg.Meter = m
+	cfg.CPULimit = func(info system.Info) float64 { return m.Survey(doctor.EngineDirs(info)) }
 }

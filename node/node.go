@@ -151,7 +151,7 @@ func New(cfg Config) (*Node, error) {
 	n.instance = n.ids.Next()
 	n.metrics = metrics.New(n.metricsView)
 	n.pages = n.statusPages()
-	n.api, err = engineapi.New(engineapi.Config{
+	n.api, err = engineapi.NewServer(engineapi.Config{
 		Local:   n,
 		Engine:  cfg.Engine,
 		Logger:  cfg.Logger,
@@ -159,7 +159,7 @@ func New(cfg Config) (*Node, error) {
 		About:   n.pages,
 
 		ResolvConfDir: filepath.Join(cfg.StateDir, statedir.AgentDir, "dns"),
-	})
+	}, n.activeManager)
 	if err != nil {
 		return nil, fmt.Errorf("the daemon cannot start: %w", err)
 	}

@@ -78,6 +78,8 @@ type Runtime struct {
 	Files    *Files
 	// Project is nil if tasks with a project's files are rejected.
 	Project ProjectMounts
+	// Edits is nil if volumes keep the files that they were filled with.
+	Edits ProjectEdits
 	// Socket is the daemon's socket. It may be nil.
 	Socket *DaemonSocket
 	// Offline skips pulls of images that the node has (DOCKER_SERVICE_PREFER_OFFLINE_IMAGE).

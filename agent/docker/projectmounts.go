@@ -33,21 +33,20 @@ func (c *Controller) provideProjectMounts(ctx context.Context, want *Container) 
 	return c.rt.Project.Provide(ctx, c.task.ID, want.Host.Mounts, adapt)
 }
 
-// editBringer is a [ProjectMounts] that brings the edits of a project's folders to the volumes that were made of them.
-type editBringer interface {
+// ProjectEdits brings the edits of a project's folders to the volumes that were made of them.
+type ProjectEdits interface {
 	BringEdits(ctx context.Context, mounts []mount.Mount, adapt func(string, fs.FileInfo) error) error
 }
 
 // BringEdits gives a task's volumes the version of the project's folders that its spec names. If that fails, the task
 // runs with what they have, and the deployment warns.
 func BringEdits(ctx context.Context, rt *Runtime, t *cluster.Task) {
-	project, ok := rt.Project.(editBringer)
-	if c := t.Spec.ContainerSpec; !ok || c == nil || !slices.ContainsFunc(c.Mounts, cluster.IsProjectMount) {
+	if c := t.Spec.ContainerSpec; rt.Edits == nil || c == nil || !slices.ContainsFunc(c.Mounts, cluster.IsProjectMount) {
 		return
 	}
 	adapt, err := fileAdapter(ctx, rt)
 	if err == nil {
-		err = project.BringEdits(ctx, t.Spec.ContainerSpec.Mounts, adapt)
+		err = rt.Edits.BringEdits(ctx, t.Spec.ContainerSpec.Mounts, adapt)
 	}
 	if err != nil && ctx.Err() == nil {
 		rt.Logger.Warn("folder's edit is not deployed", "service", t.ServiceAnnotations.Name, "err", err,

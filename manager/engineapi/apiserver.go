@@ -33,6 +33,7 @@ type Config struct {
 // Server answers requests of the Engine API. Its handlers may be used concurrently.
 type Server struct {
 	cfg          Config
+	manager      func() (Manager, error)
 	engine       *localengine.Engine
 	events       *eventHub
 	swarm        *http.ServeMux
@@ -43,8 +44,9 @@ type Server struct {
 	resolvConfs  resolvConfs
 }
 
-// New returns a Server. It does not connect to anything yet.
-func New(cfg Config) (*Server, error) {
+// NewServer returns a Server. It does not connect to anything yet. manager returns this machine's manager, or the error
+// of [Local.Control].
+func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
 	if cfg.Local == nil || cfg.Logger == nil {
 		return nil, errors.New("engineapi.Config needs Local and Logger; this is a bug in miniswarm, please report it")
 	}
@@ -54,11 +56,12 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{
 		cfg:         cfg,
+		manager:     manager,
 		engine:      e,
 		events:      newEventHub(),
 		swarm:       http.NewServeMux(),
 		socket:      http.NewServeMux(),
-		forwarder:   &forwarder{local: cfg.Local, logger: cfg.Logger},
+		forwarder:   &forwarder{local: cfg.Local, manager: manager, logger: cfg.Logger},
 		simulations: make(simulationLimiter, 1),
 		resolvConfs: resolvConfs{dir: cfg.ResolvConfDir, engine: e},
 	}

@@ -31,7 +31,7 @@ const (
 
 // checkBindSources returns the sources of bind mounts that are missing on nodes that may run their services.
 func (s *Server) checkBindSources(
-	ctx context.Context, c Control, snap *cluster.Snapshot, services []swarm.ServiceSpec,
+	ctx context.Context, c Manager, snap *cluster.Snapshot, services []swarm.ServiceSpec,
 ) (problems []api.Problem) {
 	missing := make(map[*cluster.Node]map[string]bool) // by path
 	nodes := make([][]*cluster.Node, len(services))
@@ -146,7 +146,7 @@ func meetsConstraints(n *cluster.Node, texts []string) bool {
 }
 
 // missingPaths asks a node which of the paths it lacks.
-func (s *Server) missingPaths(ctx context.Context, c Control, nodeID string, paths []string) ([]string, error) {
+func (s *Server) missingPaths(ctx context.Context, c Manager, nodeID string, paths []string) ([]string, error) {
 	return postToNode[[]string](ctx, s.nodeProxy(c, nodeID, "").Transport, "/missing-paths", paths)
 }
 

@@ -21,7 +21,7 @@ import (
 )
 
 // checkObjects answers with the problems of all objects of a deployment. It stores nothing.
-func (s *Server) checkObjects(c Control, w http.ResponseWriter, r *http.Request, req api.CheckRequest) error {
+func (s *Server) checkObjects(c Manager, w http.ResponseWriter, r *http.Request, req api.CheckRequest) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err

@@ -26,7 +26,7 @@ var (
 	errNoCluster = apierror.Unavailable("the cluster is being created; try again")
 )
 
-func inspectSwarm(c Control, w http.ResponseWriter, r *http.Request) error {
+func inspectSwarm(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func clientCluster(cl *cluster.Cluster) swarm.ClusterInfo {
 }
 
 // unlockKey answers with the unlock key. While autolock is off the key is empty, as in Docker.
-func unlockKey(c Control, w http.ResponseWriter, r *http.Request) error {
+func unlockKey(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func unlockKey(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, answer)
 }
 
-func (s *Server) updateSwarm(c Control, w http.ResponseWriter, r *http.Request, spec swarm.Spec) error {
+func (s *Server) updateSwarm(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.Spec) error {
 	version, err := httpapi.Version(r, "swarm")
 	if err != nil {
 		return err
@@ -140,7 +140,7 @@ func validateSettings(spec swarm.Spec) error {
 }
 
 // configureCA returns the cluster with the root CA that want asks for. The cluster must have the given version.
-func configureCA(ctx context.Context, c Control, version uint64, want swarm.CAConfig) (*cluster.Cluster, error) {
+func configureCA(ctx context.Context, c Manager, version uint64, want swarm.CAConfig) (*cluster.Cluster, error) {
 	snap, err := c.Read(ctx)
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 // maxConfig is Swarm's limit. The data must be smaller.
 const maxConfig = 1024000
 
-func listConfigs(c Control, w http.ResponseWriter, r *http.Request) error {
+func listConfigs(c Manager, w http.ResponseWriter, r *http.Request) error {
 	args, err := readFilters(r, "name", "id", "label")
 	if err != nil {
 		return err
@@ -33,7 +33,7 @@ func listConfigs(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, out)
 }
 
-func createConfig(c Control, w http.ResponseWriter, r *http.Request, spec swarm.ConfigSpec) error {
+func createConfig(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.ConfigSpec) error {
 	if err := validateConfig(r, spec); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func validateConfig(r *http.Request, spec swarm.ConfigSpec) error {
 	return nil
 }
 
-func updateConfig(c Control, w http.ResponseWriter, r *http.Request, spec swarm.ConfigSpec) error {
+func updateConfig(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.ConfigSpec) error {
 	return updateLabels(c, w, r, cluster.KindConfig, func(o *cluster.Config) (cluster.Object, error) {
 		next := *o
 		next.Spec.Labels = spec.Labels
@@ -60,6 +60,6 @@ func updateConfig(c Control, w http.ResponseWriter, r *http.Request, spec swarm.
 	})
 }
 
-func removeConfig(c Control, w http.ResponseWriter, r *http.Request) error {
+func removeConfig(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return removeSecretOrConfig(c, w, r, cluster.KindConfig)
 }

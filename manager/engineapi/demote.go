@@ -46,7 +46,7 @@ func retryQuorumErrors(ctx context.Context, update func() error) error {
 // checkDemotion refuses to demote a manager if the other managers would lose their quorum (swarm-semantics, 8.6).
 // Managers that are being demoted count as demoted, and managers that do not answer as lost. The error adds the numbers
 // to Swarm's text.
-func checkDemotion(ctx context.Context, c Control, snap *cluster.Snapshot, n *cluster.Node) error {
+func checkDemotion(ctx context.Context, c Manager, snap *cluster.Snapshot, n *cluster.Node) error {
 	others := 0
 	for o := range snap.Nodes() {
 		if o.ID != n.ID && o.Spec.Role == swarm.NodeRoleManager {

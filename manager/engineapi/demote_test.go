@@ -10,9 +10,9 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 )
 
-// group is a Control with a raft group.
+// group is a Manager with a raft group.
 type group struct {
-	Control
+	Manager
 	members []protocol.Member
 	dead    string // the letters of the unreachable nodes
 	heard   *bool  // set by RollCall, which finds the unreachable nodes

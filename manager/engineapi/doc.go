@@ -9,7 +9,7 @@
 //   - everything else, which is passed on to the local engine.
 //
 // [Server.Cluster] serves the endpoints of the cluster only, for requests that other managers forward to the leader.
-// [Server.Run] publishes the events of the cluster.
+// [Server.Run] publishes the events of the cluster. The endpoints reach the cluster through a [Manager].
 //
 // The leader answers the requests about the cluster; other managers forward them to the leader (leaderforward.go). On
 // other machines they fail with Docker's error. Clients notice a change of leader only as a delay: a request is retried

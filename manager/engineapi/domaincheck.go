@@ -15,22 +15,12 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// ProxyChecker is a [Control] that can ask the nodes about their proxies.
-type ProxyChecker interface {
-	// CheckProxies waits until every node serves the cluster's domains, or until ctx ends. Without domains, the nodes
-	// test whether ports 80 and 443 are free. It returns the problems, and among them those of taken ports.
-	CheckProxies(ctx context.Context) (all, takenPorts []api.ServiceWarning)
-	// FailingDomains says for which services the requests to their domains fail, and what to do.
-	FailingDomains(ctx context.Context) []string
-}
-
 // proxyCheckTimeout limits the wait for all nodes. A node that does not answer is no reason for a refusal.
 const proxyCheckTimeout = 2 * time.Second
 
 // checkProxyPorts refuses the first domain of a cluster while a program on a node has port 80 or 443.
-func checkProxyPorts(ctx context.Context, c Control, spec swarm.ServiceSpec) error {
-	checker, ok := unwrapped(c).(ProxyChecker)
-	if !ok || !cluster.HasDomain(spec.Labels) {
+func checkProxyPorts(ctx context.Context, c Manager, spec swarm.ServiceSpec) error {
+	if !cluster.HasDomain(spec.Labels) {
 		return nil
 	}
 	if snap, _, _ := c.Stale(); snap == nil || !specs.OpensProxyPorts(snap, spec.Labels) {
@@ -38,7 +28,7 @@ func checkProxyPorts(ctx context.Context, c Control, spec swarm.ServiceSpec) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, proxyCheckTimeout)
 	defer cancel()
-	_, taken := checker.CheckProxies(ctx)
+	_, taken := c.CheckProxies(ctx)
 	if len(taken) == 0 {
 		return nil
 	}
@@ -57,9 +47,9 @@ func checkProxyPorts(ctx context.Context, c Control, spec swarm.ServiceSpec) err
 }
 
 // proxyWarnings returns why nodes do not serve the domains of a service.
-func proxyWarnings(ctx context.Context, c Control, svc *cluster.Service) (warnings []api.ServiceWarning) {
-	if checker, ok := unwrapped(c).(ProxyChecker); ok && cluster.HasDomain(svc.Spec.Labels) {
-		warnings, _ = checker.CheckProxies(ctx)
+func proxyWarnings(ctx context.Context, c Manager, svc *cluster.Service) (warnings []api.ServiceWarning) {
+	if cluster.HasDomain(svc.Spec.Labels) {
+		warnings, _ = c.CheckProxies(ctx)
 	}
 	return warnings
 }

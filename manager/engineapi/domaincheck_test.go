@@ -16,7 +16,7 @@ import (
 
 // withTakenPort is a cluster in which a program has port 80 on two nodes.
 type withTakenPort struct {
-	Control
+	Manager
 	snap *cluster.Snapshot
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/https/certificates"
 )
 
-func listDomains(c Control, w http.ResponseWriter, r *http.Request) error {
+func listDomains(c Manager, w http.ResponseWriter, r *http.Request) error {
 	askNodes, err := httpapi.Bool(r, "ask-nodes")
 	if err != nil {
 		return err
@@ -27,12 +27,12 @@ func listDomains(c Control, w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	list := api.DomainList{Domains: certificates.List(snap, time.Now())}
-	if checker, ok := unwrapped(c).(ProxyChecker); ok && askNodes && len(list.Domains) > 0 {
+	if askNodes && len(list.Domains) > 0 {
 		ctx, cancel := context.WithTimeout(r.Context(), proxyCheckTimeout)
 		defer cancel()
 		var asking sync.WaitGroup
-		asking.Go(func() { list.Warnings = checker.FailingDomains(ctx) })
-		problems, _ := checker.CheckProxies(ctx)
+		asking.Go(func() { list.Warnings = c.FailingDomains(ctx) })
+		problems, _ := c.CheckProxies(ctx)
 		asking.Wait()
 		for _, p := range problems {
 			list.Warnings = append(list.Warnings, strings.Join(p.Nodes, ", ")+" does not serve the domains: "+p.Message)
@@ -41,7 +41,7 @@ func listDomains(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, list)
 }
 
-func showDomainCA(c Control, w http.ResponseWriter, r *http.Request) error {
+func showDomainCA(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err

@@ -47,7 +47,7 @@ const (
 
 // asDryRun replaces the usual answer to a timeout, which warns that the change may have been made.
 func asDryRun(e endpoint) endpoint {
-	return func(c Control, w http.ResponseWriter, r *http.Request) error {
+	return func(c Manager, w http.ResponseWriter, r *http.Request) error {
 		err := e(c, w, r)
 		if !errors.Is(err, context.DeadlineExceeded) {
 			return err
@@ -59,7 +59,7 @@ func asDryRun(e endpoint) endpoint {
 }
 
 // dryRun tells what a change of services would do. Nothing is stored.
-func (s *Server) dryRun(c Control, w http.ResponseWriter, r *http.Request, req dryrun.Request) error {
+func (s *Server) dryRun(c Manager, w http.ResponseWriter, r *http.Request, req dryrun.Request) error {
 	for i := range req.Services {
 		spec := &req.Services[i].Spec
 		if spec.Name == "" {
@@ -131,7 +131,7 @@ func answerDryRun[T any](w http.ResponseWriter, r *http.Request, run func(goOn f
 type simulationLimiter chan struct{}
 
 // run waits until no other simulation runs, and calls simulate with the state as it is then.
-func (l simulationLimiter) run(ctx context.Context, c Control, simulate func(*cluster.Snapshot) error) error {
+func (l simulationLimiter) run(ctx context.Context, c Manager, simulate func(*cluster.Snapshot) error) error {
 	select {
 	case l <- struct{}{}: // even if ctx has ended
 	default:
@@ -150,7 +150,7 @@ func (l simulationLimiter) run(ctx context.Context, c Control, simulate func(*cl
 }
 
 // dryRunNodes tells what a change of nodes would do. Nothing is stored.
-func (s *Server) dryRunNodes(c Control, w http.ResponseWriter, r *http.Request, req api.NodesRequest) error {
+func (s *Server) dryRunNodes(c Manager, w http.ResponseWriter, r *http.Request, req api.NodesRequest) error {
 	return s.simulations.run(r.Context(), c, func(snap *cluster.Snapshot) error {
 		sim, err := newDryRun(snap, 0)
 		if err != nil {
@@ -166,7 +166,7 @@ func (s *Server) dryRunNodes(c Control, w http.ResponseWriter, r *http.Request, 
 }
 
 // applyToNode makes the change in a world, and refuses what the real request would refuse.
-func applyToNode(ctx context.Context, c Control, w *simulate.World, p api.PlannedNode) error {
+func applyToNode(ctx context.Context, c Manager, w *simulate.World, p api.PlannedNode) error {
 	n, err := objects.Find[*cluster.Node](w.Snapshot(), cluster.KindNode, p.ID)
 	if err != nil {
 		return err

@@ -129,12 +129,12 @@ func TestDryRunEndsWithItsRequest(t *testing.T) {
 	ctx, leave := context.WithCancel(t.Context())
 	leave()
 	r := httptest.NewRequestWithContext(ctx, "POST", "/miniswarm/plan", nil)
-	if err := takesJSON(w.api.dryRun)(w.control, httptest.NewRecorder(), r); !errors.Is(err, context.Canceled) ||
+	if err := takesJSON(w.api.dryRun)(complete(w.control), httptest.NewRecorder(), r); !errors.Is(err, context.Canceled) ||
 		!strings.Contains(err.Error(), "after 1 step:") {
 		t.Errorf("it ended with %v", err)
 	}
 	r = httptest.NewRequestWithContext(ctx, "POST", "/miniswarm/plan/nodes", nil)
-	err := takesJSON(w.api.dryRunNodes)(w.control, httptest.NewRecorder(), r)
+	err := takesJSON(w.api.dryRunNodes)(complete(w.control), httptest.NewRecorder(), r)
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("the dry run of nodes ended with %v", err)
 	}

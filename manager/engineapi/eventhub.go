@@ -75,7 +75,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer indexing.Wait()
 	indexing.Go(func() { s.explainIndex.keep(ctx, s.cfg.Local) })
 	for {
-		if c, err := s.cfg.Local.Control(); err == nil {
+		if c, err := s.manager(); err == nil {
 			s.events.publishChanges(ctx, c)
 		}
 		if !retry.Sleep(ctx, watchRetry) {
@@ -85,7 +85,7 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 // publishChanges publishes the changes of the cluster until the watch ends.
-func (h *eventHub) publishChanges(ctx context.Context, c Control) {
+func (h *eventHub) publishChanges(ctx context.Context, c Manager) {
 	_, changes, stop := c.Watch()
 	defer stop()
 	for {

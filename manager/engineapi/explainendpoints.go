@@ -21,7 +21,7 @@ type (
 	NodeLack           = explain.NodeLack
 )
 
-func explainTask(c Control, w http.ResponseWriter, r *http.Request) error {
+func explainTask(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
@@ -33,7 +33,7 @@ func explainTask(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, explain.New(snap, c.Decisions, time.Now()).Task(t))
 }
 
-func (s *Server) explainService(c Control, w http.ResponseWriter, r *http.Request) error {
+func (s *Server) explainService(c Manager, w http.ResponseWriter, r *http.Request) error {
 	limit := explain.DefaultTasks
 	if raw := r.URL.Query().Get("limit"); raw != "" {
 		n, err := strconv.Atoi(raw)

@@ -163,7 +163,7 @@ func TestExplainReadsTheClusterOnce(t *testing.T) {
 		r := httptest.NewRequest("GET", fmt.Sprintf("/?limit=%d", limit), nil)
 		r.SetPathValue("id", "web")
 		return testing.AllocsPerRun(1, func() {
-			if err := w.api.explainService(w.control, httptest.NewRecorder(), r); err != nil {
+			if err := w.api.explainService(complete(w.control), httptest.NewRecorder(), r); err != nil {
 				t.Fatal(err)
 			}
 		})

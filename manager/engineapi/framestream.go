@@ -1,7 +1,6 @@
 package engineapi
 
 import (
-	"context"
 	"net/http"
 	"slices"
 	"time"
@@ -15,15 +14,6 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// FrameSource is a [Control] that can report what its orchestrator sees and decides.
-type FrameSource interface {
-	// Frames returns the frames of the leader, beginning with a full one. The channel is closed when the term ends and
-	// when its reader lags.
-	Frames(ctx context.Context, replayable bool) (<-chan simulate.Frame, error)
-	// LogIndexes returns how far the log of each manager is, by raft id.
-	LogIndexes(ctx context.Context) (map[uint64]uint64, error)
-}
-
 const (
 	// managersPoll is how often an idle stream looks whether the state of a manager has changed.
 	managersPoll = 500 * time.Millisecond
@@ -32,19 +22,12 @@ const (
 )
 
 // streamFrames answers with a recording that ends with the leader's term.
-func streamFrames(c Control, w http.ResponseWriter, r *http.Request) error {
-	if leader, ok := c.(leaderControl); ok {
-		c = leader.Control
-	}
-	source, ok := c.(FrameSource)
-	if !ok {
-		return notFoundPage(w, r)
-	}
+func streamFrames(c Manager, w http.ResponseWriter, r *http.Request) error {
 	replayable, err := httpapi.Bool(r, "replayable")
 	if err != nil || r.Method == http.MethodHead {
 		return err
 	}
-	frames, err := source.Frames(r.Context(), replayable)
+	frames, err := c.Frames(r.Context(), replayable)
 	if err != nil {
 		return err
 	}
@@ -55,6 +38,7 @@ func streamFrames(c Control, w http.ResponseWriter, r *http.Request) error {
 	var last simulate.Frame
 	for {
 		var f simulate.Frame
+		var ok bool
 		select {
 		case <-r.Context().Done():
 			return nil
@@ -70,7 +54,7 @@ func streamFrames(c Control, w http.ResponseWriter, r *http.Request) error {
 			}
 		}
 		if f.Managers = last.Managers; f.Full || len(frames) == 0 {
-			indexes, _ := source.LogIndexes(r.Context()) // after an error the indexes are unknown, and the stream ends soon
+			indexes, _ := c.LogIndexes(r.Context()) // after an error the indexes are unknown, and the stream ends soon
 			f.Managers = managerStates(c, f.Snapshot, indexes)
 		}
 		if !f.Full && f.Pass == nil && slices.Equal(f.Managers, last.Managers) {
@@ -87,7 +71,7 @@ func streamFrames(c Control, w http.ResponseWriter, r *http.Request) error {
 	}
 }
 
-func managerStates(c Control, snap *cluster.Snapshot, indexes map[uint64]uint64) (all []simulate.Manager) {
+func managerStates(c Manager, snap *cluster.Snapshot, indexes map[uint64]uint64) (all []simulate.Manager) {
 	_, leader, _ := c.Leader()
 	for _, m := range c.Members() {
 		all = append(all, simulate.Manager{

@@ -29,7 +29,7 @@ const (
 
 // checkImage answers GET /miniswarm/images/check: 422 if the image is known to be missing, otherwise 204. With
 // on-all-nodes=true, it answers 204 only if every node that is up has the image.
-func (s *Server) checkImage(c Control, w http.ResponseWriter, r *http.Request) error {
+func (s *Server) checkImage(c Manager, w http.ResponseWriter, r *http.Request) error {
 	image := r.URL.Query().Get("image")
 	if image == "" {
 		return apierror.BadRequest("the parameter image is missing")
@@ -49,7 +49,7 @@ func (s *Server) checkImage(c Control, w http.ResponseWriter, r *http.Request) e
 
 // serviceBeforeUpdate returns the service that an update is about, nil if there is none. The update itself then
 // reports the error.
-func serviceBeforeUpdate(c Control, ref string) *cluster.Service {
+func serviceBeforeUpdate(c Manager, ref string) *cluster.Service {
 	snap, _, _ := c.Stale() // the leader has every service that a client can know of
 	svc, _ := objects.Find[*cluster.Service](snap, cluster.KindService, ref)
 	return svc
@@ -58,7 +58,7 @@ func serviceBeforeUpdate(c Control, ref string) *cluster.Service {
 // checkNewImage refuses to update a service to an image that no node can get. old is nil for a new service, which is
 // refused only if it has a schedule: other services show the fault at once, by their tasks.
 func (s *Server) checkNewImage(
-	ctx context.Context, c Control, old *cluster.Service, spec swarm.ServiceSpec, auth string,
+	ctx context.Context, c Manager, old *cluster.Service, spec swarm.ServiceSpec, auth string,
 ) error {
 	if old == nil && spec.Labels[cluster.LabelSchedule] != "" {
 		return s.refuseMissingImage(ctx, c, imageOf(spec), auth)
@@ -77,7 +77,7 @@ func imageOf(spec swarm.ServiceSpec) string {
 }
 
 // refuseMissingImage returns an error if the registry and all nodes say that they do not have the image.
-func (s *Server) refuseMissingImage(ctx context.Context, c Control, image, auth string) error {
+func (s *Server) refuseMissingImage(ctx context.Context, c Manager, image, auth string) error {
 	tagged, ok := unpinned(image)
 	if !ok {
 		return nil // the client got the digest from the registry, and registries limit their requests
@@ -113,7 +113,7 @@ var imageIsThere, imageIsMissing = imageAnswer{}, imageAnswer{Missing: true}
 
 // allNodesSay reports whether every node that is up gives that answer. People also build images on a node or load them
 // there.
-func (s *Server) allNodesSay(ctx context.Context, c Control, image string, want imageAnswer) bool {
+func (s *Server) allNodesSay(ctx context.Context, c Manager, image string, want imageAnswer) bool {
 	snap, _, _ := c.Stale()
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(imageQueries)

@@ -16,17 +16,17 @@ import (
 
 // imageVolumes returns the endpoint api.ImageVolumes. It asks the nodes through proxy, until each image is known.
 func imageVolumes(
-	proxy func(c Control, nodeID, operation string) *httputil.ReverseProxy,
-) func(Control, http.ResponseWriter, *http.Request, []string) error {
-	return func(c Control, w http.ResponseWriter, r *http.Request, images []string) error {
+	proxy func(c Manager, nodeID, operation string) *httputil.ReverseProxy,
+) func(Manager, http.ResponseWriter, *http.Request, []string) error {
+	return func(c Manager, w http.ResponseWriter, r *http.Request, images []string) error {
 		snap, _, _ := c.Stale() // the leader has every push that a client can know of
 		ctx, cancel := context.WithTimeout(r.Context(), imageCheckTimeout)
 		defer cancel()
 		var mu sync.Mutex
 		known := make(map[string][]string) // guarded by mu
 		for _, ref := range images {
-			if img, _ := keptimages.Find(snap, ref); img != nil && imageStoreOf(c) != nil {
-				if paths, err := imageStoreOf(c).Volumes(ctx, img); err == nil {
+			if img, _ := keptimages.Find(snap, ref); img != nil && c.Images() != nil {
+				if paths, err := c.Images().Volumes(ctx, img); err == nil {
 					known[ref] = paths
 				}
 			}

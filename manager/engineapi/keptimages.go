@@ -20,27 +20,11 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
 )
 
-// ImageSource is a [Control] that keeps images.
-type ImageSource interface {
-	Images() *imagestore.Store
-}
-
 // imageEndpoint is an endpoint that uses this manager's image store, and returns its answer.
 type imageEndpoint func(*imagestore.Store, *http.Request) (any, error)
 
-// imageStoreOf returns nil if the manager keeps no images.
-func imageStoreOf(c Control) *imagestore.Store {
-	if leader, ok := c.(leaderControl); ok {
-		c = leader.Control
-	}
-	if source, ok := c.(ImageSource); ok {
-		return source.Images()
-	}
-	return nil
-}
-
-func (e imageEndpoint) serve(c Control, w http.ResponseWriter, r *http.Request) error {
-	store := imageStoreOf(c)
+func (e imageEndpoint) serve(c Manager, w http.ResponseWriter, r *http.Request) error {
+	store := c.Images()
 	if store == nil {
 		return apierror.Unavailable("this manager keeps no images")
 	}
@@ -58,7 +42,7 @@ func addImageRoutes(f *forwarder, socket *http.ServeMux, handleBoth func(api.Rou
 		api.UploadBlob:   imageEndpoint(uploadBlob).serve,
 	} {
 		socket.Handle(string(route), handler(func(w http.ResponseWriter, r *http.Request) error {
-			c, err := f.local.Control()
+			c, err := f.manager()
 			if err != nil {
 				return err
 			}
@@ -70,7 +54,7 @@ func addImageRoutes(f *forwarder, socket *http.ServeMux, handleBoth func(api.Rou
 	handleBoth(api.RemoveImage, f.onLeader(imageEndpoint(removeImage).serve))
 }
 
-func missingBlobs(c Control, w http.ResponseWriter, r *http.Request, req api.Blobs) error {
+func missingBlobs(c Manager, w http.ResponseWriter, r *http.Request, req api.Blobs) error {
 	if _, err := readSoon(r.Context(), c); err != nil { // without a leader the upload would be in vain
 		return err
 	}
@@ -80,10 +64,10 @@ func missingBlobs(c Control, w http.ResponseWriter, r *http.Request, req api.Blo
 	}).serve(c, w, r)
 }
 
-func readSoon(ctx context.Context, c Control) (*cluster.Snapshot, error) {
+func readSoon(ctx context.Context, c Manager) (*cluster.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
-	return leaderControl{Control: c}.Read(ctx)
+	return leaderControl{Manager: c}.Read(ctx)
 }
 
 func uploadBlob(s *imagestore.Store, r *http.Request) (any, error) {
@@ -104,13 +88,13 @@ func uploadBlob(s *imagestore.Store, r *http.Request) (any, error) {
 	return struct{}{}, s.Upload(r.PathValue("id"), cluster.Blob{Digest: r.PathValue("digest"), Size: size}, content)
 }
 
-func commitImage(c Control, w http.ResponseWriter, r *http.Request, req api.CommitRequest) error {
+func commitImage(c Manager, w http.ResponseWriter, r *http.Request, req api.CommitRequest) error {
 	return imageEndpoint(func(s *imagestore.Store, r *http.Request) (any, error) {
 		return s.Commit(r.Context(), r.PathValue("id"), req)
 	}).serve(c, w, r)
 }
 
-func listImages(c Control, w http.ResponseWriter, r *http.Request) error {
+func listImages(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
@@ -123,7 +107,7 @@ func removeImage(s *imagestore.Store, r *http.Request) (any, error) {
 }
 
 // pinKeptImage is [keptimages.Pin] on the leader, which has every push that a client can know of.
-func pinKeptImage(c Control, spec *swarm.ServiceSpec, old *cluster.Service) (warnings []string, err error) {
+func pinKeptImage(c Manager, spec *swarm.ServiceSpec, old *cluster.Service) (warnings []string, err error) {
 	snap, _, _ := c.Stale()
 	warnings = keptimages.Notes(snap, spec, old)
 	return warnings, keptimages.Pin(snap, spec, old)
@@ -133,7 +117,7 @@ func pinKeptImage(c Control, spec *swarm.ServiceSpec, old *cluster.Service) (war
 // engine. Docker's commands ask it for the digest before they create or update a service.
 func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) error {
 	ref := strings.TrimSuffix(strings.TrimPrefix(r.URL.Path, "/distribution/"), "/json")
-	img, err := findKeptImage(r.Context(), s.cfg.Local, ref)
+	img, err := findKeptImage(r.Context(), s.manager, ref)
 	if err != nil {
 		return err
 	}
@@ -151,8 +135,10 @@ func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) err
 }
 
 // findKeptImage returns nil and no error if the image's registry is to be asked.
-func findKeptImage(ctx context.Context, local Local, ref string) (img *cluster.Image, err error) {
-	c, err := local.Control()
+func findKeptImage(
+	ctx context.Context, manager func() (Manager, error), ref string,
+) (img *cluster.Image, err error) {
+	c, err := manager()
 	if err == nil {
 		// This manager may not have applied the last push yet, and would name the image before it.
 		var snap *cluster.Snapshot

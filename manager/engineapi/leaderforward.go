@@ -25,7 +25,7 @@ import (
 )
 
 // endpoint is an endpoint that runs on the leader.
-type endpoint func(c Control, w http.ResponseWriter, r *http.Request) error
+type endpoint func(c Manager, w http.ResponseWriter, r *http.Request) error
 
 const (
 	// managerTimeout is the time limit of requests to the managers, as in Docker.
@@ -58,9 +58,10 @@ var (
 
 // forwarder brings requests to the leader.
 type forwarder struct {
-	local  Local
-	logger *slog.Logger
-	stale  staleConnections
+	local   Local
+	manager func() (Manager, error)
+	logger  *slog.Logger
+	stale   staleConnections
 }
 
 // onLeader returns a handler that runs an endpoint on the leader: here, or by forwarding the request.
@@ -108,10 +109,10 @@ func (f *forwarder) leaderHandler(e endpoint, limit time.Duration) http.Handler 
 	})
 }
 
-// control returns Local.Control for a request. If this machine is not a manager, a forwarded request is misdirected:
+// control returns the manager for a request. If this machine is not a manager, a forwarded request is misdirected:
 // the manager that sent it looks for the leader again.
-func (f *forwarder) control(r *http.Request) (Control, error) {
-	c, err := f.local.Control()
+func (f *forwarder) control(r *http.Request) (Manager, error) {
+	c, err := f.manager()
 	if err != nil && r.Header.Get(headerForwarded) != "" {
 		return nil, errMisdirected
 	}
@@ -121,7 +122,7 @@ func (f *forwarder) control(r *http.Request) (Control, error) {
 // tryOnLeader runs the endpoint here or at the leader. After an error for which mayRetry is true, nothing has been
 // changed or answered.
 func (f *forwarder) tryOnLeader(
-	election context.Context, c Control, e endpoint, w http.ResponseWriter, r *http.Request,
+	election context.Context, c Manager, e endpoint, w http.ResponseWriter, r *http.Request,
 ) error {
 	self, id, addr, err := f.awaitLeader(election, c, r)
 	switch {
@@ -133,9 +134,9 @@ func (f *forwarder) tryOnLeader(
 	return f.forward(c, id, addr, w, r)
 }
 
-// leaderControl is the Control of a leader, which may lose the other managers during a request.
+// leaderControl is the Manager of a leader, which may lose the other managers during a request.
 type leaderControl struct {
-	Control
+	Manager
 	// release is the id of the release for which the request writes, or "".
 	release string
 }
@@ -145,7 +146,7 @@ func (c leaderControl) Update(ctx context.Context, fn func(*cluster.Snapshot) (*
 	if c.release != "" {
 		fn = releases.Fenced(c.release, fn)
 	}
-	return c.Control.Update(ctx, fn)
+	return c.Manager.Update(ctx, fn)
 }
 
 // Read waits for a majority of the managers. Without a leader it waits no longer than electionTimeout.
@@ -157,7 +158,7 @@ func (c leaderControl) Read(ctx context.Context) (*cluster.Snapshot, error) {
 			cancel(errNoLeader)
 		}
 	}).Stop()
-	snap, err := c.Control.Read(ctx)
+	snap, err := c.Manager.Read(ctx)
 	if err != nil && errors.Is(context.Cause(ctx), errNoLeader) {
 		return nil, errNoLeader
 	}
@@ -172,7 +173,7 @@ func mayRetry(err error) bool {
 // awaitLeader waits through an election, so that clients notice a change of leader only as a short delay. It returns an
 // error if this manager is demoted in the meantime.
 func (f *forwarder) awaitLeader(
-	election context.Context, c Control, r *http.Request,
+	election context.Context, c Manager, r *http.Request,
 ) (self bool, id, addr string, err error) {
 	for {
 		if self, id, addr := c.Leader(); self || addr != "" {
@@ -192,7 +193,7 @@ func (f *forwarder) awaitLeader(
 
 // forward sends a request to the leader and passes the answer on. A leader that is cut off may never answer: forward
 // cancels the request when another manager leads.
-func (f *forwarder) forward(c Control, id, addr string, w http.ResponseWriter, r *http.Request) error {
+func (f *forwarder) forward(c Manager, id, addr string, w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	var watcher sync.WaitGroup
 	watcher.Go(func() { watchLeader(ctx, c, id, cancel) })
@@ -227,7 +228,7 @@ func (f *forwarder) forward(c Control, id, addr string, w http.ResponseWriter, r
 }
 
 // watchLeader cancels a forwarded request when the manager with the node id no longer leads.
-func watchLeader(ctx context.Context, c Control, id string, cancel context.CancelCauseFunc) {
+func watchLeader(ctx context.Context, c Manager, id string, cancel context.CancelCauseFunc) {
 	tick := time.NewTicker(4 * leaderPoll)
 	defer tick.Stop()
 	lastLeader := time.Now()

@@ -40,7 +40,7 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	if err := httpapi.ReadJSON(withBody(r, body), &req); err != nil {
 		return err
 	}
-	_, notManager := s.cfg.Local.Control()
+	_, notManager := s.manager()
 	switch {
 	case notManager == nil && (req.Name == network.NetworkBridge || req.Name == network.NetworkHost):
 		return specs.NetworkExists(req.Name) // the cluster has a predefined network of that name
@@ -83,7 +83,7 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	return nil
 }
 
-func createNetwork(c Control, w http.ResponseWriter, r *http.Request) error {
+func createNetwork(c Manager, w http.ResponseWriter, r *http.Request) error {
 	var req network.CreateRequest
 	if err := httpapi.ReadJSON(r, &req); err != nil {
 		return err
@@ -121,7 +121,7 @@ func (s *Server) removeAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	var n network.Inspect
 	err := s.engine.Get(r.Context(), "/networks/"+url.PathEscape(ref), nil, &n)
 	if name := n.Labels[localengine.LabelNetworkName]; err == nil && name != "" {
-		if _, err := s.cfg.Local.Control(); err != nil {
+		if _, err := s.manager(); err != nil {
 			return err
 		}
 		return apierror.New(http.StatusForbidden,
@@ -131,7 +131,7 @@ func (s *Server) removeAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	return s.engine.Pass(w, r)
 }
 
-func removeNetwork(c Control, w http.ResponseWriter, r *http.Request) error {
+func removeNetwork(c Manager, w http.ResponseWriter, r *http.Request) error {
 	txn := func(snap *cluster.Snapshot, n *cluster.Network) (*cluster.Txn, error) {
 		if err := checkNetworkUnused(snap, n); err != nil {
 			return nil, err

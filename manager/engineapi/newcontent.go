@@ -18,7 +18,7 @@ import (
 
 // setContent returns the endpoint that gives a secret or config new content.
 func setContent(k cluster.Kind) endpoint {
-	return takesJSON(func(c Control, w http.ResponseWriter, r *http.Request, req api.ContentRequest) error {
+	return takesJSON(func(c Manager, w http.ResponseWriter, r *http.Request, req api.ContentRequest) error {
 		var answer api.ContentAnswer
 		_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 			old, next, err := versionFor(snap, k, r, req)

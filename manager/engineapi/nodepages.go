@@ -32,7 +32,7 @@ func (s *Server) addNodePages() {
 	}
 	s.socket.Handle(string(api.Doctor), http.StripPrefix(api.Prefix, s.cfg.About))
 	s.socket.Handle(string(api.DoctorNetwork), http.StripPrefix(api.Prefix, s.cfg.About))
-	clusterDoctor := func(_ Control, w http.ResponseWriter, r *http.Request) error {
+	clusterDoctor := func(_ Manager, w http.ResponseWriter, r *http.Request) error {
 		http.StripPrefix(api.Prefix, s.cfg.About).ServeHTTP(w, r)
 		return nil
 	}
@@ -55,7 +55,7 @@ func (s *Server) nodePage(w http.ResponseWriter, r *http.Request) error {
 
 // remotePage shows a page of another node. The leader reaches the node through a stream that the node opens, because
 // workers have no open port.
-func (s *Server) remotePage(c Control, w http.ResponseWriter, r *http.Request) error {
+func (s *Server) remotePage(c Manager, w http.ResponseWriter, r *http.Request) error {
 	page := r.PathValue("page")
 	if !nodePages[page] {
 		return notFoundPage(w, r)
@@ -82,7 +82,7 @@ func (s *Server) remotePage(c Control, w http.ResponseWriter, r *http.Request) e
 
 // nodeProxy returns a proxy to a node's agent, without Rewrite. Errors begin with operation. Each request has a stream
 // of its own: there are few, and no stream outlives its request.
-func (s *Server) nodeProxy(c Control, nodeID, operation string) *httputil.ReverseProxy {
+func (s *Server) nodeProxy(c Manager, nodeID, operation string) *httputil.ReverseProxy {
 	return &httputil.ReverseProxy{
 		Transport: &http.Transport{
 			DisableKeepAlives:  true,

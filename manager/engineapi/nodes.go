@@ -21,7 +21,7 @@ import (
 )
 
 // clientNode returns a node as clients see it. A manager's status comes from the raft group.
-func clientNode(c Control, n *cluster.Node) swarm.Node {
+func clientNode(c Manager, n *cluster.Node) swarm.Node {
 	out := n.Node
 	out.Status.State = n.State()
 	out.Description = cluster.WithWireGuard(hostrange.With(out.Description, nil), cluster.WireGuard{})
@@ -45,7 +45,7 @@ func clientNode(c Control, n *cluster.Node) swarm.Node {
 	return out
 }
 
-func listNodes(c Control, w http.ResponseWriter, r *http.Request) error {
+func listNodes(c Manager, w http.ResponseWriter, r *http.Request) error {
 	args, err := readFilters(r, "name", "id", "label", "node.label", "role", "membership")
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func listNodes(c Control, w http.ResponseWriter, r *http.Request) error {
 }
 
 // listResources answers with what is reserved and free on each node.
-func listResources(c Control, w http.ResponseWriter, r *http.Request) error {
+func listResources(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func matchesNode(args filters.Args, n *cluster.Node) bool {
 		matchesWord(args, "membership", "accepted")
 }
 
-func inspectNode(c Control, w http.ResponseWriter, r *http.Request) error {
+func inspectNode(c Manager, w http.ResponseWriter, r *http.Request) error {
 	_, n, err := readObject[*cluster.Node](r.Context(), c, cluster.KindNode, r.PathValue("id"))
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func inspectNode(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, clientNode(c, n))
 }
 
-func updateNode(c Control, w http.ResponseWriter, r *http.Request, spec swarm.NodeSpec) error {
+func updateNode(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.NodeSpec) error {
 	version, err := httpapi.Version(r, "node")
 	if err != nil {
 		return err
@@ -155,7 +155,7 @@ func validateNode(spec swarm.NodeSpec) error {
 	return nil
 }
 
-func removeNode(c Control, w http.ResponseWriter, r *http.Request) error {
+func removeNode(c Manager, w http.ResponseWriter, r *http.Request) error {
 	force := httpapi.Flag(r, "force")
 	now := time.Now()
 	txn := func(snap *cluster.Snapshot, n *cluster.Node) (*cluster.Txn, error) {
@@ -168,7 +168,7 @@ func removeNode(c Control, w http.ResponseWriter, r *http.Request) error {
 }
 
 // checkRemoval refuses to remove a manager, and without force a node that is ready.
-func checkRemoval(c Control, n *cluster.Node, force bool) error {
+func checkRemoval(c Manager, n *cluster.Node, force bool) error {
 	if n.Spec.Role == swarm.NodeRoleManager && isMember(c, n.ID) {
 		return apierror.NodeIsManager.Mark(
 			httpapi.FailedPreconditionf("node %s is a cluster manager and is a member of "+
@@ -181,7 +181,7 @@ func checkRemoval(c Control, n *cluster.Node, force bool) error {
 }
 
 // isMember reports whether a node is a member of the raft group.
-func isMember(c Control, nodeID string) bool {
+func isMember(c Manager, nodeID string) bool {
 	return slices.ContainsFunc(c.Members(), func(m protocol.Member) bool { return m.NodeID == nodeID })
 }
 

@@ -21,7 +21,7 @@ import (
 const seedCheckTimeout = 15 * time.Second
 
 // nodeSources answers which nodes have some paths and volumes.
-func (s *Server) nodeSources(c Control, w http.ResponseWriter, r *http.Request, req api.SourcesRequest) error {
+func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, req api.SourcesRequest) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 )
 
 // nodeWarnings tells which replicas a change of a node would part from their volumes. Nothing is stored.
-func nodeWarnings(c Control, w http.ResponseWriter, r *http.Request, req api.PlannedNode) error {
+func nodeWarnings(c Manager, w http.ResponseWriter, r *http.Request, req api.PlannedNode) error {
 	snap, n, err := readObject[*cluster.Node](r.Context(), c, cluster.KindNode, req.ID)
 	if err != nil {
 		return err

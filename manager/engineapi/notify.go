@@ -11,7 +11,7 @@ import (
 )
 
 // setNotify sets or removes the URL to which failures are reported.
-func setNotify(c Control, w http.ResponseWriter, r *http.Request, req api.NotifyRequest) (err error) {
+func setNotify(c Manager, w http.ResponseWriter, r *http.Request, req api.NotifyRequest) (err error) {
 	if req.URL != "" {
 		if req.URL, err = notify.CleanURL(req.URL); err != nil {
 			return apierror.InvalidSetting.Mark(apierror.BadRequest("%v", err))
@@ -37,7 +37,7 @@ func setNotify(c Control, w http.ResponseWriter, r *http.Request, req api.Notify
 }
 
 // testNotify sends a test message from the leader, which also sends the real ones.
-func testNotify(c Control, w http.ResponseWriter, r *http.Request) error {
+func testNotify(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 const movesPerTxn = 500
 
 // rebalance marks the tasks that are to move, unless it is a dry run. The orchestrator then moves them.
-func (s *Server) rebalance(c Control, w http.ResponseWriter, r *http.Request) error {
+func (s *Server) rebalance(c Manager, w http.ResponseWriter, r *http.Request) error {
 	dry, err := httpapi.Bool(r, "dry-run")
 	if err != nil {
 		return err
@@ -28,7 +28,7 @@ func (s *Server) rebalance(c Control, w http.ResponseWriter, r *http.Request) er
 	})
 }
 
-func startRebalance(c Control, w http.ResponseWriter, r *http.Request, snap *cluster.Snapshot, dry bool) error {
+func startRebalance(c Manager, w http.ResponseWriter, r *http.Request, snap *cluster.Snapshot, dry bool) error {
 	var services []*cluster.Service
 	for _, ref := range r.URL.Query()["service"] {
 		svc, err := objects.Find[*cluster.Service](snap, cluster.KindService, ref)

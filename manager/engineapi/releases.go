@@ -10,7 +10,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
 )
 
-func listStacks(c Control, w http.ResponseWriter, r *http.Request) error {
+func listStacks(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
@@ -24,7 +24,7 @@ func listStacks(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, out)
 }
 
-func stackHistory(c Control, w http.ResponseWriter, r *http.Request) error {
+func stackHistory(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func stackHistory(c Control, w http.ResponseWriter, r *http.Request) error {
 }
 
 // editStack commits what edit does to the stack that the request names, and answers with its result.
-func editStack[A any](c Control, w http.ResponseWriter, r *http.Request, edit func(*releases.Stack) (A, error)) error {
+func editStack[A any](c Manager, w http.ResponseWriter, r *http.Request, edit func(*releases.Stack) (A, error)) error {
 	var answer A
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (txn *cluster.Txn, err error) {
 		if err := snap.CheckFeature(cluster.FeatureReleases); err != nil {
@@ -55,19 +55,19 @@ func editStack[A any](c Control, w http.ResponseWriter, r *http.Request, edit fu
 	return reply(w, http.StatusOK, answer)
 }
 
-func beginRelease(c Control, w http.ResponseWriter, r *http.Request, req api.BeginRequest) error {
+func beginRelease(c Manager, w http.ResponseWriter, r *http.Request, req api.BeginRequest) error {
 	return editStack(c, w, r, func(s *releases.Stack) (api.Release, error) { return s.Begin(req, c.IDs()), nil })
 }
 
-func reportRelease(c Control, w http.ResponseWriter, r *http.Request, report api.ReleaseReport) error {
+func reportRelease(c Manager, w http.ResponseWriter, r *http.Request, report api.ReleaseReport) error {
 	return editStack(c, w, r, func(s *releases.Stack) (api.Release, error) {
 		return s.Report(r.PathValue("release"), report)
 	})
 }
 
-func (s *Server) rollBackStack(c Control, w http.ResponseWriter, r *http.Request, req api.RollbackRequest) error {
+func (s *Server) rollBackStack(c Manager, w http.ResponseWriter, r *http.Request, req api.RollbackRequest) error {
 	if req.DryRun {
-		return asDryRun(func(c Control, w http.ResponseWriter, r *http.Request) error {
+		return asDryRun(func(c Manager, w http.ResponseWriter, r *http.Request) error {
 			return s.simulations.run(r.Context(), c, func(snap *cluster.Snapshot) error {
 				return dryRunRollback(snap, c.IDs(), w, r, req)
 			})

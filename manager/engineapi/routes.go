@@ -147,8 +147,8 @@ func (s *Server) handleBoth(pattern api.Route, h http.Handler) {
 }
 
 // takesJSON returns an endpoint that decodes the request's JSON body and passes it to e.
-func takesJSON[T any](e func(Control, http.ResponseWriter, *http.Request, T) error) endpoint {
-	return func(c Control, w http.ResponseWriter, r *http.Request) error {
+func takesJSON[T any](e func(Manager, http.ResponseWriter, *http.Request, T) error) endpoint {
+	return func(c Manager, w http.ResponseWriter, r *http.Request) error {
 		var body T
 		if err := httpapi.ReadJSON(r, &body); err != nil {
 			return err
@@ -159,7 +159,7 @@ func takesJSON[T any](e func(Control, http.ResponseWriter, *http.Request, T) err
 
 // inspectAs returns an endpoint that answers with the view of the object that the path names.
 func inspectAs[T cluster.Object, V any](k cluster.Kind, view func(T) V) endpoint {
-	return func(c Control, w http.ResponseWriter, r *http.Request) error {
+	return func(c Manager, w http.ResponseWriter, r *http.Request) error {
 		_, o, err := readObject[T](r.Context(), c, k, r.PathValue("id"))
 		if err != nil {
 			return err
@@ -168,6 +168,6 @@ func inspectAs[T cluster.Object, V any](k cluster.Kind, view func(T) V) endpoint
 	}
 }
 
-func notFoundPage(http.ResponseWriter, *http.Request) error {
-	return apierror.NoSuchRoute.Mark(apierror.New(http.StatusNotFound, "page not found"))
-}
+var errNoSuchPage = apierror.NoSuchRoute.Mark(apierror.New(http.StatusNotFound, "page not found"))
+
+func notFoundPage(http.ResponseWriter, *http.Request) error { return errNoSuchPage }

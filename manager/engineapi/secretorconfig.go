@@ -39,7 +39,7 @@ func validateSecretOrConfig(r *http.Request, k cluster.Kind, name string, templa
 	return nil
 }
 
-func createSecretOrConfig(c Control, w http.ResponseWriter, r *http.Request, o cluster.Object) error {
+func createSecretOrConfig(c Manager, w http.ResponseWriter, r *http.Request, o cluster.Object) error {
 	_, err := c.Update(r.Context(), func(snap *cluster.Snapshot) (*cluster.Txn, error) {
 		for other := range snap.Objects(o.Kind()) {
 			if strings.EqualFold(other.ObjectName(), o.ObjectName()) {
@@ -57,7 +57,7 @@ func createSecretOrConfig(c Control, w http.ResponseWriter, r *http.Request, o c
 // updateLabels updates a secret or config. Only labels can change: change returns the object with the new labels, or an
 // error if the request changes something else.
 func updateLabels[T cluster.Object](
-	c Control, w http.ResponseWriter, r *http.Request, k cluster.Kind, change func(T) (cluster.Object, error),
+	c Manager, w http.ResponseWriter, r *http.Request, k cluster.Kind, change func(T) (cluster.Object, error),
 ) error {
 	version, err := strconv.ParseUint(r.URL.Query().Get("version"), 10, 64)
 	if err != nil { // Docker's text is shorter here than for other objects
@@ -86,7 +86,7 @@ func checkOnlyLabels(name, newName string, data, newData []byte) error {
 
 // removeSecretOrConfig removes a secret or config that no service uses, with all its versions. The id of an earlier
 // version removes only that.
-func removeSecretOrConfig(c Control, w http.ResponseWriter, r *http.Request, k cluster.Kind) error {
+func removeSecretOrConfig(c Manager, w http.ResponseWriter, r *http.Request, k cluster.Kind) error {
 	txn := func(snap *cluster.Snapshot, o cluster.Object) (*cluster.Txn, error) {
 		named := contentversions.Of(o)
 		if err := checkReference(o, r.PathValue("id")); err != nil && named.Replaced { // no list shows it

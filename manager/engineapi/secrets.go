@@ -13,7 +13,7 @@ import (
 // maxSecret is Swarm's limit. The data must be smaller.
 const maxSecret = 512000
 
-func listSecrets(c Control, w http.ResponseWriter, r *http.Request) error {
+func listSecrets(c Manager, w http.ResponseWriter, r *http.Request) error {
 	args, err := readFilters(r, "names", "name", "id", "label")
 	if err != nil {
 		return err
@@ -34,7 +34,7 @@ func listSecrets(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, out)
 }
 
-func createSecret(c Control, w http.ResponseWriter, r *http.Request, spec swarm.SecretSpec) error {
+func createSecret(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.SecretSpec) error {
 	if err := validateSecret(r, spec); err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func validateSecret(r *http.Request, spec swarm.SecretSpec) error {
 	return nil
 }
 
-func updateSecret(c Control, w http.ResponseWriter, r *http.Request, spec swarm.SecretSpec) error {
+func updateSecret(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.SecretSpec) error {
 	return updateLabels(c, w, r, cluster.KindSecret, func(o *cluster.Secret) (cluster.Object, error) {
 		next := *o
 		next.Spec.Labels = spec.Labels
@@ -67,6 +67,6 @@ func updateSecret(c Control, w http.ResponseWriter, r *http.Request, spec swarm.
 	})
 }
 
-func removeSecret(c Control, w http.ResponseWriter, r *http.Request) error {
+func removeSecret(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return removeSecretOrConfig(c, w, r, cluster.KindSecret)
 }

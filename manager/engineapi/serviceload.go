@@ -13,29 +13,21 @@ import (
 	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
-// AutoscaleSource is a [Control] that knows what the autoscaler does.
-type AutoscaleSource interface {
-	// Autoscaling returns the leader's latest decision about a service.
-	Autoscaling(serviceID string) (autoscale.Decision, bool)
-}
-
 // judge returns the verdict about a service. It locks the history only to copy the service's samples.
-func judge(c Control, snap *cluster.Snapshot, svc *cluster.Service) (usage.Verdict, error) {
+func judge(c Manager, snap *cluster.Snapshot, svc *cluster.Service) (usage.Verdict, error) {
 	var in verdict.Input
 	err := readUsage(c, func(h *usage.History) { in = verdict.Gather(h, snap, svc, time.Now()) })
 	return verdict.Of(in), err
 }
 
 // autoscaleState returns what the autoscaler does with a service, "" if the service has none.
-func autoscaleState(c Control, svc *cluster.Service) string {
+func autoscaleState(c Manager, svc *cluster.Service) string {
 	if !settings.ScalingPolicyOf(&svc.Spec).On() {
 		return ""
 	}
 	replicas := settings.Replicas(&svc.Spec)
-	if source, ok := unwrapped(c).(AutoscaleSource); ok {
-		if d, ok := source.Autoscaling(svc.ID); ok && d.Replicas == replicas {
-			return d.String()
-		}
+	if d, ok := c.Autoscaling(svc.ID); ok && d.Replicas == replicas {
+		return d.String()
 	}
 	reason := "the next decision comes within a second"
 	if self, _, _ := c.Leader(); !self { // a stale read

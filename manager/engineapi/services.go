@@ -25,7 +25,7 @@ import (
 
 const headerRegistryAuth = "X-Registry-Auth"
 
-func listServices(c Control, w http.ResponseWriter, r *http.Request) error {
+func listServices(c Manager, w http.ResponseWriter, r *http.Request) error {
 	args, err := readFilters(r, "name", "id", "label", "mode", "runtime")
 	if err != nil {
 		return err
@@ -86,7 +86,7 @@ func serviceStatus(snap *cluster.Snapshot, svc *cluster.Service) *swarm.ServiceS
 	return st
 }
 
-func inspectService(c Control, w http.ResponseWriter, r *http.Request) error {
+func inspectService(c Manager, w http.ResponseWriter, r *http.Request) error {
 	defaults, err := httpapi.Bool(r, "insertDefaults")
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func inspectService(c Control, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, shown)
 }
 
-func (s *Server) createService(c Control, w http.ResponseWriter, r *http.Request, spec swarm.ServiceSpec) error {
+func (s *Server) createService(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.ServiceSpec) error {
 	if spec.Name == "" {
 		spec.Name = randomName()
 	}
@@ -179,7 +179,7 @@ func specGuards(snap *cluster.Snapshot) []cluster.Guard {
 	return guards
 }
 
-func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request, spec swarm.ServiceSpec) error {
+func (s *Server) updateService(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.ServiceSpec) error {
 	version, err := httpapi.Version(r, "service")
 	if err != nil {
 		return err
@@ -285,7 +285,7 @@ func (s *Server) updateService(c Control, w http.ResponseWriter, r *http.Request
 	return reply(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: append(warnings, ofChange...)})
 }
 
-func removeService(c Control, w http.ResponseWriter, r *http.Request) error {
+func removeService(c Manager, w http.ResponseWriter, r *http.Request) error {
 	txn := func(_ *cluster.Snapshot, svc *cluster.Service) (*cluster.Txn, error) {
 		return &cluster.Txn{Time: time.Now(), Changes: []cluster.Change{cluster.RemoveSeen(svc)}}, nil
 	}

@@ -31,8 +31,8 @@ const (
 )
 
 // serviceWarnings returns the endpoint GET /miniswarm/services/{id}/warnings, which asks the nodes through proxy.
-func serviceWarnings(proxy func(c Control, nodeID, operation string) *httputil.ReverseProxy) endpoint {
-	return func(c Control, w http.ResponseWriter, r *http.Request) error {
+func serviceWarnings(proxy func(c Manager, nodeID, operation string) *httputil.ReverseProxy) endpoint {
+	return func(c Manager, w http.ResponseWriter, r *http.Request) error {
 		snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
 		if err != nil {
 			return err

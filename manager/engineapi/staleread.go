@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
 )
 
 // HeaderStale with the value "true" asks for the state of the manager that gets the request, without the leader. The
@@ -32,9 +33,9 @@ func wantsStale(r *http.Request) bool {
 	return false
 }
 
-// staleAnswer returns a Control that reads this manager's own state, and says in the answer's header how old the state
+// staleAnswer returns a Manager that reads this manager's own state, and says in the answer's header how old the state
 // may be.
-func staleAnswer(c Control, w http.ResponseWriter) Control {
+func staleAnswer(c Manager, w http.ResponseWriter) Manager {
 	snap, age, known := c.Stale()
 	text := "unknown"
 	if known {
@@ -46,17 +47,20 @@ func staleAnswer(c Control, w http.ResponseWriter) Control {
 
 // staleControl always reads the same snapshot.
 type staleControl struct {
-	Control
+	Manager
 	snap *cluster.Snapshot
 }
 
 // Read implements Control.
 func (c staleControl) Read(context.Context) (*cluster.Snapshot, error) { return c.snap, nil }
 
+// Carrier implements CarrierSource. Only the leader knows how far a transfer is.
+func (staleControl) Carrier() *volumetransfer.Carrier { return nil }
+
 // Reachability implements Control. Only the leader knows which managers are unreachable: the others hear from the
 // leader alone.
 func (c staleControl) Reachability(nodeID string) swarm.Reachability {
-	r := c.Control.Reachability(nodeID)
+	r := c.Manager.Reachability(nodeID)
 	if self, _, _ := c.Leader(); !self && r == swarm.ReachabilityUnreachable {
 		r = swarm.ReachabilityUnknown
 	}

@@ -50,7 +50,7 @@ func TestStaleReadsNeedNoLeader(t *testing.T) {
 
 // alone is a manager that has lost the others. leads is set while it still takes itself for the leader.
 type alone struct {
-	Control
+	Manager
 	leads bool
 }
 
@@ -76,7 +76,7 @@ func TestReadEndsWhenTheLeaderIsLost(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), managerTimeout)
 			defer cancel()
 			began := time.Now()
-			_, err := leaderControl{Control: alone{leads: tc.leads}}.Read(ctx)
+			_, err := leaderControl{Manager: alone{leads: tc.leads}}.Read(ctx)
 			if took := time.Since(began); took != tc.after || !errors.Is(err, tc.err) {
 				t.Errorf("leads %v: %v after %s, want %v after %s", tc.leads, err, took, tc.err, tc.after)
 			}

@@ -15,27 +15,9 @@ import (
 	"github.com/miniswarm/miniswarm/scheduler"
 )
 
-// UsageSource is a [Control] that knows what nodes and replicas use.
-type UsageSource interface {
-	// Usage calls read with the leader's history, which read must not keep. It returns false if this manager does not
-	// lead.
-	Usage(read func(*usage.History)) bool
-}
-
-// unwrapped returns the manager's own Control, which has the optional methods that a request's wrapper hides.
-func unwrapped(c Control) Control {
-	switch c := c.(type) {
-	case leaderControl:
-		return c.Control
-	case staleControl:
-		return c.Control
-	}
-	return c
-}
-
 // readUsage calls read with the leader's history.
-func readUsage(c Control, read func(*usage.History)) error {
-	if source, ok := unwrapped(c).(UsageSource); ok && source.Usage(read) {
+func readUsage(c Manager, read func(*usage.History)) error {
+	if c.Usage(read) {
 		return nil
 	}
 	cure := "try again when there is one"
@@ -46,7 +28,7 @@ func readUsage(c Control, read func(*usage.History)) error {
 }
 
 // showStats answers with what all nodes, and all or the named services, use now.
-func showStats(c Control, w http.ResponseWriter, r *http.Request) error {
+func showStats(c Manager, w http.ResponseWriter, r *http.Request) error {
 	replicas, err1 := httpapi.Bool(r, "replicas")
 	nodesOnly, err2 := httpapi.Bool(r, "nodes-only")
 	if err := cmp.Or(err1, err2); err != nil {
@@ -94,7 +76,7 @@ func showStats(c Control, w http.ResponseWriter, r *http.Request) error {
 func showSeries[S usage.Sample](
 	k cluster.Kind, points func(*usage.History, string, time.Time) []usage.Point[S],
 ) endpoint {
-	return func(c Control, w http.ResponseWriter, r *http.Request) error {
+	return func(c Manager, w http.ResponseWriter, r *http.Request) error {
 		since := usage.Retention
 		if text := r.URL.Query().Get("since"); text != "" {
 			var err error

@@ -45,7 +45,7 @@ func (s *Server) taskEngine(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-func (s *Server) taskEngineOnLeader(c Control, w http.ResponseWriter, r *http.Request) error {
+func (s *Server) taskEngineOnLeader(c Manager, w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), managerTimeout)
 	snap, err := c.Read(ctx)
 	cancel()

@@ -65,7 +65,7 @@ const maxRemoteLogs = 64
 // logs answers with the logs of one or more tasks. Each manager merges them itself, so that the stream continues when
 // the leader changes; only the lines come through the leader. Errors after the first byte are part of the stream.
 func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) error {
-	c, err := s.cfg.Local.Control()
+	c, err := s.manager()
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) err
 		return apierror.TaskWithoutLogs.Mark(
 			apierror.New(http.StatusInternalServerError, "logs only supported on container tasks"))
 	}
-	stream := func(c Control, w http.ResponseWriter, r *http.Request) error {
+	stream := func(c Manager, w http.ResponseWriter, r *http.Request) error {
 		s.streamLogs(c, w, r, q, spec.TTY && !q.Merged, subject)
 		return nil
 	}
@@ -100,7 +100,7 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) err
 }
 
 func (s *Server) streamLogs(
-	c Control, w http.ResponseWriter, r *http.Request, q logs.Query, tty bool, subject logs.Subject,
+	c Manager, w http.ResponseWriter, r *http.Request, q logs.Query, tty bool, subject logs.Subject,
 ) {
 	contentType := types.MediaTypeRawStream
 	if !tty && !versions.LessThan(apiversion.Of(r), "1.42") {
@@ -115,13 +115,13 @@ func (s *Server) streamLogs(
 	}
 	m := logManager{c, s.cfg.Local.Info().NodeID}
 	logs.NewStream(m, q, subject, logs.NewWriter(w, rc.Flush, q, tty)).Run(r.Context(), func() bool {
-		_, err := s.cfg.Local.Control()
+		_, err := s.manager()
 		return err == nil
 	})
 }
 
 // relayTaskLog sends a task's log to another manager.
-func relayTaskLog(c Control, w http.ResponseWriter, r *http.Request) error {
+func relayTaskLog(c Manager, w http.ResponseWriter, r *http.Request) error {
 	logs.Relay(c, w, r)
 	return nil
 }

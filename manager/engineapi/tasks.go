@@ -14,7 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 )
 
-func listTasks(c Control, w http.ResponseWriter, r *http.Request) error {
+func listTasks(c Manager, w http.ResponseWriter, r *http.Request) error {
 	args, err := readFilters(r, "name", "id", "label", "service", "node", "desired-state", "runtime", "_up-to-date")
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func findIDs(snap *cluster.Snapshot, k cluster.Kind, refs []string) (map[string]
 	return ids, nil
 }
 
-func inspectTask(c Control, w http.ResponseWriter, r *http.Request) error {
+func inspectTask(c Manager, w http.ResponseWriter, r *http.Request) error {
 	snap, err := c.Read(r.Context())
 	if err != nil {
 		return err

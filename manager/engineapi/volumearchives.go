@@ -6,10 +6,10 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumearchive"
 )
 
-func exportVolume(c Control, w http.ResponseWriter, r *http.Request) error {
+func exportVolume(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return volumearchive.Export(c, w, r)
 }
 
-func importVolume(c Control, w http.ResponseWriter, r *http.Request) error {
+func importVolume(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return volumearchive.Import(c, w, r)
 }

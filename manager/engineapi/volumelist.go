@@ -23,7 +23,7 @@ const (
 )
 
 // listVolumes answers with the volumes of all nodes.
-func listVolumes(c Control, w http.ResponseWriter, r *http.Request) error {
+func listVolumes(c Manager, w http.ResponseWriter, r *http.Request) error {
 	names, ask := r.URL.Query()["name"], r.URL.Query().Get("ask")
 	if ask != "" && ask != api.AskDisks && ask != api.AskSizes {
 		return apierror.BadRequest("invalid ask %q: use %s or %s", ask, api.AskDisks, api.AskSizes)
@@ -40,7 +40,7 @@ func listVolumes(c Control, w http.ResponseWriter, r *http.Request) error {
 }
 
 // removeVolume removes a volume, or copies of it. Deleting many files takes long, so there is no time limit.
-func removeVolume(c Control, w http.ResponseWriter, r *http.Request, req volumelist.RemoveRequest) error {
+func removeVolume(c Manager, w http.ResponseWriter, r *http.Request, req volumelist.RemoveRequest) error {
 	ctx := r.Context()
 	plan, err := planVolumeRemoval(ctx, c, r.PathValue("name"), req)
 	if err != nil {
@@ -60,7 +60,7 @@ func removeVolume(c Control, w http.ResponseWriter, r *http.Request, req volumel
 }
 
 func planVolumeRemoval(
-	ctx context.Context, c Control, name string, req volumelist.RemoveRequest,
+	ctx context.Context, c Manager, name string, req volumelist.RemoveRequest,
 ) (volumelist.RemoveAnswer, error) {
 	choose := func(ask bool) (volumelist.RemoveAnswer, error) {
 		ctx, cancel := context.WithTimeout(ctx, managerTimeout)
@@ -89,7 +89,7 @@ func planVolumeRemoval(
 }
 
 // removeVolumeEntry deletes the data of an entry if its node can be reached, and then what the cluster knows of it.
-func removeVolumeEntry(ctx context.Context, c Control, e volumelist.Entry) (err error) {
+func removeVolumeEntry(ctx context.Context, c Manager, e volumelist.Entry) (err error) {
 	switch nodes := (volumecopy.Client{Dial: c.Dial}); {
 	case e.Unreachable():
 	case e.State == volumelist.Spare:
@@ -123,7 +123,7 @@ func removeVolumeEntry(ctx context.Context, c Control, e volumelist.Entry) (err 
 }
 
 // awaitReportWithout waits until a node's stored report lacks a volume that the node has deleted.
-func awaitReportWithout(ctx context.Context, c Control, e volumelist.Entry) error {
+func awaitReportWithout(ctx context.Context, c Manager, e volumelist.Entry) error {
 	for {
 		snap, err := c.Read(ctx)
 		if err != nil {

@@ -9,9 +9,6 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
-// Images implements engineapi.ImageSource.
-func (c control) Images() *imagestore.Store { return c.lm.images }
-
 func openImages(m *membership, state imagestore.State) *imagestore.Store {
 	return imagestore.Open(imagestore.Config{
 		Dir: filepath.Join(m.node.cfg.StateDir, statedir.ImagesDir), NodeID: m.nodeID, State: state, Logger: m.logger,
