@@ -21,11 +21,11 @@ import (
 // engineLimit limits calls to the engine that must not end with their request.
 const engineLimit = 30 * time.Second
 
-// activation is written before a slot is exchanged with the volume's directory. After a crash the inode tells whether
-// that has happened.
+// activation is written before a staging directory is exchanged with the volume's directory. After a crash the
+// inode tells whether that has happened.
 type activation struct {
 	ID    string
-	Slot  slot
+	Slot  stagingDir
 	Inode uint64
 	// Origin is what the volume inherits.
 	Origin string `json:",omitempty"`
@@ -67,7 +67,7 @@ func (c *conversation) checkEmpty(dir string) error {
 	return err
 }
 
-// activate makes a whole slot the volume. What the volume had is left in the slot, as rubbish.
+// activate makes a whole staging directory the volume. What the volume had is left in its stead, as rubbish.
 func (c *conversation) activate() error {
 	if c.place.activated(c.req.ID) {
 		return nil
@@ -116,7 +116,7 @@ func (c *conversation) activate() error {
 	return err
 }
 
-func (c *conversation) swapIn(ctx context.Context, s slot, labels map[string]string) error {
+func (c *conversation) swapIn(ctx context.Context, s stagingDir, labels map[string]string) error {
 	if _, err := c.engine.CreateVolume(ctx, c.req.Volume, labels); err != nil {
 		return err
 	}
@@ -146,9 +146,9 @@ func (c *conversation) swapIn(ctx context.Context, s slot, labels map[string]str
 	return nil
 }
 
-// exchange swaps a slot with a directory. A file system that cannot do it in one step, such as ZFS before 2.2, takes
-// three; settle undoes the first if the second is missing.
-func (p place) exchange(s slot, dir string) error {
+// exchange swaps a staging directory with another one. A file system that cannot do it in one step, such as ZFS before
+// 2.2, takes three; settle undoes the first if the second is missing.
+func (p place) exchange(s stagingDir, dir string) error {
 	err := unix.Renameat2(unix.AT_FDCWD, p.dir(s), unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE)
 	if err == unix.EINVAL || err == unix.ENOSYS {
 		if err := os.Rename(dir, p.path(asideDir)); err != nil {

@@ -36,21 +36,21 @@ func (c *conversation) export() (r volumecopy.Result, err error) {
 	if err != nil {
 		return r, err
 	}
-	still, err := c.watch(c.ctx, volumecopy.InUse, v)
+	watch, err := c.watchWrites(c.ctx, volumecopy.InUse, v)
 	if err != nil {
 		return r, err
 	}
-	defer still.stop()
+	defer watch.stop()
 	users, err := c.users(c.ctx, v)
 	if err != nil {
 		return r, err
 	}
 	if slices.ContainsFunc(users, func(u user) bool { return u.Running && u.Writes }) {
-		still.stop()
+		watch.stop()
 		return c.exportInUse(v, dir)
 	}
-	if r, err = c.sendArchive(still.ctx, dir, still.confirm); err != nil {
-		return r, cmp.Or(context.Cause(still.ctx), err)
+	if r, err = c.sendArchive(watch.ctx, dir, watch.confirm); err != nil {
+		return r, cmp.Or(context.Cause(watch.ctx), err)
 	}
 	r.Taken = time.Now()
 	return r, nil

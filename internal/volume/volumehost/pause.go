@@ -49,11 +49,11 @@ func (h *Host) whilePaused(
 	case <-ctx.Done():
 		return 0, context.Cause(ctx)
 	}
-	still, err := h.watch(ctx, volumecopy.TooBusy, volumes...)
+	watch, err := h.watchWrites(ctx, volumecopy.TooBusy, volumes...)
 	if err != nil {
 		return 0, err
 	}
-	defer still.stop()
+	defer watch.stop()
 	users, err := h.users(ctx, volumes...)
 	if err != nil {
 		return 0, err
@@ -63,7 +63,7 @@ func (h *Host) whilePaused(
 		if !u.Writes || !u.active() {
 			continue
 		}
-		if still.paused = append(still.paused, u.ID); u.starting() {
+		if watch.paused = append(watch.paused, u.ID); u.starting() {
 			return 0, volumecopy.Refuse(volumecopy.TooBusy, "container %s has not passed its first health check, and "+
 				"a pause would end its start period; try again when it is healthy", u.Name)
 		}
@@ -72,17 +72,17 @@ func (h *Host) whilePaused(
 		}
 	}
 	work := func() error {
-		stats, err := read(still.ctx)
+		stats, err := read(watch.ctx)
 		if err != nil {
-			return cmp.Or(context.Cause(still.ctx), err)
+			return cmp.Or(context.Cause(watch.ctx), err)
 		}
-		return still.confirm(stats)
+		return watch.confirm(stats)
 	}
 	if len(writers) == 0 {
 		return 0, work()
 	}
 	return h.pauser.during(writers, limit, work, func() {
-		still.cancel(volumecopy.Refuse(volumecopy.TooBusy, "the last changes of volume %s cannot be read in a pause "+
+		watch.cancel(volumecopy.Refuse(volumecopy.TooBusy, "the last changes of volume %s cannot be read in a pause "+
 			"of %s; try again when it is less busy, allow a longer pause, or stop its services", volumes[0].name, limit))
 	})
 }

@@ -27,12 +27,12 @@ func (c *conversation) serveSource() error {
 	if info.Origin, err = c.place.origin(dir); err != nil {
 		return err
 	}
-	var still *stillness
+	var watch *writeWatch
 	if c.req.Unused { // the service waits, so nothing is measured
-		if still, err = c.watch(c.ctx, volumecopy.InUse, v); err != nil {
+		if watch, err = c.watchWrites(c.ctx, volumecopy.InUse, v); err != nil {
 			return err
 		}
-		defer still.stop()
+		defer watch.stop()
 		if err := c.checkUnused(c.ctx, v); err != nil {
 			return err
 		}
@@ -65,8 +65,8 @@ func (c *conversation) serveSource() error {
 			}
 		case req.Op == volumecopy.OpCapture:
 			a.Result, err = c.captureTogether(req)
-		case req.Op == volumecopy.OpConfirm && still != nil:
-			a.Result.Taken, err = time.Now(), still.confirm(last)
+		case req.Op == volumecopy.OpConfirm && watch != nil:
+			a.Result.Taken, err = time.Now(), watch.confirm(last)
 		default:
 			err = errUnknownRequest
 		}

@@ -86,7 +86,7 @@ func (c *conversation) commit(r record, renews bool) error {
 	return c.place.write(spare.file(), r)
 }
 
-// prepareIncoming makes the slot this transfer's. It goes on with the files of an earlier attempt.
+// prepareIncoming makes the staging directory this transfer's. It goes on with the files of an earlier attempt.
 func (c *conversation) prepareIncoming() error {
 	v, err := c.volume(c.ctx, c.req.Volume)
 	if err != nil {

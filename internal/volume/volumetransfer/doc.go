@@ -13,7 +13,8 @@
 // current data, and every failure ends the hold. After it, the target has. A move from a copy has no step finish, and
 // a spare copy has only the step copy.
 //
-// The decisions are pure functions: next.go has the steps, ending.go what an end changes, leftovers.go the cleaning,
-// and schedule.go the renewals. move.go, restore.go, sparecopy.go and drain.go check requests. A [Carrier] makes the
-// calls to the nodes, see package volumecopy, and commits what was decided. [Simulated] models the nodes.
+// The decisions are pure functions: movesteps.go has the steps, ending.go what an end changes, garbagecollection.go the
+// removal of leftovers, and schedule.go the renewals. preflight.go checks requests, with move.go, restore.go,
+// sparecopy.go and drain.go. A [Carrier] runs the transfers (transferloop.go): it makes the calls to the nodes, see
+// package volumecopy, and commits what was decided. [Simulated] models the nodes.
 package volumetransfer

@@ -17,7 +17,7 @@ const maxReasons = 5
 // MoveAll begins to move the volumes that services use on a node, and chooses the targets. It begins all moves or none.
 // The answer includes the moves from the node that are going on already.
 func (c *Carrier) MoveAll(ctx context.Context, node string, dry bool) (api.TransferPlans, error) {
-	return c.request(ctx, dry, func(p *planner) error {
+	return c.request(ctx, dry, func(p *preflight) error {
 		from, err := p.findNode(node)
 		if err != nil {
 			return err
@@ -28,7 +28,7 @@ func (c *Carrier) MoveAll(ctx context.Context, node string, dry bool) (api.Trans
 
 // PreviewAll returns the changes that take snap to the end of the moves that MoveAll would begin.
 func (c *Carrier) PreviewAll(ctx context.Context, snap *cluster.Snapshot, node string) ([]cluster.Change, error) {
-	p := c.planners(ctx, true)(snap)
+	p := c.preflights(ctx, true)(snap)
 	if err := p.moveAll(node); err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (c *Carrier) PreviewAll(ctx context.Context, snap *cluster.Snapshot, node s
 	return p.txn().Changes, nil
 }
 
-func (p *planner) moveAll(from string) error {
+func (p *preflight) moveAll(from string) error {
 	var handled []string
 	for _, g := range groups(p.snap) {
 		if g.From == from && g.Kind != cluster.TransferCopy {
@@ -82,7 +82,7 @@ func (p *planner) moveAll(from string) error {
 }
 
 // moveAway plans the move of volumes that are tied together, to the best node that takes them.
-func (p *planner) moveAway(volumes []string, from string) error {
+func (p *preflight) moveAway(volumes []string, from string) error {
 	if err := p.reachableSource(volumes[0], from); err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (p *planner) moveAway(volumes []string, from string) error {
 }
 
 // candidates returns the other nodes in the scheduler's order. Nodes with a spare copy come last, to keep that copy.
-func (p *planner) candidates(c cargo) []string {
+func (p *preflight) candidates(c volumeSet) []string {
 	accounts := scheduler.FromSnapshot(p.snap)
 	for _, t := range p.planned {
 		misfit(p.snap, accounts, t.users, t.to, p.now)

@@ -16,7 +16,7 @@ func followGivenUp(snap *cluster.Snapshot) (changes []cluster.Change) {
 		}
 		v := editable(stored)
 		for i, o := range v.Outdated {
-			if node := heir(snap, v.Name, o); node != "" {
+			if node := replacementNode(snap, v.Name, o); node != "" {
 				v.Outdated[i].MovedTo = node
 			}
 		}
@@ -27,8 +27,9 @@ func followGivenUp(snap *cluster.Snapshot) (changes []cluster.Change) {
 	return changes
 }
 
-// heir returns the node whose volume is used in place of one that had moved to a removed node, "" if there is none.
-func heir(snap *cluster.Snapshot, volume string, o cluster.OutdatedVolume) string {
+// replacementNode returns the node whose volume is used in place of one that had moved to a removed node, "" if
+// there is none.
+func replacementNode(snap *cluster.Snapshot, volume string, o cluster.OutdatedVolume) string {
 	if snap.Node(o.MovedTo) != nil {
 		return ""
 	}

@@ -15,8 +15,8 @@ func (c *Carrier) Move(ctx context.Context, volume string, req api.TransferReque
 	return c.request(ctx, req.DryRun, planMove(volume, req))
 }
 
-func planMove(volume string, req api.TransferRequest) func(*planner) error {
-	return func(p *planner) error {
+func planMove(volume string, req api.TransferRequest) func(*preflight) error {
+	return func(p *preflight) error {
 		to, err := p.findNode(req.Node)
 		if err != nil {
 			return err
@@ -28,7 +28,7 @@ func planMove(volume string, req api.TransferRequest) func(*planner) error {
 	}
 }
 
-func (p *planner) move(volume, fromRef, to string) error {
+func (p *preflight) move(volume, fromRef, to string) error {
 	v := p.snap.Volume(volume)
 	if p.joinUnderway(v, cluster.TransferMove, to) {
 		return nil
@@ -56,7 +56,7 @@ func (p *planner) move(volume, fromRef, to string) error {
 }
 
 // arrived answers that the data is on the node already. The command then waits for the replicas of the last move.
-func (p *planner) arrived(volume, to string) error {
+func (p *preflight) arrived(volume, to string) error {
 	if p.snap.VolumeMissing(volume, to) {
 		return apierror.Conflict("%s", missingText(p.snap, volume, to))
 	}
@@ -81,8 +81,8 @@ func (p *planner) arrived(volume, to string) error {
 	return nil
 }
 
-// movable returns the cargo of a volume, unless something keeps it on its node.
-func (p *planner) movable(volume, from string) (cargo, error) {
+// movable returns a volume with all that is tied to it, unless something keeps them on their node.
+func (p *preflight) movable(volume, from string) (volumeSet, error) {
 	c, err := p.measure(volume, from)
 	if err != nil {
 		return c, err
@@ -101,7 +101,7 @@ func (p *planner) movable(volume, from string) (cargo, error) {
 	return c, p.withoutGlobal(c)
 }
 
-func (p *planner) withoutGlobal(c cargo) error {
+func (p *preflight) withoutGlobal(c volumeSet) error {
 	for _, u := range c.users {
 		if u.global() {
 			return apierror.Conflict("the global service %s uses volume %s, and its task cannot leave %s; to take the "+
@@ -111,8 +111,8 @@ func (p *planner) withoutGlobal(c cargo) error {
 	return nil
 }
 
-// takes refuses a target to which the cargo cannot move. It returns the free space there.
-func (p *planner) takes(c cargo, to string) (free int64, err error) {
+// takes refuses a target to which the set of volumes cannot move. It returns the free space there.
+func (p *preflight) takes(c volumeSet, to string) (free int64, err error) {
 	if err := p.usable(to); err != nil {
 		return 0, err
 	}
@@ -137,7 +137,7 @@ func (p *planner) takes(c cargo, to string) (free int64, err error) {
 }
 
 // occupied reports whether the node has current data under the name, or a replica that is about to write some.
-func (p *planner) occupied(volume, node string) (bool, error) {
+func (p *preflight) occupied(volume, node string) (bool, error) {
 	info, err := p.inspect(node, volume)
 	if err != nil {
 		return false, err
@@ -153,7 +153,7 @@ func (p *planner) occupied(volume, node string) (bool, error) {
 }
 
 // runsUsers refuses a node that cannot run the users besides those of the request's other transfers.
-func (p *planner) runsUsers(users []user, to string) error {
+func (p *preflight) runsUsers(users []user, to string) error {
 	accounts := scheduler.FromSnapshot(p.snap)
 	for _, t := range p.planned {
 		misfit(p.snap, accounts, t.users, t.to, p.now)
@@ -166,7 +166,7 @@ func (p *planner) runsUsers(users []user, to string) error {
 }
 
 // beginMove is begin for the kinds that end with a switch.
-func (p *planner) beginMove(c cargo, kind cluster.TransferKind, to string, free int64) *api.TransferPlan {
+func (p *preflight) beginMove(c volumeSet, kind cluster.TransferKind, to string, free int64) *api.TransferPlan {
 	for _, name := range c.volumes {
 		if spare := spareOn(p.snap.Volume(name), to); spare != nil {
 			schedule := ""

@@ -15,7 +15,7 @@ import (
 const ownMoment = "own"
 
 // ownData returns the node's current data under the name, nil if it has none.
-func (p *planner) ownData(volume, node string) (*held, error) {
+func (p *preflight) ownData(volume, node string) (*held, error) {
 	info, err := p.inspect(node, volume)
 	if err != nil || info.Empty || p.snap.Volume(volume).OutdatedOn(node) {
 		return nil, err
@@ -24,7 +24,7 @@ func (p *planner) ownData(volume, node string) (*held, error) {
 }
 
 // inPlaceOfRival returns the node's own data as a copy of the volume that it can replace, nil if there is none.
-func (p *planner) inPlaceOfRival(volume, node string) (*held, error) {
+func (p *preflight) inPlaceOfRival(volume, node string) (*held, error) {
 	own, err := p.ownData(volume, node)
 	if own == nil || len(writers(p.snap, node, []string{volume})) > 0 {
 		return nil, err
@@ -77,7 +77,7 @@ func awaited(snap *cluster.Snapshot, volume string) map[string]*cluster.Task {
 }
 
 // settled is arrived for a request that names no other source. It refuses while a task waits for another node.
-func (p *planner) settled(volume, to string) error {
+func (p *preflight) settled(volume, to string) error {
 	waiting := awaited(p.snap, volume)
 	for _, node := range slices.Sorted(maps.Keys(waiting)) {
 		if node == to {
@@ -95,7 +95,7 @@ func (p *planner) settled(volume, to string) error {
 }
 
 // noteKeptCopies says what becomes of the spare copies of data that is given up.
-func (p *planner) noteKeptCopies(volume, from string) {
+func (p *preflight) noteKeptCopies(volume, from string) {
 	for _, c := range p.edit(volume).Copies {
 		if c.From == from && !c.Taken.IsZero() {
 			p.notef("The spare copy on %[1]s keeps the data of %[2]s, and is not renewed until you run "+

@@ -21,7 +21,7 @@ type held struct {
 }
 
 // copyOn returns the node's copy of the volume, nil if it has none.
-func (p *planner) copyOn(volume, node string) (*held, error) {
+func (p *preflight) copyOn(volume, node string) (*held, error) {
 	info, err := p.inspect(node, volume)
 	v := p.snap.Volume(volume)
 	if err != nil || v == nil {
@@ -42,7 +42,7 @@ func (p *planner) copyOn(volume, node string) (*held, error) {
 }
 
 // restore plans a move that goes on from the target's copy. Whatever was written after that copy is given up.
-func (p *planner) restore(volume, to string, force bool) error {
+func (p *preflight) restore(volume, to string, force bool) error {
 	if p.joinUnderway(p.snap.Volume(volume), cluster.TransferRestore, to) {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (p *planner) restore(volume, to string, force bool) error {
 	case first == nil:
 		return apierror.Conflict("%s has no copy of volume %s; 'miniswarm volume ls' shows the copies", p.name(to), volume)
 	}
-	c := cargo{from: p.successor(volume, first, to), infos: map[string]volumecopy.Info{}}
+	c := volumeSet{from: p.successor(volume, first, to), infos: map[string]volumecopy.Info{}}
 	c.volumes, c.users = tied(slices.Concat(usersOn(p.snap, c.from), usersOn(p.snap, to)), volume)
 	own := first.transfer == ownMoment
 	switch {
@@ -88,7 +88,7 @@ func (p *planner) restore(volume, to string, force bool) error {
 }
 
 // lacks reports whether the node says that it does not have the volume.
-func (p *planner) lacks(node, volume string) bool {
+func (p *preflight) lacks(node, volume string) bool {
 	if p.reachable(node) != nil {
 		return false
 	}
@@ -98,7 +98,7 @@ func (p *planner) lacks(node, volume string) bool {
 
 // successor returns the node that has taken the place of the one whose data was copied. After the removal of a node,
 // its replica may have started with an empty volume on another one.
-func (p *planner) successor(volume string, found *held, to string) string {
+func (p *preflight) successor(volume string, found *held, to string) string {
 	of := found.of
 	if moved := p.snap.Volume(volume).Follow(of); moved != to {
 		of = moved
@@ -114,7 +114,7 @@ func (p *planner) successor(volume string, found *held, to string) string {
 }
 
 // beginRestore goes on from the target's copies. If own is set, its own data also counts as one.
-func (p *planner) beginRestore(c cargo, to string, own, force bool) error {
+func (p *preflight) beginRestore(c volumeSet, to string, own, force bool) error {
 	var oldest time.Time
 	var moments []string
 	inPlace, replace := map[string]bool{}, false

@@ -40,8 +40,8 @@ func (s Simulated) Copy(volume string, req api.TransferRequest) ([]cluster.Chang
 	return s.request(plan)
 }
 
-func (s Simulated) request(plan func(*planner) error) ([]cluster.Change, error) {
-	p := &planner{snap: s.Snapshot, now: s.Now, ids: s.IDs, inspect: s.inspect}
+func (s Simulated) request(plan func(*preflight) error) ([]cluster.Change, error) {
+	p := &preflight{snap: s.Snapshot, now: s.Now, ids: s.IDs, inspect: s.inspect}
 	if err := plan(p); err != nil {
 		return nil, err
 	}

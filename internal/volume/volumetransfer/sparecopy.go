@@ -21,7 +21,7 @@ func (c *Carrier) Copy(ctx context.Context, volume string, req api.TransferReque
 	return c.request(ctx, req.DryRun, plan)
 }
 
-func planCopy(volume string, req api.TransferRequest) (func(*planner) error, error) {
+func planCopy(volume string, req api.TransferRequest) (func(*preflight) error, error) {
 	var schedule *jobschedule.Schedule
 	if req.Schedule != nil {
 		var err error
@@ -29,7 +29,7 @@ func planCopy(volume string, req api.TransferRequest) (func(*planner) error, err
 			return nil, apierror.BadRequest("%v", err)
 		}
 	}
-	return func(p *planner) error {
+	return func(p *preflight) error {
 		to, err := p.findNode(req.Node)
 		switch {
 		case err != nil:
@@ -46,7 +46,7 @@ func planCopy(volume string, req api.TransferRequest) (func(*planner) error, err
 }
 
 // spareCopy plans a copy, and returns its volumes.
-func (p *planner) spareCopy(volume, to string, req api.TransferRequest) ([]string, error) {
+func (p *preflight) spareCopy(volume, to string, req api.TransferRequest) ([]string, error) {
 	v := p.snap.Volume(volume)
 	if p.joinUnderway(v, cluster.TransferCopy, to) {
 		return groupOf(p.snap, v).names(), nil
@@ -104,7 +104,7 @@ func (p *planner) spareCopy(volume, to string, req api.TransferRequest) ([]strin
 }
 
 // checkSpare refuses to overwrite a spare copy with a volume that it was not made of.
-func (p *planner) checkSpare(c cargo, name, to string) error {
+func (p *preflight) checkSpare(c volumeSet, name, to string) error {
 	there, err := p.inspect(to, name)
 	if err == nil && there.Copy.OfOther(c.infos[name]) {
 		return apierror.Conflict("the spare copy on %s is of an earlier volume %s, not of the one that %s has now; %s",
@@ -113,7 +113,7 @@ func (p *planner) checkSpare(c cargo, name, to string) error {
 	return err
 }
 
-func (p *planner) setSchedule(volumes []string, to string, s *jobschedule.Schedule) {
+func (p *preflight) setSchedule(volumes []string, to string, s *jobschedule.Schedule) {
 	for _, name := range volumes {
 		if spare := spareOn(p.edit(name), to); spare != nil {
 			spare.Schedule, spare.Timezone, spare.Tried = s.Expression, s.Zone.String(), p.now
@@ -123,7 +123,7 @@ func (p *planner) setSchedule(volumes []string, to string, s *jobschedule.Schedu
 }
 
 // endSchedule needs neither node, so it also works when one is gone.
-func (p *planner) endSchedule(volume, to string) error {
+func (p *preflight) endSchedule(volume, to string) error {
 	first := spareOn(p.snap.Volume(volume), to)
 	if first == nil {
 		return apierror.Conflict("%s has no copy of volume %s; 'miniswarm volume ls' shows the copies", p.name(to), volume)

@@ -24,8 +24,8 @@ import (
 // feature is what managers must know to store a transfer.
 var feature = cluster.Feature{Level: 2, Name: "moving or copying a volume"}
 
-// planner checks one request against one snapshot, and collects the changes and the answer.
-type planner struct {
+// preflight checks one request against one snapshot, and collects the changes and the answer.
+type preflight struct {
 	snap *cluster.Snapshot
 	now  time.Time
 	ids  cluster.IDs
@@ -45,15 +45,15 @@ type plannedTransfer struct {
 	users []user
 }
 
-// planners returns a function that makes the planners of one request. They share what the nodes have answered.
-func (c *Carrier) planners(ctx context.Context, dry bool) func(*cluster.Snapshot) *planner {
+// preflights returns a function that makes the preflights of one request. They share what the nodes have answered.
+func (c *Carrier) preflights(ctx context.Context, dry bool) func(*cluster.Snapshot) *preflight {
 	type place struct{ node, volume string }
 	type reply struct {
 		info volumecopy.Info
 		err  error
 	}
 	replies := map[place]reply{}
-	return func(snap *cluster.Snapshot) *planner {
+	return func(snap *cluster.Snapshot) *preflight {
 		inspect := func(node, volume string) (volumecopy.Info, error) {
 			r, asked := replies[place{node, volume}]
 			if !asked {
@@ -64,16 +64,16 @@ func (c *Carrier) planners(ctx context.Context, dry bool) func(*cluster.Snapshot
 			}
 			return r.info, r.err
 		}
-		return &planner{snap: snap, now: c.cfg.Now(), ids: c.cfg.IDs, dry: dry, inspect: inspect}
+		return &preflight{snap: snap, now: c.cfg.Now(), ids: c.cfg.IDs, dry: dry, inspect: inspect}
 	}
 }
 
 // request plans, and commits the result unless it is a dry run.
-func (c *Carrier) request(ctx context.Context, dry bool, plan func(*planner) error) (api.TransferPlans, error) {
-	var p *planner
-	newPlanner := c.planners(ctx, dry)
+func (c *Carrier) request(ctx context.Context, dry bool, plan func(*preflight) error) (api.TransferPlans, error) {
+	var p *preflight
+	newPreflight := c.preflights(ctx, dry)
 	build := func(snap *cluster.Snapshot) (*cluster.Txn, error) {
-		p = newPlanner(snap)
+		p = newPreflight(snap)
 		if err := plan(p); err != nil || len(p.changed) == 0 {
 			return &cluster.Txn{}, err
 		}
@@ -97,7 +97,7 @@ func (c *Carrier) request(ctx context.Context, dry bool, plan func(*planner) err
 	return p.answer, nil
 }
 
-func (p *planner) txn() *cluster.Txn {
+func (p *preflight) txn() *cluster.Txn {
 	txn := &cluster.Txn{Time: p.now, Guards: []cluster.Guard{
 		{Kind: cluster.KindVolume, Index: p.snap.Modified(cluster.KindVolume)},
 	}}
@@ -112,7 +112,7 @@ func (p *planner) txn() *cluster.Txn {
 }
 
 // edit returns the volume as the request will store it.
-func (p *planner) edit(name string) *cluster.Volume {
+func (p *preflight) edit(name string) *cluster.Volume {
 	for _, v := range p.changed {
 		if v.Name == name {
 			return v
@@ -123,13 +123,13 @@ func (p *planner) edit(name string) *cluster.Volume {
 	return v
 }
 
-func (p *planner) notef(format string, args ...any) {
+func (p *preflight) notef(format string, args ...any) {
 	p.answer.Notes = append(p.answer.Notes, fmt.Sprintf(format, args...))
 }
 
-func (p *planner) name(node string) string { return nodename.In(p.snap, node) }
+func (p *preflight) name(node string) string { return nodename.In(p.snap, node) }
 
-func (p *planner) names(nodes []string) string {
+func (p *preflight) names(nodes []string) string {
 	var names []string
 	for _, id := range nodes {
 		names = append(names, p.name(id))
@@ -138,7 +138,7 @@ func (p *planner) names(nodes []string) string {
 	return strings.Join(names, ", ")
 }
 
-func (p *planner) findNode(ref string) (string, error) {
+func (p *preflight) findNode(ref string) (string, error) {
 	n, err := objects.Find[*cluster.Node](p.snap, cluster.KindNode, strings.TrimSpace(ref))
 	if err != nil {
 		return "", err
@@ -147,7 +147,7 @@ func (p *planner) findNode(ref string) (string, error) {
 }
 
 // source returns the node with the current data. ref is the user's choice, which may be empty.
-func (p *planner) source(volume, ref string) (string, error) {
+func (p *preflight) source(volume, ref string) (string, error) {
 	if ref != "" {
 		from, err := p.findNode(ref)
 		if v := p.snap.Volume(volume); err == nil && v.OutdatedOn(from) {
@@ -174,7 +174,7 @@ func (p *planner) source(volume, ref string) (string, error) {
 }
 
 // copyAdvice names the way to go on from a spare copy, "" if there is none.
-func (p *planner) copyAdvice(volume string) string {
+func (p *preflight) copyAdvice(volume string) string {
 	if v := p.snap.Volume(volume); v != nil {
 		for _, c := range v.Copies {
 			if !c.Taken.IsZero() && p.snap.Node(c.Node) != nil {
@@ -187,7 +187,7 @@ func (p *planner) copyAdvice(volume string) string {
 }
 
 // reachable refuses a node that cannot be asked about volumes.
-func (p *planner) reachable(node string) error {
+func (p *preflight) reachable(node string) error {
 	if why := absence(p.snap, node); why != "" {
 		return apierror.Conflict("%s", why)
 	}
@@ -198,7 +198,7 @@ func (p *planner) reachable(node string) error {
 }
 
 // reachableSource is reachable with the way out.
-func (p *planner) reachableSource(volume, node string) error {
+func (p *preflight) reachableSource(volume, node string) error {
 	err := p.reachable(node)
 	if absence(p.snap, node) == "" {
 		return err
@@ -211,7 +211,7 @@ func (p *planner) reachableSource(volume, node string) error {
 }
 
 // usable refuses a node that takes no tasks.
-func (p *planner) usable(node string) error {
+func (p *preflight) usable(node string) error {
 	if err := p.reachable(node); err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (p *planner) usable(node string) error {
 }
 
 // joinUnderway answers with the volume's transfer if that is what the request asks for.
-func (p *planner) joinUnderway(v *cluster.Volume, kind cluster.TransferKind, to string) bool {
+func (p *preflight) joinUnderway(v *cluster.Volume, kind cluster.TransferKind, to string) bool {
 	if v == nil || v.Transfer == nil || v.Transfer.Kind != kind || v.Transfer.To != to {
 		return false
 	}
@@ -239,7 +239,7 @@ func (p *planner) joinUnderway(v *cluster.Volume, kind cluster.TransferKind, to 
 }
 
 // free refuses volumes that are in another transfer. A move takes the place of a copy that is being made.
-func (p *planner) free(volumes []string, kind cluster.TransferKind) error {
+func (p *preflight) free(volumes []string, kind cluster.TransferKind) error {
 	for _, name := range volumes {
 		v := p.snap.Volume(name)
 		switch {
@@ -262,21 +262,21 @@ func (p *planner) free(volumes []string, kind cluster.TransferKind) error {
 	return nil
 }
 
-// cargo is a volume with all that is tied to it on its node.
-type cargo struct {
+// volumeSet is a volume with all that is tied to it on its node.
+type volumeSet struct {
 	from    string
 	volumes []string
 	users   []user
 	infos   map[string]volumecopy.Info // by volume, on the source
 }
 
-// measure returns the cargo of a volume whose source can be reached.
-func (p *planner) measure(volume, from string) (c cargo, err error) {
+// measure returns a volume with all that is tied to it, if its source can be reached.
+func (p *preflight) measure(volume, from string) (c volumeSet, err error) {
 	if err := p.reachableSource(volume, from); err != nil {
 		return c, err
 	}
 	names, users := tied(usersOn(p.snap, from), volume)
-	c = cargo{from: from, users: users, infos: map[string]volumecopy.Info{}}
+	c = volumeSet{from: from, users: users, infos: map[string]volumecopy.Info{}}
 	for _, name := range names {
 		info, err := p.inspect(from, name)
 		switch {
@@ -295,7 +295,7 @@ func (p *planner) measure(volume, from string) (c cargo, err error) {
 }
 
 // room refuses a target that cannot take the files. It returns the free space there.
-func (p *planner) room(c cargo, to string, kind cluster.TransferKind) (free int64, err error) {
+func (p *preflight) room(c volumeSet, to string, kind cluster.TransferKind) (free int64, err error) {
 	var needed int64
 	for _, name := range c.volumes {
 		there, err := p.inspect(to, name)
@@ -324,8 +324,8 @@ func (p *planner) room(c cargo, to string, kind cluster.TransferKind) (free int6
 	return free, nil
 }
 
-// begin adds a transfer of the cargo to the changes and the answer.
-func (p *planner) begin(c cargo, kind cluster.TransferKind, to string, free int64) *api.TransferPlan {
+// begin adds a transfer of the set of volumes to the changes and the answer.
+func (p *preflight) begin(c volumeSet, kind cluster.TransferKind, to string, free int64) *api.TransferPlan {
 	id := p.ids.Next()
 	plan := api.TransferPlan{Kind: kind, Volumes: c.volumes, From: p.name(c.from), To: p.name(to), Free: free}
 	if !p.dry {

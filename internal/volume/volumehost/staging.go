@@ -23,12 +23,12 @@ import (
 // A directory without its record is rubbish. The empty place has nothing, and stands for a disk that cannot be seen.
 type place string
 
-// slot is a directory of a place that has a record.
-type slot string
+// stagingDir is a directory of a place that has a record.
+type stagingDir string
 
 const (
-	incoming slot = "incoming"
-	spare    slot = "spare"
+	incoming stagingDir = "incoming"
+	spare    stagingDir = "spare"
 
 	journalDir     = "journal"
 	asideDir       = "aside"
@@ -37,20 +37,20 @@ const (
 	originFile     = "origin.json"
 )
 
-// record describes a slot.
+// record describes a staging directory.
 type record struct {
 	volumecopy.Copy
 	Labels map[string]string `json:",omitempty"`
 	// Whole says that the files are verified and durable.
 	Whole bool
-	// Import says that the slot is of no use after its conversation.
+	// Import says that the staging directory is of no use after its conversation.
 	Import bool `json:",omitempty"`
 }
 
-func (s slot) file() string { return string(s) + ".json" }
+func (s stagingDir) file() string { return string(s) + ".json" }
 
 func (p place) path(name string) string { return filepath.Join(string(p), name) }
-func (p place) dir(s slot) string       { return p.path(string(s)) }
+func (p place) dir(s stagingDir) string { return p.path(string(s)) }
 
 // read decodes a file. It is no error if there is none.
 func (p place) read(name string, into any) (found bool, err error) {
@@ -67,7 +67,7 @@ func (p place) read(name string, into any) (found bool, err error) {
 	return err == nil, err
 }
 
-func (p place) record(s slot) (r record, ok bool) {
+func (p place) record(s stagingDir) (r record, ok bool) {
 	ok, _ = p.read(s.file(), &r)
 	return r, ok
 }
@@ -100,8 +100,8 @@ func (p place) has(name string) bool {
 	return p != "" && !errors.Is(err, fs.ErrNotExist)
 }
 
-// clear empties a slot. The record goes first, so that half of the files are never taken for a copy.
-func (p place) clear(s slot) error {
+// clear empties a staging directory. The record goes first, so that half of the files are never taken for a copy.
+func (p place) clear(s stagingDir) error {
 	if err := p.remove(s.file()); err != nil || p == "" {
 		return err
 	}

@@ -1,4 +1,4 @@
-// Package contentversions gives secrets and configs new content under the same name.
+// Package contentversions rotates secrets and configs: it gives them new content under the same name.
 //
 // The content of an object never changes, because tasks name it by its id. So each version is an object of its own. The
 // current one has the name. The others are marked as replaced: Docker's lists leave them out, and they stay for as long

@@ -27,7 +27,7 @@ func (h *Host) Run(ctx context.Context) error {
 	h.pauser.resumeLeftover(ctx)
 	for {
 		var again <-chan time.Time
-		switch left, err := h.tidy(ctx); {
+		switch left, err := h.collectGarbage(ctx); {
 		case errors.Is(err, docker.ErrUnavailable):
 			again = time.After(engineRetry)
 		case err != nil && ctx.Err() == nil:
@@ -59,8 +59,8 @@ func (d disk) names() (names []string, err error) {
 	return names, err
 }
 
-// tidy puts all places in order that are not in use. left says that something may expire later.
-func (h *Host) tidy(ctx context.Context) (left bool, err error) {
+// collectGarbage puts all places in order that are not in use. left says that something may expire later.
+func (h *Host) collectGarbage(ctx context.Context) (left bool, err error) {
 	left = h.ends.forget(func(_ endKey, e *end) bool { return time.Since(e.idle) >= tidyEvery }) > 0
 	d, err := findDisk(ctx, h.engine)
 	if err != nil {

@@ -14,12 +14,12 @@ import (
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
-// stillness watches that nothing begins to write volumes while they are read.
-type stillness struct {
+// writeWatch watches that nothing begins to write volumes while they are read.
+type writeWatch struct {
 	host    *Host
 	volumes []volume
 	code    volumecopy.Code // of the refusal if something does
-	// ctx ends when the stillness does.
+	// ctx ends when the watch does.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	done   chan struct{}
@@ -30,9 +30,9 @@ type stillness struct {
 	resumed []string // guarded by mu; containers
 }
 
-// watch begins to watch. The caller then makes sure that no writer is active, and calls stop at the end.
-func (h *Host) watch(ctx context.Context, code volumecopy.Code, volumes ...volume) (*stillness, error) {
-	s := &stillness{host: h, volumes: volumes, code: code, done: make(chan struct{})}
+// watchWrites begins to watch. The caller then makes sure that no writer is active, and calls stop at the end.
+func (h *Host) watchWrites(ctx context.Context, code volumecopy.Code, volumes ...volume) (*writeWatch, error) {
+	s := &writeWatch{host: h, volumes: volumes, code: code, done: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	opened, since := make(chan struct{}), time.Now().UnixNano()
 	go func() {
@@ -52,7 +52,7 @@ func (h *Host) watch(ctx context.Context, code volumecopy.Code, volumes ...volum
 	}
 }
 
-func (s *stillness) event(m events.Message) {
+func (s *writeWatch) event(m events.Message) {
 	if m.Action == events.ActionUnPause {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -63,13 +63,13 @@ func (s *stillness) event(m events.Message) {
 	}
 }
 
-func (s *stillness) spoiled(why string) error {
+func (s *writeWatch) spoiled(why string) error {
 	return volumecopy.Refuse(s.code, "volume %s did not keep still while it was read: %s; try again",
 		s.volumes[0].name, why)
 }
 
 // confirm returns nil if nothing has written since the watch began. read has the figures of the reading.
-func (s *stillness) confirm(read treecopy.Stats) error {
+func (s *writeWatch) confirm(read treecopy.Stats) error {
 	users, err := s.host.users(s.ctx, s.volumes...)
 	if err := cmp.Or(context.Cause(s.ctx), err); err != nil {
 		return err
@@ -92,7 +92,7 @@ func (s *stillness) confirm(read treecopy.Stats) error {
 	return nil
 }
 
-func (s *stillness) stop() {
+func (s *writeWatch) stop() {
 	s.cancel(nil)
 	<-s.done
 }

@@ -1,0 +1,19 @@
+// Package stack is the room of Compose projects and their deployments. It has no code.
+//
+// The way of "miniswarm stack deploy", from the command to the disk:
+//
+//	cmd/miniswarm/internal/stack/deploy.go  leads through the steps below
+//	inputfile                               reads YAML and env files within limits
+//	compose/load.go, specs.go               check and merge the Compose files, and convert them into specs
+//	projectfiles/decide.go, pack.go         decide what becomes of each bind mount, and pack the files to send
+//	internal/image/imagestore               keeps those archives on the managers, as it keeps images
+//	manager/engineapi/releases.go           begins a release on the leader
+//	releases/record.go, fence.go            record its specs in raft, and refuse the writes of an overtaken one
+//	cmd/miniswarm/internal/stack/write.go   creates and updates the stack's objects through the Engine API
+//	agent/docker/projectmounts.go           asks for a task's mounts before its container is created
+//	projectmounts/store.go, volumes.go      unpack the archives on the node, and fill new volumes with them
+//	projectmounts/edits.go                  brings a folder's later edits to a volume that no task has changed
+//
+// releases/outcome.go finds the outcome of a release for which no command waits. releases/rollback.go brings back the
+// specs of an earlier release, and needs no Compose file.
+package stack

@@ -1,0 +1,22 @@
+// Package volume is the room of local volumes: where they are, and how their data gets to another node. It has no code.
+//
+// The way of "miniswarm volume move", from the command to the disk:
+//
+//	cmd/miniswarm/internal/volume/move.go  sends the request, and follows the transfer
+//	manager/engineapi/volumetransfers.go   hands it to the leader's volumetransfer.Carrier
+//	volumetransfer/preflight.go, move.go   refuse what is bound to fail, and store the transfer in raft
+//	volumetransfer/movesteps.go            decides the next step: copy, wait, stop, finish, activate
+//	volumetransfer/calls.go                makes the step's calls to the nodes
+//	volumecopy/relay.go, link.go           relay the data between the streams that both nodes open to the leader
+//	agent/leaderstreams.go                 gives a stream to the node's volumehost.Host
+//	volumehost/source.go, target.go        read the volume, and write into a staging directory (staging.go)
+//	treecopy                               finds, writes and verifies the changed blocks
+//	volumehost/activate.go                 makes the staging directory the engine's volume, by one rename
+//
+// A spare copy takes the same way. It stops no task: volumehost/pause.go pauses the writers for the last pass. Exports
+// and imports go from volumearchive straight to volumecopy. What a failed transfer leaves is removed by the files
+// garbagecollection.go, of the leader and of the node.
+//
+// Knowledge goes the other way. volumereport finds a node's volumes and their sizes, and the agent reports them.
+// volumelist makes "volume ls" and "volume rm" of the reports, and volumeplace keeps a replica where its data is.
+package volume
