@@ -147,7 +147,7 @@ func meetsConstraints(n *cluster.Node, texts []string) bool {
 
 // missingPaths asks a node which of the paths it lacks.
 func (s *Server) missingPaths(ctx context.Context, c Manager, nodeID string, paths []string) ([]string, error) {
-	return postToNode[[]string](ctx, s.nodeProxy(c, nodeID, "").Transport, "/missing-paths", paths)
+	return postToNode[[]string](ctx, nodeTransport(c, nodeID), "/missing-paths", paths)
 }
 
 // postToNode asks a node a question. Question and answer are JSON.

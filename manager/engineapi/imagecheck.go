@@ -126,7 +126,7 @@ func (s *Server) allNodesSay(ctx context.Context, c Manager, image string, want 
 			if err != nil {
 				return err
 			}
-			resp, err := s.nodeProxy(c, n.ID, "").Transport.RoundTrip(req)
+			resp, err := nodeTransport(c, n.ID).RoundTrip(req)
 			if err != nil {
 				return err
 			}

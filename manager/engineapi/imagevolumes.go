@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"net/http"
-	"net/http/httputil"
 	"slices"
 	"sync"
 
@@ -14,43 +13,39 @@ import (
 	"github.com/miniswarm/miniswarm/internal/image/keptimages"
 )
 
-// imageVolumes returns the endpoint api.ImageVolumes. It asks the nodes through proxy, until each image is known.
-func imageVolumes(
-	proxy func(c Manager, nodeID, operation string) *httputil.ReverseProxy,
-) func(Manager, http.ResponseWriter, *http.Request, []string) error {
-	return func(c Manager, w http.ResponseWriter, r *http.Request, images []string) error {
-		snap, _, _ := c.Stale() // the leader has every push that a client can know of
-		ctx, cancel := context.WithTimeout(r.Context(), imageCheckTimeout)
-		defer cancel()
-		var mu sync.Mutex
-		known := make(map[string][]string) // guarded by mu
-		for _, ref := range images {
-			if img, _ := keptimages.Find(snap, ref); img != nil && c.Images() != nil {
-				if paths, err := c.Images().Volumes(ctx, img); err == nil {
-					known[ref] = paths
-				}
+// imageVolumes answers with the volumes that images declare. It asks the nodes until each image is known.
+func imageVolumes(c Manager, w http.ResponseWriter, r *http.Request, images []string) error {
+	snap, _, _ := c.Stale() // the leader has every push that a client can know of
+	ctx, cancel := context.WithTimeout(r.Context(), imageCheckTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	known := make(map[string][]string) // guarded by mu
+	for _, ref := range images {
+		if img, _ := keptimages.Find(snap, ref); img != nil && c.Images() != nil {
+			if paths, err := c.Images().Volumes(ctx, img); err == nil {
+				known[ref] = paths
 			}
 		}
-		isKnown := func(ref string) bool { _, ok := known[ref]; return ok }
-		images = slices.DeleteFunc(images, isKnown)
-		var g errgroup.Group
-		g.SetLimit(imageQueries)
-		for n := range snap.Nodes() {
-			if n.Status.State != swarm.NodeStateReady || len(images) == 0 || ctx.Err() != nil {
-				continue
-			}
-			g.Go(func() error {
-				has, err := postToNode[map[string][]string](ctx, proxy(c, n.ID, "").Transport, "/image-volumes", images)
-				mu.Lock()
-				defer mu.Unlock()
-				maps.Copy(known, has)
-				if !slices.ContainsFunc(images, func(ref string) bool { return !isKnown(ref) }) {
-					cancel()
-				}
-				return err
-			})
-		}
-		_ = g.Wait() // a node that does not answer has no image
-		return reply(w, http.StatusOK, known)
 	}
+	isKnown := func(ref string) bool { _, ok := known[ref]; return ok }
+	images = slices.DeleteFunc(images, isKnown)
+	var g errgroup.Group
+	g.SetLimit(imageQueries)
+	for n := range snap.Nodes() {
+		if n.Status.State != swarm.NodeStateReady || len(images) == 0 || ctx.Err() != nil {
+			continue
+		}
+		g.Go(func() error {
+			has, err := postToNode[map[string][]string](ctx, nodeTransport(c, n.ID), "/image-volumes", images)
+			mu.Lock()
+			defer mu.Unlock()
+			maps.Copy(known, has)
+			if !slices.ContainsFunc(images, func(ref string) bool { return !isKnown(ref) }) {
+				cancel()
+			}
+			return err
+		})
+	}
+	_ = g.Wait() // a node that does not answer has no image
+	return reply(w, http.StatusOK, known)
 }

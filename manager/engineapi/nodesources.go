@@ -51,7 +51,7 @@ func (s *Server) nodeSources(c Manager, w http.ResponseWriter, r *http.Request, 
 			missing, err := s.missingPaths(ctx, c, n.ID, req.Paths)
 			out.Missing, out.Silent = missing, err != nil
 			if len(req.Seeds) > 0 && len(out.Volumes) > 0 {
-				node := s.nodeProxy(c, n.ID, "").Transport
+				node := nodeTransport(c, n.ID)
 				out.Obstacles, _ = postToNode[map[string]string](ctx, node, "/seed-obstacles", req.Seeds) // or none
 			}
 			return nil

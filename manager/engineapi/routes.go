@@ -71,7 +71,7 @@ func (s *Server) addRoutes() {
 		api.Plan:           asDryRun(takesJSON(s.dryRun)),
 		api.Check:          takesJSON(s.checkObjects),
 		api.BindSources:    takesJSON(s.nodeSources),
-		api.ImageVolumes:   takesJSON(imageVolumes(s.nodeProxy)),
+		api.ImageVolumes:   takesJSON(imageVolumes),
 
 		api.Stacks:        listStacks,
 		api.StackHistory:  stackHistory,
@@ -79,7 +79,7 @@ func (s *Server) addRoutes() {
 		api.ReportRelease: takesJSON(reportRelease),
 		api.RollBackStack: takesJSON(s.rollBackStack),
 
-		api.ServiceWarnings: serviceWarnings(s.nodeProxy),
+		api.ServiceWarnings: serviceWarnings,
 	} {
 		s.handleBoth(pattern, s.forwarder.onLeader(e))
 	}

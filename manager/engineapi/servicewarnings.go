@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"net/http"
-	"net/http/httputil"
 	"net/url"
 	"slices"
 	"strconv"
@@ -30,55 +29,53 @@ const (
 	warningQueries = 32
 )
 
-// serviceWarnings returns the endpoint GET /miniswarm/services/{id}/warnings, which asks the nodes through proxy.
-func serviceWarnings(proxy func(c Manager, nodeID, operation string) *httputil.ReverseProxy) endpoint {
-	return func(c Manager, w http.ResponseWriter, r *http.Request) error {
-		snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
-		if err != nil {
-			return err
+// serviceWarnings answers with what the nodes and the leader warn of about a service.
+func serviceWarnings(c Manager, w http.ResponseWriter, r *http.Request) error {
+	snap, svc, err := readObject[*cluster.Service](r.Context(), c, cluster.KindService, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	ports := slices.DeleteFunc(slices.Clone(svc.Endpoint.Ports), func(p swarm.PortConfig) bool {
+		return p.PublishMode == swarm.PortConfigPublishModeHost // a conflict there fails the task
+	})
+	ctx, cancel := context.WithTimeout(r.Context(), warningsTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	nodes := make(map[string][]string) // by message; guarded by mu
+	var g errgroup.Group
+	g.SetLimit(warningQueries)
+	domains := domain.Of(&svc.Spec)
+	g.Go(func() error {
+		warnings := proxyWarnings(ctx, c, svc)
+		mu.Lock()
+		defer mu.Unlock()
+		for _, w := range warnings {
+			m := "its domains are not served there: " + w.Message
+			nodes[m] = append(nodes[m], w.Nodes...)
 		}
-		ports := slices.DeleteFunc(slices.Clone(svc.Endpoint.Ports), func(p swarm.PortConfig) bool {
-			return p.PublishMode == swarm.PortConfigPublishModeHost // a conflict there fails the task
-		})
-		ctx, cancel := context.WithTimeout(r.Context(), warningsTimeout)
-		defer cancel()
-		var mu sync.Mutex
-		nodes := make(map[string][]string) // by message; guarded by mu
-		var g errgroup.Group
-		g.SetLimit(warningQueries)
-		domains := domain.Of(&svc.Spec)
+		return nil
+	})
+	for _, id := range nodesWithWarnings(snap, svc, len(ports) > 0) {
 		g.Go(func() error {
-			warnings := proxyWarnings(ctx, c, svc)
+			messages, err := askForWarnings(ctx, nodeTransport(c, id), svc.ID, ports, domains)
 			mu.Lock()
 			defer mu.Unlock()
-			for _, w := range warnings {
-				m := "its domains are not served there: " + w.Message
-				nodes[m] = append(nodes[m], w.Nodes...)
+			for _, m := range messages {
+				nodes[m] = append(nodes[m], nodename.In(snap, id))
 			}
-			return nil
+			return err
 		})
-		for _, id := range nodesWithWarnings(snap, svc, len(ports) > 0) {
-			g.Go(func() error {
-				messages, err := askForWarnings(ctx, proxy(c, id, "").Transport, svc.ID, ports, domains)
-				mu.Lock()
-				defer mu.Unlock()
-				for _, m := range messages {
-					nodes[m] = append(nodes[m], nodename.In(snap, id))
-				}
-				return err
-			})
-		}
-		_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not answer either
-		warnings := []api.ServiceWarning{}
-		for _, m := range slices.Sorted(maps.Keys(nodes)) {
-			slices.Sort(nodes[m])
-			warnings = append(warnings, api.ServiceWarning{Nodes: nodes[m], Message: m})
-		}
-		_ = readUsage(c, func(h *usage.History) { // a manager that no longer leads has no such warning
-			warnings = append(warnings, failingRequests(snap, svc, h, time.Now())...)
-		})
-		return reply(w, http.StatusOK, api.WarningsAnswer{Warnings: warnings, URLs: domain.URLs(domains)})
 	}
+	_ = g.Wait() // see warningsTimeout; nodes of earlier releases do not answer either
+	warnings := []api.ServiceWarning{}
+	for _, m := range slices.Sorted(maps.Keys(nodes)) {
+		slices.Sort(nodes[m])
+		warnings = append(warnings, api.ServiceWarning{Nodes: nodes[m], Message: m})
+	}
+	_ = readUsage(c, func(h *usage.History) { // a manager that no longer leads has no such warning
+		warnings = append(warnings, failingRequests(snap, svc, h, time.Now())...)
+	})
+	return reply(w, http.StatusOK, api.WarningsAnswer{Warnings: warnings, URLs: domain.URLs(domains)})
 }
 
 // nodesWithWarnings returns the nodes that may have warnings about a service: all for ports in the routing mesh, and

@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
 // asidePrefix begins the name of a directory beside a volume's data, with the files that an edit has taken out.
@@ -150,7 +151,7 @@ func (e *edit) apply(seeds []string, id string) error {
 			whole[path], err = e.change(path, strconv.Itoa(i))
 		}
 	}
-	if err := errors.Join(err, syncFileSystem(data), e.sweep()); err != nil {
+	if err := errors.Join(err, treecopy.SyncFileSystem(data), e.sweep()); err != nil {
 		return err
 	}
 	if err := setSeeds(data, id); err != nil {
@@ -255,13 +256,4 @@ func (e *edit) sweep() error {
 		return fmt.Errorf("what a task wrote during the edit is kept in %s", e.aside.Name())
 	}
 	return nil
-}
-
-func syncFileSystem(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
 }

@@ -94,7 +94,8 @@ func (f *flusher) close() {
 	unix.Close(f.root)
 }
 
-func syncFileSystem(dir string) error {
+// SyncFileSystem makes all that was written to the file system of a directory durable.
+func SyncFileSystem(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
 		return err

@@ -487,7 +487,7 @@ func BenchmarkSmallFiles(b *testing.B) {
 		must(b, os.MkdirAll(fmt.Sprint(from, "/", i/100), 0o755))
 		must(b, os.WriteFile(fmt.Sprint(from, "/", i/100, "/", i), noise(r, 1+r.IntN(8192)), 0o644))
 	}
-	must(b, syncFileSystem(from))
+	must(b, SyncFileSystem(from))
 	for b.Loop() {
 		s := begin(b, from, NewTarget(b.TempDir(), b.TempDir()))
 		s.pass()

@@ -66,7 +66,7 @@ func (t *Target) Describe(ctx context.Context, w io.Writer) (err error) {
 	}
 	// A session that broke off may have left files that are not durable, and no pass would touch them again.
 	if found.Entries > 1 {
-		if err := syncFileSystem(t.tree.dir); err != nil {
+		if err := SyncFileSystem(t.tree.dir); err != nil {
 			return err
 		}
 	}
