@@ -8,8 +8,13 @@ const (
 	queueTarget = 50 * time.Millisecond
 )
 
-// window limits the data in flight. TCP alone fills the buffers of a slow link for seconds. As in LEDBAT (RFC 6817),
-// the window shrinks when round trips take longer than the shortest one.
+// window limits the data in flight, so that heartbeats do not wait behind it. As in LEDBAT (RFC 6817), the window
+// shrinks when round trips take longer than the shortest one.
+//
+// Measured on a link of 10 Mbit/s with a deep queue and TCP's BBR: an echo beside a copy takes up to 76 ms, and up to
+// 251 ms if the window is fixed at maxWindow. Both copy 1.17 MB/s. Without a bottleneck the window costs about a
+// quarter, and still passes more than 1 GB/s. A sender needs the acknowledgements in any case: released ones wait for
+// them.
 type window struct {
 	size, inFlight int
 	shortest       time.Duration
