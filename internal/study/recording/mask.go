@@ -173,6 +173,10 @@ func (m masker) object(o cluster.Object) cluster.Object {
 			s.UpdateStatus = new(*s.UpdateStatus)
 			s.UpdateStatus.Message = maskError(s.UpdateStatus.Message)
 		}
+		if s.UpdateDetails != nil {
+			s.UpdateDetails = new(*s.UpdateDetails)
+			s.UpdateDetails.Why = maskError(s.UpdateDetails.Why)
+		}
 		return &s
 	case *cluster.Task:
 		t := *o
