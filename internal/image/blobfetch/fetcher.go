@@ -11,6 +11,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
@@ -34,7 +35,7 @@ var (
 
 // Fetcher reads blobs by digest. It is safe for concurrent use.
 type Fetcher struct {
-	managers func() []string // addresses
+	managers func() []string // addresses, or other keys for at
 	at       func(addr string) Manager
 
 	mu       sync.Mutex
@@ -51,12 +52,13 @@ func New(dial func(ctx context.Context, addr string) (net.Conn, error), managers
 
 // From returns a fetcher that asks these managers, the first one first.
 func From(managers []Manager) *Fetcher {
-	var addrs []string
-	for _, m := range managers {
-		addrs = append(addrs, m.Addr)
+	// The address is no key: a machine that was installed anew may have joined before its old member was removed.
+	var keys []string
+	for i := range managers {
+		keys = append(keys, strconv.Itoa(i))
 	}
-	at := func(addr string) Manager { return managers[slices.Index(addrs, addr)] }
-	return &Fetcher{managers: func() []string { return slices.Clone(addrs) }, at: at, failed: map[string]uint64{}}
+	at := func(key string) Manager { return managers[slices.Index(keys, key)] }
+	return &Fetcher{managers: func() []string { return slices.Clone(keys) }, at: at, failed: map[string]uint64{}}
 }
 
 // Read calls use with the content of a blob. Damage shows only at the end, so use must keep its result aside until

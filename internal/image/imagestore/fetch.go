@@ -1,6 +1,7 @@
 package imagestore
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -65,7 +66,19 @@ func (f *fetcher) fromAny(ctx context.Context, b cluster.Blob, first []string, t
 	for _, m := range f.peers.others(first...) {
 		others = append(others, f.peers.port(m))
 	}
-	switch err := blobfetch.From(others).Read(ctx, b.Digest, take); {
+	// Read goes on to the end to tell damage. If this manager's disk has failed, the rest is of no use.
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	var failure error
+	err := blobfetch.From(others).Read(reading, b.Digest, func(r io.Reader) error {
+		err := take(r)
+		if err != nil && !errors.Is(err, errWrongBytes) && !errors.Is(err, blobfetch.ErrDamaged) {
+			failure = err
+			stop()
+		}
+		return err
+	})
+	switch err = cmp.Or(failure, err); {
 	case err == nil || ctx.Err() != nil || apierror.NoRoomForImage.Caused(err):
 		return err
 	case len(others) == 0 || errors.Is(err, blobfetch.ErrMissing):

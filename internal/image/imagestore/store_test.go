@@ -46,6 +46,7 @@ type testManager struct {
 	*Store
 	free      atomic.Int64
 	off, mute atomic.Bool
+	sent      atomic.Int64 // bytes, to other managers
 	conns     chan net.Conn
 	closed    chan struct{}
 }
@@ -105,12 +106,23 @@ func (g *group) transport(id string) http.RoundTripper {
 		}
 		select {
 		case m.conns <- far:
-			return near, nil
+			return countedConn{near, &m.sent}, nil
 		case <-m.closed:
 			return nil, net.ErrClosed
 		}
 	}
 	return &http.Transport{DisableKeepAlives: true, DialTLSContext: dial}
+}
+
+type countedConn struct {
+	net.Conn
+	read *atomic.Int64
+}
+
+func (c countedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.read.Add(int64(n))
+	return n, err
 }
 
 func inGroup(t *testing.T, test func(t *testing.T, g *group, a, b, c *testManager)) {
@@ -296,6 +308,20 @@ func TestOthersFetchAnUploadBeforeItsCommit(t *testing.T) {
 		must(t, a.Upload("1", blobOf("first second"), strings.NewReader("first second")))
 		synctest.Wait()
 		g.wantOn("first second", "abc")
+	})
+}
+
+func TestFetchEndsWhenTheDiskFails(t *testing.T) {
+	inGroup(t, func(t *testing.T, _ *group, a, b, _ *testManager) {
+		layer, readOnly := strings.Repeat("x", 1<<20), errors.New("read-only file system")
+		must(t, a.Upload("1", blobOf(layer), strings.NewReader(layer)))
+		synctest.Wait()
+		a.sent.Store(0)
+		err := b.fetcher.fromAny(t.Context(), blobOf(layer), []string{"a"}, func(io.Reader) error { return readOnly })
+		wantError(t, err, readOnly.Error())
+		if n := a.sent.Load(); n > int64(len(layer)/2) {
+			t.Errorf("%d bytes travelled for nothing", n)
+		}
 	})
 }
 
