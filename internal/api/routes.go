@@ -1,5 +1,3 @@
-// Package api has what miniswarm adds to Docker's Engine API: the routes below /miniswarm/ and their bodies.
-// docs/api.md describes them. Package httpapi has the server's tools, and package daemonclient sends the requests.
 package api
 
 import (

@@ -19,6 +19,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/https/domain"
@@ -102,15 +103,7 @@ func printDomains(w io.Writer, domains []api.Domain, format string) error {
 		"Name": "NAME", "Spelled": "NAME", "Service": "SERVICE", "Source": "SOURCE", "Issuer": "ISSUER",
 		"Expires": "EXPIRES", "ExpiresAt": "EXPIRES AT", "State": "STATE", "Code": "CODE", "Says": "SAYS", "Cure": "CURE",
 	}
-	out := formatter.Context{Output: w, Format: formatter.Format(format)}
-	return out.Write(header, func(print func(formatter.SubContext) error) error {
-		for _, d := range domains {
-			if err := print(&domainRow{d: d}); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	return screen.PrintRows(w, format, header, domains, func(d api.Domain) *domainRow { return &domainRow{d: d} })
 }
 
 // explainDomains says what to do, once for all names that have the same trouble.

@@ -1,15 +1,12 @@
 package dockercli
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/docker/cli/cli/streams"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
 
@@ -157,15 +154,8 @@ func showDomains(rc *recordingCLI, cmd *cobra.Command) {
 		} else if !isForPeople(rc, cmd) {
 			return run(cmd, args)
 		}
-		var text bytes.Buffer
-		out, former := rc.Out(), rc.out
-		rc.out = streams.NewOut(&text)
-		err := run(cmd, args)
-		if rc.out = former; text.Len() == 0 {
-			return err
-		}
-		_, writeErr := fmt.Fprint(out, edit(text.String(), rc.recorder().domainsOf))
-		return cmp.Or(err, writeErr)
+		return rc.editOutput(func() error { return run(cmd, args) },
+			func(text string) string { return edit(text, rc.recorder().domainsOf) })
 	}
 }
 

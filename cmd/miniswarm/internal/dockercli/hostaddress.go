@@ -1,7 +1,6 @@
 package dockercli
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -10,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/docker/cli/cli/command"
-	"github.com/docker/cli/cli/streams"
 	"github.com/docker/cli/opts/swarmopts"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
@@ -104,15 +102,7 @@ var listedPort = regexp.MustCompile(`\*:([0-9-]+(?:>|\\u003e)[0-9-]+/[a-z]+)@([0
 func showHostAddresses(rc *recordingCLI, list *cobra.Command) {
 	run := list.RunE
 	list.RunE = func(list *cobra.Command, args []string) error {
-		var table bytes.Buffer
-		out, former := rc.Out(), rc.out
-		rc.out = streams.NewOut(&table)
-		err := run(list, args)
-		rc.out = former
-		if _, writeErr := fmt.Fprint(out, withHostAddresses(table.String())); err == nil {
-			return writeErr
-		}
-		return err
+		return rc.editOutput(func() error { return run(list, args) }, withHostAddresses)
 	}
 }
 

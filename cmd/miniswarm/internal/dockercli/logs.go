@@ -48,8 +48,8 @@ func adaptLogs(dc command.Cli, cmd *cobra.Command) {
 		if err != nil {
 			return err
 		}
-		if err = showLogs(dc, cmd, route, ref, nil); lacksMergedLogs(err) {
-			return dockers(cmd, []string{ref})
+		if err = showLogs(dc, cmd, route, ref, nil); apierror.NoSuchRoute.Caused(err) {
+			return dockers(cmd, []string{ref}) // the daemon has only Docker's endpoints for logs
 		}
 		return err
 	}
@@ -68,7 +68,7 @@ func stackLogs(dc command.Cli) *cobra.Command {
 				return fmt.Errorf("invalid stack name %q: it must not be empty", args[0])
 			}
 			err := showLogs(dc, cmd, api.StackLogs, args[0], args[1:])
-			if lacksMergedLogs(err) {
+			if apierror.NoSuchRoute.Caused(err) {
 				return advice.Add(
 					fmt.Errorf("the daemon at %s is too old to have 'stack logs': %w", dc.DockerEndpoint().Host, err),
 					"Run 'miniswarm service logs SERVICE' for each service of the stack instead.")
@@ -102,11 +102,6 @@ func stackLogs(dc command.Cli) *cobra.Command {
 	f.Bool("no-task-ids", false, "Do not include task IDs in output")
 	f.Bool("no-trunc", false, "Do not truncate output")
 	return cmd
-}
-
-// lacksMergedLogs reports whether an error comes from a daemon that has only Docker's endpoints for logs.
-func lacksMergedLogs(err error) bool {
-	return apierror.NoSuchRoute.Caused(err)
 }
 
 // showLogs prints the logs of a task, a service or a stack, as the command's flags say.

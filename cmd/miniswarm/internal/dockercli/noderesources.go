@@ -37,15 +37,8 @@ func addResourcesFlag(dc command.Cli, list *cobra.Command) {
 		if format == "" || format == formatter.TableFormatKey {
 			return PrintUsage(dc.Out(), nodes)
 		}
-		out := formatter.Context{Output: dc.Out(), Format: formatter.Format(format)}
-		return out.Write(usageRow{}, func(write func(formatter.SubContext) error) error {
-			for _, n := range nodes {
-				if err := write(usageRow{n}); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
+		return screen.PrintRows(dc.Out(), format, usageRow{}, nodes,
+			func(n scheduler.NodeUsage) usageRow { return usageRow{n} })
 	}
 }
 

@@ -12,6 +12,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
+	"bytes"
+	"cmp"
+	"fmt"
+
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -41,17 +45,22 @@ func (c *recordingCLI) Out() *streams.Out {
 	if c.mute {
 		return streams.NewOut(io.Discard)
 	}
-	if c.out != nil {
-		return c.out
-	}
-	return c.Cli.Out()
+	return cmp.Or(c.out, c.Cli.Out())
 }
 
-func (c *recordingCLI) Err() *streams.Out {
-	if c.err != nil {
-		return c.err
+func (c *recordingCLI) Err() *streams.Out { return cmp.Or(c.err, c.Cli.Err()) }
+
+// editOutput collects what run prints to standard output, and prints the edited text.
+func (c *recordingCLI) editOutput(run func() error, edit func(string) string) error {
+	var text bytes.Buffer
+	out, former := c.Out(), c.out
+	c.out = streams.NewOut(&text)
+	err := run()
+	if c.out = former; text.Len() == 0 {
+		return err
 	}
-	return c.Cli.Err()
+	_, writeErr := fmt.Fprint(out, edit(text.String()))
+	return cmp.Or(err, writeErr)
 }
 
 // Waiter waits for the services that the command has written so far.

@@ -2,7 +2,6 @@ package dockercli
 
 import (
 	"context"
-	"io"
 	"net/url"
 	"reflect"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
@@ -41,7 +41,7 @@ func serviceStats(dc command.Cli) *cobra.Command {
 		if *format == "" || *format == formatter.TableFormatKey {
 			return printServiceStats(dc.Out(), &stats)
 		}
-		return formatRows(dc.Out(), *format, stats.Services,
+		return screen.PrintRows(dc.Out(), *format, serviceRow{}, stats.Services,
 			func(s usage.ServiceStats) serviceRow { return serviceRow{s} })
 	}
 	return cmd
@@ -72,7 +72,8 @@ func nodeStats(dc command.Cli) *cobra.Command {
 		if *format == "" || *format == formatter.TableFormatKey {
 			return printNodeStats(dc.Out(), &stats)
 		}
-		return formatRows(dc.Out(), *format, stats.Nodes, func(n usage.NodeStats) nodeRow { return nodeRow{n} })
+		return screen.PrintRows(dc.Out(), *format, nodeRow{}, stats.Nodes,
+			func(n usage.NodeStats) nodeRow { return nodeRow{n} })
 	}
 	return cmd
 }
@@ -124,20 +125,6 @@ func fieldTitles(t reflect.Type) map[string]string {
 		titles[f.Name] = strings.ToUpper(f.Name)
 	}
 	return titles
-}
-
-// formatRows prints items with Docker's --format.
-func formatRows[T any, R formatter.SubContext](w io.Writer, format string, items []T, row func(T) R) error {
-	var header R
-	out := formatter.Context{Output: w, Format: formatter.Format(format)}
-	return out.Write(header, func(write func(formatter.SubContext) error) error {
-		for _, item := range items {
-			if err := write(row(item)); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
 }
 
 func hostnames(ctx context.Context, cl client.APIClient) (names []string, err error) {

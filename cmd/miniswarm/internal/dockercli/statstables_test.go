@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
 
@@ -27,7 +28,8 @@ func TestStatsTellUnknownFromZero(t *testing.T) {
 	}
 	format := func(format string) func(io.Writer, *usage.Stats) error {
 		return func(w io.Writer, stats *usage.Stats) error {
-			return formatRows(w, format, stats.Services, func(s usage.ServiceStats) serviceRow { return serviceRow{s} })
+			return screen.PrintRows(w, format, serviceRow{}, stats.Services,
+				func(s usage.ServiceStats) serviceRow { return serviceRow{s} })
 		}
 	}
 	for _, c := range []struct {

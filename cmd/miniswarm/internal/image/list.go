@@ -11,6 +11,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/bytesize"
 )
@@ -43,15 +44,7 @@ func listCommand(dc CLI) *cobra.Command {
 				"Bytes": "BYTES", "PushedSince": "PUSHED", "PushedAt": "PUSHED AT", "Copies": "COPIES",
 				"Holders": "HOLDERS", "UsedBy": "USED BY",
 			}
-			out := formatter.Context{Output: dc.Out(), Format: formatter.Format(format)}
-			return out.Write(header, func(print func(formatter.SubContext) error) error {
-				for _, r := range list {
-					if err := print(r); err != nil {
-						return err
-					}
-				}
-				return nil
-			})
+			return screen.PrintRows(dc.Out(), format, header, list, func(r *row) *row { return r })
 		},
 	}
 	f := cmd.Flags()

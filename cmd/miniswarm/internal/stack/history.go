@@ -12,6 +12,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 )
@@ -59,14 +60,8 @@ func printHistory(dc CLI, all []api.Release, format string, noTrunc bool) error 
 		"Release": "RELEASE", "When": "WHEN", "Time": "TIME", "Outcome": "OUTCOME", "Reason": "REASON",
 		"Changes": "CHANGES",
 	}
-	out := formatter.Context{Output: dc.Out(), Format: formatter.Format(format)}
-	err := out.Write(header, func(print func(formatter.SubContext) error) error {
-		for _, r := range all {
-			if err := print(&releaseRow{r: r, cuts: plain && !noTrunc}); err != nil {
-				return err
-			}
-		}
-		return nil
+	err := screen.PrintRows(dc.Out(), format, header, all, func(r api.Release) *releaseRow {
+		return &releaseRow{r: r, cuts: plain && !noTrunc}
 	})
 	gap := "\n"
 	for _, r := range all {

@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/spf13/cobra"
 
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
@@ -153,14 +154,8 @@ func printList(dc CLI, list volumelist.List, format string, quiet bool) error {
 		"Name": "NAME", "Node": "NODE", "Hostname": "HOSTNAME", "NodeID": "NODE ID", "Size": "SIZE", "Bytes": "BYTES",
 		"Free": "DISK FREE", "UsedBy": "USED BY", "State": "STATE", "Status": "STATUS", "Labels": "LABELS",
 	}
-	out := formatter.Context{Output: dc.Out(), Format: formatter.Format(format)}
-	return out.Write(header, func(print func(formatter.SubContext) error) error {
-		for _, e := range list.Volumes {
-			if err := print(&row{e: e, now: list.Time}); err != nil {
-				return err
-			}
-		}
-		return nil
+	return screen.PrintRows(dc.Out(), format, header, list.Volumes, func(e volumelist.Entry) *row {
+		return &row{e: e, now: list.Time}
 	})
 }
 

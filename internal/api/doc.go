@@ -1,0 +1,16 @@
+// Package api has what miniswarm adds to Docker's Engine API: the routes below /miniswarm/ and their bodies.
+// docs/api.md describes them. routes.go has [Route] and most routes; a subject with bodies of its own, such as images
+// or releases, has a file with both.
+//
+// A request goes this way:
+//
+//  1. A command in cmd/miniswarm calls package daemonclient. Its calls.go has one function for a route, and client.go
+//     connects to the daemon's socket.
+//  2. manager/engineapi/routes.go leads the route to its handler. If only the leader can answer,
+//     manager/engineapi/leaderforward.go passes the request on.
+//  3. The handler reads the request and writes the answer with package httpapi, in the way of Docker's API. The room
+//     admission checks a change, and package raftstore stores it.
+//  4. A refusal is an error of package apierror: Docker's status and text, and a reason from its reasons.go. The
+//     constructors in httpapi/apierror.go add the gRPC codes that Swarm has in its texts.
+//  5. Back in the command, package advice adds what to do.
+package api
