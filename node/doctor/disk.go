@@ -1,14 +1,20 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/docker/docker/api/types/system"
+	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/internal/base/diskspace"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
@@ -140,4 +146,76 @@ func formatBytes(n uint64) string {
 		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
 	}
 	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+}
+
+// FreeSpaceAdvice says how to free space on the file system of a state directory. engineDir is where the engine keeps
+// images and containers, "" if that is not known.
+func FreeSpaceAdvice(stateDir, engineDir string) string {
+	var ways []string
+	// Package node keeps this log when it recovers a cluster.
+	if former := filepath.Join(stateDir, "raft.former"); dirSize(former) > 0 {
+		ways = append(ways, fmt.Sprintf("delete %s (%s), the cluster's data from before the latest recovery",
+			former, formatBytes(dirSize(former))))
+	}
+	if engineDir != "" && device(engineDir) == device(stateDir) {
+		ways = append(ways, "'docker system prune' removes unused images and containers")
+	}
+	if len(ways) == 0 {
+		ways = append(ways, "delete unneeded files, or enlarge the file system")
+	}
+	return "Free space on the file system of " + stateDir + ": " + strings.Join(ways, "; ")
+}
+
+// dirSize returns the size of a directory's files, as far as they can be read.
+func dirSize(dir string) (n uint64) {
+	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type().IsRegular() {
+			if fi, err := d.Info(); err == nil {
+				n += uint64(fi.Size())
+			}
+		}
+		return nil
+	})
+	return n
+}
+
+// device returns the number of a path's file system, 0 if there is none.
+func device(path string) uint64 {
+	var st unix.Stat_t
+	if err := unix.Stat(path, &st); err != nil {
+		return 0
+	}
+	return uint64(st.Dev)
+}
+
+// containerdConfig is the configuration of a containerd that runs as a service.
+const containerdConfig = "/etc/containerd/config.toml"
+
+var (
+	tomlTable = regexp.MustCompile(`(?m)^\s*\[`)
+	tomlRoot  = regexp.MustCompile(`(?m)^\s*root\s*=\s*["']([^"']*)["']`)
+)
+
+// EngineDirs returns where the engine on this machine keeps its data.
+func EngineDirs(info system.Info) []string { return engineDirs(info, containerdConfig) }
+
+// engineDirs returns where the engine keeps its data, first images and containers. With the containerd image store,
+// these are in containerd's directory, which the engine's data-root does not move. config is containerd's file.
+func engineDirs(info system.Info, config string) []string {
+	containerdStore := slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"})
+	// An engine that finds no containerd starts its own, with the directory below its data-root.
+	ownContainerd := info.Containerd != nil &&
+		strings.HasSuffix(info.Containerd.Address, "/docker/containerd/containerd.sock")
+	if !containerdStore || ownContainerd {
+		return []string{info.DockerRootDir}
+	}
+	text, _ := os.ReadFile(config) // without the file, the defaults apply
+	if table := tomlTable.FindIndex(text); table != nil {
+		text = text[:table[0]]
+	}
+	root := ""
+	if m := tomlRoot.FindSubmatch(text); m != nil {
+		root = string(m[1])
+	}
+	return []string{cmp.Or(root, "/var/lib/containerd"), info.DockerRootDir}
 }

@@ -3,7 +3,12 @@
 // The error comes first, on a line of its own and worded as Go errors are. The advice follows in full sentences.
 package advice
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+
+	"github.com/miniswarm/miniswarm/internal/api/apierror"
+)
 
 // Add returns err with advice on the next line, or nil if err is nil. The result wraps err.
 func Add(err error, format string, args ...any) error {
@@ -15,3 +20,33 @@ func Add(err error, format string, args ...any) error {
 
 // ReportBug ends the errors that no user can cause.
 const ReportBug = "this is a bug in miniswarm, please report it"
+
+// FailedRead returns the error of a request that changes nothing, and so leaves no change to check.
+func FailedRead(err error) error {
+	if !ManagersTimedOut(err) {
+		return err
+	}
+	text, cause := "the managers did not answer in time", apierror.ManagersTimeout.Value(err, 1)
+	if cause != "" {
+		text += " (" + cause + ")"
+	}
+	return apierror.ManagersTimeout.Mark(errors.New(text), cause)
+}
+
+// Doctor adds a next step to err if the managers have timed out.
+func Doctor(err error) error {
+	if ManagersTimedOut(err) {
+		return Add(err, "Run 'miniswarm doctor', then try again.")
+	}
+	return err
+}
+
+// ManagersTimedOut reports whether the daemon has given up waiting for the managers.
+func ManagersTimedOut(err error) bool {
+	return apierror.ManagersTimeout.Caused(err)
+}
+
+// OutOfSequence reports whether the daemon has refused an update because its object has a newer version.
+func OutOfSequence(err error) bool {
+	return apierror.OutOfSequence.Caused(err)
+}

@@ -51,3 +51,42 @@ func Rebalance(ctx context.Context, cl client.APIClient, services []string, dry 
 	path := api.Rebalance.URL(url.Values{"service": services, "dry-run": {strconv.FormatBool(dry)}})
 	return call[api.RebalanceAnswer](ctx, cl, api.Rebalance.Method(), path, nil, "rebalance")
 }
+
+// BindSources returns which nodes have some paths and volumes.
+func BindSources(ctx context.Context, cl client.APIClient, req api.SourcesRequest) (api.SourcesAnswer, error) {
+	return call[api.SourcesAnswer](ctx, cl, api.BindSources.Method(), api.BindSources.Path(), req, "")
+}
+
+// ImageVolumes returns the paths that images declare as a VOLUME, for those that the cluster or a node has.
+func ImageVolumes(ctx context.Context, cl client.APIClient, images []string) (map[string][]string, error) {
+	return call[map[string][]string](ctx, cl, api.ImageVolumes.Method(), api.ImageVolumes.Path(), images, "")
+}
+
+// SetContent gives a secret or config new content. kind is "secret" or "config".
+func SetContent(
+	ctx context.Context, cl client.APIClient, kind, name string, req api.ContentRequest,
+) (api.ContentAnswer, error) {
+	route := api.SecretContent
+	if kind == "config" {
+		route = api.ConfigContent
+	}
+	return call[api.ContentAnswer](ctx, cl, route.Method(), route.Path(name), req, "new content")
+}
+
+// NodeWarnings says which replicas a change of a node parts from their volumes.
+func NodeWarnings(ctx context.Context, cl client.APIClient, node api.PlannedNode) ([]string, error) {
+	answer, err := call[api.NodeWarningsAnswer](ctx, cl, api.NodeWarnings.Method(), api.NodeWarnings.Path(), node, "")
+	return answer.Warnings, err
+}
+
+// Notify sets the URL to which the cluster reports failures, or removes it if url is empty.
+func Notify(ctx context.Context, cl client.APIClient, url string) (api.NotifyAnswer, error) {
+	return call[api.NotifyAnswer](ctx, cl, api.Notify.Method(), api.Notify.Path(), api.NotifyRequest{URL: url}, "")
+}
+
+// Transfer asks for moves or copies of volumes. name is that of the volume or node in the route.
+func Transfer(
+	ctx context.Context, cl client.APIClient, r api.Route, name string, req api.TransferRequest,
+) (api.TransferPlans, error) {
+	return call[api.TransferPlans](ctx, cl, r.Method(), r.Path(name), req, "request")
+}

@@ -1,12 +1,18 @@
 package checkup
 
 import (
+	"fmt"
+	"maps"
+	"slices"
 	"time"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/internal/https/certificates"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
 	"github.com/miniswarm/miniswarm/node/doctor"
 )
 
@@ -41,4 +47,92 @@ func Domains(snap *cluster.Snapshot, now time.Time) (found []doctor.Finding) {
 		found = append(found, doctor.Good(check, "%s with a valid certificate", plural.Count(valid, "name")))
 	}
 	return found
+}
+
+// NodesToAskForPorts returns the ids of the nodes that can tell whether the replicas of a service listen on the ports
+// of its domains. There are none while an update is unfinished, because old replicas may keep an old port.
+func NodesToAskForPorts(snap *cluster.Snapshot, svc *cluster.Service) []string {
+	if u := svc.UpdateStatus; !cluster.HasDomain(svc.Spec.Labels) ||
+		u != nil && u.State != swarm.UpdateStateCompleted && u.State != swarm.UpdateStateRollbackCompleted {
+		return nil
+	}
+	ids := map[string]bool{}
+	for t := range snap.TasksOfService(svc.ID) {
+		if n := snap.Node(t.NodeID); t.Running() && n != nil && n.Status.State == swarm.NodeStateReady &&
+			n.FeatureLevel() >= cluster.FeatureDomains.Level {
+			ids[n.ID] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(ids))
+}
+
+// WrongPorts warns of a service whose replicas do not listen on the ports of its domains, as its nodes say in texts.
+func WrongPorts(name string, texts []string) (found []doctor.Finding) {
+	for _, text := range slices.Compact(slices.Sorted(slices.Values(texts))) {
+		found = append(found, doctor.Bad("domains",
+			fmt.Sprintf("'miniswarm service update --domain-add NAME:PORT %s' changes the port of a domain.", name),
+			"service %s: %s", name, text))
+	}
+	return found
+}
+
+const (
+	// failingSpan is the least time whose requests are judged together.
+	failingSpan = 30 * time.Second
+	// fewErrors are no state yet. Counts that are made from rates are not whole.
+	fewErrors = 2.5
+)
+
+// FailingDomains finds the services whose domains fail most requests. unknown has the subjects of those with too few
+// requests to tell: that nobody asks does not mean that a site works again.
+func FailingDomains(
+	h *usage.History, snap *cluster.Snapshot, now time.Time,
+) (found []doctor.Finding, unknown []string) {
+	for svc := range snap.Services() {
+		if r := svc.Spec.Mode.Replicated; !cluster.HasDomain(svc.Spec.Labels) ||
+			r != nil && r.Replicas != nil && *r.Replicas == 0 { // its owner has stopped it
+			continue
+		}
+		name := svc.Spec.Name
+		switch share, span, known := failingShare(h.Service(svc.ID, runningSince(snap, svc)), now); {
+		case !known:
+			unknown = append(unknown, "requests/"+name)
+		case share >= 0.5:
+			found = append(found, doctor.Bad("domains",
+				fmt.Sprintf("'miniswarm service logs %s' or 'miniswarm service ps %[1]s' may show why.", name),
+				"service %s: %.0f%% of the requests for its domains have failed in the last %v", name, 100*share,
+				span.Round(10*time.Second)).About("requests/"+name).At(svc.ID))
+		}
+	}
+	return found, unknown
+}
+
+// runningSince returns when the oldest running replica started, the zero time if none runs. Earlier errors say nothing
+// about the present replicas.
+func runningSince(snap *cluster.Snapshot, svc *cluster.Service) (since time.Time) {
+	for t := range snap.TasksOfService(svc.ID) {
+		if t.Running() && (since.IsZero() || t.AppliedAt.Before(since)) {
+			since = t.AppliedAt
+		}
+	}
+	return since
+}
+
+// failingShare returns the share of the latest requests that have failed. For a site with few visitors it goes back
+// beyond failingSpan, as far as it takes to tell.
+func failingShare(samples []usage.Point[usage.Replica], now time.Time) (share float64, span time.Duration, known bool) {
+	var requests, errors float64
+	for i := len(samples) - 1; i >= 0; i-- {
+		seconds := 1.0
+		if i > 0 {
+			seconds = samples[i].Time.Sub(samples[i-1].Time).Seconds()
+		}
+		requests += seconds * samples[i].Use.Requests.Or(0)
+		errors += seconds * samples[i].Use.Errors.Or(0)
+		span = now.Sub(samples[i].Time)
+		if (span >= failingSpan || i == 0) && requests > 0 && (errors < requests/2 || errors > fewErrors) {
+			return errors / requests, max(span, failingSpan), true
+		}
+	}
+	return 0, 0, false
 }

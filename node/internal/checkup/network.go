@@ -15,6 +15,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/ingress"
 	"github.com/miniswarm/miniswarm/ingress/ping"
+	"github.com/miniswarm/miniswarm/internal/admission/specs"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/node/doctor"
@@ -172,4 +173,42 @@ func NamePeers(snap *cluster.Snapshot, findings []doctor.Finding) {
 			findings[i].Says = r.Replace(findings[i].Says)
 		}
 	}
+}
+
+// Firewalls checks whether this machine's firewalls allow the cluster's traffic. manager is invalid on a worker.
+func Firewalls(ctx context.Context, mesh *ingress.Mesh, manager netip.AddrPort) []doctor.Finding {
+	return firewalls(mesh.CheckFirewalls(ctx, manager))
+}
+
+func firewalls(blocked []ingress.Blocked, err error) (out []doctor.Finding) {
+	const check = "firewall"
+	for _, b := range blocked {
+		cure := "Run '" + b.Command + "'."
+		if strings.Contains(b.Traffic, " from ") {
+			cure += " If strangers can reach this machine, limit the rule to the nodes' addresses."
+		}
+		out = append(out, doctor.Bad(check, cure, "%s blocks %s", b.Firewall, b.Traffic))
+	}
+	switch {
+	case err != nil: // rules that use an ipset cannot be copied, and that is no fault of theirs
+		out = append(out, doctor.Note(check,
+			"not checked (%v); the firewall matters only if nodes or published ports cannot be reached: "+
+				"then open the ports in docs/host-network.md", err))
+	case len(out) == 0:
+		out = append(out, doctor.Good(check, "no firewall on this machine blocks the cluster's traffic; "+
+			"overlay networks take packets from the nodes' addresses only"))
+	}
+	return out
+}
+
+// Balancing finds services that ask for balancing by source and do not get it, as after an older node has joined.
+func Balancing(snap *cluster.Snapshot) (found []doctor.Finding) {
+	for s := range snap.Services() {
+		for _, warning := range specs.BalanceWarnings(snap, s.Spec) {
+			cure := "Until then clients change replicas. If they may: 'miniswarm service update --balance round-robin " +
+				s.Spec.Name + "'."
+			found = append(found, doctor.Bad("balancing", cure, "%s: %s", s.Spec.Name, warning))
+		}
+	}
+	return limit(found)
 }

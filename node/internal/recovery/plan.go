@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -21,6 +22,8 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
+	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/image/imagestore"
 	"github.com/miniswarm/miniswarm/internal/volume/volumetransfer"
 	"github.com/miniswarm/miniswarm/manager/backup"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -265,4 +268,37 @@ func (m *Machine) chooseAddresses(req backup.RecoverRequest, former *statedir.St
 			"choose one that it has with --listen-addr", state.ListenAddr)
 	}
 	return state, err
+}
+
+// checkTrial refuses a trial that the real cluster would notice. A trial has a greater epoch than the real cluster, so
+// nodes that find it would follow it.
+func (m *Machine) checkTrial(p *Plan, own *remains) error {
+	r := &p.Report
+	switch {
+	case r.Backup == nil:
+		return apierror.BadRequest("a trial needs a backup: add --from FILE")
+	case own.member || !r.NewNode || raftstore.Exists(filepath.Join(m.StateDir, statedir.RaftDir)):
+		return apierror.Conflict("this machine is a node of a cluster, or has the data of one: " +
+			"try the backup on another machine")
+	case slices.Contains(r.Known, r.Addr):
+		return apierror.Conflict("%s is the address of a manager in the backup, so the real nodes would find the trial "+
+			"and stop their tasks: choose another address or port with --advertise-addr and --listen-addr", r.Addr)
+	}
+	return nil
+}
+
+// imageWarnings says how many of the cluster's images this machine lacks, and what it has of others.
+func imageWarnings(snap *cluster.Snapshot, stateDir string) (warnings []string) {
+	dir := filepath.Join(stateDir, statedir.ImagesDir)
+	if n := imagestore.Lacking(dir, snap); n > 0 {
+		warnings = append(warnings, fmt.Sprintf("this machine lacks %s that the cluster keeps, and a backup has none: "+
+			"push them or deploy their stacks again, or copy the files in %s from a former manager before it rejoins",
+			plural.Count(n, "image"), dir))
+	}
+	if n := imagestore.Unrecorded(dir, snap); n > 0 {
+		warnings = append(warnings, fmt.Sprintf("%s has %s of images that the recovered cluster does not know, such "+
+			"as those pushed after the backup; they are deleted an hour after the daemon starts: "+
+			"push them or deploy their stacks again, or copy the directory first", dir, plural.Count(n, "file")))
+	}
+	return warnings
 }

@@ -6,6 +6,7 @@ package clikit
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
 // Finish gives an app and all its commands their help, --timeout, and errors for wrong flags and arguments. The help
@@ -97,4 +99,24 @@ func flagErrors(path string) cli.OnUsageErrorFunc {
 // UsageError returns the error of a command line that makes no sense.
 func UsageError(format string, args ...any) error {
 	return cli.Exit(fmt.Sprintf(format, args...), dockercli.ExitUsage)
+}
+
+// waitingCommands are those of our own commands that wait for the daemon or for other nodes.
+var waitingCommands = []string{
+	"init", "join", "leave", "start", "stop", "ca", "backup", "recover", "rejoin", "lab up", "rebalance",
+}
+
+// addTimeout adds --timeout to a command.
+func addTimeout(c *cli.Command) {
+	var limit timeout.Limit
+	c.Flags = append(c.Flags, &cli.GenericFlag{
+		Name: timeout.Flag, Value: &limit, Usage: "Stop waiting and fail after this time, such as 90s",
+	})
+	act := c.Action
+	c.Action = func(c *cli.Context) error {
+		return limit.Run(c.Context, func(ctx context.Context) error {
+			c.Context = ctx
+			return act(c)
+		})
+	}
 }

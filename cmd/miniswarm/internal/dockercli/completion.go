@@ -108,3 +108,89 @@ func taskNames(ctx context.Context, cl client.APIClient) ([]string, error) {
 	slices.Sort(names)
 	return slices.Compact(names), nil
 }
+
+// nameLister returns the names of all objects of one kind.
+type nameLister func(context.Context, client.APIClient) ([]string, error)
+
+// filterKeys are the keys that --filter of a command accepts.
+var filterKeys = map[string][]string{
+	"config ls":      {"id=", "label=", "name="},
+	"network ls":     {"driver=", "id=", "label=", "name=", "scope=", "type="},
+	"node ls":        {"id=", "label=", "membership=", "name=", "node.label=", "role="},
+	"node ps":        {"desired-state=", "id=", "label=", "name="},
+	"secret ls":      {"id=", "label=", "name="},
+	"service ls":     {"id=", "label=", "mode=", "name="},
+	"service ps":     {"desired-state=", "id=", "name=", "node="},
+	"stack ps":       {"desired-state=", "id=", "name=", "node="},
+	"stack services": {"id=", "label=", "mode=", "name="},
+	"task ls":        {"desired-state=", "id=", "label=", "name=", "node=", "service="},
+}
+
+// completeByName completes names where Docker's commands offer ids or nothing.
+func completeByName(dc command.Cli, noun *cobra.Command) {
+	for _, sub := range noun.Commands() {
+		path := noun.Name() + " " + sub.Name()
+		for kind, list := range map[string]nameLister{"secret": secretNames, "config": configNames} {
+			if path == kind+" rm" || path == kind+" inspect" {
+				sub.ValidArgsFunction = completeWith(dc, list)
+			}
+			for _, flag := range []string{kind, kind + "-add", kind + "-rm"} {
+				completeFlag(sub, flag, completeWith(dc, list))
+			}
+		}
+		if keys := filterKeys[path]; keys != nil {
+			completeFlag(sub, "filter", cobra.FixedCompletions(keys, cobra.ShellCompDirectiveNoSpace))
+		}
+		if path == "service exec" || path == "service forward" {
+			sub.ValidArgsFunction = completeReplicas(dc)
+		}
+	}
+}
+
+// completeFlag sets the completion of a flag, if the command has the flag.
+func completeFlag(cmd *cobra.Command, name string, complete cobra.CompletionFunc) {
+	if cmd.Flags().Lookup(name) == nil || cmd.RegisterFlagCompletionFunc(name, complete) == nil {
+		return
+	}
+	// Docker has registered an empty completion, and Cobra keeps the first one of a flag. A copy is another flag.
+	flags := cmd.Flags()
+	cmd.ResetFlags()
+	replacement := *flags.Lookup(name)
+	cmd.Flags().AddFlag(&replacement)
+	cmd.Flags().AddFlagSet(flags)
+	_ = cmd.RegisterFlagCompletionFunc(name, complete) // cannot fail: the flag exists and is new
+}
+
+// completeWith completes with the names that are not on the command line yet.
+func completeWith(dc command.Cli, list nameLister) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		names, err := list(cmd.Context(), dc.Client())
+		return completions(slices.DeleteFunc(names, func(n string) bool { return slices.Contains(args, n) }), err)
+	}
+}
+
+// completeReplicas completes the name of a service, and after a dot its slots.
+func completeReplicas(dc command.Cli) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, current string) ([]string, cobra.ShellCompDirective) {
+		if strings.Contains(current, ".") {
+			return completeTasks(dc)(cmd, args, current)
+		}
+		return completeServices(dc)(cmd, args, current)
+	}
+}
+
+func secretNames(ctx context.Context, cl client.APIClient) (names []string, err error) {
+	secrets, err := cl.SecretList(ctx, swarm.SecretListOptions{})
+	for _, s := range secrets {
+		names = append(names, s.Spec.Name)
+	}
+	return names, err
+}
+
+func configNames(ctx context.Context, cl client.APIClient) (names []string, err error) {
+	configs, err := cl.ConfigList(ctx, swarm.ConfigListOptions{})
+	for _, c := range configs {
+		names = append(names, c.Spec.Name)
+	}
+	return names, err
+}

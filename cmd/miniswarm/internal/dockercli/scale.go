@@ -3,9 +3,20 @@ package dockercli
 import (
 	"context"
 	"fmt"
+	"net/url"
+	"strconv"
 	"strings"
 
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/internal/api"
+	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/load/autoscale"
+	"github.com/miniswarm/miniswarm/internal/load/usage"
+	"github.com/miniswarm/miniswarm/internal/load/verdict"
+	"github.com/miniswarm/miniswarm/internal/settings"
 )
 
 // adaptScale makes "service scale" wait for the replicas. On a terminal it then lists the tasks that it has stopped.
@@ -49,5 +60,45 @@ func printStopped(ctx context.Context, rc *recordingCLI, before []stoppedTask) {
 		if !running[s.id] {
 			fmt.Fprintln(rc.Err(), s.describe("Stopped"))
 		}
+	}
+}
+
+// adviseOnScale makes "service scale" refuse a service with autoscaling, and warn if more replicas cannot help. It
+// leaves all other errors to Docker's command.
+func adviseOnScale(rc *recordingCLI, cmd *cobra.Command) {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		ctx, cl := cmd.Context(), rc.recorder().APIClient
+		growing := url.Values{}
+		for _, arg := range args {
+			name, count, _ := strings.Cut(arg, "=")
+			replicas, err := strconv.ParseUint(count, 10, 31)
+			if err != nil {
+				continue
+			}
+			svc, _, err := cl.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
+			if err != nil {
+				continue
+			}
+			if err := autoscale.CheckByHand(&svc.Spec, int(replicas)); err != nil {
+				if len(args) > 1 {
+					return advice.Add(err, "The other services were not scaled either.")
+				}
+				return err
+			}
+			if present := settings.Replicas(&svc.Spec); 0 < present && present < int(replicas) {
+				growing.Add("service", svc.ID)
+			}
+		}
+		if len(growing) > 0 {
+			stats, _ := daemonclient.Read[usage.Stats](ctx, cl, api.Stats, growing) // an older leader has no verdicts
+			for _, s := range stats.Services {
+				if s.Verdict.Futile {
+					fmt.Fprintf(rc.Err(), "Warning: more replicas will not make %s faster (%s): %s\n",
+						s.Name, s.Verdict, verdict.Sentence(s.Verdict))
+				}
+			}
+		}
+		return run(cmd, args)
 	}
 }

@@ -1,9 +1,13 @@
 package dockercli
 
 import (
+	"context"
 	"errors"
+	"slices"
 
 	"github.com/spf13/cobra"
+
+	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/timeout"
 )
 
 // waitForConvergence makes a command that writes services wait until they run, and show what they wait for. It also
@@ -40,5 +44,38 @@ func waitForConvergence(rc *recordingCLI, cmd *cobra.Command) {
 			}
 		}
 		return errors.Join(errs...)
+	}
+}
+
+// addTimeouts adds --timeout to the subcommands of a noun that wait, always or with --wait.
+func addTimeouts(noun *cobra.Command) {
+	for _, sub := range noun.Commands() {
+		switch {
+		case slices.Contains(waitingCommands, noun.Name()+" "+sub.Name()):
+			addTimeout(sub, "Wait up to this long, such as 5m, instead of giving up early "+
+				"when tasks keep failing or find no node (0 for no limit)")
+		case sub.Flags().Lookup(flagWait) != nil:
+			addTimeout(sub, "Like --wait, but fail after this time, such as 5m (0 for no limit)")
+		}
+	}
+}
+
+func addTimeout(cmd *cobra.Command, usage string) {
+	var limit timeout.Limit
+	cmd.Flags().Var(&limit, timeout.Flag, usage)
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if !cmd.Flags().Changed(timeout.Flag) {
+			return run(cmd, args)
+		}
+		if wait := cmd.Flags().Lookup(flagWait); wait != nil && !wait.Changed {
+			if err := wait.Value.Set("true"); err != nil {
+				return err
+			}
+		}
+		return limit.Run(timeout.MarkSet(cmd.Context()), func(ctx context.Context) error {
+			cmd.SetContext(ctx)
+			return run(cmd, args)
+		})
 	}
 }

@@ -92,3 +92,35 @@ type CarriedReplica struct {
 	Problem string `json:",omitempty"`
 	Stuck   bool   `json:",omitempty"`
 }
+
+// The routes that show and remove the volumes of all nodes.
+const (
+	Volumes      Route = "GET /miniswarm/volumes"                // volumelist.List
+	RemoveVolume Route = "POST /miniswarm/volumes/{name}/remove" // volumelist.RemoveRequest; volumelist.RemoveAnswer
+)
+
+// The values of the parameter "ask" of [Volumes]. Without it, the answer has only what the nodes have reported.
+const (
+	AskDisks = "disks" // the nodes add free space, containers, labels and their latest sizes
+	AskSizes = "sizes" // they also measure the volumes
+)
+
+// The routes that carry a volume as a tar archive. A dry run answers with an [ArchivePlan]. Any other request is
+// upgraded to a link of package volumecopy, whose first message is that plan.
+const (
+	ExportVolume Route = "GET /miniswarm/volumes/{name}/export"
+	ImportVolume Route = "POST /miniswarm/volumes/{name}/import"
+)
+
+// ArchivePlan says what an export or import does.
+type ArchivePlan struct {
+	// Node is a name.
+	Node string
+	// Bytes is the data that the volume has now. Free is the space on the node's disk.
+	Bytes, Free int64
+	// Pauses names the containers that an export pauses.
+	Pauses []string `json:",omitempty"`
+	// Replaces says that an import deletes data.
+	Replaces bool     `json:",omitempty"`
+	Warnings []string `json:",omitempty"`
+}
