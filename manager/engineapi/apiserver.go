@@ -33,7 +33,6 @@ type Config struct {
 // Server answers requests of the Engine API. Its handlers may be used concurrently.
 type Server struct {
 	cfg          Config
-	manager      func() (Manager, error)
 	engine       *localengine.Engine
 	events       *eventHub
 	swarm        *http.ServeMux
@@ -56,7 +55,6 @@ func NewServer(cfg Config, manager func() (Manager, error)) (*Server, error) {
 	}
 	s := &Server{
 		cfg:         cfg,
-		manager:     manager,
 		engine:      e,
 		events:      newEventHub(),
 		swarm:       http.NewServeMux(),

@@ -75,7 +75,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer indexing.Wait()
 	indexing.Go(func() { s.explainIndex.keep(ctx, s.cfg.Local) })
 	for {
-		if c, err := s.manager(); err == nil {
+		if c, err := s.forwarder.manager(); err == nil {
 			s.events.publishChanges(ctx, c)
 		}
 		if !retry.Sleep(ctx, watchRetry) {

@@ -117,7 +117,7 @@ func pinKeptImage(c Manager, spec *swarm.ServiceSpec, old *cluster.Service) (war
 // engine. Docker's commands ask it for the digest before they create or update a service.
 func (s *Server) inspectDistribution(w http.ResponseWriter, r *http.Request) error {
 	ref := strings.TrimSuffix(strings.TrimPrefix(r.URL.Path, "/distribution/"), "/json")
-	img, err := findKeptImage(r.Context(), s.manager, ref)
+	img, err := findKeptImage(r.Context(), s.forwarder.manager, ref)
 	if err != nil {
 		return err
 	}

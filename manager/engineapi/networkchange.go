@@ -40,7 +40,7 @@ func (s *Server) createAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	if err := httpapi.ReadJSON(withBody(r, body), &req); err != nil {
 		return err
 	}
-	_, notManager := s.manager()
+	_, notManager := s.forwarder.manager()
 	switch {
 	case notManager == nil && (req.Name == network.NetworkBridge || req.Name == network.NetworkHost):
 		return specs.NetworkExists(req.Name) // the cluster has a predefined network of that name
@@ -121,7 +121,7 @@ func (s *Server) removeAnyNetwork(w http.ResponseWriter, r *http.Request) error 
 	var n network.Inspect
 	err := s.engine.Get(r.Context(), "/networks/"+url.PathEscape(ref), nil, &n)
 	if name := n.Labels[localengine.LabelNetworkName]; err == nil && name != "" {
-		if _, err := s.manager(); err != nil {
+		if _, err := s.forwarder.manager(); err != nil {
 			return err
 		}
 		return apierror.New(http.StatusForbidden,

@@ -80,7 +80,7 @@ func networkDriver(n *cluster.Network) string {
 
 // snapshot returns the state of the cluster, or nil if this node cannot read it.
 func (s *Server) snapshot(ctx context.Context) *cluster.Snapshot {
-	c, err := s.manager()
+	c, err := s.forwarder.manager()
 	if err != nil {
 		return nil
 	}

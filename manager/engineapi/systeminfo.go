@@ -102,7 +102,7 @@ func machineInfo() map[string]json.RawMessage {
 func (s *Server) swarmInfo(w http.ResponseWriter, r *http.Request) swarm.Info {
 	info := s.cfg.Local.Info()
 	info.LocalNodeState = cmp.Or(info.LocalNodeState, swarm.LocalNodeStateInactive)
-	c, err := s.manager()
+	c, err := s.forwarder.manager()
 	if err != nil {
 		return info
 	}

@@ -65,7 +65,7 @@ const maxRemoteLogs = 64
 // logs answers with the logs of one or more tasks. Each manager merges them itself, so that the stream continues when
 // the leader changes; only the lines come through the leader. Errors after the first byte are part of the stream.
 func (s *Server) logs(w http.ResponseWriter, r *http.Request, find findLogs) error {
-	c, err := s.manager()
+	c, err := s.forwarder.manager()
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (s *Server) streamLogs(
 	}
 	m := logManager{c, s.cfg.Local.Info().NodeID}
 	logs.NewStream(m, q, subject, logs.NewWriter(w, rc.Flush, q, tty)).Run(r.Context(), func() bool {
-		_, err := s.manager()
+		_, err := s.forwarder.manager()
 		return err == nil
 	})
 }
