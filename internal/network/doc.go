@@ -1,0 +1,20 @@
+// Package network is the room of what managers and nodes must both know about addresses and names. The kernel's
+// routes and rules are in package ingress.
+//
+//   - hostrange describes the addresses that a machine uses outside the cluster.
+//   - dualstack derives the IPv6 addresses of an overlay network from its IPv4 addresses.
+//   - bridgeoptions names the options of Docker's bridges that overlay networks must refuse.
+//   - resolvconf reads the machine's DNS settings, and derives those of containers.
+//
+// A network goes this way from 'miniswarm network create' to the kernel:
+//
+//  1. Each node reads its ranges (ingress/overlay/hostranges.go) and reports them in its description
+//     (agent/nodedescription.go).
+//  2. The leader gets the request (manager/engineapi/networks.go) and checks it (internal/admission/specs:
+//     networkspec.go, networkipv6.go and confinement.go).
+//  3. The network gets a subnet that hides no node's range (orchestrator/internal/alloc/subnets.go) and is stored.
+//  4. The dispatcher sends the network to the nodes with the routing table (manager/dispatcher/meshtable.go).
+//  5. A node makes the table the input of its mesh (agent/internal/dataplane/planinput.go). The engine makes the
+//     bridge (agent/docker/bridgenetworks.go), and ingress/mesh.go writes devices, routes and rules.
+//  6. Containers ask the node's name server (agent/docker/containerdns.go, ingress/names).
+package network
