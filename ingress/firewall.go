@@ -33,6 +33,7 @@ type firewall struct {
 
 	mu      sync.Mutex   // held while rules are changed
 	present atomic.Bool  // the rules existed at the last check
+	settled atomic.Bool  // the kernel has reported no change of nftables rules since the last Verify
 	ingress atomic.Value // netip.Prefix: the subnet of the ingress network
 }
 

@@ -52,6 +52,13 @@ func readLegacyTables() (all []legacyTable) {
 	return all
 }
 
+// hasLegacyTables reports whether iptables-legacy or ip6tables-legacy is in use.
+func hasLegacyTables() bool {
+	four, _ := os.ReadFile("/proc/thread-self/net/ip_tables_names")
+	six, _ := os.ReadFile("/proc/thread-self/net/ip6_tables_names")
+	return len(four)+len(six) > 0
+}
+
 // legacyWatch repairs the mesh's rules in iptables-legacy.
 type legacyWatch struct {
 	m       *Mesh
