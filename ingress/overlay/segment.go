@@ -19,10 +19,6 @@ type Segment struct {
 
 // Segments returns which of addrs are on a shared segment, that is, have a route without a gateway.
 func (k *Kernel) Segments(addrs []netip.Addr) (map[netip.Addr]Segment, error) {
-	names, err := k.deviceNames()
-	if err != nil {
-		return nil, fmt.Errorf("find nodes on the same network segment: %w", err)
-	}
 	entries, err := k.listNeighbors(unix.AF_INET)
 	if ignoreInterrupted(err) != nil {
 		return nil, fmt.Errorf("find nodes on the same network segment: %w", err)
@@ -39,7 +35,7 @@ func (k *Kernel) Segments(addrs []netip.Addr) (map[netip.Addr]Segment, error) {
 			macs[where{e.LinkIndex, addr.Unmap()}] = plan.MAC(e.HardwareAddr)
 		}
 	}
-	found := map[netip.Addr]Segment{}
+	found, names := map[netip.Addr]Segment{}, map[int]string{}
 	for _, a := range addrs {
 		routes, err := k.nl.RouteGet(a.AsSlice())
 		if err != nil || len(routes) != 1 {
@@ -48,6 +44,13 @@ func (k *Kernel) Segments(addrs []netip.Addr) (map[netip.Addr]Segment, error) {
 		r := routes[0]
 		if r.Gw != nil || r.Via != nil || r.Type != unix.RTN_UNICAST {
 			continue
+		}
+		if names[r.LinkIndex] == "" { // a list of all devices would grow with the number of containers
+			link, err := k.nl.LinkByIndex(r.LinkIndex)
+			if err != nil {
+				return nil, fmt.Errorf("find nodes on the same network segment: %w", err)
+			}
+			names[r.LinkIndex] = link.Attrs().Name
 		}
 		found[a] = Segment{Device: names[r.LinkIndex], Index: r.LinkIndex, MAC: macs[where{r.LinkIndex, a}]}
 	}
