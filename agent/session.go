@@ -17,6 +17,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 	"github.com/miniswarm/miniswarm/internal/settings"
 	"github.com/miniswarm/miniswarm/internal/stream/leaderconn"
@@ -298,7 +299,7 @@ func (s *session) sendHeartbeats(ctx context.Context, period time.Duration) erro
 			}
 			continue
 		case <-t.C:
-			t.Reset(period)
+			t.Reset(beat.Until(period))
 		}
 		if silence, limit := s.silence(), leaderTimeout(period); silence > giveUpFactor*limit {
 			return errLeaderTimeout

@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/load/meter"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
@@ -28,7 +29,6 @@ func (a *Agent) reportUsage(ctx context.Context) error {
 	defer m.Release()
 	requests := requestReporter{proxy: a.cfg.Proxy}
 	for {
-		began := time.Now()
 		a.mu.Lock()
 		s := a.session
 		a.mu.Unlock()
@@ -42,7 +42,8 @@ func (a *Agent) reportUsage(ctx context.Context) error {
 			_ = s.send(protocol.FromAgent{Usage: &use}) // the session notices too
 		}
 		// After a delay the next sample does not catch up: over a short time, rates mean little.
-		if period = max(period, time.Second); !retry.Sleep(ctx, max(period-time.Since(began), period/2)) {
+		period = max(period, time.Second)
+		if !retry.Sleep(ctx, max(beat.Until(period), period/2)) {
 			return context.Cause(ctx)
 		}
 	}

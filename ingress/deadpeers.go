@@ -9,6 +9,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/ping"
 	"github.com/miniswarm/miniswarm/ingress/plan"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 )
 
 const (
@@ -63,7 +64,7 @@ func (s *deadPeers) check(ctx context.Context, now time.Time) (time.Duration, er
 		addrs = all
 	}
 	if len(addrs) == 0 {
-		return suspectInterval, s.m.setDeadPeers(ctx, dead)
+		return beat.Until(beat.Base), s.m.setDeadPeers(ctx, dead)
 	}
 	alive, err := ping.Answering(ctx, addrs)
 	if err != nil {

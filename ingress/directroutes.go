@@ -11,6 +11,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/ingress/plan"
 	"github.com/miniswarm/miniswarm/ingress/probe"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 )
 
@@ -50,7 +51,7 @@ func (r *directProbes) pause() time.Duration {
 	if r.since < firstProbes {
 		return firstProbeInterval
 	}
-	return probe.Interval
+	return beat.Until(probe.Interval)
 }
 
 // probe applies the answers to the last probes, and sends new ones.

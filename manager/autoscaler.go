@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
@@ -44,14 +45,7 @@ func (a *autoscaler) decision(serviceID string) (d autoscale.Decision, ok bool) 
 func (a *autoscaler) run(ctx context.Context, readUsage func(func(*usage.History))) error {
 	defer a.decisions.Store(nil)
 	var scaler autoscale.Scaler
-	tick := time.NewTicker(autoscale.Interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-tick.C:
-		}
+	for beat.Wait(ctx, autoscale.Interval) {
 		snap, now := a.store.Snapshot(), time.Now()
 		if len(scaler.Services(snap)) == 0 {
 			a.decisions.Store(nil)
@@ -66,6 +60,7 @@ func (a *autoscaler) run(ctx context.Context, readUsage func(func(*usage.History
 		}
 		a.decisions.Store(&decisions)
 	}
+	return context.Cause(ctx)
 }
 
 // apply stores and records a step, and returns what came of it. A change that fails is decided again.

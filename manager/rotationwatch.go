@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/manager/dispatcher"
 	"github.com/miniswarm/miniswarm/manager/identity"
@@ -14,7 +15,7 @@ import (
 const (
 	// rotationPoll is how often the leader checks whether a rotation of the root CA is complete. Without a rotation, a
 	// check is two comparisons.
-	rotationPoll = 200 * time.Millisecond
+	rotationPoll = beat.Base
 	// rotationReminder is how often nodes without a certificate of the new root are told to request one.
 	rotationReminder = 10 * time.Second
 	// rotationWarning is how long a rotation may take before the log names the missing nodes.
@@ -34,16 +35,9 @@ type rotation struct {
 // begins a rotation and the dispatcher tells the nodes. watchRotation only waits, so that a new leader continues a
 // rotation of the last one.
 func (m *Manager) watchRotation(ctx context.Context, d *dispatcher.Dispatcher) error {
-	tick := time.NewTicker(rotationPoll)
-	defer tick.Stop()
 	var r rotation
 	var failure logthrottle.Failure
-	for {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-tick.C:
-		}
+	for beat.Wait(ctx, rotationPoll) {
 		if err := m.checkRotation(ctx, d, &r); err == nil {
 			failure.Recovered(time.Now())
 		} else if log, lasting := failure.Failed(time.Now(), ""); log && ctx.Err() == nil {
@@ -52,6 +46,7 @@ func (m *Manager) watchRotation(ctx context.Context, d *dispatcher.Dispatcher) e
 				"todo", "if this lasts, run 'miniswarm doctor' on this manager")
 		}
 	}
+	return context.Cause(ctx)
 }
 
 // checkRotation completes the rotation if no node is missing. Otherwise it reminds the missing nodes.

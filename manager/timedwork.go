@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/service/contentversions"
 	"github.com/miniswarm/miniswarm/internal/service/jobstarter"
 	"github.com/miniswarm/miniswarm/internal/stack/releases"
@@ -22,14 +23,7 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 	var jobs jobstarter.Starter
 	var rebalancer orchestrator.AutoRebalancer
 	var versions contentversions.Sweeper
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-tick.C:
-		}
+	for beat.Wait(ctx, time.Second) {
 		if m.nodeChanged.Swap(false) { // the node may have been drained and activated again since the last tick
 			rebalancer = orchestrator.AutoRebalancer{}
 		}
@@ -82,4 +76,5 @@ func (m *Manager) runTimedWork(ctx context.Context) error {
 			}
 		}
 	}
+	return context.Cause(ctx)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/node/internal/hostaddr"
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
@@ -28,16 +29,11 @@ var errMoved = errors.New("the address of this machine has changed, so this node
 // watchAddress restarts the membership at the machine's new address when the address changes while the daemon runs,
 // until ctx ends. Containers and kernel state are not affected.
 func (n *Node) watchAddress(ctx context.Context) {
-	tick := time.NewTicker(addressInterval)
-	defer tick.Stop()
+	addrs := hostaddr.NewCache()
+	defer addrs.Close()
 	missing := 0
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		moved, needed := n.addressLost()
+	for beat.Wait(ctx, addressInterval) {
+		moved, needed := n.addressLost(addrs.All)
 		if missing++; !moved {
 			missing = 0
 		}
@@ -51,7 +47,7 @@ func (n *Node) watchAddress(ctx context.Context) {
 // addressLost reports whether the machine has lost the advertised address and its interface has another one instead,
 // or has lost the address that it listens on. checks is how many times in a row this must be so before the node
 // moves.
-func (n *Node) addressLost() (lost bool, checks int) {
+func (n *Node) addressLost(addrs func() ([]netip.Addr, error)) (lost bool, checks int) {
 	m := n.current()
 	if m == nil || m.locked { // Unlock updates the addresses
 		return false, 0
@@ -63,7 +59,7 @@ func (n *Node) addressLost() (lost bool, checks int) {
 	if !host.IsValid() {
 		return false, 0
 	}
-	all, err := hostaddr.All()
+	all, err := addrs()
 	if err != nil {
 		return false, 0
 	}
@@ -113,7 +109,7 @@ func (m *membership) saveInterface(host netip.Addr) {
 func (n *Node) moveToNewAddress(ctx context.Context) {
 	n.changing.Lock()
 	defer n.changing.Unlock()
-	if lost, _ := n.addressLost(); ctx.Err() != nil || !lost {
+	if lost, _ := n.addressLost(hostaddr.All); ctx.Err() != nil || !lost {
 		return
 	}
 	n.endMembership(errMoved)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/cluster/protocol"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 	"github.com/miniswarm/miniswarm/internal/health/notify"
 	"github.com/miniswarm/miniswarm/internal/image/imagestore"
@@ -198,8 +199,6 @@ func (lm *localManager) serve(ctx context.Context, l net.Listener) error {
 // harmless.
 func (lm *localManager) announceAddress(ctx context.Context) {
 	m := lm.membership
-	tick := time.NewTicker(announceInterval)
-	defer tick.Stop()
 	var failing logthrottle.Failure
 	for {
 		if former, ok := lm.addrInGroup(); ok && former != m.state.AdvertiseAddr {
@@ -219,10 +218,8 @@ func (lm *localManager) announceAddress(ctx context.Context) {
 				m.logger.Info("announced new manager address", "addr", m.state.AdvertiseAddr, "former", former)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !beat.Wait(ctx, announceInterval) {
 			return
-		case <-tick.C:
 		}
 	}
 }
@@ -240,8 +237,6 @@ func (lm *localManager) addrInGroup() (addr string, ok bool) {
 // findConfiguredManagers finds out which managers are at the addresses in Config.ManagerAddrs. It returns when each
 // has answered or ctx ends.
 func (lm *localManager) findConfiguredManagers(ctx context.Context) {
-	tick := time.NewTicker(announceInterval)
-	defer tick.Stop()
 	left := lm.membership.configuredManagerAddrs()
 	for len(left) > 0 {
 		left = slices.DeleteFunc(left, func(a protocol.ManagerAddr) bool {
@@ -253,10 +248,8 @@ func (lm *localManager) findConfiguredManagers(ctx context.Context) {
 			lm.transport.Meet(protocol.Member{NodeID: id, Addr: a.Addr})
 			return true
 		})
-		select {
-		case <-ctx.Done():
+		if !beat.Wait(ctx, announceInterval) {
 			return
-		case <-tick.C:
 		}
 	}
 }

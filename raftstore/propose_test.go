@@ -117,3 +117,29 @@ func TestADeposedLeaderDoesNotRefuseByOldData(t *testing.T) {
 		g.settle()
 	})
 }
+
+func TestAnIdleGroupOfOneWakesSeldom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var turns atomic.Int64
+		g := newGroup(t, 1, func(c *Config) {
+			c.Hooks.At = func(p Point) error {
+				if p == Turn {
+					turns.Add(1)
+				}
+				return nil
+			}
+		})
+		g.grow(1)
+		m := g.leader()
+		m.mustPut("a")
+		synctest.Wait()
+		turns.Store(0)
+		time.Sleep(10 * time.Second)
+		if n := turns.Load(); n > 41 {
+			t.Errorf("the loop woke %d times in ten seconds, want four times a second", n)
+		}
+		if _, age, known := m.Stale(); !known || age > 250*time.Millisecond {
+			t.Errorf("its state is %v old (known: %v)", age, known)
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
 )
 
@@ -72,6 +73,8 @@ func newLoop(s *Store) *loop {
 func (l *loop) run(ctx context.Context) {
 	ticker := time.NewTicker(l.s.cfg.Tick)
 	defer ticker.Stop()
+	slow := time.NewTimer(l.slowTick())
+	defer slow.Stop()
 	defer l.failWaiting()
 	defer func() {
 		switch v := recover().(type) {
@@ -85,10 +88,15 @@ func (l *loop) run(ctx context.Context) {
 	stop := ctx.Done()
 	l.campaignIfAlone()
 	for {
+		ticks := ticker.C
+		if l.restsAlone() {
+			ticks = slow.C
+		}
 		select {
 		case <-l.s.inbox.wake:
-		case <-ticker.C:
+		case <-ticks:
 			l.tick()
+			slow.Reset(l.slowTick())
 		case <-stop:
 			if l.s.crashed(ctx) || !l.beginStop() {
 				return
@@ -104,6 +112,18 @@ func (l *loop) run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// restsAlone reports whether this member leads a group of one and waits for nothing. Its ticks then time neither
+// heartbeats nor elections.
+func (l *loop) restsAlone() bool {
+	return l.role.leads && l.writes == 0 && l.stopAt == 0 && len(l.s.view.membership().members) == 1
+}
+
+// slowTick returns the time until the next tick of a member that rests alone. Such ticks keep the age of [Store.Stale]
+// well below an election timeout.
+func (l *loop) slowTick() time.Duration {
+	return beat.Until(l.s.cfg.Tick * time.Duration(l.s.cfg.ElectionTicks) / 4)
 }
 
 // step passes the items from the inbox to raft.

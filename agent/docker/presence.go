@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
@@ -87,7 +88,7 @@ func (p *Presence) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-p.lost:
-		case <-time.After(pause):
+		case <-time.After(beat.Until(pause)):
 		}
 	}
 }

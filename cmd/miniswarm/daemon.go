@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/node"
 )
 
@@ -78,6 +79,7 @@ daemon with a new value for the option.`,
 			if err != nil {
 				return err
 			}
+			beat.Shift()
 			n, err := node.New(node.Config{
 				StateDir:      c.String("state-dir"),
 				RunDir:        c.String("run-dir"),

@@ -14,5 +14,6 @@
 //   - diskspace asks how full a file system is.
 //   - enginedial connects to a Docker Engine.
 //   - retry spaces attempts, wakeup wakes a loop, and logthrottle keeps a repeated failure from filling the log.
+//   - beat makes periodic loops wake at the same moments.
 //   - protoconflict lets two libraries register the same protobuf name.
 package base

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
 )
 
@@ -75,7 +76,7 @@ func (d *Dispatcher) watchLiveness(ctx context.Context) error {
 func (d *Dispatcher) nextLivenessCheck(now time.Time) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	next := now.Add(d.timing.period / heartbeatsPerPeriod)
+	next := now.Add(beat.Until(d.timing.period / heartbeatsPerPeriod))
 	soon := now.Add(d.timing.period / (2 * heartbeatsPerPeriod))
 	for n := range d.cfg.Store.Snapshot().Nodes() {
 		if n.Status.State == swarm.NodeStateDown && d.sessions[n.ID] == nil {

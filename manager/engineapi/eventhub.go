@@ -13,7 +13,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/specs"
-	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 	// events are missing.
 	maxReaderLag = 1024
 	// watchRetry is the pause before the next attempt to watch the cluster.
-	watchRetry = 250 * time.Millisecond
+	watchRetry = beat.Base
 )
 
 // eventHub keeps the latest events of the cluster and sends new events to its readers.
@@ -78,7 +78,7 @@ func (s *Server) Run(ctx context.Context) error {
 		if c, err := s.forwarder.manager(); err == nil {
 			s.events.publishChanges(ctx, c)
 		}
-		if !retry.Sleep(ctx, watchRetry) {
+		if !beat.Wait(ctx, watchRetry) {
 			return context.Cause(ctx)
 		}
 	}

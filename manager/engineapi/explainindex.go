@@ -7,7 +7,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/admission/explain"
-	"github.com/miniswarm/miniswarm/internal/base/retry"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 )
 
 const (
@@ -23,7 +23,7 @@ type explainIndex struct{ atomic.Pointer[explain.Index] }
 // keep keeps the index while this manager leads a large cluster, until ctx ends.
 func (x *explainIndex) keep(ctx context.Context, local Local) {
 	for {
-		if !retry.Sleep(ctx, indexPause) {
+		if !beat.Wait(ctx, indexPause) {
 			return
 		}
 		if c, err := local.Control(); err == nil && needsIndex(c) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/beat"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
@@ -91,7 +92,7 @@ func (c *Carrier) Run(ctx context.Context) error {
 func (c *Carrier) look(ctx context.Context, calls *sync.WaitGroup) time.Duration {
 	snap, now := c.cfg.Store.Snapshot(), c.cfg.Now()
 	if snap.Len(cluster.KindVolume) == 0 {
-		return idleLook
+		return beat.Until(idleLook)
 	}
 	var changes []cluster.Change
 	pause, current := idleLook, map[workKey]bool{}

@@ -1,0 +1,33 @@
+// Package beat makes the periodic work of a process fall on the same moments. Waking an idle process costs more than
+// most of what the daemon then does, so one wake-up serves all loops.
+//
+// The beats of a period are its multiples. Loops share beats if their periods are multiples of [Base].
+package beat
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/base/retry"
+)
+
+// Base is the time between two heartbeats of an agent by default. The daemon wakes that often anyway.
+const Base = 250 * time.Millisecond
+
+// shift is by how many nanoseconds the beats of this process precede those of the clock.
+var shift atomic.Int64
+
+// Shift moves all beats of this process by a random time. A daemon calls it first, so that the nodes of a cluster do
+// not send at the same moment.
+func Shift() { shift.Store(int64(rand.N(time.Hour))) }
+
+// Until returns the time until the next beat of a period. It is never longer than the period, even if the clock jumps.
+func Until(period time.Duration) time.Duration {
+	now := time.Now().Add(time.Duration(shift.Load()))
+	return period - now.Sub(now.Truncate(period))
+}
+
+// Wait waits for the next beat of a period. It returns false if ctx ended first.
+func Wait(ctx context.Context, period time.Duration) bool { return retry.Sleep(ctx, Until(period)) }
