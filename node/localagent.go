@@ -90,7 +90,7 @@ func (m *membership) prepareAgent() error {
 // openDataPlane opens the routing mesh. If another daemon on this machine has it, this one runs without.
 func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks) error {
 	proxy := proxyhost.New(proxyhost.Config{
-		Dir: filepath.Join(m.node.cfg.RunDir, "proxy"), StoredSites: m.storedSites, Logger: m.logger,
+		Dir: filepath.Join(m.node.cfg.RunDir, "proxy"), StoredSites: m.storedCertificates, Logger: m.logger,
 	})
 	mesh, err := ingress.New(
 		ingress.Config{Logger: m.logger, StateDir: cfg.StateDir, RunDir: m.node.cfg.RunDir, Engine: networks})
@@ -116,8 +116,8 @@ func (m *membership) openDataPlane(cfg *agent.Config, networks *docker.Networks)
 	return nil
 }
 
-// storedSites returns the sites in the store of this node's manager, or nil.
-func (m *membership) storedSites() *protocol.Sites {
+// storedCertificates returns the certificates of domains in the store of this node's manager, or nil.
+func (m *membership) storedCertificates() *protocol.Sites {
 	if lm := m.manager(); lm != nil {
 		return dispatcher.StoredSites(lm.store.Snapshot(), time.Now())
 	}

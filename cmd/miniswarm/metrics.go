@@ -94,9 +94,9 @@ func metricsServer(socket http.RoundTripper) *http.Server {
 	return &http.Server{Handler: metricsProxy(socket), ReadTimeout: 10 * time.Second}
 }
 
-// metricsProxy forwards requests for metrics and health to the daemon's socket, and no others.
+// metricsProxy passes on requests for metrics and health to the daemon's socket, and no others.
 func metricsProxy(socket http.RoundTripper) http.Handler {
-	forward := func(path func(*http.Request) string) http.Handler {
+	pass := func(path func(*http.Request) string) http.Handler {
 		return &httputil.ReverseProxy{Transport: socket, Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL, _ = url.Parse("http://miniswarm" + path(p.In)) // the paths are escaped
 			p.Out.Host = "miniswarm"
@@ -104,8 +104,8 @@ func metricsProxy(socket http.RoundTripper) http.Handler {
 	}
 	mux := http.NewServeMux()
 	for _, page := range []string{"metrics", "healthz", "readyz"} {
-		mux.Handle("GET /"+page, forward(func(*http.Request) string { return "/" + page }))
-		ofNode := forward(func(r *http.Request) string { return api.NodePage.Path(r.PathValue("id"), page) })
+		mux.Handle("GET /"+page, pass(func(*http.Request) string { return "/" + page }))
+		ofNode := pass(func(r *http.Request) string { return api.NodePage.Path(r.PathValue("id"), page) })
 		mux.HandleFunc("GET /nodes/{id}/"+page, func(w http.ResponseWriter, r *http.Request) {
 			if strings.ContainsAny(r.PathValue("id"), "/?%") {
 				http.NotFound(w, r) // not a node, but it could lead to another path of the API

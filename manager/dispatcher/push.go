@@ -69,8 +69,8 @@ func (s *session) write(ctx context.Context) error {
 		if err := s.sendRequests(); err != nil {
 			return err
 		}
-		if sites := s.proxy.update(&s.d.proxies); sites != nil {
-			if err := s.send(protocol.ToAgent{Sites: sites}); err != nil {
+		if certificates := s.proxy.update(&s.d.proxies); certificates != nil {
+			if err := s.send(protocol.ToAgent{Sites: certificates}); err != nil {
 				return err
 			}
 		}

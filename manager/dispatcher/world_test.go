@@ -185,20 +185,20 @@ type fakeAgent struct {
 	acks  bool // acknowledge meshes at once
 	left  string
 
-	table    *protocol.Mesh
-	updates  []*protocol.Mesh
-	drained  []string
-	answers  int // to heartbeats
-	refused  string
-	period   time.Duration
-	managers []protocol.ManagerAddr
-	peers    map[string]protocol.Peer
-	drivers  map[string]string // log drivers by task
-	payloads map[string]string // what secrets and configs hold, by id
-	streams  []string          // ids of the streams that were asked for
-	trust    []protocol.Trust  // the trusted roots that were sent
-	sites    []*protocol.Sites
-	ahead    time.Duration // of the node's clock before the leader's
+	table        *protocol.Mesh
+	updates      []*protocol.Mesh
+	drained      []string
+	answers      int // to heartbeats
+	refused      string
+	period       time.Duration
+	managers     []protocol.ManagerAddr
+	peers        map[string]protocol.Peer
+	drivers      map[string]string // log drivers by task
+	payloads     map[string]string // what secrets and configs hold, by id
+	streams      []string          // ids of the streams that were asked for
+	trust        []protocol.Trust  // the trusted roots that were sent
+	certificates []*protocol.Sites
+	ahead        time.Duration // of the node's clock before the leader's
 }
 
 // pipeWriter is a ResponseWriter whose connection is one end of a pipe.
@@ -299,7 +299,7 @@ func (a *fakeAgent) read(in *bufio.Reader) {
 		case m.Trust != nil:
 			a.trust = append(a.trust, *m.Trust)
 		case m.Sites != nil:
-			a.sites = append(a.sites, m.Sites)
+			a.certificates = append(a.certificates, m.Sites)
 		case m.Refused != nil:
 			a.refused = m.Refused.Reason
 		case m.Stream != nil:

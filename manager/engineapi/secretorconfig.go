@@ -94,10 +94,10 @@ func removeSecretOrConfig(c Manager, w http.ResponseWriter, r *http.Request, k c
 		}
 		goes := func(id string) bool { return id == named.ID || !named.Replaced }
 		users := usersOf(snap, k, named.Spec.Name, goes)
-		var sites []string
+		var byDomains []string
 		if k == cluster.KindSecret && !named.Replaced {
-			sites = certificates.Users(snap, named.Spec.Name)
-			users = slices.Compact(slices.Sorted(slices.Values(append(users, sites...))))
+			byDomains = certificates.Users(snap, named.Spec.Name)
+			users = slices.Compact(slices.Sorted(slices.Values(append(users, byDomains...))))
 		}
 		if len(users) > 0 {
 			noun := "service"
@@ -106,9 +106,9 @@ func removeSecretOrConfig(c Manager, w http.ResponseWriter, r *http.Request, k c
 			}
 			text := fmt.Sprintf("%s '%s' is in use by the following %s: %s", k, named.Spec.Name, noun,
 				strings.Join(users, ", "))
-			if len(sites) > 0 {
+			if len(byDomains) > 0 {
 				return nil, apierror.CertificateInUse.Mark(httpapi.InvalidArgumentf(
-					"%s (by %s as the certificate of domains)", text, strings.Join(sites, ", ")))
+					"%s (by %s as the certificate of domains)", text, strings.Join(byDomains, ", ")))
 			}
 			return nil, apierror.ObjectInUse.Mark(httpapi.InvalidArgumentf("%s", text))
 		}

@@ -60,7 +60,7 @@ func (p *Proxy) listenUDP(ctx context.Context, at netip.AddrPort) error {
 	u := &udpProxy{Proxy: p, conn: conn, flows: map[flowKey]*net.UDPConn{}}
 	p.running.Go(func() {
 		for {
-			err := receive(conn, func(data []byte, from flowKey) { u.forward(ctx, data, from) })
+			err := receive(conn, func(data []byte, from flowKey) { u.sendOn(ctx, data, from) })
 			if errors.Is(err, net.ErrClosed) {
 				return
 			} else if err != nil {
@@ -94,8 +94,8 @@ func receive(conn *net.UDPConn, f func(data []byte, from flowKey)) error {
 	return err
 }
 
-// forward sends a client's datagram on. Errors lose the datagram, as on any network.
-func (u *udpProxy) forward(ctx context.Context, data []byte, key flowKey) {
+// sendOn sends a client's datagram on. Errors lose the datagram, as on any network.
+func (u *udpProxy) sendOn(ctx context.Context, data []byte, key flowKey) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	replica := u.flows[key]

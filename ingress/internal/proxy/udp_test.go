@@ -22,7 +22,7 @@ func TestPortsShareLimitOfFlows(t *testing.T) {
 	}}
 	ctx, cancel := context.WithCancel(t.Context())
 	for i := range 10 {
-		u.forward(ctx, []byte("question"), flowKey{local: strconv.Itoa(i)})
+		u.sendOn(ctx, []byte("question"), flowKey{local: strconv.Itoa(i)})
 	}
 	u.mu.Lock()
 	if len(u.flows) != free {

@@ -4,7 +4,7 @@
 // service names, the cluster's own CA if the name is private, or an ACME directory once the cluster has an e-mail
 // address. The certificates of nodes are another matter: see package manager/identity.
 //
-// The planner (plan.go) makes the changes that need no network. schedule.go has the pure decisions about time: when to
+// The planner (plan.go) makes the changes that need no network. renewal.go has the pure decisions about time: when to
 // renew, and how long to wait after a failure. The [Keeper] runs both, and a job (order.go) for each name that needs
 // the CA. A job stores each step before it takes the next, so a new leader continues the same order.
 //

@@ -21,7 +21,7 @@ type job struct {
 	*Keeper
 	name, thumbprint string
 	settings         acmeSettings
-	awaitSites       func(context.Context)
+	awaitProxies     func(context.Context)
 	// cancel belongs to the term. It is set while run runs.
 	cancel context.CancelFunc
 
@@ -74,7 +74,7 @@ func (j *job) askForRenewal(ctx context.Context, c *cluster.Certificate) error {
 // obtain checks the name, and makes an attempt if it is time for one.
 func (j *job) obtain(ctx context.Context) error {
 	if !j.announced {
-		j.awaitSites(ctx)
+		j.awaitProxies(ctx)
 		j.announced = true
 	}
 	seen := j.net.look(ctx, j.name, j.thumbprint)

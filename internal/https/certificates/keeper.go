@@ -69,10 +69,10 @@ func (k *Keeper) Observe(batch []cluster.Event) {
 // Wake makes Run read the state again, after changes that Observe has not seen.
 func (k *Keeper) Wake() { k.wake.Send() }
 
-// Run works until ctx ends. Without domains and certificates it sleeps. awaitSites returns when the proxies have the
+// Run works until ctx ends. Without domains and certificates it sleeps. awaitProxies returns when the proxies have the
 // stored certificates, or after a few seconds.
-func (k *Keeper) Run(ctx context.Context, awaitSites func(context.Context)) {
-	t := term{Keeper: k, awaitSites: awaitSites, secrets: secretCache{}, jobs: map[string]*job{}}
+func (k *Keeper) Run(ctx context.Context, awaitProxies func(context.Context)) {
+	t := term{Keeper: k, awaitProxies: awaitProxies, secrets: secretCache{}, jobs: map[string]*job{}}
 	t.ended = make(chan *job, maxJobs)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -95,9 +95,9 @@ func (k *Keeper) Run(ctx context.Context, awaitSites func(context.Context)) {
 // term is the state of one call of Run.
 type term struct {
 	*Keeper
-	awaitSites func(context.Context)
-	secrets    secretCache
-	failing    logthrottle.Failure
+	awaitProxies func(context.Context)
+	secrets      secretCache
+	failing      logthrottle.Failure
 	// jobs has the names that are ordered by ACME. busy of them run, and each of these is sent to ended.
 	jobs  map[string]*job
 	busy  int
@@ -136,7 +136,8 @@ func (t *term) pass(ctx context.Context, running *sync.WaitGroup) (pause time.Du
 		}
 		j := t.jobs[c.Name]
 		if j == nil {
-			j = &job{Keeper: t.Keeper, name: c.Name, thumbprint: c.Thumbprint, settings: settings, awaitSites: t.awaitSites}
+			j = &job{Keeper: t.Keeper, name: c.Name, thumbprint: c.Thumbprint, settings: settings,
+				awaitProxies: t.awaitProxies}
 			t.jobs[c.Name] = j
 		}
 		if j.cancel != nil {

@@ -36,8 +36,8 @@ var (
 	elsewhere = netip.MustParseAddr("127.0.0.2")
 )
 
-// site is a world with a CA, and a proxy that answers challenges.
-type site struct {
+// rig is a world with a CA, and a proxy that answers challenges.
+type rig struct {
 	*world
 	ca   *pebbletest.CA
 	port int
@@ -47,9 +47,9 @@ type site struct {
 	lookups    atomic.Int64
 }
 
-func newSite(t *testing.T) *site {
+func newRig(t *testing.T) *rig {
 	t.Parallel()
-	s := &site{}
+	s := &rig{}
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "%s.%s", path.Base(r.URL.Path), s.thumbprint.Load())
 	}))
@@ -61,13 +61,13 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-func (s *site) startCA(t *testing.T) *pebbletest.CA {
+func (s *rig) startCA(t *testing.T) *pebbletest.CA {
 	ca := pebbletest.Start(t, pebbletest.Options{Addr: node, HTTPPort: s.port, Lifetime: 90 * day})
 	ca.Point(t, shop, node)
 	return ca
 }
 
-func (s *site) newCluster(t *testing.T) {
+func (s *rig) newCluster(t *testing.T) {
 	s.world = newWorld(t)
 	s.set(settings.ACMEDirectory, s.ca.Directory)
 	s.set(settings.ACMERoot, s.ca.Root)
@@ -76,7 +76,7 @@ func (s *site) newCluster(t *testing.T) {
 }
 
 // lead runs a leader until ctx ends. The result ends it, and waits for that.
-func (s *site) lead(ctx context.Context, store Store) (stop func()) {
+func (s *rig) lead(ctx context.Context, store Store) (stop func()) {
 	k := NewKeeper(store, slog.New(slog.DiscardHandler))
 	k.now, k.poll, k.lookPause = s.now, 2*time.Millisecond, 10*time.Millisecond
 	k.net = newNetwork(network{
@@ -107,14 +107,14 @@ func (s *site) lead(ctx context.Context, store Store) (stop func()) {
 	return stop
 }
 
-func (s *site) start() (stop func()) { return s.lead(s.t.Context(), s.world) }
+func (s *rig) start() (stop func()) { return s.lead(s.t.Context(), s.world) }
 
-func (s *site) await(what string, done func() bool) {
+func (s *rig) await(what string, done func() bool) {
 	s.t.Helper()
 	wait.For(s.t, what, done, func() any { return s.shown(shop) })
 }
 
-func (s *site) awaitShown(state api.DomainState, code, says string) {
+func (s *rig) awaitShown(state api.DomainState, code, says string) {
 	s.t.Helper()
 	s.await(fmt.Sprint(state, " ", code, " ", says), func() bool {
 		d := s.shown(shop)
@@ -123,14 +123,14 @@ func (s *site) awaitShown(state api.DomainState, code, says string) {
 }
 
 // awaitLooks waits until the leader has had several occasions to order.
-func (s *site) awaitLooks() {
+func (s *rig) awaitLooks() {
 	s.t.Helper()
 	n := s.lookups.Load()
 	s.await("the leader checks the name", func() bool { return s.lookups.Load() > n+2 })
 }
 
 // awaitCertificate waits for another certificate than old, which the CA must have issued.
-func (s *site) awaitCertificate(old *cluster.Certificate) (c *cluster.Certificate) {
+func (s *rig) awaitCertificate(old *cluster.Certificate) (c *cluster.Certificate) {
 	s.t.Helper()
 	s.await("there is a new certificate", func() bool {
 		c = s.Snapshot().Certificate(shop)
@@ -144,7 +144,7 @@ func (s *site) awaitCertificate(old *cluster.Certificate) (c *cluster.Certificat
 	return c
 }
 
-func (s *site) expectOrders(want int) {
+func (s *rig) expectOrders(want int) {
 	s.t.Helper()
 	if got := s.ca.Accepted(pebbletest.NewOrder); got != want {
 		s.t.Errorf("%d orders, want %d", got, want)
@@ -169,7 +169,7 @@ func (s dyingStore) Update(ctx context.Context, build func(*cluster.Snapshot) (*
 
 // A step is a change that is not stored any more, or a request whose answer the leader does not get any more.
 func TestOneOrderWhenTheLeaderDiesAtEachStep(t *testing.T) {
-	s := newSite(t)
+	s := newRig(t)
 	for fatal := 1; ; fatal++ {
 		s.newCluster(t)
 		first, die := context.WithCancel(t.Context())
@@ -211,7 +211,7 @@ func TestOneOrderWhenTheLeaderDiesAtEachStep(t *testing.T) {
 }
 
 func TestNothingLeavesTheClusterWithoutAnEmailAddress(t *testing.T) {
-	s := newSite(t)
+	s := newRig(t)
 	s.set(settings.ACMEEmail, "")
 	stop := s.start()
 	s.awaitShown(api.DomainMissing, codeNoEmail, "no e-mail address")
@@ -224,7 +224,7 @@ func TestNothingLeavesTheClusterWithoutAnEmailAddress(t *testing.T) {
 }
 
 func TestIssuedWithoutACommandWhenDNSIsRight(t *testing.T) {
-	s := newSite(t)
+	s := newRig(t)
 	s.records.Store([]netip.Addr{})
 	s.ca.Point(t, shop, elsewhere)
 	s.start()
@@ -251,7 +251,7 @@ func TestIssuedWithoutACommandWhenDNSIsRight(t *testing.T) {
 }
 
 func TestAFailedCheckDelaysButNeverForbids(t *testing.T) {
-	s := newSite(t)
+	s := newRig(t)
 	s.records.Store([]netip.Addr{elsewhere}) // as behind a router that does not send the leader's request back
 	s.start()
 	s.awaitShown(api.DomainPending, codeWrongRecord, "")
@@ -262,7 +262,7 @@ func TestAFailedCheckDelaysButNeverForbids(t *testing.T) {
 }
 
 func TestDeployingAgainAndAgainCostsNoOrder(t *testing.T) {
-	s := newSite(t)
+	s := newRig(t)
 	s.start()
 	first := s.awaitCertificate(nil)
 	for range 6 {
@@ -304,7 +304,7 @@ func TestRenewalWhenReplacesIsRefused(t *testing.T) {
 		"another account":  {newAccount: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSite(t)
+			s := newRig(t)
 			stop := s.start()
 			first := s.awaitCertificate(nil)
 			if stop(); first.RenewAt.Sub(first.NotBefore) < 50*day {
@@ -339,7 +339,7 @@ func TestRenewalWhenReplacesIsRefused(t *testing.T) {
 }
 
 func TestAnotherCAReplacesTheCertificate(t *testing.T) {
-	s := newSite(t)
+	s := newRig(t)
 	s.start()
 	first := s.awaitCertificate(nil)
 	s.ca = s.startCA(t)
@@ -361,7 +361,7 @@ func TestRetryAfterHoldsForTheNextLeader(t *testing.T) {
 		codeRateLimited: http.StatusTooManyRequests, codeUnreachable: http.StatusServiceUnavailable,
 	} {
 		t.Run(code, func(t *testing.T) {
-			s := newSite(t)
+			s := newRig(t)
 			var asked atomic.Int64
 			s.ca.Intercept(func(w http.ResponseWriter, r *http.Request, pebble http.Handler) {
 				if r.URL.Path != pebbletest.NewOrder || asked.Add(1) > 1 {
@@ -386,7 +386,7 @@ func TestRetryAfterHoldsForTheNextLeader(t *testing.T) {
 }
 
 func TestTheCertificateStaysWhileTheCAIsDown(t *testing.T) {
-	s := newSite(t)
+	s := newRig(t)
 	stop := s.start()
 	first := s.awaitCertificate(nil)
 	stop()

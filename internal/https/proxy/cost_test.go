@@ -81,7 +81,7 @@ func init() {
 	}
 	p, ln := New(Options{}), must(net.FileListener(os.NewFile(3, "socket")))
 	p.limits.dial, p.limits.redial = time.Minute, time.Minute // a busy machine is not a dead one
-	r := &rig{site: newSite(shop)}
+	r := &rig{certificate: newCertificate(shop)}
 	if err := p.Apply(r.table(Replica{TaskID: "a", Addr: netip.MustParseAddrPort(addr)})); err != nil {
 		panic(err)
 	}

@@ -36,7 +36,7 @@ func (d *delivery) run(options upstream.Options) {
 	for {
 		// Each attempt takes the newest table.
 		rs, now := d.proxy.routes.Load(), time.Now()
-		route := rs.sites[d.name].route(d.path)
+		route := rs.hosts[d.name].route(d.path)
 		if route == nil {
 			d.noRoute()
 			return

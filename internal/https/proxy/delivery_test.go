@@ -13,7 +13,7 @@ import (
 )
 
 // firstChoice makes the next request try the first replica of the first route, if all are idle.
-func (r *rig) firstChoice() { r.routes.Load().sites[shop].routes[0].next = 0 }
+func (r *rig) firstChoice() { r.routes.Load().hosts[shop].routes[0].next = 0 }
 
 func (r *rig) hanging(task string) Replica {
 	return r.replica(task, func(_ http.ResponseWriter, req *http.Request) { <-req.Context().Done() })

@@ -34,8 +34,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// newSite returns a site with a certificate that has signed itself.
-func newSite(name string) Site {
+// newCertificate returns a certificate that has signed itself.
+func newCertificate(name string) Site {
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	template := &x509.Certificate{DNSNames: []string{name}, NotAfter: time.Now().Add(time.Hour)}
 	der := must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))
@@ -50,7 +50,7 @@ func newSite(name string) Site {
 type rig struct {
 	*Proxy
 	t             testing.TB
-	site          Site
+	certificate   Site
 	plain, secure net.Listener
 	stop          func()        // ends the context of Serve
 	ended         chan struct{} // closed when Serve has returned
@@ -103,7 +103,7 @@ func (c likeTCP) Read(p []byte) (int, error) {
 
 func (r *rig) serve(plain, secure net.Listener) {
 	ctx, stop := context.WithCancel(context.Background())
-	r.site, r.plain, r.secure, r.stop, r.ended = newSite(shop), plain, secure, stop, make(chan struct{})
+	r.certificate, r.plain, r.secure, r.stop, r.ended = newCertificate(shop), plain, secure, stop, make(chan struct{})
 	go func() {
 		defer close(r.ended)
 		if err := r.Serve(ctx, []net.Listener{plain}, []net.Listener{secure}); err != nil {
@@ -164,7 +164,7 @@ func (r *rig) raw(task, answer string) Replica {
 }
 
 func (r *rig) table(replicas ...Replica) Table {
-	return Table{Routes: []Route{{Name: shop, ServiceID: "s", Replicas: replicas}}, Sites: []Site{r.site}}
+	return Table{Routes: []Route{{Name: shop, ServiceID: "s", Replicas: replicas}}, Sites: []Site{r.certificate}}
 }
 
 func (r *rig) apply(t Table) {

@@ -14,7 +14,7 @@ const challengePath = "/.well-known/acme-challenge/"
 // handle answers a request itself, or hands it to a delivery.
 func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn) {
 	rs, name := p.routes.Load(), nameOf(r.Host)
-	s := rs.sites[name]
+	s := rs.hosts[name]
 	if s == nil {
 		status := http.StatusNotFound
 		if r.TLS != nil {
@@ -56,7 +56,7 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn)
 }
 
 // redirect answers a request that came without TLS. Such a request never reaches a replica.
-func redirect(w http.ResponseWriter, r *http.Request, name string, s *site) {
+func redirect(w http.ResponseWriter, r *http.Request, name string, s *host) {
 	if s.certificate == nil {
 		w.Header().Set("Retry-After", "10")
 		upstream.Refuse(w, r, http.StatusServiceUnavailable,

@@ -19,7 +19,7 @@ import (
 
 func TestNamesAndPaths(t *testing.T) {
 	r := onLoopback(t)
-	table := Table{Sites: []Site{r.site}}
+	table := Table{Sites: []Site{r.certificate}}
 	for _, route := range []string{shop, shop + "/api", shop + "/api/v2", "only.test/public"} {
 		name, _, _ := strings.Cut(route, "/")
 		replica := r.replica(route, func(w http.ResponseWriter, req *http.Request) {
@@ -180,7 +180,7 @@ func TestCertificates(t *testing.T) {
 			Type: "CERTIFICATE", Bytes: conn.ConnectionState().PeerCertificates[0].Raw,
 		}))
 	}
-	expect(t, shown(clientTLS(shop)), string(r.site.Chain))
+	expect(t, shown(clientTLS(shop)), string(r.certificate.Chain))
 	for _, name := range []string{"", "other.test", "new.test"} { // there is no default certificate
 		expect(t, shown(clientTLS(name)), "remote error: tls: unrecognized name")
 	}
@@ -192,7 +192,7 @@ func TestCertificates(t *testing.T) {
 	resuming.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 	expect(t, summary(ask(r.connectTLS(resuming), head("GET /"))), "200 a")
 
-	renewed, second := newSite(shop), newSite("new.test")
+	renewed, second := newCertificate(shop), newCertificate("new.test")
 	table.Sites = []Site{renewed}
 	r.apply(table)
 	expect(t, shown(clientTLS(shop)), string(renewed.Chain))
@@ -201,7 +201,7 @@ func TestCertificates(t *testing.T) {
 		t.Errorf("a session was not resumed after a new table: %v", err)
 	}
 
-	table.Sites = []Site{{Name: shop, Chain: r.site.Chain, Key: renewed.Key}, second}
+	table.Sites = []Site{{Name: shop, Chain: r.certificate.Chain, Key: renewed.Key}, second}
 	expect(t, fmt.Sprint(r.Apply(table)), "use the certificate of shop.test")
 	expect(t, shown(clientTLS(shop)), string(renewed.Chain))
 	expect(t, shown(clientTLS("new.test")), string(second.Chain))

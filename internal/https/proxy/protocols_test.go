@@ -273,7 +273,7 @@ func TestAChangeOfOneRouteDisturbsNoOther(t *testing.T) {
 			{{Name: "other.test", Replicas: []Replica{{TaskID: "b", Unreachable: true}}}},
 			nil,
 		} {
-			r.apply(Table{Routes: append(other, table.Routes...), Sites: []Site{newSite(shop)}})
+			r.apply(Table{Routes: append(other, table.Routes...), Sites: []Site{newCertificate(shop)}})
 			r.TakeCounts()
 			expect(t, c.get("/"), "200 a")
 			expect(t, pingPong(socket, socket), "ping")

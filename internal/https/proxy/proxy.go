@@ -34,9 +34,9 @@ type Options struct {
 type limits struct {
 	head       time.Duration // for a handshake, and for the head of a request
 	idle       time.Duration // of a client's connection without a request
-	silence    time.Duration // see forward.Options
-	doubt      time.Duration // see forward.Options
-	hold       time.Duration // see forward.Options
+	silence    time.Duration // see upstream.Options
+	doubt      time.Duration // see upstream.Options
+	hold       time.Duration // see upstream.Options
 	lastResort time.Duration // for which a replica drains until it gets the requests that no other one can take
 	patience   time.Duration // of a request that finds no replica
 	dial       time.Duration // for the first attempt to connect to a replica; a machine without power says nothing
@@ -81,7 +81,7 @@ func New(o Options) *Proxy {
 // Apply replaces the table. When it returns, no new request goes to a replica that is not listed, or to one that
 // drains, except as a last resort.
 //
-// The table is applied even if there is an error. That names the sites whose certificates cannot be used. They keep
+// The table is applied even if there is an error. That names the domains whose certificates cannot be used. They keep
 // the ones that they had.
 func (p *Proxy) Apply(t Table) error {
 	p.mu.Lock()

@@ -17,13 +17,13 @@ import (
 
 // routes is a Table in the form in which requests look things up. It is never changed.
 type routes struct {
-	sites    map[string]*site
+	hosts    map[string]*host
 	trusted  []netip.Prefix
 	replaced chan struct{} // closed when there is a newer one
 }
 
-// site is all that belongs to one name.
-type site struct {
+// host is all that belongs to one name.
+type host struct {
 	thumbprint  string
 	chain, key  []byte // from which certificate was made
 	certificate *tls.Certificate
@@ -37,28 +37,28 @@ type replicaFinder func(serviceID string, r Replica) *replica
 
 // compile makes the routes of a table. It takes from old the certificates that have not changed or cannot be replaced.
 func compile(t Table, old *routes, replicaOf replicaFinder) (*routes, error) {
-	next := &routes{sites: map[string]*site{}, trusted: slices.Clone(t.Trusted), replaced: make(chan struct{})}
-	siteOf := func(name string) *site {
-		if next.sites[name] == nil {
-			next.sites[name] = &site{}
+	next := &routes{hosts: map[string]*host{}, trusted: slices.Clone(t.Trusted), replaced: make(chan struct{})}
+	hostOf := func(name string) *host {
+		if next.hosts[name] == nil {
+			next.hosts[name] = &host{}
 		}
-		return next.sites[name]
+		return next.hosts[name]
 	}
 	for _, listed := range t.Routes {
-		s := siteOf(listed.Name)
+		s := hostOf(listed.Name)
 		s.routes = append(s.routes, newRoute(listed, replicaOf))
 	}
-	for _, s := range next.sites {
+	for _, s := range next.hosts {
 		slices.SortStableFunc(s.routes, func(a, b *route) int { return cmp.Compare(len(b.path), len(a.path)) })
 	}
 	var errs []error
 	for _, listed := range t.Sites {
-		s := siteOf(listed.Name)
+		s := hostOf(listed.Name)
 		s.thumbprint = listed.Thumbprint
 		if len(listed.Chain) == 0 {
 			continue
 		}
-		if was := old.sites[listed.Name]; was != nil {
+		if was := old.hosts[listed.Name]; was != nil {
 			s.chain, s.key, s.certificate = was.chain, was.key, was.certificate
 		}
 		if bytes.Equal(s.chain, listed.Chain) && bytes.Equal(s.key, listed.Key) {
@@ -79,7 +79,7 @@ func (rs *routes) trusts(addr netip.Addr) bool {
 }
 
 // route returns the route for a cleaned path, or nil. s may be nil.
-func (s *site) route(cleaned string) *route {
+func (s *host) route(cleaned string) *route {
 	if s == nil {
 		return nil
 	}

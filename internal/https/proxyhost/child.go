@@ -199,13 +199,13 @@ func (c *child) handle(req request) (r reply) {
 	return r
 }
 
-func (c *child) apply(t *proxy.Table, keepSites bool) error {
+func (c *child) apply(t *proxy.Table, keepCertificates bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch last := c.greeting.Table; {
 	case last == nil:
 		defer close(c.hasTable)
-	case keepSites:
+	case keepCertificates:
 		t.Sites = last.Sites
 	}
 	c.greeting.Table = t

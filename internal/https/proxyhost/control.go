@@ -27,7 +27,7 @@ type greeting struct {
 
 type request struct {
 	Table *proxy.Table `json:",omitempty"`
-	// KeepSites says that the sites are those of the last table.
+	// KeepSites says that the certificates are those of the last table.
 	KeepSites bool `json:",omitempty"`
 	// Retire makes the proxy stop accepting, and end with its last connection.
 	Retire bool `json:",omitempty"`

@@ -23,7 +23,7 @@ import (
 const (
 	// countLimit is how long TakeCounts waits for the proxies.
 	countLimit = 500 * time.Millisecond
-	// leaderFirst is the time after the start in which only a leader's sites are used. They may be newer than the stored
+	// leaderFirst is the time after the start in which only a leader's certificates are used. They may be newer than the stored
 	// ones.
 	leaderFirst = 5 * time.Second
 )
@@ -32,7 +32,7 @@ const (
 type Config struct {
 	// Dir has the control sockets. It exists only while there are domains, and should not outlive a boot.
 	Dir string
-	// StoredSites returns the sites that a manager has in its store, or nil. They are used if no leader sends any. It
+	// StoredSites returns the certificates that a manager has in its store, or nil. They are used if no leader sends any. It
 	// may be nil.
 	StoredSites func() *protocol.Sites
 	Logger      *slog.Logger
@@ -116,7 +116,7 @@ func (h *Host) Run(ctx context.Context) error {
 		}
 		h.tellBusy(s.busy())
 		h.finish(&r, s.status(r.table), counts)
-		if useStored == nil && r.table.sites == 0 && !r.table.empty() && h.cfg.StoredSites != nil {
+		if useStored == nil && r.table.certificates == 0 && !r.table.empty() && h.cfg.StoredSites != nil {
 			useStored = time.After(h.cfg.leaderFirst)
 		}
 		select {
@@ -134,8 +134,8 @@ func (h *Host) Run(ctx context.Context) error {
 func (h *Host) assumeStored() {
 	if stored := h.cfg.StoredSites(); stored != nil && len(stored.Put) > 0 {
 		h.change(func() {
-			if h.next.table.sites == 0 {
-				h.next.table.updateSites(stored)
+			if h.next.table.certificates == 0 {
+				h.next.table.updateCertificates(stored)
 			}
 		})
 	}
@@ -226,7 +226,7 @@ func (h *Host) SetUnreachable(nodeIDs map[string]bool) {
 // UpdateSites applies a leader's message. answer is called if the message has a check, unless a later one replaces it.
 func (h *Host) UpdateSites(update *protocol.Sites, answer func(protocol.ProxyStatus)) {
 	h.change(func() {
-		h.next.table.updateSites(update)
+		h.next.table.updateCertificates(update)
 		if update.Check != 0 {
 			h.next.check, h.next.answer = update.Check, answer
 		}

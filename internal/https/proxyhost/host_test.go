@@ -35,10 +35,10 @@ import (
 type machine struct {
 	*testing.T
 	*Host
-	cfg   Config
-	stop  func()
-	site  protocol.Site
-	roots *x509.CertPool
+	cfg         Config
+	stop        func()
+	certificate protocol.Site
+	roots       *x509.CertPool
 }
 
 func newMachine(t *testing.T) *machine {
@@ -58,7 +58,7 @@ func newMachine(t *testing.T) *machine {
 	defer source.Close()
 	key, _ := x509.MarshalPKCS8PrivateKey(source.TLS.Certificates[0].PrivateKey)
 	m.roots.AddCert(source.Certificate())
-	m.site = protocol.Site{
+	m.certificate = protocol.Site{
 		Name:  "example.com",
 		Chain: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: source.Certificate().Raw}),
 		Key:   pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}),
@@ -85,7 +85,7 @@ func (m *machine) startDaemon(binary string) {
 	m.Host, m.stop = h, func() { cancel(); running.Wait() }
 }
 
-func (m *machine) sendSites(s protocol.Sites) { m.UpdateSites(&s, nil) }
+func (m *machine) sendCertificates(s protocol.Sites) { m.UpdateSites(&s, nil) }
 
 // check returns the answer to a check.
 func (m *machine) check(n uint64) protocol.ProxyStatus {
@@ -101,9 +101,9 @@ func (m *machine) route(services ...protocol.MeshService) {
 	<-done
 }
 
-// serve gives the daemon a site and a replica that answers with its name.
+// serve gives the daemon a certificate and a replica that answers with its name.
 func (m *machine) serve(name string) {
-	m.sendSites(protocol.Sites{Complete: true, Put: []protocol.Site{m.site}})
+	m.sendCertificates(protocol.Sites{Complete: true, Put: []protocol.Site{m.certificate}})
 	m.route(m.service(name))
 }
 
@@ -192,7 +192,7 @@ func TestOpenRequestsAreToldBeforeTheAcknowledgement(t *testing.T) {
 	m := newMachine(t)
 	m.startDaemon("1")
 	service := m.service("a")
-	m.sendSites(protocol.Sites{Complete: true, Put: []protocol.Site{m.site}})
+	m.sendCertificates(protocol.Sites{Complete: true, Put: []protocol.Site{m.certificate}})
 	m.route(service)
 	held := m.hold(m.client(false))
 
@@ -220,7 +220,7 @@ func TestTheProxyRunsOnlyWhileThereAreDomains(t *testing.T) {
 	m.route(m.service("a"))
 	m.expectNothing() // as after a boot: a handshake could only fail
 	if st := m.Status(); st.Err == nil {
-		t.Errorf("without sites the status is %+v", st)
+		t.Errorf("without certificates the status is %+v", st)
 	}
 	m.serve("a")
 	m.expect("a")
@@ -235,7 +235,7 @@ func TestTheProxyRunsOnlyWhileThereAreDomains(t *testing.T) {
 	})
 
 	pid := m.Status().PID
-	m.sendSites(protocol.Sites{Remove: []string{m.site.Name}})
+	m.sendCertificates(protocol.Sites{Remove: []string{m.certificate.Name}})
 	m.route()
 	m.expectNothing()
 	m.await("the process has ended", func(Status) bool { return syscall.Kill(pid, 0) != nil })
@@ -271,7 +271,7 @@ func TestAManagerWithoutLeaderUsesItsStore(t *testing.T) {
 		if !open.Swap(true) {
 			return nil
 		}
-		return &protocol.Sites{Complete: true, Put: []protocol.Site{m.site}}
+		return &protocol.Sites{Complete: true, Put: []protocol.Site{m.certificate}}
 	}
 	m.startDaemon("1")
 	m.route(m.service("a"))
@@ -347,7 +347,7 @@ func TestATakenPortIsNamedAndTriedAgain(t *testing.T) {
 	}
 	defer other.Close()
 	m.startDaemon("1")
-	m.sendSites(protocol.Sites{Complete: true})
+	m.sendCertificates(protocol.Sites{Complete: true})
 	m.route()
 	if st := m.check(1); !st.PortTaken || !strings.HasPrefix(st.Err, "port 19443 is in use by ") {
 		t.Errorf("without domains the answer is %+v", st)

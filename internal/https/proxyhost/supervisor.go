@@ -111,7 +111,7 @@ func (s *supervisor) update(ctx context.Context, t table, count bool) []proxy.Co
 		req := request{Counts: count}
 		if t.known() && p.sent != t.versions {
 			req.Table = new(t.Table)
-			if req.KeepSites = p.sent.sites == t.sites; req.KeepSites {
+			if req.KeepSites = p.sent.certificates == t.certificates; req.KeepSites {
 				req.Table.Sites = nil
 			}
 		}

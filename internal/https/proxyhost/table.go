@@ -15,7 +15,7 @@ import (
 )
 
 // versions count the changes of a table's parts. A part with 0 is not known yet.
-type versions struct{ routes, sites uint64 }
+type versions struct{ routes, certificates uint64 }
 
 // table is what the proxies are to have. Its lists are replaced, never modified.
 type table struct {
@@ -23,7 +23,7 @@ type table struct {
 	versions
 }
 
-func (t *table) known() bool { return t.routes > 0 && t.sites > 0 }
+func (t *table) known() bool { return t.routes > 0 && t.certificates > 0 }
 func (t *table) empty() bool { return len(t.Routes)+len(t.Sites) == 0 }
 
 // assume takes the parts that are not known yet from the table of a running proxy.
@@ -31,8 +31,8 @@ func (t *table) assume(running proxy.Table) {
 	if t.routes == 0 {
 		t.Routes, t.routes = running.Routes, 1
 	}
-	if t.sites == 0 {
-		t.Sites, t.Trusted, t.sites = running.Sites, running.Trusted, 1
+	if t.certificates == 0 {
+		t.Sites, t.Trusted, t.certificates = running.Sites, running.Trusted, 1
 	}
 }
 
@@ -43,25 +43,25 @@ func (t *table) setRoutes(routes []proxy.Route) {
 	}
 }
 
-func (t *table) updateSites(update *protocol.Sites) {
+func (t *table) updateCertificates(update *protocol.Sites) {
 	if !update.Complete && len(update.Put)+len(update.Remove) == 0 && slices.Equal(update.Trusted, t.Trusted) {
 		return
 	}
-	sites := map[string]proxy.Site{}
+	certificates := map[string]proxy.Site{}
 	if !update.Complete {
 		for _, s := range t.Sites {
-			sites[s.Name] = s
+			certificates[s.Name] = s
 		}
 	}
 	for _, s := range update.Put {
-		sites[s.Name] = proxy.Site{Name: s.Name, Chain: s.Chain, Key: s.Key, Thumbprint: s.Thumbprint}
+		certificates[s.Name] = proxy.Site{Name: s.Name, Chain: s.Chain, Key: s.Key, Thumbprint: s.Thumbprint}
 	}
 	for _, name := range update.Remove {
-		delete(sites, name)
+		delete(certificates, name)
 	}
-	t.Sites = slices.SortedFunc(maps.Values(sites), func(a, b proxy.Site) int { return cmp.Compare(a.Name, b.Name) })
+	t.Sites = slices.SortedFunc(maps.Values(certificates), func(a, b proxy.Site) int { return cmp.Compare(a.Name, b.Name) })
 	t.Trusted = update.Trusted
-	t.sites++
+	t.certificates++
 }
 
 // routesOf returns the routes of all domains. unreachable has the ids of the nodes that are taken for dead.

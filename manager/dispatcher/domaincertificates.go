@@ -28,17 +28,17 @@ const (
 	maxProblemText = 500
 )
 
-// siteTable has what all proxies get besides the mesh. It is never modified.
-type siteTable struct {
-	sites   map[string]protocol.Site // by name
+// certificateTable has what all proxies get besides the mesh. It is never modified.
+type certificateTable struct {
+	byName  map[string]protocol.Site
 	trusted []netip.Prefix
 }
 
-func sitesOf(snap *cluster.Snapshot) *siteTable {
-	t := &siteTable{sites: map[string]protocol.Site{}}
+func certificatesOf(snap *cluster.Snapshot) *certificateTable {
+	t := &certificateTable{byName: map[string]protocol.Site{}}
 	for c := range snap.Certificates() {
 		if c.UnusedSince.IsZero() {
-			t.sites[c.Name] = protocol.Site{Name: c.Name, Chain: c.Chain, Key: c.Key, Thumbprint: c.Thumbprint}
+			t.byName[c.Name] = protocol.Site{Name: c.Name, Chain: c.Chain, Key: c.Key, Thumbprint: c.Thumbprint}
 		}
 	}
 	if c := snap.Cluster(); c != nil {
@@ -50,27 +50,27 @@ func sitesOf(snap *cluster.Snapshot) *siteTable {
 // StoredSites returns the complete message for the proxy of a manager that has no leader. The manager's state may be
 // old, so certificates that have expired are left out.
 func StoredSites(snap *cluster.Snapshot, now time.Time) *protocol.Sites {
-	m, _ := sitesOf(snap).since(nil)
+	m, _ := certificatesOf(snap).since(nil)
 	m.Put = slices.DeleteFunc(m.Put, func(s protocol.Site) bool { return snap.Certificate(s.Name).NotAfter.Before(now) })
 	return &m
 }
 
 // since returns the message for a node that has the table sent, and whether it changes anything. sent may be nil.
-func (t *siteTable) since(sent *siteTable) (m protocol.Sites, changed bool) {
+func (t *certificateTable) since(sent *certificateTable) (m protocol.Sites, changed bool) {
 	m = protocol.Sites{Complete: sent == nil, Trusted: t.trusted}
 	if sent == t {
 		return m, false
 	}
-	sent = cmp.Or(sent, &siteTable{})
-	for _, name := range slices.Sorted(maps.Keys(t.sites)) {
-		now := t.sites[name]
-		if old, had := sent.sites[name]; !had || old.Thumbprint != now.Thumbprint ||
+	sent = cmp.Or(sent, &certificateTable{})
+	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
+		now := t.byName[name]
+		if old, had := sent.byName[name]; !had || old.Thumbprint != now.Thumbprint ||
 			!bytes.Equal(old.Chain, now.Chain) || !bytes.Equal(old.Key, now.Key) {
 			m.Put = append(m.Put, now)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(sent.sites)) {
-		if _, has := t.sites[name]; !has {
+	for _, name := range slices.Sorted(maps.Keys(sent.byName)) {
+		if _, has := t.byName[name]; !has {
 			m.Remove = append(m.Remove, name)
 		}
 	}
@@ -82,27 +82,27 @@ type proxies struct {
 	checks atomic.Uint64 // number of the last check
 
 	mu    sync.Mutex
-	table *siteTable // guarded by mu; nil before Run
+	table *certificateTable // guarded by mu; nil before Run
 }
 
-// refresh reads the sites, and reports whether they have changed.
+// refresh reads the certificates, and reports whether they have changed.
 func (p *proxies) refresh(store Store) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	next := sitesOf(store.Snapshot())
+	next := certificatesOf(store.Snapshot())
 	if _, changed = next.since(p.table); changed {
 		p.table = next
 	}
 	return changed
 }
 
-func (p *proxies) current() *siteTable {
+func (p *proxies) current() *certificateTable {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.table
 }
 
-func changesSites(ev cluster.Event) bool {
+func changesProxies(ev cluster.Event) bool {
 	return ev.Kind == cluster.KindCertificate || ev.Kind == cluster.KindCluster
 }
 
@@ -110,7 +110,7 @@ func changesSites(ev cluster.Event) bool {
 type sessionProxy struct {
 	exists bool // from the hello
 	// Only the writer uses these.
-	sent      *siteTable
+	sent      *certificateTable
 	sentCheck uint64
 
 	asked  atomic.Uint64                        // the last check that is meant for this session
@@ -154,7 +154,7 @@ type ProxyProblem struct {
 	PortTaken, NoProxy, Silent bool
 }
 
-// CheckProxies waits until the proxy of every connected node has the sites that are in the store now, or ctx ends.
+// CheckProxies waits until the proxy of every connected node has the certificates that are stored now, or ctx ends.
 // Nodes without domains test whether they could open the ports.
 func (d *Dispatcher) CheckProxies(ctx context.Context) []ProxyProblem {
 	d.proxies.refresh(d.cfg.Store)

@@ -25,10 +25,10 @@ func (w *world) commitCertificate(name string, edit func(*cluster.Certificate)) 
 	synctest.Wait()
 }
 
-func (a *fakeAgent) sentSites() string {
+func (a *fakeAgent) sentCertificates() string {
 	var all []string
 	a.locked(func() {
-		for _, m := range a.sites {
+		for _, m := range a.certificates {
 			all = append(all, fmt.Sprintf("%v %s %v %v", m.Complete, m.Put, m.Remove, m.Trusted))
 		}
 	})
@@ -50,16 +50,16 @@ func TestSitesTravelAsDifferences(t *testing.T) {
 		synctest.Wait()
 		const want = "true [{a.test   t}] [] []\nfalse [{b.test chain key }] [] []\nfalse [] [a.test] []\n" +
 			"false [] [] [192.0.2.7/32]"
-		if got := a.sentSites(); got != want {
+		if got := a.sentCertificates(); got != want {
 			t.Errorf("the node got\n%s\nwant\n%s", got, want)
 		}
-		if got := released.sentSites(); got != "" {
+		if got := released.sentCertificates(); got != "" {
 			t.Errorf("a node without a proxy got %s", got)
 		}
 
 		w.commitCertificate("c.test", func(c *cluster.Certificate) { c.NotAfter = time.Now().Add(time.Hour) })
 		if m := StoredSites(w.store.Snapshot(), time.Now()); len(m.Put) != 1 || m.Put[0].Name != "c.test" {
-			t.Errorf("the stored sites that are valid: %+v", m)
+			t.Errorf("the stored certificates that are valid: %+v", m)
 		}
 	})
 }
@@ -76,7 +76,7 @@ func TestCheckProxiesWaitsForTheNodes(t *testing.T) {
 			go func() { result <- w.d.CheckProxies(ctx) }()
 			time.Sleep(time.Second / 2)
 			if answer != nil {
-				a.locked(func() { answer.Check = a.sites[len(a.sites)-1].Check })
+				a.locked(func() { answer.Check = a.certificates[len(a.certificates)-1].Check })
 				a.send(protocol.FromAgent{Proxy: answer})
 			}
 			got := fmt.Sprint(<-result)
