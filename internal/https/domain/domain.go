@@ -149,18 +149,7 @@ func parsePath(path string) (string, error) {
 var errIPAddress = errors.New("is an IP address: give a host name such as shop.internal, " +
 	"or publish a port to be reached by address")
 
-// Normalize returns a host name as [cluster.Domain] has it: in lower case, in ASCII and without a final dot.
-func Normalize(host string) (string, error) {
-	if len(host) > maxEntry {
-		return "", fmt.Errorf("%.80q is longer than %d characters", host, maxName)
-	}
-	name, err := normalize(host)
-	if err != nil {
-		return "", fmt.Errorf("%.80q %w", host, err)
-	}
-	return name, nil
-}
-
+// normalize returns a host name as [cluster.Domain] has it: in lower case, in ASCII and without a final dot.
 func normalize(host string) (string, error) {
 	if strings.Contains(host, "*") {
 		return "", errors.New("is a wildcard: list each name; the certificate that you bring for them may be a wildcard")
@@ -191,12 +180,4 @@ func normalize(host string) (string, error) {
 		return "", errors.New("is no full host name: give one such as shop.example.com, or shop.internal for private use")
 	}
 	return name, nil
-}
-
-// privateZones are reserved, so no public CA issues certificates for names in them.
-var privateZones = []string{".internal", ".test", ".localhost", ".home.arpa"}
-
-// Private reports whether a normalized name gets its certificate from the cluster's own CA.
-func Private(name string) bool {
-	return slices.ContainsFunc(privateZones, func(zone string) bool { return strings.HasSuffix("."+name, zone) })
 }

@@ -9,6 +9,14 @@ import (
 	"github.com/miniswarm/miniswarm/cluster"
 )
 
+// privateZones are reserved, so no public CA issues certificates for names in them.
+var privateZones = []string{".internal", ".test", ".localhost", ".home.arpa"}
+
+// Private reports whether a normalized name gets its certificate from the cluster's own CA.
+func Private(name string) bool {
+	return slices.ContainsFunc(privateZones, func(zone string) bool { return strings.HasSuffix("."+name, zone) })
+}
+
 // unofficialZones are common in local networks, but are neither in the public DNS nor [Private].
 var unofficialZones = []string{".local", ".lan", ".home", ".corp", ".localdomain", ".intranet", ".private"}
 

@@ -152,12 +152,8 @@ func (p *Proxy) TakeCounts() []Counts {
 			continue
 		}
 		key.addr = netip.AddrPort{}
-		other := tasks[key] // of another port
-		tasks[key] = Counts{
-			ServiceID: key.service, TaskID: key.task, Requests: c.Requests + other.Requests,
-			Errors: c.Errors + other.Errors, Time: c.Time + other.Time, Longest: max(c.Longest, other.Longest),
-			Open: c.Open + other.Open,
-		}
+		c.ServiceID, c.TaskID = key.service, key.task
+		tasks[key] = c.Plus(tasks[key]) // of another port
 	}
 	return slices.SortedFunc(maps.Values(tasks), func(a, b Counts) int {
 		return cmp.Or(cmp.Compare(a.ServiceID, b.ServiceID), cmp.Compare(a.TaskID, b.TaskID))

@@ -57,3 +57,10 @@ type Counts struct {
 	// Open is how many are under way.
 	Open int
 }
+
+// Plus returns the counts of c and other together, with the service and the task of c.
+func (c Counts) Plus(other Counts) Counts {
+	c.Requests, c.Errors, c.Open = c.Requests+other.Requests, c.Errors+other.Errors, c.Open+other.Open
+	c.Time, c.Longest = c.Time+other.Time, max(c.Longest, other.Longest)
+	return c
+}

@@ -191,11 +191,7 @@ func addCounts(sums map[countKey]proxy.Counts, counts []proxy.Counts) {
 	}
 	for _, c := range counts {
 		key := countKey{c.ServiceID, c.TaskID}
-		sum := sums[key]
-		sums[key] = proxy.Counts{
-			ServiceID: c.ServiceID, TaskID: c.TaskID, Requests: sum.Requests + c.Requests, Errors: sum.Errors + c.Errors,
-			Time: sum.Time + c.Time, Longest: max(sum.Longest, c.Longest), Open: sum.Open + c.Open,
-		}
+		sums[key] = c.Plus(sums[key])
 	}
 }
 
