@@ -1,0 +1,20 @@
+// Package https is the room of domains: a service gets a name, a certificate and a proxy on every node. It has no code.
+//
+// From "service create --domain" to the disk:
+//
+//  1. The command writes the label cluster.LabelDomain, the only stored form. Package domain reads it, and
+//     internal/admission/specs/domains.go refuses what cannot work.
+//  2. On the leader, package certificates plans a certificate for each name (plan.go), decides when it is due
+//     (renewal.go) and orders it (order.go). Each step, the key and the chain go into raft's log.
+//  3. The dispatcher sends each node the certificates (manager/dispatcher/domaincertificates.go) and the replicas
+//     (manager/dispatcher/meshdomains.go). Nodes keep both in memory only.
+//  4. Package proxyhost makes a table of them (table.go), and gives it to a process that outlives the daemon
+//     (supervisor.go, child.go).
+//
+// From a client to a replica, in that process:
+//
+//  1. Package proxy ends TLS (serve.go), finds the route (routes.go), chooses a replica (choose.go), and turns to
+//     another one if that is safe (delivery.go).
+//  2. Package upstream sends the request and passes the answer on. "miniswarm lb --http" uses it too.
+//  3. The proxy's counts go back through proxyhost to the agent, and join the samples of internal/load.
+package https
