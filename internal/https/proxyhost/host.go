@@ -23,8 +23,8 @@ import (
 const (
 	// countLimit is how long TakeCounts waits for the proxies.
 	countLimit = 500 * time.Millisecond
-	// leaderFirst is the time after the start in which only a leader's certificates are used. They may be newer than the stored
-	// ones.
+	// leaderFirst is the time after the start in which only a leader's certificates are used. They may be newer than
+	// the stored ones.
 	leaderFirst = 5 * time.Second
 )
 
@@ -32,8 +32,8 @@ const (
 type Config struct {
 	// Dir has the control sockets. It exists only while there are domains, and should not outlive a boot.
 	Dir string
-	// StoredSites returns the certificates that a manager has in its store, or nil. They are used if no leader sends any. It
-	// may be nil.
+	// StoredSites returns the certificates that a manager has in its store, or nil. They are used if no leader sends
+	// any. It may be nil.
 	StoredSites func() *protocol.Sites
 	Logger      *slog.Logger
 

@@ -47,19 +47,19 @@ func (t *table) updateCertificates(update *protocol.Sites) {
 	if !update.Complete && len(update.Put)+len(update.Remove) == 0 && slices.Equal(update.Trusted, t.Trusted) {
 		return
 	}
-	certificates := map[string]proxy.Site{}
+	byName := map[string]proxy.Site{}
 	if !update.Complete {
 		for _, s := range t.Sites {
-			certificates[s.Name] = s
+			byName[s.Name] = s
 		}
 	}
 	for _, s := range update.Put {
-		certificates[s.Name] = proxy.Site{Name: s.Name, Chain: s.Chain, Key: s.Key, Thumbprint: s.Thumbprint}
+		byName[s.Name] = proxy.Site{Name: s.Name, Chain: s.Chain, Key: s.Key, Thumbprint: s.Thumbprint}
 	}
 	for _, name := range update.Remove {
-		delete(certificates, name)
+		delete(byName, name)
 	}
-	t.Sites = slices.SortedFunc(maps.Values(certificates), func(a, b proxy.Site) int { return cmp.Compare(a.Name, b.Name) })
+	t.Sites = slices.SortedFunc(maps.Values(byName), func(a, b proxy.Site) int { return cmp.Compare(a.Name, b.Name) })
 	t.Trusted = update.Trusted
 	t.certificates++
 }

@@ -1,5 +1,5 @@
-// Package upgrade is the handshake that turns an HTTP/1.1 request into a stream in both directions. Raft's messages, the
-// sessions and streams of agents, volume transfers and forwarded ports begin with it. Time limits are up to the caller.
+// Package upgrade is the handshake that turns an HTTP/1.1 request into a stream in both directions. Raft's messages,
+// the sessions and streams of agents, volume transfers and forwarded ports begin with it. It sets no time limits.
 package upgrade
 
 import (
