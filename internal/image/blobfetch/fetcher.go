@@ -77,7 +77,9 @@ func (f *Fetcher) readOnce(ctx context.Context, digest string, use func(io.Reade
 		return err
 	}
 	defer b.Close()
-	err = use(b)
+	if err = use(b); err != nil && ctx.Err() != nil {
+		return err // the connection would notice the end of ctx only a moment later
+	}
 	// use may have stopped before the end, or at damage that only the digest explains.
 	if _, rest := io.Copy(io.Discard, b); rest != nil {
 		return rest
