@@ -33,9 +33,17 @@ type firewall struct {
 
 	mu      sync.Mutex   // held while rules are changed
 	present atomic.Bool  // the rules existed at the last check
-	settled atomic.Bool  // the kernel has reported no change of nftables rules since the last Verify
+	quiet   atomic.Int64 // rounds of verify since the kernel last reported a change of nftables rules
 	ingress atomic.Value // netip.Prefix: the subnet of the ingress network
 }
+
+// quietRounds is after how many rounds of verify the rules are checked without a report: one may have been lost, or a
+// check may have failed unnoticed.
+const quietRounds = 30
+
+// checkDue reports whether this round of verify checks the rules. A check starts about ten processes, which cost more
+// than everything else on an idle node.
+func (f *firewall) checkDue() bool { return f.quiet.Add(1)%quietRounds == 1 || !f.present.Load() }
 
 const (
 	forward    = "FORWARD"

@@ -205,7 +205,7 @@ func (m *Mesh) Installed(ctx context.Context) (bool, error) {
 // Verify compares the state of the kernel and the engine with the last Apply, and repairs differences. Before the
 // first Apply it does nothing.
 func (m *Mesh) Verify(ctx context.Context) (repaired bool, err error) {
-	m.firewall.settled.Store(false)
+	m.firewall.quiet.Store(0)
 	return m.verify(ctx, m.list(ctx))
 }
 
@@ -216,8 +216,7 @@ func (m *Mesh) verify(ctx context.Context, l listed) (repaired bool, err error) 
 		return false, nil
 	}
 	var firewallErr error
-	// A check starts about ten processes, which cost more than everything else on an idle node.
-	if !m.firewall.settled.Swap(true) || !m.firewall.present.Load() || hasLegacyTables() {
+	if m.firewall.checkDue() || hasLegacyTables() {
 		firewallErr = m.repairFirewalls(ctx)
 	}
 	m.mu.Lock()

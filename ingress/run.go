@@ -81,7 +81,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 			tunnelTick = nil
 			m.logFailure(ctx, &tunnelFailure, slog.LevelError, "maintain WireGuard", m.tickTunnel(ctx))
 		case <-changes:
-			m.firewall.settled.Store(false)
+			m.firewall.quiet.Store(0)
 			if settle == nil {
 				settle = time.After(wait)
 				wait = busyDelay

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/beat"
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/load/autoscale"
 	"github.com/miniswarm/miniswarm/internal/load/usage"
 )
@@ -45,7 +46,8 @@ func (a *autoscaler) decision(serviceID string) (d autoscale.Decision, ok bool) 
 func (a *autoscaler) run(ctx context.Context, readUsage func(func(*usage.History))) error {
 	defer a.decisions.Store(nil)
 	var scaler autoscale.Scaler
-	for beat.Wait(ctx, autoscale.Interval) {
+	// This node measures on the same beat. A decision on it would see that sample or not, by chance.
+	for beat.Wait(ctx, autoscale.Interval) && retry.Sleep(ctx, beat.Base) {
 		snap, now := a.store.Snapshot(), time.Now()
 		if len(scaler.Services(snap)) == 0 {
 			a.decisions.Store(nil)

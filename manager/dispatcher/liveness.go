@@ -53,7 +53,7 @@ func (d *Dispatcher) watchLiveness(ctx context.Context) error {
 				// This machine slept or was overloaded. Heartbeats may have been sent and not read.
 				d.resetHeartbeatTimers(now)
 			}
-			if now.Sub(listed) >= t.period {
+			if now.Sub(listed) >= t.period-t.period/(2*heartbeatsPerPeriod) { // the last check may have been late
 				d.updateManagers()
 				d.followClusterSize()
 				total := d.cfg.Counters.Sessions.Load()

@@ -1,8 +1,11 @@
 package dockercli
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"sync"
 
@@ -11,10 +14,6 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
-
-	"bytes"
-	"cmp"
-	"fmt"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/converge"
 	"github.com/miniswarm/miniswarm/internal/admission/dryrun"
