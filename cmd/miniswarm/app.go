@@ -81,6 +81,9 @@ func newApp(e *env) *cli.App {
 		completeCommand(e),
 		supportFilesCommand(),
 	)
+	if clientOnly {
+		refuseWhatNeedsLinux(app.Commands)
+	}
 	clikit.Finish(app, groupServices, groupCluster, groupHealth, groupTools)
 	return app
 }

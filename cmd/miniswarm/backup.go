@@ -27,7 +27,6 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
 	"github.com/miniswarm/miniswarm/manager/backup"
-	"github.com/miniswarm/miniswarm/node"
 )
 
 const flagKeyFile = "key-file"
@@ -213,7 +212,7 @@ func backupToFile(
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return nil, size, unverifiedBackup(err)
 	}
-	if m, err = node.CheckBackup(f, secret); err != nil {
+	if m, _, err = backup.Read(f, secret); err != nil {
 		return nil, size, unverifiedBackup(err)
 	}
 	if err := os.Rename(partial, name); err != nil {
@@ -257,7 +256,7 @@ func checkBackup(e *env, c *cli.Context) error {
 		return err
 	}
 	printProgress(e, "Decrypting and checking the backup...")
-	m, err := node.CheckBackup(in, secret)
+	m, _, err := backup.Read(in, secret)
 	if err != nil {
 		return err
 	}

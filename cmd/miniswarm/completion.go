@@ -1,10 +1,8 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -13,7 +11,6 @@ import (
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/dockercli"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/lab"
 )
 
 // completeName is the hidden command that the completion scripts run. Its arguments are the words before the cursor,
@@ -84,21 +81,3 @@ func complete(ctx context.Context, e *env, app *cli.App, host string, words []st
 }
 
 var fixedArguments = map[string][]string{"token": {"worker", "manager"}, "completion": {"bash", "fish", "zsh"}}
-
-// labHosts returns the hosts of the lab that the command line or the environment names.
-func labHosts(words []string) []string {
-	name := clikit.FlagValue(words, cmp.Or(os.Getenv(envLabName), defaultLab), "name")
-	l, err := lab.Open(clikit.FlagValue(words, os.Getenv(envLabRoot), "state-dir"), name)
-	if err != nil {
-		return nil
-	}
-	hosts, err := l.Hosts()
-	if err != nil {
-		return nil
-	}
-	var names []string
-	for _, h := range hosts {
-		names = append(names, h.Name)
-	}
-	return slices.Sorted(slices.Values(names))
-}

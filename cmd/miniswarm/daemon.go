@@ -1,7 +1,8 @@
+//go:build linux && !client
+
 package main
 
 import (
-	"log/slog"
 	"os"
 	"os/user"
 	"strings"
@@ -13,11 +14,7 @@ import (
 	"github.com/miniswarm/miniswarm/node"
 )
 
-const (
-	defaultStateDir = "/var/lib/miniswarm"
-	defaultRunDir   = "/run/miniswarm"
-	defaultEngine   = "unix:///var/run/docker.sock"
-)
+const defaultRunDir = "/run/miniswarm"
 
 func daemonCommand(e *env) *cli.Command {
 	return &cli.Command{
@@ -108,34 +105,4 @@ func socketGroup(c *cli.Context) string {
 		return "docker"
 	}
 	return c.String("socket-group")
-}
-
-// logFlags are the flags of commands that write a log.
-func logFlags() []cli.Flag {
-	return []cli.Flag{
-		&cli.StringFlag{
-			Name: "log-format", EnvVars: []string{"MINISWARM_LOG_FORMAT"}, Value: "text",
-			Usage: `Format of the log: "text" or "json"`,
-		},
-		&cli.StringFlag{
-			Name: "log-level", EnvVars: []string{"MINISWARM_LOG_LEVEL"}, Value: "info",
-			Usage: `Lowest level to log: "debug", "info", "warn" or "error"`,
-		},
-	}
-}
-
-// newLogger returns a logger to standard error as logFlags ask for it.
-func newLogger(e *env, c *cli.Context) (*slog.Logger, error) {
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(c.String("log-level"))); err != nil {
-		return nil, usageError("invalid --log-level %q: use debug, info, warn or error", c.String("log-level"))
-	}
-	opts := &slog.HandlerOptions{Level: level}
-	switch c.String("log-format") {
-	case "text":
-		return slog.New(slog.NewTextHandler(e.stderr, opts)), nil
-	case "json":
-		return slog.New(slog.NewJSONHandler(e.stderr, opts)), nil
-	}
-	return nil, usageError("invalid --log-format %q: use text or json", c.String("log-format"))
 }

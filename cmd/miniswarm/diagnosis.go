@@ -10,24 +10,24 @@ import (
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 // diagnosis is everything that doctor shows. Its exported fields are the output of --format json.
 type diagnosis struct {
 	// Node is the report of this machine.
-	Node doctor.Report
+	Node problems.Report
 	// Cluster is the leader's report. If it is nil, Unasked says why.
-	Cluster *doctor.Cluster `json:",omitempty"`
-	Unasked *doctor.Finding `json:",omitempty"`
+	Cluster *problems.Cluster `json:",omitempty"`
+	Unasked *problems.Finding `json:",omitempty"`
 
 	// unreached means that Node only says that the daemon of another machine does not answer.
 	unreached bool
 }
 
 // reports returns the reports of all nodes, this machine's first.
-func (d *diagnosis) reports() []doctor.Report {
-	all := []doctor.Report{d.Node}
+func (d *diagnosis) reports() []problems.Report {
+	all := []problems.Report{d.Node}
 	if d.Cluster != nil {
 		for _, r := range d.Cluster.Nodes {
 			if r.NodeID != d.Node.NodeID {
@@ -39,7 +39,7 @@ func (d *diagnosis) reports() []doctor.Report {
 }
 
 // clusterFindings returns the findings about the cluster.
-func (d *diagnosis) clusterFindings() (findings []doctor.Finding) {
+func (d *diagnosis) clusterFindings() (findings []problems.Finding) {
 	if d.Cluster != nil {
 		findings = d.Cluster.Findings
 	}
@@ -49,29 +49,29 @@ func (d *diagnosis) clusterFindings() (findings []doctor.Finding) {
 	return findings
 }
 
-func (d *diagnosis) worst() doctor.Level {
-	lists := [][]doctor.Finding{d.clusterFindings()}
+func (d *diagnosis) worst() problems.Level {
+	lists := [][]problems.Finding{d.clusterFindings()}
 	for _, r := range d.reports() {
 		lists = append(lists, r.Findings)
 	}
-	return doctor.Worst(lists...)
+	return problems.Worst(lists...)
 }
 
 // colors of the levels on a terminal. All have the same length, so that the columns stay aligned.
-var colors = map[doctor.Level]string{doctor.Ok: "\x1b[32m", doctor.Warning: "\x1b[33m", doctor.Failure: "\x1b[31m"}
+var colors = map[problems.Level]string{problems.Ok: "\x1b[32m", problems.Warning: "\x1b[33m", problems.Failure: "\x1b[31m"}
 
 const colorReset = "\x1b[0m"
 
 // print writes a table of the problems, numbered steps to fix them, and a summary. With all, it also lists the checks
 // that found no problem.
 func (d *diagnosis) print(w io.Writer, all, colored bool) {
-	counts := map[doctor.Level]int{}
-	cures := map[doctor.Level][]cure{}
+	counts := map[problems.Level]int{}
+	cures := map[problems.Level][]cure{}
 	table := tabwriter.NewWriter(screen.Raw(w), 0, 8, 3, ' ', 0) // for the colors
-	list := func(where string, findings []doctor.Finding) {
+	list := func(where string, findings []problems.Finding) {
 		for _, f := range findings {
 			counts[f.Level]++
-			if f.Level == doctor.Ok && !f.Notable && !all {
+			if f.Level == problems.Ok && !f.Notable && !all {
 				continue
 			}
 			level := fmt.Sprintf("%-7s", f.Level)
@@ -99,10 +99,10 @@ func (d *diagnosis) print(w io.Writer, all, colored bool) {
 		list(r.Hostname, r.Findings)
 	}
 	_ = table.Flush()
-	printCures(w, slices.Concat(cures[doctor.Failure], cures[doctor.Warning], cures[doctor.Ok]))
+	printCures(w, slices.Concat(cures[problems.Failure], cures[problems.Warning], cures[problems.Ok]))
 	fmt.Fprintf(w, "Checked %s: %s, %s, %d ok\n", plural.Count(len(nodes), "node"),
-		plural.Count(counts[doctor.Failure], "failure"), plural.Count(counts[doctor.Warning], "warning"),
-		counts[doctor.Ok])
+		plural.Count(counts[problems.Failure], "failure"), plural.Count(counts[problems.Warning], "warning"),
+		counts[problems.Ok])
 }
 
 // cure is what to do about a problem.

@@ -8,22 +8,17 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
 
-	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/localdaemon"
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
-	"github.com/miniswarm/miniswarm/lab"
-	"github.com/miniswarm/miniswarm/node"
-	"github.com/miniswarm/miniswarm/node/doctor"
+	"github.com/miniswarm/miniswarm/internal/health/problems"
 )
 
 const (
@@ -32,6 +27,12 @@ const (
 	// defaultPingTimeout is how long a daemon may take to answer before it counts as hanging. The daemon waits less
 	// than that for its engine.
 	defaultPingTimeout = 5 * time.Second
+)
+
+// Defaults of the daemon, which doctor also checks without it.
+const (
+	defaultStateDir = "/var/lib/miniswarm"
+	defaultEngine   = "unix:///var/run/docker.sock"
 )
 
 // Exit codes of doctor. 0 means that there is no problem.
@@ -84,9 +85,9 @@ func runDoctor(e *env, c *cli.Context) error {
 		result.print(e.stdout, c.Bool("all"), colored)
 	}
 	switch result.worst() {
-	case doctor.Failure:
+	case problems.Failure:
 		return cli.Exit("", exitFailures)
-	case doctor.Warning:
+	case problems.Warning:
 		return cli.Exit("", exitWarnings)
 	}
 	return nil
@@ -107,7 +108,7 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		hangs, err = isHanging(ctx, cl, pingTimeout)
 	}
 	if !hangs {
-		result.Node, err = daemonclient.Read[doctor.Report](ctx, cl, api.Doctor, nil)
+		result.Node, err = daemonclient.Read[problems.Report](ctx, cl, api.Doctor, nil)
 	}
 	_, unreachable := errors.AsType[*net.OpError](err)
 	switch {
@@ -120,12 +121,12 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 			cure = "If the host is paused or slowed down, run 'miniswarm lab resume " + name + labNameFlag(host) + "'."
 		}
 		result.unreached = true
-		result.Node = newReport(doctor.Broken(
+		result.Node = newReport(problems.Broken(
 			"daemon", cure, "the daemon %s does not answer (waited %s); nothing was checked", where, pingTimeout,
 		))
 		return result, nil
 	case hangs:
-		result.Node = checkWithoutDaemon(ctx, c, doctor.Broken(
+		result.Node = checkWithoutDaemon(ctx, c, problems.Broken(
 			"daemon",
 			"Run 'systemctl restart miniswarm' (without systemd: kill the process 'miniswarm daemon', "+
 				"then run 'miniswarm start'). Containers keep running.",
@@ -143,13 +144,13 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 			where, cure = "of the lab host "+name, "Run 'miniswarm lab start "+name+labNameFlag(host)+"'."
 		}
 		result.unreached = true
-		result.Node = newReport(doctor.Broken(
+		result.Node = newReport(problems.Broken(
 			"daemon", cure+" To check this machine instead, leave out --host and unset MINISWARM_HOST.",
 			"the daemon %s cannot be reached; nothing was checked", where,
 		))
 		return result, nil
 	case unreachable:
-		result.Node = checkWithoutDaemon(ctx, c, doctor.Broken(
+		result.Node = checkWithoutDaemon(ctx, c, problems.Broken(
 			"daemon",
 			"1. Run 'miniswarm start'. "+
 				"2. If that fails, read the log: 'journalctl -u miniswarm', or /var/log/miniswarm.log without systemd.",
@@ -163,13 +164,13 @@ func diagnose(ctx context.Context, c *cli.Context, pingTimeout time.Duration) (*
 		return result, nil
 	}
 	if result.Node.Role == "worker" {
-		f := doctor.Note(
+		f := problems.Note(
 			"cluster", "this is a worker, so the cluster was not checked; run 'miniswarm doctor' on a manager too",
 		)
 		result.Unasked = &f
 		return result, nil
 	}
-	if result.Cluster, err = daemonclient.Read[*doctor.Cluster](ctx, cl, api.DoctorCluster, nil); err != nil {
+	if result.Cluster, err = daemonclient.Read[*problems.Cluster](ctx, cl, api.DoctorCluster, nil); err != nil {
 		f := clusterUnavailable(result.Node, err)
 		result.Cluster, result.Unasked = nil, &f
 	}
@@ -185,33 +186,22 @@ func isHanging(ctx context.Context, cl *client.Client, timeout time.Duration) (b
 }
 
 // clusterUnavailable returns the finding of a manager that cannot ask for the cluster's report.
-func clusterUnavailable(own doctor.Report, err error) doctor.Finding {
+func clusterUnavailable(own problems.Report, err error) problems.Finding {
 	cure := "Check again in a moment. " +
 		"If this lasts, start managers until more than half of them run and reach each other. " +
 		"If they are lost for good, see 'miniswarm recover --help'."
-	failed := func(f doctor.Finding) bool { return f.Check == "swarm" && f.Level == doctor.Failure }
+	failed := func(f problems.Finding) bool { return f.Check == "swarm" && f.Level == problems.Failure }
 	if slices.ContainsFunc(own.Findings, failed) {
 		cure = "Fix this manager first (see its check \"swarm\"), or run 'miniswarm doctor' on another manager."
 	}
 	reason := strings.TrimPrefix(err.Error(), "Error response from daemon: ")
-	return doctor.Broken("cluster", cure, "the cluster cannot be checked: %s", reason)
-}
-
-// checkWithoutDaemon checks this machine. The first finding is the one about the daemon.
-func checkWithoutDaemon(ctx context.Context, c *cli.Context, daemon doctor.Finding) doctor.Report {
-	const noDataPlane = "MINISWARM_NO_DATA_PLANE"
-	settings, _ := localdaemon.ReadSettings() // without them, the default holds
-	off, _ := strconv.ParseBool(cmp.Or(os.Getenv(noDataPlane), settings[noDataPlane]))
-	machine := node.Machine(node.Config{StateDir: c.String("state-dir"), Engine: c.String("engine"), DataPlane: !off})
-	findings := machine.Examine(ctx)
-	doctor.Sort(findings)
-	return newReport(append([]doctor.Finding{daemon}, findings...)...)
+	return problems.Broken("cluster", cure, "the cluster cannot be checked: %s", reason)
 }
 
 // newReport returns a report of this command instead of the daemon.
-func newReport(findings ...doctor.Finding) doctor.Report {
+func newReport(findings ...problems.Finding) problems.Report {
 	host, _ := os.Hostname()
-	return doctor.Report{Hostname: host, Version: version, Time: time.Now(), Findings: findings}
+	return problems.Report{Hostname: host, Version: version, Time: time.Now(), Findings: findings}
 }
 
 // isOtherMachine reports whether --host is the daemon of another machine or of a lab's host. With --state-dir, the
@@ -221,37 +211,17 @@ func isOtherMachine(c *cli.Context) bool {
 	return !c.IsSet("state-dir") && (!strings.HasPrefix(host, "unix://") || labHostOf(host) != "")
 }
 
-// labHostOf returns the name of the lab's host that a daemon's address belongs to. It returns "" for other addresses,
-// and on that host itself.
-func labHostOf(address string) string {
-	labRoot := cmp.Or(os.Getenv(envLabRoot), lab.DefaultRoot)
-	name := filepath.Base(filepath.Dir(address)) // a lab's host has its name in the path of its socket
-	if own, _ := os.Hostname(); name == own || !strings.HasPrefix(address, "unix://"+labRoot+"/") {
-		return ""
-	}
-	return name
-}
-
-// labNameFlag returns the flag that selects the lab of a lab host's address, or "" if commands use that lab anyway.
-func labNameFlag(address string) string {
-	name := filepath.Base(filepath.Dir(filepath.Dir(address)))
-	if name == cmp.Or(os.Getenv(envLabName), defaultLab) {
-		return ""
-	}
-	return " --name " + shellWord(name)
-}
-
 // printHostWarnings prints the firewall rules and routes of a new node that are in the cluster's way. The node is a
 // member in any case, so a check that fails is left to 'miniswarm doctor'.
 func printHostWarnings(ctx context.Context, e *env, cl *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	findings, err := daemonclient.Read[[]doctor.Finding](ctx, cl, api.DoctorNetwork, nil)
+	findings, err := daemonclient.Read[[]problems.Finding](ctx, cl, api.DoctorNetwork, nil)
 	if err != nil {
 		return
 	}
 	for _, f := range findings {
-		if f.Level != doctor.Ok {
+		if f.Level != problems.Ok {
 			fmt.Fprintf(e.stderr, "\nWarning: %s.\n%s\n", f.Says, f.Cure)
 		}
 	}

@@ -1,3 +1,5 @@
+//go:build linux && !client
+
 package main
 
 import (
@@ -284,13 +286,6 @@ func newLabRow(name string, h lab.Host) labRow {
 		r.Network = "cut"
 	}
 	return r
-}
-
-func choose[T any](b bool, yes, no T) T {
-	if b {
-		return yes
-	}
-	return no
 }
 
 // withExistingLabs replaces the error that a lab was not found with one that names the labs that exist.

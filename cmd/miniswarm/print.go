@@ -23,3 +23,10 @@ func printFormatted(w io.Writer, format string, v any) error {
 	_, err = fmt.Fprintln(w)
 	return err
 }
+
+func choose[T any](b bool, yes, no T) T {
+	if b {
+		return yes
+	}
+	return no
+}

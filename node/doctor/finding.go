@@ -11,13 +11,7 @@
 // monitors, without advice.
 package doctor
 
-import (
-	"cmp"
-	"slices"
-	"time"
-
-	"github.com/miniswarm/miniswarm/internal/health/problems"
-)
+import "github.com/miniswarm/miniswarm/internal/health/problems"
 
 // Finding is the result of one check.
 type Finding = problems.Finding
@@ -32,25 +26,11 @@ const (
 	Failure = problems.Failure
 )
 
-// rank orders levels, the worst first.
-var rank = map[Level]int{Failure: 0, Warning: 1, Ok: 2}
-
 // Report contains the findings of one node.
-type Report struct {
-	NodeID   string `json:",omitempty"` // "" on a machine that is part of no cluster
-	Hostname string
-	// Role is manager or worker, "" on a machine that is part of no cluster.
-	Role     string `json:",omitempty"`
-	Version  string
-	Time     time.Time
-	Findings []Finding
-}
+type Report = problems.Report
 
 // Cluster contains the leader's findings about the cluster, and the reports of all nodes that answered.
-type Cluster struct {
-	Findings []Finding
-	Nodes    []Report
-}
+type Cluster = problems.Cluster
 
 // Good returns a finding that needs no action.
 func Good(check, says string, args ...any) Finding { return problems.Good(check, says, args...) }
@@ -69,19 +49,7 @@ func Broken(check, cure, says string, args ...any) Finding {
 }
 
 // Sort puts the worst findings first. Findings of one level keep their order.
-func Sort(fs []Finding) {
-	slices.SortStableFunc(fs, func(a, b Finding) int { return cmp.Compare(rank[a.Level], rank[b.Level]) })
-}
+func Sort(fs []Finding) { problems.Sort(fs) }
 
 // Worst returns the worst level of all findings.
-func Worst(fs ...[]Finding) Level {
-	worst := Ok
-	for _, list := range fs {
-		for _, f := range list {
-			if rank[f.Level] < rank[worst] {
-				worst = f.Level
-			}
-		}
-	}
-	return worst
-}
+func Worst(fs ...[]Finding) Level { return problems.Worst(fs...) }

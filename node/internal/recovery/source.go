@@ -2,10 +2,8 @@ package recovery
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"path/filepath"
 
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
@@ -28,28 +26,11 @@ type Source struct {
 
 // ReadBackup reads a backup to its end, so that nothing of a damaged backup is used. Errors name the offset.
 func ReadBackup(r io.Reader, secret backup.Secret) (*Source, error) {
-	in, err := backup.NewReader(r, secret)
+	m, s, err := backup.Read(r, secret)
 	if err != nil {
 		return nil, err
 	}
-	m := in.Manifest()
-	s, err := raftstore.ReadExport(in.Next)
-	if err != nil {
-		if damage, ok := errors.AsType[*backup.DamageError](err); ok {
-			return nil, damage
-		}
-		err = fmt.Errorf("cannot read the backup at or before offset %d: %w", in.Offset(), err)
-		if errors.Is(err, backup.ErrSecret) {
-			return nil, err
-		}
-		return nil, fmt.Errorf("%w; use another backup, unless this machine's miniswarm is older than %s, "+
-			"which wrote this one", err, m.Version)
-	}
-	snap := s.State.Snapshot()
-	if c := snap.Cluster(); c == nil || c.ID != m.ClusterID || !maps.Equal(backup.Count(snap), m.Objects) {
-		return nil, errors.New("the backup is damaged: its contents do not match its header; use another backup")
-	}
-	return &Source{Backup: &m, Salvaged: s}, nil
+	return &Source{Backup: m, Salvaged: s}, nil
 }
 
 // readDisk reads the raft log of this machine. member says that the machine has a state.json.
