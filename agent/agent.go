@@ -58,6 +58,8 @@ type Config struct {
 	Engine docker.Engine
 	// Ping asks the engine for an answer, see docker.Adapter.Ping. Nil: an engine that hangs is not noticed.
 	Ping func(context.Context) error
+	// EngineStarted is normally [docker.Adapter.Started]. It may be nil.
+	EngineStarted func(context.Context) (time.Time, error)
 	// VolumeList finds the node's volumes, normally with the [docker.Adapter]; nil: the node reports none.
 	VolumeList volumereport.Engine
 	// VolumeCopies is the engine for moves, copies, exports and imports of volumes; nil: the node refuses them.
@@ -294,25 +296,26 @@ func (a *Agent) newRuntime(secrets *secretStore) *docker.Runtime {
 		puller = a.pulled
 	}
 	return &docker.Runtime{
-		Engine:       reportingEngine{docker.LimitLogs(a.cfg.Engine, a.watcher.Epoch), a.inventory},
-		Watcher:      a.watcher,
-		Presence:     a.presence,
-		Processes:    a.cfg.Processes,
-		Images:       docker.NewImages(puller),
-		Networks:     a.networks,
-		Node:         a.containerNode,
-		Attachment:   a.node.waitForAddress,
-		Payloads:     secrets,
-		Files:        a.cfg.Files,
-		Project:      a.project,
-		Edits:        a.project,
-		Socket:       a.cfg.Socket,
-		Offline:      a.cfg.Offline,
-		Listeners:    a.cfg.Listeners,
-		Dial:         dialInside,
-		ForgetClosed: a.cfg.ForgetClosed,
-		Slots:        make(chan struct{}, max(minSlots, slotsPerCPU*runtime.NumCPU())),
-		Logger:       a.log,
+		Engine:        reportingEngine{docker.LimitLogs(a.cfg.Engine, a.watcher.Epoch), a.inventory},
+		Watcher:       a.watcher,
+		Presence:      a.presence,
+		Processes:     a.cfg.Processes,
+		EngineStarted: a.cfg.EngineStarted,
+		Images:        docker.NewImages(puller),
+		Networks:      a.networks,
+		Node:          a.containerNode,
+		Attachment:    a.node.waitForAddress,
+		Payloads:      secrets,
+		Files:         a.cfg.Files,
+		Project:       a.project,
+		Edits:         a.project,
+		Socket:        a.cfg.Socket,
+		Offline:       a.cfg.Offline,
+		Listeners:     a.cfg.Listeners,
+		Dial:          dialInside,
+		ForgetClosed:  a.cfg.ForgetClosed,
+		Slots:         make(chan struct{}, max(minSlots, slotsPerCPU*runtime.NumCPU())),
+		Logger:        a.log,
 	}
 }
 

@@ -75,6 +75,7 @@ func (m *membership) prepareAgent() error {
 		OnAlone:    m.onNoSession,
 	}
 	measureUsage(&cfg)
+	cfg.EngineStarted = engine.Started
 	cfg.VolumeCopies, cfg.ImageStore = engine, docker.NewImageStore(engine, doctor.EngineDirs)
 	if m.node.cfg.DataPlane {
 		if err := m.openDataPlane(&cfg, networks); err != nil {

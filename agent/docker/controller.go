@@ -21,35 +21,11 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/wakeup"
-	"github.com/miniswarm/miniswarm/internal/service/statuscode"
 )
 
 // callLimit limits calls to the engine that must not be interrupted. If creating a container was interrupted, the
 // container could appear after the controller has looked for it.
 const callLimit = 2 * time.Minute
-
-// errUnseen means that a container ended at about the time when the engine went away. The engine has
-// probably stopped it, so a service's task does not count as complete.
-var errUnseen = errors.New(cluster.EndedWithEngineText + "; " +
-	"it was probably cut short, so the task counts as failed")
-
-// ExitError means that a container ended in a way that fails its task.
-type ExitError struct {
-	Code  int
-	Cause error // may be nil
-}
-
-func (e *ExitError) Error() string {
-	switch e.Cause {
-	case nil:
-		return statuscode.NonZeroExit.Text(e.Code)
-	case errUnseen:
-		return fmt.Sprintf("task: exit (%d): %v", e.Code, e.Cause)
-	}
-	return fmt.Sprintf("%s: %v", statuscode.NonZeroExit.Text(e.Code), e.Cause) // Swarm's text, even for code 0
-}
-
-func (e *ExitError) Unwrap() error { return e.Cause }
 
 // removedError is the name of a container that no longer exists.
 type removedError string
@@ -68,6 +44,8 @@ type Runtime struct {
 	// Presence and Processes let tasks end while the engine is gone. If one is nil, tasks wait for the engine.
 	Presence  *Presence
 	Processes Processes
+	// EngineStarted is normally [Adapter.Started]. Nil: only the exit code tells whether a shutdown has ended a container.
+	EngineStarted func(context.Context) (time.Time, error)
 	// Node returns the node's present properties.
 	Node func() Node
 	// Attachment returns the node's own address in a network. It waits until the managers have allocated one.
@@ -453,53 +431,6 @@ func waitForEvent(ctx context.Context, sub *Subscription) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-}
-
-// exit returns the result of a container that has ended.
-//
-// For a service's task, exit code 0 counts only if the engine was running all the time. An engine that shuts down
-// stops its containers, and many of them then exit with code 0. If that counted as success, a service with restart
-// condition on-failure would not come back after a reboot. For a job's task, exit code 0 always counts.
-func (c *Controller) exit(ctx context.Context, have container.InspectResponse) error {
-	code := have.State.ExitCode
-	switch {
-	case c.wasUnhealthy():
-		return &ExitError{Code: code, Cause: c.errUnhealthy()}
-	case code == 0 && c.task.JobIteration != nil:
-		return nil
-	case !c.rt.Engine.Alive(ctx):
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		c.rt.Presence.Lose() // before the task is reported, or its replacement would come here
-		return &ExitError{Code: code, Cause: errUnseen}
-	case code == exitCodeOfLost && !have.State.OOMKilled && c.ranBeforeEngineRestart():
-		return &ExitError{Code: code, Cause: errUnseen}
-	case code != 0:
-		exit := &ExitError{Code: code}
-		if have.State.Error != "" {
-			exit.Cause = errors.New(have.State.Error)
-		}
-		if have.State.OOMKilled {
-			return outOfMemory(c.task.Spec, exit)
-		}
-		return exit
-	}
-	if epoch := c.rt.Watcher.Epoch(); epoch == 0 || c.runningEpoch != epoch {
-		return &ExitError{Cause: errUnseen}
-	}
-	return nil
-}
-
-// exitCodeOfLost is what a starting engine records for a container that ended without it, as in a power cut.
-const exitCodeOfLost = 255
-
-// ranBeforeEngineRestart reports whether the container was seen running, but not since the engine's events last began.
-func (c *Controller) ranBeforeEngineRestart() bool {
-	if c.runningEpoch == 0 {
-		return c.task.Status.State == swarm.TaskStateRunning // an earlier run of the daemon saw it
-	}
-	return c.runningEpoch != c.rt.Watcher.Epoch()
 }
 
 // Shutdown stops the container with the grace period of its spec. It first waits until the container has accepted

@@ -555,3 +555,28 @@ func TestExitCode255(t *testing.T) {
 		})
 	}
 }
+
+// At a reboot the daemon stops first. Its next run finds that the container has ended.
+func TestAShutdownIsNoFailureOfTheTask(t *testing.T) {
+	for name, reboot := range map[string]bool{"a reboot": true, "a crash while only the daemon is away": false} {
+		t.Run(name, func(t *testing.T) {
+			withBench(t, func(b *bench) {
+				started := time.Now()
+				b.rt.EngineStarted = func(context.Context) (time.Time, error) { return started, nil }
+				b.e.SetImage("web:1", fake.Program{})
+				task := b.task("web:1")
+				b.up(b.controller(task))
+				time.Sleep(time.Minute)
+				b.e.Exit(b.e.Ids()[0], 1)
+				if time.Sleep(time.Minute); reboot {
+					started = time.Now()
+				}
+				task.Status.State = swarm.TaskStateRunning
+				err := b.controller(task).Wait(b.Context())
+				if err == nil || strings.Contains(err.Error(), cluster.EndedWithEngineText) != reboot {
+					b.Errorf("the task ends with %v", err)
+				}
+			})
+		})
+	}
+}

@@ -169,7 +169,9 @@ func (e *Engine) laterLocked(c *instance, after time.Duration, do func()) {
 
 // endLocked ends a running container.
 func (e *Engine) endLocked(c *instance, code int, tell bool) {
-	c.state = container.State{Status: container.StateExited, ExitCode: code}
+	c.state = container.State{
+		Status: container.StateExited, ExitCode: code, FinishedAt: time.Now().UTC().Format(time.RFC3339Nano),
+	}
 	for _, n := range c.want.Networks {
 		if nw := e.networkLocked(n.Network); nw != nil {
 			delete(nw.members, c.id)

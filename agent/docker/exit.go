@@ -1,0 +1,130 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/client"
+
+	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/service/statuscode"
+)
+
+const (
+	exitCodeOfTerm = 143
+	exitCodeOfKill = 137
+	// exitCodeOfLost is what a starting engine records for a container that ended without it, as in a power cut.
+	exitCodeOfLost = 255
+)
+
+// errUnseen means that a container ended at about the time when the engine went away. The engine has
+// probably stopped it, so a service's task does not count as complete.
+var errUnseen = errors.New(cluster.EndedWithEngineText + "; " +
+	"it was probably cut short, so the task counts as failed")
+
+// ExitError means that a container ended in a way that fails its task.
+type ExitError struct {
+	Code  int
+	Cause error // may be nil
+}
+
+func (e *ExitError) Error() string {
+	switch e.Cause {
+	case nil:
+		return statuscode.NonZeroExit.Text(e.Code)
+	case errUnseen:
+		return fmt.Sprintf("task: exit (%d): %v", e.Code, e.Cause)
+	}
+	return fmt.Sprintf("%s: %v", statuscode.NonZeroExit.Text(e.Code), e.Cause) // Swarm's text, even for code 0
+}
+
+func (e *ExitError) Unwrap() error { return e.Cause }
+
+// ending has what is known about the end of a container.
+type ending struct {
+	code      int
+	oomKilled bool // the kernel has killed one of its processes, at any time
+	// watched is set if the daemon has followed the engine's events since it saw the container run.
+	watched bool
+	// finished is when the container ended, engineStarted when the engine last started. Each is zero if it is not known.
+	finished, engineStarted time.Time
+}
+
+// cutShort reports whether a shutdown of the engine or the machine has probably ended the container. At a reboot the
+// daemon stops before the engine, so it sees only afterwards what the engine's stop signal has caused. A program may
+// answer that signal with any exit code.
+//
+// Exit code 0 counts only if it was watched. Otherwise a service with restart condition on-failure might not come back.
+func (e ending) cutShort() bool {
+	switch {
+	case e.watched, e.oomKilled && e.code == exitCodeOfKill:
+		return false
+	case e.code == 0, e.code == exitCodeOfLost:
+		return true
+	case e.finished.IsZero(), e.engineStarted.IsZero():
+		return e.code == exitCodeOfTerm || e.code == exitCodeOfKill
+	}
+	return e.finished.Before(e.engineStarted)
+}
+
+// exit returns the result of a container that has ended. For a job's task, exit code 0 always counts.
+func (c *Controller) exit(ctx context.Context, have container.InspectResponse) error {
+	code := have.State.ExitCode
+	switch {
+	case c.wasUnhealthy():
+		return &ExitError{Code: code, Cause: c.errUnhealthy()}
+	case code == 0 && c.task.JobIteration != nil:
+		return nil
+	case !c.rt.Engine.Alive(ctx):
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		c.rt.Presence.Lose() // before the task is reported, or its replacement would come here
+		return &ExitError{Code: code, Cause: errUnseen}
+	}
+	end, err := c.ending(ctx, have.State)
+	switch {
+	case err != nil:
+		return err
+	case end.cutShort():
+		return &ExitError{Code: code, Cause: errUnseen}
+	case code == 0:
+		return nil
+	}
+	exit := &ExitError{Code: code}
+	if have.State.Error != "" {
+		exit.Cause = errors.New(have.State.Error)
+	}
+	if have.State.OOMKilled {
+		return outOfMemory(c.task.Spec, exit)
+	}
+	return exit
+}
+
+func (c *Controller) ending(ctx context.Context, state *container.State) (end ending, err error) {
+	epoch := c.rt.Watcher.Epoch()
+	end = ending{code: state.ExitCode, oomKilled: state.OOMKilled, watched: epoch != 0 && c.runningEpoch == epoch}
+	end.finished, _ = time.Parse(time.RFC3339Nano, state.FinishedAt)
+	if !end.watched && c.rt.EngineStarted != nil {
+		end.engineStarted, err = c.rt.EngineStarted(ctx)
+	}
+	return end, err
+}
+
+// Started returns when the engine started, zero if it has no default bridge network. The API has no such time, but an
+// engine makes that network anew at each start, after it has recorded the ends of old containers. It keeps the network
+// only for containers that live-restore has kept running, and then its restart has stopped none.
+func (a *Adapter) Started(ctx context.Context) (time.Time, error) {
+	bridge, err := call(ctx, a, func(cli *client.Client) (network.Inspect, error) {
+		return cli.NetworkInspect(ctx, network.NetworkBridge, network.InspectOptions{})
+	})
+	if err != nil && !cerrdefs.IsNotFound(err) {
+		return time.Time{}, fmt.Errorf("find out when the Docker Engine started: %w", err)
+	}
+	return bridge.Created, nil
+}
