@@ -251,6 +251,7 @@ func (m *Mesh) verifyTableIPv6(ctx context.Context) {
 // repairFirewalls adds the missing rules of iptables and ip6tables. After a failure of ip6tables, the next Apply or
 // Verify tries again and logs the error.
 func (m *Mesh) repairFirewalls(ctx context.Context) error {
+	m.noteEngineRules(ctx)
 	err, v := m.firewall.check(ctx), m.ipv6
 	v.repairMu.Lock()
 	defer v.repairMu.Unlock()

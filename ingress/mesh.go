@@ -39,7 +39,8 @@ type Config struct {
 	// StateDir stores the original values of changed kernel settings. It must exist. Empty: Remove restores only the
 	// settings that this process changed.
 	StateDir string
-	// RunDir keeps the network namespace of WireGuard for the next process. Empty: tunnels end with this process.
+	// RunDir keeps the network namespace of WireGuard for the next process, and whether the engine makes firewall
+	// rules. Empty: tunnels end with this process, and [Mesh.EngineLostRules] finds nothing.
 	RunDir string
 	// WireGuardInDaemon encrypts in this process even if the kernel has WireGuard.
 	WireGuardInDaemon bool
@@ -54,6 +55,7 @@ type Mesh struct {
 	log         *slog.Logger
 	engine      Networks
 	unlock      func() error
+	runDir      string
 	alwaysVXLAN bool
 	stats       stats
 	ipv6        *IPv6
@@ -132,6 +134,7 @@ func New(c Config) (*Mesh, error) {
 		log:            c.Logger,
 		engine:         c.Engine,
 		unlock:         unlock,
+		runDir:         c.RunDir,
 		alwaysVXLAN:    c.AlwaysVXLAN,
 		stale:          newStaleConnections(c.Logger, conntrack.IPv4()),
 		verifyInterval: defaultVerifyInterval,
@@ -483,6 +486,7 @@ func (m *Mesh) Remove(ctx context.Context) error {
 		errs = append(errs, m.reserved[k].Close())
 		delete(m.reserved, k)
 	}
+	errs = append(errs, m.forgetEngineRules())
 	m.input, m.want, m.have = plan.Input{}, plan.State{}, plan.State{}
 	m.known, m.applied, m.retryUDP, m.repairs.complete = false, false, false, false
 	m.bridges, m.direct, m.dead, m.hangErr = nil, nil, nil, nil

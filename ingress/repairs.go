@@ -69,6 +69,7 @@ func (m *Mesh) reportRepairs(more ...string) {
 	}
 	m.stats.repaired(what)
 	m.log.Warn("undid another program's network changes", "changed", what,
-		"todo", "if this repeats, find that program, such as a network manager or a firewall; "+
+		"todo", "run 'miniswarm doctor', which shows whether Docker's own rules are gone too; "+
+			"if this repeats, find that program, such as a network manager or a firewall; "+
 			"'ip monitor' and 'nft monitor' show changes")
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -73,8 +74,20 @@ func DataPlane(ctx context.Context, mesh *ingress.Mesh, a *agent.Agent) []doctor
 			plural.Count(stats.Ports, "published port"), plural.Count(stats.Backends, "replica"),
 			plural.Count(stats.Networks, "network"))
 	}
-	return slices.Concat([]doctor.Finding{f}, hostAddresses(stats.HostPorts, ownAddresses()), peers(ctx, stats),
-		strangers(mesh.Strangers()), wireGuard(stats.Tunnel, time.Now()))
+	return slices.Concat([]doctor.Finding{f}, engineRules(ctx, mesh), hostAddresses(stats.HostPorts, ownAddresses()),
+		peers(ctx, stats), strangers(mesh.Strangers()), wireGuard(stats.Tunnel, time.Now()))
+}
+
+// engineRules finds out whether a firewall's reload has deleted the engine's rules.
+func engineRules(ctx context.Context, mesh *ingress.Mesh) []doctor.Finding {
+	if !mesh.EngineLostRules(ctx) {
+		return nil
+	}
+	host, _ := os.Hostname()
+	return []doctor.Finding{doctor.Broken("firewall",
+		"Restart Docker on "+host+": 'systemctl restart docker'. Without live-restore, its containers restart too. "+
+			"docs/host-network.md says how to reload a firewall without this.",
+		"Docker's firewall rules were deleted, as by a firewall's reload: containers here reach nothing outside the cluster")}
 }
 
 // strangers names the senders of dropped overlay packets. Ask for them after peers, whose pings cause such packets.
