@@ -154,6 +154,9 @@ func (l *Lab) startEngine(ctx context.Context, h hostRecord) error {
 			"--insecure-registry", l.subnet.String(),
 			"--exec-opt", "native.cgroupdriver=cgroupfs", "--cgroup-parent", hostGroup(l.dir, h.Name),
 		)
+		if usesContainerdStore(engineVersion(ctx, h.EngineDir), l.path(h.Name, "docker"), l.opts.EngineArgs) {
+			args = append(args, "--feature", "containerd-snapshotter=true")
+		}
 		p, err := l.spawn(ctx, h, engineLog, append(args, l.opts.EngineArgs...))
 		if err != nil {
 			return fmt.Errorf("cannot start the engine on %s: %w", h.Name, err)

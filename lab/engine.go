@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -45,14 +46,36 @@ func engineCommand(dir string, env []string) []string {
 	return append(command, "dockerd")
 }
 
+// engineVersion returns what an engine's dockerd says of its version. A broken dockerd says why when it is started.
+func engineVersion(ctx context.Context, dir string) string {
+	out, _ := exec.CommandContext(ctx, dockerdIn(dir), "--version").Output()
+	return string(out)
+}
+
+// dockerdIn returns the dockerd of an engine's directory, or the machine's for the empty name.
+func dockerdIn(dir string) string {
+	if dir != "" {
+		return filepath.Join(dir, "dockerd")
+	}
+	path, _ := lookTool("dockerd") // Check has found it
+	return path
+}
+
+// usesContainerdStore chooses the image store from Engine 28 on as Docker does by itself from 29 on: containerd's,
+// unless the engine has data in the classic store, or remaps users, which only the classic store can do.
+func usesContainerdStore(version, dataRoot string, args []string) bool {
+	var major int
+	_, _ = fmt.Sscanf(version, "Docker version %d.", &major) // an unknown engine chooses by itself
+	classic, _ := filepath.Glob(filepath.Join(dataRoot, "image", "*", "repositories.json"))
+	return major >= 28 && len(classic) == 0 && !slices.ContainsFunc(args, func(arg string) bool {
+		return strings.HasPrefix(arg, "--userns-remap") || strings.Contains(arg, "containerd-snapshotter")
+	})
+}
+
 // brokenEngineStep is the next step for a host whose dockerd does not run at all.
 func (l *Lab) brokenEngineStep(h hostRecord) string {
-	path := filepath.Join(h.EngineDir, "dockerd")
-	if h.EngineDir == "" {
-		path, _ = lookTool("dockerd") // Check has found it
-	}
 	return fmt.Sprintf("If %s is broken, switch to another engine: 'miniswarm lab start %s --engine VERSION %s'.",
-		path, h.Name, flagsOf(l.dir))
+		dockerdIn(h.EngineDir), h.Name, flagsOf(l.dir))
 }
 
 // StartWithEngine is Start with another engine, named like Options.Engine, which the host keeps from then on. On a

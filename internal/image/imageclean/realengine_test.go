@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -31,16 +30,10 @@ func TestRealEngines(t *testing.T) {
 		pullAndRemove(t, socket)
 		return
 	}
-	for name, c := range map[string]struct{ engine, settings string }{
-		"classic":    {"20.10", `{}`},
-		"containerd": {"28.5", `{"features": {"containerd-snapshotter": true}}`},
-	} {
+	for name, engine := range map[string]string{"classic": "20.10", "containerd": "28.5"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			settings := filepath.Join(t.TempDir(), "daemon.json")
-			must(t, os.WriteFile(settings, []byte(c.settings), 0o644))
-			l := lab.ForTest(t, lab.Options{Nodes: 1, NoDaemon: true, Engine: c.engine,
-				EngineArgs: []string{"--config-file", settings}})
+			l := lab.ForTest(t, lab.Options{Nodes: 1, NoDaemon: true, Engine: engine})
 			host, err := l.Host("vm1")
 			must(t, err)
 			self, err := os.Executable()
