@@ -20,6 +20,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/docker/docker/api/types/swarm"
+	oci "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
 // All nodes get images from registries that require a login. One registry (Debian's) wants the password with every
@@ -161,8 +162,15 @@ func (p *privateRegistry) expectPinned(t *testing.T, c *testCluster, service, ta
 	}
 	spec := svc.Spec.TaskTemplate
 	_, digest, _ := strings.Cut(spec.ContainerSpec.Image, "@")
-	if !strings.HasPrefix(digest, "sha256:") || spec.Placement == nil || len(spec.Placement.Platforms) != 1 ||
-		spec.Placement.Platforms[0].OS != "linux" {
+	// An engine tells the platform of Docker's kind of manifest, but not of OCI's, which the containerd store writes.
+	told, err := c.engine("vm1").DistributionInspect(t.Context(), c.witness+":"+tag, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if digest != told.Descriptor.Digest.String() || spec.Placement == nil ||
+		!slices.EqualFunc(spec.Placement.Platforms, told.Platforms, func(a swarm.Platform, b oci.Platform) bool {
+			return a.OS == b.OS
+		}) {
 		t.Errorf("the image is %s, its platforms %+v", spec.ContainerSpec.Image, spec.Placement)
 	}
 	if strings.Contains(strings.ToLower(string(raw)), "auth") {
