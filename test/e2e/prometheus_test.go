@@ -160,7 +160,7 @@ func (p *prometheus) ask(path string, v any) error {
 	if err != nil {
 		return err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := newConnections.Do(req)
 	if err != nil {
 		return err
 	}

@@ -59,8 +59,7 @@ func primeReplica(ctx context.Context, addr string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := newConnections.Do(req)
 	if err != nil {
 		return "", err
 	}

@@ -84,7 +84,7 @@ func askUI(t *testing.T, url, body string) (gjson.Result, error) {
 	if err != nil {
 		return gjson.Result{}, err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := newConnections.Do(req)
 	if err != nil {
 		return gjson.Result{}, err
 	}

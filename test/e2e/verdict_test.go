@@ -148,11 +148,8 @@ func (c *testCluster) expectScaleWarning(t *testing.T, scale, verdict string) {
 	}
 }
 
-// newConnections opens a connection for each request, and keptConnections has one for each user.
-var (
-	newConnections  = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	keptConnections = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}}
-)
+// keptConnections has a connection for each user.
+var keptConnections = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}}
 
 // keepAsking lets users request a URL until the test ends.
 func keepAsking(t *testing.T, url string, users int, client *http.Client, pause time.Duration) {

@@ -36,6 +36,10 @@ func (a response) from() string {
 // askLimit is the time limit of a request.
 const askLimit = 5 * time.Second
 
+// newConnections is the client for single requests. Request.Close would not do: if a request is cancelled while it
+// connects, the default client keeps that connection for 90 s, and the replica counts a client.
+var newConnections = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+
 // ask sends one HTTP request over a connection of its own.
 func ask(ctx context.Context, addr string) (response, error) { return askWithin(ctx, addr, askLimit) }
 
@@ -46,8 +50,7 @@ func askWithin(ctx context.Context, addr string, limit time.Duration) (a respons
 	if err != nil {
 		return a, err
 	}
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := newConnections.Do(req)
 	if err != nil {
 		return a, err
 	}
