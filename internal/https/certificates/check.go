@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/base/nodename"
 )
@@ -92,17 +94,42 @@ func (s sighting) doubt(snap *cluster.Snapshot, name string) problem {
 		if addr.Is6() {
 			record = "AAAA"
 		}
-		node := nodeWith(snap, addr)
-		if node == nil {
+		switch node := nodeWith(snap, addr); {
+		case node == nil && isPublic(addr) && hasPrivateNode(snap):
+			// A cloud gives a machine its public address by NAT, so the node does not know it.
+			closed = problemf(codeNoAnswer, "If the address leads to a node, make sure that the node is up, and that "+
+				"security group and NAT let port 80 pass. Otherwise correct the record; the order follows by itself.",
+				"the %s record points to %s, whose port 80 does not answer the challenge", record, addr)
+		case node == nil:
 			return problemf(codeWrongRecord, "Point the record to a node, or remove it; the order follows by itself. "+
 				"If the address leads to the cluster through NAT or a CDN, make sure that its port 80 does.",
 				"the %s record points to %s, which is no node", record, addr)
+		case node.Status.State == swarm.NodeStateDown:
+			return problemf(codeNoAnswer, "Remove the record until the node is back: the CA may try only that address.",
+				"the %s record points to node %s (%s), which is down", record, nodename.Of(node), addr)
+		default:
+			closed = problemf(codeNoAnswer, "Open port 80 of that node to the internet, and run 'miniswarm doctor'.",
+				"the %s record points to node %s (%s), whose port 80 does not answer the challenge", record,
+				nodename.Of(node), addr)
 		}
-		closed = problemf(codeNoAnswer, "Open port 80 of that node to the internet, and run 'miniswarm doctor'.",
-			"the %s record points to node %s (%s), whose port 80 does not answer the challenge", record,
-			nodename.Of(node), addr)
 	}
 	return closed
+}
+
+// sharedAddresses are those of carriers' NAT, and of VPNs such as Tailscale (RFC 6598).
+var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10")
+
+func isPublic(a netip.Addr) bool {
+	return a.IsGlobalUnicast() && !a.IsPrivate() && !sharedAddresses.Contains(a)
+}
+
+func hasPrivateNode(snap *cluster.Snapshot) bool {
+	for n := range snap.Nodes() {
+		if a, err := netip.ParseAddr(n.Status.Addr); err == nil && a.IsGlobalUnicast() && !isPublic(a) {
+			return true
+		}
+	}
+	return false
 }
 
 func nodeWith(snap *cluster.Snapshot, addr netip.Addr) *cluster.Node {

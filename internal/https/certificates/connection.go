@@ -90,8 +90,8 @@ type (
 func (r refusal) Unwrap() error      { return r.error }
 func (e accountError) Unwrap() error { return e.error }
 
-// failure says what the error of an attempt means.
-func (c *connection) failure(err error) (f failure) {
+// failure says what the error of an attempt means, after that many attempts in a row without an answer.
+func (c *connection) failure(err error, outages int) (f failure) {
 	cause := err.Error()
 	p, isProblem := errors.AsType[acme.Problem](err)
 	if isProblem {
@@ -111,9 +111,15 @@ func (c *connection) failure(err error) (f failure) {
 	case !refused && (c.status == http.StatusTooManyRequests || p.Type == acme.ProblemTypeRateLimited):
 		f.problem = problemf(codeRateLimited, "Wait, or bring a certificate with --domain-certificate.",
 			"the CA's rate limit is reached: %s", cause)
+	case p.Type == acme.ProblemTypeExternalAccountRequired:
+		f.problem = problemf(codeNoAccount, "Choose another CA with --acme-directory, or bring a certificate with "+
+			"--domain-certificate.", "the CA requires an external account binding, which miniswarm does not have")
 	case objects && ofAccount:
 		f.problem = problemf(codeNoAccount, "Check --acme-email and --acme-directory in 'miniswarm info'.",
 			"the CA refuses the account: %s", cause)
+	case objects && !refused && c.status == http.StatusNotFound && outages == 0:
+		// A CA with replicas of its database may not find at once what it has just made. A refusal would drop the key.
+		f.problem = problemf(codeUnreachable, "Wait for the next attempt.", "the CA does not find the order: %s", cause)
 	case objects || refused:
 		f.problem = problemf(codeRefused, "Make sure that each A and AAAA record of the name leads to port 80 of a "+
 			"node from the internet, and that its CAA records allow this CA.", "the CA refused: %s", cause)

@@ -104,7 +104,7 @@ func (j *job) obtain(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil || errors.Is(err, errNotStored) {
 		return err
 	}
-	f := ca.failure(err)
+	f := ca.failure(err, c.Ordering.Outages)
 	if c, err = j.edit(ctx, func(c *cluster.Certificate) { backOff(c, f, circumstances, j.now()) }); err == nil {
 		j.logger.Warn("certificate not issued", "domain", j.name, "err", f.Says,
 			"retry", c.Ordering.RetryAt.Sub(j.now()).Round(time.Second), "todo", "see 'miniswarm domain ls'")

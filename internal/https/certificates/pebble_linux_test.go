@@ -338,6 +338,42 @@ func TestRenewalWhenReplacesIsRefused(t *testing.T) {
 	}
 }
 
+func TestACertificateThatTheCADoesNotFind(t *testing.T) {
+	for misses, orders := range map[int64]int{1: 1, 2: 2} {
+		t.Run(fmt.Sprint(misses, " times"), func(t *testing.T) {
+			s := newRig(t)
+			var asked atomic.Int64
+			s.ca.Intercept(func(w http.ResponseWriter, r *http.Request, pebble http.Handler) {
+				if strings.HasPrefix(r.URL.Path, pebbletest.Certificate) && asked.Add(1) <= misses {
+					refuse(w, http.StatusNotFound, "malformed")
+					return
+				}
+				pebble.ServeHTTP(w, r)
+			})
+			s.start()
+			for _, code := range []string{codeUnreachable, codeRefused}[:misses] {
+				s.awaitShown(api.DomainMissing, code, "so says the test")
+				s.advance(time.Minute)
+			}
+			s.awaitCertificate(nil)
+			s.expectOrders(orders)
+		})
+	}
+}
+
+func TestACAThatWantsAnExternalAccount(t *testing.T) {
+	s := newRig(t)
+	s.ca.Intercept(func(w http.ResponseWriter, r *http.Request, pebble http.Handler) {
+		if r.URL.Path == pebbletest.NewAccount {
+			refuse(w, http.StatusBadRequest, "externalAccountRequired")
+			return
+		}
+		pebble.ServeHTTP(w, r)
+	})
+	s.start()
+	s.awaitShown(api.DomainMissing, codeNoAccount, "requires an external account binding")
+}
+
 func TestAnotherCAReplacesTheCertificate(t *testing.T) {
 	s := newRig(t)
 	s.start()

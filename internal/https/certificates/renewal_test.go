@@ -111,7 +111,7 @@ func TestTheEmailAddressStaysOutOfMessages(t *testing.T) {
 	j := &job{Keeper: &Keeper{}, settings: acmeSettings{email: "Me@shop.example"}}
 	ca := j.connect()
 	ca.status = http.StatusBadRequest
-	f := ca.failure(accountError{acme.Problem{Detail: `contact email "me@shop.example" is invalid`}})
+	f := ca.failure(accountError{acme.Problem{Detail: `contact email "me@shop.example" is invalid`}}, 0)
 	if f.Says != `the CA refuses the account: contact email "ADDRESS" is invalid` {
 		t.Errorf("got %s", f.Says)
 	}

@@ -37,6 +37,7 @@ const (
 	NewOrder    = "/order-plz"
 	Challenge   = "/chalZ/"
 	Finalize    = "/finalize-order/"
+	Certificate = "/certZ/"
 	RenewalInfo = "/draft-ietf-acme-ari-03/renewalInfo/"
 )
 
