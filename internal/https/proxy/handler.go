@@ -14,6 +14,9 @@ const challengePath = "/.well-known/acme-challenge/"
 // handle answers a request itself, or hands it to a delivery.
 func (p *Proxy) handle(w http.ResponseWriter, r *http.Request, from *clientConn) {
 	rs, name := p.routes.Load(), nameOf(r.Host)
+	if r.TLS == nil && !rs.trusts(from.addr) {
+		w.Header().Set("Connection", "close") // it reaches no replica, and could stay as long as a balancer
+	}
 	s := rs.hosts[name]
 	if s == nil {
 		status := http.StatusNotFound

@@ -133,6 +133,23 @@ func TestSlowBeginningsAreCutOff(t *testing.T) {
 	}
 }
 
+func TestOnlyABalancerKeepsAnIdleConnectionForTenMinutes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, r *rig) {
+		keptFor := func(conn net.Conn) string {
+			expect(t, fmt.Sprint(must(ask(conn, head("HEAD /", "X-Forwarded-Proto: https"))).StatusCode < 400), "true")
+			began := time.Now()
+			_, _ = io.Copy(io.Discard, conn) // the time tells how it has ended
+			return time.Since(began).String()
+		}
+		table := r.table(r.saying("a"))
+		r.apply(trusting(table, "10.0.0.0/8"))
+		expect(t, keptFor(r.connect()), "0s")
+		expect(t, keptFor(r.connectTLS(clientTLS(shop))), "1m15s")
+		r.apply(trusting(table, "127.0.0.0/8"))
+		expect(t, keptFor(r.connect()), "10m20s")
+	})
+}
+
 func TestIdleConnectionsToReplicasAreClosedWithinTwoSeconds(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, r *rig) {
 		replica, ln := r.listen("a")

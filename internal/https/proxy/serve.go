@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
 // maxHead limits the head of a request. Large cookies and Kerberos tickets fit.
@@ -24,15 +26,17 @@ type connKey struct{}
 // next answer on a kept connection tells the client to make a new one, which a successor on the same sockets gets.
 func (p *Proxy) Serve(ctx context.Context, plain, secure []net.Listener) error {
 	var stopping atomic.Bool
-	server := p.newServer(&stopping)
+	// A balancer that ends TLS comes without it. Other clients of the plain port keep no connection: see handle.
+	plainServer, secureServer := p.newServer(&stopping, p.limits.balancerIdle), p.newServer(&stopping, p.limits.idle)
 	serving, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var accepting, open sync.WaitGroup
 	listeners, config := slices.Concat(plain, secure), p.tlsConfig()
 	for i, ln := range listeners {
+		server := plainServer
 		ln = listener{Listener: ln, proxy: p, open: &open}
 		if i >= len(plain) {
-			ln = tls.NewListener(ln, config)
+			server, ln = secureServer, tls.NewListener(ln, config)
 		}
 		accepting.Go(func() { stop(fmt.Errorf("accept on %s: %w", ln.Addr(), server.Serve(ln))) })
 	}
@@ -48,7 +52,7 @@ func (p *Proxy) Serve(ctx context.Context, plain, secure []net.Listener) error {
 		_ = ln.Close() // fails only if it is closed already
 	}
 	accepting.Wait()
-	p.awaitEnd(server, &open)
+	p.awaitEnd(&open, plainServer, secureServer)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.replicas {
@@ -57,24 +61,23 @@ func (p *Proxy) Serve(ctx context.Context, plain, secure []net.Listener) error {
 	return err
 }
 
-// awaitEnd waits for the open connections of a server that no longer accepts.
-func (p *Proxy) awaitEnd(server *http.Server, open *sync.WaitGroup) {
+// awaitEnd waits for the open connections of servers that no longer accept.
+func (p *Proxy) awaitEnd(open *sync.WaitGroup, servers ...*http.Server) {
 	ctx, ended := context.WithCancel(context.Background())
-	go func() {
-		defer ended()
-		open.Wait()
-	}()
-	if p.linger > 0 {
-		select {
-		case <-time.After(p.linger):
-			_ = server.Shutdown(ctx) // fails only when ctx ends
-		case <-ctx.Done():
-		}
+	var closing sync.WaitGroup
+	for _, server := range servers {
+		closing.Go(func() {
+			if p.linger > 0 && retry.Sleep(ctx, p.linger) {
+				_ = server.Shutdown(ctx) // fails only when ctx ends
+			}
+		})
 	}
-	<-ctx.Done()
+	open.Wait()
+	ended()
+	closing.Wait()
 }
 
-func (p *Proxy) newServer(stopping *atomic.Bool) *http.Server {
+func (p *Proxy) newServer(stopping *atomic.Bool, idle time.Duration) *http.Server {
 	return &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if stopping.Load() {
@@ -92,7 +95,7 @@ func (p *Proxy) newServer(stopping *atomic.Bool) *http.Server {
 			return context.WithValue(ctx, connKey{}, conn)
 		},
 		ReadHeaderTimeout: p.limits.head, // also limits the handshake
-		IdleTimeout:       p.limits.idle,
+		IdleTimeout:       idle,
 		MaxHeaderBytes:    maxHead,
 		HTTP2:             &http.HTTP2Config{WriteByteTimeout: p.limits.silence},
 		ErrorLog:          slog.NewLogLogger(p.log.Handler(), slog.LevelDebug), // errors of clients
