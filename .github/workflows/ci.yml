@@ -23,9 +23,11 @@ jobs:
       options: --privileged --init --cgroupns host
       volumes: [/tmp, /var/tmp, /var/lib/miniswarm-lab, "/lib/modules:/lib/modules:ro"]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # tests build the released commits
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
+        env:
+          VULN: -required
