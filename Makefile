@@ -116,8 +116,8 @@ lint: ## gofmt, vet, staticcheck, shellcheck, tsc, known vulnerabilities
 	tsc -p ui
 	@$(MAKE) --no-print-directory vuln
 
-vuln: ## known vulnerabilities in what is linked; says so where the database is out of reach
-	@go tool govulncheck ./... || { code=$$?; [ $$code -ne 3 ] && echo "govulncheck could not ask its database: nothing checked"; [ $$code -ne 3 ]; }
+vuln: ## fails on advisories that packaging/miniswarm.openvex.json does not judge (VULN=-required: also without the database)
+	go -C packaging run ./vuln $(VULN)
 
 bench: ## the bars of docs/benchmarks.md, then the benchmarks of the packages (root; installs what is missing)
 	scripts/setup.sh bench
