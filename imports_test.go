@@ -57,6 +57,7 @@ var pureImports = []string{
 var importers = map[string][]string{
 	"github.com/docker/docker/client": {
 		"agent/docker", "cmd/miniswarm", "internal/api/daemonclient", "manager/engineapi", "lab", "ui",
+		"internal/image/imagepush",
 	},
 	"github.com/vishvananda/netlink":        {"ingress", "lab"},
 	"golang.zx2c4.com/wireguard/device":     {"ingress"},
@@ -67,7 +68,9 @@ var importers = map[string][]string{
 	"github.com/mholt/acmez/v3/acme":        {"internal/https/certificates"},
 	"go.etcd.io/bbolt":                      {"agent"},
 	"github.com/urfave/cli/v2":              {"cmd/miniswarm"},
-	"github.com/docker/cli":                 {"cmd/miniswarm", "internal/stack/compose", "internal/api/daemonclient"},
+	"github.com/docker/cli": {
+		"cmd/miniswarm", "internal/stack/compose", "internal/api/daemonclient", "internal/image/imagepush",
+	},
 }
 
 // pkg is a package as go list describes it.

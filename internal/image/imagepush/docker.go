@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"github.com/opencontainers/go-digest"
 )
 
 // Docker is the user's docker command. Unlike a client of the Engine API, it knows contexts, logins and builders.
@@ -28,6 +30,9 @@ func (Docker) Command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 
 // ID implements Source.
 func (d Docker) ID(ctx context.Context, image string) (string, error) {
+	if digest.Digest(image).Validate() == nil {
+		return image, nil
+	}
 	var id bytes.Buffer
 	err := d.read(ctx, func(r io.Reader) error {
 		_, err := id.ReadFrom(r)

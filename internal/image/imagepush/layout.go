@@ -7,6 +7,7 @@ import (
 	"io"
 	"path"
 
+	"github.com/containerd/platforms"
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
@@ -20,33 +21,42 @@ type variant struct {
 // errAbsent is the error for a file that the archive names, but does not have.
 var errAbsent = errors.New("is missing")
 
-// variants returns what the archive has of the image with that id.
-func (f savedFiles) variants(id string) ([]variant, error) {
+// completeImage is the cure for an image whose layers the containerd store has only in unpacked form.
+const completeImage = "Docker does not fetch a layer that it has unpacked already, so remove the image and all " +
+	"images and containers that share its layers, then pull or build it again"
+
+// node is a manifest or an index.
+type node struct {
+	oci.Manifest
+	Manifests []oci.Descriptor
+}
+
+// variants returns what the archive has of the image with that id, and the platforms of which it has only a part.
+func (f savedFiles) variants(id string) (found []variant, incomplete []string, err error) {
 	var listed []struct {
 		Config string
 		Layers []string
 	}
-	err := f.decode("manifest.json", &listed)
+	err = f.decode("manifest.json", &listed)
 	if err == nil && len(listed) != 1 {
 		err = fmt.Errorf("manifest.json has %d images instead of one", len(listed))
 	}
 	// The classic store has no manifests. Writing one here gives the same digest with all versions of Docker.
 	if _, hasIndex := f[oci.ImageIndexFile]; !hasIndex || err == nil && f[path.Clean(listed[0].Config)].Digest == id {
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		v, err := f.classic(listed[0].Config, listed[0].Layers)
-		return []variant{v}, err
+		return []variant{v}, nil, err
 	}
 	var index oci.Index
 	if err := f.decode(oci.ImageIndexFile, &index); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	found, err := f.walk(index.Manifests)
-	if err == nil && len(found) == 0 {
-		err = errors.New("it lacks layers of every platform; remove the image from Docker, and pull or build it again")
+	if found, incomplete, err = f.walk(index.Manifests); err == nil && len(found) == 0 {
+		err = errors.New("it lacks layers of every platform; " + completeImage)
 	}
-	return found, err
+	return found, incomplete, err
 }
 
 func (f savedFiles) classic(configPath string, layerPaths []string) (v variant, err error) {
@@ -70,31 +80,32 @@ func (f savedFiles) classic(configPath string, layerPaths []string) (v variant, 
 
 // walk returns the complete images below these manifests and indexes. The containerd store has only the platforms that
 // were pulled or built.
-func (f savedFiles) walk(todo []oci.Descriptor) (found []variant, err error) {
+func (f savedFiles) walk(todo []oci.Descriptor) (found []variant, incomplete []string, err error) {
 	for seen := make(map[string]bool); len(todo) > 0; todo = todo[1:] {
 		d := todo[0]
-		if seen[blobPath(d)] || d.Platform != nil && d.Platform.OS == "unknown" { // an attestation
+		if seen[blobPath(d)] || isAttestation(d) {
 			continue
 		}
 		seen[blobPath(d)] = true
-		var node struct {
-			oci.Manifest
-			Manifests []oci.Descriptor
-		}
-		err := f.decode(blobPath(d), &node)
-		if todo = append(todo, node.Manifests...); err == nil && node.Config.Digest != "" {
+		var n node
+		err := f.decode(blobPath(d), &n)
+		if todo = append(todo, n.Manifests...); err == nil && n.Config.Digest != "" {
 			var v variant
-			v, err = f.manifest(d, node.Manifest)
+			v, err = f.manifest(d, n.Manifest)
 			if err == nil && v.platform.OS != "" && v.platform.OS != "unknown" { // signatures have no platform
 				found = append(found, v)
+			} else if err != nil && d.Platform != nil {
+				incomplete = append(incomplete, platforms.Format(*d.Platform))
 			}
 		}
 		if err != nil && !errors.Is(err, errAbsent) {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	return found, nil
+	return found, incomplete, nil
 }
+
+func isAttestation(d oci.Descriptor) bool { return d.Platform != nil && d.Platform.OS == "unknown" }
 
 func (f savedFiles) manifest(d oci.Descriptor, m oci.Manifest) (v variant, err error) {
 	for _, d := range append([]oci.Descriptor{d, m.Config}, m.Layers...) {

@@ -23,6 +23,8 @@ type Source interface {
 	ID(ctx context.Context, image string) (string, error)
 	// Save passes the archive of an image to read.
 	Save(ctx context.Context, id string, read func(io.Reader) error) error
+	// Blobs lets read copy single blobs. Only the containerd store has those of its images.
+	Blobs(ctx context.Context, read func(CopyBlob) error) error
 }
 
 // Request describes a push.
@@ -64,22 +66,51 @@ func Push(ctx context.Context, from Source, to Target, req Request) (Result, err
 		return len(missing) == 0, err
 	}}
 	var variants []variant
+	var notes []string
 	read := &counter{progress: req.Reading}
 	for _, id := range ids {
-		var files savedFiles
-		if err := from.Save(ctx, id, func(r io.Reader) (err error) {
-			files, err = s.read(io.TeeReader(r, read))
-			return err
-		}); err != nil {
+		found, incomplete, err := readImage(ctx, from, id, s, read)
+		if err != nil {
 			return Result{}, err
 		}
-		found, err := files.variants(id)
-		if err != nil {
-			return Result{}, fmt.Errorf("cannot use the archive of docker save: %w", err)
+		if variants = append(variants, found...); len(incomplete) > 0 {
+			notes = append(notes, fmt.Sprintf("The image was pushed without %s, of which your Docker lacks layers. %s.",
+				strings.Join(incomplete, ", "), completeImage))
 		}
-		variants = append(variants, found...)
 	}
-	return send(ctx, to, join(variants), req.Names, req.Sending)
+	result, err := send(ctx, to, join(variants), req.Names, req.Sending)
+	result.Notes = append(result.Notes, notes...)
+	return result, err
+}
+
+// readImage reads single blobs if the source can give them, and else the whole archive, which takes as long as the
+// image is large. It copies what it reads to progress. Its results are those of [savedFiles.variants].
+func readImage(ctx context.Context, from Source, id string, s *spool, progress io.Writer) (
+	found []variant, incomplete []string, err error,
+) {
+	var files savedFiles
+	start := s.end
+	if from.Blobs(ctx, func(copyBlob CopyBlob) (err error) {
+		files, err = s.readBlobs(func(to io.Writer, digest string) error {
+			return copyBlob(io.MultiWriter(to, progress), digest)
+		}, id)
+		return err
+	}) == nil {
+		if found, incomplete, err = files.variants(id); err == nil {
+			return found, incomplete, nil
+		}
+	}
+	s.end = start // a failure that has another cause than the kind of source comes again
+	if err := from.Save(ctx, id, func(r io.Reader) (err error) {
+		files, err = s.read(io.TeeReader(r, progress))
+		return err
+	}); err != nil {
+		return nil, nil, err
+	}
+	if found, incomplete, err = files.variants(id); err != nil {
+		err = fmt.Errorf("cannot use the archive of docker save: %w", err)
+	}
+	return found, incomplete, err
 }
 
 // findKept returns the kept image that consists of just the images with these ids.

@@ -73,11 +73,14 @@ func (c *fakeCluster) Commit(_ context.Context, root cluster.Blob, names ...stri
 type saved struct {
 	id      string
 	archive []byte
+	// single is set if Docker also gives the blobs of the archive one by one.
+	single bool
 }
 
 type fakeDocker struct {
 	images []saved // their names are their indexes
 	saves  int
+	copied int64 // bytes of single blobs
 }
 
 func (d *fakeDocker) ID(_ context.Context, image string) (string, error) {
@@ -87,6 +90,22 @@ func (d *fakeDocker) ID(_ context.Context, image string) (string, error) {
 func (d *fakeDocker) Save(_ context.Context, id string, read func(io.Reader) error) error {
 	d.saves++
 	return read(bytes.NewReader(d.images[slices.IndexFunc(d.images, func(s saved) bool { return s.id == id })].archive))
+}
+
+func (d *fakeDocker) Blobs(_ context.Context, read func(CopyBlob) error) error {
+	return read(func(to io.Writer, id string) error {
+		for _, s := range d.images {
+			files := tar.NewReader(bytes.NewReader(s.archive))
+			for h, err := files.Next(); err == nil && s.single; h, err = files.Next() {
+				if h.Name == blobPath(oci.Descriptor{Digest: digest.Digest(id)}) {
+					d.copied += h.Size
+					_, err := io.Copy(to, files)
+					return err
+				}
+			}
+		}
+		return errAbsent
+	})
 }
 
 // push returns the result, and how often an image had to be saved.
@@ -148,7 +167,7 @@ func (a *archive) manifest(arch string, layers ...string) oci.Descriptor {
 
 func (a *archive) end(id digest.Digest) saved {
 	_ = a.w.Close()
-	return saved{id.String(), a.Bytes()}
+	return saved{id: id.String(), archive: a.Bytes()}
 }
 
 func configOf(arch string, layers []string) []byte {
@@ -201,9 +220,11 @@ func containerd(attestation string, archs ...string) saved {
 	a := newArchive()
 	absent := partOf(oci.MediaTypeImageManifest, []byte("absent")).descriptor()
 	incomplete := oci.Manifest{Config: a.blob("c", configOf("s390x", nil)), Layers: []oci.Descriptor{absent}}
-	index := oci.Index{Manifests: []oci.Descriptor{
+	index := oci.Index{MediaType: oci.MediaTypeImageIndex, Manifests: []oci.Descriptor{
 		absent, a.blob(oci.MediaTypeImageManifest, incomplete), a.manifest("unknown", attestation),
 	}}
+	index.Manifests[0].Platform = &oci.Platform{OS: "linux", Architecture: "riscv64"}
+	index.Manifests[1].Platform = &oci.Platform{OS: "linux", Architecture: "s390x"}
 	for _, arch := range archs {
 		index.Manifests = append(index.Manifests, a.manifest(arch, "shared", arch))
 	}
@@ -253,6 +274,59 @@ func TestAnIndexHasWhatExists(t *testing.T) {
 	}
 	if _, _, err := c.push(t, containerd("")); err == nil || !strings.Contains(err.Error(), "lacks layers") {
 		t.Errorf("no platform: %v", err)
+	}
+}
+
+func TestAnIncompletePlatformIsNamed(t *testing.T) {
+	image := containerd("", "amd64")
+	for _, image.single = range []bool{false, true} {
+		r, _ := newCluster().mustPush(t, image)
+		if len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "without linux/s390x, of which") {
+			t.Errorf("single blobs %t: the notes are %q", image.single, r.Notes)
+		}
+	}
+}
+
+// built is an image of the containerd store that has no index.
+func built(layers ...string) saved {
+	a := newArchive()
+	root := a.manifest("amd64", layers...)
+	a.add("index.json", oci.Index{Manifests: []oci.Descriptor{root}})
+	return a.end(root.Digest)
+}
+
+func TestSingleBlobsGiveTheImageOfTheArchive(t *testing.T) {
+	for _, image := range []saved{built("a", "b", "a"), containerd("", "amd64"), containerd("", "amd64", "arm64")} {
+		want, _ := newCluster().mustPush(t, image)
+		image.single = true
+		if got, saves := newCluster().mustPush(t, image); saves > 0 || !slices.Equal(got.Image.Blobs, want.Image.Blobs) {
+			t.Errorf("got %+v after %d saves, want %+v", got.Image, saves, want.Image)
+		}
+	}
+}
+
+func TestALayerThatTheClusterHasIsNotRead(t *testing.T) {
+	c, changed := newCluster(), built(largeLayer, "2")
+	c.mustPush(t, built(largeLayer, "1"))
+	changed.single = true
+	d := &fakeDocker{images: []saved{changed}}
+	r, err := Push(t.Context(), d, c, Request{Images: []string{"0"}})
+	if err != nil || r.Image.ID != changed.id || d.saves > 0 || d.copied > 1000 {
+		t.Errorf("got %+v, %v after %d saves and %d bytes", r, err, d.saves, d.copied)
+	}
+}
+
+func TestSingleBlobsThatAreNotTheImageAreNotUsed(t *testing.T) {
+	classic := docker25("amd64", "a") // BuildKit may have its configuration, whose digest is the id
+	classic.single = true
+	if r, saves := newCluster().mustPush(t, classic); saves != 1 || len(r.Image.Blobs) != 3 {
+		t.Errorf("the classic store: got %+v after %d saves", r.Image, saves)
+	}
+	image := built("a")
+	wrong := saved{archive: bytes.Replace(image.archive, []byte("amd64"), []byte("arm64"), 1), single: true}
+	d := &fakeDocker{images: []saved{image, wrong}}
+	if r, err := Push(t.Context(), d, newCluster(), Request{Images: []string{"0"}}); err != nil || d.saves != 1 {
+		t.Errorf("a damaged blob: got %+v, %v after %d saves", r.Image, err, d.saves)
 	}
 }
 
@@ -342,7 +416,7 @@ func FuzzArchive(f *testing.F) {
 		if err != nil {
 			return
 		}
-		variants, err := files.variants(id)
+		variants, _, err := files.variants(id)
 		if err != nil {
 			return
 		}

@@ -69,18 +69,12 @@ func (s *spool) read(r io.Reader) (savedFiles, error) {
 
 func (s *spool) add(name string, size int64, content io.Reader, buf []byte) (part, error) {
 	p := part{Blob: cluster.Blob{Size: size}}
-	isKept := func() (bool, error) {
-		if size <= maxJSON {
-			return false, nil
-		}
-		return s.has(p.Blob)
-	}
 	// In an OCI layout the name is the digest. The daemon checks it.
 	hex, isBlob := strings.CutPrefix(name, "blobs/sha256/")
 	hash := digest.SHA256.Digester()
 	if isBlob = isBlob && digest.SHA256.Validate(hex) == nil; isBlob {
 		p.Digest = "sha256:" + hex
-		if kept, err := isKept(); kept || err != nil {
+		if kept, err := s.isKept(p.Blob); kept || err != nil {
 			return p, err
 		}
 	} else {
@@ -94,13 +88,21 @@ func (s *spool) add(name string, size int64, content io.Reader, buf []byte) (par
 	}
 	if !isBlob {
 		p.Digest = hash.Digest().String()
-		if kept, err := isKept(); kept || err != nil {
+		if kept, err := s.isKept(p.Blob); kept || err != nil {
 			return p, err // the next file overwrites it
 		}
 	}
 	p.content = io.NewSectionReader(s.file, s.end, size)
 	s.end += size
 	return p, nil
+}
+
+// isKept reports whether a blob need not be read. A small one may be a manifest or a configuration.
+func (s *spool) isKept(b cluster.Blob) (bool, error) {
+	if b.Size <= maxJSON {
+		return false, nil
+	}
+	return s.has(b)
 }
 
 func readError(err error) error { return fmt.Errorf("cannot read the archive of docker save: %w", err) }
