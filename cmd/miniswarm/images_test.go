@@ -27,6 +27,7 @@ const fakeDockerScript = `#!/bin/sh
 case "$1 $2" in
 "image inspect") echo sha256:0 ;;
 "image save") cat archive ;;
+"image rm" | "system dial-stdio") ;;
 *) echo "$*" >>builds; if [ -e broken ]; then echo Cannot connect to the Docker daemon at x; exit 1; fi ;;
 esac
 `
@@ -177,6 +178,46 @@ func TestDeployBuildsWhatHasNoName(t *testing.T) {
 	}
 }
 
+// buildersScript is a docker command whose tags are files, with the id of an image in them. The id 1 is what the build
+// gives. The tag shop_web:latest has the id 2 before, and again afterwards if BUILDER is "overtaken".
+const buildersScript = `#!/bin/sh
+case "$1 $2" in
+"image inspect") cat "tags/$6" ;;
+"image save") echo "$3" >>builds; cat archive ;;
+"image rm") shift 3; cd tags && rm "$@" ;;
+build*)
+	case "$BUILDER $*" in
+	old*--load*) echo unknown flag: --load; exit 125 ;;
+	container*--load*) ;;
+	container* | elsewhere*) exit ;;
+	esac
+	for arg; do case $arg in --tag=*) printf 'sha256:%064d' 1 >"tags/${arg#--tag=}" ;; esac; done
+	if [ "$BUILDER" = overtaken ]; then printf 'sha256:%064d' 2 >tags/shop_web:latest; fi ;;
+esac
+`
+
+func TestDeployPushesTheImageThatItHasBuilt(t *testing.T) {
+	for builder, code := range map[string]int{"default": 0, "old": 0, "container": 0, "overtaken": 0, "elsewhere": 1} {
+		t.Run(builder, func(t *testing.T) {
+			p := newProject(t, "services: {web: {build: app}}")
+			t.Setenv("BUILDER", builder)
+			if err := os.Mkdir("tags", 0o755); err != nil {
+				t.Fatal(err)
+			}
+			p.write(t, "docker", buildersScript)
+			p.write(t, "tags/shop_web:latest", fmt.Sprintf("sha256:%064d", 2))
+			out, saved := p.deploy(t, code)
+			if code == 0 && !slices.Equal(saved, []string{fmt.Sprintf("sha256:%064d\n", 1)}) ||
+				code != 0 && (len(saved) > 0 || !strings.Contains(out, "choose another builder")) {
+				t.Errorf("pushed %q:\n%s", saved, out)
+			}
+			if tags, _ := filepath.Glob("tags/*"); len(tags) != 1 {
+				t.Errorf("Docker has the tags %q", tags)
+			}
+		})
+	}
+}
+
 func TestDeployBuildsANamedImageOnlyIfItMust(t *testing.T) {
 	const file = "services: {web: {build: app, image: 'app:1'}, worker: {image: 'app:1'}}"
 	for _, c := range []struct {
@@ -261,6 +302,15 @@ func TestImagesBesideAnOldManager(t *testing.T) {
 	}
 	if out, builds := p.deploy(t, 1, "--build"); len(builds) > 0 || !strings.Contains(out, "upgrade the managers") {
 		t.Errorf("built %q:\n%s", builds, out)
+	}
+}
+
+func TestImageListSurvivesAnyPlatform(t *testing.T) {
+	p := newProject(t, "")
+	odd := swarm.Platform{OS: "a\nb", Architecture: strings.Repeat("c", 1<<20)}
+	p.change(func() { p.kept = []api.Image{{Names: []string{"app:1"}, Platforms: []swarm.Platform{odd}}} })
+	if _, out, _ := callAt(t, p.address, "image", "ls"); strings.Count(out, "\n") != 2 || len(out) > 400 {
+		t.Errorf("image ls prints %d bytes:\n%.400s", len(out), out)
 	}
 }
 

@@ -3,25 +3,68 @@ package image
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/screen"
 	"github.com/miniswarm/miniswarm/internal/image/imagepush"
 	"github.com/miniswarm/miniswarm/internal/stack/compose"
 )
 
-// Build runs the user's "docker build" for one platform. A terminal shows its newest line; its error has the last ones.
-func (p Pusher) Build(ctx context.Context, b compose.Build, platform string, tags []string) error {
+const (
+	// usageStatus is the exit status of the docker command for a flag that it does not know.
+	usageStatus  = 125
+	releaseLimit = 10 * time.Second
+)
+
+// Build runs the user's "docker build" for one platform, and returns the id of the image.
+//
+// The tags cannot tell which image was built: another build may take them, and a builder that keeps its result leaves
+// them with an older image. --iidfile may name a digest by which the containerd store finds nothing. So the image has a
+// tag of its own until [Pusher.Release].
+func (p *Pusher) Build(ctx context.Context, b compose.Build, platform string, tags []string) (string, error) {
+	own := "miniswarm-build:" + strings.ToLower(rand.Text())
+	p.ownTags = append(p.ownTags, own)
 	args := []string{"build", "--platform=" + platform}
-	for _, tag := range tags {
+	for _, tag := range append(slices.Clip(tags), own) {
 		args = append(args, "--tag="+tag)
 	}
+	// Only buildx's default builder puts its result into the engine unasked. The old builder does, and has no --load.
+	status, err := p.runBuild(ctx, b, platform, append(slices.Clip(args), "--load"))
+	if status == usageStatus {
+		_, err = p.runBuild(ctx, b, platform, args)
+	}
+	if err != nil {
+		return "", err
+	}
+	id, err := imagepush.Docker{}.ID(ctx, own)
+	if err != nil {
+		return "", fmt.Errorf("the build has succeeded, but your Docker does not have its image (%w); "+
+			"choose another builder, as with BUILDX_BUILDER=default", err)
+	}
+	return id, nil
+}
+
+// Release removes the tags that Build has added for itself, also after an interruption.
+func (p *Pusher) Release(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseLimit)
+	defer cancel()
+	cmd, err := imagepush.Docker{}.Command(ctx, append([]string{"image", "rm", "--no-prune"}, p.ownTags...)...)
+	if err == nil && len(p.ownTags) > 0 {
+		_ = cmd.Run() // a build that has failed has no tag, and a tag that stays does no harm
+	}
+	p.ownTags = nil
+}
+
+// runBuild also returns docker's exit status. A terminal shows the newest line; the error has the last ones.
+func (p Pusher) runBuild(ctx context.Context, b compose.Build, platform string, args []string) (int, error) {
 	cmd, err := imagepush.Docker{}.Command(ctx, slices.Concat(args, b.Flags, []string{"--", b.Context})...)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	log := &buildLog{line: p.statusLine()}
 	defer log.line.clear()
@@ -29,12 +72,13 @@ func (p Pusher) Build(ctx context.Context, b compose.Build, platform string, tag
 	cmd.Env = slices.Concat(os.Environ(), b.Env, []string{"BUILDX_NO_DEFAULT_ATTESTATIONS=1"})
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(b.Stdin), log, log
 	if err := cmd.Run(); ctx.Err() != nil {
-		return ctx.Err()
+		return 0, ctx.Err()
 	} else if err != nil {
 		// Wrapped, docker's exit code would become this command's.
-		return fmt.Errorf("docker build has failed for %s (%v):\n%s", platform, err, imagepush.OwnDocker(log.String()))
+		return cmd.ProcessState.ExitCode(),
+			fmt.Errorf("docker build has failed for %s (%v):\n%s", platform, err, imagepush.OwnDocker(log.String()))
 	}
-	return nil
+	return 0, nil
 }
 
 // buildLog keeps the end of a build's output.

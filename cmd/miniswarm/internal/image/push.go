@@ -64,6 +64,8 @@ type Pusher struct {
 	Quiet bool
 	// ForDeployment is as in [api.CommitRequest].
 	ForDeployment bool
+
+	ownTags []string // of the builds since the last Release
 }
 
 // Push sends images of the user's Docker, one for each platform, to the cluster as one image with these names.

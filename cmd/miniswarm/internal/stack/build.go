@@ -199,6 +199,7 @@ func (b *builder) run(ctx context.Context, job *buildJob) (answer api.CommitAnsw
 	if b.d.quiet {
 		out = io.Discard
 	}
+	defer b.push.Release(ctx)
 	var images []string
 	for _, platform := range job.Platforms {
 		fmt.Fprintf(out, "Building %s from %s for %s\n", strings.Join(job.names, ", "), shownPath(job.Context),
@@ -207,30 +208,33 @@ func (b *builder) run(ctx context.Context, job *buildJob) (answer api.CommitAnsw
 		if len(job.Platforms) > 1 { // the next build takes the names
 			tags = append([]string{tags[0] + "-" + strings.ReplaceAll(platform, "/", "-")}, tags...)
 		}
-		if err := b.build(ctx, job.Build, platform, tags, job.keys); err != nil {
+		id, err := b.build(ctx, job.Build, platform, tags, job.keys)
+		if err != nil {
 			if len(job.Platforms) > 1 && ctx.Err() == nil {
 				err = advice.Add(err, "To build for fewer platforms, list them in the key platforms.")
 			}
 			return answer, err
 		}
-		images = append(images, tags[0])
+		images = append(images, id)
 	}
 	return b.push.Push(ctx, images, job.names)
 }
 
-// build runs a build after those that it needs. waiting are the services that wait for it.
-func (b *builder) build(ctx context.Context, build compose.Build, platform string, tags, waiting []string) error {
+// build runs a build after those that it needs, and returns the image's id. waiting are the services that wait for it.
+func (b *builder) build(ctx context.Context, build compose.Build, platform string, tags, waiting []string) (
+	string, error,
+) {
 	for _, key := range build.Needs {
 		if slices.Contains(waiting, key) {
-			return fmt.Errorf("the build of %s needs its own image; remove an item of additional_contexts", key)
+			return "", fmt.Errorf("the build of %s needs its own image; remove an item of additional_contexts", key)
 		}
 		needed, err := b.d.stack.Build(b.d.name, key)
 		if err != nil {
-			return err
+			return "", err
 		}
 		tags := []string{b.d.stack.ImageOf(b.d.name, key)}
-		if err := b.build(ctx, needed, platform, tags, append(slices.Clip(waiting), key)); err != nil {
-			return err
+		if _, err := b.build(ctx, needed, platform, tags, append(slices.Clip(waiting), key)); err != nil {
+			return "", err
 		}
 	}
 	return b.push.Build(ctx, build, platform, tags)
