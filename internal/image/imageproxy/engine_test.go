@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	registrytypes "github.com/docker/docker/api/types/registry"
+	"github.com/docker/docker/api/types/system"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
@@ -27,7 +28,10 @@ type puller struct {
 	docker.ImageStore
 	pull  func(ctx context.Context, ref, auth string) error
 	names []string
+	info  system.Info
 }
+
+func (p *puller) Info(context.Context) (system.Info, error) { return p.info, nil }
 
 func (p *puller) Pull(ctx context.Context, ref, auth string, _ func()) error {
 	return p.pull(ctx, ref, auth)
@@ -99,6 +103,29 @@ func TestRegistryIsReadOnlyAndForTheEngineOnly(t *testing.T) {
 	}
 	if e.registry.port != nil {
 		t.Error("the port is still open")
+	}
+}
+
+func TestAnOldEngineIsNamedForZstdLayers(t *testing.T) {
+	e, p, m := setUp(t)
+	for _, c := range []struct {
+		version, layer string
+		named          bool
+	}{
+		{"20.10.24", ocispec.MediaTypeImageLayerZstd, true},
+		{"20.10.24", ocispec.MediaTypeImageLayerGzip, false},
+		{"26.1.5", ocispec.MediaTypeImageLayerZstd, false},
+	} {
+		id := m.Add(fmt.Appendf(nil, `{"layers": [{"mediaType": %q}]}`, c.layer))
+		p.info.ServerVersion = c.version
+		p.pull = func(ctx context.Context, ref, auth string) error {
+			_, err := request(ctx, "GET", ref, auth, "/manifests/"+id)
+			return errors.Join(err, errors.New("invalid tar header"))
+		}
+		err := e.Pull(t.Context(), cluster.KeptRef("web:1", id), "", nil)
+		if err == nil || strings.Contains(err.Error(), "cannot unpack the image's zstd layers") != c.named {
+			t.Errorf("%+v: %v", c, err)
+		}
 	}
 }
 

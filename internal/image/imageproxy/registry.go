@@ -1,6 +1,7 @@
 package imageproxy
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
@@ -62,6 +63,7 @@ type pull struct {
 	auth       string // an X-Registry-Auth value
 	abort      context.CancelCauseFunc
 	reached    atomic.Bool // the engine has asked for something
+	zstd       atomic.Bool // a manifest has named a layer with that compression
 }
 
 func newRegistry(blobs *blobfetch.Fetcher) *registry {
@@ -139,10 +141,14 @@ func (g *registry) pullOf(r *http.Request) *pull {
 }
 
 func (g *registry) serveManifest(w http.ResponseWriter, r *http.Request) {
-	if p := g.pullOf(r); p != nil {
+	p := g.pullOf(r)
+	if p != nil {
 		p.reached.Store(true)
 	}
 	content, err := g.blobs.Manifest(r.Context(), r.PathValue("digest"))
+	if p != nil && bytes.Contains(content, []byte(`zstd"`)) {
+		p.zstd.Store(true)
+	}
 	if err != nil {
 		g.failed(r, err)
 		http.Error(w, err.Error(), http.StatusBadGateway)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -43,6 +44,20 @@ func readImage(root cluster.Blob, read func(cluster.Blob) ([]byte, error)) (clus
 	r := imageReader{read: read, image: cluster.Image{ID: root.Digest}, sizes: map[string]int64{}}
 	err := r.manifest(root)
 	return r.image, err
+}
+
+var platformWord = regexp.MustCompile(`^[\w.-]{0,64}$`)
+
+// checkPlatforms refuses what would bloat the log and specs, or break tables. It is not part of readImage, which also
+// reads images that were stored without this check.
+func checkPlatforms(platforms []swarm.Platform) error {
+	for _, p := range platforms {
+		if !platformWord.MatchString(p.OS) || !platformWord.MatchString(p.Architecture) {
+			return apierror.BadRequest("invalid image: its os %.64q and architecture %.64q must be short words, "+
+				"such as linux and amd64", p.OS, p.Architecture)
+		}
+	}
+	return nil
 }
 
 // Volumes returns the paths that a kept image declares as a VOLUME, for any of its platforms.

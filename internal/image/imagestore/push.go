@@ -27,6 +27,7 @@ const (
 	// stateTimeout limits a read or a change of the cluster's state.
 	stateTimeout = 20 * time.Second
 	maxPushID    = 64
+	maxPushNames = 1000
 )
 
 // checkPush refuses a request of a push before any byte is written.
@@ -112,6 +113,9 @@ func (s *Store) Commit(ctx context.Context, push string, req api.CommitRequest) 
 	if err := s.checkPush(push, req.Root); err != nil {
 		return answer, err
 	}
+	if len(req.Names) > maxPushNames {
+		return answer, apierror.BadRequest("a push has at most %d names, not %d", maxPushNames, len(req.Names))
+	}
 	names := make([]string, len(req.Names))
 	for i, typed := range req.Names {
 		if names[i], err = keptimages.Name(typed); err != nil {
@@ -120,7 +124,7 @@ func (s *Store) Commit(ctx context.Context, push string, req api.CommitRequest) 
 		answer.Refs = append(answer.Refs, cluster.KeptRef(names[i], req.Root.Digest))
 	}
 	img, err := readImage(req.Root, func(b cluster.Blob) ([]byte, error) { return s.fetcher.read(ctx, b) })
-	if err != nil {
+	if err := cmp.Or(err, checkPlatforms(img.Platforms)); err != nil {
 		return answer, err
 	}
 	var failures, displaced []string
@@ -142,6 +146,7 @@ func (s *Store) Commit(ctx context.Context, push string, req api.CommitRequest) 
 		answer.Notes = append(answer.Notes, "A manager has no copy yet, and fetches one when it can: "+failure+".")
 	}
 	answer.Notes = append(answer.Notes, displaced...)
+	answer.Notes = append(answer.Notes, keptimages.EngineNotes(s.cfg.State.Snapshot(), img.Blobs)...)
 	for _, shown := range keptimages.List(s.cfg.State.Snapshot()) {
 		if shown.ID == img.ID {
 			answer.Image = shown

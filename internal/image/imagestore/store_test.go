@@ -419,6 +419,54 @@ func TestCommitRefusesAnImageWithoutALayer(t *testing.T) {
 	})
 }
 
+func TestCommitRefusesOddPlatformsAndTooManyNames(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
+		for _, tc := range []struct {
+			os, architecture string
+			names            int
+			want             string
+		}{
+			{strings.Repeat("x", 1<<20), "amd64", 1, "must be short words"},
+			{"linux", "amd\n64", 1, `"amd\n64" must be short words`},
+			{"linux", "amd64", maxPushNames + 1, "at most 1000 names"},
+		} {
+			c := contents{}
+			root := c.manifest(tc.os, tc.architecture, "layer")
+			for b, content := range c {
+				must(t, a.Upload("1", b, strings.NewReader(content)))
+			}
+			_, err := g.commit("1", root, strings.Fields(strings.Repeat("app ", tc.names))...)
+			if wantError(t, err, tc.want); len(err.Error()) > 300 {
+				t.Errorf("the error has %d bytes", len(err.Error()))
+			}
+		}
+	})
+}
+
+func TestCommitNamesEnginesThatCannotUnpackZstd(t *testing.T) {
+	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
+		for id, version := range map[string]string{"a": "23.0.0", "b": "20.10.24+dfsg1"} {
+			n := *g.Snapshot().Node(id)
+			n.Description.Engine.EngineVersion = version
+			g.change(cluster.UpdateOf(&n))
+		}
+		for compression, want := range map[string]bool{"gzip": false, "zstd": true} {
+			c := contents{}
+			layer := c.add("layer")
+			layer.MediaType = "application/vnd.oci.image.layer.v1.tar+" + compression
+			root := c.addJSON(map[string]any{"config": c.add("{}"), "layers": []cluster.Blob{layer}})
+			for b, content := range c {
+				must(t, a.Upload(compression, b, strings.NewReader(content)))
+			}
+			answer, err := g.commit(compression, root, "app")
+			must(t, err)
+			if strings.Contains(strings.Join(answer.Notes, ""), "Engine of b cannot unpack") != want {
+				t.Errorf("%s: the notes are %q", compression, answer.Notes)
+			}
+		}
+	})
+}
+
 func TestOlderManagerRefusesAPush(t *testing.T) {
 	inGroup(t, func(t *testing.T, g *group, a, _, _ *testManager) {
 		old := *g.Snapshot().Node("c")

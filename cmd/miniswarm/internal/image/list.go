@@ -97,7 +97,7 @@ func (r *row) Holders() string     { return strings.Join(r.image.Holders, ",") }
 func (r *row) Platforms() string {
 	var names []string
 	for _, p := range r.image.Platforms {
-		names = append(names, p.OS+"/"+p.Architecture)
+		names = append(names, screen.Cut(p.OS+"/"+p.Architecture, 40)) // an older manager accepts any text
 	}
 	return strings.Join(names, ",")
 }
