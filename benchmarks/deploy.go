@@ -18,8 +18,8 @@ import (
 // deployBenchmark measures the way from a project's folder to the cluster, with the commands that a user types. Its
 // parts share one lab of four hosts. For images, the engine of the last host stands in for the user's own.
 type deployBenchmark struct {
-	rounds, imageRounds, imageMiB, deployments, managers int
-	withSwarm                                            bool
+	rounds, imageRounds, imageMiB, changes, deployments, managers int
+	withSwarm                                                     bool
 
 	built built
 	ours  *system
@@ -30,20 +30,22 @@ func deployFlags(f *flag.FlagSet) func(context.Context, *table) error {
 	d := &deployBenchmark{}
 	f.IntVar(&d.rounds, "rounds", 3, "how many `times` the stack is deployed, and 4 -> 12")
 	f.IntVar(&d.imageRounds, "image-rounds", 1, "how many `times` the image travels each way")
-	f.IntVar(&d.imageMiB, "image-size", 286, "size of the image in `MiB`")
+	f.IntVar(&d.imageMiB, "image-size", 286, "size of the image, and of the base of a change, in `MiB`")
+	f.IntVar(&d.changes, "changes", 5, "how many `times` a change travels each way")
 	f.IntVar(&d.deployments, "deployments", 100, "after how many `deployments` the disks are measured")
 	f.IntVar(&d.managers, "managers", 3, "how many of the four `hosts` are managers, at most 3")
 	f.BoolVar(&d.withSwarm, "swarm", true, "deploy the stack on Docker Swarm too, which takes a minute")
 	parts := map[string]func(context.Context) error{
-		"stack": d.measureStack, "scale": d.measureScaling, "image": d.measureImage, "disk": d.measureDisk,
+		"stack": d.measureStack, "scale": d.measureScaling, "disk": d.measureDisk,
+		"image": d.measureImage, "change": d.measureChange,
 	}
-	only := f.String("parts", "stack,scale,disk,image", "which `parts` to measure")
+	only := f.String("parts", "stack,scale,disk,image,change", "which `parts` to measure")
 	return func(ctx context.Context, out *table) (err error) {
 		names := strings.Split(*only, ",")
 		if slices.ContainsFunc(names, func(name string) bool { return parts[name] == nil }) {
-			return fmt.Errorf("-parts %s: use stack, scale, image and disk, with commas between them", *only)
+			return fmt.Errorf("-parts %s: use stack, scale, image, change and disk, with commas between them", *only)
 		}
-		if min(d.rounds, d.imageRounds, d.imageMiB, d.deployments, d.managers) < 1 || d.managers > 3 {
+		if min(d.rounds, d.imageRounds, d.imageMiB, d.changes, d.deployments, d.managers) < 1 || d.managers > 3 {
 			return errors.New("every number must be at least 1, and -managers at most 3")
 		}
 		if err := lab.Check(); err != nil {

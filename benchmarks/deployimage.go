@@ -11,50 +11,84 @@ import (
 	"time"
 )
 
-// imageWay is a way for an image to reach the nodes, with the times of a whole image and of one more layer.
+// imageWay is a way for an image to reach the nodes.
 type imageWay struct {
 	name, repository string
 	push             func(ctx context.Context, image string) (finished, error)
-	times            [2][]time.Duration
+	// times end when the containers run, pushes when the push has ended.
+	times, pushes []time.Duration
 	// daemons is the most that a daemon has grown, command the largest size of the command that pushes.
 	daemons, command int64
 }
 
-// measureImage times an image from the beginning of its push until a container of it runs on three other hosts.
-func (d *deployBenchmark) measureImage(ctx context.Context) error {
-	registry := &imageWay{name: "docker push and docker-registry", repository: d.ours.Registry() + "/large"}
+func (d *deployBenchmark) imageWays() (registry, ours *imageWay) {
+	registry = &imageWay{name: "docker push and docker-registry", repository: d.ours.Registry() + "/large"}
 	registry.push = func(ctx context.Context, image string) (finished, error) {
 		return docker(ctx, d.usersHost(), "push", image)
 	}
-	ours := &imageWay{name: "miniswarm image push", repository: "large"}
+	ours = &imageWay{name: "miniswarm image push", repository: "large"}
 	ours.push = func(ctx context.Context, image string) (finished, error) {
 		return d.miniswarm(ctx, "image", "push", image)
 	}
+	return registry, ours
+}
+
+func (d *deployBenchmark) compareWays(what string, registry, ours *imageWay) {
+	d.out.add(what+": "+registry.name, summary(registry.times), "the push: "+summary(registry.pushes))
+	d.out.add(what+": "+ours.name, summary(ours.times), "the push: "+summary(ours.pushes),
+		fmt.Sprintf("%.2fx the registry", median(ours.times).Seconds()/median(registry.times).Seconds()))
+}
+
+// measureImage times an image from the beginning of its push until a container of it runs on three other hosts.
+func (d *deployBenchmark) measureImage(ctx context.Context) error {
+	registry, ours := d.imageWays()
 	for round := range d.imageRounds {
 		for _, way := range []*imageWay{registry, ours} {
-			base := fmt.Sprintf("%s:%d", way.repository, round)
-			if err := d.buildLarge(ctx, base); err != nil {
+			image := fmt.Sprintf("%s:%d", way.repository, round)
+			if err := d.buildLarge(ctx, image); err != nil {
 				return err
 			}
-			for i, image := range []string{base, base + "-more"} {
-				if err := d.send(ctx, way, i, image); err != nil {
-					return err
-				}
+			if err := d.send(ctx, way, image); err != nil {
+				return err
 			}
 		}
 	}
-	for i, what := range []string{fmt.Sprintf("image of %d MiB", d.imageMiB), "one more layer of 1 MiB"} {
-		d.out.add(what+": "+registry.name, summary(registry.times[i]))
-		d.out.add(what+": "+ours.name, summary(ours.times[i]),
-			fmt.Sprintf("%.2fx the registry", median(ours.times[i]).Seconds()/median(registry.times[i]).Seconds()))
-	}
+	d.compareWays(fmt.Sprintf("image of %d MiB", d.imageMiB), registry, ours)
 	d.out.add("memory: "+ours.name, "a daemon grows by at most "+mib(ours.daemons),
 		"the command has "+mib(ours.command))
 	return nil
 }
 
-// buildLarge builds an image with three large layers that no host has, and the same with a small layer more. The large
-// layers are machine code, which compresses as the content of real images does.
+// measureChange times the same for a small layer on a base that the hosts have. The two ways take turns.
+func (d *deployBenchmark) measureChange(ctx context.Context) error {
+	const base = "base:1"
+	if err := d.buildLarge(ctx, base); err != nil {
+		return err
+	}
+	registry, ours := d.imageWays()
+	for round := range 1 + d.changes {
+		for _, way := range []*imageWay{registry, ours} {
+			image := fmt.Sprintf("%s:change-%d", way.repository, round)
+			if err := d.changeSource("small"); err != nil {
+				return err
+			}
+			if err := d.buildImage(ctx, "small", "FROM "+base+"\nCOPY source /\n", image); err != nil {
+				return err
+			}
+			if err := d.send(ctx, way, image); err != nil {
+				return err
+			}
+			if round == 0 { // it has brought the base
+				way.times, way.pushes = nil, nil
+			}
+		}
+	}
+	d.compareWays(fmt.Sprintf("a new layer of 1 MiB on %d MiB", d.imageMiB), registry, ours)
+	return nil
+}
+
+// buildLarge builds an image with three large layers that no host has. They are machine code, which compresses as
+// the content of real images does.
 func (d *deployBenchmark) buildLarge(ctx context.Context, image string) error {
 	code, err := os.ReadFile(d.built.miniswarm)
 	if err != nil {
@@ -71,16 +105,16 @@ func (d *deployBenchmark) buildLarge(ctx context.Context, image string) error {
 		}
 		dockerfile += "COPY " + name + " /\n"
 	}
-	for _, b := range []struct{ dir, dockerfile, tag string }{
-		{"large", dockerfile, image}, {"small", "FROM " + image + "\nCOPY source /\n", image + "-more"},
-	} {
-		file, err := d.built.write(b.dir+"/Dockerfile", []byte(b.dockerfile))
-		if err = errors.Join(err, d.changeSource(b.dir)); err != nil {
-			return err
-		}
-		if _, err := docker(ctx, d.usersHost(), "build", "--quiet", "--tag", b.tag, filepath.Dir(file)); err != nil {
-			return err
-		}
+	return d.buildImage(ctx, "large", dockerfile, image)
+}
+
+func (d *deployBenchmark) buildImage(ctx context.Context, project, dockerfile, image string) error {
+	file, err := d.built.write(project+"/Dockerfile", []byte(dockerfile))
+	if err != nil {
+		return err
+	}
+	if _, err := docker(ctx, d.usersHost(), "build", "--quiet", "--tag", image, filepath.Dir(file)); err != nil {
+		return err
 	}
 	// What the build has written must not slow down what is measured.
 	_, err = typed(ctx, "", "", "sync", "--file-system", d.ours.Dir())
@@ -95,8 +129,8 @@ func (d *deployBenchmark) changeSource(project string) error {
 	return err
 }
 
-// send pushes an image and starts it on the first three hosts. It adds the time to the way's series i.
-func (d *deployBenchmark) send(ctx context.Context, way *imageWay, i int, image string) error {
+// send pushes an image and starts it on the first three hosts. It adds the time to the way's.
+func (d *deployBenchmark) send(ctx context.Context, way *imageWay, image string) error {
 	grown, err := d.watchMemory()
 	if err != nil {
 		return err
@@ -113,7 +147,7 @@ func (d *deployBenchmark) send(ctx context.Context, way *imageWay, i int, image 
 	if err := d.ours.waitCount(ctx, "large", uint64(len(d.ours.hosts)-1)); err != nil {
 		return err
 	}
-	way.times[i] = append(way.times[i], time.Since(begun))
+	way.times, way.pushes = append(way.times, time.Since(begun)), append(way.pushes, pushed.took)
 	most, err := grown()
 	way.daemons, way.command = max(way.daemons, most), max(way.command, pushed.peak)
 	return errors.Join(err, d.ours.remove(ctx, "large"), wait(ctx, time.Second))
