@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/miniswarm/miniswarm/cluster"
 	"github.com/miniswarm/miniswarm/internal/api"
@@ -61,7 +62,8 @@ func TestManagersKeepImages(t *testing.T) {
 	run("vm2", "docker", "tag", c.witness+":1", "myapp:1")
 	c.miniswarm(t, "vm2", "image", "push", "myapp:1")
 	// The containerd store gives single blobs. If that broke, a push would only become slow.
-	saves := run("vm2", "docker", "events", "--since", "1", "--until", "0s", "--filter", "event=save")
+	now := time.Now().Format(time.RFC3339Nano)
+	saves := run("vm2", "docker", "events", "--since", "1", "--until", now, "--filter", "event=save")
 	if store := run("vm2", "docker", "info"); strings.Contains(store, "io.containerd.snapshotter") != (saves == "") {
 		t.Errorf("the push has saved %q from this engine:\n%s", saves, store)
 	}
