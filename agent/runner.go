@@ -230,7 +230,7 @@ func (r *runner) take(ctx context.Context, s step) bool {
 // retryable reports whether a step that failed with err may succeed later.
 func retryable(err error) bool {
 	return errors.Is(err, docker.ErrUnavailable) || errors.Is(err, docker.ErrOccupied) ||
-		errors.Is(err, blobfetch.ErrUnreachable) ||
+		errors.Is(err, docker.ErrVolumeInUse) || errors.Is(err, blobfetch.ErrUnreachable) ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 

@@ -1,12 +1,14 @@
 package agent
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/agent/docker/fake"
 	"github.com/miniswarm/miniswarm/cluster"
 )
@@ -43,5 +45,30 @@ func TestStoredTasksWithVolumesStartOnlyWhenALeaderConfirmsThem(t *testing.T) {
 		if starts() != 2 {
 			t.Errorf("the task whose data has moved was started:\n%s", w.engine.Describe())
 		}
+	})
+}
+
+func TestATaskWaitsWhileAContainerOfAnEarlierMembershipHasItsVolume(t *testing.T) {
+	withWorld(t, func(w *world) {
+		w.engine.SetImage("web:1", fake.Program{})
+		mounts := []mount.Mount{{Type: mount.TypeVolume, Source: "db", Target: "/data"}}
+		old := &docker.Container{Name: "db.1.old"}
+		old.Config.Image, old.Host.Mounts = "web:1", mounts
+		old.Config.Labels = map[string]string{docker.LabelNodeID: "earlier", docker.LabelTaskName: old.Name}
+		id, err := w.engine.Create(w.Context(), old)
+		if err := errors.Join(err, w.engine.Start(w.Context(), id)); err != nil {
+			w.Fatal(err)
+		}
+		task := w.task("t1", running)
+		task.Spec.ContainerSpec.Mounts = mounts
+		m := w.manager("a")
+		m.complete(task)
+		time.Sleep(time.Minute)
+		m.wantTasks("t1 preparing preparing (old container has its volume db: db.1.old is left from this machine's " +
+			"earlier membership in a cluster, and still runs; " +
+			"the task starts after 'docker stop " + id[:12] + " && docker rm " + id[:12] + "' on vm1)")
+		w.engine.Kill(id)
+		time.Sleep(time.Minute)
+		m.wantTasks("t1 running started")
 	})
 }

@@ -29,6 +29,7 @@ func Machine(cfg Config) doctor.Machine {
 		StateDir:   cfg.StateDir,
 		DataPlane:  cfg.DataPlane,
 		EngineHost: cfg.Engine,
+		Leftovers:  func(ctx context.Context) []doctor.Finding { return checkUnjoined(ctx, cfg, cureWithoutDaemon) },
 		Engine: func(ctx context.Context) (system.Info, error) {
 			engine, err := docker.Open(cfg.Engine)
 			if err != nil {
@@ -46,7 +47,12 @@ func (n *Node) checkup(ctx context.Context) doctor.Report {
 	r := doctor.Report{Hostname: host, Version: n.cfg.Version, Time: time.Now()}
 	state, failed := n.localState()
 	m := n.current()
-	r.Findings = append(Machine(n.cfg).Examine(ctx), checkState(state, failed, m))
+	machine := Machine(n.cfg)
+	machine.Leftovers = nil
+	r.Findings = append(machine.Examine(ctx), checkState(state, failed, m))
+	if state == swarm.LocalNodeStateInactive {
+		r.Findings = append(r.Findings, checkUnjoined(ctx, n.cfg, cureByLeaving)...)
+	}
 	r.Findings = append(r.Findings, n.holders.Check(ctx)...)
 	if m != nil {
 		r.NodeID, r.Role = m.nodeID, string(swarm.NodeRoleWorker)
@@ -109,7 +115,7 @@ func (m *membership) checkup(ctx context.Context, state swarm.LocalNodeState, fa
 			checkup.Managers(m.askManagers(ctx), cureUntrusted))
 	}
 	if failed == nil {
-		out = slices.Concat(out, m.checkSession(), m.checkDataPlane(ctx))
+		out = slices.Concat(out, m.checkSession(), m.checkDataPlane(ctx), m.checkLeftovers(ctx))
 	}
 	if lm := m.manager(); lm != nil {
 		checkup.NamePeers(lm.store.Snapshot(), out)

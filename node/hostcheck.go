@@ -57,8 +57,12 @@ func (n *Node) checkEngine(ctx context.Context) error {
 // checkNewNode makes the checks that init and join print. They need the node's first routes, and wait briefly for them.
 func (n *Node) checkNewNode(ctx context.Context) []doctor.Finding {
 	m := n.current()
-	if m == nil || m.mesh == nil {
+	if m == nil {
 		return []doctor.Finding{}
+	}
+	found := append([]doctor.Finding{}, m.checkLeftovers(ctx)...)
+	if m.mesh == nil {
+		return found
 	}
 	for end := time.Now().Add(5 * time.Second); ctx.Err() == nil && time.Now().Before(end); {
 		if m.mesh.Stats().Networks > 0 || m.agent.Status().Routing.Err != nil {
@@ -66,7 +70,7 @@ func (n *Node) checkNewNode(ctx context.Context) []doctor.Finding {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	return m.checkHostNetwork(ctx)
+	return append(found, m.checkHostNetwork(ctx)...)
 }
 
 // checkHostNetwork checks whether the machine's own routes and firewalls are in the cluster's way.

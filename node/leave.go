@@ -36,6 +36,9 @@ var errLeaving = errors.New("another command made this node leave the cluster")
 func (n *Node) Leave(ctx context.Context, force bool) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
+	if !n.inCluster() && force {
+		return n.removeLeftovers()
+	}
 	if !n.inCluster() {
 		return apierror.Unavailable(apierror.NotInSwarm)
 	}
@@ -126,7 +129,12 @@ func (n *Node) cleanUpFromDisk(ctx context.Context) error {
 	if err != nil {
 		return nil
 	}
-	m := emptyMembership(n, state, id.NodeID)
+	return n.cleanUpAs(ctx, id.NodeID, state)
+}
+
+// cleanUpAs removes what the node with that id has on this machine.
+func (n *Node) cleanUpAs(ctx context.Context, nodeID string, state *statedir.State) error {
+	m := emptyMembership(n, state, nodeID)
 	if err := m.prepareAgent(); err != nil {
 		return err
 	}

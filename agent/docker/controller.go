@@ -159,6 +159,9 @@ func (c *Controller) Status() (swarm.ContainerStatus, swarm.PortStatus) {
 func (c *Controller) Prepare(ctx context.Context) error {
 	names, gateways := map[string]string{}, map[string]netip.Addr{} // by network id
 	node := c.rt.Node()
+	if err := c.checkVolumesAreFree(ctx, node); err != nil {
+		return err
+	}
 	for _, n := range networksOf(c.task.NetworksAttachments) {
 		if isLocal(n) {
 			name, err := c.rt.Networks.makeLocal(ctx, n)

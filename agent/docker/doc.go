@@ -19,9 +19,9 @@
 // # Errors
 //
 // If the engine does not answer, the task has not failed: the error matches [ErrUnavailable], and the caller repeats
-// the step. The same is true for [ErrOccupied], which means that an old network must be removed first. Missing objects
-// match errdefs.ErrNotFound, and names in use errdefs.ErrConflict (github.com/containerd/errdefs). All other errors are
-// refusals in the engine's own words, and end the task.
+// the step. The same is true for [ErrOccupied] and [ErrVolumeInUse], which mean that an old network or container must
+// go first. Missing objects match errdefs.ErrNotFound, and names in use errdefs.ErrConflict
+// (github.com/containerd/errdefs). All other errors are refusals in the engine's own words, and end the task.
 //
 // # Events
 //

@@ -20,7 +20,8 @@ func leaveCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name: "leave", Usage: "Remove this machine from its cluster", Category: groupCluster,
 		Description: `The containers and networks of the cluster are removed from this machine. The
-daemon keeps running.`,
+daemon keeps running. On a machine that is in no cluster, --force removes what
+an earlier membership has left, as after a reinstallation.`,
 		UsageText: "miniswarm leave",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{
@@ -36,6 +37,11 @@ daemon keeps running.`,
 			}
 			if err := cl.SwarmLeave(c.Context, c.Bool("force")); err != nil {
 				return err
+			}
+			if info.LocalNodeState == swarm.LocalNodeStateInactive {
+				fmt.Fprintln(e.stdout, "This machine was in no cluster. The containers, networks and firewall rules\n"+
+					"that an earlier membership had left were removed. Volumes stay.")
+				return nil
 			}
 			fmt.Fprintln(e.stdout, "Node left the cluster.")
 			fmt.Fprint(e.stderr, volumesLeftBehind(containers), leftToRemove(info))

@@ -276,6 +276,9 @@ func (t *Table) has(own *nftables.Table) (bool, error) {
 	return slices.ContainsFunc(have, func(x *nftables.Table) bool { return x.Name == own.Name }), err
 }
 
+// HasTable is [Table.Installed] without an open table.
+func HasTable() (bool, error) { return hasTable(TableName) }
+
 // Installed reports whether the kernel has the table, made by this process or a former one.
 func (t *Table) Installed(ctx context.Context) (bool, error) {
 	if err := t.ready(ctx); err != nil {

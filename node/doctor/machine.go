@@ -19,6 +19,8 @@ type Machine struct {
 	Engine func(ctx context.Context) (system.Info, error)
 	// EngineHost is the engine's address, for messages and to find its process.
 	EngineHost string
+	// Leftovers finds what an earlier membership has left on a machine that is in no cluster. It may be nil.
+	Leftovers func(ctx context.Context) []Finding
 }
 
 // Examine makes all checks.
@@ -26,6 +28,9 @@ func (m Machine) Examine(ctx context.Context) []Finding {
 	out := slices.Concat(m.disk(ctx), m.engine(ctx), m.damagedFiles())
 	if m.DataPlane {
 		out = slices.Concat(out, kernel(), settings("/proc/sys"))
+	}
+	if m.Leftovers != nil {
+		out = append(out, m.Leftovers(ctx)...)
 	}
 	return out
 }

@@ -210,17 +210,23 @@ func (e *Engine) Inspect(ctx context.Context, id string) (container.InspectRespo
 	}
 	settings := &container.NetworkSettings{Networks: nets}
 	settings.Ports = c.want.Host.PortBindings
-	var mounts []container.MountPoint
-	for _, m := range c.want.Host.Mounts {
-		mounts = append(mounts,
-			container.MountPoint{Type: m.Type, Source: m.Source, Destination: m.Target, RW: !m.ReadOnly})
-	}
 	return container.InspectResponse{
 		ContainerJSONBase: &container.ContainerJSONBase{ID: c.id, Name: "/" + c.want.Name, State: &state},
 		Config:            &config,
-		Mounts:            mounts,
+		Mounts:            c.mounts(),
 		NetworkSettings:   settings,
 	}, nil
+}
+
+func (c *instance) mounts() (all []container.MountPoint) {
+	for _, m := range c.want.Host.Mounts {
+		point := container.MountPoint{Type: m.Type, Source: m.Source, Destination: m.Target, RW: !m.ReadOnly}
+		if m.Type == mount.TypeVolume {
+			point.Name = m.Source
+		}
+		all = append(all, point)
+	}
+	return all
 }
 
 // Stop implements docker.Engine.

@@ -494,6 +494,7 @@ func (e *Engine) List(ctx context.Context, label, value string) ([]container.Sum
 				Labels: c.want.Config.Labels,
 				Image:  c.want.Config.Image,
 				State:  c.state.Status,
+				Mounts: c.mounts(),
 			})
 		}
 	}

@@ -1,0 +1,21 @@
+package ingress
+
+import (
+	"bytes"
+	"os"
+
+	"github.com/miniswarm/miniswarm/ingress/nft"
+)
+
+// Taken reports whether any process has the data plane of the calling thread's network namespace. Unlike [New], it
+// does not get in the way of a process that takes the data plane just then.
+func Taken() bool {
+	sockets, _ := os.ReadFile("/proc/thread-self/net/unix")
+	return bytes.Contains(sockets, []byte(" @"+lockName+"\n"))
+}
+
+// HasRules reports whether the calling thread's network namespace has the nftables table of a mesh. In doubt it has not.
+func HasRules() bool {
+	found, _ := nft.HasTable()
+	return found
+}
