@@ -29,7 +29,7 @@ const (
 	// leftoversTimeout is how long the engine has to list them.
 	leftoversTimeout = 5 * time.Second
 
-	cureByLeaving = "Run 'miniswarm leave --force' on that machine. It removes all that is left, except volumes."
+	cureByLeaving = "Run 'miniswarm leave --force' on that machine. It removes these leftovers, and keeps volumes."
 	// A daemon that does not run may have another state directory, and leaving would then erase a real membership.
 	cureWithoutDaemon = "Run 'miniswarm start', then 'miniswarm doctor' again: " +
 		"the daemon knows whether these are its own, and how to remove them."

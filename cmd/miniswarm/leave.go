@@ -39,8 +39,8 @@ an earlier membership has left, as after a reinstallation.`,
 				return err
 			}
 			if info.LocalNodeState == swarm.LocalNodeStateInactive {
-				fmt.Fprintln(e.stdout, "This machine was in no cluster. The containers, networks and firewall rules\n"+
-					"that an earlier membership had left were removed. Volumes stay.")
+				fmt.Fprintln(e.stdout, "This machine was in no cluster. The running containers, networks and firewall\n"+
+					"rules that an earlier membership had left were removed. Volumes stay.")
 				return nil
 			}
 			fmt.Fprintln(e.stdout, "Node left the cluster.")

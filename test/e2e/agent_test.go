@@ -6,9 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/miniswarm/miniswarm/agent/docker"
 )
 
 // Stopping, killing and starting miniswarm restarts no container, fails no request and drops no connection.
@@ -188,11 +191,15 @@ func TestEngineRestart(t *testing.T) {
 			if len(replicasOn(before, "vm2")) == 0 {
 				t.Fatal("vm2 has no replica")
 			}
+			started := c.engineStarted(t, "vm2")
 			if err := way.end(ctx, "vm2"); err != nil {
 				t.Fatal(err)
 			}
 			if err := c.StartEngine(ctx, "vm2"); err != nil {
 				t.Fatal(err)
+			}
+			if again := c.engineStarted(t, "vm2"); started.IsZero() || !again.After(started) {
+				t.Errorf("the engine started at %v, and again at %v", started, again)
 			}
 			// A stopped engine has ended its containers. A killed engine may find them alive.
 			var now []replica
@@ -246,4 +253,23 @@ func (c *testCluster) clearMounts(t *testing.T, host string) {
 	if err := c.Fail(t.Context(), host); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// engineStarted returns the time by which a node tells a shutdown from a crash of a container.
+func (c *testCluster) engineStarted(t *testing.T, host string) time.Time {
+	t.Helper()
+	h, err := c.Host(host)
+	if err != nil {
+		t.Fatal(err)
+	}
+	engine, err := docker.Open("unix://" + h.EngineSocket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer engine.Close()
+	started, err := engine.Started(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return started
 }

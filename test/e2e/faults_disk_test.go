@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -174,4 +175,8 @@ func (f *faultCluster) waitFlushed(t *testing.T) {
 	t.Logf("all firewall rules deleted -> every replica answers through the node after %.2f s",
 		time.Since(lost).Seconds())
 	p.expectRecovered(t, "clients of all nodes", lost)
+	d, err := f.doctor(t, "vm4")
+	if err := errors.Join(err, d.check(wantFinding{"vm4", "firewall", "failure", "Docker's firewall rules"})); err != nil {
+		t.Error(err)
+	}
 }

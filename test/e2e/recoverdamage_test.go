@@ -56,4 +56,23 @@ func TestRecoverWithDamagedFiles(t *testing.T) {
 	if all, err := c.taskContainers(t.Context(), "vm1", true); err != nil || len(all) > 0 {
 		t.Errorf("%d containers are left after leave (%v)", len(all), err)
 	}
+
+	// A machine that has lost its whole state is in no cluster, but its containers still run.
+	c.miniswarm(t, "vm1", "init", "--advertise-addr", c.addr("vm1", 2377))
+	c.miniswarm(t, "vm1", "service", "create", "--detach", "--name", "w", "--publish", "8080:8000", c.witness+":1")
+	c.waitRunning(t, "w", 1)
+	damage(os.RemoveAll, "state.json", "certificates", "raft", "raft.key", "agent")
+	d, err := c.doctor(t, "vm1")
+	if err := errors.Join(err, d.check(wantFinding{"vm1", "leftovers", "warning", "still run: w.1."})); err != nil {
+		t.Error(err)
+	}
+	expectParts(t, c.miniswarm(t, "vm1", "leave", "--force"), "was in no cluster")
+	left, err := c.Output(t.Context(), "vm1", "sh", "-c", "docker ps -a; docker network ls; nft list tables")
+	if err != nil || strings.Contains(left, "w.1.") || strings.Contains(left, "ingress") ||
+		strings.Contains(left, "ip miniswarm") {
+		t.Errorf("left after leave (%v):\n%s", err, left)
+	}
+	if _, err := c.tryMiniswarm(t, "vm1", "leave", "--force"); err == nil {
+		t.Error("leave succeeds with nothing to remove")
+	}
 }
