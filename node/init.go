@@ -18,7 +18,7 @@ import (
 	"github.com/miniswarm/miniswarm/node/internal/statedir"
 )
 
-// readyTimeout is how long init waits for its first leadership, and join for its first session.
+// readyTimeout is how long init waits for its first leadership, and init and join for their first session.
 const readyTimeout = 20 * time.Second
 
 // Init implements engineapi.Local: this machine creates a cluster.
@@ -116,6 +116,7 @@ func (n *Node) createCluster(ctx context.Context, state *statedir.State, req swa
 	if err := state.Save(n.cfg.StateDir); err != nil {
 		return "", err
 	}
+	n.current().awaitReady(ctx)
 	n.cfg.Logger.Info("cluster created", "node", nc.nodeID, "addr", state.AdvertiseAddr)
 	return nc.nodeID, nil
 }

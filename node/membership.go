@@ -265,6 +265,18 @@ func (m *membership) awaitCluster(ctx context.Context) error {
 	}
 }
 
+// awaitReady waits until the leader has stored this node's first session, which describes the node. The agent begins
+// that session also without its engine. If the time is over, the node keeps trying.
+func (m *membership) awaitReady(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	select {
+	case <-m.joined:
+	case <-m.done:
+	case <-ctx.Done():
+	}
+}
+
 // awaitRoot waits until a new cluster has changed to the root of its external CA, because join tokens change with the
 // root. This takes a moment. If it fails, the cluster works with its first root.
 func (m *membership) awaitRoot(ctx context.Context) {

@@ -177,6 +177,9 @@ func TestManagerSurvivesARestart(t *testing.T) {
 	if own := snap.Node(id); own == nil || own.RaftID == 0 || own.ManagerAddr != addr || snap.Cluster() == nil {
 		t.Fatalf("the store has node %+v", own)
 	}
+	if own := snap.Node(id); own.Status.State == swarm.NodeStateUnknown || own.Description.Hostname == "" {
+		t.Errorf("init has answered before its node was described: %+v", own)
+	}
 	must(t, stop())
 
 	n, stop = restarted(t, n)

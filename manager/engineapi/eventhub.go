@@ -28,12 +28,16 @@ const (
 
 // eventHub keeps the latest events of the cluster and sends new events to its readers.
 type eventHub struct {
+	nodes nodeVersions
+
 	mu      sync.Mutex
 	past    []events.Message             // guarded by mu; the latest, oldest first
 	readers map[chan events.Message]bool // guarded by mu
 }
 
-func newEventHub() *eventHub { return &eventHub{readers: map[chan events.Message]bool{}} }
+func newEventHub() *eventHub {
+	return &eventHub{nodes: nodeVersions{alike: map[string]versionRange{}}, readers: map[chan events.Message]bool{}}
+}
 
 // publish sends an event to all readers. It closes the channel of a reader that lags.
 func (h *eventHub) publish(m events.Message) {
@@ -97,6 +101,7 @@ func (h *eventHub) publishChanges(ctx context.Context, c Manager) {
 				return
 			}
 			for i := range batch {
+				h.nodes.note(&batch[i])
 				if m, ok := eventMessage(&batch[i], time.Now()); ok {
 					h.publish(m)
 				}

@@ -20,8 +20,8 @@ import (
 	"github.com/miniswarm/miniswarm/simulate"
 )
 
-// clientNode returns a node as clients see it. A manager's status comes from the raft group.
-func clientNode(c Manager, n *cluster.Node) swarm.Node {
+// storedClientNode returns what clients see of a stored node.
+func storedClientNode(n *cluster.Node) swarm.Node {
 	out := n.Node
 	out.Status.State = n.State()
 	out.Description = cluster.WithWireGuard(hostrange.With(out.Description, nil), cluster.WireGuard{})
@@ -29,6 +29,12 @@ func clientNode(c Manager, n *cluster.Node) swarm.Node {
 	if out.Spec.Labels == nil {
 		out.Spec.Labels = map[string]string{}
 	}
+	return out
+}
+
+// clientNode returns a node as clients see it. A manager's status comes from the raft group.
+func clientNode(c Manager, n *cluster.Node) swarm.Node {
+	out := storedClientNode(n)
 	if n.RaftID == 0 {
 		return out
 	}
@@ -102,7 +108,7 @@ func inspectNode(c Manager, w http.ResponseWriter, r *http.Request) error {
 	return reply(w, http.StatusOK, clientNode(c, n))
 }
 
-func updateNode(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.NodeSpec) error {
+func (s *Server) updateNode(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.NodeSpec) error {
 	version, err := httpapi.Version(r, "node")
 	if err != nil {
 		return err
@@ -111,7 +117,7 @@ func updateNode(c Manager, w http.ResponseWriter, r *http.Request, spec swarm.No
 		return err
 	}
 	change := func(snap *cluster.Snapshot, n *cluster.Node) (*cluster.Txn, error) {
-		if n.Version.Index != version {
+		if !s.events.nodes.current(n, version) {
 			return nil, httpapi.ErrOutOfSequence
 		}
 		next := *n

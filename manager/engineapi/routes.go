@@ -22,7 +22,7 @@ func (s *Server) addRoutes() {
 		"GET /nodes":              listNodes,
 		"GET /nodes/{id}":         inspectNode,
 		"DELETE /nodes/{id}":      removeNode,
-		"POST /nodes/{id}/update": takesJSON(updateNode),
+		"POST /nodes/{id}/update": takesJSON(s.updateNode),
 
 		api.Notify:     takesJSON(setNotify),
 		api.NotifyTest: testNotify,
