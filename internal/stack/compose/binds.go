@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/docker/docker/api/types/mount"
+
+	"github.com/miniswarm/miniswarm/internal/base/localpath"
 )
 
 // Bind has what the files say about a bind mount beyond its specification.
@@ -33,12 +35,12 @@ func (s *Stack) Bind(key string, m mount.Mount) (b Bind) {
 	home, _ := os.UserHomeDir() // without one, it leaves ~ as it is
 	for _, p := range s.places["services."+key] {
 		item, isVolume := strings.CutPrefix(p.path, "services."+key+".volumes.")
-		written, isSource := p.value, strings.HasSuffix(item, ".source")
+		written, isSource := localpath.ForNode(s.system, p.value), strings.HasSuffix(item, ".source")
 		if !strings.Contains(item, ".") {
-			written, _, isSource = strings.Cut(p.value, ":")
+			written, _, isSource = strings.Cut(written, ":")
 		}
 		if rest, ok := strings.CutPrefix(written, "~"); ok {
-			written = home + "/" + rest
+			written = localpath.ForNode(s.system, home) + "/" + rest
 		}
 		switch written = path.Clean(written); {
 		case !isVolume || !isSource:

@@ -1,8 +1,12 @@
 package compose
 
 import (
+	"fmt"
+	"maps"
 	"os"
+	"path"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -43,5 +47,40 @@ services:
 		if got := s.Bind("web", m); got != want[m.Target] {
 			t.Errorf("%s: got %+v", m.Target, got)
 		}
+	}
+}
+
+func TestBindsOfWindowsGetThePathsOfNodes(t *testing.T) {
+	t.Setenv("HOME", `C:\Users\ada`)
+	s, err := Load(Options{Dir: `C:\shop`, Files: []File{{"c.yml", []byte(strings.ReplaceAll(`
+services:
+  web:
+    image: a
+    volumes:
+      - ./conf:/slash
+      - .\conf\sites:/backslash
+      - D:\data\conf:/drive:ro
+      - ~\conf:/home
+      - /var/log:/node
+      - {type: bind, source: 'e:/conf', target: /long}
+`, "\n", "\r\n"))}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.system = "windows"
+	specs, err := s.Specs("s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := map[string]string{}
+	for _, m := range specs.Services[0].TaskTemplate.ContainerSpec.Mounts {
+		got[m.Target] = fmt.Sprint(path.Clean(m.Source), " ", s.Bind("web", m).Relative)
+	}
+	want := map[string]string{
+		"/slash": "/c/shop/conf true", "/backslash": "/c/shop/conf/sites true", "/drive": "/d/data/conf false",
+		"/home": "/c/Users/ada/conf false", "/node": "/var/log false", "/long": "/e/conf false",
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/localpath"
 )
 
 const defaultNetwork = "default"
@@ -145,6 +146,9 @@ func (c *converter) mount(v model.ServiceVolumeConfig) mount.Mount {
 	m := mount.Mount{
 		Type: mount.Type(v.Type), Source: v.Source, Target: v.Target,
 		ReadOnly: v.ReadOnly, Consistency: mount.Consistency(v.Consistency),
+	}
+	if m.Type == mount.TypeBind {
+		m.Source = localpath.ForNode(c.stack.system, v.Source)
 	}
 	at := func() place {
 		p := c.item("volumes", v.Target)

@@ -3,6 +3,7 @@ package compose
 import (
 	model "github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/cli/cli/compose/types"
+	"runtime"
 
 	"github.com/miniswarm/miniswarm/internal/stack/inputfile"
 )
@@ -21,6 +22,7 @@ type Stack struct {
 	Depends map[string][]Dependency
 
 	opts          Options
+	system        string // of the user's machine, as runtime.GOOS names it
 	env           map[string]string
 	fromDotEnv    map[string]bool // the variables of env that only the file .env sets
 	dotEnvErr     error           // why the file .env could not be read
@@ -52,6 +54,7 @@ func newStack(opts Options) *Stack {
 	return &Stack{
 		Depends:    make(map[string][]Dependency),
 		opts:       opts,
+		system:     runtime.GOOS,
 		env:        make(map[string]string),
 		fromDotEnv: make(map[string]bool),
 		opened:     make(map[[2]string][]*document),

@@ -9,10 +9,13 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/miniswarm/miniswarm/internal/base/localpath"
 )
 
 // The limits of one source.
@@ -52,7 +55,7 @@ type Local struct {
 // Inspect looks at a source. It reads no file, and stops at the limits. Unless the source may be sent, it does not look
 // into a folder. covered is as for [Pack].
 func Inspect(source string, maySend bool, covered ...string) Local {
-	info, err := os.Stat(source)
+	info, err := os.Stat(localpath.Local(runtime.GOOS, source))
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return Local{}
@@ -69,7 +72,7 @@ func Inspect(source string, maySend bool, covered ...string) Local {
 		return local
 	}
 	hasContent := false
-	local.Err = walk(source, covered, func(h *tar.Header, _ io.Reader) error {
+	local.Err = walk(runtime.GOOS, source, covered, func(h *tar.Header, _ io.Reader) error {
 		hasContent = hasContent || h.Typeflag != tar.TypeDir && !slices.Contains(placeholders, filepath.Base(h.Name))
 		if local.Bytes += h.Size; h.Name != Root {
 			local.Kind = Folder
@@ -105,7 +108,7 @@ func Pack(w io.Writer, source string, covered ...string) error {
 	if source == "" {
 		err = add(&tar.Header{Typeflag: tar.TypeDir, Name: Root, Mode: 0o755}, nil)
 	} else {
-		err = walk(source, covered, add)
+		err = walk(runtime.GOOS, source, covered, add)
 	}
 	if err != nil {
 		return err
@@ -114,8 +117,8 @@ func Pack(w io.Writer, source string, covered ...string) error {
 }
 
 // walk visits the entries of a source in the order of their names. Only a file has content.
-func walk(source string, covered []string, visit func(h *tar.Header, content io.Reader) error) error {
-	root, err := filepath.EvalSymlinks(source)
+func walk(system, source string, covered []string, visit func(h *tar.Header, content io.Reader) error) error {
+	root, err := filepath.EvalSymlinks(localpath.Local(runtime.GOOS, source))
 	if err != nil {
 		return err
 	}
@@ -127,11 +130,14 @@ func walk(source string, covered []string, visit func(h *tar.Header, content io.
 		if name != root && entry.Name() == ".git" && entry.IsDir() { // every 'git fetch' would replace the tasks
 			return fs.SkipDir
 		}
+		if system == "darwin" && entry.Name() == ".DS_Store" && entry.Type().IsRegular() { // so would the Finder
+			return nil
+		}
 		info, err := entry.Info()
 		if err != nil {
 			return err
 		}
-		h := headerOf(path.Join(Root, name[len(root):]), info)
+		h := headerOf(system, path.Join(Root, filepath.ToSlash(name[len(root):])), info)
 		isCovered := slices.Contains(covered, strings.TrimPrefix(h.Name, Root+"/")) && name != root
 		if isCovered {
 			h.Size = 0
@@ -149,6 +155,7 @@ func walk(source string, covered []string, visit func(h *tar.Header, content io.
 			if h.Linkname, err = os.Readlink(name); err != nil {
 				return err
 			}
+			h.Linkname = localpath.ForNode(system, h.Linkname)
 			return visit(h, nil)
 		case tar.TypeReg:
 			f, err := os.Open(name)
@@ -156,20 +163,27 @@ func walk(source string, covered []string, visit func(h *tar.Header, content io.
 				return err
 			}
 			defer f.Close()
+			if system == "windows" && isProgram(f) {
+				h.Mode = 0o755
+			}
 			return visit(h, f)
+		}
+		if system == "windows" && info.Mode()&fs.ModeIrregular != 0 {
+			return fmt.Errorf("%s is a junction, or a file that a cloud drive manages", name)
 		}
 		return nil
 	})
 }
 
 // headerOf returns a header without a type for what an archive leaves out. It drops setuid and setgid.
-func headerOf(name string, info fs.FileInfo) *tar.Header {
+func headerOf(system, name string, info fs.FileInfo) *tar.Header {
 	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm())}
 	if info.Mode()&fs.ModeSticky != 0 {
-		h.Mode |= syscall.S_ISVTX
+		h.Mode |= 0o1000
 	}
-	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		h.Uid, h.Gid = int(st.Uid), int(st.Gid)
+	h.Uid, h.Gid = owner(info)
+	if system == "windows" { // it has neither owners nor permissions of this kind
+		h.Uid, h.Gid, h.Mode = 0, 0, usualModes[info.Mode().Type()]
 	}
 	switch info.Mode().Type() {
 	case 0:
@@ -180,4 +194,14 @@ func headerOf(name string, info fs.FileInfo) *tar.Header {
 		h.Typeflag = tar.TypeSymlink
 	}
 	return h
+}
+
+// usualModes are those of a checkout on Linux.
+var usualModes = map[fs.FileMode]int64{0: 0o644, fs.ModeDir: 0o755, fs.ModeSymlink: 0o777}
+
+// isProgram reports whether a file begins as a script or a program for Linux does.
+func isProgram(f io.ReaderAt) bool {
+	var start [4]byte
+	_, _ = f.ReadAt(start[:], 0) // a short file is no program, and packing reports other errors
+	return string(start[:2]) == "#!" || string(start[:]) == "\x7fELF"
 }

@@ -29,7 +29,7 @@ func (p *Project) isWhole(source string) bool { return isWithin(p.Dir, source) }
 // relative returns a source as a file in the project's directory would name it.
 func (p *Project) relative(source string) string {
 	rel, err := filepath.Rel(p.Dir, source)
-	switch {
+	switch rel = filepath.ToSlash(rel); {
 	case err != nil:
 		return source
 	case rel == "." || rel == ".." || strings.HasPrefix(rel, "../"):

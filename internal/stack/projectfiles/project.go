@@ -16,7 +16,7 @@ import (
 // Project is a stack that is about to be deployed.
 type Project struct {
 	Stack string
-	// Dir is the project's directory, as a clean and absolute path.
+	// Dir is the project's directory, as a clean and absolute path. Like all sources, it is written as on a node.
 	Dir string
 	// Services are as the files have them. [Plan.Apply] changes them.
 	Services []swarm.ServiceSpec

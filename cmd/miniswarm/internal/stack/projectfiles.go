@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"path/filepath"
+	"path"
+	"runtime"
 
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
+	"github.com/miniswarm/miniswarm/internal/base/localpath"
 	"github.com/miniswarm/miniswarm/internal/image/imagepush"
 	"github.com/miniswarm/miniswarm/internal/stack/projectfiles"
 )
@@ -20,8 +22,8 @@ import (
 // placeFiles decides what becomes of the bind mounts, sends the project's files, and changes the specs to match.
 func (d *deployment) placeFiles(ctx context.Context, dry bool) error {
 	project := &projectfiles.Project{
-		Stack: d.name, Dir: filepath.Clean(d.stack.Dir()), Services: d.specs.Services, Deployed: d.deployed,
-		SendAlways: d.sendFiles, Prunes: d.prunes,
+		Stack: d.name, Dir: path.Clean(localpath.ForNode(runtime.GOOS, d.stack.Dir())), Services: d.specs.Services,
+		Deployed: d.deployed, SendAlways: d.sendFiles, Prunes: d.prunes,
 	}
 	written := func(service string, m mount.Mount) (relative, mayCreate bool) {
 		b := d.stack.Bind(d.key(service), m)

@@ -1,0 +1,7 @@
+//go:build !unix
+
+package projectfiles
+
+import "io/fs"
+
+func owner(fs.FileInfo) (uid, gid int) { return 0, 0 }
