@@ -161,6 +161,40 @@ func TestLibrariesStayBehindTheirPackages(t *testing.T) {
 	}
 }
 
+// The client for Linux is tested in place of those for macOS and Windows, so it has the same packages of ours.
+func TestClientsHaveNoDaemon(t *testing.T) {
+	list := func(system string) (ours []string) {
+		cmd := exec.CommandContext(t.Context(), "go", "list", "-tags", "client", "-deps", "./cmd/miniswarm")
+		cmd.Env = append(cmd.Environ(), "GOOS="+system)
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("go list for %s: %v", system, err)
+		}
+		ours = slices.DeleteFunc(strings.Fields(string(out)), func(p string) bool { return !strings.HasPrefix(p, module) })
+		return slices.Sorted(slices.Values(ours))
+	}
+	linux := list("linux")
+	for _, p := range linux {
+		if inAny(p, []string{"node", "agent", "lab", "manager/engineapi", "internal/volume/treecopy"}) {
+			t.Errorf("the client imports %s, which needs Linux", p)
+		}
+	}
+	for _, system := range []string{"darwin", "windows"} {
+		if other := list(system); !slices.Equal(other, linux) {
+			t.Errorf("the client for %s has %v, that for Linux %v", system, other, linux)
+		}
+	}
+}
+
+// "go install MODULE@VERSION" refuses a module with these directives.
+func TestModuleCanBeInstalled(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "go", "mod", "edit", "-json").Output()
+	var mod struct{ Replace, Exclude []any }
+	if err := errors.Join(err, json.Unmarshal(out, &mod)); err != nil || len(mod.Replace)+len(mod.Exclude) > 0 {
+		t.Errorf("go.mod has %+v: %v", mod, err)
+	}
+}
+
 func TestDecisionsArePure(t *testing.T) {
 	all, reached := packages(t), map[string]bool{}
 	for _, p := range all {

@@ -32,7 +32,7 @@ func newApp(e *env) *cli.App {
 	app.Flags = []cli.Flag{
 		&cli.StringFlag{
 			Name: flagHost, Aliases: []string{"H"}, EnvVars: []string{"MINISWARM_HOST"},
-			Value: daemonclient.DefaultHost,
+			Value: choose(clientOnly, "", daemonclient.DefaultHost),
 			Usage: "Socket of the daemon, or ssh://USER@HOST",
 		},
 		&cli.BoolFlag{
@@ -41,7 +41,7 @@ func newApp(e *env) *cli.App {
 		},
 	}
 	app.Before = func(c *cli.Context) error {
-		if !c.IsSet(flagHost) {
+		if !c.IsSet(flagHost) && !clientOnly {
 			return c.Set(flagHost, localHost())
 		}
 		if host := c.String(flagHost); host != daemonclient.URL(host) {

@@ -3,6 +3,9 @@
 // The commands are clients of the Engine API, which the daemon serves on its unix socket. The commands that Docker
 // has as well (service, stack, node, secret, config, network) are Docker's own, with additions: see
 // internal/dockercli. Each other command has a file here with its name.
+//
+// For macOS and Windows, and for Linux with the tag "client", the binary has no daemon and no lab: see
+// withoutdaemon.go.
 package main
 
 import (
@@ -18,6 +21,7 @@ import (
 	"time"
 
 	docker "github.com/docker/cli/cli"
+	"github.com/moby/term"
 	"github.com/urfave/cli/v2"
 
 	"github.com/miniswarm/miniswarm/cmd/miniswarm/internal/clikit"
@@ -77,8 +81,9 @@ func main() {
 		exe = os.Args[0]
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal ends the process at once
-	os.Exit(run(ctx, &env{args: os.Args, stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, executable: exe}))
+	context.AfterFunc(ctx, stop)               // a second signal ends the process at once
+	stdin, stdout, stderr := term.StdStreams() // on Windows, this makes the console act on escape codes
+	os.Exit(run(ctx, &env{args: os.Args, stdin: stdin, stdout: stdout, stderr: stderr, executable: exe}))
 }
 
 // run executes the command line and returns the exit code. It prints the error, if any, to standard error.

@@ -72,8 +72,11 @@ func runStart(e *env, c *cli.Context) error {
 	return nil
 }
 
-// localHost returns the address of the daemon that this machine's settings describe.
+// localHost returns the address of the daemon that this machine's settings describe. A client has none.
 func localHost() string {
+	if clientOnly {
+		return ""
+	}
 	settings, _ := localdaemon.ReadSettings() // starting the daemon reports the error
 	return daemonclient.URL(cmp.Or(settings["MINISWARM_SOCKET"], daemonclient.DefaultHost))
 }

@@ -66,7 +66,7 @@ func serveLiveUI(c *cli.Context, e *env, opts ui.Options) error {
 	const trySandbox = "To try the page without a cluster, run: miniswarm ui --sandbox 5"
 	cl, err := newClient(c)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w\n%s", err, trySandbox)
 	}
 	defer cl.Close()
 	info, err := cl.Info(c.Context)

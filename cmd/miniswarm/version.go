@@ -8,6 +8,7 @@ import (
 	"slices"
 	"text/tabwriter"
 
+	"github.com/docker/docker/api"
 	"github.com/docker/docker/api/types"
 	"github.com/docker/docker/client"
 	"github.com/urfave/cli/v2"
@@ -18,6 +19,12 @@ func versionCommand(e *env) *cli.Command {
 		Name: "version", Usage: "Show the versions of this command, the daemon and the engine", Category: groupTools,
 		UsageText: "miniswarm version\nminiswarm version --format json",
 		Flags:     []cli.Flag{formatFlag()},
+		Before: func(c *cli.Context) error {
+			if c.String(flagHost) == "" && c.String("format") == "" { // the action only asks for a host
+				printClientVersion(e.stdout, api.DefaultVersion)
+			}
+			return nil
+		},
 		Action: withClient(e, func(e *env, c *cli.Context, cl *client.Client) error {
 			server, err := cl.ServerVersion(c.Context)
 			format := c.String("format")

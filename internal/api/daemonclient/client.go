@@ -28,6 +28,10 @@ import (
 // DefaultHost is the socket on which a machine's daemon listens.
 const DefaultHost = "unix:///run/miniswarm.sock"
 
+// ErrNoHost means that the address of the daemon is empty, as it is by default on a machine that is only a client.
+var ErrNoHost = errors.New("no cluster is named; put --host ssh://USER@MANAGER before the command, " +
+	"or set MINISWARM_HOST to that address")
+
 // URL returns host as a URL. An absolute path is the path of a unix socket; Docker's client would take it for a TCP
 // address.
 func URL(host string) string {
@@ -65,6 +69,9 @@ func userAgent(version string) client.Opt { return client.WithUserAgent("miniswa
 
 // HostError is the error for an address of the daemon that Docker's code refuses with err.
 func HostError(host string, err error) error {
+	if host == "" {
+		return ErrNoHost
+	}
 	const hint = "use a socket's path or ssh://USER@MACHINE"
 	cause := strings.TrimPrefix(err.Error(), "unable to resolve docker endpoint: ")
 	if strings.HasPrefix(cause, "unable to parse docker host") { // it only repeats the address

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -135,6 +136,11 @@ func tempFile() (*os.File, error) {
 	}
 	if err != nil {
 		return nil, spoolError(err)
+	}
+	if runtime.GOOS == "windows" { // it removes no open file, but can do so when the file is closed
+		const deleteOnClose = 0x04000000 // FILE_FLAG_DELETE_ON_CLOSE
+		_ = f.Close()
+		return os.OpenFile(f.Name(), os.O_RDWR|deleteOnClose, 0)
 	}
 	_ = os.Remove(f.Name()) // at worst, the file stays
 	return f, nil

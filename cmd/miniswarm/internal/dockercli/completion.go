@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -56,7 +57,7 @@ func completeTasks(dc command.Cli) cobra.CompletionFunc    { return completeFirs
 // shell.
 func completeReplicaPath(dc command.Cli) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		inReplica := func(arg string) bool { return replicaOf(arg) != "" }
+		inReplica := func(arg string) bool { return replicaOf(runtime.GOOS, arg) != "" }
 		if len(args) > 1 || slices.ContainsFunc(args, inReplica) {
 			return nil, cobra.ShellCompDirectiveDefault
 		}

@@ -3,18 +3,16 @@ package dockercli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
-
-	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 )
 
 // copyOut is "service cp" from a replica to a path on this machine. Docker's own code writes through links, so that a
@@ -38,49 +36,44 @@ func copyOut(cmd *cobra.Command, r *replicaCLI, from, to string) error {
 	if err != nil {
 		return err
 	}
-	options := treecopy.MergeOptions{From: topName(read), To: name}
 	quiet, _ := flags.GetBool("quiet")
 	quiet = quiet || !flags.Changed("quiet") && !r.Out().IsTerminal()
-	if !quiet && r.Err().IsTerminal() {
-		options.Progress = func(s treecopy.Stats) {
-			fmt.Fprintf(r.Err(), "Copying from container - %-8s\r", units.HumanSizeWithPrecision(float64(s.Bytes), 3))
+	shows := !quiet && r.Err().IsTerminal()
+	size, err := merge(ctx, dir, content, topName(read), name, func(size int64) {
+		if shows {
+			fmt.Fprintf(r.Err(), "Copying from container - %-8s\r", units.HumanSizeWithPrecision(float64(size), 3))
 		}
-	}
-	stats, err := treecopy.Merge(ctx, dir, content, options)
-	if options.Progress != nil {
+	})
+	if shows {
 		fmt.Fprint(r.Err(), "\x1b[K") // erases the line
-	}
-	if outside, ok := errors.AsType[*treecopy.OutsideError](err); ok {
-		err = fmt.Errorf("the replica sent %q, which leads through a link or out of the copy; "+
-			"unless its files changed meanwhile, do not trust it", outside.Entry)
 	}
 	if err != nil {
 		return fmt.Errorf("the copy of %s to %s is incomplete: %w", from, to, err)
 	}
 	if !quiet {
-		fmt.Fprintln(r.Err(), "Successfully copied", units.HumanSizeWithPrecision(float64(stats.Bytes), 3), "to", to)
+		fmt.Fprintln(r.Err(), "Successfully copied", units.HumanSizeWithPrecision(float64(size), 3), "to", to)
 	}
 	return nil
 }
 
 // linkTarget returns where a link in the replica leads, and any other path as it is.
-func (r *replicaCLI) linkTarget(ctx context.Context, replica, path string) string {
-	stat, err := r.engine.ContainerStatPath(ctx, replica, path)
+func (r *replicaCLI) linkTarget(ctx context.Context, replica, source string) string {
+	stat, err := r.engine.ContainerStatPath(ctx, replica, source)
 	switch {
 	case err != nil || stat.Mode&fs.ModeSymlink == 0: // the copy reports the error
-		return path
-	case filepath.IsAbs(stat.LinkTarget):
+		return source
+	case path.IsAbs(stat.LinkTarget):
 		return stat.LinkTarget
 	}
-	return filepath.Join(filepath.Dir(path), stat.LinkTarget)
+	return path.Join(path.Dir(source), stat.LinkTarget)
 }
 
 // topName returns the name under which the engine packs a path. It is "" for a directory's content: DIR/. or /.
-func topName(path string) string {
-	if filepath.Base(path) == "." {
+func topName(source string) string {
+	if path.Base(source) == "." {
 		return ""
 	}
-	_, name := filepath.Split(filepath.Join("/", path))
+	_, name := path.Split(path.Join("/", source))
 	return name
 }
 
@@ -99,17 +92,17 @@ func placeOfCopy(to, sourceName string, sourceIsDir bool) (dir, name string, err
 }
 
 func namesDirectory(path string) bool {
-	return strings.HasSuffix(path, "/") || filepath.Base(path) == "."
+	return strings.HasSuffix(filepath.ToSlash(path), "/") || filepath.Base(path) == "."
 }
 
 // checkLinks refuses a destination that is a symbolic link, or that lies behind one that an earlier copy may have left.
 func checkLinks(to string) error {
-	for path := filepath.Clean(to); path != "/" && path != "."; path = filepath.Dir(path) {
+	for path := filepath.Clean(to); path != filepath.Dir(path); path = filepath.Dir(path) {
 		info, err := os.Lstat(path)
 		if err != nil || info.Mode()&fs.ModeSymlink == 0 {
 			continue
 		}
-		if path == filepath.Clean(to) && !namesDirectory(to) || treecopy.IsUnpacked(info.ModTime()) {
+		if path == filepath.Clean(to) && !namesDirectory(to) || mayBeCopied(info) {
 			target, _ := os.Readlink(path)
 			return fmt.Errorf("cannot copy to %s: %s is a link to %q, which an earlier copy may have left; "+
 				"remove the link, or name its target if you mean that", to, path, target)

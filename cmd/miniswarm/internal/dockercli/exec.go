@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/miniswarm/miniswarm/internal/api"
 	"github.com/miniswarm/miniswarm/internal/api/advice"
+	"github.com/miniswarm/miniswarm/internal/base/localpath"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 )
 
@@ -122,7 +124,7 @@ func copyService(dc command.Cli) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		replica := ""
 		for _, arg := range args {
-			name := replicaOf(arg)
+			name := replicaOf(runtime.GOOS, arg)
 			if name != "" && replica != "" {
 				return errors.New("cannot copy from one replica to another; copy to this machine first")
 			}
@@ -135,7 +137,7 @@ func copyService(dc command.Cli) *cobra.Command {
 		if err := r.connect(cmd.Context(), replica); err != nil {
 			return err
 		}
-		if replicaOf(args[0]) != "" && args[1] != "-" && args[1] != "" {
+		if replicaOf(runtime.GOOS, args[0]) != "" && args[1] != "-" && args[1] != "" {
 			return copyOut(cmd, r, args[0], args[1])
 		}
 		return run(cmd, args)
@@ -152,9 +154,9 @@ func newReplicaCLI(dc command.Cli) *replicaCLI {
 }
 
 // replicaOf returns the replica in REPLICA:PATH, or "" for a path on this machine. As with Docker, a path on this
-// machine begins with / or . or has no colon.
-func replicaOf(arg string) string {
-	if strings.HasPrefix(arg, "/") || strings.HasPrefix(arg, ".") {
+// machine begins with / or . or has no colon; on Windows it may also begin with a drive or a backslash.
+func replicaOf(system, arg string) string {
+	if strings.HasPrefix(localpath.ForNode(system, arg), "/") || strings.HasPrefix(arg, ".") {
 		return ""
 	}
 	name, _, found := strings.Cut(arg, ":")

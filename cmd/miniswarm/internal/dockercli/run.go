@@ -1,6 +1,7 @@
 package dockercli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -137,7 +138,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	root.Annotations = nil
 	root.CompletionOptions.DisableDefaultCmd = true
 	opts := flags.NewClientOptions()
-	opts.Hosts = []string{e.Host}
+	opts.Hosts = []string{cmp.Or(e.Host, "unix:///nowhere")} // an empty address would lead to the Docker Engine
 	if err := base.Initialize(opts); err != nil {
 		return nil, daemonclient.HostError(e.Host, err)
 	}
@@ -154,7 +155,7 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 	addTimeouts(noun)
 	addWatchFlags(base, noun, e)
 	passDataOn(base, noun, e)
-	checkHostFirst(base, noun, opts)
+	checkHostFirst(base, noun, opts, e.Host)
 	addExamples(noun)
 	adaptHelp(root, noun)
 	if e.completing {
@@ -167,15 +168,16 @@ func (n Noun) Root(ctx context.Context, e Env, options ...command.CLIOption) (*c
 }
 
 // checkHostFirst makes the subcommands refuse a malformed address. Docker's code would end the process, with no hint.
-func checkHostFirst(dc *command.DockerCli, noun *cobra.Command, opts *flags.ClientOptions) {
+// The check does not connect.
+func checkHostFirst(dc *command.DockerCli, noun *cobra.Command, opts *flags.ClientOptions, host string) {
 	for _, sub := range noun.Commands() {
 		run := sub.RunE
 		if run == nil || sub.Name() == "config" { // "stack config" needs no daemon
 			continue
 		}
 		sub.RunE = func(cmd *cobra.Command, args []string) error {
-			if _, err := command.NewAPIClientFromFlags(opts, dc.ConfigFile()); err != nil { // it does not connect
-				return daemonclient.HostError(opts.Hosts[0], err)
+			if _, err := command.NewAPIClientFromFlags(opts, dc.ConfigFile()); err != nil || host == "" {
+				return daemonclient.HostError(host, err)
 			}
 			return run(cmd, args)
 		}

@@ -57,7 +57,7 @@ func StartInBackground(executable, logPath string, exited func(error)) (int, err
 	}
 	cmd.Env = append(cmd.Env, os.Environ()...)
 	cmd.Stdout, cmd.Stderr = logFile, logFile
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.SysProcAttr = ownSession()
 	if err := cmd.Start(); err != nil {
 		return 0, err
 	}
@@ -103,7 +103,7 @@ func BackgroundPID() int {
 // StopInBackground asks the daemon to stop and waits for its end.
 func StopInBackground(ctx context.Context, pid int) error {
 	// ESRCH means that the daemon has just ended by itself.
-	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
+	if err := terminate(pid); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return fmt.Errorf("send SIGTERM to its process %d: %w\n"+
 			"A container or a security policy can forbid that even for root. "+
 			"Run 'miniswarm stop' where the daemon was started, outside of such limits", pid, err)

@@ -1,0 +1,28 @@
+//go:build linux && !client
+
+package dockercli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
+)
+
+// merge unpacks the entry from of an archive as dir/to, and returns the size of its files.
+func merge(ctx context.Context, dir string, archive io.Reader, from, to string, progress func(int64)) (int64, error) {
+	stats, err := treecopy.Merge(ctx, dir, archive, treecopy.MergeOptions{
+		From: from, To: to, Progress: func(s treecopy.Stats) { progress(s.Bytes) },
+	})
+	if outside, ok := errors.AsType[*treecopy.OutsideError](err); ok {
+		err = fmt.Errorf("the replica sent %q, which leads through a link or out of the copy; "+
+			"unless its files changed meanwhile, do not trust it", outside.Entry)
+	}
+	return stats.Bytes, err
+}
+
+// mayBeCopied reports whether an earlier copy may have made a link.
+func mayBeCopied(link fs.FileInfo) bool { return treecopy.IsUnpacked(link.ModTime()) }
