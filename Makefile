@@ -43,10 +43,12 @@ uninstall: ## removes what `make install` installed; the state stays
 
 ARCHS ?= amd64 arm64
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
-packages: build ## .deb, .rpm, tarball and checksums for ARCHS, in out/packages
+CLIENTS ?= darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
+packages: build ## .deb, .rpm and tarball for ARCHS, archives for CLIENTS, and checksums, in out/packages
 	for arch in $(ARCHS); do GOOS=linux GOARCH=$$arch $(BUILD) -buildvcs=false -o out/$$arch/miniswarm ./cmd/miniswarm || exit; done
+	for c in $(CLIENTS); do GOOS=$${c%/*} GOARCH=$${c#*/} $(BUILD) -buildvcs=false -o out/$$c/miniswarm ./cmd/miniswarm || exit; done
 	rm -rf out/packages
-	go -C packaging run . -version $(VERSION) -time $(SOURCE_DATE_EPOCH) $(foreach a,$(ARCHS),$(a)=../out/$(a)/miniswarm)
+	go -C packaging run . -version $(VERSION) -time $(SOURCE_DATE_EPOCH) $(foreach a,$(ARCHS) $(CLIENTS),$(a)=../out/$(a)/miniswarm)
 
 site: ## the sandbox and the lessons as static files for any web server, in out/site
 	rm -rf out/site
@@ -105,12 +107,13 @@ demo: ## the whole story on three hosts, under three minutes (root; installs wha
 	go build -o bin/miniswarm-demo ./examples/prime/demo
 	bin/miniswarm-demo
 
-lint: ## gofmt, vet, staticcheck, shellcheck, tsc, known vulnerabilities
+lint: ## gofmt, vet (also for macOS and Windows), staticcheck, shellcheck, tsc, known vulnerabilities
 	scripts/setup.sh lint
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then echo "gofmt -w $$unformatted"; exit 1; fi
 	go vet -tags browser ./...
 	go -C packaging vet ./...
 	go -C packaging run ./site -vet
+	scripts/vet-clients.sh darwin/arm64 windows/amd64
 	go tool staticcheck -tags browser ./...
 	shellcheck packaging/*.sh node/testdata/*.sh scripts/*.sh lab/*.sh .ci/run
 	tsc -p ui

@@ -1,5 +1,6 @@
-// Command packaging makes the .deb, the .rpm and the tarball of each architecture, and their checksums. "make packages"
-// runs it. It is a module of its own, so that miniswarm does not depend on nfpm.
+// Command packaging makes the .deb, the .rpm and the tarball of each architecture, the archives of the clients for
+// macOS and Windows, and their checksums. "make packages" runs it. It is a module of its own, so that miniswarm does
+// not depend on nfpm.
 //
 // The same input gives the same bytes: no time, owner, mode or host name comes from the machine.
 package main
@@ -42,7 +43,7 @@ func main() {
 	}
 }
 
-// build writes the packages to a directory. Each of binaries is ARCH=PATH.
+// build writes the packages to a directory. Each of binaries is ARCH=PATH, or SYSTEM/ARCH=PATH for a client.
 func (r release) build(out string, formats, binaries []string) error {
 	if len(binaries) == 0 {
 		return errors.New("no binaries to package: name each as ARCH=PATH, such as amd64=bin/miniswarm")
@@ -52,12 +53,19 @@ func (r release) build(out string, formats, binaries []string) error {
 	}
 	var sums []byte
 	for _, arg := range binaries {
-		arch, binary, _ := strings.Cut(arg, "=")
+		platform, binary, _ := strings.Cut(arg, "=")
+		system, arch, isClient := strings.Cut(platform, "/")
+		formats := formats
+		if isClient {
+			formats = []string{clientFormats[system]}
+		} else {
+			system, arch = "linux", platform
+		}
 		for _, format := range formats {
 			var b bytes.Buffer
-			name, err := r.write(&b, format, arch, binary)
+			name, err := r.write(&b, format, system, arch, binary)
 			if err != nil {
-				return fmt.Errorf("cannot make the %s package for %s: %w", format, arch, err)
+				return fmt.Errorf("cannot make the %s package for %s: %w", format, platform, err)
 			}
 			if err := os.WriteFile(filepath.Join(out, name), b.Bytes(), 0o644); err != nil {
 				return err
@@ -70,12 +78,15 @@ func (r release) build(out string, formats, binaries []string) error {
 }
 
 // write writes one package and returns its file name.
-func (r release) write(w io.Writer, format, arch, binary string) (string, error) {
+func (r release) write(w io.Writer, format, system, arch, binary string) (string, error) {
 	dir, err := os.MkdirTemp("", "miniswarm-package-")
 	if err != nil {
 		return "", err
 	}
 	defer os.RemoveAll(dir)
+	if system != "linux" {
+		return r.writeClient(w, dir, format, system, arch, binary)
+	}
 	prefix := "/usr"
 	if format == "tar.gz" {
 		prefix = "/usr/local"
@@ -93,7 +104,7 @@ func (r release) write(w io.Writer, format, arch, binary string) (string, error)
 	}
 	switch format {
 	case "tar.gz":
-		return r.writeTarball(w, arch, files)
+		return r.writeTarball(w, system, arch, files)
 	case "deb", "rpm":
 		return r.writePackage(w, format, arch, files)
 	}

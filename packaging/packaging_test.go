@@ -1,6 +1,8 @@
 package main
 
 import (
+	"archive/zip"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,9 +40,11 @@ func TestPackagesAreReproducible(t *testing.T) {
 		if err := os.Chtimes(r.native, time.Now(), time.Now()); err != nil {
 			t.Fatal(err)
 		}
-		if err := r.build(dir, []string{"deb", "rpm", "tar.gz"}, []string{"arm64=" + r.native}); err != nil {
+		binaries := []string{"arm64=" + r.native, "darwin/arm64=" + r.native, "windows/amd64=" + r.native}
+		if err := r.build(dir, []string{"deb", "rpm", "tar.gz"}, binaries); err != nil {
 			t.Fatal(err)
 		}
+		checkWindowsClient(t, filepath.Join(dir, "miniswarm_1.0.0_windows_amd64.zip"))
 		sums, err := os.ReadFile(filepath.Join(dir, "SHA256SUMS"))
 		if err != nil {
 			t.Fatal(err)
@@ -49,8 +53,24 @@ func TestPackagesAreReproducible(t *testing.T) {
 	}
 	first := build(t, 0o002)
 	synctest.Test(t, func(t *testing.T) { // its clock shows the year 2000
-		if second := build(t, 0o077); first != second || strings.Count(first, "\n") != 3 {
+		if second := build(t, 0o077); first != second || strings.Count(first, "\n") != 5 {
 			t.Errorf("first:\n%ssecond:\n%s", first, second)
 		}
 	})
+}
+
+func checkWindowsClient(t *testing.T, path string) {
+	archive, err := zip.OpenReader(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archive.Close()
+	for name, part := range map[string]string{
+		"miniswarm.exe": "#!/bin/sh", "LICENSE": "Apache", "THIRD-PARTY-NOTICES": "github.com/Microsoft/go-winio",
+	} {
+		text, err := fs.ReadFile(archive, "miniswarm_1.0.0_windows_amd64/"+name)
+		if !strings.Contains(string(text), part) {
+			t.Errorf("%s lacks %q: %v", name, part, err)
+		}
+	}
 }

@@ -9,9 +9,9 @@ import (
 	"os"
 )
 
-// writeTarball writes an archive to unpack in /usr/local. It has no entries for directories, whose modes must stay.
-func (r release) writeTarball(w io.Writer, arch string, files []file) (string, error) {
-	name := fmt.Sprintf("miniswarm_%s_linux_%s", r.version, arch)
+// writeTarball writes an archive. It has no entries for directories, whose modes in /usr/local must stay.
+func (r release) writeTarball(w io.Writer, system, arch string, files []file) (string, error) {
+	name := fmt.Sprintf("miniswarm_%s_%s_%s", r.version, system, arch)
 	z := gzip.NewWriter(w)
 	archive := tar.NewWriter(z)
 	for _, f := range files {
