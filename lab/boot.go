@@ -28,7 +28,7 @@ func (l *Lab) boot(ctx context.Context, h hostRecord) (_ hostRecord, err error) 
 		return h, advisedError{fmt.Errorf("host %s did not boot: %w; "+
 			"`miniswarm lab up %s` replaces the lab with a new, empty one", h.Name, err, flagsOf(l.dir))}
 	}
-	if err := errors.Join(l.writeHostFiles(h), l.makeDisk(ctx, h)); err != nil {
+	if err := errors.Join(l.writeHostFiles(h), l.prepareDisk(ctx, h)); err != nil {
 		return h, fmt.Errorf("host %s did not boot: %w", h.Name, err)
 	}
 	if err := l.fabric().unplug(ctx, h.Name); err != nil { // a cable that a killed run left

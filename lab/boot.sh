@@ -34,8 +34,15 @@ rmdir /run/sys
 # An /etc of its own over the machine's, kept on the host's disk: hosts, resolv.conf, machine-id, docker/.
 mount -t overlay -o "lowerdir=/etc,upperdir=$dir/etc/upper,workdir=$dir/etc/work" overlay /etc
 
-# Where the daemon's state has a disk of its own, it is one that the rest of the machine does not see.
-if [ -e "$dir/miniswarm.img" ]; then mount -o loop "$dir/miniswarm.img" "$dir/miniswarm"; fi
+# A disk of the host's own is one that the rest of the machine does not see. Its journal is committed when a program
+# syncs, and not every five seconds, so that what a power cut loses does not depend on the moment.
+if [ -e "$dir/miniswarm.img" ]; then
+	mkdir -p "$dir/disk"
+	mount -o loop,commit=600 "$dir/miniswarm.img" "$dir/disk"
+	for sub in miniswarm docker; do
+		if [ -d "$dir/disk/$sub" ]; then mount --bind "$dir/disk/$sub" "$dir/$sub"; fi
+	done
+fi
 
 ln -s "$dir/miniswarm.sock" /run/miniswarm.sock
 ulimit -n 1048576 2>/dev/null || true

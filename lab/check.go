@@ -25,6 +25,7 @@ var tools = []struct{ name, pkg string }{
 	{"setsid", "util-linux"},
 	{"mount", "mount"},
 	{"mkfs.ext4", "e2fsprogs"},
+	{"losetup", "mount"},
 }
 
 // Check reports what keeps a lab from running on this machine, all of it at once, and what to do about it.

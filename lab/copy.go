@@ -14,6 +14,9 @@ import (
 // Everything else is a copy: the engine with its containers, and the daemon's state. A running host is frozen for the
 // second or two that this takes. Copy returns the name of the clone.
 func (l *Lab) Copy(ctx context.Context, host string) (string, error) {
+	if l.opts.EngineOnDisk { // the engine's files name their directory, and cannot be edited inside the image
+		return "", fmt.Errorf("cannot copy host %s: the lab was made with --engine-on-disk; use one without it", host)
+	}
 	name := ""
 	if err := l.locked(ctx, host, func() error {
 		h, err := l.host(host)

@@ -7,6 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
+
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
 const (
@@ -22,11 +25,25 @@ const (
 	diskFull, diskHangs = "disk full", "disk hangs"
 )
 
-// makeDisk makes the file system of a host's state directory once; boot.sh mounts it.
-func (l *Lab) makeDisk(ctx context.Context, h hostRecord) error {
-	path := l.path(h.Name, diskFile)
-	if _, err := os.Lstat(path); err == nil || l.opts.DiskMiB == 0 {
+// prepareDisk makes a host's own file system once; boot.sh mounts it, and binds its directories to the host's.
+func (l *Lab) prepareDisk(ctx context.Context, h hostRecord) error {
+	if l.opts.DiskMiB == 0 {
 		return nil
+	}
+	path := l.path(h.Name, diskFile)
+	if _, err := os.Lstat(path); err == nil {
+		return awaitUnmounted(ctx, path)
+	}
+	content := path + ".content"
+	defer os.RemoveAll(content)
+	dirs := []string{stateDir}
+	if l.opts.EngineOnDisk {
+		dirs = append(dirs, "docker")
+	}
+	for _, dir := range dirs {
+		if err := os.MkdirAll(filepath.Join(content, dir), 0o755); err != nil {
+			return err
+		}
 	}
 	f, err := os.Create(path + ".new")
 	if err != nil {
@@ -37,12 +54,34 @@ func (l *Lab) makeDisk(ctx context.Context, h hostRecord) error {
 		return err
 	}
 	// No blocks are reserved for root: the daemon is root.
-	if _, err := run(ctx, "", "mkfs.ext4", "-q", "-F", "-m", "0", path+".new"); err != nil {
+	if _, err := run(ctx, "", "mkfs.ext4", "-q", "-F", "-m", "0", "-d", content, path+".new"); err != nil {
 		return withStep(fmt.Errorf("cannot format its disk of %d MiB: %w", l.opts.DiskMiB, err),
 			fmt.Sprintf("Check that %s has that much free space for each host, or use a smaller --disk.",
 				filepath.Dir(l.dir)))
 	}
 	return os.Rename(path+".new", path)
+}
+
+// awaitUnmounted waits until no loop device has an image. mount(8) would use that device again, and find the file
+// system that the last power cut has shut down.
+func awaitUnmounted(ctx context.Context, image string) error {
+	return until(ctx, 10*time.Millisecond, func() (bool, error) {
+		devices, err := run(ctx, "", "losetup", "--associated", image)
+		return devices == "", err
+	}, func() error { return fmt.Errorf("a process still has files open on its disk %s", image) })
+}
+
+// loseUnsynced makes a host's own disk lose what was not synced, and fail until it is mounted again. The processes of
+// the host must not have ended: the unmount would sync.
+func (l *Lab) loseUnsynced(h hostRecord) error {
+	if l.opts.DiskMiB == 0 || !h.Init.alive() {
+		return nil
+	}
+	// They would act on the disk's errors, which nobody sees in a power cut.
+	if err := errors.Join(signalProcess(h.Daemon, sigStop), signalProcess(h.Engine, sigStop)); err != nil {
+		return err
+	}
+	return shutDownDisk(innerPath(h, l.path(h.Name, stateDir)), l.path(h.Name, diskFile))
 }
 
 // FillDisk fills the file system of the daemon's state directory. The lab needs Options.DiskMiB for it. FreeDisk ends
@@ -64,6 +103,9 @@ func (l *Lab) FreeDisk(ctx context.Context, host string) error {
 		} else if err != nil {
 			return withStep(fmt.Errorf("cannot free the space on the disk of %s: %w", host, err),
 				l.restartStep(host)+" That mounts its disk again; then repeat this command.")
+		}
+		if err := safefile.SyncDir(innerPath(h, l.path(host, stateDir))); err != nil { // or Fail would undo it
+			return err
 		}
 		return l.updateHost(ctx, host, func(h *hostRecord) {
 			h.Faults = slices.DeleteFunc(h.Faults, func(f string) bool { return f == diskFull })

@@ -23,7 +23,7 @@
 //     [Lab.PauseDaemon] and [Lab.PauseEngine] stop it with SIGSTOP. [Lab.Pause] freezes the whole host, [Lab.Starve]
 //     limits its processor time. [Lab.Resume] ends them.
 //   - Disk, where the daemon's state has its own file system (Options.DiskMiB): [Lab.FillDisk] until [Lab.FreeDisk],
-//     and [Lab.HangDisk] until [Lab.Resume].
+//     and [Lab.HangDisk] until [Lab.Resume]. In [Lab.Fail], it loses what was not synced.
 //   - [Lab.Move] changes a host's address, [Lab.Copy] clones a host, [Lab.SetClock] changes the date that a daemon
 //     sees.
 //

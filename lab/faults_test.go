@@ -204,9 +204,11 @@ func TestFaults(t *testing.T) {
 		if got := faults("vm3"); len(got) != 0 {
 			t.Errorf("faults of vm3 at the end: %v", got)
 		}
+		output(t, l, "vm3", "sh", "-c", "echo lost >"+dir+"/unsynced")
 		must(l.Fail(ctx, "vm3"))
 		must(l.Start(ctx, "vm3"))
-		output(t, l, "vm3", "test", "-s", dir+"/x")
+		output(t, l, "vm3", "test", "-s", dir+"/x", "-a", "!", "-s", dir+"/unsynced")
+		must(write())
 	})
 
 	// As a lab is that somebody has had enough of.

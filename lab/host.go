@@ -130,8 +130,9 @@ func (l *Lab) startHost(ctx context.Context, host string) error {
 	})
 }
 
-// Fail cuts the host's power: all its processes end at once, and its peers do not even see connections close. The disk
-// keeps what was written. Fail does nothing to a host that is off.
+// Fail cuts the host's power: all its processes end at once, and its peers do not even see connections close. A disk of
+// its own (Options.DiskMiB) loses what was not synced; other files keep all that was written. Fail does nothing to a
+// host that is off.
 func (l *Lab) Fail(ctx context.Context, host string) error {
 	return l.locked(ctx, host, func() error {
 		h, err := l.host(host)
@@ -142,7 +143,9 @@ func (l *Lab) Fail(ctx context.Context, host string) error {
 		if err := l.fabric().unplug(ctx, host); err != nil {
 			return withStep(fmt.Errorf("host %s was not turned off: %w", host, err), "Repeat the command.")
 		}
-		if err := errors.Join(endFaults(ctx, l.dir, h, 0), h.Init.kill(ctx)); err != nil {
+		thawed := endFaults(ctx, l.dir, h, 0)
+		kept := l.loseUnsynced(h)
+		if err := errors.Join(thawed, h.Init.kill(ctx)); err != nil {
 			return withStep(fmt.Errorf("host %s is disconnected, but may still be running: %w", host, err),
 				"Repeat the command.")
 		}
@@ -154,6 +157,9 @@ func (l *Lab) Fail(ctx context.Context, host string) error {
 			h.Faults = slices.DeleteFunc(h.Faults, endsWithResume)
 		}); err != nil {
 			return notRecorded("host "+host+" is off", err)
+		}
+		if kept != nil {
+			return fmt.Errorf("host %s is off, but its disk has kept what was not synced: %w", host, kept)
 		}
 		return nil
 	})

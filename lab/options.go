@@ -40,8 +40,11 @@ type Options struct {
 	Cluster bool
 
 	// DiskMiB gives the state directory of every daemon a file system of its own of that many MiB, at least 160: one
-	// that can be filled and made to hang (FillDisk, HangDisk). 0 keeps it on the file system of StateDir.
+	// that can be filled and made to hang (FillDisk, HangDisk), and that loses what was not synced in Fail. 0 keeps it
+	// on the file system of StateDir.
 	DiskMiB int
+	// EngineOnDisk puts the engine's images, containers and volumes on that file system too.
+	EngineOnDisk bool
 
 	// CPUs is the capacity of each host, such as 0.5: its containers together get that many processors, and its node
 	// reports them. With 0, each host has all of the machine's.
@@ -87,6 +90,9 @@ func (o Options) complete() (Options, error) {
 	}
 	if o.DiskMiB != 0 && o.DiskMiB < minDiskMiB {
 		return o, fmt.Errorf("a disk of %d MiB is too small: use at least %d MiB", o.DiskMiB, minDiskMiB)
+	}
+	if o.EngineOnDisk && o.DiskMiB == 0 {
+		return o, fmt.Errorf("lab %s: the hosts have no disk for the engine; give its size with --disk", o.Name)
 	}
 	if most := runtime.NumCPU(); o.CPUs != 0 && !(o.CPUs >= minCPUs && o.CPUs <= float64(most)) {
 		return o, fmt.Errorf("a host cannot have %v CPUs on this machine: use %v to %d", o.CPUs, minCPUs, most)

@@ -23,6 +23,7 @@ func signalProcess(process, syscall.Signal) error { return errors.ErrUnsupported
 func tryLock(*os.File) (bool, error)              { return false, errors.ErrUnsupported }
 func hideLower(string) error                      { return errors.ErrUnsupported }
 func fillFile(string) error                       { return errors.ErrUnsupported }
+func shutDownDisk(string, string) error           { return errors.ErrUnsupported }
 func holdWrites(string, bool) error               { return errors.ErrUnsupported }
 
 func shiftClock(context.Context, process, time.Duration, bool) error { return errors.ErrUnsupported }

@@ -92,8 +92,9 @@ func labUp(e *env) *cli.Command {
 			&cli.IntFlag{
 				Name: "disk",
 				Usage: "Size in MiB (160 or more) of a separate disk for each daemon's data; " +
-					"'lab fill' and 'lab hang' need it",
+					"'lab fill' and 'lab hang' need it, and in 'lab fail' it loses what was not synced",
 			},
+			&cli.BoolFlag{Name: "engine-on-disk", Usage: "Keep images, containers and volumes on that disk too"},
 			&cli.StringSliceFlag{
 				Name: "engine",
 				Usage: "Docker Engine to run: a directory with dockerd, or a version such as 28.5 (first run " +
@@ -127,6 +128,7 @@ func labUp(e *env) *cli.Command {
 				Cluster:         !c.Bool("no-cluster"),
 				CPUs:            c.Float64("cpus"),
 				DiskMiB:         c.Int("disk"),
+				EngineOnDisk:    c.Bool("engine-on-disk"),
 				Engine:          engine,
 				HostEngines:     hostEngines,
 			}, e.stderr)
