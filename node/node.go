@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"github.com/miniswarm/miniswarm/cluster/protocol"
 	"github.com/miniswarm/miniswarm/internal/api/apierror"
 	"github.com/miniswarm/miniswarm/internal/base/logthrottle"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/manager/engineapi"
 	"github.com/miniswarm/miniswarm/manager/identity"
 	"github.com/miniswarm/miniswarm/node/internal/datakeys"
@@ -122,7 +122,7 @@ func New(cfg Config) (*Node, error) {
 			return nil, fmt.Errorf("--manager-addr (MINISWARM_MANAGER_ADDR in /etc/default/miniswarm): %w", err)
 		}
 	}
-	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {
+	if err := safefile.MkdirAll(cfg.StateDir, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot create the state directory: %w; "+
 			"run as root, or choose another one with --state-dir (MINISWARM_STATE_DIR in /etc/default/miniswarm)", err)
 	}

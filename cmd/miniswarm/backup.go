@@ -26,6 +26,7 @@ import (
 	"github.com/miniswarm/miniswarm/internal/api/advice"
 	"github.com/miniswarm/miniswarm/internal/api/daemonclient"
 	"github.com/miniswarm/miniswarm/internal/base/plural"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/manager/backup"
 )
 
@@ -215,7 +216,7 @@ func backupToFile(
 	if m, _, err = backup.Read(f, secret); err != nil {
 		return nil, size, unverifiedBackup(err)
 	}
-	if err := os.Rename(partial, name); err != nil {
+	if err := safefile.Rename(partial, name); err != nil {
 		if errors.Is(err, fs.ErrPermission) {
 			err = advice.Add(err, "%s may be immutable or belong to another user. Name a file that does not exist yet.",
 				name)

@@ -370,7 +370,7 @@ type fileSystem interface {
 type osFileSystem struct{}
 
 func (osFileSystem) mkdir(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := safefile.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	return os.Chmod(dir, 0o700)

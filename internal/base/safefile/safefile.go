@@ -7,12 +7,17 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"runtime"
+	"syscall"
 )
 
-// Write replaces a file, and syncs the content first. After a power failure the file is whole, but may be the old one
-// unless [SyncDir] has followed.
+// Write replaces a file. Content and name are on disk when it returns.
 func Write(path string, content []byte, perm fs.FileMode) error {
-	return replace(path, content, perm, true)
+	if err := replace(path, content, perm, true); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
 }
 
 // WriteUnsynced is Write without the wait for the disk. The file outlasts a crash of the process, but not of the
@@ -33,6 +38,32 @@ func replace(path string, content []byte, perm fs.FileMode, sync bool) error {
 		return err
 	}
 	return os.Rename(f.Name(), path)
+}
+
+// Rename gives a synced file its final name, durably. It is for places that users choose, and so accepts a directory
+// that cannot be synced: one that is write-only, or on some network file systems, or on Windows.
+func Rename(from, to string) error {
+	if err := os.Rename(from, to); err != nil || runtime.GOOS == "windows" {
+		return err
+	}
+	err := SyncDir(filepath.Dir(to))
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
+		return nil
+	}
+	return err
+}
+
+// MkdirAll is [os.MkdirAll] whose new directories are on disk when it returns.
+func MkdirAll(dir string, perm fs.FileMode) error {
+	dir = filepath.Clean(dir)
+	parent := filepath.Dir(dir)
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
+		return os.MkdirAll(dir, perm)
+	}
+	if err := cmp.Or(MkdirAll(parent, perm), os.MkdirAll(dir, perm)); err != nil {
+		return err
+	}
+	return SyncDir(parent)
 }
 
 // SyncDir makes created, renamed and removed names in a directory durable.

@@ -70,3 +70,15 @@ func TestSyncDirReportsAMissingDirectory(t *testing.T) {
 		t.Errorf("the error is %v, want ErrNotExist", err)
 	}
 }
+
+func TestMkdirAll(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "a", "b")
+	must(t, MkdirAll(dir+"/", 0o700))
+	must(t, MkdirAll(dir, 0o700))
+	must(t, Write(filepath.Join(dir, "file"), nil, 0o600))
+	for _, name := range []string{"file", "file/below"} {
+		if MkdirAll(filepath.Join(dir, name), 0o700) == nil {
+			t.Errorf("%s counts as a directory", name)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 )
 
 // Volumes is the part of the engine that makes volumes; docker.CopyEngine implements it.
@@ -73,7 +74,7 @@ func (s *Store) createFolder(ctx context.Context, name, folder string, adapt Ada
 	if !cerrdefs.IsNotFound(err) {
 		return err
 	}
-	if err := os.MkdirAll(folder, 0o755); err != nil {
+	if err := safefile.MkdirAll(folder, 0o755); err != nil {
 		return err
 	}
 	return adaptFolder(folder, adapt)

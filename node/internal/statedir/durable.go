@@ -11,12 +11,7 @@ import (
 )
 
 // WriteFile replaces a file through a temporary one. Content and name are on disk when it returns.
-func WriteFile(path string, content []byte) error {
-	if err := safefile.Write(path, content, 0o600); err != nil {
-		return err // it names the operation and the file
-	}
-	return SyncParent(path)
-}
+func WriteFile(path string, content []byte) error { return safefile.Write(path, content, 0o600) }
 
 // RemoveFile removes a file, which may be missing. The removal is on disk when it returns.
 func RemoveFile(path string) error {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/miniswarm/miniswarm/cluster"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/raftstore/internal/codec"
 )
 
@@ -50,7 +50,7 @@ func Exists(path string) bool { return wal.Exist(walDir(path)) }
 // Create makes an empty directory at path.
 func Create(path string, id Identity, sealer *Sealer, log *slog.Logger) (*Dir, error) {
 	id.Format = format
-	if err := os.MkdirAll(snapDir(path), 0o700); err != nil {
+	if err := safefile.MkdirAll(snapDir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("create store: %w", err)
 	}
 	meta, _ := json.Marshal(id) // strings and numbers cannot fail

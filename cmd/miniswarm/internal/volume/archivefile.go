@@ -67,10 +67,9 @@ func (f *archiveFile) commit() error {
 	if _, err := os.Lstat(f.name); err == nil && !f.replace { // it was made during the export
 		return fileExists(f.name)
 	}
-	if err := os.Rename(f.partial, f.name); err != nil {
+	if err := safefile.Rename(f.partial, f.name); err != nil {
 		return fmt.Errorf("cannot write %s: %w", f.name, err)
 	}
-	_ = safefile.SyncDir(filepath.Dir(f.name)) // not every file system can, and the directory may be write-only
 	return nil
 }
 
