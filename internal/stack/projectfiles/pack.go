@@ -22,6 +22,8 @@ import (
 const (
 	MaxBytes   = 100 << 20
 	MaxEntries = 20_000
+	// MaxDepth is well below what nodes unpack.
+	MaxDepth = 200
 )
 
 // Root is the name that the source has in its archive.
@@ -29,6 +31,8 @@ const Root = "content"
 
 // ErrTooLarge means that a source is beyond [MaxBytes] or [MaxEntries].
 var ErrTooLarge = fmt.Errorf("it has more than %d MiB or %d files", MaxBytes>>20, MaxEntries)
+
+var errTooDeep = fmt.Errorf("its folders are nested more than %d deep", MaxDepth)
 
 // Kind says what a source is on the user's machine.
 type Kind int
@@ -144,6 +148,9 @@ func walk(system, source string, covered []string, visit func(h *tar.Header, con
 		}
 		if entries, bytes = entries+1, bytes+h.Size; entries > MaxEntries || bytes > MaxBytes {
 			return ErrTooLarge
+		}
+		if strings.Count(h.Name, "/") > MaxDepth {
+			return errTooDeep
 		}
 		switch h.Typeflag {
 		case tar.TypeDir:

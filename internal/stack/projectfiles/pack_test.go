@@ -50,7 +50,9 @@ func TestPackDependsOnlyOnContent(t *testing.T) {
 func TestInspect(t *testing.T) {
 	dir := t.TempDir()
 	small, large := filepath.Join(dir, "small"), filepath.Join(dir, "large")
+	deep := t.TempDir()
 	if err := errors.Join(
+		os.MkdirAll(deep+strings.Repeat("/d", MaxDepth+1), 0o700),
 		os.WriteFile(small, []byte("abc"), 0o600), os.WriteFile(large, nil, 0o600), os.Truncate(large, MaxBytes+1),
 	); err != nil {
 		t.Fatal(err)
@@ -58,6 +60,7 @@ func TestInspect(t *testing.T) {
 	for source, want := range map[string]Local{
 		small: {Kind: File, Bytes: 3}, large: {Kind: File, Err: ErrTooLarge}, dir: {Kind: Folder, Err: ErrTooLarge},
 		t.TempDir(): {Kind: EmptyFolder}, small + "/below": {}, dir + "/none": {}, os.DevNull: {Kind: Other},
+		deep: {Kind: Folder, Err: errTooDeep}, deep + "/d": {Kind: Folder, Placeholders: true},
 	} {
 		if got := Inspect(source, true); got != want {
 			t.Errorf("%s: got %+v, want %+v", source, got, want)
