@@ -53,7 +53,13 @@ type decision struct {
 // next decides about a transfer.
 func next(snap *cluster.Snapshot, g group, a attempt, now time.Time) decision {
 	if why := failure(snap, g, a, now); why != "" {
-		return decision{changes: abandon(g, why, now)}
+		away := cmp.Or(absence(snap, g.From), absence(snap, g.To)) != ""
+		return decision{changes: g.change(func(v *cluster.Volume) {
+			abandonVolume(v, why, now)
+			if spare := spareOn(v, g.To); away && g.Kind == cluster.TransferCopy && spare != nil {
+				spare.Tried = cmp.Or(spare.Taken, v.CreatedAt) // a renewal that was due is due again
+			}
+		})}
 	}
 	switch {
 	case g.Step == cluster.StepWait:

@@ -58,7 +58,9 @@ func (c *Carrier) preflights(ctx context.Context, dry bool) func(*cluster.Snapsh
 			r, asked := replies[place{node, volume}]
 			if !asked {
 				if r.info, r.err = c.cfg.Nodes.Inspect(ctx, node, volume); r.err != nil {
-					r.err = apierror.Unavailable("cannot measure volume %s on %s: %v", volume, nodename.In(snap, node), r.err)
+					name := nodename.In(snap, node)
+					r.err = apierror.Unavailable("cannot measure volume %s on %s: %s; try again when 'miniswarm node ls' "+
+						"shows it as Ready", volume, name, strings.ReplaceAll(r.err.Error(), "node "+node, "node "+name))
 				}
 				replies[place{node, volume}] = r
 			}
@@ -189,7 +191,7 @@ func (p *preflight) copyAdvice(volume string) string {
 // reachable refuses a node that cannot be asked about volumes.
 func (p *preflight) reachable(node string) error {
 	if why := absence(p.snap, node); why != "" {
-		return apierror.Conflict("%s", why)
+		return apierror.Conflict("%s; bring the node back, or choose another one", why)
 	}
 	if !p.snap.Node(node).ReportsVolumes() {
 		return apierror.Conflict("miniswarm on %s is too old to carry volumes; upgrade it first", p.name(node))
@@ -199,15 +201,15 @@ func (p *preflight) reachable(node string) error {
 
 // reachableSource is reachable with the way out.
 func (p *preflight) reachableSource(volume, node string) error {
-	err := p.reachable(node)
-	if absence(p.snap, node) == "" {
-		return err
+	why := absence(p.snap, node)
+	if why == "" {
+		return p.reachable(node)
 	}
 	if advice := p.copyAdvice(volume); advice != "" {
-		return apierror.Conflict("cannot read volume %s: %v; wait for the node, or %s", volume, err, advice)
+		return apierror.Conflict("cannot read volume %s: %s; wait for the node, or %s", volume, why, advice)
 	}
-	return apierror.Conflict("cannot read volume %s: %v, and there is no spare copy; bring the node back, "+
-		"or use 'miniswarm volume import' with an export", volume, err)
+	return apierror.Conflict("cannot read volume %s: %s, and there is no spare copy; bring the node back, "+
+		"or use 'miniswarm volume import' with an export", volume, why)
 }
 
 // usable refuses a node that takes no tasks.

@@ -242,6 +242,41 @@ func TestScheduledCopies(t *testing.T) {
 	})
 }
 
+func TestAMissedCopyIsMadeUpFor(t *testing.T) {
+	for _, node := range []string{"a", "c"} {
+		for when, early := range map[string]time.Duration{"before": time.Minute, "at": time.Millisecond} {
+			t.Run(node+" dies "+when+" the time", func(t *testing.T) {
+				inWorld(t, []string{"data", "wal"}, func(w *world) {
+					entry := func() cluster.SpareCopy { return w.Snapshot().Volume("wal").Copies[0] }
+					w.succeed(w.copy(request{Node: "c", Schedule: new("@hourly")}))
+					at := nextRenewal(entry())
+					time.Sleep(time.Until(at) - early)
+					w.do(func() { w.kill(node) })
+					time.Sleep(3 * time.Minute)
+					version := w.Snapshot().Volume("wal").Version
+					if time.Sleep(time.Minute); entry().Error != node+" is down" ||
+						w.Snapshot().Volume("wal").Version != version {
+						t.Errorf("want the failure, stored once: %+v", entry())
+					}
+					w.do(w.revive)
+					if time.Sleep(time.Minute); entry().Error != "" || entry().Taken.Before(at) {
+						t.Errorf("after the return: %+v", entry())
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestADeadTargetIsNamedWithTheNextStep(t *testing.T) {
+	inWorld(t, []string{"data"}, func(w *world) {
+		w.do(func() { w.kill("b") })
+		w.expectRefusal("try again when 'miniswarm node ls' shows it as Ready")(w.move(request{Node: "b"}))
+		time.Sleep(time.Minute)
+		w.expectRefusal("b is down; bring the node back")(w.move(request{Node: "b"}))
+	})
+}
+
 func TestRestore(t *testing.T) {
 	for _, source := range []string{"down", "removed", "alive"} {
 		t.Run(source, func(t *testing.T) {

@@ -47,8 +47,16 @@ func renewal(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) []cluster.C
 					g.volumes = append(g.volumes, snap.Volume(name))
 				}
 			}
-			if !slices.ContainsFunc(g.volumes, func(v *cluster.Volume) bool { return v.Transfer != nil }) {
+			if slices.ContainsFunc(g.volumes, func(v *cluster.Volume) bool { return v.Transfer != nil }) {
+				continue
+			}
+			// While a node is away, the renewal stays due. It begins when the node is back.
+			switch away := cmp.Or(absence(snap, c.From), absence(snap, c.Node)); away {
+			case "":
 				return renew(snap, g, c, ids.Next(), now)
+			case c.Error:
+			default:
+				return g.change(func(v *cluster.Volume) { spareOn(v, c.Node).Error = away })
 			}
 		}
 	}
@@ -56,7 +64,7 @@ func renewal(snap *cluster.Snapshot, now time.Time, ids cluster.IDs) []cluster.C
 }
 
 func renew(snap *cluster.Snapshot, g group, c cluster.SpareCopy, id string, now time.Time) []cluster.Change {
-	why := cmp.Or(absence(snap, c.From), absence(snap, c.Node))
+	why := ""
 	for _, v := range g.volumes {
 		if v.OutdatedOn(c.From) {
 			why = "the data on " + nodename.In(snap, c.From) + " is outdated"
