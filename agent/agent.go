@@ -210,10 +210,11 @@ func New(cfg Config) (*Agent, error) {
 	a.describer = newDescriber(cfg.Engine, cfg.Hostname, cfg.TLSInfo, a.log, a.Redescribe)
 	a.describer.hostRanges = cfg.HostRanges
 	a.describer.cpuLimit = cfg.CPULimit
+	a.inventory = volumereport.NewTracker(cfg.VolumeList, a.Redescribe)
 	if cfg.VolumeCopies != nil {
 		a.copies = volumehost.New(docker.CopyEngine{Adapter: cfg.VolumeCopies}, cfg.StateDir, a.log)
+		a.copies.Filled = a.inventory.Filled
 	}
-	a.inventory = volumereport.NewTracker(cfg.VolumeList, a.Redescribe)
 	a.watcher = docker.NewWatcher(cfg.Engine, cfg.NodeID, a.log)
 	a.presence = docker.NewPresence(cfg.Engine, cfg.Ping, a.engineChanged)
 	a.watcher.Opened, a.watcher.Broken = triggers.Verify.Send, a.presence.Lose

@@ -13,7 +13,7 @@ import (
 type NodeVolume struct {
 	Name string
 	// Size is in bytes, [UnknownSize] if it was not measured yet. It is rough, so that a volume that grows causes few
-	// writes to the log.
+	// writes to the log. From feature level 3 on, 0 says that it has no file, and that no container may write one.
 	Size int64
 }
 

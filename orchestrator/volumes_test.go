@@ -22,7 +22,7 @@ func (s *sim) reportVolumes(n *cluster.Node) []cluster.Change {
 	for t := range s.state.Snapshot().TasksOfNode(n.ID) {
 		if t.Live() && !cluster.Before(t.Status.State, swarm.TaskStateReady) {
 			for _, name := range volumeplace.Names(t, n) {
-				d = withVolume(d, cluster.NodeVolume{Name: name})
+				d = withVolume(d, cluster.NodeVolume{Name: name, Size: cluster.UnknownSize})
 			}
 		}
 	}

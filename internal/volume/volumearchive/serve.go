@@ -1,6 +1,7 @@
 package volumearchive
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -143,7 +144,7 @@ func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := j.planExport(snap, info, from.spare); err != nil {
+	if err := j.planExport(snap, info, from.spare, cmp.Or(e.MaxPause, volumecopy.DefaultMaxPause)); err != nil {
 		return err
 	}
 	return j.run(w, r, func(link *volumecopy.Link) (volumecopy.Result, error) {
@@ -152,7 +153,7 @@ func Export(l Leader, w http.ResponseWriter, r *http.Request) (err error) {
 	})
 }
 
-func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, spare bool) error {
+func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, spare bool, pause time.Duration) error {
 	switch {
 	case spare && info.Copy == nil:
 		return j.refuse("the node has no whole spare copy; 'miniswarm volume ls' shows where copies are")
@@ -175,9 +176,16 @@ func (j *job) planExport(snap *cluster.Snapshot, info volumecopy.Info, spare boo
 			j.plan.Pauses = append(j.plan.Pauses, u.Name)
 		}
 	}
-	if len(j.plan.Pauses) > 0 && info.Bytes > info.Free {
-		return j.refuse("it is in use, so the node makes a copy of %s first, but it has only %s free; "+
-			"free some space there, or scale its services to 0", bytesize.Text(info.Bytes), bytesize.Text(info.Free))
+	const bytesPerSecond = 200 << 20 // beyond this, the pause would be in vain
+	switch {
+	case len(j.plan.Pauses) == 0 || info.Bytes+volumecopy.Headroom <= info.Free:
+	case float64(info.Data) > pause.Seconds()*bytesPerSecond:
+		return j.refuse("it is in use, the node has no room for a copy of %s (%s free), and a pause of %s is too short "+
+			"to send it; free some space there, raise --max-pause, or scale its services to 0",
+			bytesize.Text(info.Bytes), bytesize.Text(info.Free), pause)
+	default:
+		j.warn("%s has no room for a copy, so the volume's containers pause for the whole export, at most for %s.",
+			j.plan.Node, pause)
 	}
 	return nil
 }

@@ -5,6 +5,9 @@ import (
 	"fmt"
 )
 
+// Headroom stays free on a disk that takes a copy. Containers and perhaps the cluster's log need it.
+const Headroom = 16 << 20
+
 // Code is the cause of a [Refusal].
 type Code string
 

@@ -106,6 +106,7 @@ func (c *conversation) activate() error {
 		return err
 	}
 	err = c.swapIn(ctx, s, r.Labels)
+	c.Filled(v.name)
 	if failed := c.settle(ctx, c.place); failed != nil {
 		return fmt.Errorf("the activation may have happened: %v", failed) // no refusal, so that it is asked again
 	}
@@ -181,7 +182,8 @@ func (h *Host) settle(ctx context.Context, p place) error {
 	}
 	if now != a.Inode {
 		if v.exists {
-			if err := safefile.SyncDir(filepath.Dir(v.dir)); err != nil {
+			own := filepath.Dir(v.dir) // the engine has made it, and does not sync
+			if err := errors.Join(safefile.SyncDir(own), safefile.SyncDir(filepath.Dir(own))); err != nil {
 				return err
 			}
 			if err := p.inherit(v.dir, a.Origin); err != nil {

@@ -62,8 +62,8 @@ func (c *conversation) exportInUse(v volume, dir string) (r volumecopy.Result, e
 	if err != nil {
 		return r, err
 	}
-	if err := c.disk.checkSpace(size.Disk, "the export of a volume in use makes a copy first, which"); err != nil {
-		return r, err
+	if c.disk.checkSpace(max(size.Disk, 1), "") != nil {
+		return c.exportPaused(v, dir)
 	}
 	if err := os.MkdirAll(string(c.place), 0o700); err != nil {
 		return r, err
@@ -82,6 +82,20 @@ func (c *conversation) exportInUse(v volume, dir string) (r volumecopy.Result, e
 	}
 	r, err = c.sendArchive(c.ctx, staged, nil)
 	r.Taken, r.Paused, r.Passes = local.captured.Taken, local.captured.Paused, local.passes
+	return r, err
+}
+
+// exportPaused is for a disk without room for a copy. The whole archive must be sent within the limit of a pause.
+func (c *conversation) exportPaused(v volume, dir string) (r volumecopy.Result, err error) {
+	paused, err := c.whilePaused(c.ctx, []volume{v}, c.req.MaxPause, func(watch *writeWatch) (err error) {
+		taken := time.Now()
+		r, err = c.sendArchive(watch.ctx, dir, watch.confirm)
+		r.Taken = taken
+		return err
+	})
+	if r.Paused = paused; volumecopy.CodeOf(err) == volumecopy.TooBusy {
+		err = volumecopy.Refuse(volumecopy.TooBusy, "without room for a copy, all data is sent in one pause: %v", err)
+	}
 	return r, err
 }
 

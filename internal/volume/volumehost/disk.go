@@ -13,14 +13,18 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/base/diskspace"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
 const (
 	homeName = "miniswarm-copies"
-	// headroom stays free on the disk, which containers and perhaps the cluster's log need too.
-	headroom = 16 << 20
+	// memoryDir takes temporary files when a disk is full. Its size is limited, unlike that of the daemon's memory.
+	memoryDir = "/run"
+	// A disk with less than this left counts as full for temporary files.
+	scratchBytes, scratchFiles = 256 << 20, 100
 )
 
 // disk is where the engine keeps its volumes.
@@ -106,11 +110,22 @@ func (d disk) place(volume string) place {
 	return place(filepath.Join(d.home, volume))
 }
 
-func (d disk) makeHome() error { return os.MkdirAll(d.home, 0o700) }
+// scratch returns a directory for the temporary files of a source. A full disk is a reason for a move, so memory stands
+// in for it.
+func (d disk) scratch() (string, error) {
+	err := safefile.MkdirAll(d.home, 0o700)
+	space, _ := diskspace.Of(d.volumes)
+	memory, _ := diskspace.Of(memoryDir)
+	full := isFull(err) || space.Inodes > 0 && space.FreeInodes < scratchFiles
+	if (full || space.Free < min(scratchBytes, memory.Free)) && unix.Access(memoryDir, unix.W_OK) == nil {
+		return memoryDir, nil
+	}
+	return d.home, err
+}
 
 // makeRoot makes a directory as the engine does for a new volume.
 func (d disk) makeRoot(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := safefile.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	if d.remap() != "" {
@@ -124,9 +139,9 @@ func (d disk) makeRoot(dir string) error {
 // checkSpace refuses if so many more bytes do not fit.
 func (d disk) checkSpace(bytes int64, purpose string) error {
 	free, err := treecopy.Free(d.volumes)
-	if err != nil || bytes <= 0 || bytes+headroom <= free {
+	if err != nil || bytes <= 0 || bytes+volumecopy.Headroom <= free {
 		return err
 	}
 	return volumecopy.Refuse(volumecopy.NoSpace, "%s needs %s, but the node has %s free in %s; free some space there",
-		purpose, units.BytesSize(float64(bytes+headroom)), units.BytesSize(float64(free)), d.volumes)
+		purpose, units.BytesSize(float64(bytes+volumecopy.Headroom)), units.BytesSize(float64(free)), d.volumes)
 }

@@ -26,6 +26,9 @@ import (
 
 // Host answers the leader's requests about the volumes of one engine.
 type Host struct {
+	// Filled is told of a volume that has got new data, for which the engine has no event. It is set before any request.
+	Filled func(volume string)
+
 	engine docker.CopyEngine
 	log    *slog.Logger
 	pauser *pauser
@@ -36,7 +39,9 @@ type Host struct {
 
 // New returns a host that notes paused containers in stateDir.
 func New(engine docker.CopyEngine, stateDir string, log *slog.Logger) *Host {
-	return &Host{engine: engine, log: log, pauser: newPauser(engine, stateDir, log), untidy: wakeup.New()}
+	return &Host{
+		Filled: func(string) {}, engine: engine, log: log, pauser: newPauser(engine, stateDir, log), untidy: wakeup.New(),
+	}
 }
 
 // conversation is one link from the leader, with its first request.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -20,7 +21,6 @@ import (
 	"github.com/miniswarm/miniswarm/agent/docker"
 	"github.com/miniswarm/miniswarm/internal/base/retry"
 	"github.com/miniswarm/miniswarm/internal/base/safefile"
-	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
 
@@ -34,9 +34,10 @@ const (
 )
 
 // whilePaused runs read while all containers that write the volumes are paused, for at most limit. It returns the
-// length of the pause, and refuses with TooBusy if what was read is not of one moment.
+// length of the pause, and refuses with TooBusy if what was read is not of one moment. read ends with the watch's
+// context, and calls its confirm.
 func (h *Host) whilePaused(
-	ctx context.Context, volumes []volume, limit time.Duration, read func(context.Context) (treecopy.Stats, error),
+	ctx context.Context, volumes []volume, limit time.Duration, read func(*writeWatch) error,
 ) (paused time.Duration, err error) {
 	limit = cmp.Or(limit, volumecopy.DefaultMaxPause)
 	if err := h.awaitStarted(ctx, volumes); err != nil {
@@ -72,18 +73,17 @@ func (h *Host) whilePaused(
 		}
 	}
 	work := func() error {
-		stats, err := read(watch.ctx)
-		if err != nil {
+		if err := read(watch); err != nil {
 			return cmp.Or(context.Cause(watch.ctx), err)
 		}
-		return watch.confirm(stats)
+		return nil
 	}
 	if len(writers) == 0 {
 		return 0, work()
 	}
 	return h.pauser.during(writers, limit, work, func() {
-		watch.cancel(volumecopy.Refuse(volumecopy.TooBusy, "the last changes of volume %s cannot be read in a pause "+
-			"of %s; try again when it is less busy, allow a longer pause, or stop its services", volumes[0].name, limit))
+		watch.cancel(volumecopy.Refuse(volumecopy.TooBusy, "volume %s cannot be read in a pause of %s; try again when "+
+			"it is less busy, allow a longer pause with --max-pause, or stop its services", volumes[0].name, limit))
 	})
 }
 
@@ -113,7 +113,7 @@ type noted struct{ ID, StartedAt string }
 // the daemon dies or hangs, and the next daemon if both die.
 type pauser struct {
 	engine docker.CopyEngine
-	dir    string
+	dirs   []string // for notes; the second is for when the state directory's disk is full
 	log    *slog.Logger
 	turn   chan struct{}
 	// leftover are the notes of earlier daemons.
@@ -121,8 +121,28 @@ type pauser struct {
 }
 
 func newPauser(engine docker.CopyEngine, dir string, log *slog.Logger) *pauser {
-	names, _ := fs.Glob(os.DirFS(dir), notePattern) // the pattern is valid
-	return &pauser{engine: engine, dir: dir, log: log, turn: make(chan struct{}, 1), leftover: names}
+	p := &pauser{engine: engine, log: log, turn: make(chan struct{}, 1)}
+	// Several daemons may share a machine.
+	p.dirs = []string{dir, filepath.Join(memoryDir, fmt.Sprintf("miniswarm-%08x", crc32.ChecksumIEEE([]byte(dir))))}
+	for _, dir := range p.dirs {
+		names, _ := fs.Glob(os.DirFS(dir), notePattern) // the pattern is valid
+		for _, name := range names {
+			p.leftover = append(p.leftover, filepath.Join(dir, name))
+		}
+	}
+	return p
+}
+
+// newNote writes a note, and returns its path.
+func (p *pauser) newNote(containers []noted) (path string, err error) {
+	for _, dir := range p.dirs {
+		path = filepath.Join(dir, fmt.Sprintf("paused-%d.json", time.Now().UnixNano()))
+		if err = cmp.Or(os.MkdirAll(dir, 0o700), writeNote(path, containers)); !isFull(err) {
+			break
+		}
+		_ = os.Remove(path + ".new")
+	}
+	return path, err
 }
 
 // during runs work while the containers are paused. When limit is reached, it calls expired and resumes them, even if
@@ -130,16 +150,17 @@ func newPauser(engine docker.CopyEngine, dir string, log *slog.Logger) *pauser {
 func (p *pauser) during(
 	containers []noted, limit time.Duration, work func() error, expired func(),
 ) (time.Duration, error) {
-	note := filepath.Join(p.dir, fmt.Sprintf("paused-%d.json", time.Now().UnixNano()))
+	note, err := p.newNote(containers)
+	if err != nil {
+		return 0, err
+	}
 	dog, err := startWatchdog(p.engine.Address(), note, limit)
 	if err != nil {
+		_ = os.Remove(note) // or the next daemon would resume what a user pauses
 		return 0, volumecopy.Refuse(volumecopy.Failed, "cannot start the process that resumes paused containers if "+
 			"the daemon dies: %v", err)
 	}
 	defer dog.release()
-	if err := writeNote(note, containers); err != nil {
-		return 0, err
-	}
 	began := time.Now()
 	resume := sync.OnceValues(func() (time.Duration, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), resumeLimit)
@@ -190,8 +211,8 @@ func (p *pauser) pause(note string, containers []noted) error {
 
 // resumeLeftover resumes what earlier daemons have paused. It waits for the engine.
 func (p *pauser) resumeLeftover(ctx context.Context) {
-	for _, name := range p.leftover {
-		if err := resumeNoted(ctx, p.engine, filepath.Join(p.dir, name), 0); err != nil && ctx.Err() == nil {
+	for _, note := range p.leftover {
+		if err := resumeNoted(ctx, p.engine, note, 0); err != nil && ctx.Err() == nil {
 			p.log.Error("cannot resume paused containers", "err", err, "todo", "run 'docker unpause' on this node")
 		}
 	}

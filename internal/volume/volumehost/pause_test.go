@@ -84,9 +84,9 @@ func TestAPauseEndsWhileTheDiskHangs(t *testing.T) {
 	w.a.run("db.1")
 	h := New(openEngine(t, w.a.address), t.TempDir(), slog.New(slog.DiscardHandler))
 	_, err := h.whilePaused(t.Context(), []volume{{name: "db"}}, 50*time.Millisecond,
-		func(context.Context) (treecopy.Stats, error) {
+		func(watch *writeWatch) error {
 			wait.For(t, "the container is resumed", func() bool { return !w.a.paused("db.1") })
-			return treecopy.Stats{}, nil
+			return watch.confirm(treecopy.Stats{})
 		})
 	w.refused(err, volumecopy.TooBusy)
 }
@@ -123,9 +123,9 @@ func TestTheWatchdogResumes(t *testing.T) {
 	if address := os.Getenv("VOLUMEHOST_ENGINE"); address != "" { // this process is the daemon
 		limit, _ := time.ParseDuration(os.Getenv("VOLUMEHOST_LIMIT"))
 		h := New(openEngine(t, address), os.Getenv("VOLUMEHOST_DIR"), slog.New(slog.DiscardHandler))
-		hang := func(context.Context) (treecopy.Stats, error) {
+		hang := func(*writeWatch) error {
 			time.Sleep(time.Minute)
-			return treecopy.Stats{}, nil
+			return nil
 		}
 		t.Fatal(h.whilePaused(t.Context(), []volume{{name: "db"}}, limit, hang))
 	}

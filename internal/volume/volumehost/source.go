@@ -1,7 +1,6 @@
 package volumehost
 
 import (
-	"context"
 	"io"
 	"time"
 
@@ -20,7 +19,8 @@ func (c *conversation) serveSource() error {
 	if err != nil {
 		return err
 	}
-	if err := c.disk.makeHome(); err != nil {
+	scratch, err := c.disk.scratch()
+	if err != nil {
 		return err
 	}
 	info := volumecopy.Info{Exists: true, Labels: v.labels, Remap: c.disk.remap()}
@@ -45,7 +45,7 @@ func (c *conversation) serveSource() error {
 	}
 	e, done := c.ends.use(v.name, c.req.ID, func(e *end) {
 		if e.source == nil {
-			e.source = treecopy.NewSource(dir, c.disk.home)
+			e.source = treecopy.NewSource(dir, scratch)
 		}
 	})
 	defer wakeup.Send(c.untidy)
@@ -111,16 +111,17 @@ func (c *conversation) capture(
 ) (r volumecopy.Result, err error) {
 	p.Paused = true
 	c.link.Report(p)
-	r.Paused, err = c.whilePaused(c.ctx, volumes, limit, func(ctx context.Context) (all treecopy.Stats, err error) {
+	r.Paused, err = c.whilePaused(c.ctx, volumes, limit, func(watch *writeWatch) error {
 		r.Taken = time.Now()
+		var all treecopy.Stats
 		for _, source := range sources {
-			s, err := source.Capture(ctx, nil)
+			s, err := source.Capture(watch.ctx, nil)
 			if err != nil {
-				return all, err
+				return err
 			}
 			all.Unsteady += s.Unsteady
 		}
-		return all, nil
+		return watch.confirm(all)
 	})
 	return r, err
 }

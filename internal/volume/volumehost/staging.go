@@ -78,10 +78,7 @@ func (p place) write(name string, content any) error {
 	if err != nil {
 		return err
 	}
-	if err := safefile.Write(p.path(name), text, 0o600); err != nil {
-		return err
-	}
-	return safefile.SyncDir(string(p))
+	return safefile.Write(p.path(name), text, 0o600)
 }
 
 // remove deletes a file durably, if it exists.

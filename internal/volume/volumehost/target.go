@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 
-	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
@@ -129,10 +128,7 @@ func (c *conversation) newIncoming() error {
 	if err := c.place.clear(incoming); err != nil {
 		return err
 	}
-	if err := c.disk.makeRoot(c.place.dir(incoming)); err != nil {
-		return err
-	}
-	return safefile.SyncDir(c.disk.home)
+	return c.disk.makeRoot(c.place.dir(incoming))
 }
 
 // seed fills incoming from the spare copy or the outdated volume, so that only changes travel. Both stay whole: if the

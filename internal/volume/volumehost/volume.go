@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/miniswarm/miniswarm/agent/docker"
+	"github.com/miniswarm/miniswarm/internal/base/safefile"
 	"github.com/miniswarm/miniswarm/internal/volume/treecopy"
 	"github.com/miniswarm/miniswarm/internal/volume/volumecopy"
 )
@@ -247,5 +248,8 @@ func (c *conversation) remove() error {
 	} else if err != nil {
 		return err
 	}
-	return errors.Join(c.place.remove(activationFile), c.place.remove(originFile))
+	if c.disk.volumes != "" { // outdated data that a power cut brought back would count as current
+		err = safefile.SyncDir(c.disk.volumes)
+	}
+	return errors.Join(err, c.place.remove(activationFile), c.place.remove(originFile))
 }

@@ -307,6 +307,11 @@ func (d *decision) oneOf(nodes []string, all []Place) Destination {
 			nodes = nodes[:1]
 		}
 	}
+	// A task that was removed before its start may have left an empty volume.
+	if narrow(func(id string) bool { return !d.empty(id) }); len(nodes) > 1 && d.empty(nodes[0]) {
+		narrow(func(id string) bool { return takesTasks(d.snap.Node(id)) })
+		nodes = nodes[:1]
+	}
 	if len(nodes) > 1 {
 		return Destination{Wait: d.ambiguous(name, nodes)}
 	}
@@ -320,6 +325,19 @@ func (d *decision) oneOf(nodes []string, all []Place) Destination {
 func (d *decision) reports(p Place) bool {
 	u := d.uses[p.Volume][p.Node]
 	return u != nil && u.reported
+}
+
+// empty reports whether a node is known to have no data in the task's volumes. Earlier releases report a size of 0 for
+// minutes after the first write.
+func (d *decision) empty(id string) bool {
+	n := d.snap.Node(id)
+	if n == nil || n.FeatureLevel() < 3 || n.Status.State != swarm.NodeStateReady || n.EngineGone() {
+		return false
+	}
+	return !slices.ContainsFunc(d.volumes, func(vol volume) bool {
+		v, has := n.Volume(vol.name)
+		return !has || v.Size != 0 || d.uses[vol.name][id].live > 0
+	})
 }
 
 // size returns the bytes that the task's volumes are known to have on a node.

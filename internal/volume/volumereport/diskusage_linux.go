@@ -87,6 +87,7 @@ func usageBelow(ctx context.Context, fd, depth int) (size int64, err error) {
 			}
 			size += below
 		}
+		size = max(size, 1) // files without blocks are data, too
 	}
 	return 0, ctx.Err()
 }

@@ -73,7 +73,7 @@ func (t *Tracker) measure(ctx context.Context, m meter, names []string) map[stri
 		t.mu.Lock()
 		if e := t.volumes[j.volume.Name]; e != nil {
 			if e.took = time.Since(began); size != cluster.UnknownSize {
-				e.size = size
+				e.size, e.empty = size, size == 0 && !e.idleSince.IsZero() && !began.Before(e.idleSince)
 			}
 		}
 		t.mu.Unlock()
@@ -85,14 +85,16 @@ func (t *Tracker) measure(ctx context.Context, m meter, names []string) map[stri
 func (t *Tracker) reportSizes(now time.Time) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	urgent := false
 	for _, e := range t.volumes {
-		changed = changed || differsMuch(e.reported, e.size)
+		changed = changed || differsMuch(e.reported, e.next())
+		urgent = urgent || e.reported == 0 && e.next() != 0
 	}
-	if !changed || now.Sub(t.reported) < t.quiet {
+	if !changed || now.Sub(t.reported) < t.quiet && !urgent {
 		return false
 	}
 	for _, e := range t.volumes {
-		e.reported = e.size
+		e.reported = e.next()
 	}
 	t.reported, t.quiet = now, min(max(2*t.quiet, minQuiet), maxQuiet)
 	return true
@@ -100,7 +102,7 @@ func (t *Tracker) reportSizes(now time.Time) (changed bool) {
 
 // differsMuch reports whether a size has changed by a quarter, or has become known.
 func differsMuch(reported, size int64) bool {
-	if reported <= 0 {
+	if reported <= 0 || size == 0 {
 		return size != reported
 	}
 	return max(size-reported, reported-size) >= max(reported/4, minDifference)

@@ -73,6 +73,27 @@ type entry struct {
 	reported, size int64
 	// took is how long the last measurement took.
 	took time.Duration
+	// idleSince is since when no container can write to the volume. It is zero if one can, or if that is unknown.
+	idleSince time.Time
+	// empty says that the volume had no file in a measurement since then.
+	empty bool
+}
+
+// doubt notes that the volume may get data, and says whether that changes the report.
+func (e *entry) doubt() (changed bool) {
+	e.idleSince, e.empty = time.Time{}, false
+	if changed = e.reported == 0; changed {
+		e.reported = cluster.UnknownSize
+	}
+	return changed
+}
+
+// next returns the size for the next report. The leader passes over a volume of size 0, so that must be certain.
+func (e *entry) next() int64 {
+	if e.size == 0 && !e.empty {
+		return cluster.UnknownSize
+	}
+	return e.size
 }
 
 // NewTracker returns a tracker that calls changed after each change of its report. It returns nil for a nil engine.
@@ -147,6 +168,19 @@ func (t *Tracker) handleEvent() {
 	t.sizesDue.Send() // a volume that was mounted or unmounted may have another size
 }
 
+// Filled notes that a volume has got data without a container.
+func (t *Tracker) Filled(name string) {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	changed := t.volumes[name] != nil && t.volumes[name].doubt()
+	t.mu.Unlock()
+	if t.handleEvent(); changed {
+		t.changed()
+	}
+}
+
 // Refresh asks the engine now. When it returns without an error, changed has been called for what the engine said.
 // After an error the last report stays.
 func (t *Tracker) Refresh(ctx context.Context) error {
@@ -167,7 +201,7 @@ func (t *Tracker) Refresh(ctx context.Context) error {
 	}
 	all = slices.DeleteFunc(all, func(v *volume.Volume) bool { return !reportable(v) })
 	var users map[string][]container.Summary
-	if len(all) > Limit {
+	if len(all) > Limit || t.mayBeEmpty(all) {
 		if users, err = t.users(ctx); err != nil {
 			return err
 		}
@@ -178,6 +212,18 @@ func (t *Tracker) Refresh(ctx context.Context) error {
 	}
 	return nil
 }
+
+// mayBeEmpty reports whether one of the volumes is not known to have data.
+func (t *Tracker) mayBeEmpty(all []*volume.Volume) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(all, func(v *volume.Volume) bool {
+		e := t.volumes[v.Name]
+		return e == nil || e.size <= 0
+	})
+}
+
+func mayWrite(c container.Summary) bool { return c.State != container.StateExited }
 
 // users returns the containers that mount each volume.
 func (t *Tracker) users(ctx context.Context) (map[string][]container.Summary, error) {
@@ -193,7 +239,7 @@ func (t *Tracker) users(ctx context.Context) (map[string][]container.Summary, er
 	return users, err
 }
 
-// replace makes the engine's volumes the report, and says whether their names have changed.
+// replace makes the engine's volumes the report, and says whether that has changed. users may be nil for unknown.
 func (t *Tracker) replace(all []*volume.Volume, users map[string][]container.Summary) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -216,6 +262,13 @@ func (t *Tracker) replace(all []*volume.Volume, users map[string][]container.Sum
 		if e == nil {
 			e, changed = &entry{reported: cluster.UnknownSize, size: cluster.UnknownSize}, true
 			t.quiet = 0 // a new volume grows fast
+		}
+		// A folder that is bound may be empty because its disk is not mounted.
+		if users == nil || len(v.Options) > 0 || slices.ContainsFunc(users[v.Name], mayWrite) {
+			changed = e.doubt() || changed
+		} else if e.idleSince.IsZero() {
+			e.idleSince = time.Now()
+			t.sizesDue.Send()
 		}
 		e.engine, next[v.Name] = v, e
 	}

@@ -37,6 +37,8 @@ func (e *fakeEngine) NamedVolumes(context.Context) ([]*volume.Volume, error) {
 }
 
 func (e *fakeEngine) AllContainers(context.Context) ([]container.Summary, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	return e.containers, nil
 }
 
@@ -147,6 +149,43 @@ func TestReportFollowsTheEngineAndChangesRarely(t *testing.T) {
 		if n := changes.Load(); n == 0 || n > 12 {
 			t.Errorf("%d reports in an hour", n)
 		}
+	})
+}
+
+func TestOnlyAVolumeThatIsCertainlyEmptyHasSizeZero(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		e := &fakeEngine{events: make(chan struct{}), volumes: []*volume.Volume{local("db", dir)}}
+		tr := NewTracker(e, func() {})
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { _ = tr.Run(ctx) })
+		defer running.Wait()
+		defer stop()
+		expect := func(when string, after time.Duration, zero bool) {
+			t.Helper()
+			if time.Sleep(after); (tr.Report()[0].Size == 0) != zero {
+				t.Fatalf("%s: the report is %v", when, tr.Report())
+			}
+		}
+		use := func(state container.ContainerState) {
+			e.mu.Lock()
+			e.containers = []container.Summary{{State: state, Mounts: []container.MountPoint{{Name: "db"}}}}
+			e.mu.Unlock()
+			must(t, tr.Refresh(ctx))
+		}
+		expect("without a container", 10*time.Second, true)
+		use(container.StateCreated)
+		expect("before the start", 0, false)
+		use(container.StateRunning)
+		expect("while it runs", time.Hour, false)
+		use(container.StateExited)
+		expect("before the next measurement", 0, false)
+		expect("after its end", time.Minute, true)
+		must(t, os.WriteFile(filepath.Join(dir, "file"), nil, 0o600))
+		tr.Filled("db")
+		expect("after an import", 0, false)
+		expect("with an empty file", time.Hour, false)
 	})
 }
 

@@ -80,8 +80,8 @@ func export(ctx context.Context, dc CLI, name string, o exportOptions) error {
 	if o.dryRun {
 		fmt.Fprintf(dc.Out(), "Would export volume %s from %s (%s).\n", name, plan.Node, bytesize.Text(plan.Bytes))
 		if len(plan.Pauses) > 0 {
-			fmt.Fprintf(dc.Out(), "Would copy it on %s first (%s free), and pause %s for at most %s.\n", plan.Node,
-				bytesize.Text(plan.Free), screen.Plain(strings.Join(plan.Pauses, ", ")), o.maxPause)
+			fmt.Fprintf(dc.Out(), "Would copy it on %s first if there is room (%s free), and pause %s for at most %s.\n",
+				plan.Node, bytesize.Text(plan.Free), screen.Plain(strings.Join(plan.Pauses, ", ")), o.maxPause)
 		}
 		return nil
 	}
