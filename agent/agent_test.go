@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -585,6 +586,18 @@ func TestHelloDescribesTheNode(t *testing.T) {
 		time.Sleep(time.Second)
 		if h := m.heard().hellos; len(h) != 4 || h[3].EngineGone {
 			t.Errorf("when the engine is back: %+v", h[3:])
+		}
+	})
+}
+
+func TestAStatusHasThePortsOfItsImageInAField(t *testing.T) {
+	withWorld(t, func(w *world) {
+		w.engine.SetImage("web:1", fake.Program{Exposes: "8000/tcp 53/udp"})
+		m, task := w.manager("a"), w.task("t1", running)
+		task.ServiceAnnotations.Labels = map[string]string{cluster.LabelDomain: "a.test"}
+		m.complete(task)
+		if got := m.heard().details; got == nil || !slices.Equal(got.ExposedPorts, []uint16{8000}) {
+			t.Errorf("%s, with the details %+v", m.tasks(), got)
 		}
 	})
 }

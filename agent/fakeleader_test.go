@@ -154,6 +154,7 @@ type record struct {
 	hellos   []protocol.Hello            // all of them
 	beats    int                         // heartbeats
 	state    map[string]swarm.TaskStatus // of tasks
+	details  *cluster.StatusDetails      // of the last status
 	history  []string                    // "task state" in the order reported, also repeated ones
 	meshAcks []protocol.MeshAck
 	logLines []string
@@ -304,7 +305,7 @@ func (m *manager) hear(f protocol.FromAgent) *protocol.ToAgent {
 		}
 	case f.Status != nil:
 		for _, t := range f.Status.Tasks {
-			m.record.state[t.ID] = t.Status
+			m.record.state[t.ID], m.record.details = t.Status, t.Details
 			m.record.history = append(m.record.history, t.ID+" "+string(t.Status.State))
 		}
 		return &protocol.ToAgent{StatusAck: &protocol.StatusAck{Seq: f.Status.Seq}}
