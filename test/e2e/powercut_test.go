@@ -70,7 +70,8 @@ func TestDisksLosePowerAndFillUp(t *testing.T) {
 	c.run(t, "vm3", `mkdir data conf seed; echo first > data/f; tar -C data -cf data.tar .
 		echo setting > conf/f; echo seed > seed/f; echo text > key
 		echo "services: {app: {image: '$W', volumes: ['./conf:/conf:ro', './seed:/seed'],
-			deploy: {placement: {constraints: [node.hostname==vm2]}}}}" > compose.yml`)
+			deploy: {placement: {constraints: [node.hostname==vm2]}, restart_policy: {delay: 1s},
+			update_config: {monitor: 1s}}}}" > compose.yml`)
 	const (
 		// ready succeeds when the leader reaches both nodes.
 		ready = `for n in vm1 vm2; do $C volume import --dry-run other $n -i data.tar; done`

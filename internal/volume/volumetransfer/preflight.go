@@ -59,8 +59,11 @@ func (c *Carrier) preflights(ctx context.Context, dry bool) func(*cluster.Snapsh
 			if !asked {
 				if r.info, r.err = c.cfg.Nodes.Inspect(ctx, node, volume); r.err != nil {
 					name := nodename.In(snap, node)
-					r.err = apierror.Unavailable("cannot measure volume %s on %s: %s; try again when 'miniswarm node ls' "+
-						"shows it as Ready", volume, name, strings.ReplaceAll(r.err.Error(), "node "+node, "node "+name))
+					why := strings.ReplaceAll(r.err.Error(), "node "+node, "node "+name)
+					if volumecopy.CodeOf(r.err) == "" {
+						why += "; try again when 'miniswarm node ls' shows it as Ready"
+					}
+					r.err = apierror.Unavailable("cannot measure volume %s on %s: %s", volume, name, why)
 				}
 				replies[place{node, volume}] = r
 			}
