@@ -24,6 +24,7 @@ const releaseLimit = 5 * time.Minute
 // shop is examples/shop on a cluster of its own. shopChapters has its story.
 type shop struct {
 	*testCluster
+	client   string         // the build of the command for laptops
 	dir      string         // the owner's copy of examples/shop
 	version  string         // of the last deployment that succeeded
 	image    string         // of version 2, as the engines call it
@@ -49,6 +50,7 @@ func newShop(t *testing.T) *shop {
 	if err := os.CopyFS(s.dir, os.DirFS("../../examples/shop")); err != nil {
 		t.Fatal(err)
 	}
+	s.setUpLaptop(t)
 	return s
 }
 
@@ -77,7 +79,7 @@ func (s *shop) deployFrom(t *testing.T, host, dir, version string, flags ...stri
 	ctx, cancel := context.WithTimeout(t.Context(), releaseLimit)
 	defer cancel()
 	return s.withEnv("VERSION="+version, "DOCKER_BUILDKIT=0").
-		Output(ctx, host, append([]string{"env", "--chdir", dir, s.binary, "stack", "deploy"}, flags...)...)
+		Output(ctx, host, slices.Concat([]string{"env", "--chdir", dir}, s.laptop(), []string{"stack", "deploy"}, flags)...)
 }
 
 func (s *shop) mustDeploy(t *testing.T, version string) {

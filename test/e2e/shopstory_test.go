@@ -83,6 +83,7 @@ func (s *shop) firstDeployment(t *testing.T) {
 	s.followGuide(t)
 	s.mustDeploy(t, "1")
 	s.expectVersion(t, "1", 2)
+	s.useLaptop(t)
 }
 
 // The database's port is open on its host's loopback address, and to no other machine.
@@ -227,7 +228,7 @@ func (s *shop) backup(t *testing.T) {
 		return nil
 	})
 	dir := t.TempDir()
-	s.miniswarm(t, "vm1", "service", "cp", tasks[0].ID+":/backups", dir)
+	s.shell(t, `"$@"`, append(s.laptop(), "service", "cp", tasks[0].ID+":/backups", dir)...)
 	name := between(s.miniswarm(t, "vm1", "service", "logs", "--raw", tasks[0].ID), "wrote ", "\n")
 	dump := readFile(t, filepath.Join(dir, name))
 	for _, order := range s.orders {
