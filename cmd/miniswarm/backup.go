@@ -200,10 +200,10 @@ func backupToFile(
 	partial := f.Name()
 	defer func() {
 		if err != nil {
+			_ = f.Close() // it may be closed already
 			err = errors.Join(err, os.Remove(partial))
 		}
 	}()
-	defer func() { err = errors.Join(err, f.Close()) }()
 	if size, err = fetchBackup(ctx, cl, secret, f); err != nil {
 		return nil, size, err
 	}
@@ -215,6 +215,9 @@ func backupToFile(
 	}
 	if m, _, err = backup.Read(f, secret); err != nil {
 		return nil, size, unverifiedBackup(err)
+	}
+	if err := f.Close(); err != nil { // Windows renames no open file
+		return nil, size, fmt.Errorf("cannot save the backup: %w", err)
 	}
 	if err := safefile.Rename(partial, name); err != nil {
 		if errors.Is(err, fs.ErrPermission) {
