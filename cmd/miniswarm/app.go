@@ -27,6 +27,14 @@ func newApp(e *env) *cli.App {
 	app := cli.NewApp()
 	app.Name, app.Version = "miniswarm", version
 	app.Usage = "Turn machines that run Docker Engine into one cluster"
+	app.Description = choose(clientOnly,
+		"This is a client. Name a manager with --host ssh://USER@HOST or MINISWARM_HOST.",
+		"To start a cluster on this machine, run 'miniswarm init'. It prints the command\nthat adds other machines.")
+	app.UsageText = choose(clientOnly,
+		"miniswarm --host ssh://deploy@vm1 node ls", "miniswarm init --advertise-addr 192.168.1.10") + `
+miniswarm stack deploy -c compose.yml shop
+miniswarm service ls
+miniswarm service scale shop_web=12`
 	app.Reader, app.Writer, app.ErrWriter = e.stdin, e.stdout, e.stderr
 	app.ExitErrHandler = func(*cli.Context, error) {} // run returns the exit code
 	app.Flags = []cli.Flag{

@@ -48,11 +48,7 @@ func commandHelp(path string, c *cli.Command) string {
 func appHelp(app *cli.App, groups []string) string {
 	var b strings.Builder
 	b.WriteString("Usage:  miniswarm [OPTIONS] COMMAND\n")
-	writeBody(&b, app.Usage, `To start a cluster on this machine, run 'miniswarm init'. It prints the command
-that adds other machines.`, nil, `miniswarm init --advertise-addr 192.168.1.10
-miniswarm stack deploy -c compose.yml shop
-miniswarm service ls
-miniswarm service scale shop_web=12`)
+	writeBody(&b, app.Usage, app.Description, nil, app.UsageText)
 	for _, group := range groups {
 		writeCommands(&b, group, slices.DeleteFunc(slices.Clone(app.Commands), func(c *cli.Command) bool {
 			return c.Category != group
