@@ -39,6 +39,7 @@ func (r release) writePackage(w io.Writer, format, arch string, content []file) 
 	add("miniswarm.default", "/etc/default/miniswarm", files.TypeConfigNoReplace, 0o644)
 	if format == "deb" {
 		info.Suggests = []string{"docker-ce | docker.io"} // the engine need not come from a package
+		add("needrestart.conf", "/etc/needrestart/conf.d/miniswarm.conf", files.TypeConfigNoReplace, 0o644)
 	} else {
 		add("", "/usr/share/doc/miniswarm", files.TypeDir, 0o755)
 	}

@@ -4,8 +4,16 @@ set -e
 root=${DPKG_ROOT:-}
 
 if [ "$1" = purge ]; then
+	if [ -f "$root/var/lib/miniswarm/state.json" ]; then
+		cat >&2 <<-END
+			miniswarm: this machine had not left its cluster. Its containers keep running and writing to their volumes.
+			Its networks and nftables tables stay too. To remove all but the volumes, install the package again, and run
+			'miniswarm start' and 'miniswarm leave --force'. On a manager, remove the node with 'miniswarm node rm'.
+		END
+	fi
 	# rm empties a directory that is a mount point, and then fails.
 	rm -rf "$root/var/lib/miniswarm" "$root/var/log/miniswarm.log" || true
+	[ ! -S "$root/run/miniswarm.sock" ] || rm -f "$root/run/miniswarm.sock"
 	enabled=$root/etc/systemd/system/multi-user.target.wants/miniswarm.service
 	# A link that still leads somewhere belongs to another installation.
 	[ -e "$enabled" ] || rm -f "$enabled"
